@@ -11,10 +11,15 @@ const stopWords: Int32Array = require('node:worker_threads').workerData
 
 /**
  * Calls have priority over flushes and compactions when processors are few. Only on Linux, where
- * the priority is the thread's; elsewhere it is the process's.
+ * the priority is the thread's; elsewhere it is the process's. The nice value is added to that of
+ * the process: with a fixed one, flushes would starve in a process that runs at nice -15.
  */
-const PRIORITY = 5
-if (process.platform === 'linux') require('node:os').setPriority(0, PRIORITY)
+const NICER_BY = 5
+const NICE_MAX = 19
+if (process.platform === 'linux') {
+  const { getPriority, setPriority } = require('node:os')
+  setPriority(Math.min(NICE_MAX, getPriority() + NICER_BY))
+}
 
 function stop(): void {
   // These are called FSReqPromise, FSReqCallback and CloseReq.

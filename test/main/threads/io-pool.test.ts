@@ -4,8 +4,10 @@
  * Method: a bucket on this thread that holds what it is asked for until the test lets it go.
  */
 import assert from 'node:assert/strict'
+import { execFileSync } from 'node:child_process'
 import { readdirSync, readlinkSync } from 'node:fs'
 import { mkdir, rm } from 'node:fs/promises'
+import { getPriority } from 'node:os'
 import { join } from 'node:path'
 import { after, before, test } from 'node:test'
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises'
@@ -192,4 +194,20 @@ test('answers that come during close() cause no error', async () => {
       if (outcome.status === 'rejected') assert.equal(outcome.reason.code, 'CLOSED')
     }
   }
+})
+
+test('I/O threads are nicer than their process, whatever its nice value is', {
+  skip: process.platform !== 'linux' && 'only Linux has a priority for each thread',
+}, () => {
+  const script = `
+    import { readdirSync } from 'node:fs'
+    import { getPriority, tmpdir } from 'node:os'
+    import { IoPool } from '${import.meta.resolve('../../../src/main/threads/io-pool.js')}'
+    const pool = new IoPool({ type: 'directory', root: tmpdir() }, { min: 1, max: 1 })
+    await pool.run({ type: 'reach', makesDirectory: false })
+    console.log(Math.max(...readdirSync('/proc/self/task').map(id => getPriority(Number(id)))))
+    await pool.close()`
+  const command = ['-n', '8', process.execPath, '--input-type=module', '--eval', script]
+  const nicest = Number(execFileSync('nice', command, { timeout: 60_000 }))
+  assert.equal(nicest, Math.min(19, getPriority() + 8 + 5))
 })
