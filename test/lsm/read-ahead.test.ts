@@ -5,8 +5,12 @@
 import assert from 'node:assert/strict'
 import { rm } from 'node:fs/promises'
 import { test } from 'node:test'
+import { tableKey } from '../../src/codec/bucket/bucket-layout.ts'
+import { ROW_TYPE } from '../../src/codec/keys.ts'
 import { BlockCache } from '../../src/shared/tables/block-cache.ts'
+import { TableRegistry } from '../../src/workers/lsm/table-registry.ts'
 import { blockBytesOf, tableOfBlocks } from '../shared/tables/cached-blocks.ts'
+import { tableOf } from '../shared/tables.ts'
 import { temporaryDirectory } from '../temporary-directory.ts'
 import { LsmHarness } from './lsm-harness.ts'
 
@@ -66,4 +70,30 @@ test('tables of rows that were not cached evict no blocks', async () => {
     harness.readAhead()
     assert.equal(hot.slots.filter(slot => slot !== 0).length, cached)
   })
+})
+
+test("blocks of objects in a compaction's table are not read ahead", () => {
+  // Ten blocks of each type, with one row each.
+  const versions = [ROW_TYPE.extent, ROW_TYPE.object, ROW_TYPE.record].flatMap(type =>
+    Array.from({ length: 10 }, (_, i) => {
+      return {
+        key: Uint8Array.of(type, i),
+        sequence: 1,
+        isDelete: false,
+        value: new Uint8Array(90),
+      }
+    }),
+  )
+  const { description, memory } = tableOf(versions, { level: 1 })
+  assert.ok(memory)
+  const read: number[] = []
+  const registry = new TableRegistry({
+    readAhead: (_: unknown, block: number) => read.push(block),
+  } as never)
+  registry.posted(tableKey(description), memory.memory, false)
+  registry.tablesOf({ tables: [description] } as never)
+  while (registry.readAhead());
+  const objects = read.filter(block => block >= 10 && block < 20)
+  assert.equal(read.length - objects.length, 20)
+  assert.ok(objects.length <= 2, `${objects}`)
 })

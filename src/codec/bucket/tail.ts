@@ -52,7 +52,7 @@ const head: Shape<TailHead> = struct({
 })
 
 export function encodeTail(tail: Tail, compression: 'lz4' | 'none'): Uint8Array {
-  const body = new ByteWriter(64 * 1024)
+  const body = new ByteWriter(tail.batches.reduce((sum, { length }) => sum + 8 + length, 8))
   for (const batch of tail.batches) body.blob(batch)
   const raw = body.view()
   const packed = compression === 'lz4' ? lz4Compress(raw) : raw

@@ -11,7 +11,8 @@ import type { GroupTable } from './group-table.ts'
 import type { Segment, SegmentTable } from './segment.ts'
 import type { BufferedRecord, SegmentWriter } from './segment-writer.ts'
 
-const WINDOW_BYTES = 65536
+/** All readers share this memory: each lives for one synchronous call, and copies its payloads. */
+const WINDOW = new Uint8Array(65536)
 
 export interface LogEntry {
   group: number
@@ -61,7 +62,7 @@ export class EntryReader {
     if (this.#windowSegment === segment && isInside) return { bytes: this.#window, at }
     const { file } = segment
     if (file === null) throw new Error(`${segment.name} is not open`)
-    const window = new Uint8Array(Math.max(sizeBytes, WINDOW_BYTES))
+    const window = sizeBytes <= WINDOW.length ? WINDOW : new Uint8Array(sizeBytes)
     this.#window = window.subarray(0, file.readSync(window, offset))
     this.#windowSegment = segment
     this.#windowStart = offset

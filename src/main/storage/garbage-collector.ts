@@ -20,6 +20,8 @@ import type { StorageContext } from './storage-context.ts'
  * A round that takes longer ends with isDone false: a caller on another node waits only so long.
  */
 const ROUND_MS = 3_000
+/** A page has 250 rows, and one request to S3 deletes up to 1000 objects. */
+const PAGES_PER_DELETE = 4
 
 /** The result of a round: how much was deleted. */
 export interface ShardGarbage
@@ -147,16 +149,25 @@ export class GarbageCollector {
     const { now } = this.#context
     const { isDryRun, madeBy, report } = round
     const endsAt = now() + ROUND_MS
+    // A dry run is always complete: the next one would begin at the first row again.
+    const goesOn = (): boolean => !report.isDone && (isDryRun || now() < endsAt)
     do {
-      const { after } = scan
-      const found = await this.#shard.reads.read('scanCollectable', { after, madeBy })
-      await this.#expire(found.expired, round)
-      await this.#deleteGarbage(found.garbage, round)
-      scan.oldestMadeAt = least(scan.oldestMadeAt, found.oldestMadeAt)
-      scan.after = found.next
-      report.isDone = found.next === undefined
-      // A dry run is always complete: the next one would begin at the first row again.
-    } while (!report.isDone && (isDryRun || now() < endsAt))
+      // Each deletion waits for the bucket and for a commit, so it takes the garbage of several
+      // pages. Page by page, collection could not keep up with 4000 commits a second.
+      const garbage: CollectableObjects['garbage'] = []
+      let { after } = scan
+      let pages = 0
+      do {
+        const found = await this.#shard.reads.read('scanCollectable', { after, madeBy })
+        await this.#expire(found.expired, round)
+        garbage.push(...found.garbage)
+        scan.oldestMadeAt = least(scan.oldestMadeAt, found.oldestMadeAt)
+        after = found.next
+        report.isDone = after === undefined
+      } while (++pages < PAGES_PER_DELETE && goesOn())
+      await this.#deleteGarbage(garbage, round)
+      scan.after = after
+    } while (goesOn())
   }
 
   async #expire(ids: readonly Uint8Array[], { isDryRun, madeBy, report }: Round): Promise<void> {

@@ -3,7 +3,7 @@
  * path below the root (docs/object-stores.md).
  */
 import { randomBytes } from 'node:crypto'
-import type { Dirent, Stats } from 'node:fs'
+import { type Dirent, type Stats, unlinkSync } from 'node:fs'
 import {
   type FileHandle,
   link,
@@ -14,9 +14,9 @@ import {
   rename,
   rm,
   stat,
-  unlink,
 } from 'node:fs/promises'
 import { dirname, join, resolve } from 'node:path'
+import { setImmediate as nextTurn } from 'node:timers/promises'
 import { threadId } from 'node:worker_threads'
 import { invalidRequest, MetastoreError } from '../../codec/errors.ts'
 import {
@@ -53,6 +53,8 @@ const MATCH_LOCK = `${RESERVED_SEGMENT_PREFIX}-lock`
 const UPLOAD_NAME_BYTES_MAX = 200
 
 const STATS_AT_ONCE = 32
+/** After so many deletes the event loop runs, so that a signal can end the call. */
+const DELETES_A_TURN = 64
 
 /**
  * Any number of stores, threads and processes may share one root. Calls reject with INVALID_REQUEST
@@ -144,13 +146,16 @@ export class DirectoryObjectStore implements ObjectStore {
   async delete(keys: readonly string[], options: CallOptions = {}): Promise<void> {
     for (const key of keys) checkKey(key)
     const changed = new Set<string>()
-    for (const key of keys) {
+    let absent: string | undefined
+    for (const [i, key] of keys.entries()) {
+      if (i % DELETES_A_TURN === 0) await nextTurn()
       await this.#guard('delete', key, options, async () => {
         const path = this.#path(key)
         if (await removeFile(path)) changed.add(dirname(path))
-        else await this.#expectRoot()
+        else absent = key
       })
     }
+    if (absent !== undefined) await this.#guard('delete', absent, options, () => this.#expectRoot())
     for (const directory of changed) {
       await this.#guard('delete', directory, options, () => unlessMissing(syncDirectory(directory)))
     }
@@ -326,7 +331,8 @@ async function linkNew(temporary: string, path: string): Promise<boolean> {
 /** @returns whether there was such a file; a directory of that name stays */
 async function removeFile(path: string): Promise<boolean> {
   try {
-    await unlink(path)
+    // Not through libuv's threads: the log's syncs need them, and the round trip takes longest.
+    unlinkSync(path)
     return true
   } catch (error) {
     if (isMissing(error) || (await isDirectory(path))) return false

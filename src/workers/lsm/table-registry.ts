@@ -1,6 +1,7 @@
 /** The tables of all shards of a worker, by name, with the memory that main posts for them. */
 import { tableKey } from '../../codec/bucket/bucket-layout.ts'
 import type { Manifest, TableDescription } from '../../codec/bucket/manifest.ts'
+import { ROW_TYPE } from '../../codec/keys.ts'
 import type { TableFiles } from '../../shared/tables/table-files.ts'
 import { TableHandle } from '../../shared/tables/table-handle.ts'
 import { TableMemory } from '../../shared/tables/table-memory.ts'
@@ -9,13 +10,21 @@ import { OpenTables } from '../../shared/view/open-tables.ts'
 /** Blocks of a new table that are read at a time: requests wait for it some 50 µs. */
 const BLOCKS_A_ROUND = 4
 
+/** Blocks [block, end) of a new table, which are to be read into the block cache. */
+interface UnreadBlocks {
+  readonly memory: TableMemory
+  block: number
+  readonly end: number
+  readonly isReplacement: boolean
+}
+
 export class TableRegistry {
   readonly #files: TableFiles
   readonly #handles = new Map<string, TableHandle>()
   /** Memory of new tables that no installed manifest names yet. */
   readonly #posted = new Map<string, TableMemory>()
-  /** New tables whose blocks are to be read into the block cache, oldest first. */
-  readonly #unread: { memory: TableMemory; block: number; isReplacement: boolean }[] = []
+  /** Oldest first. */
+  #unread: UnreadBlocks[] = []
 
   constructor(files: TableFiles) {
     this.#files = files
@@ -32,7 +41,8 @@ export class TableRegistry {
       const table = new TableMemory(memory, name)
       this.#posted.set(name, table)
       // The rows were in memory until now, so lookups may need the blocks at once.
-      if (isFlushed) this.#unread.push({ memory: table, block: 0, isReplacement: false })
+      if (isFlushed)
+        this.#unread.push({ memory: table, block: 0, end: table.blockCount, isReplacement: false })
     }
   }
 
@@ -45,18 +55,17 @@ export class TableRegistry {
     const next = this.#unread.at(0)
     if (next === undefined) return false
     const { memory, isReplacement } = next
-    const end = Math.min(memory.blockCount, next.block + BLOCKS_A_ROUND)
+    const end = Math.min(next.end, next.block + BLOCKS_A_ROUND)
     while (next.block < end && this.#files.readAhead(memory, next.block, isReplacement)) {
       next.block++
     }
-    if (next.block < end || end === memory.blockCount) this.#unread.shift()
+    if (next.block < end || end === next.end) this.#unread.shift()
     return true
   }
 
   /** Frees a table's memory: the next read of the table fetches it again. */
   forgetMemory(name: string): void {
-    const unread = this.#unread.findIndex(({ memory }) => memory.name === name)
-    if (unread >= 0) this.#unread.splice(unread, 1)
+    this.#unread = this.#unread.filter(({ memory }) => memory.name !== name)
     const handle = this.#handles.get(name)
     const memory = handle?.memory ?? this.#posted.get(name)
     if (memory !== undefined) this.#files.forgetBlocks(memory)
@@ -92,8 +101,23 @@ export class TableRegistry {
       this.#posted.delete(name)
       handle.memory = memory
       // A compaction's table: the tables that it replaces leave the block cache now.
-      if (table.level > 0) this.#unread.push({ memory, block: 0, isReplacement: true })
+      if (table.level > 0) this.#unread.push(...lookupBlocks(memory))
     }
     return handle
   }
+}
+
+/**
+ * The blocks of a compaction's table that lookups read. Skips the rows of objects, removed topics
+ * and requests, which sort between extents and records: most are garbage, and would take the room
+ * of extents in the cache. The first block with objects may still have extents.
+ */
+function lookupBlocks(memory: TableMemory): UnreadBlocks[] {
+  const { blockCount } = memory
+  const firstOfObjects = memory.findBlock(Uint8Array.of(ROW_TYPE.object))
+  const firstOfRecords = memory.findBlock(Uint8Array.of(ROW_TYPE.record))
+  return [
+    { memory, block: 0, end: Math.min(firstOfObjects + 1, blockCount), isReplacement: true },
+    { memory, block: firstOfRecords, end: blockCount, isReplacement: true },
+  ]
 }

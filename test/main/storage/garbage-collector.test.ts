@@ -171,3 +171,19 @@ test('a round is due when something has changed or has become old enough', async
   await expectDueAt(fixture.now + DELAY_MS)
   await expectDueAt(undefined)
 })
+
+test('the garbage of four pages is deleted together, and scanned again after a failure', async () => {
+  const fixture = new Fixture()
+  fixture.found = { next: ID, garbage: [{ id: ID, sizeBytes: 9 }] }
+  fixture.before = asked => {
+    if (asked === 'forgetObjects') fixture.now += 5_000
+  }
+  assert.equal((await fixture.collector.collect(false)).objects, 4)
+  assert.equal(fixture.asked.filter(asked => asked === 'deleteObjects').length, 1)
+  fixture.found.next = new Uint8Array(16).fill(8)
+  fixture.before = asked => assert.notEqual(asked, 'deleteObjects', 'the bucket is away')
+  for (const scans of [4, 8]) {
+    await assert.rejects(fixture.collector.collect(false), /the bucket is away/)
+    assert.equal(fixture.scannedAfter[scans], ID)
+  }
+})
