@@ -53,6 +53,8 @@ export interface Figure {
   max: number
   /** Of the rate to that of the best peer in the same round; the median. */
   ratio?: number
+  /** The store and variant of that peer. */
+  bestPeer?: string
   medianMbPerSecond?: number
   /** The median duration of a round, in milliseconds. */
   roundMs: number
@@ -116,6 +118,7 @@ function figureOf(bench: string, { case_, rounds }: Measured, best?: Measured): 
     ...{ bench, workload, store, variant, unit, rounds: rounds.length },
     ...{ median, min: Math.min(...rates), max: Math.max(...rates) },
     ...(best !== undefined && { ratio: medianOf(rates.map((r, i) => r / rate(best.rounds[i]))) }),
+    ...(best !== undefined && { bestPeer: `${best.case_.store}, ${best.case_.variant}` }),
     ...(operationBytes !== undefined && { medianMbPerSecond: (median * operationBytes) / 1e6 }),
     roundMs: medianOf(rounds.map(round => round.elapsedMs)),
     ...latencyFigures(rounds),

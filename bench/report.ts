@@ -1,12 +1,12 @@
 /** What is printed and written: the set-up first, then a line for each figure. */
 import { readFileSync } from 'node:fs'
 import { availableParallelism, cpus, totalmem } from 'node:os'
+import { countText } from '../src/main/base/units.ts'
 import type { Figure } from './measure.ts'
 import type { BenchOptions } from './options.ts'
 import type { Peers } from './peers/peers.ts'
 
 const GIB = 1024 ** 3
-const THOUSANDS = /\B(?=(\d{3})+$)/g
 /** Waymark's settings in the workloads that compare. */
 const OWN_SETTINGS =
   'durability os (clusters: fsync), memtables that hold all rows, block cache 256 MiB'
@@ -94,9 +94,9 @@ export function figureCells(figure: Figure): string[] {
     ...[workload, store, variant, rate(median), rate(min), rate(max), unit],
     ratio === undefined ? '-' : ratio.toFixed(2),
     ...[medianMbPerSecond, p50Us, p99Us].map(short),
-    ...[count(checked), hash],
+    ...[countText(checked), hash],
     Object.entries(details)
-      .map(([name, value]) => `${name} ${value < 100 ? value.toFixed(2) : count(value)}`)
+      .map(([name, value]) => `${name} ${value < 100 ? value.toFixed(2) : countText(value)}`)
       .join(', '),
   ]
 }
@@ -119,15 +119,10 @@ function line(cells: readonly string[]): string {
 }
 
 function rate(value: number): string {
-  return value < 10 ? value.toFixed(2) : count(value)
-}
-
-/** 20 000 rather than 20000. */
-function count(value: number): string {
-  return String(Math.round(value)).replace(THOUSANDS, ' ')
+  return value < 10 ? value.toFixed(2) : countText(value)
 }
 
 function short(value: number | undefined): string {
   if (value === undefined) return '-'
-  return value < 100 ? value.toFixed(1) : count(value)
+  return value < 100 ? value.toFixed(1) : countText(value)
 }

@@ -56,6 +56,14 @@ export {
 export { ReadReplica } from './main/read-replica/read-replica.ts'
 export type { ReadReplicaOptions } from './main/read-replica/replica-options.ts'
 
+// For operators: the status page, and the port that the command `waymark` talks to
+export {
+  type StatusPage,
+  type StatusPageOptions,
+  serveStatusPage,
+} from './main/admin/status-server.ts'
+export { type AdminOptions, type AdminPort, serveAdmin } from './main/admin/admin-port.ts'
+
 // The bucket: S3, or a store of your own
 export type { S3Options } from './shared/bucket/s3-options.ts'
 export type * from './shared/bucket/object-store.ts'

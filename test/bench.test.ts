@@ -10,13 +10,14 @@ import { readdirSync, readFileSync } from 'node:fs'
 import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { after, before, suite, test } from 'node:test'
-import { fileURLToPath } from 'node:url'
+import { fileURLToPath, pathToFileURL } from 'node:url'
 import { Answers } from '../bench/answers.ts'
 import { Latencies } from '../bench/latencies.ts'
 import { type Case, type Figure, measure } from '../bench/measure.ts'
 import { EMBEDDED_PEER_NAMES, ETCD } from '../bench/peers/peers.ts'
 import type { SetUp } from '../bench/report.ts'
 import type { SoakReport } from '../bench/soak/soak-page.ts'
+import { expectCharts, withoutBrowser, withPage } from './browser.ts'
 import { temporaryDirectory } from './temporary-directory.ts'
 
 const PROGRAM = fileURLToPath(new URL('../bench/all.js', import.meta.url))
@@ -147,7 +148,7 @@ suite('the bench program', () => {
     for (const { ratio } of figures) assert.equal(ratio !== undefined, present.length > 1)
     const html = readFileSync(htmlPath, 'utf8')
     for (const { variant } of figures) assert.ok(html.includes(variant), variant)
-    assert.doesNotMatch(html, /https?:|NaN|undefined/)
+    assert.doesNotMatch(html.slice(0, html.indexOf('<script')), /https?:|NaN|undefined/)
   })
 
   test('etcd is measured beside a cluster, or said to be missing', async () => {
@@ -162,7 +163,7 @@ suite('the bench program', () => {
     }
   })
 
-  test('a soak checks its answers, and has a page with a plot of each second', async () => {
+  test('a soak checks its answers, and has a page with a plot of each second', async t => {
     const [jsonPath, htmlPath] = ['json', 'html'].map(type => join(directory, `soak.${type}`))
     const small = ['--seconds', '3', '--partitions', '80', '--extents', '20', '--memtable-mib', '1']
     const { code, stderr } = await run([...small, '--json', jsonPath, '--html', htmlPath], SOAK)
@@ -171,11 +172,9 @@ suite('the bench program', () => {
     assert.equal(samples.length, 3)
     assert.ok(summary.checked > 0)
     for (const [name, value] of Object.entries(summary)) assert.ok(Number.isFinite(value), name)
-    const html = readFileSync(htmlPath, 'utf8')
-    assert.doesNotMatch(html, /https?:|NaN|undefined|Infinity/)
-    for (const [, points] of html.matchAll(/points="([^"]*)"/g)) {
-      assert.equal(points.split(' ').length, samples.length)
-    }
+    await t.test('a browser draws it', { skip: withoutBrowser }, () =>
+      withPage(pathToFileURL(htmlPath).href, {}, page => expectCharts(page, 5)),
+    )
     assert.deepEqual(readdirSync(join(directory, 'runs')), [])
   })
 

@@ -14,6 +14,14 @@ export async function freePorts(count: number): Promise<number[]> {
   return [...ports]
 }
 
+/** A port such that all ports at these distances from it are free. */
+export async function freeBasePort(distances: readonly number[]): Promise<number> {
+  for (;;) {
+    const [base] = await freePorts(1)
+    if ((await Promise.all(distances.map(step => isFree(base + step)))).every(Boolean)) return base
+  }
+}
+
 function isFree(port: number): Promise<boolean> {
   return new Promise(resolve => {
     const server = createServer()

@@ -6,7 +6,7 @@ import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
 import { randomUUID } from 'node:crypto'
 import { existsSync } from 'node:fs'
-import { copyFile, mkdir, mkdtemp, readFile, rm, symlink, writeFile } from 'node:fs/promises'
+import { copyFile, cp, mkdir, mkdtemp, readFile, rm, symlink, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { after, before, test } from 'node:test'
 import { promisify } from 'node:util'
@@ -34,6 +34,8 @@ const TIMEOUT_MS = 60_000
 async function installPacked(): Promise<string> {
   const packed = await mkdtemp(join(directory, 'packed-'))
   await copyFile(join(root, 'package.json'), join(packed, 'package.json'))
+  for (const name of ['web', 'deploy'])
+    await cp(join(root, name), join(packed, name), { recursive: true })
   const dist = join(packed, 'dist')
   await run(tsc, ['-p', join(root, 'tsconfig.build.json'), '--outDir', dist])
   await run(process.execPath, [join(root, 'join-threads.js'), dist])
@@ -185,4 +187,28 @@ test('the first program in the README runs, and compiles under the strictest opt
   await run(tsc, ['-p', cwd]).catch((error: Error & { stdout: string }) => {
     assert.fail(error.stdout)
   })
+})
+
+test('the packed package has the command, the status page and the files to deploy', async () => {
+  const program = `
+    import { Metastore, serveStatusPage } from 'waymark'
+    const store = await Metastore.open({ dataDir: 'page', objectStore: 'memory:page', shards: 1 })
+    const { url } = await serveStatusPage(store, { port: 0 })
+    console.log((await (await fetch(url)).text()).includes('uPlot'))
+    await store.close()`
+  const options = { cwd: app, timeout: TIMEOUT_MS }
+  const { stdout } = await run(
+    process.execPath,
+    ['--input-type=module', '--eval', program],
+    options,
+  )
+  assert.equal(stdout, 'true\n')
+  const bench = [
+    'node_modules/waymark/dist/main/cli/waymark.js',
+    'bench',
+    '--time=0.1s',
+    '--extents=1',
+  ]
+  assert.match((await run(process.execPath, bench, options)).stdout, /calls per second/)
+  assert.ok(existsSync(join(app, 'node_modules/waymark/deploy/waymark.service')))
 })

@@ -170,7 +170,12 @@ class BucketRates {
             batches,
             compression: 'lz4' as const,
           }
-          answers.expect(Number((await this.#io.run({ type: 'putTail', ...task })) !== null), 1)
+          answers.expect(
+            Number(
+              (await this.#io.run({ type: 'putTail', ...task, batches: batches.slice() })) !== null,
+            ),
+            1,
+          )
         })
       },
     }

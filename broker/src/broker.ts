@@ -3,7 +3,7 @@ import { randomUUID } from 'node:crypto'
 import { mkdtemp, rm } from 'node:fs/promises'
 import { hostname, tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { Metastore } from 'waymark'
+import { Metastore, serveAdmin, serveStatusPage } from 'waymark'
 import { GroupCoordinator } from './groups/coordinator.ts'
 import { Logs } from './log/logs.ts'
 import { Listener } from './network/listener.ts'
@@ -52,6 +52,10 @@ export class Broker implements AsyncDisposable {
     try {
       const store = isOwn ? await Metastore.open(metastore ?? inMemory(temporary ?? '')) : metastore
       if (isOwn) ends.push(() => store.close())
+      const page = options.http && (await serveStatusPage(store, options.http))
+      ends.push(() => page?.close())
+      const admin = options.admin && (await serveAdmin(store, options.admin))
+      ends.push(() => admin?.close())
       const { nodeId, clusterId } = await store.status()
       const topics = await TopicRegistry.open(store)
       const logs = new Logs(store, { ...checked, nodeId })

@@ -1,5 +1,5 @@
 /** The options of a broker, their checks and defaults. */
-import type { Logger, MetastoreOptions } from 'waymark'
+import type { AdminOptions, Logger, MetastoreOptions, StatusPageOptions } from 'waymark'
 import { Metastore, MetastoreError } from 'waymark'
 
 export interface BrokerOptions {
@@ -39,6 +39,10 @@ export interface BrokerOptions {
   groupInitialDelayMs?: number
   /** The session timeouts that members may ask for. Default 6 000 to 1 800 000 ms. */
   groupSessionMs?: { min?: number; max?: number }
+  /** Serves the metastore's status page, metrics and probes, as serveStatusPage(). Default: no. */
+  http?: StatusPageOptions
+  /** Opens a port for the command `waymark`, as serveAdmin(). Default: no. */
+  admin?: AdminOptions
   /** Default: none. */
   logger?: Logger
 }
@@ -58,6 +62,8 @@ export interface CheckedOptions {
   readonly connectionsMax: number
   readonly groupInitialDelayMs: number
   readonly groupSessionMs: { readonly min: number; readonly max: number }
+  readonly http: object | undefined
+  readonly admin: object | undefined
   readonly logger: Logger
 }
 
@@ -71,7 +77,7 @@ const MS = integer(0, 2 ** 31 - 1)
 const NO_LOGGER: Logger = { debug() {}, info() {}, warn() {}, error() {} }
 
 /**
- * Checks all options but the fields of `metastore`, which Metastore.open() checks.
+ * Checks all options but the fields of `metastore`, `http` and `admin`, which Waymark checks.
  * @throws MetastoreError INVALID_REQUEST naming the field and its value
  */
 export function checkOptions(options: BrokerOptions): CheckedOptions {
@@ -94,6 +100,8 @@ export function checkOptions(options: BrokerOptions): CheckedOptions {
     connectionsMax: withDefault(10_000, integer(1)),
     groupInitialDelayMs: withDefault(metastore === undefined ? 0 : 500, MS),
     groupSessionMs: object({ min: withDefault(6_000, MS), max: withDefault(1_800_000, MS) }),
+    http: optional(checkObject),
+    admin: optional(checkObject),
     logger: withDefault(NO_LOGGER, checkLogger),
   })(options, 'options')
   const { min, max } = checked.groupSessionMs

@@ -6,7 +6,7 @@ import { createHash } from 'node:crypto'
 import { appendFileSync } from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { type Extent, type Logger, Metastore, MetastoreError } from '../../src/index.ts'
-import { jsonLinesLogger } from '../../src/main/cli/json-lines-logger.ts'
+import { linesLogger } from '../../src/main/cli/logger.ts'
 import { DirectoryObjectStore } from '../../src/workers/io/directory-object-store.ts'
 import { FaultyObjectStore } from './faulty-object-store.ts'
 import type {
@@ -27,7 +27,7 @@ const TURN_MS_MAX = 2_000
 
 const settings = JSON.parse(process.argv[2]) as NodeSettings
 const bucket = new FaultyObjectStore(new DirectoryObjectStore(settings.bucketDirectory))
-const logger: Logger = jsonLinesLogger(line => appendFileSync(settings.logFile, line))
+const logger: Logger = linesLogger(line => appendFileSync(settings.logFile, line))
 let metastore: Metastore
 let isClosing = false
 

@@ -11,7 +11,7 @@ import { mkdir, rm, symlink, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import test from 'node:test'
 import { promisify } from 'node:util'
-import { readServeConfig } from '../../src/main/cli/serve-config.ts'
+import { ConfigFile } from '../../src/main/cli/config.ts'
 import { freePorts } from '../free-ports.ts'
 import { temporaryDirectory } from '../temporary-directory.ts'
 import { programOf, type Snippet, snippetsOf } from './snippets.ts'
@@ -104,12 +104,13 @@ test('waymark serve takes the config file in docs/command-line.md', async () => 
   const directory = await temporaryDirectory()
   try {
     const page = pages.get('docs/command-line.md')
-    const config = page?.find(({ language }) => language === 'json')
+    const config = page?.find(({ language }) => language === 'yaml')
     assert.ok(config)
-    const [secret, file] = ['secret', 'config.json'].map(name => join(directory, name))
-    await writeFile(secret, 'a secret\n')
-    await writeFile(file, config.code.replace('/etc/waymark/secret', secret))
-    assert.equal(readServeConfig(file).options.cluster?.secret, 'a secret')
+    const file = join(directory, 'waymark.yaml')
+    await writeFile(join(directory, 'cluster.secret'), 'a secret\n')
+    await writeFile(join(directory, 'admin.token'), 'a token of the tests\n')
+    await writeFile(file, config.code)
+    assert.equal(new ConfigFile(file).all().options.cluster?.secret, 'a secret')
   } finally {
     await rm(directory, { recursive: true })
   }

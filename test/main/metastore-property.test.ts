@@ -1,7 +1,8 @@
 /**
  * Goal: the real store gives exactly the answers of the simple model in test/model.
- * Method: sends random operations to both, many at a time, with flushes, compactions, restarts and
- * restores from the bucket in between. Compares every answer, and at the end a complete set of
+ * Method: sends random operations to both, many at a time, with flushes, compactions, restarts,
+ * restores from the bucket, and dumps that are loaded in between.
+ * Compares every answer, and at the end a complete set of
  * reads. Ids are sent in all their forms. Now and then every partition is validated. Runs with both
  * settings of `readPath`, and with caches of size 0.
  */
@@ -23,6 +24,7 @@ import { MetastoreModel } from '../model/metastore-model.ts'
 import { type Call, callModel, callStore, type PlainOutcome } from '../model/outcome.ts'
 import { ObjectIdPool, partitionNear } from '../model/universe.ts'
 import { temporaryDirectory } from '../temporary-directory.ts'
+import { dump, load } from './offline/dumping.ts'
 
 const SHARDS = 3
 /** `npm run test:long` sets the variable to a higher number. */
@@ -31,7 +33,12 @@ const STEPS_MAX = 60
 /** Calls sent before their answers are awaited. */
 const BURST = 12
 
-type Upheaval = { op: 'flush' } | { op: 'compact' } | { op: 'reopen' } | { op: 'restore' }
+type Upheaval =
+  | { op: 'flush' }
+  | { op: 'compact' }
+  | { op: 'reopen' }
+  | { op: 'restore' }
+  | { op: 'load' }
 type Step = AbstractOperation | Upheaval
 
 const step: fc.Arbitrary<Step> = fc.oneof(
@@ -40,12 +47,13 @@ const step: fc.Arbitrary<Step> = fc.oneof(
   { weight: 1, arbitrary: fc.constant<Upheaval>({ op: 'compact' }) },
   { weight: 1, arbitrary: fc.constant<Upheaval>({ op: 'reopen' }) },
   { weight: 1, arbitrary: fc.constant<Upheaval>({ op: 'restore' }) },
+  { weight: 1, arbitrary: fc.constant<Upheaval>({ op: 'load' }) },
 )
 
 const steps = fc.array(step, { minLength: 1, maxLength: STEPS_MAX, size: 'max' })
 
 function isUpheaval(step: Step): step is Upheaval {
-  return ['flush', 'compact', 'reopen', 'restore'].includes(step.op)
+  return ['flush', 'compact', 'reopen', 'restore', 'load'].includes(step.op)
 }
 
 class Harness {
@@ -137,7 +145,12 @@ class Harness {
     const { clusterId } = this.#store
     await this.#store.close()
     if (op === 'reopen') this.#store = await Metastore.open(this.#options)
-    else {
+    else if (op === 'load') {
+      const lines = await dump(this.#options)
+      await rm(this.#directory, { recursive: true })
+      await load(this.#options, lines)
+      this.#store = await Metastore.open(this.#options)
+    } else {
       await rm(this.#directory, { recursive: true })
       this.#store = await Metastore.restore({ ...this.#options, from: { clusterId } })
     }

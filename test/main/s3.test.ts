@@ -9,7 +9,7 @@ import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { afterEach, before, beforeEach, describe, test } from 'node:test'
 import { Metastore, type MetastoreOptions } from '../../src/index.ts'
-import { jsonLinesLogger } from '../../src/main/cli/json-lines-logger.ts'
+import { linesLogger } from '../../src/main/cli/logger.ts'
 import { FaultProxy } from '../s3/fault-proxy.ts'
 import {
   freshLocation,
@@ -145,7 +145,7 @@ describe('a metastore on S3', { skip: withoutServer }, () => {
     const { s3 } = options()
     const given = options({
       s3: { ...s3, credentials: { accessKeyId: 'testkey', secretAccessKey: secret } },
-      logger: jsonLinesLogger(line => lines.push(line)),
+      logger: linesLogger(line => lines.push(line)),
     })
     await assert.rejects(Metastore.open(given), (error: Error) => {
       lines.push(JSON.stringify(error), String(error.stack), String(error.cause))

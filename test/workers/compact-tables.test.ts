@@ -18,10 +18,10 @@ import { MetastoreError } from '../../src/codec/errors.ts'
 import { MemoryObjectStore } from '../../src/main/object-stores/memory-object-store.ts'
 import type { KeyRange } from '../../src/shared/bucket/io-tasks.ts'
 import type { ObjectStore } from '../../src/shared/bucket/object-store.ts'
+import { type FinishedTable, TableOutput } from '../../src/shared/tables/table-output.ts'
 import { CacheFiles } from '../../src/workers/io/cache-files.ts'
 import { type CompactionInput, compactTables } from '../../src/workers/io/compact-tables.ts'
 import type { FetchContext } from '../../src/workers/io/table-fetch.ts'
-import { type FinishedTable, TableOutput } from '../../src/workers/io/table-output.ts'
 import { TableReader } from '../codec/table/table-reader.ts'
 import {
   FaultyObjectStore,

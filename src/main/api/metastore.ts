@@ -14,8 +14,10 @@ import type {
   RestoreReport,
   TopicPartition,
 } from '../../api.ts'
+import { invalidRequest } from '../../codec/errors.ts'
 import { checkBoolean, checkNumber, checkObject } from '../base/checks.ts'
 import { observeCalls } from '../base/observed-calls.ts'
+import { show } from '../base/show.ts'
 import {
   checkCheckpointName,
   checkRestoreFrom,
@@ -36,6 +38,19 @@ import { Partition } from './partition.ts'
 const TTL_MS_MAX = 1000 * 366 * 86_400_000
 const NODE_ID = integer(1, 2 ** 31 - 1)
 
+const ENGINES = new WeakMap<Metastore, Engine>()
+
+/**
+ * The engine of a store, for the admin port and the status page. The package does not export this.
+ * @throws INVALID_REQUEST; CLOSED
+ */
+export function engineOf(store: Metastore): Engine {
+  const engine = ENGINES.get(store)
+  if (engine === undefined) throw invalidRequest(`store must be a Metastore, not ${show(store)}`)
+  engine.expectOpen()
+  return engine
+}
+
 export class Metastore extends MetastoreWrites {
   /** Puts and gets the data of objects, in the metastore's own bucket. */
   readonly objects: ObjectData
@@ -51,6 +66,7 @@ export class Metastore extends MetastoreWrites {
   private constructor(engine: Engine) {
     super(engine)
     this.#engine = engine
+    ENGINES.set(this, engine)
     this.objects = new ObjectData(engine)
   }
 
@@ -273,6 +289,9 @@ export class Metastore extends MetastoreWrites {
   async metrics(options?: CallOptions): Promise<string> {
     const limits = checkCallOptions(options)
     this.#engine.expectOpen()
-    return await within(limits, this.#engine.metrics())
+    return await within(
+      limits,
+      this.#engine.metrics().then(metrics => metrics.text()),
+    )
   }
 }

@@ -5,3 +5,6 @@ export interface Logger {
   warn(details: object, message: string): void
   error(details: object, message: string): void
 }
+
+export const SILENT: Logger = { debug: ignore, info: ignore, warn: ignore, error: ignore }
+function ignore(): void {}

@@ -99,6 +99,11 @@ export class DataDir {
     return (await stat(join(dataDir, CLUSTER_FILE)).catch(whenMissing(undefined))) !== undefined
   }
 
+  /** Whether a creation was begun in the directory, and not finished. It need not be open. */
+  static async isBeingCreated(dataDir: string): Promise<boolean> {
+    return (await stat(join(dataDir, INTENT_FILE)).catch(whenMissing(undefined))) !== undefined
+  }
+
   /**
    * Before a creation: dataDir must be empty, or have only what an interrupted creation has left.
    * @throws CONFLICT naming the other files

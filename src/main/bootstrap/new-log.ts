@@ -17,7 +17,7 @@ export interface RestoredGroup {
   /** Greater than the epoch of every manifest and tail object that is used. */
   readonly epoch: number
   readonly manifest: Manifest | null
-  readonly tail: TailWalk
+  readonly tail: Pick<TailWalk, 'reached' | 'next'>
 }
 
 /**

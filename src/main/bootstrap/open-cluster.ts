@@ -1,5 +1,6 @@
 /** Finds the cluster that a dataDir belongs to; an empty dataDir gets a new or a restored one. */
 import type { RestoreReport } from '../../api.ts'
+import { originKey } from '../../codec/bucket/bucket-layout.ts'
 import type { ClusterFile } from '../../codec/bucket/cluster-file.ts'
 import { conflict, invalidRequest } from '../../codec/errors.ts'
 import type { CheckedOptions } from '../options/options.ts'
@@ -44,8 +45,26 @@ export async function openCluster(
   await dataDir.expectNew()
   await reachBucket(io, options, restore === undefined)
   if (restore !== undefined) return await restoreCluster(dataDir, io, options, restore)
+  await expectNoBrokenRestore(dataDir, io, options)
   if (options.cluster === undefined) return { cluster: await createCluster(dataDir, io, options) }
   return { cluster: await joinCluster(dataDir, io, options, options.cluster) }
+}
+
+/**
+ * A creation would finish the cluster of a restore or load that broke off, with an empty log.
+ * @throws CONFLICT if that cluster is the wanted one, and the bucket has a part of it
+ */
+async function expectNoBrokenRestore(
+  dataDir: DataDir,
+  io: IoPool,
+  { clusterId, cluster }: CheckedOptions,
+): Promise<void> {
+  const begun = await dataDir.readIntent()
+  if (begun === undefined || begun.clusterId !== clusterId) return
+  // Another node has restored the cluster, and this node has only begun to join it.
+  if (begun.founders?.[0] !== cluster?.nodeId) return
+  if ((await io.run({ type: 'read', key: originKey(begun.shards[0]) })) === null) return
+  throw conflict(`a restore or load into dataDir ${dataDir.path} broke off; run it again`)
 }
 
 /** @throws INVALID_REQUEST when an option differs from what the cluster was created with */

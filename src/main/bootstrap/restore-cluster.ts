@@ -31,6 +31,8 @@ import { TailWalk } from './tail-walk.ts'
 const SHARDS_AT_ONCE = 4
 const PUBLISHED_AT_ONCE = 16
 
+type WalkedGroup = RestoredGroup & { readonly tail: TailWalk }
+
 /**
  * Makes the new cluster, or continues a restore into the same dataDir that a crash interrupted.
  * @throws INVALID_REQUEST for a cluster or state that is not in the bucket; CORRUPTION, details
@@ -49,10 +51,7 @@ export async function restoreCluster(
   if (options.shards !== undefined && options.shards !== shards.length) {
     throw invalidRequest(`shards is ${options.shards}; cluster ${sourceId} has ${shards.length}`)
   }
-  // This node is the only voter until the other members are connected.
-  const nodeId = options.cluster?.nodeId
-  const founders = nodeId === undefined ? {} : { founders: [nodeId] }
-  const wanted = { ...newCluster(options.clusterId, shards.length), ...founders }
+  const wanted = descendantCluster(options, shards.length)
   const { found, cluster, groups } = await retrying(io, async () => {
     const found = await findStates(source, request)
     const cluster = await beginCluster(dataDir, io, wanted)
@@ -60,17 +59,7 @@ export async function restoreCluster(
     await writeNewLog(groups, dataDir, options)
     return { found, cluster, groups }
   })
-  // Before the cluster: collection must know whose objects the cluster may use (docs/garbage.md).
-  await inParallel(groups, PUBLISHED_AT_ONCE, ({ shard, tail }, i) =>
-    putOrigin(io, shard, shards[i], tail.reached),
-  )
-  await putCluster(dataDir, io, cluster)
-  await inParallel(groups, PUBLISHED_AT_ONCE, of => publish(io, of.shard, of.manifest))
-  // A running source may have collected tables before it could see the new cluster.
-  await inParallel(groups, SHARDS_AT_ONCE, async ({ manifest }) => {
-    if (manifest) await expectTables(io, manifest)
-  })
-  await dataDir.finishCreation(nodeId ?? SOLO_NODE_ID)
+  await publishCluster(dataDir, io, cluster, groups, shards)
   const report = reportOf(request, cluster, found, groups)
   for (const { skipped, ...shard } of report.shards) {
     const details = { sourceId, clusterId: cluster.clusterId, at: request.at, skipped, ...shard }
@@ -78,6 +67,38 @@ export async function restoreCluster(
     else options.logger.warn(details, 'restored a shard in part only')
   }
   return { cluster, report }
+}
+
+/** A new cluster in which this node is the only voter until the other members are connected. */
+export function descendantCluster(
+  { clusterId, cluster }: CheckedOptions,
+  shards: number,
+): ClusterFile {
+  return { ...newCluster(clusterId, shards), ...(cluster && { founders: [cluster.nodeId] }) }
+}
+
+/**
+ * Puts a new cluster into the bucket, and finishes its dataDir. Its log must be durable.
+ * @param ancestors UUIDs of the shards that its shards descend from
+ */
+export async function publishCluster(
+  dataDir: DataDir,
+  io: IoRunner,
+  cluster: ClusterFile,
+  groups: readonly RestoredGroup[],
+  ancestors: readonly string[],
+): Promise<void> {
+  // Before the cluster: collection must know whose objects the cluster may use (docs/garbage.md).
+  await inParallel(groups, PUBLISHED_AT_ONCE, ({ shard, tail }, i) =>
+    putOrigin(io, shard, ancestors[i], tail.reached),
+  )
+  await putCluster(dataDir, io, cluster)
+  await inParallel(groups, PUBLISHED_AT_ONCE, of => publish(io, of.shard, of.manifest))
+  // A running source may have collected tables before it could see the new cluster.
+  await inParallel(groups, SHARDS_AT_ONCE, async ({ manifest }) => {
+    if (manifest) await expectTables(io, manifest)
+  })
+  await dataDir.finishCreation(cluster.founders?.[0] ?? SOLO_NODE_ID)
 }
 
 /** @throws INVALID_REQUEST when a shard has no state that old; with `partial`, when none has */
@@ -124,7 +145,7 @@ function groupOf(
   cluster: ClusterFile,
   number: number,
   { isPartial }: RestoreRequest,
-): RestoredGroup {
+): WalkedGroup {
   const shard = cluster.shards[number]
   // Epochs never go back, not even by a restore.
   const epochs = [manifest, newest, ...tails].map(name => name?.epoch ?? 0)
@@ -203,7 +224,7 @@ function reportOf(
   { sourceId, at }: RestoreRequest,
   { clusterId }: ClusterFile,
   found: readonly FoundState[],
-  groups: readonly RestoredGroup[],
+  groups: readonly WalkedGroup[],
 ): RestoreReport {
   const shards = found.map(({ shard: sourceShard, manifest, notUsed, skipped }, shard) => {
     const { tail } = groups[shard]

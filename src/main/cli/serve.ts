@@ -1,57 +1,68 @@
 /**
  * `waymark serve`: runs a member of a cluster as a process of its own, until a signal or a failure.
- * The exit code tells whatever started it (systemd, Kubernetes) whether to start it again.
+ * The exit code tells systemd or Kubernetes whether to start it again.
  */
-import type { AddressInfo } from 'node:net'
+import { type Command, Option } from 'commander'
 import { MetastoreError } from '../../codec/errors.ts'
+import { serveAdmin } from '../admin/admin-port.ts'
+import { StatusServer } from '../admin/status-server.ts'
 import { Metastore } from '../api/metastore.ts'
 import type { Logger } from '../base/logger.ts'
 import { keepingAwake } from '../threads/worker-thread.ts'
-import { serveHealth } from './health-server.ts'
-import { jsonLinesLogger } from './json-lines-logger.ts'
-import { readServeConfig, type ServeConfig } from './serve-config.ts'
+import { type ConfigFlags, configCommand } from './arguments.ts'
+import { ConfigFile, type ServeConfig } from './config.ts'
+import { EXIT_CODE, reportFailure } from './failures.ts'
+import { LOG_LEVELS, type LogLevel, linesLogger } from './logger.ts'
+import { print } from './output.ts'
 
-export const EXIT_CODE = { ended: 0, failed: 1, wrongUse: 2 } as const
-
-export function exitCodeOf(error: unknown): number {
-  const isWrongUse = error instanceof MetastoreError && error.code === 'INVALID_REQUEST'
-  return isWrongUse ? EXIT_CODE.wrongUse : EXIT_CODE.failed
+export function addServeCommand(program: Command): void {
+  const level = new Option('--log-level <level>', 'the least level to log')
+  configCommand(program, 'serve', 'run a node until SIGTERM or Ctrl-C', [
+    'waymark init && waymark serve',
+    'waymark serve -c /etc/waymark/waymark.yaml --check',
+  ])
+    .option('--check', 'only check the config')
+    .addOption(level.choices(Object.keys(LOG_LEVELS)).default('info'))
+    .action(serve)
 }
 
-/** Resolves with the exit code. */
-export async function serve(configFile: string): Promise<number> {
-  const logger = jsonLinesLogger(line => process.stdout.write(line))
-  const stop = firstSignal()
+async function serve(flags: ConfigFlags & { check?: true; logLevel: LogLevel }): Promise<void> {
+  const file = new ConfigFile(flags.config)
+  const config = file.all()
+  if (flags.check) return print(flags, { isValid: true }, `${file.path} is valid.`)
+  // A node must not end because the reader of its log has.
+  process.stdout.removeAllListeners('error').on('error', () => {})
+  const isJson = flags.json === true || !process.stdout.isTTY
+  const logger = linesLogger(line => process.stdout.write(line), flags.logLevel, isJson)
   try {
-    await run(readServeConfig(configFile), logger, stop)
-    return EXIT_CODE.ended
+    await run(config, logger)
   } catch (error) {
-    logger.error({ err: error }, 'ended by a failure')
-    return exitCodeOf(error)
+    if (isJson) logger.error({ err: error }, 'ended by a failure')
+    const isWrongUse = reportFailure(error, flags.json === true) === EXIT_CODE.wrongUse
+    process.exitCode = isWrongUse ? EXIT_CODE.wrongUse : EXIT_CODE.failed
   }
 }
 
-async function run(config: ServeConfig, logger: Logger, stop: Promise<string>): Promise<void> {
-  let metastore: Metastore | undefined
-  const health = config.health && (await serveHealth(config.health, () => metastore))
-  const { port } = (health?.address() ?? {}) as Partial<AddressInfo>
-  if (health !== undefined) logger.info({ port }, 'health endpoint listens')
-  const ended = await Promise.race([Metastore.open({ ...config.options, logger }), stop])
-  if (typeof ended === 'string') {
+async function run({ options, admin, http }: ServeConfig, logger: Logger): Promise<void> {
+  const stop = firstSignal()
+  const page = http && (await StatusServer.listen(http))
+  if (page !== undefined) logger.info({ url: page.url }, 'status page listens')
+  const store = await Promise.race([Metastore.open({ ...options, logger }), stop])
+  if (typeof store === 'string') {
     // No need to close: it has answered no call, and a crash does not harm its files.
-    logger.info({ signal: ended }, 'ended before it was open')
+    logger.info({ signal: store }, 'ended before it was open')
     return
   }
-  metastore = ended
   try {
-    logger.info({ clusterId: metastore.clusterId }, 'open')
-    const signal = await keepingAwake(Promise.race([stop, metastore.closed]))
+    // Both ports close with the store.
+    if (admin) logger.info({ port: (await serveAdmin(store, admin)).port }, 'admin port listens')
+    await page?.attach(store)
+    logger.info({ clusterId: store.clusterId }, 'open')
+    const signal = await keepingAwake(Promise.race([stop, store.closed]))
     if (signal instanceof MetastoreError) throw signal
     logger.info({ signal }, 'closing')
   } finally {
-    await metastore.close()
-    health?.close()
-    health?.closeAllConnections()
+    await store.close()
   }
   logger.info({}, 'closed')
 }
@@ -59,6 +70,10 @@ async function run(config: ServeConfig, logger: Logger, stop: Promise<string>): 
 /** SIGTERM or SIGINT. A second signal ends the process at once. */
 function firstSignal(): Promise<string> {
   return new Promise(resolve => {
-    for (const signal of ['SIGTERM', 'SIGINT']) process.once(signal, resolve)
+    const onSignal = (signal: string): void => {
+      process.off('SIGTERM', onSignal).off('SIGINT', onSignal)
+      resolve(signal)
+    }
+    process.on('SIGTERM', onSignal).on('SIGINT', onSignal)
   })
 }

@@ -1,35 +1,77 @@
 #!/usr/bin/env node
-/** The command `waymark` and its arguments. */
+/** The command `waymark` (docs/command-line.md). Each add...() declares and runs some commands. */
 import { createRequire } from 'node:module'
-import { Command } from 'commander'
-import { type RestoreArguments, restore } from './restore.ts'
-import { EXIT_CODE, serve } from './serve.ts'
+import { Command, CommanderError } from 'commander'
+import { invalidRequest } from '../../codec/errors.ts'
+import { addClusterCommands } from './cluster-commands.ts'
+import { addCompletionCommand } from './completion.ts'
+import { EXIT_CODE, reportFailure } from './failures.ts'
+import { addInitCommand } from './init.ts'
+import { addOfflineCommands } from './offline-commands.ts'
+import { addRowCommands } from './row-commands.ts'
+import { addServeCommand } from './serve.ts'
+import { addStorageCommands } from './storage-commands.ts'
+import { addTuningCommands } from './tuning-commands.ts'
 
 const { version } = createRequire(import.meta.url)('waymark/package.json') as { version: string }
 
+const EPILOGUE = `
+Examples:
+  waymark init && waymark serve   # a node in this directory
+  waymark status                  # in a second terminal
+  waymark restore --help          # every command has examples
+
+Exit codes:
+  0 done    2 wrong arguments or config    4 not found
+  1 failed  3 node or bucket unavailable   5 status or validate found a problem`
+
 const program = new Command('waymark')
-  .description('the metadata store of Kafka brokers that keep their data in object storage')
-  .version(version)
-  .exitOverride(({ exitCode }) => process.exit(exitCode === 0 ? 0 : EXIT_CODE.wrongUse))
+  .description('The metadata store of Kafka brokers that keep their data in object storage.')
+  .version(version, '-v, --version')
+  .configureHelp({ subcommandTerm: command => command.name() })
+  .addHelpText('after', EPILOGUE)
+  // Commander throws its errors, and fail() prints them.
+  .exitOverride()
+  .configureOutput({ outputError() {} })
 
-program
-  .command('serve')
-  .description('runs a member of a cluster as a process without a broker')
-  .requiredOption('--config <file>', 'JSON: see docs/command-line.md')
-  .action(async ({ config }: { config: string }) => {
-    process.exit(await serve(config))
-  })
+program.commandsGroup('Run a node:')
+addInitCommand(program)
+addServeCommand(program)
+program.commandsGroup('With a running node:')
+addClusterCommands(program)
+addRowCommands(program)
+addStorageCommands(program)
+program.commandsGroup('With a bucket or a dataDir:')
+addOfflineCommands(program)
+program.commandsGroup('Measure this machine:')
+addTuningCommands(program)
+program.commandsGroup('Help:').helpCommand(true)
+addCompletionCommand(program)
 
-program
-  .command('restore')
-  .description('makes a new cluster from the copy of another one in the bucket')
-  .requiredOption('--config <file>', 'config of the new cluster, as for serve')
-  .requiredOption('--from <clusterId>', 'the cluster to restore')
-  .option('--checkpoint <name>', 'the state to restore; default: the newest')
-  .option('--timestamp <time>', 'the newest state at that time: ms since the epoch or ISO 8601')
-  .option('--partial', 'leaves out shards and objects that are damaged or missing')
-  .action(async (given: RestoreArguments) => {
-    process.exit(await restore(given))
-  })
+function fail(error: unknown): void {
+  const isJson = process.argv.includes('--json')
+  if (!(error instanceof CommanderError)) process.exitCode = reportFailure(error, isJson)
+  // Without a command, commander has printed the help to stderr.
+  else if (error.code === 'commander.help') process.exitCode = error.exitCode && EXIT_CODE.wrongUse
+  else if (error.exitCode !== 0) process.exitCode = reportFailure(usageError(error), isJson)
+}
 
-void program.parseAsync()
+function usageError({ message }: CommanderError): Error {
+  const sentence = message
+    .replace(/^error: /, '')
+    .replace(/\n\(Did (.*)\)/, '; did $1')
+    .replace(/\. (\w)/, (_, letter: string) => `; ${letter.toLowerCase()}`)
+  return invalidRequest(sentence.includes('; ') ? sentence : `${sentence}; see --help`)
+}
+
+/** Waits for the output only: a node that was stopped while it opened still has threads. */
+function exit(): void {
+  process.stdout.write('', () => process.stderr.write('', () => process.exit()))
+}
+
+process.stdout.on('error', (error: NodeJS.ErrnoException) => {
+  // EPIPE: the reader has seen enough, as in `waymark dump | head`.
+  if (error.code !== 'EPIPE') fail(error)
+  process.exit()
+})
+void program.parseAsync().catch(fail).then(exit)

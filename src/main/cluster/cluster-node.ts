@@ -40,6 +40,8 @@ export interface ClusterNodeOptions extends Pick<LeadershipOptions, 'shards' | '
   readonly dataDir: Pick<DataDir, 'path'>
   readonly disk: DiskLog
   readonly administer: Administer
+  /** This node's answer to the request `report`. */
+  readonly report: () => unknown
   /** The shard may have another leader: leaderOf() tells. */
   readonly onLeader: (shard: number) => void
   /** Replaces sockets and members.json in a simulation. */
@@ -111,6 +113,7 @@ export class ClusterNode {
     if (transport === undefined) return
     this.members = new Members({
       ...{ nodeId, transport, node, shards, replicas: this.#replicas, book, administer, onLeader },
+      report: options.report,
       callTimeoutMs: CALL_TIMEOUT_MS,
     })
     this.#server = new MemberServer(this.members)

@@ -14,6 +14,8 @@ export interface ClusterContext {
   readonly replicas: readonly Replica[]
   readonly book: KnownMembers
   readonly administer: Administer
+  /** This node's answer to the request `report`. */
+  readonly report: () => unknown
   /** LeaderClient.leader of the shard may have changed. */
   readonly onLeader: (shard: number) => void
   /** Milliseconds after which a call is refused if no leader takes it. */

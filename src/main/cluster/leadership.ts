@@ -28,6 +28,8 @@ export interface LeadershipOptions {
 
 export class Leadership {
   readonly #options: LeadershipOptions
+  /** By shard: see keep(). */
+  readonly #kept = new Map<number, { term: number; untilMs: number }>()
   #balancing: Loop | undefined
   #isClosed = false
 
@@ -56,8 +58,27 @@ export class Leadership {
       const { number } = shard
       const target = preferredLeader(number, node.status(number).configuration.voters)
       if (target === undefined || target === nodeId) continue
-      if (await this.#canLead(number, target)) return await this.handOver(number, target)
+      if (this.#isKept(number) || !(await this.#canLead(number, target))) continue
+      return await this.handOver(number, target)
     }
+  }
+
+  /**
+   * An operator has moved a shard to `leader`: balance() leaves it there for `durationMs`, or until
+   * the next election.
+   * @returns false when this node is not `leader`
+   */
+  keep(shard: number, leader: number, durationMs: number): boolean {
+    const { nodeId, node } = this.#options
+    if (leader !== nodeId) return false
+    this.#kept.set(shard, { term: node.term(shard), untilMs: performance.now() + durationMs })
+    return true
+  }
+
+  #isKept(shard: number): boolean {
+    const kept = this.#kept.get(shard)
+    if (kept === undefined) return false
+    return kept.term === this.#options.node.term(shard) && performance.now() < kept.untilMs
   }
 
   /** Whether a voter is connected, has the whole log and has replayed it. */

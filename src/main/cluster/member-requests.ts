@@ -18,6 +18,7 @@
  *             that is asked
  *   change    varint 0, then a change of members as JSON (member-changes.ts). Answer: empty
  *   members   a list of members (member-book.ts). Answer: the list of the node that is asked
+ *   report    empty. Answer: the state of the node as JSON (NodeReport in node/overview.ts)
  *
  * Only the leader of the shard answers write, read, admin and change; a stale read is answered by
  * each node that has a replica. Other nodes answer UNAVAILABLE with the leader that they know as
@@ -33,6 +34,7 @@ export const MEMBER_REQUEST = {
   ready: 5,
   leaders: 6,
   change: 7,
+  report: 8,
 } as const
 
 /** On the wire: the position in this list. */
@@ -54,6 +56,11 @@ export const ADMIN_OPERATIONS = [
   'place',
   /** Flushes. Answer: {sequence, manifest}, the newest state in the bucket. */
   'checkpoint',
+  /**
+   * A node, and milliseconds for which leader balancing is to leave the shard with it. Answer:
+   * whether that node leads.
+   */
+  'keep',
 ] as const
 export type AdminOperation = (typeof ADMIN_OPERATIONS)[number]
 

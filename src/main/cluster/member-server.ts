@@ -39,6 +39,7 @@ export class MemberServer {
       return await lists.answer(payload)
     }
     if (kind === MEMBER_REQUEST.leaders) return search.answer(peer, payload)
+    if (kind === MEMBER_REQUEST.report) return Buffer.from(JSON.stringify(context.report()))
     const reader = new ByteReader(payload, 'request of a member')
     const number = reader.varint()
     const shard = context.shards.at(number)

@@ -150,6 +150,19 @@ export class Members {
     }
   }
 
+  /** The reports of the other members that answer in time. */
+  async reports(): Promise<unknown[]> {
+    const { nodeId: self, transport } = this.context
+    const asked = this.lists.members
+      .filter(({ nodeId }) => nodeId !== self)
+      .map(({ nodeId }) =>
+        transport.request(nodeId, MEMBER_REQUEST.report, new Uint8Array(0), ANSWER_MS),
+      )
+    return (await Promise.allSettled(asked))
+      .filter(answer => answer.status === 'fulfilled')
+      .map(({ value }) => JSON.parse(new TextDecoder().decode(value)))
+  }
+
   /** Has the leader of shard 0 change the members. If it fails, the next one continues. */
   async change(change: MemberChange): Promise<void> {
     const json = encoder.encode(JSON.stringify(change))

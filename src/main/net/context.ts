@@ -1,10 +1,10 @@
 /** The state and options that all connections of a transport share. */
 import type { MetastoreError } from '../../codec/errors.ts'
 import type { GroupMessage } from '../../codec/raft/raft-messages.ts'
-import type { Clock } from './clock.ts'
+import { type Clock, SYSTEM_CLOCK } from './clock.ts'
 import type { Identity } from './handshake.ts'
-import type { Incidents } from './incidents.ts'
-import type { TransportLimits } from './options.ts'
+import { Incidents } from './incidents.ts'
+import { TRANSPORT_LIMITS, type TransportLimits, type TransportOptions } from './options.ts'
 import type { Sockets } from './sockets.ts'
 
 /** A request of another member. */
@@ -62,4 +62,22 @@ export interface NetContext {
   readonly incidents: Incidents
   readonly traffic: Traffic
   readonly handlers: TransportHandlers
+}
+
+export function netContext(
+  options: Omit<TransportOptions, 'listen'>,
+  handlers: TransportHandlers,
+  sockets: Sockets,
+): NetContext {
+  const { clusterId, fingerprint, nodeId, logger, clock = SYSTEM_CLOCK } = options
+  return {
+    identity: { clusterId, fingerprint, nodeId },
+    limits: { ...TRANSPORT_LIMITS, ...options.limits },
+    clock,
+    random: options.random ?? Math.random,
+    sockets,
+    incidents: new Incidents(logger, clock),
+    traffic: new Traffic(),
+    handlers,
+  }
 }

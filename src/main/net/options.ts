@@ -76,3 +76,8 @@ export function isLoopback(host: string): boolean {
   if (version === 0) return host === 'localhost'
   return LOOPBACK.check(host, version === 4 ? 'ipv4' : 'ipv6')
 }
+
+/** `host:port`, with an IPv6 address in brackets. */
+export function addressText({ host, port }: PeerAddress): string {
+  return isIP(host) === 6 ? `[${host}]:${port}` : `${host}:${port}`
+}

@@ -5,13 +5,12 @@
 import type { Socket } from 'node:net'
 import { invalidRequest, MetastoreError } from '../../codec/errors.ts'
 import type { Message } from '../../codec/raft/raft-messages.ts'
-import { SYSTEM_CLOCK } from './clock.ts'
 import { Connection } from './connection.ts'
-import { type NetContext, Traffic, type TransportHandlers } from './context.ts'
+import { type NetContext, netContext, type Traffic, type TransportHandlers } from './context.ts'
 import type { FrameReader } from './frame-reader.ts'
-import { type Incident, Incidents } from './incidents.ts'
+import type { Incident } from './incidents.ts'
 import { Listener } from './listener.ts'
-import { isLoopback, type PeerAddress, TRANSPORT_LIMITS, type TransportOptions } from './options.ts'
+import { isLoopback, type PeerAddress, type TransportOptions } from './options.ts'
 import { PeerLink } from './peer-link.ts'
 import { notSent } from './requests.ts'
 import { Sockets } from './sockets.ts'
@@ -37,17 +36,7 @@ export class Transport {
   #closing: Promise<void> | undefined
 
   private constructor(options: TransportOptions, handlers: TransportHandlers, sockets: Sockets) {
-    const { clusterId, fingerprint, nodeId, logger, clock = SYSTEM_CLOCK } = options
-    this.#context = {
-      identity: { clusterId, fingerprint, nodeId },
-      limits: { ...TRANSPORT_LIMITS, ...options.limits },
-      clock,
-      random: options.random ?? Math.random,
-      sockets,
-      incidents: new Incidents(logger, clock),
-      traffic: new Traffic(),
-      handlers,
-    }
+    this.#context = netContext(options, handlers, sockets)
   }
 
   /**

@@ -20,6 +20,7 @@ import { IoPool } from '../threads/io-pool.ts'
 import { keepingAwake } from '../threads/worker-thread.ts'
 import { Instance, type Step } from './instance.ts'
 import { Metrics } from './metrics.ts'
+import { type NodeReport, type Overview, overviewOf, replicasOf } from './overview.ts'
 import type { MeasuredNode } from './scraped-values.ts'
 import { shardStatus, storageStatus } from './status.ts'
 import { type NodeWorld, openNodeWorld } from './world.ts'
@@ -95,6 +96,7 @@ export class Engine extends Instance<NodeWorld> {
         else this.#storage?.end(shard.number)
       },
       administer: (operation, shard, args) => this.#administer(operation, shard, args),
+      report: () => this.#report(),
     })
     this.clusterNode = clusterNode
     const { node, members, nodeId } = clusterNode
@@ -207,6 +209,8 @@ export class Engine extends Instance<NodeWorld> {
         return await this.#storage?.collectGarbage(shard, true)
       case 'transfer':
         return await this.clusterNode?.leadership.handOver(shard, args[0])
+      case 'keep':
+        return this.clusterNode?.leadership.keep(shard, args[0], args[1])
       case 'checkpoint':
         return await this.#storage?.checkpoint(shard)
       case 'place':
@@ -242,13 +246,37 @@ export class Engine extends Instance<NodeWorld> {
     }
   }
 
+  /** Asks all members for their reports. Waits a second at most for one that hangs. */
+  async overview(): Promise<Overview> {
+    const others = (await this.clusterNode?.members?.reports()) ?? []
+    this.expectOpen()
+    const reports = [this.#report(), ...(others as NodeReport[])]
+    const members = this.clusterNode?.memberStatus() ?? []
+    return overviewOf(members, reports, this.options.cluster?.replicationFactor ?? 1)
+  }
+
+  #report(): NodeReport {
+    const { disk, clusterNode } = this.#measured()
+    return {
+      status: this.status(),
+      replicas: this.shards.map(({ number }) => replicasOf(clusterNode.node.status(number))),
+      resources: {
+        logBytes: disk.sizeBytes,
+        isLogFull: disk.isFull,
+        cacheBytesMax: this.options.cacheBytesMax,
+        ioThreadsMax: this.options.ioThreads.max,
+        bucket: this.#metrics?.bucketUse() ?? null,
+      },
+    }
+  }
+
   /** The first call begins to measure. */
-  async metrics(): Promise<string> {
+  async metrics(): Promise<Metrics> {
     // Other programs do not pay for its modules.
     const client = await import('prom-client')
     this.expectOpen()
     this.#metrics ??= new Metrics(client, this.#measured())
-    return await this.#metrics.text()
+    return this.#metrics
   }
 
   #measured(): MeasuredNode {

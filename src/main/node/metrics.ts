@@ -7,6 +7,8 @@ import { type IntervalHistogram, monitorEventLoopDelay } from 'node:perf_hooks'
 import type { Counter, Histogram, Registry } from 'prom-client'
 import type { MetastoreStatus } from '../../api.ts'
 import { WriteTimer } from '../shard/write-timer.ts'
+import { History } from './history.ts'
+import type { BucketUse } from './overview.ts'
 import {
   COUNTERS,
   GAUGES,
@@ -31,7 +33,10 @@ export class Metrics {
   readonly #node: MeasuredNode
   readonly #registry: Registry
   readonly #loopDelay: IntervalHistogram
+  readonly #startedAt = performance.now()
+  readonly #bucketRequests: BucketUse['requests'] = {}
   #status: MetastoreStatus
+  #history: History | undefined
 
   /** Begins to measure. @param client is loaded by the first scrape only */
   constructor(client: typeof import('prom-client'), node: MeasuredNode) {
@@ -55,7 +60,19 @@ export class Metrics {
     return this.#registry.metrics()
   }
 
+  /** The first call begins to take samples. */
+  history(): History {
+    this.#history ??= new History(this.#node)
+    return this.#history
+  }
+
+  bucketUse(): BucketUse {
+    const seconds = (performance.now() - this.#startedAt) / 1000
+    return { seconds, requests: { ...this.#bucketRequests } }
+  }
+
   close(): void {
+    this.#history?.close()
     this.#loopDelay.disable()
   }
 
@@ -70,6 +87,9 @@ export class Metrics {
     for (const [name, [help, read]] of Object.entries(COUNTERS)) {
       this.#scraped('counter', name, help, [], () => [[read(this.#status, this.#node)]])
     }
+    const busyThreads = this.#node.io.busyMeter()
+    const busyHelp = 'I/O threads at work, on average since the last scrape'
+    this.#scraped('gauge', 'waymark_io_threads_busy', busyHelp, [], () => [[busyThreads()]])
     const help = 'Percentiles since the last scrape of how late the event loop was'
     this.#scraped('gauge', 'waymark_event_loop_delay_seconds', help, ['percentile'], () =>
       this.#takeLoopDelays(),
@@ -117,7 +137,10 @@ export class Metrics {
   #addCalls(): void {
     const { calls, threads } = this.#node
     const seconds = this.#histogram('waymark_call_duration_seconds', 'Time of a call', 'call')
-    const counts = calls.count(threads.readCounts, (call, time) => seconds.observe({ call }, time))
+    const counts = calls.count(threads.readCounts, (call, time) => {
+      seconds.observe({ call }, time)
+      this.#history?.onCall(call, time)
+    })
     const help = 'Calls that have ended'
     this.#scraped('counter', 'waymark_calls_total', help, ['call', 'code'], () =>
       counts.flatMap(({ call, succeeded, failed }): Sample[] => [
@@ -149,7 +172,10 @@ export class Metrics {
     )
     for (const { writes: shard } of threads.shards) {
       shard.acknowledgements.writeTimer = new WriteTimer(
-        (until, time) => writes.observe({ until }, time),
+        (until, time) => {
+          writes.observe({ until }, time)
+          if (until === 'acknowledged') this.#history?.onWrite(time)
+        },
         () => disk.drained(),
       )
     }
@@ -193,6 +219,8 @@ export class Metrics {
         requests.observe({ request }, seconds)
         failures.inc({ request }, Number(isFailed))
         bytes.inc({ request }, sizeBytes)
+        this.#bucketRequests[request] = (this.#bucketRequests[request] ?? 0) + 1
+        this.#history?.onBucketRequest()
       },
     }
   }

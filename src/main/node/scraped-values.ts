@@ -49,10 +49,6 @@ export const GAUGES: Table<Value> = {
     ({ storage }) => storage.tableMemoryBytes,
   ],
   waymark_io_threads: ['Threads of the I/O pool', (_, { io }) => io.threadCount],
-  waymark_io_threads_busy: [
-    'I/O threads at work, on average since the last scrape',
-    (_, { io }) => io.busyThreads(),
-  ],
   waymark_io_tasks: [
     'Tasks of the I/O pool that run or wait for a thread',
     (_, { io }) => io.tasksUnderWay,

@@ -10,7 +10,7 @@ import type { ObjectStore } from '../../shared/bucket/object-store.ts'
 import type { S3Options } from '../../shared/bucket/s3-options.ts'
 import { MEMTABLE_BYTES_MIN } from '../../shared/memtable/memtable.ts'
 import { checkBoolean, checkNumber } from '../base/checks.ts'
-import type { Logger } from '../base/logger.ts'
+import { type Logger, SILENT } from '../base/logger.ts'
 import { show } from '../base/show.ts'
 import type { StoreLocation } from '../object-stores/store-location.ts'
 import { type CheckedCluster, type ClusterOptions, checkCluster } from './cluster-options.ts'
@@ -114,9 +114,6 @@ export const SHARDS_DEFAULT = 8
 const MIB = 1024 * 1024
 const INTERVAL_MS = integer(1, 2 ** 31 - 1)
 const ANY = integer(0, Number.MAX_SAFE_INTEGER)
-
-const SILENT: Logger = { debug: ignore, info: ignore, warn: ignore, error: ignore }
-function ignore(): void {}
 
 const OPTIONS = {
   dataDir: text('a path'),

@@ -32,7 +32,7 @@ import type { ShardWrites } from './writes.ts'
 
 /** Reads of many rows by callers that are in no hurry: never on this thread. */
 const IN_BACKGROUND: ReadonlySet<ReadName> = new Set([
-  ...(['scanCollectable', 'getObjectStates', 'validatePage'] as const),
+  ...(['scanCollectable', 'getObjectStates', 'validatePage', 'scanPartitions'] as const),
 ])
 /** Reads of a row or two: for those, main reads blocks that the cache lacks from local files. */
 const LOOKUPS: ReadonlySet<ReadName> = new Set(['findByOffset', 'getRecord'])

@@ -79,8 +79,6 @@ export class IoPool {
   observer: IoObserver | undefined
   /** Tasks that were not answered yet, those that wait for a thread included. */
   tasksUnderWay = 0
-  /** What threads had done at the last busyThreads(). */
-  readonly #seen = new WeakMap<Worker, EventLoopUtilization>()
 
   constructor(location: StoreLocation, threads: { min: number; max: number }) {
     this.#location = location
@@ -130,6 +128,7 @@ export class IoPool {
     try {
       const transferList: Transferable[] = store.type === 'port' ? [store.port] : []
       if (task.type === 'putCallerObject') transferList.push(task.body.buffer)
+      if (task.type === 'putTail') transferList.push(task.batches.buffer)
       const answer = (await this.#started().run(request, { transferList })) as IoAnswer
       for (const ended of answer.requests) this.observer?.onRequest(ended)
       if ('value' in answer) return answer.value as IoResults[T['type']]
@@ -145,16 +144,19 @@ export class IoPool {
   }
 
   /**
-   * How many threads were busy on average since the last call. One that waits for the bucket is not
-   * busy.
+   * Returns a function that tells how many threads were busy on average since it was last called. A
+   * thread that waits for the bucket is not busy.
    */
-  busyThreads(): number {
-    let busy = 0
-    for (const thread of this.#pool?.threads ?? []) {
-      busy += thread.performance.eventLoopUtilization(this.#seen.get(thread)).utilization
-      this.#seen.set(thread, thread.performance.eventLoopUtilization())
+  busyMeter(): () => number {
+    const seen = new WeakMap<Worker, EventLoopUtilization>()
+    return () => {
+      let busy = 0
+      for (const thread of this.#pool?.threads ?? []) {
+        busy += thread.performance.eventLoopUtilization(seen.get(thread)).utilization
+        seen.set(thread, thread.performance.eventLoopUtilization())
+      }
+      return busy
     }
-    return busy
   }
 
   /** Tasks under way fail. Resolves when the threads have ended. */

@@ -142,8 +142,8 @@ export interface TailTask {
   clusterId: string
   /** Milliseconds since the epoch: the batches were committed before. */
   createdAt: number
-  /** packBatches() of those from name.first to name.last. */
-  batches: Uint8Array
+  /** packBatches() of those from name.first to name.last. Its memory is transferred. */
+  batches: Uint8Array<ArrayBuffer>
   compression: 'lz4' | 'none'
 }
 

@@ -20,6 +20,7 @@ import {
   getSize,
   getTermForOffset,
   listPartitions,
+  scanPartitions,
 } from './partition-reads.ts'
 import type { Read } from './read.ts'
 import { getRecord, getRecords, scanRecords } from './record-reads.ts'
@@ -45,6 +46,7 @@ class Reads {
   readonly scanCollectable: typeof scanCollectable = scanCollectable
   readonly getObjectStates: typeof getObjectStates = getObjectStates
   readonly validatePage: typeof validatePage = validatePage
+  readonly scanPartitions: typeof scanPartitions = scanPartitions
 }
 
 export type ReadName = keyof Reads

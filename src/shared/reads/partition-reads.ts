@@ -1,10 +1,11 @@
 /** Reads of a partition's own rows: offsets, size, terms. And the partitions of a topic. */
+import type { TopicPartition } from '../../api.ts'
 import { outOfRange } from '../../codec/errors.ts'
-import { getU32be, keyNumber, ROW_TYPE, TP_BYTES } from '../../codec/keys.ts'
+import { getU32be, keyNumber, keyTopicPartition, ROW_TYPE, TP_BYTES } from '../../codec/keys.ts'
 import { decodeTerm } from '../../codec/rows.ts'
-import { bytes, count, list, struct } from '../../codec/shape.ts'
+import { bytes, count, list, optional, struct, uuid } from '../../codec/shape.ts'
 import { UUID_BYTES } from '../../codec/uuid.ts'
-import { describeTp, partitionOf, type Read, readKeys, topicPartition } from './read.ts'
+import { describeTp, parseTp, partitionOf, type Read, readKeys, topicPartition } from './read.ts'
 
 export const getOffsets: Read<Uint8Array, { startOffset: number; nextOffset: number }> = {
   args: topicPartition,
@@ -33,6 +34,29 @@ export const listPartitions: Read<Uint8Array, number[]> = {
     const scan = view.cursor(readKeys.topicPrefix(ROW_TYPE.partition, topic))
     for (scan.seekFirst(); scan.valid; scan.next()) {
       found.push(getU32be(scan.key(), 1 + TP_BYTES - 4))
+    }
+    return found
+  },
+}
+
+/** Other calls of the worker wait while it reads a page. */
+const PAGE_PARTITIONS = 250
+
+/** A page of this shard's partitions: those after the given one. Empty at the end. */
+export const scanPartitions: Read<Uint8Array | undefined, TopicPartition[]> = {
+  args: optional(topicPartition),
+  result: list(struct<TopicPartition>({ topicId: uuid, partition: count })),
+  run(view, after) {
+    const found: TopicPartition[] = []
+    const scan = view.cursor(Uint8Array.of(ROW_TYPE.partition))
+    if (after === undefined) scan.seekFirst()
+    else {
+      const key = readKeys.partition(after)
+      scan.seek(key)
+      if (scan.valid && Buffer.compare(scan.key(), key) === 0) scan.next()
+    }
+    for (; scan.valid && found.length < PAGE_PARTITIONS; scan.next()) {
+      found.push(parseTp(keyTopicPartition(scan.key())))
     }
     return found
   },

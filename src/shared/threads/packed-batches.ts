@@ -1,6 +1,7 @@
 /**
- * Row batches on their way from main to an I/O thread, in one SharedArrayBuffer: main copies them
- * once, and the message between the threads does not copy them again.
+ * Row batches on their way from main to an I/O thread, in one buffer: main copies them once, and
+ * transfers the buffer. A SharedArrayBuffer would stay until both threads have collected their
+ * garbage, and its size does not make V8 collect sooner.
  *
  *   batches x { u32 length | bytes }
  */
@@ -8,9 +9,9 @@ import { getU32, putU32 } from '../../codec/bytes.ts'
 
 const LENGTH_BYTES = 4
 
-export function packBatches(batches: readonly Uint8Array[]): Uint8Array {
+export function packBatches(batches: readonly Uint8Array[]): Uint8Array<ArrayBuffer> {
   const sizeBytes = batches.reduce((sum, batch) => sum + LENGTH_BYTES + batch.length, 0)
-  const packed = new Uint8Array(new SharedArrayBuffer(sizeBytes))
+  const packed = new Uint8Array(sizeBytes)
   let at = 0
   for (const batch of batches) {
     putU32(packed, at, batch.length)

@@ -4,7 +4,7 @@
 import type { TableNaming } from '../../shared/bucket/io-tasks.ts'
 import type { Memtable } from '../../shared/memtable/memtable.ts'
 import { MemtableVersions } from '../../shared/memtable/memtable-versions.ts'
-import { type FinishedTable, TableOutput } from './table-output.ts'
+import { type FinishedTable, TableOutput } from '../../shared/tables/table-output.ts'
 import { VersionFilter } from './version-filter.ts'
 
 /** Takes some tenths of a millisecond. */

@@ -1,11 +1,16 @@
 /** Runs a task of the I/O pool (shared/bucket/io-tasks.ts). No state is kept between tasks. */
 import { setImmediate as nextTurn } from 'node:timers/promises'
+import { tableKey } from '../../codec/bucket/bucket-layout.ts'
 import { TAIL_OBJECT } from '../../codec/bucket/bucket-objects.ts'
+import { conflict } from '../../codec/errors.ts'
 import { readObject } from '../../shared/bucket/bucket-reads.ts'
+import { putOnce } from '../../shared/bucket/conditional-put.ts'
 import type { BuiltTable, IoTask } from '../../shared/bucket/io-tasks.ts'
 import type { ObjectStore } from '../../shared/bucket/object-store.ts'
 import { runObjectTask } from '../../shared/bucket/object-tasks.ts'
 import { Memtable } from '../../shared/memtable/memtable.ts'
+import { TableMemory } from '../../shared/tables/table-memory.ts'
+import type { FinishedTable } from '../../shared/tables/table-output.ts'
 import { BucketAccess } from './bucket-access.ts'
 import type { TableCache } from './cache-files.ts'
 import { compactTables } from './compact-tables.ts'
@@ -15,7 +20,6 @@ import { sweepObjects } from './garbage/sweep-objects.ts'
 import { newestNames, tailReach } from './newest-names.ts'
 import { putTail } from './put-tail.ts'
 import { type FetchContext, fetchBlocks, openTable } from './table-fetch.ts'
-import { type FinishedTable, storeTable } from './table-output.ts'
 
 /** A flush or compaction gives the thread's other tasks a turn after this time. */
 const BREATH_MS = 5
@@ -110,4 +114,21 @@ function fetchContext(
   { bucket, deadlineMs, cacheOf }: IoTaskContext,
 ): FetchContext {
   return { bucket, cache: cacheOf(cacheDirectory), cacheDirectory, deadlineMs }
+}
+
+/** Puts a table into the bucket and the local cache. @throws CONFLICT when its name is taken */
+export async function storeTable(
+  { bucket, cache, deadlineMs }: FetchContext,
+  { description, bytes }: FinishedTable,
+): Promise<BuiltTable> {
+  const key = tableKey(description)
+  // Before the cache: if another writer has the name, the cache file may be that writer's table.
+  if ((await putOnce(bucket, key, bytes, { deadlineMs })) === 'exists') {
+    throw conflict(`${key} is already in the bucket: another writer?`)
+  }
+  const isCached = await cache.write(key, bytes)
+  const read = (offset: number, length: number): Uint8Array =>
+    bytes.subarray(offset, offset + length)
+  const { memory } = TableMemory.open({ sizeBytes: bytes.length, read }, key)
+  return { description, memory, cachedBytes: isCached ? bytes.length : 0 }
 }

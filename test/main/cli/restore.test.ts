@@ -42,7 +42,7 @@ function restore(
   writeFileSync(file, JSON.stringify(config(name)))
   const { status, stdout, stderr } = spawnSync(
     process.execPath,
-    [PROGRAM, 'restore', '--config', file, ...args],
+    [PROGRAM, 'restore', '--json', '--config', file, ...args],
     { encoding: 'utf8', timeout: 60_000 },
   )
   return { code: status, out: stdout, err: stderr }
@@ -72,9 +72,9 @@ test('restores the newest state, a checkpoint, or that of a time', async () => {
 test('what is wrong is told, and nothing is printed', () => {
   const wrong: [string[], RegExp][] = [
     [[], /--from/],
-    [['--from', 'x'], /from\.clusterId/],
-    [['--from', sourceId, '--timestamp', 'yesterday'], /--timestamp must be.*yesterday/],
-    [['--from', sourceId, '--timestamp', '1', '--checkpoint', 'a'], /both given/],
+    [['--from', 'x'], /--from must be a lower-case UUID/],
+    [['--from', sourceId, '--timestamp', 'yesterday'], /--timestamp.*yesterday.*use a time/],
+    [['--from', sourceId, '--timestamp', '1', '--checkpoint', 'a'], /cannot be used with/],
     [['--from', sourceId, '--timestamp', '1'], /oldest state/],
     [['--from', sourceId, '--checkpoint', 'none'], /has one/],
   ]
@@ -85,5 +85,5 @@ test('what is wrong is told, and nothing is printed', () => {
   }
   const { code, err } = restore('source', '--from', sourceId)
   assert.equal(code, 1)
-  assert.match(err, /already has cluster/)
+  assert.match(err, /already has a cluster/)
 })

@@ -26,18 +26,22 @@ const TIMEOUT_MS = 60_000
 interface LogLine {
   level: number
   msg: string
-  port?: number
+  url?: string
   err?: { code: string; message: string }
 }
 
 class Served {
   readonly child: ChildProcess
   readonly ended: Promise<unknown[]>
+  stderr = ''
   #text = ''
 
   constructor(args: readonly string[]) {
     this.child = spawn(process.execPath, [PROGRAM, ...args], { stdio: ['ignore', 'pipe', 'pipe'] })
-    this.ended = once(this.child, 'exit')
+    this.ended = once(this.child, 'close')
+    this.child.stderr?.on('data', (chunk: Buffer) => {
+      this.stderr += chunk.toString()
+    })
     this.child.stdout?.on('data', (chunk: Buffer) => {
       this.#text += chunk.toString()
     })
@@ -62,8 +66,8 @@ class Served {
   }
 
   async get(path: string, method = 'GET'): Promise<Response> {
-    const { port } = await this.line('health endpoint listens')
-    return await fetch(`http://127.0.0.1:${port}${path}`, { method })
+    const { url } = await this.line('status page listens')
+    return await fetch(new URL(path, url), { method })
   }
 
   /** Waits until /healthz answers with that. */
@@ -115,7 +119,7 @@ function soloConfig(): object {
     objectStore: `file:${join(directory, 'bucket')}`,
     shards: 2,
     workers: 1,
-    health: { host: '127.0.0.1', port: 0 },
+    http: { host: '127.0.0.1', port: 0 },
   }
 }
 
@@ -137,7 +141,7 @@ function memberConfig(nodeId: number, ports: readonly number[]): object {
       },
       electionTimeoutMs: 500,
     },
-    health: { host, port: 0 },
+    http: { host, port: 0 },
   }
 }
 
@@ -205,10 +209,10 @@ test('an address that is taken ends it with 1', { timeout: TIMEOUT_MS }, async (
     await once(taken, 'listening')
     const address = taken.address()
     assert.ok(typeof address === 'object' && address !== null)
-    const health = { host: '127.0.0.1', port: address.port }
-    const node = start('serve', '--config', configFile('taken.json', { ...soloConfig(), health }))
+    const http = { host: '127.0.0.1', port: address.port }
+    const node = start('serve', '--config', configFile('taken.json', { ...soloConfig(), http }))
     assert.deepEqual(await node.ended, [1, null])
-    assert.match(node.lines.at(-1)?.err?.message ?? '', /cannot listen at health 127\.0\.0\.1:/)
+    assert.match(node.lines.at(-1)?.err?.message ?? '', /cannot listen at 127\.0\.0\.1:/)
   } finally {
     taken.close()
   }
@@ -222,9 +226,7 @@ test('a wrong config, one that is another cluster’s, and wrong use end it with
   await solo.stop('SIGTERM')
   const wrong = start('serve', '--config', configFile('a.json', { ...soloConfig(), workers: 0 }))
   assert.deepEqual(await wrong.ended, [2, null])
-  const { err } = wrong.lines.at(-1) ?? {}
-  assert.equal(err?.code, 'INVALID_REQUEST')
-  assert.match(err.message, /workers must be an integer from 1 to 1024, not 0/)
+  assert.equal(wrong.stderr, 'waymark: workers must be an integer from 1 to 1024, not 0\n')
   const other = start('serve', '--config', configFile('b.json', { ...soloConfig(), shards: 3 }))
   assert.deepEqual(await other.ended, [2, null])
   assert.match(other.lines.at(-1)?.err?.message ?? '', /created with 2/)

@@ -1,6 +1,6 @@
 /**
- * Goal: a secret protects all traffic between members: without it, an attacker can neither read nor
- * add a byte.
+ * Goal: a secret protects all traffic between members, and the token that of the admin port:
+ * without them, an attacker can neither read nor add a byte.
  * Method: transports with equal and with different secrets; a proxy between two of them that
  * records the traffic, and damages, adds and repeats bytes.
  */
@@ -20,10 +20,10 @@ import {
   tlsOf,
   until,
 } from './members.ts'
+import { PORTS, SECRET } from './ports.ts'
 
 afterEach(cleanUp)
 
-const SECRET = 'a secret of the tests'
 const LIMITS = { reconnectMsMin: 5, reconnectMsMax: 20 }
 
 test('members with the same secret talk', async () => {
@@ -123,3 +123,37 @@ test('a man in the middle reads nothing, and bytes that he sends end the connect
   const heard = Buffer.concat(tap.heard)
   assert.ok(heard.length > 1000 && !heard.includes(marker) && !heard.includes(SECRET))
 })
+
+for (const { name, open } of PORTS.filter(({ isSecure }) => isSecure)) {
+  test(`${name} refuses another secret, another identity, certificates and plain TCP`, async () => {
+    const port = await open({})
+    for (const [what, options] of REFUSED) {
+      const stranger = await Member.start(2, { clusterId: port.clusterId, ...options })
+      stranger.transport.setPeers(new Map([[1, port.address]]))
+      await until(() => stranger.transport.whyUnreachable(1) !== undefined, what)
+      await stranger.transport.close()
+      assert.deepEqual(stranger.links, [], what)
+    }
+    await until(
+      () => port.count('secret') > 0 && port.count('cluster') > 0 && port.count('tls') > 1,
+    )
+  })
+
+  test(`${name} shows a wiretap nothing, and ends a connection that it writes to`, async () => {
+    const port = await open({})
+    const marker = 'a row that nobody else may read'
+    const attacks = [
+      (record: Buffer) => record,
+      (record: Buffer) => record.map((byte, i) => (i === 20 ? byte ^ 1 : byte)),
+    ]
+    for (const attack of attacks) {
+      const tap = await Wiretap.before(port.address)
+      const echo = await port.connect(tap.address)
+      await echo(marker)
+      tap.inject(attack(tap.lastChunk))
+      await assert.rejects(echo(marker))
+      const heard = Buffer.concat(tap.heard)
+      assert.ok(!heard.includes(marker) && !heard.includes(SECRET))
+    }
+  })
+}

@@ -1,11 +1,11 @@
 /**
  * Goal: a stranger is refused, counted and logged, learns nothing, and neither crashes nor slows
  * the node.
- * Method: sockets that do each thing that a stranger can do, while two members send each other
- * requests.
+ * Method: sockets that do each thing that a stranger can do, while a client sends requests. The
+ * members' port and the admin port get the same tests.
  */
 import assert from 'node:assert/strict'
-import test, { afterEach, type TestContext } from 'node:test'
+import test, { afterEach, describe, type TestContext } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
 import {
   emptyFrame,
@@ -15,19 +15,9 @@ import {
   startFrame,
 } from '../../../src/codec/net/frame-format.ts'
 import type { Refusal } from '../../../src/main/net/incidents.ts'
-import type { TransportOptions } from '../../../src/main/net/options.ts'
 import { helloOfVersion } from '../../codec/net/hello-of-version.ts'
-import {
-  CLUSTER,
-  cleanUp,
-  closeAll,
-  connectAll,
-  ECHO,
-  FINGERPRINT,
-  Member,
-  Stranger,
-  until,
-} from './members.ts'
+import { CLUSTER, cleanUp, FINGERPRINT, Stranger, until } from './members.ts'
+import { type Echo, type OpenPort, PORTS, type Port } from './ports.ts'
 
 afterEach(cleanUp)
 
@@ -36,29 +26,21 @@ function hello(fields: object = {}, version = 1): Uint8Array {
   return helloOfVersion({ ...basic, ...fields }, version)
 }
 
-/** Two members that are connected, and ask each other before and after. */
-async function withMembers(
-  options: Partial<TransportOptions>,
-  run: (one: Member, two: Member) => Promise<void>,
+/** A port with a client that is answered before and after `run`, over the same connection. */
+async function withClient(
+  opening: Promise<Port>,
+  run: (one: Port, echo: Echo) => Promise<void>,
 ): Promise<void> {
-  const { secret } = options
-  const members = [await Member.start(1, options), await Member.start(2, { secret })]
-  const [one, two] = members
-  await connectAll(members)
-  await run(one, two)
-  assert.equal(await one.ask(2, ECHO, 'still there'), 'still there')
-  assert.equal(await two.ask(1, ECHO, 'here too'), 'here too')
-  // The links of the two members were not disturbed.
-  assert.deepEqual(
-    [...one.links, ...two.links],
-    [
-      [2, true],
-      [1, true],
-    ],
-  )
-  await closeAll(members)
+  const one = await opening
+  const echo = await one.connect()
+  await echo('here')
+  await run(one, echo)
+  await echo('still there')
 }
 
+const TLS_ALERT_BYTES = 7
+/** The first bytes of a record of 512. */
+const TLS_RECORD_START = Uint8Array.of(22, 3, 1, 2, 0, ...new Uint8Array(60))
 const damaged = hello().slice()
 damaged[40] ^= 1
 const hugeLength = Uint8Array.of(255, 255, 255, 255, 1, 2, 3, 4)
@@ -79,89 +61,93 @@ const REFUSED_AT_ONCE: [what: string, bytes: Uint8Array, refusal: Refusal][] = [
   ['a TLS handshake', Uint8Array.of(22, 3, 1, 2, 0, 1, 0, 1, 252, 3, 3), 'tls'],
 ]
 
-for (const [what, bytes, refusal] of REFUSED_AT_ONCE) {
-  test(`${what}: refused without an answer, counted as ${refusal}`, async () => {
-    await withMembers({}, async one => {
-      const stranger = new Stranger(one.transport.port)
-      stranger.socket.write(bytes)
-      await stranger.closed()
-      assert.equal(stranger.receivedBytes, 0)
-      assert.equal(one.count(refusal), 1)
-      assert.equal(one.warnings.filter(({ incident }) => incident === refusal).length, 1)
-      assert.match(one.warnings[0].why ?? '', /./)
+for (const { name, open, isSecure } of PORTS) describe(name, () => testStrangers(open, isSecure))
+
+function testStrangers(open: OpenPort, isSecure: boolean): void {
+  test('bytes that are no handshake: refused without an answer, counted and logged', async () => {
+    await withClient(open({}), async one => {
+      const inClear: typeof REFUSED_AT_ONCE = [
+        ['a hello in clear', hello({ clusterId: one.clusterId }), 'tls'],
+      ]
+      for (const [what, bytes, plainRefusal] of [
+        ...REFUSED_AT_ONCE,
+        ...(isSecure ? inClear : []),
+      ]) {
+        const refusal = isSecure ? 'tls' : plainRefusal
+        const before = one.count(refusal)
+        const stranger = new Stranger(one.address.port)
+        stranger.socket.write(bytes)
+        // TLS takes some of these for the start of a long record, and waits for the rest.
+        if (isSecure) stranger.socket.end()
+        await stranger.closed()
+        assert.ok(stranger.receivedBytes <= (isSecure ? TLS_ALERT_BYTES : 0), what)
+        await until(() => one.count(refusal) === before + 1, what)
+        assert.match(one.warnings.find(({ incident }) => incident === refusal)?.why ?? '', /./)
+      }
     })
   })
-}
 
-test('half a frame and the end: counted as closedEarly', async () => {
-  await withMembers({}, async one => {
-    for (const end of [0, 5, 30]) {
-      const stranger = new Stranger(one.transport.port)
-      stranger.socket.end(hello().subarray(0, end))
-      await stranger.closed()
-      assert.equal(stranger.receivedBytes, 0)
-    }
-    await until(() => one.count('closedEarly') === 3)
+  const greeting = isSecure ? TLS_RECORD_START : hello()
+
+  test('half a handshake and the end: counted', async () => {
+    await withClient(open({}), async one => {
+      for (const end of [0, 5, 30]) {
+        const stranger = new Stranger(one.address.port)
+        stranger.socket.end(greeting.subarray(0, end))
+        await stranger.closed()
+        assert.equal(stranger.receivedBytes, 0)
+      }
+      await until(() => one.count(isSecure ? 'tls' : 'closedEarly') === 3)
+    })
   })
-})
 
-test('idle, half a frame, byte by byte: over after the timeout', async () => {
-  await withMembers({ limits: { handshakeTimeoutMs: 150 } }, async one => {
-    const idle = new Stranger(one.transport.port)
-    const half = new Stranger(one.transport.port)
-    half.socket.write(hello().subarray(0, 30))
-    const slow = new Stranger(one.transport.port)
-    const bytes = hello()
-    for (let at = 0; at < bytes.length && !slow.isClosed; at++) {
-      slow.socket.write(bytes.subarray(at, at + 1))
-      await sleep(5)
-    }
-    await Promise.all([idle, half, slow].map(stranger => stranger.closed()))
-    assert.equal(one.count('handshakeTimeout'), 3)
-    assert.deepEqual(
-      [idle, half, slow].map(({ receivedBytes }) => receivedBytes),
-      [0, 0, 0],
-    )
+  test('idle, half a handshake, byte by byte: over after the timeout', async () => {
+    await withClient(open({ handshakeTimeoutMs: 500 }), async one => {
+      const [idle, half, slow] = [0, 1, 2].map(() => new Stranger(one.address.port))
+      half.socket.write(greeting.subarray(0, 30))
+      for (let at = 0; at < greeting.length && !slow.isClosed; at++) {
+        slow.socket.write(greeting.subarray(at, at + 1))
+        await sleep(20)
+      }
+      await Promise.all([idle, half, slow].map(stranger => stranger.closed()))
+      assert.equal(one.count('handshakeTimeout'), 3)
+      assert.deepEqual(
+        [idle, half, slow].map(({ receivedBytes }) => receivedBytes),
+        [0, 0, 0],
+      )
+    })
   })
-})
 
-test('strangers push out the oldest of them, and no member', async () => {
-  await withMembers({ limits: { strangersMax: 3 } }, async one => {
-    const idle: Stranger[] = []
-    for (let i = 0; i < 10; i++) {
-      const stranger = new Stranger(one.transport.port)
-      idle.push(stranger)
-      await until(() => stranger.socket.readyState === 'open')
-      await until(() => one.count('crowded') === Math.max(0, i - 2))
-    }
-    await until(() => idle.filter(({ isClosed }) => isClosed).length === 7)
-    assert.deepEqual(
-      idle.slice(7).map(({ isClosed }) => isClosed),
-      [false, false, false],
-    )
-    const three = await Member.start(3)
-    three.transport.setPeers(new Map([[1, one.address]]))
-    await until(() => three.transport.isReachable(1))
-    await three.transport.close()
-    for (const { socket } of idle) socket.destroy()
+  test('strangers push out the oldest of them, and no client', async () => {
+    await withClient(open({ strangersMax: 3 }), async one => {
+      const idle: Stranger[] = []
+      for (let i = 0; i < 10; i++) {
+        const stranger = new Stranger(one.address.port)
+        idle.push(stranger)
+        await until(() => stranger.socket.readyState === 'open')
+        await until(() => one.count('crowded') === Math.max(0, i - 2))
+      }
+      await until(() => idle.filter(({ isClosed }) => isClosed).length === 7)
+      assert.deepEqual(
+        idle.slice(7).map(({ isClosed }) => isClosed),
+        [false, false, false],
+      )
+      await one.connect()
+      for (const { socket } of idle) socket.destroy()
+    })
   })
-})
 
-for (const [security, options] of [
-  ['plain TCP', {}],
-  ['a secret', { secret: 'a secret of the tests' }],
-] as const) {
-  test(`a thousand idle connections, ${security}: members are answered as before`, async t => {
-    await withMembers(options, async (one, two) => {
-      const before = await latencies(one, two)
+  test('a thousand idle connections: clients are answered as before', async t => {
+    await withClient(open({}), async (one, echo) => {
+      const before = await latencies(echo)
       const strangers: Stranger[] = []
       let isDone = false
       const during: number[] = []
       const asking = (async () => {
-        while (!isDone) during.push(...(await latencies(one, two)))
+        while (!isDone) during.push(...(await latencies(echo)))
       })()
       for (let i = 0; i < 1000; i++) {
-        const stranger = new Stranger(one.transport.port)
+        const stranger = new Stranger(one.address.port)
         // Some send a few bytes.
         if (i % 3 === 0) stranger.socket.write(hello().subarray(0, i % 50))
         strangers.push(stranger)
@@ -171,7 +157,7 @@ for (const [security, options] of [
       const refused = (): number =>
         one.count('crowded') + one.count('tls') + one.count('handshakeTimeout')
       await until(() => refused() >= 1000 - 256)
-      during.push(...(await latencies(one, two)))
+      during.push(...(await latencies(echo)))
       isDone = true
       await asking
       // All requests were answered: a timeout would have made this fail.
@@ -186,11 +172,12 @@ for (const [security, options] of [
 }
 
 /** Milliseconds that requests took, each with a deadline of two seconds. */
-async function latencies(one: Member, two: Member): Promise<number[]> {
+async function latencies(echo: Echo): Promise<number[]> {
   const taken: number[] = []
   for (let i = 0; i < 50; i++) {
     const start = performance.now()
-    assert.equal(await two.ask(one.nodeId, ECHO, 'x', 2000), 'x')
+    await echo('x')
+    assert.ok(performance.now() - start < 2000)
     taken.push(performance.now() - start)
   }
   return taken

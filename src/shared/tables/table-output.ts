@@ -1,15 +1,10 @@
-/** Builds the new tables of a flush or compaction, of at most 64 MiB each, and stores them. */
-import { tableKey } from '../../codec/bucket/bucket-layout.ts'
+/** Builds the new tables of a flush, a compaction or `waymark load`, of at most 64 MiB each. */
 import type { TableDescription } from '../../codec/bucket/manifest.ts'
-import { conflict } from '../../codec/errors.ts'
 import { xxh64 } from '../../codec/hash.ts'
 import { filterPrefixBytes } from '../../codec/keys.ts'
 import { timestampAt } from '../../codec/rows.ts'
 import { TableBuilder } from '../../codec/table/table-builder.ts'
-import { putOnce } from '../../shared/bucket/conditional-put.ts'
-import type { BuiltTable, TableNaming } from '../../shared/bucket/io-tasks.ts'
-import { TableMemory } from '../../shared/tables/table-memory.ts'
-import type { FetchContext } from './table-fetch.ts'
+import type { TableNaming } from '../bucket/io-tasks.ts'
 
 /** A table is larger only if the versions of a single key are. */
 const TABLE_BYTES_MAX = 64 * 1024 * 1024
@@ -109,21 +104,4 @@ export class TableOutput {
       expectedBytes: this.#expectedBytes,
     })
   }
-}
-
-/** Puts a table into the bucket and the local cache. @throws CONFLICT when its name is taken */
-export async function storeTable(
-  { bucket, cache, deadlineMs }: FetchContext,
-  { description, bytes }: FinishedTable,
-): Promise<BuiltTable> {
-  const key = tableKey(description)
-  // Before the cache: if another writer has the name, the cache file may be that writer's table.
-  if ((await putOnce(bucket, key, bytes, { deadlineMs })) === 'exists') {
-    throw conflict(`${key} is already in the bucket: another writer?`)
-  }
-  const isCached = await cache.write(key, bytes)
-  const read = (offset: number, length: number): Uint8Array =>
-    bytes.subarray(offset, offset + length)
-  const { memory } = TableMemory.open({ sizeBytes: bytes.length, read }, key)
-  return { description, memory, cachedBytes: isCached ? bytes.length : 0 }
 }

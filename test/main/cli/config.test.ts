@@ -8,7 +8,7 @@ import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { afterEach, beforeEach, test } from 'node:test'
 import { inspect } from 'node:util'
-import { readServeConfig } from '../../../src/main/cli/serve-config.ts'
+import { ConfigFile, type ServeConfig } from '../../../src/main/cli/config.ts'
 import { temporaryDirectory } from '../../temporary-directory.ts'
 
 let directory: string
@@ -34,6 +34,9 @@ function file(text: string): string {
   return path
 }
 
+const readServeConfig = (path: string): ServeConfig => new ConfigFile(path).all()
+const token = 'a token of the tests'
+
 const WRONG: readonly [what: unknown, message: RegExp][] = [
   [[], /the config must be an object, not an array/],
   [{ objectStore: 'file:bucket' }, /dataDir must be a path, not undefined/],
@@ -46,10 +49,12 @@ const WRONG: readonly [what: unknown, message: RegExp][] = [
   [{ ...right, from: 'x' }, /unknown field from in options/],
   [{ ...right, ioThreads: 3 }, /ioThreads must be an object, not 3/],
   [{ ...right, ioThreads: { mni: 1 } }, /unknown field mni in ioThreads; did you mean min\?/],
-  [{ ...right, health: true }, /health must be an object, not true/],
-  [{ ...right, health: { port: 1 } }, /health\.host must be a name or address, not undefined/],
-  [{ ...right, health: { host: 'x', port: '1' } }, /health\.port must be .*, not "1"/],
-  [{ ...right, health: { host: 'x', port: 1, path: '/' } }, /unknown field path in health/],
+  [{ ...right, http: true }, /http must be an object, not true/],
+  [{ ...right, admin: {} }, /admin\.token must be a text of at least 16 characters/],
+  [{ ...right, admin: { token }, http: { token } }, /http\.token travels unencrypted/],
+  [{ ...right, dataDir: `\${NOT_SET}` }, /environment variable NOT_SET; set it/],
+  [{ ...right, http: { host: 'x', port: '1' } }, /http\.port must be .*, not "1"/],
+  [{ ...right, http: { host: 'x', port: 1, path: '/' } }, /unknown field path in http/],
   [{ ...right, cluster: 1 }, /cluster must be an object, not 1/],
   [{ ...right, cluster: { ...cluster, nodeId: 0 } }, /cluster\.nodeId must be .*, not 0/],
   [{ ...right, cluster: { ...cluster, id: 7 } }, /unknown field id in cluster/],
@@ -59,7 +64,7 @@ const WRONG: readonly [what: unknown, message: RegExp][] = [
   ],
   [
     { ...right, cluster: { ...cluster, secretFile: '/not/there' } },
-    /cluster\.secretFile: the file cannot be read \(ENOENT\)/,
+    /cluster\.secretFile: no such file/,
   ],
   [
     { ...right, cluster: { ...cluster, tls: { keyFile: 1 } } },
@@ -80,8 +85,10 @@ for (const [what, message] of WRONG) {
 
 test('a file that is not there, or not JSON, is named', () => {
   const path = join(directory, 'absent.json')
-  assert.throws(() => readServeConfig(path), { message: /--config .*absent\.json: .*ENOENT/ })
-  assert.throws(() => readServeConfig(file('{')), { message: /config\.json is not JSON/ })
+  assert.throws(() => readServeConfig(path), { message: /absent\.json: no such file/ })
+  assert.throws(() => readServeConfig(file('{')), {
+    message: /config\.json is neither YAML nor JSON; correct line 1/,
+  })
 })
 
 test('a secret in the wrong place is in no message', () => {
@@ -89,6 +96,7 @@ test('a secret in the wrong place is in no message', () => {
   const texts = [
     `{"cluster": {"secret": "${secret}" "nodeId": 1}}`,
     `{"cluster": {"secret": ${secret}}}`,
+    `cluster: {secret: *${secret}}`,
     ...[
       { ...right, cluster: secret },
       { ...right, secret },
@@ -112,30 +120,24 @@ test('a secret in the wrong place is in no message', () => {
   }
 })
 
-test('files stand for the secret and the PEM texts', () => {
+test('files stand for the secret and the PEM texts; paths begin at the config', () => {
   for (const name of ['secret', 'key', 'cert', 'ca']) {
     writeFileSync(join(directory, name), `text of ${name}\n`)
   }
-  const tls = {
-    keyFile: join(directory, 'key'),
-    certFile: join(directory, 'cert'),
-    caFile: join(directory, 'ca'),
-  }
-  const health = { host: 'localhost', port: 0 }
-  const secretFile = join(directory, 'secret')
   const read = (security: object): unknown =>
-    readServeConfig(
-      file(JSON.stringify({ ...right, cluster: { ...cluster, ...security }, health })),
-    )
-  assert.deepEqual(read({ secretFile }), {
-    options: { ...right, cluster: { ...cluster, secret: 'text of secret' } },
-    health,
+    readServeConfig(file(JSON.stringify({ ...right, cluster: { ...cluster, ...security } })))
+      .options
+  const paths = {
+    dataDir: join(directory, 'data'),
+    objectStore: `file:${join(directory, 'bucket')}`,
+  }
+  assert.deepEqual(read({ secretFile: 'secret' }), {
+    ...paths,
+    cluster: { ...cluster, secret: 'text of secret' },
   })
+  const tls = { keyFile: 'key', certFile: 'cert', caFile: join(directory, 'ca') }
   const pem = { key: 'text of key\n', cert: 'text of cert\n', ca: 'text of ca\n' }
-  assert.deepEqual(read({ tls }), {
-    options: { ...right, cluster: { ...cluster, tls: pem } },
-    health,
-  })
+  assert.deepEqual(read({ tls }), { ...paths, cluster: { ...cluster, tls: pem } })
 })
 
 test('tailIntervalMs may be null: no tail', () => {

@@ -1,0 +1,99 @@
+# Alerts for Prometheus. They expect a scrape job named "waymark" (docs/deploy.md).
+groups:
+  - name: waymark
+    rules:
+      - alert: WaymarkNodeDown
+        expr: up{job="waymark"} == 0
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} does not answer"
+          description: Start the node. If its dataDir is lost, replace it with "waymark members add --replace".
+
+      - alert: WaymarkNoLeader
+        expr: count by (job, instance) (waymark_shard_leader == 0 unless on (job, instance, shard) waymark_shard_role{role="none"})
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} knows no leader of {{ $value }} shards"
+          description: These shards take no writes. Run "waymark status", and start a majority of the nodes.
+
+      - alert: WaymarkFrequentElections
+        expr: max by (job, instance) (changes(waymark_shard_term[15m])) > 8
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "Leaders change again and again on {{ $labels.instance }}"
+          description: Check the network and the event-loop delay, or raise cluster.electionTimeoutMs.
+
+      - alert: WaymarkRecoveryPointOld
+        expr: waymark_recovery_point_seconds > 60
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: "Writes of {{ $labels.instance }} do not reach the bucket"
+          description: Losing all disks would lose them. Read the node's log for the error of the bucket.
+
+      - alert: WaymarkDiskFull
+        expr: waymark_log_full == 1
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "The disk of {{ $labels.instance }} is full"
+          description: The node refuses writes. Make room in its dataDir, or lower cacheBytesMax.
+
+      - alert: WaymarkDiskSlow
+        expr: histogram_quantile(0.99, rate(waymark_log_write_duration_seconds_bucket[5m])) > 0.1
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "Syncs of the log are slow on {{ $labels.instance }}"
+          description: Every write waits for them. Give the dataDir a faster disk, or one of its own.
+
+      - alert: WaymarkDiskDamaged
+        expr: increase(waymark_damaged_reads_total[1h]) > 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} has found damage in its cache"
+          description: The data was fetched from the bucket again. Check the disk, which also holds the log.
+
+      - alert: WaymarkWritesSlowed
+        expr: sum by (job, instance) (waymark_shard_slowed) > 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "Flushes or compactions are behind on {{ $labels.instance }}"
+          description: Check the latency of the bucket, or raise ioThreads.max.
+
+      - alert: WaymarkBucketErrors
+        expr: sum by (job, instance) (rate(waymark_bucket_request_failures_total[5m])) / sum by (job, instance) (rate(waymark_bucket_request_duration_seconds_count[5m])) > 0.05
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "Requests of {{ $labels.instance }} to the bucket fail"
+          description: They are repeated. Check the credentials and the rate limits of the bucket.
+
+      - alert: WaymarkCallsFail
+        expr: sum by (job, instance, code) (rate(waymark_calls_total{code=~"UNAVAILABLE|INDETERMINATE|OVERLOADED|CORRUPTION"}[2m])) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "Calls on {{ $labels.instance }} fail with {{ $labels.code }}"
+          description: Run "waymark status". docs/errors.md explains the code.
+
+      - alert: WaymarkEventLoopBlocked
+        expr: waymark_event_loop_delay_seconds{percentile="99"} > 0.1
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The main thread of {{ $labels.instance }} is overloaded"
+          description: Its shards may lose their leader. Give the process more CPU, or move load to other nodes.
+
+      - alert: WaymarkConnectionsRefused
+        expr: increase(waymark_network_incidents_total{incident=~"secret|tls|cluster|history"}[5m]) > 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} refuses connections ({{ $labels.incident }})"
+          description: A stranger or a wrongly configured node connects. The node's log has its address.

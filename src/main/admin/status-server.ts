@@ -1,0 +1,250 @@
+/**
+ * The HTTP port of a node: the status page, metrics and probes (docs/status-page.md).
+ *
+ * Invariants:
+ *  - No request changes the store, and no answer has rows or secrets.
+ *  - With a token, only the probes answer without it.
+ *  - Without a token, other machines get only the probes and the metrics, unless `insecure` is set.
+ */
+import { createHash, timingSafeEqual } from 'node:crypto'
+import { once } from 'node:events'
+import { createServer, type IncomingMessage, type Server } from 'node:http'
+import type { AddressInfo } from 'node:net'
+import type { ShardStatus } from '../../api.ts'
+import { invalidRequest, MetastoreError } from '../../codec/errors.ts'
+import { engineOf, type Metastore } from '../api/metastore.ts'
+import { checkBoolean } from '../base/checks.ts'
+import { show } from '../base/show.ts'
+import { addressText, isLoopback } from '../net/options.ts'
+import type { Engine } from '../node/engine.ts'
+import type { Overview } from '../node/overview.ts'
+import { integer, optional, readFields, text, withDefault } from '../options/fields.ts'
+import { checkToken } from './admin-port.ts'
+import { statusPage } from './pages.ts'
+
+export interface StatusPageOptions {
+  /** Default 127.0.0.1. On an address that other machines reach, the page needs a token. */
+  host?: string
+  /** Default 4300; 0: any free port. */
+  port?: number
+  /**
+   * The password of the page and the metrics, at least 16 characters. It travels unencrypted, so do
+   * not use the admin token.
+   */
+  token?: string
+  /** Shows the page to other machines without a token. Default false. */
+  insecure?: boolean
+  /**
+   * Dollars per million requests to the bucket. `write`: puts and lists, default 5. `read`: gets
+   * and heads, default 0.4.
+   */
+  prices?: { write: number; read: number }
+}
+
+export interface StatusPage {
+  /** For example http://127.0.0.1:4300/. */
+  readonly url: string
+  readonly port: number
+  close(): Promise<void>
+}
+
+export interface CheckedStatusOptions extends Required<Omit<StatusPageOptions, 'token'>> {
+  token: string | undefined
+}
+
+interface Answer {
+  readonly code: number
+  readonly body: string
+  readonly headers: Readonly<Record<string, string>>
+}
+
+const PROBES: readonly string[] = ['/livez', '/healthz']
+const PATHS: readonly string[] = ['/', '/overview', '/status', '/metrics', ...PROBES]
+const HEADERS = {
+  'cache-control': 'no-store',
+  'x-content-type-options': 'nosniff',
+  'content-security-policy':
+    "default-src 'none'; script-src 'unsafe-inline'; style-src 'unsafe-inline'; " +
+    "connect-src 'self'; img-src data:",
+}
+const PAGE_IS_OFF =
+  'the status page is off, because other machines can reach it; set its option token'
+const CONNECTIONS_MAX = 1024
+const IDLE_MS = 10_000
+/** Browsers share an overview for this long, so more browsers do not mean more member requests. */
+const OVERVIEW_MS = 500
+
+/**
+ * Serves the read-only status page of the store's cluster, and /metrics, /healthz and /livez
+ * (docs/status-page.md). The port closes with the store, and keeps the process running until then.
+ * @throws INVALID_REQUEST naming an option; UNAVAILABLE when the address is in use; CLOSED
+ */
+export async function serveStatusPage(
+  store: Metastore,
+  options: StatusPageOptions = {},
+): Promise<StatusPage> {
+  const server = await StatusServer.listen(checkStatusOptions(options, 'options'))
+  try {
+    await server.attach(store)
+  } catch (error) {
+    await server.close()
+    throw error
+  }
+  return server
+}
+
+export function checkStatusOptions(options: unknown, name: string): CheckedStatusOptions {
+  return readFields(options, name, {
+    host: withDefault('127.0.0.1', text('a name or address')),
+    port: withDefault(4300, integer(0, 65_535)),
+    token: optional(checkToken),
+    insecure: withDefault(false, checkBoolean),
+    prices: withDefault({ write: 5, read: 0.4 }, (prices, field) =>
+      readFields(prices, field, { write: checkPrice, read: checkPrice }),
+    ),
+  })
+}
+
+function checkPrice(price: unknown, name: string): number {
+  if (typeof price === 'number' && Number.isFinite(price) && price >= 0) return price
+  throw invalidRequest(`${name} must be dollars per million requests, not ${show(price)}`)
+}
+
+export class StatusServer implements StatusPage {
+  readonly url: string
+  readonly port: number
+  readonly #server: Server
+  readonly #options: CheckedStatusOptions
+  /** Undefined while the store is being opened. */
+  #engine: Engine | undefined
+  #page: string | undefined
+  #overview: { askedAt: number; answer: Promise<Overview> } | undefined
+
+  private constructor(server: Server, options: CheckedStatusOptions) {
+    this.#server = server
+    this.#options = options
+    this.port = (server.address() as AddressInfo).port
+    this.url = `http://${addressText({ host: options.host, port: this.port })}/`
+    server.on('error', err => this.#engine?.options.logger.warn({ err }, 'the HTTP port failed'))
+    server.on('request', (request, response) => {
+      void this.#answer(request)
+        .catch((error: Error) => json(503, { state: 'failed', error: error.message }))
+        .then(({ code, headers, body }) => {
+          response.writeHead(code, { ...HEADERS, ...headers }).end(body)
+        })
+    })
+  }
+
+  /** Listens before the store is open, so that probes get answers during a long recovery. */
+  static async listen(options: CheckedStatusOptions): Promise<StatusServer> {
+    const server = createServer({ requestTimeout: IDLE_MS }).setTimeout(IDLE_MS)
+    server.maxConnections = CONNECTIONS_MAX
+    try {
+      await once(server.listen(options.port, options.host), 'listening')
+    } catch (cause) {
+      const message = `cannot listen at ${addressText(options)}: ${(cause as Error).message}`
+      throw new MetastoreError('UNAVAILABLE', message, { cause })
+    }
+    return new StatusServer(server, options)
+  }
+
+  /** Serves this store from now on, and closes with it. */
+  async attach(store: Metastore): Promise<void> {
+    const engine = engineOf(store)
+    const metrics = await engine.metrics()
+    engine.expectOpen()
+    if (this.#isPageOn) metrics.history()
+    else engine.options.logger.warn({ url: this.url }, PAGE_IS_OFF)
+    this.#engine = engine
+    void store.closed.then(() => this.close())
+  }
+
+  close(): Promise<void> {
+    return new Promise(resolve => {
+      this.#server.close(() => resolve())
+      this.#server.closeAllConnections()
+    })
+  }
+
+  get #isPageOn(): boolean {
+    const { token, insecure, host } = this.#options
+    return token !== undefined || insecure || isLoopback(host)
+  }
+
+  async #answer(request: IncomingMessage): Promise<Answer> {
+    const [path, query] = (request.url ?? '').split('?')
+    const refusal = this.#refusalOf(request, path)
+    if (refusal !== undefined) return refusal
+    if (path === '/livez') return json(200, { state: 'alive' })
+    if (path === '/') {
+      this.#page ??= statusPage()
+      return ok('text/html', this.#page)
+    }
+    const engine = this.#engine
+    if (engine === undefined) return json(503, { state: 'opening' })
+    const metrics = await engine.metrics()
+    if (path === '/healthz') return healthOf(engine.status().shards)
+    if (path === '/status') return json(200, engine.status())
+    if (path === '/metrics') return ok('text/plain; version=0.0.4', await metrics.text())
+    const after = Number(new URLSearchParams(query).get('after'))
+    const samples = metrics.history().samples.filter(({ time }) => time > after)
+    const overview = await this.#sharedOverview(engine)
+    return json(200, { ...overview, prices: this.#options.prices, samples })
+  }
+
+  #refusalOf({ method, headers }: IncomingMessage, path: string): Answer | undefined {
+    if (!PATHS.includes(path)) return json(404, { error: `the paths are ${PATHS.join(', ')}` })
+    if (method !== 'GET' && method !== 'HEAD') {
+      return json(405, { error: `method must be GET, not ${method}` }, { allow: 'GET, HEAD' })
+    }
+    if (PROBES.includes(path)) return undefined
+    const { token, insecure } = this.#options
+    if (token !== undefined) {
+      if (hasToken(headers.authorization, token)) return undefined
+      const error = 'log in with any user name, and the token as the password'
+      return json(401, { error }, { 'www-authenticate': 'Basic realm="Waymark"' })
+    }
+    if (path === '/metrics' || insecure) return undefined
+    if (!this.#isPageOn) return json(403, { error: PAGE_IS_OFF })
+    // A web site could point its own name at 127.0.0.1, and read the page (DNS rebinding).
+    const host = (headers.host ?? '').replace(/:\d+$/, '').replace(/^\[|\]$/g, '')
+    if (isLoopback(host)) return undefined
+    return json(403, { error: `without a token, open the page as ${this.url}` })
+  }
+
+  #sharedOverview(engine: Engine): Promise<Overview> {
+    const now = performance.now()
+    if (this.#overview === undefined || now - this.#overview.askedAt > OVERVIEW_MS) {
+      this.#overview = { askedAt: now, answer: engine.overview() }
+    }
+    return this.#overview.answer
+  }
+}
+
+/** Browsers send the token as the password of `Basic`, Prometheus sends it as `Bearer`. */
+function hasToken(authorization: string | undefined, token: string): boolean {
+  const [, scheme = '', credentials = ''] = /^(basic|bearer) (.*)$/i.exec(authorization ?? '') ?? []
+  const login = Buffer.from(credentials, 'base64').toString()
+  const given = scheme.toLowerCase() === 'basic' ? login.slice(login.indexOf(':') + 1) : credentials
+  // timingSafeEqual() needs equal lengths.
+  const hash = (text: string): Buffer => createHash('sha256').update(text).digest()
+  return timingSafeEqual(hash(given), hash(token))
+}
+
+/** A node is healthy when it knows a leader of each shard that it has a replica of. */
+function healthOf(shards: readonly ShardStatus[]): Answer {
+  const withoutLeader = shards
+    .filter(({ role, leader }) => role !== 'none' && leader === null)
+    .map(({ shard }) => shard)
+  if (withoutLeader.length === 0) return json(200, { state: 'ok', withoutLeader })
+  return json(503, { state: 'waiting for leaders', withoutLeader })
+}
+
+function ok(type: string, body: string): Answer {
+  return { code: 200, body, headers: { 'content-type': `${type}; charset=utf-8` } }
+}
+
+function json(code: number, value: unknown, headers: Answer['headers'] = {}): Answer {
+  const body = `${JSON.stringify(value)}\n`
+  return { code, body, headers: { 'content-type': 'application/json', ...headers } }
+}

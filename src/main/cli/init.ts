@@ -1,0 +1,230 @@
+/** `waymark init`: writes commented configs and secrets, for a new cluster or one more node. */
+import { randomBytes, randomUUID } from 'node:crypto'
+import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { dirname, join, resolve } from 'node:path'
+import { type Command, Option } from 'commander'
+import { parseDocument } from 'yaml'
+import { conflict, invalidRequest } from '../../codec/errors.ts'
+import { addressText, isLoopback, type Member } from '../net/options.ts'
+import { checkCluster } from '../options/cluster-options.ts'
+import { checkS3Options, storeLocation } from '../options/store-options.ts'
+import { command, parseNodeId, wholeNumber } from './arguments.ts'
+import { ConfigFile, DEFAULT_CONFIG } from './config.ts'
+import { type OutputFlags, print } from './output.ts'
+
+/** Distances from the members' port of a node to its other ports. */
+const ADMIN_PORT_STEP = 100
+const HTTP_PORT_STEP = 200
+const LOOPBACK = '127.0.0.1'
+
+interface InitFlags extends OutputFlags {
+  dir: string
+  nodes: number
+  hosts?: string
+  bucket?: string
+  endpoint?: string
+  port: number
+  join?: string
+  nodeId?: number
+}
+
+interface NewCluster {
+  clusterId: string
+  bucket: string
+  endpoint: string | undefined
+  members: Member[]
+}
+
+export function addInitCommand(program: Command): void {
+  const hosts = new Option('--hosts <a,b,c>', 'one node on each of these machines')
+  const member = new Option('--join <file>', "one more node for this config's cluster")
+  command(program, 'init', 'write commented configs and secrets', [
+    'waymark init             # one node',
+    'waymark init --nodes 3   # three nodes on this machine',
+    'waymark init --hosts 10.0.0.1,10.0.0.2,10.0.0.3 --bucket s3://my-bucket/waymark',
+    'waymark init --join node-1.yaml --node-id 4',
+  ])
+    .option('--dir <dir>', 'where to write the files', '.')
+    .option('--nodes <count>', 'nodes on this machine', wholeNumber(1, 15), 1)
+    .addOption(hosts.conflicts('nodes'))
+    .option('--bucket <url>', 'file:path or s3://bucket/prefix; default: a new directory')
+    .option('--endpoint <url>', 'the S3 server, if it is not AWS')
+    .option(
+      '--port <port>',
+      "members' port; admin is +100, HTTP +200",
+      wholeNumber(1, 65_000),
+      4100,
+    )
+    .addOption(member.conflicts(['dir', 'nodes', 'hosts', 'bucket', 'endpoint', 'port']))
+    .option('--node-id <id>', 'with --join: an id that the cluster has never had', parseNodeId)
+    .option('--json', 'print JSON, for scripts')
+    .action(init)
+}
+
+function init(flags: InitFlags): void {
+  if (flags.join === undefined && flags.nodeId === undefined) initCluster(flags)
+  else if (flags.join && flags.nodeId) initNode(new ConfigFile(flags.join), flags.nodeId, flags)
+  else throw invalidRequest('--join and --node-id belong together; use both')
+}
+
+function initCluster(flags: InitFlags): void {
+  const members = membersOf(flags)
+  const cluster = {
+    clusterId: randomUUID(),
+    bucket: bucketOf(flags),
+    endpoint: flags.endpoint,
+    members,
+  }
+  const isAlone = members.length === 1
+  const paths = members.map(({ nodeId }) =>
+    join(flags.dir, isAlone ? DEFAULT_CONFIG : `node-${nodeId}.yaml`),
+  )
+  const files = new Map(members.map((member, i) => [paths[i], configText(cluster, member)]))
+  for (const name of isAlone ? ['admin.token'] : ['admin.token', 'cluster.secret']) {
+    files.set(join(flags.dir, name), `${randomBytes(32).toString('base64')}\n`)
+  }
+  writeNew(files)
+  const page = `http://${LOOPBACK}:${members[0].port + HTTP_PORT_STEP}/`
+  const copy = flags.hosts ? 'Copy each config and the secrets to its machine. ' : ''
+  print(
+    flags,
+    { clusterId: cluster.clusterId, files: [...files.keys()] },
+    `Wrote ${[...files.keys()].join(', ')}.`,
+    [`${copy}To start an empty cluster:`, ...paths.map(one => `  waymark serve -c ${one}`)].join(
+      '\n',
+    ),
+    `Then run "waymark status -c ${paths[0]}", or open ${page}`,
+    flags.bucket
+      ? `To restore instead, run "waymark restore -c ${paths[0]}" before any start.`
+      : '',
+  )
+}
+
+/** Nodes that share a machine add their id to all ports. */
+function membersOf({ hosts: list, nodes, port }: InitFlags): Member[] {
+  const hosts =
+    list?.split(',').map(host => host.trim()) ?? Array.from({ length: nodes }, () => LOOPBACK)
+  const isShared = new Set(hosts).size < hosts.length
+  const members = hosts.map((host, i) => ({
+    nodeId: i + 1,
+    host,
+    port: isShared ? port + i + 1 : port,
+  }))
+  checkCluster({ nodeId: 1, listen: { host: LOOPBACK, port }, members })
+  return members
+}
+
+function bucketOf({ bucket, endpoint, hosts }: InitFlags): string {
+  if (bucket === undefined) {
+    if (hosts === undefined) return 'file:bucket'
+    throw invalidRequest('several machines need a bucket that all of them reach; add --bucket')
+  }
+  const location = storeLocation(bucket, checkS3Options({ endpoint }, 's3'))
+  // A relative path in the config would begin at --dir, not here.
+  return location.type === 'directory' ? `file:${resolve(location.root)}` : bucket
+}
+
+/** Copies a member's config with its comments, and changes what belongs to one node. */
+function initNode(config: ConfigFile, nodeId: number, flags: InitFlags): void {
+  const { options, admin, http } = config.all()
+  const { cluster, clusterId } = options
+  if (cluster === undefined) {
+    throw invalidRequest('a single node cannot grow; restore it into "waymark init --nodes 3"')
+  }
+  if (clusterId === undefined) {
+    throw invalidRequest(`${config.path} has no clusterId; add the one that "waymark status" shows`)
+  }
+  if ([cluster, ...cluster.members].some(member => member.nodeId === nodeId)) {
+    throw invalidRequest(`the cluster has had a node ${nodeId}; choose an unused --node-id`)
+  }
+  const isLocal = isLoopback(cluster.listen.host)
+  const portStep = isLocal ? nodeId - cluster.nodeId : 0
+  const port = cluster.listen.port + portStep
+  const document = parseDocument(readFileSync(config.path, 'utf8'))
+  document.setIn(['cluster', 'nodeId'], nodeId)
+  document.setIn(['cluster', 'listen', 'port'], port)
+  const dataDir = String(document.get('dataDir'))
+  document.set(
+    'dataDir',
+    isLocal ? `data-${nodeId}` : dataDir.replace(/data-\d+$/, `data-${nodeId}`),
+  )
+  if (admin) document.setIn(['admin', 'port'], admin.port + portStep)
+  if (http) document.setIn(['http', 'port'], http.port + portStep)
+  const path = join(dirname(config.path), `node-${nodeId}.yaml`)
+  writeNew(new Map([[path, document.toString()]]))
+  const address = addressText({ host: isLocal ? cluster.listen.host : '<its host>', port })
+  print(
+    flags,
+    { clusterId, files: [path] },
+    `Wrote ${path}. Start the node, and then add it:\n  waymark serve -c ${path}\n` +
+      `  waymark members add ${nodeId} ${address} -c ${config.path}`,
+    isLocal ? '' : 'Its machine needs the config and the secrets.',
+    'If it takes the place of a lost node, add --replace <id of that node>.',
+  )
+}
+
+/** Writes no file if one of them exists. Only the owner can read them. */
+function writeNew(files: ReadonlyMap<string, string>): void {
+  const taken = [...files.keys()].find(existsSync)
+  if (taken !== undefined) throw conflict(`${taken} exists; move it away first`)
+  for (const [path, text] of files) {
+    mkdirSync(dirname(path), { recursive: true })
+    writeFileSync(path, text, { flag: 'wx', mode: 0o600 })
+  }
+}
+
+function configText({ clusterId, bucket, endpoint, members }: NewCluster, own: Member): string {
+  const server = JSON.stringify(endpoint ?? 'http://minio:9000')
+  const s3 = `s3: { endpoint: ${server}, forcePathStyle: true }`
+  return `# A node of Waymark. docs/options.md in the package explains every option.
+# Paths are relative to this file's directory. "\${NAME}" is an environment variable.
+
+# The same on all nodes. A restored cluster needs a new one.
+clusterId: ${clusterId}
+
+# The log and the cache, up to 6 GiB by default. It must survive a restart.
+dataDir: ${isLoopback(own.host) ? '' : '/var/lib/waymark/'}data-${own.nodeId}
+
+# The bucket, the same for all nodes: file:path or s3://bucket/prefix.
+# The AWS SDK finds region and credentials as usual, for example in the environment.
+objectStore: ${JSON.stringify(bucket)}
+${endpoint === undefined ? '# ' : ''}${s3}
+${members.length === 1 ? '' : clusterText(members, own)}
+# The port for the command waymark. The token allows reading and changing everything.
+admin:
+  host: ${LOOPBACK}
+  port: ${own.port + ADMIN_PORT_STEP}
+  tokenFile: admin.token
+
+# The status page, /metrics and /healthz. Beyond loopback, add a tokenFile (not admin.token).
+http:
+  host: ${LOOPBACK}
+  port: ${own.port + HTTP_PORT_STEP}
+
+# These are the defaults. "waymark tune" finds the best values for your machine.
+# shards: 8                     # fixed when the cluster is created
+# ioThreads: { max: 2 }         # threads for flushes, compactions and the bucket
+# memtableBytesMax: 33554432    # per shard; up to five times as much under load
+# blockCacheBytesMax: 67108864  # blocks of tables in memory
+# cacheBytesMax: 4294967296     # tables on the local disk
+# tailIntervalMs: 5000          # how often new writes go to the bucket
+`
+}
+
+function clusterText(members: readonly Member[], own: Member): string {
+  const lines = members.map(({ nodeId, host, port }) => {
+    return `    - { nodeId: ${nodeId}, host: ${JSON.stringify(host)}, port: ${port} }`
+  })
+  const everywhere = own.host.includes(':') ? '::' : '0.0.0.0'
+  return `
+cluster:
+  # Never give this id to another node, or to this node after it has lost its dataDir.
+  nodeId: ${own.nodeId}
+  listen: { host: "${isLoopback(own.host) ? own.host : everywhere}", port: ${own.port} }
+  # The first members. Change them with "waymark members", not here.
+  members:
+${lines.join('\n')}
+  # Encrypts the connections between the nodes, and keeps strangers out.
+  secretFile: cluster.secret
+`
+}

@@ -1,0 +1,313 @@
+/** `waymark clusters`, `inspect`, `restore`, `dump` and `load`, which need no running node. */
+import { createReadStream, createWriteStream, statSync } from 'node:fs'
+import { rename } from 'node:fs/promises'
+import { addAbortSignal } from 'node:stream'
+import { pipeline } from 'node:stream/promises'
+import { type Command, Option } from 'commander'
+import type { RestorePoint, RestoreReport } from '../../api.ts'
+import type { ClusterFile } from '../../codec/bucket/cluster-file.ts'
+import { conflict, invalidRequest, outOfRange } from '../../codec/errors.ts'
+import { Metastore } from '../api/metastore.ts'
+import { checkUuid } from '../base/checks.ts'
+import { plural } from '../base/units.ts'
+import { DataDir } from '../bootstrap/data-dir.ts'
+import { clusterIdsIn, readCluster } from '../bootstrap/read-cluster.ts'
+import { checkCheckpointName } from '../bootstrap/restore-request.ts'
+import { dumpLines, stateInBucket, stateInDataDir } from '../offline/dump.ts'
+import { rowToJson } from '../offline/dump-format.ts'
+import {
+  type Description,
+  describeCluster,
+  describeDataDir,
+  describeFile,
+  listClusters,
+  rowsInFile,
+} from '../offline/inspect.ts'
+import { loadDump } from '../offline/load.ts'
+import { bucketFile, localFile, type StoredFile } from '../offline/rows.ts'
+import { checkOptions, type MetastoreOptions } from '../options/options.ts'
+import type { IoRunner } from '../threads/io-pool.ts'
+import { type ConfigFlags, configCommand, parseTime, wholeNumber } from './arguments.ts'
+import { ConfigFile } from './config.ts'
+import { type BucketFlags, bucketCommand, bucketOptions, withBucket } from './connect.ts'
+import { interruption } from './failures.ts'
+import {
+  type Advance,
+  print,
+  printLine,
+  printRows,
+  properties,
+  table,
+  withProgress,
+} from './output.ts'
+
+/** A dump is written in pieces of about this many characters. */
+const CHUNK_LENGTH = 65_536
+const NEW_CONFIG = 'write new configs with "waymark init", its --bucket, and --hosts or --nodes'
+
+interface StateFlags extends BucketFlags {
+  cluster?: string
+  checkpoint?: string
+  timestamp?: number
+}
+
+interface InspectFlags extends StateFlags {
+  rows?: true
+  limit?: number
+}
+
+export function addOfflineCommands(program: Command): void {
+  const cluster = [
+    '--cluster <id>',
+    "default: the config's, or the only one in the bucket",
+  ] as const
+  const checkpoint = new Option('--checkpoint <name>', 'this checkpoint, not the newest state')
+  const timestamp = new Option('--timestamp <time>', 'the state at this time')
+    .argParser(parseTime)
+    .conflicts('checkpoint')
+  const dataDir = new Option('--data-dir <dir>', 'also read the log of this stopped single node')
+
+  bucketCommand(program, 'clusters', 'list the clusters in a bucket', [
+    'waymark clusters --bucket s3://my-bucket/waymark',
+  ]).action(clusters)
+  bucketCommand(program, 'inspect', 'show a dataDir, manifest, table, tail or log segment', [
+    'waymark inspect                  # keys of the newest manifests and tails',
+    'waymark inspect shard/.../manifest/...',
+    'waymark inspect shard/.../table/....sst --rows --limit 20',
+    'waymark inspect /var/lib/waymark',
+    'waymark inspect /var/lib/waymark/log/00000000000000000001.log',
+  ])
+    .argument('[target]', 'a local path, or a key in the bucket; default: the cluster')
+    .option(...cluster)
+    .option('--rows', 'list the rows of a table, tail or log segment')
+    .option('--limit <lines>', 'list at most this many', wholeNumber(1))
+    .action(inspect)
+  configCommand(program, 'restore', 'make a new cluster from an old one in the bucket', [
+    'waymark init --dir new --hosts a,b,c --bucket s3://my-bucket/waymark   # first',
+    'waymark restore -c new/node-1.yaml',
+    'waymark restore -c new/node-1.yaml --checkpoint before-upgrade',
+  ])
+    .option('--from <clusterId>', 'the old cluster; default: the only one in the bucket')
+    .addOption(checkpoint)
+    .addOption(timestamp)
+    .option('--partial', 'leave out shards and objects that are damaged or missing')
+    .action(restore)
+  bucketCommand(program, 'dump', 'write all rows as ndjson', [
+    'waymark flush && waymark dump rows.ndjson',
+    'waymark dump --checkpoint before-upgrade | gzip > rows.ndjson.gz',
+  ])
+    .argument('[file]', 'a new file; default: stdout')
+    .option(...cluster)
+    .addOption(checkpoint)
+    .addOption(timestamp)
+    .addOption(dataDir.conflicts(['cluster', 'checkpoint', 'timestamp']))
+    .action(dump)
+  configCommand(program, 'load', 'make a new cluster from a dump', [
+    'waymark init --dir copy && waymark load rows.ndjson -c copy/waymark.yaml',
+    'gunzip < rows.ndjson.gz | waymark load - -c copy/waymark.yaml',
+  ])
+    .argument('<file>', 'a dump; "-" reads stdin')
+    .action(load)
+}
+
+/** The cluster with this id; without an id, the only one that is not `except`. */
+async function chooseCluster(
+  io: IoRunner,
+  id: string | undefined,
+  flag: string,
+  except?: string,
+): Promise<ClusterFile> {
+  if (id !== undefined) checkUuid(id, flag)
+  const ids = id ? [id] : (await clusterIdsIn(io)).filter(one => one !== except)
+  if (ids.length === 1) return await readCluster(io, ids[0], 'cluster')
+  if (ids.length === 0) throw invalidRequest('the bucket has no cluster; check its path and prefix')
+  throw invalidRequest(
+    `the bucket has ${ids.length} clusters; see "waymark clusters", and add ${flag}`,
+  )
+}
+
+function pointOf({ checkpoint, timestamp }: StateFlags): RestorePoint {
+  if (checkpoint !== undefined)
+    return { checkpoint: checkCheckpointName(checkpoint, '--checkpoint') }
+  return timestamp === undefined ? 'latest' : { timestamp }
+}
+
+// ---------------------------------------------------------------- reading
+
+async function clusters(flags: BucketFlags): Promise<void> {
+  const found = await withBucket(bucketOptions(flags), listClusters)
+  const rows = found.map(
+    ({ clusterId, createdAt, lastWriteAt, shards, tableBytes, checkpoints }) => {
+      return { clusterId, createdAt, lastWriteAt, shards, tablesBytes: tableBytes, checkpoints }
+    },
+  )
+  const notes = found.flatMap(({ clusterId, restoredFrom, damage }) => [
+    ...(restoredFrom ? [`${clusterId} was made from ${restoredFrom}.`] : []),
+    ...(damage ? [`${clusterId} is damaged: ${damage}.`] : []),
+  ])
+  print(flags, found, table(rows) || 'The bucket has no cluster.', notes.join('\n'))
+}
+
+async function inspect(target: string | undefined, flags: InspectFlags): Promise<void> {
+  const local = target === undefined ? undefined : statSync(target, { throwIfNoEntry: false })
+  if (flags.rows && (target === undefined || local?.isDirectory())) {
+    throw invalidRequest(
+      '--rows needs a table, tail or log segment; for all rows use "waymark dump"',
+    )
+  }
+  if (target === undefined) {
+    const options = bucketOptions(flags)
+    return await withBucket(options, async io => {
+      const cluster = await chooseCluster(io, flags.cluster ?? options.clusterId, '--cluster')
+      await printDescription(await describeCluster(io, cluster), flags)
+    })
+  }
+  if (local?.isDirectory()) return await printDescription(await describeDataDir(target), flags)
+  if (local !== undefined) return await inspectFile(await localFile(target), flags)
+  const missing = outOfRange(`${target} is no file and no key in the bucket; check its name`)
+  if (!/^(shard|cluster)\//.test(target)) throw missing
+  await withBucket(bucketOptions(flags), async io => {
+    const [sizeBytes] = await io.run({ type: 'sizes', keys: [target] })
+    if (sizeBytes === null) throw missing
+    await inspectFile(bucketFile(io, target, sizeBytes), flags)
+  })
+}
+
+async function inspectFile(file: StoredFile, flags: InspectFlags): Promise<void> {
+  if (flags.rows) await printRows(flags, jsonRows(file), 'No rows.')
+  else await printDescription(await describeFile(file), flags)
+}
+
+async function* jsonRows(file: StoredFile): AsyncGenerator<object> {
+  for await (const row of await rowsInFile(file))
+    yield { sequence: row.sequence, ...rowToJson(row) }
+}
+
+async function printDescription(
+  { summary, parts }: Description,
+  flags: InspectFlags,
+): Promise<void> {
+  print(flags, { ...summary, parts: parts.slice(0, flags.limit) }, properties(summary))
+  if (flags.json || parts.length === 0) return
+  await printLine('')
+  await printRows(flags, parts, '')
+}
+
+async function dump(
+  target: string | undefined,
+  flags: StateFlags & { dataDir?: string },
+): Promise<void> {
+  const file = target === '-' ? undefined : target
+  if (file !== undefined && statSync(file, { throwIfNoEntry: false })) {
+    throw conflict(`${file} exists; choose another name, or remove it first`)
+  }
+  const options = bucketOptions(flags)
+  await withBucket(options, async io => {
+    const id = flags.cluster ?? options.clusterId
+    const state = flags.dataDir
+      ? await stateInDataDir(io, flags.dataDir)
+      : await stateInBucket(io, await chooseCluster(io, id, '--cluster'), pointOf(flags))
+    const write = (advance: Advance): Promise<number> =>
+      writeLines(dumpLines(io, state, advance), file)
+    // A bar would mix with rows that go to the terminal.
+    const hasBar = file !== undefined || !process.stdout.isTTY
+    const lines = await (hasBar
+      ? withProgress('Dumping', state.shards.length, write)
+      : write(() => {}))
+    // The header and the end are no rows.
+    const rows = lines - 2
+    if (file !== undefined) print(flags, { file, rows }, `Wrote ${plural(rows, 'row')} to ${file}.`)
+  })
+}
+
+/** @returns how many lines there were */
+async function writeLines(lines: AsyncIterable<object>, file: string | undefined): Promise<number> {
+  let count = 0
+  async function* chunks(): AsyncGenerator<string> {
+    let chunk = ''
+    for await (const line of lines) {
+      count++
+      chunk += `${JSON.stringify(line)}\n`
+      if (chunk.length < CHUNK_LENGTH) continue
+      yield chunk
+      chunk = ''
+    }
+    yield chunk
+  }
+  if (file === undefined) await pipeline(chunks, process.stdout, { end: false })
+  else {
+    await pipeline(chunks, createWriteStream(`${file}.partial`, { mode: 0o600, flush: true }))
+    await rename(`${file}.partial`, file)
+  }
+  return count
+}
+
+// ---------------------------------------------------------------- making a new cluster
+
+async function restore(flags: StateFlags & { from?: string; partial?: true }): Promise<void> {
+  const config = new ConfigFile(flags.config)
+  const options = await newClusterOptions(config)
+  const { clusterId } = await withBucket(options, async io => {
+    // A restore that broke off may have left the new cluster in the bucket, and goes on with it.
+    const isTaken = (await clusterIdsIn(io)).some(id => id === options.clusterId)
+    if (isTaken && !(await DataDir.isBeingCreated(options.dataDir))) {
+      throw invalidRequest(`${config.path} has the clusterId of an old cluster; ${NEW_CONFIG}`)
+    }
+    return await chooseCluster(io, flags.from, '--from', options.clusterId)
+  })
+  const from = { clusterId, at: pointOf(flags), partial: flags.partial === true }
+  const report = await withProgress('Restoring', undefined, async () => {
+    const store = await Metastore.restore({ ...options, from })
+    await store.close()
+    return store.restoreReport as RestoreReport
+  })
+  const rows = report.shards.map(({ shard, sequence, time, tableBytes, skipped, notUsed }) => {
+    const lost = notUsed.filter(({ why }) => why === 'gap' || why === 'damaged')
+    const leftOut = skipped ?? lost.map(({ count, kind, why }) => `${plural(count, kind)} (${why})`)
+    return { shard, writes: sequence, savedAt: time, tablesBytes: tableBytes, leftOut }
+  })
+  const done = `Restored cluster ${clusterId} as cluster ${report.clusterId}.`
+  print(flags, report, table(rows), `${done}\n${howToStart(config, report.clusterId)}`)
+}
+
+async function load(file: string, flags: ConfigFlags): Promise<void> {
+  const config = new ConfigFile(flags.config)
+  const options = await newClusterOptions(config)
+  const sizeBytes = file === '-' ? undefined : statSync(file).size
+  const report = await withProgress('Loading', sizeBytes, advance =>
+    withBucket(options, io => loadDump(io, checkOptions(options), readLines(file, advance))),
+  )
+  const done = `Loaded ${plural(report.rows, 'row')} into the new cluster ${report.clusterId}.`
+  print(flags, report, `${done}\n${howToStart(config, report.clusterId)}`)
+}
+
+/** Not node:readline, which in newer versions also ends a line at U+2028 inside a JSON string. */
+async function* readLines(file: string, advance: Advance): AsyncGenerator<string> {
+  const input = addAbortSignal(
+    interruption(),
+    file === '-' ? process.stdin : createReadStream(file),
+  )
+  let rest = ''
+  for await (const chunk of input.setEncoding('utf8')) {
+    advance(Buffer.byteLength(chunk))
+    const lines = (rest + chunk).split('\n')
+    rest = lines.pop() ?? ''
+    yield* lines
+  }
+  if (rest !== '') yield rest
+  advance(0, 'writing tables')
+}
+
+async function newClusterOptions(config: ConfigFile): Promise<MetastoreOptions> {
+  const options = config.options()
+  if (!(await DataDir.isCreated(options.dataDir))) return options
+  throw conflict(`dataDir ${options.dataDir} already has a cluster; ${NEW_CONFIG}`)
+}
+
+function howToStart({ path, fields }: ConfigFile, clusterId: string): string {
+  const start = `Start it with: waymark serve -c ${path}`
+  if (fields.cluster === undefined) return start
+  const id =
+    fields.clusterId === undefined ? `, with "clusterId: ${clusterId}" in their configs` : ''
+  return `${start}\nThen start the other nodes${id}. They join by themselves.`
+}

@@ -1,0 +1,119 @@
+/** Rates and latencies of this node in each of the last seconds, for the status page's charts. */
+import { createHistogram, monitorEventLoopDelay, type RecordableHistogram } from 'node:perf_hooks'
+import type { MeasuredNode } from './scraped-values.ts'
+
+const SAMPLE_MS = 1000
+/** Five minutes. */
+const SAMPLES_MAX = 300
+const DELAY_INTERVAL_MS = 20
+const READ_CALLS = /^(find|get|list|records\.(get|has|page))/
+
+/** One second. Counts are per second; a latency is null when nothing was timed. */
+export interface HistorySample {
+  /** Milliseconds since the epoch. */
+  time: number
+  /** Committed in the shards that have a replica on this node. */
+  writes: number
+  reads: number
+  bucketRequests: number
+  writeP50Ms: number | null
+  writeP99Ms: number | null
+  readP50Ms: number | null
+  readP99Ms: number | null
+  loopDelayP50Ms: number
+  loopDelayMaxMs: number
+  ioThreads: number
+  ioThreadsBusy: number
+  memtableBytes: number
+  logBytes: number
+}
+
+type Totals = Pick<HistorySample, 'writes' | 'reads' | 'bucketRequests'> & { atMs: number }
+
+export class History {
+  /** Oldest first. */
+  readonly samples: HistorySample[] = []
+  readonly #node: MeasuredNode
+  readonly #writeTimes = createHistogram({ figures: 2 })
+  readonly #readTimes = createHistogram({ figures: 2 })
+  /** Not shared with Metrics: a scrape reports the delay since the scrape before. */
+  readonly #loopDelay = monitorEventLoopDelay({ resolution: DELAY_INTERVAL_MS })
+  readonly #busyThreads: () => number
+  readonly #timer: NodeJS.Timeout
+  /** The greatest so far, by shard: a sequence goes back while its worker replays the log. */
+  #sequences: number[] = []
+  #bucketRequests = 0
+  #before: Totals
+
+  constructor(node: MeasuredNode) {
+    this.#node = node
+    this.#busyThreads = node.io.busyMeter()
+    this.#before = this.#totals()
+    this.#loopDelay.enable()
+    this.#timer = setInterval(() => this.#sample(), SAMPLE_MS).unref()
+  }
+
+  onWrite(seconds: number): void {
+    record(this.#writeTimes, seconds)
+  }
+
+  onCall(call: string, seconds: number): void {
+    if (READ_CALLS.test(call)) record(this.#readTimes, seconds)
+  }
+
+  onBucketRequest(): void {
+    this.#bucketRequests++
+  }
+
+  close(): void {
+    clearInterval(this.#timer)
+    this.#loopDelay.disable()
+  }
+
+  #totals(): Totals {
+    const { shards, readCounts } = this.#node.threads
+    this.#sequences = shards.map((one, i) => Math.max(one.visibleSequence, this.#sequences[i] ?? 0))
+    return {
+      atMs: performance.now(),
+      writes: this.#sequences.reduce((sum, sequence) => sum + sequence),
+      reads: readCounts.memory + readCounts.files + readCounts.worker,
+      bucketRequests: this.#bucketRequests,
+    }
+  }
+
+  #sample(): void {
+    const { threads, io, disk } = this.#node
+    const [before, now] = [this.#before, this.#totals()]
+    this.#before = now
+    const rate = (name: keyof Totals): number =>
+      ((now[name] - before[name]) * 1000) / (now.atMs - before.atMs)
+    const delayMs = (percentile: number): number =>
+      Math.max(0, this.#loopDelay.percentile(percentile) / 1e6 - DELAY_INTERVAL_MS)
+    this.samples.push({
+      time: Date.now(),
+      writes: rate('writes'),
+      reads: rate('reads'),
+      bucketRequests: rate('bucketRequests'),
+      writeP50Ms: percentileMs(this.#writeTimes, 50),
+      writeP99Ms: percentileMs(this.#writeTimes, 99),
+      readP50Ms: percentileMs(this.#readTimes, 50),
+      readP99Ms: percentileMs(this.#readTimes, 99),
+      loopDelayP50Ms: delayMs(50),
+      loopDelayMaxMs: delayMs(100),
+      ioThreads: io.threadCount,
+      ioThreadsBusy: this.#busyThreads(),
+      memtableBytes: threads.shards.reduce((sum, shard) => sum + shard.memtables.usedBytes, 0),
+      logBytes: disk.sizeBytes,
+    })
+    if (this.samples.length > SAMPLES_MAX) this.samples.shift()
+    for (const histogram of [this.#writeTimes, this.#readTimes, this.#loopDelay]) histogram.reset()
+  }
+}
+
+function record(histogram: RecordableHistogram, seconds: number): void {
+  histogram.record(Math.max(1, Math.round(seconds * 1e9)))
+}
+
+function percentileMs(histogram: RecordableHistogram, percentile: number): number | null {
+  return histogram.count === 0 ? null : histogram.percentile(percentile) / 1e6
+}

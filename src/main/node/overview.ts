@@ -1,0 +1,189 @@
+/**
+ * The whole cluster at a glance, for `waymark status` and the status page. Each member reports on
+ * itself. overviewOf() joins the reports, and takes each shard from the report of its leader.
+ */
+import type { LevelStatus, MemberStatus, MetastoreStatus, StorageStatus } from '../../api.ts'
+import type { RaftStatus } from '../raft/raft-group.ts'
+
+/** Writes that wait longer than this for the bucket are a problem. */
+const TAIL_LAG_MS_MAX = 60_000
+/** A follower that lacks more entries is catching up. Under load a few are normal. */
+const LAG_ENTRIES_MAX = 1000
+/** A problem names at most this many shards. */
+const NAMED_SHARDS_MAX = 8
+
+export interface ReplicaOverview {
+  nodeId: number
+  /** False: a new replica that is still catching up. */
+  isVoter: boolean
+  /** Committed log entries that the replica lacks. null: no leader knows. */
+  lagEntries: number | null
+}
+
+/** A node's requests to the bucket in the `seconds` since it began to measure. */
+export interface BucketUse {
+  seconds: number
+  /** By method of the object store, for example `put`. */
+  requests: Record<string, number>
+}
+
+export interface NodeResources {
+  logBytes: number
+  isLogFull: boolean
+  cacheBytesMax: number
+  ioThreadsMax: number
+  /** null: the node serves neither metrics nor a status page, so it counts no requests. */
+  bucket: BucketUse | null
+}
+
+/** A member's answer to the request `report`. */
+export interface NodeReport {
+  status: MetastoreStatus
+  /** By shard. */
+  replicas: ReplicaOverview[][]
+  resources: NodeResources
+}
+
+export interface MemberOverview extends Omit<MemberStatus, 'isConnected'> {
+  /** Whether the member has answered. */
+  isUp: boolean
+  shardsLed: number
+  /** null unless it is up. */
+  usage: (NodeResources & StorageStatus & { memtableBytes: number }) | null
+}
+
+export interface ShardOverview {
+  shard: number
+  /** null: none of the members that have answered leads the shard. */
+  leader: number | null
+  term: number
+  replicas: ReplicaOverview[]
+  committedSequence: number
+  /** null without a leader. */
+  recoveryPointMs: number | null
+  memtableBytes: number
+  frozenMemtables: number
+  isSlowed: boolean
+  logBytes: number
+  levels: LevelStatus[]
+}
+
+export interface Overview {
+  clusterId: string
+  /** The node that has made this overview. */
+  nodeId: number
+  /** degraded: all shards take writes, but there are problems. unavailable: a shard takes none. */
+  health: 'healthy' | 'degraded' | 'unavailable'
+  /** One sentence each, which says what to do. */
+  problems: string[]
+  /** The greatest of the shards. null while a shard has no leader. */
+  recoveryPointMs: number | null
+  members: MemberOverview[]
+  shards: ShardOverview[]
+}
+
+export function replicasOf({ configuration, progress, commit }: RaftStatus): ReplicaOverview[] {
+  const { voters, votersOutgoing, learners } = configuration
+  const nodeIds = [...new Set([...voters, ...votersOutgoing, ...learners])].sort((a, b) => a - b)
+  return nodeIds.map(nodeId => {
+    // The match index is 0 until the replica has answered this leader.
+    const match = progress.get(nodeId)?.match ?? 0
+    const lagEntries = match === 0 ? null : Math.max(0, commit - match)
+    return { nodeId, isVoter: !learners.includes(nodeId), lagEntries }
+  })
+}
+
+/** @param reports this node's own, then those of the members that have answered */
+export function overviewOf(
+  known: readonly MemberStatus[],
+  reports: readonly NodeReport[],
+  replicationFactor: number,
+): Overview {
+  const { clusterId, nodeId, shards: ownShards } = reports[0].status
+  const shards = ownShards.map(({ shard }) => shardOverview(shard, reports))
+  const members = known.map(({ nodeId, host, port }): MemberOverview => {
+    const report = reports.find(({ status }) => status.nodeId === nodeId)
+    const shardsLed = shards.filter(({ leader }) => leader === nodeId).length
+    const isUp = report !== undefined
+    return { nodeId, host, port, isUp, shardsLed, usage: isUp ? usageOf(report) : null }
+  })
+  const voters = Math.min(replicationFactor, members.length)
+  const problems = [...shardProblems(shards, voters), ...memberProblems(members, shards, reports)]
+  const isLed = shards.every(({ leader }) => leader !== null)
+  const health = !isLed ? 'unavailable' : problems.length > 0 ? 'degraded' : 'healthy'
+  const recoveryPointMs = isLed ? Math.max(...shards.map(one => one.recoveryPointMs ?? 0)) : null
+  return { clusterId, nodeId, health, problems, recoveryPointMs, members, shards }
+}
+
+function shardOverview(shard: number, reports: readonly NodeReport[]): ShardOverview {
+  const views = reports.map(({ status, replicas }) => {
+    const view = status.shards[shard]
+    return { ...view, isLeader: view.leader === status.nodeId, replicas: replicas[shard] }
+  })
+  // The term comes first: a deposed leader may not know yet that it was deposed.
+  const [newest] = views.sort((a, b) => b.term - a.term || Number(b.isLeader) - Number(a.isLeader))
+  return {
+    shard,
+    leader: newest.isLeader ? newest.leader : null,
+    term: newest.term,
+    replicas: newest.replicas,
+    committedSequence: newest.committedSequence,
+    recoveryPointMs: newest.isLeader ? newest.recoveryPointMs : null,
+    memtableBytes: newest.memtableBytes,
+    frozenMemtables: newest.frozenMemtables,
+    isSlowed: newest.isSlowed,
+    logBytes: newest.logBytes,
+    levels: newest.levels,
+  }
+}
+
+function usageOf({ status, resources }: NodeReport): MemberOverview['usage'] {
+  const memtableBytes = status.shards.reduce((sum, shard) => sum + shard.memtableBytes, 0)
+  return { ...resources, ...status.storage, memtableBytes }
+}
+
+/** @param voters how many each shard should have */
+function* shardProblems(shards: readonly ShardOverview[], voters: number): Generator<string> {
+  const leaderless = shards.filter(({ leader }) => leader === null)
+  if (leaderless.length > 0) {
+    yield `No leader for ${named(leaderless)}: if this lasts, start a majority of the nodes.`
+  }
+  const thin = shards.filter(({ replicas }) => replicas.filter(one => one.isVoter).length < voters)
+  if (thin.length > 0) {
+    yield `Fewer than ${voters} replicas of ${named(thin)}: start all nodes, and let them join.`
+  }
+  const slowed = shards.filter(({ isSlowed }) => isSlowed)
+  if (slowed.length > 0) {
+    yield `Writes to ${named(slowed)} wait for flushes: check the bucket, or add I/O threads.`
+  }
+}
+
+function* memberProblems(
+  members: readonly MemberOverview[],
+  shards: readonly ShardOverview[],
+  reports: readonly NodeReport[],
+): Generator<string> {
+  const behind = shards
+    .flatMap(({ leader, replicas }) => (leader === null ? [] : replicas))
+    .filter(({ lagEntries }) => lagEntries === null || lagEntries > LAG_ENTRIES_MAX)
+  for (const { nodeId, usage } of members) {
+    if (usage === null) yield `Node ${nodeId} does not answer: start it, or replace it.`
+    else if (usage.isLogFull) yield `The disk of node ${nodeId} is full: make room in its dataDir.`
+    else if (behind.some(replica => replica.nodeId === nodeId)) {
+      yield `Node ${nodeId} is catching up: wait before you stop another node.`
+    }
+  }
+  for (const { nodeId, tail } of reports.map(({ status }) => status)) {
+    if (tail !== null && tail.lagMs > TAIL_LAG_MS_MAX) {
+      yield `Writes of node ${nodeId} do not reach the bucket: read its log for the reason.`
+    }
+    if (!members.some(member => member.nodeId === nodeId)) {
+      yield `Node ${nodeId} is not a member: add it with "waymark members add", or stop it.`
+    }
+  }
+}
+
+function named(shards: readonly ShardOverview[]): string {
+  if (shards.length > NAMED_SHARDS_MAX) return `${shards.length} shards`
+  return `${shards.length === 1 ? 'shard' : 'shards'} ${shards.map(one => one.shard).join(', ')}`
+}

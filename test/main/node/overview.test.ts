@@ -1,0 +1,56 @@
+/** Goal: the overview judges a cluster rightly. Method: made-up reports about one shard. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { type NodeReport, overviewOf, replicasOf } from '../../../src/main/node/overview.ts'
+import { EMPTY_CONF_STATE } from '../../../src/main/raft/configuration.ts'
+
+const MEMBERS = [1, 2, 3].map(nodeId => ({ nodeId, host: 'h', port: nodeId, isConnected: true }))
+
+function report(nodeId: number, leader: number | null = 1, term = 1): NodeReport {
+  const shards = [{ shard: 0, leader, term, recoveryPointMs: 100 * nodeId }]
+  const replicas = [MEMBERS.map(({ nodeId }) => ({ nodeId, isVoter: true }))]
+  return { status: { nodeId, shards, tail: { lagMs: 0 } }, replicas, resources: {} } as NodeReport
+}
+
+test('a shard comes from the leader of the newest term, if that leader answers', () => {
+  const judge = (...reports: NodeReport[]): unknown[] => {
+    const { health, shards, recoveryPointMs } = overviewOf(MEMBERS, reports, 3)
+    return [health, shards[0].leader, recoveryPointMs]
+  }
+  assert.deepEqual(judge(report(1), report(2, 3, 2), report(3, 3, 2)), ['healthy', 3, 300])
+  assert.deepEqual(judge(report(2), report(1)), ['degraded', 1, 100])
+  assert.deepEqual(judge(report(2), report(3)), ['unavailable', null, null])
+})
+
+test('each problem is named', () => {
+  const faults: [(leader: NodeReport) => unknown, RegExp][] = [
+    [({ replicas }) => replicas[0].pop(), /^Fewer than 3 replicas of shard 0/],
+    [
+      ({ replicas }) => Object.assign(replicas[0][1], { lagEntries: 5000 }),
+      /^Node 2 is catching up/,
+    ],
+    [({ resources }) => Object.assign(resources, { isLogFull: true }), /^The disk of node 1/],
+    [
+      ({ status }) => Object.assign(status.shards[0], { isSlowed: true }),
+      /^Writes to shard 0 wait/,
+    ],
+    [({ status }) => Object.assign(status, { tail: { lagMs: 61_000 } }), /do not reach the bucket/],
+  ]
+  for (const [spoil, problem] of faults) {
+    const reports = [report(1), report(2), report(3)]
+    spoil(reports[0])
+    const { health, problems } = overviewOf(MEMBERS, reports, 3)
+    assert.deepEqual([health, problems.length], ['degraded', 1])
+    assert.match(problems[0], problem)
+  }
+})
+
+test('lag is the committed entries that a replica lacks', () => {
+  const configuration = { ...EMPTY_CONF_STATE, voters: [1, 2], learners: [3] }
+  const progress = new Map([12, 7, 0].map((match, i) => [i + 1, { match }]))
+  assert.deepEqual(replicasOf({ configuration, progress, commit: 10 } as never), [
+    { nodeId: 1, isVoter: true, lagEntries: 0 },
+    { nodeId: 2, isVoter: true, lagEntries: 3 },
+    { nodeId: 3, isVoter: false, lagEntries: null },
+  ])
+})

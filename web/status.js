@@ -1,0 +1,220 @@
+/**
+ * The status page: fetches /overview every second, and shows it. The answer is an Overview
+ * (src/main/node/overview.ts) with prices and new samples. charts.js stands before this script.
+ */
+const REFRESH_MS = 1000
+const TIMEOUT_MS = 4000
+const SAMPLES_MAX = 300
+const MONTH_SECONDS = 30 * 86_400
+/** A level with more tables is drawn with this many boxes. */
+const BOXES_MAX = 12
+const TONES = { healthy: 'good', degraded: 'warn', unavailable: 'bad', 'no answer': 'bad' }
+/** Which price a request has. abortUploads is a list; deletes are free. */
+const PRICE_OF = { put: 'write', list: 'write', abortUploads: 'write', get: 'read', head: 'read' }
+
+/** Title, unit, and for each line the field of a sample. */
+const CHARTS = [
+  ['Writes per second', 'count', { committed: 'writes' }],
+  ['Write latency', 'ms', { p50: 'writeP50Ms', p99: 'writeP99Ms' }],
+  ['Reads per second', 'count', { answered: 'reads' }],
+  ['Read latency', 'ms', { p50: 'readP50Ms', p99: 'readP99Ms' }],
+  ['Event-loop delay', 'ms', { p50: 'loopDelayP50Ms', max: 'loopDelayMaxMs' }],
+  ['Memtables and log', 'bytes', { memtables: 'memtableBytes', log: 'logBytes' }],
+  ['I/O threads', 'count', { busy: 'ioThreadsBusy', started: 'ioThreads' }],
+  ['Bucket requests per second', 'count', { all: 'bucketRequests' }],
+]
+
+const { bytes, count } = FORMAT
+const byId = id => document.getElementById(id)
+const sum = (items, read) => items.reduce((total, item) => total + read(item), 0)
+const badge = (tone, text) => element('span', `badge ${tone}`, text)
+const dollars = value => `$${value.toFixed(2)}`
+const age = ms => (ms === null ? 'unknown' : `${(ms / 1000).toFixed(1)} s`)
+const tableBytes = ({ levels }) => sum(levels, level => level.sizeBytes)
+
+/** `columns` has, by heading, the function that makes the cell of a row. */
+function showTable(id, rows, columns) {
+  const headings = Object.keys(columns).map(heading => element('th', '', heading))
+  const lines = rows.map(row => {
+    const cells = Object.entries(columns).map(([heading, cellOf]) => {
+      const cell = element('td', '', ...[cellOf(row) ?? '–'].flat())
+      cell.dataset.label = heading
+      return cell
+    })
+    return element('tr', '', ...cells)
+  })
+  const head = element('thead', '', element('tr', '', ...headings))
+  byId(id).replaceChildren(element('table', '', head, element('tbody', '', ...lines)))
+}
+
+function showHealth(health, problems) {
+  document.title = `Waymark: ${health}`
+  byId('health').className = `badge ${TONES[health]}`
+  if (byId('health').textContent !== health) byId('health').textContent = health
+  byId('problems').replaceChildren(...problems.map(text => element('p', 'card', text)))
+  document.querySelector('main').classList.toggle('stale', health === 'no answer')
+}
+
+function showTiles({ members, shards, recoveryPointMs }, requests) {
+  const share = (all, isGood) => `${all.filter(isGood).length} of ${all.length}`
+  const memtableBytes = sum(shards, shard => shard.memtableBytes)
+  const tiles = [
+    ['Nodes', share(members, member => member.isUp), 'are up'],
+    ['Shards', share(shards, shard => shard.leader !== null), 'have a leader'],
+    ['Recovery point', age(recoveryPointMs), 'of writes are not in the bucket yet'],
+    ['Tables', bytes(sum(shards, tableBytes)), 'in the bucket'],
+    ['Memtables', bytes(memtableBytes), 'not flushed yet'],
+    ['Bucket requests', dollars(sum(requests, row => row.monthly)), 'per month at this rate'],
+  ]
+  const cards = tiles.map(([label, value, note]) => {
+    const parts = [element('h3', '', label), element('strong', '', value), element('p', '', note)]
+    return element('div', 'card', ...parts)
+  })
+  byId('tiles').replaceChildren(...cards)
+}
+
+function showMembers({ members }) {
+  const hitRate = ({ blockHits: hits, blockMisses: misses }) =>
+    hits + misses === 0 ? null : `${((100 * hits) / (hits + misses)).toFixed(1)} %`
+  showTable('members', members, {
+    Node: ({ nodeId, usage }) => [`${nodeId} `, usage ? badge('good', 'up') : badge('bad', 'down')],
+    Address: ({ host, port }) => (port === 0 ? null : `${host}:${port}`),
+    'Shards led': ({ shardsLed }) => shardsLed,
+    Memtables: ({ usage }) => usage && bytes(usage.memtableBytes),
+    'Log on disk': ({ usage }) => usage && bytes(usage.logBytes),
+    'Disk cache': ({ usage }) =>
+      usage && `${bytes(usage.cacheBytes)} of ${bytes(usage.cacheBytesMax)}`,
+    'Block cache hits': ({ usage }) => usage && hitRate(usage),
+    'Flushes, compactions': ({ usage }) =>
+      usage && `${usage.flushesUnderWay}, ${usage.compactionsUnderWay}`,
+    'I/O threads': ({ usage }) => usage && `up to ${usage.ioThreadsMax}`,
+  })
+}
+
+function showShards({ shards, members }) {
+  const followerBadge = ({ nodeId, isVoter, lagEntries }) => {
+    const isUp = members.some(member => member.nodeId === nodeId && member.isUp)
+    if (!isUp) return badge('bad', `${nodeId}: down`)
+    if (!isVoter) return badge('warn', `${nodeId}: joining`)
+    if (lagEntries === null) return badge('warn', `${nodeId}: waiting`)
+    return badge('muted', `${nodeId}: ${lagEntries ? `${count(lagEntries)} behind` : 'in sync'}`)
+  }
+  const largest = Math.max(1, ...shards.map(tableBytes))
+  showTable('shards', shards, {
+    Shard: ({ shard, isSlowed }) => [`${shard} `, isSlowed ? badge('warn', 'slowed') : ''],
+    Leader: ({ leader }) => (leader === null ? badge('bad', 'none') : `node ${leader}`),
+    'Followers, lag in entries': ({ replicas, leader }) => {
+      const followers = replicas.filter(({ nodeId }) => nodeId !== leader)
+      return followers.length === 0 ? null : followers.map(followerBadge)
+    },
+    Writes: ({ committedSequence }) => count(committedSequence),
+    Memtables: ({ memtableBytes, frozenMemtables: frozen }) =>
+      `${bytes(memtableBytes)}${frozen > 0 ? `, ${frozen} frozen` : ''}`,
+    Log: ({ logBytes }) => bytes(logBytes),
+    'Recovery point': ({ recoveryPointMs }) => age(recoveryPointMs),
+    Tables: shard => bytes(tableBytes(shard)),
+    Levels: ({ levels }) => element('div', 'levels', ...levels.flatMap(one => boxes(one, largest))),
+  })
+  const used = [...new Set(shards.flatMap(({ levels }) => levels.map(({ level }) => level)))].sort()
+  const legend = used.map(level => element('span', '', swatch(level), `level ${level}`))
+  const note = used.length === 0 ? 'No tables yet.' : 'Boxes are tables; width is size.'
+  byId('levels').replaceChildren(...legend, note)
+}
+
+/** The tables of a level. The tables of the `largest` shard fill the whole width. */
+function boxes({ level, tables, sizeBytes }, largest) {
+  const length = Math.min(tables, BOXES_MAX)
+  return Array.from({ length }, () => {
+    const box = swatch(level)
+    box.style.width = `${(100 * sizeBytes) / largest / length}%`
+    box.title = `level ${level}: ${tables} tables, ${bytes(sizeBytes)}`
+    return box
+  })
+}
+
+/** For each kind of request, the sums over all nodes that count their requests. */
+function bucketRequests({ members, prices }) {
+  const uses = members.flatMap(({ usage }) => usage?.bucket ?? [])
+  const names = new Set(['put', 'get', ...uses.flatMap(use => Object.keys(use.requests))])
+  return [...names].map(name => {
+    const total = sum(uses, ({ requests }) => requests[name] ?? 0)
+    const rate = sum(uses, ({ requests, seconds }) => (requests[name] ?? 0) / seconds)
+    const price = prices[PRICE_OF[name]] ?? 0
+    return { name, total, rate, price, monthly: (rate * MONTH_SECONDS * price) / 1e6 }
+  })
+}
+
+function showBucket({ members }, requests) {
+  showTable('bucket', requests, {
+    Request: ({ name }) => name,
+    'So far': ({ total }) => count(total),
+    'Per hour': ({ rate }) => count(rate * 3600),
+    'Per month': ({ rate }) => count(rate * MONTH_SECONDS),
+    'Price per million': ({ price }) => dollars(price),
+    'Cost per month': ({ monthly }) => dollars(monthly),
+  })
+  const counting = members.filter(({ usage }) => usage?.bucket).length
+  const nodes = `${counting} of ${members.length} nodes`
+  byId('bucket-note').textContent = `Averages since each node started, counted on ${nodes}.`
+}
+
+function liveChart([title, unit, lines]) {
+  const figure = byId('charts').appendChild(element('figure', 'card'))
+  const clock = seconds => new Date(seconds * 1000).toTimeString().slice(0, seconds % 60 ? 8 : 5)
+  const plot = lineChart(figure, {
+    title,
+    unit,
+    names: Object.keys(lines),
+    isLive: true,
+    xScale: { range: (_, first, last) => [Math.min(first, last - 60), last] },
+    xAxis: { incrs: [30, 60, 120, 300], values: (_, ticks) => ticks.map(clock) },
+  })
+  return { plot, fields: Object.values(lines) }
+}
+
+const charts = CHARTS.map(liveChart)
+let samples = []
+
+function show(overview) {
+  const { clusterId, nodeId, health, problems } = overview
+  const identity = `cluster ${clusterId}, seen from node ${nodeId}`
+  // Replacing the text would end a selection of the id.
+  if (byId('identity').textContent !== identity) byId('identity').textContent = identity
+  byId('charts-title').textContent = `The last minutes on node ${nodeId}`
+  const requests = bucketRequests(overview)
+  showHealth(health, problems)
+  showTiles(overview, requests)
+  showMembers(overview)
+  showShards(overview)
+  showBucket(overview, requests)
+  samples = [...samples, ...overview.samples].slice(-SAMPLES_MAX)
+  const times = samples.map(({ time }) => time / 1000)
+  for (const { plot, fields } of charts) {
+    plot.setData([times, ...fields.map(field => samples.map(sample => sample[field]))])
+  }
+}
+
+/** Resolves with the overview, or with a sentence that says why there is none. */
+async function fetchOverview() {
+  // fetch() refuses a relative URL when the page's own URL has a password in it.
+  const url = new URL(
+    `overview?after=${samples.at(-1)?.time ?? 0}`,
+    location.origin + location.pathname,
+  )
+  try {
+    const response = await fetch(url, { signal: AbortSignal.timeout(TIMEOUT_MS) })
+    const body = await response.json()
+    return response.ok ? body : `This node is not ready: ${body.error ?? 'it is starting'}.`
+  } catch {
+    return 'This node does not answer: start it, or open the page of another node.'
+  }
+}
+
+async function refresh() {
+  const answer = await fetchOverview()
+  setTimeout(() => void refresh(), REFRESH_MS)
+  if (typeof answer === 'string') showHealth('no answer', [answer])
+  else show(answer)
+}
+
+void refresh()
