@@ -50,7 +50,7 @@ export function addTuningCommands(program: Command): void {
   ])
   withTrialOptions(benchCommand, '10s').action(bench)
   const tuneCommand = command(program, 'tune', 'find the best settings for a mix of calls', [
-    'waymark tune   # takes about ten minutes',
+    'waymark tune',
     'waymark tune --mix commit=1,lookup=100 --partitions 5000 --memory 1000',
     'waymark tune --mix-from <(curl -s broker:4300/metrics) --only workers,shards',
   ])
