@@ -200,12 +200,15 @@ export async function joinByPlatformatic(
     heartbeatInterval: GROUP_TIMES.heartbeat,
     rebalanceTimeout: GROUP_TIMES.rebalance,
   })
-  consumer.on('consumer:group:join', ({ assignments = [] }) => {
-    const partitions = assignments.flatMap(assignment => assignment.partitions)
-    console.log(`assigned: ${partitions.map(partition => `${topic} [${partition}]`).join(', ')}`)
-  })
   const options = { mode: 'committed', fallbackMode: 'earliest' } as const
   const stream = await consumer.consume({ ...options, topics: [topic] })
+  // After a rebalance this client still delivers the Fetch that was under way, also for partitions
+  // that it has lost. So the member reports its new partitions only when that Fetch has ended.
+  stream.on('offsets', () => {
+    const partitions = (consumer.assignments ?? []).flatMap(assignment => assignment.partitions)
+    const names = partitions.map(partition => `${topic} [${partition}]`)
+    stream.once('fetch', () => console.log(`assigned: ${names.join(', ')}`))
+  })
   const read = async (): Promise<void> => {
     for await (const { partition, offset, value, commit } of stream) {
       console.log(`${partition} ${offset} ${value}`)
