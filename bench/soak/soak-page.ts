@@ -32,6 +32,8 @@ const CHARTS: readonly [string, Chart['unit'], Record<string, keyof SoakSample>]
     { 'tables of level 0': 'level0Tables', 'frozen memtables': 'frozenMemtables' },
   ],
   ['Throttling', 'count', { 'slowed shards': 'slowed', 'refused commits': 'refusals' }],
+  ['Misses of the block cache per second', 'count', { misses: 'blockMisses' }],
+  ['Speed of the machine', 'count', { 'runs of a fixed task per second': 'machineSpeed' }],
 ]
 
 export function soakPage({ setUp, summary, samples }: SoakReport): string {

@@ -34,8 +34,12 @@ export interface SoakSample {
   compactedMb: number
   refusals: number
   blockMisses: number
+  /** Runs per second of a fixed piece of work that does not use the store: see #probe(). */
+  machineSpeed: number
 }
 
+const PROBE_INTERVAL_MS = 20
+const PROBE_TEXT = JSON.stringify(Array.from({ length: 200 }, (_, i) => ({ offset: i, size: i })))
 const TIMER_MS = 1
 const MB = 1e6
 
@@ -55,6 +59,8 @@ export class SoakSampler {
     blockMisses: 0,
   }
   #bytesBefore = { flushed: 0, compacted: 0 }
+  readonly #probesMs: number[] = []
+  readonly #probing = setInterval(() => this.#probe(), PROBE_INTERVAL_MS)
 
   constructor(store: Metastore, load: SoakLoad) {
     this.#store = store
@@ -80,6 +86,8 @@ export class SoakSampler {
       ((now[name] - before[name]) * 1000) / (now.at - before.at)
     const commit = this.#load.commitLatencies.take()
     const lookup = this.#load.lookupLatencies.take()
+    this.#probe()
+    const probesMs = this.#probesMs.splice(0).sort((a, b) => a - b)
     const memory = process.memoryUsage()
     const sum = (of: (shard: (typeof shards)[number]) => number): number =>
       shards.reduce((total, shard) => total + of(shard), 0)
@@ -110,6 +118,7 @@ export class SoakSampler {
       compactedMb: (compactedBytes - this.#bytesBefore.compacted) / MB,
       refusals: now.refusals - before.refusals,
       blockMisses: perSecond('blockMisses'),
+      machineSpeed: 1000 / probesMs[probesMs.length >> 1],
     }
     this.#bytesBefore = { flushed: flushedBytes, compacted: compactedBytes }
     this.#delay.reset()
@@ -117,7 +126,20 @@ export class SoakSampler {
     return sample
   }
 
+  /**
+   * Times some 40 µs of fixed work. A virtual machine's cores get slower when its neighbours are
+   * busy; this tells such seconds from those in which the store is slow.
+   */
+  #probe(): void {
+    // The first run brings the code and the text into the processor's caches.
+    JSON.parse(PROBE_TEXT)
+    const startedAt = performance.now()
+    JSON.parse(PROBE_TEXT)
+    this.#probesMs.push(performance.now() - startedAt)
+  }
+
   end(): void {
+    clearInterval(this.#probing)
     this.#delay.disable()
     this.#delayOfAll.disable()
   }

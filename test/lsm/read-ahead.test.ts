@@ -72,28 +72,30 @@ test('tables of rows that were not cached evict no blocks', async () => {
   })
 })
 
-test("blocks of objects in a compaction's table are not read ahead", () => {
-  // Ten blocks of each type, with one row each.
-  const versions = [ROW_TYPE.extent, ROW_TYPE.object, ROW_TYPE.record].flatMap(type =>
-    Array.from({ length: 10 }, (_, i) => {
-      return {
-        key: Uint8Array.of(type, i),
-        sequence: 1,
-        isDelete: false,
-        value: new Uint8Array(90),
-      }
-    }),
-  )
-  const { description, memory } = tableOf(versions, { level: 1 })
-  assert.ok(memory)
-  const read: number[] = []
-  const registry = new TableRegistry({
-    readAhead: (_: unknown, block: number) => read.push(block),
-  } as never)
-  registry.posted(tableKey(description), memory.memory, false)
-  registry.tablesOf({ tables: [description] } as never)
-  while (registry.readAhead());
-  const objects = read.filter(block => block >= 10 && block < 20)
-  assert.equal(read.length - objects.length, 20)
-  assert.ok(objects.length <= 2, `${objects}`)
-})
+for (const level of [0, 1]) {
+  test(`blocks of objects in a new table of level ${level} are not read ahead`, () => {
+    // Ten blocks of each type, with one row each.
+    const versions = [ROW_TYPE.extent, ROW_TYPE.object, ROW_TYPE.record].flatMap(type =>
+      Array.from({ length: 10 }, (_, i) => {
+        return {
+          key: Uint8Array.of(type, i),
+          sequence: 1,
+          isDelete: false,
+          value: new Uint8Array(90),
+        }
+      }),
+    )
+    const { description, memory } = tableOf(versions, { level })
+    assert.ok(memory)
+    const read: number[] = []
+    const registry = new TableRegistry({
+      readAhead: (_: unknown, block: number) => read.push(block),
+    } as never)
+    registry.posted(tableKey(description), memory.memory, level === 0)
+    registry.tablesOf({ tables: [description] } as never)
+    while (registry.readAhead());
+    const objects = read.filter(block => block >= 10 && block < 20)
+    assert.equal(read.length - objects.length, 20)
+    assert.ok(objects.length <= 2, `${objects}`)
+  })
+}

@@ -7,16 +7,23 @@ export class Slots {
     this.#free = count
   }
 
-  async run<T>(work: () => Promise<T>): Promise<T> {
+  /** @param work has a slot until it ends, or until it calls `release` */
+  async run<T>(work: (release: () => void) => Promise<T>): Promise<T> {
     if (this.#free > 0) this.#free--
     else await new Promise<void>(resolve => this.#waiting.push(resolve))
-    try {
-      return await work()
-    } finally {
+    let isReleased = false
+    const release = (): void => {
+      if (isReleased) return
+      isReleased = true
       // The slot goes straight to the next task, so that no later one can take it.
       const next = this.#waiting.shift()
       if (next === undefined) this.#free++
       else next()
+    }
+    try {
+      return await work(release)
+    } finally {
+      release()
     }
   }
 }

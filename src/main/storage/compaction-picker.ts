@@ -14,6 +14,8 @@ import { compareBytes } from '../../codec/bytes.ts'
 import type { KeyRange } from '../../shared/bucket/io-tasks.ts'
 
 const L0_TABLES = 4
+/** With more tables in level 0, compactions are falling behind and run at full speed. */
+const L0_PACED_TABLES_MAX = 5
 const L1_BYTES = 64 * 1024 * 1024
 const LEVEL_GROWTH = 10
 const LEVEL_MAX = 6
@@ -27,6 +29,8 @@ export interface CompactionJob {
   inputs: TableDescription[]
   /** No keys of the inputs overlap: the tables move to the output level unchanged. */
   isMove: boolean
+  /** The job is not urgent: it pauses often, and leaves the processors to calls. */
+  isPaced: boolean
   /** Key ranges of deeper tables. A delete outside of all of them hides nothing and is dropped. */
   below: KeyRange[]
   /** The level's new cursor. */
@@ -63,6 +67,7 @@ export function pickFullCompaction({ tables }: LevelState): CompactionJob | unde
     outputLevel: deepest,
     inputs: [...tables],
     isMove: false,
+    isPaced: false,
     below: [],
     cursor: EMPTY,
   }
@@ -121,7 +126,8 @@ function jobOf(
     .filter(table => table.level > outputLevel && overlaps(table, whole))
     .map(({ smallestKey, greatestKey }) => ({ smallest: smallestKey, greatest: greatestKey }))
   const isMove = overlapped.length === 0 && areDisjoint(sources)
-  return { level, outputLevel, inputs, isMove, below, cursor: range.greatest }
+  const isPaced = level === 0 && sources.length <= L0_PACED_TABLES_MAX
+  return { level, outputLevel, inputs, isMove, isPaced, below, cursor: range.greatest }
 }
 
 function rangeOf(tables: readonly TableDescription[]): KeyRange {

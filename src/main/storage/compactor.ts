@@ -54,33 +54,44 @@ export class Compactor {
 
   /** @returns whether there may be more to compact */
   async #compact(): Promise<boolean> {
-    const pick = this.#isFull ? pickFullCompaction : pickCompaction
+    const isFull = this.#isFull
     this.#isFull = false
-    this.#shard.expectAlive()
-    const { manifest } = this.#shard
-    const job = manifest === null ? undefined : pick(manifest)
-    if (job === undefined) return false
-    const { clusterId, counts } = this.#context
-    const { inputs, outputLevel } = job
-    const message = { clusterId, shard: this.#shard.number, tables: inputs.length, outputLevel }
-    const sizeBytes = await COMPACTIONS.tracePromise(() => this.#carryOut(job), message)
-    counts.compactedBytes += sizeBytes
+    if (this.#pick(isFull) === undefined) return false
+    await this.#context.slots.compactions.run(async release => {
+      // Pick again: the job takes the tables that were flushed during the wait too. So shards that
+      // were due at the same time are due at different times from now on.
+      const job = this.#pick(isFull)
+      if (job !== undefined) await this.#carryOut(job, release)
+    })
     await this.#committer.announce()
     return true
   }
 
-  /** @returns bytes of the new tables */
-  #carryOut(job: CompactionJob): Promise<number> {
-    const { slots } = this.#context
-    const tableIds = job.inputs.length * OUTPUTS_PER_INPUT + TABLE_IDS_MARGIN
-    return this.#committer.buildAndCommit(tableIds, async naming => {
-      const merge = (): Promise<BuiltTable[]> => this.#merge(job, naming)
-      return { job, tables: job.isMove ? [] : await slots.compactions.run(merge) }
-    })
+  #pick(isFull: boolean): CompactionJob | undefined {
+    this.#shard.expectAlive()
+    const { manifest } = this.#shard
+    if (manifest === null) return undefined
+    return isFull ? pickFullCompaction(manifest) : pickCompaction(manifest)
+  }
+
+  /** @param release frees the slot: other shards must not wait for this shard's Raft group */
+  async #carryOut(job: CompactionJob, release: () => void): Promise<void> {
+    const { clusterId, counts } = this.#context
+    const { inputs, outputLevel } = job
+    const message = { clusterId, shard: this.#shard.number, tables: inputs.length, outputLevel }
+    const tableIds = inputs.length * OUTPUTS_PER_INPUT + TABLE_IDS_MARGIN
+    const buildAndCommit = (): Promise<number> =>
+      this.#committer.buildAndCommit(tableIds, async naming => {
+        const tables = job.isMove ? [] : await this.#merge(job, naming)
+        release()
+        return { job, tables }
+      })
+    const sizeBytes = await COMPACTIONS.tracePromise(buildAndCommit, message)
+    counts.compactedBytes += sizeBytes
   }
 
   async #merge(
-    { inputs, outputLevel, below }: CompactionJob,
+    { inputs, outputLevel, below, isPaced }: CompactionJob,
     naming: TableNaming,
   ): Promise<BuiltTable[]> {
     const { io, cacheDirectory, counts } = this.#context
@@ -88,7 +99,7 @@ export class Compactor {
     const snapshots = this.#shard.snapshots.sequences()
     counts.compactionsUnderWay++
     try {
-      const task = { inputs, outputLevel, below, snapshots, cacheDirectory }
+      const task = { inputs, outputLevel, below, isPaced, snapshots, cacheDirectory }
       return await io.run({ type: 'compactTables', ...task, ...naming })
     } finally {
       counts.compactionsUnderWay--

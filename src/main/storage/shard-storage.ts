@@ -41,7 +41,9 @@ export class ShardStorage {
       intervalMs: garbageIntervalMs ?? undefined,
       onFailure: err => logger.warn({ shard: number, err }, 'garbage was not all collected'),
     })
-    this.#collecting.start()
+    // Shards collect and ship in turn: all at once would take much of the processors for a moment.
+    const part = ((number + 1) * GOLDEN_RATIO) % 1
+    this.#collecting.start(garbageIntervalMs === null ? undefined : part * garbageIntervalMs)
     if (tailIntervalMs !== null) this.tail = new TailShipper(context, shard, this.committer)
     this.#shipping = new Loop({
       work: () => this.#shipTail(),
@@ -52,8 +54,6 @@ export class ShardStorage {
         logger.warn({ shard: number, err }, 'a tail was not shipped, which will be tried again')
       },
     })
-    // Shards ship in turn: all at once would take much of the processors every few seconds.
-    const part = ((number + 1) * GOLDEN_RATIO) % 1
     this.#shipping.start(tailIntervalMs === null ? undefined : part * tailIntervalMs)
   }
 

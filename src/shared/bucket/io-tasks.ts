@@ -46,7 +46,13 @@ interface IoTasks extends ObjectTasks {
   flushTables(task: TableJob & { memory: SharedArrayBuffer; lastSequence: number }): BuiltTable[]
   /** Merges tables into tables of one level. Deletes of keys that deeper levels have stay. */
   compactTables(
-    task: TableJob & { inputs: TableDescription[]; outputLevel: number; below: KeyRange[] },
+    task: TableJob & {
+      inputs: TableDescription[]
+      outputLevel: number
+      below: KeyRange[]
+      /** Pauses for longer than it works. */
+      isPaced?: boolean
+    },
   ): BuiltTable[]
   /** Fills the beginning of a memtable's memory with zeros. */
   clearMemory(task: { memory: SharedArrayBuffer; usedBytes: number }): null

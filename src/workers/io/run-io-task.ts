@@ -1,5 +1,5 @@
 /** Runs a task of the I/O pool (shared/bucket/io-tasks.ts). No state is kept between tasks. */
-import { setImmediate as nextTurn } from 'node:timers/promises'
+import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises'
 import { tableKey } from '../../codec/bucket/bucket-layout.ts'
 import { TAIL_OBJECT } from '../../codec/bucket/bucket-objects.ts'
 import { conflict } from '../../codec/errors.ts'
@@ -23,6 +23,8 @@ import { type FetchContext, fetchBlocks, openTable } from './table-fetch.ts'
 
 /** A flush or compaction gives the thread's other tasks a turn after this time. */
 const BREATH_MS = 5
+/** A paced compaction then sleeps so long: it takes at most a third of a core. */
+const PACED_PAUSE_MS = 10
 
 export interface IoTaskContext {
   readonly bucket: ObjectStore
@@ -37,12 +39,13 @@ export async function runIoTask(task: IoTask, context: IoTaskContext): Promise<u
   const access = new BucketAccess(bucket, deadlineMs)
   switch (task.type) {
     case 'flushTables':
-      return build(fetchContext(task, context), (store, breathe) =>
-        flushTables(new Memtable(task.memory), task, store, breathe),
+      return build(fetchContext(task, context), store =>
+        flushTables(new Memtable(task.memory), task, store, breather(0)),
       )
     case 'compactTables': {
       const fetching = fetchContext(task, context)
-      return build(fetching, (store, breathe) => compactTables(fetching, task, store, breathe))
+      const breathe = breather(task.isPaced ? PACED_PAUSE_MS : 0)
+      return build(fetching, store => compactTables(fetching, task, store, breathe))
     }
     case 'clearMemory':
       new Uint8Array(task.memory, 0, task.usedBytes).fill(0)
@@ -86,24 +89,21 @@ export async function runIoTask(task: IoTask, context: IoTaskContext): Promise<u
 /** Stores the tables that `work` makes, one after the other. */
 async function build(
   context: FetchContext,
-  work: (
-    store: (table: FinishedTable) => Promise<void>,
-    breathe: () => Promise<void> | undefined,
-  ) => Promise<void>,
+  work: (store: (table: FinishedTable) => Promise<void>) => Promise<void>,
 ): Promise<BuiltTable[]> {
   const built: BuiltTable[] = []
   await work(async table => {
     built.push(await storeTable(context, table))
-  }, breather())
+  })
   return built
 }
 
 /** Gives the thread's event loop a turn when BREATH_MS have passed since the last one. */
-function breather(): () => Promise<void> | undefined {
+function breather(pauseMs: number): () => Promise<void> | undefined {
   let last = performance.now()
   return () => {
     if (performance.now() - last < BREATH_MS) return undefined
-    return nextTurn().then(() => {
+    return (pauseMs > 0 ? sleep(pauseMs) : nextTurn()).then(() => {
       last = performance.now()
     })
   }

@@ -41,8 +41,7 @@ export class TableRegistry {
       const table = new TableMemory(memory, name)
       this.#posted.set(name, table)
       // The rows were in memory until now, so lookups may need the blocks at once.
-      if (isFlushed)
-        this.#unread.push({ memory: table, block: 0, end: table.blockCount, isReplacement: false })
+      if (isFlushed) this.#unread.push(...lookupBlocks(table, false))
     }
   }
 
@@ -101,23 +100,23 @@ export class TableRegistry {
       this.#posted.delete(name)
       handle.memory = memory
       // A compaction's table: the tables that it replaces leave the block cache now.
-      if (table.level > 0) this.#unread.push(...lookupBlocks(memory))
+      if (table.level > 0) this.#unread.push(...lookupBlocks(memory, true))
     }
     return handle
   }
 }
 
 /**
- * The blocks of a compaction's table that lookups read. Skips the rows of objects, removed topics
+ * The blocks of a new table that lookups read. Skips the rows of objects, removed topics
  * and requests, which sort between extents and records: most are garbage, and would take the room
  * of extents in the cache. The first block with objects may still have extents.
  */
-function lookupBlocks(memory: TableMemory): UnreadBlocks[] {
+function lookupBlocks(memory: TableMemory, isReplacement: boolean): UnreadBlocks[] {
   const { blockCount } = memory
   const firstOfObjects = memory.findBlock(Uint8Array.of(ROW_TYPE.object))
   const firstOfRecords = memory.findBlock(Uint8Array.of(ROW_TYPE.record))
   return [
-    { memory, block: 0, end: Math.min(firstOfObjects + 1, blockCount), isReplacement: true },
-    { memory, block: firstOfRecords, end: blockCount, isReplacement: true },
+    { memory, block: 0, end: Math.min(firstOfObjects + 1, blockCount), isReplacement },
+    { memory, block: firstOfRecords, end: blockCount, isReplacement },
   ]
 }

@@ -56,3 +56,16 @@ test('a slot whose work has failed is free again', async () => {
   await assert.rejects(slots.run(() => Promise.reject(new Error('no'))))
   assert.equal(await slots.run(async () => 'yes'), 'yes')
 })
+
+test('a slot that is released early goes to the next task, and is not released again', async () => {
+  const slots = new Slots(1)
+  const begun: number[] = []
+  await slots.run(async release => {
+    for (const task of [1, 2]) void slots.run(() => new Promise(() => begun.push(task)))
+    release()
+    await nextTurn()
+    assert.deepEqual(begun, [1])
+  })
+  await nextTurn()
+  assert.deepEqual(begun, [1])
+})

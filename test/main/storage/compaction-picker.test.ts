@@ -434,3 +434,13 @@ describe('picking', () => {
     assert.deepEqual(picked, [30, 40, 10, 20, 30, 40])
   })
 })
+
+test('a job is paced until level 0 falls behind, and never when a caller waits for it', () => {
+  const model = new Model(1, 10)
+  const paced = Array.from({ length: 7 }, () => {
+    model.flush([{ key: 1, isDelete: false }])
+    assert.equal(pickFullCompaction(model.state)?.isPaced, false)
+    return pickCompaction(model.state)?.isPaced
+  })
+  assert.deepEqual(paced, [undefined, undefined, undefined, true, true, false, false])
+})
