@@ -16,7 +16,7 @@ const utf8Decoder = new TextDecoder('utf-8', { fatal: true })
 export class ByteWriter {
   bytes: Uint8Array
   length = 0
-  /** A view of `bytes`, made by the first part(). */
+  /** A view of `bytes`, made by the first rawPart(). */
   #view: DataView | undefined
 
   constructor(capacityBytes = 256) {
@@ -100,7 +100,12 @@ export class ByteWriter {
 
   /** Like blob(), for `length` bytes of `source` from `start` on. */
   part(source: DataView, start: number, length: number): this {
-    this.varint(length).reserve(length)
+    return this.varint(length).rawPart(source, start, length)
+  }
+
+  /** Like raw(), for `length` bytes of `source` from `start` on. Faster from shared memory. */
+  rawPart(source: DataView, start: number, length: number): this {
+    this.reserve(length)
     this.#view ??= new DataView(this.bytes.buffer)
     copyBytes(source, start, this.#view, this.length, length)
     this.length += length
@@ -313,7 +318,7 @@ export function copyBytes(
   to: number,
   length: number,
 ): void {
-  if (length >= SET_BYTES_MIN) {
+  if (length >= SET_BYTES_MIN && isSetFast(source, from, target, to)) {
     const bytes = new Uint8Array(source.buffer, source.byteOffset + from, length)
     new Uint8Array(target.buffer, target.byteOffset + to, length).set(bytes)
     return
@@ -331,6 +336,12 @@ export function copyBytes(
   }
   for (; i + 4 <= length; i += 4) target.setInt32(to + i, source.getInt32(from + i, true), true)
   for (; i < length; i++) target.setUint8(to + i, source.getUint8(from + i))
+}
+
+/** With shared memory, set() copies byte by byte unless both addresses are equal modulo 8. */
+function isSetFast(source: DataView, from: number, target: DataView, to: number): boolean {
+  if (((source.byteOffset + from - target.byteOffset - to) & 7) === 0) return true
+  return !(source.buffer instanceof SharedArrayBuffer || target.buffer instanceof SharedArrayBuffer)
 }
 
 /** How many bytes `a` and `b` have in common at their beginning, at most `length`. */

@@ -113,11 +113,9 @@ export function setBatchRows(bytes: Uint8Array, start: number, rows: number): vo
 
 /** Appends the writes of batch `next` to the batch in `out`. Copies `next` if `out` is empty. */
 export function joinBatch(out: ByteWriter, next: Uint8Array): void {
-  if (out.length === 0) {
-    out.raw(next)
-    return
-  }
-  out.raw(next.subarray(HEADER_BYTES))
+  const start = out.length === 0 ? 0 : HEADER_BYTES
+  out.rawPart(new DataView(next.buffer, next.byteOffset), start, next.length - start)
+  if (start === 0) return
   const { bytes } = out
   putU32(bytes, WRITES_AT, getU32(bytes, WRITES_AT) + getU32(next, WRITES_AT))
   putU32(bytes, ROWS_AT, getU32(bytes, ROWS_AT) + getU32(next, ROWS_AT))

@@ -150,3 +150,12 @@ test('bytes are ordered as memcmp orders them, a prefix first', () => {
     }),
   )
 })
+
+test('long parts of shared memory are copied at every alignment', () => {
+  const source = new Uint8Array(new SharedArrayBuffer(1100))
+  source.set(source.map((_, i) => i % 251))
+  for (let start = 0; start < 16; start++) {
+    const out = new ByteWriter().u8(7).rawPart(new DataView(source.buffer), start, 1000 + start)
+    assert.deepEqual([...out.view()], [7, ...source.subarray(start, 1000 + 2 * start)])
+  }
+})

@@ -14,10 +14,13 @@ import { RecordsPlace } from '../../src/shared/memtable/records-place.ts'
 
 const PLACE = new RecordsPlace(new Uint8Array(TP_BYTES).fill(3), Buffer.from('kind'))
 
-/** Few different bytes, with zeros: keys are compared by four bytes, and short ones get zeros. */
+/** Few different bytes, the least and the greatest among them, so that keys repeat. */
 const KEY = fc
-  .tuple(fc.constantFrom('', 'same', 'same beginnings'), fc.uint8Array({ maxLength: 9, max: 2 }))
-  .map(([beginning, end]) => Buffer.concat([Buffer.from(beginning), end]))
+  .tuple(
+    fc.constantFrom('', 'same', 'same beginnings'),
+    fc.array(fc.constantFrom(0, 1, 255), { maxLength: 9 }),
+  )
+  .map(([beginning, end]) => Buffer.concat([Buffer.from(beginning), Buffer.from(end)]))
   .filter(key => key.length > 0)
 
 const OPERATION: fc.Arbitrary<RecordBatchOperation> = fc.oneof(

@@ -26,7 +26,7 @@ class Peer {
 
   constructor(role: RingThreadData['role'], capacityBytes: number, count: number, seed: number) {
     this.toThread = createRing(capacityBytes, 2 ** 32 - 4 * capacityBytes + 8)
-    this.toMain = createRing(capacityBytes, 2 ** 32 - 4 * capacityBytes - 12)
+    this.toMain = createRing(capacityBytes, 2 ** 32 - 4 * capacityBytes - 16)
     const workerData: RingThreadData = {
       role,
       toThread: this.toThread,

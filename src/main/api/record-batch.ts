@@ -5,7 +5,7 @@
  *
  *   20 topic partition | row batch without shard and sequence (codec/row-batch.ts)
  */
-import { type ByteWriter, compareBytes, equalBytes, wordAt } from '../../codec/bytes.ts'
+import { type ByteWriter, compareBytes } from '../../codec/bytes.ts'
 import { invalidRequest } from '../../codec/errors.ts'
 import { RECORD_KEY_BYTES_MAX, RECORD_KIND_BYTES_MAX } from '../../codec/keys.ts'
 import { putBatchHeader, putRecordRow, setBatchRows } from '../../codec/row-batch.ts'
@@ -13,6 +13,7 @@ import { UUID_BYTES } from '../../codec/uuid.ts'
 import type { RecordsPlace } from '../../shared/memtable/records-place.ts'
 import { checkArray, checkBytes, checkObject } from '../base/checks.ts'
 import { show } from '../base/show.ts'
+import { orderOf } from './key-order.ts'
 
 export type RecordKey = Uint8Array | string
 
@@ -24,8 +25,6 @@ export const VALUE_BYTES_MAX: number = 1024 * 1024
 const KIND = /^[a-z0-9-]+$/
 /** More operations would not fit into the log. */
 const OPERATIONS_MAX: number = 2 ** 21
-/** In the order of the operations: a later one has the same key. */
-const REPEATED = 0xffffffff
 const NO_SHARD = new Uint8Array(UUID_BYTES)
 const encoder = new TextEncoder()
 
@@ -113,54 +112,4 @@ function valueIn(
 function isAscending(keys: readonly Uint8Array[]): boolean {
   for (let i = 1; i < keys.length; i++) if (compareBytes(keys[i - 1], keys[i]) >= 0) return false
   return true
-}
-
-/** The indexes of the keys in ascending order; of equal keys only the last index. */
-function orderOf(keys: readonly Uint8Array[]): Uint32Array {
-  const { length } = keys
-  const order = new Uint32Array(length)
-  for (let i = 0; i < length; i++) order[i] = i
-  sortByKey(keys, order)
-  let count = 0
-  for (let i = 0; i < length; i++) if (order[i] !== REPEATED) order[count++] = order[i]
-  return order.subarray(0, count)
-}
-
-/** Sorts indexes by their keys. Of equal keys, all indexes but the last become REPEATED. */
-function sortByKey(keys: readonly Uint8Array[], places: Uint32Array): void {
-  const { length } = places
-  const shared = sharedByAll(keys, places)
-  if (shared < 0) {
-    places.sort((a, b) => compareBytes(keys[a], keys[b]) || a - b)
-    for (let i = 1; i < length; i++) {
-      if (equalBytes(keys[places[i - 1]], keys[places[i]])) places[i - 1] = REPEATED
-    }
-    return
-  }
-  // Four bytes of the key and the index make one number. Numbers sort ten times faster than keys.
-  const heads = new Float64Array(length)
-  for (let i = 0; i < length; i++) {
-    heads[i] = wordAt(keys[places[i]], shared) * OPERATIONS_MAX + places[i]
-  }
-  heads.sort()
-  for (let i = 0; i < length; i++) places[i] = heads[i] & (OPERATIONS_MAX - 1)
-  for (let from = 0, to = 1; from < length; from = to++) {
-    const end = (Math.floor(heads[from] / OPERATIONS_MAX) + 1) * OPERATIONS_MAX
-    while (to < length && heads[to] < end) to++
-    if (to - from > 1) sortByKey(keys, places.subarray(from, to))
-  }
-}
-
-/** The length of the beginning that all keys share; -1 when one of the keys ends there. */
-function sharedByAll(keys: readonly Uint8Array[], places: Uint32Array): number {
-  const first = keys[places[0]]
-  let shared = first.length
-  for (let i = 1; i < places.length; i++) {
-    const key = keys[places[i]]
-    let same = 0
-    while (same < shared && key[same] === first[same]) same++
-    if (same === key.length) return -1
-    shared = same
-  }
-  return shared === first.length ? -1 : shared
 }

@@ -86,19 +86,28 @@ export class KeyTable {
     if (grown === 0) return 0
     words[grown + KEYS] = words[table + KEYS]
     for (let at = table; at < table + 2 * slots; at += 2) {
-      if (words[at + 1] !== 0) this.#fill(grown, words[at], 0, words[at + 1])
+      if (words[at + 1] === 0) continue
+      // Plain stores: no reader knows the grown table before its list names it.
+      const to = this.#slotOf(grown, words[at], 0)
+      words[to] = words[at]
+      words[to + 1] = words[at + 1]
     }
     return grown
   }
 
   /** Writes a node into the slot that has `older`; 0 means a free slot. */
   #fill(table: number, hash: number, older: number, node: number): void {
+    const at = this.#slotOf(table, hash, older)
+    this.#words[at] = hash
+    Atomics.store(this.#arena.atomics, at + 1, node)
+  }
+
+  #slotOf(table: number, hash: number, node: number): number {
     const words = this.#words
     const mask = words[table + MASK]
     let at = table + 2 * (hash & mask)
-    while (words[at + 1] !== older) at = table + ((at - table + 2) & (2 * mask + 1))
-    words[at] = hash
-    Atomics.store(this.#arena.atomics, at + 1, node)
+    while (words[at + 1] !== node) at = table + ((at - table + 2) & (2 * mask + 1))
+    return at
   }
 }
 

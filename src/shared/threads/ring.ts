@@ -15,15 +15,17 @@
  *   ····|▓▓▓▓▓▓▓▓▓▓▓▓▓▓▓▓▓|░░░░░░░░|···············
  *       head              tail     #tail
  *
- * A record is a word (payload length; bit 31 = more fragments of this record follow) and its
- * payload, padded to 4 bytes. When it does not fit before the end of the ring, there is a SKIP
- * word, and the record is at the start. Payloads longer than a quarter of the ring are cut into
- * fragments. The counters may overflow: only their difference, modulo 2^32, is used.
+ * A record is a word (payload length; bit 31 = more fragments of this record follow), an unused
+ * word, and its payload, padded to 8 bytes. When it does not fit before the end of the ring, there
+ * is a SKIP word, and the record is at the start. Payloads longer than a quarter of the ring are
+ * cut into fragments. The counters may overflow: only their difference, modulo 2^32, is used.
  */
 const HEAD = 0
 /** In another cache line than the head, so that the two threads do not slow each other. */
 const TAIL = 32
 const DATA_BYTE = 256
+/** Payloads begin at multiples of 8: set() copies into shared memory eight times faster then. */
+const HEADER_BYTES = 8
 const SKIP = 0xffffffff
 const MORE_BIT = 0x80000000
 const LENGTH_MASK = 0x7fffffff
@@ -34,7 +36,7 @@ const PUBLISHED_BYTES = 65_536
 /**
  * The memory of an empty ring.
  * @param capacityBytes of the data; a power of two, at most 2^30
- * @param counter start value of both counters, a multiple of 4: tests begin before the overflow
+ * @param counter start value of both counters, a multiple of 8: tests begin before the overflow
  */
 export function createRing(capacityBytes: number, counter = 0): SharedArrayBuffer {
   const memory = new SharedArrayBuffer(DATA_BYTE + capacityBytes)
@@ -98,7 +100,7 @@ export class RingProducer {
 
   /** Copies `length` bytes of the record, from #done on. */
   #put(payload: Uint8Array, length: number, flags: number): boolean {
-    const size = (length + 7) & ~3
+    const size = recordBytes(length)
     let at = this.#tail & (this.#capacity - 1)
     const rest = this.#capacity - at
     const skipped = size > rest ? rest : 0
@@ -108,7 +110,7 @@ export class RingProducer {
       at = 0
     }
     this.#words[at >>> 2] = length | flags
-    copy(payload, this.#done, length, this.#bytes, at + 4)
+    copy(payload, this.#done, length, this.#bytes, at + HEADER_BYTES)
     this.#tail = (this.#tail + skipped + size) >>> 0
     return true
   }
@@ -174,8 +176,8 @@ export class RingConsumer {
       word = this.#words[0]
     }
     const length = word & LENGTH_MASK
-    this.#head = (this.#head + ((length + 7) & ~3)) >>> 0
-    const start = at + 4
+    this.#head = (this.#head + recordBytes(length)) >>> 0
+    const start = at + HEADER_BYTES
     if ((word & MORE_BIT) === 0 && this.#partialLength === 0) {
       handler(this.#bytes, start, start + length)
       return
@@ -201,7 +203,11 @@ export class RingConsumer {
   }
 }
 
-/** Up to some hundred bytes, a loop is faster than set() with a subarray. */
+function recordBytes(payloadLength: number): number {
+  return HEADER_BYTES + ((payloadLength + 7) & ~7)
+}
+
+/** For a few bytes, a loop is faster than set(). */
 function copy(
   source: Uint8Array,
   from: number,
@@ -209,7 +215,7 @@ function copy(
   target: Uint8Array,
   at: number,
 ): void {
-  if (length > 192) {
+  if (length > 32) {
     target.set(
       from === 0 && length === source.length ? source : source.subarray(from, from + length),
       at,

@@ -57,7 +57,7 @@ function pushThrough(
 describe('a ring', () => {
   test('gives records in the order in which they were pushed', () => {
     const { producer, consumer } = bothSides()
-    const records = [0, 1, 2, 3, 4, 5, 100, 191, 192, 193, 600].map(bytesOf)
+    const records = [0, 1, 2, 3, 4, 5, 31, 32, 33, 100, 600].map(bytesOf)
     for (const record of records) assert.equal(producer.push(record), true)
     producer.publish()
     assertSame(drainAll(consumer), records)
@@ -102,7 +102,7 @@ describe('a ring', () => {
       CAPACITY + 1,
       10 * CAPACITY + 3,
     ]
-    for (let place = 0; place < CAPACITY; place += 52) {
+    for (let place = 0; place < CAPACITY; place += 56) {
       const { producer, consumer } = bothSides(TWO_32 - CAPACITY + place)
       for (const size of sizes) {
         const received = pushThrough(producer, consumer, bytesOf(size, size))
@@ -112,7 +112,7 @@ describe('a ring', () => {
   })
 
   test('skips its end when a record does not fit there, at each distance from it', () => {
-    for (let rest = 4; rest <= 64; rest += 4) {
+    for (let rest = 8; rest <= 64; rest += 8) {
       const { producer, consumer } = bothSides(CAPACITY - rest)
       const records = [bytesOf(20, 1), bytesOf(44, 2), bytesOf(3, 3)]
       for (const record of records) assert.equal(producer.push(record), true)
@@ -124,20 +124,20 @@ describe('a ring', () => {
         received.push(bytes.slice(start, end))
       })
       assert.deepEqual(received, records)
-      // The first takes 24 bytes: it stands at the start of the ring unless they are there.
-      assert.equal(starts[0], rest >= 24 ? CAPACITY - rest + 4 : 4)
+      // The first takes 32 bytes: it stands at the start of the ring unless they are there.
+      assert.equal(starts[0], rest >= 32 ? CAPACITY - rest + 8 : 8)
     }
   })
 
   test('is full when no whole record fits, and takes that record once there is room', () => {
     const { producer, consumer } = bothSides()
     const taken: Uint8Array[] = []
-    for (let next = bytesOf(12, 0); producer.push(next); next = bytesOf(12, taken.length)) {
+    for (let next = bytesOf(8, 0); producer.push(next); next = bytesOf(8, taken.length)) {
       taken.push(next)
       assert.ok(taken.length <= CAPACITY / 16, 'a ring without an end')
     }
     assert.equal(taken.length, CAPACITY / 16)
-    const next = bytesOf(12, 999)
+    const next = bytesOf(8, 999)
     assert.equal(producer.push(next), false)
     producer.publish()
     assert.equal(producer.push(next), false)
@@ -149,7 +149,7 @@ describe('a ring', () => {
   })
 
   test('hands over a record of many fragments only when it is whole', () => {
-    const { producer, consumer } = bothSides(TWO_32 - 100)
+    const { producer, consumer } = bothSides(TWO_32 - 104)
     const record = bytesOf(3 * CAPACITY, 5)
     producer.push(bytesOf(9, 1))
     assert.equal(producer.push(record), false)
@@ -311,7 +311,7 @@ class RingAndQueue {
 }
 
 describe('a ring is like a queue', () => {
-  const placeArbitrary = fc.nat({ max: CAPACITY / 4 - 1 }).map(words => words * 4)
+  const placeArbitrary = fc.nat({ max: CAPACITY / 8 - 1 }).map(steps => steps * 8)
 
   for (const end of [TWO_32, 2 ** 31]) {
     test(`while its counters pass ${end}`, () => {
