@@ -139,7 +139,9 @@ export async function describeDataDir(path: string): Promise<Description> {
   for (const name of (await readdir(path, { recursive: true })).sort()) {
     const file = join(path, name)
     // A running node may have removed the file meanwhile.
-    const stats = await stat(file).catch(() => undefined)
+    const stats = await stat(file).catch((error: NodeJS.ErrnoException) => {
+      if (error.code !== 'ENOENT') throw error
+    })
     if (stats?.isFile()) parts.push({ sizeBytes: stats.size, file })
   }
   const state = openLock === null ? 'closed in order' : 'running, or crashed'

@@ -146,12 +146,13 @@ for (const { name, open } of PORTS.filter(({ isSecure }) => isSecure)) {
       (record: Buffer) => record,
       (record: Buffer) => record.map((byte, i) => (i === 20 ? byte ^ 1 : byte)),
     ]
-    for (const attack of attacks) {
+    for (const [i, attack] of attacks.entries()) {
       const tap = await Wiretap.before(port.address)
       const echo = await port.connect(tap.address)
       await echo(marker)
       tap.inject(attack(tap.lastChunk))
       await assert.rejects(echo(marker))
+      await until(() => port.count('lost') > i, 'the port counts the lost connection')
       const heard = Buffer.concat(tap.heard)
       assert.ok(!heard.includes(marker) && !heard.includes(SECRET))
     }
