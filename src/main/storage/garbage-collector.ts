@@ -77,6 +77,8 @@ export class GarbageCollector {
 
   /** Whether a round may find something that the last complete one did not. */
   get isDue(): boolean {
+    // A shard that was never written to has no garbage. Shard 0 also collects for the cluster.
+    if (this.#shard.visibleSequence === 0 && this.#shard.number !== 0) return false
     const isOldEnough = this.#nextDueAt !== null && this.#nextDueAt <= this.#context.now()
     return isOldEnough || this.#seen !== this.#state()
   }

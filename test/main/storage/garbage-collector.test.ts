@@ -19,6 +19,7 @@ class Fixture {
   now = 10_000
   leadership = 1
   visibleSequence = 5
+  number = 0
   nextTableId = 1
   nextDueAt: number | null = null
   found: Partial<CollectableObjects> = {}
@@ -36,7 +37,10 @@ class Fixture {
       this.before(what)
     }
     const shard = {
-      ...{ number: 0, uuid: SHARD_UUID, manifest: null },
+      ...{ uuid: SHARD_UUID, manifest: null },
+      get number() {
+        return fixture.number
+      },
       get leadership() {
         return fixture.leadership
       },
@@ -186,4 +190,14 @@ test('the garbage of four pages is deleted together, and scanned again after a f
     await assert.rejects(fixture.collector.collect(false), /the bucket is away/)
     assert.equal(fixture.scannedAfter[scans], ID)
   }
+})
+
+test('of the shards that were never written to, only the first is due', () => {
+  const fixture = new Fixture()
+  fixture.visibleSequence = 0
+  assert.ok(fixture.collector.isDue)
+  fixture.number = 1
+  assert.equal(fixture.collector.isDue, false)
+  fixture.visibleSequence = 1
+  assert.ok(fixture.collector.isDue)
 })

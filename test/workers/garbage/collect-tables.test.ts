@@ -214,6 +214,19 @@ describe('collecting tables', () => {
     }
   })
 
+  test("lists the cluster's other shards only before it deletes a table", async t => {
+    const bucket = await newBucket()
+    const { mock } = t.mock.method(bucket.store, 'list')
+    const hasListed = (): boolean => mock.calls.some(call => call.arguments[0].includes(SIBLING))
+    await bucket.addTables(name(1), name(2))
+    const committed = await bucket.addManifest(1, null, [name(1)])
+    assert.deepEqual(await bucket.goneAfter(committed), [])
+    assert.equal(hasListed(), false)
+    bucket.now += 10 * DELAY_MS
+    assert.deepEqual(await bucket.goneAfter(committed), [tableKey(name(2))])
+    assert.ok(hasListed())
+  })
+
   test('touches nothing but tables and manifests of the shard', async () => {
     const bucket = await newBucket()
     const others = [

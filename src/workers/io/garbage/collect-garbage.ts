@@ -15,7 +15,14 @@ import type { CollectedGarbage, GarbageCollection } from '../../../shared/bucket
 import type { ObjectStore } from '../../../shared/bucket/object-store.ts'
 import { BucketAccess } from '../bucket-access.ts'
 import { decideGarbage, type ShardListing } from './decide.ts'
-import { readCheckpoints, readLeases, readManifests, readSurroundings } from './surroundings.ts'
+import {
+  addTables,
+  readCheckpoints,
+  readLeases,
+  readManifests,
+  readSurroundings,
+  type Surroundings,
+} from './surroundings.ts'
 
 /** @throws the error of the bucket; the next round finds the rest */
 export async function collectGarbage(
@@ -27,6 +34,12 @@ export async function collectGarbage(
   const { shard, now, delayMs, isDryRun, isFirst } = collection
   const listing = await readListing(bucket, collection)
   expectCommitted(listing, collection)
+  // Only before a table is deleted: 512 idle shards would make 512 x 511 listings here.
+  if (decideGarbage(listing, collection).tables.length > 0) {
+    for (const sibling of listing.siblings) {
+      addTables(listing.foreignTables, await readManifests(bucket, sibling))
+    }
+  }
   const { tables, tails, manifests, leases, checkpoints, objectsUpTo, nextDueAt } = decideGarbage(
     listing,
     collection,
@@ -61,7 +74,7 @@ function expectCommitted({ manifests }: ShardListing, { committed }: GarbageColl
 async function readListing(
   bucket: BucketAccess,
   { clusterId, shard }: GarbageCollection,
-): Promise<ShardListing> {
+): Promise<ShardListing & Surroundings> {
   const tables = await bucket.list(tablePrefix(shard))
   const tails = await bucket.list(tailPrefix(shard))
   const manifests = await readManifests(bucket, shard)

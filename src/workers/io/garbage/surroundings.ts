@@ -31,23 +31,25 @@ import type { BucketAccess } from '../bucket-access.ts'
 import type { Found, Relative } from './decide.ts'
 
 export interface Surroundings {
+  /** Tables that manifests of other clusters name. */
   foreignTables: Set<string>
   relatives: Relative[]
+  /** The other shards of the same cluster. Their manifests are not read yet. */
+  siblings: string[]
 }
 
 export async function readSurroundings(bucket: BucketAccess, shard: string): Promise<Surroundings> {
-  const surroundings: Surroundings = { foreignTables: new Set(), relatives: [] }
+  const surroundings: Surroundings = { foreignTables: new Set(), relatives: [], siblings: [] }
   const own = await readOrigin(bucket, shard)
   for (const { clusterId, shards } of await readClusters(bucket)) {
-    const isOwn = shards.includes(shard)
+    if (shards.includes(shard)) {
+      surroundings.siblings.push(...shards.filter(other => other !== shard))
+      continue
+    }
     for (const other of shards) {
-      if (other === shard) continue
       const manifests = await readManifests(bucket, other)
-      for (const { content } of manifests) {
-        for (const table of content.tables) surroundings.foreignTables.add(tableKey(table))
-      }
-      // Shards of the same cluster are not relatives.
-      const sharedUpTo = isOwn ? undefined : sharedHistory(own, await readOrigin(bucket, other))
+      addTables(surroundings.foreignTables, manifests)
+      const sharedUpTo = sharedHistory(own, await readOrigin(bucket, other))
       if (sharedUpTo === undefined) continue
       const leases = await readLeases(bucket, other)
       const checkpoints = await readCheckpoints(bucket, clusterId)
@@ -57,6 +59,10 @@ export async function readSurroundings(bucket: BucketAccess, shard: string): Pro
     }
   }
   return surroundings
+}
+
+export function addTables(keys: Set<string>, manifests: readonly Found<Manifest>[]): void {
+  for (const { content } of manifests) for (const table of content.tables) keys.add(tableKey(table))
 }
 
 export async function readClusters(bucket: BucketAccess): Promise<ClusterFile[]> {
