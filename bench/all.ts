@@ -1,6 +1,8 @@
 /** Runs the benches and prints what they measure: docs/benchmarks.md. */
 import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
+import { setFlagsFromString } from 'node:v8'
+import { runInNewContext } from 'node:vm'
 import type { BenchContext } from './bench-context.ts'
 import { directoryBucket, S3Bucket } from './buckets.ts'
 import { htmlReport } from './html-report.ts'
@@ -63,6 +65,9 @@ const BENCHES: Readonly<Record<string, Bench>> = {
   network: { workloads: ['network'], run: runNetwork },
 }
 
+setFlagsFromString('--expose-gc')
+const collectGarbage: () => void = runInNewContext('gc')
+
 function say(line: string): void {
   process.stdout.write(`${line}\n`)
 }
@@ -106,6 +111,9 @@ async function runBenches(options: BenchOptions, folder: string): Promise<void> 
     })
     say('')
     await rm(directory, { recursive: true })
+    // A closed store keeps gigabytes of address space until its memtables are collected. With
+    // several such stores, starting the processes of a cluster can fail with ENOMEM.
+    collectGarbage()
   }
   if (jsonPath !== undefined) {
     await writeFile(jsonPath, `${JSON.stringify({ setUp, figures }, null, 2)}\n`)
