@@ -6,9 +6,9 @@ import { COLUMNS, figureCells, type SetUp, setUpLines } from './report.ts'
 
 /** Workloads that are not named here have their own name as the title. */
 const TITLES: Readonly<Record<string, string>> = {
-  'lookup-memtable': 'Find an offset, in memory',
-  'lookup-table': 'Find an offset, in tables',
-  'lookup-under-writes': 'Find an offset while others commit',
+  'lookup-memtable': 'Lookup in memory',
+  'lookup-table': 'Lookup in tables',
+  'lookup-under-writes': 'Lookup while others commit',
   get: 'Get a record',
   miss: 'Get a missing record',
   scan10: 'Scan 10 records',
@@ -40,7 +40,8 @@ export function htmlReport(setUp: SetUp, figures: readonly Figure[]): string {
   const sections = workloads.map(name => section(figures.filter(one => one.workload === name)))
   const body = `${headlines(figures)}
 <p>Blue is Waymark, grey are its peers; longer is faster. A bar is the median of the rounds, and the
-line is their range. × is the ratio to the best peer in the same round.</p>
+line is their range. × is the ratio to the best peer in the same round. Rows are in memory
+<i>as loaded</i>, and in compacted files when <i>settled</i>.</p>
 ${sections.join('\n')}
 <h2>Set-up</h2>${table(['Name', 'Value'], setUpLines(setUp))}`
   return reportPage('Waymark benchmarks', subtitle, body)
