@@ -15,6 +15,8 @@ import { TailShipper } from './tail-shipper.ts'
 const TAIL_RETRY_MS_MAX = 30_000
 /** Its multiples, without the whole part, are spread evenly over 0 to 1, however many there are. */
 const GOLDEN_RATIO = 0.618034
+/** Shards share so many moments of an interval, so that 512 idle shards seldom wake the process. */
+const TURNS = 16
 
 export class ShardStorage {
   readonly committer: ManifestCommitter
@@ -42,7 +44,7 @@ export class ShardStorage {
       onFailure: err => logger.warn({ shard: number, err }, 'garbage was not all collected'),
     })
     // Shards collect and ship in turn: all at once would take much of the processors for a moment.
-    const part = ((number + 1) * GOLDEN_RATIO) % 1
+    const part = (((number % TURNS) + 1) * GOLDEN_RATIO) % 1
     this.#collecting.start(garbageIntervalMs === null ? undefined : part * garbageIntervalMs)
     if (tailIntervalMs !== null) this.tail = new TailShipper(context, shard, this.committer)
     this.#shipping = new Loop({
