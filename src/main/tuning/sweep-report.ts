@@ -27,12 +27,16 @@ export function gainText({ before, after }: Sweep): string {
 }
 
 export function scalingText({ after }: Sweep): string {
-  const { cpuUs, mainCpuUs } = after
+  const { cpuUs, mainCpuUs, rowBytes, flushedBytes } = after
+  const unflushed =
+    '\nThese settings never flushed in a trial, so the rate is too high and the memory too low: ' +
+    'raise --time.'
   const most = countText(rateLimit(after, Number.POSITIVE_INFINITY))
   return (
     `A call takes ${durationText(cpuUs / 1000)} of CPU time, ${durationText(mainCpuUs / 1000)} ` +
     `of it on the main thread.\nSo the main thread allows at most ${most} calls per second, ` +
-    `and more than ${plural(Math.ceil(cpuUs / mainCpuUs), 'core')} do not help this mix.`
+    `and more than ${plural(Math.ceil(cpuUs / mainCpuUs), 'core')} do not help this mix.` +
+    (rowBytes > 0 && flushedBytes === 0 ? unflushed : '')
   )
 }
 
@@ -46,7 +50,7 @@ export function sweepPage(result: Sweep, setUp: string): string {
     ['CPU time', durationText(after.cpuUs / 1000), 'per call, on all threads'],
   ])
   const body = `${figures}
-<h2>Settings to use</h2><div class="halves">
+<h2>Settings to use</h2><div class="stack">
 ${table(['Setting', 'Use', 'Why'], choices(result).map(Object.values))}
 <pre class="card">${escaped(configLines(result))}</pre></div>
 <h2>Calls per second</h2><p>${escaped(scalingText(result))}</p>

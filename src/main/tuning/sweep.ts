@@ -10,6 +10,8 @@ const MIB = 1024 * 1024
 /** A smaller gain is not worth a setting. */
 const GAIN_MIN = 1.05
 const SHARD_PARTITIONS_MIN = 20
+/** I/O threads are compared with such memtables: with larger ones a short trial never flushes. */
+const FLUSHING = { memtableBytesMax: 2 * MIB }
 
 /** The options that are swept. `ioThreads` is its maximum. */
 export interface Tuned {
@@ -84,7 +86,7 @@ export async function sweep(options: SweepOptions): Promise<Sweep> {
   for (const name of options.names) {
     const candidates = valuesOf(name, options).map(value => ({
       value,
-      settings: { ...settings, [name]: value },
+      settings: { ...settings, ...(name === 'ioThreads' && FLUSHING), [name]: value },
     }))
     const points = await measure(name, candidates, options)
     const curve = { name, points, ...choose(name, points, options) }

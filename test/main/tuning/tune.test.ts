@@ -15,7 +15,7 @@ import {
   type Tuned,
   trialCount,
 } from '../../../src/main/tuning/sweep.ts'
-import { configLines } from '../../../src/main/tuning/sweep-report.ts'
+import { configLines, scalingText } from '../../../src/main/tuning/sweep-report.ts'
 import type { TrialResult } from '../../../src/main/tuning/trial.ts'
 import { mixOfMetrics, Workload } from '../../../src/main/tuning/workload.ts'
 import { expectCharts, expectFitsPhone, withoutBrowser, withPage } from '../../browser.ts'
@@ -146,4 +146,15 @@ test('an interrupted trial leaves no files', async () => {
     'waymark bench & until [ -d waymark-trial-*/data ]; do sleep 0.1; done; kill $!; wait $!'
   await shell.fails(script, 1, /interrupted/)
   assert.equal(await shell.out('ls'), '')
+})
+
+test('I/O threads are compared in trials that flush, and a result without flushes says so', async () => {
+  const result = await sweepOf(({ memtableBytesMax }) => ({
+    flushedBytes: memtableBytesMax < 8 * MIB ? 1 : 0,
+  }))
+  const curve = result.curves[TUNED.indexOf('ioThreads')]
+  assert.ok(curve.points.every(({ flushedBytes }) => flushedBytes > 0))
+  assert.deepEqual(result.settings, START)
+  assert.match(scalingText(result), /never flushed/)
+  assert.doesNotMatch(scalingText(await sweepOf(() => ({}))), /never flushed/)
 })
