@@ -15,7 +15,7 @@ import { TailShipper } from './tail-shipper.ts'
 const TAIL_RETRY_MS_MAX = 30_000
 /** Its multiples, without the whole part, are spread evenly over 0 to 1, however many there are. */
 const GOLDEN_RATIO = 0.618034
-/** Shards share so many moments of an interval, so that 512 idle shards seldom wake the process. */
+/** Shards 0, 16, 32 and so on start their timers together, so an idle process wakes less often. */
 const TURNS = 16
 
 export class ShardStorage {

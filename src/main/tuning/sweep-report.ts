@@ -3,6 +3,10 @@ import { chart, escaped, reportPage, table, tiles } from '../admin/pages.ts'
 import { bytesText, countText, durationText, plural } from '../base/units.ts'
 import { type Curve, rateLimit, type Sweep, valueText } from './sweep.ts'
 
+const UNFLUSHED =
+  '\nThese settings never flushed in a trial, so the rate is too high and the memory too low: ' +
+  'raise --time.'
+
 /** The swept settings as lines of a config file. */
 export function configLines({ curves }: Sweep): string {
   const lines = curves.map(({ name, chosen }) => {
@@ -27,22 +31,19 @@ export function gainText({ before, after }: Sweep): string {
 }
 
 export function scalingText({ after }: Sweep): string {
-  const { cpuUs, mainCpuUs, rowBytes, flushedBytes } = after
-  const unflushed =
-    '\nThese settings never flushed in a trial, so the rate is too high and the memory too low: ' +
-    'raise --time.'
+  const { cpuUs, mainCpuUs } = after
   const most = countText(rateLimit(after, Number.POSITIVE_INFINITY))
   return (
     `A call takes ${durationText(cpuUs / 1000)} of CPU time, ${durationText(mainCpuUs / 1000)} ` +
     `of it on the main thread.\nSo the main thread allows at most ${most} calls per second, ` +
-    `and more than ${plural(Math.ceil(cpuUs / mainCpuUs), 'core')} do not help this mix.` +
-    (rowBytes > 0 && flushedBytes === 0 ? unflushed : '')
+    `and more than ${plural(Math.ceil(cpuUs / mainCpuUs), 'core')} do not help this mix.`
   )
 }
 
 /** @param setUp the machine and the workload */
 export function sweepPage(result: Sweep, setUp: string): string {
   const { after, curves } = result
+  const warning = after.rowBytes > 0 && after.flushedBytes === 0 ? UNFLUSHED : ''
   const figures = tiles([
     ['Calls per second', countText(after.callsPerSecond), gainText(result)],
     ['Memory', bytesText(after.memoryBytes), 'at most, in a trial'],
@@ -53,7 +54,7 @@ export function sweepPage(result: Sweep, setUp: string): string {
 <h2>Settings to use</h2><div class="stack">
 ${table(['Setting', 'Use', 'Why'], choices(result).map(Object.values))}
 <pre class="card">${escaped(configLines(result))}</pre></div>
-<h2>Calls per second</h2><p>${escaped(scalingText(result))}</p>
+<h2>Calls per second</h2><p>${escaped(scalingText(result) + warning)}</p>
 <div class="charts">${curves.map(rateChart).join('')}${scalingChart(result)}</div>
 <h2>Memory of the process</h2><div class="charts">${curves.map(memoryChart).join('')}</div>`
   return reportPage('Waymark tune', setUp, body)

@@ -23,7 +23,7 @@ import { type FetchContext, fetchBlocks, openTable } from './table-fetch.ts'
 
 /** A flush or compaction gives the thread's other tasks a turn after this time. */
 const BREATH_MS = 5
-/** A paced compaction then sleeps so long: it takes at most a third of a core. */
+/** A paced compaction sleeps this long after each BREATH_MS of work. */
 const PACED_PAUSE_MS = 10
 
 export interface IoTaskContext {

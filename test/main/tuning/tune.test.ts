@@ -15,7 +15,7 @@ import {
   type Tuned,
   trialCount,
 } from '../../../src/main/tuning/sweep.ts'
-import { configLines, scalingText } from '../../../src/main/tuning/sweep-report.ts'
+import { configLines, sweepPage } from '../../../src/main/tuning/sweep-report.ts'
 import type { TrialResult } from '../../../src/main/tuning/trial.ts'
 import { mixOfMetrics, Workload } from '../../../src/main/tuning/workload.ts'
 import { expectCharts, expectFitsPhone, withoutBrowser, withPage } from '../../browser.ts'
@@ -155,6 +155,6 @@ test('I/O threads are compared in trials that flush, and a result without flushe
   const curve = result.curves[TUNED.indexOf('ioThreads')]
   assert.ok(curve.points.every(({ flushedBytes }) => flushedBytes > 0))
   assert.deepEqual(result.settings, START)
-  assert.match(scalingText(result), /never flushed/)
-  assert.doesNotMatch(scalingText(await sweepOf(() => ({}))), /never flushed/)
+  assert.match(sweepPage(result, ''), /never flushed/)
+  assert.doesNotMatch(sweepPage(await sweepOf(() => ({})), ''), /never flushed/)
 })

@@ -34,7 +34,7 @@ export async function collectGarbage(
   const { shard, now, delayMs, isDryRun, isFirst } = collection
   const listing = await readListing(bucket, collection)
   expectCommitted(listing, collection)
-  // Only before a table is deleted: 512 idle shards would make 512 x 511 listings here.
+  // Read the siblings only before deleting a table, or 512 idle shards make 512 x 511 listings.
   if (decideGarbage(listing, collection).tables.length > 0) {
     for (const sibling of listing.siblings) {
       addTables(listing.foreignTables, await readManifests(bucket, sibling))
