@@ -51,7 +51,7 @@ interface Copy {
 export class CopyForward {
   readonly #options: CopyForwardOptions
   #underWay: Promise<void> | null = null
-  /** Groups that changed while they were copied. */
+  /** Groups that changed while they were copied. They are left out until the next shorten(). */
   readonly #busy = new Set<GroupIndex>()
   /** SegmentTable.changes at the last start(). */
   #seenChanges = 0
@@ -91,7 +91,6 @@ export class CopyForward {
     const chosen = this.#choose()
     const isOfUse = holding.some(index => chosen.has(index))
     if (isOfUse && this.#underWay === null && writer.isNextReady()) {
-      this.#busy.clear()
       this.#underWay = this.#copy(chosen)
         .catch(onFailure)
         .finally(() => {
@@ -100,6 +99,16 @@ export class CopyForward {
         })
     }
     return holding.filter(index => !chosen.has(index)).map(({ group }) => group)
+  }
+
+  /**
+   * As start(), for a caller that flushes the returned groups. Busy groups get another try
+   * afterwards: a group that has become idle has nothing to flush, and would hold the log for ever.
+   */
+  shorten(): number[] {
+    const holding = this.start()
+    this.#busy.clear()
+    return holding
   }
 
   /** Small groups with entries in old segments, oldest first, as many as fit into one start. */

@@ -320,10 +320,11 @@ export class DiskLog {
 
   /**
    * Call it while the log is too long.
-   * @returns the groups that keep the oldest segment and are too large to be copied: cut them
+   * @returns the groups that keep the oldest segment and are too large or too busy to be copied.
+   * The caller should cut them.
    */
   shorten(): number[] {
-    return this.#copyForward.start()
+    return this.#copyForward.shorten()
   }
 
   /**

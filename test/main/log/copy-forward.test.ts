@@ -143,6 +143,26 @@ test('entries that come, and go, while others are copied are not lost', async ()
   await again.close()
 })
 
+test('a group that changes while it is copied is named once, and then copied', async () => {
+  let timesNamed = 0
+  // The entry comes at each step in turn, so once while the group is read.
+  for (let step = 0; step < 12; step++) {
+    const disk = new FakeDisk()
+    const log = await longLog(disk)
+    for (let turn = 0; disk.segmentCount > 2; turn++) {
+      assert.ok(turn < 1000, `${disk.segmentCount} segments stay after an entry at step ${step}`)
+      if (log.shorten().includes(IDLE)) timesNamed++
+      if (turn === step) {
+        log.append(IDLE, 4, 4, 0, bytesOf('late'))
+        log.write()
+      }
+      await nextTurn()
+    }
+    await log.close()
+  }
+  assert.ok(timesNamed > 0)
+})
+
 test('a group with much is not copied but named, so that it can be cut', async () => {
   const disk = new FakeDisk()
   const log = await openLog(disk, { segmentBytesMax: 1048576 })
