@@ -18,8 +18,10 @@ export interface LoopOptions {
    * at once. Without an interval, the loop runs only when it is asked to.
    */
   readonly intervalMs?: number | undefined
+  /** The first pause after a failure. Default: the interval, or 100 ms. */
+  readonly retryMsFirst?: number | undefined
   /** The longest pause after a failure. Default: the interval, or 10 s. */
-  readonly retryMsMax?: number
+  readonly retryMsMax?: number | undefined
 }
 
 interface Waiter {
@@ -49,10 +51,15 @@ export class Loop {
     this.#runAfter(firstMs)
   }
 
+  /** Whether no run is under way, and no retry waits. */
+  get isIdle(): boolean {
+    return this.#running === undefined && this.#failures === 0
+  }
+
   /** There is work: runs now, after the present run, or after the pause that follows a failure. */
   wake(): void {
     this.#isWoken = true
-    if (this.#running === undefined && this.#failures === 0) this.#begin()
+    if (this.isIdle) this.#begin()
   }
 
   /**
@@ -111,8 +118,8 @@ export class Loop {
     if (this.#isUrgent || (this.#isWoken && this.#failures === 0)) this.#begin()
     else if (this.#failures > 0) {
       const { retryMsMax = intervalMs ?? RETRY_MS_MAX } = this.#options
-      const firstMs = intervalMs ?? FIRST_RETRY_MS
-      this.#runAfter(backoffMs(this.#failures, firstMs, retryMsMax, Math.random()))
+      const { retryMsFirst = intervalMs ?? FIRST_RETRY_MS } = this.#options
+      this.#runAfter(backoffMs(this.#failures, retryMsFirst, retryMsMax, Math.random()))
     } else if (intervalMs !== undefined) this.#runAfter(intervalMs - (Date.now() - begunAt))
   }
 

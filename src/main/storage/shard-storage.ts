@@ -13,10 +13,6 @@ import { TailShipper } from './tail-shipper.ts'
 
 /** The longest pause between failed shipments, unless the interval is longer. */
 const TAIL_RETRY_MS_MAX = 30_000
-/** Its multiples, without the whole part, are spread evenly over 0 to 1, however many there are. */
-const GOLDEN_RATIO = 0.618034
-/** Shards 0, 16, 32 and so on start their timers together, so an idle process wakes less often. */
-const TURNS = 16
 
 export class ShardStorage {
   readonly committer: ManifestCommitter
@@ -40,23 +36,31 @@ export class ShardStorage {
     this.collector = new GarbageCollector(context, shard, this.committer)
     this.#collecting = new Loop({
       work: () => this.#collectGarbage(),
-      intervalMs: garbageIntervalMs ?? undefined,
+      retryMsFirst: garbageIntervalMs ?? undefined,
+      retryMsMax: garbageIntervalMs ?? undefined,
       onFailure: err => logger.warn({ shard: number, err }, 'garbage was not all collected'),
     })
-    // Shards collect and ship in turn: all at once would take much of the processors for a moment.
-    const part = (((number % TURNS) + 1) * GOLDEN_RATIO) % 1
-    this.#collecting.start(garbageIntervalMs === null ? undefined : part * garbageIntervalMs)
     if (tailIntervalMs !== null) this.tail = new TailShipper(context, shard, this.committer)
     this.#shipping = new Loop({
       work: () => this.#shipTail(),
-      intervalMs: tailIntervalMs ?? undefined,
+      retryMsFirst: tailIntervalMs ?? undefined,
       retryMsMax: Math.max(tailIntervalMs ?? 0, TAIL_RETRY_MS_MAX),
       onFailure: err => {
         context.counts.tails.failures++
         logger.warn({ shard: number, err }, 'a tail was not shipped, which will be tried again')
       },
     })
-    this.#shipping.start(tailIntervalMs === null ? undefined : part * tailIntervalMs)
+  }
+
+  /** Called once per `garbageIntervalMs`. */
+  onGarbageTurn(): void {
+    if (this.collector.isDue) this.#collecting.wake()
+  }
+
+  /** Called once per `tailIntervalMs`. */
+  onTailTurn(): void {
+    // No look() during a shipment or before a retry: its goal would be old when the run begins.
+    if (!this.#shipping.isIdle || this.tail?.look() === true) this.#shipping.wake()
   }
 
   /** Nothing new begins; the work under way ends by itself, or with the I/O pool. */

@@ -5,6 +5,7 @@
 import type { TailStatus } from '../../api.ts'
 import { manifestName } from '../../codec/bucket/manifest.ts'
 import { MetastoreError } from '../../codec/errors.ts'
+import type { Loop } from '../base/loop.ts'
 import { Slots } from '../base/slots.ts'
 import type { FrozenMemtable } from '../shard/memtables.ts'
 import { notLeading } from '../shard/not-leading.ts'
@@ -15,6 +16,7 @@ import { FlushSchedule } from './flush-schedule.ts'
 import type { ShardGarbage } from './garbage-collector.ts'
 import type { NextNames } from './manifest-committer.ts'
 import { ShardStorage } from './shard-storage.ts'
+import { startShardTurns } from './shard-turns.ts'
 import type { StorageContext, StorageCounts } from './storage-context.ts'
 import type { TailShipper } from './tail-shipper.ts'
 
@@ -43,6 +45,7 @@ export class Storage {
   /** By shard: the end of a leadership whose last work is still under way. */
   readonly #ending = new Map<number, Promise<void>>()
   readonly #schedule: FlushSchedule
+  readonly #turns: readonly Loop[]
   #isClosed = false
 
   constructor(storage: StorageOptions) {
@@ -68,6 +71,13 @@ export class Storage {
       onFailure: err => logger.debug({ err }, 'a scheduled flush did not succeed at once'),
     })
     this.#schedule.start()
+    const led = this.#shards
+    const { tailIntervalMs, garbageIntervalMs } = options
+    const onFailure = (err: unknown): void => logger.warn({ err }, "a shard's turn failed")
+    this.#turns = [
+      ...startShardTurns(led.length, tailIntervalMs, i => led[i]?.onTailTurn(), onFailure),
+      ...startShardTurns(led.length, garbageIntervalMs, i => led[i]?.onGarbageTurn(), onFailure),
+    ]
   }
 
   /** This node leads the shard from now on. */
@@ -143,6 +153,7 @@ export class Storage {
   async close(): Promise<void> {
     this.#isClosed = true
     this.#schedule.close()
+    for (const loop of this.#turns) void loop.close()
     const closed = new MetastoreError('CLOSED', 'the metastore is closed')
     // Without a majority a commit may never come.
     for (const shard of this.#options.shards) shard.endStorage(closed)

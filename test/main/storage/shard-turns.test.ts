@@ -1,0 +1,31 @@
+/**
+ * Goal: each shard has one turn per interval, the turns are spread, and many shards need few timers.
+ * Method: mocked timers, advanced by one millisecond at a time.
+ */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { setImmediate as nextTurn } from 'node:timers/promises'
+import { startShardTurns } from '../../../src/main/storage/shard-turns.ts'
+
+const INTERVAL_MS = 500
+
+for (const shards of [1, 8, 500]) {
+  test(`each of ${shards} shards has one turn per interval`, async context => {
+    context.mock.timers.enable({ apis: ['setTimeout', 'Date'] })
+    const turns = Array.from({ length: shards }, (): number[] => [])
+    const onTurn = (shard: number): number => turns[shard].push(Date.now())
+    const loops = startShardTurns(shards, INTERVAL_MS, onTurn, assert.ifError)
+    for (let ms = 0; ms < 2 * INTERVAL_MS; ms++) {
+      context.mock.timers.tick(1)
+      await nextTurn()
+    }
+    await Promise.all(loops.map(loop => loop.close()))
+
+    for (const times of turns) assert.deepEqual(times, [times[0], times[0] + INTERVAL_MS])
+    const starts = [...new Set(turns.map(([first]) => first))].sort((a, b) => a - b)
+    assert.equal(starts.length, Math.min(shards, 16))
+    assert.equal(loops.length, starts.length)
+    const gapMsMin = INTERVAL_MS / starts.length / 2
+    for (let i = 1; i < starts.length; i++) assert.ok(starts[i] - starts[i - 1] >= gapMsMin)
+  })
+}
