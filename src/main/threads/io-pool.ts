@@ -3,7 +3,7 @@
  * tasks start them. A thread has many tasks at a time, since most wait for the network; but tasks
  * that make tables are no more than threads.
  */
-import { setMaxListeners } from 'node:events'
+import { once, setMaxListeners } from 'node:events'
 import type { EventLoopUtilization } from 'node:perf_hooks'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { MessageChannel, type Transferable, type Worker } from 'node:worker_threads'
@@ -75,6 +75,8 @@ export class IoPool {
   readonly #tableSlots: Slots
   readonly #closing = new AbortController()
   readonly #stopWords: IoStopWords = new Int32Array(new SharedArrayBuffer(8))
+  /** Threads that have not exited. Piscina forgets an idle thread when it begins to end it. */
+  readonly #living = new Set<Worker>()
   /** Set by metrics(). */
   observer: IoObserver | undefined
   /** Tasks that were not answered yet, those that wait for a thread included. */
@@ -164,12 +166,23 @@ export class IoPool {
     this.#closing.abort()
     const pool = this.#pool
     if (pool === undefined) return
+    // Else piscina replaces a thread that exits after destroy(), and the process never ends.
+    pool.options.minThreads = 0
     // So that no thread is ended while it opens or closes a file (workers/io-thread.cts).
     Atomics.store(this.#stopWords, 0, 1)
     Atomics.notify(this.#stopWords, 0)
     const endsAt = performance.now() + STOP_GRACE_MS
     while (this.#stopWords[1] < pool.threads.length && performance.now() < endsAt) await sleep(1)
     await pool.destroy()
+    await Promise.allSettled([...this.#living].map(thread => once(thread, 'exit')))
+  }
+
+  #noteThreads(): void {
+    for (const thread of this.#pool?.threads ?? []) {
+      if (this.#living.has(thread)) continue
+      this.#living.add(thread)
+      thread.once('exit', () => this.#living.delete(thread))
+    }
   }
 
   #started(): Piscina {
@@ -189,6 +202,7 @@ export class IoPool {
       // Tasks wait for ports and files: the threads' event loops have to run between them.
       atomics: 'disabled',
     })
+    this.#pool.on('workerCreate', () => this.#noteThreads())
     this.#pool.on('error', error => {
       // A thread that close() ends may still send an answer.
       if (!this.#closing.signal.aborted) throw error

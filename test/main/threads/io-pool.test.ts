@@ -11,6 +11,7 @@ import { getPriority } from 'node:os'
 import { join } from 'node:path'
 import { after, before, test } from 'node:test'
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises'
+import type { Worker } from 'node:worker_threads'
 import { KeyBuilder, TP_BYTES } from '../../../src/codec/keys.ts'
 import { MemoryObjectStore } from '../../../src/main/object-stores/memory-object-store.ts'
 import { IoPool, tasksAtOnce } from '../../../src/main/threads/io-pool.ts'
@@ -142,6 +143,41 @@ test('close() ends tasks that run, wait for a thread or wait for their turn', as
   }
   await assert.rejects(read(pool), { code: 'CLOSED' })
   bucket.letGo()
+})
+
+test('close() waits for an idle thread that is ending, and starts no other', async context => {
+  // The pool ends an idle thread after 10 s; here at once.
+  const { setTimeout } = globalThis
+  context.mock.method(globalThis, 'setTimeout', (task: () => void, ms: number) =>
+    setTimeout(task, ms === 10_000 ? 1 : ms),
+  )
+  const threads: Worker[] = []
+  let ends = 0
+  const onThread = (thread: Worker): void => {
+    threads.push(thread)
+    const terminate = thread.terminate.bind(thread)
+    context.after(terminate)
+    // The idle thread takes longer to end than the one that close() ends.
+    thread.terminate = () => sleep(ends++ === 0 ? 500 : 0).then(terminate)
+  }
+  process.on('worker', onThread)
+  context.after(() => process.off('worker', onThread))
+
+  const bucket = new HeldBucket()
+  const pool = new IoPool({ type: 'object', store: bucket }, THREADS)
+  bucket.hold()
+  const flushes = [flush(pool, 1), flush(pool, 2)]
+  await until('two tables are at the bucket', () => bucket.puts === 2)
+  bucket.letGo()
+  await Promise.all(flushes)
+  await until('the idle thread is told to end', () => ends === 1)
+  await pool.close()
+  await nextTurn()
+  // A thread that has ended has the id -1.
+  assert.deepEqual(
+    threads.map(({ threadId }) => threadId),
+    [-1, -1],
+  )
 })
 
 test('threads that are ended at any moment leave no file open', {
