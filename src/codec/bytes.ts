@@ -7,7 +7,7 @@ import { corruption } from './errors.ts'
 
 const TWO_32 = 4294967296
 /** A loop copies at most this many bytes faster than set() does. */
-const SHORT_BYTES = 16
+const SHORT_BYTES = 8
 
 const utf8Encoder = new TextEncoder()
 const utf8Decoder = new TextDecoder('utf-8', { fatal: true })
@@ -16,11 +16,17 @@ const utf8Decoder = new TextDecoder('utf-8', { fatal: true })
 export class ByteWriter {
   bytes: Uint8Array
   length = 0
-  /** A view of `bytes`, made by the first rawPart(). */
+  /** A view of `bytes`, made when it is first needed. */
   #view: DataView | undefined
 
   constructor(capacityBytes = 256) {
     this.bytes = new Uint8Array(capacityBytes)
+  }
+
+  /** The same memory as `bytes`. */
+  get dataView(): DataView {
+    this.#view ??= new DataView(this.bytes.buffer)
+    return this.#view
   }
 
   reset(): this {
@@ -106,8 +112,7 @@ export class ByteWriter {
   /** Like raw(), for `length` bytes of `source` from `start` on. Faster from shared memory. */
   rawPart(source: DataView, start: number, length: number): this {
     this.reserve(length)
-    this.#view ??= new DataView(this.bytes.buffer)
-    copyBytes(source, start, this.#view, this.length, length)
+    copyBytes(source, start, this.dataView, this.length, length)
     this.length += length
     return this
   }
@@ -190,6 +195,22 @@ export class ByteReader {
   }
 
   varint(): number {
+    // Up to four bytes, which is 28 bits, need no floating point.
+    const { bytes } = this
+    let at = this.position
+    let value = 0
+    for (let shift = 0; shift < 28 && at < this.end; shift += 7) {
+      const byte = bytes[at++]
+      value |= (byte & 127) << shift
+      if (byte < 128) {
+        this.position = at
+        return value
+      }
+    }
+    return this.#longVarint()
+  }
+
+  #longVarint(): number {
     const start = this.position
     let at = start
     let value = 0
@@ -344,15 +365,54 @@ function isSetFast(source: DataView, from: number, target: DataView, to: number)
   return !(source.buffer instanceof SharedArrayBuffer || target.buffer instanceof SharedArrayBuffer)
 }
 
-/** How many bytes `a` and `b` have in common at their beginning, at most `length`. */
-export function sharedLength(a: DataView, b: DataView, length: number): number {
-  let shared = 0
+let keyBytes = new Uint8Array(256)
+let keyView = new DataView(keyBytes.buffer)
+
+/**
+ * A copy of a key that can be read four bytes at a time; valid until the next call. Copying is
+ * faster than making a view of the key itself.
+ */
+export function keyAsView(key: Uint8Array): DataView {
+  if (key.length > keyBytes.length) {
+    keyBytes = new Uint8Array(key.length * 2)
+    keyView = new DataView(keyBytes.buffer)
+  }
+  keyBytes.set(key)
+  return keyView
+}
+
+/**
+ * How many bytes two keys have in common at their beginning, at most `length`. One key begins at
+ * `aStart` in `a`, the other at the start of `b`.
+ * @param known so many bytes are known to be equal
+ */
+export function sharedLength(
+  a: DataView,
+  aStart: number,
+  b: DataView,
+  length: number,
+  known = 0,
+): number {
+  let shared = known
   for (; shared + 4 <= length; shared += 4) {
-    const difference = a.getInt32(shared) ^ b.getInt32(shared)
+    const difference = a.getInt32(aStart + shared) ^ b.getInt32(shared)
     if (difference !== 0) return shared + (Math.clz32(difference) >>> 3)
   }
-  while (shared < length && a.getUint8(shared) === b.getUint8(shared)) shared++
+  while (shared < length && a.getUint8(aStart + shared) === b.getUint8(shared)) shared++
   return shared
+}
+
+/** As compareBytes(), four bytes at a time. The keys lie as in sharedLength(). */
+export function compareKeys(
+  a: DataView,
+  aStart: number,
+  aLength: number,
+  b: DataView,
+  bLength: number,
+): number {
+  const shortest = Math.min(aLength, bLength)
+  const shared = sharedLength(a, aStart, b, shortest)
+  return shared === shortest ? aLength - bLength : a.getUint8(aStart + shared) - b.getUint8(shared)
 }
 
 /** Compares two keys: by bytes, then by length. Returns a number below, at or above 0. */

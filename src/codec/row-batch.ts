@@ -63,11 +63,7 @@ export class RowBatchBuilder {
 
   /** Like put(), with the bytes in `value`. */
   putWritten(key: Uint8Array, value: ByteWriter): void {
-    const out = this.#out.u8(ROW_OPERATION.put).blob(key).varint(value.length)
-    out.reserve(value.length)
-    const { bytes, length: start } = out
-    for (let i = 0; i < value.length; i++) bytes[start + i] = value.bytes[i]
-    out.length = start + value.length
+    this.#out.u8(ROW_OPERATION.put).blob(key).part(value.dataView, 0, value.length)
     this.count++
     this.keyBytes += key.length
     this.valueBytes += value.length

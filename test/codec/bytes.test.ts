@@ -10,9 +10,11 @@ import {
   ByteReader,
   ByteWriter,
   compareBytes,
+  compareKeys,
   equalBytes,
   getU32,
   getU64,
+  keyAsView,
   putU32,
   putU64,
   toHex,
@@ -148,6 +150,19 @@ test('bytes are ordered as memcmp orders them, a prefix first', () => {
       assert.equal(equalBytes(a, b), Buffer.compare(a, b) === 0)
       assert.ok(equalBytes(a, a.slice()))
     }),
+  )
+})
+
+test('keys are ordered by words as by bytes, at any length and alignment', () => {
+  const end = fc.array(fc.constantFrom(0, 1, 128, 255), { maxLength: 9 })
+  fc.assert(
+    fc.property(fc.nat(7), fc.nat(600), end, end, (start, common, endOfA, endOfB) => {
+      const [a, b] = [endOfA, endOfB].map(own => Uint8Array.of(...Buffer.alloc(common, 7), ...own))
+      const memory = new DataView(Uint8Array.of(...Buffer.alloc(start, 9), ...a).buffer)
+      const order = compareKeys(memory, start, a.length, keyAsView(b), b.length)
+      assert.equal(Math.sign(order), Buffer.compare(a, b))
+    }),
+    { numRuns: 1000 },
   )
 })
 

@@ -3,8 +3,9 @@
  * All bits of a key are in one line, so that a look-up loads one cache line (Putze, Sanders and
  * Singler, "Cache-, Hash- and Space-Efficient Bloom Filters"). A filter without keys has no lines.
  */
+import { keyAsView } from '../bytes.ts'
 import { corruption } from '../errors.ts'
-import { hash32, hash32Of } from '../hash.ts'
+import { hash32Of } from '../hash.ts'
 
 const FILTER_LINE_BYTES = 64
 const FILTER_BITS_PER_KEY = 10
@@ -82,7 +83,7 @@ export class BloomFilter {
   mayContain(key: Uint8Array): boolean {
     if (this.#lines === 0) return false
     const { section } = this
-    const hash = hash32(key, 0, key.length, FILTER_SEED)
+    const hash = hash32Of(keyAsView(key), key.length, FILTER_SEED)
     const line = lineOf(hash, this.#lines)
     let probes = hash
     for (let probe = 0; probe < FILTER_PROBES; probe++) {

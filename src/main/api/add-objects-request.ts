@@ -149,7 +149,9 @@ function takeTerms(router: Router, given: PartitionTerms): void {
   partition.rank = i
   routed[i] = partition
   const at = i * PARTITION.size
-  const { length } = checkArray(given.terms, `terms[${i}].terms`)
+  // Builds the field's name only for an error.
+  if (!Array.isArray(given.terms)) checkArray(given.terms, `terms[${i}].terms`)
+  const { length } = given.terms
   if (length === 0) throw invalidRequest(`terms[${i}].terms is empty`)
   partitions[at + PARTITION.terms] = termsEnd
   partitions[at + PARTITION.termCount] = length
@@ -204,7 +206,8 @@ function takeObject(router: Router, object: NewObject): void {
     checkNumber(object.footerPosition, `${where}.footerPosition`)
     checkNumber(object.sizeBytes, `${where}.sizeBytes`)
   }
-  const { length } = checkArray(object.extents, `objects[${i}].extents`)
+  if (!Array.isArray(object.extents)) checkArray(object.extents, `objects[${i}].extents`)
+  const { length } = object.extents
   if (length === 0) throw invalidRequest(`objects[${i}].extents is empty`)
   objects[at + OBJECT.shard] = NONE
   objects[at + OBJECT.footer] = object.footerPosition

@@ -33,9 +33,8 @@ export class RecordsPlace extends ListPlace {
       this.#rowKey = new Uint8Array(start + length)
       this.#rowKey.set(bytes)
     }
-    const rowKey = this.#rowKey
-    for (let i = 0; i < length; i++) rowKey[start + i] = key[i]
-    return rowKey
+    this.#rowKey.set(key, start)
+    return this.#rowKey
   }
 }
 

@@ -4,7 +4,7 @@
  */
 import { tableKey } from '../../codec/bucket/bucket-layout.ts'
 import type { TableDescription } from '../../codec/bucket/manifest.ts'
-import { compareBytes } from '../../codec/bytes.ts'
+import { compareBytes, compareKeys, keyAsView } from '../../codec/bytes.ts'
 import { filterPrefixBytes, hasPrefix, KeyBuilder, TP_BYTES } from '../../codec/keys.ts'
 import { locateExtent } from '../../codec/rows.ts'
 import { type BlockBytes, BlockCursor } from '../../codec/table/block-cursor.ts'
@@ -51,6 +51,8 @@ export class TableHandle {
   /** The object's key in the bucket, and the file's name in the local cache. */
   readonly name: string
   readonly #blocks: BlockSource
+  /** The smallest key, followed by the greatest. */
+  readonly #range: DataView
   #memory: TableMemory | undefined
   /** Cursors over #memory for the next requests. */
   #idle: TableRowCursor[] = []
@@ -59,6 +61,8 @@ export class TableHandle {
     this.description = description
     this.name = tableKey(description)
     this.#blocks = blocks
+    const { smallestKey, greatestKey } = description
+    this.#range = new DataView(new Uint8Array([...smallestKey, ...greatestKey]).buffer)
   }
 
   /** Undefined: every request needs it from the block source. */
@@ -89,8 +93,7 @@ export class TableHandle {
    * on it until the next call.
    */
   find(key: Uint8Array, sequence: number): BlockCursor | undefined {
-    const { smallestKey, greatestKey } = this.description
-    if (compareBytes(key, smallestKey) < 0 || compareBytes(key, greatestKey) > 0) return undefined
+    if (!this.#isInRange(key)) return undefined
     const memory = this.#open()
     // Worth it even when the block is in the cache: a missing key takes a third of the time.
     if (!memory.keyFilter.mayContain(key)) return undefined
@@ -101,6 +104,15 @@ export class TableHandle {
       if (!memory.index.isSeparator(block, key)) return undefined
     }
     return undefined
+  }
+
+  #isInRange(key: Uint8Array): boolean {
+    const view = keyAsView(key)
+    const { smallestKey, greatestKey } = this.description
+    return (
+      compareKeys(this.#range, 0, smallestKey.length, view, key.length) <= 0 &&
+      compareKeys(this.#range, smallestKey.length, greatestKey.length, view, key.length) >= 0
+    )
   }
 
   /** The extent that holds an offset, if this table has it (extent-lookup.ts). @throws ColdRead */

@@ -116,7 +116,7 @@ class Merge {
 
   #isSameKey({ keyView, keyLength }: BlockCursor): boolean {
     return (
-      keyLength === this.#keyLength && sharedLength(keyView, this.#key, keyLength) === keyLength
+      keyLength === this.#keyLength && sharedLength(keyView, 0, this.#key, keyLength) === keyLength
     )
   }
 
@@ -176,7 +176,7 @@ function settle(order: Source[]): void {
 
 function compareRows(a: BlockCursor, b: BlockCursor): number {
   const shortest = Math.min(a.keyLength, b.keyLength)
-  const shared = sharedLength(a.keyView, b.keyView, shortest)
+  const shared = sharedLength(a.keyView, 0, b.keyView, shortest)
   if (shared < shortest) return a.keyBytes[shared] - b.keyBytes[shared]
   return a.keyLength - b.keyLength
 }
