@@ -369,10 +369,10 @@ let keyBytes = new Uint8Array(256)
 let keyView = new DataView(keyBytes.buffer)
 
 /**
- * A copy of a key that can be read four bytes at a time; valid until the next call. Copying is
- * faster than making a view of the key itself.
+ * A copy of a key that can be read four bytes at a time. Copying is faster than making a view.
+ * The next call on this thread overwrites it. Bytes past `key.length` are left from earlier keys.
  */
-export function keyAsView(key: Uint8Array): DataView {
+export function scratchCopyOf(key: Uint8Array): DataView {
   if (key.length > keyBytes.length) {
     keyBytes = new Uint8Array(key.length * 2)
     keyView = new DataView(keyBytes.buffer)
@@ -402,7 +402,7 @@ export function sharedLength(
   return shared
 }
 
-/** As compareBytes(), four bytes at a time. The keys lie as in sharedLength(). */
+/** As compareBytes(), four bytes at a time. The keys begin at `aStart` and at 0. */
 export function compareKeys(
   a: DataView,
   aStart: number,

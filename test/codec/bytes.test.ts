@@ -14,9 +14,9 @@ import {
   equalBytes,
   getU32,
   getU64,
-  keyAsView,
   putU32,
   putU64,
+  scratchCopyOf,
   toHex,
 } from '../../src/codec/bytes.ts'
 import { MetastoreError } from '../../src/codec/errors.ts'
@@ -159,7 +159,7 @@ test('keys are ordered by words as by bytes, at any length and alignment', () =>
     fc.property(fc.nat(7), fc.nat(600), end, end, (start, common, endOfA, endOfB) => {
       const [a, b] = [endOfA, endOfB].map(own => Uint8Array.of(...Buffer.alloc(common, 7), ...own))
       const memory = new DataView(Uint8Array.of(...Buffer.alloc(start, 9), ...a).buffer)
-      const order = compareKeys(memory, start, a.length, keyAsView(b), b.length)
+      const order = compareKeys(memory, start, a.length, scratchCopyOf(b), b.length)
       assert.equal(Math.sign(order), Buffer.compare(a, b))
     }),
     { numRuns: 1000 },

@@ -3,7 +3,7 @@
  * All bits of a key are in one line, so that a look-up loads one cache line (Putze, Sanders and
  * Singler, "Cache-, Hash- and Space-Efficient Bloom Filters"). A filter without keys has no lines.
  */
-import { keyAsView } from '../bytes.ts'
+import { scratchCopyOf } from '../bytes.ts'
 import { corruption } from '../errors.ts'
 import { hash32Of } from '../hash.ts'
 
@@ -83,7 +83,7 @@ export class BloomFilter {
   mayContain(key: Uint8Array): boolean {
     if (this.#lines === 0) return false
     const { section } = this
-    const hash = hash32Of(keyAsView(key), key.length, FILTER_SEED)
+    const hash = hash32Of(scratchCopyOf(key), key.length, FILTER_SEED)
     const line = lineOf(hash, this.#lines)
     let probes = hash
     for (let probe = 0; probe < FILTER_PROBES; probe++) {

@@ -102,8 +102,8 @@ export class CopyForward {
   }
 
   /**
-   * As start(), for a caller that flushes the returned groups. Busy groups get another try
-   * afterwards: a group that has become idle has nothing to flush, and would hold the log for ever.
+   * As start(), for a caller that flushes the returned groups. Then clears the busy marks: a marked
+   * group may have gone idle with nothing to flush, so only a copy can free its segment.
    */
   shorten(): number[] {
     const holding = this.start()

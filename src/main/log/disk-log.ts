@@ -321,7 +321,7 @@ export class DiskLog {
   /**
    * Call it while the log is too long.
    * @returns the groups that keep the oldest segment and are too large or too busy to be copied.
-   * The caller should cut them.
+   * Flush them, so that their entries can be cut.
    */
   shorten(): number[] {
     return this.#copyForward.shorten()

@@ -59,7 +59,8 @@ export class ShardStorage {
 
   /** Called once per `tailIntervalMs`. */
   onTailTurn(): void {
-    // No look() during a shipment or before a retry: its goal would be old when the run begins.
+    // look() fixes how far the next shipment goes. If one is running or waits for a retry, only
+    // wake the loop, which looks when it begins.
     if (!this.#shipping.isIdle || this.tail?.look() === true) this.#shipping.wake()
   }
 

@@ -1,6 +1,6 @@
 /**
  * Gives each shard one turn per interval, for shipping its tail or collecting its garbage. The
- * turns are spread over the interval, because all shards at once would hold up calls. Shards 0, 16,
+ * turns are spread over the interval, because all shards at once would delay calls. Shards 0, 16,
  * 32 and so on share a timer: waking the process is most of what an idle node costs.
  */
 import { Loop } from '../base/loop.ts'

@@ -166,13 +166,13 @@ export class IoPool {
     this.#closing.abort()
     const pool = this.#pool
     if (pool === undefined) return
-    // Else piscina replaces a thread that exits after destroy(), and the process never ends.
-    pool.options.minThreads = 0
     // So that no thread is ended while it opens or closes a file (workers/io-thread.cts).
     Atomics.store(this.#stopWords, 0, 1)
     Atomics.notify(this.#stopWords, 0)
     const endsAt = performance.now() + STOP_GRACE_MS
     while (this.#stopWords[1] < pool.threads.length && performance.now() < endsAt) await sleep(1)
+    // Else piscina replaces a thread that exits after destroy(), and the process never ends.
+    pool.options.minThreads = 0
     await pool.destroy()
     await Promise.allSettled([...this.#living].map(thread => once(thread, 'exit')))
   }

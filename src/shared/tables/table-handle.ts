@@ -4,7 +4,7 @@
  */
 import { tableKey } from '../../codec/bucket/bucket-layout.ts'
 import type { TableDescription } from '../../codec/bucket/manifest.ts'
-import { compareBytes, compareKeys, keyAsView } from '../../codec/bytes.ts'
+import { compareBytes, compareKeys, scratchCopyOf } from '../../codec/bytes.ts'
 import { filterPrefixBytes, hasPrefix, KeyBuilder, TP_BYTES } from '../../codec/keys.ts'
 import { locateExtent } from '../../codec/rows.ts'
 import { type BlockBytes, BlockCursor } from '../../codec/table/block-cursor.ts'
@@ -107,7 +107,7 @@ export class TableHandle {
   }
 
   #isInRange(key: Uint8Array): boolean {
-    const view = keyAsView(key)
+    const view = scratchCopyOf(key)
     const { smallestKey, greatestKey } = this.description
     return (
       compareKeys(this.#range, 0, smallestKey.length, view, key.length) <= 0 &&
