@@ -31,13 +31,12 @@ import {
 import { type ObservedCalls, observeCalls } from '../base/observed-calls.ts'
 import type { SteppedCalls } from '../base/stepped-calls.ts'
 import { within } from '../threads/call-limits.ts'
-import type { IoRunner } from '../threads/io-pool.ts'
 import { limitsOf } from './call-options.ts'
 import { iterated } from './iterated.ts'
 import { type Consistency, checkReadOptions, READ_FIELDS } from './read-options.ts'
 import { RecordStore } from './record-store.ts'
 import { type ApiShard, copyOfPartition, type RoutedPartition, Router } from './router.ts'
-import { checkValidateOptions, validateLog } from './validation.ts'
+import { checkValidateOptions, type ObjectSizes, validateLog } from './validation.ts'
 
 const LIST_LIMIT = 1000
 const TIMESTAMP_FIELDS: ReadonlySet<string> = new Set(['minOffset', ...READ_FIELDS])
@@ -51,10 +50,10 @@ interface OffsetQuery {
 }
 
 /** The engine of a Metastore or a ReadReplica. */
-interface ReadEngine {
+export interface ReadEngine {
   readonly cluster: { readonly clusterId: string }
   readonly closed: Promise<MetastoreError | undefined>
-  readonly io: IoRunner
+  readonly io: ObjectSizes
   readonly calls: ObservedCalls
   readonly steps: SteppedCalls
   /** @throws CLOSED, or the failure that has ended the engine */

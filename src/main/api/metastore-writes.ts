@@ -25,17 +25,17 @@ import { compactObjectsPart, encodeWrite, replaceObjectsPart } from '../../share
 import { WRITE_KIND, WRITE_OPTION, type WriteKind } from '../../shared/writes/write-kinds.ts'
 import { checkEach, checkId, checkNumber } from '../base/checks.ts'
 import { observeCalls } from '../base/observed-calls.ts'
-import type { Engine } from '../node/engine.ts'
 import { type CallLimits, within } from '../threads/call-limits.ts'
 import { checkAddObjects } from './add-objects-request.ts'
 import type { NewRecords } from './added-records.ts'
-import { MetastoreReads } from './metastore-reads.ts'
+import { MetastoreReads, type ReadEngine } from './metastore-reads.ts'
 import { ObjectBuilder } from './object-builder.ts'
 import {
   checkCommitCompaction,
   checkCompactObjects,
   checkReplaceObjects,
 } from './rewrite-request.ts'
+import type { ApiShard } from './router.ts'
 import { overShards } from './shard-outcomes.ts'
 import {
   ADD_FIELDS,
@@ -52,6 +52,11 @@ const PREREGISTER_MAX = 10_000
 /** After this time removeTopics() reports the topics that are not removed yet. */
 const REMOVE_DEADLINE_MS = 30_000
 
+/** The engine of a Metastore, on the main thread or on an attached one. */
+export interface WriteEngine extends ReadEngine {
+  readonly clusterShards: readonly ApiShard[]
+}
+
 /** An encoded write to one shard. */
 interface ShardWrite {
   readonly shard: number
@@ -59,7 +64,7 @@ interface ShardWrite {
 }
 
 export abstract class MetastoreWrites extends MetastoreReads {
-  readonly #engine: Engine
+  readonly #engine: WriteEngine
 
   static {
     observeCalls(MetastoreWrites.prototype, store => store.#engine.calls, [
@@ -68,7 +73,7 @@ export abstract class MetastoreWrites extends MetastoreReads {
     ])
   }
 
-  protected constructor(engine: Engine) {
+  protected constructor(engine: WriteEngine) {
     super(engine.clusterShards, engine, ['linearizable', 'leader', 'stale'])
     this.#engine = engine
   }
@@ -201,7 +206,7 @@ export abstract class MetastoreWrites extends MetastoreReads {
     const deadline = clock.monotonicMs() + REMOVE_DEADLINE_MS
     const remove = (shard: number, bytes: Uint8Array): Promise<boolean> =>
       this.#writeInSteps({ shard, bytes }, limits, deadline)
-    const shards = this.#engine.shards.map(({ number }) => number)
+    const shards = [...this.#engine.clusterShards.keys()]
     const removals = writes.map(bytes => Promise.all(shards.map(shard => remove(shard, bytes))))
     const removed = await within(limits, Promise.all(removals))
     return { notRemoved: ids.filter((_, i) => removed[i].includes(false)) }

@@ -2,8 +2,7 @@
 import type { ExtentLocation, TopicId } from '../../api.ts'
 import { checkNumber } from '../base/checks.ts'
 import { observeCalls } from '../base/observed-calls.ts'
-import type { Engine } from '../node/engine.ts'
-import type { MetastoreWrites } from './metastore-writes.ts'
+import type { MetastoreWrites, WriteEngine } from './metastore-writes.ts'
 import { type PartitionCallsClass, partitionCalls } from './partition-calls.ts'
 import { PartitionRecords } from './partition-records.ts'
 import type { ApiShard, RoutedPartition } from './router.ts'
@@ -35,14 +34,14 @@ export class Partition extends PartitionCalls {
   readonly #store: MetastoreWrites
   readonly #routed: RoutedPartition
   readonly #shard: ApiShard
-  readonly #engine: Engine
+  readonly #engine: WriteEngine
 
   static {
     // The other calls are those of the store.
     observeCalls(Partition.prototype, partition => partition.#engine.calls, ['findByOffsetSync'])
   }
 
-  constructor(store: MetastoreWrites, routed: RoutedPartition, engine: Engine) {
+  constructor(store: MetastoreWrites, routed: RoutedPartition, engine: WriteEngine) {
     super(store, routed)
     this.topicId = routed.topicId
     this.partition = routed.partition
@@ -63,10 +62,8 @@ export class Partition extends PartitionCalls {
     checkNumber(offset, 'offset')
     this.#engine.expectOpen()
     const { place } = this.#routed
-    const { reads } = this.#shard.local
-    return (
-      reads.findExtent(place, offset) ?? this.#shard.readSync('findByOffset', { place, offset })
-    )
+    const { here } = this.#shard.local
+    return here.findExtent(place, offset) ?? this.#shard.readSync('findByOffset', { place, offset })
   }
 
   /** As Metastore.records(), for this partition. */

@@ -1,20 +1,20 @@
 /** The rows of a shard as they were at one moment, for reads of records. */
 import { invalidRequest } from '../../codec/errors.ts'
-import type { LocalShard } from '../shard/local-shard.ts'
 import type { LiveSnapshot } from '../shard/snapshot-registry.ts'
+import type { ApiShard } from './router.ts'
 
 /**
  * The result of RecordStore.snapshot(), good for all records of its shard. Release it after use:
  * the shard keeps the old rows that it sees until then.
  */
 export class RecordSnapshot implements Disposable {
-  readonly #shard: LocalShard
+  readonly #shard: ApiShard['local']
   readonly #live: LiveSnapshot
   #isReleased = false
 
-  constructor(shard: LocalShard) {
+  constructor(shard: ApiShard['local']) {
     this.#shard = shard
-    this.#live = shard.snapshots.take(shard.visibleSequence)
+    this.#live = shard.takeSnapshot()
   }
 
   /** Reads that began before still get their answers. May be called again. */
@@ -31,7 +31,7 @@ export class RecordSnapshot implements Disposable {
    * The sequence to read at.
    * @throws INVALID_REQUEST after release(), and for another shard
    */
-  sequenceIn(shard: LocalShard): number {
+  sequenceIn(shard: ApiShard['local']): number {
     if (this.#isReleased) throw invalidRequest('snapshot has been released')
     if (shard !== this.#shard) throw invalidRequest('snapshot was taken in another shard')
     return this.#live.sequence

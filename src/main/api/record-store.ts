@@ -137,7 +137,7 @@ export class RecordStore {
     const limits = this.#limitsOf(o)
     const sequence = sequenceOf(o, shard)
     const args = { place, key: recordKey(key, 'key') }
-    const { counts } = shard.local.reads
+    const { counts } = shard.local.here
     const answered = counts.memory
     const value = within(limits, shard.read('getRecord', args, sequence, o?.consistency, limits))
     // Unless memory has answered for good, the key is read again after this call has returned.

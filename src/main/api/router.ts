@@ -18,12 +18,20 @@ import { ExtentsPlace } from '../../shared/memtable/extents-place.ts'
 import { checkId, checkNumber } from '../base/checks.ts'
 import { show } from '../base/show.ts'
 import type { ClusterShard } from '../cluster/cluster-shard.ts'
+import type { LocalShard } from '../shard/local-shard.ts'
 
-/** A shard for the API: its leader may be another node, or it belongs to a read replica. */
-export type ApiShard = Pick<
+type ShardCalls = Pick<
   ClusterShard,
-  'local' | 'read' | 'readSync' | 'findExtent' | 'write' | 'expectReplica' | 'watch'
+  'read' | 'readSync' | 'findExtent' | 'isCurrent' | 'write' | 'expectReplica' | 'watch'
 >
+
+/** A shard for the API: of a node or a read replica, on the main thread or on an attached one. */
+export interface ApiShard extends ShardCalls {
+  /** This node's own replica. */
+  readonly local: Pick<LocalShard, 'here' | 'takeSnapshot'> & {
+    readonly watches: Pick<LocalShard['watches'], 'remove'>
+  }
+}
 
 /** Partitions in the newer generation; some 150 bytes each. */
 const KEPT_MAX = 100_000

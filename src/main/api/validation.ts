@@ -18,7 +18,6 @@ import { checkBoolean, LAST_OFFSET_MAX } from '../base/checks.ts'
 import type { SteppedCalls } from '../base/stepped-calls.ts'
 import { integer, withDefault } from '../options/fields.ts'
 import type { CallLimits } from '../threads/call-limits.ts'
-import type { IoRunner } from '../threads/io-pool.ts'
 import { CALL_CHECKS, readOptions } from './call-options.ts'
 import type { ApiShard } from './router.ts'
 
@@ -29,13 +28,18 @@ const ANOMALIES_MAX = 1000
 
 type Anomalies = ValidationReport['anomalies']
 
+/** Asks the bucket for the sizes of objects; null: it has no such object. */
+export interface ObjectSizes {
+  run(task: { type: 'sizes'; keys: string[] }): Promise<(number | null)[]>
+}
+
 /** The log that is validated. */
 export interface ValidatedLog {
   /** As in keys. */
   readonly tp: Uint8Array
   readonly shard: Pick<ApiShard, 'read'>
   readonly engine: {
-    readonly io: IoRunner
+    readonly io: ObjectSizes
     readonly steps: Pick<SteppedCalls, 'stepped'>
   }
   readonly limits: CallLimits | undefined

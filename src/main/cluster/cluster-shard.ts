@@ -122,18 +122,22 @@ export class ClusterShard {
 
   /**
    * The extent that holds an offset, if this node can tell without waiting. Undefined if it is not
-   * in memory, if a write under way could change it (ShardReads.findExtent()), or if other members
+   * in memory, if a write under way could change it (ReadsHere.findExtent()), or if other members
    * would have to confirm that this node still leads. Then read() has to be called.
    */
   findExtent(place: ExtentsPlace, offset: number): ExtentLocation | undefined {
-    const isCertain = this.#members === undefined || this.#members.isCurrent(this.number)
-    return isCertain ? this.local.reads.findExtent(place, offset) : undefined
+    return this.isCurrent() ? this.local.here.findExtent(place, offset) : undefined
   }
 
-  /** See ShardReads.readSync(). @throws UNAVAILABLE when this node has no replica of the shard */
+  /** Whether this node's replica answers a linearizable read now, without asking other members. */
+  isCurrent(): boolean {
+    return this.#members === undefined || this.#members.isCurrent(this.number)
+  }
+
+  /** See ReadsHere.readSync(). @throws UNAVAILABLE when this node has no replica of the shard */
   readSync<N extends ReadName>(name: N, args: ArgumentsOf<N>, sequence?: number): ResultOf<N> {
     this.expectReplica()
-    return this.local.reads.readSync(name, args, sequence)
+    return this.local.here.readSync(name, args, sequence)
   }
 
   /**

@@ -41,11 +41,16 @@ export class ReplicaShard implements ApiShard {
   }
 
   findExtent(place: ExtentsPlace, offset: number): ExtentLocation | undefined {
-    return this.local.reads.findExtent(place, offset)
+    return this.local.here.findExtent(place, offset)
+  }
+
+  /** All reads of a read replica are stale. */
+  isCurrent(): boolean {
+    return true
   }
 
   readSync<N extends ReadName>(name: N, args: ArgumentsOf<N>, sequence?: number): ResultOf<N> {
-    return this.local.reads.readSync(name, args, sequence)
+    return this.local.here.readSync(name, args, sequence)
   }
 
   /** A new manifest often comes before the changes in it: a watch would end again and again. */

@@ -25,10 +25,11 @@ import { Commit } from './commit.ts'
 import type { MemtableMemory } from './memtable-memory.ts'
 import { ShardMemtables } from './memtables.ts'
 import { Progress } from './progress.ts'
-import { type ReadCounts, ShardReads } from './reads.ts'
+import { ShardReads } from './reads.ts'
+import type { ReadCounts, ReadsHere, RowSource } from './reads-here.ts'
 import { RecordWatches } from './record-watches.ts'
 import type { ShardOwner, ShardState } from './shard-state.ts'
-import { SnapshotRegistry } from './snapshot-registry.ts'
+import { type LiveSnapshot, SnapshotRegistry } from './snapshot-registry.ts'
 import type { TableStore } from './table-store.ts'
 import { Tenure } from './tenure.ts'
 
@@ -48,7 +49,7 @@ export interface LocalShardOptions {
   due: Set<Commit>
 }
 
-export class LocalShard implements ShardState {
+export class LocalShard implements ShardState, RowSource {
   readonly number: number
   readonly uuid: string
   readonly link: WorkerLink
@@ -58,6 +59,7 @@ export class LocalShard implements ShardState {
   readonly acknowledgements: Acknowledgements = new Acknowledgements()
   readonly commit: Commit
   readonly reads: ShardReads
+  readonly here: ReadsHere
   readonly watches: RecordWatches = new RecordWatches(this)
   /** The newest entry that has taken effect on this node. */
   readonly progress: Progress = new Progress()
@@ -89,6 +91,7 @@ export class LocalShard implements ShardState {
     this.memtables = new ShardMemtables(number, link, options.memtableMemory)
     this.commit = new Commit(this, options.due)
     this.reads = new ShardReads(this, blocks, options.readsHere, options.readCounts)
+    this.here = this.reads.here
   }
 
   /** Before the first write. A read replica's shard has no owner. */
@@ -104,6 +107,22 @@ export class LocalShard implements ShardState {
   /** @throws `failure` */
   expectAlive(): void {
     if (this.failure !== undefined) throw this.failure
+  }
+
+  /** Only this thread changes memtables and tables: a read need not keep them. */
+  enter(): boolean {
+    return this.failure === undefined && this.rebuilding === undefined
+  }
+
+  leave(): void {}
+
+  expectReadable(): void {
+    this.expectAlive()
+    if (this.rebuilding !== undefined) throw this.unavailable('its worker begins anew')
+  }
+
+  takeSnapshot(): LiveSnapshot {
+    return this.snapshots.take(this.visibleSequence)
   }
 
   /** @throws UNAVAILABLE when a snapshot at the sequence has lost rows */

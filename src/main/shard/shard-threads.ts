@@ -19,13 +19,12 @@ import { CachedBlocks } from './cached-blocks.ts'
 import { Commit } from './commit.ts'
 import { LocalShard } from './local-shard.ts'
 import { MemtableMemory } from './memtable-memory.ts'
-import { ReadCounts } from './reads.ts'
+import { ReadCounts } from './reads-here.ts'
+import { ResponsePump } from './response-pump.ts'
 import { TableStore } from './table-store.ts'
 
 /** After this a worker is killed; nothing is lost by it. */
 const STOP_GRACE_MS = 5_000
-/** Turns in which main looks for an answer before it sleeps: waking up takes longer than most. */
-const POLLED_TURNS = 64
 
 export interface ShardThreadsOptions {
   readonly options: CheckedOptions
@@ -45,15 +44,16 @@ export class ShardThreads {
   /** By worker. */
   readonly blocks: readonly CachedBlocks[]
   readonly readCounts: ReadCounts = new ReadCounts()
+  /** The memory of the doorbells of main and of all workers. */
+  readonly doorbells: SharedArrayBuffer
+  readonly workerCount: number
   readonly #options: ShardThreadsOptions
   readonly #links: readonly WorkerLink[]
-  readonly #doorbell: Doorbell
+  readonly #pump: ResponsePump
   readonly #memtableMemory: MemtableMemory
   readonly #reader = new ByteReader(new Uint8Array(0), 'response')
   /** The shards that have something for the log in this turn. */
   readonly #due = new Set<Commit>()
-  #isPumping = false
-  #idleTurns = 0
 
   /** Starts the workers; start() begins to handle their responses. */
   constructor(options: ShardThreadsOptions) {
@@ -62,7 +62,12 @@ export class ShardThreads {
     const { memtableBytesMax, blockCacheBytesMax, readPath } = options.options
     const workers = Math.min(options.options.workers, cluster.shards.length)
     const doorbells = Doorbell.memoryFor(workers)
-    this.#doorbell = Doorbell.ofMain(doorbells)
+    this.doorbells = doorbells
+    this.workerCount = workers
+    this.#pump = new ResponsePump(Doorbell.ofMain(doorbells), {
+      handleResponses: () => this.handleResponses(),
+      isAwaited: () => this.#isAwaited(),
+    })
     this.tables = new TableStore(io, cacheDirectory, options.options, name => {
       for (const blocks of this.blocks) blocks.closeFile(name)
     })
@@ -101,8 +106,7 @@ export class ShardThreads {
   }
 
   start(): void {
-    this.#isPumping = true
-    this.#pump()
+    this.#pump.start()
   }
 
   /** Handles what the workers have answered. start() calls it whenever one rings. */
@@ -115,20 +119,6 @@ export class ShardThreads {
       this.#options.onFailure(error)
     }
     return count
-  }
-
-  #pump(): void {
-    // Later answers are for calls that were rejected at the end.
-    if (!this.#isPumping) return
-    const seen = this.#doorbell.count()
-    const count = this.handleResponses()
-    if (!this.#isPumping) return
-    this.#idleTurns = count > 0 ? 0 : this.#idleTurns + 1
-    const isPolling = this.#idleTurns < POLLED_TURNS && this.#isAwaited()
-    // Waiting for a ring does not keep the process running; a worker that has calls does.
-    const rung = isPolling ? undefined : this.#doorbell.waitAsync(seen)
-    if (rung === undefined) clock.setImmediate(() => this.#pump())
-    else void rung.then(() => this.#pump())
   }
 
   #isAwaited(): boolean {
@@ -198,8 +188,7 @@ export class ShardThreads {
     try {
       await Promise.all(this.#links.map(link => link.stop(STOP_GRACE_MS)))
     } finally {
-      this.#isPumping = false
-      this.#doorbell.ring()
+      this.#pump.stop()
     }
   }
 

@@ -1,6 +1,6 @@
 /**
  * Counts the writes of a shard that have no answer yet, by what they may change. A read that none
- * of them can change need not wait for them (reads.ts).
+ * of them can change need not wait for them (reads-here.ts).
  */
 import { ByteReader } from '../../codec/bytes.ts'
 import { TP_BYTES } from '../../codec/keys.ts'

@@ -1,7 +1,7 @@
 /**
  * Counts the rows that reads of this thread visit: each key that a scan comes to, deleted or not,
  * and each version that is passed on the way to another. A read on the calling thread has a limit,
- * so that it cannot hold up the event loop (main/shard/reads.ts).
+ * so that it cannot hold up the event loop (main/shard/reads-here.ts).
  */
 
 /** Thrown when a read passes its limit. As with ColdRead, the read may be run again elsewhere. */

@@ -1,0 +1,49 @@
+/** Has the main thread handle the workers' responses whenever one of them rings its doorbell. */
+import { clock } from '../../shared/clock.ts'
+import type { Doorbell } from '../../shared/threads/doorbell.ts'
+
+/** Turns in which main looks for an answer before it sleeps: waking up takes longer than most. */
+const POLLED_TURNS = 64
+
+export interface Responses {
+  /** @returns how many there were */
+  handleResponses(): number
+  /** Whether a call of this thread waits for a worker. */
+  isAwaited(): boolean
+}
+
+export class ResponsePump {
+  readonly #doorbell: Doorbell
+  readonly #responses: Responses
+  #isPumping = false
+  #idleTurns = 0
+
+  constructor(doorbell: Doorbell, responses: Responses) {
+    this.#doorbell = doorbell
+    this.#responses = responses
+  }
+
+  start(): void {
+    this.#isPumping = true
+    this.#pump()
+  }
+
+  stop(): void {
+    this.#isPumping = false
+    this.#doorbell.ring()
+  }
+
+  #pump(): void {
+    // Later answers are for calls that were rejected at the end.
+    if (!this.#isPumping) return
+    const seen = this.#doorbell.count()
+    const count = this.#responses.handleResponses()
+    if (!this.#isPumping) return
+    this.#idleTurns = count > 0 ? 0 : this.#idleTurns + 1
+    const isPolling = this.#idleTurns < POLLED_TURNS && this.#responses.isAwaited()
+    // Waiting for a ring does not keep the process running; a worker that has calls does.
+    const rung = isPolling ? undefined : this.#doorbell.waitAsync(seen)
+    if (rung === undefined) clock.setImmediate(() => this.#pump())
+    else void rung.then(() => this.#pump())
+  }
+}
