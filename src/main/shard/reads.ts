@@ -1,7 +1,7 @@
 /**
  * Reads of a shard's replica on this node, for the main thread: there when memory has all that they
- * need and they are short (reads-here.ts), else on the worker. On the worker, a read goes behind the
- * writes that were called before it, also those that wait for their turn (waiting-writes.ts).
+ * need and they are short (reads-here.ts), else on the worker. There a read goes behind the writes
+ * that were called before it, also those that wait for their turn (waiting-writes.ts).
  */
 
 import type { ByteReader, ByteWriter } from '../../codec/bytes.ts'

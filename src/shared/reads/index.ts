@@ -108,6 +108,19 @@ export function answerRead(view: ShardView, reader: ByteReader, out: ByteWriter)
   putAnswer(out, answer => result.put(answer, run(view, args.get(reader))))
 }
 
+/** Reads what putRead() wrote on this node. */
+export function getRead(reader: ByteReader): { name: ReadName; args: ArgumentsOf<ReadName> } {
+  const number = reader.u8()
+  const name = (Object.keys(READ_NUMBER) as ReadName[]).find(one => READ_NUMBER[one] === number)
+  if (name === undefined) throw new Error(`unknown read ${number}`)
+  return { name, args: READS[name].args.get(reader) as ArgumentsOf<ReadName> }
+}
+
+/** The inverse of decodeRead(). */
+export function putResult<N extends ReadName>(out: ByteWriter, name: N, result: ResultOf<N>): void {
+  READS[name].result.put(out, result)
+}
+
 export function decodeRead<N extends ReadName>(name: N, reader: ByteReader): ResultOf<N> {
   return READS[name].result.get(reader) as ResultOf<N>
 }
