@@ -16,6 +16,7 @@ function scaled(value, base, units) {
 const FORMAT = {
   count: value => scaled(Number(value.toFixed(2)), 1000, ['', ' k', ' M', ' G']),
   bytes: value => scaled(value, 1000, [' B', ' kB', ' MB', ' GB', ' TB']).replace(' ', '\u00a0'),
+  share: value => `${Math.round(100 * value)}\u00a0%`,
   ms: value => (value === 0 ? '0' : scaled(value * 1000, 1000, [' µs', ' ms', ' s'])),
 }
 

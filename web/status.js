@@ -8,23 +8,26 @@ const SAMPLES_MAX = 300
 const MONTH_SECONDS = 30 * 86_400
 /** A level with more tables is drawn with this many boxes. */
 const BOXES_MAX = 12
+/** A thread that is busier is marked. */
+const BUSY_SHARE_MAX = 0.8
 const TONES = { healthy: 'good', degraded: 'warn', unavailable: 'bad', 'no answer': 'bad' }
 /** Which price a request has. abortUploads is a list; deletes are free. */
 const PRICE_OF = { put: 'write', list: 'write', abortUploads: 'write', get: 'read', head: 'read' }
 
-/** Title, unit, and for each line the field of a sample. */
+/** Title, unit, and for each line the field of a sample, or the function that reads it. */
 const CHARTS = [
   ['Writes per second', 'count', { committed: 'writes' }],
   ['Write latency', 'ms', { p50: 'writeP50Ms', p99: 'writeP99Ms' }],
   ['Reads per second', 'count', { answered: 'reads' }],
   ['Read latency', 'ms', { p50: 'readP50Ms', p99: 'readP99Ms' }],
   ['Event-loop delay', 'ms', { p50: 'loopDelayP50Ms', max: 'loopDelayMaxMs' }],
+  ['Busy threads', 'share', { main: 'mainBusy', 'busiest worker': busiestWorker }],
   ['Memtables and log', 'bytes', { memtables: 'memtableBytes', log: 'logBytes' }],
   ['I/O threads', 'count', { busy: 'ioThreadsBusy', started: 'ioThreads' }],
   ['Bucket requests per second', 'count', { all: 'bucketRequests' }],
 ]
 
-const { bytes, count } = FORMAT
+const { bytes, count, share: percent } = FORMAT
 const byId = id => document.getElementById(id)
 const sum = (items, read) => items.reduce((total, item) => total + read(item), 0)
 const badge = (tone, text) => element('span', `badge ${tone}`, text)
@@ -97,6 +100,18 @@ function showMembers({ members }) {
       usage && `${usage.flushesUnderWay}, ${usage.compactionsUnderWay}`,
     'I/O threads': ({ usage }) => usage && `up to ${usage.ioThreadsMax}`,
   })
+}
+
+function busiestWorker({ workersBusy }) {
+  return Math.max(...workersBusy)
+}
+
+function showThreads({ mainBusy, workersBusy }) {
+  const busyBadge = (name, busy) =>
+    badge(busy > BUSY_SHARE_MAX ? 'warn' : 'muted', `${name}: ${percent(busy)}`)
+  const workers = workersBusy.map((busy, worker) => busyBadge(`worker ${worker}`, busy))
+  const main = busyBadge('main thread', mainBusy)
+  byId('threads').replaceChildren('Busy in the last second', main, ...workers)
 }
 
 function showShards({ shards, members }) {
@@ -180,7 +195,8 @@ function liveChart([title, unit, lines]) {
     xScale: { range: (_, first, last) => [Math.min(first, last - 60), last] },
     xAxis: { incrs: [30, 60, 120, 300], values: (_, ticks) => ticks.map(clock) },
   })
-  return { plot, fields: Object.values(lines) }
+  const readerOf = line => (typeof line === 'string' ? sample => sample[line] : line)
+  return { plot, readers: Object.values(lines).map(readerOf) }
 }
 
 const charts = CHARTS.map(liveChart)
@@ -200,9 +216,10 @@ function show(overview) {
   showBucket(overview, requests)
   samples = [...samples, ...overview.samples].slice(-SAMPLES_MAX)
   const times = samples.map(({ time }) => time / 1000)
-  for (const { plot, fields } of charts) {
-    plot.setData([times, ...fields.map(field => samples.map(sample => sample[field]))])
+  for (const { plot, readers } of charts) {
+    plot.setData([times, ...readers.map(read => samples.map(read))])
   }
+  if (samples.length > 0) showThreads(samples.at(-1))
 }
 
 /** Resolves with the overview, or with a sentence that says why there is none. */

@@ -13,20 +13,37 @@ import { ShardLoop } from './shard-loop.ts'
 
 /** Checks of an empty ring before the thread sleeps: some 20 µs. Waking up costs twice as much. */
 const SPINS = 2000
+/** After a longer time without requests the thread does not spin: it expects another long one. */
+const SPUN_IDLE_MS_MAX = 0.15
 /** The longest sleep while a ring is full or a memtable is missing. */
 const PAUSE_MS = 1
 
 function run(data: ShardWorkerData): void {
   const doorbell = Doorbell.ofWorker(data.doorbells, data.worker)
-  const waitForMain = (seen: number): void => doorbell.wait(seen, PAUSE_MS)
+  let busyMs = 0
+  const waitForMain = (seen: number): void => {
+    const pausedAt = clock.monotonicMs()
+    doorbell.wait(seen, PAUSE_MS)
+    // The pause lies within a round, and is no work.
+    busyMs -= clock.monotonicMs() - pausedAt
+  }
   const loop = new ShardLoop({
     data,
     newId: orderedIds(() => clock.wallMs(), randomBytes()),
     waitForMain,
   })
+  let lastIdleMs = 0
+  let before = clock.monotonicMs()
   while (!loop.isStopping) {
     const seen = doorbell.count()
-    if (!loop.work() && !isSoonBusy(loop)) doorbell.wait(seen)
+    const hasWorked = loop.work()
+    if (!hasWorked && (lastIdleMs > SPUN_IDLE_MS_MAX || !isSoonBusy(loop))) doorbell.wait(seen)
+    const now = clock.monotonicMs()
+    if (hasWorked) {
+      busyMs += now - before
+      doorbell.setBusyMs(busyMs)
+    } else lastIdleMs = now - before
+    before = now
   }
   loop.close()
 }

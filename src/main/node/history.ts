@@ -2,6 +2,7 @@
 
 import { createHistogram, monitorEventLoopDelay, type RecordableHistogram } from 'node:perf_hooks'
 import { clock, type Timer } from '../../shared/clock.ts'
+import { type BusyShares, type BusyTimes, busyShares, busyTimes } from './busy-threads.ts'
 import type { MeasuredNode } from './scraped-values.ts'
 
 const SAMPLE_MS = 1000
@@ -11,7 +12,7 @@ const DELAY_INTERVAL_MS = 20
 const READ_CALLS = /^(find|get|list|records\.(get|has|page))/
 
 /** One second. Counts are per second; a latency is null when nothing was timed. */
-export interface HistorySample {
+export interface HistorySample extends BusyShares {
   /** Milliseconds since the epoch. */
   time: number
   /** Committed in the shards that have a replica on this node. */
@@ -30,7 +31,8 @@ export interface HistorySample {
   logBytes: number
 }
 
-type Totals = Pick<HistorySample, 'writes' | 'reads' | 'bucketRequests'> & { atMs: number }
+type Counts = Pick<HistorySample, 'writes' | 'reads' | 'bucketRequests'>
+type Totals = Counts & { atMs: number; busy: BusyTimes }
 
 export class History {
   /** Oldest first. */
@@ -80,6 +82,7 @@ export class History {
       writes: this.#sequences.reduce((sum, sequence) => sum + sequence),
       reads: readCounts.memory + readCounts.files + readCounts.worker,
       bucketRequests: this.#bucketRequests,
+      busy: busyTimes(this.#node.threads),
     }
   }
 
@@ -87,7 +90,7 @@ export class History {
     const { threads, io, disk } = this.#node
     const [before, now] = [this.#before, this.#totals()]
     this.#before = now
-    const rate = (name: keyof Totals): number =>
+    const rate = (name: keyof Counts): number =>
       ((now[name] - before[name]) * 1000) / (now.atMs - before.atMs)
     const delayMs = (percentile: number): number =>
       Math.max(0, this.#loopDelay.percentile(percentile) / 1e6 - DELAY_INTERVAL_MS)
@@ -102,6 +105,7 @@ export class History {
       readP99Ms: percentileMs(this.#readTimes, 99),
       loopDelayP50Ms: delayMs(50),
       loopDelayMaxMs: delayMs(100),
+      ...busyShares(before.busy, now.busy, now.atMs - before.atMs),
       ioThreads: io.threadCount,
       ioThreadsBusy: this.#busyThreads(),
       memtableBytes: threads.shards.reduce((sum, shard) => sum + shard.memtables.usedBytes, 0),

@@ -9,6 +9,7 @@ import type { Counter, Histogram, Registry } from 'prom-client'
 import type { MetastoreStatus } from '../../api.ts'
 import { clock } from '../../shared/clock.ts'
 import { WriteTimer } from '../shard/write-timer.ts'
+import { busyTimes } from './busy-threads.ts'
 import { History } from './history.ts'
 import type { BucketUse } from './overview.ts'
 import {
@@ -49,6 +50,7 @@ export class Metrics {
     this.#loopDelay = monitorEventLoopDelay({ resolution: DELAY_INTERVAL_MS })
     this.#loopDelay.enable()
     this.#addNode()
+    this.#addThreads()
     this.#addShards()
     this.#addNetwork()
     this.#addCalls()
@@ -110,6 +112,15 @@ export class Metrics {
     })
     this.#loopDelay.reset()
     return delays
+  }
+
+  #addThreads(): void {
+    const help = 'Time for which the main thread and each shard worker have been at work'
+    this.#scraped('counter', 'waymark_thread_busy_seconds_total', help, ['thread'], () => {
+      const { mainMs, workersMs } = busyTimes(this.#node.threads)
+      const workers = workersMs.map((ms, worker): Sample => [ms / 1000, `worker-${worker}`])
+      return [[mainMs / 1000, 'main'], ...workers]
+    })
   }
 
   #addShards(): void {

@@ -3,13 +3,17 @@
  * the sleeper. The sleeper reads the count *before* it looks for work, and sleeps only while the
  * count is still the same: a ring between looking and sleeping is never lost.
  *
+ * A second word holds the time for which the sleeper has worked, for the metrics.
+ *
  * All doorbells of a Metastore are in one SharedArrayBuffer: main's, then those of the workers.
  */
 export class Doorbell {
   readonly #word: Int32Array
+  readonly #busyMs: Uint32Array
 
   private constructor(memory: SharedArrayBuffer, number: number) {
     this.#word = new Int32Array(memory, number * LINE_BYTES, 1)
+    this.#busyMs = new Uint32Array(memory, number * LINE_BYTES + BUSY_AT, 1)
   }
 
   /** The memory of the doorbells of main and of so many workers. */
@@ -49,7 +53,19 @@ export class Doorbell {
     const result = Atomics.waitAsync(this.#word, 0, seen)
     return result.async ? result.value : undefined
   }
+
+  /** The sleeper says for how long it has worked since it started. */
+  setBusyMs(totalMs: number): void {
+    Atomics.store(this.#busyMs, 0, totalMs)
+  }
+
+  /** Any thread. Whole milliseconds, modulo 2^32. */
+  busyMs(): number {
+    return Atomics.load(this.#busyMs, 0)
+  }
 }
 
 /** A cache line, and the next one, which processors fetch with it: doorbells share none. */
 const LINE_BYTES = 128
+/** In the second cache line, which threads that ring do not write. */
+const BUSY_AT = 64

@@ -83,6 +83,8 @@ test('a browser shows the store at work, and its end', { skip: withoutBrowser },
     }
     await expectCharts(page, 6)
     assert.equal(await page.innerText('#health'), 'healthy')
+    assert.match(await page.innerText('#threads'), /main thread: \d+\s%\s+worker 0: \d+\s%/)
+    assert.match((await legends.allInnerTexts()).join(), /busiest worker \d+\s%/)
     assert.equal(await page.locator('.levels i[title^="level 0"]').count(), 2)
     assert.match(await page.innerText('#bucket'), /put\t[1-9].*\t\$7\.00\t\$[0.]*[1-9]/)
     const background = (): Promise<string> =>

@@ -118,6 +118,24 @@ test('docs/metrics.md has every metric with its type and labels, and no other', 
   assert.deepEqual(real.sort(), documented.sort())
 })
 
+test('the time at work grows for the main thread, and for the worker that has work', async () => {
+  await using store = await open({ workers: 2, durability: 'os' })
+  const busy = async (thread: string): Promise<number | undefined> =>
+    seriesValue(await metricsOf(store), 'waymark_thread_busy_seconds_total', { thread })
+  const { shards } = await store.status()
+  const tp = onePerShard(store).find(one => shards[store.shardOf(one)].worker === 1)
+  assert.ok(tp)
+  const [main = 0, idle, working = 0] = await Promise.all(
+    ['main', 'worker-0', 'worker-1'].map(busy),
+  )
+  // Whole milliseconds are counted, and these rows take many on any machine.
+  for (let i = 0; i < 5; i++) await store.preregisterObjects(tp, 10_000)
+  assert.ok(Number(await busy('main')) > main)
+  assert.ok(Number(await busy('worker-1')) > working)
+  assert.equal(await busy('worker-0'), idle)
+  assert.equal(await busy('worker-2'), undefined)
+})
+
 test('calls are counted by name and outcome, and do what they did before', async () => {
   await using store = await open()
   const [tp] = onePerShard(store)

@@ -18,6 +18,17 @@ test('doorbells do not disturb one another', () => {
   for (let w = 0; w < 3; w++) assert.equal(Doorbell.ofWorker(memory, w).count(), w + 2)
 })
 
+test('a doorbell keeps the time at work of its own thread, and does not ring for it', () => {
+  const memory = Doorbell.memoryFor(2)
+  Doorbell.ofWorker(memory, 0).setBusyMs(12.9)
+  Doorbell.ofWorker(memory, 1).setBusyMs(2 ** 32 + 5)
+  const bells = [Doorbell.ofMain(memory), ...[0, 1].map(w => Doorbell.ofWorker(memory, w))]
+  assert.deepEqual(
+    bells.map(bell => [bell.busyMs(), bell.count()]),
+    [0, 12, 5].map(busyMs => [busyMs, 0]),
+  )
+})
+
 test('a thread that looked before the ring does not sleep', async () => {
   const bell = Doorbell.ofWorker(Doorbell.memoryFor(1), 0)
   const seen = bell.count()
