@@ -8,7 +8,7 @@ import { type InsertOrder, insertOrder, MemtableRows, type ReadKind } from '../m
 
 const ORDERS: readonly InsertOrder[] = ['random', 'partition', 'round robin']
 const READS: readonly ReadKind[] = ['gets', 'seeks']
-/** Room for a row, its links, and its part of indexes that were outgrown. */
+/** Room for a row, its links, and its part of the lanes. */
 const ROW_BYTES_MAX = 300
 
 export async function runMemtable(context: BenchContext): Promise<void> {

@@ -1,6 +1,6 @@
 /**
  * A hash table over the keys of one list of a memtable, in the same arena. It finds a key's newest
- * node with one cache miss, where a search tree has one at each level.
+ * node with one cache miss, where a skip list has one in each lane.
  *
  *   table  { keys, slots - 1 }, then the slots, from a cache line's start on
  *   slot   { hash of the key, the key's newest node; 0 while the slot is free }

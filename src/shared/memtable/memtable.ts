@@ -1,5 +1,5 @@
 /**
- * A memtable, in one SharedArrayBuffer of fixed size. Rows are in many short lists, one for each
+ * A memtable, in one SharedArrayBuffer of fixed size. Rows are in many skip lists, one for each
  * prefix of their keys: type, topic and partition, for records also the kind. For example, all
  * extents of a partition are one list. The directory is a list too: its rows are the prefixes, and
  * each has the list of that prefix as its value. A lookup finds its list by hash; scans and flushes
@@ -10,36 +10,38 @@
  *   word  0      never used: address 0 means "nothing"
  *   word  1      words used (arena.ts). Readers may see an old number
  *   word  2      rows inserted. Readers may see an old number
- *   words 3..    the directory's list
+ *   word  3      1 when the arena had no room to enter a key into the lanes of its list
+ *   words 4..    the directory's list
  *   then         arena
  *
- * A list is { first node, last node, rows, address of its index or 0, address of its hash table or
- * 0, its prefix's node in the directory }. Its first word is a link, as in a node: so a list's
- * address can be used as "the node before the first one".
+ * A list is { first node, last node, rows, address of its hash table or 0, its prefix's node in the
+ * directory, its lanes }. Its first word is a link, as in a node: so a list's address can be used
+ * as "the node before the first one".
  *
- * The chain of nodes (row-nodes.ts) has all rows. The index (key-index.ts) only says where in the
- * chain a search may begin. The hash table (key-table.ts) finds a key at once. The directory has
- * one, and so have lists whose keys are no numbers.
+ * The chain of nodes (row-nodes.ts) has all versions of all rows. The lanes (key-index.ts) lead to
+ * a key's place in the chain; a list gets them with its ninth row. The hash table (key-table.ts)
+ * finds a key at once. The directory has one, and so have lists whose keys are no numbers.
  */
 import { copyBytes } from '../../codec/bytes.ts'
 import { directoryPrefixBytes, ROW_TYPE } from '../../codec/keys.ts'
 import { Arena } from './arena.ts'
-import { GROWTH_WORDS_MAX, KeyIndex } from './key-index.ts'
+import { GROWTH_WORDS_MAX, LANES_WORDS, SkipList } from './key-index.ts'
 import { KeyTable } from './key-table.ts'
 import { nodeWords, RowNodes, SearchKey } from './row-nodes.ts'
 
-const WORD = { used: 1, rows: 2 } as const
-const LIST = { first: 0, last: 1, rows: 2, index: 3, table: 4, node: 5, words: 6 } as const
-const DIRECTORY = 3
+const WORD = { used: 1, rows: 2, lacksKeys: 3 } as const
+export const LIST = { first: 0, last: 1, rows: 2, table: 3, node: 4, lanes: 5 } as const
+const LIST_WORDS: number = LIST.lanes + LANES_WORDS
+const DIRECTORY = 4
 /** Prefixes have the least sequence, so every snapshot sees them. */
 const PREFIX_SEQUENCE = 1
-const RESERVED_WORDS: number = DIRECTORY + LIST.words
+const RESERVED_WORDS: number = DIRECTORY + LIST_WORDS
 
-/** Shorter lists are searched as fast without an index. */
-const INDEXED_ROWS_MIN = 9
-/** After so many nodes a search asks the index again, which may have changed meanwhile. */
+/** Shorter lists are searched as fast without lanes. */
+const LANES_ROWS_MIN = 9
+/** After so many nodes a search asks the lanes again, which may have changed meanwhile. */
 const STEPS_MAX = 16
-/** The last try follows the list to the end: the index may lack the keys there. */
+/** The last try follows the list to the end: the lanes may lack the keys there. */
 const TRIES_MAX = 4
 
 export const MEMTABLE_BYTES_MIN = 65_536
@@ -52,8 +54,8 @@ export function fitsEmptyMemtable(memoryBytes: number, rows: number, sizeBytes: 
 /** The most words that rows can take: each may begin a new list. */
 function wordsFor(rows: number, sizeBytes: number): number {
   // A new list takes a second node in the directory; a new version of a key takes less, a jump.
-  // Keys and values are padded.
-  const perRow = 2 * (nodeWords(0, 0) + 2) + LIST.words
+  // The prefix, the key and the value are padded: two words, and twice the bytes, cover that.
+  const perRow = 2 * nodeWords(0, 0) + LIST_WORDS + 2
   return rows * perRow + (sizeBytes >>> 1)
 }
 
@@ -65,7 +67,7 @@ export class Memtable {
   readonly memory: SharedArrayBuffer
   readonly arena: Arena
   readonly nodes: RowNodes
-  readonly #index: KeyIndex
+  readonly #lanes: SkipList
   readonly #table: KeyTable
   readonly #words: Uint32Array
   readonly #view: DataView
@@ -76,8 +78,8 @@ export class Memtable {
   #lastList = 0
   readonly #key = new SearchKey()
   readonly #prefix = new SearchKey()
-  readonly #tableKey = new SearchKey()
-  /** hasRoomFor() has promised so many words: indexes leave them free. Writer only. */
+  readonly #otherKey = new SearchKey()
+  /** hasRoomFor() has promised so many more words, which lanes leave free. Writer only. */
   #promisedWords = 0
 
   /** Zeroed memory is an empty memtable. */
@@ -85,7 +87,7 @@ export class Memtable {
     this.memory = memory
     this.arena = new Arena(memory, WORD.used, RESERVED_WORDS)
     this.nodes = new RowNodes(this.arena)
-    this.#index = new KeyIndex(this.nodes)
+    this.#lanes = new SkipList(this.nodes)
     this.#table = new KeyTable(this.nodes)
     this.#words = this.arena.words
     this.#view = new DataView(memory)
@@ -137,66 +139,74 @@ export class Memtable {
       this.#sourceView = viewOf(valueBytes)
     }
     copyBytes(this.#sourceView, valueStart, this.#view, this.nodes.valueStart(node), valueLength)
+    this.#promisedWords = Math.max(0, this.#promisedWords - wordsFor(1, keyLength + valueLength))
     this.#link(list, node, key)
     this.#words[WORD.rows]++
     return true
   }
 
-  /** Puts a node into its list, and into the list's index and hash table. */
+  /** Puts a node into its list's chain, lanes and hash table. */
   #link(list: number, node: number, key: SearchKey): void {
     const { nodes } = this
     const words = this.#words
-    const index = words[list + LIST.index]
+    const lanes = list + LIST.lanes
+    const hasLanes = this.#lanes.top(lanes) !== 0
     const last = words[list + LIST.last]
     words[list + LIST.rows]++
-    const room = this.arena.freeWords - this.#promisedWords
-    const hasRoom = room >= GROWTH_WORDS_MAX
     let older = 0
     if (last === 0 || nodes.compare(last, key) < 0) {
       nodes.link(node, last === 0 ? list : last, false)
       words[list + LIST.last] = node
-      if (index !== 0 && hasRoom) this.#index.append(index, key, node)
+      if (hasLanes && this.#mayEnterKey()) this.#lanes.append(lanes, key, node)
     } else {
-      const before = this.#before(list, key)
+      // Lanes with all keys never mislead the writer, which then need not read the nodes' keys.
+      const isExact = hasLanes && words[WORD.lacksKeys] === 0
+      const before = isExact ? this.#lanes.before(lanes, key) || list : this.#before(list, key)
       const next = nodes.next(before)
-      if (nodes.compare(next, key) === 0) older = next
+      if (isExact ? this.#lanes.found(lanes, key) !== 0 : nodes.compare(next, key) === 0)
+        older = next
       nodes.link(node, before, older !== 0)
-      if (index !== 0 && hasRoom && older === 0) this.#index.add(index, key, node)
+      if (hasLanes && older === 0 && this.#mayEnterKey()) this.#lanes.add(lanes, key, node)
     }
     if (words[list + LIST.table] !== 0) this.#putIntoTable(list, node, key, older)
-    else if (index === 0 && hasRoom && words[list + LIST.rows] >= INDEXED_ROWS_MIN) {
-      this.#addIndex(list)
-    }
+    else if (!hasLanes && words[list + LIST.rows] >= LANES_ROWS_MIN) this.#addLanes(list)
   }
 
-  #addIndex(list: number): void {
-    const words = this.#words
-    const prefix = words[list + LIST.node]
-    const hasNumbers = prefix !== 0 && this.nodes.keyWord(prefix, 0) >>> 24 < ROW_TYPE.object
-    const index = this.#index.build(words[list], hasNumbers)
-    Atomics.store(this.arena.atomics, list + LIST.index, index)
-    if (index !== 0 && !hasNumbers) this.#addTable(list)
+  /** Words of the arena that are neither used nor promised. */
+  get #spareWords(): number {
+    return this.arena.freeWords - this.#promisedWords
   }
 
-  #addTable(list: number): void {
+  /** Whether lanes have room for another key. Notes it if they have not. */
+  #mayEnterKey(): boolean {
+    if (this.#spareWords >= GROWTH_WORDS_MAX) return true
+    this.#words[WORD.lacksKeys] = 1
+    return false
+  }
+
+  /** Gives a list its lanes and its hash table, if there is room. */
+  #addLanes(list: number): void {
+    if (this.#spareWords < GROWTH_WORDS_MAX) return
     const { nodes } = this
-    let table = this.#table.create(GROWTH_WORDS_MAX)
-    let before = 0
-    for (let node = this.firstNode(list); node !== 0 && table !== 0; node = nodes.next(node)) {
-      // Of a key's versions, the newest comes first in the chain.
-      if (before === 0 || !nodes.sameKey(before, node)) {
-        nodes.keyInto(node, this.#tableKey)
-        table = this.#table.put(table, this.#tableKey, node, 0, GROWTH_WORDS_MAX)
-      }
-      before = node
+    const key = this.#otherKey
+    const prefix = this.prefixNode(list)
+    const hasNumbers = prefix !== 0 && nodes.keyWord(prefix, 0) >>> 24 < ROW_TYPE.object
+    this.#lanes.create(list + LIST.lanes, nodes.keyLength(this.firstNode(list)), hasNumbers)
+    let table = hasNumbers ? 0 : this.#table.create(this.#spareWords)
+    // Of a key's versions, the newest comes first in the chain.
+    for (let newest = this.firstNode(list); newest !== 0; ) {
+      const oldest = nodes.oldestVersion(newest)
+      nodes.keyInto(newest, key)
+      if (this.#mayEnterKey()) this.#lanes.append(list + LIST.lanes, key, oldest)
+      if (table !== 0) table = this.#table.put(table, key, newest, 0, this.#spareWords)
+      newest = nodes.next(oldest)
     }
     Atomics.store(this.arena.atomics, list + LIST.table, table)
   }
 
   #putIntoTable(list: number, node: number, key: SearchKey, older: number): void {
     const table = this.#words[list + LIST.table]
-    const room = this.arena.freeWords - this.#promisedWords
-    const now = this.#table.put(table, key, node, older, room)
+    const now = this.#table.put(table, key, node, older, this.#spareWords)
     if (now !== table) Atomics.store(this.arena.atomics, list + LIST.table, now)
   }
 
@@ -209,7 +219,7 @@ export class Memtable {
   }
 
   #addList(prefix: SearchKey): number {
-    const node = this.nodes.create(prefix, PREFIX_SEQUENCE, false, LIST.words * 4)
+    const node = this.nodes.create(prefix, PREFIX_SEQUENCE, false, LIST_WORDS * 4)
     if (node === 0) return 0
     const list = this.#listOf(node)
     this.#words[list + LIST.node] = node
@@ -290,25 +300,23 @@ export class Memtable {
   }
 
   /**
-   * The index's guess at seekBefore(): mostly right, and always a node of the list. 0 when there is
-   * no index, or no such node.
+   * seekBefore() by the lanes alone, without reading a node: mostly right, and always a node of the
+   * list. 0 when the list has no lanes, or no such node.
    */
   indexedBefore(list: number, key: SearchKey): number {
-    const index = this.#words[list + LIST.index]
-    return index === 0 ? 0 : this.#index.before(index, key)
+    return this.#lanes.before(list + LIST.lanes, key)
   }
 
   /** As seekBefore(), but the list's own address when there is none. */
   #before(list: number, key: SearchKey): number {
     const words = this.#words
     const { nodes } = this
-    const index = words[list + LIST.index]
-    if (index === 0) {
+    if (this.#lanes.top(list + LIST.lanes) === 0) {
       const last = words[list + LIST.last]
       return this.#follow(last !== 0 && nodes.compare(last, key) < 0 ? last : list, key, Infinity)
     }
     for (let tries = 1; ; tries++) {
-      const near = this.#index.before(index, key)
+      const near = this.indexedBefore(list, key)
       const isBelow = near !== 0 && nodes.compare(near, key) < 0
       const from = isBelow ? near : list
       if (tries === TRIES_MAX) return this.#follow(from, key, Infinity)
@@ -350,9 +358,8 @@ export class Memtable {
       const node = nodes.versionAt(newest, sequence)
       return nodes.sequenceOf(node) <= sequence ? node : 0
     }
-    const index = this.#words[list + LIST.index]
-    if (index !== 0) {
-      const only = this.#index.at(index, search)
+    if (this.#lanes.top(list + LIST.lanes) !== 0) {
+      const only = this.#lanes.at(list + LIST.lanes, search)
       const isFound = only !== 0 && nodes.compare(only, search) === 0 && !nodes.isSuperseded(only)
       if (isFound && nodes.sequenceOf(only) <= sequence) return only
     }

@@ -55,7 +55,7 @@ const TWO_32 = 4294967296
 /** For longer values, set() is faster than a loop over words. */
 const SET_BYTES_MIN = 160
 
-/** Search keys are padded with zeros to so many words: an index compares them (key-index.ts). */
+/** Search keys are padded with zeros to so many words: blocks compare them (lane-blocks.ts). */
 export const PADDED_WORDS = 12
 
 /** A key as big-endian words, to be compared with nodes. Set anew for every search. */

@@ -185,7 +185,7 @@ describe('a memtable', () => {
     assert.deepEqual(seen, [...names].sort())
   })
 
-  test('finds all rows of a long list while its head and its index grow', () => {
+  test('finds all rows of a long list while its lanes grow', () => {
     const memtable = create(8_388_608)
     const random = new Random(4)
     const offsets = shuffled(
@@ -280,7 +280,7 @@ describe('room in a memtable', () => {
   test('a batch that was promised room fits whole', () => {
     const runs = fc.property(
       fc.constantFrom(MEMTABLE_BYTES_MIN, 100_000, 262_144),
-      // Near the lengths at which a list gets a new index.
+      // Near the lengths at which a list gets a new block.
       fc.oneof(fc.nat({ max: 600 }), fc.constantFrom(510, 511, 1022, 1023)),
       batchesArbitrary,
       (bytes, longList, batches) => {
@@ -305,8 +305,7 @@ describe('room in a memtable', () => {
     fc.assert(runs, { numRuns: 300 })
   })
 
-  test('an index does not take the room that was promised to the rest of a batch', () => {
-    // The row that doubles a list filled in descending order makes a new index for it.
+  test('lanes do not take the room that was promised to the rest of a batch', () => {
     for (const rows of [64, 512, 1024]) {
       const memtable = create(262_144)
       for (let i = 1; i < rows; i++) insert(memtable, row(keys.extent(TP, 10_000 - i), i))
