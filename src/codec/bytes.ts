@@ -37,8 +37,11 @@ export class ByteWriter {
 
   /** Makes room for `count` more bytes. */
   reserve(count: number): void {
-    const needed = this.length + count
-    if (needed <= this.bytes.length) return
+    if (this.length + count > this.bytes.length) this.#grow(this.length + count)
+  }
+
+  /** Apart from reserve(), so that V8 inlines that everywhere. */
+  #grow(needed: number): void {
     const grown = new Uint8Array(Math.max(needed, this.bytes.length * 2))
     grown.set(this.bytes.subarray(0, this.length))
     this.bytes = grown
@@ -75,21 +78,25 @@ export class ByteWriter {
   }
 
   varint(value: number): this {
+    if (value >= 2 ** 31) return this.#longVarint(value)
+    this.reserve(8)
+    const { bytes } = this
+    let at = this.length
+    let rest = value >>> 0
+    for (; rest > 127; rest >>>= 7) bytes[at++] = rest | 128
+    bytes[at] = rest
+    this.length = at + 1
+    return this
+  }
+
+  #longVarint(value: number): this {
     // A reader would refuse such a number.
     if (value > Number.MAX_SAFE_INTEGER) throw new RangeError(`${value} is past 2^53 - 1`)
     this.reserve(8)
     const { bytes } = this
     let at = this.length
     let rest = value
-    while (rest >= TWO_32) {
-      bytes[at++] = (rest % 128) | 128
-      rest = Math.floor(rest / 128)
-    }
-    rest >>>= 0
-    while (rest > 127) {
-      bytes[at++] = (rest & 127) | 128
-      rest >>>= 7
-    }
+    for (; rest > 127; rest = Math.floor(rest / 128)) bytes[at++] = (rest & 127) | 128
     bytes[at++] = rest
     this.length = at
     return this
@@ -163,13 +170,15 @@ export class ByteReader {
   /** Skips `count` bytes. @returns where they begin */
   need(count: number): number {
     const at = this.position
-    if (count > this.end - at) {
-      throw corruption(`${this.what} ends early: ${count} bytes wanted at ${at} of ${this.end}`, {
-        offset: at,
-      })
-    }
+    if (count > this.end - at) throw this.#endsEarly(count)
     this.position = at + count
     return at
+  }
+
+  #endsEarly(count: number): Error {
+    const { what, position, end } = this
+    const message = `${what} ends early: ${count} bytes wanted at ${position} of ${end}`
+    return corruption(message, { offset: position })
   }
 
   u8(): number {

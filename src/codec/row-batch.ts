@@ -121,19 +121,24 @@ export function joinBatch(out: ByteWriter, next: Uint8Array): void {
  * Appends the row of a record to a batch.
  * @param prefix the first bytes of the row's key; the record's key follows them
  * @param value undefined for a delete
+ * @returns where the record's key begins in `out`
  */
 export function putRecordRow(
   out: ByteWriter,
   prefix: Uint8Array,
   key: Uint8Array,
   value: Uint8Array | undefined,
-): void {
+): number {
   out.u8(value === undefined ? ROW_OPERATION.delete : ROW_OPERATION.put)
   out.varint(prefix.length + key.length)
-  out.raw(prefix).raw(key)
-  if (value === undefined) return
-  out.varint(1 + value.length)
-  out.u8(ROW_VERSION).raw(value)
+  const keyStart = out.raw(prefix).length
+  out.raw(key)
+  if (value !== undefined)
+    out
+      .varint(1 + value.length)
+      .u8(ROW_VERSION)
+      .raw(value)
+  return keyStart
 }
 
 export interface RowBatchHeader {

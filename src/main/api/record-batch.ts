@@ -5,7 +5,7 @@
  *
  *   20 topic partition | row batch without shard and sequence (codec/row-batch.ts)
  */
-import { type ByteWriter, compareBytes } from '../../codec/bytes.ts'
+import type { ByteWriter } from '../../codec/bytes.ts'
 import { invalidRequest } from '../../codec/errors.ts'
 import { RECORD_KEY_BYTES_MAX } from '../../codec/keys.ts'
 import { putBatchHeader, putRecordRow, setBatchRows } from '../../codec/row-batch.ts'
@@ -14,7 +14,7 @@ import type { RecordsPlace } from '../../shared/memtable/records-place.ts'
 import { checkArray, checkBytes, checkObject } from '../base/checks.ts'
 import { type RecordKey, recordKey, VALUE_BYTES_MAX } from '../base/record-checks.ts'
 import { show } from '../base/show.ts'
-import { orderOf } from './key-order.ts'
+import { EncodedKeys } from './key-order.ts'
 
 export { type RecordKey, recordKey, recordKind, VALUE_BYTES_MAX } from '../base/record-checks.ts'
 
@@ -53,23 +53,37 @@ export function putRecordRows(
 ): number {
   const { length } = checkArray(operations, field)
   if (length > OPERATIONS_MAX) throw invalidRequest(`a batch of ${length} operations is too large`)
-  const keys: Uint8Array[] = new Array(length)
-  const values: (Uint8Array | undefined)[] = new Array(length)
+  const keys = new EncodedKeys(length)
+  const rowStarts: number[] = new Array(length + 1)
   for (let i = 0; i < length; i++) {
     const operation = operations[i]
     if (typeof operation !== 'object' || operation === null) {
       checkObject(operation, `${field}[${i}]`)
     }
-    keys[i] = keyOf(operation, field, i)
-    values[i] = valueIn(operation, field, i)
+    const key = keyOf(operation, field, i)
+    rowStarts[i] = out.length
+    keys.set(i, putRecordRow(out, prefix, key, valueIn(operation, field, i)), key.length)
   }
-  const order = isAscending(keys) ? undefined : orderOf(keys)
-  const count = order?.length ?? length
-  for (let at = 0; at < count; at++) {
-    const i = order === undefined ? at : order[at]
-    putRecordRow(out, prefix, keys[i], values[i])
+  rowStarts[length] = out.length
+  const order = keys.orderIn(out.dataView)
+  if (order === undefined) return length
+  reorder(out, rowStarts, order)
+  return order.length
+}
+
+/** Puts the last rows of `out` into an order, by way of the memory behind them. */
+function reorder(out: ByteWriter, rowStarts: readonly number[], order: readonly number[]): void {
+  const start = rowStarts[0]
+  const end = out.length
+  out.reserve(end - start)
+  const { bytes } = out
+  let at = end
+  for (const i of order) {
+    bytes.copyWithin(at, rowStarts[i], rowStarts[i + 1])
+    at += rowStarts[i + 1] - rowStarts[i]
   }
-  return count
+  bytes.copyWithin(start, end, at)
+  out.length = start + at - end
 }
 
 function keyOf({ key }: RecordBatchOperation, field: string, i: number): Uint8Array {
@@ -97,9 +111,4 @@ function valueIn(
   const { value } = operation
   const isPlain = value instanceof Uint8Array && value.length > 0 && value.length <= VALUE_BYTES_MAX
   return isPlain ? value : checkBytes(value, `${field}[${i}].value`, VALUE_BYTES_MAX)
-}
-
-function isAscending(keys: readonly Uint8Array[]): boolean {
-  for (let i = 1; i < keys.length; i++) if (compareBytes(keys[i - 1], keys[i]) >= 0) return false
-  return true
 }

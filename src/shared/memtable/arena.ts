@@ -12,6 +12,8 @@ export class Arena {
   readonly bytes: Uint8Array
   /** The same memory, for copies. */
   readonly data: DataView
+  /** So many of the free words are promised to the rows of a batch. Writer only. */
+  promisedWords = 0
   readonly #usedWord: number
   #used: number
 
@@ -39,6 +41,11 @@ export class Arena {
 
   get freeWords(): number {
     return this.words.length - this.#used
+  }
+
+  /** Words that lanes and hash tables may take. */
+  get spareWords(): number {
+    return this.freeWords - this.promisedWords
   }
 
   /** Other threads may see an old number. */

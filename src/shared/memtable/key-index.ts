@@ -19,7 +19,13 @@
  * down, so it ends. Beside the writer it may give 0 or a wrong node, but always one of the list.
  * The reader compares that node's own key, and goes on along the chain of rows (memtable.ts).
  */
-import { blockWords, LaneBlocks, NUMBER_ENTRY_WORDS, OTHER_ENTRY_WORDS } from './lane-blocks.ts'
+import {
+  blockWords,
+  LaneBlocks,
+  NUMBER_ENTRY_WORDS,
+  OTHER_ENTRY_WORDS,
+  UPPER_ENTRY_WORDS,
+} from './lane-blocks.ts'
 import type { RowNodes, SearchKey } from './row-nodes.ts'
 
 const LANES = { top: 0, lastBlock: 1, keyLength: 2 } as const
@@ -27,7 +33,7 @@ const LANES = { top: 0, lastBlock: 1, keyLength: 2 } as const
 export const LANES_WORDS = 3
 const VARIED = 0xffffffff
 
-const HEIGHT_MAX = 4
+const HEIGHT_MAX = 3
 /** The coin promotes one of 2^5 keys, so that few blocks overflow. */
 const COIN_BITS = 5
 const COIN_SEED = 0x2545f491
@@ -41,7 +47,7 @@ const NEAR_ENTRIES = 12
 /** The most words of the arena that one more key can take: two blocks in each lane above 0. */
 export const GROWTH_WORDS_MAX: number =
   blockWords(APPENDED_WORDS_MAX + OTHER_ENTRY_WORDS, 1) +
-  2 * HEIGHT_MAX * blockWords(ROOM + 1, OTHER_ENTRY_WORDS)
+  2 * HEIGHT_MAX * blockWords(ROOM + 1, UPPER_ENTRY_WORDS)
 
 export class SkipList {
   readonly #blocks: LaneBlocks
@@ -230,7 +236,9 @@ export class SkipList {
     const blocks = this.#blocks
     for (let lane = blocks.lane(this.top(lanes)) + 1; lane <= height; lane++) {
       const below = this.top(lanes)
-      this.#path[lane] = blocks.create(ROOM, blocks.entryWords(below), lane, below)
+      const hasNumbers = blocks.entryWords(below) === NUMBER_ENTRY_WORDS
+      const entryWords = hasNumbers ? NUMBER_ENTRY_WORDS : UPPER_ENTRY_WORDS
+      this.#path[lane] = blocks.create(ROOM, entryWords, lane, below)
       this.#places[lane] = 0
       Atomics.store(this.#atomics, lanes + LANES.top, this.#path[lane])
     }

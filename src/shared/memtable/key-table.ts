@@ -8,8 +8,8 @@
  * Threads: the memtable's writer changes slots where they are; any thread reads them meanwhile.
  *
  * Invariants
- *  1. A table has all keys of its list that a reader may see: a key is put in before its sequence
- *     becomes visible. A list whose table has no room to grow loses it for good (memtable.ts).
+ *  1. A table has all keys of its list that a reader may see: flush() is called before a
+ *     sequence becomes visible. A list whose table has no room to grow loses it for good.
  *  2. A slot's hash is written before its node, and never changes. The node is put into the list
  *     before it is put into the slot, so that older versions of the key follow it.
  *  3. A table that was replaced by a larger one stays as it was: threads may be reading it.
@@ -24,15 +24,26 @@ const HEADER_WORDS = 2
 const LINE_WORDS = 16
 const SLOTS_LEAST = 16
 
+/** New keys wait here until flush(): in the table each would miss the cache on its own. */
+const WAITING_MAX = 64
+const waitingHashes = new Int32Array(WAITING_MAX)
+const waitingNodes = new Int32Array(WAITING_MAX)
+/** The compiler would drop loads whose result goes nowhere. */
+const prefetched = new Int32Array(1)
+
 export class KeyTable {
   readonly #nodes: RowNodes
   readonly #arena: Arena
-  readonly #words: Uint32Array
+  /** Signed: V8 allocates an object for a hash above 2^31. */
+  readonly #words: Int32Array
+  /** The waiting keys are of the table whose address is in this word. Writer only. */
+  #waitingHome = 0
+  #waitingCount = 0
 
   constructor(nodes: RowNodes) {
     this.#nodes = nodes
     this.#arena = nodes.arena
-    this.#words = nodes.arena.words
+    this.#words = nodes.arena.atomics
   }
 
   /** The newest node of a key; 0 when the key is not there. Any thread. */
@@ -47,10 +58,10 @@ export class KeyTable {
     }
   }
 
-  /** An empty table; 0 when it needs more than `room` words. Writer only. */
-  create(room: number, slots: number = SLOTS_LEAST): number {
+  /** An empty table; 0 when there is no room. Writer only. */
+  create(slots: number = SLOTS_LEAST): number {
     const size = HEADER_WORDS + LINE_WORDS - 1 + 2 * slots
-    const start = size > room ? 0 : this.#arena.allocate(size)
+    const start = size > this.#arena.spareWords ? 0 : this.#arena.allocate(size)
     if (start === 0) return 0
     const table = (start + HEADER_WORDS + LINE_WORDS - 1) & -LINE_WORDS
     this.#words[table + MASK] = slots - 1
@@ -58,31 +69,65 @@ export class KeyTable {
   }
 
   /**
-   * Puts in a node that is the newest of its key. Writer only.
+   * Puts in a node that is the newest of its key, by the next flush() at the latest. Writer only.
+   * @param home the word with the table's address, which changes when the table grows
    * @param older the key's newest node until now; 0 when the key is new
-   * @param room words that the table may take to grow
-   * @returns the table that has the node: this one, or a larger copy; 0 when there is no room
    */
-  put(table: number, key: SearchKey, node: number, older: number, room: number): number {
-    const words = this.#words
-    const hash = hashKey(key)
-    if (older !== 0) {
-      this.#fill(table, hash, older, node)
-      return table
+  put(home: number, key: SearchKey, node: number, older: number): void {
+    if (older !== 0 || home !== this.#waitingHome || this.#waitingCount === WAITING_MAX) {
+      this.flush()
     }
+    const table = this.#words[home]
+    if (table === 0) return
+    if (older !== 0) {
+      this.#fill(table, hashKey(key), older, node)
+      return
+    }
+    this.#waitingHome = home
+    waitingHashes[this.#waitingCount] = hashKey(key)
+    waitingNodes[this.#waitingCount++] = node
+  }
+
+  /** Puts in the keys that wait. Writer only. */
+  flush(): void {
+    const count = this.#waitingCount
+    if (count === 0) return
+    this.#waitingCount = 0
+    const words = this.#words
+    const before = words[this.#waitingHome]
+    const mask = words[before + MASK]
+    // In so short a loop the processor waits for many cache lines at once.
+    let seen = 0
+    for (let i = 0; i < count; i++) seen |= words[before + 2 * (waitingHashes[i] & mask)]
+    prefetched[0] = seen
+    let table = before
+    for (let i = 0; i < count && table !== 0; i++) {
+      table = this.#add(table, waitingHashes[i], waitingNodes[i])
+    }
+    if (table !== before) Atomics.store(words, this.#waitingHome, table)
+  }
+
+  /** Puts a new key into a table that no reader knows yet. @returns as #add() */
+  putUnseen(table: number, key: SearchKey, node: number): number {
+    return this.#add(table, hashKey(key), node)
+  }
+
+  /** @returns the table that has the node: this one, or a larger copy; 0 when there is no room */
+  #add(table: number, hash: number, node: number): number {
+    const words = this.#words
     const slots = words[table + MASK] + 1
     // At most three quarters are used: a search needs a free slot to end.
     const isFull = (words[table + KEYS] + 1) * 4 > slots * 3
-    const into = isFull ? this.#grown(table, slots, room) : table
+    const into = isFull ? this.#grown(table, slots) : table
     if (into === 0) return 0
     words[into + KEYS]++
     this.#fill(into, hash, 0, node)
     return into
   }
 
-  #grown(table: number, slots: number, room: number): number {
+  #grown(table: number, slots: number): number {
     const words = this.#words
-    const grown = this.create(room, slots * 2)
+    const grown = this.create(slots * 2)
     if (grown === 0) return 0
     words[grown + KEYS] = words[table + KEYS]
     for (let at = table; at < table + 2 * slots; at += 2) {
@@ -99,7 +144,7 @@ export class KeyTable {
   #fill(table: number, hash: number, older: number, node: number): void {
     const at = this.#slotOf(table, hash, older)
     this.#words[at] = hash
-    Atomics.store(this.#arena.atomics, at + 1, node)
+    Atomics.store(this.#words, at + 1, node)
   }
 
   #slotOf(table: number, hash: number, node: number): number {
@@ -124,5 +169,5 @@ function hashKey({ words, length }: SearchKey): number {
   h = Math.imul(h, 0x85ebca6b)
   h ^= h >>> 13
   h = Math.imul(h, 0xc2b2ae35)
-  return (h ^ (h >>> 16)) >>> 0
+  return h ^ (h >>> 16)
 }

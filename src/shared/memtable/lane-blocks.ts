@@ -31,6 +31,8 @@ const NIBBLE = 0xf
 /** Words of an entry: a target with all of a number, or with 16 bytes of another key. */
 export const NUMBER_ENTRY_WORDS = 3
 export const OTHER_ENTRY_WORDS = 5
+/** Above lane 0 entries are few and share less. With 32 bytes they seldom need their node. */
+export const UPPER_ENTRY_WORDS = 9
 
 /** In blocks with fewer entries, a search does not begin with a guess. */
 const GUESSED_ENTRIES_MIN = 8

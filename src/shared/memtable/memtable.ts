@@ -24,6 +24,7 @@
  */
 import { copyBytes } from '../../codec/bytes.ts'
 import { directoryPrefixBytes, ROW_TYPE } from '../../codec/keys.ts'
+import type { RowBatchReader } from '../../codec/row-batch.ts'
 import { Arena } from './arena.ts'
 import { GROWTH_WORDS_MAX, LANES_WORDS, SkipList } from './key-index.ts'
 import { KeyTable } from './key-table.ts'
@@ -70,17 +71,14 @@ export class Memtable {
   readonly #lanes: SkipList
   readonly #table: KeyTable
   readonly #words: Uint32Array
-  readonly #view: DataView
-  /** The batch that the last value was copied from, with a view of it. Writer only. */
-  #source: Uint8Array = new Uint8Array(0)
-  #sourceView: DataView = viewOf(this.#source)
+  /** A view of all of the buffer that the last row came from. Writer only. */
+  #source: DataView = new DataView(new ArrayBuffer(0))
+  #sourceBuffer: ArrayBufferLike | undefined
   /** The list of the last row inserted; 0 before the first. Writer only. */
   #lastList = 0
   readonly #key = new SearchKey()
   readonly #prefix = new SearchKey()
   readonly #otherKey = new SearchKey()
-  /** hasRoomFor() has promised so many more words, which lanes leave free. Writer only. */
-  #promisedWords = 0
 
   /** Zeroed memory is an empty memtable. */
   constructor(memory: SharedArrayBuffer) {
@@ -90,7 +88,6 @@ export class Memtable {
     this.#lanes = new SkipList(this.nodes)
     this.#table = new KeyTable(this.nodes)
     this.#words = this.arena.words
-    this.#view = new DataView(memory)
   }
 
   /** Rows inserted, all versions; other threads may see an old number. */
@@ -109,7 +106,7 @@ export class Memtable {
   hasRoomFor(rows: number, keyBytes: number, valueBytes: number): boolean {
     const needed = wordsFor(rows, keyBytes + valueBytes)
     if (this.arena.freeWords < needed) return false
-    this.#promisedWords = needed
+    this.arena.promisedWords = needed
     return true
   }
 
@@ -129,17 +126,55 @@ export class Memtable {
     valueLength: number,
   ): boolean {
     const prefixLength = directoryPrefixBytes(keyBytes, keyStart, keyLength)
-    const list = this.#findOrAddList(this.#prefix.set(keyBytes, keyStart, prefixLength))
-    if (list === 0) return false
-    const key = this.#key.set(keyBytes, keyStart + prefixLength, keyLength - prefixLength)
-    const node = this.nodes.create(key, sequence, isDelete, valueLength)
-    if (node === 0) return false
-    if (this.#source !== valueBytes) {
-      this.#source = valueBytes
-      this.#sourceView = viewOf(valueBytes)
+    this.#prefix.set(keyBytes, keyStart, prefixLength)
+    this.#key.set(keyBytes, keyStart + prefixLength, keyLength - prefixLength)
+    const valueAt = this.#readFrom(valueBytes) + valueStart
+    const isInserted = this.#insertRow(sequence, isDelete, valueAt, valueLength)
+    this.#table.flush()
+    return isInserted
+  }
+
+  /**
+   * As insert(), for the rows of a batch whose sequences are above `after`.
+   * @returns false when the arena is full; some of the rows may be inserted then
+   */
+  insertBatch(batch: RowBatchReader, after: number): boolean {
+    const { bytes } = batch
+    const base = this.#readFrom(bytes)
+    const source = this.#source
+    try {
+      while (batch.next()) {
+        const { keyStart, keyLength, sequence, isDelete, valueStart, valueLength } = batch
+        if (sequence <= after) continue
+        const prefixLength = directoryPrefixBytes(bytes, keyStart, keyLength)
+        this.#prefix.setFrom(source, base + keyStart, prefixLength)
+        this.#key.setFrom(source, base + keyStart + prefixLength, keyLength - prefixLength)
+        if (!this.#insertRow(sequence, isDelete, base + valueStart, valueLength)) return false
+      }
+      return true
+    } finally {
+      this.#table.flush()
     }
-    copyBytes(this.#sourceView, valueStart, this.#view, this.nodes.valueStart(node), valueLength)
-    this.#promisedWords = Math.max(0, this.#promisedWords - wordsFor(1, keyLength + valueLength))
+  }
+
+  /** Lets #source show the buffer of `bytes`. @returns where they begin there */
+  #readFrom({ buffer, byteOffset }: Uint8Array): number {
+    if (buffer !== this.#sourceBuffer) {
+      this.#sourceBuffer = buffer
+      this.#source = new DataView(buffer)
+    }
+    return byteOffset
+  }
+
+  /** Inserts the row that has #prefix and #key, and its value in #source. */
+  #insertRow(sequence: number, isDelete: boolean, valueAt: number, valueLength: number): boolean {
+    const key = this.#key
+    const list = this.#findOrAddList(this.#prefix)
+    const node = list === 0 ? 0 : this.nodes.create(key, sequence, isDelete, valueLength)
+    if (node === 0) return false
+    copyBytes(this.#source, valueAt, this.arena.data, this.nodes.valueStart(node), valueLength)
+    const taken = wordsFor(1, this.#prefix.length + key.length + valueLength)
+    this.arena.promisedWords = Math.max(0, this.arena.promisedWords - taken)
     this.#link(list, node, key)
     this.#words[WORD.rows]++
     return true
@@ -168,46 +203,35 @@ export class Memtable {
       nodes.link(node, before, older !== 0)
       if (hasLanes && older === 0 && this.#mayEnterKey()) this.#lanes.add(lanes, key, node)
     }
-    if (words[list + LIST.table] !== 0) this.#putIntoTable(list, node, key, older)
+    if (words[list + LIST.table] !== 0) this.#table.put(list + LIST.table, key, node, older)
     else if (!hasLanes && words[list + LIST.rows] >= LANES_ROWS_MIN) this.#addLanes(list)
-  }
-
-  /** Words of the arena that are neither used nor promised. */
-  get #spareWords(): number {
-    return this.arena.freeWords - this.#promisedWords
   }
 
   /** Whether lanes have room for another key. Notes it if they have not. */
   #mayEnterKey(): boolean {
-    if (this.#spareWords >= GROWTH_WORDS_MAX) return true
+    if (this.arena.spareWords >= GROWTH_WORDS_MAX) return true
     this.#words[WORD.lacksKeys] = 1
     return false
   }
 
   /** Gives a list its lanes and its hash table, if there is room. */
   #addLanes(list: number): void {
-    if (this.#spareWords < GROWTH_WORDS_MAX) return
+    if (this.arena.spareWords < GROWTH_WORDS_MAX) return
     const { nodes } = this
     const key = this.#otherKey
     const prefix = this.prefixNode(list)
     const hasNumbers = prefix !== 0 && nodes.keyWord(prefix, 0) >>> 24 < ROW_TYPE.object
     this.#lanes.create(list + LIST.lanes, nodes.keyLength(this.firstNode(list)), hasNumbers)
-    let table = hasNumbers ? 0 : this.#table.create(this.#spareWords)
+    let table = hasNumbers ? 0 : this.#table.create()
     // Of a key's versions, the newest comes first in the chain.
     for (let newest = this.firstNode(list); newest !== 0; ) {
       const oldest = nodes.oldestVersion(newest)
       nodes.keyInto(newest, key)
       if (this.#mayEnterKey()) this.#lanes.append(list + LIST.lanes, key, oldest)
-      if (table !== 0) table = this.#table.put(table, key, newest, 0, this.#spareWords)
+      if (table !== 0) table = this.#table.putUnseen(table, key, newest)
       newest = nodes.next(oldest)
     }
     Atomics.store(this.arena.atomics, list + LIST.table, table)
-  }
-
-  #putIntoTable(list: number, node: number, key: SearchKey, older: number): void {
-    const table = this.#words[list + LIST.table]
-    const now = this.#table.put(table, key, node, older, this.#spareWords)
-    if (now !== table) Atomics.store(this.arena.atomics, list + LIST.table, now)
   }
 
   #findOrAddList(prefix: SearchKey): number {
@@ -224,6 +248,8 @@ export class Memtable {
     const list = this.#listOf(node)
     this.#words[list + LIST.node] = node
     this.#link(DIRECTORY, node, prefix)
+    // A later row of the batch may look the list up.
+    this.#table.flush()
     return list
   }
 
@@ -371,8 +397,4 @@ export class Memtable {
   value(node: number): Uint8Array {
     return new Uint8Array(this.memory, this.nodes.valueStart(node), this.nodes.valueLength(node))
   }
-}
-
-function viewOf({ buffer, byteOffset, length }: Uint8Array): DataView {
-  return new DataView(buffer, byteOffset, length)
 }

@@ -56,7 +56,7 @@ const TWO_32 = 4294967296
 const SET_BYTES_MIN = 160
 
 /** Search keys are padded with zeros to so many words: blocks compare them (lane-blocks.ts). */
-export const PADDED_WORDS = 12
+export const PADDED_WORDS = 16
 
 /** A key as big-endian words, to be compared with nodes. Set anew for every search. */
 export class SearchKey {
@@ -84,9 +84,29 @@ export class SearchKey {
     if (whole < length) {
       let last = 0
       for (let i = 0; i < 4; i++) last = (last << 8) | (whole + i < length ? bytes[at + i] : 0)
-      words[word++] = last
+      words[word] = last
     }
-    while (word < PADDED_WORDS) words[word++] = 0
+    return this.endAt(length)
+  }
+
+  /** As set(), four bytes at a time. */
+  setFrom(bytes: DataView, start: number, length: number): this {
+    this.reserve(length)
+    const { words } = this
+    const whole = length >>> 2
+    for (let i = 0; i < whole; i++) words[i] = bytes.getInt32(start + 4 * i)
+    if (whole * 4 < length) {
+      let last = 0
+      for (let at = whole * 4; at < length; at++) last = (last << 8) | bytes.getUint8(start + at)
+      words[whole] = last << (8 * (4 - (length & 3)))
+    }
+    return this.endAt(length)
+  }
+
+  /** Ends a key whose words were written, and clears what a longer key has left in the padding. */
+  endAt(length: number): this {
+    const end = Math.min(PADDED_WORDS, (this.length + 3) >>> 2)
+    for (let word = (length + 3) >>> 2; word < end; word++) this.words[word] = 0
     this.length = length
     return this
   }
@@ -237,8 +257,7 @@ export class RowNodes {
     key.reserve(length)
     const count = (length + 3) >>> 2
     for (let i = 0; i < count; i++) key.words[i] = words[node + NODE.keyWords + i]
-    for (let i = count; i < PADDED_WORDS; i++) key.words[i] = 0
-    key.length = length
+    key.endAt(length)
   }
 
   /** Writes a node's key bytes at `at`. */
@@ -293,8 +312,9 @@ export class RowNodes {
     words[node + NODE.sequenceHigh] = (sequence - low) / TWO_32
     words[node + NODE.value] = isDelete ? DELETE_BIT : valueLength
     words[node + NODE.key] = key.length
+    const source = key.words
     const keyWords = (key.length + 3) >>> 2
-    for (let i = 0; i < keyWords; i++) words[node + NODE.keyWords + i] = key.words[i]
+    for (let i = 0; i < keyWords; i++) words[node + NODE.keyWords + i] = source[i]
     return node
   }
 

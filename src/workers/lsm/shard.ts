@@ -259,23 +259,10 @@ export class Shard {
   }
 
   #insert(batch: RowBatchReader): void {
-    const { memtable } = this.#active
-    while (batch.next()) {
-      // The beginning of a batch from a tail object may be in the manifest already.
-      if (batch.sequence <= this.#sequence) continue
-      const inserted = memtable.insert(
-        batch.bytes,
-        batch.keyStart,
-        batch.keyLength,
-        batch.sequence,
-        batch.isDelete,
-        batch.bytes,
-        batch.valueStart,
-        batch.valueLength,
-      )
-      // Never happens, as the whole batch had room. Half a batch must not be replicated.
-      if (!inserted) throw new Error(`memtable ${this.#active.id} is full within a batch`)
-    }
+    // The beginning of a batch from a tail object may be in the manifest already.
+    const isInserted = this.#active.memtable.insertBatch(batch, this.#sequence)
+    // Never happens, as the whole batch had room. Half a batch must not be replicated.
+    if (!isInserted) throw new Error(`memtable ${this.#active.id} is full within a batch`)
     this.#sequence = batch.header.last
   }
 

@@ -20,6 +20,11 @@ const NUMBER = { nextOffset: 4, sizeBytes: 5, extentCount: 6, lastTerm: 7 } as c
 
 const ENTRIES_MIN = 64
 const ENTRIES_MAX = 16_384
+/** A partition may have any of so many entries, from that of its hash on. */
+const PROBES = 8
+
+/** The words of the partition that is searched for. */
+const wanted = new Uint32Array(TP_WORDS)
 
 export class PartitionHeads {
   #words = new Uint32Array(0)
@@ -28,18 +33,23 @@ export class PartitionHeads {
   #mask = -1
   /** How many entries have replaced another partition's since the table has grown. */
   #evictions = 0
-  /** Entries that the present write has changed. */
-  #changed: number[] = []
+  /** Entries that the present write has changed. An emptied array would lose its memory. */
+  readonly #changed: number[] = []
+  #changedCount = 0
 
   /** The number of a partition's entry; -1 when it has none. */
   find(tp: Uint8Array): number {
     if (this.#mask < 0) return -1
-    const entry = hashOf(tp) & this.#mask
     const words = this.#words
-    const at = entry * ENTRY_WORDS
-    if (words[at + IS_USED] === 0) return -1
-    for (let i = 0; i < TP_WORDS; i++) if (words[at + i] !== getU32be(tp, i * 4)) return -1
-    return entry
+    const hash = want(tp)
+    for (let probe = 0; probe < PROBES; probe++) {
+      const entry = (hash + probe) & this.#mask
+      const at = entry * ENTRY_WORDS
+      let difference = words[at + IS_USED] ^ 1
+      for (let i = 0; i < TP_WORDS; i++) difference |= words[at + i] ^ wanted[i]
+      if (difference === 0) return entry
+    }
+    return -1
   }
 
   nextOffset(entry: number): number {
@@ -60,13 +70,17 @@ export class PartitionHeads {
     return this.#numbers[entry * ENTRY_NUMBERS + NUMBER.lastTerm]
   }
 
-  /** Gives a partition its entry, even if another partition has it. */
+  /** Gives an entry to a partition that has none: a free one, or else another partition's. */
   add(tp: Uint8Array): number {
-    const entry = hashOf(tp) & this.#mask
     const words = this.#words
+    const hash = want(tp)
+    let entry = hash & this.#mask
+    for (let probe = 1; probe < PROBES && words[entry * ENTRY_WORDS + IS_USED] !== 0; probe++) {
+      entry = (hash + probe) & this.#mask
+    }
     const at = entry * ENTRY_WORDS
     this.#evictions += words[at + IS_USED]
-    for (let i = 0; i < TP_WORDS; i++) words[at + i] = getU32be(tp, i * 4)
+    words.set(wanted, at)
     words[at + IS_USED] = 1
     return entry
   }
@@ -84,7 +98,7 @@ export class PartitionHeads {
     numbers[at + NUMBER.sizeBytes] = sizeBytes
     numbers[at + NUMBER.extentCount] = extentCount
     numbers[at + NUMBER.lastTerm] = lastTerm
-    this.#changed.push(entry)
+    this.#changed[this.#changedCount++] = entry
   }
 
   /** Call it when a write that is not an append changes the partition. */
@@ -100,15 +114,17 @@ export class PartitionHeads {
     this.#numbers = new Float64Array(0)
     this.#mask = -1
     this.#evictions = 0
-    this.#changed.length = 0
+    this.#changedCount = 0
   }
 
   /** Begins a write, and drops the entries of the last one if it was not accepted. */
   begin(): void {
-    for (const entry of this.#changed) this.#words[entry * ENTRY_WORDS + IS_USED] = 0
-    this.#changed.length = 0
-    if (this.#evictions <= this.#mask >> 2 || this.#mask + 1 === ENTRIES_MAX) return
-    const entries = Math.max(ENTRIES_MIN, (this.#mask + 1) * 2)
+    for (let i = 0; i < this.#changedCount; i++) {
+      this.#words[this.#changed[i] * ENTRY_WORDS + IS_USED] = 0
+    }
+    this.#changedCount = 0
+    if ((this.#evictions === 0 && this.#mask >= 0) || this.#mask + 1 === ENTRIES_MAX) return
+    const entries = Math.max(ENTRIES_MIN, (this.#mask + 1) * 4)
     this.#words = new Uint32Array(entries * ENTRY_WORDS)
     this.#numbers = new Float64Array(this.#words.buffer)
     this.#mask = entries - 1
@@ -117,12 +133,13 @@ export class PartitionHeads {
 
   /** The batch of the write was inserted. */
   accept(): void {
-    this.#changed.length = 0
+    this.#changedCount = 0
   }
 }
 
-/** Topic ids are random, partitions count from 0. */
-function hashOf(tp: Uint8Array): number {
-  const hash = Math.imul(getU32be(tp, 12) ^ Math.imul(getU32be(tp, 16), 0x9e3779b1), 0x85ebca6b)
+/** Sets `wanted`. @returns the partition's hash: topic ids are random, partitions count from 0 */
+function want(tp: Uint8Array): number {
+  for (let i = 0; i < TP_WORDS; i++) wanted[i] = getU32be(tp, i * 4)
+  const hash = Math.imul(wanted[3] ^ Math.imul(wanted[4], 0x9e3779b1), 0x85ebca6b)
   return hash ^ (hash >>> 15)
 }

@@ -7,8 +7,9 @@
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
 import fc from 'fast-check'
-import { toHex } from '../../../src/codec/bytes.ts'
+import { ByteWriter, toHex } from '../../../src/codec/bytes.ts'
 import { directoryPrefixBytes, KeyBuilder } from '../../../src/codec/keys.ts'
+import { joinBatch, RowBatchBuilder, RowBatchReader } from '../../../src/codec/row-batch.ts'
 import { MEMTABLE_BYTES_MIN, Memtable } from '../../../src/shared/memtable/memtable.ts'
 import { MemtableCursor } from '../../../src/shared/memtable/memtable-cursor.ts'
 import { SearchKey } from '../../../src/shared/memtable/row-nodes.ts'
@@ -204,6 +205,33 @@ describe('a memtable', () => {
       }
     }
   })
+})
+
+test('a batch goes in from a sequence on, with keys and lists that come back within it', () => {
+  const memtable = create(8_388_608)
+  const model = new VersionsModel()
+  const random = new Random(8)
+  const builder = new RowBatchBuilder()
+  const joined = new ByteWriter()
+  for (let sequence = 1; sequence <= 60; sequence++) {
+    builder.begin(TOPIC, sequence)
+    const tp = topicPartition(TOPIC, random.below(15))
+    const first = random.below(200)
+    for (let i = first + random.below(150); i >= first; i--) {
+      const key = keys.record(tp, NOTHING, Uint8Array.of(i, i >>> 8))
+      const version = row(key, sequence, Uint8Array.of(i, sequence))
+      builder.put(key, version.value)
+      if (sequence > 3) model.add(version)
+    }
+    joinBatch(joined, builder.finish())
+  }
+  const shifted = Uint8Array.from([0, ...joined.view()]).subarray(1)
+  assert.equal(memtable.insertBatch(new RowBatchReader().reset(shifted), 3), true)
+  assert.equal(memtable.rowCount, model.versions.length)
+  verifyScans(new MemtableCursor(memtable, 60), model.at(60))
+  for (const version of model.versions) {
+    assert.equal(found(memtable, version.key, version.sequence), textOf(version))
+  }
 })
 
 describe('room in a memtable', () => {

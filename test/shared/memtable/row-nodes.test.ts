@@ -27,27 +27,40 @@ describe('a search key', () => {
   test('is what was set, whatever was in it before', () => {
     const key = new SearchKey(8)
     const copy = new SearchKey(4)
+    const byWords = new SearchKey()
     const nodes = newNodes()
     fc.assert(
-      fc.property(fc.uint8Array({ maxLength: 41 }), fc.nat({ max: 3 }), (bytes, start) => {
-        const shifted = Uint8Array.from([...new Uint8Array(start).fill(0xee), ...bytes, 0xee, 0xee])
-        key.set(shifted, start, bytes.length)
-        const node = nodes.create(key, 1, false, 0)
-        // The arena is large, yet not endless.
-        fc.pre(node !== 0)
-        const back = new Uint8Array(bytes.length + 4).fill(0xcc)
-        nodes.keyBytesInto(node, back, 2)
-        assert.equal(toHex(back), `cccc${toHex(bytes)}cccc`)
-        nodes.keyInto(node, copy)
-        assert.equal(copy.length, bytes.length)
-        assert.equal(nodes.compare(node, copy), 0)
-        // An index compares so many words of every key.
-        const padded = Uint8Array.from([...bytes, ...new Uint8Array(4 * PADDED_WORDS)])
-        const view = new DataView(padded.buffer)
-        const words = Array.from({ length: PADDED_WORDS }, (_, i) => view.getUint32(i * 4))
-        assert.deepEqual([...key.words.subarray(0, PADDED_WORDS)], words)
-        assert.deepEqual([...copy.words.subarray(0, PADDED_WORDS)], words)
-      }),
+      fc.property(
+        fc.uint8Array({ maxLength: 80, size: 'max' }),
+        fc.nat({ max: 3 }),
+        (bytes, start) => {
+          const shifted = Uint8Array.from([
+            ...new Uint8Array(start).fill(0xee),
+            ...bytes,
+            0xee,
+            0xee,
+          ])
+          key.set(shifted, start, bytes.length)
+          const node = nodes.create(key, 1, false, 0)
+          // The arena is large, yet not endless.
+          fc.pre(node !== 0)
+          const back = new Uint8Array(bytes.length + 4).fill(0xcc)
+          nodes.keyBytesInto(node, back, 2)
+          assert.equal(toHex(back), `cccc${toHex(bytes)}cccc`)
+          nodes.keyInto(node, copy)
+          assert.equal(copy.length, bytes.length)
+          assert.equal(nodes.compare(node, copy), 0)
+          // A block compares so many words of every key.
+          const padded = Uint8Array.from([...bytes, ...new Uint8Array(4 * PADDED_WORDS)])
+          const view = new DataView(padded.buffer)
+          const words = Array.from({ length: PADDED_WORDS }, (_, i) => view.getUint32(i * 4))
+          assert.deepEqual([...key.words.subarray(0, PADDED_WORDS)], words)
+          assert.deepEqual([...copy.words.subarray(0, PADDED_WORDS)], words)
+          byWords.setFrom(new DataView(shifted.buffer), start, bytes.length)
+          assert.deepEqual([...byWords.words.subarray(0, PADDED_WORDS)], words)
+          assert.equal(nodes.compare(node, byWords), 0)
+        },
+      ),
       { numRuns: 2000 },
     )
   })

@@ -16,7 +16,9 @@ import { findPartition } from '../../../src/shared/reads/read.ts'
 import { encodeWrite } from '../../../src/shared/writes/parts.ts'
 import { WRITE_KIND } from '../../../src/shared/writes/write-kinds.ts'
 import { Shard, type ShardOptions } from '../../../src/workers/lsm/shard.ts'
+import { PartitionHeads } from '../../../src/workers/writes/partition-heads.ts'
 import { Random } from '../../support/random.ts'
+import { topicPartition } from '../../support/rows/row-keys.ts'
 
 const TOPICS = 6
 const PARTITIONS = 100
@@ -185,3 +187,18 @@ for (const seed of [1, 2, 3]) {
     }
   })
 }
+
+test('partitions that are written to in turn soon keep their heads', () => {
+  const heads = new PartitionHeads()
+  const topic = new Uint8Array(UUID_BYTES).fill(3)
+  const partitions = Array.from({ length: 300 }, (_, i) => topicPartition(topic, i))
+  const missesOfRound = (): number =>
+    partitions.filter(tp => {
+      heads.begin()
+      const isMissing = heads.find(tp) < 0
+      if (isMissing) heads.add(tp)
+      return isMissing
+    }).length
+  const misses = Array.from({ length: 5 }, missesOfRound)
+  assert.deepEqual([misses[0], misses[4]], [300, 0])
+})
