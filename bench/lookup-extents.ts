@@ -1,14 +1,10 @@
 /** A metastore with as many extents as there are rows, and findByOffset cases over them. */
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
-import type {
-  ExtentLocation,
-  Metastore,
-  MetastoreOptions,
-  Partition,
-  TopicPartition,
-} from '../src/index.ts'
-import { MetastoreError } from '../src/index.ts'
+import { getU32be } from '../src/codec/keys.ts'
+import { UUID_BYTES } from '../src/codec/uuid.ts'
+import type { ExtentLocation, Metastore, MetastoreOptions, TopicPartition } from '../src/index.ts'
+import { ExtentColumns, MetastoreError } from '../src/index.ts'
 import { Answers } from './answers.ts'
 import { type BenchContext, sized } from './bench-context.ts'
 import { Committer, EXTENT_OFFSETS, type Group } from './committer.ts'
@@ -108,17 +104,17 @@ export class LookupExtents implements AsyncDisposable {
         variant: `findByOffsets, batches of ${BATCH}`,
         run: () => this.#lookUpBatches(queries),
       },
+      {
+        ...common,
+        variant: `findByOffsetsInto, batches of ${BATCH}`,
+        run: () => this.#lookUpColumns(queries),
+      },
     ]
   }
 
   /** Through the partitions' handles, which a broker keeps. */
   #lookUpNow(queries: readonly LookupQuery[]): Round {
-    const handles = new Map<TopicPartition, Partition>()
-    const partitions = queries.map(({ topicPartition: tp }) => {
-      const known = handles.get(tp) ?? this.store.partition(tp.topicId, tp.partition)
-      handles.set(tp, known)
-      return known
-    })
+    const partitions = handlesOf(queries, tp => this.store.partition(tp.topicId, tp.partition))
     const answers = new Answers()
     const latencies = new Latencies()
     const startedAt = performance.now()
@@ -175,6 +171,45 @@ export class LookupExtents implements AsyncDisposable {
     })
     return { operations: count * BATCH, elapsedMs, answers, latencies }
   }
+
+  /** As #lookUpBatches(), with routes and columns. Of each id the last 4 bytes are checked. */
+  async #lookUpColumns(queries: readonly LookupQuery[]): Promise<Round> {
+    const { store } = this
+    const routes = handlesOf(queries, tp => store.route(tp))
+    const wanted = Float64Array.from(queries, ({ offset }) => offset)
+    const idEnds = Uint32Array.from(queries, ({ objectId }) => parseInt(objectId.slice(-8), 16))
+    const partitions = routes.slice(0, BATCH)
+    const offsets = new Float64Array(BATCH)
+    const found = new ExtentColumns(BATCH)
+    const answers = new Answers()
+    const latencies = new Latencies()
+    const count = Math.floor(queries.length / BATCH)
+    const elapsedMs = await callInFlight(count, 1, latencies, async i => {
+      const first = i * BATCH
+      for (let row = 0; row < BATCH; row++) {
+        partitions[row] = routes[first + row]
+        offsets[row] = wanted[first + row]
+      }
+      await store.findByOffsetsInto(partitions, offsets, found)
+      for (let row = 0; row < BATCH; row++) {
+        const extent = Math.floor(offsets[row] / EXTENT_OFFSETS)
+        answers.expect(found.baseOffsets[row], extent * EXTENT_OFFSETS)
+        const idEnd = getU32be(found.objectIds, (row + 1) * UUID_BYTES - 4)
+        if (idEnd !== idEnds[first + row]) assert.fail('a wrong answer: another object')
+      }
+    })
+    return { operations: count * BATCH, elapsedMs, answers, latencies }
+  }
+}
+
+/** The handle of each query's partition; there is one for a partition. */
+function handlesOf<H>(queries: readonly LookupQuery[], make: (tp: TopicPartition) => H): H[] {
+  const handles = new Map<TopicPartition, H>()
+  return queries.map(({ topicPartition }) => {
+    const handle = handles.get(topicPartition) ?? make(topicPartition)
+    handles.set(topicPartition, handle)
+    return handle
+  })
 }
 
 function check(found: ExtentLocation | MetastoreError, query: LookupQuery, answers: Answers): void {

@@ -39,6 +39,10 @@ export {
   MetastoreError,
 } from './codec/errors.ts'
 
+// Many lookups in a call: the result of route(), and the columns of findByOffsetsInto()
+export type { PartitionRoute } from './main/api/router.ts'
+export { ExtentColumns } from './main/api/extent-columns.ts'
+
 // The result of objectBuilder(), and the type of `objects`
 export { ObjectBuilder } from './main/api/object-builder.ts'
 export type { ObjectData } from './main/api/object-data.ts'

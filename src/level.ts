@@ -9,15 +9,16 @@
 import { join } from 'node:path'
 import {
   type AbstractDatabaseOptions,
-  AbstractIterator,
-  AbstractKeyIterator,
+  type AbstractIterator,
+  type AbstractKeyIterator,
   AbstractLevel,
   type AbstractOpenOptions,
-  AbstractValueIterator,
+  type AbstractValueIterator,
 } from 'abstract-level'
 import type { TopicPartition } from './api.ts'
 import { invalidRequest } from './codec/errors.ts'
 import { copyCallerBytes } from './main/abstract-level/caller-bytes.ts'
+import { EntryIterator, KeyIterator, ValueIterator } from './main/abstract-level/level-iterators.ts'
 import { type LevelRange, limitOf, scanOfRange } from './main/abstract-level/level-range.ts'
 import {
   LevelRows,
@@ -25,8 +26,9 @@ import {
   LevelSnapshot,
 } from './main/abstract-level/level-rows.ts'
 import { Metastore } from './main/api/metastore.ts'
+import { nextRow } from './main/api/record-scan.ts'
 import type { RecordSnapshot } from './main/api/record-snapshot.ts'
-import { nextRow, type RecordReadOptions, type RecordStore } from './main/api/record-store.ts'
+import type { RecordReadOptions, RecordStore } from './main/api/record-store.ts'
 import { DataDir } from './main/bootstrap/data-dir.ts'
 import { IGNORED_BY_LEVEL } from './main/compat/old-names.ts'
 import { isMetastoreOption, type MetastoreOptions } from './main/options/options.ts'
@@ -196,24 +198,22 @@ export class WaymarkLevel<K = string, V = string> extends AbstractLevel<Buffer, 
 
   _iterator(options: LevelRowsOptions): AbstractIterator<this, K, V> {
     const { keys, values } = options
-    const iterator = new AbstractIterator<this, K, V>(this, options as object)
     const entryOf = (page: RecordPage): (Buffer | undefined)[] => [
       keys === false ? undefined : keyBuffer(page),
       values === false ? undefined : valueBuffer(page),
     ]
-    return iterate(iterator, new LevelRows(this.#rows, PLACE, options, entryOf))
+    const rows = new LevelRows(this.#rows, PLACE, options, entryOf)
+    return new EntryIterator(this, options, rows) as AbstractIterator<this, K, V>
   }
 
   _keys(options: LevelRowsOptions): AbstractKeyIterator<this, K> {
-    const iterator = new AbstractKeyIterator<this, K>(this, options as object)
-    const withoutValues = { ...options, values: false }
-    return iterate(iterator, new LevelRows(this.#rows, PLACE, withoutValues, keyBuffer))
+    const rows = new LevelRows(this.#rows, PLACE, { ...options, values: false }, keyBuffer)
+    return new KeyIterator(this, options, rows) as AbstractKeyIterator<this, K>
   }
 
   _values(options: LevelRowsOptions): AbstractValueIterator<this, K, V> {
-    const iterator = new AbstractValueIterator<this, K, V>(this, options as object)
-    const withValues = { ...options, values: true }
-    return iterate(iterator, new LevelRows(this.#rows, PLACE, withValues, valueBuffer))
+    const rows = new LevelRows(this.#rows, PLACE, { ...options, values: true }, valueBuffer)
+    return new ValueIterator(this, options, rows) as AbstractValueIterator<this, K, V>
   }
 
   _snapshot(options: object): LevelSnapshot {
@@ -247,16 +247,6 @@ function recordOptions({ snapshot }: LevelReadOptions): RecordReadOptions | unde
 
 function bufferOf(bytes: Uint8Array | undefined): Buffer | undefined {
   return bytes && Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
-}
-
-/** Lets an iterator of abstract-level give these rows. */
-function iterate<I extends object, T>(iterator: I, rows: LevelRows<T>): I {
-  return Object.assign(iterator, {
-    _next: () => rows.next(),
-    _nextv: (size: number) => rows.nextMany(size),
-    _seek: (target: Buffer) => rows.seek(target),
-    _close: async () => rows.close(),
-  })
 }
 
 /** A view: the memory of a page is not used again. */

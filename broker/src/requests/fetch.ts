@@ -3,7 +3,7 @@
  * would have less than MinBytes waits for new ones, but only if it has all that the logs have.
  */
 
-import { MetastoreError } from 'waymark'
+import { ExtentColumns, MetastoreError } from 'waymark'
 import { clock } from 'waymark/internal'
 import type { LoadedExtent } from '../log/extent-reader.ts'
 import type { PartitionLog } from '../log/partition-log.ts'
@@ -21,6 +21,12 @@ const ANSWER_BYTES_MAX = 55 * 1024 * 1024
 const READ_BYTES_MAX = 32 * 1024 * 1024
 /** A waiting fetch looks that often whether its client is still there. */
 const CLIENT_CHECK_MS = 5000
+/** Partitions that are looked up for an answer; further ones wait for the next. */
+const LOOKUPS_MAX = 65_536
+const SPARE_ROWS = 256
+
+/** The columns for the next lookups; undefined while a fetch waits with them. */
+let spareColumns: ExtentColumns | undefined
 
 type Request = RequestOf<'Fetch'>
 type Answer = ResponseOf<'Fetch'>['responses'][number]['partitions'][number]
@@ -185,40 +191,48 @@ async function loadExtents(
   sizeBytesMax: number,
 ): Promise<Map<Reading, LoadedExtent>> {
   const loaded = new Map<Reading, LoadedExtent>()
-  const behind: Reading[] = []
-  const queries: Parameters<typeof store.findByOffsets>[0] = []
-  for (const reading of readings) {
-    const { log, wanted, committed, errorCode } = reading
-    const { fetchOffset: offset } = wanted
-    if (errorCode !== ERROR.NONE || log === undefined || offset >= committed) continue
-    if (offset >= (log.tail.baseOffset ?? committed)) continue
-    behind.push(reading)
-    queries.push({ topicPartition: log.handle, offset })
-  }
+  const behind = readings.filter(isBehindTail).slice(0, LOOKUPS_MAX)
   if (behind.length === 0) return loaded
-  const locations = await store.findByOffsets(queries)
+  const found = takeColumns(behind.length)
+  const partitions = behind.map(({ log }) => log.handle)
+  const offsets = behind.map(({ wanted }) => wanted.fetchOffset)
+  await store.findByOffsetsInto(partitions, offsets, found)
   let left = sizeBytesMax
   let readBytes = 0
   const loads = behind.map(async (reading, i) => {
     try {
-      const location = locations[i]
-      if (location instanceof MetastoreError) throw location
-      const offset = reading.wanted.fetchOffset
-      if (location.baseOffset > offset) {
+      if (found.errors.has(i)) throw found.errors.get(i)
+      if (found.baseOffsets[i] > offsets[i]) {
         throw new KafkaError(ERROR.OFFSET_OUT_OF_RANGE, 'the records were deleted a moment ago')
       }
+      if (left <= 0 && i > 0) return
+      const location = found.location(i)
       const missingBytes = extents.missingBytes(location)
-      const isTooMuch = left <= 0 || (missingBytes > 0 && readBytes >= READ_BYTES_MAX)
-      if (isTooMuch && i > 0) return
+      if (missingBytes > 0 && readBytes >= READ_BYTES_MAX) return
       left -= Math.min(location.sizeBytes, reading.wanted.partitionMaxBytes)
       readBytes += missingBytes
-      loaded.set(reading, await extents.load(reading.log as PartitionLog, location, offset))
+      loaded.set(reading, await extents.load(reading.log, location, offsets[i]))
     } catch (error) {
       Object.assign(reading, refusalOf(error))
     }
   })
+  // Each load has read its row before it waits.
+  if (found.capacity === SPARE_ROWS) spareColumns = found
   await Promise.all(loads)
   return loaded
+}
+
+function isBehindTail(reading: Reading): reading is Reading & { log: PartitionLog } {
+  const { log, wanted, committed, errorCode } = reading
+  if (errorCode !== ERROR.NONE || log === undefined) return false
+  return wanted.fetchOffset < Math.min(committed, log.tail.baseOffset ?? committed)
+}
+
+function takeColumns(rows: number): ExtentColumns {
+  if (rows > SPARE_ROWS) return new ExtentColumns(rows)
+  const columns = spareColumns ?? new ExtentColumns(SPARE_ROWS)
+  spareColumns = undefined
+  return columns
 }
 
 function answerOf({ wanted, log, records, errorCode }: Reading): Answer {

@@ -5,7 +5,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { type Metastore, MetastoreError } from 'waymark'
+import { type ExtentColumns, type Metastore, MetastoreError, Partition } from 'waymark'
 import { ExtentReader } from '../../src/log/extent-reader.ts'
 import type { Logs } from '../../src/log/logs.ts'
 import type { RequestOf, ResponseOf } from '../../src/protocol/apis.ts'
@@ -89,6 +89,37 @@ test('the tail and the bucket give the same batches', async () => {
   const broker = newBroker(storage.store, started, 1)
   const [answer] = await fetchAll(broker, [{ partition: 0, offset: 0 }])
   assert.deepEqual(offsetsOf(answer), [0, 1, 2, 3])
+})
+
+test('a fetch looks up its partitions in one call, with handles and columns it uses again', async () => {
+  await using storage = await openStorage()
+  const { store } = storage
+  const logs = storage.newLogs()
+  for (const partition of [0, 1, 2]) await append(logs, partition, 3)
+  const calls: { rows: number; columns: ExtentColumns }[] = []
+  const findByOffsetsInto: Metastore['findByOffsetsInto'] = (partitions, offsets, columns) => {
+    assert.ok(partitions.every(partition => partition instanceof Partition))
+    calls.push({ rows: partitions.length, columns })
+    return store.findByOffsetsInto(partitions, offsets, columns)
+  }
+  const broker = newBroker(withCalls(store, { findByOffsetsInto }), storage.newLogs(), 3)
+  const firstOffsets = async (offsets: number[]): Promise<number[]> => {
+    const wanted = offsets.map((offset, partition) => ({ partition, offset }))
+    return (await fetchAll(broker, wanted)).map(answer => offsetsOf(answer)[0])
+  }
+  assert.deepEqual(await firstOffsets([0, 1, 2]), [0, 1, 2])
+  assert.deepEqual(await firstOffsets([2, 0]), [2, 0])
+  assert.deepEqual(
+    calls.map(({ rows }) => rows),
+    [3, 2],
+  )
+  assert.equal(calls[0].columns, calls[1].columns)
+  // Fetches at the same time must not see each other's answers.
+  const offsets = [
+    [0, 0, 1],
+    [2, 1, 0],
+  ]
+  assert.deepEqual(await Promise.all(offsets.map(firstOffsets)), offsets)
 })
 
 test('the limits hold after the first batch', async () => {

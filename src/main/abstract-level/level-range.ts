@@ -2,7 +2,7 @@
 import { compareBytes } from '../../codec/bytes.ts'
 import { RECORD_KEY_BYTES_MAX } from '../../codec/keys.ts'
 import type { RecordBound } from '../../shared/reads/record-reads.ts'
-import type { RecordScan } from '../api/record-store.ts'
+import type { RecordScan } from '../api/record-scan.ts'
 
 export interface LevelRange {
   gt?: Uint8Array

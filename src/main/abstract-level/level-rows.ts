@@ -8,8 +8,9 @@
 import { AbstractSnapshot } from 'abstract-level'
 import type { TopicPartition } from '../../api.ts'
 import type { RecordPage } from '../../shared/reads/record-reads.ts'
+import { nextRow, type RecordScan } from '../api/record-scan.ts'
 import type { RecordSnapshot } from '../api/record-snapshot.ts'
-import { nextRow, type RecordScan, type RecordStore } from '../api/record-store.ts'
+import type { RecordStore } from '../api/record-store.ts'
 import { boundOf, isInRange, type LevelRange, limitOf, scanOfRange } from './level-range.ts'
 
 /** Each page has twice as many rows as the one before, up to PAGE_ROWS_MAX. */
@@ -74,16 +75,16 @@ export class LevelRows<T> {
     this.#item = item
   }
 
-  /** The next item, without a promise if it was read ahead; undefined at the end. */
+  /** The next item, without a promise if memory has it; undefined at the end. */
   next(): T | undefined | Promise<T | undefined> {
-    if (this.#page?.hasNext === true) return this.#take()
-    return this.#fetch(1).then(isThere => (isThere ? this.#take() : undefined))
+    const fetching = this.#fill(1)
+    return fetching === undefined ? this.#take() : fetching.then(() => this.#take())
   }
 
   /** At most `size` items; none at the end. */
   nextMany(size: number): T[] | Promise<T[]> {
-    if (this.#page?.hasNext === true) return this.#takeMany(size)
-    return this.#fetch(size).then(isThere => (isThere ? this.#takeMany(size) : []))
+    const fetching = this.#fill(size)
+    return fetching === undefined ? this.#takeMany(size) : fetching.then(() => this.#takeMany(size))
   }
 
   /** Goes to the first row at or past `target`; to the end if `target` is outside the range. */
@@ -120,19 +121,26 @@ export class LevelRows<T> {
     return items
   }
 
-  /** Reads the next page. @returns whether it has rows */
-  async #fetch(size: number): Promise<boolean> {
+  /** Reads the next page if no row is left. @returns a promise when that has to wait */
+  #fill(size: number): Promise<void> | undefined {
+    if (this.#page?.hasNext === true) return undefined
     if (this.#page?.isEnd === true) this.#isEnd = true
     this.#page = undefined
-    if (this.#isEnd || this.#left <= 0) return false
+    if (this.#isEnd || this.#left <= 0) return undefined
     const limit = Math.min(this.#left, Math.max(size, this.#pageRows), PAGE_ROWS_MAX)
     this.#pageRows = Math.min(this.#pageRows * 2, PAGE_ROWS_MAX)
+    // abstract-level expects that an abort right after the call still ends it.
+    if (this.#signal !== undefined) return this.#fetch(limit)
+    this.#page = this.#records.pageInMemory(this.#place, this.#rest, limit, this.#snapshot)
+    return this.#page === undefined ? this.#fetch(limit) : undefined
+  }
+
+  async #fetch(limit: number): Promise<void> {
     const options = { snapshot: this.#snapshot }
     const fetching = this.#records.page(this.#place, this.#rest, limit, options)
-    const page =
-      this.#signal === undefined ? await fetching : await unlessAborted(fetching, this.#signal)
-    this.#page = page
-    return page.hasNext
+    this.#page = await (this.#signal === undefined
+      ? fetching
+      : unlessAborted(fetching, this.#signal))
   }
 }
 

@@ -18,24 +18,31 @@ import type {
 import type { MetastoreError } from '../../codec/errors.ts'
 import type { ArgumentsOf, ReadName, ResultOf } from '../../shared/reads/index.ts'
 import {
-  checkArray,
   checkBoolean,
   checkEach,
   checkFields,
   checkId,
   checkNumber,
   checkObject,
-  isNumber,
   LAST_OFFSET_MAX,
 } from '../base/checks.ts'
 import { type ObservedCalls, observeCalls } from '../base/observed-calls.ts'
 import type { SteppedCalls } from '../base/stepped-calls.ts'
 import { within } from '../threads/call-limits.ts'
 import { limitsOf } from './call-options.ts'
+import type { ExtentColumns } from './extent-columns.ts'
 import { iterated } from './iterated.ts'
+import { OffsetBatches, type OffsetQuery } from './offset-batches.ts'
 import { type Consistency, checkReadOptions, READ_FIELDS } from './read-options.ts'
 import { RecordStore } from './record-store.ts'
-import { type ApiShard, copyOfPartition, type RoutedPartition, Router } from './router.ts'
+import {
+  type ApiShard,
+  copyOfPartition,
+  PartitionRoute,
+  type RoutedPartition,
+  Router,
+} from './router.ts'
+import { ShardQueries } from './shard-queries.ts'
 import { checkValidateOptions, type ObjectSizes, validateLog } from './validation.ts'
 
 const LIST_LIMIT = 1000
@@ -43,11 +50,6 @@ const TIMESTAMP_FIELDS: ReadonlySet<string> = new Set(['minOffset', ...READ_FIEL
 const QUERY_FIELDS: ReadonlySet<string> = new Set<keyof ExtentQuery>([
   ...(['minOffset', 'maxOffset', 'limit', 'reverse', 'includeObject'] as const),
 ])
-
-interface OffsetQuery {
-  topicPartition: TopicPartition
-  offset: number
-}
 
 /** The engine of a Metastore or a ReadReplica. */
 export interface ReadEngine {
@@ -67,12 +69,15 @@ export abstract class MetastoreReads implements AsyncDisposable {
   readonly #shards: readonly ApiShard[]
   readonly #engine: ReadEngine
   readonly #consistencies: readonly Consistency[]
+  readonly #queries: ShardQueries
+  readonly #batches: OffsetBatches
 
   static {
     observeCalls(MetastoreReads.prototype, store => store.#engine.calls, [
       ...(['getOffsets', 'getSize', 'findByOffset', 'findByOffsets', 'findByTimestamp'] as const),
       ...(['getOffsetForBytes', 'getTermForOffset', 'getEndOffsetForTerm', 'listExtents'] as const),
       ...(['listPartitions', 'getCompactionInfo', 'getLevelingInfo', 'validate'] as const),
+      'findByOffsetsInto',
     ])
   }
 
@@ -85,6 +90,8 @@ export abstract class MetastoreReads implements AsyncDisposable {
     this.#engine = engine
     this.#consistencies = consistencies
     this.router = new Router(shards.length)
+    this.#queries = new ShardQueries(shards, engine, consistencies)
+    this.#batches = new OffsetBatches(this.router, this.#queries)
   }
 
   get clusterId(): string {
@@ -148,11 +155,10 @@ export abstract class MetastoreReads implements AsyncDisposable {
     const { thread } = this.#engine.calls
     if (o === undefined) {
       // Fast path: the same answer as below, from memory. Most lookups end here, without a request.
-      const { shard, place } = this.router.route(tp, 'topicPartition')
+      const { shard, place } = this.router.quick(tp) ?? this.router.route(tp, 'topicPartition')
       this.#engine.expectOpen()
       const found = this.#shards[shard].findExtent(place, offset)
-      if (found !== undefined)
-        return thread.isOverdue() ? thread.afterTurn(Promise.resolve(found)) : found
+      if (found !== undefined) return thread.isOverdue() ? thread.later(found) : found
     }
     return thread.share(this.#readAt(tp, o, 'findByOffset', ({ place }) => ({ place, offset })))
   }
@@ -174,44 +180,34 @@ export abstract class MetastoreReads implements AsyncDisposable {
   }
 
   /** A result or an error for each query, in their order. */
-  async findByOffsets(
+  findByOffsets(
     queries: OffsetQuery[],
     o?: ReadOptions,
   ): Promise<(ExtentLocation | MetastoreError)[]> {
-    const found: (ExtentLocation | MetastoreError | undefined)[] = []
-    checkArray(queries, 'queries')
-    // Fast path, as in findByOffset(). What it does not find, and what is malformed, is read below.
-    if (o === undefined) this.#findExtents(queries, found)
-    const rest: { shard: number; args: ArgumentsOf<'findByOffsets'>[number] }[] = []
-    /** The position in `queries` of each element of `rest`. */
-    const positions: number[] = []
-    for (let i = 0; i < queries.length; i++) {
-      if (found[i] !== undefined) continue
-      const field = `queries[${i}]`
-      const query = queries[i]
-      checkObject(query, field)
-      const { place, shard } = this.router.route(query.topicPartition, `${field}.topicPartition`)
-      const offset = checkNumber(query.offset, `${field}.offset`)
-      rest.push({ shard, args: { place, offset } })
-      positions.push(i)
-    }
-    if (rest.length > 0 || o !== undefined) {
-      const answers = await this.#readEach('findByOffsets', rest, o)
-      for (const [i, position] of positions.entries()) found[position] = answers[i]
-    }
-    return found as (ExtentLocation | MetastoreError)[]
+    return this.#batches.find(queries, o)
   }
 
-  /** Adds the extent of each query, or undefined when it is not in memory. */
-  #findExtents(
-    queries: readonly OffsetQuery[],
-    found: (ExtentLocation | MetastoreError | undefined)[],
-  ): void {
-    this.#engine.expectOpen()
-    for (const query of queries) {
-      const known = isNumber(query?.offset) ? this.router.known(query.topicPartition) : undefined
-      found.push(known && this.#shards[known.shard].findExtent(known.place, query.offset))
-    }
+  /**
+   * findByOffsets() without an object for each query and answer: looks up `offsets[i]` in
+   * `partitions[i]`, and puts the extent, or the error, into row `i` of the columns. Fastest with
+   * results of route() or partition(). Both arrays may be changed as soon as the call has returned.
+   * @throws INVALID_REQUEST, also while another call waits with the same columns
+   */
+  findByOffsetsInto(
+    partitions: readonly TopicPartition[],
+    offsets: Float64Array | readonly number[],
+    columns: ExtentColumns,
+    o?: ReadOptions,
+  ): Promise<void> {
+    return this.#batches.findInto(partitions, offsets, columns, o)
+  }
+
+  /**
+   * The topic partition in a form that lookups need not check and route again.
+   * @throws INVALID_REQUEST
+   */
+  route(tp: TopicPartition): PartitionRoute {
+    return new PartitionRoute(this.router.route(tp, 'topicPartition'))
   }
 
   /**
@@ -297,7 +293,7 @@ export abstract class MetastoreReads implements AsyncDisposable {
       checkNumber(tombstoneRemovalBound, `${field}.tombstoneRemovalBound`)
       return { tp, tombstoneRemovalBound }
     })
-    return this.#readEach('getCompactionInfo', routed, o)
+    return this.#queries.readEach('getCompactionInfo', routed, o)
   }
 
   /** Runs of small neighbouring extents, which the broker may merge into larger ones. */
@@ -311,7 +307,7 @@ export abstract class MetastoreReads implements AsyncDisposable {
       checkNumber(maxRangeBytes, `${field}.maxRangeBytes`)
       return { tp, minExtentBytes, maxRangeBytes }
     })
-    return this.#readEach('getLevelingInfo', routed, o)
+    return this.#queries.readEach('getLevelingInfo', routed, o)
   }
 
   /**
@@ -374,31 +370,6 @@ export abstract class MetastoreReads implements AsyncDisposable {
       const partition = this.router.route(spec.topicPartition, `${field}.topicPartition`)
       return { shard: partition.shard, args: check(partition, spec, field) }
     })
-  }
-
-  /** One read per shard for all its queries. Results are in the order of the queries. */
-  async #readEach<N extends 'findByOffsets' | 'getCompactionInfo' | 'getLevelingInfo'>(
-    name: N,
-    queries: readonly { shard: number; args: ArgumentsOf<N>[number] }[],
-    options: ReadOptions | undefined,
-  ): Promise<ResultOf<N>[number][]> {
-    const limits = checkReadOptions(options, READ_FIELDS, this.#consistencies)
-    this.#engine.expectOpen()
-    const byShard = new Map<number, number[]>()
-    for (const [i, { shard }] of queries.entries()) {
-      const positions = byShard.get(shard)
-      if (positions === undefined) byShard.set(shard, [i])
-      else positions.push(i)
-    }
-    const results: ResultOf<N>[number][] = new Array(queries.length)
-    const reads = [...byShard].map(async ([shard, positions]) => {
-      const args = positions.map(position => queries[position].args) as ArgumentsOf<N>
-      const from = this.#shards[shard]
-      const answers = await from.read(name, args, undefined, options?.consistency, limits)
-      for (const [i, position] of positions.entries()) results[position] = answers[i]
-    })
-    await within(limits, Promise.all(reads))
-    return results
   }
 }
 

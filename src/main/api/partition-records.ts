@@ -2,8 +2,8 @@
 import { type PartitionCallsClass, partitionCalls } from './partition-calls.ts'
 import type { RecordStore } from './record-store.ts'
 
-/** page() is for waymark/level only. */
-type Records = Omit<RecordStore, 'page'>
+/** Pages are for waymark/level only. */
+type Records = Omit<RecordStore, 'page' | 'pageInMemory'>
 
 const RecordCalls: PartitionCallsClass<Records> = partitionCalls<Records>({
   get: true,

@@ -5,9 +5,12 @@ import { observeCalls } from '../base/observed-calls.ts'
 import type { MetastoreWrites, WriteEngine } from './metastore-writes.ts'
 import { type PartitionCallsClass, partitionCalls } from './partition-calls.ts'
 import { PartitionRecords } from './partition-records.ts'
-import type { ApiShard, RoutedPartition } from './router.ts'
+import { type ApiShard, offerRouted, type RoutedPartition } from './router.ts'
 
-const PartitionCalls: PartitionCallsClass<MetastoreWrites> = partitionCalls<MetastoreWrites>({
+/** A Partition is routed already. */
+type Calls = Omit<MetastoreWrites, 'route'>
+
+const PartitionCalls: PartitionCallsClass<Calls> = partitionCalls<Calls>({
   preregisterObjects: true,
   setStartOffset: true,
   getOffsets: true,
@@ -39,6 +42,9 @@ export class Partition extends PartitionCalls {
   static {
     // The other calls are those of the store.
     observeCalls(Partition.prototype, partition => partition.#engine.calls, ['findByOffsetSync'])
+    offerRouted(Partition.prototype, function () {
+      return this.#routed
+    })
   }
 
   constructor(store: MetastoreWrites, routed: RoutedPartition, engine: WriteEngine) {

@@ -1,16 +1,17 @@
 /** Rows of the caller's own beside the metadata of a partition, in the order of their keys. */
 
-import { markAsUntransferable } from 'node:worker_threads'
 import type { ReadOptions, TopicPartition, WriteOptions } from '../../api.ts'
 import { invalidRequest } from '../../codec/errors.ts'
 import { RecordsPlace } from '../../shared/memtable/records-place.ts'
-import type { RecordBound, RecordPage } from '../../shared/reads/record-reads.ts'
+import type { RecordPage } from '../../shared/reads/record-reads.ts'
 import { encodeWrite } from '../../shared/writes/parts.ts'
 import { WRITE_KIND } from '../../shared/writes/write-kinds.ts'
-import { checkBoolean, checkEach, checkFields, checkNumber } from '../base/checks.ts'
+import { CALLS } from '../base/channels.ts'
+import { checkEach, checkNumber } from '../base/checks.ts'
 import { type ObservedCalls, observeCalls } from '../base/observed-calls.ts'
 import { show } from '../base/show.ts'
 import { SteppedCalls } from '../base/stepped-calls.ts'
+import { ASK_WORKER } from '../shard/reads-here.ts'
 import { type CallLimits, within } from '../threads/call-limits.ts'
 import { checkOptionFields } from './call-options.ts'
 import { iterated } from './iterated.ts'
@@ -23,6 +24,15 @@ import {
   recordKey,
   recordKind,
 } from './record-batch.ts'
+import {
+  nextRow,
+  PAGE_BYTES,
+  pageArguments,
+  type RecordRange,
+  type RecordScan,
+  scanOf,
+  untransferable,
+} from './record-scan.ts'
 import { RecordSnapshot } from './record-snapshot.ts'
 import { RecordWatch, type WatchOptions, type WatchRange } from './record-watch.ts'
 import {
@@ -33,40 +43,16 @@ import {
 import { type ApiShard, copyOfPartition } from './router.ts'
 import { checkWriteOptions, WRITE_FIELDS } from './write-options.ts'
 
-/** The largest page of a scan. getMany() also reads that many bytes at a time. */
-const PAGE_ROWS = 1000
-const PAGE_BYTES: number = 1024 * 1024
+export type { RecordRange }
+
 /** Keys that getMany() asks for at a time; together they have at most 4 MiB. */
 const KEYS_PER_READ = 1024
 
-const RANGE_FIELDS: ReadonlySet<string> = new Set<keyof RecordRange>([
-  ...(['gt', 'gte', 'lt', 'lte', 'reverse', 'limit'] as const),
-])
 const RECORD_READ_FIELDS: ReadonlySet<string> = new Set([...READ_FIELDS, 'snapshot'])
-
-/** With both `gt` and `gte` the inclusive bound counts; the same for `lt` and `lte`. */
-export interface RecordRange {
-  gt?: RecordKey
-  gte?: RecordKey
-  lt?: RecordKey
-  lte?: RecordKey
-  reverse?: boolean
-  /** At least 1. */
-  limit?: number
-}
 
 export interface RecordReadOptions extends ReadOptions {
   /** Reads the rows as snapshot() found them. Absent: the newest state. */
   snapshot?: RecordSnapshot
-}
-
-/** The range that a scan has not read yet. */
-export interface RecordScan {
-  lower: RecordBound | undefined
-  upper: RecordBound | undefined
-  reverse: boolean
-  /** Whether to read values; else they are empty. */
-  values: boolean
 }
 
 interface Place {
@@ -137,12 +123,16 @@ export class RecordStore {
     const limits = this.#limitsOf(o)
     const sequence = sequenceOf(o, shard)
     const args = { place, key: recordKey(key, 'key') }
-    const { counts } = shard.local.here
-    const answered = counts.memory
+    const thread = this.#calls?.thread
+    // Fast path: the same answer as below, without the promises of a read.
+    if (limits === undefined && (o === undefined ? shard.isCurrent() : sequence !== undefined)) {
+      const found = shard.local.here.readMemory('getRecord', args, sequence)
+      if (found !== ASK_WORKER) return thread?.isOverdue() ? thread.later(found) : found
+    }
+    // The key is read after this call has returned.
+    args.key = new Uint8Array(args.key)
     const value = within(limits, shard.read('getRecord', args, sequence, o?.consistency, limits))
-    // Unless memory has answered for good, the key is read again after this call has returned.
-    if (o !== undefined || counts.memory === answered) args.key = new Uint8Array(args.key)
-    return await (this.#calls?.thread.isOverdue() ? this.#calls.thread.afterTurn(value) : value)
+    return await (thread?.isOverdue() ? thread.afterTurn(value) : value)
   }
 
   /**
@@ -255,13 +245,26 @@ export class RecordStore {
     const { shard, place } = this.#placeOf(tp)
     const limits = this.#limitsOf(o)
     const sequence = sequenceOf(o, shard)
-    const args = { place, ...scan, limit: Math.min(limit, PAGE_ROWS), bytesMax: PAGE_BYTES }
+    const args = pageArguments(place, scan, limit)
     const read = shard.read('scanRecords', args, sequence, o?.consistency, limits)
-    const page = await within(limits, read)
-    // A transfer of one row to another thread would take the following rows away. Small pages lie
-    // in buffers that are marked already.
-    if (page.bytes.byteOffset === 0) markAsUntransferable(page.bytes.buffer)
-    return page
+    return untransferable(await within(limits, read))
+  }
+
+  /**
+   * page() without a promise, for waymark/level. Undefined when memory cannot answer, when the
+   * event loop has to turn first, and when calls are traced: then call page().
+   */
+  pageInMemory(
+    tp: TopicPartition,
+    scan: RecordScan,
+    limit: number,
+    snapshot: RecordSnapshot,
+  ): RecordPage | undefined {
+    const { shard, place } = this.#placeOf(tp)
+    if (CALLS.hasSubscribers || this.#calls?.thread.isOverdue(limit)) return undefined
+    const args = pageArguments(place, scan, limit)
+    const page = shard.local.here.readMemory('scanRecords', args, snapshot.sequenceIn(shard.local))
+    return page === ASK_WORKER ? undefined : untransferable(page)
   }
 
   /** Keeps the present state of the partition's shard, for the option `snapshot`. Release it. */
@@ -345,37 +348,4 @@ function sequenceOf(o: RecordReadOptions | undefined, shard: ApiShard): number |
     throw invalidRequest(`snapshot must be a result of snapshot(), not ${show(snapshot)}`)
   }
   return snapshot.sequenceIn(shard.local)
-}
-
-/**
- * Goes to the next row of a page; false when there is none. The last row's key becomes the bound of
- * the scan, as a copy that is made before a caller can get the row and change it.
- * @param left rows that the scan may still give, this one included
- */
-export function nextRow(page: RecordPage, scan: RecordScan, left: number): boolean {
-  if (!page.next()) return false
-  if (page.hasNext || page.isEnd || left === 1) return true
-  const last: RecordBound = { key: page.key().slice(), isInclusive: false }
-  if (scan.reverse) scan.upper = last
-  else scan.lower = last
-  return true
-}
-
-function scanOf(range: RecordRange): RecordScan {
-  checkFields(range, 'range', RANGE_FIELDS)
-  const { gt, gte, lt, lte, reverse = false } = range
-  return {
-    lower: gte === undefined ? boundOf(gt, 'gt', false) : boundOf(gte, 'gte', true),
-    upper: lte === undefined ? boundOf(lt, 'lt', false) : boundOf(lte, 'lte', true),
-    reverse: checkBoolean(reverse, 'reverse'),
-    values: true,
-  }
-}
-
-function boundOf(
-  key: RecordKey | undefined,
-  field: string,
-  isInclusive: boolean,
-): RecordBound | undefined {
-  return key === undefined ? undefined : { key: ownKey(key, field), isInclusive }
 }

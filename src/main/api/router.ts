@@ -9,7 +9,7 @@
  * Invariant: all forms of a partition's name lead to the same object. So a request that names a
  * partition in two forms names it twice.
  */
-import type { AnyId, TopicPartition } from '../../api.ts'
+import type { AnyId, TopicId, TopicPartition } from '../../api.ts'
 import { invalidRequest } from '../../codec/errors.ts'
 import { putU32be, TP_BYTES } from '../../codec/keys.ts'
 import { murmur2 } from '../../codec/murmur2.ts'
@@ -55,9 +55,46 @@ export interface RoutedPartition {
   /** Where its extents were found last. */
   readonly place: ExtentsPlace
   readonly shard: number
+  /** The router that has made it: another store may have another number of shards. */
+  readonly router: Router
   /** The last request of addObjects that has this partition, and its position among the terms. */
   request: number
   rank: number
+}
+
+const ROUTED = Symbol('routed')
+
+/**
+ * Lets Router.quick() find the RoutedPartition in the handles of a class. By a getter, so that a
+ * changed copy of a handle does not have it.
+ */
+export function offerRouted<T extends object>(
+  prototype: T,
+  get: (this: T) => RoutedPartition,
+): void {
+  Object.defineProperty(prototype, ROUTED, { get })
+}
+
+/** The result of route(): a topic partition that was checked and routed once. */
+export class PartitionRoute implements TopicPartition {
+  readonly topicId: TopicId
+  readonly partition: number
+  /** The shard that the partition belongs to. */
+  readonly shard: number
+  readonly #routed: RoutedPartition
+
+  static {
+    offerRouted(PartitionRoute.prototype, function () {
+      return this.#routed
+    })
+  }
+
+  constructor(routed: RoutedPartition) {
+    this.topicId = routed.topicId
+    this.partition = routed.partition
+    this.shard = routed.shard
+    this.#routed = routed
+  }
 }
 
 /** `topic/partition`, for messages. */
@@ -105,6 +142,15 @@ export class Router {
     return partitionIn(this.#topics, topicPartition)
   }
 
+  /**
+   * As known(), but a handle needs no search. Only for lookups: the result may be an object that
+   * the router has dropped, and so another one than route() gives.
+   */
+  quick(topicPartition: NamedPartition | undefined): RoutedPartition | undefined {
+    const routed = (topicPartition as { [ROUTED]?: RoutedPartition } | undefined)?.[ROUTED]
+    return routed?.router === this ? routed : this.known(topicPartition)
+  }
+
   #parse(topicPartition: NamedPartition, field: string): RoutedPartition {
     if (typeof topicPartition !== 'object' || topicPartition === null) {
       throw invalidRequest(`${field} must be {topicId, partition}, not ${show(topicPartition)}`)
@@ -120,7 +166,8 @@ export class Router {
     const known = partitionIn(this.#topics, named) ?? partitionIn(this.#older, named)
     if (known !== undefined) return known
     const shard = murmur2(tp) % this.#shards
-    return { topicId, partition, tp, place: new ExtentsPlace(tp), shard, request: 0, rank: 0 }
+    const place = new ExtentsPlace(tp)
+    return { topicId, partition, tp, place, shard, router: this, request: 0, rank: 0 }
   }
 
   /** Puts a partition into the newer generation. @returns the array that it is in */

@@ -46,6 +46,11 @@ export class SharedThread {
     if (!this.#isOverdue) this.#weight = 0
   }
 
+  /** As afterTurn(), for an answer that is there. */
+  later<T>(answer: T): Promise<T> {
+    return this.afterTurn(Promise.resolve(answer))
+  }
+
   afterTurn<T>(answer: Promise<T>): Promise<T> {
     const turn = this.#turn
     // An answer that comes in a later turn has nothing to wait for.

@@ -11,7 +11,8 @@
 
 import type { ExtentLocation } from '../../api.ts'
 import type { MetastoreError } from '../../codec/errors.ts'
-import { ExtentsPlace, NOT_HERE, UNCLEAR } from '../../shared/memtable/extents-place.ts'
+import { locateExtent } from '../../codec/located-extent.ts'
+import { ExtentsPlace } from '../../shared/memtable/extents-place.ts'
 import type { Memtable } from '../../shared/memtable/memtable.ts'
 import { RecordsPlace } from '../../shared/memtable/records-place.ts'
 import { LongRead, rowVisits } from '../../shared/memtable/row-visits.ts'
@@ -21,8 +22,14 @@ import {
   type ResultOf,
   runRead,
 } from '../../shared/reads/index.ts'
-import { ColdRead } from '../../shared/tables/table-handle.ts'
-import { extentInMemtables, extentInTables } from '../../shared/view/extent-lookup.ts'
+import { FOUND, NOT_HERE, OffsetLookup, UNCLEAR } from '../../shared/tables/offset-lookup.ts'
+import { ColdRead, type TableHandle } from '../../shared/tables/table-handle.ts'
+import {
+  extentInMemtables,
+  extentInTables,
+  extentsInMemtable,
+  extentsInRun,
+} from '../../shared/view/extent-lookup.ts'
 import { OpenTables } from '../../shared/view/open-tables.ts'
 import { ShardView } from '../../shared/view/shard-view.ts'
 import type { CachedBlocks } from './cached-blocks.ts'
@@ -38,12 +45,16 @@ const LOOKUPS: ReadonlySet<ReadName> = new Set(['findByOffset', 'getRecord'])
 const ROWS_HERE_MAX = 5000
 /** Reads under way that only warm the cache. */
 const WARMING_MAX = 4096
+/** A batch takes so many blocks from the cache at a time: further ones would be copied. */
+const BLOCKS_AT_A_TIME = 8
 /**
  * In place of a result: the worker has to answer, because the read needs more than this thread has,
  * or because a write under way may change the result.
  */
 export const ASK_WORKER: unique symbol = Symbol('ask the worker')
 type Answer<N extends ReadName> = ResultOf<N> | typeof ASK_WORKER
+/** Gets a lookup that has found its extent, whose bytes are good until this returns. */
+export type OnFound = (lookup: OffsetLookup) => void
 
 /** Where the reads of all shards were answered. Those that have thrown are not in it. */
 export class ReadCounts {
@@ -109,27 +120,26 @@ export class ReadsHere {
    */
   findExtent(place: ExtentsPlace, offset: number): ExtentLocation | undefined {
     const source = this.#source
-    const isHere = this.#readsHere && !this.#writes.mayReplaceExtent(place.tp, offset)
-    if (!isHere || !source.enter()) return undefined
-    const { memtables, visibleSequence } = source
-    const near = extentInMemtables(memtables.newestFirst, place, offset, visibleSequence)
+    if (!this.#readsHere || this.#mayReplace(place, offset) || !source.enter()) return undefined
+    const lookup = new OffsetLookup(place, offset)
+    const outcome = extentInMemtables(source.memtables.newestFirst, lookup, source.visibleSequence)
+    let found: ExtentLocation | undefined
+    if (outcome === FOUND) found = locateExtent(lookup)
+    else if (outcome === NOT_HERE) found = this.#extentInTables(lookup)
     source.leave()
-    if (near === UNCLEAR) return undefined
-    const found = near === NOT_HERE ? this.#extentInTables(place, offset) : near
     if (found !== undefined) this.counts.memory++
     return found
   }
 
-  /** Tables and the blocks that a read holds stay as they are after leave(). */
-  #extentInTables(place: ExtentsPlace, offset: number): ExtentLocation | undefined {
+  #extentInTables(lookup: OffsetLookup): ExtentLocation | undefined {
     const { openTables, visibleSequence } = this.#source
     const blocks = this.#blocks
     if (openTables === OpenTables.EMPTY || !blocks.isWorthTrying) return undefined
     let isCold = false
     blocks.begin(false)
     try {
-      const found = extentInTables(openTables, place, offset, visibleSequence)
-      return found === NOT_HERE || found === UNCLEAR ? undefined : found
+      const outcome = extentInTables(openTables, lookup, visibleSequence)
+      return outcome === FOUND ? locateExtent(lookup) : undefined
     } catch (error) {
       // The read that follows meets the same error, and deals with it.
       isCold = error instanceof ColdRead
@@ -137,6 +147,79 @@ export class ReadsHere {
     } finally {
       blocks.end(!isCold)
     }
+  }
+
+  /**
+   * As findExtent(), for many offsets at one sequence.
+   * @returns how many lookups onFound() got; just these have the outcome FOUND
+   */
+  findExtents(lookups: readonly OffsetLookup[], onFound: OnFound): number {
+    const source = this.#source
+    if (!this.#readsHere || !source.enter()) return 0
+    const { counts } = this
+    const answered = counts.memory
+    try {
+      const { memtables, openTables, visibleSequence } = source
+      let open = lookups
+      if (this.#writes.count > 0)
+        open = open.filter(one => !this.#mayReplace(one.place, one.offset))
+      for (const memtable of memtables.newestFirst) {
+        if (memtable.rowCount === 0) continue
+        extentsInMemtable(memtable, open, visibleSequence)
+        open = this.#handOver(open, onFound, [])
+      }
+      for (const run of openTables.runs) open = this.#extentsInRun(run, open, onFound)
+    } finally {
+      source.leave()
+    }
+    return counts.memory - answered
+  }
+
+  /** @returns the lookups that go on to the next run */
+  #extentsInRun(
+    run: readonly TableHandle[],
+    lookups: readonly OffsetLookup[],
+    onFound: OnFound,
+  ): OffsetLookup[] {
+    const blocks = this.#blocks
+    const open: OffsetLookup[] = []
+    for (let at = 0; at < lookups.length && blocks.isWorthTrying; at += BLOCKS_AT_A_TIME) {
+      const isAll = lookups.length <= BLOCKS_AT_A_TIME
+      const part = isAll ? lookups : lookups.slice(at, at + BLOCKS_AT_A_TIME)
+      let isCold = false
+      blocks.begin(false)
+      try {
+        extentsInRun(run, part, this.#source.visibleSequence)
+        this.#handOver(part, onFound, open)
+      } catch (error) {
+        // The read that follows meets the same error, and deals with it.
+        isCold = error instanceof ColdRead
+        for (const lookup of part) lookup.outcome = UNCLEAR
+      } finally {
+        blocks.end(!isCold)
+      }
+    }
+    return open
+  }
+
+  /** Gives onFound() what a source has found. @returns `open`, with the lookups that go on */
+  #handOver(
+    lookups: readonly OffsetLookup[],
+    onFound: OnFound,
+    open: OffsetLookup[],
+  ): OffsetLookup[] {
+    for (const lookup of lookups) {
+      if (lookup.outcome === NOT_HERE) open.push(lookup)
+      if (lookup.outcome !== FOUND) continue
+      onFound(lookup)
+      this.counts.memory++
+    }
+    return open
+  }
+
+  /** The count spares most lookups the load of their partition's bytes. */
+  #mayReplace(place: ExtentsPlace, offset: number): boolean {
+    return this.#writes.count > 0 && this.#writes.mayReplaceExtent(place.tp, offset)
   }
 
   /** Answers from memory. @param sequence of a live snapshot; undefined: the newest state */
@@ -170,7 +253,7 @@ export class ReadsHere {
   ): Answer<N> {
     const isCurrent = sequence !== undefined || !this.#mayChange(args)
     const { place, offset } = args as { place?: unknown; offset: number }
-    const isKept = place instanceof ExtentsPlace && !this.#writes.mayReplaceExtent(place.tp, offset)
+    const isKept = place instanceof ExtentsPlace && !this.#mayReplace(place, offset)
     if (!(isCurrent || isKept) || !this.#source.enter()) return ASK_WORKER
     try {
       return this.#runWithFiles(name, args, sequence, ROWS_HERE_MAX)

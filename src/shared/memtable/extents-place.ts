@@ -1,16 +1,12 @@
 /** A topic partition, and where one thread found its extents last. */
 import { KeyBuilder, TP_BYTES } from '../../codec/keys.ts'
-import type { LocatedExtent } from '../../codec/rows.ts'
 import type { Shape } from '../../codec/shape.ts'
 import { ListPlace } from './list-place.ts'
 
 const keys = new KeyBuilder()
 
-/** A lookup of an extent goes on to the next source. */
-export const NOT_HERE = 0
-/** Only a scan that merges the sources can tell (view/extent-lookup.ts). */
-export const UNCLEAR = 1
-export type Lookup = LocatedExtent | typeof NOT_HERE | typeof UNCLEAR
+/** A lookup asks a table of each level, and all of level 0. */
+const TABLES_MAX = 16
 
 export class ExtentsPlace extends ListPlace {
   /** As in keys: topic UUID and partition, 20 bytes. Do not change it. */
@@ -20,15 +16,38 @@ export class ExtentsPlace extends ListPlace {
   /** Its blocks that may have extents of the partition; none when first > last. */
   firstBlock = 0
   lastBlock = 0
-  /**
-   * The base offset of the last deleted extent that the present lookup has found, or -1. Older
-   * sources may still have the extents up to there; later ones are not deleted.
-   */
-  deletedAt = -1
+  /** The same three numbers of the tables that were asked before, once there is a second one. */
+  #tables: number[] | undefined
 
   constructor(tp: Uint8Array) {
     super()
     this.tp = tp
+  }
+
+  /** Changes to a table that recall() does not know. */
+  setBlocks(table: number, firstBlock: number, lastBlock: number): void {
+    if (this.table !== 0) {
+      this.#tables ??= [this.table, this.firstBlock, this.lastBlock]
+      if (this.#tables.length === 3 * TABLES_MAX) this.#tables.splice(0, 3)
+      this.#tables.push(table, firstBlock, lastBlock)
+    }
+    this.table = table
+    this.firstBlock = firstBlock
+    this.lastBlock = lastBlock
+  }
+
+  /** Changes to a table that was asked before. @returns false when its blocks are not known */
+  recall(table: number): boolean {
+    const tables = this.#tables
+    if (tables === undefined) return false
+    for (let at = tables.length - 3; at >= 0; at -= 3) {
+      if (tables[at] !== table) continue
+      this.table = table
+      this.firstBlock = tables[at + 1]
+      this.lastBlock = tables[at + 2]
+      return true
+    }
+    return false
   }
 
   /**
@@ -44,12 +63,6 @@ export class ExtentsPlace extends ListPlace {
       else low = middle + 1
     }
     return low
-  }
-
-  /** Notes that the extent at `baseOffset` is deleted. */
-  noteDelete(baseOffset: number): typeof NOT_HERE {
-    if (baseOffset > this.deletedAt) this.deletedAt = baseOffset
-    return NOT_HERE
   }
 
   protected prefix(): Uint8Array {

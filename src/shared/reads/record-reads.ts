@@ -88,9 +88,10 @@ export const scanRecords: Read<ScanRecordsArguments, RecordPage> = {
   },
   run(view, { place, lower, upper, reverse, values, limit, bytesMax }) {
     const prefix = place.bytes
-    const from = lower && edgeOf(place, lower, !lower.isInclusive)
     const to = upper && edgeOf(place, upper, upper.isInclusive)
-    const scan = view.cursor(prefix, from, to)
+    // After `to`, which would overwrite the result of rowKey().
+    const from = lower && (lower.isInclusive ? place.rowKey(lower.key) : edgeOf(place, lower, true))
+    const scan = view.recordCursor(place, from, to)
     if (reverse) scan.seekLast()
     else scan.seekFirst()
     page.reset()

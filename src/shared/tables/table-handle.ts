@@ -6,11 +6,18 @@ import { tableKey } from '../../codec/bucket/bucket-layout.ts'
 import type { TableDescription } from '../../codec/bucket/manifest.ts'
 import { compareBytes, compareKeys, scratchCopyOf } from '../../codec/bytes.ts'
 import { filterPrefixBytes, hasPrefix, KeyBuilder, TP_BYTES } from '../../codec/keys.ts'
-import { locateExtent } from '../../codec/rows.ts'
 import { type BlockBytes, BlockCursor } from '../../codec/table/block-cursor.ts'
+import {
+  baseOffsetAt,
+  isOfPartition,
+  lineAtOrBefore,
+  NEEDS_CURSOR,
+  valueOfLine,
+} from '../../codec/table/extent-block.ts'
 import { blockOfVersion, TableCursor } from '../../codec/table/table-cursor.ts'
-import { type ExtentsPlace, type Lookup, NOT_HERE, UNCLEAR } from '../memtable/extents-place.ts'
+import type { ExtentsPlace } from '../memtable/extents-place.ts'
 import { ScanBounds } from '../memtable/scan-bounds.ts'
+import { NOT_HERE, type OffsetLookup, type Outcome, UNCLEAR } from './offset-lookup.ts'
 import type { TableMemory } from './table-memory.ts'
 import { TableRowCursor } from './table-row-cursor.ts'
 
@@ -141,41 +148,67 @@ export class TableHandle {
     )
   }
 
-  /** The extent that holds an offset, if this table has it (extent-lookup.ts). @throws ColdRead */
-  findExtent(place: ExtentsPlace, offset: number, sequence: number): Lookup {
+  /** Gives a lookup the block where findExtent() begins. @throws ColdRead */
+  aim(lookup: OffsetLookup): void {
+    const { place } = lookup
     const memory = this.#open()
-    if (place.table !== this.number) this.#locate(place, memory)
-    const key = keys.extent(place.tp, offset + 1)
-    let block = place.blockFor(offset, memory.separatorOffsets)
-    for (; block >= place.firstBlock && block <= place.lastBlock; block--) {
-      cursor.reset(this.#blocks.block(this, memory, block), this.name, block)
-      if (!cursor.seekLT(key)) continue
-      const baseOffset = cursor.numberBehind(key, 1 + TP_BYTES)
-      if (baseOffset < 0) return NOT_HERE
-      // A newer version may be at the end of the block before: then the key separates the two.
-      const isNewest =
-        cursor.isFirstVersion ||
-        (cursor.isFirstRow &&
-          (block === 0 || cursor.compareKey(memory.index.separator(block - 1)) !== 0))
-      if (!isNewest || cursor.sequence > sequence) return UNCLEAR
-      if (cursor.isDelete) return place.noteDelete(baseOffset)
-      return locateExtent(cursor.bytes, cursor.valueStart, baseOffset, offset) ?? NOT_HERE
-    }
-    return NOT_HERE
+    this.#locate(place, memory)
+    const number = place.blockFor(lookup.offset, memory.separatorOffsets)
+    lookup.blockNumber = number
+    lookup.block = number > place.lastBlock ? undefined : this.#blocks.block(this, memory, number)
   }
 
-  /** Finds the blocks that may have extents of the partition. */
+  /** Looks for the extent that holds an offset, after aim() (extent-lookup.ts). @throws ColdRead */
+  findExtent(lookup: OffsetLookup, sequence: number): Outcome {
+    const { block, blockNumber, place } = lookup
+    if (block === undefined) return NOT_HERE
+    const line = lineAtOrBefore(block, lookup.offset)
+    const value = line === NEEDS_CURSOR ? line : valueOfLine(block, line, sequence)
+    const isInner =
+      place.table === this.number && blockNumber > place.firstBlock && blockNumber < place.lastBlock
+    return value !== NEEDS_CURSOR && (isInner || isOfPartition(block, place.tp))
+      ? lookup.meetExtent(baseOffsetAt(block.view, line), block.bytes, value)
+      : this.#seekExtent(lookup, block, sequence)
+  }
+
+  /** As findExtent(), for any block and any row. */
+  #seekExtent(lookup: OffsetLookup, aimed: BlockBytes, sequence: number): Outcome {
+    const { place } = lookup
+    const memory = this.#open()
+    this.#locate(place, memory)
+    const key = keys.extent(place.tp, lookup.offset + 1)
+    let block = lookup.blockNumber
+    cursor.reset(aimed, this.name, block)
+    while (!cursor.seekLT(key)) {
+      if (--block < place.firstBlock) return NOT_HERE
+      this.#cursorIn(memory, block)
+    }
+    const baseOffset = cursor.numberBehind(key, 1 + TP_BYTES)
+    if (baseOffset < 0) return NOT_HERE
+    // A newer version may be at the end of the block before: then the key separates the two.
+    const isNewest =
+      cursor.isFirstVersion ||
+      (cursor.isFirstRow &&
+        (block === 0 || cursor.compareKey(memory.index.separator(block - 1)) !== 0))
+    if (!isNewest || cursor.sequence > sequence) return UNCLEAR
+    if (cursor.isDelete) return lookup.meetDelete(baseOffset)
+    return lookup.meetExtent(baseOffset, cursor.bytes, cursor.valueStart)
+  }
+
+  /** Tells the place which blocks may have extents of its partition. */
   #locate(place: ExtentsPlace, memory: TableMemory): void {
-    place.table = this.number
-    place.firstBlock = 0
-    place.lastBlock = -1
+    if (place.table !== this.number && !place.recall(this.number)) this.#findBlocks(place, memory)
+  }
+
+  #findBlocks(place: ExtentsPlace, memory: TableMemory): void {
     const prefix = keys.extentPrefix(place.tp)
-    if (!this.mayHoldPrefix(prefix)) return
-    const first = memory.findBlock(prefix)
-    if (first === memory.blockCount) return
+    const first = this.mayHoldPrefix(prefix) ? memory.findBlock(prefix) : memory.blockCount
+    if (first === memory.blockCount) {
+      place.setBlocks(this.number, 0, -1)
+      return
+    }
     const last = memory.findBlock(keys.extent(place.tp, Number.MAX_SAFE_INTEGER))
-    place.firstBlock = first
-    place.lastBlock = Math.min(last, memory.blockCount - 1)
+    place.setBlocks(this.number, first, Math.min(last, memory.blockCount - 1))
   }
 
   /** A cursor to be given back: its buffers serve the next one. */

@@ -9,89 +9,131 @@
  *    example, retention deletes extents 0 to 9, which leaves deletes in the memtable. A lookup of
  *    extent 12 finds the delete of 9 there, and then extent 12 in a table.
  *  - UNCLEAR: a key with several versions, or a row above the sequence, needs a merging scan.
+ *
+ * A lookup spends most of its time waiting for memory. So a batch asks a source in three passes:
+ * where each row should be, a load from each of these places, and then the rows. The processor
+ * waits for all loads of the second pass at once.
  */
 import { KeyBuilder } from '../../codec/keys.ts'
-import { locateExtent } from '../../codec/rows.ts'
-import { type ExtentsPlace, type Lookup, NOT_HERE, UNCLEAR } from '../memtable/extents-place.ts'
+import { touchExtent } from '../../codec/table/extent-block.ts'
 import type { Memtable } from '../memtable/memtable.ts'
 import { SearchKey } from '../memtable/row-nodes.ts'
+import {
+  FOUND,
+  NOT_HERE,
+  type OffsetLookup,
+  type Outcome,
+  UNCLEAR,
+} from '../tables/offset-lookup.ts'
+import type { TableHandle } from '../tables/table-handle.ts'
 import { findTable, type OpenTables } from './open-tables.ts'
 
 const TWO_32 = 4294967296
+/** The last word of an extent's node that a lookup is likely to read. */
+const NODE_END = 15
 /** Scratch; lookups never nest. */
 const after = new SearchKey()
 const keys = new KeyBuilder()
+/** Never read. Writing here keeps the compiler from dropping the loads of the second pass. */
+const touched = new Int32Array(1)
 
 /** @param memtables newest first */
 export function extentInMemtables(
   memtables: readonly Memtable[],
-  place: ExtentsPlace,
-  offset: number,
+  lookup: OffsetLookup,
   sequence: number,
-): Lookup {
-  place.deletedAt = -1
+): Outcome {
   for (const memtable of memtables) {
     if (memtable.rowCount === 0) continue
-    const found = extentInMemtable(memtable, place, offset, sequence)
-    if (found !== NOT_HERE) return ifLive(place, found)
+    aimInMemtable(memtable, lookup)
+    const outcome = extentInMemtable(memtable, lookup, sequence)
+    if (outcome !== NOT_HERE) return outcome
   }
   return NOT_HERE
 }
 
 /** To be called after extentInMemtables(). @throws ColdRead */
 export function extentInTables(
-  { level0, levels }: OpenTables,
-  place: ExtentsPlace,
-  offset: number,
+  { runs }: OpenTables,
+  lookup: OffsetLookup,
   sequence: number,
-): Lookup {
-  for (const table of level0) {
-    const found = table.findExtent(place, offset, sequence)
-    if (found !== NOT_HERE) return ifLive(place, found)
-  }
-  for (const level of levels) {
-    // The extent's key has its base offset, so it may be the last key of the table before.
-    const at = level.length === 1 ? 0 : findTable(level, keys.extent(place.tp, offset))
-    for (let table = Math.min(at, level.length - 1); table >= Math.max(0, at - 1); table--) {
-      const found = level[table].findExtent(place, offset, sequence)
-      if (found !== NOT_HERE) return ifLive(place, found)
-    }
+): Outcome {
+  for (const run of runs) {
+    aimInRun(run, lookup)
+    const outcome = extentInRun(run, lookup, sequence)
+    if (outcome !== NOT_HERE) return outcome
   }
   return NOT_HERE
 }
 
-function ifLive(place: ExtentsPlace, found: Lookup): Lookup {
-  return typeof found === 'object' && found.baseOffset <= place.deletedAt ? UNCLEAR : found
+/** Asks a memtable for lookups that the newer sources did not have, and sets their outcomes. */
+export function extentsInMemtable(
+  memtable: Memtable,
+  lookups: readonly OffsetLookup[],
+  sequence: number,
+): void {
+  const words = memtable.arena.atomics
+  for (const lookup of lookups) aimInMemtable(memtable, lookup)
+  let loaded = 0
+  for (const { near } of lookups) loaded ^= words[near] ^ words[near + NODE_END]
+  touched[0] = loaded
+  for (const lookup of lookups) lookup.outcome = extentInMemtable(memtable, lookup, sequence)
 }
 
-function extentInMemtable(
-  memtable: Memtable,
-  place: ExtentsPlace,
-  offset: number,
+/** As extentsInMemtable(), for one of OpenTables.runs. @throws ColdRead */
+export function extentsInRun(
+  run: readonly TableHandle[],
+  lookups: readonly OffsetLookup[],
   sequence: number,
-): Lookup {
-  const extents = place.listIn(memtable)
-  if (extents === 0) return NOT_HERE
-  after.setNumber(offset + 1)
-  const near = memtable.indexedBefore(extents, after)
-  const found = near === 0 ? NOT_HERE : extentAt(memtable, near, place, offset, sequence)
+): void {
+  for (const lookup of lookups) aimInRun(run, lookup)
+  let loaded = 0
+  for (const { block } of lookups) if (block !== undefined) loaded ^= block.bytes[block.start]
+  for (const { block, offset } of lookups) {
+    if (block !== undefined) loaded ^= touchExtent(block, offset)
+  }
+  touched[0] = loaded
+  for (const lookup of lookups) lookup.outcome = extentInRun(run, lookup, sequence)
+}
+
+function aimInRun(run: readonly TableHandle[], lookup: OffsetLookup): void {
+  const at = run.length === 1 ? 0 : findTable(run, keys.extent(lookup.place.tp, lookup.offset))
+  lookup.near = Math.min(at, run.length - 1)
+  run[lookup.near].aim(lookup)
+}
+
+function extentInRun(run: readonly TableHandle[], lookup: OffsetLookup, sequence: number): Outcome {
+  const { near } = lookup
+  const outcome = run[near].findExtent(lookup, sequence)
+  if (outcome !== NOT_HERE || near === 0) return outcome
+  // The extent's key has its base offset, so it may be the last key of the table before.
+  run[near - 1].aim(lookup)
+  return run[near - 1].findExtent(lookup, sequence)
+}
+
+function aimInMemtable(memtable: Memtable, lookup: OffsetLookup): void {
+  const list = lookup.place.listIn(memtable)
+  lookup.near = list === 0 ? 0 : memtable.indexedBefore(list, after.setNumber(lookup.offset + 1))
+}
+
+function extentInMemtable(memtable: Memtable, lookup: OffsetLookup, sequence: number): Outcome {
+  const { near } = lookup
   // The index may have missed a later extent, but an extent that holds the offset is the answer.
-  if (found !== NOT_HERE && found !== UNCLEAR) return found
-  const node = memtable.seekBefore(extents, after)
-  return node === 0 ? NOT_HERE : extentAt(memtable, node, place, offset, sequence)
+  if (near !== 0 && extentAt(memtable, near, lookup, sequence) === FOUND) return FOUND
+  const list = lookup.place.listIn(memtable)
+  const node = list === 0 ? 0 : memtable.seekBefore(list, after.setNumber(lookup.offset + 1))
+  return node === 0 ? NOT_HERE : extentAt(memtable, node, lookup, sequence)
 }
 
 function extentAt(
-  memtable: Memtable,
+  { nodes, arena }: Memtable,
   node: number,
-  place: ExtentsPlace,
-  offset: number,
+  lookup: OffsetLookup,
   sequence: number,
-): Lookup {
-  const { nodes, arena } = memtable
+): Outcome {
   if (nodes.isSuperseded(node) || nodes.sequenceOf(node) > sequence) return UNCLEAR
   const baseOffset = nodes.keyWord(node, 0) * TWO_32 + nodes.keyWord(node, 1)
-  if (baseOffset > offset) return NOT_HERE
-  if (nodes.isDelete(node)) return place.noteDelete(baseOffset)
-  return locateExtent(arena.bytes, nodes.valueStart(node), baseOffset, offset) ?? NOT_HERE
+  if (baseOffset > lookup.offset) return NOT_HERE
+  if (nodes.isDelete(node)) return lookup.meetDelete(baseOffset)
+  return lookup.meetExtent(baseOffset, arena.bytes, nodes.valueStart(node))
 }

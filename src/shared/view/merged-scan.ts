@@ -29,7 +29,7 @@ export class MergedScan {
   }
 
   seekFirst(): void {
-    this.seek(this.bounds.prefix)
+    this.#seekInside(this.bounds.lower ?? this.bounds.prefix)
   }
 
   seekLast(): void {
@@ -41,7 +41,11 @@ export class MergedScan {
 
   /** To the first row with a key at or after `key`. */
   seek(key: Uint8Array): void {
-    const from = this.bounds.isBelow(key) ? (this.bounds.lower ?? this.bounds.prefix) : key
+    if (this.bounds.isBelow(key)) this.seekFirst()
+    else this.#seekInside(key)
+  }
+
+  #seekInside(from: Uint8Array): void {
     this.#current = -1
     for (const source of this.#sources) source.seek(from)
     this.#forward = true

@@ -4,7 +4,11 @@
  */
 import type { TableDescription } from '../../codec/bucket/manifest.ts'
 import { compareBytes } from '../../codec/bytes.ts'
+import type { RecordsPlace } from '../memtable/records-place.ts'
 import type { TableHandle } from '../tables/table-handle.ts'
+
+/** A table, or a level in which several tables have keys with a prefix. */
+export type TableSource = TableHandle | readonly TableHandle[]
 
 export class OpenTables {
   static readonly EMPTY: OpenTables = new OpenTables([], [])
@@ -12,10 +16,15 @@ export class OpenTables {
   readonly level0: readonly TableHandle[]
   /** From level 1 on, each in key order; levels without tables are left out. */
   readonly levels: readonly (readonly TableHandle[])[]
+  /** Both, newest first: each table of level 0 is a run of its own. */
+  readonly runs: readonly (readonly TableHandle[])[]
+  /** The last answer of sourcesOfRecords(): a scan asks for the same place page after page. */
+  #last: { place: RecordsPlace; sources: readonly TableSource[] } | undefined
 
   private constructor(level0: readonly TableHandle[], levels: readonly (readonly TableHandle[])[]) {
     this.level0 = level0
     this.levels = levels
+    this.runs = [...level0.map(table => [table]), ...levels]
   }
 
   /** @param tables in the manifest's order: by level, level 0 newest first, the others by key */
@@ -33,6 +42,25 @@ export class OpenTables {
       level0,
       deeper.filter(level => level !== undefined),
     )
+  }
+
+  /** Where keys with `prefix` may be, newest first. @throws ColdRead */
+  sourcesWith(prefix: Uint8Array): readonly TableSource[] {
+    const sources: TableSource[] = []
+    for (const run of this.runs) {
+      const first = run.length === 1 ? 0 : findTable(run, prefix)
+      if (first + 1 < run.length && !run[first + 1].isPast(prefix)) sources.push(run)
+      else if (first < run.length && run[first].mayHoldPrefix(prefix)) sources.push(run[first])
+    }
+    return sources
+  }
+
+  /** As sourcesWith(), for the records of a place. */
+  sourcesOfRecords(place: RecordsPlace): readonly TableSource[] {
+    // EMPTY lives for ever, and would keep the place.
+    if (this.runs.length === 0) return this.runs
+    if (this.#last?.place !== place) this.#last = { place, sources: this.sourcesWith(place.bytes) }
+    return this.#last.sources
   }
 }
 

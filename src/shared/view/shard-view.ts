@@ -5,21 +5,23 @@
  */
 import type { ExtentLocation } from '../../api.ts'
 import { listPrefixBytes } from '../../codec/keys.ts'
+import { locateExtent } from '../../codec/located-extent.ts'
 import { recordIn } from '../../codec/rows.ts'
 import type { BlockCursor } from '../../codec/table/block-cursor.ts'
-import { type ExtentsPlace, NOT_HERE, UNCLEAR } from '../memtable/extents-place.ts'
+import type { ExtentsPlace } from '../memtable/extents-place.ts'
 import type { Memtable } from '../memtable/memtable.ts'
 import { MemtableCursor } from '../memtable/memtable-cursor.ts'
 import type { RecordsPlace } from '../memtable/records-place.ts'
 import type { RowCursor } from '../memtable/row-cursor.ts'
 import { SearchKey } from '../memtable/row-nodes.ts'
 import { ScanBounds } from '../memtable/scan-bounds.ts'
-import type { TableHandle } from '../tables/table-handle.ts'
+import { FOUND, OffsetLookup } from '../tables/offset-lookup.ts'
+import { TableHandle } from '../tables/table-handle.ts'
 import type { TableRowCursor } from '../tables/table-row-cursor.ts'
 import { extentInMemtables, extentInTables } from './extent-lookup.ts'
 import { LevelCursor } from './level-cursor.ts'
 import { MergedScan } from './merged-scan.ts'
-import { findTable, OpenTables } from './open-tables.ts'
+import { findTable, OpenTables, type TableSource } from './open-tables.ts'
 import {
   type FoundRow,
   firstReaching,
@@ -93,10 +95,11 @@ export class ShardView {
    */
   findExtent(place: ExtentsPlace, offset: number): ExtentLocation | undefined {
     const { sequence } = this
-    const found =
-      extentInMemtables(this.#memtables, place, offset, sequence) ||
-      extentInTables(this.#tables, place, offset, sequence)
-    return found === NOT_HERE || found === UNCLEAR ? undefined : found
+    const lookup = new OffsetLookup(place, offset)
+    const outcome =
+      extentInMemtables(this.#memtables, lookup, sequence) ||
+      extentInTables(this.#tables, lookup, sequence)
+    return outcome === FOUND ? locateExtent(lookup) : undefined
   }
 
   /**
@@ -105,25 +108,29 @@ export class ShardView {
    */
   cursor(prefix: Uint8Array, lower?: Uint8Array, upper?: Uint8Array): MergedScan {
     const bounds = new ScanBounds(prefix, lower, upper)
-    return new MergedScan(this.#sources(prefix, bounds), bounds)
+    // Not the copy in `bounds`: the first subarray() of a new array is slow.
+    return this.#scan(this.#memtablesWith(prefix), this.#tables.sourcesWith(prefix), bounds)
   }
 
-  /**
-   * Cursors for a MergedScan.
-   * @param prefix not the copy in `bounds`: the first subarray() of a new array is slow
-   */
-  #sources(prefix: Uint8Array, bounds: ScanBounds): RowCursor[] {
-    const sources = this.#memtablesWith(prefix).map(
-      (memtable): RowCursor => new MemtableCursor(memtable, this.sequence, bounds),
-    )
-    for (const table of this.#tables.level0) {
-      if (table.mayHoldPrefix(prefix)) sources.push(this.#borrow(table, bounds))
+  /** As cursor(), over the records of a place, which knows where they are. */
+  recordCursor(place: RecordsPlace, lower?: Uint8Array, upper?: Uint8Array): MergedScan {
+    const memtables = this.#memtables.filter(one => one.rowCount > 0 && place.listIn(one) !== 0)
+    const bounds = new ScanBounds(place.bytes, lower, upper)
+    return this.#scan(memtables, this.#tables.sourcesOfRecords(place), bounds)
+  }
+
+  #scan(
+    memtables: readonly Memtable[],
+    tables: readonly TableSource[],
+    bounds: ScanBounds,
+  ): MergedScan {
+    const cursors: RowCursor[] = []
+    for (const one of memtables) cursors.push(new MemtableCursor(one, this.sequence, bounds))
+    for (const source of tables) {
+      if (source instanceof TableHandle) cursors.push(this.#borrow(source, bounds))
+      else cursors.push(new LevelCursor(source, bounds, table => this.#borrow(table, bounds)))
     }
-    for (const level of this.#tables.levels) {
-      const source = this.#levelSource(level, prefix, bounds)
-      if (source !== undefined) sources.push(source)
-    }
-    return sources
+    return new MergedScan(cursors, bounds)
   }
 
   /**
@@ -138,13 +145,12 @@ export class ShardView {
     timestampOf: TimestampSearch['timestampOf'],
   ): FoundRow | undefined {
     const query = { prefix, from, timestamp, timestampOf }
-    const { level0, levels } = this.#tables
     const bounds = new ScanBounds(prefix)
     const sources = [
       ...this.#memtablesWith(prefix).map(memtable =>
         keysInMemtable(query, new MemtableCursor(memtable, this.sequence, bounds)),
       ),
-      ...[...level0.map(table => [table]), ...levels].map(level => keysInLevel(query, level)),
+      ...this.#tables.runs.map(run => keysInLevel(query, run)),
     ]
     return firstReaching(query, sources, key => this.get(key))
   }
@@ -164,20 +170,6 @@ export class ShardView {
     return this.#memtables.filter(
       memtable => memtable.findList(search.set(prefix, 0, length)) !== 0,
     )
-  }
-
-  /** Undefined when no table has the prefix, and one table's cursor when only that one may. */
-  #levelSource(
-    level: readonly TableHandle[],
-    prefix: Uint8Array,
-    bounds: ScanBounds,
-  ): RowCursor | undefined {
-    const first = findTable(level, prefix)
-    if (first === level.length) return undefined
-    if (level[first + 1]?.isPast(prefix) === false) {
-      return new LevelCursor(level, bounds, table => this.#borrow(table, bounds))
-    }
-    return level[first].mayHoldPrefix(prefix) ? this.#borrow(level[first], bounds) : undefined
   }
 
   #borrow(table: TableHandle, bounds: ScanBounds): TableRowCursor {

@@ -12,6 +12,7 @@ import { join } from 'node:path'
 import { after, before, test } from 'node:test'
 import {
   type CallOptions,
+  ExtentColumns,
   Metastore,
   type MetastoreError,
   type MetastoreOptions,
@@ -75,6 +76,7 @@ test('an aborted signal ends every call before it does anything', async () => {
     o => store.partition(TP.topicId, 0).findByOffset(0, o),
     o => store.findByTimestamp(TP, 0, o),
     o => store.findByOffsets([{ topicPartition: TP, offset: 0 }], o),
+    o => store.findByOffsetsInto([TP], [0], new ExtentColumns(1), o),
     o => store.getOffsetForBytes(TP, 0, o),
     o => store.getTermForOffset(TP, 0, o),
     o => store.getEndOffsetForTerm(TP, 0, o),

@@ -7,7 +7,7 @@ import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { after, test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { Metastore } from '../../../src/index.ts'
+import { ExtentColumns, Metastore } from '../../../src/index.ts'
 import { WaymarkLevel } from '../../../src/level.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
 
@@ -41,6 +41,7 @@ const CALLS = {
   findByOffset: () => store.findByOffset(tp, 5),
   'a lookup past the end': () => store.findByOffset(tp, 10).catch(error => error),
   findByOffsets: () => store.findByOffsets([{ topicPartition: tp, offset: 5 }]),
+  findByOffsetsInto: () => store.findByOffsetsInto([tp], [5], new ExtentColumns(1)),
   getOffsets: () => store.partition(tp.topicId, 0).getOffsets(),
   get: () => notes.get(tp, 'key'),
   scan: () => notes.scan(tp)[Symbol.asyncIterator]().next(),

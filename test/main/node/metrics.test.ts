@@ -181,7 +181,9 @@ test('every public call is counted', async () => {
     ...['constructor', 'close', 'status', 'metrics', 'objectBuilder', 'partition', 'records'],
     ...['shardOf', 'leaderOf', 'members', 'on', 'once', 'off'],
     ...['extents', 'records.constructor', 'records.scan', 'records.snapshot', 'records.watch'],
-    ...['records.put', 'records.delete'],
+    ...['records.put', 'records.delete', 'route'],
+    // Only waymark/level calls it, whose store has no metrics.
+    'records.pageInMemory',
   ])
   const methodsOf = (prototype: object, prefix = ''): string[] =>
     Object.entries(Object.getOwnPropertyDescriptors(prototype))

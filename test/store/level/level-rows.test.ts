@@ -7,7 +7,8 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ByteWriter } from '../../../src/codec/bytes.ts'
 import { LevelRows, type LevelRowsOptions } from '../../../src/main/abstract-level/level-rows.ts'
-import type { RecordScan, RecordStore } from '../../../src/main/api/record-store.ts'
+import type { RecordScan } from '../../../src/main/api/record-scan.ts'
+import type { RecordStore } from '../../../src/main/api/record-store.ts'
 import { RecordPage } from '../../../src/shared/reads/record-reads.ts'
 
 const PLACE = { topicId: '00000000-0000-0000-0000-000000000000', partition: 0 }
@@ -21,6 +22,13 @@ class ScriptedStore {
 
   snapshot(): object {
     return { release: () => this.released++ }
+  }
+
+  /** The pages that memory has; then page() is asked. */
+  readonly inMemory: RecordPage[] = []
+
+  pageInMemory(): RecordPage | undefined {
+    return this.inMemory.shift()
   }
 
   page(_: unknown, scan: RecordScan, limit: number, o: { snapshot: unknown }): Promise<RecordPage> {
@@ -61,6 +69,16 @@ test('pages grow from few rows to a thousand, all at one snapshot', async () => 
   assert.equal(store.released, 0)
   rows.close()
   assert.equal(store.released, 1)
+})
+
+test('a page in memory needs no promise, and the page after it begins at its end', async () => {
+  const store = new ScriptedStore()
+  store.inMemory.push(pageOf(0, 3, store.end))
+  const rows = rowsOf(store)
+  assert.equal(rows.next(), '0000')
+  assert.deepEqual(rows.nextMany(5), ['0001', '0002'])
+  assert.equal(store.pages.length, 0)
+  assert.equal(await rows.next(), '0003')
 })
 
 test('no more rows are asked for than the limit has left', async () => {

@@ -1,0 +1,60 @@
+/** Reads with a query for each of many partitions, which may be in any shards. */
+import type { ReadOptions } from '../../api.ts'
+import type { ArgumentsOf, ResultOf } from '../../shared/reads/index.ts'
+import { within } from '../threads/call-limits.ts'
+import { type Consistency, checkReadOptions, READ_FIELDS } from './read-options.ts'
+import type { ApiShard } from './router.ts'
+
+type ListRead = 'findByOffsets' | 'getCompactionInfo' | 'getLevelingInfo'
+
+export interface ShardQuery<N extends ListRead> {
+  shard: number
+  args: ArgumentsOf<N>[number]
+}
+
+export class ShardQueries {
+  readonly #shards: readonly ApiShard[]
+  readonly #engine: { expectOpen(): void }
+  readonly #consistencies: readonly Consistency[]
+
+  constructor(
+    shards: readonly ApiShard[],
+    engine: { expectOpen(): void },
+    consistencies: readonly Consistency[],
+  ) {
+    this.#shards = shards
+    this.#engine = engine
+    this.#consistencies = consistencies
+  }
+
+  /** By number. @throws CLOSED, or the failure that has ended the engine */
+  openShards(): readonly ApiShard[] {
+    this.#engine.expectOpen()
+    return this.#shards
+  }
+
+  /** One read per shard for all its queries. Results are in the order of the queries. */
+  async readEach<N extends ListRead>(
+    name: N,
+    queries: readonly ShardQuery<N>[],
+    options: ReadOptions | undefined,
+  ): Promise<ResultOf<N>[number][]> {
+    const limits = checkReadOptions(options, READ_FIELDS, this.#consistencies)
+    const shards = this.openShards()
+    const byShard = new Map<number, number[]>()
+    for (const [i, { shard }] of queries.entries()) {
+      const positions = byShard.get(shard)
+      if (positions === undefined) byShard.set(shard, [i])
+      else positions.push(i)
+    }
+    const results: ResultOf<N>[number][] = new Array(queries.length)
+    const reads = [...byShard].map(async ([shard, positions]) => {
+      const args = positions.map(position => queries[position].args) as ArgumentsOf<N>
+      const from = shards[shard]
+      const answers = await from.read(name, args, undefined, options?.consistency, limits)
+      for (const [i, position] of positions.entries()) results[position] = answers[i]
+    })
+    await within(limits, Promise.all(reads))
+    return results
+  }
+}
