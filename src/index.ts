@@ -69,6 +69,11 @@ export {
 export { ReadReplica } from './main/read-replica/read-replica.ts'
 export type { ReadReplicaOptions } from './main/read-replica/replica-options.ts'
 
+// share() and attach(): the same calls on any thread of the process
+export type { SharedStore } from './main/sharing/messages.ts'
+export type { AttachedMetastore } from './main/api/metastore-calls.ts'
+export type { AttachedReadReplica } from './main/read-replica/read-replica.ts'
+
 // For operators: the status page, and the port that the command `waymark` talks to
 export {
   type StatusPage,

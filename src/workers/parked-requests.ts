@@ -14,18 +14,27 @@
 import type { Carried } from '../shared/tables/carried.ts'
 import type { ColdRead, TableHandle } from '../shared/tables/table-handle.ts'
 import type { ShardView } from '../shared/view/shard-view.ts'
+import type { AttachedCaller } from './attached-callers.ts'
 
 /** The first miss of a request fetches this much of a table, each further one twice as much. */
 const FETCH_BYTES_MIN = 64 * 1024
 const FETCH_BYTES_MAX = 1024 * 1024
 
-/** A request that was copied out of the ring. */
-export interface ParkedRequest {
+/** The head of a request (threads/messages.ts). */
+export interface Request {
   readonly kind: number
   readonly shard: number
+  readonly call: number
+  /** Undefined: main. */
+  readonly caller: AttachedCaller | undefined
+  /** The gate that it needs (threads/shard-words.ts); 0: none. */
+  readonly gate: number
+}
+
+/** A request that was copied out of the ring. */
+export interface ParkedRequest extends Request {
   /** The shard's generation when the request came. */
   readonly generation: number
-  readonly call: number
   /** The arguments. */
   readonly bytes: Uint8Array
   /** The state that a read has begun with. */

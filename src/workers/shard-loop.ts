@@ -1,43 +1,40 @@
 /**
- * The work of a shard worker, a round at a time: takes requests from its ring, runs them and
- * answers. Nothing here waits for a promise. A request that needs a part of a table from main is
- * parked (parked-requests.ts). Called by the worker's thread (shard-worker.ts), or by a simulation.
+ * The work of a shard worker, a round at a time: takes requests from the rings of the main thread
+ * and of attached threads, runs them and answers. Nothing here waits for a promise. A request that
+ * needs a part of a table from main is parked (parked-requests.ts). Called by the worker's thread
+ * (shard-worker.ts), or by a simulation.
  */
 
-import { type MessagePort, receiveMessageOnPort } from 'node:worker_threads'
 import { decodeManifest, putTable } from '../codec/bucket/manifest.ts'
 import { ByteReader, ByteWriter } from '../codec/bytes.ts'
 import { corruption, MetastoreError } from '../codec/errors.ts'
 import { uuidBytes } from '../codec/uuid.ts'
 import { clock } from '../shared/clock.ts'
-import { Memtable } from '../shared/memtable/memtable.ts'
 import { answerRead } from '../shared/reads/index.ts'
 import { BlockCache } from '../shared/tables/block-cache.ts'
 import { Carried } from '../shared/tables/carried.ts'
 import { TableFiles } from '../shared/tables/table-files.ts'
 import { ColdRead } from '../shared/tables/table-handle.ts'
-import { Doorbell } from '../shared/threads/doorbell.ts'
 import {
   beginRecord,
   getError,
-  type PortMessage,
   putErrorAnswer,
   REQUEST,
   RESPONSE,
 } from '../shared/threads/messages.ts'
-import { RingConsumer, RingProducer } from '../shared/threads/ring.ts'
+import { RingConsumer } from '../shared/threads/ring.ts'
 import type { ShardWorkerData } from '../shared/threads/worker-data.ts'
 import type { ShardView } from '../shared/view/shard-view.ts'
-import { type NumberedMemtable, Shard } from './lsm/shard.ts'
+import { type AttachedCaller, AttachedCallers } from './attached-callers.ts'
+import { FlushSpacing } from './flush-spacing.ts'
+import { Shard } from './lsm/shard.ts'
 import { TableRegistry } from './lsm/table-registry.ts'
-import { type Fetch, type ParkedRequest, ParkedRequests } from './parked-requests.ts'
+import { MainResponses } from './main-responses.ts'
+import { type Fetch, type ParkedRequest, ParkedRequests, type Request } from './parked-requests.ts'
+import { PostedMemory } from './posted-memory.ts'
 
-/**
- * Requests in a round. Their responses are published after it, so that main can go on meanwhile.
- */
+/** Main's requests in a round. Their responses are published after it: main goes on meanwhile. */
 const RECORDS_PER_ROUND = 16
-/** #freezeFullest() runs this many times while the bytes of one memtable are written. */
-const CHECKS_PER_MEMTABLE = 16
 
 export interface ShardLoopOptions {
   readonly data: ShardWorkerData
@@ -51,61 +48,41 @@ export interface ShardLoopOptions {
   readonly waitForMain: (seen: number) => void
 }
 
-interface SpareMemtable extends NumberedMemtable {
-  /** The generation of the shard that may take it. */
-  generation: number
-}
-
 export class ShardLoop {
-  readonly #waitForMain: (seen: number) => void
-  readonly #port: MessagePort
   readonly #requests: RingConsumer
-  readonly #responses: RingProducer
-  readonly #doorbell: Doorbell
-  readonly #mainDoorbell: Doorbell
+  readonly #main: MainResponses
+  readonly #callers = new AttachedCallers((reader, caller) => this.#handle(reader, caller))
+  readonly #posted: PostedMemory
   readonly #shards = new Map<number, Shard>()
-  readonly #spares = new Map<number, SpareMemtable[]>()
+  readonly #spacing: FlushSpacing
   readonly #files: TableFiles
   readonly #tables: TableRegistry
-  readonly #parked: ParkedRequests
+  readonly #parked = new ParkedRequests((fetch, shard) => this.#sendFetch(fetch, shard))
   /** By shard whose write is parked: the requests after that write, in order. */
   readonly #heldBack = new Map<number, ParkedRequest[]>()
-  /** Results of fetches, by number; each is used when its `fetched` record comes. */
-  readonly #fetched = new Map<number, SharedArrayBuffer>()
   readonly #out = new ByteWriter(65_536)
   readonly #answer = new ByteWriter(4096)
-  readonly #memtableBytesMax: number
-  /** Bytes that were written since the last #freezeFullest(). */
-  #uncheckedBytes = 0
   /** Whether main has told the worker to stop. */
   isStopping = false
 
   constructor({ data, newId, waitForMain }: ShardLoopOptions) {
-    this.#waitForMain = waitForMain
-    this.#port = data.port
-    this.#memtableBytesMax = data.memtableBytesMax
+    const { memtableBytesMax } = data
     this.#requests = new RingConsumer(data.requests)
-    this.#responses = new RingProducer(data.responses)
-    this.#doorbell = Doorbell.ofWorker(data.doorbells, data.worker)
-    this.#mainDoorbell = Doorbell.ofMain(data.doorbells)
+    this.#main = new MainResponses(data, waitForMain, this.#callers)
+    this.#spacing = new FlushSpacing(this.#shards, memtableBytesMax)
     this.#files = new TableFiles(data.cacheDirectory, new BlockCache(data.blockCache))
     this.#tables = new TableRegistry(this.#files)
-    this.#parked = new ParkedRequests((fetch, shard) => this.#sendFetch(fetch, shard))
+    this.#posted = new PostedMemory(data.port, this.#tables, this.#callers)
     for (const { shard, uuid } of data.shards) {
-      const active = this.#takeMemtable(shard)
+      const active = this.#posted.takeMemtable(shard, 0)
       if (active === undefined) throw new Error(`shard ${shard} has no memtable`)
       const options = {
-        shard,
-        uuid: uuidBytes(uuid),
-        memtableBytesMax: data.memtableBytesMax,
-        tables: this.#tables,
-        takeMemtable: (of: number) => this.#takeMemtable(of),
+        ...{ shard, uuid: uuidBytes(uuid), memtableBytesMax, tables: this.#tables, newId },
+        takeMemtable: (of: number) => this.#posted.takeMemtable(of, this.#shardOf(of).generation),
         now: () => clock.wallMs(),
-        newId,
         onFrozen: (id: number, lastSequence: number) => {
-          beginRecord(this.#out, RESPONSE.frozen, shard, 0)
-          this.#out.varint(id).varint(lastSequence)
-          this.#respond()
+          const out = beginRecord(this.#out, RESPONSE.frozen, shard, 0)
+          this.#main.send(out.varint(id).varint(lastSequence).view())
         },
       }
       this.#shards.set(shard, new Shard(options, active))
@@ -114,31 +91,43 @@ export class ShardLoop {
 
   /** Whether no request waits. A request that was sent just now may be missed. */
   get isIdle(): boolean {
-    return this.#requests.isEmpty
+    return this.#requests.isEmpty && this.#callers.isIdle
   }
 
   /** Runs some of the requests that wait. @returns whether there was anything to do */
   work(): boolean {
-    const consumed = this.#requests.drain(this.#onRecord, RECORDS_PER_ROUND)
-    if (consumed > 0) this.#publish()
+    const ofMain = this.#requests.drain(this.#onRecord, RECORDS_PER_ROUND)
+    const ofCallers = this.#callers.work()
+    this.#callers.publish()
+    this.#main.endRound(ofMain > 0, ofCallers > 0)
     const hasRead = this.#tables.readAhead()
-    return consumed > 0 || hasRead
+    return ofMain + ofCallers > 0 || hasRead
   }
 
   close(): void {
+    // All gates are closed: attached threads learn that their last calls were not carried out.
+    while (this.#callers.work() > 0) this.#callers.publish()
+    this.#callers.publish()
     this.#files.close()
-    this.#port.close()
+    this.#posted.close()
   }
 
   readonly #onRecord = (bytes: Uint8Array, start: number, end: number): void => {
-    this.#handle(new ByteReader(bytes, 'request', start, end))
+    this.#handle(new ByteReader(bytes, 'request', start, end), undefined)
+  }
+
+  #shardOf(number: number): Shard {
+    const shard = this.#shards.get(number)
+    if (shard === undefined) throw new Error(`shard ${number} is not on this worker`)
+    return shard
   }
 
   // -------------------------------------------------------------- requests
 
-  #handle(reader: ByteReader): void {
+  /** @param caller undefined: main */
+  #handle(reader: ByteReader, caller: AttachedCaller | undefined): void {
     const kind = reader.u8()
-    const number = reader.varint()
+    const shard = reader.varint()
     const call = reader.varint()
     switch (kind) {
       case REQUEST.stop:
@@ -151,15 +140,14 @@ export class ShardLoop {
         this.#forget(reader)
         return
       case REQUEST.posted:
-        this.#takePosted()
+        this.#posted.receive()
         return
     }
-    const heldBack = this.#heldBack.get(number)
+    const request = { kind, shard, call, caller, gate: caller === undefined ? 0 : reader.varint() }
+    const heldBack = this.#heldBack.get(shard)
     if (heldBack !== undefined && (kind === REQUEST.read || kind === REQUEST.write)) {
-      heldBack.push(this.#copyOf(kind, number, call, reader))
-    } else {
-      this.#run(kind, number, call, reader, undefined)
-    }
+      heldBack.push(this.#copyOf(request, reader))
+    } else this.#run(request, reader, undefined)
   }
 
   /**
@@ -167,15 +155,13 @@ export class ShardLoop {
    * @param parked the copy of the request, if it was parked or held back before
    * @returns whether it was answered
    */
-  #run(
-    kind: number,
-    number: number,
-    call: number,
-    reader: ByteReader,
-    parked: ParkedRequest | undefined,
-  ): boolean {
-    const shard = this.#shards.get(number)
-    if (shard === undefined) throw new Error(`shard ${number} is not on this worker`)
+  #run(request: Request, reader: ByteReader, parked: ParkedRequest | undefined): boolean {
+    const { kind, gate, shard: number } = request
+    if (gate !== 0 && gate !== this.#callers.wordsOf(number).gate) {
+      this.#giveBack(request)
+      return true
+    }
+    const shard = this.#shardOf(number)
     const start = reader.position
     this.#files.beginRequest(parked?.carried)
     let view = parked?.view
@@ -183,22 +169,22 @@ export class ShardLoop {
       if (kind === REQUEST.read) {
         const sequencePlusOne = reader.varint()
         view ??= sequencePlusOne === 0 ? shard.view() : shard.view(sequencePlusOne - 1)
-        this.#read(view, number, call, reader)
-      } else if (kind === REQUEST.write) this.#write(shard, number, call, reader)
-      else this.#carryOut(shard, number, kind, call, reader)
+        this.#read(view, request, reader)
+      } else if (kind === REQUEST.write) this.#write(shard, request, reader)
+      else this.#carryOut(shard, request, reader)
     } catch (error) {
       if (error instanceof ColdRead) {
         reader.position = start
         if (parked === undefined && this.#hasOpened(error)) {
-          return this.#run(kind, number, call, reader, undefined)
+          return this.#run(request, reader, undefined)
         }
-        const request = parked ?? this.#copyOf(kind, number, call, reader)
-        request.view = view
+        const copy = parked ?? this.#copyOf(request, reader)
+        copy.view = view
         if (kind === REQUEST.write && !this.#heldBack.has(number)) this.#heldBack.set(number, [])
-        this.#parked.park(request, error)
+        this.#parked.park(copy, error)
         return false
       }
-      this.#fail(number, call, error)
+      this.#fail(request, error)
     } finally {
       view?.release()
     }
@@ -208,65 +194,55 @@ export class ShardLoop {
   /** Whether main has opened the missing table meanwhile, for a read of its own. */
   #hasOpened({ table, block, isDamaged }: ColdRead): boolean {
     if (block >= 0 || isDamaged || table.memory !== undefined) return false
-    this.#takePosted()
+    this.#posted.receive()
     return table.memory !== undefined
   }
 
-  #read(view: ShardView, number: number, call: number, reader: ByteReader): void {
-    const out = beginRecord(this.#out, RESPONSE.answer, number, call).varint(view.sequence)
-    answerRead(view, reader, out)
-    this.#respond()
+  #read(view: ShardView, request: Request, reader: ByteReader): void {
+    answerRead(view, reader, this.#beginAnswer(RESPONSE.answer, request, view.sequence))
+    this.#respond(request)
   }
 
-  #write(shard: Shard, number: number, call: number, reader: ByteReader): void {
+  #write(shard: Shard, request: Request, reader: ByteReader): void {
+    const { caller, gate, shard: number } = request
     const answer = this.#answer.reset().u8(0)
     let batch: Uint8Array | undefined
     try {
       batch = shard.write(reader, answer)
     } catch (error) {
       if (!(error instanceof MetastoreError)) throw error
+      // Only main can let a write wait for room, and keep its place.
+      if (caller !== undefined && error.code === 'OVERLOADED') {
+        this.#callers.wordsOf(number).closeGate(gate)
+        this.#giveBack(request)
+        return
+      }
       putErrorAnswer(answer.reset(), error)
     }
+    const kind = batch === undefined ? RESPONSE.answer : RESPONSE.proposal
+    const out = this.#beginAnswer(kind, request, shard.sequence)
     if (batch === undefined) {
-      beginRecord(this.#out, RESPONSE.answer, number, call).varint(shard.sequence)
-      this.#out.raw(answer.view())
-      this.#respond()
+      out.raw(answer.view())
+      this.#respond(request)
       return
     }
-    beginRecord(this.#out, RESPONSE.proposal, number, call).varint(shard.sequence)
-    this.#out.blob(answer.view())
-    // A write of records is its own batch, and main still has it.
-    if (batch.buffer !== reader.bytes.buffer) this.#out.raw(batch)
-    this.#respond()
-    shard.freezeIfFull()
-    this.#uncheckedBytes += batch.length
-    if (this.#uncheckedBytes * CHECKS_PER_MEMTABLE > this.#memtableBytesMax) this.#freezeFullest()
-  }
-
-  /**
-   * Spreads flushes over time. Shards with the same load would fill their memtables, and be
-   * flushed, at the same moment. So the fullest memtable is frozen as soon as all n together have
-   * the bytes of memtables that are filled to 1/n, 2/n ... n/n. From then on one is full after the
-   * other.
-   */
-  #freezeFullest(): void {
-    this.#uncheckedBytes = 0
-    let [written, sum] = [0, 0]
-    let largest: Shard | undefined
-    for (const shard of this.#shards.values()) {
-      const { writtenBytes } = shard
-      if (writtenBytes === 0) continue
-      written++
-      sum += writtenBytes
-      if (largest === undefined || writtenBytes > largest.writtenBytes) largest = shard
+    if (caller === undefined) {
+      out.blob(answer.view())
+      // A write of records is its own batch, and main still has it.
+      if (batch.buffer !== reader.bytes.buffer) out.raw(batch)
+      this.#main.send(out.view())
+    } else {
+      caller.respond(out.raw(answer.view()).view(), false)
+      this.#main.join(number, gate, shard.generation, batch)
     }
-    if (sum > ((written + 1) / 2) * this.#memtableBytesMax) largest?.freeze()
+    this.#spacing.wrote(shard, batch.length)
   }
 
-  #carryOut(shard: Shard, number: number, kind: number, call: number, reader: ByteReader): void {
-    switch (kind) {
+  #carryOut(shard: Shard, request: Request, reader: ByteReader): void {
+    let result: number | undefined
+    switch (request.kind) {
       case REQUEST.apply:
-        this.#apply(shard, number, reader)
+        this.#apply(shard, request.shard, reader)
         return
       case REQUEST.freeze:
         shard.freeze()
@@ -280,51 +256,95 @@ export class ShardLoop {
       case REQUEST.sync:
         break
       case REQUEST.reset:
-        this.#reset(shard, number, reader.varint())
+        this.#reset(shard, request.shard, reader.varint())
+        break
+      case REQUEST.detach:
+        this.#posted.receive()
+        this.#callers.remove(reader.varint())
         break
       case REQUEST.install:
-        this.#takePosted()
+        this.#posted.receive()
         shard.install(decodeManifest(reader.raw(reader.remaining).slice(), 'manifest entry'))
         // Parked reads still use the memtables that were flushed: main must not reuse them yet.
-        beginRecord(this.#out, RESPONSE.done, number, call).u8(this.#parked.count > 0 ? 1 : 0)
-        this.#respond()
-        return
+        result = this.#parked.count > 0 ? 1 : 0
+        break
       default:
-        throw corruption(`unknown request ${kind}`)
+        throw corruption(`unknown request ${request.kind}`)
     }
-    beginRecord(this.#out, RESPONSE.done, number, call).varint(shard.sequence)
-    this.#respond()
+    this.#beginAnswer(RESPONSE.done, request, result ?? shard.sequence)
+    this.#respond(request)
   }
 
   /** Waits while there is no memtable, unless main has begun the shard's next generation. */
   #apply(shard: Shard, number: number, reader: ByteReader): void {
     while (!shard.isVoid && !shard.apply(reader.bytes, reader.position, reader.end)) {
-      const newest = this.#spares.get(number)?.at(-1)
-      if (newest !== undefined && newest.generation > shard.generation) shard.isVoid = true
-      else this.#pause()
+      if (this.#posted.newestGeneration(number) > shard.generation) shard.isVoid = true
+      else this.#main.pause()
     }
   }
 
+  #reset(shard: Shard, number: number, generation: number): void {
+    const active = this.#posted.takeMemtable(number, generation)
+    if (active === undefined) throw new Error('no memtable for a reset')
+    shard.reset(active, generation)
+  }
+
+  #forget(reader: ByteReader): void {
+    const isMemory = reader.u8() === 1
+    const table = reader.text()
+    if (isMemory) this.#tables.forgetMemory(table)
+    else this.#files.closeFile(table)
+  }
+
+  // -------------------------------------------------------------- answers
+
+  /** Begins a record in #out; #respond() sends it. */
+  #beginAnswer(kind: number, { shard, call, caller }: Request, sequence: number): ByteWriter {
+    const out = beginRecord(this.#out, kind, shard, call).varint(sequence)
+    return caller === undefined ? out : out.varint(this.#shardOf(shard).generation)
+  }
+
+  #respond({ caller, call }: Request): void {
+    if (caller === undefined) this.#main.send(this.#out.view())
+    else if (call !== 0) caller.respond(this.#out.view(), true)
+  }
+
+  /** Tells an attached thread that its request was not carried out. */
+  #giveBack(request: Request): void {
+    beginRecord(this.#out, RESPONSE.returned, request.shard, request.call)
+    this.#respond(request)
+  }
+
   /** Answers with the error. Without a caller, or for a defect, main fails the whole node. */
-  #fail(number: number, call: number, error: unknown): void {
+  #fail(request: Request, error: unknown): void {
     const isKnown = error instanceof MetastoreError
-    if (isKnown && call !== 0) {
-      this.#refuse(number, call, error)
+    if (isKnown && (request.call !== 0 || request.caller !== undefined)) {
+      this.#refuse(request, error)
       return
     }
     const reason = error instanceof Error ? error.stack : error
     const failure = isKnown ? error : corruption(`the worker failed: ${reason}`)
-    putErrorAnswer(beginRecord(this.#out, RESPONSE.failed, number, call), failure)
-    this.#respond()
+    putErrorAnswer(beginRecord(this.#out, RESPONSE.failed, request.shard, request.call), failure)
+    this.#main.send(this.#out.view())
   }
 
-  #refuse(number: number, call: number, error: MetastoreError): void {
-    beginRecord(this.#out, RESPONSE.answer, number, call)
-    putErrorAnswer(this.#out.varint(this.#shards.get(number)?.sequence ?? 0), error)
-    this.#respond()
+  #refuse(request: Request, error: MetastoreError): void {
+    const { sequence } = this.#shardOf(request.shard)
+    putErrorAnswer(this.#beginAnswer(RESPONSE.answer, request, sequence), error)
+    this.#respond(request)
   }
 
   // -------------------------------------------------------------- parked requests
+
+  #sendFetch({ id, table, offset, length, isDamaged }: Fetch, shard: number): void {
+    beginRecord(this.#out, RESPONSE.fetch, shard, 0)
+      .varint(id)
+      .u8(isDamaged ? 1 : 0)
+      .varint(offset)
+      .varint(length)
+    putTable(this.#out, table.description)
+    this.#main.send(this.#out.view())
+  }
 
   #onFetched(reader: ByteReader): void {
     const id = reader.varint()
@@ -332,28 +352,25 @@ export class ShardLoop {
       reader.u8()
       const error = getError(reader)
       for (const request of this.#parked.failed(id)) {
-        this.#refuse(request.shard, request.call, error)
+        this.#refuse(request, error)
         this.#goOn(request)
       }
       return
     }
-    this.#takePosted()
-    const memory = this.#fetched.get(id)
-    if (memory === undefined) throw new Error(`fetch ${id} has brought nothing`)
-    this.#fetched.delete(id)
-    for (const request of this.#parked.arrived(id, memory)) {
+    for (const request of this.#parked.arrived(id, this.#posted.takeFetched(id))) {
       if (this.#runAgain(request)) this.#goOn(request)
     }
   }
 
   #runAgain(request: ParkedRequest): boolean {
-    const { kind, shard, call, bytes, generation } = request
-    if (kind === REQUEST.write && generation !== this.#shards.get(shard)?.generation) {
+    const { kind, shard, caller, bytes, generation } = request
+    const isMainsWrite = kind === REQUEST.write && caller === undefined
+    if (isMainsWrite && generation !== this.#shardOf(shard).generation) {
       const message = 'this node does not lead the shard any more; nothing was written'
-      this.#refuse(shard, call, new MetastoreError('UNAVAILABLE', message))
+      this.#refuse(request, new MetastoreError('UNAVAILABLE', message))
       return true
     }
-    return this.#run(kind, shard, call, new ByteReader(bytes, 'request'), request)
+    return this.#run(request, new ByteReader(bytes, 'request'), request)
   }
 
   /** After a parked write has ended: runs the requests behind it, up to the next parked write. */
@@ -367,85 +384,9 @@ export class ShardLoop {
   }
 
   /** Copies a request that has to wait out of the ring. */
-  #copyOf(kind: number, shard: number, call: number, reader: ByteReader): ParkedRequest {
+  #copyOf(request: Request, reader: ByteReader): ParkedRequest {
     const bytes = reader.bytes.slice(reader.position, reader.end)
-    const generation = this.#shards.get(shard)?.generation ?? 0
-    return {
-      ...{ kind, shard, generation, call, bytes },
-      ...{ view: undefined, carried: new Carried(), misses: 0 },
-    }
-  }
-
-  #reset(shard: Shard, number: number, generation: number): void {
-    const active = this.#takeMemtable(number, generation)
-    if (active === undefined) throw new Error('no memtable for a reset')
-    shard.reset(active, generation)
-  }
-
-  #sendFetch({ id, table, offset, length, isDamaged }: Fetch, shard: number): void {
-    beginRecord(this.#out, RESPONSE.fetch, shard, 0)
-      .varint(id)
-      .u8(isDamaged ? 1 : 0)
-      .varint(offset)
-      .varint(length)
-    putTable(this.#out, table.description)
-    this.#respond()
-  }
-
-  #forget(reader: ByteReader): void {
-    const isMemory = reader.u8() === 1
-    const table = reader.text()
-    if (isMemory) this.#tables.forgetMemory(table)
-    else this.#files.closeFile(table)
-  }
-
-  // -------------------------------------------------------------- flow
-
-  /** Sends the record in #out; waits for main while the ring is full. */
-  #respond(): void {
-    const record = this.#out.view()
-    while (!this.#responses.push(record)) this.#pause()
-    if (this.#responses.isWorthPublishing) this.#publish()
-  }
-
-  #publish(): void {
-    this.#responses.publish()
-    this.#mainDoorbell.ring()
-  }
-
-  /** Waits until main has done something. That always comes: main never waits for a worker. */
-  #pause(): void {
-    const seen = this.#doorbell.count()
-    this.#publish()
-    this.#waitForMain(seen)
-  }
-
-  /** Takes an empty memtable of this generation, and drops those of earlier ones. */
-  #takeMemtable(
-    shard: number,
-    generation: number = this.#shards.get(shard)?.generation ?? 0,
-  ): NumberedMemtable | undefined {
-    this.#takePosted()
-    const spares = this.#spares.get(shard) ?? []
-    while (spares.length > 0 && spares[0].generation < generation) spares.shift()
-    return spares.at(0)?.generation === generation ? spares.shift() : undefined
-  }
-
-  /** Takes everything that main has posted. */
-  #takePosted(): void {
-    for (;;) {
-      const posted = receiveMessageOnPort(this.#port)
-      if (posted === undefined) return
-      const message = posted.message as PortMessage
-      if ('table' in message) this.#tables.posted(message.table, message.memory, message.isFlushed)
-      else if ('fetch' in message) this.#fetched.set(message.fetch, message.memory)
-      else {
-        const { generation, memtableId: id, memory } = message
-        const spare = { generation, id, memtable: new Memtable(memory) }
-        const spares = this.#spares.get(message.shard)
-        if (spares === undefined) this.#spares.set(message.shard, [spare])
-        else spares.push(spare)
-      }
-    }
+    const { generation } = this.#shardOf(request.shard)
+    return { ...request, generation, bytes, view: undefined, carried: new Carried(), misses: 0 }
   }
 }

@@ -4,14 +4,14 @@
  * restores from the bucket, and dumps that are loaded in between.
  * Compares every answer, and at the end a complete set of
  * reads. Ids are sent in all their forms. Now and then every partition is validated. Runs with both
- * settings of `readPath`, and with caches of size 0.
+ * settings of `readPath`, and with caches of size 0; on the store itself and through attach().
  */
 import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'
 import { rm } from 'node:fs/promises'
 import { test } from 'node:test'
 import fc from 'fast-check'
-import { Metastore, type MetastoreOptions } from '../../src/index.ts'
+import { type AttachedMetastore, Metastore, type MetastoreOptions } from '../../src/index.ts'
 import { dump, load } from '../main/cli/offline/dumping.ts'
 import {
   type AbstractOperation,
@@ -64,6 +64,8 @@ class Harness {
   readonly #idForms = { next: 0 }
   #directory: string
   #store: Metastore
+  /** If there is one, it gets the calls. */
+  #attached: AttachedMetastore | undefined
   #pending: { call: Call; expected: PlainOutcome; actual: Promise<PlainOutcome> }[] = []
 
   private constructor(options: MetastoreOptions, directory: string, store: Metastore) {
@@ -77,7 +79,7 @@ class Harness {
     })
   }
 
-  static async open(variant: Partial<MetastoreOptions>): Promise<Harness> {
+  static async open(variant: Partial<MetastoreOptions>, attaches: boolean): Promise<Harness> {
     const directory = await temporaryDirectory()
     const options: MetastoreOptions = {
       dataDir: directory,
@@ -89,6 +91,7 @@ class Harness {
     }
     const harness = new Harness(options, directory, await Metastore.open(options))
     await harness.#learnTerms()
+    if (attaches) harness.#attached = await Metastore.attach(harness.#store.share())
     return harness
   }
 
@@ -112,14 +115,16 @@ class Harness {
   send(call: Call): void {
     const expected = callModel(this.model, call)
     const args = inOtherForms(call.args, this.#idForms) as unknown[]
-    this.#pending.push({ call, expected, actual: callStore(this.#store, { ...call, args }) })
+    const actual = callStore(this.#attached ?? this.#store, { ...call, args })
+    this.#pending.push({ call, expected, actual })
   }
 
   /** Also validates all partitions, while the calls are under way. */
   async settle(): Promise<void> {
     const pending = this.#pending
     this.#pending = []
-    const reports = this.model.topicPartitions().map(tp => this.#store.validate(tp))
+    const store = this.#attached ?? this.#store
+    const reports = this.model.topicPartitions().map(tp => store.validate(tp))
     for (const { anomalies } of await Promise.all(reports)) assert.deepEqual(anomalies, [])
     for (const { call, expected, actual } of pending) {
       assert.deepEqual(await actual, expected, `${call.method} ${JSON.stringify(call.args)}`)
@@ -155,6 +160,7 @@ class Harness {
       this.#store = await Metastore.restore({ ...this.#options, from: { clusterId } })
     }
     await this.#learnTerms()
+    this.#attached &&= await Metastore.attach(this.#store.share())
   }
 
   async #fillPool(): Promise<void> {
@@ -175,11 +181,16 @@ const VARIANTS: Readonly<Record<string, Partial<MetastoreOptions>>> = {
   'nothing kept': { blockCacheBytesMax: 0, tableMemoryBytesMax: 0, cacheBytesMax: 0 },
 }
 
-for (const [name, variant] of Object.entries(VARIANTS)) {
+const CASES = Object.entries(VARIANTS).flatMap(([name, variant]) => [
+  { name, variant, attaches: false },
+  { name: `attached, ${name}`, variant, attaches: true },
+])
+
+for (const { name, variant, attaches } of CASES) {
   test(`random operations answer as the model does, ${name}`, async () => {
     await fc.assert(
       fc.asyncProperty(steps, async sequence => {
-        const harness = await Harness.open(variant)
+        const harness = await Harness.open(variant, attaches)
         try {
           for (const each of sequence) await harness.run(each)
           for (const call of readCalls(harness.model)) harness.send(call)

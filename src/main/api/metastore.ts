@@ -3,15 +3,9 @@
  * reads in metastore-reads.ts.
  */
 
-import type {
-  AnyId,
-  CallOptions,
-  GarbageReport,
-  LeaderChange,
-  MemberStatus,
-  TopicPartition,
-} from '../../api.ts'
+import type { CallOptions, GarbageReport, LeaderChange, MemberStatus } from '../../api.ts'
 import { invalidRequest } from '../../codec/errors.ts'
+import { AttachedEngine } from '../attached/attached-engine.ts'
 import { checkBoolean, checkNumber, checkObject } from '../base/checks.ts'
 import { observeCalls } from '../base/observed-calls.ts'
 import { show } from '../base/show.ts'
@@ -35,11 +29,10 @@ import { Engine } from '../node/engine.ts'
 import { checkMember } from '../options/cluster-options.ts'
 import { each, integer, optional, readFields, withDefault } from '../options/fields.ts'
 import { checkOptions, type MetastoreOptions } from '../options/options.ts'
+import type { SharedStore } from '../sharing/messages.ts'
 import { within } from '../threads/call-limits.ts'
 import { CALL_CHECKS, checkCallOptions, limitsOf, readOptions } from './call-options.ts'
-import { MetastoreWrites } from './metastore-writes.ts'
-import { ObjectData } from './object-data.ts'
-import { Partition } from './partition.ts'
+import { AttachedMetastore, MetastoreCalls } from './metastore-calls.ts'
 
 /** A thousand years: the sum with the clock is still a safe integer. */
 const TTL_MS_MAX = 1000 * 366 * 86_400_000
@@ -60,9 +53,7 @@ export function engineOf(store: Metastore): Engine {
   return engine
 }
 
-export class Metastore extends MetastoreWrites {
-  /** Puts and gets the data of objects, in the metastore's own bucket. */
-  readonly objects: ObjectData
+export class Metastore extends MetastoreCalls {
   readonly #engine: Engine
 
   static {
@@ -73,10 +64,9 @@ export class Metastore extends MetastoreWrites {
   }
 
   private constructor(engine: Engine) {
-    super(engine)
+    super(engine, shard => engine.leaders.of(shard))
     this.#engine = engine
     ENGINES.set(this, engine)
-    this.objects = new ObjectData(engine)
   }
 
   // ---------------------------------------------------------------- open
@@ -114,31 +104,27 @@ export class Metastore extends MetastoreWrites {
     return report && reportWithOldNames(report)
   }
 
+  // ---------------------------------------------------------------- other threads
+
   /**
-   * A partition for many calls: its id is checked and hashed only once.
-   * @throws INVALID_REQUEST
+   * A value for attach(), on any number of threads of this process. It survives structured cloning,
+   * with nothing to transfer: pass it as workerData, or in a message (docs/threads.md).
    */
-  partition(topicId: AnyId, partition: number): Partition {
-    const routed = this.router.route({ topicId, partition }, 'topicPartition')
-    return new Partition(this, routed, this.#engine)
+  share(): SharedStore {
+    return this.#engine.share()
+  }
+
+  /**
+   * Gives this thread all reads and writes of a store that another thread has opened and shared.
+   * That thread's event loop must keep turning.
+   * @throws INVALID_REQUEST for a value that is no result of a Metastore's share() in this process;
+   *   CLOSED; OVERLOADED when 255 threads are attached
+   */
+  static async attach(shared: SharedStore): Promise<AttachedMetastore> {
+    return new AttachedMetastore(await AttachedEngine.attach(shared, 'metastore'))
   }
 
   // ---------------------------------------------------------------- leaders and members
-
-  /** The shard of a topic partition. It never changes, and is the same on every node. */
-  shardOf(tp: TopicPartition): number {
-    return this.router.route(tp, 'topicPartition').shard
-  }
-
-  /**
-   * The node that leads a shard, as far as this node knows, and its term of Raft. Undefined: none
-   * is known, for example during an election. A node names itself only while it takes writes; then
-   * reads on it see everything that was committed before its term.
-   */
-  leaderOf(shard: number): { readonly nodeId: number; readonly term: number } | undefined {
-    const leader = this.#engine.leaders.of(checkNumber(shard, 'shard', this.shardCount - 1))
-    return leader && { nodeId: leader.nodeId, term: leader.term }
-  }
 
   /** The members of the cluster that this node knows. A cluster of one has itself, with port 0. */
   members(): MemberStatus[] {

@@ -9,9 +9,9 @@ import { type ObjectTransfers, TRANSFER_BYTES_MAX } from '../storage/object-tran
 import { within } from '../threads/call-limits.ts'
 import { checkCallOptions } from './call-options.ts'
 
-/** Of a Metastore or a ReadReplica. */
-interface DataEngine {
-  readonly transfers: ObjectTransfers
+/** The engine of a Metastore or a ReadReplica. */
+export interface DataEngine {
+  readonly transfers: Pick<ObjectTransfers, 'put' | 'get' | 'sizeOf'>
   expectOpen(): void
 }
 

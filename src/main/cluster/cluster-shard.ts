@@ -16,7 +16,7 @@ import {
   type ResultOf,
 } from '../../shared/reads/index.ts'
 import type { LocalShard } from '../shard/local-shard.ts'
-import { isTransient, notLeading } from '../shard/not-leading.ts'
+import { isTransient, noReplica, notLeading } from '../shard/not-leading.ts'
 import type { RecordWatcher } from '../shard/record-watches.ts'
 import type { CallLimits } from '../threads/call-limits.ts'
 import { CONSISTENCIES } from './member-requests.ts'
@@ -150,12 +150,28 @@ export class ClusterShard {
     this.local.watches.add(watcher)
   }
 
+  hasReplica(): boolean {
+    return this.#members?.hasReplica(this.number) ?? true
+  }
+
   /** @throws UNAVAILABLE when this node has no replica of the shard */
   expectReplica(): void {
-    if (this.#members?.hasReplica(this.number) === false) {
-      const message = `this node has no replica of shard ${this.number}, which this call reads`
-      throw new MetastoreError('UNAVAILABLE', message)
-    }
+    if (!this.hasReplica()) throw noReplica(this.number)
+  }
+
+  /**
+   * For an attached thread: resolves with whether this node's replica has every write that was
+   * acknowledged before the call.
+   */
+  async confirmReplica(): Promise<boolean> {
+    const members = this.#members
+    if (members === undefined || members.isCurrent(this.number)) return true
+    if (!this.local.isLeading) return await members.reads.isConfirmedHere(this.number)
+    // The main thread's own writes are no concern of another thread's read.
+    return await members.reads.confirmed(this.number).then(
+      () => true,
+      () => false,
+    )
   }
 }
 

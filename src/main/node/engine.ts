@@ -15,6 +15,7 @@ import { DiskLog } from '../log/disk-log.ts'
 import type { Member } from '../net/options.ts'
 import type { CheckedOptions } from '../options/options.ts'
 import type { LocalShard } from '../shard/local-shard.ts'
+import type { Owner } from '../sharing/owner-calls.ts'
 import { type Announced, Checkpoints } from '../storage/checkpoints.ts'
 import type { ShardGarbage } from '../storage/garbage-collector.ts'
 import { collectEverywhere } from '../storage/garbage-report.ts'
@@ -107,6 +108,11 @@ export class Engine extends Instance<NodeWorld> {
     this.dataFormat.start()
     const tookMs = Math.round(clock.monotonicMs() - begunAt)
     this.options.logger.info({ clusterId: this.cluster.clusterId, tookMs }, 'recovered')
+  }
+
+  protected get ownParts(): Pick<Owner, 'shards' | 'leaders' | 'isAlone'> {
+    const isAlone = this.clusterNode.members === undefined
+    return { shards: this.clusterShards, leaders: this.leaders, isAlone }
   }
 
   protected override end(error: MetastoreError): void {

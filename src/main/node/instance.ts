@@ -6,14 +6,14 @@ import { ObservedCalls } from '../base/observed-calls.ts'
 import { SteppedCalls } from '../base/stepped-calls.ts'
 import { asOpenError } from '../bootstrap/data-dir.ts'
 import type { CheckedOptions } from '../options/options.ts'
-import { answered, asUnavailable, ShardThreads } from '../shard/shard-threads.ts'
+import { allAnswered, asUnavailable, CLOSE_GRACE_MS, ShardThreads } from '../shard/shard-threads.ts'
+import type { SharedStore, StoreKind } from '../sharing/messages.ts'
+import type { Owner } from '../sharing/owner-calls.ts'
+import { Sharing } from '../sharing/sharing.ts'
 import { ObjectTransfers } from '../storage/object-transfers.ts'
 import type { IoRunner } from '../threads/io-pool.ts'
 import { keepingAwake } from '../threads/worker-thread.ts'
 import type { World } from './world.ts'
-
-/** How long close() waits for answers, and for other nodes; a disk or bucket may hang. */
-export const CLOSE_GRACE_MS = 2_000
 
 /** Does a part of close(). A failure does not keep the other parts from being done. */
 export type Step = (work: () => unknown) => Promise<void>
@@ -38,12 +38,15 @@ export abstract class Instance<W extends World> {
   protected readonly world: W
   protected readonly threads: ShardThreads
   protected failure: MetastoreError | undefined
-  readonly #name: string
+  readonly #name: StoreKind
+  #sharing: Sharing | undefined
+  /** Resolves when nothing is left of #sharing. */
+  #unshared: Promise<void> | undefined
   #tellClosed: (reason: MetastoreError | undefined) => void = () => {}
   #closing: Promise<void> | undefined
 
   /** @param name what messages call it */
-  protected constructor(name: string, { options, world, threads }: InstanceParts<W>) {
+  protected constructor(name: StoreKind, { options, world, threads }: InstanceParts<W>) {
     const { cluster, io } = world
     this.#name = name
     this.options = options
@@ -116,6 +119,22 @@ export abstract class Instance<W extends World> {
 
   protected abstract start(): Promise<void>
 
+  /** The parts that a node and a read replica do not have in common. */
+  protected abstract get ownParts(): Pick<Owner, 'shards' | 'leaders' | 'isAlone'>
+
+  /** @throws as expectOpen() */
+  share(): SharedStore {
+    this.expectOpen()
+    const { options, threads, transfers, io, cluster, world } = this
+    this.#sharing ??= new Sharing({
+      ...{ kind: this.#name, clusterId: cluster.clusterId, options, threads, transfers, io },
+      ...this.ownParts,
+      cacheDirectory: world.dataDir.cacheDirectory,
+      expectOpen: () => this.expectOpen(),
+    })
+    return this.#sharing.value
+  }
+
   /** For single tasks of the API. */
   get io(): IoRunner {
     return this.world.io
@@ -139,6 +158,7 @@ export abstract class Instance<W extends World> {
   /** Refuses all calls that still wait for an answer. */
   protected end(error: MetastoreError): void {
     this.failure ??= error
+    this.#unshared ??= this.#sharing?.end(this.failure)
     this.threads.fail(error)
   }
 
@@ -149,6 +169,7 @@ export abstract class Instance<W extends World> {
   }
 
   async #close(): Promise<void> {
+    this.#sharing?.beginClose()
     // First, while this node still leads and reaches the other members.
     if (!this.steps.isIdle) await this.steps.ended(CLOSE_GRACE_MS, () => this.threads.endPacing())
     const failures: unknown[] = []
@@ -169,23 +190,17 @@ export abstract class Instance<W extends World> {
     await step(() => this.threads.stop())
     this.end(this.#closedError())
     this.threads.release()
+    await this.#unshared
   }
 
-  /**
-   * Calls made before close() get their answers, unless they wait for a bucket that hangs. Many
-   * writes may wait for their turn: it goes on as long as some of them are answered.
-   */
+  /** Calls made before close() get their answers. */
   protected async answered(): Promise<void> {
     const isBusy = (): boolean => {
       // The writes that have their turn now would be held back, too.
       this.threads.endPacing()
       return this.failure === undefined && this.isBusy
     }
-    let before: number
-    do {
-      before = this.threads.writesUnderWay
-      await answered(isBusy, CLOSE_GRACE_MS)
-    } while (isBusy() && this.threads.writesUnderWay < before)
+    await allAnswered(isBusy, () => this.threads.writesUnderWay)
   }
 
   protected get isBusy(): boolean {

@@ -1,27 +1,45 @@
 /** The API of a read replica: the reads of MetastoreReads, answered from the bucket's data. */
 import type { CallOptions } from '../../api.ts'
 import { checkCallOptions } from '../api/call-options.ts'
-import { MetastoreReads } from '../api/metastore-reads.ts'
-import { ObjectData } from '../api/object-data.ts'
+import { MetastoreReads, type ReadEngine } from '../api/metastore-reads.ts'
+import { type DataEngine, ObjectData } from '../api/object-data.ts'
+import type { ApiShard } from '../api/router.ts'
+import { AttachedEngine } from '../attached/attached-engine.ts'
+import type { SharedStore } from '../sharing/messages.ts'
 import { within } from '../threads/call-limits.ts'
 import { ReplicaEngine } from './replica-engine.ts'
 import { checkReplicaOptions, type ReadReplicaOptions } from './replica-options.ts'
+
+/** The calls that a read replica has on its own thread and on attached ones. */
+export abstract class ReplicaReads extends MetastoreReads {
+  /** Gets the data of objects. A replica puts none. */
+  readonly objects: Pick<ObjectData, 'get'>
+
+  protected constructor(shards: readonly ApiShard[], engine: ReadEngine & DataEngine) {
+    super(shards, engine, ['stale'])
+    const data = new ObjectData(engine)
+    this.objects = { get: (...call) => data.get(...call) }
+  }
+}
+
+/** The result of ReadReplica.attach(). close() ends only this attachment. */
+export class AttachedReadReplica extends ReplicaReads {
+  constructor(engine: AttachedEngine) {
+    super(engine.clusterShards, engine)
+  }
+}
 
 /**
  * Reads a cluster from its bucket, without its nodes: docs/replicas.md. Every read sees a committed
  * state, and never an older one than a read before it; lagMs() says how old it may be. The only
  * consistency is 'stale'.
  */
-export class ReadReplica extends MetastoreReads {
-  /** Gets the data of objects. A replica puts none. */
-  readonly objects: Pick<ObjectData, 'get'>
+export class ReadReplica extends ReplicaReads {
   readonly #engine: ReplicaEngine
 
   private constructor(engine: ReplicaEngine) {
-    super(engine.shards, engine, ['stale'])
+    super(engine.shards, engine)
     this.#engine = engine
-    const data = new ObjectData(engine)
-    this.objects = { get: (...call) => data.get(...call) }
   }
 
   /**
@@ -33,6 +51,16 @@ export class ReadReplica extends MetastoreReads {
    */
   static async open(options: ReadReplicaOptions): Promise<ReadReplica> {
     return new ReadReplica(await ReplicaEngine.open(checkReplicaOptions(options)))
+  }
+
+  /** A value for attach(), as Metastore.share(). */
+  share(): SharedStore {
+    return this.#engine.share()
+  }
+
+  /** Gives this thread the reads of a replica that another has shared, as Metastore.attach(). */
+  static async attach(shared: SharedStore): Promise<AttachedReadReplica> {
+    return new AttachedReadReplica(await AttachedEngine.attach(shared, 'read replica'))
   }
 
   /**

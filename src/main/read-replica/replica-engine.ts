@@ -10,8 +10,10 @@ import { Loop } from '../base/loop.ts'
 import { Slots } from '../base/slots.ts'
 import type { DataDir } from '../bootstrap/data-dir.ts'
 import { reachBucket, readCluster } from '../bootstrap/read-cluster.ts'
-import { CLOSE_GRACE_MS, Instance, type InstanceParts, type Step } from '../node/instance.ts'
+import { Instance, type InstanceParts, type Step } from '../node/instance.ts'
 import { openWorld, type World } from '../node/world.ts'
+import { CLOSE_GRACE_MS } from '../shard/shard-threads.ts'
+import type { Owner } from '../sharing/owner-calls.ts'
 import { keepingAwake } from '../threads/worker-thread.ts'
 import type { CheckedReplicaOptions } from './replica-options.ts'
 import { ReplicaShard } from './replica-shard.ts'
@@ -85,6 +87,10 @@ export class ReplicaEngine extends Instance<ReplicaWorld> {
     return Math.floor(clock.monotonicMs() - asOf)
   }
 
+  protected get ownParts(): Pick<Owner, 'shards' | 'leaders' | 'isAlone'> {
+    return { shards: this.shards, leaders: undefined, isAlone: true }
+  }
+
   protected override end(error: MetastoreError): void {
     void this.#refreshing.close()
     void this.#renewing.close()
@@ -113,6 +119,7 @@ export class ReplicaEngine extends Instance<ReplicaWorld> {
     const released = release().catch((err: unknown) => {
       logger.warn({ err }, 'a lease is left to expire')
     })
+    // The sleep rejects when it is aborted below.
     const grace = sleep(CLOSE_GRACE_MS, { signal: graceOver.signal }).catch(() => {})
     await Promise.race([released, grace])
     graceOver.abort()

@@ -61,6 +61,14 @@ export class ReplicaShard implements ApiShard {
   /** A read replica has all shards. */
   expectReplica(): void {}
 
+  hasReplica(): boolean {
+    return true
+  }
+
+  async confirmReplica(): Promise<boolean> {
+    return true
+  }
+
   write(): Promise<never> {
     const message = 'a read replica takes no writes; its cluster does'
     return Promise.reject(new MetastoreError('READ_ONLY', message))

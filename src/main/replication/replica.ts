@@ -226,7 +226,7 @@ export class Replica implements GroupOwner, ShardOwner {
     if (this.#coveredIndex > 0) this.node.cut(this.#shard.number, this.#coveredIndex)
     // The next leader may still commit what this node has proposed.
     this.#abandoning = clock.setTimeout(() => {
-      this.#shard.acknowledgements.fail(this.#shard.unavailable('the next leader is not heard of'))
+      this.#shard.abandon(this.#shard.unavailable('the next leader is not heard of'))
     }, this.#options.patienceMs)
     this.#abandoning.unref()
   }

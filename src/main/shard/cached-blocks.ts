@@ -1,6 +1,6 @@
 /**
- * Blocks of tables for reads on the main thread. Most are in the cache that it shares with a
- * worker. Main never waits for the disk: a lookup that misses a block has it read into the page
+ * Blocks of tables for reads on the calling thread. Most are in the cache that it shares with a
+ * worker. It never waits for the disk: a lookup that misses a block has it read into the page
  * cache first, and other reads go to the worker. A synchronous read can do neither, and reads local
  * files.
  */
@@ -97,7 +97,6 @@ export class CachedBlocks implements BlockSource {
   }
 
   block(table: TableHandle, memory: TableMemory, number: number): BlockBytes {
-    if (!this.#hasBegun) this.#cache.begin()
     this.#hasBegun = true
     const block = this.#cache.get(memory, number)
     if (block !== undefined) return block

@@ -20,13 +20,23 @@
  *                    tells the entry's fate, the write is INDETERMINATE.
  *
  * A write that changes nothing has no batch: answerUnchanged() takes the place of stages 3 and 4.
+ *
+ * While `takesAtOnce` is true, attached threads send their writes to the worker themselves
+ * (attached/lane.ts), and get its answers. Then only joinAttached() and stages 4 and 5 run here,
+ * once for many writes.
  */
 
 import { ByteReader, ByteWriter, copyOf } from '../../codec/bytes.ts'
+import type { MetastoreError } from '../../codec/errors.ts'
 import { TP_BYTES } from '../../codec/keys.ts'
-import { joinBatch, setBatchSequence, setBatchShard } from '../../codec/row-batch.ts'
+import {
+  joinBatch,
+  readBatchHeader,
+  setBatchSequence,
+  setBatchShard,
+} from '../../codec/row-batch.ts'
 import { uuidBytes } from '../../codec/uuid.ts'
-import { getAnswer, REQUEST } from '../../shared/threads/messages.ts'
+import { getAnswer, JOINED_BYTES_MAX, REQUEST } from '../../shared/threads/messages.ts'
 import { writeArgumentsAt } from '../../shared/writes/write-kinds.ts'
 import { ENTRY_KIND } from '../log/replicated-log.ts'
 import type { CallLimits } from '../threads/call-limits.ts'
@@ -37,8 +47,6 @@ import type { ShardOwner, ShardState } from './shard-state.ts'
 import type { Tenure } from './tenure.ts'
 import { DELAY_MAX_MS, L0_STOP_TABLES } from './write-throttle.ts'
 
-/** An entry has the writes of a turn up to this size; a larger write has an entry of its own. */
-const JOINED_BYTES_MAX = 65_536
 /** A memtable has room for this many entries: all rows of an entry must be in one memtable. */
 const ENTRIES_A_MEMTABLE = 32
 /**
@@ -49,6 +57,11 @@ const MEMTABLE_SHARE = 4
 /** Milliseconds that OVERLOADED tells the caller to wait. */
 const COMPACTION_RETRY_AFTER_MS = 250
 const DISK_FULL_RETRY_AFTER_MS = 1000
+
+/** Stands for the callers of attached threads, who watch the visible sequence themselves. */
+const ATTACHED = new Call(nothing, nothing, nothing, false)
+
+function nothing(): void {}
 
 export class Commit {
   /** Bytes of the batches that this node has proposed since it opened. */
@@ -97,7 +110,10 @@ export class Commit {
     this.#shard.expectAlive()
     if (tenure?.takesWrites !== true) throw notLeading(number)
     if (call.waitMs === 0 && tenure.waiting.isEmpty) this.send(tenure, call, write)
-    else tenure.waiting.take(call, write)
+    else {
+      tenure.waiting.take(call, write)
+      this.#shard.sharing?.updateGate()
+    }
     acknowledgements.admitted(call, write)
   }
 
@@ -106,7 +122,8 @@ export class Commit {
     const { link, number, generation } = this.#shard
     this.#shard.expectAlive()
     link.admit()
-    this.#expectRoom()
+    const refusal = this.#lackOfRoom()
+    if (refusal !== undefined) throw refusal
     if (call.waitMs > 0) this.#expectMemory(write.length)
     call.tenure = tenure
     call.generation = generation
@@ -119,7 +136,7 @@ export class Commit {
 
   /** Stage 3. @param reader the worker's response: sequence, the caller's answer, the batch */
   join(call: Call, reader: ByteReader): void {
-    const { tenure, acknowledgements, memtables, number, generation } = this.#shard
+    const { tenure, acknowledgements, number, generation } = this.#shard
     const sequence = reader.varint()
     this.#askedBytes -= call.requestBytes
     if (tenure === undefined || call.tenure !== tenure) {
@@ -140,16 +157,42 @@ export class Commit {
     const isAnswered = answerEnd < reader.end
     const batch = isAnswered ? reader.bytes.subarray(answerEnd, reader.end) : sentBatch(call)
     call.write = undefined
+    this.#add(batch, sequence, sequence, isAnswered)
+    acknowledgements.proposed(sequence, call, outcome, batch.length)
+  }
+
+  /** Stage 3 for attached threads. @param reader gate, generation, and the batch of their writes */
+  joinAttached(reader: ByteReader): void {
+    const { tenure, acknowledgements, sharing, number, generation } = this.#shard
+    const gate = reader.varint()
+    // A rebuild has dropped these rows already.
+    if (reader.varint() !== generation) return
+    if (tenure === undefined || sharing?.tenureOf(gate) !== tenure) {
+      this.#shard.owner.onLostRows()
+      return
+    }
+    const batch = reader.bytes.subarray(reader.position, reader.end)
+    const { first, last } = readBatchHeader(reader)
+    if (first !== tenure.sequence + 1) {
+      throw new Error(`shard ${number}: batch ${first} came in place of ${tenure.sequence + 1}`)
+    }
+    tenure.sequence = last
+    this.#add(batch, first, last, true)
+    acknowledgements.proposed(last, ATTACHED, undefined, batch.length)
+    sharing.updateGate()
+  }
+
+  /** Puts the writes [first, last] into the next entry. */
+  #add(batch: Uint8Array, first: number, last: number, isBorrowed: boolean): void {
     if (this.#joined.length + batch.length > this.#joinedBytesMax) this.#proposeJoined()
     if (this.#joined.length === 0) {
-      this.#joinedFirst = sequence
+      this.#joinedFirst = first
       this.#due.add(this)
     }
-    this.#joinedLast = sequence
+    this.#joinedLast = last
     if (batch.length <= this.#joinedBytesMax) joinBatch(this.#joined, batch)
-    else this.#proposeBatch(isAnswered ? batch.slice() : batch)
-    memtables.wrote()
-    acknowledgements.proposed(sequence, call, outcome, batch.length)
+    else this.#proposeBatch(isBorrowed ? batch.slice() : batch)
+    this.#shard.memtables.wrote()
   }
 
   /** Stage 4, for all shards at once, when the workers' responses of a turn are handled. */
@@ -226,30 +269,38 @@ export class Commit {
     this.proposedBytes += batch.length
   }
 
-  #expectRoom(): void {
+  /** Whether a write would be sent on now, and acknowledged as soon as it is committed. */
+  get takesAtOnce(): boolean {
+    const { tenure, acknowledgements } = this.#shard
+    if (tenure?.takesWrites !== true || !tenure.waiting.isEmpty) return false
+    return !acknowledgements.throttle.isSlowing && this.#lackOfRoom() === undefined
+  }
+
+  #lackOfRoom(): MetastoreError | undefined {
     const { owner, acknowledgements, openTables, number } = this.#shard
     if (owner.node.isFull) {
       const reason = 'the disk of the log is full, or the process lacks descriptors or memory'
-      throw overloaded(number, reason, DISK_FULL_RETRY_AFTER_MS)
+      return overloaded(number, reason, DISK_FULL_RETRY_AFTER_MS)
     }
     const { unacknowledgedBytes, waitingCount, throttle } = acknowledgements
     const bytes = this.#askedBytes + unacknowledgedBytes
     if (bytes >= WAITING_BYTES_MAX) {
       const reason = `${bytes} bytes wait for their worker or their commit`
-      throw overloaded(number, reason, RETRY_AFTER_MS)
+      return overloaded(number, reason, RETRY_AFTER_MS)
     }
     if (waitingCount >= WAITING_MAX) {
-      throw overloaded(number, `${waitingCount} answers wait for a commit`, RETRY_AFTER_MS)
+      return overloaded(number, `${waitingCount} answers wait for a commit`, RETRY_AFTER_MS)
     }
     const tables = openTables.level0.length
     if (tables >= L0_STOP_TABLES) {
       const reason = `${tables} tables wait for their compaction`
-      throw overloaded(number, reason, COMPACTION_RETRY_AFTER_MS)
+      return overloaded(number, reason, COMPACTION_RETRY_AFTER_MS)
     }
     const delayMs = Math.ceil(throttle.delayMs)
     if (delayMs > DELAY_MAX_MS) {
-      throw overloaded(number, 'flushes or compactions are behind', delayMs - DELAY_MAX_MS)
+      return overloaded(number, 'flushes or compactions are behind', delayMs - DELAY_MAX_MS)
     }
+    return undefined
   }
 
   /**

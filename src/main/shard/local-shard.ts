@@ -28,8 +28,9 @@ import { Progress } from './progress.ts'
 import { ShardReads } from './reads.ts'
 import type { ReadCounts, ReadsHere, RowSource } from './reads-here.ts'
 import { RecordWatches } from './record-watches.ts'
+import type { ShardSharing } from './shard-sharing.ts'
 import type { ShardOwner, ShardState } from './shard-state.ts'
-import { type LiveSnapshot, SnapshotRegistry } from './snapshot-registry.ts'
+import { type LiveSnapshot, lostSnapshot, SnapshotRegistry } from './snapshot-registry.ts'
 import type { TableStore } from './table-store.ts'
 import { Tenure } from './tenure.ts'
 
@@ -75,7 +76,9 @@ export class LocalShard implements ShardState, RowSource {
   /** Why this node answers no more calls. */
   failure: MetastoreError | undefined
   /** Another node has made tables up to here, without regard to the snapshots of this one. */
-  #snapshotFloor = 0
+  snapshotFloor = 0
+  /** Undefined until the store is shared. */
+  sharing: ShardSharing | undefined
   #owner: ShardOwner | undefined
   #rebuilt: () => void = nothing
   readonly #tables: TableStore
@@ -97,6 +100,12 @@ export class LocalShard implements ShardState, RowSource {
   /** Before the first write. A read replica's shard has no owner. */
   attach(owner: ShardOwner): void {
     this.#owner = owner
+  }
+
+  share(sharing: ShardSharing): void {
+    this.sharing = sharing
+    this.memtables.sharing = sharing
+    this.snapshots.attached = sharing
   }
 
   get owner(): ShardOwner {
@@ -127,8 +136,8 @@ export class LocalShard implements ShardState, RowSource {
 
   /** @throws UNAVAILABLE when a snapshot at the sequence has lost rows */
   expectSnapshot(sequence: number | undefined): void {
-    if (sequence === undefined || sequence >= this.#snapshotFloor) return
-    throw this.unavailable('the snapshot is lost, because another node has flushed')
+    if (sequence === undefined || sequence >= this.snapshotFloor) return
+    throw lostSnapshot(this.number)
   }
 
   unavailable(why: string): MetastoreError {
@@ -138,7 +147,8 @@ export class LocalShard implements ShardState, RowSource {
   /** Whether every call was answered. */
   get isIdle(): boolean {
     const { isEmpty, underWay } = this.acknowledgements
-    return isEmpty && underWay.count === 0 && !this.batches.hasUncommitted
+    const isQuiet = this.sharing?.isQuiet ?? true
+    return isEmpty && underWay.count === 0 && !this.batches.hasUncommitted && isQuiet
   }
 
   /** Sends the worker a request that is no write. Resolves with its answer. */
@@ -165,8 +175,12 @@ export class LocalShard implements ShardState, RowSource {
 
   /** Begins a tenure. Reads see all entries before it. */
   lead(term: number, onChange: (tenure: Tenure) => void): Tenure {
-    this.tenure = new Tenure(this, term, onChange)
-    onChange(this.tenure)
+    const changed = (tenure: Tenure): void => {
+      this.sharing?.updateGate()
+      onChange(tenure)
+    }
+    this.tenure = new Tenure(this, term, changed)
+    changed(this.tenure)
     return this.tenure
   }
 
@@ -177,6 +191,12 @@ export class LocalShard implements ShardState, RowSource {
     this.acknowledgements.releaseHeld()
     this.memtables.ensureSpare()
     tenure?.end(error)
+  }
+
+  /** No leader tells whether the writes that wait for a commit have it: they are INDETERMINATE. */
+  abandon(error: MetastoreError): void {
+    this.acknowledgements.fail(error)
+    this.sharing?.abandon()
   }
 
   /** The node has ended: rejects all calls, also later ones. */
@@ -196,6 +216,7 @@ export class LocalShard implements ShardState, RowSource {
   rebuild(error: MetastoreError): void {
     if (this.isLeading) throw new Error(`shard ${this.number} is rebuilt during a tenure`)
     this.acknowledgements.fail(error)
+    this.sharing?.endGeneration()
     this.generation++
     this.rebuilding ??= new Promise(resolve => {
       this.#rebuilt = resolve
@@ -208,6 +229,7 @@ export class LocalShard implements ShardState, RowSource {
   }
 
   #endRebuilding(): void {
+    if (this.rebuilding !== undefined) this.sharing?.viewChanged()
     this.rebuilding = undefined
     this.#rebuilt()
   }
@@ -240,6 +262,11 @@ export class LocalShard implements ShardState, RowSource {
     return this.request(REQUEST.term, out => out.varint(term), nothing)
   }
 
+  /** Resolves when the worker uses the rings of a seat no more. */
+  detach(seat: number): Promise<void> {
+    return this.request(REQUEST.detach, out => out.varint(seat), nothing)
+  }
+
   /** Has the worker read the ids of recent requests. @throws UNAVAILABLE: it needs the bucket */
   readRequestIds(): Promise<void> {
     return this.request(REQUEST.ids, nothing, nothing)
@@ -261,9 +288,11 @@ export class LocalShard implements ShardState, RowSource {
   /** Also answers the callers whose writes are committed by that. */
   makeVisible(sequence: number): void {
     if (sequence > this.visibleSequence) this.visibleSequence = sequence
+    this.sharing?.publish()
     this.acknowledgements.committed(this.visibleSequence)
     if (this.tenure?.waiting.isEmpty === false) this.tenure.waiting.goOn()
     if (this.watches.isActive) this.watches.seen(this.visibleSequence)
+    this.sharing?.updateGate()
   }
 
   // -------------------------------------------------------------- memtables and tables
@@ -296,18 +325,20 @@ export class LocalShard implements ShardState, RowSource {
    */
   async install(manifest: Manifest, bytes: Uint8Array): Promise<void> {
     const isOwn = manifest.epoch === this.tenure?.term
-    if (!isOwn) this.#snapshotFloor = Math.max(this.#snapshotFloor, manifest.lastSequence)
+    if (!isOwn) this.snapshotFloor = Math.max(this.snapshotFloor, manifest.lastSequence)
     const isParked = await this.request(
       REQUEST.install,
       out => out.raw(bytes),
       reader => reader.u8() === 1,
     )
-    if (this.manifest !== null) this.#tables.removeGone(this.manifest, manifest)
+    const before = this.manifest
     this.manifest = manifest
     this.openTables = this.#tables.tablesOf(this, manifest, this.#blocks)
     // After another leader's flush, a flush of this node may still read the memtables.
     this.memtables.covered(manifest, isOwn && !isParked)
     this.makeVisible(manifest.lastSequence)
+    // Only now: an attached thread that misses the file of a table finds that its view is old.
+    if (before !== null) this.#tables.removeGone(before, manifest)
     this.#pace()
   }
 
@@ -316,6 +347,7 @@ export class LocalShard implements ShardState, RowSource {
     const { throttle } = this.acknowledgements
     throttle.update(this.openTables.level0.length, this.memtables.frozen.length)
     if (!throttle.isSlowing) this.acknowledgements.releaseHeld()
+    this.sharing?.updateGate()
   }
 }
 

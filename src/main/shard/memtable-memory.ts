@@ -33,8 +33,16 @@ export class MemtableMemory {
     this.#spare.length = 0
   }
 
-  /** No thread reads the memory any more. */
-  async giveBack(memory: SharedArrayBuffer, usedBytes: number): Promise<void> {
+  /**
+   * No worker or flush reads the memory any more.
+   * @param isUnread whether that is true of attached threads; else the memory is not used again
+   */
+  async giveBack(
+    memory: SharedArrayBuffer,
+    usedBytes: number,
+    isUnread?: Promise<boolean>,
+  ): Promise<void> {
+    if (isUnread !== undefined && !(await isUnread)) return
     if (this.#spare.length + this.#clearing >= SPARE_MAX) return
     this.#clearing++
     try {

@@ -12,6 +12,7 @@ import { fitsEmptyMemtable, Memtable } from '../../shared/memtable/memtable.ts'
 import { isShortage, SHORTAGE_PAUSE_MS } from '../../shared/shortage.ts'
 import type { WorkerLink } from '../threads/worker-link.ts'
 import type { MemtableMemory } from './memtable-memory.ts'
+import type { ShardSharing } from './shard-sharing.ts'
 import { FROZEN_STOP } from './write-throttle.ts'
 
 export interface FrozenMemtable {
@@ -36,6 +37,8 @@ export class ShardMemtables {
   /** Newest first: spare ones, the active one, frozen ones. */
   #mapped: readonly Mapped[] = []
   newestFirst: readonly Memtable[] = []
+  /** Set when the store is shared. */
+  sharing: ShardSharing | undefined
   #nextId = 1
   /** See LocalShard. */
   #generation = 0
@@ -143,7 +146,8 @@ export class ShardMemtables {
     const isCovered = ({ frozen }: Mapped): boolean =>
       frozen !== undefined && frozen.lastSequence <= lastSequence
     for (const { memtable } of isUnused ? this.#mapped.filter(isCovered) : []) {
-      void this.#memory.giveBack(memtable.memory, memtable.usedBytes)
+      const { memory, usedBytes } = memtable
+      void this.#memory.giveBack(memory, usedBytes, this.sharing?.isUnread(memory))
     }
     this.#map(this.#mapped.filter(mapped => !isCovered(mapped)))
     if (this.frozen.length < FROZEN_STOP) this.ensureSpare()
@@ -165,5 +169,6 @@ export class ShardMemtables {
   #map(mapped: readonly Mapped[]): void {
     this.#mapped = mapped
     this.newestFirst = mapped.map(({ memtable }) => memtable)
+    this.sharing?.viewChanged()
   }
 }

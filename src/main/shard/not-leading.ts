@@ -16,6 +16,11 @@ export function notLeading(shard: number, leader: Leader = NO_LEADER): Metastore
   return new MetastoreError('UNAVAILABLE', message, { details: { leader: nodeId, term } })
 }
 
+export function noReplica(shard: number): MetastoreError {
+  const message = `this node has no replica of shard ${shard}, which this call reads`
+  return new MetastoreError('UNAVAILABLE', message)
+}
+
 /**
  * A write has changed nothing, and then this node could not confirm that it still led. Writes that
  * were called after this one may have been taken.

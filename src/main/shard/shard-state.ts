@@ -6,6 +6,7 @@ import type { WorkerLink } from '../threads/worker-link.ts'
 import type { Acknowledgements } from './acknowledgements.ts'
 import type { ShardBatches } from './batches.ts'
 import type { ShardMemtables } from './memtables.ts'
+import type { ShardSharing } from './shard-sharing.ts'
 import type { SnapshotRegistry } from './snapshot-registry.ts'
 import type { Tenure } from './tenure.ts'
 
@@ -29,6 +30,8 @@ export interface ShardOwner {
 }
 
 export interface ShardState {
+  /** Undefined until the store is shared. */
+  readonly sharing: ShardSharing | undefined
   readonly number: number
   readonly uuid: string
   readonly link: WorkerLink

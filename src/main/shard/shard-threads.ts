@@ -23,6 +23,8 @@ import { ReadCounts } from './reads-here.ts'
 import { ResponsePump } from './response-pump.ts'
 import { TableStore } from './table-store.ts'
 
+/** How long close() waits for answers, and for other nodes; a disk or bucket may hang. */
+export const CLOSE_GRACE_MS = 2_000
 /** After this a worker is killed; nothing is lost by it. */
 const STOP_GRACE_MS = 5_000
 
@@ -43,6 +45,8 @@ export class ShardThreads {
   readonly tables: TableStore
   /** By worker. */
   readonly blocks: readonly CachedBlocks[]
+  /** By worker: the memory that `blocks` read. */
+  blockCaches: readonly SharedArrayBuffer[]
   readonly readCounts: ReadCounts = new ReadCounts()
   /** The memory of the doorbells of main and of all workers. */
   readonly doorbells: SharedArrayBuffer
@@ -75,6 +79,7 @@ export class ShardThreads {
     const caches = Array.from({ length: workers }, () =>
       BlockCache.create(Math.floor(blockCacheBytesMax / workers)),
     )
+    this.blockCaches = caches
     this.blocks = caches.map(cache => {
       const files = new TableFiles(cacheDirectory)
       return new CachedBlocks(new BlockCacheReader(cache), files, this.tables)
@@ -138,6 +143,9 @@ export class ShardThreads {
       case RESPONSE.proposal:
         shard.commit.join(shard.link.take(number), reader)
         return
+      case RESPONSE.joined:
+        shard.commit.joinAttached(reader)
+        return
       case RESPONSE.answer: {
         const call = shard.link.take(number)
         if (call.isWrite) shard.commit.answerUnchanged(call, reader)
@@ -196,6 +204,7 @@ export class ShardThreads {
   release(): void {
     for (const shard of this.shards) shard.memtables.release()
     for (const blocks of this.blocks) blocks.release()
+    this.blockCaches = []
     for (const link of this.#links) link.release()
     this.#memtableMemory.release()
     this.tables.release()
@@ -203,10 +212,17 @@ export class ShardThreads {
   }
 }
 
-/** Waits until calls have their answers, but no longer than `graceMs`. */
-export async function answered(isBusy: () => boolean, graceMs: number): Promise<void> {
-  const endsAt = clock.monotonicMs() + graceMs
-  while (isBusy() && clock.monotonicMs() < endsAt) await sleep(1)
+/**
+ * Waits until calls have their answers, unless they wait for a bucket that hangs. Many writes may
+ * wait for their turn: it goes on as long as some of them are answered.
+ */
+export async function allAnswered(isBusy: () => boolean, writes: () => number): Promise<void> {
+  let before: number
+  do {
+    before = writes()
+    const endsAt = clock.monotonicMs() + CLOSE_GRACE_MS
+    while (isBusy() && clock.monotonicMs() < endsAt) await sleep(1)
+  } while (isBusy() && writes() < before)
 }
 
 /** The error with which an instance fails, and that its callers get. */

@@ -1,5 +1,12 @@
 /** The sequences whose row versions flushes and compactions keep (docs/storage.md, "Flush"). */
 
+import { MetastoreError } from '../../codec/errors.ts'
+
+export function lostSnapshot(shard: number): MetastoreError {
+  const why = 'the snapshot is lost, because another node has flushed'
+  return new MetastoreError('UNAVAILABLE', `shard ${shard}: ${why}`)
+}
+
 export interface LiveSnapshot {
   readonly sequence: number
   /** Flushes and compactions may drop what only this snapshot sees. May be called again. */
@@ -9,6 +16,9 @@ export interface LiveSnapshot {
 export class SnapshotRegistry {
   /** How many snapshots there are, by sequence. */
   readonly #counts = new Map<number, number>()
+
+  /** Set when the store is shared. */
+  attached: { snapshots(): number[] } | undefined
 
   take(sequence: number): LiveSnapshot {
     this.#counts.set(sequence, (this.#counts.get(sequence) ?? 0) + 1)
@@ -27,6 +37,7 @@ export class SnapshotRegistry {
 
   /** Ascending. */
   sequences(): number[] {
-    return [...this.#counts.keys()].sort((a, b) => a - b)
+    const all = new Set([...this.#counts.keys(), ...(this.attached?.snapshots() ?? [])])
+    return [...all].sort((a, b) => a - b)
   }
 }

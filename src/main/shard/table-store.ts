@@ -23,6 +23,7 @@ import type { CheckedOptions } from '../options/options.ts'
 import type { IoRunner } from '../threads/io-pool.ts'
 import type { WorkerLink } from '../threads/worker-link.ts'
 import { Clock, LocalCache } from './local-cache.ts'
+import type { ShardSharing } from './shard-sharing.ts'
 
 /** The shard that has a table, and the link to its worker. */
 export interface TableOwner {
@@ -53,6 +54,8 @@ export class TableStore {
   /** Blocks and tables in the local cache that failed their check and were fetched again. */
   damagedReads = 0
   fetches = 0
+  /** By shard; set when the store is shared. */
+  sharing: ((shard: number) => ShardSharing) | undefined
 
   /** @param onEvicted see LocalCacheOptions */
   constructor(
@@ -72,7 +75,9 @@ export class TableStore {
       onEvicted: name => {
         onEvicted(name)
         const entry = this.#entries.get(name)
-        if (entry !== undefined) forget(entry.owner, name, false)
+        if (entry === undefined) return
+        forget(entry.owner, name, false)
+        this.sharing?.(entry.owner.number).fileEvicted()
       },
       logger: options.logger,
     })
@@ -117,6 +122,13 @@ export class TableStore {
     entry.owner.link.post({ table: name, memory: memory.memory, isFlushed: false })
   }
 
+  /** The same for an attached thread. If the table has a memory by now, that one stays. */
+  adopt(name: string, memory: SharedArrayBuffer): void {
+    const handle = this.#entries.get(name)?.handle
+    if (handle === undefined || handle.memory !== undefined) return
+    this.opened(handle, new TableMemory(memory, name))
+  }
+
   /** Drops the tables that the new manifest does not name. Reads that have begun may finish. */
   removeGone(before: Manifest, after: Manifest): void {
     const kept = new Set(after.tables.map(tableKey))
@@ -133,6 +145,7 @@ export class TableStore {
     this.#dropMemory(entry)
     entry.handle.memory = memory
     this.#clock.add(entry)
+    this.sharing?.(entry.owner.number).viewChanged()
     this.memoryBytes += memory.sizeBytes
     while (this.memoryBytes > this.#memoryBytesMax) {
       const evicted = this.#clock.evict(entry)
@@ -154,6 +167,7 @@ export class TableStore {
     this.memoryBytes -= handle.memory.sizeBytes
     handle.memory = undefined
     this.#clock.remove(entry)
+    this.sharing?.(entry.owner.number).viewChanged()
   }
 
   /** A worker misses a part of a table: see messages.ts. */

@@ -1,8 +1,9 @@
 /**
- * Decompressed blocks in one SharedArrayBuffer, for a shard worker and the main thread. The worker
- * alone writes; both read.
+ * Decompressed blocks in one SharedArrayBuffer, for a shard worker and its readers: the main thread
+ * and attached threads. The worker alone writes frames.
  *
- *   header   64 words: readers (see below), frames, hits, misses, evictions
+ *   header   64 words: seats of readers, frames, hits, misses, evictions
+ *   holds    a cache line for each seat: the frames + 1 that its reader holds; none without frames
  *   lengths  i32 a frame: bytes of its block
  *   uses     u8 a frame: 0 to 3, how often it was read lately
  *   frames   8 KiB each, aligned to a cache line; larger blocks are not cached
@@ -13,11 +14,11 @@
  *  1. A frame's bytes never change while a slot names the frame.
  *  2. A block from the worker's get() is good until the next beginRequest(): the frames that a
  *     request uses are pinned.
- *  3. A block from main's get() is good from begin() to end(). begin() makes the word `readers`
- *     odd, end() makes it even. To evict a frame, the worker clears its slot and then looks at
- *     `readers`. Even: every later read of main finds the slot empty, so the frame is free. Odd:
- *     main may be reading the frame, which waits until `readers` has changed. This needs the order
- *     that Atomics give to slots and `readers` on both threads (Dekker's algorithm).
+ *  3. A block from a reader's get() is good until end(). The reader writes the frame into its
+ *     holds, and then finds that the slot still names it. The worker clears the slot, and then
+ *     finds the frame in no holds. Atomics order both (Michael, "Hazard Pointers", 2004).
+ *  4. A reader holds at most HOLDS frames, and copies further blocks. So one that stalls or is
+ *     terminated keeps no other frame from being used.
  *
  * Eviction is S3-FIFO (Yang et al., "FIFO queues are all you need for cache eviction", SOSP 2023).
  * A new block goes into a small queue. At its end, a block that was read again moves to the main
@@ -27,22 +28,29 @@
 import { constants } from 'node:buffer'
 import { invalidRequest } from '../../codec/errors.ts'
 import { type BlockBytes, wholeBlock } from '../../codec/table/block-cursor.ts'
+import { SEATS_MAX } from '../threads/shard-words.ts'
+import { FrameQueue } from './frame-queue.ts'
 import type { TableMemory } from './table-memory.ts'
 
 const FRAME_BYTES = 8192
 const LINE_BYTES = 64
 const HEADER_WORDS = 64
-const READERS = 0
+const SEATS = 0
 const FRAMES = 1
 const HITS = 2
 const MISSES = 3
 const EVICTIONS = 4
 
+/** The last one is used only while a block is copied. */
+const HOLDS = 9
+const LINE_WORDS: number = LINE_BYTES / 4
+const HOLDS_WORDS: number = (1 + SEATS_MAX) * LINE_WORDS
+/** Bytes before the lengths, in a cache that has frames. */
+const FIXED_BYTES: number = (HEADER_WORDS + HOLDS_WORDS) * 4
+
 const USES_MAX = 3
 /** Share of the frames that new blocks may take. */
 const SMALL_SHARE = 0.1
-/** The most frames that wait for main to end a read (invariant 3). Mostly there is none. */
-const LIMBO_MAX = 16
 /** More than a table has blocks. */
 const BLOCKS_MAX = 2 ** 21
 
@@ -55,6 +63,7 @@ export interface BlockCacheStats {
 
 class Frames {
   readonly words: Int32Array
+  readonly holds: Int32Array
   readonly lengths: Int32Array
   readonly uses: Uint8Array
   readonly count: number
@@ -67,8 +76,10 @@ class Frames {
     this.#view = new DataView(memory)
     this.words = new Int32Array(memory, 0, HEADER_WORDS)
     this.count = this.words[FRAMES]
-    this.lengths = new Int32Array(memory, HEADER_WORDS * 4, this.count)
-    this.uses = new Uint8Array(memory, HEADER_WORDS * 4 + this.count * 4, this.count)
+    const lengthsAt = this.count === 0 ? HEADER_WORDS * 4 : FIXED_BYTES
+    this.holds = new Int32Array(memory, HEADER_WORDS * 4, lengthsAt / 4 - HEADER_WORDS)
+    this.lengths = new Int32Array(memory, lengthsAt, this.count)
+    this.uses = new Uint8Array(memory, lengthsAt + this.count * 4, this.count)
     this.framesAt = framesOffset(this.count)
   }
 
@@ -83,6 +94,16 @@ class Frames {
     return this.blockIn(frame)
   }
 
+  isHeld(frame: number): boolean {
+    const end = Atomics.load(this.words, SEATS) * LINE_WORDS
+    for (let line = 0; line < end; line += LINE_WORDS) {
+      for (let at = line; at < line + HOLDS; at++) {
+        if (Atomics.load(this.holds, at) === frame + 1) return true
+      }
+    }
+    return false
+  }
+
   noteUse(frame: number): void {
     const uses = this.uses[frame]
     // Two threads may count two uses as one, which does not matter.
@@ -91,7 +112,8 @@ class Frames {
 }
 
 function framesOffset(count: number): number {
-  return Math.ceil((HEADER_WORDS * 4 + count * 5) / LINE_BYTES) * LINE_BYTES
+  if (count === 0) return HEADER_WORDS * 4
+  return Math.ceil((FIXED_BYTES + count * 5) / LINE_BYTES) * LINE_BYTES
 }
 
 function ghostOf({ number }: TableMemory, block: number): number {
@@ -116,8 +138,7 @@ export class BlockCache {
   readonly #smallMax: number
   /** Blocks that were evicted from the small queue lately, oldest first. */
   readonly #ghosts = new Set<number>()
-  readonly #limbo: { frame: number; readers: number }[] = []
-  /** Frames of tables that were forgotten. */
+  /** Frames of tables that were forgotten, and evicted ones that a reader held. */
   readonly #free: FrameQueue
   /** Frames from here on were never used. */
   #fresh = 0
@@ -133,7 +154,7 @@ export class BlockCache {
           `${constants.MAX_LENGTH}: lower it, or use more workers and shards`,
       )
     }
-    let count = Math.floor(Math.max(0, bytesMax - HEADER_WORDS * 4) / (FRAME_BYTES + 5))
+    let count = Math.floor(Math.max(0, bytesMax - FIXED_BYTES) / (FRAME_BYTES + 5))
     if (count > 0 && framesOffset(count) + count * FRAME_BYTES > bytesMax) count--
     const memory = new SharedArrayBuffer(framesOffset(count) + count * FRAME_BYTES)
     new Int32Array(memory)[FRAMES] = count
@@ -199,7 +220,7 @@ export class BlockCache {
     this.#queueOf(frame).push(frame)
     this.#requests[frame] = 0
     this.#pin(frame)
-    // Publishes the frame: main finds its bytes and length complete.
+    // Publishes the frame: a reader finds its bytes and length complete.
     Atomics.store(table.slots, block, frame + 1)
     return copy
   }
@@ -227,32 +248,18 @@ export class BlockCache {
 
   /** A frame that no thread reads; -1 when there is none now. */
   #takeFrame(): number {
-    const readers = Atomics.load(this.#frames.words, READERS)
-    const oldest = this.#limbo[0]
-    if (oldest !== undefined && oldest.readers !== readers) {
-      this.#limbo.shift()
-      return oldest.frame
-    }
     if (this.#fresh < this.#frames.count) return this.#fresh++
-    if (this.#limbo.length === LIMBO_MAX) return -1
-    const free = this.#takeFree()
-    const frame = free < 0 ? this.#evict() : free
-    if (frame < 0) return -1
-    // Invariant 3: after the slot was cleared.
-    const now = Atomics.load(this.#frames.words, READERS)
-    if ((now & 1) === 0) return frame
-    this.#limbo.push({ frame, readers: now })
-    return -1
-  }
-
-  /** -1 when all free frames were used by the present request, or there is none. */
-  #takeFree(): number {
     for (let left = this.#free.length; left > 0; left--) {
       const frame = this.#free.shift()
-      if (this.#requests[frame] !== this.#request) return frame
+      if (this.#requests[frame] !== this.#request && !this.#frames.isHeld(frame)) return frame
       this.#free.push(frame)
     }
-    return -1
+    for (;;) {
+      const frame = this.#evict()
+      // Invariant 3: after the slot was cleared.
+      if (frame < 0 || !this.#frames.isHeld(frame)) return frame
+      this.#free.push(frame)
+    }
   }
 
   /** Removes a frame from its queue and its slot; -1 when all are pinned. */
@@ -297,70 +304,56 @@ export class BlockCache {
   }
 }
 
-/** Main's side. */
+/** The side of the main thread, or of an attached thread. */
 export class BlockCacheReader {
   readonly #frames: Frames
+  /** Its holds are [#first, #next). */
+  readonly #first: number
+  #next: number
 
-  constructor(memory: SharedArrayBuffer) {
+  constructor(memory: SharedArrayBuffer, seat = 0) {
     this.#frames = new Frames(memory)
+    const { words } = this.#frames
+    this.#first = seat * LINE_WORDS
+    this.#next = this.#first
+    for (let seats = 0; seats <= seat; ) {
+      seats = Atomics.compareExchange(words, SEATS, seats, seat + 1)
+    }
   }
 
   get stats(): BlockCacheStats {
     return statsOf(this.#frames)
   }
 
-  /** Blocks from get() are good until end(). Never nested. */
-  begin(): void {
-    Atomics.add(this.#frames.words, READERS, 1)
+  /** Lets go of the frames that a seat's reader held when it was terminated. */
+  static vacate(memory: SharedArrayBuffer, seat: number): void {
+    new Frames(memory).holds.fill(0, seat * LINE_WORDS, (seat + 1) * LINE_WORDS)
   }
 
+  /** The blocks from get() are not used any more. */
   end(): void {
-    Atomics.add(this.#frames.words, READERS, 1)
+    while (this.#next > this.#first) Atomics.store(this.#frames.holds, --this.#next, 0)
   }
 
-  /** Undefined when the block is not cached. Only between begin() and end(). */
+  /** A block, good until end(); undefined when it is not cached. */
   get(table: TableMemory, block: number): BlockBytes | undefined {
-    const frame = Atomics.load(table.slots, block) - 1
-    if (frame < 0) return undefined
-    this.#frames.noteUse(frame)
-    return this.#frames.blockIn(frame)
-  }
-}
-
-/** First in, first out; a frame can leave from anywhere. A ring of links through `#end`. */
-class FrameQueue {
-  readonly #next: Int32Array
-  readonly #previous: Int32Array
-  readonly #end: number
-  length = 0
-
-  /** @param capacity frames are numbered from 0 to capacity - 1 */
-  constructor(capacity: number) {
-    this.#end = capacity
-    this.#next = new Int32Array(capacity + 1).fill(capacity)
-    this.#previous = new Int32Array(capacity + 1).fill(capacity)
-  }
-
-  push(frame: number): void {
-    const last = this.#previous[this.#end]
-    this.#next[last] = frame
-    this.#previous[frame] = last
-    this.#next[frame] = this.#end
-    this.#previous[this.#end] = frame
-    this.length++
-  }
-
-  /** -1 when it is empty. */
-  shift(): number {
-    if (this.length === 0) return -1
-    const frame = this.#next[this.#end]
-    this.remove(frame)
-    return frame
-  }
-
-  remove(frame: number): void {
-    this.#next[this.#previous[frame]] = this.#next[frame]
-    this.#previous[this.#next[frame]] = this.#previous[frame]
-    this.length--
+    const frames = this.#frames
+    const slot = table.slots[block]
+    if (slot === 0) return undefined
+    const hold = this.#next
+    Atomics.store(frames.holds, hold, slot)
+    if (Atomics.load(table.slots, block) !== slot) {
+      Atomics.store(frames.holds, hold, 0)
+      return undefined
+    }
+    frames.noteUse(slot - 1)
+    const found = frames.blockIn(slot - 1)
+    if (hold + 1 < this.#first + HOLDS) {
+      this.#next = hold + 1
+      return found
+    }
+    const copy = wholeBlock(found.bytes.slice(found.start, found.end))
+    Atomics.store(frames.holds, hold, 0)
+    return copy
   }
 }

@@ -20,6 +20,7 @@
  *   reset     varint generation: begin anew, without rows, tables and parked requests, and with the
  *             memtables that were posted for this generation
  *   forget    u8 memory | text table: drop a table's memory, or close its file
+ *   detach    varint seat: an attached thread has gone; use its rings no more
  *   stop      end the thread
  *
  * The worker's responses. `sequence` is the newest of the shard at that time; in the answer to a
@@ -32,9 +33,18 @@
  *             are committed
  *   fetch     varint fetch | u8 damaged | varint offset | varint length, 0 for the table's memory |
  *             table description: fetch this part, for which a request is parked
- *   done      varint sequence: a freeze, ids, sync or reset was carried out. After an install
- *             u8 instead: 1 when requests are parked, which may still read the dropped memtables
+ *   done      varint sequence: the request was carried out. After an install
+ *             instead: 1 when requests are parked, which may still read the dropped memtables
  *   failed    error: the worker cannot go on with this shard
+ *   joined    varint gate | varint generation | row batch: propose these writes of attached threads
+ *
+ * An attached thread has two such rings for each worker. It sends `read` and `write`, each with a
+ * varint gate (shard-words.ts) before its arguments. A read with call 0 and gate 0 only warms the
+ * block cache. The thread gets:
+ *
+ *   answer    varint sequence | varint generation | answer: of a read, or nothing has changed
+ *   proposal  the same, of a write whose rows go to main
+ *   returned  the gate is closed: the request was not carried out
  *
  * An answer is u8 0 and the call's result, or u8 1 and an error.
  */
@@ -55,6 +65,7 @@ export const REQUEST = {
   sync: 11,
   reset: 12,
   term: 13,
+  detach: 14,
 } as const
 
 export const RESPONSE = {
@@ -64,13 +75,18 @@ export const RESPONSE = {
   done: 4,
   failed: 5,
   fetch: 6,
+  joined: 7,
+  returned: 8,
 } as const
+
+/** An entry has the writes of a turn up to this size; a larger write has an entry of its own. */
+export const JOINED_BYTES_MAX = 65_536
 
 /**
  * Messages to a worker's port. They bring shared memory, which rings cannot carry. The worker reads
  * the port when a record says so, or when it needs a memtable.
  */
-export type PortMessage = MemtableMessage | TableMessage | FetchedMessage
+export type PortMessage = MemtableMessage | TableMessage | FetchedMessage | CallerMessage
 
 /** An empty memtable for the worker to use next. The first ones come before any request. */
 export interface MemtableMessage {
@@ -93,6 +109,17 @@ export interface TableMessage {
 export interface FetchedMessage {
   fetch: number
   memory: SharedArrayBuffer
+}
+
+/** A thread has attached. */
+export interface CallerMessage {
+  seat: number
+  /** Its two rings for this worker, and its doorbell. */
+  requests: SharedArrayBuffer
+  responses: SharedArrayBuffer
+  doorbell: SharedArrayBuffer
+  /** The words of all shards (shard-words.ts). */
+  words: SharedArrayBuffer
 }
 
 export function beginRecord(

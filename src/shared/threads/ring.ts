@@ -46,6 +46,11 @@ export function createRing(capacityBytes: number, counter = 0): SharedArrayBuffe
   return memory
 }
 
+/** Empties a ring that no thread uses any more. */
+export function resetRing(memory: SharedArrayBuffer): void {
+  new Int32Array(memory, 0, DATA_BYTE / 4).fill(0)
+}
+
 export class RingProducer {
   readonly #control: Int32Array
   readonly #words: Uint32Array
@@ -70,6 +75,10 @@ export class RingProducer {
     this.#tail = Atomics.load(this.#control, TAIL) >>> 0
     this.#published = this.#tail
     this.#head = Atomics.load(this.#control, HEAD) >>> 0
+  }
+
+  get hasUnpublished(): boolean {
+    return this.#tail !== this.#published
   }
 
   /** Whether the consumer should begin now, while the producer goes on. */
@@ -131,6 +140,8 @@ export class RingConsumer {
   readonly #bytes: Uint8Array
   readonly #capacity: number
   #head: number
+  /** #head when takeMadeRoom() was true last. */
+  #toldHead: number
   /** Fragments of a record whose last one has not come yet. */
   #partial: Uint8Array = new Uint8Array(0)
   #partialLength = 0
@@ -141,6 +152,17 @@ export class RingConsumer {
     this.#bytes = new Uint8Array(memory, DATA_BYTE)
     this.#capacity = this.#bytes.length
     this.#head = Atomics.load(this.#control, HEAD) >>> 0
+    this.#toldHead = this.#head
+  }
+
+  /**
+   * Whether the producer has to be woken after a drain(), in case it waits for room. It waits only
+   * while half of the ring is unread, so once for each eighth is enough.
+   */
+  takeMadeRoom(): boolean {
+    if ((this.#head - this.#toldHead) >>> 0 < this.#capacity / 8) return false
+    this.#toldHead = this.#head
+    return true
   }
 
   /** Whether all published records are consumed. */

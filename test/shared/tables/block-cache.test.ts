@@ -19,9 +19,12 @@ import type { TableMemory } from '../../../src/shared/tables/table-memory.ts'
 import { Random } from '../../support/random.ts'
 import { type BlockCacheThreadData, blockBytesOf, isSame, tableOfBlocks } from './cached-blocks.ts'
 
+/** A cache line for the main thread and for each attached one. */
+const HOLDS_BYTES = 256 * 64
+
 /** Memory for exactly so many frames. */
 function memoryOf(frames: number): SharedArrayBuffer {
-  const memory = BlockCache.create(256 + frames * (8192 + 5) + 64)
+  const memory = BlockCache.create(256 + HOLDS_BYTES + frames * (8192 + 5) + 64)
   assert.equal(new BlockCacheReader(memory).stats.frames, frames)
   return memory
 }
@@ -34,7 +37,6 @@ function fill(cache: BlockCache, table: TableMemory, from: number, to: number): 
 }
 
 function present(cache: BlockCacheReader, table: TableMemory): number[] {
-  cache.begin()
   const blocks = Array.from({ length: table.blockCount }, (_, block) => block)
   const found = blocks.filter(block => cache.get(table, block) !== undefined)
   cache.end()
@@ -48,10 +50,11 @@ function assertIs(view: BlockBytes | undefined, table: number, block: number): v
 
 describe('the block cache', () => {
   test('takes no more memory than it is given', () => {
-    for (let bytesMax = 256; bytesMax < 40_000; bytesMax += 7) {
+    for (let bytesMax = 256; bytesMax < 60_000; bytesMax += 11) {
       const memory = BlockCache.create(bytesMax)
       assert.ok(memory.byteLength <= bytesMax)
-      assert.ok(memory.byteLength > bytesMax - 2 * 8200, 'a frame less than there is room for')
+      const unused = bytesMax - Math.max(memory.byteLength, HOLDS_BYTES)
+      assert.ok(unused < 2 * 8200, 'a frame less than there is room for')
     }
   })
 
@@ -92,52 +95,43 @@ describe('the block cache', () => {
     assert.equal(cache.stats.evictions, 3)
   })
 
-  test('keeps what main reads until its end, and at most 16 frames wait for that', () => {
+  test('keeps the blocks of a read until its end, however many they are', () => {
     const memory = memoryOf(64)
-    const [cache, reader, table] = [
-      new BlockCache(memory),
-      new BlockCacheReader(memory),
-      tableOfBlocks(200),
-    ]
+    const [cache, table] = [new BlockCache(memory), tableOfBlocks(200)]
+    const reader = new BlockCacheReader(memory, 255)
     fill(cache, table, 0, 64)
-    reader.begin()
     const held = Array.from({ length: 64 }, (_, block) => reader.get(table, block))
-    fill(cache, table, 64, 150)
+    cache.forget(table)
+    fill(cache, table, 64, 200)
     for (const [block, view] of held.entries()) assertIs(view, 0, block)
-    const { evictions } = cache.stats
-    assert.ok(evictions > 0 && evictions <= 16, `${evictions} evictions`)
-    reader.end()
-    // The frames that waited serve without another eviction; one at a time leaves them.
-    fill(cache, table, 150, 150 + evictions)
-    assert.equal(cache.stats.evictions, evictions)
-    const blocks = present(reader, table)
-    assert.equal(blocks.length, 64)
-    assert.deepEqual(
-      blocks.slice(-evictions),
-      Array.from({ length: evictions }, (_, i) => 150 + i),
-    )
-    fill(cache, table, 199, 200)
-    assert.equal(cache.stats.evictions, evictions + 1)
   })
 
-  test('a frame that waited is free once main reads for another request', () => {
+  test('a reader that never ends its read keeps eight frames, until its seat is vacated', () => {
+    const memory = memoryOf(20)
+    const [cache, old, next] = [new BlockCache(memory), tableOfBlocks(20), tableOfBlocks(200)]
+    const [stalled, other] = [new BlockCacheReader(memory, 3), new BlockCacheReader(memory)]
+    fill(cache, old, 0, 20)
+    for (let block = 0; block < 20; block++) stalled.get(old, block)
+    cache.forget(old)
+    fill(cache, next, 0, 100)
+    assert.equal(present(other, next).length, 12)
+    BlockCacheReader.vacate(memory, 3)
+    fill(cache, next, 100, 200)
+    assert.equal(present(other, next).length, 20)
+  })
+
+  test('a frame that was held is free once the read has ended', () => {
     const memory = memoryOf(1)
-    const [cache, reader, table] = [
-      new BlockCache(memory),
-      new BlockCacheReader(memory),
-      tableOfBlocks(3),
-    ]
+    const [cache, table] = [new BlockCache(memory), tableOfBlocks(3)]
+    const reader = new BlockCacheReader(memory)
     fill(cache, table, 0, 1)
-    reader.begin()
     const view = reader.get(table, 0)
     fill(cache, table, 1, 2)
     assertIs(view, 0, 0)
     assert.equal(reader.get(table, 0), undefined)
     reader.end()
-    reader.begin()
     fill(cache, table, 2, 3)
     assertIs(reader.get(table, 2), 0, 2)
-    reader.end()
   })
 
   test('forgets a table, whose frames serve others', () => {
@@ -303,7 +297,6 @@ describe('both sides of the cache', () => {
                 break
               default:
                 if (isReading) reader.end()
-                else reader.begin()
                 isReading = !isReading
                 ofMain = []
             }
@@ -373,7 +366,6 @@ test('main reads whole blocks while the worker throws them out', async () => {
     let reads = 0
     while (reads < READS) {
       assert.ok(performance.now() < waitUntil, `${reads} reads in ${DEADLINE_MS} ms`)
-      reader.begin()
       const held: { view: BlockBytes; bytes: Uint8Array }[] = []
       for (let left = 1 + random.below(6); left > 0; left--) {
         const table = random.below(tables.length)

@@ -1,0 +1,60 @@
+/** The calls that a Metastore has on its own thread and on attached ones. */
+
+import type { AnyId, TopicPartition } from '../../api.ts'
+import type { AttachedEngine } from '../attached/attached-engine.ts'
+import { checkNumber } from '../base/checks.ts'
+import type { Leader } from '../shard/not-leading.ts'
+import { MetastoreWrites, type WriteEngine } from './metastore-writes.ts'
+import { type DataEngine, ObjectData } from './object-data.ts'
+import { Partition } from './partition.ts'
+
+export abstract class MetastoreCalls extends MetastoreWrites {
+  /** Puts and gets the data of objects, in the metastore's own bucket. */
+  readonly objects: ObjectData
+  readonly #engine: WriteEngine
+  readonly #leaderOf: (shard: number) => Leader | undefined
+
+  protected constructor(
+    engine: WriteEngine & DataEngine,
+    leaderOf: (shard: number) => Leader | undefined,
+  ) {
+    super(engine)
+    this.#engine = engine
+    this.#leaderOf = leaderOf
+    this.objects = new ObjectData(engine)
+  }
+
+  /**
+   * A partition for many calls: its id is checked and hashed only once.
+   * @throws INVALID_REQUEST
+   */
+  partition(topicId: AnyId, partition: number): Partition {
+    const routed = this.router.route({ topicId, partition }, 'topicPartition')
+    return new Partition(this, routed, this.#engine)
+  }
+
+  /** The shard of a topic partition. It never changes, and is the same on every node. */
+  shardOf(tp: TopicPartition): number {
+    return this.router.route(tp, 'topicPartition').shard
+  }
+
+  /**
+   * The node that leads a shard, as far as this node knows, and its term of Raft. Undefined: none
+   * is known, for example during an election. A node names itself only while it takes writes; then
+   * reads on it see everything that was committed before its term.
+   */
+  leaderOf(shard: number): { readonly nodeId: number; readonly term: number } | undefined {
+    const leader = this.#leaderOf(checkNumber(shard, 'shard', this.shardCount - 1))
+    return leader && { nodeId: leader.nodeId, term: leader.term }
+  }
+}
+
+/**
+ * The result of Metastore.attach(): all reads and writes of the store, on another thread. close()
+ * ends only this attachment.
+ */
+export class AttachedMetastore extends MetastoreCalls {
+  constructor(engine: AttachedEngine) {
+    super(engine, shard => engine.leaderOf(shard))
+  }
+}

@@ -1,0 +1,202 @@
+/**
+ * A shard as the API of an attached thread uses it, in place of a ClusterShard. Reads are answered
+ * here when they can be (shard/reads-here.ts); all else goes into the lane.
+ */
+import type { ExtentLocation, ReadOptions } from '../../api.ts'
+import { type ByteReader, ByteWriter, copyOf } from '../../codec/bytes.ts'
+import type { ExtentsPlace } from '../../shared/memtable/extents-place.ts'
+import {
+  type ArgumentsOf,
+  decodeRead,
+  putRead,
+  type ReadName,
+  type ResultOf,
+} from '../../shared/reads/index.ts'
+import { REQUEST } from '../../shared/threads/messages.ts'
+import type { CachedBlocks } from '../shard/cached-blocks.ts'
+import { type Leader, noReplica } from '../shard/not-leading.ts'
+import { ASK_WORKER, type ReadCounts, ReadsHere } from '../shard/reads-here.ts'
+import type { RecordWatcher } from '../shard/record-watches.ts'
+import type { LiveSnapshot } from '../shard/snapshot-registry.ts'
+import type { CallLimits } from '../threads/call-limits.ts'
+import type { AttachedRows } from './attached-rows.ts'
+import type { AttachedSnapshots } from './attached-snapshots.ts'
+import type { AttachedWatches } from './attached-watches.ts'
+import { Lane, type LaneOptions } from './lane.ts'
+import { LaneCall } from './lane-call.ts'
+
+type Consistency = ReadOptions['consistency']
+
+export interface AttachedShardOptions extends LaneOptions {
+  readonly blocks: CachedBlocks
+  readonly readsHere: boolean
+  readonly counts: ReadCounts
+  /** Whether writes wait by default while the shard has no room. */
+  readonly waits: boolean
+  readonly snapshots: AttachedSnapshots
+  readonly watches: AttachedWatches
+}
+
+const scratch = new ByteWriter(4096)
+
+export class AttachedShard {
+  /** The node's own replica is the only one that this thread has. */
+  readonly local: AttachedShard = this
+  readonly here: ReadsHere
+  readonly rows: AttachedRows
+  readonly lane: Lane
+  readonly watches: AttachedWatches
+  readonly #options: AttachedShardOptions
+  /** The reads of this turn share a question to the owner. */
+  #confirmed: Promise<boolean> | undefined
+
+  constructor(options: AttachedShardOptions) {
+    const { rows, blocks, readsHere, counts } = options
+    this.#options = options
+    this.rows = rows
+    this.watches = options.watches
+    this.lane = new Lane(options)
+    this.here = new ReadsHere({
+      ...{ source: rows, writes: this.lane.writes, blocks, readsHere, counts },
+      warm: async (name, args) => this.#warm(name, args),
+    })
+  }
+
+  /** See ClusterShard.write(). */
+  write<T>(
+    write: Uint8Array,
+    decode: (reader: ByteReader) => T,
+    isRepeatable = false,
+    limits?: CallLimits,
+  ): Promise<T> {
+    return new Promise((resolve, reject) => {
+      const call = new LaneCall(resolve, reject, decode, true)
+      call.bytes = write
+      call.isRepeatable = isRepeatable
+      call.limits = limits
+      limits?.add(call)
+      this.lane.add(call, limits?.waits ?? this.#options.waits)
+    })
+  }
+
+  /** See ClusterShard.read(). */
+  async read<N extends ReadName>(
+    name: N,
+    args: ArgumentsOf<N>,
+    sequence?: number,
+    consistency?: Consistency,
+    limits?: CallLimits,
+  ): Promise<ResultOf<N>> {
+    limits?.expectGoing()
+    const { here, rows } = this
+    const known = sequence !== undefined || this.isCurrent() || this.#isNewEnough(consistency)
+    const isHere: boolean = typeof known === 'boolean' ? known : await known
+    let result = isHere ? here.readMemory(name, args, sequence) : ASK_WORKER
+    if (result !== ASK_WORKER) return result
+    // The caller may release its snapshot before the answer.
+    const { snapshots, shard, counts } = this.#options
+    const kept = sequence === undefined ? undefined : snapshots.keep(shard, sequence)
+    try {
+      const touched = isHere ? here.touchMissed(name) : undefined
+      if (touched !== undefined && (await touched)) result = here.lookUp(name, args, sequence)
+      if (result !== ASK_WORKER) return result
+      const answer = await new Promise<ResultOf<N>>((resolve, reject) => {
+        const call = new LaneCall(resolve, reject, reader => decodeRead(name, reader), false)
+        putRead(scratch.reset(), name, args)
+        call.bytes = copyOf(scratch.view())
+        call.snapshot = sequence
+        call.consistency = consistency
+        call.needsOwner = !isHere
+        call.limits = limits
+        this.lane.add(call, true)
+      })
+      // The worker does not know whether another node's flush has dropped the snapshot's rows.
+      if (sequence !== undefined) rows.updateSync()
+      rows.expectSnapshot(sequence)
+      counts.worker++
+      return answer
+    } finally {
+      kept?.release()
+    }
+  }
+
+  /** In a cluster: whether this node's replica may answer. */
+  #isNewEnough(consistency: Consistency = 'linearizable'): boolean | Promise<boolean> {
+    const { rows, lane } = this
+    if (consistency === 'stale') return rows.update() && rows.facts.hasReplica
+    // The replica may lack a write that another node has acknowledged to this thread.
+    if (!lane.isDirect) return false
+    if (consistency === 'leader') return this.#options.words.gate !== 0
+    const { forwarded } = lane
+    this.#confirmed ??= this.#confirm()
+    return this.#confirmed.then(isConfirmed => isConfirmed && lane.forwarded === forwarded)
+  }
+
+  async #confirm(): Promise<boolean> {
+    await Promise.resolve()
+    // A later read needs a question that is posted after it.
+    this.#confirmed = undefined
+    return await this.#options.line.call('confirmReplica', this.#options.shard)
+  }
+
+  /** In a cluster only the owner knows that, so each linearizable read is confirmed there. */
+  isCurrent(): boolean {
+    return this.#options.isAlone
+  }
+
+  findExtent(place: ExtentsPlace, offset: number): ExtentLocation | undefined {
+    return this.isCurrent() ? this.here.findExtent(place, offset) : undefined
+  }
+
+  readSync<N extends ReadName>(name: N, args: ArgumentsOf<N>, sequence?: number): ResultOf<N> {
+    const { rows } = this
+    this.expectReplica()
+    for (;;) {
+      try {
+        return this.here.readSync(name, args, sequence)
+      } catch (error) {
+        // A compaction may have removed a table's file in the middle of the read.
+        const isOld = this.#options.words.version > rows.version
+        if (!isOld || !rows.update() || (error as { code?: string }).code !== 'UNAVAILABLE') {
+          throw error
+        }
+      }
+    }
+  }
+
+  /** Has the worker read the same, without an answer: a synchronous caller would never take it. */
+  #warm<N extends ReadName>(name: N, args: ArgumentsOf<N>): void {
+    const { link, shard } = this.#options
+    if (link.isBacklogged) link.publish()
+    if (link.isBacklogged) return
+    putRead(link.begin(REQUEST.read, shard, undefined).varint(0).varint(0), name, args)
+    link.send(undefined)
+    link.publish()
+  }
+
+  expectReplica(): void {
+    if (this.#options.isAlone) return
+    this.rows.updateSync()
+    if (!this.rows.facts.hasReplica) throw noReplica(this.#options.shard)
+  }
+
+  get leader(): Leader | undefined {
+    this.rows.updateSync()
+    return this.rows.facts.leader
+  }
+
+  /** A later flush finds the snapshot, and an earlier one drops nothing that it sees. */
+  takeSnapshot(): LiveSnapshot {
+    const { rows } = this
+    for (rows.updateSync(); ; ) {
+      const kept = this.#options.snapshots.keep(this.#options.shard, rows.visibleSequence)
+      if (rows.update() && rows.visibleSequence === kept.sequence) return kept
+      kept.release()
+      rows.updateSync()
+    }
+  }
+
+  watch(watcher: RecordWatcher): void {
+    this.watches.add(this.#options.shard, watcher)
+  }
+}

@@ -1,0 +1,152 @@
+/**
+ * What the owner of a shared store and an attached thread post to each other, as arrays of
+ * messages. They run the same release, so these have no version.
+ */
+import type { ReadOptions } from '../../api.ts'
+import type { TableDescription } from '../../codec/bucket/manifest.ts'
+import { ByteReader, ByteWriter } from '../../codec/bytes.ts'
+import type { MetastoreError } from '../../codec/errors.ts'
+import { getError, putErrorAnswer } from '../../shared/threads/messages.ts'
+import type { Leader } from '../shard/not-leading.ts'
+import type { Rings } from '../threads/ring-link.ts'
+
+export type StoreKind = 'metastore' | 'read replica'
+
+/**
+ * The result of share(): pass it to any number of threads of this process, as workerData or in a
+ * message. Its fields are internal.
+ */
+export interface SharedStore {
+  readonly waymark: string
+  readonly kind: StoreKind
+  readonly pid: number
+  /** A local socket. The system closes a thread's connection when the thread ends. */
+  readonly path: string
+  readonly secret: string
+}
+
+/** A thread writes the secret and a UUID of its own to the socket. Both name its channel. */
+export const HELLO_LENGTH = 72
+
+export function channelName(hello: string): string {
+  return `waymark:${hello}`
+}
+
+export interface Welcome {
+  readonly type: 'welcome'
+  readonly seat: number
+  readonly clusterId: string
+  /** False in a cluster, where a read may have to be confirmed. */
+  readonly isAlone: boolean
+  readonly readsHere: boolean
+  /** Whether writes wait by default while their shard has no room. */
+  readonly waits: boolean
+  readonly cacheDirectory: string
+  /** By shard. */
+  readonly workerOf: readonly number[]
+  readonly workers: readonly (Rings & { readonly blockCache: SharedArrayBuffer })[]
+  /** The doorbells of the workers, and that of the thread. */
+  readonly doorbells: SharedArrayBuffer
+  readonly doorbell: SharedArrayBuffer
+  /** See shard-words.ts and seat-words.ts. */
+  readonly words: SharedArrayBuffer
+  readonly seatWords: SharedArrayBuffer
+}
+
+/** The generation before a rebuild, and what became of its writes. */
+export interface EndedGeneration {
+  readonly generation: number
+  /** Writes up to here are committed. */
+  readonly visible: number
+  /** Writes behind this one were never proposed. Those between may be committed or not. */
+  readonly proposed: number
+}
+
+/** The state of a shard beside its memory; local-shard.ts explains the first four. */
+export interface ShardFacts {
+  readonly visibleSequence: number
+  readonly generation: number
+  readonly isRebuilding: boolean
+  readonly snapshotFloor: number
+  /** Nobody will tell whether the writes of this generation up to here are committed. */
+  readonly abandonedUpTo: number
+  readonly ended: EndedGeneration | undefined
+  readonly leader: Leader | undefined
+  readonly hasReplica: boolean
+  /** How many of its files have left the local cache. */
+  readonly evictions: number
+}
+
+/** A version of a shard. It brings only the memory that the thread was not sent before. */
+export interface View {
+  readonly type: 'view'
+  readonly shard: number
+  readonly version: number
+  readonly facts: ShardFacts
+  /** Newest first. */
+  readonly memtables: readonly { readonly id: number; readonly memory?: SharedArrayBuffer }[]
+  /** Undefined: the same tables. */
+  readonly tables: readonly TableDescription[] | undefined
+  /** Tables whose memory has changed, by name. */
+  readonly memories: readonly (readonly [string, SharedArrayBuffer | undefined])[]
+}
+
+/** Errors travel as packError() makes them. */
+export type OwnerMessage =
+  | Welcome
+  | View
+  | { readonly type: 'answer'; readonly id: number; readonly result: unknown }
+  | { readonly type: 'error'; readonly id: number; readonly error: Uint8Array }
+  | {
+      readonly type: 'change'
+      readonly watch: number
+      readonly key: Uint8Array
+      readonly value: Uint8Array | null
+    }
+  | { readonly type: 'watchEnd'; readonly watch: number; readonly error: Uint8Array }
+  | { readonly type: 'end'; readonly error: Uint8Array; readonly isFailure: boolean }
+
+/** The part of a call's options that the owner needs. */
+export interface SentLimits {
+  readonly timeoutMs: number | undefined
+  readonly waits: boolean | undefined
+}
+
+/** What an attached thread may ask of the owner (owner-calls.ts). Reads and writes are encoded. */
+export interface OwnerCalls {
+  write(shard: number, write: Uint8Array, repeats: boolean, o?: SentLimits): Promise<Uint8Array>
+  read(
+    shard: number,
+    read: Uint8Array,
+    sequence: number | undefined,
+    consistency: ReadOptions['consistency'],
+    o?: SentLimits,
+  ): Promise<Uint8Array>
+  /** Whether this node's replica has every write that was acknowledged before the call. */
+  confirmReplica(shard: number): Promise<boolean>
+  /** Whether the tenure that has opened the gate certainly still leads. */
+  confirmGate(shard: number, gate: number): Promise<boolean>
+  putObject(key: string, body: Uint8Array): Promise<void>
+  getObject(key: string, offset: number, length: number): Promise<Uint8Array>
+  sizeOfObject(key: string): Promise<number | null>
+  sizes(keys: string[]): Promise<(number | null)[]>
+  watch(shard: number, watch: number, prefix: Uint8Array): void
+  unwatch(watch: number): void
+  /** The thread has opened a table from its local file. */
+  opened(name: string, memory: SharedArrayBuffer): void
+  /** The thread has received all messages, and still lacks a view. */
+  catchUp(): void
+}
+
+/** With id 0 it gets no answer. */
+export type ThreadMessage = readonly [id: number, call: keyof OwnerCalls, ...args: unknown[]]
+
+export function packError(error: MetastoreError): Uint8Array {
+  const out = new ByteWriter()
+  putErrorAnswer(out, error)
+  return out.take()
+}
+
+export function unpackError(bytes: Uint8Array): MetastoreError {
+  return getError(new ByteReader(bytes, 'error', 1))
+}

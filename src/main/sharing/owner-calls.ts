@@ -1,0 +1,82 @@
+/** The calls of attached threads that the owner makes for them, as if they were its own. */
+import { ByteReader, ByteWriter } from '../../codec/bytes.ts'
+import { getRead, putResult } from '../../shared/reads/index.ts'
+import type { ClusterShard } from '../cluster/cluster-shard.ts'
+import type { Leaders } from '../cluster/leaders.ts'
+import type { CheckedOptions } from '../options/options.ts'
+import type { ShardThreads } from '../shard/shard-threads.ts'
+import type { ObjectTransfers } from '../storage/object-transfers.ts'
+import { CallLimits } from '../threads/call-limits.ts'
+import type { IoRunner } from '../threads/io-pool.ts'
+import type { OwnerCalls, SentLimits, StoreKind } from './messages.ts'
+import type { SharedShard } from './shared-shard.ts'
+
+export type OwnerShard = Pick<
+  ClusterShard,
+  'local' | 'read' | 'write' | 'watch' | 'hasReplica' | 'confirmReplica'
+>
+
+/** The engine of a Metastore or a ReadReplica, as attached threads need it. */
+export interface Owner {
+  readonly kind: StoreKind
+  readonly clusterId: string
+  readonly options: CheckedOptions
+  readonly cacheDirectory: string
+  readonly threads: ShardThreads
+  readonly shards: readonly OwnerShard[]
+  /** Undefined for a read replica. */
+  readonly leaders: Leaders | undefined
+  readonly isAlone: boolean
+  readonly transfers: ObjectTransfers
+  readonly io: IoRunner
+  expectOpen(): void
+}
+
+export type StoreCalls = Omit<OwnerCalls, 'watch' | 'unwatch' | 'catchUp'>
+
+export function storeCalls(owner: Owner, shared: readonly SharedShard[]): StoreCalls {
+  const open = (): Owner => {
+    owner.expectOpen()
+    return owner
+  }
+  return {
+    write(shard, write, repeats, o) {
+      // The room that was lacking may have come without a commit.
+      shared[shard].updateGate()
+      return open().shards[shard].write(write, restOf, repeats, limitsOf(o))
+    },
+    async read(shard, read, sequence, consistency, o) {
+      const { name, args } = getRead(new ByteReader(read, 'read'))
+      const result = await open().shards[shard].read(name, args, sequence, consistency, limitsOf(o))
+      const out = new ByteWriter()
+      putResult(out, name, result)
+      return out.take()
+    },
+    confirmReplica: shard => open().shards[shard].confirmReplica(),
+    async confirmGate(shard, gate) {
+      const { local } = shared[shard]
+      try {
+        await local.owner.confirmLeading()
+      } catch {
+        return false
+      }
+      return local.tenure !== undefined && local.tenure === shared[shard].tenureOf(gate)
+    },
+    putObject: (key, body) => open().transfers.put(key, [body], body.length),
+    getObject: (key, offset, length) => open().transfers.get(key, offset, length),
+    sizeOfObject: key => open().transfers.sizeOf(key),
+    sizes: keys => open().io.run({ type: 'sizes', keys }),
+    opened: (name, memory) => owner.threads.tables.adopt(name, memory),
+  }
+}
+
+function restOf(reader: ByteReader): Uint8Array {
+  return new Uint8Array(reader.raw(reader.remaining))
+}
+
+/** The attached thread ends the call in time; queues here only need to know when. */
+function limitsOf(sent: SentLimits | undefined): CallLimits | undefined {
+  if (sent === undefined) return undefined
+  const { timeoutMs, waits } = sent
+  return new CallLimits(timeoutMs === undefined ? {} : { timeoutMs }, waits)
+}

@@ -1,0 +1,90 @@
+/**
+ * The words that an attached thread writes and the owner reads. None is a lock: a thread that stops
+ * at any instruction only keeps the memory that they name.
+ *
+ *   line 0   the shard that it reads | the version of its view, 0 between reads
+ *   line 1   messages received | whether it waits for a commit | slots of snapshots used
+ *   then     64 bits for each snapshot: its sequence and shard, plus 1; 0 while the slot is free
+ */
+import { CLUSTER_SHARDS_MAX } from '../../codec/bucket/cluster-file.ts'
+
+/** Different states that the snapshots of one attached thread may keep at a time. */
+export const SNAPSHOTS_MAX = 16_384
+
+const READ_SHARD = 0
+const READ_VERSION = 1
+const RECEIVED = 32
+const IS_WAITING = 33
+const SLOTS_USED = 34
+const WORDS = 64
+const SHARDS = BigInt(CLUSTER_SHARDS_MAX)
+
+export class SeatWords {
+  readonly memory: SharedArrayBuffer
+  readonly #words: Int32Array
+  readonly #snapshots: BigUint64Array
+
+  constructor(memory: SharedArrayBuffer = new SharedArrayBuffer(4 * WORDS + 8 * SNAPSHOTS_MAX)) {
+    this.memory = memory
+    this.#words = new Int32Array(memory, 0, WORDS)
+    this.#snapshots = new BigUint64Array(memory, 4 * WORDS)
+  }
+
+  /** For the next thread, after the last one has gone. */
+  clear(): void {
+    this.#snapshots.fill(0n, 0, this.#words[SLOTS_USED])
+    this.#words.fill(0)
+  }
+
+  /** The thread must then find that this is still the shard's version, before it reads a row. */
+  beginRead(shard: number, version: number): void {
+    this.#words[READ_SHARD] = shard
+    Atomics.store(this.#words, READ_VERSION, version)
+  }
+
+  endRead(): void {
+    Atomics.store(this.#words, READ_VERSION, 0)
+  }
+
+  /** Whether the thread reads the shard with a version in [from, to). */
+  isReading(shard: number, from: number, to: number): boolean {
+    const version = Atomics.load(this.#words, READ_VERSION)
+    // If the shard is that of a later read, this one has ended.
+    return version >= from && version < to && Atomics.load(this.#words, READ_SHARD) === shard
+  }
+
+  /** Modulo 2^32. */
+  get received(): number {
+    return Atomics.load(this.#words, RECEIVED)
+  }
+
+  set received(count: number) {
+    Atomics.store(this.#words, RECEIVED, count)
+  }
+
+  get isWaiting(): boolean {
+    return Atomics.load(this.#words, IS_WAITING) === 1
+  }
+
+  set isWaiting(isWaiting: boolean) {
+    Atomics.store(this.#words, IS_WAITING, isWaiting ? 1 : 0)
+  }
+
+  setSnapshot(slot: number, shard: number, sequence: number): void {
+    if (slot >= this.#words[SLOTS_USED]) Atomics.store(this.#words, SLOTS_USED, slot + 1)
+    Atomics.store(this.#snapshots, slot, BigInt(sequence) * SHARDS + BigInt(shard) + 1n)
+  }
+
+  clearSnapshot(slot: number): void {
+    Atomics.store(this.#snapshots, slot, 0n)
+  }
+
+  snapshotsOf(shard: number): number[] {
+    const sequences: number[] = []
+    for (let slot = Atomics.load(this.#words, SLOTS_USED) - 1; slot >= 0; slot--) {
+      const kept = Atomics.load(this.#snapshots, slot) - 1n
+      if (kept >= 0n && Number(kept % SHARDS) === shard) sequences.push(Number(kept / SHARDS))
+    }
+    return sequences
+  }
+}

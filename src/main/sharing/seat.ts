@@ -1,0 +1,63 @@
+/**
+ * The memory of one attached thread. It serves one thread after the other: a SharedArrayBuffer that
+ * is dropped stays until every thread that has mapped it has collected its garbage.
+ */
+import { BlockCacheReader } from '../../shared/tables/block-cache.ts'
+import { Doorbell } from '../../shared/threads/doorbell.ts'
+import { REQUEST } from '../../shared/threads/messages.ts'
+import { createRing, resetRing } from '../../shared/threads/ring.ts'
+import type { StoreWords } from '../../shared/threads/shard-words.ts'
+import type { LocalShard } from '../shard/local-shard.ts'
+import type { ShardThreads } from '../shard/shard-threads.ts'
+import type { Welcome } from './messages.ts'
+import { SeatWords } from './seat-words.ts'
+
+/** Each ring holds some 300 commits of ten extents. */
+const RING_BYTES = 256 * 1024
+
+export class Seat {
+  readonly number: number
+  readonly words: SeatWords = new SeatWords()
+  readonly doorbellMemory: SharedArrayBuffer = Doorbell.memoryFor(0)
+  readonly doorbell: Doorbell = Doorbell.ofMain(this.doorbellMemory)
+  readonly workers: Welcome['workers']
+  readonly #store: StoreWords
+  readonly #shards: readonly LocalShard[]
+  /** A shard of each worker, to reach it. */
+  readonly #firstShards: readonly LocalShard[]
+
+  constructor(number: number, threads: ShardThreads, store: StoreWords) {
+    this.number = number
+    this.#store = store
+    this.#shards = threads.shards
+    this.#firstShards = threads.shards.slice(0, threads.workerCount)
+    this.workers = threads.blockCaches.map(blockCache => ({
+      requests: createRing(RING_BYTES),
+      responses: createRing(RING_BYTES),
+      blockCache,
+    }))
+  }
+
+  /** Has the workers serve its rings. */
+  occupy(): void {
+    const shared = { seat: this.number, doorbell: this.doorbellMemory, words: this.#store.memory }
+    for (const [worker, { link, number }] of this.#firstShards.entries()) {
+      const { requests, responses } = this.workers[worker]
+      link.post({ ...shared, requests, responses })
+      link.begin(REQUEST.posted, number, undefined)
+      link.send(undefined)
+    }
+  }
+
+  /** After its thread has gone. Resolves when the next one may have the seat. */
+  async vacate(): Promise<void> {
+    this.words.clear()
+    for (const { number } of this.#shards) this.#store.of(number).setBytesUnderWay(this.number, 0)
+    for (const { blockCache } of this.workers) BlockCacheReader.vacate(blockCache, this.number)
+    await Promise.all(this.#firstShards.map(shard => shard.detach(this.number)))
+    for (const { requests, responses } of this.workers) {
+      resetRing(requests)
+      resetRing(responses)
+    }
+  }
+}
