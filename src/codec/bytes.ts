@@ -248,7 +248,8 @@ export class ByteReader {
   copy(into: Uint8Array): void {
     const { length } = into
     const at = this.need(length)
-    for (let i = 0; i < length; i++) into[i] = this.bytes[at + i]
+    const { bytes } = this
+    for (let i = 0; i < length; i++) into[i] = bytes[at + i]
   }
 
   blob(): Uint8Array {
@@ -316,6 +317,11 @@ const callersSlab = new Slab()
 /** A copy that no caller gets. */
 export function copyOf(bytes: Uint8Array): Uint8Array {
   return ownSlab.copy(new DataView(bytes.buffer, bytes.byteOffset, bytes.length), 0, bytes.length)
+}
+
+/** As copyOf(out.view()), without making two views. */
+export function copyOfWritten(out: ByteWriter): Uint8Array {
+  return ownSlab.copy(out.dataView, 0, out.length)
 }
 
 /** A copy for a caller, of `length` bytes from `start` on. */

@@ -18,7 +18,7 @@
  */
 
 import type { NewExtent, NewObject, PartitionTerms } from '../../api.ts'
-import type { ByteWriter } from '../../codec/bytes.ts'
+import { ByteWriter } from '../../codec/bytes.ts'
 import { invalidRequest } from '../../codec/errors.ts'
 import { formatUuid, parseUuid, UUID_BYTES } from '../../codec/uuid.ts'
 import {
@@ -58,7 +58,7 @@ const EXTENT = {
 /** The numbers of each object; `place` is its position in the request of its shard. */
 let objects: number[] = []
 const OBJECT = { shard: 0, place: 1, footer: 2, bytes: 3, extentCount: 4, size: 5 }
-let objectIds = new Uint8Array(UUID_BYTES)
+const objectIds = new ByteWriter(UUID_BYTES)
 /** The same ids as text. */
 let objectNames: string[] = []
 /** No extent, or no object. */
@@ -99,9 +99,7 @@ export function checkAddObjects(
   const added = checkArray(request.objects, 'objects')
   for (let i = 0; i < named.length; i++) takeTerms(router, named[i])
   if (added.length === 0) throw invalidRequest('objects is empty')
-  if (objectIds.length < added.length * UUID_BYTES) {
-    objectIds = new Uint8Array(added.length * UUID_BYTES * 2)
-  }
+  objectIds.reserve(added.length * UUID_BYTES)
   for (let i = 0; i < added.length; i++) takeObject(router, added[i])
   if (added.length > 1) refuseRepeated(objectNames, added.length)
   const shards: number[] = []
@@ -195,14 +193,14 @@ function takeObject(router: Router, object: NewObject): void {
   objectNames[i] = object?.objectId
   if (
     typeof object?.objectId !== 'string' ||
-    !parseUuid(object.objectId, objectIds, i * UUID_BYTES) ||
+    !parseUuid(object.objectId, objectIds.bytes, i * UUID_BYTES) ||
     !isNumber(object.footerPosition) ||
     !isNumber(object.sizeBytes)
   ) {
     const where = `objects[${i}]`
     checkObject(object, where)
-    objectIds.set(checkId(object.objectId, `${where}.objectId`), i * UUID_BYTES)
-    objectNames[i] = formatUuid(objectIds, i * UUID_BYTES)
+    objectIds.bytes.set(checkId(object.objectId, `${where}.objectId`), i * UUID_BYTES)
+    objectNames[i] = formatUuid(objectIds.bytes, i * UUID_BYTES)
     checkNumber(object.footerPosition, `${where}.footerPosition`)
     checkNumber(object.sizeBytes, `${where}.sizeBytes`)
   }
@@ -380,7 +378,7 @@ function putRequest(out: ByteWriter, shard: number): void {
   for (let i = 0; i < objectCount; i++) {
     const at = i * OBJECT.size
     if (objects[at + OBJECT.shard] !== shard) continue
-    out.raw(objectIds.subarray(i * UUID_BYTES, (i + 1) * UUID_BYTES))
+    out.rawPart(objectIds.dataView, i * UUID_BYTES, UUID_BYTES)
     out.varint(objects[at + OBJECT.footer]).varint(objects[at + OBJECT.bytes])
     out.varint(objects[at + OBJECT.extentCount])
   }

@@ -29,6 +29,7 @@ import { Arena } from './arena.ts'
 import { GROWTH_WORDS_MAX, LANES_WORDS, SkipList } from './key-index.ts'
 import { KeyTable } from './key-table.ts'
 import { nodeWords, RowNodes, SearchKey } from './row-nodes.ts'
+import { RowSource } from './row-source.ts'
 
 const WORD = { used: 1, rows: 2, lacksKeys: 3 } as const
 export const LIST = { first: 0, last: 1, rows: 2, table: 3, node: 4, lanes: 5 } as const
@@ -71,9 +72,7 @@ export class Memtable {
   readonly #lanes: SkipList
   readonly #table: KeyTable
   readonly #words: Uint32Array
-  /** A view of all of the buffer that the last row came from. Writer only. */
-  #source: DataView = new DataView(new ArrayBuffer(0))
-  #sourceBuffer: ArrayBufferLike | undefined
+  readonly #source = new RowSource()
   /** The list of the last row inserted; 0 before the first. Writer only. */
   #lastList = 0
   readonly #key = new SearchKey()
@@ -128,7 +127,7 @@ export class Memtable {
     const prefixLength = directoryPrefixBytes(keyBytes, keyStart, keyLength)
     this.#prefix.set(keyBytes, keyStart, prefixLength)
     this.#key.set(keyBytes, keyStart + prefixLength, keyLength - prefixLength)
-    const valueAt = this.#readFrom(valueBytes) + valueStart
+    const valueAt = this.#source.show(valueBytes).start + valueStart
     const isInserted = this.#insertRow(sequence, isDelete, valueAt, valueLength)
     this.#table.flush()
     return isInserted
@@ -140,8 +139,7 @@ export class Memtable {
    */
   insertBatch(batch: RowBatchReader, after: number): boolean {
     const { bytes } = batch
-    const base = this.#readFrom(bytes)
-    const source = this.#source
+    const { view: source, start: base } = this.#source.show(bytes)
     try {
       while (batch.next()) {
         const { keyStart, keyLength, sequence, isDelete, valueStart, valueLength } = batch
@@ -157,22 +155,13 @@ export class Memtable {
     }
   }
 
-  /** Lets #source show the buffer of `bytes`. @returns where they begin there */
-  #readFrom({ buffer, byteOffset }: Uint8Array): number {
-    if (buffer !== this.#sourceBuffer) {
-      this.#sourceBuffer = buffer
-      this.#source = new DataView(buffer)
-    }
-    return byteOffset
-  }
-
   /** Inserts the row that has #prefix and #key, and its value in #source. */
   #insertRow(sequence: number, isDelete: boolean, valueAt: number, valueLength: number): boolean {
     const key = this.#key
     const list = this.#findOrAddList(this.#prefix)
     const node = list === 0 ? 0 : this.nodes.create(key, sequence, isDelete, valueLength)
     if (node === 0) return false
-    copyBytes(this.#source, valueAt, this.arena.data, this.nodes.valueStart(node), valueLength)
+    copyBytes(this.#source.view, valueAt, this.arena.data, this.nodes.valueStart(node), valueLength)
     const taken = wordsFor(1, this.#prefix.length + key.length + valueLength)
     this.arena.promisedWords = Math.max(0, this.arena.promisedWords - taken)
     this.#link(list, node, key)

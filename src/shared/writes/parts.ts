@@ -7,7 +7,7 @@
  * records by main/api/record-batch.ts and record-writes.ts.
  */
 import type { CompactionUpdate, ExtentRange } from '../../api.ts'
-import { ByteWriter, copyOf } from '../../codec/bytes.ts'
+import { ByteWriter, copyOfWritten } from '../../codec/bytes.ts'
 import { TP_BYTES } from '../../codec/keys.ts'
 import { bytes, count, flag, list, type Shape, struct } from '../../codec/shape.ts'
 import { UUID_BYTES } from '../../codec/uuid.ts'
@@ -36,7 +36,7 @@ export function encodeWrite(
     out.u64(leaderTerm)
   }
   putArguments(out.u8(kind))
-  return copyOf(out.view())
+  return copyOfWritten(out)
 }
 
 export interface ExtentPart extends ExtentRange {
