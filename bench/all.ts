@@ -19,6 +19,7 @@ import { figureLine, HEADING, setUpBlock, setUpOf } from './report.ts'
 import { runBucket } from './workloads/bucket.ts'
 import { runBucketCommits } from './workloads/bucket-commits.ts'
 import { runCluster } from './workloads/cluster.ts'
+import { runCommitCpu } from './workloads/commit-cpu.ts'
 import { runCommits } from './workloads/commits.ts'
 import { runDisaster } from './workloads/disaster.ts'
 import { runFailover } from './workloads/failover.ts'
@@ -52,6 +53,7 @@ const BENCHES: Readonly<Record<string, Bench>> = {
   load: { workloads: ['load'], run: runLoad },
   flush: { workloads: ['flush', 'compact', 'recover'], run: runFlush },
   commits: { workloads: ['put', 'commit'], run: runCommits },
+  'commit-cpu': { workloads: ['commit-cpu'], run: runCommitCpu },
   tail: { workloads: ['tail'], run: runTail },
   memtable: { workloads: ['memtable'], run: runMemtable },
   raft: { workloads: ['raft-commit', 'raft-tick'], run: runRaft },

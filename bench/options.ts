@@ -20,6 +20,7 @@ export const WORKLOADS = [
   'recover',
   'put',
   'commit',
+  'commit-cpu',
   'tail',
   'raft-commit',
   'raft-tick',

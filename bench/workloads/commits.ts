@@ -12,8 +12,8 @@ import { Records, ROW_BYTES } from '../records.ts'
 import type { Row } from '../rows.ts'
 import { openStore } from '../stores.ts'
 
-const EXTENTS_A_COMMIT = 10
-const PARTITIONS_PER_SHARD = 100
+export const EXTENTS_A_COMMIT = 10
+export const PARTITIONS_PER_SHARD = 100
 /** About what an extent's row has. */
 const EXTENT_KEY_BYTES = 29
 const EXTENT_VALUE_BYTES = 45
@@ -77,14 +77,14 @@ async function commits(context: BenchContext, durability: Durability): Promise<v
   for (const { store: peer } of peers) await peer.close()
 }
 
-interface Peer {
+export interface Peer {
   name: string
   store: KeyValueStore
   /** Commits made. */
   committed: number
 }
 
-async function openPeers({ directory, peers }: BenchContext): Promise<Peer[]> {
+export async function openPeers({ directory, peers }: BenchContext): Promise<Peer[]> {
   const opened: Peer[] = []
   for (const { name, open } of peers) {
     const folder = join(directory, 'durable', name)
@@ -108,20 +108,24 @@ function peerCase(peer: Peer, count: number, inFlight: number): Case {
       const elapsedMs = await callInFlight(count, inFlight, latencies, async i => {
         await peer.store.putBatch(commits[i])
       })
-      const answers = new Answers()
-      const [get] = peer.store.gets()
-      for (const rows of [commits[0], commits[count - 1]]) {
-        const { key, value } = rows[0]
-        const found = 'now' in get ? get.now(key) : await get.later(key)
-        answers.expect(found?.length ?? 0, value.length)
-      }
-      return { operations: count, elapsedMs, answers, latencies }
+      return { operations: count, elapsedMs, answers: await checkPeer(peer, commits), latencies }
     },
   }
 }
 
+/** Reads a row of the first and of the last commit. */
+export async function checkPeer({ store }: Peer, commits: readonly Row[][]): Promise<Answers> {
+  const answers = new Answers()
+  const [get] = store.gets()
+  for (const [{ key, value }] of [commits[0], commits[commits.length - 1]]) {
+    const found = 'now' in get ? get.now(key) : await get.later(key)
+    answers.expect(found?.length ?? 0, value.length)
+  }
+  return answers
+}
+
 /** The i-th commit: an extent at the end of each of ten partitions in turn, and an object. */
-function rowsOfCommit(i: number): Row[] {
+export function rowsOfCommit(i: number): Row[] {
   return Array.from({ length: EXTENTS_A_COMMIT + 1 }, (_, at) => {
     const key = Buffer.alloc(EXTENT_KEY_BYTES, at)
     key.writeUInt32BE(i % PARTITIONS_PER_SHARD, 1)

@@ -33,6 +33,7 @@ const CASES: Readonly<Record<string, Readonly<Record<string, number>>>> = {
   load: { load: 4 },
   flush: { flush: 4, compact: 2, recover: 1 },
   commits: { put: 8, commit: 8 },
+  'commit-cpu': { 'commit-cpu': 2 },
   tail: { tail: 4 },
   raft: { 'raft-commit': 1, 'raft-tick': 2 },
   cluster: { 'cluster-commit': 4, 'cluster-read': 4 },
