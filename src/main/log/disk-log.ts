@@ -108,7 +108,7 @@ export class DiskLog {
    */
   static async open(options: DiskLogOptions): Promise<DiskLog> {
     const { logBytesMax = LOG_BYTES_MAX, logger, durability } = options
-    const files = options.files ?? (await openLogFiles(options.directory))
+    const files = options.files ?? (await openLogFiles(options.directory, durability === 'fsync'))
     const segments = new SegmentTable()
     const groups = new GroupTable(segments)
     try {

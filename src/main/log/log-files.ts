@@ -13,6 +13,8 @@ export type Done = (error: Error | null) => void
 export interface LogFile {
   /** The file's size when it was opened. */
   readonly sizeBytes: number
+  /** Whether write() calls `done` only when its bytes are on disk: then they need no sync(). */
+  readonly syncsWrites?: boolean
   /** Writes the first `length` bytes at `position`; `bytes` must not change until `done`. */
   write(bytes: Uint8Array, length: number, position: number, done: Done): void
   /** Calls `done` when everything written before this call is on disk. */
@@ -43,20 +45,31 @@ export interface LogLogger {
 
 export const ZEROS: Uint8Array = new Uint8Array(1048576)
 
-/** Creates `directory` if it does not exist. @throws the errors of node:fs */
-export async function openLogFiles(directory: string): Promise<LogFiles> {
+/**
+ * Creates `directory` if it does not exist.
+ * @param isEachWriteSynced whether the caller wants every write on disk
+ * @throws the errors of node:fs
+ */
+export async function openLogFiles(
+  directory: string,
+  isEachWriteSynced: boolean = false,
+): Promise<LogFiles> {
+  // O_DSYNC saves the second trip to libuv's threads. On macOS it would leave the bytes in the
+  // drive's cache, which Node's fdatasync() empties.
+  const syncsWrites = isEachWriteSynced && process.platform === 'linux'
   await makeDirectories(directory, 0o700)
   return {
     list: () => fs.promises.readdir(directory),
-    open: name => openLogFile(path.join(directory, name)),
+    open: name => openLogFile(path.join(directory, name), syncsWrites),
     rename: (from, to) => fs.promises.rename(path.join(directory, from), path.join(directory, to)),
     remove: name => fs.promises.unlink(path.join(directory, name)),
     syncDirectory: () => syncDirectory(directory),
   }
 }
 
-async function openLogFile(file: string): Promise<LogFile> {
-  const handle = await fs.promises.open(file, fs.constants.O_RDWR | fs.constants.O_CREAT, 0o600)
+async function openLogFile(file: string, syncsWrites: boolean): Promise<LogFile> {
+  const { O_RDWR, O_CREAT, O_DSYNC } = fs.constants
+  const handle = await fs.promises.open(file, O_RDWR | O_CREAT | (syncsWrites ? O_DSYNC : 0), 0o600)
   const { size } = await handle.stat().catch(async error => {
     await handle.close()
     throw error
@@ -64,6 +77,7 @@ async function openLogFile(file: string): Promise<LogFile> {
   const { fd } = handle
   return {
     sizeBytes: size,
+    syncsWrites,
     write: (bytes, length, position, done) => writeAll(fd, bytes, 0, length, position, done),
     sync: done => fs.fdatasync(fd, done),
     read: (into, position) => readAll(handle, into, position),

@@ -244,7 +244,7 @@ export class SegmentWriter {
       this.#wake()
     }
     file.write(round.bytes, round.length, round.start, error => {
-      if (error !== null || this.#options.durability === 'os') ended(error)
+      if (error !== null || this.#options.durability === 'os' || file.syncsWrites) ended(error)
       else file.sync(ended)
     })
   }
