@@ -4,6 +4,11 @@ import type { Doorbell } from '../../shared/threads/doorbell.ts'
 
 /** Turns in which main looks for an answer before it sleeps: waking up takes longer than most. */
 const POLLED_TURNS = 64
+/**
+ * After polling in vain, main sleeps at once so many times. The workers' rounds are long then, or
+ * a worker waits for the core that main would poll on.
+ */
+const UNPOLLED_SLEEPS = 32
 
 export interface Responses {
   /** @returns how many there were */
@@ -17,6 +22,8 @@ export class ResponsePump {
   readonly #responses: Responses
   #isPumping = false
   #idleTurns = 0
+  /** How often main still sleeps without polling. */
+  #unpolledSleeps = 0
 
   constructor(doorbell: Doorbell, responses: Responses) {
     this.#doorbell = doorbell
@@ -40,10 +47,18 @@ export class ResponsePump {
     const count = this.#responses.handleResponses()
     if (!this.#isPumping) return
     this.#idleTurns = count > 0 ? 0 : this.#idleTurns + 1
-    const isPolling = this.#idleTurns < POLLED_TURNS && this.#responses.isAwaited()
     // Waiting for a ring does not keep the process running; a worker that has calls does.
-    const rung = isPolling ? undefined : this.#doorbell.waitAsync(seen)
+    const rung = this.#shouldPoll() ? undefined : this.#doorbell.waitAsync(seen)
     if (rung === undefined) clock.setImmediate(() => this.#pump())
     else void rung.then(() => this.#pump())
+  }
+
+  #shouldPoll(): boolean {
+    if (this.#unpolledSleeps > 0) this.#unpolledSleeps--
+    else if (this.#responses.isAwaited()) {
+      if (this.#idleTurns < POLLED_TURNS) return true
+      this.#unpolledSleeps = UNPOLLED_SLEEPS
+    }
+    return false
   }
 }

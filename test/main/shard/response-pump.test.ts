@@ -1,0 +1,50 @@
+/**
+ * Goal: main handles the responses after every ring, and polls for them only while that pays.
+ * Method: the test is the worker, on the same thread. It counts how often main looks.
+ */
+import assert from 'node:assert/strict'
+import { type TestContext, test } from 'node:test'
+import { ResponsePump } from '../../../src/main/shard/response-pump.ts'
+import { nextTurn } from '../../../src/shared/clock.ts'
+import { Doorbell } from '../../../src/shared/threads/doorbell.ts'
+
+/** More than main ever polls. */
+const LATE_TURNS = 100
+
+/** @returns a function that answers, waits so many turns, and tells how often main looked in vain */
+function startPump(t: TestContext): (turns: number) => Promise<number> {
+  const doorbell = Doorbell.ofMain(Doorbell.memoryFor(0))
+  let [responses, looksInVain] = [0, 0]
+  const pump = new ResponsePump(doorbell, {
+    isAwaited: () => true,
+    handleResponses: () => {
+      const count = responses
+      responses = 0
+      if (count === 0) looksInVain++
+      return count
+    },
+  })
+  pump.start()
+  t.after(() => pump.stop())
+  return async turns => {
+    responses = 1
+    doorbell.ring()
+    while (responses > 0) await nextTurn()
+    looksInVain = 0
+    for (let i = 0; i < turns; i++) await nextTurn()
+    return looksInVain
+  }
+}
+
+test('main polls while the answers come soon', async t => {
+  const answerAndWait = startPump(t)
+  for (let i = 0; i < 100; i++) assert.ok((await answerAndWait(10)) > 5)
+})
+
+test('after polling in vain, main sleeps at once, and tries again later', async t => {
+  const answerAndWait = startPump(t)
+  const looks: number[] = []
+  for (let i = 0; i < 100; i++) looks.push(await answerAndWait(LATE_TURNS))
+  const polls = looks.filter(count => count > 0).length
+  assert.ok(polls >= 2 && polls <= 5, String(looks))
+})
