@@ -81,9 +81,17 @@ export class RaftBatchWriter {
     this.#entryCount += message.entries.length
   }
 
-  /** @returns the whole frame, owned by the caller; the batch must not be used again */
+  /** @returns the whole frame, valid until restart(); nothing may be added before that */
   finish(): Uint8Array {
     return finishFrame(this.#writer)
+  }
+
+  /** Begins the next batch in the same memory. */
+  restart(): void {
+    this.#writer.length = FRAME_HEADER_BYTES
+    this.#writer.u8(FRAME_RAFT)
+    this.#messageCount = 0
+    this.#entryCount = 0
   }
 
   #put(group: number, message: Message): void {

@@ -18,7 +18,12 @@ export interface Sendable {
 interface Outgoing {
   readonly frame: Uint8Array
   readonly request: Sendable | undefined
+  /** Called when the system has taken the frame. */
+  readonly onWritten: () => void
 }
+
+/** The memory of a larger batch is not kept for the next one. */
+const SPARE_BYTES_MAX = 1_048_576
 
 export class Outbox {
   readonly #socket: Socket
@@ -27,6 +32,8 @@ export class Outbox {
   #queue: Outgoing[] = []
   #queuedBytes = 0
   #batch: RaftBatchWriter | undefined
+  /** A batch that was sent. New memory for each turn would cause full garbage collections. */
+  #spare: RaftBatchWriter | undefined
   #isFlushOrdered = false
   /** Writes that the system has taken since the last call of hasMoved(). */
   #writesTaken = 0
@@ -64,7 +71,7 @@ export class Outbox {
     this.#orderFlush()
     if (this.#batch?.isFull === true) this.#finishBatch()
     try {
-      this.#batch ??= new RaftBatchWriter(this.#self)
+      this.#batch ??= this.#newBatch()
       this.#batch.add(group, message)
     } catch (error) {
       if (this.#batch === undefined || this.#batch.isEmpty) throw error
@@ -76,7 +83,7 @@ export class Outbox {
 
   addFrame(frame: Uint8Array, request?: Sendable): void {
     this.#orderFlush()
-    this.#enqueue(frame, request)
+    this.#enqueue({ frame, request, onWritten: this.#onWritten })
   }
 
   /** Gives all frames to the socket. */
@@ -87,12 +94,12 @@ export class Outbox {
     this.#queuedBytes = 0
     if (this.#socket.destroyed) return
     this.#socket.cork()
-    for (const { frame, request } of queue) {
+    for (const { frame, request, onWritten } of queue) {
       if (request?.isSettled === true) continue
       if (request !== undefined) request.isSent = true
       this.#traffic.framesSent++
       this.#traffic.bytesSent += frame.length
-      this.#socket.write(frame, this.#onWritten)
+      this.#socket.write(frame, onWritten)
     }
     this.#socket.uncork()
   }
@@ -100,12 +107,24 @@ export class Outbox {
   #finishBatch(): void {
     const batch = this.#batch
     this.#batch = undefined
-    if (batch !== undefined && !batch.isEmpty) this.#enqueue(batch.finish(), undefined)
+    if (batch === undefined || batch.isEmpty) return
+    const onWritten = (): void => {
+      this.#onWritten()
+      if (batch.bytes <= SPARE_BYTES_MAX) this.#spare = batch
+    }
+    this.#enqueue({ frame: batch.finish(), request: undefined, onWritten })
   }
 
-  #enqueue(frame: Uint8Array, request: Sendable | undefined): void {
-    this.#queue.push({ frame, request })
-    this.#queuedBytes += frame.length
+  #newBatch(): RaftBatchWriter {
+    const spare = this.#spare
+    this.#spare = undefined
+    spare?.restart()
+    return spare ?? new RaftBatchWriter(this.#self)
+  }
+
+  #enqueue(outgoing: Outgoing): void {
+    this.#queue.push(outgoing)
+    this.#queuedBytes += outgoing.frame.length
   }
 
   /** After the turn's other callbacks, so that their frames are in the same write. */

@@ -159,15 +159,18 @@ export class GroupLog implements LogStorage {
 
   // -------------------------------------------------------------- committed entries
 
-  /** The entries are handed to the group's owner now. Notes `commit` from time to time. */
-  committed(entries: readonly Entry[], commit: number): void {
+  /**
+   * The entries are handed to the group's owner now. Notes `commit` from time to time.
+   * @param isLeader only a leader with followers keeps them in memory: it may send them again.
+   *   Entries that stay outlive young collections, and cause full ones
+   */
+  committed(entries: readonly Entry[], commit: number, isLeader: boolean): void {
     for (const entry of entries) this.#unnotedBytes += entryBytes(entry)
     if (this.#unnotedBytes >= NOTE_AFTER_BYTES) this.noteCommit(commit)
     const last = entries[entries.length - 1]
-    if (last !== undefined && this.#isAlone) this.#forget(last.index)
+    if (last !== undefined && (!isLeader || this.#isAlone)) this.#forget(last.index)
   }
 
-  /** Without other members nobody reads an entry from memory once it is applied. */
   get #isAlone(): boolean {
     const { configuration } = this.#configurations[this.#configurations.length - 1]
     const { voters, votersOutgoing, learners } = configuration

@@ -1,13 +1,19 @@
 /**
  * Goal: a slow socket is told apart from a dead one, so that a slow network does not count as a
- * dead peer.
+ * dead peer; and the memory of a frame is used again only when the socket has taken it.
  * Method: a stream that takes a write when the test says so.
  */
 import assert from 'node:assert/strict'
 import type { Socket } from 'node:net'
 import { Duplex } from 'node:stream'
 import test from 'node:test'
-import { emptyFrame, FRAME_PING } from '../../../src/codec/net/frame-format.ts'
+import {
+  emptyFrame,
+  FRAME_HEADER_BYTES,
+  FRAME_PING,
+  frameOf,
+} from '../../../src/codec/net/frame-format.ts'
+import { decodeRaftBatch } from '../../../src/codec/raft/raft-batch-reader.ts'
 import { Traffic } from '../../../src/main/net/context.ts'
 import { Outbox } from '../../../src/main/net/outbox.ts'
 import { message } from '../../../src/main/raft/message.ts'
@@ -16,11 +22,14 @@ const PING = emptyFrame(FRAME_PING)
 
 /** Takes nothing until takeOne() is called. */
 class StuckStream extends Duplex {
+  /** The written chunks themselves, no copies. */
+  readonly chunks: Uint8Array[] = []
   readonly #waiting: (() => void)[] = []
 
   override _read(): void {}
 
-  override _write(_chunk: unknown, _encoding: string, done: () => void): void {
+  override _write(chunk: Uint8Array, _encoding: string, done: () => void): void {
+    this.chunks.push(chunk)
     this.#waiting.push(done)
   }
 
@@ -78,4 +87,27 @@ test('the backlog includes the frames and messages of the present turn', async (
   assert.equal(outbox.backlogBytes, withMessage)
   await nextTurn()
   assert.equal(outbox.backlogBytes, withMessage, 'the turn has nothing left to send')
+})
+
+test('the memory of a batch is used again, but not before the socket has taken it', async () => {
+  const stream = new StuckStream()
+  const outbox = outboxOf(stream)
+  const send = async (...terms: number[]): Promise<void> => {
+    for (const term of terms) outbox.addMessage(0, message('timeoutNow', 2, { from: 1, term }))
+    await nextTurn()
+  }
+  const termsIn = (chunk: Uint8Array): number[] => {
+    const { content } = frameOf(chunk, chunk.subarray(FRAME_HEADER_BYTES))
+    return decodeRaftBatch(content, 1, 2).map(({ message }) => message.term)
+  }
+  await send(1, 2)
+  await send(3)
+  assert.deepEqual(termsIn(stream.chunks[0]), [1, 2])
+  stream.takeOne()
+  await nextTurn()
+  await send(4)
+  stream.takeOne()
+  await nextTurn()
+  assert.deepEqual(stream.chunks.slice(1).map(termsIn), [[3], [4]])
+  assert.equal(stream.chunks[2].buffer, stream.chunks[0].buffer)
 })

@@ -98,7 +98,7 @@ test('is like an array, over cuts, replacements and snapshots', { timeout: 60_00
           const index = last() - step.behind
           if (index <= Math.max(applied, cutIndex)) continue
           // A group of one keeps what was applied on disk only.
-          log.committed([entries[index - cutIndex - 1]], index)
+          log.committed([entries[index - cutIndex - 1]], index, index % 2 === 0)
           applied = index
         } else if (step.type === 'offer') {
           const index = last() - step.behind
@@ -136,6 +136,27 @@ test('is like an array, over cuts, replacements and snapshots', { timeout: 60_00
     }),
     { numRuns: 25 },
   )
+})
+
+test('only a leader with followers keeps applied entries in memory', async () => {
+  for (const [members, isLeader, isKept] of [
+    [voters(1, 2, 3), true, true],
+    [voters(1, 2, 3), false, false],
+    [voters(1), true, false],
+  ] as const) {
+    await using disk = await openDisk(new FakeDisk(4096))
+    const log = new GroupLog(disk, GROUP, { configuration: members, commit: 0 }, 1)
+    const [applied, next] = [1, 2].map((index): Entry => {
+      return { term: 1, index, kind: ENTRY_KIND.rows, payload: Uint8Array.of(index) }
+    })
+    log.append(work({ entries: [applied, next] }))
+    log.committed([applied], 1, isLeader)
+    const read = (index: number): Entry | undefined => log.entries(index, index + 1, 1000)?.[0]
+    assert.deepEqual(read(1)?.payload, applied.payload)
+    // An entry that is read from the disk is a copy.
+    assert.equal(read(1) === applied, isKept)
+    assert.equal(read(2), next)
+  }
 })
 
 test('a crash between the base of a snapshot and its cut leaves the snapshot', async () => {
@@ -197,7 +218,7 @@ test('a restart knows the commit index: a mebibyte behind at most, exactly after
   const log = new GroupLog(disk, GROUP, { configuration: initial, commit: 0 }, 1)
   for (let index = 1; index <= 10; index++) {
     log.append(work({ entries: [entry(index)] }))
-    log.committed([entry(index)], index)
+    log.committed([entry(index)], index, true)
   }
   assert.equal(await reopened(), 9)
   const next = new GroupLog(disk, GROUP, { configuration: initial, commit: 9 }, 1)
