@@ -12,12 +12,10 @@ import { htmlReport } from '../../bench/html-report.ts'
 import type { Figure } from '../../bench/measure.ts'
 import { machine } from '../../bench/report.ts'
 import { Metastore, serveStatusPage } from '../../src/index.ts'
-import { sweep, TUNED } from '../../src/main/cli/tuning/sweep.ts'
 import { sweepPage } from '../../src/main/cli/tuning/sweep-report.ts'
+import { sweepOf } from '../main/cli/tuning/made-up-sweep.ts'
 import { expectFitsPhone, withoutBrowser, withPage } from '../support/browser.ts'
 import { temporaryDirectory } from '../support/temporary-directory.ts'
-
-const MIB = 1024 ** 2
 
 /** The cases of one comparison: a peer, and a call of Waymark for each ratio. */
 function comparison(workload: string, state: string, ratios: number[]): Figure[] {
@@ -83,27 +81,7 @@ suite('pages in a browser', { skip: withoutBrowser }, () => {
   })
 
   test('on a phone, the reasons of the tune report take the whole width', async () => {
-    const sizes = { memtableBytesMax: MIB, blockCacheBytesMax: MIB, cacheBytesMax: MIB }
-    const result = await sweep({
-      start: { shards: 8, workers: 1, ioThreads: 2, readPath: 'auto', ...sizes },
-      names: TUNED,
-      rounds: 1,
-      cores: 2,
-      sweepsCores: false,
-      nodes: 1,
-      partitions: 1000,
-      memoryBytesMax: 1e9,
-      run: async () => ({
-        callsPerSecond: 1000,
-        calls: [],
-        cpuUs: 40,
-        mainCpuUs: 10,
-        loopDelayP99Ms: 1,
-        memoryBytes: 100,
-        rowBytes: 1,
-        flushedBytes: 1,
-      }),
-    })
+    const result = await sweepOf(() => ({}))
     await withHtml(sweepPage(result, 'a machine'), async page => {
       await expectFitsPhone(page)
       assert.ok((await boxOf(page, 'td:last-child')).width > 300)

@@ -43,6 +43,11 @@ export function wholeNumber(
   }
 }
 
+/** Whole numbers with commas between them. */
+export function listOf(least: number, most: number): (text: string) => number[] {
+  return text => [...new Set(text.split(',').map(wholeNumber(least, most)))]
+}
+
 export const parseNodeId: (text: string) => number = wholeNumber(1, 2 ** 31 - 1)
 
 /** In milliseconds. */

@@ -1,4 +1,5 @@
 /** `waymark init`: writes commented configs and secrets, for a new cluster or one more node. */
+
 import { randomBytes, randomUUID } from 'node:crypto'
 import { existsSync, mkdirSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
@@ -7,6 +8,7 @@ import { conflict, invalidRequest } from '../../codec/errors.ts'
 import { HEALTH } from '../compat/command-line.ts'
 import { type ConfigFile, DEFAULT_CONFIG } from '../config/config-file.ts'
 import { bucketOfFlag } from '../config/paths.ts'
+import { allSettings } from '../config/settings.ts'
 import { withoutVariables } from '../config/variables.ts'
 import { addressText, isLoopback, type Member } from '../net/options.ts'
 import { checkCluster } from '../options/cluster-options.ts'
@@ -206,6 +208,7 @@ http:
 
 # These are the defaults. "waymark tune" finds the best values for your machine.
 # shards: 8                     # fixed when the cluster is created
+# workers: ${String(allSettings({}).workers).padEnd(20)} # threads for shards: one per core but one
 # ioThreads: { max: 2 }         # threads for flushes, compactions and the bucket
 # memtableBytesMax: 32 MiB      # per shard; up to five times as much under load
 # blockCacheBytesMax: 64 MiB    # blocks of tables in memory

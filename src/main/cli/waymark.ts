@@ -1,6 +1,5 @@
 #!/usr/bin/env node
 /** The command `waymark` (docs/command-line.md). Each add...() declares and runs some commands. */
-import { createRequire } from 'node:module'
 import { Command, CommanderError } from 'commander'
 import { invalidRequest } from '../../codec/errors.ts'
 import { addOldVersionFlag } from '../compat/command-line.ts'
@@ -13,8 +12,7 @@ import { addRowCommands } from './row-commands.ts'
 import { addServeCommand } from './serve.ts'
 import { addStorageCommands } from './storage-commands.ts'
 import { addTuningCommands } from './tuning-commands.ts'
-
-const { version } = createRequire(import.meta.url)('waymark/package.json') as { version: string }
+import { VERSION } from './version.ts'
 
 const EPILOGUE = `
 Examples:
@@ -28,7 +26,7 @@ Exit codes:
 
 const program = new Command('waymark')
   .description('The metadata store of Kafka brokers that keep their data in object storage.')
-  .version(version, '-v, --version')
+  .version(VERSION, '-v, --version')
   .configureHelp({ subcommandTerm: command => command.name() })
   .addHelpText('after', EPILOGUE)
   // Commander throws its errors, and fail() prints them.

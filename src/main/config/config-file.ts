@@ -13,6 +13,7 @@ import { hasData } from '../options/directories.ts'
 import { readFields } from '../options/fields.ts'
 import { checkOptions, type MetastoreOptions } from '../options/options.ts'
 import { ConfigReader, type Json, type ReaderOptions } from './config-reader.ts'
+import { allSettings, OF_ONE_NODE, type Settings } from './settings.ts'
 import { secretOf, textOf } from './text-files.ts'
 
 export const DEFAULT_CONFIG = 'waymark.yaml'
@@ -80,6 +81,26 @@ export class ConfigFile {
       checkOptions(options)
       return presentOptions(options)
     })
+  }
+
+  /** From the config of a node or a broker, or from a file with settings alone. */
+  settings(): Settings {
+    const reader = this.#reader
+    if (reader.isBroker) {
+      const given = reader.section('metastore', ...OF_ONE_NODE) ?? {}
+      // A broker's new store has one shard.
+      return this.located(() => allSettings(given, 1), 'metastore')
+    }
+    const skipped = [...SECTIONS, ...OF_ONE_NODE]
+    const given = reader.pick(reader.names.filter(name => !skipped.includes(name)))
+    return this.located(() => allSettings(given))
+  }
+
+  /** The number of the cluster's first members. */
+  nodeCount(): number {
+    const section = this.#reader.isBroker ? 'metastore.cluster' : 'cluster'
+    const { members } = this.#reader.pick(['members'], section)
+    return Array.isArray(members) ? members.length : 1
   }
 
   /** These fields are not checked yet. */

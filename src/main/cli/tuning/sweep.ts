@@ -10,34 +10,23 @@ const MIB = 1024 * 1024
 /** A smaller gain is not worth a setting. */
 const GAIN_MIN = 1.05
 const SHARD_PARTITIONS_MIN = 20
-/** I/O threads are compared with such memtables: with larger ones a short trial never flushes. */
+/** I/O threads are compared with such memtables: with larger ones a short trial never compacts. */
 const FLUSHING = { memtableBytesMax: 2 * MIB }
 
-/** The options that are swept. `ioThreads` is its maximum. */
-export interface Tuned {
-  shards: number
-  workers: number
-  ioThreads: number
-  memtableBytesMax: number
-  blockCacheBytesMax: number
-  cacheBytesMax: number
-  readPath: 'auto' | 'worker'
-}
-
-/** In the order of the sweep. */
-export const TUNED: readonly (keyof Tuned)[] = [
-  'shards',
-  'workers',
-  'ioThreads',
-  'memtableBytesMax',
-  'blockCacheBytesMax',
-  'cacheBytesMax',
-  'readPath',
+/** In the order of the sweep. `threads` are those that call, and `ioThreads` is its maximum. */
+export const TUNED: readonly Name[] = [
+  ...(['threads', 'shards', 'workers', 'ioThreads', 'memtableBytesMax'] as const),
+  ...(['blockCacheBytesMax', 'cacheBytesMax', 'readPath'] as const),
 ]
+type Size = 'memtableBytesMax' | 'blockCacheBytesMax' | 'cacheBytesMax'
+type Name = 'threads' | 'shards' | 'workers' | 'ioThreads' | Size | 'readPath'
+export type Tuned = Record<Exclude<Name, 'readPath'>, number> & { readPath: 'auto' | 'worker' }
 
 export interface SweepOptions {
   readonly start: Tuned
-  readonly names: readonly (keyof Tuned)[]
+  readonly names: readonly Name[]
+  /** The values to try in place of the usual ones. */
+  readonly lists: Partial<Record<Name, readonly number[]>>
   readonly rounds: number
   readonly cores: number
   /** Whether to measure with fewer cores too, to check the formula for other machines. */
@@ -49,16 +38,19 @@ export interface SweepOptions {
   /** @param label says what is measured. @param cores undefined: all */
   readonly run: (settings: Tuned, label: string, cores?: number) => Promise<TrialResult>
 }
+type Plan = Omit<SweepOptions, 'run'>
 
 /** One value of a setting: its median round, with the extreme rates and the peak memory of all. */
 export interface Point extends TrialResult {
   value: number | string
   slowest: number
   fastest: number
+  /** Why its rate must not be compared; empty if it may. */
+  noise: string
 }
 
 export interface Curve {
-  name: keyof Tuned
+  name: Name
   points: Point[]
   chosen: number | string
   why: string
@@ -74,54 +66,39 @@ export interface Sweep {
   scaling: (Point & { predicted: number })[]
 }
 
-interface Candidate {
-  readonly value: number | string
-  readonly settings: Tuned
-  readonly cores?: number
-}
-
 export async function sweep(options: SweepOptions): Promise<Sweep> {
-  let settings = options.start
+  const { start, memoryBytesMax } = options
+  let settings = start
   const curves: Curve[] = []
   for (const name of options.names) {
-    const candidates = valuesOf(name, options).map(value => ({
-      value,
-      settings: { ...settings, ...(name === 'ioThreads' && FLUSHING), [name]: value },
-    }))
-    const points = await measure(name, candidates, options)
+    const others = { ...settings, ...(name === 'ioThreads' && FLUSHING) }
+    const values = valuesOf(name, options)
+    const points = await measure(name, values, options, value => ({ ...others, [name]: value }))
     const curve = { name, points, ...choose(name, points, options) }
     curves.push(curve)
     settings = { ...settings, [name]: curve.chosen }
   }
-  const ends = [
-    { value: 'before', settings: options.start },
-    { value: 'after', settings },
-  ]
-  const [before, tuned] = await measure('settings', ends, options)
-  const changed = curves.filter(({ name, chosen }) => chosen !== options.start[name])
-  const isGain = isClearlyFaster(tuned, before) || before.memoryBytes > options.memoryBytesMax
+  const ends = { before: start, after: settings }
+  const [before, tuned] = await measure('settings', ['before', 'after'], options, end => ends[end])
+  const changed = curves.filter(({ name, chosen }) => chosen !== start[name])
+  const isGain = isClearlyFaster(tuned, before) || before.memoryBytes > memoryBytesMax
   const after = isGain && changed.length > 0 ? tuned : before
   for (const curve of isGain ? [] : changed) {
     curve.why = `${valueText(curve.name, curve.chosen)} looked faster, but not in the final check`
-    curve.chosen = options.start[curve.name]
-    settings = options.start
+    curve.chosen = start[curve.name]
+    settings = start
   }
-  const machines = coreCounts(options).map(cores => {
-    const workers = Math.max(1, Math.min(settings.workers, cores - 1))
-    return { value: cores, cores, settings: { ...settings, workers } }
+  const byCores = await measure('cores', coreCounts(options), options, cores => {
+    return { ...settings, workers: Math.max(1, Math.min(settings.workers, cores - 1)) }
   })
-  const byCores = await measure('cores', machines, options)
-  const scaling = byCores.map(point => ({
-    ...point,
-    predicted: rateLimit(byCores[0], Number(point.value)),
-  }))
+  const scaling = byCores.map(one => ({ ...one, predicted: rateLimit(byCores[0], +one.value) }))
   return { settings, curves, before, after, scaling }
 }
 
 /** How often sweep() calls `run`. */
-export function trialCount(options: Omit<SweepOptions, 'run'>): number {
-  const values = options.names.flatMap(name => valuesOf(name, options))
-  return options.rounds * (values.length + 2 + coreCounts(options).length)
+export function trialCount(plan: Plan): number {
+  const values = plan.names.flatMap(name => valuesOf(name, plan))
+  return plan.rounds * (values.length + 2 + coreCounts(plan).length)
 }
 
 /** Calls per second at which the main thread or all cores are fully busy (docs/sizing.md). */
@@ -129,18 +106,15 @@ export function rateLimit({ cpuUs, mainCpuUs }: TrialResult, cores: number): num
   return 1e6 / Math.max(mainCpuUs, cpuUs / cores)
 }
 
-export function valueText(name: string, value: number | string): string {
-  return name.endsWith('BytesMax')
-    ? `${Number((Number(value) / MIB).toFixed(2))} MiB`
-    : String(value)
+export function valueText(name: string, value: unknown): string {
+  if (name.endsWith('BytesMax')) return `${Number((Number(value) / MIB).toFixed(2))} MiB`
+  return typeof value === 'object' ? JSON.stringify(value) : String(value)
 }
 
-function valuesOf(
-  name: keyof Tuned,
-  { start, cores, partitions }: Omit<SweepOptions, 'run'>,
-): (number | string)[] {
+function valuesOf(name: Name, { start, lists, cores, partitions }: Plan): (number | string)[] {
   if (name === 'readPath') return ['auto', 'worker']
-  const values = {
+  const usual = {
+    threads: [0, ...doubling(1, cores)],
     // With fewer partitions in a shard, commits would have fewer extents, and look faster.
     shards: doubling(2, Math.min(Math.max(32, 2 * cores), partitions / SHARD_PARTITIONS_MIN)),
     workers: doubling(1, Math.max(4, cores)),
@@ -149,10 +123,10 @@ function valuesOf(
     blockCacheBytesMax: [4 * MIB, 16 * MIB, 64 * MIB, 256 * MIB],
     cacheBytesMax: [4 * MIB, 4096 * MIB],
   }[name]
-  return [...new Set([...values, start[name]])].sort((a, b) => a - b)
+  return [...new Set([...(lists[name] ?? usual), start[name]])].sort((a, b) => a - b)
 }
 
-function coreCounts({ cores, sweepsCores }: Omit<SweepOptions, 'run'>): number[] {
+function coreCounts({ cores, sweepsCores }: Plan): number[] {
   return sweepsCores && cores > 1 ? [...doubling(1, cores - 1), cores] : []
 }
 
@@ -160,56 +134,50 @@ function doubling(from: number, to: number): number[] {
   return from > to ? [] : [from, ...doubling(2 * from, to)]
 }
 
-async function measure(
+async function measure<Value extends number | string>(
   name: string,
-  candidates: readonly Candidate[],
+  values: readonly Value[],
   { rounds, run }: SweepOptions,
+  settingsOf: (value: Value) => Tuned,
 ): Promise<Point[]> {
-  const results = candidates.map((): TrialResult[] => [])
+  const results = values.map((): TrialResult[] => [])
   for (let round = 0; round < rounds; round++) {
-    for (const [i, { value, settings, cores }] of candidates.entries()) {
-      results[i].push(await run(settings, `${name} ${valueText(name, value)}`, cores))
+    for (const [i, value] of values.entries()) {
+      const cores = name === 'cores' ? Number(value) : undefined
+      results[i].push(await run(settingsOf(value), `${name} ${valueText(name, value)}`, cores))
     }
   }
   return results.map((own, i) => {
-    const rates = own
-      .sort((a, b) => a.callsPerSecond - b.callsPerSecond)
-      .map(one => one.callsPerSecond)
+    const median = own.sort((a, b) => a.callsPerSecond - b.callsPerSecond)[(rounds - 1) >> 1]
+    const [slowest, fastest] = [own[0].callsPerSecond, own[rounds - 1].callsPerSecond]
     const memoryBytes = Math.max(...own.map(one => one.memoryBytes))
-    return {
-      ...own[(rounds - 1) >> 1],
-      memoryBytes,
-      value: candidates[i].value,
-      slowest: rates[0],
-      fastest: rates[rounds - 1],
-    }
+    const busy = median.wasBusy ? 'the machine was busy' : ''
+    const noise = rounds === 1 ? 'one round cannot tell a gain from noise' : busy
+    return { ...median, memoryBytes, value: values[i], slowest, fastest, noise }
   })
 }
 
 /** Keeps the present value, unless it needs too much memory or another one is clearly faster. */
-function choose(
-  name: keyof Tuned,
-  points: readonly Point[],
-  options: SweepOptions,
-): Pick<Curve, 'chosen' | 'why'> {
-  const present = points.find(({ value }) => value === options.start[name]) as Point
+function choose(name: Name, points: readonly Point[], plan: Plan): Pick<Curve, 'chosen' | 'why'> {
+  const present = points.find(({ value }) => value === plan.start[name]) as Point
   const text = ({ value }: Point): string => valueText(name, value)
   const percent = (point: Point): string =>
     `${Math.abs(Math.round(100 * (point.callsPerSecond / present.callsPerSecond - 1)))} %`
-  const objection = (point: Point): string | undefined => objectionTo(name, point, present, options)
+  const objection = (point: Point): string => objectionTo(name, point, present, plan)
   const others = points
     .filter(point => point !== present)
     .sort((a, b) => b.callsPerSecond - a.callsPerSecond)
-  const allowed = others.filter(point => objection(point) === undefined)
-  if (present.memoryBytes > options.memoryBytesMax && allowed.length > 0) {
+  const allowed = others.filter(point => !objection(point))
+  if (present.memoryBytes > plan.memoryBytesMax && allowed.length > 0) {
     const why = `${text(present)} needs ${bytesText(present.memoryBytes)}, which is too much`
     return { chosen: allowed[0].value, why }
   }
-  const isFaster = (point: Point): boolean => isClearlyFaster(point, present)
-  const best = allowed.find(isFaster)
-  if (best) return { chosen: best.value, why: `${percent(best)} faster than ${text(present)}` }
   const chosen = present.value
-  const barred = others.find(isFaster)
+  const noisy = points.find(({ noise }) => noise)
+  if (noisy) return { chosen, why: `no advice: ${noisy.noise}` }
+  const best = allowed.find(point => isClearlyFaster(point, present))
+  if (best) return { chosen: best.value, why: `${percent(best)} faster than ${text(present)}` }
+  const barred = others.find(point => isClearlyFaster(point, present))
   if (barred)
     return { chosen, why: `${text(barred)} is ${percent(barred)} faster, but ${objection(barred)}` }
   const worst = others.findLast(({ fastest }) => fastest < present.slowest)
@@ -217,25 +185,18 @@ function choose(
   return { chosen, why: `no other value is clearly faster${warning}` }
 }
 
-function isClearlyFaster({ callsPerSecond, slowest }: Point, than: Point): boolean {
-  return callsPerSecond >= GAIN_MIN * than.callsPerSecond && slowest > than.fastest
+export function isClearlyFaster({ callsPerSecond, slowest }: Point, than: Point): boolean {
+  return !than.noise && callsPerSecond >= GAIN_MIN * than.callsPerSecond && slowest > than.fastest
 }
 
-/** Why a value must not be chosen, however fast its trials were. */
-function objectionTo(
-  name: keyof Tuned,
-  point: Point,
-  present: Point,
-  options: SweepOptions,
-): string | undefined {
-  const { value, memoryBytes, rowBytes, flushedBytes } = point
-  const isLarger = Number(value) > Number(present.value)
-  if (memoryBytes > options.memoryBytesMax) return `needs ${bytesText(memoryBytes)} of memory`
-  if (name === 'shards' && Number(value) < options.nodes)
-    return 'leaves a node without a shard to lead'
-  if (name === 'cacheBytesMax' && !isLarger) return 'a real bucket answers misses far more slowly'
-  // More shards or larger memtables delay the first flush, so a short trial looks too fast.
-  const defersFlushes = isLarger && (name === 'memtableBytesMax' || name === 'shards')
-  if (defersFlushes && rowBytes > 0 && flushedBytes === 0) return 'never flushed: raise --time'
-  return undefined
+/** Why a value must not be chosen, however fast its trials were; else empty. */
+function objectionTo(name: Name, point: Point, present: Point, plan: Plan): string {
+  const { value, memoryBytes, isShort } = point
+  if (memoryBytes > plan.memoryBytesMax) return `needs ${bytesText(memoryBytes)} of memory`
+  if (name === 'shards' && +value < plan.nodes) return 'leaves a node without a shard to lead'
+  const isSmallerCache = name === 'cacheBytesMax' && +value < +present.value
+  if (isSmallerCache) return 'a real bucket answers misses far more slowly'
+  // More shards or larger memtables put compactions off, so a short trial looks too fast.
+  const putsOff = +value > +present.value && (name === 'memtableBytesMax' || name === 'shards')
+  return putsOff && isShort && !present.isShort ? 'did not fill its memtables: raise --time' : ''
 }

@@ -8,16 +8,17 @@ import { mkdtemp, rm } from 'node:fs/promises'
 import { availableParallelism, cpus, totalmem } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { type ErrorCode, MetastoreError } from '../../../codec/errors.ts'
+import { ERROR_CODES, MetastoreError } from '../../../codec/errors.ts'
 import { plural } from '../../base/units.ts'
-import type { MetastoreOptions } from '../../options/options.ts'
+import type { Settings } from '../../config/settings.ts'
+import type { CpuByThread } from '../cpu-times.ts'
 import type { CallKind, WorkloadOptions } from './workload.ts'
-
-export type Settings = Partial<Omit<MetastoreOptions, 'dataDir' | 'objectStore' | 'cluster'>>
 
 export interface Trial {
   readonly workload: WorkloadOptions
   readonly settings: Settings
+  /** Attached threads that make the calls; 0: the main thread makes them. */
+  readonly threads: number
   readonly durationMs: number
   /** The trial makes a folder in this directory for its dataDir and bucket, and removes it. */
   readonly directory: string
@@ -25,21 +26,26 @@ export interface Trial {
   readonly cores?: number | undefined
 }
 
-export interface TrialResult {
+export interface TrialResult extends Pick<Trial, 'settings' | 'threads'> {
   callsPerSecond: number
   calls: { kind: CallKind; perSecond: number; p50Ms: number; p99Ms: number }[]
   /** CPU time per call in microseconds: of all threads, and of the main thread alone. */
   cpuUs: number
   mainCpuUs: number
+  cpuUsByThread: CpuByThread
+  /** Other programs took cores that the trial wanted. */
+  wasBusy: boolean
+  /** The trial wrote fewer rows than its memtables take under a long load. */
+  isShort: boolean
   loopDelayP99Ms: number
-  /** Peak resident memory, the filling of the store included. */
+  /** Peak resident memory; for a short trial, with the memtables that it has not filled. */
   memoryBytes: number
   /** During the measurement: bytes of rows that were written, and of tables that flushes made. */
   rowBytes: number
   flushedBytes: number
 }
 
-export type TrialAnswer = TrialResult | { code: ErrorCode | undefined; message: string }
+export type TrialAnswer = TrialResult | { code: string | undefined; message: string }
 
 const PROGRAM = fileURLToPath(new URL('./trial-process.js', import.meta.url))
 
@@ -48,12 +54,8 @@ export async function runTrial(trial: Trial, signal?: AbortSignal): Promise<Tria
   signal?.throwIfAborted()
   const directory = await mkdtemp(join(trial.directory, 'waymark-trial-'))
   const limit = trial.cores === undefined ? [] : taskset(trial.cores)
-  const [program, ...args] = [
-    ...limit,
-    process.execPath,
-    PROGRAM,
-    JSON.stringify({ ...trial, directory }),
-  ]
+  const command = [process.execPath, PROGRAM, JSON.stringify({ ...trial, directory })]
+  const [program, ...args] = [...limit, ...command]
   const stderr = process.env.WAYMARK_DEBUG ? 'inherit' : 'ignore'
   const child = spawn(program, args, { stdio: ['ignore', 'ignore', stderr, 'ipc'] })
   const kill = (): boolean => child.kill('SIGKILL')
@@ -66,7 +68,8 @@ export async function runTrial(trial: Trial, signal?: AbortSignal): Promise<Tria
     const died = `a trial has ended with ${killedBy ?? exitCode}; set WAYMARK_DEBUG=1 to see why`
     const answer = answers.at(0) ?? { code: 'UNAVAILABLE', message: died }
     if (!('message' in answer)) return answer
-    throw answer.code ? new MetastoreError(answer.code, answer.message) : new Error(answer.message)
+    const code = ERROR_CODES.find(known => known === answer.code)
+    throw code ? new MetastoreError(code, answer.message) : new Error(answer.message)
   } finally {
     signal?.removeEventListener('abort', kill)
     await rm(directory, { recursive: true })
@@ -85,8 +88,6 @@ function taskset(cores: number): string[] {
 
 export function machineText(): string {
   const cores = `${plural(availableParallelism(), 'core')} of ${cpus()[0]?.model ?? process.arch}`
-  return (
-    `${cores}, ${Math.round(totalmem() / 2 ** 30)} GiB, ` +
-    `Node ${process.version}, ${process.platform}`
-  )
+  const memory = `${Math.round(totalmem() / 2 ** 30)} GiB`
+  return `${cores}, ${memory}, Node ${process.version}, ${process.platform}`
 }

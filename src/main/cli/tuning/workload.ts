@@ -1,7 +1,9 @@
 /** The calls that `waymark bench` and `waymark tune` make, in the user's own mix. */
 import { randomBytes } from 'node:crypto'
 import type { TopicPartition } from '../../../api.ts'
-import type { Metastore } from '../../api/metastore.ts'
+import { invalidRequest } from '../../../codec/errors.ts'
+import { Metastore } from '../../api/metastore.ts'
+import type { AttachedMetastore } from '../../api/metastore-calls.ts'
 import type { RecordStore } from '../../api/record-store.ts'
 import { inParallel } from '../../base/slots.ts'
 
@@ -58,25 +60,40 @@ interface ShardLogs {
 
 /** Every call checks its answer, and throws if it is wrong. */
 export class Workload implements Record<CallKind, () => Promise<void>> {
-  readonly #store: Metastore
+  readonly #store: AttachedMetastore
   readonly #records: RecordStore
-  readonly #logs: Log[] = []
+  readonly #logs: Log[]
   readonly #shards: ShardLogs[]
   /** Values are slices of this, so that they compress no better than real ones. */
   readonly #noise = randomBytes(1024 * 1024)
 
-  constructor(store: Metastore, partitions: number) {
+  /** Each of several threads gets partitions of its own, in tens of one shard. */
+  constructor(store: AttachedMetastore, partitions: number, thread = 0, threads = 1) {
     this.#store = store
     this.#records = store.records('bench')
-    const shards = Array.from({ length: store.shardCount }, (): ShardLogs => {
-      return { logs: [], next: 0, objectIds: [], preregistering: undefined }
-    })
+    const byShard = Array.from({ length: store.shardCount }, (): Log[] => [])
     for (let partition = 0; partition < partitions; partition++) {
-      const log = { topicPartition: { topicId: TOPIC_ID, partition }, sent: 0, committed: 0 }
-      this.#logs.push(log)
-      shards[store.shardOf(log.topicPartition)].logs.push(log)
+      const topicPartition = { topicId: TOPIC_ID, partition }
+      byShard[store.shardOf(topicPartition)].push({ topicPartition, sent: 0, committed: 0 })
     }
-    this.#shards = shards.filter(({ logs }) => logs.length > 0)
+    let dealt = 0
+    this.#shards = byShard.flatMap(all => {
+      const tens = Math.floor(all.length / EXTENTS_PER_COMMIT) || Math.sign(all.length)
+      const logs = all.filter((_, i) => (dealt + (i % tens)) % threads === thread)
+      dealt += tens
+      return logs.length > 0 ? [{ logs, next: 0, objectIds: [], preregistering: undefined }] : []
+    })
+    this.#logs = this.#shards.flatMap(({ logs }) => logs)
+    if (dealt < threads) throw invalidRequest('a thread has no partitions; raise --partitions')
+  }
+
+  /** Goes on where the fill() of another thread has ended. @returns the stored extents */
+  async resume(): Promise<number> {
+    for (const log of this.#logs) {
+      const { nextOffset } = await this.#store.getOffsets(log.topicPartition)
+      log.sent = log.committed = nextOffset / EXTENT_OFFSETS
+    }
+    return this.#logs.reduce((sum, { committed }) => sum + committed, 0)
   }
 
   /** Gives each partition its records and its share of `extents`, and flushes them. */
@@ -94,7 +111,7 @@ export class Workload implements Record<CallKind, () => Promise<void>> {
       const puts = RECORD_KEYS.map(key => ({ type: 'put' as const, key, value: this.#value() }))
       return this.#records.batch(topicPartition, puts)
     })
-    await this.#store.flush()
+    if (this.#store instanceof Metastore) await this.#store.flush()
   }
 
   /** One object with an extent in each of ten partitions. */

@@ -7,15 +7,8 @@ import { writeFileSync } from 'node:fs'
 import { test } from 'node:test'
 import { pathToFileURL } from 'node:url'
 import { Metastore } from '../../../../src/index.ts'
-import {
-  type Sweep,
-  type SweepOptions,
-  sweep,
-  TUNED,
-  type Tuned,
-  trialCount,
-} from '../../../../src/main/cli/tuning/sweep.ts'
-import { configLines, sweepPage } from '../../../../src/main/cli/tuning/sweep-report.ts'
+import { type Sweep, TUNED, type Tuned } from '../../../../src/main/cli/tuning/sweep.ts'
+import { configLines, gainText, sweepPage } from '../../../../src/main/cli/tuning/sweep-report.ts'
 import type { TrialResult } from '../../../../src/main/cli/tuning/trial.ts'
 import { mixOfMetrics, Workload } from '../../../../src/main/cli/tuning/workload.ts'
 import {
@@ -24,51 +17,19 @@ import {
   withoutBrowser,
   withPage,
 } from '../../../support/browser.ts'
-import { Shell } from '../shell.ts'
+import { Shell, without } from '../shell.ts'
+import { MIB, START, sweepOf } from './made-up-sweep.ts'
 
-const MIB = 1024 * 1024
 const TINY = '--time 0.3s --partitions 20 --extents 100 --callers 8'
-const START: Tuned = {
-  ...{ shards: 8, workers: 7, ioThreads: 2, memtableBytesMax: 32 * MIB },
-  ...{ blockCacheBytesMax: 64 * MIB, cacheBytesMax: 4096 * MIB, readPath: 'auto' },
-}
-const RESULT: TrialResult = {
-  ...{ callsPerSecond: 1000, calls: [], cpuUs: 40, mainCpuUs: 10, loopDelayP99Ms: 1 },
-  ...{ memoryBytes: 100, rowBytes: 1, flushedBytes: 1 },
-}
 
-async function sweepOf(
-  machine: (settings: Tuned) => Partial<TrialResult>,
-  changes: Partial<SweepOptions> = {},
-): Promise<Sweep> {
-  let trials = 0
-  const options: SweepOptions = {
-    ...{
-      start: START,
-      names: TUNED,
-      rounds: 3,
-      cores: 8,
-      sweepsCores: true,
-      nodes: 3,
-      partitions: 1000,
-    },
-    ...{ memoryBytesMax: 1e9, ...changes },
-    run: async (settings, _, cores = 1) => {
-      trials++
-      return { ...RESULT, cpuUs: 39 + cores, ...machine(settings) }
-    },
-  }
-  const result = await sweep(options)
-  assert.equal(trials, trialCount(options))
-  return result
-}
+type Bench = TrialResult & { version: string; trials: TrialResult[] }
 
 test('the best values are chosen, each on top of those before, and make a valid config', async () => {
   const result = await sweepOf(({ workers, readPath }) => ({
     callsPerSecond: workers !== 4 ? 1000 : readPath === 'worker' ? 3000 : 1500,
   }))
   assert.deepEqual(result.settings, { ...START, workers: 4, readPath: 'worker' })
-  assert.equal(result.curves[1].why, '50 % faster than 7')
+  assert.equal(result.curves[TUNED.indexOf('workers')].why, '50 % faster than 7')
   assert.deepEqual([result.before.callsPerSecond, result.after.callsPerSecond], [1000, 3000])
   assert.deepEqual(
     result.scaling.map(({ predicted }) => predicted),
@@ -77,6 +38,9 @@ test('the best values are chosen, each on top of those before, and make a valid 
   await using shell = await Shell.open()
   writeFileSync(shell.path('tuned'), configLines(result))
   await shell.out('waymark init; cat tuned >> waymark.yaml; waymark serve --check')
+  assert.match(await shell.out('cat waymark.yaml'), /^# workers: \d+ +# /m)
+  const { settings } = await shell.json<Bench>(`waymark bench ${TINY} -c tuned`)
+  assert.deepEqual([settings.workers, settings.readPath], [4, 'worker'])
 })
 
 test('noise, small gains and values with a hidden price change nothing', async () => {
@@ -89,11 +53,30 @@ test('noise, small gains and values with a hidden price change nothing', async (
     ({ readPath }) => readPath === 'worker' && { callsPerSecond: luck.pop() ?? 1000 },
     ({ shards }) => shards === 2 && { callsPerSecond: 2000 },
     ({ memtableBytesMax }) =>
-      memtableBytesMax > 32 * MIB && { callsPerSecond: 2000, flushedBytes: 0 },
+      memtableBytesMax > 32 * MIB && { callsPerSecond: 2000, isShort: true },
   ]
   for (const machine of machines) {
     assert.deepEqual((await sweepOf(settings => machine(settings) || {})).settings, START)
   }
+})
+
+test('one round or a busy machine gives no advice, and says why', async () => {
+  const machine = ({ workers }: Tuned): Partial<TrialResult> => ({
+    callsPerSecond: workers === 4 ? 2000 : 1000,
+  })
+  const once = await sweepOf(machine, { rounds: 1 })
+  const busy = await sweepOf(settings => ({ ...machine(settings), wasBusy: true }))
+  for (const [result, reason] of [
+    [once, /one round/],
+    [busy, /machine was busy/],
+  ] as const) {
+    assert.deepEqual(result.settings, START)
+    assert.equal(configLines(result), '')
+    assert.match(gainText(result), reason)
+    for (const { why } of result.curves) assert.match(why, reason)
+  }
+  assert.match(sweepPage(busy, ''), /The machine was busy/)
+  assert.doesNotMatch(sweepPage(once, ''), /The machine was busy/)
 })
 
 test('a setting that needs too much memory gives way to the fastest that fits', async () => {
@@ -132,11 +115,73 @@ test('bench makes the mix of calls that the metrics of a store show', async () =
   assert.equal(await shell.out('ls'), 'data\nmetrics\n')
 })
 
+test('bench tries each combination of its lists, and tells settings and CPU times', async () => {
+  await using shell = await Shell.open()
+  const lists = '--threads 0,2 --workers 1,3 --shards 2'
+  const { version, trials } = await shell.json<Bench>(`waymark bench ${TINY} ${lists}`)
+  assert.equal(`${version}\n`, await shell.out('waymark --version'))
+  const tried = trials.map(({ threads, settings }) => [threads, settings.workers, settings.shards])
+  // Two shards have work for two workers.
+  assert.equal(tried.join(' '), '0,1,2 0,2,2 2,1,2 2,2,2')
+  for (const { threads, settings, cpuUsByThread, ...result } of trials) {
+    assert.equal(settings.durability, 'fsync')
+    assert.equal(cpuUsByThread.main, result.mainCpuUs)
+    if (process.platform === 'linux') {
+      assert.equal(cpuUsByThread.callers > 0, threads > 0)
+      assert.ok(cpuUsByThread.workers > 0)
+    }
+    // A short trial pays for its flush, and counts the memtables that it has not filled.
+    assert.ok(result.isShort && result.flushedBytes > 0)
+    assert.ok(result.memoryBytes > 7 * settings.memtableBytesMax)
+  }
+  await shell.fails('waymark bench --workers 1,none', 2, /whole number from 1 to 1024/)
+  await shell.fails(`waymark bench ${TINY} --shards 1 --threads 3`, 2, /raise --partitions/)
+})
+
+test("bench takes a broker's config without its secrets, and prints what it measured", async () => {
+  await using shell = await Shell.open()
+  const cluster = 'cluster: { secretFile: absent }'
+  writeFileSync(
+    shell.path('broker'),
+    `listen: { port: 1 }\nmetastore: { durability: os, ${cluster} }`,
+  )
+  const out = await shell.out(`waymark bench ${TINY} -c broker`)
+  assert.match(out, /^Waymark \d+\.\d+\.\d+ on .*\nSettings: threads 0, shards 1, durability os, /s)
+  assert.match(out, /on calling threads .*on the main thread .*on workers .*on other threads /s)
+  assert.match(out, /estimated memory .*did not fill its memtables/s)
+  writeFileSync(shell.path('wrong'), 'shards: 2\nworkers: 0')
+  await shell.fails('waymark bench -c wrong', 2, /2.*workers must be/)
+})
+
+test('bench says when other programs had its core', { skip: without('taskset') }, async () => {
+  await using shell = await Shell.open()
+  // The loops end with this shell, however slow the trial is.
+  const loops = 'for i in 1 2; do taskset -c 0 sh -c "while kill -0 $$; do :; done" >&- 2>&- & done'
+  const out = await shell.out(`${loops}; taskset -c 0 waymark bench ${TINY} --mix lookup=1`)
+  assert.match(out, /The machine was busy/)
+})
+
+test('tune tries the values of a list, beginning with the first', async () => {
+  await using shell = await Shell.open()
+  const { version, curves, before } = await shell.json<Sweep & { version: string }>(
+    `waymark tune ${TINY} --rounds 1 --only shards --shards 3 --threads 1`,
+  )
+  assert.match(version, /^\d/)
+  const tried = curves.map(({ name, points }) => `${name} ${points.map(({ value }) => value)}`)
+  assert.deepEqual(tried, ['threads 1', 'shards 3'])
+  assert.deepEqual([before.threads, before.settings.shards], [1, 3])
+})
+
 test('tune shows progress, and ends with settings, reasons and a page', async t => {
   await using shell = await Shell.open()
   const { out, err } = await shell.run(`waymark tune ${TINY} --rounds 1 --only readPath`)
   assert.match(err, /^1\/4 readPath auto\n/)
-  assert.match(out, /SETTING +USE +WHY\nreadPath +\w+ +.*faster.*For your config:\nreadPath: /s)
+  assert.match(
+    out,
+    /SETTING +USE +WHY\nreadPath +auto +no advice: one round.*\nSettings: threads 0, /s,
+  )
+  assert.doesNotMatch(out, /For your config/)
+  assert.match(await shell.out('cat waymark-tune.html'), /Waymark \d+\.\d+.*durability fsync/s)
   await t.test('the page has the curves', { skip: withoutBrowser }, () =>
     withPage(pathToFileURL(shell.path('waymark-tune.html')).href, {}, async page => {
       await expectCharts(page, 1)
@@ -153,13 +198,10 @@ test('an interrupted trial leaves no files', async () => {
   assert.equal(await shell.out('ls'), '')
 })
 
-test('I/O threads are compared in trials that flush, and a result without flushes says so', async () => {
-  const result = await sweepOf(({ memtableBytesMax }) => ({
-    flushedBytes: memtableBytesMax < 8 * MIB ? 1 : 0,
-  }))
-  const curve = result.curves[TUNED.indexOf('ioThreads')]
-  assert.ok(curve.points.every(({ flushedBytes }) => flushedBytes > 0))
+test('I/O threads are compared in trials that compact, and the tiles tell a short trial', async () => {
+  const result = await sweepOf(({ memtableBytesMax }) => ({ isShort: memtableBytesMax >= 8 * MIB }))
+  assert.ok(result.curves[TUNED.indexOf('ioThreads')].points.every(({ isShort }) => !isShort))
   assert.deepEqual(result.settings, START)
-  assert.match(sweepPage(result, ''), /never flushed/)
-  assert.doesNotMatch(sweepPage(await sweepOf(() => ({})), ''), /never flushed/)
+  assert.match(sweepPage(result, ''), /Memory<\/h3><strong>[^<]+<\/strong><p>estimated/)
+  assert.doesNotMatch(sweepPage(await sweepOf(() => ({})), ''), /estimated/)
 })

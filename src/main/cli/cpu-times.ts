@@ -1,0 +1,98 @@
+/** The CPU time of this process by kind of thread, and whether other programs took its cores. */
+import { existsSync, readdirSync, readFileSync, readlinkSync } from 'node:fs'
+import { availableParallelism, cpus, getPriority } from 'node:os'
+
+/** With so much of the time that it wanted lost to others, a measurement says little. */
+const LOST_SHARE_MAX = 0.15
+const HAS_PROC = existsSync('/proc/thread-self/schedstat')
+
+/** In microseconds. Only Linux tells the times of callers and workers; elsewhere they are 0. */
+export interface CpuByThread {
+  /** Attached threads. The main thread's own calls count as `main`. */
+  callers: number
+  main: number
+  workers: number
+  /** The I/O pool, libuv's threads, which write the log, and V8's. */
+  rest: number
+}
+
+export interface CpuUse {
+  allUs: number
+  byThread: CpuByThread
+  /** Other programs have kept the threads waiting for a core. */
+  wasBusy: boolean
+}
+
+/** The system's id of the calling thread; 0 where there is none. */
+export function ownThreadId(): number {
+  return HAS_PROC ? Number(readlinkSync('/proc/thread-self').split('/').at(-1)) : 0
+}
+
+export function threadIds(): number[] {
+  return HAS_PROC ? readdirSync('/proc/self/task').map(Number) : []
+}
+
+/**
+ * The shard workers of a store that has just been opened. Node does not tell the ids of threads, so
+ * these are the new ones that have not lowered their priority, as the I/O threads do.
+ * @param before threadIds() before the store was opened
+ */
+export function workerIds(before: readonly number[]): number[] {
+  return threadIds().filter(id => !before.includes(id) && getPriority(id) === getPriority())
+}
+
+/**
+ * Begins a measurement, on the main thread. The threads with these ids must outlive it.
+ * @returns a function that tells the use since then, divided by a number of calls
+ */
+export function measureCpu(
+  callers: readonly number[],
+  workers: readonly number[],
+): (calls: number) => CpuUse {
+  const before = totalsOf(callers, workers)
+  return calls => {
+    const now = totalsOf(callers, workers)
+    const grown = (name: keyof typeof now): number => now[name] - before[name]
+    const all = grown('all')
+    const [callersUs, main, workersUs] = [grown('callers'), grown('main'), grown('workers')]
+    // The threads also wait for one another. That is not lost, unless others had the cores.
+    const unused = grown('wall') * availableParallelism() - all
+    const lost = Math.min(HAS_PROC ? grown('waited') : unused, grown('machine') - all, unused)
+    return {
+      allUs: all / calls,
+      byThread: {
+        callers: callersUs / calls,
+        main: main / calls,
+        workers: workersUs / calls,
+        rest: Math.max(0, all - callersUs - main - workersUs) / calls,
+      },
+      wasBusy: lost > LOST_SHARE_MAX * (all + lost),
+    }
+  }
+}
+
+type Totals = Record<'wall' | 'machine' | 'all' | 'callers' | 'main' | 'workers' | 'waited', number>
+
+function totalsOf(callers: readonly number[], workers: readonly number[]): Totals {
+  const { user, system } = process.cpuUsage()
+  const busyMs = cpus().map(({ times }) => times.user + times.nice + times.sys + times.irq)
+  return {
+    wall: performance.now() * 1000,
+    machine: busyMs.reduce((sum, ms) => sum + ms, 0) * 1000,
+    all: user + system,
+    callers: scheduledUs(callers, 0),
+    // The event loop's busy time also counts the waits for a core.
+    main: HAS_PROC
+      ? scheduledUs([process.pid], 0)
+      : performance.eventLoopUtilization().active * 1e3,
+    workers: scheduledUs(workers, 0),
+    waited: scheduledUs([process.pid, ...callers, ...workers], 1),
+  }
+}
+
+/** @param field 0: the time on a core; 1: the time of waiting for one */
+function scheduledUs(ids: readonly number[], field: 0 | 1): number {
+  if (!HAS_PROC) return 0
+  const lines = ids.map(id => readFileSync(`/proc/self/task/${id}/schedstat`, 'utf8'))
+  return lines.reduce((sum, line) => sum + Number(line.split(' ')[field]), 0) / 1000
+}

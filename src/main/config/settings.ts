@@ -1,0 +1,23 @@
+/** The options of a store that say how it runs, and not which node and data it is. */
+import {
+  type CheckedOptions,
+  checkOptions,
+  type MetastoreOptions,
+  SHARDS_DEFAULT,
+} from '../options/options.ts'
+
+export const OF_ONE_NODE = ['dataDir', 'objectStore', 's3', 'clusterId', 'cluster'] as const
+
+export type Settings = Omit<CheckedOptions, (typeof OF_ONE_NODE)[number] | 'logger' | 'shards'> & {
+  shards: number
+}
+
+/** The given settings with the defaults of all others. @throws INVALID_REQUEST */
+export function allSettings(
+  given: Partial<MetastoreOptions>,
+  shardsDefault: number = SHARDS_DEFAULT,
+): Settings {
+  const checked = checkOptions({ ...given, dataDir: 'unused', objectStore: 'memory:unused' })
+  const { dataDir, objectStore, clusterId, cluster, logger, shards, ...settings } = checked
+  return { shards: shards ?? shardsDefault, ...settings }
+}
