@@ -21,6 +21,10 @@ export const TASKS = {
     about: 'the example of a cluster whose processes are killed',
     program: 'examples/cluster/cluster.js',
   },
+  'lookup-pool': {
+    about: 'the example of a pool of threads that serves lookups',
+    program: 'examples/lookup-pool/lookup-pool.js',
+  },
 
   // Checks
   typecheck: {
