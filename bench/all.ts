@@ -35,6 +35,7 @@ import { runReads } from './workloads/reads.ts'
 import { runReplica } from './workloads/replica.ts'
 import { runRestore } from './workloads/restore.ts'
 import { runTail } from './workloads/tail.ts'
+import { runThreads } from './workloads/threads.ts'
 
 interface Bench {
   workloads: readonly WorkloadName[]
@@ -54,6 +55,7 @@ const BENCHES: Readonly<Record<string, Bench>> = {
   flush: { workloads: ['flush', 'compact', 'recover'], run: runFlush },
   commits: { workloads: ['put', 'commit'], run: runCommits },
   'commit-cpu': { workloads: ['commit-cpu'], run: runCommitCpu },
+  threads: { workloads: ['threads'], run: runThreads },
   tail: { workloads: ['tail'], run: runTail },
   memtable: { workloads: ['memtable'], run: runMemtable },
   raft: { workloads: ['raft-commit', 'raft-tick'], run: runRaft },

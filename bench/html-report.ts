@@ -17,6 +17,8 @@ const TITLES: Readonly<Record<string, string>> = {
   flush: 'Flush a memtable',
   put: 'Put a record',
   commit: 'Commit ten extents',
+  'threads-lookup': 'Lookup on attached threads',
+  'threads-commit': 'Commit on attached threads',
   'cluster-commit': 'Write on three nodes',
   'cluster-read': 'Read on three nodes',
   recover: 'Recover from the log',
@@ -34,7 +36,8 @@ export function htmlReport(setUp: SetUp, figures: readonly Figure[]): string {
   const body = `${contents(workloads)}
 ${headlines(figures)}
 <p>Blue is Waymark, grey are its peers; longer is more a second. A bar is the median of the rounds, and the
-line is their range. × is the ratio to the best peer in the same round. Rows are in memory
+line is their range. × is the ratio to the best peer in the same round, or for
+attached threads to the main thread. Rows are in memory
 <i>as loaded</i>, and in compacted files when <i>settled</i>.</p>
 ${sections.join('\n')}
 <h2 id="set-up">Set-up</h2>${table(['Name', 'Value'], setUpLines(setUp))}`
@@ -55,7 +58,7 @@ function headlines(figures: readonly Figure[]): string {
   const best = new Map<string, Figure & { ratio: number }>()
   for (const figure of figures) {
     const { workload, store, bestPeer, ratio } = figure
-    if (store !== WAYMARK || ratio === undefined) continue
+    if (store !== WAYMARK || ratio === undefined || bestPeer === undefined) continue
     const comparison = `${workload} ${bestPeer}`
     if (ratio > (best.get(comparison)?.ratio ?? 0)) best.set(comparison, { ...figure, ratio })
   }

@@ -31,6 +31,8 @@ export interface Case {
   variant: string
   /** What is counted, in plural. */
   unit: string
+  /** The others are compared with this case of Waymark, and not with a peer. */
+  isBaseline?: boolean
   /** Bytes of keys and values in one operation, where a figure in MB/s says something. */
   operationBytes?: number
   /** Before each round, not measured. */
@@ -51,7 +53,7 @@ export interface Figure {
   median: number
   min: number
   max: number
-  /** Of the rate to that of the best peer in the same round; the median. */
+  /** Of the rate to that of the best peer, or of the baseline, in the same round; the median. */
   ratio?: number
   /** The store and variant of that peer. */
   bestPeer?: string
@@ -80,7 +82,7 @@ export async function measure(
 ): Promise<Figure[]> {
   const measured = cases.map((case_): Measured => ({ case_, rounds: [] }))
   for (let round = 0; round < rounds; round++) await runRound(measured, round)
-  const best = bestPeer(measured)
+  const best = measured.find(({ case_ }) => case_.isBaseline) ?? bestPeer(measured)
   return measured.map(one => figureOf(bench, one, best))
 }
 
@@ -118,7 +120,8 @@ function figureOf(bench: string, { case_, rounds }: Measured, best?: Measured): 
     ...{ bench, workload, store, variant, unit, rounds: rounds.length },
     ...{ median, min: Math.min(...rates), max: Math.max(...rates) },
     ...(best !== undefined && { ratio: medianOf(rates.map((r, i) => r / rate(best.rounds[i]))) }),
-    ...(best !== undefined && { bestPeer: `${best.case_.store}, ${best.case_.variant}` }),
+    ...(best !== undefined &&
+      !best.case_.isBaseline && { bestPeer: `${best.case_.store}, ${best.case_.variant}` }),
     ...(operationBytes !== undefined && { medianMbPerSecond: (median * operationBytes) / 1e6 }),
     roundMs: medianOf(rounds.map(round => round.elapsedMs)),
     ...latencyFigures(rounds),

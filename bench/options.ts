@@ -21,6 +21,7 @@ export const WORKLOADS = [
   'put',
   'commit',
   'commit-cpu',
+  'threads',
   'tail',
   'raft-commit',
   'raft-tick',

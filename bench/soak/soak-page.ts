@@ -2,7 +2,7 @@
 import { type Chart, chart, reportPage, table, tiles } from '../../src/main/admin/pages.ts'
 import { bytesText, countText, durationText } from '../../src/main/base/units.ts'
 import type { SoakSample } from './soak-samples.ts'
-import type { SoakSummary } from './soak-summary.ts'
+import { type SoakSummary, verdictOf } from './soak-summary.ts'
 
 export interface SoakReport {
   setUp: Readonly<Record<string, string | number>>
@@ -43,7 +43,7 @@ export function soakPage({ setUp, summary, samples }: SoakReport): string {
     ['Commits per second', countText(summary.commitsPerSecond), slowest(summary.slowestCommits)],
     ['Lookups per second', countText(summary.lookupsPerSecond), slowest(summary.slowestLookups)],
     ['Peak memory', bytesText(summary.rssMaxMb * MB), `${first} at first, ${last} at the end`],
-    ['Event-loop delay', durationText(summary.loopDelayP99Ms), 'p99 of the whole run'],
+    ['Event-loop delay', durationText(summary.loopDelayP99Ms), 'p99, of the main thread'],
     ['Checks of answers', countText(summary.checked), 'none failed'],
   ])
   const x = samples.map(({ seconds }) => Math.round(seconds))
@@ -55,7 +55,8 @@ export function soakPage({ setUp, summary, samples }: SoakReport): string {
     ])
     return chart({ title, unit, x, lines: Object.fromEntries(lines) })
   })
-  const body = `${figures}<h2>Every second</h2><div class="halves">${charts.join('')}</div>
+  const body = `${figures}<p>${verdictOf(summary)}</p>
+<h2>Every second</h2><div class="halves">${charts.join('')}</div>
 <h2>Set-up</h2>${table(
     ['Name', 'Value'],
     Object.entries(setUp).map(entry => entry.map(String)),

@@ -2,6 +2,7 @@
 import { type IntervalHistogram, monitorEventLoopDelay } from 'node:perf_hooks'
 import type { Metastore } from '../../src/index.ts'
 import type { SoakLoad } from './soak-load.ts'
+import { takeLatencies } from './soak-state.ts'
 
 export interface SoakSample {
   /** Since the start. */
@@ -77,15 +78,16 @@ export class SoakSampler {
   /** To be called once a second. */
   async take(): Promise<SoakSample> {
     const { shards, storage } = await this.#store.status()
-    const { commits, drops, lookups, refusals } = this.#load
+    const names = ['commits', 'drops', 'lookups', 'refusals'] as const
+    const [commits, drops, lookups, refusals] = names.map(name => this.#load.count(name))
     const { blockMisses, flushedBytes, compactedBytes } = storage
     const now: Counts = { at: performance.now(), commits, drops, lookups, refusals, blockMisses }
     const before = this.#before
     this.#before = now
     const perSecond = (name: 'commits' | 'drops' | 'lookups' | 'blockMisses'): number =>
       ((now[name] - before[name]) * 1000) / (now.at - before.at)
-    const commit = this.#load.commitLatencies.take()
-    const lookup = this.#load.lookupLatencies.take()
+    const commit = takeLatencies(this.#load.state.commitLatencies)
+    const lookup = takeLatencies(this.#load.state.lookupLatencies)
     this.#probe()
     const probesMs = this.#probesMs.splice(0).sort((a, b) => a - b)
     const memory = process.memoryUsage()

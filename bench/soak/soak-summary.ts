@@ -11,10 +11,15 @@ export interface SoakSummary {
   /** Medians of the first and the last tenth after the start. */
   rssFirstMb: number
   rssLastMb: number
+  /** The last tenth is at most 10 % above the first. */
+  isMemoryFlat: boolean
+  /** Seconds with less than half the median of commits. */
+  slowSeconds: number
 }
 
 /** After retention has begun. */
 const START_SECONDS = 5
+const FLAT_GROWTH_MAX = 1.1
 
 export function summaryOf(samples: readonly SoakSample[]): SoakSummary {
   const steady = steadyOf(samples)
@@ -22,15 +27,28 @@ export function summaryOf(samples: readonly SoakSample[]): SoakSummary {
   const lookups = steady.map(({ lookupsPerSecond }) => lookupsPerSecond)
   const rss = steady.map(({ rssMb }) => rssMb)
   const tenth = Math.max(1, Math.floor(rss.length / 10))
+  const [rssFirstMb, rssLastMb] = [median(rss.slice(0, tenth)), median(rss.slice(-tenth))]
+  const commitsPerSecond = median(commits)
   return {
-    commitsPerSecond: median(commits),
-    slowestCommits: Math.min(...commits) / median(commits),
+    commitsPerSecond,
+    slowestCommits: Math.min(...commits) / commitsPerSecond,
     lookupsPerSecond: median(lookups),
     slowestLookups: Math.min(...lookups) / median(lookups),
     rssMaxMb: Math.max(...rss),
-    rssFirstMb: median(rss.slice(0, tenth)),
-    rssLastMb: median(rss.slice(-tenth)),
+    rssFirstMb,
+    rssLastMb,
+    isMemoryFlat: rssLastMb <= FLAT_GROWTH_MAX * rssFirstMb,
+    slowSeconds: commits.filter(rate => rate < commitsPerSecond / 2).length,
   }
+}
+
+export function verdictOf(summary: SoakSummary): string {
+  const { isMemoryFlat, rssFirstMb, rssLastMb, slowestCommits, slowSeconds } = summary
+  return (
+    `Memory is ${isMemoryFlat ? 'flat' : 'not flat'}: ${rssFirstMb.toFixed(0)} MB at first, ` +
+    `${rssLastMb.toFixed(0)} MB at the end. The slowest second has ${slowestCommits.toFixed(2)} ` +
+    `of the median rate of commits; seconds under half: ${slowSeconds}.`
+  )
 }
 
 /** Until logs have reached their length there is nothing to drop, and commits are cheaper. */

@@ -12,7 +12,7 @@ import { openStore } from '../stores.ts'
 import { SoakLoad } from './soak-load.ts'
 import { soakPage } from './soak-page.ts'
 import { type SoakSample, SoakSampler } from './soak-samples.ts'
-import { summaryOf } from './soak-summary.ts'
+import { summaryOf, verdictOf } from './soak-summary.ts'
 
 const MIB = 1024 * 1024
 const SECONDS_MAX = 7 * 24 * 3600
@@ -22,6 +22,9 @@ const { values } = parseArgs({
     seconds: { type: 'string', default: '60' },
     writers: { type: 'string', default: '64' },
     readers: { type: 'string', default: '8' },
+    // Attached threads that they are spread over; 0: the main thread.
+    'writer-threads': { type: 'string', default: '1' },
+    'reader-threads': { type: 'string', default: '1' },
     partitions: { type: 'string', default: '1000' },
     // Of each partition, before retention drops them.
     extents: { type: 'string', default: '500' },
@@ -32,10 +35,14 @@ const { values } = parseArgs({
   },
 })
 
-function wholeNumber(name: Exclude<keyof typeof values, 'json' | 'html'>, most: number): number {
+function wholeNumber(
+  name: Exclude<keyof typeof values, 'json' | 'html'>,
+  most: number,
+  least = 1,
+): number {
   const value = Number(values[name])
-  if (Number.isSafeInteger(value) && value > 0 && value <= most) return value
-  throw new Error(`--${name} must be a whole number from 1 to ${most}, not ${values[name]}`)
+  if (Number.isSafeInteger(value) && value >= least && value <= most) return value
+  throw new Error(`--${name} must be a whole number from ${least} to ${most}, not ${values[name]}`)
 }
 
 function lineOf(sample: SoakSample): string {
@@ -59,6 +66,8 @@ async function soak(folder: string): Promise<void> {
   const settings = {
     writers: wholeNumber('writers', 10_000),
     readers: wholeNumber('readers', 10_000),
+    writerThreads: wholeNumber('writer-threads', 64, 0),
+    readerThreads: wholeNumber('reader-threads', 64, 0),
     partitions: wholeNumber('partitions', 100_000),
     extentsKept: wholeNumber('extents', 1_000_000),
   }
@@ -89,8 +98,9 @@ async function soak(folder: string): Promise<void> {
   await load.end()
   await store.close()
   const { samples, loopDelayP99Ms } = sampler
-  const summary = { ...summaryOf(samples), loopDelayP99Ms, checked: load.checked }
+  const summary = { ...summaryOf(samples), loopDelayP99Ms, checked: load.count('checked') }
   console.log(JSON.stringify(summary, null, 2))
+  console.log(verdictOf(summary))
   const report = { setUp, summary, samples }
   if (values.json !== undefined) await writeFile(values.json, `${JSON.stringify(report)}\n`)
   if (values.html !== undefined) await writeFile(values.html, soakPage(report))

@@ -17,6 +17,8 @@ import { type Case, type Figure, measure } from '../../bench/measure.ts'
 import { EMBEDDED_PEER_NAMES, ETCD } from '../../bench/peers/peers.ts'
 import type { SetUp } from '../../bench/report.ts'
 import type { SoakReport } from '../../bench/soak/soak-page.ts'
+import type { SoakSample } from '../../bench/soak/soak-samples.ts'
+import { summaryOf, verdictOf } from '../../bench/soak/soak-summary.ts'
 import { expectCharts, withoutBrowser, withPage } from '../support/browser.ts'
 import { temporaryDirectory } from '../support/temporary-directory.ts'
 
@@ -34,6 +36,7 @@ const CASES: Readonly<Record<string, Readonly<Record<string, number>>>> = {
   flush: { flush: 4, compact: 2, recover: 1 },
   commits: { put: 8, commit: 8 },
   'commit-cpu': { 'commit-cpu': 2 },
+  threads: { 'threads-lookup': 3, 'threads-commit': 4 },
   tail: { tail: 4 },
   raft: { 'raft-commit': 1, 'raft-tick': 2 },
   cluster: { 'cluster-commit': 4, 'cluster-read': 4 },
@@ -136,6 +139,21 @@ suite('the bench program', () => {
     for (const { rounds } of figures) assert.equal(rounds, 2)
   })
 
+  test('attached threads are compared with the main thread, and tell their CPU time', async () => {
+    const { figures } = await runForResults(['--only', 'threads', '--peers', 'none'])
+    assert.deepEqual(casesOf(figures), { threads: CASES.threads })
+    for (const { workload, variant, ratio, bestPeer, details = {} } of figures) {
+      assert.equal(bestPeer, undefined)
+      assert.equal(ratio === undefined, variant.includes('flushes'), variant)
+      if (variant.includes('main thread')) assert.deepEqual([ratio, details['callers us']], [1, 0])
+      for (const name of ['main %', 'callers us', 'main us', 'workers us', 'rest us']) {
+        assert.ok(details[name] >= 0, `${variant}: ${name}`)
+      }
+      if (workload === 'threads-lookup') continue
+      assert.ok(details['log bytes'] > 500 && details['syncs per 1000'] > 0, variant)
+    }
+  })
+
   test('each peer is measured beside waymark, or said to be missing', async () => {
     const htmlPath = join(directory, 'report.html')
     const peers = EMBEDDED_PEER_NAMES.join()
@@ -166,13 +184,20 @@ suite('the bench program', () => {
 
   test('a soak checks its answers, and has a page with a plot of each second', async t => {
     const [jsonPath, htmlPath] = ['json', 'html'].map(type => join(directory, `soak.${type}`))
-    const small = ['--seconds', '3', '--partitions', '80', '--extents', '20', '--memtable-mib', '1']
-    const { code, stderr } = await run([...small, '--json', jsonPath, '--html', htmlPath], SOAK)
+    const small = ['--seconds', '5', '--partitions', '80', '--extents', '20', '--memtable-mib', '1']
+    const threads = ['--writer-threads', '2']
+    const { code, stdout, stderr } = await run(
+      [...small, ...threads, '--json', jsonPath, '--html', htmlPath],
+      SOAK,
+    )
     assert.equal(code, 0, stderr)
-    const { summary, samples } = JSON.parse(readFileSync(jsonPath, 'utf8')) as SoakReport
-    assert.equal(samples.length, 3)
+    const { setUp, summary, samples } = JSON.parse(readFileSync(jsonPath, 'utf8')) as SoakReport
+    assert.equal(samples.length, 5)
     assert.ok(summary.checked > 0)
-    for (const [name, value] of Object.entries(summary)) assert.ok(Number.isFinite(value), name)
+    assert.deepEqual([setUp.writerThreads, setUp.readerThreads], [2, 1])
+    assert.ok(summary.rssMaxMb > 0)
+    assert.ok(samples.some(one => one.commitP99Ms > 0) && samples.some(one => one.lookupP99Ms > 0))
+    assert.match(stdout, /\nMemory is (not )?flat: .* The slowest second has /)
     await t.test('a browser draws it', { skip: withoutBrowser }, () =>
       withPage(pathToFileURL(htmlPath).href, {}, page => expectCharts(page, 5)),
     )
@@ -186,6 +211,18 @@ suite('the bench program', () => {
     const rounds = await run(['--rounds', '0'])
     assert.match(rounds.stderr, /--rounds must be an integer from 1 to 100, not '0'/)
   })
+})
+
+test('the summary of a soak tells growing memory and slow seconds', () => {
+  const of = (growthMb: number, slowest: number): string => {
+    const samples = Array.from({ length: 100 }, (_, i) => ({
+      ...{ drops: 1, lookupsPerSecond: 1, rssMb: 500 + growthMb * i },
+      commitsPerSecond: i === 50 ? slowest : 1000,
+    }))
+    return verdictOf(summaryOf(samples as SoakSample[]))
+  }
+  assert.match(of(0.1, 600), /^Memory is flat: .* has 0\.60 .* under half: 0\.$/)
+  assert.match(of(2, 360), /^Memory is not flat: .* has 0\.36 .* under half: 1\.$/)
 })
 
 suite('a measurement', () => {
