@@ -1,5 +1,6 @@
 /** Waymark as a key-value store among the others: through waymark/level, in one partition. */
 import { join } from 'node:path'
+import type { AbstractIterator } from 'abstract-level'
 import { Metastore } from '../src/index.ts'
 import { WaymarkLevel } from '../src/level.ts'
 import { CACHE_BYTES, type KeyValueStore, type Read, scanned } from './peers/key-value-store.ts'
@@ -19,6 +20,8 @@ export async function openWaymarkLevel(directory: string): Promise<KeyValueStore
     ...{ memtableBytesMax: MEMTABLE_BYTES_MAX, blockCacheBytesMax: CACHE_BYTES },
   })
   await db.open()
+  /** The database closes it. */
+  let kept: AbstractIterator<Database, Buffer, Buffer> | undefined
   return {
     seeks: () => [
       {
@@ -28,6 +31,14 @@ export async function openWaymarkLevel(directory: string): Promise<KeyValueStore
           const found = await iterator.next()
           await iterator.close()
           return found?.[1]
+        },
+      },
+      {
+        variant: 'level: seek, next of one iterator',
+        later: async key => {
+          kept ??= db.iterator()
+          kept.seek(key)
+          return (await kept.next())?.[1]
         },
       },
     ],

@@ -90,7 +90,8 @@ export class LevelRows<T> {
   /** Goes to the first row at or past `target`; to the end if `target` is outside the range. */
   seek(target: Uint8Array): void {
     this.#page = undefined
-    this.#pageRows = FIRST_PAGE_ROWS
+    // Most seeks want one row.
+    this.#pageRows = 1
     this.#rest = { ...this.#range }
     this.#isEnd = !isInRange(target, this.#range)
     if (this.#range.reverse) this.#rest.upper = boundOf('upper', target, true)
@@ -128,7 +129,7 @@ export class LevelRows<T> {
     this.#page = undefined
     if (this.#isEnd || this.#left <= 0) return undefined
     const limit = Math.min(this.#left, Math.max(size, this.#pageRows), PAGE_ROWS_MAX)
-    this.#pageRows = Math.min(this.#pageRows * 2, PAGE_ROWS_MAX)
+    this.#pageRows = Math.min(Math.max(this.#pageRows * 2, FIRST_PAGE_ROWS), PAGE_ROWS_MAX)
     // abstract-level expects that an abort right after the call still ends it.
     if (this.#signal !== undefined) return this.#fetch(limit)
     this.#page = this.#records.pageInMemory(this.#place, this.#rest, limit, this.#snapshot)

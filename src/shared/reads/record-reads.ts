@@ -1,11 +1,14 @@
 /** Reads of RecordStore: rows of callers' own kinds. */
 import { ByteReader, ByteWriter, copyOfPart } from '../../codec/bytes.ts'
-import { unknownVersion } from '../../codec/errors.ts'
-import { ROW_VERSION } from '../../codec/rows.ts'
+import { expectRowVersion } from '../../codec/rows.ts'
 import { blob, count, flag, list, optional, ownBlob, struct } from '../../codec/shape.ts'
 import { type RecordsPlace, recordsPlace } from '../memtable/records-place.ts'
 import type { MergedScan } from '../view/merged-scan.ts'
+import type { ShardView } from '../view/shard-view.ts'
 import type { Read } from './read.ts'
+import { type RecordBound, type ScanRecordsArguments, scanRecordList } from './record-list.ts'
+
+export type { RecordBound, ScanRecordsArguments }
 
 interface RecordArguments {
   place: RecordsPlace
@@ -44,26 +47,6 @@ export const getRecords: Read<RecordsArguments, (Uint8Array | undefined)[]> = {
   },
 }
 
-/** One end of a range. */
-export interface RecordBound {
-  key: Uint8Array
-  isInclusive: boolean
-}
-
-export interface ScanRecordsArguments {
-  place: RecordsPlace
-  /** Undefined: from the first row of the kind. */
-  lower: RecordBound | undefined
-  /** Undefined: to the last row of the kind. */
-  upper: RecordBound | undefined
-  reverse: boolean
-  /** false: values are empty. */
-  values: boolean
-  limit: number
-  /** A page ends after about so many bytes; it has at least one row. */
-  bytesMax: number
-}
-
 const NO_BYTES: Uint8Array = new Uint8Array(0)
 const bound = optional(struct<RecordBound>({ key: blob, isInclusive: flag }))
 /** Scratch for the rows of a page. */
@@ -86,28 +69,37 @@ export const scanRecords: Read<ScanRecordsArguments, RecordPage> = {
       return new RecordPage(reader.raw(reader.remaining).slice(), isEnd)
     },
   },
-  run(view, { place, lower, upper, reverse, values, limit, bytesMax }) {
-    const prefix = place.bytes
-    const to = upper && edgeOf(place, upper, upper.isInclusive)
-    // After `to`, which would overwrite the result of rowKey().
-    const from = lower && (lower.isInclusive ? place.rowKey(lower.key) : edgeOf(place, lower, true))
-    const scan = view.recordCursor(place, from, to)
-    if (reverse) scan.seekLast()
-    else scan.seekFirst()
+  run(view, args) {
     page.reset()
-    for (let rows = 0; scan.valid; rows++) {
-      if (rows === limit || page.length > bytesMax)
-        return new RecordPage(copyOfPart(page.dataView, 0, page.length), false)
-      scan.putKey(page, prefix.length)
-      if (values) putValue(scan)
-      else page.varint(0)
-      // Do not read the row after the last one.
-      if (rows + 1 === limit) continue
-      if (reverse) scan.prev()
-      else scan.next()
-    }
-    return new RecordPage(copyOfPart(page.dataView, 0, page.length), true)
+    const only = args.reverse ? undefined : view.onlyMemtableOf(args.place)
+    const isEnd =
+      only === undefined ? scanMerged(view, args) : scanRecordList(only, view.sequence, args, page)
+    return new RecordPage(copyOfPart(page.dataView, 0, page.length), isEnd)
   },
+}
+
+/** Appends rows to the page. @returns whether the range has ended */
+function scanMerged(
+  view: ShardView,
+  { place, lower, upper, reverse, values, limit, bytesMax }: ScanRecordsArguments,
+): boolean {
+  const to = upper && edgeOf(place, upper, upper.isInclusive)
+  // After `to`, which would overwrite the result of rowKey().
+  const from = lower && (lower.isInclusive ? place.rowKey(lower.key) : edgeOf(place, lower, true))
+  const scan = view.recordCursor(place, from, to)
+  if (reverse) scan.seekLast()
+  else scan.seekFirst()
+  for (let rows = 0; scan.valid; ) {
+    if (page.length > bytesMax) return false
+    scan.putKey(page, place.bytes.length)
+    if (values) putValue(scan)
+    else page.varint(0)
+    // Do not read the row after the last one.
+    if (++rows === limit) return false
+    if (reverse) scan.prev()
+    else scan.next()
+  }
+  return true
 }
 
 /**
@@ -165,8 +157,7 @@ export class RecordPage {
 function putValue(scan: MergedScan): void {
   // Before page.bytes is read: the page may get a new array as it grows.
   const start = scan.putValue(page)
-  const version = page.bytes[start]
-  if (version !== ROW_VERSION) throw unknownVersion('row', version, ROW_VERSION)
+  expectRowVersion(page.bytes[start])
 }
 
 /** The row key where a range begins or ends: all keys from there on are inside, or outside. */

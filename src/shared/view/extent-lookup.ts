@@ -60,6 +60,7 @@ export function extentInTables(
 ): Outcome {
   for (const run of runs) {
     aimInRun(run, lookup)
+    if (lookup.block !== undefined) touched[0] = touchExtent(lookup.block, lookup.offset)
     const outcome = extentInRun(run, lookup, sequence)
     if (outcome !== NOT_HERE) return outcome
   }

@@ -10,6 +10,9 @@ import type { TableHandle } from '../tables/table-handle.ts'
 /** A table, or a level in which several tables have keys with a prefix. */
 export type TableSource = TableHandle | readonly TableHandle[]
 
+/** More tables take too long to sort for a scan. */
+const JOINED_MAX = 16
+
 export class OpenTables {
   static readonly EMPTY: OpenTables = new OpenTables([], [])
   /** Newest first. */
@@ -59,9 +62,28 @@ export class OpenTables {
   sourcesOfRecords(place: RecordsPlace): readonly TableSource[] {
     // EMPTY lives for ever, and would keep the place.
     if (this.runs.length === 0) return this.runs
-    if (this.#last?.place !== place) this.#last = { place, sources: this.sourcesWith(place.bytes) }
+    if (this.#last?.place !== place) {
+      this.#last = { place, sources: joined(this.sourcesWith(place.bytes)) }
+    }
     return this.#last.sources
   }
+}
+
+/**
+ * Tables that do not overlap need no merge, whatever their levels: they are read as one level, of
+ * which a seek opens one table. Keys that are written in order, and compact(), leave such tables.
+ */
+function joined(sources: readonly TableSource[]): readonly TableSource[] {
+  if (sources.length < 2) return sources
+  let count = 0
+  for (const source of sources) count += Array.isArray(source) ? source.length : 1
+  if (count > JOINED_MAX) return sources
+  const tables = sources.flat()
+  tables.sort((a, b) => compareBytes(a.description.smallestKey, b.description.smallestKey))
+  const isAfter = (table: TableHandle, i: number): boolean =>
+    i === 0 ||
+    compareBytes(tables[i - 1].description.greatestKey, table.description.smallestKey) < 0
+  return tables.every(isAfter) ? [tables] : sources
 }
 
 /** The first table of a level whose greatest key is at or after `key`; its length when none is. */

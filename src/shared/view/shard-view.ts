@@ -112,6 +112,19 @@ export class ShardView {
     return this.#scan(this.#memtablesWith(prefix), this.#tables.sourcesWith(prefix), bounds)
   }
 
+  /** The memtable with the records of a place, if no other source may have any. */
+  onlyMemtableOf(place: RecordsPlace): Memtable | undefined {
+    let only: Memtable | undefined
+    for (const memtable of this.#memtables) {
+      if (memtable.rowCount === 0 || place.listIn(memtable) === 0) continue
+      if (only !== undefined) return undefined
+      only = memtable
+    }
+    return only !== undefined && this.#tables.sourcesOfRecords(place).length === 0
+      ? only
+      : undefined
+  }
+
   /** As cursor(), over the records of a place, which knows where they are. */
   recordCursor(place: RecordsPlace, lower?: Uint8Array, upper?: Uint8Array): MergedScan {
     const memtables = this.#memtables.filter(one => one.rowCount > 0 && place.listIn(one) !== 0)

@@ -81,6 +81,17 @@ test('a page in memory needs no promise, and the page after it begins at its end
   assert.equal(await rows.next(), '0003')
 })
 
+test('the first page after a seek has one row', async () => {
+  const store = new ScriptedStore()
+  const rows = rowsOf(store)
+  rows.seek(Buffer.from('0100'))
+  for (let i = 0; i < 18; i++) await rows.next()
+  assert.deepEqual(
+    store.pages.map(({ limit }) => limit),
+    [1, 16, 32],
+  )
+})
+
 test('no more rows are asked for than the limit has left', async () => {
   const store = new ScriptedStore()
   const rows = rowsOf(store, { limit: 10 })
