@@ -10,6 +10,7 @@
 const LONG_TESTS = [
   'test/store/metastore-property',
   'test/workers/lsm/lsm-property',
+  'test/store/threads/terminations',
   'test/simulation/core/simulation',
   'test/simulation/nodes/nodes',
   'broker/test/model/model',
@@ -80,6 +81,7 @@ export const TASKS = {
     shell: `node --enable-source-maps .build/test/run.js ${LONG_TESTS.join(' ')}`,
     env: {
       WAYMARK_PROPERTY_RUNS: '200',
+      WAYMARK_TERMINATIONS: '1000',
       WAYMARK_LSM_RUNS: '10000',
       WAYMARK_SIM_SEEDS: '5000',
       WAYMARK_NODE_SIM_SEEDS: '400',

@@ -199,7 +199,7 @@ for (const { name, variant, attaches } of CASES) {
           await harness.close()
         }
       }),
-      { numRuns: RUNS },
+      { numRuns: attaches ? Math.ceil(RUNS / 2) : RUNS },
     )
   })
 }

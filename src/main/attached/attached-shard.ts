@@ -88,9 +88,14 @@ export class AttachedShard {
     limits?: CallLimits,
   ): Promise<ResultOf<N>> {
     limits?.expectGoing()
-    const { here, rows } = this
-    const known = sequence !== undefined || this.isCurrent() || this.#isNewEnough(consistency)
-    const isHere: boolean = typeof known === 'boolean' ? known : await known
+    const { here, rows, lane } = this
+    const { isForwarding, forwarded } = lane
+    const isCertain = sequence !== undefined || this.isCurrent()
+    const known = isCertain || this.#isNewEnough(consistency)
+    const isNewEnough: boolean = typeof known === 'boolean' ? known : await known
+    // The replica may lack a write that another node has acknowledged to this thread meanwhile.
+    const mayLack = !isCertain && (isForwarding || lane.forwarded !== forwarded)
+    const isHere: boolean = isNewEnough && (!mayLack || consistency === 'stale')
     let result = isHere ? here.readMemory(name, args, sequence) : ASK_WORKER
     if (result !== ASK_WORKER) return result
     // The caller may release its snapshot before the answer.
@@ -106,9 +111,9 @@ export class AttachedShard {
         call.bytes = copyOf(scratch.view())
         call.snapshot = sequence
         call.consistency = consistency
-        call.needsOwner = !isHere
+        call.needsOwner = !isNewEnough
         call.limits = limits
-        this.lane.add(call, true)
+        lane.add(call, true)
       })
       // The worker does not know whether another node's flush has dropped the snapshot's rows.
       if (sequence !== undefined) rows.updateSync()
@@ -124,12 +129,12 @@ export class AttachedShard {
   #isNewEnough(consistency: Consistency = 'linearizable'): boolean | Promise<boolean> {
     const { rows, lane } = this
     if (consistency === 'stale') return rows.update() && rows.facts.hasReplica
-    // The replica may lack a write that another node has acknowledged to this thread.
-    if (!lane.isDirect) return false
-    if (consistency === 'leader') return this.#options.words.gate !== 0
-    const { forwarded } = lane
+    const isLeading = this.#options.words.gate !== 0
+    if (consistency === 'leader') return isLeading
+    // The leader has to answer behind those writes.
+    if (lane.isForwarding && !isLeading) return false
     this.#confirmed ??= this.#confirm()
-    return this.#confirmed.then(isConfirmed => isConfirmed && lane.forwarded === forwarded)
+    return this.#confirmed
   }
 
   async #confirm(): Promise<boolean> {

@@ -80,9 +80,9 @@ export class Lane {
     return this.#room.isEmpty
   }
 
-  /** Whether all calls under way are with this node's worker, or none is. */
-  get isDirect(): boolean {
-    return this.#forwardedUnderWay === 0 && !this.#isHeldUp
+  /** Whether the owner has a write that it has not answered. */
+  get isForwarding(): boolean {
+    return this.#forwardedUnderWay > 0
   }
 
   get #isHeldUp(): boolean {
