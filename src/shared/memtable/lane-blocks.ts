@@ -1,5 +1,5 @@
 /**
- * The blocks that the lanes of a skip list are made of (key-index.ts). A block has sorted entries
+ * The blocks that the lanes of a skip list are made of (skip-list.ts). A block has sorted entries
  * with words of their keys, so a search reads a few neighbouring words and hardly any node.
  *
  *   block  { entries, shape, next block of the lane or 0, first block of the lane below or 0; the

@@ -18,7 +18,7 @@
  * directory, its lanes }. Its first word is a link, as in a node: so a list's address can be used
  * as "the node before the first one".
  *
- * The chain of nodes (row-nodes.ts) has all versions of all rows. The lanes (key-index.ts) lead to
+ * The chain of nodes (row-nodes.ts) has all versions of all rows. The lanes (skip-list.ts) lead to
  * a key's place in the chain; a list gets them with its ninth row. The hash table (key-table.ts)
  * finds a key at once. The directory has one, and so have lists whose keys are no numbers.
  */
@@ -26,10 +26,10 @@ import { copyBytes } from '../../codec/bytes.ts'
 import { directoryPrefixBytes, ROW_TYPE } from '../../codec/keys.ts'
 import type { RowBatchReader } from '../../codec/row-batch.ts'
 import { Arena } from './arena.ts'
-import { GROWTH_WORDS_MAX, LANES_WORDS, SkipList } from './key-index.ts'
 import { KeyTable } from './key-table.ts'
 import { nodeWords, RowNodes, SearchKey } from './row-nodes.ts'
 import { RowSource } from './row-source.ts'
+import { GROWTH_WORDS_MAX, LANES_WORDS, SkipList } from './skip-list.ts'
 
 const WORD = { used: 1, rows: 2, lacksKeys: 3 } as const
 export const LIST = { first: 0, last: 1, rows: 2, table: 3, node: 4, lanes: 5 } as const

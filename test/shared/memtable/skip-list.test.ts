@@ -6,10 +6,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { KeyBuilder } from '../../../src/codec/keys.ts'
-import { SkipList } from '../../../src/shared/memtable/key-index.ts'
 import { LaneBlocks } from '../../../src/shared/memtable/lane-blocks.ts'
 import { LIST, Memtable } from '../../../src/shared/memtable/memtable.ts'
 import { SearchKey } from '../../../src/shared/memtable/row-nodes.ts'
+import { SkipList } from '../../../src/shared/memtable/skip-list.ts'
 import { Random, shuffled } from '../../support/random.ts'
 import { topicPartition } from '../../support/rows/row-keys.ts'
 
@@ -69,7 +69,7 @@ const ORDERS: Record<string, (keys: readonly Uint8Array[]) => Uint8Array[]> = {
 /** A lane as the nodes of its keys, block by block. */
 type Lane = number[][]
 
-/** The lanes of a list, from lane 0 up. Asserts the invariants of key-index.ts on the way. */
+/** The lanes of a list, from lane 0 up. Asserts the invariants of skip-list.ts on the way. */
 function verifiedLanes(memtable: Memtable, list: number): Lane[] {
   const { nodes } = memtable
   const blocks = new LaneBlocks(nodes)
