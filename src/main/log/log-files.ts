@@ -43,7 +43,8 @@ export interface LogLogger {
   warn(details: object, message: string): void
 }
 
-export const ZEROS: Uint8Array = new Uint8Array(1048576)
+/** As large as a segment of a durable log, so that one write, with one sync, fills it. */
+export const ZEROS: Uint8Array = new Uint8Array(8388608)
 
 /**
  * Creates `directory` if it does not exist.
