@@ -179,7 +179,7 @@ test('every public call is counted', async () => {
   /** Of other calls, or without any work of the store. */
   const others = new Set([
     ...['constructor', 'close', 'status', 'metrics', 'objectBuilder', 'partition', 'records'],
-    ...['shardOf', 'leaderOf', 'members', 'on', 'once', 'off'],
+    ...['shardOf', 'leaderOf', 'members', 'on', 'once', 'off', 'share'],
     ...['extents', 'records.constructor', 'records.scan', 'records.snapshot', 'records.watch'],
     ...['records.put', 'records.delete', 'route'],
     // Only waymark/level calls it, whose store has no metrics.
