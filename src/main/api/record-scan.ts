@@ -61,7 +61,8 @@ export function untransferable(page: RecordPage): RecordPage {
 export function nextRow(page: RecordPage, scan: RecordScan, left: number): boolean {
   if (!page.next()) return false
   if (page.hasNext || page.isEnd || left === 1) return true
-  const last: RecordBound = { key: page.key().slice(), isInclusive: false }
+  const key = page.bytes.slice(page.keyStart, page.keyEnd)
+  const last: RecordBound = { key, isInclusive: false }
   if (scan.reverse) scan.upper = last
   else scan.lower = last
   return true
