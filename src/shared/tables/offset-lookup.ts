@@ -30,7 +30,9 @@ export class OffsetLookup implements ExtentBytes {
 
   /** Where the search of a source goes on: a node of a memtable, or a table of a level. */
   near = 0
-  /** The block of that table that should have the extent; undefined when no block may. */
+  /** On the way to that node, the block of the skip list (view/lane-descent.ts). */
+  laneBlock = 0
+  /** The block of the table `near` that should have the extent; undefined when no block may. */
   block: BlockBytes | undefined = undefined
   blockNumber = 0
 

@@ -26,11 +26,10 @@ import {
   UNCLEAR,
 } from '../tables/offset-lookup.ts'
 import type { TableHandle } from '../tables/table-handle.ts'
+import { descendLanes } from './lane-descent.ts'
 import { findTable, type OpenTables } from './open-tables.ts'
 
 const TWO_32 = 4294967296
-/** The last word of an extent's node that a lookup is likely to read. */
-const NODE_END = 15
 /** Scratch; lookups never nest. */
 const after = new SearchKey()
 const keys = new KeyBuilder()
@@ -45,7 +44,9 @@ export function extentInMemtables(
 ): Outcome {
   for (const memtable of memtables) {
     if (memtable.rowCount === 0) continue
-    aimInMemtable(memtable, lookup)
+    const list = lookup.place.listIn(memtable)
+    if (list === 0) continue
+    lookup.near = memtable.indexedBefore(list, after.setNumber(lookup.offset + 1))
     const outcome = extentInMemtable(memtable, lookup, sequence)
     if (outcome !== NOT_HERE) return outcome
   }
@@ -73,11 +74,7 @@ export function extentsInMemtable(
   lookups: readonly OffsetLookup[],
   sequence: number,
 ): void {
-  const words = memtable.arena.atomics
-  for (const lookup of lookups) aimInMemtable(memtable, lookup)
-  let loaded = 0
-  for (const { near } of lookups) loaded ^= words[near] ^ words[near + NODE_END]
-  touched[0] = loaded
+  touched[0] = descendLanes(memtable, lookups)
   for (const lookup of lookups) lookup.outcome = extentInMemtable(memtable, lookup, sequence)
 }
 
@@ -110,11 +107,6 @@ function extentInRun(run: readonly TableHandle[], lookup: OffsetLookup, sequence
   // The extent's key has its base offset, so it may be the last key of the table before.
   run[near - 1].aim(lookup)
   return run[near - 1].findExtent(lookup, sequence)
-}
-
-function aimInMemtable(memtable: Memtable, lookup: OffsetLookup): void {
-  const list = lookup.place.listIn(memtable)
-  lookup.near = list === 0 ? 0 : memtable.indexedBefore(list, after.setNumber(lookup.offset + 1))
 }
 
 function extentInMemtable(memtable: Memtable, lookup: OffsetLookup, sequence: number): Outcome {
