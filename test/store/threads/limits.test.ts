@@ -45,7 +45,10 @@ test('all threads together have no more under way than one, and each has a littl
   const gated = await openGated()
   await using own = gated.own
   using gate = gated.gate
-  const actors = await Promise.all([0, 1, 2].map(() => Actor.attach(own.store)))
+  await using first = await Actor.attach(own.store)
+  await using second = await Actor.attach(own.store)
+  await using third = await Actor.attach(own.store)
+  const actors = [first, second, third]
   gate.close()
   const taken = []
   for (const actor of actors) {
@@ -69,7 +72,6 @@ test('all threads together have no more under way than one, and each has a littl
       return (await Promise.allSettled(puts)).every(({ status }) => status === 'fulfilled')
     }),
   )
-  for (const actor of actors) await actor[Symbol.asyncDispose]()
 })
 
 test('while the bucket hangs, writes are refused or wait, and keep their order', async () => {
