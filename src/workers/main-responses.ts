@@ -11,7 +11,7 @@
 import { ByteWriter } from '../codec/bytes.ts'
 import { joinBatch } from '../codec/row-batch.ts'
 import { Doorbell } from '../shared/threads/doorbell.ts'
-import { beginRecord, JOINED_BYTES_MAX, RESPONSE } from '../shared/threads/messages.ts'
+import { beginRecord, JOINED_ALIGNMENT, JOINED_BYTES_MAX, RESPONSE } from '../shared/threads/messages.ts'
 import { RingProducer } from '../shared/threads/ring.ts'
 import type { ShardWorkerData } from '../shared/threads/worker-data.ts'
 
@@ -95,7 +95,9 @@ export class MainResponses {
     this.#callers.publish()
     for (const { shard, gate, generation, batch } of this.#due) {
       const out = beginRecord(this.#out, RESPONSE.joined, shard, 0)
-      this.#push(out.varint(gate).varint(generation).raw(batch.view()).view())
+      out.varint(gate).varint(generation)
+      while (out.length % JOINED_ALIGNMENT !== 0) out.u8(0)
+      this.#push(out.raw(batch.view()).view())
       batch.reset()
     }
     this.#due.length = 0

@@ -36,7 +36,7 @@ import {
   setBatchShard,
 } from '../../codec/row-batch.ts'
 import { uuidBytes } from '../../codec/uuid.ts'
-import { getAnswer, JOINED_BYTES_MAX, REQUEST } from '../../shared/threads/messages.ts'
+import { getAnswer, JOINED_ALIGNMENT, JOINED_BYTES_MAX, REQUEST } from '../../shared/threads/messages.ts'
 import { writeArgumentsAt } from '../../shared/writes/write-kinds.ts'
 import { ENTRY_KIND } from '../log/replicated-log.ts'
 import type { CallLimits } from '../threads/call-limits.ts'
@@ -47,6 +47,8 @@ import type { ShardOwner, ShardState } from './shard-state.ts'
 import type { Tenure } from './tenure.ts'
 import { DELAY_MAX_MS, L0_STOP_TABLES } from './write-throttle.ts'
 
+/** A batch that the worker has joined to this size is an entry as it is, which saves a copy. */
+const OWN_ENTRY_BYTES_MIN = 2048
 /** A memtable has room for this many entries: all rows of an entry must be in one memtable. */
 const ENTRIES_A_MEMTABLE = 32
 /**
@@ -157,7 +159,7 @@ export class Commit {
     const isAnswered = answerEnd < reader.end
     const batch = isAnswered ? reader.bytes.subarray(answerEnd, reader.end) : sentBatch(call)
     call.write = undefined
-    this.#add(batch, sequence, sequence, isAnswered)
+    this.#add(batch, sequence, sequence, isAnswered, batch.length > this.#joinedBytesMax)
     acknowledgements.proposed(sequence, call, outcome, batch.length)
   }
 
@@ -171,27 +173,28 @@ export class Commit {
       this.#shard.owner.onLostRows()
       return
     }
+    reader.need(-reader.position & (JOINED_ALIGNMENT - 1))
     const batch = reader.bytes.subarray(reader.position, reader.end)
     const { first, last } = readBatchHeader(reader)
     if (first !== tenure.sequence + 1) {
       throw new Error(`shard ${number}: batch ${first} came in place of ${tenure.sequence + 1}`)
     }
     tenure.sequence = last
-    this.#add(batch, first, last, true)
+    this.#add(batch, first, last, true, batch.length >= OWN_ENTRY_BYTES_MIN)
     acknowledgements.proposed(last, ATTACHED, undefined, batch.length)
     sharing.updateGate()
   }
 
-  /** Puts the writes [first, last] into the next entry. */
-  #add(batch: Uint8Array, first: number, last: number, isBorrowed: boolean): void {
-    if (this.#joined.length + batch.length > this.#joinedBytesMax) this.#proposeJoined()
+  /** Puts the writes [first, last] into the next entry, or into one of their own. */
+  #add(batch: Uint8Array, first: number, last: number, isBorrowed: boolean, isOwn: boolean): void {
+    if (isOwn || this.#joined.length + batch.length > this.#joinedBytesMax) this.#proposeJoined()
     if (this.#joined.length === 0) {
       this.#joinedFirst = first
       this.#due.add(this)
     }
     this.#joinedLast = last
-    if (batch.length <= this.#joinedBytesMax) joinBatch(this.#joined, batch)
-    else this.#proposeBatch(isBorrowed ? batch.slice() : batch)
+    if (isOwn) this.#proposeBatch(isBorrowed ? batch.slice() : batch)
+    else joinBatch(this.#joined, batch)
     this.#shard.memtables.wrote()
   }
 

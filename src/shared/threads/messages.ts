@@ -36,7 +36,8 @@
  *   done      varint sequence: the request was carried out. After an install
  *             instead: 1 when requests are parked, which may still read the dropped memtables
  *   failed    error: the worker cannot go on with this shard
- *   joined    varint gate | varint generation | row batch: propose these writes of attached threads
+ *   joined    varint gate | varint generation | zeros up to JOINED_ALIGNMENT | row batch: propose
+ *             these writes of attached threads
  *
  * An attached thread has two such rings for each worker. It sends `read` and `write`, each with a
  * varint gate (shard-words.ts) before its arguments. A read with call 0 and gate 0 only warms the
@@ -81,6 +82,8 @@ export const RESPONSE = {
 
 /** An entry has the writes of a turn up to this size; a larger write has an entry of its own. */
 export const JOINED_BYTES_MAX = 65_536
+/** A joined batch begins at a multiple of this: a copy out of the ring is then far faster. */
+export const JOINED_ALIGNMENT = 8
 
 /**
  * Messages to a worker's port. They bring shared memory, which rings cannot carry. The worker reads

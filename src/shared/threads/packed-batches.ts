@@ -11,7 +11,8 @@ const LENGTH_BYTES = 4
 
 export function packBatches(batches: readonly Uint8Array[]): Uint8Array<ArrayBuffer> {
   const sizeBytes = batches.reduce((sum, batch) => sum + LENGTH_BYTES + batch.length, 0)
-  const packed = new Uint8Array(sizeBytes)
+  // Not zeroed: every byte is written below.
+  const packed = Buffer.allocUnsafeSlow(sizeBytes)
   let at = 0
   for (const batch of batches) {
     putU32(packed, at, batch.length)
