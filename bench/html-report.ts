@@ -16,6 +16,7 @@ const TITLES: Readonly<Record<string, string>> = {
   load: 'Load in batches',
   flush: 'Flush a memtable',
   put: 'Put a record',
+  'commit-cpu': 'Commits per CPU second',
   commit: 'Commit ten extents',
   'threads-lookup': 'Lookup on attached threads',
   'threads-commit': 'Commit on attached threads',

@@ -11,7 +11,12 @@
 import { ByteWriter } from '../codec/bytes.ts'
 import { joinBatch } from '../codec/row-batch.ts'
 import { Doorbell } from '../shared/threads/doorbell.ts'
-import { beginRecord, JOINED_ALIGNMENT, JOINED_BYTES_MAX, RESPONSE } from '../shared/threads/messages.ts'
+import {
+  beginRecord,
+  JOINED_ALIGNMENT,
+  JOINED_BYTES_MAX,
+  RESPONSE,
+} from '../shared/threads/messages.ts'
 import { RingProducer } from '../shared/threads/ring.ts'
 import type { ShardWorkerData } from '../shared/threads/worker-data.ts'
 

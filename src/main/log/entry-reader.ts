@@ -14,6 +14,9 @@ import type { BufferedRecord, SegmentWriter } from './segment-writer.ts'
 /** All readers share this memory: each lives for one synchronous call, and copies its payloads. */
 const WINDOW = new Uint8Array(65536)
 
+/** An entry of this size is read alone: the bytes behind it are mostly those of other groups. */
+const ALONE_BYTES_MIN = 4096
+
 export interface LogEntry {
   group: number
   term: number
@@ -62,7 +65,8 @@ export class EntryReader {
     if (this.#windowSegment === segment && isInside) return { bytes: this.#window, at }
     const { file } = segment
     if (file === null) throw new Error(`${segment.name} is not open`)
-    const window = sizeBytes <= WINDOW.length ? WINDOW : new Uint8Array(sizeBytes)
+    const wanted = sizeBytes < ALONE_BYTES_MIN ? WINDOW.length : sizeBytes
+    const window = wanted <= WINDOW.length ? WINDOW.subarray(0, wanted) : new Uint8Array(wanted)
     this.#window = window.subarray(0, file.readSync(window, offset))
     this.#windowSegment = segment
     this.#windowStart = offset

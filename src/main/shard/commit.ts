@@ -36,7 +36,12 @@ import {
   setBatchShard,
 } from '../../codec/row-batch.ts'
 import { uuidBytes } from '../../codec/uuid.ts'
-import { getAnswer, JOINED_ALIGNMENT, JOINED_BYTES_MAX, REQUEST } from '../../shared/threads/messages.ts'
+import {
+  getAnswer,
+  JOINED_ALIGNMENT,
+  JOINED_BYTES_MAX,
+  REQUEST,
+} from '../../shared/threads/messages.ts'
 import { writeArgumentsAt } from '../../shared/writes/write-kinds.ts'
 import { ENTRY_KIND } from '../log/replicated-log.ts'
 import type { CallLimits } from '../threads/call-limits.ts'

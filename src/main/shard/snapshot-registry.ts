@@ -13,31 +13,46 @@ export interface LiveSnapshot {
   release(): void
 }
 
-export class SnapshotRegistry {
-  /** How many snapshots there are, by sequence. */
-  readonly #counts = new Map<number, number>()
+interface Count {
+  readonly sequence: number
+  live: number
+}
 
+export class SnapshotRegistry {
+  /** How many snapshots there are, by sequence. Only #newest may stay with none. */
+  readonly #counts = new Map<number, Count>()
+  /** Most snapshots are of one sequence and short-lived: they need not touch the map. */
+  #newest: Count = { sequence: -1, live: 0 }
   /** Set when the store is shared. */
   attached: { snapshots(): number[] } | undefined
 
   take(sequence: number): LiveSnapshot {
-    this.#counts.set(sequence, (this.#counts.get(sequence) ?? 0) + 1)
+    if (sequence !== this.#newest.sequence) this.#turnTo(sequence)
+    const count = this.#newest
+    count.live++
     let isReleased = false
     return {
       sequence,
       release: () => {
         if (isReleased) return
         isReleased = true
-        const left = (this.#counts.get(sequence) ?? 1) - 1
-        if (left === 0) this.#counts.delete(sequence)
-        else this.#counts.set(sequence, left)
+        if (--count.live === 0 && count !== this.#newest) this.#counts.delete(sequence)
       },
     }
   }
 
+  #turnTo(sequence: number): void {
+    if (this.#newest.live === 0) this.#counts.delete(this.#newest.sequence)
+    this.#newest = this.#counts.get(sequence) ?? { sequence, live: 0 }
+    this.#counts.set(sequence, this.#newest)
+  }
+
   /** Ascending. */
   sequences(): number[] {
-    const all = new Set([...this.#counts.keys(), ...(this.attached?.snapshots() ?? [])])
+    const own = [...this.#counts.values()].flatMap(({ sequence, live }) =>
+      live > 0 ? sequence : [],
+    )
+    const all = new Set([...own, ...(this.attached?.snapshots() ?? [])])
     return [...all].sort((a, b) => a - b)
   }
 }
