@@ -28,9 +28,8 @@ export default async function runTask(request: IoRequest): Promise<IoAnswer> {
     const cacheOf = (directory: string): CacheFiles => new CacheFiles(directory)
     const value = await runIoTask(task, { bucket, deadlineMs, cacheOf })
     const answer = { value, requests }
-    return task.type === 'getCallerObject'
-      ? await transferring(answer, value as Uint8Array)
-      : answer
+    const hasBytes = task.type === 'getCallerObject' || task.type === 'readLogRows'
+    return hasBytes && value !== null ? await transferring(answer, value as Uint8Array) : answer
   } catch (error) {
     // An error that is cloned to another thread loses its own fields.
     if (!(error instanceof MetastoreError)) throw error

@@ -17,6 +17,9 @@ import { decodeManifest } from '../../src/codec/bucket/manifest.ts'
 import { decodeTail, type Tail } from '../../src/codec/bucket/tail.ts'
 import { RowBatchReader } from '../../src/codec/row-batch.ts'
 import { Metastore, type MetastoreOptions, type TopicPartition } from '../../src/index.ts'
+import { DiskLog } from '../../src/main/log/disk-log.ts'
+import { RaftNode } from '../../src/main/replication/raft-node.ts'
+import type { EntryPlace } from '../../src/shared/bucket/io-tasks.ts'
 import type { ObjectStore } from '../../src/shared/bucket/object-store.ts'
 import { MemoryObjectStore } from '../../src/shared/bucket/stores/memory-object-store.ts'
 import { coveringTails } from '../../src/shared/bucket/tail-cover.ts'
@@ -241,5 +244,36 @@ for (const [what, faultOf] of WEATHER) {
     assert.equal(values.length, suffixes.length)
     for (const [i, value] of values.entries()) assert.ok(value.endsWith(suffixes[i]), `${from + i}`)
     await store.close()
+  })
+}
+
+const MOVES: Record<string, (places: EntryPlace[]) => EntryPlace[]> = {
+  'at their places': places => places,
+  'in a segment that is gone': places => places.map(one => ({ ...one, path: `${one.path}.gone` })),
+  'at the places of others': places => places.toReversed(),
+  'behind their places': places => places.map(one => ({ ...one, offset: one.offset - 8 })),
+}
+
+for (const [name, move] of Object.entries(MOVES)) {
+  test(`a long tail is shipped whole when an I/O thread finds its entries ${name}`, async t => {
+    const { places } = DiskLog.prototype
+    t.mock.method(
+      DiskLog.prototype,
+      'places',
+      function (this: DiskLog, ...args: Parameters<typeof places>) {
+        return move(places.apply(this, args))
+      },
+    )
+    const onMain = t.mock.method(RaftNode.prototype, 'entries')
+    const bucket = new MemoryObjectStore()
+    await using store = await Metastore.open(options({ objectStore: bucket, tailIntervalMs: 500 }))
+    onMain.mock.resetCalls()
+    const put = (i: number) => store.records('k').put(TP, `${i}`, Buffer.alloc(300_000, i))
+    await Promise.all(Array.from({ length: 20 }, (_, i) => put(i)))
+    await isShipped(store)
+    const batches = (await tailsIn(bucket)).tails.flatMap(tail => tail.batches)
+    const fills = batches.map(batch => batch.at(-1))
+    assert.deepEqual(fills, [...Array(20).keys()])
+    assert.equal(onMain.mock.callCount() === 0, name === 'at their places')
   })
 }

@@ -105,6 +105,7 @@ export class ClusterNode {
       clusterId,
       options: nodeOptions,
       log: node,
+      disk,
       cacheDirectory: options.dataDir.cacheDirectory,
       flushElsewhere: async shard => this.members?.administer('flush', shard, [nodeId]),
     })

@@ -21,10 +21,11 @@ import {
   logRecordBytes,
 } from '../../codec/log/log-format.ts'
 import type { LogGroupState } from '../../codec/log/segment-header.ts'
+import type { EntryPlace } from '../../shared/bucket/io-tasks.ts'
 import { clock, sleep } from '../../shared/clock.ts'
 import { isShortage, SHORTAGE_PAUSE_MS } from '../../shared/shortage.ts'
 import { CopyForward } from './copy-forward.ts'
-import { EntryReader, type LogEntry, replaySegments } from './entry-reader.ts'
+import { EntryReader, type LogEntry, placesOf, replaySegments } from './entry-reader.ts'
 import { GroupTable } from './group-table.ts'
 import { type LogFiles, type LogLogger, openLogFiles, settled } from './log-files.ts'
 import { recoverSegments } from './recovery.ts'
@@ -296,6 +297,14 @@ export class DiskLog {
       result.push(entry)
     }
     return result
+  }
+
+  /** For another thread that reads entries; none when they are cut, or not on the real disk. */
+  places(group: number, range: { from: number; to: number; bytesMax: number }): EntryPlace[] {
+    const index = this.#options.files === undefined ? this.#groups.get(group) : undefined
+    return index === undefined
+      ? []
+      : placesOf(this.#options.directory, this.#segments, index, range)
   }
 
   /**

@@ -6,6 +6,7 @@ import {
   LOG_ENTRY,
   type LogRecord,
 } from '../../codec/log/log-format.ts'
+import type { EntryPlace } from '../../shared/bucket/io-tasks.ts'
 import type { GroupIndex } from './group-index.ts'
 import type { GroupTable } from './group-table.ts'
 import type { Segment, SegmentTable } from './segment.ts'
@@ -72,6 +73,24 @@ export class EntryReader {
     this.#windowStart = offset
     return { bytes: this.#window, at: 0 }
   }
+}
+
+/** Where the entries from `from` to before `to` are, until they have `bytesMax` or more. */
+export function placesOf(
+  directory: string,
+  segments: SegmentTable,
+  index: GroupIndex,
+  { from, to, bytesMax }: { from: number; to: number; bytesMax: number },
+): EntryPlace[] {
+  const places: EntryPlace[] = []
+  for (let at = from, sum = 0; at < to && sum < bytesMax; at++) {
+    const slot = index.slotOf(at)
+    if (slot < 0) break
+    const path = `${directory}/${segments.get(index.sequenceAt(slot)).name}`
+    places.push({ path, offset: index.offsetAt(slot), sizeBytes: index.sizeAt(slot) })
+    sum += index.sizeAt(slot)
+  }
+  return places
 }
 
 /** The entry's payload is borrowed until the visitor returns or its promise resolves. */

@@ -1,6 +1,7 @@
 /** StorageContext: shared by the flushes, compactions, tails and collections of all shards. */
 import type { Slots } from '../base/slots.ts'
 import type { NodeClaim } from '../bootstrap/node-claim.ts'
+import type { DiskLog } from '../log/disk-log.ts'
 import type { CheckedOptions } from '../options/options.ts'
 import type { RaftNode } from '../replication/raft-node.ts'
 import type { TableStore } from '../shard/table-store.ts'
@@ -8,6 +9,7 @@ import type { IoRunner } from '../threads/io-pool.ts'
 
 export interface StorageContext {
   readonly log: RaftNode
+  readonly disk: Pick<DiskLog, 'places'>
   readonly io: IoRunner
   readonly tables: TableStore
   /** Proves that the bucket is still this node's: check it before the log relies on the bucket. */

@@ -19,7 +19,7 @@ import type { TailName } from '../../codec/bucket/tail.ts'
 import { ByteReader } from '../../codec/bytes.ts'
 import { lastSequenceOf, readBatchHeader } from '../../codec/row-batch.ts'
 import { clock, nextTurn } from '../../shared/clock.ts'
-import { packBatches } from '../../shared/threads/packed-batches.ts'
+import { packBatches, unpackBatches } from '../../shared/threads/packed-batches.ts'
 import { ENTRY_KIND } from '../log/replicated-log.ts'
 import type { Entry } from '../raft/entry.ts'
 import type { LocalShard } from '../shard/local-shard.ts'
@@ -51,6 +51,8 @@ interface Goal {
 
 interface Gathered {
   readonly batches: readonly Uint8Array[]
+  /** The same, if they are packed already. */
+  readonly packed?: Uint8Array<ArrayBuffer>
   /** The last entry that was read, and the last sequence up to there. */
   readonly index: number
   readonly sequence: number
@@ -161,9 +163,10 @@ export class TailShipper {
 
   async #shipTowards(goal: Goal): Promise<Shipment> {
     this.#passFlushed()
-    const { batches, index, sequence } = await this.#gather(goal)
+    const gathered = (await this.#gatherInPool(goal)) ?? (await this.#gather(goal))
+    const { batches, index, sequence } = gathered
     if (this.#isClosed) return NOTHING_SHIPPED
-    const sizeBytes = batches.length === 0 ? 0 : await this.#put(batches, sequence, goal.createdAt)
+    const sizeBytes = batches.length === 0 ? 0 : await this.#put(gathered, goal.createdAt)
     if (sizeBytes === null) {
       this.#beginAgain()
       return { sizeBytes: 0, hasMore: true }
@@ -179,6 +182,30 @@ export class TailShipper {
       if (this.#sequence >= goal.sequence) this.#reached(goal.takenAt)
     }
     return { sizeBytes, hasMore }
+  }
+
+  /**
+   * As #gather(), by an I/O thread.
+   * @returns undefined when there is little to read, or the log has changed meanwhile
+   */
+  async #gatherInPool(goal: Goal): Promise<Gathered | undefined> {
+    const { disk, io } = this.#context
+    const [group, firstIndex, after] = [this.#shard.number, this.#index + 1, this.#sequence]
+    const places = disk.places(group, {
+      from: firstIndex,
+      to: goal.index + 1,
+      bytesMax: OBJECT_BYTES,
+    })
+    if (places.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0) < READ_BYTES) return undefined
+    const task = { group, firstIndex, places, kind: ENTRY_KIND.rows, after }
+    const packed = await io.run({ type: 'readLogRows', ...task })
+    if (packed === null || packed.length === 0) return undefined
+    const batches = unpackBatches(packed)
+    if (readBatchHeader(new ByteReader(batches[0], 'entry of rows')).first !== after + 1) {
+      return undefined
+    }
+    const sequence = lastSequenceOf(batches[batches.length - 1])
+    return { batches, packed, index: firstIndex + places.length - 1, sequence }
   }
 
   /** Reads the rows after #sequence from the log, as many as one object takes. */
@@ -219,8 +246,7 @@ export class TailShipper {
 
   /** @returns bytes of the object; null when the object before it is gone, and none was put */
   async #put(
-    batches: readonly Uint8Array[],
-    last: number,
+    { batches, packed, sequence: last }: Gathered,
     createdAt: number,
   ): Promise<number | null> {
     const { io, clusterId, options } = this.#context
@@ -232,7 +258,7 @@ export class TailShipper {
       type: 'putTail',
       ...{ name, clusterId, createdAt, compression: options.compression },
       previous: isCovered ? null : this.#previous,
-      batches: packBatches(batches),
+      batches: packed ?? packBatches(batches),
     })
     if (sizeBytes !== null) this.#previous = name
     return sizeBytes

@@ -74,6 +74,8 @@ interface IoTasks extends ObjectTasks {
    * null: the object before it is gone from the bucket, and nothing was put.
    */
   putTail(task: TailTask): number | null
+  /** Row batches from the log's files, packed; null when one is not at its place any more. */
+  readLogRows(task: LogRowsTask): Uint8Array<ArrayBuffer> | null
   /** null when the tail object is not there. */
   readTail(task: { key: string }): Tail | null
   /** How far a shard's tail objects reach without a gap after a sequence. */
@@ -145,6 +147,23 @@ export interface NewestNames {
 }
 
 /** A tail object to put (workers/io/put-tail.ts). */
+/** A record in a file of the log. */
+export interface EntryPlace {
+  path: string
+  offset: number
+  sizeBytes: number
+}
+
+export interface LogRowsTask {
+  group: number
+  /** The places of the entries from `firstIndex` on. */
+  firstIndex: number
+  places: EntryPlace[]
+  /** The kind of the entries that have rows, and the sequence after which they are wanted. */
+  kind: number
+  after: number
+}
+
 export interface TailTask {
   name: TailName
   /** The tail object before this one; null when a manifest covers what was before. */

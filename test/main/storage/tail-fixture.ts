@@ -119,6 +119,7 @@ export class TailFixture {
     }
     const logger = { debug() {}, info() {}, warn() {}, error() {} }
     const context = {
+      disk: { places: () => [] },
       ...{ log, io, clusterId: CLUSTER, options: { compression: 'lz4', logger } },
       ...{ claim: { check: () => this.checkClaim() }, slots: { logReads } },
     }
