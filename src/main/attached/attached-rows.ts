@@ -13,6 +13,7 @@ import { MetastoreError } from '../../codec/errors.ts'
 import { Memtable } from '../../shared/memtable/memtable.ts'
 import { TableHandle } from '../../shared/tables/table-handle.ts'
 import { TableMemory } from '../../shared/tables/table-memory.ts'
+import { noteDropped } from '../../shared/threads/dropped-memory.ts'
 import type { ShardWords } from '../../shared/threads/shard-words.ts'
 import { OpenTables } from '../../shared/view/open-tables.ts'
 import type { CachedBlocks } from '../shard/cached-blocks.ts'
@@ -43,6 +44,8 @@ export class AttachedRows implements RowSource {
   readonly #line: OwnerLine
   readonly #blocks: CachedBlocks
   #memtables = new Map<number, Memtable>()
+  /** The ids of those whose memory the owner has not used before. */
+  #fresh: readonly number[] = []
   #tables = new Map<string, TableHandle>()
   /** The version that this thread had when it last asked the owner for a newer one. */
   #askedAt = 0
@@ -136,9 +139,16 @@ export class AttachedRows implements RowSource {
       this.#memtables.set(id, known.get(id) ?? new Memtable(memory as SharedArrayBuffer))
     }
     this.memtables.newestFirst = [...this.#memtables.values()].reverse()
+    // The owner makes new memory only as often as it drops some: the rest need not be counted.
+    for (const id of this.#fresh) {
+      const dropped = this.#memtables.has(id) ? undefined : known.get(id)
+      if (dropped !== undefined) noteDropped(dropped.memory, dropped.usedBytes)
+    }
+    this.#fresh = memtables.flatMap(({ id, isFresh }) => (isFresh ? id : []))
     if (tables !== undefined) this.#takeTables(tables)
     for (const [name, memory] of memories) {
       const handle = this.#tables.get(name) as TableHandle
+      if (handle.memory !== undefined) noteDropped(handle.memory.memory)
       handle.memory = memory && new TableMemory(memory, name)
     }
   }
@@ -153,6 +163,7 @@ export class AttachedRows implements RowSource {
       return handle
     })
     this.#closeFiles(before.keys())
+    for (const { memory } of before.values()) if (memory !== undefined) noteDropped(memory.memory)
   }
 
   #closeFiles(names: Iterable<string>): void {

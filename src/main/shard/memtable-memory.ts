@@ -13,6 +13,8 @@ const SPARE_MAX = 4
 export class MemtableMemory {
   /** Size of each buffer. */
   readonly sizeBytes: number
+  /** The buffers that were cleared for another memtable. */
+  readonly cleared: WeakSet<SharedArrayBuffer> = new WeakSet()
   readonly #io: IoRunner
   readonly #spare: SharedArrayBuffer[] = []
   #clearing = 0
@@ -48,6 +50,7 @@ export class MemtableMemory {
     try {
       await this.#io.run({ type: 'clearMemory', memory, usedBytes })
       this.#spare.push(memory)
+      this.cleared.add(memory)
     } catch {
       // The pool is closed, so no memtable will need the memory.
     }

@@ -60,6 +60,11 @@ export class ShardMemtables {
     return this.#mapped.some(known => known.id === id)
   }
 
+  /** Whether no memtable had this memory before. */
+  isFresh(memory: SharedArrayBuffer): boolean {
+    return !this.#memory.cleared.has(memory)
+  }
+
   /** Bytes that a memtable has room for. */
   get bytesMax(): number {
     return this.#memory.sizeBytes

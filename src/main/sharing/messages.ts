@@ -83,8 +83,12 @@ export interface View {
   readonly shard: number
   readonly version: number
   readonly facts: ShardFacts
-  /** Newest first. */
-  readonly memtables: readonly { readonly id: number; readonly memory?: SharedArrayBuffer }[]
+  /** Newest first. Fresh: no memtable had the memory before. */
+  readonly memtables: readonly {
+    readonly id: number
+    readonly isFresh: boolean
+    readonly memory?: SharedArrayBuffer
+  }[]
   /** Undefined: the same tables. */
   readonly tables: readonly TableDescription[] | undefined
   /** Tables whose memory has changed, by name. */

@@ -16,9 +16,10 @@ export class SentView {
   /** The shard's present version, for a thread that has the one before. */
   next({ local, version, facts }: SharedShard): View {
     const { newestFirst } = local.memtables
-    const memtables = newestFirst.map(({ number: id, memory }) =>
-      this.#memtables.includes(id) ? { id } : { id, memory },
-    )
+    const memtables = newestFirst.map(({ number: id, memory }) => {
+      const isFresh = local.memtables.isFresh(memory)
+      return this.#memtables.includes(id) ? { id, isFresh } : { id, isFresh, memory }
+    })
     const { level0, levels } = local.openTables
     const handles = [...level0, ...levels.flat()]
     const before = this.#tables

@@ -17,6 +17,7 @@ import { LOG_PAYLOAD_BYTES_MAX } from '../../codec/log/log-format.ts'
 import { RowBatchBuilder, RowBatchReader } from '../../codec/row-batch.ts'
 import { formatUuid } from '../../codec/uuid.ts'
 import type { Memtable } from '../../shared/memtable/memtable.ts'
+import { noteDropped } from '../../shared/threads/dropped-memory.ts'
 import { OpenTables } from '../../shared/view/open-tables.ts'
 import { ShardView } from '../../shared/view/shard-view.ts'
 import { PartitionHeads } from '../writes/partition-heads.ts'
@@ -228,6 +229,9 @@ export class Shard {
     if (before !== null) tables.removeGone(before, manifest)
     this.#manifest = manifest
     this.#manifestBefore = null
+    for (const { memtable, lastSequence } of this.#frozen) {
+      if (lastSequence <= manifest.lastSequence) noteDropped(memtable.memory, memtable.usedBytes)
+    }
     this.#frozen = this.#frozen.filter(({ lastSequence }) => lastSequence > manifest.lastSequence)
     this.#memtables = [this.#active.memtable, ...this.#frozen.map(({ memtable }) => memtable)]
     // In recovery the manifest comes first, and the log goes on after its last sequence.

@@ -5,6 +5,7 @@ import { ROW_TYPE } from '../../codec/keys.ts'
 import type { TableFiles } from '../../shared/tables/table-files.ts'
 import { TableHandle } from '../../shared/tables/table-handle.ts'
 import { TableMemory } from '../../shared/tables/table-memory.ts'
+import { noteDropped } from '../../shared/threads/dropped-memory.ts'
 import { OpenTables } from '../../shared/view/open-tables.ts'
 
 /** Blocks of a new table that are read at a time: requests wait for it some 50 µs. */
@@ -67,7 +68,10 @@ export class TableRegistry {
     this.#unread = this.#unread.filter(({ memory }) => memory.name !== name)
     const handle = this.#handles.get(name)
     const memory = handle?.memory ?? this.#posted.get(name)
-    if (memory !== undefined) this.#files.forgetBlocks(memory)
+    if (memory !== undefined) {
+      this.#files.forgetBlocks(memory)
+      noteDropped(memory.memory)
+    }
     if (handle !== undefined) handle.memory = undefined
     this.#posted.delete(name)
   }

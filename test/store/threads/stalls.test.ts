@@ -6,7 +6,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { engineOf } from '../../../src/main/api/metastore.ts'
-import { until } from '../cluster/calls.ts'
+import { leadBy, until } from '../cluster/calls.ts'
+import { TestCluster } from '../cluster/test-cluster.ts'
 import { Actor, openStore, sharedWords, TP, text } from './actor.ts'
 
 const [STALLED, GO_ON] = [0, 1]
@@ -142,4 +143,30 @@ test('what a thread has kept is free when it is terminated in the middle of a re
   await actor[Symbol.asyncDispose]()
   await until('the owner has noticed', async () => !shard.watches.isActive)
   assert.deepEqual(keeps(), [0, false])
+})
+
+test('a thread that only reads lets go of memtables that are not used again', async () => {
+  await using cluster = await TestCluster.start(2, { shards: 1, durability: 'os' })
+  await leadBy(cluster.node(1), 1)
+  // A follower drops each memtable that its leader has flushed.
+  await using actor = await Actor.attach(cluster.node(2))
+  await actor.run(({ kept, AttachedRows }) => {
+    kept.freed = 0
+    const registry = new FinalizationRegistry(() => (kept.freed as number)++)
+    const { take } = AttachedRows.prototype
+    AttachedRows.prototype.take = function (view) {
+      for (const { memory } of view.memtables) if (memory) registry.register(memory, 0)
+      take.call(this, view)
+    }
+  })
+  const rows = cluster.node(1).records('k')
+  for (let flush = 0; flush < 10; flush++) {
+    // Young collections move the memtables to where only a full one finds them.
+    await actor.run(({ kept }) => {
+      for (let i = 0; i < 1_000_000; i++) kept.garbage = [i]
+    })
+    for (let i = 0; i < 15; i++) await rows.put(TP, `${i}`, Buffer.alloc(1_000_000))
+    await cluster.node(1).flush()
+  }
+  assert.ok((await actor.run(({ kept }) => kept.freed as number)) >= 3)
 })
