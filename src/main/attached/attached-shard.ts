@@ -3,7 +3,8 @@
  * here when they can be (shard/reads-here.ts); all else goes into the lane.
  */
 import type { ExtentLocation, ReadOptions } from '../../api.ts'
-import { type ByteReader, ByteWriter, copyOf } from '../../codec/bytes.ts'
+import { type ByteReader, ByteWriter } from '../../codec/bytes.ts'
+import { copyOf } from '../../codec/slabs.ts'
 import type { ExtentsPlace } from '../../shared/memtable/extents-place.ts'
 import {
   type ArgumentsOf,

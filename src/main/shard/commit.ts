@@ -26,7 +26,7 @@
  * once for many writes.
  */
 
-import { ByteReader, ByteWriter, copyOf } from '../../codec/bytes.ts'
+import { ByteReader, ByteWriter } from '../../codec/bytes.ts'
 import type { MetastoreError } from '../../codec/errors.ts'
 import { TP_BYTES } from '../../codec/keys.ts'
 import {
@@ -35,6 +35,7 @@ import {
   setBatchSequence,
   setBatchShard,
 } from '../../codec/row-batch.ts'
+import { copyOf } from '../../codec/slabs.ts'
 import { uuidBytes } from '../../codec/uuid.ts'
 import {
   getAnswer,

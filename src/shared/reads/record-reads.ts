@@ -1,7 +1,8 @@
 /** Reads of RecordStore: rows of callers' own kinds. */
-import { ByteReader, ByteWriter, copyOfPart } from '../../codec/bytes.ts'
+import { ByteReader, ByteWriter } from '../../codec/bytes.ts'
 import { expectRowVersion } from '../../codec/rows.ts'
 import { blob, count, flag, list, optional, ownBlob, struct } from '../../codec/shape.ts'
+import { copyOfPart } from '../../codec/slabs.ts'
 import { type RecordsPlace, recordsPlace } from '../memtable/records-place.ts'
 import type { MergedScan } from '../view/merged-scan.ts'
 import type { ShardView } from '../view/shard-view.ts'

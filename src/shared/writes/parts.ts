@@ -7,9 +7,10 @@
  * records by main/api/record-batch.ts and record-writes.ts.
  */
 import type { CompactionUpdate, ExtentRange } from '../../api.ts'
-import { ByteWriter, copyOfWritten } from '../../codec/bytes.ts'
+import { ByteWriter } from '../../codec/bytes.ts'
 import { TP_BYTES } from '../../codec/keys.ts'
 import { bytes, count, flag, list, type Shape, struct } from '../../codec/shape.ts'
+import { copyOfWritten } from '../../codec/slabs.ts'
 import { UUID_BYTES } from '../../codec/uuid.ts'
 import { WRITE_OPTION, type WriteKind } from './write-kinds.ts'
 

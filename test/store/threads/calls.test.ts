@@ -10,7 +10,7 @@ import { rm } from 'node:fs/promises'
 import { connect, Server } from 'node:net'
 import { test } from 'node:test'
 import { BroadcastChannel, Worker } from 'node:worker_threads'
-import { Metastore, ReadReplica } from '../../../src/index.ts'
+import { ExtentColumns, Metastore, ReadReplica } from '../../../src/index.ts'
 import { engineOf } from '../../../src/main/api/metastore.ts'
 import { Commit } from '../../../src/main/shard/commit.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
@@ -52,6 +52,27 @@ test('a thread puts an object, commits it, finds its offsets and gets it', async
   const place = [store.clusterId, 4, store.shardOf(TP), store.leaderOf(3)]
   const data = ['records', 'recordsfooter']
   assert.deepEqual(seen, { found, batch: [found], data, anomalies: [], place, administers: false })
+})
+
+test('an attached store looks up batches into columns, in memtables and in tables', async () => {
+  await using own = await openStore({ shards: 2 })
+  await using attached = await Metastore.attach(own.store.share())
+  const append = async (baseOffset: number) => {
+    const builder = attached.objectBuilder()
+    const objectId = await builder.objectFor(TP)
+    const range = { baseOffset, lastOffset: baseOffset + 9, maxTimestamp: 1 }
+    builder.add(objectId, { topicPartition: TP, ...range, position: 0, sizeBytes: 7 })
+    builder.finish(objectId, { footerPosition: 7, sizeBytes: 9 })
+    const terms = [{ topicPartition: TP, terms: [{ term: 1, startOffset: baseOffset }] }]
+    await attached.addObjects({ objects: builder.build(), terms })
+  }
+  await append(0)
+  await own.store.flush()
+  await append(10)
+  const [route, columns] = [attached.route(TP), new ExtentColumns(3)]
+  await attached.findByOffsetsInto([route, route, route], [19, 3, 20], columns)
+  assert.deepEqual([...columns.baseOffsets], [10, 0, NaN])
+  assert.equal(columns.errors.get(2)?.code, 'OUT_OF_RANGE')
 })
 
 test('reads send no message, and writes reach the main thread joined', async t => {

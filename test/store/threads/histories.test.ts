@@ -204,6 +204,16 @@ test('a leader that is cut off acknowledges nothing to its threads, and answers 
   assert.deepEqual((await rows.getMany(TP, ['b', 'c'])).map(text), ['', 'once'])
 })
 
+test('a write ends as INDETERMINATE when its deposed leader hears of no other', async () => {
+  await using cluster = await TestCluster.start(3, { shards: 1 }, { hasWires: true })
+  await leadBy(cluster.node(1), 1)
+  await using attached = await Metastore.attach(cluster.node(1).share())
+  await attached.records('k').put(TP, 'a', Buffer.from('1'))
+  cluster.network.cutOff(1)
+  assert.equal(await outcomeOf(attached.records('k').delete(TP, 'a')), 'INDETERMINATE')
+  cluster.network.heal()
+})
+
 test('a thread of a node that has lost its replica asks the leader', async () => {
   await using cluster = await TestCluster.start(3, { shards: 1 })
   await leadBy(cluster.node(1), 1)

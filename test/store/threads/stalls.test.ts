@@ -170,3 +170,26 @@ test('a thread that only reads lets go of memtables that are not used again', as
   }
   assert.ok((await actor.run(({ kept }) => kept.freed as number)) >= 3)
 })
+
+test('a call that needs an owner whose thread is blocked ends with UNAVAILABLE', async () => {
+  await using own = await openStore()
+  await using actor = await Actor.attach(own.store)
+  const words = sharedWords()
+  const message = actor.run(({ rows, tp }, words) => {
+    Atomics.wait(words, 0, 0)
+    try {
+      return `${rows.watch(tp)}`
+    } catch (error) {
+      return (error as Error).message
+    } finally {
+      Atomics.store(words, 1, 1)
+      Atomics.notify(words, 1)
+    }
+  }, words)
+  Atomics.store(words, STALLED, 1)
+  Atomics.notify(words, STALLED)
+  Atomics.wait(words, GO_ON, 0, 60_000)
+  assert.match(await message, /owns the store has not answered within 5000 ms/)
+  await actor.run(({ rows, tp }) => rows.put(tp, 'a', Buffer.from('1')))
+  await until('no watch is left', async () => !engineOf(own.store).shards[0].watches.isActive)
+})
