@@ -27,7 +27,7 @@ const SOAK = fileURLToPath(new URL('../../bench/soak/soak.js', import.meta.url))
 /** Workloads of each bench, and how many cases each has. */
 const CASES: Readonly<Record<string, Readonly<Record<string, number>>>> = {
   reads: {
-    ...{ 'lookup-memtable': 5, 'lookup-table': 5, get: 8, miss: 8, scan10: 4, scan100: 4 },
+    ...{ 'lookup-memtable': 7, 'lookup-table': 7, get: 8, miss: 8, scan10: 4, scan100: 4 },
   },
   'under-writes': { 'lookup-under-writes': 2 },
   cold: { 'lookup-cold': 5 },

@@ -12,7 +12,7 @@ const LENGTH_BYTES = 4
 export function packBatches(batches: readonly Uint8Array[]): Uint8Array<ArrayBuffer> {
   const sizeBytes = batches.reduce((sum, batch) => sum + LENGTH_BYTES + batch.length, 0)
   // Not zeroed: every byte is written below.
-  const packed = Buffer.allocUnsafeSlow(sizeBytes)
+  const packed = new Uint8Array(Buffer.allocUnsafeSlow(sizeBytes).buffer)
   let at = 0
   for (const batch of batches) {
     putU32(packed, at, batch.length)
