@@ -31,6 +31,14 @@ async function dropped(node: Metastore, bucket: MemoryObjectStore, at: number): 
   return id
 }
 
+/** A leader may lose its shard meanwhile, and its report with it. */
+function collect(node: Metastore): Promise<GarbageReport> {
+  return node.collectGarbage().catch((error: MetastoreError) => {
+    assert.equal(error.code, 'INDETERMINATE')
+    return node.collectGarbage()
+  })
+}
+
 test('garbage of all shards goes on a call at any node, also after leaders have changed', {
   timeout: 60_000,
 }, async () => {
@@ -40,7 +48,7 @@ test('garbage of all shards goes on a call at any node, also after leaders have 
   for (let at = 0; at < 3; at++) {
     const nodeId = at + 1
     const id = await dropped(cluster.node(nodeId), bucket, at)
-    assert.equal((await cluster.node(nodeId).collectGarbage()).objects, 0)
+    assert.equal((await collect(cluster.node(nodeId))).objects, 0)
     await cluster.node(nodeId).flush()
     if (at > 0) {
       const leaders = await settledLeadersOf(cluster.node(nodeId))
@@ -48,12 +56,7 @@ test('garbage of all shards goes on a call at any node, also after leaders have 
         await cluster.node(nodeId).transferLeadership(shard, (leader % 3) + 1)
       }
     }
-    const collect = (): Promise<GarbageReport> => cluster.node(nodeId).collectGarbage()
-    // On a busy machine a leader may lose its shard meanwhile, and its report with it.
-    const report = await collect().catch((error: MetastoreError) => {
-      assert.equal(error.code, 'INDETERMINATE')
-      return collect()
-    })
+    const report = await collect(cluster.node(nodeId))
     assert.equal(report.unknownObjectCount, 0)
     assert.equal(await bucket.head(objectKey(id)), null)
   }
