@@ -25,7 +25,7 @@ test('the scripts and tasks that docs and comments name exist', () => {
       readdirSync(join(root, folder), { recursive: true }).map(name => `${folder}/${name}`),
     )
     .filter(file => /\.(md|ts|js|sh)$|^\.ci/.test(file) && !/\/(node_modules|dist)\//.test(file))
-  const named = /npm run (?:-s |--silent )?(dev -- )?(\w+(?::\w+)?)/g
+  const named = /npm run (?:-s |--silent )?(dev -- )?(\w+(?:[:-]\w+)?)/g
   const missing = ['README.md', 'package.json', ...files].flatMap(file =>
     [...readFileSync(join(root, file), 'utf8').matchAll(named)]
       .filter(([, isTask, name]) => !(name in (isTask ? TASKS : scripts)))
