@@ -38,20 +38,22 @@ export function threadIds(): number[] {
  * @param before threadIds() before the store was opened
  */
 export function workerIds(before: readonly number[]): number[] {
-  return threadIds().filter(id => !before.includes(id) && getPriority(id) === getPriority())
+  const isWorker = (id: number): boolean => unlessEnded(() => getPriority(id)) === getPriority()
+  return threadIds().filter(id => !before.includes(id) && isWorker(id))
 }
 
 /**
- * Begins a measurement, on the main thread. The threads with these ids must outlive it.
+ * Begins a measurement, on the main thread. A thread that ends meanwhile counts as the rest.
  * @returns a function that tells the use since then, divided by a number of calls
  */
 export function measureCpu(
   callers: readonly number[],
   workers: readonly number[],
 ): (calls: number) => CpuUse {
-  const before = totalsOf(callers, workers)
+  const lines: Lines = new Map()
+  const before = totalsOf(callers, workers, lines)
   return calls => {
-    const now = totalsOf(callers, workers)
+    const now = totalsOf(callers, workers, lines)
     const grown = (name: keyof typeof now): number => now[name] - before[name]
     const all = grown('all')
     const [callersUs, main, workersUs] = [grown('callers'), grown('main'), grown('workers')]
@@ -73,7 +75,17 @@ export function measureCpu(
 
 type Totals = Record<'wall' | 'machine' | 'all' | 'callers' | 'main' | 'workers' | 'waited', number>
 
-function totalsOf(callers: readonly number[], workers: readonly number[]): Totals {
+/** The last line that was read of each thread's schedstat. */
+type Lines = Map<number, string>
+
+function totalsOf(callers: readonly number[], workers: readonly number[], lines: Lines): Totals {
+  for (const id of HAS_PROC ? [process.pid, ...callers, ...workers] : []) {
+    const line = unlessEnded(() => readFileSync(`/proc/self/task/${id}/schedstat`, 'utf8'))
+    if (line !== undefined) lines.set(id, line)
+  }
+  /** @param field 0: the time on a core; 1: the time of waiting for one */
+  const scheduledUs = (ids: readonly number[], field: 0 | 1): number =>
+    ids.reduce((sum, id) => sum + Number(lines.get(id)?.split(' ')[field] ?? 0), 0) / 1000
   const { user, system } = process.cpuUsage()
   const busyMs = cpus().map(({ times }) => times.user + times.nice + times.sys + times.irq)
   return {
@@ -90,9 +102,12 @@ function totalsOf(callers: readonly number[], workers: readonly number[]): Total
   }
 }
 
-/** @param field 0: the time on a core; 1: the time of waiting for one */
-function scheduledUs(ids: readonly number[], field: 0 | 1): number {
-  if (!HAS_PROC) return 0
-  const lines = ids.map(id => readFileSync(`/proc/self/task/${id}/schedstat`, 'utf8'))
-  return lines.reduce((sum, line) => sum + Number(line.split(' ')[field]), 0) / 1000
+/** Undefined when the thread that `ask` is about has ended, as idle I/O threads do. */
+function unlessEnded<T>(ask: () => T): T | undefined {
+  try {
+    return ask()
+  } catch (error) {
+    if (/ENOENT|ESRCH/.test((error as Error).message)) return undefined
+    throw error
+  }
 }

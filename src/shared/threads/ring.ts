@@ -5,6 +5,7 @@
  *   word  0    head: bytes consumed, modulo 2^32. The consumer stores it to free their space
  *   word 32    tail: bytes produced, modulo 2^32. The producer stores it in publish(), which hands
  *              over all records pushed since the last time
+ *   word 48    1 when the producer has found no room; the consumer clears it when it wakes that
  *   byte 256   data, a power of two in size
  *
  * Both are written by Atomics.store and read by Atomics.load. So what the producer wrote before
@@ -23,6 +24,7 @@
 const HEAD = 0
 /** In another cache line than the head, so that the two threads do not slow each other. */
 const TAIL = 32
+const WANTS_ROOM = 48
 const DATA_BYTE = 256
 /** Payloads begin at multiples of 8: set() copies into shared memory eight times faster then. */
 const HEADER_BYTES = 8
@@ -126,6 +128,13 @@ export class RingProducer {
 
   #hasRoom(size: number): boolean {
     if (this.#capacity - ((this.#tail - this.#head) >>> 0) >= size) return true
+    if (this.#findsRoom(size)) return true
+    // Before the last look: either that finds room, or the consumer finds this word.
+    Atomics.store(this.#control, WANTS_ROOM, 1)
+    return this.#findsRoom(size)
+  }
+
+  #findsRoom(size: number): boolean {
     this.#head = Atomics.load(this.#control, HEAD) >>> 0
     return this.#capacity - ((this.#tail - this.#head) >>> 0) >= size
   }
@@ -156,11 +165,12 @@ export class RingConsumer {
   }
 
   /**
-   * Whether the producer has to be woken after a drain(), in case it waits for room. It waits only
+   * Whether the producer has to be woken after a drain(), because it waits for room. It waits only
    * while half of the ring is unread, so once for each eighth is enough.
    */
   takeMadeRoom(): boolean {
     if ((this.#head - this.#toldHead) >>> 0 < this.#capacity / 8) return false
+    if (Atomics.exchange(this.#control, WANTS_ROOM, 0) === 0) return false
     this.#toldHead = this.#head
     return true
   }

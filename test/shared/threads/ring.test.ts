@@ -344,3 +344,18 @@ test('much that is not published is worth publishing, until it is', () => {
   producer.publish()
   assert.equal(producer.isWorthPublishing, false)
 })
+
+test('a consumer wakes the producer only if that has found no room', () => {
+  const memory = createRing(1024)
+  const [producer, consumer] = [new RingProducer(memory), new RingConsumer(memory)]
+  const record = new Uint8Array(200)
+  const drained = (recordsMax: number) => {
+    producer.publish()
+    consumer.drain(() => {}, recordsMax)
+    return consumer.takeMadeRoom()
+  }
+  producer.push(record)
+  assert.equal(drained(1), false)
+  while (producer.push(record));
+  assert.deepEqual([drained(1), drained(10)], [true, false])
+})
