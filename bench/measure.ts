@@ -53,7 +53,7 @@ export interface Figure {
   median: number
   min: number
   max: number
-  /** Of the rate to that of the best peer, or of the baseline, in the same round; the median. */
+  /** The median, over the rounds, of the rate divided by the best peer's or the baseline's. */
   ratio?: number
   /** The store and variant of that peer. */
   bestPeer?: string

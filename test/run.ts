@@ -9,12 +9,15 @@ import { run } from 'node:test'
 import { spec } from 'node:test/reporters'
 import { parseArgs } from 'node:util'
 
-/** Folders and files: simulations of whole nodes, and tests that run whole programs. */
+/** Folders and files: simulations of whole nodes, whole programs, long loads and long waits. */
 const SLOW = [
   ...['programs/', 'simulation/nodes/', 'main/cli/node-commands', 'main/cli/offline-commands'],
   ...['main/cli/tuning/', 'releases/rolling-upgrade', 'releases/migration'],
   ...['releases/releases', '../broker/test/held-memory'],
   ...['releases/commands', '../broker/test/bench', '../broker/test/clients/crashes'],
+  ...['store/metastore-property', 'store/threads/histories', 'store/threads/terminations'],
+  ...['store/cluster/closing', 'store/cluster/failover', 'store/cluster/order'],
+  ...['store/cluster/slow-', 'store/threads/stalls', '../broker/test/ending'],
 ].map(pathOf)
 const LONGEST = [
   ...['programs/bench.', 'simulation/nodes/', 'programs/examples/', 'store/tail-shipping'],

@@ -1,6 +1,6 @@
 /**
- * The callers of one thread: writers that commit, readers that look up, and retention. Each awaits its
- * answers. Answers are checked by what extents are made of, so nothing is kept of those committed.
+ * The callers of one thread: writers that commit, readers that look up, and retention. Each awaits
+ * its answers. They are checked by what extents are made of, so no committed one is kept.
  */
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises'
 import { type AttachedMetastore, MetastoreError, type TopicPartition } from '../../src/index.ts'
@@ -24,9 +24,9 @@ const EXTENT_BYTES = 4096
 const DROPPED_SHARE = 0.05
 const OBJECT_IDS_MIN = 256
 const OBJECT_IDS_AT_ONCE = 1024
-/** Of a fetch request: it looks for one offset in each, and waits for the network afterwards. */
+/** Partitions in a fetch: it looks for one offset in each, and then waits for the network. */
 const PARTITIONS_A_FETCH = 16
-/** Of so many fetches one looks for old extents, the others for new ones. */
+/** One fetch in so many looks for old extents, the others for new ones. */
 const OLD_ONE_IN = 4
 const NEW_EXTENTS = 64
 

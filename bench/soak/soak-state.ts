@@ -1,4 +1,4 @@
-/** What the threads of a soak share: how far each partition is, the counts and the latencies. */
+/** The state that a soak's threads share: each partition's progress, counts and latencies. */
 import { createHistogram, type RecordableHistogram } from 'node:perf_hooks'
 import type { TopicPartition } from '../../src/index.ts'
 import { partitionsByShard, SHARDS } from '../stores.ts'
@@ -14,7 +14,7 @@ export interface LoadOptions {
   writerThreads: number
   readerThreads: number
   partitions: number
-  /** Of a partition: older extents are dropped, some at a time. */
+  /** Extents that a partition keeps: older ones are dropped, some at a time. */
   extentsKept: number
 }
 

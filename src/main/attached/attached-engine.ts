@@ -148,7 +148,7 @@ export class AttachedEngine {
     if (hasCalls) this.#direct.add(lane)
     else this.#direct.delete(lane)
     if (this.#direct.size !== (hasCalls ? 1 : 0)) return
-    // Before the request is published: the commit that it waits for wakes this thread.
+    // The word is set before the request is published, so its commit wakes this thread.
     this.#seat.isWaiting = hasCalls
     this.#line.keepAwake(hasCalls)
   }

@@ -4,7 +4,7 @@ import { RETRY_AFTER_MS } from '../shard/overloaded.ts'
 import { TRANSFER_BYTES_MAX } from '../storage/object-transfers.ts'
 import type { OwnerLine } from './owner-line.ts'
 
-/** What a call takes beside its data. */
+/** The memory that a call takes beside its data. */
 const CALL_BYTES = 4096
 
 export class AttachedTransfers {

@@ -6,7 +6,7 @@ import type { ShardWords } from '../../shared/threads/shard-words.ts'
 import { admitWaiting } from '../shard/overloaded.ts'
 
 const OWN_BYTES = 256 * 1024
-/** What a call takes beside its bytes. */
+/** The memory that a call takes beside its encoded bytes. */
 const CALL_BYTES = 256
 /** The other threads are told in such steps. */
 const STEP_BYTES = 32 * 1024

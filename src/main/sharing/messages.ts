@@ -1,6 +1,6 @@
 /**
- * What the owner of a shared store and an attached thread post to each other, as arrays of
- * messages. They run the same release, so these have no version.
+ * The messages that the owner of a shared store and an attached thread post to each other, in
+ * arrays. Both run the same release, so these have no version.
  */
 import type { ReadOptions } from '../../api.ts'
 import type { TableDescription } from '../../codec/bucket/manifest.ts'
@@ -116,7 +116,7 @@ export interface SentLimits {
   readonly waits: boolean | undefined
 }
 
-/** What an attached thread may ask of the owner (owner-calls.ts). Reads and writes are encoded. */
+/** The calls of an attached thread to the owner (owner-calls.ts). Reads and writes are encoded. */
 export interface OwnerCalls {
   write(shard: number, write: Uint8Array, repeats: boolean, o?: SentLimits): Promise<Uint8Array>
   read(

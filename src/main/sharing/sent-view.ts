@@ -1,6 +1,6 @@
 /**
- * What one attached thread was sent of one shard. It knows memory by number: a reference would keep
- * it for as long as the thread stalls.
+ * The last view of a shard that one attached thread was sent. It knows memory by number: a
+ * reference would keep it for as long as the thread stalls.
  */
 import type { Manifest } from '../../codec/bucket/manifest.ts'
 import type { View } from './messages.ts'

@@ -212,7 +212,7 @@ export class Memtable {
     const hasNumbers = prefix !== 0 && nodes.keyWord(prefix, 0) >>> 24 < ROW_TYPE.object
     this.#lanes.create(list + LIST.lanes, nodes.keyLength(this.firstNode(list)), hasNumbers)
     let table = hasNumbers ? 0 : this.#table.create()
-    // Of a key's versions, the newest comes first in the chain.
+    // The newest version of a key comes first in the chain.
     for (let newest = this.firstNode(list); newest !== 0; ) {
       const oldest = nodes.oldestVersion(newest)
       nodes.keyInto(newest, key)

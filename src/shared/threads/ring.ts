@@ -129,7 +129,7 @@ export class RingProducer {
   #hasRoom(size: number): boolean {
     if (this.#capacity - ((this.#tail - this.#head) >>> 0) >= size) return true
     if (this.#findsRoom(size)) return true
-    // Before the last look: either that finds room, or the consumer finds this word.
+    // The word is set before the last look: either that finds room, or the consumer finds it.
     Atomics.store(this.#control, WANTS_ROOM, 1)
     return this.#findsRoom(size)
   }

@@ -16,7 +16,7 @@ import { temporaryDirectory } from '../../support/temporary-directory.ts'
 
 export const TP = { topicId: '0b8a1c9e-52a1-4d0c-9a3e-2f6f0a4f7c11', partition: 0 }
 
-/** What a function has on the thread. It can use nothing else of its file. */
+/** The things that a function has on the thread. It can use nothing else of its file. */
 export interface Stage {
   store: AttachedMetastore
   rows: RecordStore

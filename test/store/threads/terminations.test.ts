@@ -14,9 +14,9 @@ import { Actor, openStore, type Stage, sharedWords, TP, text } from './actor.ts'
 
 /** `npm run dev -- test:long` sets the variable to a thousand. */
 const TERMINATIONS = Number(process.env.WAYMARK_TERMINATIONS ?? 15)
-/** Of the terminated threads, and then of the one that goes on. */
+/** The terminated threads write so many keys; the keys of the one that goes on follow. */
 const KEYS = 32
-/** After a word for each key: */
+/** These shared words follow one for each key. */
 const [STOP, NUMBERS, WRONG] = [2 * KEYS, 2 * KEYS + 1, 2 * KEYS + 2]
 
 /** Each caller writes a key of its own, and checks others against what was acknowledged. */
@@ -28,7 +28,7 @@ async function work({ rows, tp, text }: Stage, words: Int32Array, firstKey: numb
   const caller = async (key: number) => {
     for (let i = 0; Atomics.load(words, 64) === 0; i++) {
       const number = Atomics.add(words, 65, 1) + 1
-      // Now and then more than a ring takes at once.
+      // Some values are larger than a ring.
       const value = Buffer.alloc(number % 499 === 0 ? 300_000 : 700, `${key}/${number}/`)
       await rows.put(tp, `${key}`, value, { overload: 'wait' })
       Atomics.store(words, key, number)

@@ -134,7 +134,7 @@ function fail({ code, message }: NodeJS.ErrnoException): void {
   answer({ code, message })
 }
 
-// What a caller throws is an unhandled rejection: it ends its thread, or is taken here.
+// A caller's error is an unhandled rejection: it ends its thread, or is taken here.
 if (parentPort !== null) void runThread()
 else {
   process.on('disconnect', end).on('unhandledRejection', fail)
