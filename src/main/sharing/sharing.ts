@@ -8,6 +8,7 @@ import { BroadcastChannel } from 'node:worker_threads'
 import { MetastoreError } from '../../codec/errors.ts'
 import { VERSION } from '../../codec/versions.ts'
 import { microtask } from '../../shared/clock.ts'
+import { isShortage } from '../../shared/shortage.ts'
 import { SEATS_MAX, StoreWords } from '../../shared/threads/shard-words.ts'
 import type { Leader } from '../shard/not-leading.ts'
 import { Attachment } from './attachment.ts'
@@ -95,9 +96,9 @@ export class Sharing implements Audience {
   // -------------------------------------------------------------- threads come and go
 
   #enter(hello: string): void {
-    const seat = this.isClosing ? undefined : (this.#freeSeats.pop() ?? this.#newSeat())
-    if (seat === undefined) {
-      this.#turnAway(hello)
+    const seat = this.#takeSeat()
+    if (seat instanceof MetastoreError) {
+      turnAway(hello, seat)
       return
     }
     const { clusterId, isAlone, options, cacheDirectory, threads } = this.#owner
@@ -120,21 +121,20 @@ export class Sharing implements Audience {
     attachment.sendAllViews()
   }
 
-  #newSeat(): Seat | undefined {
-    if (this.#seatCount === SEATS_MAX) return undefined
-    this.#words.seatsUsed = ++this.#seatCount
-    return new Seat(this.#seatCount, this.#owner.threads, this.#words)
-  }
-
-  #turnAway(hello: string): void {
-    const details = { retryAfterMs: RETRY_AFTER_MS }
-    const error = this.isClosing
-      ? new MetastoreError('CLOSED', `the ${this.#owner.kind} is closed`)
-      : new MetastoreError('OVERLOADED', `${SEATS_MAX} threads are attached already`, { details })
-    const channel = new BroadcastChannel(channelName(hello))
-    const end: OwnerMessage = { type: 'end', error: packError(error), isFailure: true }
-    channel.postMessage([end])
-    channel.close()
+  /** @returns the error for the thread when there is none */
+  #takeSeat(): Seat | MetastoreError {
+    if (this.isClosing) return new MetastoreError('CLOSED', `the ${this.#owner.kind} is closed`)
+    const free = this.#freeSeats.pop()
+    if (free !== undefined) return free
+    if (this.#seatCount === SEATS_MAX) return noSeat(`${SEATS_MAX} threads are attached already`)
+    try {
+      const seat = new Seat(this.#seatCount + 1, this.#owner.threads, this.#words)
+      this.#words.seatsUsed = ++this.#seatCount
+      return seat
+    } catch (error) {
+      if (!isShortage(error)) throw error
+      return noSeat('the process has no memory for the rings of another thread')
+    }
   }
 
   async #leave(hello: string): Promise<void> {
@@ -182,4 +182,15 @@ export class Sharing implements Audience {
     this.#freeSeats.length = 0
     await this.#door.close()
   }
+}
+
+function noSeat(why: string): MetastoreError {
+  return new MetastoreError('OVERLOADED', why, { details: { retryAfterMs: RETRY_AFTER_MS } })
+}
+
+function turnAway(hello: string, error: MetastoreError): void {
+  const channel = new BroadcastChannel(channelName(hello))
+  const end: OwnerMessage = { type: 'end', error: packError(error), isFailure: true }
+  channel.postMessage([end])
+  channel.close()
 }

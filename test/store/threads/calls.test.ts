@@ -242,6 +242,22 @@ test('255 threads may be attached, and a seat serves the next one', async () => 
   assert.deepEqual((await all[8].records('k').getMany(TP, ['a', 'b'])).map(text), ['1', '2'])
 })
 
+test('without memory for its rings a thread is refused, and can attach later', async t => {
+  await using own = await openStore()
+  const shared = own.store.share()
+  const Real = SharedArrayBuffer
+  t.after(() => Object.assign(globalThis, { SharedArrayBuffer: Real }))
+  globalThis.SharedArrayBuffer = new Proxy(Real, {
+    construct() {
+      throw new RangeError('Array buffer allocation failed')
+    },
+  })
+  await assert.rejects(Metastore.attach(shared), { code: 'OVERLOADED', message: /no memory/ })
+  globalThis.SharedArrayBuffer = Real
+  await using attached = await Metastore.attach(shared)
+  await attached.records('k').put(TP, 'a', Buffer.from('1'))
+})
+
 test('a thread with fake timers ends by itself, but not before its write is answered', async () => {
   await using own = await openStore({ durability: 'fsync' })
   const code = `
