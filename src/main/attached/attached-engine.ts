@@ -83,7 +83,8 @@ export class AttachedEngine {
   }
 
   private constructor(kind: StoreKind, line: OwnerLine, welcome: Welcome) {
-    const { seat, clusterId, isAlone, readsHere, waits, workers } = welcome
+    // No function below may name `welcome` or `workers`: it would keep their memory after the end.
+    const { seat, clusterId, isAlone, readsHere, waits, workers, doorbells } = welcome
     this.#kind = kind
     this.#line = line
     this.cluster = { clusterId }
@@ -98,7 +99,7 @@ export class AttachedEngine {
     this.#snapshots = new AttachedSnapshots(this.#seat)
     this.#watches = new AttachedWatches(line)
     this.#links = workers.map(
-      (rings, worker) => new RingLink(rings, Doorbell.ofWorker(welcome.doorbells, worker)),
+      (rings, worker) => new RingLink(rings, Doorbell.ofWorker(doorbells, worker)),
     )
     const files = new TableFiles(welcome.cacheDirectory)
     this.#blocks = workers.map(
