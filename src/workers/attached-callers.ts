@@ -97,7 +97,7 @@ export class AttachedCallers {
     this.#all = [...this.#bySeat.values()]
   }
 
-  /** Only after add(). */
+  /** The shard's shared words. A thread must have been added: its message brings them. */
   wordsOf(shard: number): ShardWords {
     this.#words[shard] ??= (this.#store as StoreWords).of(shard)
     return this.#words[shard]

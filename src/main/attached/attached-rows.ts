@@ -17,7 +17,7 @@ import { noteDropped } from '../../shared/threads/dropped-memory.ts'
 import type { ShardWords } from '../../shared/threads/shard-words.ts'
 import { OpenTables } from '../../shared/view/open-tables.ts'
 import type { CachedBlocks } from '../shard/cached-blocks.ts'
-import type { RowSource } from '../shard/reads-here.ts'
+import type { ShardRows } from '../shard/reads-here.ts'
 import { lostSnapshot } from '../shard/snapshot-registry.ts'
 import type { ShardFacts, View } from '../sharing/messages.ts'
 import type { SeatWords } from '../sharing/seat-words.ts'
@@ -31,7 +31,7 @@ export interface AttachedRowsOptions {
   readonly blocks: CachedBlocks
 }
 
-export class AttachedRows implements RowSource {
+export class AttachedRows implements ShardRows {
   readonly memtables: { newestFirst: readonly Memtable[] } = { newestFirst: [] }
   openTables: OpenTables = OpenTables.EMPTY
   visibleSequence = 0
@@ -126,7 +126,7 @@ export class AttachedRows implements RowSource {
     return new MetastoreError('UNAVAILABLE', `shard ${this.#number}: ${why}`)
   }
 
-  /** Never during a read. */
+  /** Takes a new view. No read of this thread may be under way. */
   take({ version, facts, memtables, tables, memories }: View): void {
     // A file that is fetched again is another file.
     if (facts.evictions !== this.facts?.evictions) this.#closeFiles(this.#tables.keys())

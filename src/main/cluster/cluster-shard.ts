@@ -170,6 +170,7 @@ export class ClusterShard {
     // The main thread's own writes are no concern of another thread's read.
     return await members.reads.confirmed(this.number).then(
       () => true,
+      // The leader answers a read that is not confirmed.
       () => false,
     )
   }

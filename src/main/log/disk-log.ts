@@ -299,7 +299,7 @@ export class DiskLog {
     return result
   }
 
-  /** For another thread that reads entries; none when they are cut, or not on the real disk. */
+  /** Where another thread finds entries. Empty when they are cut, or not on the real disk. */
   places(group: number, range: { from: number; to: number; bytesMax: number }): EntryPlace[] {
     const index = this.#options.files === undefined ? this.#groups.get(group) : undefined
     return index === undefined

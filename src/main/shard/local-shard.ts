@@ -26,7 +26,7 @@ import type { MemtableMemory } from './memtable-memory.ts'
 import { ShardMemtables } from './memtables.ts'
 import { Progress } from './progress.ts'
 import { ShardReads } from './reads.ts'
-import type { ReadCounts, ReadsHere, RowSource } from './reads-here.ts'
+import type { ReadCounts, ReadsHere, ShardRows } from './reads-here.ts'
 import { RecordWatches } from './record-watches.ts'
 import type { ShardSharing } from './shard-sharing.ts'
 import type { ShardOwner, ShardState } from './shard-state.ts'
@@ -50,7 +50,7 @@ export interface LocalShardOptions {
   due: Set<Commit>
 }
 
-export class LocalShard implements ShardState, RowSource {
+export class LocalShard implements ShardState, ShardRows {
   readonly number: number
   readonly uuid: string
   readonly link: WorkerLink
@@ -337,7 +337,7 @@ export class LocalShard implements ShardState, RowSource {
     // After another leader's flush, a flush of this node may still read the memtables.
     this.memtables.covered(manifest, isOwn && !isParked)
     this.makeVisible(manifest.lastSequence)
-    // Only now: an attached thread that misses the file of a table finds that its view is old.
+    // Files go after the new view is out: an attached thread that misses one then tries again.
     if (before !== null) this.#tables.removeGone(before, manifest)
     this.#pace()
   }

@@ -68,7 +68,7 @@ export class ReadCounts {
 }
 
 /** A shard's rows, as one thread sees them. */
-export interface RowSource {
+export interface ShardRows {
   /**
    * Brings the next three fields up to date, and keeps their memory until leave().
    * @returns false when the shard cannot be read now; then leave() is not called
@@ -85,7 +85,7 @@ export interface RowSource {
 }
 
 export interface ReadsHereOptions {
-  readonly source: RowSource
+  readonly source: ShardRows
   /** The writes of this thread. */
   readonly writes: WritesUnderWay
   readonly blocks: CachedBlocks
@@ -98,7 +98,7 @@ export interface ReadsHereOptions {
 
 export class ReadsHere {
   readonly counts: ReadCounts
-  readonly #source: RowSource
+  readonly #source: ShardRows
   readonly #writes: WritesUnderWay
   readonly #blocks: CachedBlocks
   readonly #readsHere: boolean

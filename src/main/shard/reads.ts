@@ -17,7 +17,7 @@ import { getAnswer, REQUEST } from '../../shared/threads/messages.ts'
 import type { Call } from '../threads/calls.ts'
 import type { CachedBlocks } from './cached-blocks.ts'
 import { notLeading } from './not-leading.ts'
-import { ASK_WORKER, type ReadCounts, ReadsHere, type RowSource } from './reads-here.ts'
+import { ASK_WORKER, type ReadCounts, ReadsHere, type ShardRows } from './reads-here.ts'
 import type { ShardState } from './shard-state.ts'
 
 export class ShardReads {
@@ -26,7 +26,7 @@ export class ShardReads {
 
   /** @param readsHere see ReadsHereOptions */
   constructor(
-    shard: ShardState & RowSource,
+    shard: ShardState & ShardRows,
     blocks: CachedBlocks,
     readsHere: boolean,
     counts: ReadCounts,

@@ -122,7 +122,7 @@ export class TableStore {
     entry.owner.link.post({ table: name, memory: memory.memory, isFlushed: false })
   }
 
-  /** The same for an attached thread. If the table has a memory by now, that one stays. */
+  /** An attached thread has opened a table. If the table has a memory by now, that one stays. */
   adopt(name: string, memory: SharedArrayBuffer): void {
     const handle = this.#entries.get(name)?.handle
     if (handle === undefined || handle.memory !== undefined) return

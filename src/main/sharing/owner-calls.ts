@@ -58,6 +58,7 @@ export function storeCalls(owner: Owner, shared: readonly SharedShard[]): StoreC
       try {
         await local.owner.confirmLeading()
       } catch {
+        // No majority has answered: the thread sends its write to the next leader.
         return false
       }
       return local.tenure !== undefined && local.tenure === shared[shard].tenureOf(gate)

@@ -30,7 +30,7 @@ export class SeatWords {
     this.#snapshots = new BigUint64Array(memory, 4 * WORDS)
   }
 
-  /** For the next thread, after the last one has gone. */
+  /** Clears the words for the next thread. The last one must have gone. */
   clear(): void {
     this.#snapshots.fill(0n, 0, this.#words[SLOTS_USED])
     this.#words.fill(0)

@@ -49,7 +49,7 @@ export class Seat {
     }
   }
 
-  /** After its thread has gone. Resolves when the next one may have the seat. */
+  /** Frees the seat of a thread that has gone. Resolves when the next one may have it. */
   async vacate(): Promise<void> {
     this.words.clear()
     for (const { number } of this.#shards) this.#store.of(number).setBytesUnderWay(this.number, 0)

@@ -51,7 +51,7 @@ interface Goal {
 
 interface Gathered {
   readonly batches: readonly Uint8Array[]
-  /** The same, if they are packed already. */
+  /** The batches in one buffer, if an I/O thread has read them. */
   readonly packed?: Uint8Array<ArrayBuffer>
   /** The last entry that was read, and the last sequence up to there. */
   readonly index: number
