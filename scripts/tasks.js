@@ -76,6 +76,17 @@ export const TASKS = {
     first: [],
     shell: 'test/s3/server.sh install && test/s3/server.sh up',
   },
+  'clients:install': {
+    about: 'install Apache Kafka, and the Kafka clients for Java, Go and Python',
+    first: [],
+    shell: 'broker/test/clients/install.sh',
+  },
+  'test:librdkafka': {
+    about: "librdkafka's own tests against the broker",
+    shell:
+      'broker/test/kafka/install.sh && broker/test/clients/librdkafka/build.sh && ' +
+      'exec node --enable-source-maps .build/broker/test/clients/librdkafka/suite.js',
+  },
   'test:long': {
     about: 'the property tests and simulations, with many more seeds',
     shell: `node --enable-source-maps .build/test/run.js ${LONG_TESTS.join(' ')}`,

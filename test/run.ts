@@ -18,6 +18,7 @@ const SLOW = [
   ...['store/metastore-property', 'store/threads/histories', 'store/threads/terminations'],
   ...['store/cluster/closing', 'store/cluster/failover', 'store/cluster/order'],
   ...['store/cluster/slow-', 'store/threads/stalls', '../broker/test/ending'],
+  '../broker/test/clients/peers/',
 ].map(pathOf)
 const LONGEST = [
   ...['programs/bench.', 'simulation/nodes/', 'programs/examples/', 'store/tail-shipping'],

@@ -1,15 +1,13 @@
-"""
-What both clients for Python have in common. python-client.ts starts `script.py FUNCTION ARGUMENTS`,
-with the arguments as JSON. The result is printed as JSON, and an error ends the process.
-"""
+"""What the clients for Python have in common. program-client.ts describes their calls."""
 import json
 import signal
 import sys
 
 
 def run(functions):
-    _, name, arguments = sys.argv
-    print(json.dumps(functions[name](*json.loads(arguments))))
+    for call in sys.argv[1:] or sys.stdin.buffer:
+        name, *arguments = json.loads(call)
+        print(json.dumps(functions[name](*arguments)), flush=True)
 
 
 def encode(text):
@@ -34,7 +32,7 @@ def describe(partition, offset, timestamp, key, value, headers):
 
 def print_end():
     """Tells that a consumer has reached the end of the topic, in the words of kcat."""
-    print("Reached end of topic", file=sys.stderr, flush=True)
+    print("Reached end of topic", flush=True)
 
 
 class Membership:

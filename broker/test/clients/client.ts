@@ -1,7 +1,8 @@
 /** What the tests ask of every Kafka client, whatever its own API is like. */
 import { join } from 'node:path'
 
-export type Codec = 'none' | 'gzip' | 'snappy' | 'lz4' | 'zstd'
+export const ALL_CODECS = ['none', 'gzip', 'snappy', 'lz4', 'zstd'] as const
+export type Codec = (typeof ALL_CODECS)[number]
 
 /** What producers use by default. */
 export const UNCOMPRESSED: readonly Codec[] = ['none']
@@ -31,7 +32,10 @@ export type Start = 'beginning' | 'end' | { readonly offset: number } | { readon
 
 /** The address of the broker comes first in all calls. Topics have to exist. */
 export interface Client {
+  /** As in broker/docs/clients.md. */
   readonly name: string
+  /** Absent: the client is installed. */
+  readonly whyMissing?: string
   /** Those that the client has without further packages. */
   readonly codecs: readonly Codec[]
   readonly canBeIdempotent: boolean

@@ -1,46 +1,42 @@
-/** All clients that the tests use, and whether they are there. */
-import type { Client } from './client.ts'
+/** The clients of npm and of Debian, and whether a client is there. */
+import { skipFor } from '../peers.ts'
+import { ALL_CODECS, type Client } from './client.ts'
 import { kafkajsClient } from './kafkajs-client.ts'
 import { kcatClient } from './kcat-client.ts'
 import { platformaticClient } from './platformatic-client.ts'
-import { isInstalled } from './programs.ts'
-import { PYTHON, pythonClient } from './python-client.ts'
+import { programClient } from './program-client.ts'
+import { isInstalled, pythonCommand } from './programs.ts'
 
-const confluentClient = pythonClient('confluent_kafka', 'confluent_client.py', {
-  codecs: kcatClient.codecs,
-  canBeIdempotent: true,
-  canDeleteGroups: false,
-})
-const kafkaPythonClient = pythonClient('kafka-python', 'kafka_python_client.py', {
-  codecs: ['none', 'gzip'],
-  canBeIdempotent: false,
-  canDeleteGroups: true,
-})
+/** Debian's own: it has the packages, also when there is another one. */
+const PYTHON = '/usr/bin/python3'
 
-const PACKAGES = [
-  { client: kcatClient, name: 'kcat', check: ['kcat', '-V'] },
-  {
-    client: confluentClient,
-    name: 'python3-confluent-kafka',
-    check: [PYTHON, '-c', 'import confluent_kafka'],
-  },
-  { client: kafkaPythonClient, name: 'python3-kafka', check: [PYTHON, '-c', 'import kafka'] },
-] as const
-
-/** Why a client cannot be tested here. */
-const MISSING: ReadonlyMap<Client, string> = new Map(
-  PACKAGES.filter(({ check }) => !isInstalled(check)).map(({ client, name }) => {
-    return [client, `Debian's package ${name} is not installed`]
-  }),
+const confluentClient = programClient(
+  "Debian's confluent-kafka",
+  pythonCommand(PYTHON, 'confluent_client.py'),
+  { codecs: ALL_CODECS, canBeIdempotent: true, canDeleteGroups: false },
 )
+const kafkaPythonClient = programClient(
+  'kafka-python',
+  pythonCommand(PYTHON, 'kafka_python_client.py'),
+  { codecs: ['none', 'gzip'], canBeIdempotent: false, canDeleteGroups: true },
+)
+
+function fromDebian(client: Client, name: string, check: readonly string[]): Client {
+  if (isInstalled(check)) return client
+  return { ...client, whyMissing: `Debian's package ${name} is not installed` }
+}
+
+export const KCAT: Client = fromDebian(kcatClient, 'kcat', ['kcat', '-V'])
 
 export const CLIENTS: readonly Client[] = [
   kafkajsClient,
   platformaticClient,
-  ...PACKAGES.map(({ client }) => client),
+  KCAT,
+  fromDebian(confluentClient, 'python3-confluent-kafka', [PYTHON, '-c', 'import confluent_kafka']),
+  fromDebian(kafkaPythonClient, 'python3-kafka', [PYTHON, '-c', 'import kafka']),
 ]
 
 /** For the `skip` of a test that needs the client. */
 export function skipOf(client: Client): string | false {
-  return MISSING.get(client) ?? false
+  return skipFor(client.whyMissing)
 }

@@ -1,4 +1,4 @@
-"""confluent_kafka: librdkafka for Python."""
+"""confluent-kafka: librdkafka for Python. Runs with Debian's version and with a current one."""
 from confluent_kafka import (
     OFFSET_BEGINNING,
     OFFSET_END,
@@ -153,6 +153,10 @@ def list_groups(broker):
 def describe_group(broker, group):
     [found] = connect(broker).list_groups(group, SECONDS_MAX)
     return {"state": found.state.lower(), "members": len(found.members)}
+
+
+def delete_group(broker, group):
+    administer(broker, lambda client: client.delete_consumer_groups([group]))
 
 
 run(globals())

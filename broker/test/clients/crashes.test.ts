@@ -6,10 +6,9 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { BrokerProcess } from './broker-process.ts'
-import { skipOf } from './clients.ts'
+import { KCAT, skipOf } from './clients.ts'
 import { GroupMember, type MemberEvent } from './group-member.ts'
 import { kafkajsClient, produceEvenly, waitForCommits } from './kafkajs-client.ts'
-import { kcatClient } from './kcat-client.ts'
 import { runProgram } from './programs.ts'
 
 const MILLION = 1_000_000
@@ -27,7 +26,7 @@ function millionLines(): Buffer {
 
 for (const isKilled of [false, true]) {
   const title = `kcat sends and reads a million messages${isKilled ? ' while the broker is killed' : ''}`
-  test(title, { skip: skipOf(kcatClient), timeout: 120_000 }, async () => {
+  test(title, { skip: skipOf(KCAT), timeout: 120_000 }, async () => {
     await using broker = await BrokerProcess.start()
     const { address } = broker
     await kafkajsClient.admin.createTopic(address, 'topic', 1)

@@ -1,5 +1,6 @@
 /** kcat: librdkafka as a command. */
 import {
+  ALL_CODECS,
   type Client,
   FETCH_WAIT_MS,
   GROUP_TIMES,
@@ -30,7 +31,7 @@ interface JsonMessage {
 
 export const kcatClient: Client = {
   name: 'kcat',
-  codecs: ['none', 'gzip', 'snappy', 'lz4', 'zstd'],
+  codecs: ALL_CODECS,
   canBeIdempotent: true,
 
   async produce(broker, topic, messages, { codecs = UNCOMPRESSED, isIdempotent = false } = {}) {

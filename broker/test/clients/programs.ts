@@ -3,8 +3,8 @@ import { spawn, spawnSync } from 'node:child_process'
 
 /** For spawn(): when a test hangs, what it has started ends some time. */
 export const BOUNDED = { timeout: 120_000, killSignal: 'SIGKILL' } as const
-/** What kcat prints, and the scripts for Python too. */
-const END = 'Reached end of topic'
+/** Consumers print this. The words are kcat's. */
+export const END_OF_TOPIC = 'Reached end of topic'
 
 export interface ProgramOptions {
   /** For stdin. */
@@ -28,9 +28,9 @@ export async function runProgram(
   })
   let errors = ''
   child.stderr.on('data', chunk => {
-    const wasAtEnd = errors.includes(END)
+    const wasAtEnd = errors.includes(END_OF_TOPIC)
     errors += chunk
-    if (!wasAtEnd && errors.includes(END)) onEnd?.()
+    if (!wasAtEnd && errors.includes(END_OF_TOPIC)) onEnd?.()
   })
   // It may fail before it has read everything.
   child.stdin.on('error', () => {})
@@ -38,6 +38,12 @@ export async function runProgram(
   const code = await new Promise(resolve => child.once('close', resolve))
   if (code !== 0) throw new Error(`${program} ${args.slice(0, 3).join(' ')} failed: ${errors}`)
   return Buffer.concat(output).toString()
+}
+
+/** Scripts are not compiled, so they are taken from the sources: tests run in the project's root. */
+export function pythonCommand(python: string, script: string): string[] {
+  // -B: it leaves no bytecode among the sources.
+  return [python, '-B', `broker/test/clients/${script}`]
 }
 
 export function isInstalled([program, ...args]: readonly string[]): boolean {

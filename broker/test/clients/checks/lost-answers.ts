@@ -4,12 +4,12 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { freePorts } from '../../../test/support/free-ports.ts'
-import { Broker } from '../../src/index.ts'
-import type { Message } from './client.ts'
-import { CLIENTS, skipOf } from './clients.ts'
-import { kafkajsClient } from './kafkajs-client.ts'
-import { LossyProxy } from './lossy-proxy.ts'
+import { freePorts } from '../../../../test/support/free-ports.ts'
+import { Broker } from '../../../src/index.ts'
+import type { Client, Message } from '../client.ts'
+import { skipOf } from '../clients.ts'
+import { kafkajsClient } from '../kafkajs-client.ts'
+import { LossyProxy } from '../lossy-proxy.ts'
 
 const COUNT = 20
 
@@ -17,7 +17,7 @@ function messageOf(value: string): Message {
   return { key: null, value, headers: {} }
 }
 
-for (const client of CLIENTS.filter(({ canBeIdempotent }) => canBeIdempotent)) {
+export function testLostAnswers(client: Client): void {
   const options = { skip: skipOf(client), timeout: 60_000 }
   test(`${client.name} sends again what was not answered`, options, async () => {
     const [port] = await freePorts(1)

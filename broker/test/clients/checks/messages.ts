@@ -1,14 +1,14 @@
 /**
- * Goal: what any client produces, every client consumes, wherever it begins.
+ * Goal: what one client produces, another consumes, wherever it begins.
  * Method: the same messages for each pair of clients, once with each codec that both have.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { Broker } from '../../src/index.ts'
-import type { Client, Message, ReceivedMessage } from './client.ts'
-import { CLIENTS, skipOf } from './clients.ts'
-import { kafkajsClient } from './kafkajs-client.ts'
-import { sizeBytesOf } from './platformatic-client.ts'
+import { Broker } from '../../../src/index.ts'
+import type { Client, Message, ReceivedMessage } from '../client.ts'
+import { skipOf } from '../clients.ts'
+import { kafkajsClient } from '../kafkajs-client.ts'
+import { sizeBytesOf } from '../platformatic-client.ts'
 
 const LARGE_VALUE = 'compressible '.repeat(1000)
 const HEADERS = { source: 'test', ключ: 'значение', empty: '' }
@@ -20,18 +20,23 @@ const MESSAGES: readonly Message[] = [
   { key: 'ключ', value: LARGE_VALUE, headers: HEADERS },
 ]
 
-for (const producer of CLIENTS) {
-  const options = { skip: skipOf(producer), timeout: 120_000, concurrency: true }
-  test(`every client reads what ${producer.name} has produced`, options, async t => {
-    await using broker = await Broker.start()
-    await Promise.all(
-      CLIENTS.map((consumer, i) =>
-        t.test(consumer.name, { skip: skipOf(consumer) }, () =>
-          checkPair(broker.address, `topic-${i}`, producer, consumer),
+export type Pair = readonly [producer: Client, consumer: Client]
+
+export function testMessages(pairs: readonly Pair[]): void {
+  for (const producer of new Set(pairs.map(([first]) => first))) {
+    const consumers = pairs.filter(([first]) => first === producer).map(([, second]) => second)
+    const options = { skip: skipOf(producer), timeout: 120_000, concurrency: true }
+    test(`clients read what ${producer.name} has produced`, options, async t => {
+      await using broker = await Broker.start()
+      await Promise.all(
+        consumers.map((consumer, i) =>
+          t.test(consumer.name, { skip: skipOf(consumer) }, () =>
+            checkPair(broker.address, `topic-${i}`, producer, consumer),
+          ),
         ),
-      ),
-    )
-  })
+      )
+    })
+  }
 }
 
 async function checkPair(

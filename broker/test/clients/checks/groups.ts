@@ -6,26 +6,28 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { Broker } from '../../src/index.ts'
-import type { Client } from './client.ts'
-import { CLIENTS, skipOf } from './clients.ts'
-import { GroupMember, type MemberEvent } from './group-member.ts'
-import { kafkajsClient, produceEvenly, waitForCommits } from './kafkajs-client.ts'
+import { Broker } from '../../../src/index.ts'
+import type { Client } from '../client.ts'
+import { skipOf } from '../clients.ts'
+import { GroupMember, type MemberEvent } from '../group-member.ts'
+import { kafkajsClient, produceEvenly, waitForCommits } from '../kafkajs-client.ts'
 
 const PARTITIONS = 4
 const MESSAGES = 20
 
-test('groups of two members', { timeout: 120_000, concurrency: true }, async t => {
-  await using broker = await Broker.start({ groupSessionMs: { min: 0 } })
-  const { address } = broker
-  await Promise.all(
-    CLIENTS.map((client, i) =>
-      t.test(client.name, { skip: skipOf(client) }, () =>
-        checkGroup(address, client, `group-${i}`),
+export function testGroups(clients: readonly Client[]): void {
+  test('groups of two members', { timeout: 120_000, concurrency: true }, async t => {
+    await using broker = await Broker.start({ groupSessionMs: { min: 0 } })
+    const { address } = broker
+    await Promise.all(
+      clients.map((client, i) =>
+        t.test(client.name, { skip: skipOf(client) }, () =>
+          checkGroup(address, client, `group-${i}`),
+        ),
       ),
-    ),
-  )
-})
+    )
+  })
+}
 
 /** @param group also the name of its topic */
 async function checkGroup(address: string, client: Client, group: string): Promise<void> {

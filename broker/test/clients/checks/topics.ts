@@ -1,14 +1,15 @@
 /** Goal: every client that has calls for administration can manage topics. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { Broker } from '../../src/index.ts'
-import { CLIENTS, skipOf } from './clients.ts'
+import { Broker } from '../../../src/index.ts'
+import type { Client } from '../client.ts'
+import { skipOf } from '../clients.ts'
 
 const CONFIG = 'retention.ms'
 
-for (const client of CLIENTS) {
+export function testTopics(client: Client): void {
   const { admin, name } = client
-  if (admin === undefined) continue
+  if (admin === undefined) return
   test(`${name} manages topics`, { skip: skipOf(client), timeout: 120_000 }, async () => {
     // Else a client that asks for a topic may create it.
     await using broker = await Broker.start({ autoCreateTopics: false })

@@ -1,0 +1,19 @@
+/** The checks that all clients have to pass. */
+import type { Client } from '../client.ts'
+import { testGroups } from './groups.ts'
+import { testLargestMessage, testManyPartitions } from './limits.ts'
+import { testLostAnswers } from './lost-answers.ts'
+import { type Pair, testMessages } from './messages.ts'
+import { testTopics } from './topics.ts'
+
+/** @param pairs which client reads the messages of which */
+export function testClients(clients: readonly Client[], pairs: readonly Pair[]): void {
+  for (const client of clients) {
+    testTopics(client)
+    testLargestMessage(client)
+    if (client.canBeIdempotent) testLostAnswers(client)
+  }
+  testMessages(pairs)
+  testManyPartitions(clients)
+  testGroups(clients)
+}

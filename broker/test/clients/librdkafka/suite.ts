@@ -1,0 +1,82 @@
+/**
+ * `npm run dev -- test:librdkafka [options] [case...]` runs librdkafka's own tests against brokers
+ * that it starts, or against those given. broker/docs/clients.md has the options.
+ */
+import { setMaxListeners } from 'node:events'
+import { mkdtemp, rm } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { parseArgs } from 'node:util'
+import { Broker } from '../../../src/index.ts'
+import { ALONE, CASES, WITHOUT_AUTO_CREATE } from './cases.ts'
+import { runCase } from './run-case.ts'
+
+/** Most cases only wait. */
+const CONCURRENCY = 8
+/** The tests expect so many in a topic that is created by asking for it. */
+const PARTITIONS = 4
+
+const { values, positionals } = parseArgs({
+  options: { brokers: { type: 'string' }, 'brokers-without-auto-create': { type: 'string' } },
+  allowPositionals: true,
+})
+const unknown = positionals.filter(name => !CASES.includes(name))
+if (unknown.length > 0) {
+  console.error(`There is no case ${unknown.join(', ')}. These are the cases:\n${CASES.join(' ')}`)
+  process.exit(2)
+}
+
+const interruption = new AbortController()
+setMaxListeners(2 * CONCURRENCY, interruption.signal)
+for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => interruption.abort())
+
+const folder = await mkdtemp(join(tmpdir(), 'librdkafka-suite-'))
+const data = join(folder, 'data')
+const started: Broker[] = []
+const counts = { passed: 0, failed: 0, skipped: 0 }
+
+async function startBroker(autoCreateTopics: boolean): Promise<string> {
+  const home = join(data, String(started.length))
+  const objectStore = `file:${join(home, 'bucket')}`
+  const metastore = { dataDir: join(home, 'metadata'), objectStore, shards: 1 }
+  const broker = await Broker.start({ metastore, autoCreateTopics, partitions: PARTITIONS })
+  started.push(broker)
+  return broker.address
+}
+
+async function report(name: string, address: string | undefined): Promise<void> {
+  if (address === undefined) {
+    counts.skipped++
+    console.log(`skipped ${name}: no brokers of the kind that it needs were given`)
+    return
+  }
+  const startedAt = performance.now()
+  const caseFolder = join(folder, name.replace(':', '-'))
+  const failure = await runCase(name, address, caseFolder, interruption.signal)
+  const title = `${name} (${Math.round((performance.now() - startedAt) / 1000)} s)`
+  counts[failure === undefined ? 'passed' : 'failed']++
+  if (failure === undefined) console.log(`passed ${title}`)
+  else console.log(`FAILED ${title}: ${failure}\n  ${join(caseFolder, 'log')}`)
+}
+
+try {
+  const isOwn = Object.keys(values).length === 0
+  const creating = isOwn ? await startBroker(true) : values.brokers
+  const refusing = isOwn ? await startBroker(false) : values['brokers-without-auto-create']
+  const runAll = async (queue: string[]): Promise<void> => {
+    for (let name = queue.shift(); name !== undefined; name = queue.shift()) {
+      await report(name, WITHOUT_AUTO_CREATE.includes(name) ? refusing : creating)
+    }
+  }
+  const chosen = positionals.length > 0 ? [...new Set(positionals)] : CASES
+  const together = chosen.filter(name => !ALONE.includes(name))
+  await Promise.all(Array.from({ length: CONCURRENCY }, () => runAll(together)))
+  await runAll(chosen.filter(name => ALONE.includes(name)))
+} finally {
+  // After an error, other cases are still running.
+  interruption.abort()
+  await Promise.all(started.map(broker => broker.close()))
+  await rm(counts.failed > 0 ? data : folder, { recursive: true, force: true })
+}
+console.log(`${counts.passed} passed, ${counts.failed} failed, ${counts.skipped} skipped`)
+process.exitCode = counts.failed > 0 ? 1 : 0

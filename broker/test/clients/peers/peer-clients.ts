@@ -1,0 +1,47 @@
+/** The clients that install.sh installs. */
+import { delimiter, join } from 'node:path'
+import { KAFKA_CLASS_PATH, QUICK_JVM } from '../../kafka/apache-kafka.ts'
+import { PEERS } from '../../peers.ts'
+import { ALL_CODECS, type Client } from '../client.ts'
+import { type Features, programClient } from '../program-client.ts'
+import { isInstalled, pythonCommand } from '../programs.ts'
+
+const HOME = join(PEERS, 'clients')
+const ALL_FEATURES: Features = { codecs: ALL_CODECS, canBeIdempotent: true, canDeleteGroups: true }
+
+/** @param part of install.sh, which keeps the checksums of the sources that it has installed */
+function peerClient(
+  name: string,
+  part: string,
+  command: readonly string[],
+  features: Features = ALL_FEATURES,
+): Client {
+  const client = programClient(name, command, features)
+  if (isInstalled(['sha256sum', '--check', join(HOME, part, 'sources')])) return client
+  return { ...client, whyMissing: `${name} is missing or outdated: npm run dev -- clients:install` }
+}
+
+export const JAVA: Client = peerClient('Java', 'java', [
+  'java',
+  ...QUICK_JVM,
+  '-cp',
+  [KAFKA_CLASS_PATH, join(HOME, 'java')].join(delimiter),
+  'JavaClient',
+])
+export const FRANZ: Client = peerClient('franz-go', 'go', [join(HOME, 'go/franz')])
+export const SARAMA: Client = peerClient('Sarama', 'go', [join(HOME, 'go/sarama')])
+export const CONFLUENT: Client = peerClient(
+  'confluent-kafka',
+  'python',
+  pythonCommand(join(HOME, 'python/bin/python'), 'confluent_client.py'),
+)
+/** It sends old versions of requests, and leaves the greatest timestamp of a batch unset. */
+export const OLD_SARAMA: Client = peerClient(
+  "Debian's Sarama",
+  'old-sarama',
+  [join(HOME, 'old-sarama/sarama')],
+  // zstd needs a newer version of Produce than it has.
+  { codecs: ['none', 'gzip', 'snappy', 'lz4'], canBeIdempotent: true, canDeleteGroups: false },
+)
+
+export const PEER_CLIENTS: readonly Client[] = [JAVA, FRANZ, SARAMA, CONFLUENT, OLD_SARAMA]
