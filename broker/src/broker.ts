@@ -14,8 +14,13 @@ import { type BrokerOptions, checkOptions } from './options.ts'
 import type { BrokerContext } from './requests/context.ts'
 import { RefusalLog } from './requests/refusal-log.ts'
 import { serveRequest } from './requests/serve.ts'
+import { CallRunner } from './testing/call-runner.ts'
+import { Faults } from './testing/faults.ts'
+import { TestCalls, type TestParts } from './testing/test-calls.ts'
+import { createMissingTopics } from './testing/writing.ts'
 import { ProducerIds } from './topics/producer-ids.ts'
 import { TopicRegistry } from './topics/registry.ts'
+import { MovableClock } from './upkeep/movable-clock.ts'
 import { Upkeep } from './upkeep/retention.ts'
 
 /** Addresses on which a server listens everywhere, and which clients cannot connect to. */
@@ -23,7 +28,7 @@ const EVERYWHERE: ReadonlySet<string> = new Set(['0.0.0.0', '::'])
 
 type End = () => unknown
 
-export class Broker implements AsyncDisposable {
+export class Broker extends TestCalls implements AsyncDisposable {
   /** For the `brokers` or `bootstrap.servers` of a client: host and port, IPv6 in brackets. */
   readonly address: string
   /** The metastore that has the broker's metadata. */
@@ -31,9 +36,10 @@ export class Broker implements AsyncDisposable {
   readonly #stop: () => Promise<void>
   #closing: Promise<void> | undefined
 
-  private constructor(address: string, store: Metastore, stop: () => Promise<void>) {
-    this.address = address
-    this.store = store
+  private constructor(parts: TestParts, stop: () => Promise<void>) {
+    super(parts)
+    this.address = addressText(parts.broker.advertised)
+    this.store = parts.broker.store
     this.#stop = stop
   }
 
@@ -59,9 +65,11 @@ export class Broker implements AsyncDisposable {
       ends.push(() => admin?.close())
       const { nodeId, clusterId } = await store.status()
       const topics = await TopicRegistry.open(store, checked.topicDefaults)
-      const logs = new Logs(store, { ...checked, nodeId })
+      const time = new MovableClock()
+      const { now } = time
+      const logs = new Logs(store, { ...checked, nodeId, now })
       const { groupInitialDelayMs: initialDelayMs, groupSessionMs: sessionMs, logger } = checked
-      const groups = new GroupCoordinator(store, { nodeId, initialDelayMs, sessionMs, logger })
+      const groups = new GroupCoordinator(store, { nodeId, initialDelayMs, sessionMs, logger, now })
       const advertised = { host: '', port: 0 }
       const broker: BrokerContext = {
         ...{ store, nodeId, clusterId, advertised, options: checked, logger },
@@ -69,7 +77,9 @@ export class Broker implements AsyncDisposable {
         refusals: new RefusalLog(logger),
       }
       const { closeTimeoutMs } = checked
-      const upkeep = new Upkeep(broker)
+      const upkeep = new Upkeep(broker, () => clock.wallMs(), now)
+      const calls = new CallRunner()
+      const faults = new Faults(broker, calls)
       let listener: Listener | undefined
       let deadline: number | undefined
       /** These steps share one timeout, which begins with the first. */
@@ -86,12 +96,16 @@ export class Broker implements AsyncDisposable {
       // Answers to what was committed leave before their connections end.
       ends.push(() => inTime(logs.close()))
       ends.push(() => inTime(groups.close()))
+      ends.push(() => inTime(calls.close()))
+      ends.push(() => faults.close())
       ends.push(() => listener?.stop())
-      listener = await listen(broker)
+      // No client finds a topic without its first records.
+      await calls.run(() => createMissingTopics(broker, checked.topics ?? []))
+      listener = await listen(broker, faults)
       const { listen: own, advertise } = checked
       advertised.host = advertise?.host ?? (EVERYWHERE.has(own.host) ? hostname() : own.host)
       advertised.port = advertise?.port ?? listener.port
-      return new Broker(addressText(advertised), store, stop)
+      return new Broker({ broker, calls, faults, time, upkeep }, stop)
     } catch (error) {
       // The reason why it did not start matters more than a failure to end.
       await stop().catch(() => {})
@@ -150,13 +164,14 @@ async function inMemory(ends: End[]): Promise<MetastoreOptions> {
   }
 }
 
-function listen(broker: BrokerContext): Promise<Listener> {
+function listen(broker: BrokerContext, faults: Faults): Promise<Listener> {
   const { listen: own, connectionsMax, requestBytesMax, pendingBytesMax } = broker.options
   return Listener.open({
     ...{ ...own, connectionsMax, frameBytesMax: requestBytesMax },
     requestMemory: new MemoryBudget(pendingBytesMax),
     answerMemory: new MemoryBudget(pendingBytesMax),
-    serve: (frame, connection) => serveRequest(broker, frame, connection),
+    serve: (frame, connection) =>
+      serveRequest(broker, frame, connection, faults.interceptorOf(connection)),
     onError: (error, client) => broker.refusals.addClosed(error, client?.remoteAddress),
   })
 }

@@ -1,3 +1,15 @@
 /** The public API of `waymark-broker`: a Kafka broker that runs in your process. */
 export { Broker } from './broker.ts'
 export type { BrokerOptions } from './options.ts'
+export type { ApiName } from './protocol/apis.ts'
+export type { KafkaErrorName } from './testing/error-names.ts'
+export type {
+  Fault,
+  FaultOptions,
+  NewRecord,
+  RecordPlace,
+  RecordsOptions,
+  StoredRecord,
+  TopicOptions,
+  WaitOptions,
+} from './testing/types.ts'

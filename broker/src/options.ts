@@ -1,8 +1,23 @@
 /** The options of a broker, their checks and defaults. */
 import type { AdminOptions, Logger, MetastoreOptions, StatusPageOptions } from 'waymark'
-import { Metastore, MetastoreError } from 'waymark'
+import { Metastore } from 'waymark'
+import {
+  boolean,
+  checkObject,
+  entriesOf,
+  integer,
+  invalid,
+  MS,
+  object,
+  optional,
+  TIMER_MS_MAX,
+  text,
+  topicConfigs,
+  withDefault,
+} from './checks.ts'
+import { type CheckedTopic, checkTopics } from './testing/record-arguments.ts'
+import type { TopicOptions } from './testing/types.ts'
 import { hasBrokerDefault } from './topics/broker-configs.ts'
-import { checkConfigs, TOPIC_CONFIGS } from './topics/configs.ts'
 
 export interface BrokerOptions {
   /**
@@ -24,6 +39,11 @@ export interface BrokerOptions {
    * that clients set for brokers overrule them. Default: those of Kafka.
    */
   topicDefaults?: Readonly<Record<string, string | number | boolean>>
+  /**
+   * Topics by their names. Those that are missing are created, with their records, before start()
+   * resolves. Those that exist stay as they are. Default: none.
+   */
+  topics?: Readonly<Record<string, TopicOptions>>
   /**
    * Milliseconds between two uploads of a shard. Longer is cheaper; a write takes that much longer.
    * Default: 0 with a bucket in memory, 5 with a directory, 250 with S3.
@@ -72,6 +92,7 @@ export interface CheckedOptions {
   readonly autoCreateTopics: boolean
   readonly partitions: number
   readonly topicDefaults: ReadonlyMap<string, string>
+  readonly topics: readonly CheckedTopic[] | undefined
   readonly uploadIntervalMs: number
   readonly objectBytesMax: number
   readonly cacheBytesMax: number
@@ -87,13 +108,9 @@ export interface CheckedOptions {
   readonly logger: Logger
 }
 
-/** Returns the value that is to be used. @throws MetastoreError INVALID_REQUEST naming the field */
-type Check<T> = (value: unknown, name: string) => T
-
 const MIB = 1024 * 1024
 const PORT_MAX = 65_535
-/** A longer timer would end at once. */
-const MS = integer(0, 2 ** 31 - 1)
+const PARTITIONS = withDefault(1, integer(1))
 const CACHE_BYTES = withDefault(256 * MIB, integer(0))
 const NO_LOGGER: Logger = { debug() {}, info() {}, warn() {}, error() {} }
 
@@ -112,8 +129,11 @@ export function checkOptions(options: BrokerOptions): CheckedOptions {
     }),
     advertise: optional(object({ host: text, port: optional(integer(1, PORT_MAX)) })),
     autoCreateTopics: withDefault(true, boolean),
-    partitions: withDefault(1, integer(1)),
+    partitions: PARTITIONS,
     topicDefaults: withDefault(new Map(), checkTopicDefaults),
+    topics: optional((value, name) =>
+      checkTopics(value, name, PARTITIONS(options.partitions, 'partitions')),
+    ),
     uploadIntervalMs: withDefault(intervalOf(metastore), MS),
     objectBytesMax: withDefault(8 * MIB, integer(1)),
     cacheBytesMax: CACHE_BYTES,
@@ -124,7 +144,7 @@ export function checkOptions(options: BrokerOptions): CheckedOptions {
     connectionsMax: withDefault(10_000, integer(1)),
     groupInitialDelayMs: withDefault(metastore === undefined ? 0 : 500, MS),
     groupSessionMs: object({ min: withDefault(6_000, MS), max: withDefault(1_800_000, MS) }),
-    closeTimeoutMs: withDefault(10_000, integer(1, 2 ** 31 - 1)),
+    closeTimeoutMs: withDefault(10_000, integer(1, TIMER_MS_MAX)),
     http: optional(checkObject),
     admin: optional(checkObject),
     logger: withDefault(NO_LOGGER, checkLogger),
@@ -148,77 +168,12 @@ function intervalOf(metastore: BrokerOptions['metastore']): number {
   return store.startsWith('s3:') ? 250 : store.startsWith('memory:') ? 0 : 5
 }
 
-// ---------------------------------------------------------------- kinds of fields
-
-/** An absent object is one without fields. */
-function object<T>(checks: { readonly [K in keyof T]: Check<T[K]> }): Check<T> {
-  return (value, name) => {
-    const given: Record<string, unknown> = value === undefined ? {} : checkObject(value, name)
-    for (const field of Object.keys(given)) {
-      if (Object.hasOwn(checks, field) || given[field] === undefined) continue
-      const known = Object.keys(checks).join(', ')
-      throw invalid(`unknown field ${field} in ${name}; there are ${known}`)
-    }
-    const prefix = name === 'options' ? '' : `${name}.`
-    const checked = Object.entries<Check<unknown>>(checks).map(([field, check]) => {
-      return [field, check(given[field], prefix + field)]
-    })
-    return Object.fromEntries(checked) as T
-  }
-}
-
-/** The error does not show a string, which may be a secret in the wrong place. */
-function checkObject(value: unknown, name: string): Record<string, unknown> {
-  if (typeof value === 'object' && value !== null && !Array.isArray(value)) {
-    return value as Record<string, unknown>
-  }
-  const given = typeof value === 'string' ? 'text' : show(value)
-  throw invalid(`${name} must be an object, not ${given}`)
-}
-
-function withDefault<T, D>(absent: D, check: Check<T>): Check<T | D> {
-  return (value, name) => (value === undefined ? absent : check(value, name))
-}
-
-function optional<T>(check: Check<T>): Check<T | undefined> {
-  return withDefault(undefined, check)
-}
-
-function integer(least: number, most = Number.MAX_SAFE_INTEGER): Check<number> {
-  return (value, name) => {
-    const number = value as number
-    if (Number.isSafeInteger(number) && number >= least && number <= most) return number
-    throw invalid(`${name} must be an integer from ${least} to ${most}, not ${show(value)}`)
-  }
-}
-
-function text(value: unknown, name: string): string {
-  if (typeof value === 'string' && value !== '') return value
-  throw invalid(`${name} must be a name or address, not ${show(value)}`)
-}
-
-function boolean(value: unknown, name: string): boolean {
-  if (typeof value === 'boolean') return value
-  throw invalid(`${name} must be true or false, not ${show(value)}`)
-}
-
 function checkTopicDefaults(value: unknown, name: string): ReadonlyMap<string, string> {
-  const texts = new Map<string, string>()
-  for (const [config, given] of Object.entries(checkObject(value, name))) {
-    if (given === undefined) continue
-    if (!hasBrokerDefault(config))
-      throw invalid(`${name}: ${config} is no config that topics inherit`)
-    if (!['string', 'number', 'boolean'].includes(typeof given)) {
-      throw invalid(`${name}: ${config} must be text, a number or a boolean, not ${show(given)}`)
-    }
-    // Kafka's "no limit" is the greatest int64, which is rounded up as a number.
-    texts.set(config, String(given === 2 ** 63 ? 2n ** 63n - 1n : given))
+  for (const [config] of entriesOf(value, name)) {
+    if (hasBrokerDefault(config)) continue
+    throw invalid(`${name}: ${config} is no config that topics inherit`)
   }
-  try {
-    return checkConfigs(texts, TOPIC_CONFIGS)
-  } catch (error) {
-    throw invalid(`${name}: ${(error as Error).message}`)
-  }
+  return topicConfigs(value, name)
 }
 
 function checkLogger(value: unknown, name: string): Logger {
@@ -227,14 +182,4 @@ function checkLogger(value: unknown, name: string): Logger {
     if (typeof logger?.[level] !== 'function') throw invalid(`${name} has no method ${level}`)
   }
   return value as Logger
-}
-
-function show(value: unknown): string {
-  if (typeof value === 'string') return JSON.stringify(value)
-  if (typeof value !== 'object' || value === null) return String(value)
-  return Array.isArray(value) ? 'an array' : 'an object'
-}
-
-function invalid(message: string): MetastoreError {
-  return new MetastoreError('INVALID_REQUEST', message)
 }

@@ -22,6 +22,6 @@ for (const when of ['before', 'after']) {
       [PROGRAM, when, dataDir],
       options,
     )
-    assert.equal(stdout, 'started\nproduced\nfetched\njoined\nclosed\n')
+    assert.equal(stdout, 'started\nproduced\nfetched\njoined\ntested\nclosed\n')
   })
 }

@@ -37,6 +37,17 @@ console.log('fetched')
 assert.equal(String((await joinAlone(client, Buffer.from('share'))).assignment), 'share')
 console.log('joined')
 
+const held = broker.fault({ api: 'Produce', delayMs: 10 })
+await Promise.all([
+  send(),
+  held.done,
+  broker.records('topic', { count: 5 }),
+  broker.produce('topic', [{}]),
+])
+await assert.rejects(broker.consumed('g', 'topic', { timeoutMs: 10 }), { code: 'UNAVAILABLE' })
+await broker.advanceTime(1)
+console.log('tested')
+
 await broker.close()
 await (await Broker.start()).close()
 console.log('closed')

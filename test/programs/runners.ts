@@ -1,15 +1,18 @@
 /**
  * `npm run dev -- test:runners`: packs both packages, installs them in an empty folder with Vitest
  * and Jest, and runs the same tests with both, under real timers and under their fake ones. They
- * are no dependencies of the project, because they would double the time of `npm ci`.
+ * also run the examples of broker/docs/testing.md. They are no dependencies of the project, because
+ * they would double the time of `npm ci`.
  */
 import { execFile } from 'node:child_process'
-import { rm, writeFile } from 'node:fs/promises'
+import { mkdir, readFile, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { temporaryDirectory } from '../support/temporary-directory.ts'
+import { snippetsOf } from './docs/snippets.ts'
 
 const RUNNERS = ['vitest@4.1.12', 'jest@30.5.2']
+const CLIENT = 'kafkajs@2.2.4'
 const TIMEOUT_MS = 120_000
 const STORE_TEST = `
   import { Metastore } from 'waymark'
@@ -52,6 +55,27 @@ const BROKER_TEST = `
     socket.destroy()
     await broker.close()
   }, 60_000)
+
+  test('the calls for tests wait, hold and time out', async () => {
+    const topics = { tea: { records: [{ value: new Uint8Array([7]), timestamp: new Date(5) }] } }
+    const broker = await Broker.start({ topics })
+    const both = broker.records('tea', { count: 2 })
+    await broker.produce('tea', [{ value: 'a', headers: new Map([['from', 'test']]) }])
+    const [first, second] = await both
+    expect([first.value[0], first.timestamp, String(second.headers.from)]).toEqual([7, 5, 'test'])
+    await expect(broker.consumed('g', 'tea', { timeoutMs: 20 })).rejects.toThrow(/nothing of 2/)
+
+    const held = broker.fault({ api: 'ApiVersions', delayMs: 20 })
+    const [host, port] = broker.address.split(':')
+    const socket = connect(Number(port), host)
+    socket.write(Buffer.from('0000000a0012000000000001ffff', 'hex'))
+    await Promise.all([held.done, once(socket, 'data')])
+    socket.destroy()
+
+    await broker.advanceTime(8 * 86_400_000)
+    expect(await broker.records('tea')).toEqual([])
+    await broker.close()
+  }, 60_000)
 `
 const FAKE_TIMERS = `
   const runner = globalThis.vi ?? import.meta.jest
@@ -73,6 +97,21 @@ const FILES = {
 const execute = promisify(execFile)
 const root = join(import.meta.dirname, '../../..')
 const cwd = await temporaryDirectory()
+
+/** Saves the files of the page, with the one change that it names. @returns the command's flags */
+async function saveExamples(runner: string, module: string): Promise<string[]> {
+  const snippets = snippetsOf(await readFile(join(root, 'broker/docs/testing.md'), 'utf8'))
+  const folder = `examples-${runner}`
+  await mkdir(join(cwd, folder))
+  for (const { file, code } of snippets) {
+    if (file === undefined) continue
+    await writeFile(join(cwd, folder, file), code.replace("'node:test'", `'${module}'`))
+  }
+  const commands = snippets.map(({ code }) => code).join('')
+  const [, flags] = new RegExp(`npx ${runner} (.*)`).exec(commands) ?? []
+  return [...flags.split(' '), folder]
+}
+
 try {
   const pack = ['pack', '--ignore-scripts', '--silent', '--pack-destination', cwd]
   const { stdout } = await execute('npm', [...pack, '.', './broker'], { cwd: root })
@@ -81,7 +120,7 @@ try {
     .split('\n')
     .map(name => `./${name}`)
   for (const [name, text] of Object.entries(FILES)) await writeFile(join(cwd, name), text)
-  const install = ['install', '--no-audit', '--no-fund', ...archives, ...RUNNERS]
+  const install = ['install', '--no-audit', '--no-fund', ...archives, ...RUNNERS, CLIENT]
   await execute('npm', install, { cwd })
   const run = async (name: string, args: string[], nodeOptions: string): Promise<void> => {
     const env = { ...process.env, NODE_OPTIONS: nodeOptions }
@@ -92,6 +131,8 @@ try {
   await run('vitest', ['run', '--globals', ...EARLY.vitest], '')
   await run('jest', [], '--experimental-vm-modules')
   await run('jest', EARLY.jest, '--experimental-vm-modules')
+  await run('vitest', await saveExamples('vitest', 'vitest'), '')
+  await run('jest', await saveExamples('jest', '@jest/globals'), '--experimental-vm-modules')
 } finally {
   await rm(cwd, { recursive: true })
 }

@@ -22,6 +22,7 @@ import {
   notCoordinator,
   type OffsetPlace,
   storedGroups,
+  timeOf,
 } from './groups-partition.ts'
 import type { JoiningClient, MemberName } from './members.ts'
 import {
@@ -216,7 +217,7 @@ export class GroupCoordinator {
   }
 
   /** Deletes groups that were empty for 7 days, and their offsets. @param now ms since the epoch */
-  async deleteIdle(now: number = clock.wallMs()): Promise<void> {
+  async deleteIdle(now: number = timeOf(this.#options)): Promise<void> {
     const since = now - IDLE_GROUP_MS
     await this.#forStored(async (groupId, { members, idleSince }) => {
       // Members of a former coordinator may be gone: their sessions begin when the group is read.

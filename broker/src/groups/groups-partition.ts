@@ -42,7 +42,10 @@ export interface OffsetPlace {
   readonly partition: number
 }
 export type CommittedOffset = OffsetPlace & Omit<OffsetRow, 'time'>
-export type GroupSettings = Pick<GroupEnvironment, 'initialDelayMs' | 'sessionMs'>
+export type GroupSettings = Pick<GroupEnvironment, 'initialDelayMs' | 'sessionMs'> & {
+  /** The time by which groups expire; default: the real one. */
+  readonly now?: () => number
+}
 
 /** Calls also throw a KafkaError with NOT_COORDINATOR or COORDINATOR_NOT_AVAILABLE. */
 export class GroupsPartition {
@@ -125,7 +128,7 @@ export class GroupsPartition {
     const group = new Group(
       {
         ...this.#settings,
-        now: () => clock.wallMs(),
+        now: () => timeOf(this.#settings),
         uniqueId: randomUUID,
         after(ms, callback) {
           const timer = clock.setTimeout(callback, ms)
@@ -196,7 +199,7 @@ export class GroupsPartition {
 
   /** Within use(), without waiting before: commits keep their order. */
   async commit(groupId: string, group: Group, offsets: readonly CommittedOffset[]): Promise<void> {
-    const time = clock.wallMs()
+    const time = timeOf(this.#settings)
     const operations = offsets.map(({ topicId, partition, ...offset }): RecordBatchOperation => {
       const key = offsetKey(groupId, topicId, partition)
       return { type: 'put', key, value: offsetRow.encode({ ...offset, time }) }
@@ -269,6 +272,11 @@ export async function* storedGroups(
   } catch (error) {
     throw refusalOf(error)
   }
+}
+
+/** Milliseconds since 1970. */
+export function timeOf({ now }: GroupSettings): number {
+  return now?.() ?? clock.wallMs()
 }
 
 export function notCoordinator(): KafkaError {

@@ -24,6 +24,8 @@ export interface LogsOptions extends ShardLogOptions {
   /** The limit of the cache for records read from the bucket. */
   readonly readCacheBytesMax: number
   readonly logger: Logger
+  /** The time by which producers expire; default: the real one. */
+  readonly now?: () => number
 }
 
 /** A partition that was asked for. */
@@ -93,7 +95,14 @@ export class Logs {
     place.log?.drop(notLeading())
     try {
       const offsets = await offsetsOf(handle)
-      place.log = new PartitionLog(handle, offsets, shard, this.#cache, place.log)
+      place.log = new PartitionLog(
+        handle,
+        offsets,
+        shard,
+        this.#cache,
+        place.log,
+        this.#options.now,
+      )
     } catch (error) {
       throw new KafkaError(ERROR.NOT_LEADER_OR_FOLLOWER, (error as Error).message)
     }

@@ -53,6 +53,7 @@ export class PartitionLog {
   readonly tail: Tail = new Tail()
   readonly #writer: BatchWriter
   readonly #cache: TailCache
+  readonly #now: () => number
   start: number
   committed: number
   end: number
@@ -69,13 +70,17 @@ export class PartitionLog {
   /** Called when offsets were committed, when the start has moved, and at the end of this state. */
   readonly watchers: Set<() => void> = new Set()
 
-  /** @param before the state that was dropped, if this broker had one */
+  /**
+   * @param before the state that was dropped, if this broker had one
+   * @param now the time by which producers expire
+   */
   constructor(
     handle: Partition,
     offsets: { startOffset: number; nextOffset: number },
     writer: BatchWriter,
     cache: TailCache,
     before?: PartitionLog,
+    now: () => number = () => clock.wallMs(),
   ) {
     this.handle = handle
     this.start = offsets.startOffset
@@ -83,6 +88,7 @@ export class PartitionLog {
     this.end = offsets.nextOffset
     this.#writer = writer
     this.#cache = cache
+    this.#now = now
     this.#refused = before === undefined ? new Map() : before.#refused
   }
 
@@ -126,7 +132,7 @@ export class PartitionLog {
     batch.assign(this.end, this.term)
     this.end += batch.offsetCount
     const committing = this.#writer.write(this, batch)
-    if (producer !== undefined) addBatch(producer, batch, clock.wallMs(), committing)
+    if (producer !== undefined) addBatch(producer, batch, this.#now(), committing)
     await committing
     return batch.baseOffset
   }
@@ -136,7 +142,7 @@ export class PartitionLog {
     const rows = this.handle.records(PRODUCER_ROWS)
     const key = producerKey(id)
     const keep = (row: Uint8Array | undefined): void => {
-      if (this.#producers.size >= PRODUCERS_KEPT) this.#forgetIdle()
+      if (this.#producers.size >= PRODUCERS_KEPT) this.forgetIdleProducers()
       const known = row === undefined ? newProducer() : decodeProducer(row)
       const refused = this.#refused.get(id)
       this.#refused.delete(id)
@@ -157,10 +163,17 @@ export class PartitionLog {
     }
   }
 
-  #forgetIdle(): void {
+  /** Their rows are read again when they come back, unless upkeep has removed them. */
+  forgetIdleProducers(): void {
     for (const [id, producer] of this.#producers) {
       if (uncommitted(producer) === undefined) this.#producers.delete(id)
     }
+  }
+
+  /** A batch was refused before it came here: its producer's later ones must not overtake it. */
+  expectAgain({ producerId, producerEpoch, baseSequence }: RecordBatch): void {
+    if (producerId < 0 || this.#producers.has(producerId) || this.#reading !== undefined) return
+    this.#refuse(producerId, producerEpoch, baseSequence)
   }
 
   /** The producer has to go on with this sequence, unless a refused one comes before it. */

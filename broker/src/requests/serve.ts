@@ -8,7 +8,7 @@
  * The answer of ApiVersions never has tagged fields before its message: a client that sends it does
  * not know the broker's versions yet.
  */
-import { APIS, type ApiName } from '../protocol/apis.ts'
+import { APIS, type ApiName, type RequestOf, type ResponseOf } from '../protocol/apis.ts'
 import { ERROR } from '../protocol/errors.ts'
 import type { Message } from '../protocol/schema.ts'
 import { ProtocolError, WireReader, WireWriter } from '../protocol/wire.ts'
@@ -20,6 +20,19 @@ const NAMES = new Map(
   Object.entries(APIS).map(([name, { request }]) => [request.api, name as ApiName]),
 )
 
+/** A request as it was read from its frame. */
+export interface Request {
+  readonly name: ApiName
+  readonly content: RequestOf<ApiName>
+  readonly client: Client
+}
+
+/** undefined: no answer is sent. */
+export type Answering = Promise<ResponseOf<ApiName> | undefined>
+
+/** Stands between a request and its handler, which `work` calls. */
+export type Interceptor = (request: Request, work: () => Answering) => Answering
+
 /**
  * @returns the whole answer; undefined: the client wants none
  * @throws ProtocolError when the frame is no request that this broker offers
@@ -28,6 +41,7 @@ export function serveRequest(
   broker: BrokerContext,
   frame: Buffer,
   connection: { readonly remoteAddress: string; readonly isClosed: boolean },
+  intercept?: Interceptor,
 ): Promise<readonly Uint8Array[] | undefined> {
   const reader = new WireReader(frame)
   const key = reader.int16()
@@ -56,9 +70,20 @@ export function serveRequest(
   }
   const handler = HANDLERS[name] as Handler<ApiName>
   const hasTags = isFlexible && name !== 'ApiVersions'
-  return handler(broker, content as never, client).then(result =>
-    result === undefined ? undefined : encode(response, result, version, correlationId, hasTags),
-  )
+  const answering =
+    intercept === undefined
+      ? handler(broker, content, client)
+      : intercept({ name, content, client }, () => handler(broker, content, client))
+  return answering.then(result => {
+    if (result === undefined) return undefined
+    const isRefused = name === 'ApiVersions' && refusesVersion(result as ResponseOf<'ApiVersions'>)
+    return encode(response, result, isRefused ? 0 : version, correlationId, hasTags)
+  })
+}
+
+/** Clients read such an answer as version 0, whichever they have asked for. */
+function refusesVersion({ errorCode }: ResponseOf<'ApiVersions'>): boolean {
+  return errorCode === ERROR.UNSUPPORTED_VERSION
 }
 
 function encode(

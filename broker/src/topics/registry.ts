@@ -7,7 +7,12 @@
  * So changes are always made to the newest state, and one read tells whether the copy is current.
  */
 import { randomUUID } from 'node:crypto'
-import { type Metastore, MetastoreError, type PartitionRecords } from 'waymark'
+import {
+  type Metastore,
+  MetastoreError,
+  type PartitionRecords,
+  type RecordBatchOperation,
+} from 'waymark'
 import { ERROR, KafkaError } from '../protocol/errors.ts'
 import { BROKER_CONFIGS, type BrokerConfigs } from './broker-configs.ts'
 import { checkConfigs, TOPIC_CONFIGS } from './configs.ts'
@@ -27,7 +32,7 @@ import {
 export type { Topic }
 
 /** Answers list every partition, so their number must have a limit. */
-const PARTITIONS_MAX = 100_000
+export const PARTITIONS_MAX = 100_000
 const NAME = /^[a-zA-Z0-9._-]{1,249}$/
 
 export interface TopicSettings {
@@ -144,20 +149,34 @@ export class TopicRegistry {
    */
   async create(name: string, settings: TopicSettings, validateOnly = false): Promise<Topic> {
     if (!validateOnly) await this.#removeData(name)
-    return await this.#changeTopic(validateOnly, () => {
-      checkName(name)
-      if (this.#copy.topics.has(name) || (this.#copy.deleting.has(name) && !validateOnly)) {
-        throw new KafkaError(ERROR.TOPIC_ALREADY_EXISTS, `there is a topic ${name} already`)
-      }
-      const { partitions, replicationFactor } = settings
-      checkPartitions(partitions)
-      if (replicationFactor < 1) {
-        const message = `the replication factor must be 1 or more, not ${replicationFactor}`
-        throw new KafkaError(ERROR.INVALID_REPLICATION_FACTOR, message)
-      }
-      const configs = this.#copy.topicConfigs(checkConfigs(settings.configs, TOPIC_CONFIGS))
-      return { name, topicId: randomUUID(), partitions, replicationFactor, configs }
+    return await this.#changeTopic(validateOnly, () => this.#newTopic(name, settings, validateOnly))
+  }
+
+  /** As create(), with one write for all. @returns the topics that did not exist */
+  async createMissing(wanted: ReadonlyMap<string, TopicSettings>): Promise<Topic[]> {
+    for (const name of wanted.keys()) await this.#removeData(name)
+    let created: Topic[] = []
+    await this.#change(false, () => {
+      const missing = [...wanted].filter(([name]) => !this.#copy.topics.has(name))
+      created = missing.map(([name, settings]) => this.#newTopic(name, settings, false))
+      return created.map(topic => rowOf(topic, TOPIC_STATE.ALIVE))
     })
+    return created
+  }
+
+  #newTopic(name: string, settings: TopicSettings, validateOnly: boolean): Topic {
+    checkName(name)
+    if (this.#copy.topics.has(name) || (this.#copy.deleting.has(name) && !validateOnly)) {
+      throw new KafkaError(ERROR.TOPIC_ALREADY_EXISTS, `there is a topic ${name} already`)
+    }
+    const { partitions, replicationFactor } = settings
+    checkPartitions(partitions)
+    if (replicationFactor < 1) {
+      const message = `the replication factor must be 1 or more, not ${replicationFactor}`
+      throw new KafkaError(ERROR.INVALID_REPLICATION_FACTOR, message)
+    }
+    const configs = this.#copy.topicConfigs(checkConfigs(settings.configs, TOPIC_CONFIGS))
+    return { name, topicId: randomUUID(), partitions, replicationFactor, configs }
   }
 
   /** @throws KafkaError UNKNOWN_TOPIC_OR_PARTITION, INVALID_PARTITIONS */
@@ -252,13 +271,16 @@ export class TopicRegistry {
   }
 
   /** @param edit makes a change to the newest state; undefined: there is nothing to do */
-  async #change(validateOnly: boolean, edit: () => RowChange | undefined): Promise<void> {
+  async #change(
+    validateOnly: boolean,
+    edit: () => RowChange | RowChange[] | undefined,
+  ): Promise<void> {
     await this.#inTurn(async () => {
       for (;;) {
         await this.#update()
-        const change = edit()
-        if (change === undefined || validateOnly) return
-        if (await this.#write(change)) return
+        const rows = [edit() ?? []].flat()
+        if (rows.length === 0 || validateOnly) return
+        if (await this.#write(rows)) return
       }
     }).catch(error => {
       throw refusalOf(error)
@@ -266,8 +288,7 @@ export class TopicRegistry {
   }
 
   /** @returns false when another broker has changed the registry: nothing was written */
-  async #write(change: RowChange): Promise<boolean> {
-    const { key, value } = change
+  async #write(rows: readonly RowChange[]): Promise<boolean> {
     const changes = this.#changes ?? 0
     const before = changes === 0 ? null : versionRow.encode({ changes })
     // If the outcome of this write stays unknown, the copy must be read anew.
@@ -275,7 +296,9 @@ export class TopicRegistry {
     try {
       await this.#rows.batch(
         [
-          value === undefined ? { type: 'delete', key } : { type: 'put', key, value },
+          ...rows.map(({ key, value }): RecordBatchOperation => {
+            return value === undefined ? { type: 'delete', key } : { type: 'put', key, value }
+          }),
           { type: 'put', key: VERSION_KEY, value: versionRow.encode({ changes: changes + 1 }) },
         ],
         { expect: [{ key: VERSION_KEY, value: before }], requestId: randomUUID() },
@@ -284,7 +307,7 @@ export class TopicRegistry {
       if (error instanceof MetastoreError && error.code === 'CONFLICT') return false
       throw error
     }
-    this.#copy.apply(change)
+    for (const row of rows) this.#copy.apply(row)
     this.#changes = changes + 1
     return true
   }

@@ -12,12 +12,14 @@ import { type PartitionLog, PRODUCER_ROWS } from '../log/partition-log.ts'
 import { decodeProducer } from '../log/producers.ts'
 import { orNothing, TimeSearch } from '../log/time-search.ts'
 import type { TopicConfigs } from '../topics/configs.ts'
-import type { TopicRegistry } from '../topics/registry.ts'
+import type { Topic, TopicRegistry } from '../topics/registry.ts'
 
 const INTERVAL_MS = 60_000
 const PRODUCERS_INTERVAL_MS = 3_600_000
 /** Rows that one write deletes. */
 const DELETIONS_MAX = 500
+/** Partitions that are worked on side by side while a test waits for them. */
+const HURRIED_LANES = 32
 
 interface UpkeepParts {
   readonly store: Metastore
@@ -29,30 +31,67 @@ interface UpkeepParts {
 
 export class Upkeep {
   readonly #broker: UpkeepParts
-  readonly #now: () => number
+  readonly #realTime: () => number
+  readonly #brokerTime: () => number
   #timer: Timer | undefined
-  #running: Promise<void> = Promise.resolve()
+  #running: Promise<unknown> = Promise.resolve()
   #producersAt = Number.NEGATIVE_INFINITY
   #isClosed = false
 
-  /** @param now the time, in milliseconds since 1970 */
-  constructor(broker: UpkeepParts, now: () => number = () => clock.wallMs()) {
+  /**
+   * Both times are in milliseconds since 1970.
+   * @param realTime by which clients stamp their records
+   * @param brokerTime which a test may have moved ahead
+   */
+  constructor(
+    broker: UpkeepParts,
+    realTime: () => number = () => clock.wallMs(),
+    brokerTime: () => number = realTime,
+  ) {
     this.#broker = broker
-    this.#now = now
+    this.#realTime = realTime
+    this.#brokerTime = brokerTime
     this.#schedule()
   }
 
   #schedule(): void {
     if (this.#isClosed) return
     this.#timer = clock.setTimeout(() => {
-      this.#running = this.run().finally(() => this.#schedule())
+      this.#running = this.#running.then(() => this.run()).finally(() => this.#schedule())
     }, INTERVAL_MS)
     this.#timer.unref()
   }
 
   /** Does everything that is due now. What fails is logged, and done again by the next run. */
   async run(): Promise<void> {
-    const { topics, logs, logger, nodeId } = this.#broker
+    const now = this.#realTime()
+    // A clock that was set back must not put the turn off until it is back.
+    const isProducersTurn =
+      now < this.#producersAt || now >= this.#producersAt + PRODUCERS_INTERVAL_MS
+    if (isProducersTurn) this.#producersAt = now
+    const failures = await this.#sweep(now, isProducersTurn, 1)
+    if (failures.length === 0 || this.#isClosed) return
+    this.#broker.logger.warn(
+      { err: failures[0] },
+      `upkeep has failed ${failures.length} times; this is the first`,
+    )
+  }
+
+  /** Does everything that is due by the broker's time, in a hurry. @throws its first failure */
+  async catchUp(): Promise<void> {
+    const sweep = this.#running.then(() => this.#sweep(this.#brokerTime(), true, HURRIED_LANES))
+    this.#running = sweep
+    const failures = await sweep
+    if (failures.length > 0) throw failures[0]
+  }
+
+  /**
+   * @param recordsTime the time by which records are judged
+   * @param lanes how many partitions are worked on side by side
+   * @returns the errors of what has failed
+   */
+  async #sweep(recordsTime: number, isProducersTurn: boolean, lanes: number): Promise<unknown[]> {
+    const { store, topics, logs, nodeId } = this.#broker
     const failures: unknown[] = []
     const attempt = async (work: () => Promise<void>): Promise<void> => {
       try {
@@ -63,34 +102,41 @@ export class Upkeep {
     }
     await attempt(() => topics.refresh())
     if (topics.controller === nodeId) await attempt(() => topics.removeDeleted())
-    const now = this.#now()
-    // A clock that was set back must not put the turn off until it is back.
-    const isProducersTurn =
-      now < this.#producersAt || now >= this.#producersAt + PRODUCERS_INTERVAL_MS
-    if (isProducersTurn) this.#producersAt = now
-    const silenceMs = Number(topics.configs.get('producer.id.expiration.ms'))
-    for (const { topicId, partitions, configs } of topics.all()) {
-      for (let partition = 0; partition < partitions && !this.#isClosed; partition++) {
+    const silentSince = this.#brokerTime() - Number(topics.configs.get('producer.id.expiration.ms'))
+    // The lanes share this iterator, so each partition is taken once.
+    const partitions = partitionsOf(topics.all())
+    const lane = async (): Promise<void> => {
+      for (const { topicId, partition, configs } of partitions) {
+        if (this.#isClosed) return
         if (!logs.leads(topicId, partition)) continue
-        const handle = this.#broker.store.partition(topicId, partition)
+        const handle = store.partition(topicId, partition)
         await attempt(async () => {
           const open = (): Promise<PartitionLog> => logs.open(topicId, partition)
-          await applyRetention(handle, configs, now, open, logs.extents)
-          if (isProducersTurn) await removeProducers(handle, now - silenceMs)
+          await applyRetention(handle, configs, recordsTime, open, logs.extents)
+          if (!isProducersTurn) return
+          await removeProducers(handle, silentSince)
+          logs.get(topicId, partition)?.forgetIdleProducers()
         })
       }
     }
-    if (failures.length === 0 || this.#isClosed) return
-    logger.warn(
-      { err: failures[0] },
-      `upkeep has failed ${failures.length} times; this is the first`,
-    )
+    await Promise.all(Array.from({ length: lanes }, lane))
+    return failures
   }
 
   async close(): Promise<void> {
     this.#isClosed = true
     clock.clear(this.#timer)
     await this.#running
+  }
+}
+
+function* partitionsOf(
+  topics: readonly Topic[],
+): Generator<{ topicId: string; partition: number; configs: TopicConfigs }> {
+  for (const { topicId, partitions, configs } of topics) {
+    for (let partition = 0; partition < partitions; partition++) {
+      yield { topicId, partition, configs }
+    }
   }
 }
 

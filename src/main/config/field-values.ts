@@ -14,6 +14,8 @@ const TEXT = /(^|\.)(dataDir|objectStore|host|region|endpoint|clusterId|compress
 const FILE = /File$/
 const DURATION = /(Ms|Ms\.(min|max)|\.ms)$/
 const SIZE = /(Bytes(Max|Min)?|\.bytes)$/
+/** The key, value and headers of a record in a broker's `topics` are taken letter by letter. */
+const RECORD_DATA = /^topics\..+\.records\[\d+\]\.(key$|value$|headers\.)/
 const PRICE = /\.prices\./
 
 /** Slips that YAML takes for a part of the text. */
@@ -31,14 +33,16 @@ export function valueOfField(leaf: Leaf, name: string, warn: Warn): unknown {
   if (leaf.text === '' && !isQuoted) {
     throw invalidRequest(`${name} has no value; give it one, or remove it for the default`)
   }
-  if (value === null || typeof value === 'boolean') return value
-  if (FILE.test(name) && typeof value !== 'string') return value
+  const isData = RECORD_DATA.test(name)
+  if (value === null || (typeof value === 'boolean' && !isData)) return value
+  if (FILE.test(name) && typeof value !== 'string' && !isData) return value
   const isSecret = SECRET.test(name)
   if (leaf.isFolded) {
     throw invalidRequest(`${name} goes on in the next line; correct its indentation, or use quotes`)
   }
   const slip = isQuoted ? undefined : SLIPS.find(([pattern]) => pattern.test(leaf.text))
   if (slip !== undefined) throw invalidRequest(`${name} ${slip[1]}`)
+  if (isData) return leaf.text
   const text = withVariables(leaf.text, name, isSecret, warn)
   if (isSecret || TEXT.test(name) || FILE.test(name)) return text
   if (hasTwoReadings(text) && !PRICE.test(name)) {

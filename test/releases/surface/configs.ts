@@ -97,7 +97,9 @@ function withWrongValue(base: Json, [name, ...rest]: readonly string[]): Json {
   if (rest.length === 0) return { ...base, [name]: [[]] }
   if (name === 'tls' && rest[0] in PEM_TEXTS)
     return { ...base, tls: withWrongValue(PEM_TEXTS, rest) }
-  if (rest[0] !== '0') return { ...base, [name]: withWrongValue(LEAST[name] ?? {}, rest) }
+  // `topics` is an object, in which 0 is the name of a topic.
+  if (rest[0] !== '0' || name === 'topics')
+    return { ...base, [name]: withWrongValue(LEAST[name] ?? {}, rest) }
   return { ...base, [name]: [withWrongValue(name === 'members' ? MEMBER : {}, rest.slice(1))] }
 }
 

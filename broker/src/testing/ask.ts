@@ -1,0 +1,26 @@
+/** Sends the requests of the calls for tests straight to the handlers: no fault meets them. */
+import { APIS, type RequestOf, type ResponseOf } from '../protocol/apis.ts'
+import { ERROR, type ErrorCode, KafkaError } from '../protocol/errors.ts'
+import { complete, type Sketch } from '../protocol/sketch.ts'
+import type { BrokerContext, Client, Handler } from '../requests/context.ts'
+import { HANDLERS } from '../requests/handlers.ts'
+import { nameOfError } from './error-names.ts'
+
+/** Versions that name topics, and one group. */
+const VERSIONS = { Produce: 9, Fetch: 12, ListOffsets: 7, OffsetFetch: 7 } as const
+
+export async function ask<N extends keyof typeof VERSIONS>(
+  broker: BrokerContext,
+  name: N,
+  sketch: Sketch<RequestOf<N>>,
+): Promise<ResponseOf<N>> {
+  const client: Client = { version: VERSIONS[name], clientId: 'test', host: '', isClosed: false }
+  const request = complete<RequestOf<N>>(APIS[name].request.fields, sketch)
+  return (await (HANDLERS[name] as Handler<N>)(broker, request, client)) as ResponseOf<N>
+}
+
+/** @param subject the partition or group that was asked for @throws KafkaError */
+export function expectNoError({ errorCode }: { errorCode: number }, subject: string): void {
+  if (errorCode === ERROR.NONE) return
+  throw new KafkaError(errorCode as ErrorCode, `${subject} has the error ${nameOfError(errorCode)}`)
+}

@@ -1,0 +1,132 @@
+/**
+ * Writes records as the batches of a producer, and reads the records of stored batches. The formats
+ * are in protocol/record-batch.ts and protocol/record-reader.ts.
+ */
+import { crc32c } from '@node-rs/crc32'
+import { decompress } from '../compression/decompress.ts'
+import { BATCH_HEADER_BYTES, type RecordBatch } from '../protocol/record-batch.ts'
+import { RecordReader } from '../protocol/record-reader.ts'
+import { WireReader, WireWriter } from '../protocol/wire.ts'
+import type { CheckedRecord } from './record-arguments.ts'
+import type { StoredRecord } from './types.ts'
+
+const NULL = -1
+const MAGIC = 2
+/** The base offset and the length, which does not count them. */
+const UNCOUNTED_BYTES = 12
+const CRC_AT = 17
+/** A record's length, timestamp delta and offset delta, at their longest. */
+const RECORD_HEAD_BYTES_MAX = 5 + 8 + 3
+
+/** No batch grows by more than this when it takes the record. */
+export function recordBytesMax(record: CheckedRecord): number {
+  return RECORD_HEAD_BYTES_MAX + contentBytes(record)
+}
+
+/** @param now the timestamp of records that have none */
+export function encodeBatch(records: readonly CheckedRecord[], now: number): Buffer {
+  const times = records.map(({ timestamp }) => timestamp ?? now)
+  const first = times.reduce((a, b) => Math.min(a, b))
+  const writer = new WireWriter()
+  for (const [i, record] of records.entries()) {
+    const delta = times[i] - first
+    writeSigned(writer, signedBytes(delta) + signedBytes(i) + contentBytes(record))
+    writer.int8(0)
+    writeSigned(writer, delta)
+    writeSigned(writer, i)
+    writeField(writer, record.key)
+    writeField(writer, record.value)
+    writeSigned(writer, record.headers.length)
+    for (const header of record.headers) for (const field of header) writeField(writer, field)
+  }
+  const header = new WireWriter()
+  header.int64(0)
+  header.int32(BATCH_HEADER_BYTES - UNCOUNTED_BYTES + writer.length)
+  header.int32(NULL)
+  header.int8(MAGIC)
+  header.int32(0)
+  header.int16(0)
+  header.int32(records.length - 1)
+  header.int64(first)
+  header.int64(times.reduce((a, b) => Math.max(a, b)))
+  // The producer's id, epoch and sequence: it is not idempotent.
+  header.int64(NULL)
+  header.int16(NULL)
+  header.int32(NULL)
+  header.int32(records.length)
+  const bytes = Buffer.concat([...header.take(), ...writer.take()])
+  bytes.writeUInt32BE(crc32c(bytes.subarray(CRC_AT + 4)), CRC_AT)
+  return bytes
+}
+
+/** The bytes of a record's attributes, key, value and headers. */
+function contentBytes({ key, value, headers }: CheckedRecord): number {
+  let bytes = 1 + fieldBytes(key) + fieldBytes(value) + signedBytes(headers.length)
+  for (const header of headers) for (const field of header) bytes += fieldBytes(field)
+  return bytes
+}
+
+function fieldBytes(field: Buffer | null): number {
+  return field === null ? 1 : signedBytes(field.length) + field.length
+}
+
+/** @param value from 0 on */
+function signedBytes(value: number): number {
+  let bytes = 1
+  for (let limit = 64; value >= limit; limit *= 128) bytes++
+  return bytes
+}
+
+function writeField(writer: WireWriter, field: Buffer | null): void {
+  writeSigned(writer, field?.length ?? NULL)
+  if (field !== null) writer.raw(field)
+}
+
+function writeSigned(writer: WireWriter, value: number): void {
+  writer.varint(value < 0 ? -2 * value - 1 : 2 * value)
+}
+
+/**
+ * @param sizeBytesMax of the records, decompressed
+ * @param copyOf makes a key or value of bytes that are only lent to it
+ * @throws KafkaError INVALID_RECORD, and the errors of decompress()
+ */
+export function* decodeBatch<T extends Buffer | string>(
+  batch: RecordBatch,
+  partition: number,
+  sizeBytesMax: number,
+  copyOf: (bytes: Buffer) => T,
+): Generator<StoredRecord<T>> {
+  const bytes = decompress(batch.compression, batch.payload, sizeBytesMax)
+  const reader = new WireReader(bytes)
+  const readField = (): T | null => {
+    const length = readSigned(reader)
+    return length === NULL ? null : copyOf(reader.raw(length))
+  }
+  // RecordReader has checked each record before its fields are read here.
+  for (const checked = new RecordReader(batch, bytes); checked.next(); ) {
+    readSigned(reader)
+    reader.skip(1)
+    // Skips the timestamp, which may be longer than the varints of WireReader.
+    while (reader.int8() < 0);
+    const offset = batch.baseOffset + readSigned(reader)
+    const timestamp = batch.isLogAppendTime ? batch.maxTimestamp : checked.timestamp
+    const [key, value] = [readField(), readField()]
+    const byName = new Map<string, (T | null)[]>()
+    for (let left = readSigned(reader); left > 0; left--) {
+      const name = String(readField())
+      const values = byName.get(name) ?? []
+      byName.set(name, values)
+      values.push(readField())
+    }
+    const headers = Object.fromEntries(
+      Array.from(byName, ([name, values]) => [name, values.length > 1 ? values : values[0]]),
+    )
+    yield { partition, offset, timestamp, key, value, headers }
+  }
+}
+
+function readSigned(reader: WireReader): number {
+  const bits = reader.varint()
+  return (bits >>> 1) ^ -(bits & 1)
+}

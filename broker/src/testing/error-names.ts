@@ -1,0 +1,32 @@
+/** The errors that a fault can name: the broker's own, and those that only Kafka gives. */
+import { ERROR } from '../protocol/errors.ts'
+
+const { NONE: _, ...OF_THE_BROKER } = ERROR
+
+export const KAFKA_ERRORS = {
+  ...OF_THE_BROKER,
+  BROKER_NOT_AVAILABLE: 8,
+  REPLICA_NOT_AVAILABLE: 9,
+  NETWORK_EXCEPTION: 13,
+  RECORD_LIST_TOO_LARGE: 18,
+  NOT_ENOUGH_REPLICAS: 19,
+  NOT_ENOUGH_REPLICAS_AFTER_APPEND: 20,
+  INVALID_COMMIT_OFFSET_SIZE: 28,
+  TOPIC_AUTHORIZATION_FAILED: 29,
+  GROUP_AUTHORIZATION_FAILED: 30,
+  CLUSTER_AUTHORIZATION_FAILED: 31,
+  DUPLICATE_SEQUENCE_NUMBER: 46,
+  UNKNOWN_PRODUCER_ID: 59,
+  TOPIC_DELETION_DISABLED: 73,
+  OFFSET_NOT_AVAILABLE: 78,
+  UNSTABLE_OFFSET_COMMIT: 88,
+  THROTTLING_QUOTA_EXCEEDED: 89,
+  PRODUCER_FENCED: 90,
+} as const
+
+export type KafkaErrorName = keyof typeof KAFKA_ERRORS
+
+/** For messages. A code without a name here is shown as its number. */
+export function nameOfError(code: number): string {
+  return Object.entries(KAFKA_ERRORS).find(([, known]) => known === code)?.[0] ?? String(code)
+}

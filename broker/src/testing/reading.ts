@@ -1,0 +1,213 @@
+/**
+ * Looks at the records of a topic, and at how far a group has read them. Each look tells what a
+ * wait still lacks, in words for its error.
+ */
+import { invalid } from '../checks.ts'
+import { TooLargeError } from '../compression/output.ts'
+import { ERROR, KafkaError } from '../protocol/errors.ts'
+import { batchBytesAt, RecordBatch } from '../protocol/record-batch.ts'
+import type { BrokerContext } from '../requests/context.ts'
+import type { Topic } from '../topics/registry.ts'
+import { ask, expectNoError } from './ask.ts'
+import { decodeBatch } from './batches.ts'
+import type { Lack } from './call-runner.ts'
+import { noPartition } from './record-arguments.ts'
+import type { StoredRecord } from './types.ts'
+
+/** Limits of one result of records(). The bytes are those of keys, values and headers. */
+const RECORDS_MAX = 1_000_000
+const DATA_BYTES_MAX = 256 * 1024 * 1024
+const FETCH_BYTES = 8 * 1024 * 1024
+/** Of topics or partitions in a message. */
+const LISTED_MAX = 10
+const TIME = { LATEST: -1, EARLIEST: -2 } as const
+const ISOLATION = { UNCOMMITTED: 0, COMMITTED: 1 } as const
+
+export interface Wanted {
+  readonly partition: number | undefined
+  readonly from: number
+  readonly count: number | undefined
+  readonly uncommitted: boolean
+  readonly encoding: 'utf8' | undefined
+}
+
+/** The offsets that a partition has: from `start` to before `end`. */
+interface Bounds {
+  readonly partition: number
+  readonly start: number
+  readonly end: number
+}
+
+/** What was read of a partition. */
+interface Progress {
+  readonly records: StoredRecord<Buffer | string>[]
+  next: number
+}
+
+/** Collects the records of a topic. Each look goes on where the last one has ended. */
+export class TopicReader {
+  readonly #broker: BrokerContext
+  readonly #name: string
+  readonly #wanted: Wanted
+  readonly #isolationLevel: number
+  /** What was read is forgotten when the name stands for another topic, or for none. */
+  #topicId: string | undefined
+  readonly #partitions = new Map<number, Progress>()
+  #count = 0
+  #dataBytes = 0
+
+  constructor(broker: BrokerContext, name: string, wanted: Wanted) {
+    this.#broker = broker
+    this.#name = name
+    this.#wanted = wanted
+    this.#isolationLevel = wanted.uncommitted ? ISOLATION.UNCOMMITTED : ISOLATION.COMMITTED
+  }
+
+  /** By partition and offset. */
+  get records(): StoredRecord<Buffer | string>[] {
+    return [...this.#partitions.values()].flatMap(({ records }) => records)
+  }
+
+  async look(): Promise<Lack> {
+    const broker = this.#broker
+    const { partition, count } = this.#wanted
+    const topic = broker.topics.get(this.#name)
+    if (topic?.topicId !== this.#topicId) this.#beginAnew(topic)
+    if (topic === undefined) {
+      if (count === undefined) throw invalid(noTopic(broker, this.#name))
+      return count === 0 ? undefined : noTopic(broker, this.#name)
+    }
+    if (partition !== undefined && partition >= topic.partitions) {
+      throw noPartition('partition', partition, topic.partitions)
+    }
+    const partitions = partition === undefined ? partitionsOf(topic) : [partition]
+    for (const bounds of await boundsOf(broker, topic, partitions, this.#isolationLevel)) {
+      await this.#read(bounds)
+    }
+    if (this.#count >= (count ?? 0)) return undefined
+    const counts = [...this.#partitions]
+      .filter(([, { records }]) => records.length > 0)
+      .map(([number, { records }]) => `${records.length} in partition ${number}`)
+    const where = counts.length === 0 ? '' : ` (${listed(counts)})`
+    return `found ${this.#count} of ${count} records in ${this.#name}${where}`
+  }
+
+  #beginAnew(topic: Topic | undefined): void {
+    this.#topicId = topic?.topicId
+    this.#partitions.clear()
+    this.#count = 0
+    this.#dataBytes = 0
+  }
+
+  async #read({ partition, start, end }: Bounds): Promise<void> {
+    const progress = this.#partitions.get(partition) ?? { records: [], next: this.#wanted.from }
+    this.#partitions.set(partition, progress)
+    progress.next = Math.max(progress.next, start)
+    while (progress.next < end) {
+      const partitions = [{ partition, fetchOffset: progress.next, partitionMaxBytes: FETCH_BYTES }]
+      const { responses } = await ask(this.#broker, 'Fetch', {
+        isolationLevel: this.#isolationLevel,
+        maxBytes: FETCH_BYTES,
+        topics: [{ topic: this.#name, partitions }],
+      })
+      const [answer] = responses[0].partitions
+      expectNoError(answer, `${this.#name}-${partition}`)
+      const bytes = Buffer.concat(answer.records)
+      // The next look asks again, so that this loop cannot spin.
+      if (bytes.length === 0) throw new KafkaError(ERROR.REQUEST_TIMED_OUT, 'a fetch was empty')
+      for (let at = 0; at < bytes.length; at += batchBytesAt(bytes, at)) {
+        const batch = new RecordBatch(bytes.subarray(at, at + batchBytesAt(bytes, at)))
+        this.#keep(batch, partition, progress)
+      }
+    }
+  }
+
+  #keep(batch: RecordBatch, partition: number, progress: Progress): void {
+    const { encoding } = this.#wanted
+    let dataBytes = 0
+    const copyOf = (bytes: Buffer): Buffer | string => {
+      dataBytes += bytes.length
+      return encoding === undefined ? Buffer.from(bytes) : bytes.toString(encoding)
+    }
+    try {
+      for (const record of decodeBatch(batch, partition, DATA_BYTES_MAX, copyOf)) {
+        if (record.offset >= progress.next) {
+          progress.records.push(record)
+          progress.next = record.offset + 1
+          this.#dataBytes += dataBytes
+          if (++this.#count > RECORDS_MAX || this.#dataBytes > DATA_BYTES_MAX) throw tooMany()
+        }
+        dataBytes = 0
+      }
+    } catch (error) {
+      throw error instanceof TooLargeError ? tooMany() : error
+    }
+    progress.next = Math.max(progress.next, batch.lastOffset + 1)
+  }
+}
+
+/** Looks whether a group has committed past the last record of each partition. */
+export async function lookAtGroup(
+  broker: BrokerContext,
+  groupId: string,
+  name: string,
+): Promise<Lack> {
+  const topic = broker.topics.get(name)
+  if (topic === undefined) return noTopic(broker, name)
+  const partitionIndexes = partitionsOf(topic)
+  const answer = await ask(broker, 'OffsetFetch', { groupId, topics: [{ name, partitionIndexes }] })
+  expectNoError(answer, `the group ${groupId}`)
+  const bounds = await boundsOf(broker, topic, partitionIndexes, ISOLATION.COMMITTED)
+  const behind = bounds.flatMap(({ partition, start, end }) => {
+    const { committedOffset } = answer.topics[0].partitions[partition]
+    if (start === end || committedOffset >= end) return []
+    const committed = committedOffset < 0 ? 'nothing' : committedOffset
+    return [`${committed} of ${end} in partition ${partition}`]
+  })
+  if (behind.length === 0) return undefined
+  const group = await broker.groups.describe(groupId)
+  const state =
+    group === undefined
+      ? 'there is no such group'
+      : `it is ${group.state}, with ${group.row.members.length} members`
+  return `the group ${groupId} has committed ${listed(behind)} of ${name}; ${state}`
+}
+
+async function boundsOf(
+  broker: BrokerContext,
+  { name }: Topic,
+  partitions: readonly number[],
+  isolationLevel: number,
+): Promise<Bounds[]> {
+  const offsetsAt = async (timestamp: number): Promise<number[]> => {
+    const wanted = partitions.map(partitionIndex => ({ partitionIndex, timestamp }))
+    const request = { replicaId: -1, isolationLevel, topics: [{ name, partitions: wanted }] }
+    const { topics } = await ask(broker, 'ListOffsets', request)
+    return topics[0].partitions.map(answer => {
+      expectNoError(answer, `${name}-${answer.partitionIndex}`)
+      return answer.offset
+    })
+  }
+  const starts = await offsetsAt(TIME.EARLIEST)
+  const ends = await offsetsAt(TIME.LATEST)
+  return partitions.map((partition, i) => ({ partition, start: starts[i], end: ends[i] }))
+}
+
+function partitionsOf({ partitions }: Topic): number[] {
+  return Array.from({ length: partitions }, (_, partition) => partition)
+}
+
+function noTopic({ topics }: BrokerContext, name: string): string {
+  const others = topics.all().map(topic => topic.name)
+  return `there is no topic ${name}; the broker has ${listed(others) || 'none'}`
+}
+
+function listed(items: readonly string[]): string {
+  const rest = items.length > LISTED_MAX ? ` and ${items.length - LISTED_MAX} more` : ''
+  return items.slice(0, LISTED_MAX).join(', ') + rest
+}
+
+function tooMany(): Error {
+  const limits = `${RECORDS_MAX} records and ${DATA_BYTES_MAX} bytes`
+  return invalid(`records() returns at most ${limits}; ask for fewer with partition or from`)
+}

@@ -1,0 +1,116 @@
+/** Checks the records and topics that a test passes. It may reuse their bytes: they are copied. */
+import { types } from 'node:util'
+import {
+  type Check,
+  checkObject,
+  entriesOf,
+  integer,
+  invalid,
+  object,
+  optional,
+  show,
+  text,
+  topicConfigs,
+  withDefault,
+} from '../checks.ts'
+import { checkName, PARTITIONS_MAX } from '../topics/registry.ts'
+
+const TOPICS_MAX = 1000
+/** Limits of one call of produce(), and of one topic in the option `topics`. */
+const RECORDS_MAX = 100_000
+const DATA_BYTES_MAX = 100 * 1024 * 1024
+/** The greatest time that a Date can have. */
+const TIMESTAMP = integer(0, 8.64e15)
+
+export interface CheckedRecord {
+  readonly key: Buffer | null
+  readonly value: Buffer | null
+  readonly headers: readonly (readonly [name: Buffer, value: Buffer | null])[]
+  readonly timestamp: number | undefined
+  readonly partition: number | undefined
+}
+
+export interface CheckedTopic {
+  readonly name: string
+  readonly partitions: number
+  readonly configs: ReadonlyMap<string, string>
+  readonly records: readonly CheckedRecord[]
+}
+
+/** @param partitions of topics that do not say how many */
+export function checkTopics(value: unknown, name: string, partitions: number): CheckedTopic[] {
+  const entries = entriesOf(value, name)
+  if (entries.length > TOPICS_MAX) {
+    throw invalid(`${name} has ${entries.length} topics, and may have ${TOPICS_MAX}`)
+  }
+  const checkTopic = object<Omit<CheckedTopic, 'name'>>({
+    partitions: withDefault(partitions, integer(1, PARTITIONS_MAX)),
+    configs: withDefault(new Map(), topicConfigs),
+    records: withDefault([], checkRecords),
+  })
+  return entries.map(([topic, given]) => {
+    const field = `${name}.${topic}`
+    topicName(topic, field)
+    const checked = checkTopic(given, field)
+    checkPartitionsOf(checked.records, `${field}.records`, checked.partitions)
+    return { name: topic, ...checked }
+  })
+}
+
+export function topicName(value: unknown, name: string): string {
+  const topic = text(value, name)
+  try {
+    checkName(topic)
+    return topic
+  } catch (error) {
+    throw invalid(`${name}: ${(error as Error).message}`)
+  }
+}
+
+export function checkRecords(value: unknown, name: string): CheckedRecord[] {
+  if (!Array.isArray(value)) throw invalid(`${name} must be an array, not ${show(value)}`)
+  if (value.length > RECORDS_MAX) {
+    throw invalid(`${name} has ${value.length} records, and may have ${RECORDS_MAX}`)
+  }
+  let bytesLeft = DATA_BYTES_MAX
+  const data: Check<Buffer | null> = (given, field) => {
+    if (given === undefined || given === null) return null
+    if (typeof given !== 'string' && !types.isUint8Array(given)) {
+      throw invalid(`${field} must be text, bytes or null, not ${show(given)}`)
+    }
+    bytesLeft -= Buffer.byteLength(given)
+    if (bytesLeft >= 0) return Buffer.from(given)
+    throw invalid(`${name} may have ${DATA_BYTES_MAX} bytes of keys, values and headers in all`)
+  }
+  const headers: Check<CheckedRecord['headers']> = (given, field) =>
+    entriesOf(given, field).flatMap(([header, values]) =>
+      [values].flat().map(one => {
+        return [data(header, field) as Buffer, data(one, `${field}.${header}`)] as const
+      }),
+    )
+  const checkRecord = object<CheckedRecord>({
+    key: data,
+    value: data,
+    headers: withDefault([], headers),
+    timestamp: optional((time, field) => TIMESTAMP(types.isDate(time) ? +time : time, field)),
+    partition: optional(integer(0, PARTITIONS_MAX - 1)),
+  })
+  return Array.from(value, (record, i) => {
+    const field = `${name}[${i}]`
+    return checkRecord(checkObject(record, field), field)
+  })
+}
+
+/** @throws MetastoreError INVALID_REQUEST when a record names a partition that the topic lacks */
+export function checkPartitionsOf(
+  records: readonly CheckedRecord[],
+  name: string,
+  partitions: number,
+): void {
+  const i = records.findIndex(({ partition = 0 }) => partition >= partitions)
+  if (i !== -1) throw noPartition(`${name}[${i}].partition`, records[i].partition, partitions)
+}
+
+export function noPartition(name: string, given: number | undefined, partitions: number): Error {
+  return invalid(`${name} is ${given}, but the topic's last partition is ${partitions - 1}`)
+}

@@ -1,0 +1,112 @@
+/** The calls by which a test fills, reads and disturbs a broker: docs/testing.md. */
+import { boolean, integer, MS, object, oneOf, optional, withDefault } from '../checks.ts'
+import type { BrokerContext } from '../requests/context.ts'
+import type { MovableClock } from '../upkeep/movable-clock.ts'
+import type { Upkeep } from '../upkeep/retention.ts'
+import { type CallRunner, WAIT_MS } from './call-runner.ts'
+import { checkFault, groupId } from './fault-arguments.ts'
+import type { Faults } from './faults.ts'
+import { lookAtGroup, TopicReader, type Wanted } from './reading.ts'
+import { checkRecords, topicName } from './record-arguments.ts'
+import type {
+  Fault,
+  FaultOptions,
+  NewRecord,
+  RecordPlace,
+  RecordsOptions,
+  StoredRecord,
+  WaitOptions,
+} from './types.ts'
+import { produce } from './writing.ts'
+
+/** A thousand years, for all calls of advanceTime() together. */
+const AHEAD_MS_MAX = 1000 * 365 * 86_400_000
+
+const TIMEOUT = withDefault(WAIT_MS, MS)
+const WAIT_OPTIONS = object<Required<WaitOptions>>({ timeoutMs: TIMEOUT })
+const RECORDS_OPTIONS = object<Wanted & Required<WaitOptions>>({
+  partition: optional(integer(0)),
+  from: withDefault(0, integer(0)),
+  count: optional(integer(0)),
+  uncommitted: withDefault(false, boolean),
+  encoding: optional(oneOf(['utf8'])),
+  timeoutMs: TIMEOUT,
+})
+
+export interface TestParts {
+  readonly broker: BrokerContext
+  readonly calls: CallRunner
+  readonly faults: Faults
+  readonly time: MovableClock
+  readonly upkeep: Upkeep
+}
+
+/**
+ * Each call fails with a MetastoreError: INVALID_REQUEST naming an argument, UNAVAILABLE when a
+ * wait is over, saying what it has found, and CLOSED.
+ */
+export abstract class TestCalls {
+  readonly #parts: TestParts
+
+  protected constructor(parts: TestParts) {
+    this.#parts = parts
+  }
+
+  /**
+   * Appends records, and creates the topic if a client's request would. If one record is refused,
+   * none is written.
+   * @returns the place of each record, when consumers can read them all
+   */
+  produce(topic: string, records: readonly NewRecord[]): Promise<RecordPlace[]> {
+    const { broker, calls } = this.#parts
+    return calls.run(() =>
+      produce(broker, topicName(topic, 'topic'), checkRecords(records, 'records')),
+    )
+  }
+
+  /** The records of a topic, by partition and offset, with keys, values and headers as text. */
+  records(
+    topic: string,
+    options: RecordsOptions & { encoding: 'utf8' },
+  ): Promise<StoredRecord<string>[]>
+  /** The records of a topic, by partition and offset. `count` waits for at least so many. */
+  records(topic: string, options?: RecordsOptions): Promise<StoredRecord[]>
+  records(topic: string, options?: RecordsOptions): Promise<StoredRecord<Buffer | string>[]> {
+    const { broker, calls } = this.#parts
+    return calls.run(async () => {
+      const { timeoutMs, ...wanted } = RECORDS_OPTIONS(options, 'options')
+      const reader = new TopicReader(broker, topicName(topic, 'topic'), wanted)
+      await calls.waitFor(() => reader.look(), timeoutMs)
+      return reader.records
+    })
+  }
+
+  /** Resolves when the group has committed past the last record of each partition of the topic. */
+  consumed(group: string, topic: string, options?: WaitOptions): Promise<void> {
+    const { broker, calls } = this.#parts
+    return calls.run(async () => {
+      const [id, name] = [groupId(group, 'group'), topicName(topic, 'topic')]
+      const { timeoutMs } = WAIT_OPTIONS(options, 'options')
+      await calls.waitFor(() => lookAtGroup(broker, id, name), timeoutMs)
+    })
+  }
+
+  /** Refuses, drops or holds the next requests of clients that fit. These calls meet no fault. */
+  fault(options: FaultOptions): Fault {
+    const { calls, faults } = this.#parts
+    calls.expectOpen()
+    return faults.add(checkFault(options))
+  }
+
+  /**
+   * Moves the broker's clock ahead, and resolves when the records, groups and producers are gone
+   * that have expired by it. Sessions, fetch waits and the timestamps of records keep real time.
+   */
+  advanceTime(ms: number): Promise<void> {
+    const { broker, calls, time, upkeep } = this.#parts
+    return calls.run(async () => {
+      time.aheadMs += integer(0, AHEAD_MS_MAX - time.aheadMs)(ms, 'ms')
+      await Promise.all([upkeep.catchUp(), broker.groups.deleteIdle()])
+    })
+  }
+}

@@ -1,0 +1,114 @@
+/** The arguments and results of the calls for tests: docs/testing.md. */
+import type { ApiName } from '../protocol/apis.ts'
+import type { KafkaErrorName } from './error-names.ts'
+
+/** Text is written as UTF-8. */
+type Data = string | Uint8Array | null
+
+/** An array stands for several headers of one name. */
+type Header<T> = T | readonly T[]
+
+export interface NewRecord {
+  /** Default: null. */
+  key?: Data
+  /** Default: null. */
+  value?: Data
+  headers?: Readonly<Record<string, Header<Data>>> | ReadonlyMap<string, Header<Data>>
+  /** A number is milliseconds since 1970. Default: the real time, as for clients. */
+  timestamp?: number | Date
+  /**
+   * Default: by the hash of the key, as in Java and kafkajs. The records of a call that have no key
+   * go to the partitions in turn, from 0 on.
+   */
+  partition?: number
+}
+
+export interface TopicOptions {
+  /** Default: the broker's option `partitions`. */
+  partitions?: number
+  /** For example `{ 'retention.ms': 60_000 }`. */
+  configs?: Readonly<Record<string, string | number | boolean>>
+  records?: readonly NewRecord[]
+}
+
+export interface RecordPlace {
+  partition: number
+  offset: number
+}
+
+export interface StoredRecord<T extends Buffer | string = Buffer> extends RecordPlace {
+  /** Milliseconds since 1970; -1: the record has none. */
+  timestamp: number
+  key: T | null
+  value: T | null
+  /** A name that the record has several times has an array. */
+  headers: Record<string, Header<T | null>>
+}
+
+export interface WaitOptions {
+  /** The wait rejects after so many milliseconds of real time. Default 5000. */
+  timeoutMs?: number
+}
+
+export interface RecordsOptions extends WaitOptions {
+  /** Default: all partitions. */
+  partition?: number
+  /** The least offset, in each partition. Default: its start. */
+  from?: number
+  /** Waits until there are at least so many records, and for the topic if it does not exist yet. */
+  count?: number
+  /** Reads like a consumer with `read_uncommitted`. Without transactions that changes nothing. */
+  uncommitted?: boolean
+}
+
+/** A request must fit all the fields that are given. */
+interface FaultTarget {
+  /** Default: all APIs. */
+  api?: ApiName
+  /** A topic that the request names. The fault acts on the whole request. */
+  topic?: string
+  /** A consumer group that the request names. */
+  group?: string
+  clientId?: string
+  /** How many requests the fault acts on; Infinity: all until its end. Default 1. */
+  times?: number
+  /** Of the waits `reached` and `done`. Default: 5000, and the delays of `delayMs`. */
+  timeoutMs?: number
+}
+
+type FaultAction =
+  | {
+      /** Answers with this error of Kafka, by its name or its code, and does nothing. */
+      error: KafkaErrorName | number
+      /** Does the work first. */
+      after?: boolean
+    }
+  | {
+      /** Closes the connection: before the work, or after it. */
+      drop: 'request' | 'answer'
+    }
+  | {
+      /** Holds the request, and those behind it on its connection, for so long. */
+      delayMs: number
+    }
+  | {
+      /** Holds the request, and those behind it on its connection, until this has settled. */
+      until: PromiseLike<unknown>
+    }
+
+export type FaultOptions = FaultTarget & FaultAction
+
+/** Reading `reached` or `done` begins a wait, which rejects after the fault's `timeoutMs`. */
+export interface Fault extends Disposable {
+  /** The requests that the fault has met so far. */
+  readonly count: number
+  /** Resolves when the fault has met its first request, which it may still hold. */
+  readonly reached: Promise<void>
+  /**
+   * Resolves when the fault has met `times` requests, and is through with them. Rejects if it was
+   * ended before. With `times: Infinity` it resolves after end().
+   */
+  readonly done: Promise<void>
+  /** The fault meets no further request, and those that it holds are carried out. */
+  end(): void
+}

@@ -1,0 +1,161 @@
+/**
+ * Creates the topics of a test and appends its records. All records are checked before the first
+ * change, so a refused one leaves nothing behind.
+ */
+import { MetastoreError } from 'waymark'
+import { clock } from 'waymark/internal'
+import { invalid } from '../checks.ts'
+import { murmur2 } from '../groups/rows.ts'
+import { RecordChecks, RecordsError } from '../log/record-checks.ts'
+import { ERROR, KafkaError } from '../protocol/errors.ts'
+import { BATCH_HEADER_BYTES, checkBatch } from '../protocol/record-batch.ts'
+import type { BrokerContext } from '../requests/context.ts'
+import { TopicConfigs } from '../topics/configs.ts'
+import type { Topic } from '../topics/registry.ts'
+import { ask } from './ask.ts'
+import { encodeBatch, recordBytesMax } from './batches.ts'
+import { nameOfError } from './error-names.ts'
+import { type CheckedRecord, type CheckedTopic, checkPartitionsOf } from './record-arguments.ts'
+import type { RecordPlace } from './types.ts'
+
+/** Unless one record is larger. Consumers ask for 1 MiB of a partition at a time. */
+const BATCH_BYTES_MAX = 1024 * 1024
+
+interface Batch {
+  readonly partition: number
+  /** The positions of its records in the caller's array. */
+  readonly indexes: readonly number[]
+  readonly bytes: Buffer
+}
+
+/** The option `topics`: one write creates all that are missing, and their records share uploads. */
+export async function createMissingTopics(
+  broker: BrokerContext,
+  wanted: readonly CheckedTopic[],
+): Promise<void> {
+  const missing = wanted.filter(({ name }) => broker.topics.get(name) === undefined)
+  if (missing.length === 0) return
+  const batches = new Map(
+    missing.map(topic => {
+      return [topic.name, firstBatchesOf(broker, topic, `topics.${topic.name}.records`)]
+    }),
+  )
+  const created = await create(broker, missing)
+  await Promise.all(created.map(({ name }) => append(broker, name, batches.get(name) ?? [])))
+}
+
+/** Creates a missing topic if a client's request would. */
+export async function produce(
+  broker: BrokerContext,
+  name: string,
+  records: readonly CheckedRecord[],
+): Promise<RecordPlace[]> {
+  const { topics, options } = broker
+  if (topics.get(name) === undefined && options.autoCreateTopics) {
+    const wanted = { name, partitions: options.partitions, configs: new Map(), records }
+    // Only to check them: a client may be first to create the topic, with other settings.
+    firstBatchesOf(broker, wanted, 'records')
+    await create(broker, [wanted])
+  }
+  const topic = topics.get(name)
+  if (topic === undefined) throw invalid(`there is no topic ${name}, and autoCreateTopics is off`)
+  return await append(broker, name, batchesOf(topic, records, 'records'))
+}
+
+/** @returns the topics that were missing */
+async function create(broker: BrokerContext, wanted: readonly CheckedTopic[]): Promise<Topic[]> {
+  const settings = wanted.map(({ name, partitions, configs }) => {
+    return [name, { partitions, configs, replicationFactor: 1 }] as const
+  })
+  try {
+    return await broker.topics.createMissing(new Map(settings))
+  } catch (error) {
+    const isRefused = error instanceof KafkaError && error.code !== ERROR.REQUEST_TIMED_OUT
+    throw isRefused ? invalid(error.message) : error
+  }
+}
+
+/** The batches of a topic that does not exist yet. */
+function firstBatchesOf({ topics }: BrokerContext, wanted: CheckedTopic, field: string): Batch[] {
+  const configs = new TopicConfigs(wanted.configs, topics.configs.topicDefaults)
+  return batchesOf({ partitions: wanted.partitions, configs }, wanted.records, field)
+}
+
+/**
+ * @param field the name of the records, for messages
+ * @throws MetastoreError INVALID_REQUEST naming a record that the topic does not take
+ */
+function batchesOf(
+  { partitions, configs }: Pick<Topic, 'partitions' | 'configs'>,
+  records: readonly CheckedRecord[],
+  field: string,
+): Batch[] {
+  checkPartitionsOf(records, field, partitions)
+  const now = clock.wallMs()
+  const sizeBytesMax = Math.min(configs.maxMessageBytes, BATCH_BYTES_MAX)
+  return shareOut(records, partitions, sizeBytesMax).map(({ partition, indexes }) => {
+    const own = indexes.map(i => records[i])
+    const bytes = encodeBatch(own, now)
+    try {
+      new RecordChecks(bytes.length, now).admit(checkBatch(bytes, configs.maxMessageBytes), configs)
+    } catch (error) {
+      if (!(error instanceof KafkaError)) throw error
+      const culprit = error instanceof RecordsError ? error.culprits[0].batchIndex : 0
+      throw invalid(`${field}[${indexes[culprit]}] is refused: ${error.message}`)
+    }
+    return { partition, indexes, bytes }
+  })
+}
+
+/** Puts the records into batches. Those of a partition keep their order. */
+function shareOut(
+  records: readonly CheckedRecord[],
+  partitions: number,
+  sizeBytesMax: number,
+): Omit<Batch, 'bytes'>[] {
+  const batches: { partition: number; indexes: number[]; sizeBytes: number }[] = []
+  const lastOf = new Map<number, (typeof batches)[number]>()
+  let keyless = 0
+  for (const [i, record] of records.entries()) {
+    const { key } = record
+    const partition =
+      record.partition ?? (key === null ? keyless++ : murmur2(key) & 0x7fffffff) % partitions
+    const sizeBytes = recordBytesMax(record)
+    let batch = lastOf.get(partition)
+    if (batch === undefined || batch.sizeBytes + sizeBytes > sizeBytesMax) {
+      batch = { partition, indexes: [], sizeBytes: BATCH_HEADER_BYTES }
+      batches.push(batch)
+      lastOf.set(partition, batch)
+    }
+    batch.indexes.push(i)
+    batch.sizeBytes += sizeBytes
+  }
+  return batches
+}
+
+/** Sends all batches at once, each as a request. @throws MetastoreError INDETERMINATE */
+async function append(
+  broker: BrokerContext,
+  name: string,
+  batches: readonly Batch[],
+): Promise<RecordPlace[]> {
+  const answers = await Promise.all(
+    batches.map(({ partition, bytes }) => {
+      const topicData = [{ name, partitionData: [{ index: partition, records: [bytes] }] }]
+      return ask(broker, 'Produce', { acks: -1, topicData })
+    }),
+  )
+  const places: RecordPlace[] = []
+  for (const [i, { partition, indexes }] of batches.entries()) {
+    const [{ errorCode, errorMessage, baseOffset }] = answers[i].responses[0].partitionResponses
+    if (errorCode !== ERROR.NONE) {
+      const failure = `${name}-${partition} has the error ${nameOfError(errorCode)}`
+      const message = `${failure} (${errorMessage}); some of the records may be written`
+      throw new MetastoreError('INDETERMINATE', message)
+    }
+    for (const [at, index] of indexes.entries()) {
+      places[index] = { partition, offset: baseOffset + at }
+    }
+  }
+  return places
+}

@@ -1,0 +1,56 @@
+/**
+ * Goal: each client gets over each action of a fault, and loses and repeats nothing.
+ * Method: the faults wait in a row for one producer and then one consumer of the client, so each
+ * repetition of a request meets the next.
+ */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { Broker, type Fault, type FaultOptions } from '../../src/index.ts'
+import type { Client } from '../clients/client.ts'
+import { CLIENTS, skipOf } from '../clients/clients.ts'
+import { valuesOf } from './support.ts'
+
+const TIMEOUT_MS = 90_000
+const ERRORS: readonly FaultOptions[] = [
+  { error: 'NOT_LEADER_OR_FOLLOWER' },
+  { error: 'NOT_LEADER_OR_FOLLOWER', after: true },
+]
+const DROPS: readonly FaultOptions[] = [{ drop: 'request' }, { drop: 'answer' }]
+const VALUES = [...'abc']
+
+test('clients under faults', { timeout: TIMEOUT_MS, concurrency: 3 }, async t => {
+  await using broker = await Broker.start()
+  await Promise.all(
+    CLIENTS.map((client, i) =>
+      t.test(client.name, { skip: skipOf(client) }, () => check(broker, client, `topic-${i}`)),
+    ),
+  )
+})
+
+async function check(broker: Broker, client: Client, topic: string): Promise<void> {
+  const add = (api: 'Produce' | 'Fetch', actions: readonly FaultOptions[]): Fault[] =>
+    actions.map(action => broker.fault({ api, topic, timeoutMs: TIMEOUT_MS, ...action }))
+  await broker.produce(topic, [{ value: 'own' }])
+
+  // Other producers may give up, or repeat records. Their consumers meet the drops instead.
+  const isIdempotent = client.canBeIdempotent
+  let release = (): void => {}
+  const until = new Promise<void>(resolve => {
+    release = resolve
+  })
+  const ofProducer = add('Produce', [...(isIdempotent ? [...ERRORS, ...DROPS] : []), { until }])
+  const messages = VALUES.map(value => ({ key: null, value, headers: {} }))
+  await Promise.all([
+    client.produce(broker.address, topic, messages, { isIdempotent }),
+    ofProducer.at(-1)?.reached.then(release),
+  ])
+  assert.deepEqual(await valuesOf(broker, topic), ['own', ...VALUES])
+
+  const ofConsumer = add('Fetch', [...ERRORS, ...(isIdempotent ? [] : DROPS), { delayMs: 20 }])
+  const received = await client.consume(broker.address, topic, VALUES.length + 1)
+  assert.deepEqual(
+    received.map(({ value }) => value),
+    ['own', ...VALUES],
+  )
+  await Promise.all([...ofProducer, ...ofConsumer].map(({ done }) => done))
+}
