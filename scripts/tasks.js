@@ -99,6 +99,13 @@ export const TASKS = {
       WAYMARK_BROKER_RUNS: '100',
     },
   },
+  'test:kafka': {
+    about: "install Apache Kafka, and compare the broker's answers with it for many seeds",
+    shell:
+      'broker/test/kafka/install.sh && ' +
+      'node --enable-source-maps .build/test/run.js .build/broker/test/kafka/differential.test.js',
+    env: { WAYMARK_KAFKA_SEEDS: '100' },
+  },
   'test:mutants': {
     about: 'add one bug at a time to Raft, and see which tests find it',
     program: 'test/main/raft/mutants/run-mutants.js',

@@ -18,6 +18,14 @@ export function framedSnappy(records: Buffer, blockBytes = 100): Buffer {
   return Buffer.concat(pieces)
 }
 
+/** One block, in a frame that declares its blocks independent, as Kafka needs it. */
+function independentLz4(records: Buffer): Buffer {
+  const frame = Buffer.from(lz4.compress(records))
+  // The flags, the greatest size of a block, and the checksum of both.
+  frame.write('607073', 4, 'hex')
+  return frame
+}
+
 /** A frame of zstd that does not tell its length. Blocks of one repeated byte take four bytes. */
 export function plainZstd(records: Buffer): Buffer {
   const blockBytes = 128 * 1024
@@ -37,7 +45,7 @@ export const COMPRESSED: Readonly<Record<string, Codec>> = {
   gzip: [1, gzipSync],
   snappy: [2, snappy.compress],
   'snappy of Java': [2, framedSnappy],
-  lz4: [3, lz4.compress],
+  lz4: [3, independentLz4],
   zstd: [4, plainZstd],
 }
 

@@ -24,7 +24,7 @@ import {
   storedGroups,
   timeOf,
 } from './groups-partition.ts'
-import type { JoiningClient, MemberName } from './members.ts'
+import { type JoiningClient, type MemberName, noSuchGroup } from './members.ts'
 import {
   GROUP_ID_BYTES_MAX,
   GROUPS_PARTITIONS,
@@ -134,33 +134,22 @@ export class GroupCoordinator {
 
   /** @throws also the errors of Group.join() */
   async join(request: JoinGroupRequest, client: JoiningClient): Promise<JoinGroupResponse> {
-    const { groupId } = request
-    if (groupId === '') throw new KafkaError(ERROR.INVALID_GROUP_ID, 'the group id is empty')
-    return await this.#use(groupId, group => group.join(request, client))
+    return await this.#use(notEmpty(request.groupId), group => group.join(request, client))
   }
 
   /** @throws also the errors of Group.sync() */
   async sync(request: SyncGroupRequest): Promise<SyncGroupResponse> {
-    return await this.#use(request.groupId, group => group.sync(request))
+    return await this.#use(notEmpty(request.groupId), group => group.sync(request))
   }
 
   /** @throws also the errors of Group.heartbeat() */
   async heartbeat(request: HeartbeatRequest): Promise<void> {
-    await this.#use(request.groupId, group => group.heartbeat(request))
+    await this.#use(notEmpty(request.groupId), group => group.heartbeat(request))
   }
 
   /** @returns for each member NONE, or an error code of Group.leave() */
   async leave(groupId: string, members: readonly MemberName[]): Promise<ErrorCode[]> {
-    const leave = (group: Group, member: MemberName): ErrorCode => {
-      try {
-        group.leave(member)
-        return ERROR.NONE
-      } catch (error) {
-        if (error instanceof KafkaError) return error.code
-        throw error
-      }
-    }
-    return await this.#use(groupId, group => members.map(member => leave(group, member)))
+    return await this.#use(notEmpty(groupId), group => group.leave(members))
   }
 
   // ---------------------------------------------------------------- offsets
@@ -188,7 +177,7 @@ export class GroupCoordinator {
   /** undefined: there is no such group. */
   async describe(groupId: string): Promise<GroupDescription | undefined> {
     return await this.#use(groupId, group => {
-      if (group.isIdle && !group.isStored) return undefined
+      if (!group.exists) return undefined
       return { state: group.state, row: group.row() }
     })
   }
@@ -210,8 +199,10 @@ export class GroupCoordinator {
   /** Deletes a group and its offsets. @throws KafkaError GROUP_ID_NOT_FOUND, NON_EMPTY_GROUP */
   async delete(groupId: string): Promise<void> {
     await this.#use(groupId, async (group, partition) => {
-      if (!group.isIdle) throw new KafkaError(ERROR.NON_EMPTY_GROUP, 'the group has members')
-      if (!group.isStored) throw new KafkaError(ERROR.GROUP_ID_NOT_FOUND, 'there is no such group')
+      if (!group.exists) throw noSuchGroup()
+      if (group.state !== 'Empty') {
+        throw new KafkaError(ERROR.NON_EMPTY_GROUP, 'the group has members')
+      }
       await partition.delete(groupId, group)
     })
   }
@@ -246,4 +237,10 @@ export class GroupCoordinator {
       for await (const { groupId, row } of storedGroups(place)) await act(groupId, row)
     }
   }
+}
+
+/** The group with the empty id can have offsets, but no members. @throws KafkaError */
+export function notEmpty(groupId: string): string {
+  if (groupId !== '') return groupId
+  throw new KafkaError(ERROR.INVALID_GROUP_ID, 'the group id is empty')
 }

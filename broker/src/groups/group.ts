@@ -10,13 +10,13 @@
  *                                a member joins, leaves or is silent
  *
  * Invariants
- *  1. A generation begins when Preparing ends. Its number is greater than all before.
+ *  1. A generation begins when Preparing ends, also an empty one. Its number is the next one.
  *  2. Each member has a timer that ends its session, or a call that waits for the group.
  *  3. Each waiting call is answered, with its result or with an error.
  *
  * A group does no I/O: clock, timers, ids and storage are passed in.
  */
-import { ERROR, KafkaError } from '../protocol/errors.ts'
+import { ERROR, type ErrorCode, KafkaError } from '../protocol/errors.ts'
 import type {
   HeartbeatRequest,
   JoinGroupRequest,
@@ -25,7 +25,6 @@ import type {
   SyncGroupRequest,
   SyncGroupResponse,
 } from '../protocol/messages/groups.ts'
-import { inOwnMemory } from '../protocol/own-memory.ts'
 import {
   fenced,
   type GroupEnvironment,
@@ -35,11 +34,12 @@ import {
   type Member,
   type MemberName,
   Members,
-  metadataOf,
+  noSuchGroup,
   rebalancing,
   refusedJoin,
   settingsOf,
   storedMember,
+  unknownMember,
 } from './members.ts'
 import type { GroupRow } from './rows.ts'
 
@@ -62,7 +62,7 @@ export class Group {
   isDropped = false
   #generation: number
   #protocolType: string
-  /** Null in an empty group, and until the first generation; so is the leader. */
+  /** Null in an empty group, and until the first generation. */
   #protocol: string | null
   #leader: string | null
   #isDelayed = false
@@ -93,6 +93,11 @@ export class Group {
     return this.state === 'Empty' && this.#members.promisedIds.length === 0
   }
 
+  /** false: the group was only asked for. It has never had members or offsets. */
+  get exists(): boolean {
+    return !this.isIdle || this.isStored || this.#generation > 0
+  }
+
   /** The group as it is stored. */
   row(): GroupRow {
     return {
@@ -120,9 +125,11 @@ export class Group {
    */
   async join(request: JoinGroupRequest, client: JoiningClient): Promise<JoinGroupResponse> {
     const { memberId, groupInstanceId } = request
+    this.#members.checkSession(request)
+    if (memberId !== '' && !this.exists) throw unknownMember(memberId)
+    this.#members.checkProtocols(request, this.state === 'Empty' ? undefined : this.#protocolType)
     const isNew = memberId === '' || this.#members.isPromised(memberId)
     const known = isNew ? this.#members.ofInstance(groupInstanceId) : this.#members.expect(request)
-    this.#members.checkJoin(request, known, this.#protocolType)
     if (known !== undefined && !isNew) {
       const isCurrent =
         this.state === 'CompletingRebalance' ||
@@ -216,27 +223,18 @@ export class Group {
     if (this.state === 'PreparingRebalance') throw rebalancing()
   }
 
-  /**
-   * Takes a member out of the group. A static one can be named by its instance id alone.
-   * @throws KafkaError UNKNOWN_MEMBER_ID, FENCED_INSTANCE_ID
-   */
-  leave(name: MemberName): void {
-    const { memberId, groupInstanceId } = name
-    if (this.#members.isPromised(memberId)) {
-      this.#members.endPromise(memberId)
-      this.#beginWhenComplete()
-      return
-    }
-    const named = memberId === '' ? this.#members.ofInstance(groupInstanceId) : undefined
-    this.#members.remove(named ?? this.#members.expect(name))
-    this.#rebalance()
+  /** Takes members out, with one rebalance for all. @returns the codes of Members.leave() */
+  leave(names: readonly MemberName[]): ErrorCode[] {
+    const codes = names.map(name => this.#members.leave(name))
+    if (this.state !== 'Empty' && codes.includes(ERROR.NONE)) this.#rebalance()
+    return codes
   }
 
   /**
    * Offsets may be committed by a member of this generation, or by anybody without a generation
    * while the group is empty.
    * @throws KafkaError UNKNOWN_MEMBER_ID, FENCED_INSTANCE_ID, ILLEGAL_GENERATION,
-   *   REBALANCE_IN_PROGRESS
+   *   REBALANCE_IN_PROGRESS, GROUP_ID_NOT_FOUND
    */
   checkCommit(request: OffsetCommitRequest): void {
     const { generationIdOrMemberEpoch: generation } = request
@@ -244,6 +242,7 @@ export class Group {
       this.idleSince = this.#env.now()
       return
     }
+    if (!this.exists) throw noSuchGroup()
     const member = this.#expectMember(request, generation)
     this.#members.startSession(member)
     if (this.state === 'CompletingRebalance') throw rebalancing()
@@ -264,14 +263,16 @@ export class Group {
 
   /** Waits until all members have joined again. The answers to their heartbeats ask for it. */
   #rebalance(): void {
+    this.#leader = this.#members.leaderAfter(this.#leader)
     if (this.state === 'PreparingRebalance') {
       this.#beginWhenComplete()
       return
     }
     const { initialDelayMs } = this.#env
     this.#isDelayed = this.state === 'Empty' && initialDelayMs > 0
+    if (this.state === 'CompletingRebalance') this.#members.assign([])
     this.state = 'PreparingRebalance'
-    this.#endSyncs(rebalancing())
+    this.#members.endSyncs(rebalancing())
     if (this.#isDelayed) this.#startTimer(initialDelayMs, () => this.#waitForMembers())
     else this.#waitForMembers()
   }
@@ -323,12 +324,13 @@ export class Group {
   }
 
   #becomeEmpty(): void {
+    this.#generation++
     this.state = 'Empty'
     this.#protocol = null
     this.#leader = null
     this.idleSince = this.#env.now()
     // If this fails, the row still has the last members. Who reads it finds that they are silent.
-    if (this.#generation > 0) this.#env.save(this.row()).catch(() => {})
+    this.#env.save(this.row()).catch(() => {})
   }
 
   /** Members that live, but do not ask for their assignment in time, are out of the group. */
@@ -344,10 +346,7 @@ export class Group {
   async #assign(assignments: SyncGroupRequest['assignments']): Promise<void> {
     const generation = this.#generation
     this.#savingGeneration = generation
-    const byId = new Map(assignments.map(({ memberId, assignment }) => [memberId, assignment]))
-    for (const member of this.#members.all()) {
-      member.assignment = inOwnMemory(byId.get(member.memberId) ?? NO_BYTES)
-    }
+    this.#members.assign(assignments)
     const failure = await this.#env.save(this.row()).then(
       () => undefined,
       error => error as KafkaError,
@@ -360,19 +359,7 @@ export class Group {
       this.#savingGeneration = -1
       this.#waitForSyncs(member => member.syncing !== undefined || !member.hasSynced)
     }
-    this.#endSyncs(failure)
-  }
-
-  /** @param error undefined: the members get their assignments */
-  #endSyncs(error?: KafkaError): void {
-    for (const member of this.#members.all()) {
-      const { syncing } = member
-      if (syncing === undefined) continue
-      member.syncing = undefined
-      this.#members.startSession(member)
-      if (error === undefined) syncing.resolve(this.#synced(member))
-      else syncing.reject(error)
-    }
+    this.#members.endSyncs(failure ?? (member => this.#synced(member)))
   }
 
   #startTimer(ms: number, callback: () => void): void {
@@ -395,10 +382,7 @@ export class Group {
       ...{ throttleTimeMs: 0, errorCode: ERROR.NONE, generationId: this.#generation },
       ...{ protocolType: this.#protocolType, protocolName: this.#protocol },
       ...{ leader: this.#leader ?? '', skipAssignment: false, memberId: member.memberId },
-      members: (isLeader ? this.#members.all() : []).map(other => ({
-        ...{ memberId: other.memberId, groupInstanceId: other.groupInstanceId },
-        metadata: metadataOf(other, this.#protocol),
-      })),
+      members: isLeader ? this.#members.forLeader(this.#protocol) : [],
     }
   }
 

@@ -16,7 +16,7 @@ import {
 import { clock } from 'waymark/internal'
 import { ERROR, KafkaError } from '../protocol/errors.ts'
 import { Group } from './group.ts'
-import type { GroupEnvironment } from './members.ts'
+import { type GroupEnvironment, noSuchGroup } from './members.ts'
 import {
   GROUP_KEYS,
   GROUP_ROWS,
@@ -165,10 +165,10 @@ export class GroupsPartition {
     }
   }
 
-  /** Deletes an idle group and its offsets. Calls that come meanwhile find a new group. */
+  /** Deletes an empty group and its offsets. Calls that come meanwhile find a new group. */
   async delete(groupId: string, group: Group): Promise<void> {
     const deleting = this.#deleteRows(groupId)
-    group.isDropped = true
+    group.drop(noSuchGroup())
     void this.#open(groupId, deleting)
     await deleting
   }

@@ -6,8 +6,10 @@ import { ERROR, type ErrorCode, KafkaError } from '../protocol/errors.ts'
 import type {
   JoinGroupRequest,
   JoinGroupResponse,
+  SyncGroupRequest,
   SyncGroupResponse,
 } from '../protocol/messages/groups.ts'
+import { inOwnMemory } from '../protocol/own-memory.ts'
 import type { GroupRow } from './rows.ts'
 
 /** Members, and ids that were given to clients that have not joined yet. */
@@ -82,6 +84,41 @@ export class Members {
     return [...this.#byId.values()]
   }
 
+  /** A leader stays while it is in the group. Then the member leads that has been there longest. */
+  leaderAfter(leader: string | null): string | null {
+    if (leader !== null && this.#byId.has(leader)) return leader
+    return this.#byId.keys().next().value ?? null
+  }
+
+  /** Gives each member its share. One that is not named gets an empty one. */
+  assign(assignments: SyncGroupRequest['assignments']): void {
+    const byId = new Map(assignments.map(({ memberId, assignment }) => [memberId, assignment]))
+    for (const member of this.all()) {
+      member.assignment = inOwnMemory(byId.get(member.memberId) ?? Buffer.alloc(0))
+    }
+  }
+
+  /** Ends the calls of SyncGroup that wait: with an error, or with an answer for each member. */
+  endSyncs(outcome: KafkaError | ((member: Member) => SyncGroupResponse)): void {
+    for (const member of this.all()) {
+      const { syncing } = member
+      if (syncing === undefined) continue
+      member.syncing = undefined
+      this.startSession(member)
+      if (typeof outcome === 'function') syncing.resolve(outcome(member))
+      else syncing.reject(outcome)
+    }
+  }
+
+  /** What the leader needs to share out the partitions. */
+  forLeader(protocol: string | null): JoinGroupResponse['members'] {
+    return this.all().map(member => ({
+      memberId: member.memberId,
+      groupInstanceId: member.groupInstanceId,
+      metadata: metadataOf(member, protocol),
+    }))
+  }
+
   ofInstance(groupInstanceId: string | null): Member | undefined {
     if (groupInstanceId === null) return undefined
     return this.all().find(member => member.groupInstanceId === groupInstanceId)
@@ -92,7 +129,8 @@ export class Members {
     const instance = this.ofInstance(groupInstanceId)
     if (instance !== undefined && instance.memberId !== memberId) throw fenced(instance)
     const member = this.#byId.get(memberId)
-    if (member === undefined) throw unknownMember(memberId)
+    const isNoInstance = groupInstanceId !== null && instance === undefined
+    if (member === undefined || isNoInstance) throw unknownMember(memberId)
     return member
   }
 
@@ -109,6 +147,23 @@ export class Members {
     member.syncing?.reject(error)
   }
 
+  /**
+   * Removes a member or a promised id. A static member can be named by its instance id alone.
+   * @returns NONE, UNKNOWN_MEMBER_ID or FENCED_INSTANCE_ID
+   */
+  leave(name: MemberName): ErrorCode {
+    const { memberId, groupInstanceId } = name
+    const named = memberId === '' ? this.ofInstance(groupInstanceId) : undefined
+    try {
+      if (this.isPromised(memberId)) this.endPromise(memberId)
+      else this.remove(named ?? this.expect(name))
+      return ERROR.NONE
+    } catch (error) {
+      if (error instanceof KafkaError) return error.code
+      throw error
+    }
+  }
+
   /** The session begins anew, unless a call of the member waits. */
   startSession(member: Member): void {
     member.stopSession?.()
@@ -122,6 +177,14 @@ export class Members {
   /** The longest time that a member may take to join again. */
   get rebalanceTimeoutMs(): number {
     return Math.max(0, ...this.all().map(({ rebalanceTimeoutMs }) => rebalanceTimeoutMs))
+  }
+
+  /** @throws KafkaError INVALID_SESSION_TIMEOUT */
+  checkSession({ sessionTimeoutMs }: JoinGroupRequest): void {
+    const { min, max } = this.#env.sessionMs
+    if (sessionTimeoutMs >= min && sessionTimeoutMs <= max) return
+    const message = `the session timeout must be ${min} to ${max} ms, not ${sessionTimeoutMs}`
+    throw new KafkaError(ERROR.INVALID_SESSION_TIMEOUT, message)
   }
 
   // ---------------------------------------------------------------- ids
@@ -169,22 +232,14 @@ export class Members {
   // ---------------------------------------------------------------- protocols
 
   /**
-   * @param known the member, if it is in the group already
-   * @param groupType the protocol type of the group
-   * @throws KafkaError INVALID_SESSION_TIMEOUT, INCONSISTENT_GROUP_PROTOCOL
+   * A member needs a protocol that all members have. As in Kafka, its own former ones count too.
+   * @param groupType the protocol type of the group; undefined: the group is empty
+   * @throws KafkaError INCONSISTENT_GROUP_PROTOCOL
    */
-  checkJoin(request: JoinGroupRequest, known: Member | undefined, groupType: string): void {
-    const { sessionTimeoutMs, protocolType, protocols } = request
-    const { min, max } = this.#env.sessionMs
-    if (sessionTimeoutMs < min || sessionTimeoutMs > max) {
-      const message = `the session timeout must be ${min} to ${max} ms, not ${sessionTimeoutMs}`
-      throw new KafkaError(ERROR.INVALID_SESSION_TIMEOUT, message)
-    }
-    const others = this.all().filter(member => member !== known)
-    const hasType = others.length === 0 ? protocolType !== '' : protocolType === groupType
-    if (!hasType || commonProtocols([{ protocols }, ...others]).size === 0) {
-      throw inconsistent(`${protocolType} ${protocols.map(({ name }) => name).join(', ')}`)
-    }
+  checkProtocols({ protocolType, protocols }: JoinGroupRequest, groupType?: string): void {
+    const hasType = groupType === undefined ? protocolType !== '' : protocolType === groupType
+    if (hasType && commonProtocols([{ protocols }, ...this.all()]).size > 0) return
+    throw inconsistent(`${protocolType} ${protocols.map(({ name }) => name).join(', ')}`)
   }
 
   /** Each member votes for the protocol that it prefers among those that all support. */
@@ -229,7 +284,7 @@ export function hasProtocols(member: Member, protocols: Member['protocols']): bo
   )
 }
 
-export function metadataOf({ protocols }: Member, protocol: string | null): Uint8Array {
+function metadataOf({ protocols }: Member, protocol: string | null): Uint8Array {
   return protocols.find(({ name }) => name === protocol)?.metadata ?? Buffer.alloc(0)
 }
 
@@ -255,8 +310,12 @@ export function fenced({ groupInstanceId }: Member): KafkaError {
   return new KafkaError(ERROR.FENCED_INSTANCE_ID, message)
 }
 
-function unknownMember(memberId: string): KafkaError {
+export function unknownMember(memberId: string): KafkaError {
   return new KafkaError(ERROR.UNKNOWN_MEMBER_ID, `the group has no member ${memberId}`)
+}
+
+export function noSuchGroup(): KafkaError {
+  return new KafkaError(ERROR.GROUP_ID_NOT_FOUND, 'there is no such group')
 }
 
 /** The client has to join again. */

@@ -87,6 +87,7 @@ export function encodeProducer({ epoch, batches }: Producer, nextOffset: number)
 
 /**
  * Finds out whether a batch is new. An epoch that begins forgets the batches of the one before.
+ * A repeated batch that has the time of its append gets the time of the first one.
  * @returns the batch that was sent before, if this one repeats it; undefined: append it
  * @throws KafkaError OUT_OF_ORDER_SEQUENCE_NUMBER, INVALID_PRODUCER_EPOCH
  */
@@ -106,7 +107,10 @@ export function checkSequence(producer: Producer, batch: RecordBatch): KnownBatc
   const known = batches.find(
     other => other.firstSequence === baseSequence && other.lastSequence === lastSequence,
   )
-  if (known !== undefined) return known
+  if (known !== undefined) {
+    if (batch.isLogAppendTime) batch.setAppendTime(known.time)
+    return known
+  }
   const last = batches.at(-1)
   const next = last === undefined ? producer.next : (last.lastSequence + 1) % SEQUENCES
   if (next !== undefined && baseSequence !== next) throw outOfOrder(baseSequence, next)
@@ -117,10 +121,11 @@ export function checkSequence(producer: Producer, batch: RecordBatch): KnownBatc
 export function addBatch(
   producer: Producer,
   batch: RecordBatch,
-  time: number,
+  now: number,
   committing: Promise<void>,
 ): void {
   const { baseSequence: firstSequence, baseOffset } = batch
+  const time = batch.isLogAppendTime ? batch.maxTimestamp : now
   const known = { firstSequence, lastSequence: lastSequenceOf(batch), baseOffset, time, committing }
   producer.batches.push(known)
   producer.next = undefined

@@ -11,6 +11,10 @@ const FREE_RATIO = 32
 /** Records that one answer names. */
 const CULPRITS_MAX = 10_000
 
+const LZ4 = 3
+const LZ4_FLAGS_AT = 4
+const LZ4_INDEPENDENT_BLOCKS = 0x20
+
 /** A record that its topic does not take, as the answer of Produce names it. */
 export interface Culprit {
   readonly batchIndex: number
@@ -50,16 +54,23 @@ export class RecordChecks {
    * @throws KafkaError INVALID_RECORD, INVALID_TIMESTAMP, MESSAGE_TOO_LARGE
    */
   admit(batch: RecordBatch, configs: TopicConfigs): void {
+    if (batch.baseOffset !== 0) {
+      const message = `the base offset of a new batch must be 0, not ${batch.baseOffset}`
+      throw new KafkaError(ERROR.INVALID_RECORD, message)
+    }
     const { isCompacted, isLogAppendTime, pastMsMax, futureMsMax } = configs
     const oldest = isLogAppendTime ? Number.NEGATIVE_INFINITY : this.#now - pastMsMax
     const newest = isLogAppendTime ? Number.POSITIVE_INFINITY : this.#now + futureMsMax
     const reader = new RecordReader(batch, this.#recordsOf(batch))
+    const recordBytesMax =
+      batch.compression === 0 ? batch.bytes.length : configs.maxDecompressedBytes
     const culprits: Culprit[] = []
     let greatest = NO_TIMESTAMP
     let lacksKey = false
     let wrongTime: number | undefined
     while (reader.next()) {
-      const { timestamp } = reader
+      const { timestamp, sizeBytes } = reader
+      if (sizeBytes > recordBytesMax) throw tooLarge(sizeBytes, recordBytesMax)
       if (timestamp > greatest) greatest = timestamp
       if (isCompacted && !reader.hasKey) {
         lacksKey = true
@@ -96,6 +107,9 @@ export class RecordChecks {
     try {
       const records = decompress(batch.compression, batch.payload, sizeBytesMax)
       usedBytes = records.length
+      if (batch.compression === LZ4 && !(batch.payload[LZ4_FLAGS_AT] & LZ4_INDEPENDENT_BLOCKS)) {
+        throw new DamageError("Java's consumers need LZ4 with independent blocks")
+      }
       return records
     } catch (error) {
       if (error instanceof TooLargeError) {
@@ -110,4 +124,10 @@ export class RecordChecks {
       this.#spareBytes -= Math.max(0, usedBytes - freeBytes)
     }
   }
+}
+
+function tooLarge(sizeBytes: number, sizeBytesMax: number): KafkaError {
+  const limit = `max.decompressed.message.bytes, ${sizeBytesMax}`
+  const message = `a record of ${sizeBytes} bytes is larger than ${limit}`
+  return new KafkaError(ERROR.INVALID_RECORD, message)
 }

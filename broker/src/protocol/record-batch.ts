@@ -146,25 +146,42 @@ export class RecordBatch {
 }
 
 /**
- * Checks what a producer has sent for a partition: one whole batch, with a valid header.
+ * Checks that what a producer has sent for a partition is one whole batch of format 2.
+ * @throws KafkaError INVALID_RECORD; CORRUPT_MESSAGE for a header that no producer writes
+ */
+export function checkFraming(bytes: Buffer): void {
+  if (bytes.length <= MAGIC_AT) {
+    throw new KafkaError(ERROR.INVALID_RECORD, `a batch has no ${BATCH_HEADER_BYTES} bytes`)
+  }
+  const magic = bytes.readUInt8(MAGIC_AT)
+  if (magic !== MAGIC) {
+    const code = magic < MAGIC ? ERROR.INVALID_RECORD : ERROR.CORRUPT_MESSAGE
+    throw new KafkaError(code, `the message format is ${magic}, not ${MAGIC}`)
+  }
+  const sizeBytes = batchBytesAt(bytes, 0)
+  if (sizeBytes < BATCH_HEADER_BYTES) {
+    throw new KafkaError(ERROR.CORRUPT_MESSAGE, `a batch says that it has ${sizeBytes} bytes`)
+  }
+  if (sizeBytes !== bytes.length) {
+    throw new KafkaError(ERROR.INVALID_RECORD, 'a partition must have exactly one batch')
+  }
+}
+
+/**
+ * Checks the framing, the size and the header of a producer's batch.
  * @param sizeBytesMax the topic's max.message.bytes
  * @throws KafkaError that tells the producer what is wrong
  */
 export function checkBatch(bytes: Buffer, sizeBytesMax: number): RecordBatch {
-  if (bytes.length < BATCH_HEADER_BYTES) {
-    throw new KafkaError(ERROR.INVALID_RECORD, `a batch has no ${BATCH_HEADER_BYTES} bytes`)
-  }
-  const magic = bytes.readInt8(MAGIC_AT)
-  if (magic !== MAGIC) {
-    throw new KafkaError(ERROR.INVALID_RECORD, `the message format is ${magic}, not ${MAGIC}`)
-  }
-  if (batchBytesAt(bytes, 0) !== bytes.length) {
-    throw new KafkaError(ERROR.INVALID_RECORD, 'a partition must have exactly one batch')
-  }
+  checkFraming(bytes)
   if (bytes.length > sizeBytesMax) {
     const limit = `max.message.bytes, ${sizeBytesMax}`
     const message = `a batch of ${bytes.length} bytes is larger than ${limit}`
     throw new KafkaError(ERROR.MESSAGE_TOO_LARGE, message)
+  }
+  // Before the fields that it covers: a producer sends a batch again that was damaged on its way.
+  if (bytes.readUInt32BE(CRC_AT) !== crc32c(bytes.subarray(ATTRIBUTES_AT))) {
+    throw new KafkaError(ERROR.CORRUPT_MESSAGE, 'the checksum of a batch is wrong')
   }
   const attributes = bytes.readInt16BE(ATTRIBUTES_AT)
   if ((attributes & COMPRESSION_MASK) > COMPRESSION_MAX) {
@@ -180,9 +197,6 @@ export function checkBatch(bytes: Buffer, sizeBytesMax: number): RecordBatch {
   const count = bytes.readInt32BE(COUNT_AT)
   if (count < 1 || bytes.readInt32BE(LAST_DELTA_AT) !== count - 1) {
     throw new KafkaError(ERROR.INVALID_RECORD, `the offsets of ${count} records do not follow`)
-  }
-  if (bytes.readUInt32BE(CRC_AT) !== crc32c(bytes.subarray(ATTRIBUTES_AT))) {
-    throw new KafkaError(ERROR.CORRUPT_MESSAGE, 'the checksum of a batch is wrong')
   }
   const batch = new RecordBatch(bytes)
   if (batch.producerId >= 0 && batch.baseSequence < 0) {

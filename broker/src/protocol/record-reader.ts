@@ -17,6 +17,8 @@ export class RecordReader {
   index = -1
   timestamp = Number.NaN
   hasKey = false
+  /** Without its length. */
+  sizeBytes = 0
   readonly #bytes: Buffer
   readonly #count: number
   readonly #firstTimestamp: number
@@ -43,6 +45,7 @@ export class RecordReader {
     if (this.#at === last) throw this.#invalid(`is missing: the count is ${this.#count}`)
     const length = this.#varint(last)
     if (length < 0 || length > last - this.#at) throw this.#invalid(`has the length ${length}`)
+    this.sizeBytes = length
     const end = this.#at + length
     this.#at++
     this.timestamp = this.#firstTimestamp + this.#varlong(end)

@@ -1,7 +1,23 @@
 /** ApiVersions: what the broker offers. Clients choose their versions by it. */
 import { APIS, type ResponseOf } from '../protocol/apis.ts'
 import { ERROR } from '../protocol/errors.ts'
+import type { Handler } from './context.ts'
 import { FETCH_VERSION_MIN } from './old-fetch.ts'
+
+/** From this version on, a client tells the name and the version of its software. */
+const SOFTWARE_FROM = 3
+const SOFTWARE = /^[a-z0-9]([a-z0-9.-]*[a-z0-9])?$/i
+
+export const answerApiVersions: Handler<'ApiVersions'> = async (broker, request, client) => {
+  const texts = [request.clientSoftwareName, request.clientSoftwareVersion]
+  if (client.version < SOFTWARE_FROM || texts.every(text => SOFTWARE.test(text))) {
+    return apiVersions()
+  }
+  const errorCode = ERROR.INVALID_REQUEST
+  const errorMessage = 'the software and its version need letters or digits, with . or - between'
+  broker.refusals.add('ApiVersions', client, { errorCode, errorMessage }, texts.join(' '))
+  return { errorCode, apiKeys: [], throttleTimeMs: 0 }
+}
 
 export function apiVersions(): ResponseOf<'ApiVersions'> {
   const apiKeys = Object.values(APIS).map(({ request }) => {

@@ -3,10 +3,17 @@ import { addressText } from 'waymark/internal'
 import type { RequestOf, ResponseOf } from '../protocol/apis.ts'
 import { ERROR, KafkaError } from '../protocol/errors.ts'
 import { BROKER_CONFIGS, type Setting, SOURCE } from '../topics/broker-configs.ts'
-import { CONFIG_TYPE, type ConfigDefinition, itemsOf, TOPIC_CONFIGS } from '../topics/configs.ts'
-import type { ConfigsChange, Topic } from '../topics/registry.ts'
+import {
+  CONFIG_TYPE,
+  type ConfigDefinition,
+  itemsOf,
+  shownValue,
+  TOPIC_CONFIGS,
+} from '../topics/configs.ts'
+import { type ConfigsChange, checkName, type Topic } from '../topics/registry.ts'
 import type { BrokerContext, Handler } from './context.ts'
 import { attempt } from './refusal-log.ts'
+import { Repeated } from './repeated.ts'
 
 const RESOURCE = { TOPIC: 2, BROKER: 4 } as const
 const OPERATION = { SET: 0, DELETE: 1, APPEND: 2, SUBTRACT: 3 } as const
@@ -17,9 +24,19 @@ interface Resource {
   readonly resourceName: string
 }
 
-/** @throws KafkaError INVALID_REQUEST for what is no topic, not this broker, and not all brokers */
+function keyOf({ resourceType, resourceName }: Resource): string {
+  return `${resourceName} of type ${resourceType}`
+}
+
+/**
+ * @throws KafkaError INVALID_REQUEST for what is no topic, not this broker, and not all brokers;
+ *   INVALID_TOPIC_EXCEPTION
+ */
 function checkResource({ nodeId }: BrokerContext, { resourceType, resourceName }: Resource): void {
-  if (resourceType === RESOURCE.TOPIC) return
+  if (resourceType === RESOURCE.TOPIC) {
+    checkName(resourceName)
+    return
+  }
   if (resourceType !== RESOURCE.BROKER) {
     throw new KafkaError(ERROR.INVALID_REQUEST, `resources of type ${resourceType} have no configs`)
   }
@@ -53,7 +70,7 @@ export const describeConfigs: Handler<'DescribeConfigs'> = async (broker, reques
     let entries: ConfigEntry[] = []
     const outcome = await attempt(async () => {
       checkResource(broker, resource)
-      const key = `${resource.resourceType} ${resource.resourceName}`
+      const key = keyOf(resource)
       if (described.has(key) && ++repetitions > REPETITIONS_MAX) {
         const message = `the request repeats resources more than ${REPETITIONS_MAX} times`
         throw new KafkaError(ERROR.INVALID_REQUEST, message)
@@ -102,9 +119,10 @@ export function describeTopicConfigs({ topics }: BrokerContext, { configs }: Top
 function entryOf(
   name: string,
   configType: number,
-  synonyms: Setting[],
+  settings: Setting[],
   readOnly = false,
 ): ConfigEntry {
+  const synonyms = settings.map(one => ({ ...one, value: shownValue(configType, one.value) }))
   const [{ value, source: configSource }] = synonyms
   const isDefault = configSource === SOURCE.NOBODY
   return {
@@ -121,10 +139,10 @@ function entryOf(
 
 /** What the broker was started with, under the names that Kafka has for it. */
 function optionsOf({ nodeId, advertised, options }: BrokerContext): ConfigEntry[] {
-  const { BOOLEAN, INT, STRING } = CONFIG_TYPE
+  const { BOOLEAN, INT, LIST } = CONFIG_TYPE
   const { groupSessionMs, groupInitialDelayMs } = options
   const entries: [name: string, configType: number, value: unknown][] = [
-    ['advertised.listeners', STRING, `PLAINTEXT://${addressText(advertised)}`],
+    ['advertised.listeners', LIST, `PLAINTEXT://${addressText(advertised)}`],
     ['auto.create.topics.enable', BOOLEAN, options.autoCreateTopics],
     ['broker.id', INT, nodeId],
     ['default.replication.factor', INT, 1],
@@ -142,46 +160,43 @@ function optionsOf({ nodeId, advertised, options }: BrokerContext): ConfigEntry[
 // ---------------------------------------------------------------- AlterConfigs
 
 /** Replaces all configs that are set. */
-export const alterConfigs: Handler<'AlterConfigs'> = async (broker, request) => {
-  const responses: ResponseOf<'AlterConfigs'>['responses'] = []
-  for (const { configs, ...resource } of request.resources) {
-    const change: ConfigsChange = texts => {
-      texts.clear()
-      for (const { name, value } of configs) texts.set(name, expectValue(name, value))
-    }
-    const outcome = await attempt(() => alter(broker, resource, change, request.validateOnly))
-    responses.push({ ...outcome, ...resource })
-  }
-  return { throttleTimeMs: 0, responses }
-}
+export const alterConfigs: Handler<'AlterConfigs'> = (broker, request) =>
+  alter(broker, request, ({ configs }, texts) => {
+    texts.clear()
+    for (const { name, value } of configs) texts.set(name, expectValue(name, value))
+  })
 
-export const incrementalAlterConfigs: Handler<'IncrementalAlterConfigs'> = async (
-  broker,
-  request,
-) => {
-  const responses: ResponseOf<'IncrementalAlterConfigs'>['responses'] = []
-  for (const { configs, ...resource } of request.resources) {
-    const change: ConfigsChange = texts => {
-      for (const config of configs)
-        applyOperation(texts, config, definitionOf(broker, resource, config.name))
+export const incrementalAlterConfigs: Handler<'IncrementalAlterConfigs'> = (broker, request) =>
+  alter(broker, request, (resource, texts) => {
+    for (const config of resource.configs) {
+      applyOperation(texts, config, definitionOf(broker, resource, config.name))
     }
-    const outcome = await attempt(() => alter(broker, resource, change, request.validateOnly))
-    responses.push({ ...outcome, ...resource })
-  }
-  return { throttleTimeMs: 0, responses }
-}
+  })
 
-async function alter(
+/** @param edit changes the configs that a resource has set */
+async function alter<R extends Resource & { readonly configs: { readonly name: string }[] }>(
   broker: BrokerContext,
-  resource: Resource,
-  change: ConfigsChange,
-  validateOnly: boolean,
-): Promise<void> {
-  checkResource(broker, resource)
-  const { resourceType, resourceName } = resource
+  { resources, validateOnly }: { readonly resources: R[]; readonly validateOnly: boolean },
+  edit: (resource: R, texts: Map<string, string>) => void,
+): Promise<ResponseOf<'AlterConfigs'>> {
   const { topics } = broker
-  if (resourceType === RESOURCE.TOPIC) await topics.configure(resourceName, change, validateOnly)
-  else await topics.configureBroker(resourceName, change, validateOnly)
+  const repeated = new Repeated(resources, keyOf)
+  const responses: ResponseOf<'AlterConfigs'>['responses'] = []
+  for (const resource of resources) {
+    const { resourceType, resourceName, configs } = resource
+    const change: ConfigsChange = texts => edit(resource, texts)
+    const outcome = await attempt(async () => {
+      repeated.check(resource)
+      const names = new Repeated(configs, ({ name }) => name)
+      for (const config of configs) names.check(config)
+      checkResource(broker, resource)
+      if (resourceType === RESOURCE.TOPIC)
+        await topics.configure(resourceName, change, validateOnly)
+      else await topics.configureBroker(resourceName, change, validateOnly)
+    })
+    responses.push({ ...outcome, resourceType, resourceName })
+  }
+  return { throttleTimeMs: 0, responses }
 }
 
 /** A known config's definition. Its initial value is the one that the resource inherits. */
@@ -221,7 +236,8 @@ function applyOperation(
   const items = itemsOf(texts.get(name) ?? definition.initial)
   const changed = itemsOf(given)
   const others = items.filter(item => !changed.includes(item))
-  if (configOperation === OPERATION.APPEND) texts.set(name, [...others, ...changed].join(','))
+  const all = new Set([...items, ...changed])
+  if (configOperation === OPERATION.APPEND) texts.set(name, [...all].join(','))
   else if (configOperation === OPERATION.SUBTRACT) texts.set(name, others.join(','))
   else throw new KafkaError(ERROR.INVALID_REQUEST, `there is no operation ${configOperation}`)
 }

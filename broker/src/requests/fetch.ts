@@ -51,7 +51,10 @@ interface Reading {
 export const fetch: Handler<'Fetch'> = async (broker, request, client) => {
   const answer = { throttleTimeMs: 0, sessionId: 0, errorCode: ERROR.NONE, responses: [] }
   // There are no sessions: clients then name all partitions each time.
-  if (request.sessionId !== 0) return { ...answer, errorCode: ERROR.FETCH_SESSION_ID_NOT_FOUND }
+  // The epochs 0 and -1 begin and end a session; all others go on with one.
+  if (request.sessionEpoch !== 0 && request.sessionEpoch !== -1) {
+    return { ...answer, errorCode: ERROR.FETCH_SESSION_ID_NOT_FOUND }
+  }
   const hasIds = client.version >= TOPIC_IDS_FROM
   const topics = request.topics.map(({ topic, topicId, partitions }) => {
     const known = hasIds ? broker.topics.byId(topicId) : broker.topics.get(topic)
@@ -170,7 +173,13 @@ function keep(reading: Reading, records: readonly Uint8Array[]): void {
 async function openLog(broker: BrokerContext, reading: Reading): Promise<void> {
   const { partition, currentLeaderEpoch, fetchOffset } = reading.wanted
   try {
-    const log = await openPartition(broker, reading.topic, partition, currentLeaderEpoch)
+    // Only in Fetch does Kafka take every negative epoch for none.
+    const log = await openPartition(
+      broker,
+      reading.topic,
+      partition,
+      Math.max(-1, currentLeaderEpoch),
+    )
     reading.log = log
     reading.committed = log.committed
     if (fetchOffset < log.start || fetchOffset > log.end) {

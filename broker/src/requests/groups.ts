@@ -1,7 +1,7 @@
 /** The requests about consumer groups: who coordinates them, their members, offsets and state. */
-import type { GroupDescription } from '../groups/coordinator.ts'
+import { type GroupDescription, notEmpty } from '../groups/coordinator.ts'
 import type { CommittedOffset, OffsetPlace } from '../groups/groups-partition.ts'
-import { refusedJoin } from '../groups/members.ts'
+import { inconsistent, noSuchGroup, refusedJoin } from '../groups/members.ts'
 import type { RequestOf, ResponseOf } from '../protocol/apis.ts'
 import { ERROR, type ErrorCode, KafkaError } from '../protocol/errors.ts'
 import { ProtocolError, WireReader } from '../protocol/wire.ts'
@@ -10,8 +10,12 @@ import type { BrokerContext, Client, Handler } from './context.ts'
 import { type BrokerAddress, brokersOf } from './metadata.ts'
 
 const KEY_TYPE = { GROUP: 0, TRANSACTION: 1 } as const
-/** Of an offset, in bytes. */
-const METADATA_BYTES_MAX = 4096
+/** Of an offset, in UTF-16 code units, as Java counts. */
+const METADATA_LENGTH_MAX = 4096
+/** Before this version of OffsetCommit, clients do not expect GROUP_ID_NOT_FOUND. */
+const NOT_FOUND_FROM = 9
+/** From this version on, SyncGroup must name the group's protocol. */
+const PROTOCOL_FROM = 5
 /** One bit for each of Kafka's operations: READ, DELETE and DESCRIBE. */
 const GROUP_OPERATIONS = 0b1_0100_1000
 const NOT_ASKED = -(2 ** 31)
@@ -70,6 +74,8 @@ export const joinGroup: Handler<'JoinGroup'> = async ({ groups, refusals }, requ
 export const syncGroup: Handler<'SyncGroup'> = async ({ groups, refusals }, request, client) => {
   let answer: ResponseOf<'SyncGroup'> | undefined
   const { errorCode } = await refusals.attempt('SyncGroup', client, request.groupId, async () => {
+    const isUnnamed = request.protocolType === null || request.protocolName === null
+    if (isUnnamed && client.version >= PROTOCOL_FROM) throw inconsistent('none is named')
     answer = await groups.sync(request)
   })
   const none = { protocolType: null, protocolName: null, assignment: NO_BYTES }
@@ -107,35 +113,40 @@ type GroupOffsets = ResponseOf<'OffsetFetch'>['groups'][number]
 export const offsetCommit: Handler<'OffsetCommit'> = async (broker, request, client) => {
   const { groups, topics, refusals } = broker
   const { groupId } = request
-  const { errorCode: refusal } = await refusals.attempt(
-    'OffsetCommit',
-    client,
-    groupId,
-    async () => {
-      // Only new topics are waited for: a LeaveGroup that was sent right behind must stay behind.
-      if (request.topics.some(({ name }) => topics.get(name) === undefined)) await topics.refresh()
-      const offsets = request.topics.flatMap(({ name, partitions }) => {
-        const topic = topics.get(name)
-        return partitions.flatMap(offset => (topic === undefined ? [] : newOffset(topic, offset)))
-      })
-      await groups.commit(request, offsets)
-    },
-  )
-  const codeOf = (name: string, offset: NewOffset): ErrorCode => {
-    const errorCode = checkOffset(topics.get(name), offset)
+  /** The topics as they were when the offsets were checked; none: they could not be read. */
+  let known: (Topic | undefined)[] = []
+  const outcome = await refusals.attempt('OffsetCommit', client, groupId, async () => {
+    // Only new topics are waited for: a LeaveGroup that was sent right behind must stay behind.
+    if (request.topics.some(({ name }) => topics.get(name) === undefined)) await topics.refresh()
+    known = request.topics.map(({ name }) => topics.get(name))
+    const named = request.topics.flatMap(({ partitions }, i) => {
+      const topic = known[i]
+      return partitions.flatMap(offset =>
+        hasPartition(topic, offset.partitionIndex) ? [newOffset(topic, offset)] : [],
+      )
+    })
+    // Unknown partitions alone do not make a group.
+    if (named.length > 0) await groups.commit(request, named.flat())
+  })
+  const isTooNew = outcome.errorCode === ERROR.GROUP_ID_NOT_FOUND && client.version < NOT_FOUND_FROM
+  const refusal = isTooNew ? ERROR.ILLEGAL_GENERATION : outcome.errorCode
+  const codeOf = (topic: Topic | undefined, offset: NewOffset): ErrorCode => {
+    const errorCode = checkOffset(topic, offset)
+    const isUnknown = known.length > 0 && errorCode === ERROR.UNKNOWN_TOPIC_OR_PARTITION
+    if (refusal !== ERROR.NONE && !isUnknown) return refusal
     if (errorCode === ERROR.OFFSET_METADATA_TOO_LARGE) {
-      const errorMessage = `the metadata of an offset has at most ${METADATA_BYTES_MAX} bytes`
+      const errorMessage = `the metadata of an offset has at most ${METADATA_LENGTH_MAX} characters`
       refusals.add('OffsetCommit', client, { errorCode, errorMessage }, groupId)
     }
     return errorCode
   }
   return {
     throttleTimeMs: 0,
-    topics: request.topics.map(({ name, partitions }) => ({
+    topics: request.topics.map(({ name, partitions }, i) => ({
       name,
       partitions: partitions.map(offset => ({
         partitionIndex: offset.partitionIndex,
-        errorCode: refusal || codeOf(name, offset),
+        errorCode: codeOf(known[i], offset),
       })),
     })),
   }
@@ -143,8 +154,8 @@ export const offsetCommit: Handler<'OffsetCommit'> = async (broker, request, cli
 
 function checkOffset(topic: Topic | undefined, offset: NewOffset): ErrorCode {
   if (!hasPartition(topic, offset.partitionIndex)) return ERROR.UNKNOWN_TOPIC_OR_PARTITION
-  const metadataBytes = Buffer.byteLength(offset.committedMetadata ?? '')
-  return metadataBytes > METADATA_BYTES_MAX ? ERROR.OFFSET_METADATA_TOO_LARGE : ERROR.NONE
+  const { length } = offset.committedMetadata ?? ''
+  return length > METADATA_LENGTH_MAX ? ERROR.OFFSET_METADATA_TOO_LARGE : ERROR.NONE
 }
 
 function newOffset(topic: Topic, offset: NewOffset): CommittedOffset[] {
@@ -219,9 +230,8 @@ export const offsetDelete: Handler<'OffsetDelete'> = async (broker, request, cli
   const { groupId } = request
   let isSubscribed = (_: string): boolean => false
   const { errorCode } = await refusals.attempt('OffsetDelete', client, groupId, async () => {
-    const group = await groups.describe(groupId)
-    if (group === undefined)
-      throw new KafkaError(ERROR.GROUP_ID_NOT_FOUND, 'there is no such group')
+    const group = await groups.describe(notEmpty(groupId))
+    if (group === undefined) throw noSuchGroup()
     isSubscribed = subscriptionsOf(group)
     const places = request.topics
       .filter(({ name }) => !isSubscribed(name))
@@ -234,9 +244,8 @@ export const offsetDelete: Handler<'OffsetDelete'> = async (broker, request, cli
     await groups.deleteOffsets(groupId, places)
   })
   const codeOfPartition = (name: string, partition: number): ErrorCode => {
-    if (isSubscribed(name)) return ERROR.GROUP_SUBSCRIBED_TO_TOPIC
     if (!hasPartition(topics.get(name), partition)) return ERROR.UNKNOWN_TOPIC_OR_PARTITION
-    return ERROR.NONE
+    return isSubscribed(name) ? ERROR.GROUP_SUBSCRIBED_TO_TOPIC : ERROR.NONE
   }
   return {
     errorCode,
@@ -310,9 +319,11 @@ export const describeGroups: Handler<'DescribeGroups'> = async (
       protocolData: (isStable && group?.row.protocol) || '',
       members: (group?.row.members ?? []).map(member => ({
         ...member,
-        // While the group changes, these would belong to different generations.
+        // Kafka shows an address as Java prints it.
+        clientHost: `/${member.clientHost}`,
+        // While the group changes, it has no protocol that the metadata could belong to.
         memberMetadata: isStable ? member.metadata : NO_BYTES,
-        memberAssignment: isStable ? member.assignment : NO_BYTES,
+        memberAssignment: member.assignment,
       })),
     }
   }
@@ -344,7 +355,7 @@ export const deleteGroups: Handler<'DeleteGroups'> = async (
   request,
   client,
 ) => {
-  const results = request.groupsNames.map(async groupId => {
+  const results = [...new Set(request.groupsNames)].map(async groupId => {
     const { errorCode } = await refusals.attempt('DeleteGroups', client, groupId, () =>
       groups.delete(groupId),
     )

@@ -1,6 +1,6 @@
 /** The handler of each API. */
 import type { ApiName } from '../protocol/apis.ts'
-import { apiVersions } from './api-versions.ts'
+import { answerApiVersions } from './api-versions.ts'
 import { alterConfigs, describeConfigs, incrementalAlterConfigs } from './configs.ts'
 import type { Handler } from './context.ts'
 import { deleteRecords } from './delete-records.ts'
@@ -40,7 +40,7 @@ export const HANDLERS: { readonly [N in ApiName]: Handler<N> } = {
   SyncGroup: syncGroup,
   DescribeGroups: describeGroups,
   ListGroups: listGroups,
-  ApiVersions: async () => apiVersions(),
+  ApiVersions: answerApiVersions,
   CreateTopics: createTopics,
   DeleteTopics: deleteTopics,
   DeleteRecords: deleteRecords,

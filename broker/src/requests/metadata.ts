@@ -11,6 +11,8 @@ const TOPIC_OPERATIONS = 0b1101_1111_1000
 const CLUSTER_OPERATIONS = 0b1_1111_1010_0000
 const NOT_ASKED = -(2 ** 31)
 
+const ENDPOINT = { BROKERS: 1, CONTROLLERS: 2 } as const
+
 const REFRESH_MS = 1000
 
 export interface BrokerAddress {
@@ -63,7 +65,9 @@ export const metadata: Handler<'Metadata'> = async (broker, request, client) => 
       if (!(error instanceof KafkaError)) throw error
       const refusal = { errorCode: error.code, errorMessage: error.message }
       broker.refusals.add('Metadata', client, refusal, topic.name ?? topic.topicId)
-      const nothing = { isInternal: false, partitions: [], topicAuthorizedOperations }
+      // Rights go by names, so an unknown id has none.
+      const operations = topic.name === null ? NOT_ASKED : topicAuthorizedOperations
+      const nothing = { isInternal: false, partitions: [], topicAuthorizedOperations: operations }
       answers.push({ errorCode: error.code, ...topic, ...nothing })
     }
   }
@@ -136,18 +140,34 @@ function partitionsOf(
 // ---------------------------------------------------------------- DescribeCluster
 
 export const describeCluster: Handler<'DescribeCluster'> = async (broker, request) => {
+  const { endpointType } = request
+  if (endpointType !== ENDPOINT.BROKERS) return refusedEndpoint(endpointType)
   const brokers = brokersOf(broker)
   return {
     throttleTimeMs: 0,
     errorCode: ERROR.NONE,
     errorMessage: null,
-    endpointType: request.endpointType,
+    endpointType,
     clusterId: broker.clusterId,
     controllerId: controllerOf(broker, brokers),
     brokers: brokers.map(({ nodeId: brokerId, ...address }) => ({ brokerId, ...address })),
     clusterAuthorizedOperations: request.includeClusterAuthorizedOperations
       ? CLUSTER_OPERATIONS
       : NOT_ASKED,
+  }
+}
+
+function refusedEndpoint(type: number): ResponseOf<'DescribeCluster'> {
+  const isKnown = type === ENDPOINT.CONTROLLERS
+  return {
+    throttleTimeMs: 0,
+    errorCode: isKnown ? ERROR.MISMATCHED_ENDPOINT_TYPE : ERROR.UNSUPPORTED_ENDPOINT_TYPE,
+    errorMessage: `this is an endpoint of brokers, not one of type ${type}`,
+    endpointType: ENDPOINT.BROKERS,
+    clusterId: '',
+    controllerId: -1,
+    brokers: [],
+    clusterAuthorizedOperations: NOT_ASKED,
   }
 }
 
@@ -174,7 +194,7 @@ export const describeLogDirs: Handler<'DescribeLogDirs'> = async (
       const size = { partitionSize, offsetLag: 0, isFutureKey: false }
       partitions.push({ partitionIndex: partition, ...size })
     }
-    found.push({ name, partitions })
+    if (partitions.length > 0) found.push({ name, partitions })
   }
   const unknown = { totalBytes: -1, usableBytes: -1 }
   const result = { errorCode: ERROR.NONE, logDir: LOG_DIR, topics: found, ...unknown }

@@ -6,19 +6,35 @@ import { NOTHING, orNothing, TimeSearch } from '../log/time-search.ts'
 import { ERROR, KafkaError } from '../protocol/errors.ts'
 import type { Handler } from './context.ts'
 import { openPartition, refusalOf } from './fetch.ts'
+import { Repeated } from './repeated.ts'
 
 /** What clients may ask for instead of a time. */
 const LATEST = -1
 const EARLIEST = -2
 const GREATEST_TIMESTAMP = -3
 const EARLIEST_LOCAL = -4
+/** The first version of ListOffsets that has each of them. */
+const VERSIONS_MIN: ReadonlyMap<number, number> = new Map([
+  [LATEST, 0],
+  [EARLIEST, 0],
+  [GREATEST_TIMESTAMP, 7],
+  [EARLIEST_LOCAL, 8],
+])
 
 export const listOffsets: Handler<'ListOffsets'> = async (broker, request, client) => {
+  const places = request.topics.flatMap(({ name, partitions }) =>
+    partitions.map(({ partitionIndex }) => `${name}-${partitionIndex}`),
+  )
+  const repeated = new Repeated(places, place => place)
   const topics = request.topics.map(async ({ name, partitions }) => {
     const topic = broker.topics.get(name)
-    const answers = partitions.map(async wanted => {
+    const { distinct } = new Repeated(partitions, ({ partitionIndex }) => String(partitionIndex))
+    const answers = distinct.map(async wanted => {
       const { partitionIndex, currentLeaderEpoch, timestamp, maxNumOffsets } = wanted
+      const place = `${name}-${partitionIndex}`
       try {
+        repeated.check(place)
+        checkTime(timestamp, client.version)
         const log = await openPartition(broker, topic, partitionIndex, currentLeaderEpoch)
         const found = await find(broker.logs.extents, log, timestamp)
         const leaderEpoch = await epochAt(log, found.offset)
@@ -26,7 +42,7 @@ export const listOffsets: Handler<'ListOffsets'> = async (broker, request, clien
         return { partitionIndex, errorCode: ERROR.NONE, ...found, leaderEpoch, oldStyleOffsets }
       } catch (error) {
         const refusal = refusalOf(error)
-        broker.refusals.add('ListOffsets', client, refusal, `${name}-${partitionIndex}`)
+        broker.refusals.add('ListOffsets', client, refusal, place)
         const { errorCode } = refusal
         return { partitionIndex, errorCode, ...NOTHING, leaderEpoch: -1, oldStyleOffsets: [] }
       }
@@ -36,19 +52,17 @@ export const listOffsets: Handler<'ListOffsets'> = async (broker, request, clien
   return { throttleTimeMs: 0, topics: await Promise.all(topics) }
 }
 
+/** @throws KafkaError UNSUPPORTED_VERSION */
+function checkTime(time: number, version: number): void {
+  if (time >= 0 || version >= (VERSIONS_MIN.get(time) ?? Number.POSITIVE_INFINITY)) return
+  const message = `version ${version} has no special timestamp ${time}`
+  throw new KafkaError(ERROR.UNSUPPORTED_VERSION, message)
+}
+
 async function find(extents: ExtentReader, log: PartitionLog, time: number): Promise<FoundRecord> {
   if (time >= 0) return await new TimeSearch(extents, log).first(time)
-  switch (time) {
-    case LATEST:
-      return { offset: log.committed, timestamp: -1 }
-    case EARLIEST:
-    case EARLIEST_LOCAL:
-      return { offset: log.start, timestamp: -1 }
-    case GREATEST_TIMESTAMP:
-      return await new TimeSearch(extents, log).newest()
-    default:
-      throw new KafkaError(ERROR.INVALID_REQUEST, `there is no special timestamp ${time}`)
-  }
+  if (time === GREATEST_TIMESTAMP) return await new TimeSearch(extents, log).newest()
+  return { offset: time === LATEST ? log.committed : log.start, timestamp: -1 }
 }
 
 /**
@@ -60,9 +74,10 @@ function offsetsUpTo(log: PartitionLog, found: FoundRecord, countMax: number): n
   return [...offsets].slice(0, Math.max(0, countMax))
 }
 
-/** The leader epoch under which a record was written; -1: the log is empty. */
+/** The leader epoch under which a record was written; at the end of the log, the present one. */
 async function epochAt(log: PartitionLog, offset: number): Promise<number> {
-  if (offset < 0 || log.start === log.committed) return -1
+  if (offset < 0) return -1
+  if (offset >= log.committed) return log.term
   return (await orNothing(log.handle.getTermForOffset(offset))) ?? -1
 }
 

@@ -4,6 +4,12 @@ import type { Handler } from './context.ts'
 
 export const initProducerId: Handler<'InitProducerId'> = async (broker, request, client) => {
   try {
+    if (request.transactionalId === '') {
+      throw new KafkaError(ERROR.INVALID_REQUEST, 'the transactional id is empty')
+    }
+    if ((request.producerId === -1) !== (request.producerEpoch === -1)) {
+      throw new KafkaError(ERROR.INVALID_REQUEST, 'a producer id and its epoch go together')
+    }
     if (request.transactionalId !== null) {
       // This error makes clients fail at once, instead of trying again.
       const message = 'this broker has no transactions'

@@ -7,23 +7,12 @@ import { describeTopicConfigs } from './configs.ts'
 import type { BrokerContext, Handler } from './context.ts'
 import { brokersOf } from './metadata.ts'
 import { attempt } from './refusal-log.ts'
+import { Repeated } from './repeated.ts'
 
 /** @throws KafkaError NOT_CONTROLLER */
 function expectController({ topics, nodeId }: BrokerContext): void {
   if (topics.controller === nodeId) return
   throw new KafkaError(ERROR.NOT_CONTROLLER, `broker ${nodeId} is not the controller`)
-}
-
-/** The names that a request has more than once. All of their items are refused. */
-function repeatedOf(
-  items: readonly { readonly name: string | null }[],
-): ReadonlySet<string | null> {
-  const seen = new Set<string | null>()
-  return new Set(items.map(({ name }) => name).filter(name => seen.size === seen.add(name).size))
-}
-
-function refuseRepeated(name: string): never {
-  throw new KafkaError(ERROR.INVALID_REQUEST, `the request names ${name} more than once`)
 }
 
 // ---------------------------------------------------------------- CreateTopics
@@ -32,23 +21,24 @@ function refuseRepeated(name: string): never {
 const DESCRIBED_MAX = 10_000
 
 type NewTopic = RequestOf<'CreateTopics'>['topics'][number]
+type Assignments = readonly { readonly brokerIds: readonly number[] }[]
 type CreatedTopic = ResponseOf<'CreateTopics'>['topics'][number]
 
 export const createTopics: Handler<'CreateTopics'> = async (broker, request, client) => {
   const { topics, validateOnly } = request
   const answers: CreatedTopic[] = []
-  const repeated = repeatedOf(topics)
-  for (const wanted of topics) {
+  const repeated = new Repeated(topics, ({ name }) => name)
+  for (const wanted of repeated.distinct) {
     const { name } = wanted
     let topic: Topic | undefined
     const result = await broker.refusals.attempt('CreateTopics', client, name, async () => {
       expectController(broker)
-      if (repeated.has(name)) refuseRepeated(name)
+      repeated.check(wanted)
       topic = await broker.topics.create(name, settingsOf(broker, wanted), validateOnly)
     })
     answers.push({
       ...{ name, ...result },
-      topicId: validateOnly ? NO_UUID : (topic?.topicId ?? NO_UUID),
+      topicId: topic?.topicId ?? NO_UUID,
       numPartitions: topic?.partitions ?? -1,
       replicationFactor: topic?.replicationFactor ?? -1,
       configs:
@@ -92,10 +82,7 @@ function settingsOf(broker: BrokerContext, wanted: NewTopic): TopicSettings {
  * Leaders are chosen by the metastore, so of an assignment only the number of brokers is kept.
  * @returns that number @throws KafkaError INVALID_REPLICA_ASSIGNMENT
  */
-function checkAssignments(
-  broker: BrokerContext,
-  assignments: readonly { readonly brokerIds: readonly number[] }[],
-): number {
+function checkAssignments(broker: BrokerContext, assignments: Assignments): number {
   const known = new Set(brokersOf(broker).map(({ nodeId }) => nodeId))
   const count = assignments[0]?.brokerIds.length ?? 0
   for (const { brokerIds } of assignments) {
@@ -111,23 +98,28 @@ function checkAssignments(
 
 export const createPartitions: Handler<'CreatePartitions'> = async (broker, request) => {
   const { topics, validateOnly } = request
-  const repeated = repeatedOf(topics)
+  const repeated = new Repeated(topics, ({ name }) => name)
   const results = []
-  for (const { name, count, assignments } of topics) {
+  for (const wanted of repeated.distinct) {
+    const { name, count, assignments } = wanted
     const result = await attempt(async () => {
       expectController(broker)
-      if (repeated.has(name)) refuseRepeated(name)
-      if (assignments !== null) checkAssignments(broker, assignments)
+      repeated.check(wanted)
       const added = count - (broker.topics.get(name)?.partitions ?? count)
-      if (assignments !== null && added > 0 && assignments.length !== added) {
-        const message = `there are ${assignments.length} assignments for ${added} new partitions`
-        throw new KafkaError(ERROR.INVALID_REPLICA_ASSIGNMENT, message)
-      }
+      if (assignments !== null && added > 0) checkAdded(broker, assignments, added)
       await broker.topics.grow(name, count, validateOnly)
     })
     results.push({ name, ...result })
   }
   return { throttleTimeMs: 0, results }
+}
+
+/** @throws KafkaError INVALID_REPLICA_ASSIGNMENT */
+function checkAdded(broker: BrokerContext, assignments: Assignments, added: number): void {
+  checkAssignments(broker, assignments)
+  if (assignments.length === added) return
+  const message = `there are ${assignments.length} assignments for ${added} new partitions`
+  throw new KafkaError(ERROR.INVALID_REPLICA_ASSIGNMENT, message)
 }
 
 // ---------------------------------------------------------------- DeleteTopics
@@ -139,10 +131,16 @@ export const deleteTopics: Handler<'DeleteTopics'> = async (broker, request, cli
       ? request.topics
       : request.topicNames.map(name => ({ name, topicId: NO_UUID }))
   const responses: ResponseOf<'DeleteTopics'>['responses'] = []
-  for (const { name, topicId } of wanted) {
+  const repeated = new Repeated(wanted, ({ name, topicId }) => name ?? `the id ${topicId}`)
+  for (const item of repeated.distinct) {
+    const { name, topicId } = item
     let topic: Topic | undefined
     const result = await attempt(async () => {
       expectController(broker)
+      if ((name === null) === (topicId === NO_UUID)) {
+        throw new KafkaError(ERROR.INVALID_REQUEST, 'a topic needs either its name or its id')
+      }
+      repeated.check(item)
       await topics.refresh()
       topic = name === null ? topics.byId(topicId) : topics.get(name)
       if (topic === undefined) {

@@ -1,5 +1,5 @@
 /** Configs of topics: which ones Kafka knows, and those that the broker obeys. */
-import { ERROR, KafkaError } from '../protocol/errors.ts'
+import { ERROR, type ErrorCode, KafkaError } from '../protocol/errors.ts'
 
 /** The type of a config, as DescribeConfigs names it. */
 export const CONFIG_TYPE = {
@@ -22,14 +22,16 @@ export interface ConfigDefinition {
 const VALUE_LENGTH_MAX = 32_767
 const INT_MAX = 2n ** 31n - 1n
 const LONG_MAX = 2n ** 63n - 1n
+/** Of an array in Java. */
+const ARRAY_BYTES_MAX = 2 ** 31 - 9
 
 export function bool(initial: boolean): ConfigDefinition {
   const isValid = (text: string): boolean => /^(true|false)$/i.test(text)
   return { type: CONFIG_TYPE.BOOLEAN, initial: String(initial), isValid }
 }
 
-export function int(initial: number, least = 0): ConfigDefinition {
-  const isValid = (text: string): boolean => isInteger(text, least, INT_MAX)
+export function int(initial: number, least = 0, greatest: bigint = INT_MAX): ConfigDefinition {
+  const isValid = (text: string): boolean => isInteger(text, least, greatest)
   return { type: CONFIG_TYPE.INT, initial: String(initial), isValid }
 }
 
@@ -55,12 +57,9 @@ export function text(initial: string, values?: readonly string[]): ConfigDefinit
   return { type: CONFIG_TYPE.STRING, initial, isValid }
 }
 
-/** Items with commas between them. @param values those that are allowed; default: any, or none */
-export function list(initial: string, values?: readonly string[]): ConfigDefinition {
-  const isValid = (given: string): boolean => {
-    const items = itemsOf(given)
-    return values === undefined || (items.length > 0 && items.every(item => values.includes(item)))
-  }
+/** Any number of items, with commas between them. @param item what each must match */
+export function list(initial: string, item = /./): ConfigDefinition {
+  const isValid = (given: string): boolean => itemsOf(given).every(one => item.test(one))
   return { type: CONFIG_TYPE.LIST, initial, isValid }
 }
 
@@ -70,26 +69,53 @@ export function itemsOf(value: string): string[] {
   return items.filter(item => item !== '')
 }
 
+/** A valid value as Kafka writes it after it has read it: "+07" is shown as "7". */
+export function shownValue(type: number, value: string): string {
+  switch (type) {
+    case CONFIG_TYPE.BOOLEAN:
+      return value.toLowerCase()
+    case CONFIG_TYPE.INT:
+    case CONFIG_TYPE.LONG:
+      return String(BigInt(value))
+    case CONFIG_TYPE.DOUBLE:
+      return String(Number(value)).replace(/^\d+$/, '$&.0').replace(/e\+?/, 'E')
+    case CONFIG_TYPE.LIST:
+      return itemsOf(value).join(',')
+    default:
+      return value
+  }
+}
+
+/** 1 to 9, or -1 for the default of zlib. */
+const GZIP_LEVEL: ConfigDefinition = {
+  ...int(-1),
+  isValid: given => isInteger(given, -1, 9n) && Number(given) !== 0,
+}
+/** All of them, or each as partition:broker. */
+const REPLICAS = list('', /^(\*|\d+:\d+)$/)
+
 /** Kafka's configs of topics, with its defaults. */
 export const TOPIC_CONFIGS: ReadonlyMap<string, ConfigDefinition> = new Map([
-  ['cleanup.policy', list('delete', ['delete', 'compact'])],
-  ['compression.gzip.level', int(-1, -1)],
-  ['compression.lz4.level', int(9, 1)],
+  ['cleanup.policy', list('delete', /^(delete|compact)$/)],
+  ['compression.gzip.level', GZIP_LEVEL],
+  ['compression.lz4.level', int(9, 1, 17n)],
   [
     'compression.type',
     text('producer', ['uncompressed', 'zstd', 'lz4', 'snappy', 'gzip', 'producer']),
   ],
-  ['compression.zstd.level', int(3, -131_072)],
+  ['compression.zstd.level', int(3, -131_072, 22n)],
   ['delete.retention.ms', long(86_400_000)],
+  ['errors.deadletterqueue.group.enable', bool(false)],
   ['file.delete.delay.ms', long(60_000)],
   ['flush.messages', long(LONG_MAX, 1)],
   ['flush.ms', long(LONG_MAX)],
-  ['follower.replication.throttled.replicas', list('')],
+  ['follower.replication.throttled.replicas', REPLICAS],
   ['index.interval.bytes', int(4096)],
-  ['leader.replication.throttled.replicas', list('')],
+  ['leader.replication.throttled.replicas', REPLICAS],
   ['local.retention.bytes', long(-2, -2)],
   ['local.retention.ms', long(-2, -2)],
   ['max.compaction.lag.ms', long(LONG_MAX, 1)],
+  ['max.decompressed.message.bytes', int(ARRAY_BYTES_MAX, 1, BigInt(ARRAY_BYTES_MAX))],
   ['max.message.bytes', int(1_048_588)],
   ['message.downconversion.enable', bool(true)],
   ['message.format.version', text('3.0-IV1')],
@@ -101,10 +127,12 @@ export const TOPIC_CONFIGS: ReadonlyMap<string, ConfigDefinition> = new Map([
   ['min.compaction.lag.ms', long(0)],
   ['min.insync.replicas', int(1, 1)],
   ['preallocate', bool(false)],
+  ['remote.copy.lag.bytes', long(-1, -1)],
+  ['remote.copy.lag.ms', long(0, -1)],
   ['remote.log.copy.disable', bool(false)],
   ['remote.log.delete.on.disable', bool(false)],
   ['remote.storage.enable', bool(false)],
-  ['retention.bytes', long(-1, -1)],
+  ['retention.bytes', long(-1, -(2 ** 63))],
   ['retention.ms', long(604_800_000, -1)],
   ['segment.bytes', int(1_073_741_824, 14)],
   ['segment.index.bytes', int(10_485_760, 4)],
@@ -115,24 +143,22 @@ export const TOPIC_CONFIGS: ReadonlyMap<string, ConfigDefinition> = new Map([
 
 /**
  * The configs without the white space around their values, as Kafka reads them.
- * @throws KafkaError INVALID_CONFIG naming the config
+ * @throws KafkaError with `code`, naming the config
  */
 export function checkConfigs(
   given: ReadonlyMap<string, string>,
   known: ReadonlyMap<string, ConfigDefinition>,
+  code: ErrorCode = ERROR.INVALID_CONFIG,
 ): Map<string, string> {
   const texts = new Map([...given].map(([name, value]) => [name, value.trim()]))
   for (const [name, value] of texts) {
     const definition = known.get(name)
     if (definition === undefined) {
-      throw new KafkaError(
-        ERROR.INVALID_CONFIG,
-        `${name.slice(0, 100)} is no config that can be set`,
-      )
+      throw new KafkaError(code, `${name.slice(0, 100)} is no config that can be set`)
     }
     if (value.length > VALUE_LENGTH_MAX || !definition.isValid(value)) {
       const message = `${name} cannot be ${JSON.stringify(value.slice(0, 100))}`
-      throw new KafkaError(ERROR.INVALID_CONFIG, message)
+      throw new KafkaError(code, message)
     }
   }
   return texts
@@ -144,11 +170,13 @@ export class TopicConfigs {
   /** What holds for the others, where that is not the built-in value. */
   readonly #defaults: ReadonlyMap<string, string>
   readonly maxMessageBytes: number
+  /** Of one record of a compressed batch. */
+  readonly maxDecompressedBytes: number
   /** Records get the time of the broker, not that of their producer. */
   readonly isLogAppendTime: boolean
   /** -1: for ever, also in a topic that is only compacted. */
   readonly retentionMs: number
-  /** -1: no limit, also in a topic that is only compacted. */
+  /** Negative: no limit, also in a topic that is only compacted. */
   readonly retentionBytes: number
   readonly isCompacted: boolean
   /** false: the topic is only compacted. */
@@ -167,11 +195,12 @@ export class TopicConfigs {
     const policy = itemsOf(this.get('cleanup.policy'))
     const isDeleted = policy.includes('delete')
     this.maxMessageBytes = Number(this.get('max.message.bytes'))
+    this.maxDecompressedBytes = Number(this.get('max.decompressed.message.bytes'))
     this.isLogAppendTime = this.get('message.timestamp.type') === 'LogAppendTime'
     this.retentionMs = isDeleted ? safe(this.get('retention.ms')) : -1
     this.retentionBytes = isDeleted ? safe(this.get('retention.bytes')) : -1
     this.isCompacted = policy.includes('compact')
-    this.allowsDeletion = isDeleted
+    this.allowsDeletion = isDeleted || !this.isCompacted
     this.pastMsMax = this.#timeLimit('message.timestamp.before.max.ms')
     this.futureMsMax = this.#timeLimit('message.timestamp.after.max.ms')
   }

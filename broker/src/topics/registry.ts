@@ -204,7 +204,7 @@ export class TopicRegistry {
 
   /**
    * @param nodeId of a broker, as text; '': for all brokers
-   * @throws KafkaError INVALID_CONFIG, and what `change` throws
+   * @throws KafkaError INVALID_REQUEST, which Kafka has for brokers, and what `change` throws
    */
   async configureBroker(
     nodeId: string,
@@ -214,7 +214,7 @@ export class TopicRegistry {
     await this.#change(validateOnly, () => {
       const texts = new Map(this.brokerConfigs(nodeId))
       change(texts)
-      const configs = configsOf(checkConfigs(texts, BROKER_CONFIGS))
+      const configs = configsOf(checkConfigs(texts, BROKER_CONFIGS, ERROR.INVALID_REQUEST))
       return { key: BROKER_KEY + nodeId, value: brokerRow.encode({ configs }) }
     })
   }

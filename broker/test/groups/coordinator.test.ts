@@ -162,13 +162,13 @@ test('a group that leaves the memory goes on from its row', async () => {
     const { memberId, generationId } = await partition.use('g', group =>
       group.join(joinRequest(), CLIENT),
     )
-    await partition.use('g', group => group.leave({ memberId, groupInstanceId: null }))
+    await partition.use('g', group => group.leave([{ memberId, groupInstanceId: null }]))
     return generationId
   }
   assert.equal(await joinAndLeave(), 1)
   partition.forgetIdle()
   assert.equal(await partition.use('g', group => group.isStored), true)
-  assert.equal(await joinAndLeave(), 2)
+  assert.equal(await joinAndLeave(), 3)
   await partition.use('g', group => group.join(joinRequest(), CLIENT))
   partition.forgetIdle()
   assert.equal(await partition.use('g', group => group.state), 'CompletingRebalance')

@@ -60,11 +60,9 @@ class Consumer {
   leave(): void {
     this.#isGone = true
     if (this.#memberId === '') return
-    try {
-      this.#fake.group.leave({ memberId: this.#memberId, groupInstanceId: this.#instance })
-    } catch (error) {
-      assert.equal((error as KafkaError).code, ERROR.UNKNOWN_MEMBER_ID)
-    }
+    const name = { memberId: this.#memberId, groupInstanceId: this.#instance }
+    const [code] = this.#fake.group.leave([name])
+    assert.ok(code === ERROR.NONE || code === ERROR.UNKNOWN_MEMBER_ID)
   }
 
   async run(): Promise<void> {

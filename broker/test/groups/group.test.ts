@@ -183,11 +183,11 @@ describe('members that go', () => {
     const member = await join(fake)
     await sync(fake, member)
     await fake.clock.pass(5)
-    fake.group.leave({ memberId: member.memberId, groupInstanceId: null })
+    fake.group.leave([{ memberId: member.memberId, groupInstanceId: null }])
     assert.equal(fake.group.state, 'Empty')
     assert.ok(fake.group.isIdle)
     const row = fake.rows.at(-1)
-    assert.deepEqual([row?.generation, row?.members.length, row?.leader], [1, 0, null])
+    assert.deepEqual([row?.generation, row?.members.length, row?.leader], [2, 0, null])
     assert.equal(row?.idleSince, fake.clock.now)
     assert.equal(fake.clock.timers, 0)
   })
@@ -199,7 +199,7 @@ describe('members that go', () => {
     const { errorCode, memberId } = await join(fake, {}, 4)
     assert.equal(errorCode, ERROR.MEMBER_ID_REQUIRED)
     const joining = join(fake, { memberId }, 4)
-    fake.group.leave({ memberId, groupInstanceId: null })
+    fake.group.leave([{ memberId, groupInstanceId: null }])
     await refuses(ERROR.UNKNOWN_MEMBER_ID, () => joining)
   })
 
@@ -220,7 +220,7 @@ describe('answers in each state', () => {
     await refuses(ERROR.UNKNOWN_MEMBER_ID, () => join(fake, { memberId: 'stranger' }))
     await refuses(ERROR.UNKNOWN_MEMBER_ID, () => sync(fake, STRANGER))
     await refuses(ERROR.UNKNOWN_MEMBER_ID, () => heartbeat(fake, STRANGER))
-    await refuses(ERROR.UNKNOWN_MEMBER_ID, () => checkCommit(fake, STRANGER))
+    await refuses(ERROR.GROUP_ID_NOT_FOUND, () => checkCommit(fake, STRANGER))
     checkCommit(fake, NOBODY)
   })
 
@@ -323,7 +323,7 @@ describe('static members', () => {
   test('another protocol needs a rebalance', async () => {
     const fake = fakeGroup()
     await sync(fake, await join(fake, { groupInstanceId }, 5))
-    const member = await join(fake, { groupInstanceId, protocols: protocols('sticky') }, 5)
+    const member = await join(fake, { groupInstanceId, protocols: protocols('sticky', 'range') }, 5)
     assert.deepEqual([member.generationId, member.protocolName], [2, 'sticky'])
   })
 
@@ -339,10 +339,8 @@ describe('static members', () => {
   test('leaving by the instance id alone', async () => {
     const fake = fakeGroup()
     await sync(fake, await join(fake, { groupInstanceId }, 5))
-    await refuses(ERROR.UNKNOWN_MEMBER_ID, () =>
-      fake.group.leave({ memberId: '', groupInstanceId: 'another' }),
-    )
-    fake.group.leave({ memberId: '', groupInstanceId })
+    const names = ['another', groupInstanceId].map(id => ({ memberId: '', groupInstanceId: id }))
+    assert.deepEqual(fake.group.leave(names), [ERROR.UNKNOWN_MEMBER_ID, ERROR.NONE])
     assert.equal(fake.group.state, 'Empty')
   })
 })

@@ -53,7 +53,7 @@ test('it is out when its session ends, counted from its last call', async () => 
 
 test('no generation begins while only absent members are left', async () => {
   const { fake, b } = await groupWithoutA()
-  fake.group.leave({ memberId: b.memberId, groupInstanceId: 'b' })
+  fake.group.leave([{ memberId: b.memberId, groupInstanceId: 'b' }])
   await fake.clock.pass(3 * REBALANCE_MS)
   assert.deepEqual([instancesOf(fake), fake.group.state], [['a'], 'PreparingRebalance'])
   await fake.clock.pass(SESSION_MS)

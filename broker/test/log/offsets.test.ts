@@ -25,7 +25,7 @@ async function list(
 ): Promise<unknown> {
   const partitions = [{ partitionIndex: 0, currentLeaderEpoch, timestamp, maxNumOffsets: 1 }]
   const request = { replicaId: -1, isolationLevel: 0, topics: [{ name: 'topic', partitions }] }
-  const answer = await listOffsets(broker, request, newClient(7))
+  const answer = await listOffsets(broker, request, newClient(8))
   const { partitionIndex, oldStyleOffsets: _, ...found } = answer?.topics[0].partitions[0] ?? {}
   assert.equal(partitionIndex, 0)
   return found
@@ -83,14 +83,14 @@ test('an empty log, and errors', async () => {
   await using storage = await openStorage()
   const logs = storage.newLogs()
   const broker = newBroker(storage.store, logs, 1)
+  const { term } = await logs.open(TOPIC_ID, 0)
   for (const time of [EARLIEST, LATEST]) {
-    assert.deepEqual(await list(broker, time), { ...NOTHING, offset: 0 })
+    assert.deepEqual(await list(broker, time), { ...NOTHING, offset: 0, leaderEpoch: term })
   }
   for (const time of [GREATEST, 0, 1000]) assert.deepEqual(await list(broker, time), NOTHING)
-  const { term } = await logs.open(TOPIC_ID, 0)
   const refused = { ...NOTHING, errorCode: ERROR.FENCED_LEADER_EPOCH }
   assert.deepEqual(await list(broker, LATEST, term - 1), refused)
-  assert.deepEqual(await list(broker, -9), { ...NOTHING, errorCode: ERROR.INVALID_REQUEST })
+  assert.deepEqual(await list(broker, -9), { ...NOTHING, errorCode: ERROR.UNSUPPORTED_VERSION })
 })
 
 /** Logs of a broker whose epoch is `term`, whatever that of the metastore is. */
@@ -136,5 +136,5 @@ test('the end of an epoch', async () => {
     const { leaderEpoch } = (await list(broker, time)) as { leaderEpoch: number }
     return leaderEpoch
   })
-  assert.deepEqual(await Promise.all(epochs), [3, 5, 6, 6])
+  assert.deepEqual(await Promise.all(epochs), [3, 5, 6, 9])
 })

@@ -149,11 +149,11 @@ test('the reasons that answers have no room for are logged', async context => {
   await call('OffsetCommit', 0, { groupId: 'g', topics: [{ name: 't', partitions: [offset] }] })
   assert.deepEqual(warnings, [
     'Produce: record 1 of the batch is missing: the count is 2',
-    'ListOffsets: there is no special timestamp -9',
+    'ListOffsets: version 1 has no special timestamp -9',
     'InitProducerId: this broker has no transactions',
     'FindCoordinator: this broker has no transactions',
     'Metadata: the name of a topic has 1 to 249 characters of [a-zA-Z0-9._-], and is not . or ..',
-    'OffsetCommit: the metadata of an offset has at most 4096 bytes',
+    'OffsetCommit: the metadata of an offset has at most 4096 characters',
   ])
 })
 

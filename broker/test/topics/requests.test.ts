@@ -147,7 +147,7 @@ test('CreateTopics checks each topic by itself', TIMEOUT, async () => {
   ]
   const { INVALID_REQUEST, INVALID_CONFIG, INVALID_REPLICA_ASSIGNMENT } = ERROR
   const expected = [
-    ...[0, 0, INVALID_REQUEST, INVALID_REQUEST, ERROR.INVALID_TOPIC_EXCEPTION],
+    ...[0, 0, INVALID_REQUEST, ERROR.INVALID_TOPIC_EXCEPTION],
     ...[ERROR.INVALID_PARTITIONS, INVALID_CONFIG, INVALID_CONFIG, 0, INVALID_REPLICA_ASSIGNMENT],
     ...[INVALID_REQUEST, INVALID_REPLICA_ASSIGNMENT],
   ]
@@ -234,7 +234,7 @@ test('configs of topics are described, replaced and changed one by one', TIMEOUT
     ['delete', 1],
     ['604800000', 5],
   ])
-  assert.equal((await valuesOf()).length, 36)
+  assert.equal((await valuesOf()).length, 40)
 
   const replace = async (configs: { name: string; value: string | null }[]) => {
     const { responses } = await ask(broker, alterConfigs, { resources: [{ ...resource, configs }] })
@@ -256,7 +256,7 @@ test('configs of topics are described, replaced and changed one by one', TIMEOUT
   assert.equal(await change('cleanup.policy', append, 'compact'), ERROR.NONE)
   assert.equal(broker.topics.get('a')?.configs.isCompacted, true)
   assert.equal(await change('cleanup.policy', subtract, 'delete'), ERROR.NONE)
-  assert.equal(await change('cleanup.policy', subtract, 'compact'), ERROR.INVALID_CONFIG)
+  assert.equal(await change('cleanup.policy', append, 'keep'), ERROR.INVALID_CONFIG)
   assert.equal(await change('retention.ms', append, '8'), ERROR.INVALID_CONFIG)
   assert.equal(await change('retention.ms', 9, '8'), ERROR.INVALID_CONFIG)
   assert.deepEqual(
@@ -279,7 +279,7 @@ test('configs of brokers are kept and shown', TIMEOUT, async () => {
   }
   assert.equal(await set(all, '1', 'log.retention.ms', 'num.io.threads'), ERROR.NONE)
   assert.equal(await set(own, '4', 'num.io.threads'), ERROR.NONE)
-  assert.equal(await set(own, '4', 'broker.id'), ERROR.INVALID_CONFIG)
+  assert.equal(await set(own, '4', 'broker.id'), ERROR.INVALID_REQUEST)
   const other = { resourceType: BROKER, resourceName: '77' }
   assert.equal(await set(other, '4', 'num.io.threads'), ERROR.INVALID_REQUEST)
   assert.equal(await set({ ...own, resourceType: 8 }, '4', 'num.io.threads'), ERROR.INVALID_REQUEST)

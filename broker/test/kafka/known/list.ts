@@ -1,0 +1,32 @@
+/** The one list of all that the broker answers differently from Apache Kafka. */
+import { OF_CONFIGS } from './configs.ts'
+import type { Known } from './entry.ts'
+import { OF_GROUPS } from './groups.ts'
+import { OF_PRODUCING } from './producing.ts'
+import { OF_READING } from './reading.ts'
+import { OF_TOPICS } from './topics.ts'
+
+/** By the headings of docs/differences.md. */
+export const SECTIONS: Readonly<Record<string, readonly Known[]>> = {
+  'Versions and topics': OF_TOPICS,
+  Producing: OF_PRODUCING,
+  Reading: OF_READING,
+  Groups: OF_GROUPS,
+  Configs: OF_CONFIGS,
+}
+
+export const KNOWN: readonly Known[] = Object.values(SECTIONS).flat()
+
+/** The list, as the page ends with it. */
+export function tables(): string {
+  const sections = Object.entries(SECTIONS).map(([heading, entries]) => {
+    const rows = entries.map(({ apis, when, kafka, ours, reason }) => [
+      `${apis.join(', ')}: ${when}`,
+      ...[kafka, ours, reason],
+    ])
+    const head = [['request', 'Kafka', 'this broker', 'why'], new Array(4).fill('---')]
+    const lines = [...head, ...rows].map(cells => `| ${cells.join(' | ')} |\n`)
+    return `## ${heading}\n\n${lines.join('')}`
+  })
+  return sections.join('\n')
+}

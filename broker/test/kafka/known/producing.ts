@@ -1,0 +1,123 @@
+/** The differences in what producers are told. */
+import lz4 from 'lz4js'
+import { ERROR } from '../../../src/protocol/errors.ts'
+import { batchBytes } from '../../batches.ts'
+import { CODECS, type Codec } from '../../compressors.ts'
+import type { Run } from '../run.ts'
+import { changed, MINUTE_MS, OLDEST, withRecord } from '../sequences/batches.ts'
+import { type Configs, createTopic } from '../sequences/common.ts'
+import { produceRequest } from '../sequences/records.ts'
+import { anyOf, codes, field, type Known } from './entry.ts'
+
+const { NONE, INVALID_RECORD, INVALID_TIMESTAMP, UNKNOWN_SERVER_ERROR } = ERROR
+const NO_TRANSACTIONS = ERROR.TRANSACTIONAL_ID_AUTHORIZATION_FAILED
+const PLAIN = { timestamps: [OLDEST] }
+const IDEMPOTENT = { ...PLAIN, producerId: 5, producerEpoch: 0, baseSequence: 0 }
+
+/** Sends the batches to a new topic, one after the other. */
+function sending(batches: readonly Buffer[], version = 9, configs: Configs = {}) {
+  return async (run: Run): Promise<void> => {
+    const topic = await createTopic(run, 'topic', 1, configs)
+    for (const bytes of batches) await run.ask('Produce', produceRequest(topic, bytes), { version })
+  }
+}
+
+const UNREADABLE: readonly Codec[] = [
+  ...[1, 2, 3, 4, 5].map((codec): Codec => [codec, () => Buffer.from('no compressed bytes')]),
+  // Its blocks may depend on each other.
+  [3, lz4.compress],
+]
+
+export const OF_PRODUCING: readonly Known[] = [
+  {
+    apis: ['FindCoordinator', 'InitProducerId', 'Produce'],
+    when: 'a transactional id or batch',
+    kafka: 'serves transactions',
+    ours: 'TRANSACTIONAL_ID_AUTHORIZATION_FAILED; INVALID_RECORD for a batch',
+    reason: 'There are no transactions. These codes make clients fail at once',
+    rule: anyOf(codes(NONE, NO_TRANSACTIONS), codes(NO_TRANSACTIONS, INVALID_RECORD)),
+    async example(run) {
+      const key = run.name('transaction')
+      const find = { key, keyType: 1, coordinatorKeys: [key] }
+      const init = { transactionalId: key, transactionTimeoutMs: 1000 }
+      const isFinal = ({ errorCode }: { errorCode: number }): boolean =>
+        errorCode === NONE || errorCode === NO_TRANSACTIONS
+      await run.until('FindCoordinator', find, ({ coordinators }) => isFinal(coordinators[0]))
+      await run.until('InitProducerId', init, isFinal)
+      await run.ask('FindCoordinator', find, { from: 1 })
+      await run.ask('InitProducerId', init)
+      await sending([changed(IDEMPOTENT, bytes => bytes.writeInt8(0x10, 22))])(run)
+    },
+  },
+  {
+    apis: ['Produce'],
+    when: 'a record more than an hour in the future',
+    kafka: 'INVALID_TIMESTAMP',
+    ours: 'takes it, unless `message.timestamp.after.max.ms` is set',
+    reason: "As in Kafka 3, so that a producer's clock may be a fake one",
+    rule: codes(INVALID_TIMESTAMP, NONE),
+    example: sending([batchBytes({ timestamps: [OLDEST + 1440 * MINUTE_MS] })]),
+  },
+  {
+    apis: ['Produce'],
+    when: 'zstd before version 7',
+    kafka: 'UNSUPPORTED_COMPRESSION_TYPE',
+    ours: 'takes it',
+    reason: 'Clients that choose the version by their own settings keep working',
+    rule: codes(ERROR.UNSUPPORTED_COMPRESSION_TYPE, NONE),
+    example: sending([batchBytes({ ...PLAIN, codec: CODECS.zstd })], 6),
+  },
+  {
+    apis: ['Produce'],
+    when: 'a batch that claims the time of an append, in a topic with `LogAppendTime`',
+    kafka: 'INVALID_TIMESTAMP',
+    ours: 'takes it',
+    reason: "The batch gets the broker's time anyway",
+    rule: codes(INVALID_TIMESTAMP, NONE),
+    example: sending([changed(PLAIN, bytes => bytes.writeInt8(0x08, 22))], 9, {
+      'message.timestamp.type': 'LogAppendTime',
+    }),
+  },
+  {
+    apis: ['Produce'],
+    when: 'a batch, and a part of a second one',
+    kafka: 'appends the first and drops the rest',
+    ours: 'INVALID_RECORD',
+    reason: 'The producer would take lost records for written',
+    rule: codes(NONE, INVALID_RECORD),
+    example: sending([Buffer.concat([batchBytes(PLAIN), batchBytes(PLAIN).subarray(0, -1)])]),
+  },
+  {
+    apis: ['Produce'],
+    when: 'a record with a wrong offset delta',
+    kafka: 'takes it',
+    ours: 'INVALID_RECORD',
+    reason: 'Consumers would see wrong offsets: the broker does not rewrite records',
+    rule: codes(NONE, INVALID_RECORD),
+    example: sending([withRecord(PLAIN, [0, 5, -1, -1, 0])]),
+  },
+  {
+    apis: ['Produce'],
+    when: 'records that cannot be decoded',
+    kafka: 'often UNKNOWN_SERVER_ERROR',
+    ours: 'INVALID_RECORD; UNSUPPORTED_COMPRESSION_TYPE for an unknown codec',
+    reason: 'Both refuse the batch for good. This code names the cause',
+    isCommon: true,
+    rule: anyOf(
+      codes(UNKNOWN_SERVER_ERROR, INVALID_RECORD),
+      codes(UNKNOWN_SERVER_ERROR, ERROR.UNSUPPORTED_COMPRESSION_TYPE),
+    ),
+    example: sending(UNREADABLE.map(codec => batchBytes({ ...PLAIN, codec }))),
+  },
+  {
+    apis: ['Produce'],
+    when: 'a repeated batch, in a topic with `CreateTime`',
+    kafka: "`logAppendTimeMs` is the batch's greatest timestamp",
+    ours: '-1, as in the first answer',
+    reason: 'Clients would report that time for all records of the batch',
+    isCommon: true,
+    // The time of an append would have a name.
+    rule: field('logAppendTimeMs', Number.isInteger, -1),
+    example: sending([batchBytes(IDEMPOTENT), batchBytes(IDEMPOTENT)]),
+  },
+]

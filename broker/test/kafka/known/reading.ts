@@ -1,0 +1,133 @@
+/** The differences in what consumers are told about records and offsets. */
+import { ERROR } from '../../../src/protocol/errors.ts'
+import { batchBytes } from '../../batches.ts'
+import { splitBatches } from '../names.ts'
+import type { Difference, Run } from '../run.ts'
+import { OLDEST } from '../sequences/batches.ts'
+import { createTopic, TIMEOUT_MS, type Topic } from '../sequences/common.ts'
+import { fetchRequest, produce, TIME } from '../sequences/records.ts'
+import { anyOf, codes, field, isPositive, type Known, stepOf } from './entry.ts'
+
+/** Its first record is the newest, and is deleted. */
+async function shortenedTopic(run: Run): Promise<Topic> {
+  const topic = await createTopic(run)
+  await produce(run, topic, [OLDEST + 1])
+  await produce(run, topic)
+  const topics = [{ name: topic.name, partitions: [{ offset: 1 }] }]
+  await run.ask('DeleteRecords', { topics, timeoutMs: TIMEOUT_MS })
+  return topic
+}
+
+/** A cut batch has taken some of Kafka's `maxBytes`, so one answer has no room for a whole one. */
+function lacksRoom(difference: Difference): boolean {
+  if (difference.path.at(-1) !== 'batches') return false
+  const { request, kafka, ours } = stepOf<'Fetch'>(difference)
+  const [theirPieces, ourPieces] = [kafka, ours].map(({ responses }) =>
+    responses.flatMap(({ partitions }) => partitions.map(one => Buffer.concat(one.records))),
+  )
+  const [fewer, more] = [
+    { batches: difference.kafka as string[], sizeBytes: Buffer.concat(theirPieces).length },
+    { batches: difference.ours as string[], sizeBytes: Buffer.concat(ourPieces).length },
+  ].sort((a, b) => a.batches.length - b.batches.length)
+  const nextBytes = Number(/(\d+) bytes/.exec(more.batches[fewer.batches.length])?.[1])
+  return (
+    theirPieces.some(piece => splitBatches(piece).cutBytes > 0) &&
+    fewer.batches.every((batch, i) => batch === more.batches[i]) &&
+    fewer.sizeBytes + nextBytes > request.maxBytes &&
+    more.sizeBytes <= request.maxBytes
+  )
+}
+
+export const OF_READING: readonly Known[] = [
+  {
+    apis: ['Fetch'],
+    when: 'a limit of bytes falls within a batch',
+    kafka: 'sends the part that fits',
+    ours: 'sends whole batches, and leaves the room to later partitions',
+    reason: 'Clients throw the part away',
+    isCommon: true,
+    rule: anyOf(field('cutBytes', isPositive, 0), lacksRoom),
+    async example(run) {
+      const topic = await createTopic(run, 'topic', 2)
+      await produce(run, topic)
+      await produce(run, topic, new Array(9).fill(OLDEST))
+      await produce(run, topic, [OLDEST], 1)
+      const maxBytes = 2 * batchBytes().length
+      await run.ask('Fetch', { ...fetchRequest(topic, {}, { partition: 1 }), maxBytes })
+    },
+  },
+  {
+    apis: ['Fetch'],
+    when: 'the client asks for a session',
+    kafka: 'begins one',
+    ours: 'session id 0: none',
+    reason: 'The protocol allows it. Clients then name all partitions each time',
+    rule: field('sessionId', isPositive, 0),
+    async example(run) {
+      const request = fetchRequest(await createTopic(run), {})
+      await run.ask('Fetch', { ...request, sessionEpoch: 0 }, { from: 7 })
+    },
+  },
+  {
+    apis: ['Fetch'],
+    when: '`lastFetchedEpoch` is set',
+    kafka: 'checks whether the logs have diverged',
+    ours: 'ignores it',
+    reason: 'It is for followers. Consumers ask OffsetForLeaderEpoch',
+    rule: codes(ERROR.OFFSET_OUT_OF_RANGE, ERROR.NONE),
+    async example(run) {
+      const request = fetchRequest(await createTopic(run), { lastFetchedEpoch: 5 })
+      await run.ask('Fetch', request, { from: 12 })
+    },
+  },
+  {
+    apis: ['Fetch'],
+    when: "the topic's `compression.type` is not the producer's",
+    kafka: 'has compressed the batch anew',
+    ours: 'serves it as it was sent',
+    reason: 'The records are the same, and the broker saves the work',
+    rule: ({ path }) => path.at(-1) === 'batches',
+    async example(run) {
+      const topic = await createTopic(run, 'topic', 1, { 'compression.type': 'gzip' })
+      await produce(run, topic)
+      await run.ask('Fetch', fetchRequest(topic, {}))
+    },
+  },
+  {
+    apis: ['ListOffsets'],
+    when: 'the record with the greatest timestamp is deleted',
+    kafka: 'may still answer its offset',
+    ours: 'answers the newest of the living records',
+    reason: 'A consumer could not fetch that offset',
+    rule: anyOf(field('offset', 0, 1), field('timestamp', OLDEST + 1, OLDEST)),
+    async example(run) {
+      const { name } = await shortenedTopic(run)
+      const topics = [{ name, partitions: [{ timestamp: TIME.GREATEST }] }]
+      await run.ask('ListOffsets', { replicaId: -1, topics }, { from: 7 })
+    },
+  },
+  {
+    apis: ['DescribeLogDirs'],
+    when: 'records are deleted',
+    kafka: 'counts them until their segment goes',
+    ours: 'counts the uploads that have living records',
+    reason: 'There are no segments',
+    rule: field('partitionSize', 2 * batchBytes().length, batchBytes().length),
+    async example(run) {
+      const { name } = await shortenedTopic(run)
+      await run.ask('DescribeLogDirs', { topics: [{ topic: name, partitions: [0] }] })
+    },
+  },
+  {
+    apis: ['DescribeLogDirs'],
+    when: 'version 4',
+    kafka: 'tells the size of the disk, and its free bytes',
+    ours: '-1: unknown',
+    reason: 'A bucket has no size',
+    isCommon: true,
+    rule: anyOf(field('totalBytes', isPositive, -1), field('usableBytes', isPositive, -1)),
+    async example(run) {
+      await run.ask('DescribeLogDirs', { topics: null }, { version: 4 })
+    },
+  },
+]
