@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Installs the Kafka clients that npm does not have, and Apache Kafka for its client and its tools.
-# They go to WAYMARK_PEERS (~/.cache/waymark-peers); nothing else needs to be writable but the caches
-# of Maven, Go and pip. Needs a JDK 17 with Maven, Go, Python with pip, and Debian's apt-get.
+# They go to WAYMARK_PEERS (~/.cache/waymark-peers).
+# Needs a JDK 17 with Maven, Go, Python with pip, and Debian's apt-get with its package lists.
 # The parts are installed side by side, and again only when their sources have changed.
 set -euo pipefail
 cd "$(dirname "$0")/../../.."

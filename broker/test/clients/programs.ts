@@ -40,7 +40,7 @@ export async function runProgram(
   return Buffer.concat(output).toString()
 }
 
-/** Scripts are not compiled, so they are taken from the sources: tests run in the project's root. */
+/** Scripts are not compiled, so they are taken from the sources. Tests run in the root. */
 export function pythonCommand(python: string, script: string): string[] {
   // -B: it leaves no bytecode among the sources.
   return [python, '-B', `broker/test/clients/${script}`]

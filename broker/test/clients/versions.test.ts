@@ -1,4 +1,4 @@
-/** Goal: broker/docs/clients.md names every client of the tests, with the version that is pinned. */
+/** Goal: broker/docs/clients.md names every client of the tests, with its pinned version. */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { test } from 'node:test'

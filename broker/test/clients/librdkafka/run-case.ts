@@ -1,7 +1,7 @@
 /** Runs one case of librdkafka's suite, which build.sh has built. */
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { mkdir, open, readFile, writeFile } from 'node:fs/promises'
+import { mkdir, open, readFile, symlink, writeFile } from 'node:fs/promises'
 import { delimiter, join } from 'node:path'
 import { javaCommand } from '../../kafka/apache-kafka.ts'
 import { PEERS } from '../../peers.ts'
@@ -36,7 +36,7 @@ export async function runCase(
   const log = await open(join(folder, 'log'), 'w')
   // -L leaves out the tests that need no broker. Some of them connect to ports that are not ours.
   const child = spawn(join(HOME, 'tests/test-runner'), ['-p1', '-L'], {
-    cwd: folder,
+    cwd: join(folder, 'tests'),
     env,
     stdio: ['ignore', log.fd, log.fd],
     timeout: CASE_MS_MAX,
@@ -56,13 +56,15 @@ export async function runCase(
 
 /** The config of the clients, and Kafka's tool for topics, which some tests call. */
 async function writeFiles(folder: string, broker: string): Promise<void> {
-  await mkdir(join(folder, 'bin'), { recursive: true })
+  for (const name of ['tests', 'bin']) await mkdir(join(folder, name), { recursive: true })
+  // Test 0053 reads a schema from ../src.
+  await symlink(join(HOME, 'src'), join(folder, 'src'))
   const config = [
     `bootstrap.servers=${broker}`,
     'test.timeout.multiplier=2',
     'test.topic.random=true',
   ]
-  await writeFile(join(folder, 'test.conf'), `${config.join('\n')}\n`)
+  await writeFile(join(folder, 'tests/test.conf'), `${config.join('\n')}\n`)
   const tool = javaCommand('org.apache.kafka.tools.TopicCommand').map(word => `'${word}'`)
   const script = `#!/bin/sh\nexec ${tool.join(' ')} "$@"\n`
   await writeFile(join(folder, 'bin/kafka-topics.sh'), script, { mode: 0o755 })

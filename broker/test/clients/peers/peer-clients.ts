@@ -7,6 +7,8 @@ import { type Features, programClient } from '../program-client.ts'
 import { isInstalled, pythonCommand } from '../programs.ts'
 
 const HOME = join(PEERS, 'clients')
+/** It has the current confluent-kafka. */
+export const PEER_PYTHON: string = join(HOME, 'python/bin/python')
 const ALL_FEATURES: Features = { codecs: ALL_CODECS, canBeIdempotent: true, canDeleteGroups: true }
 
 /** @param part of install.sh, which keeps the checksums of the sources that it has installed */
@@ -33,7 +35,7 @@ export const SARAMA: Client = peerClient('Sarama', 'go', [join(HOME, 'go/sarama'
 export const CONFLUENT: Client = peerClient(
   'confluent-kafka',
   'python',
-  pythonCommand(join(HOME, 'python/bin/python'), 'confluent_client.py'),
+  pythonCommand(PEER_PYTHON, 'confluent_client.py'),
 )
 /** It sends old versions of requests, and leaves the greatest timestamp of a batch unset. */
 export const OLD_SARAMA: Client = peerClient(
