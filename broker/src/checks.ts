@@ -12,18 +12,17 @@ export const MS: Check<number> = integer(0, TIMER_MS_MAX)
 
 /** An absent object is one without fields. */
 export function object<T>(checks: { readonly [K in keyof T]: Check<T[K]> }): Check<T> {
+  const fields = Object.keys(checks) as (keyof T & string)[]
   return (value, name) => {
     const given: Record<string, unknown> = value === undefined ? {} : checkObject(value, name)
     for (const field of Object.keys(given)) {
       if (Object.hasOwn(checks, field) || given[field] === undefined) continue
-      const known = Object.keys(checks).join(', ')
-      throw invalid(`unknown field ${field} in ${name}; there are ${known}`)
+      throw invalid(`unknown field ${field} in ${name}; there are ${fields.join(', ')}`)
     }
     const prefix = name === 'options' ? '' : `${name}.`
-    const checked = Object.entries<Check<unknown>>(checks).map(([field, check]) => {
-      return [field, check(given[field], prefix + field)]
-    })
-    return Object.fromEntries(checked) as T
+    const checked = {} as T
+    for (const field of fields) checked[field] = checks[field](given[field], prefix + field)
+    return checked
   }
 }
 

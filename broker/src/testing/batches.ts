@@ -12,6 +12,7 @@ import type { StoredRecord } from './types.ts'
 
 const NULL = -1
 const MAGIC = 2
+const NO_ATTRIBUTES = 0
 /** The base offset and the length, which does not count them. */
 const UNCOUNTED_BYTES = 12
 const CRC_AT = 17
@@ -27,25 +28,29 @@ export function recordBytesMax(record: CheckedRecord): number {
 export function encodeBatch(records: readonly CheckedRecord[], now: number): Buffer {
   const times = records.map(({ timestamp }) => timestamp ?? now)
   const first = times.reduce((a, b) => Math.min(a, b))
-  const writer = new WireWriter()
-  for (const [i, record] of records.entries()) {
-    const delta = times[i] - first
-    writeSigned(writer, signedBytes(delta) + signedBytes(i) + contentBytes(record))
-    writer.int8(0)
-    writeSigned(writer, delta)
-    writeSigned(writer, i)
-    writeField(writer, record.key)
-    writeField(writer, record.value)
-    writeSigned(writer, record.headers.length)
-    for (const header of record.headers) for (const field of header) writeField(writer, field)
-  }
+  const sizes = records.map(
+    (record, i) => signedBytes(times[i] - first) + signedBytes(i) + contentBytes(record),
+  )
+  const sizeBytes = sizes.reduce((sum, size) => sum + signedBytes(size) + size, BATCH_HEADER_BYTES)
+  const bytes = Buffer.allocUnsafeSlow(sizeBytes)
+  let at = BATCH_HEADER_BYTES
+  records.forEach(({ key, value, headers }, i) => {
+    at = putSigned(bytes, at, sizes[i])
+    bytes[at++] = NO_ATTRIBUTES
+    at = putSigned(bytes, at, times[i] - first)
+    at = putSigned(bytes, at, i)
+    at = putField(bytes, at, key)
+    at = putField(bytes, at, value)
+    at = putSigned(bytes, at, headers.length)
+    for (const header of headers) for (const field of header) at = putField(bytes, at, field)
+  })
   const header = new WireWriter()
   header.int64(0)
-  header.int32(BATCH_HEADER_BYTES - UNCOUNTED_BYTES + writer.length)
+  header.int32(sizeBytes - UNCOUNTED_BYTES)
   header.int32(NULL)
   header.int8(MAGIC)
   header.int32(0)
-  header.int16(0)
+  header.int16(NO_ATTRIBUTES)
   header.int32(records.length - 1)
   header.int64(first)
   header.int64(times.reduce((a, b) => Math.max(a, b)))
@@ -54,7 +59,7 @@ export function encodeBatch(records: readonly CheckedRecord[], now: number): Buf
   header.int16(NULL)
   header.int32(NULL)
   header.int32(records.length)
-  const bytes = Buffer.concat([...header.take(), ...writer.take()])
+  bytes.set(header.take()[0])
   bytes.writeUInt32BE(crc32c(bytes.subarray(CRC_AT + 4)), CRC_AT)
   return bytes
 }
@@ -77,13 +82,21 @@ function signedBytes(value: number): number {
   return bytes
 }
 
-function writeField(writer: WireWriter, field: Buffer | null): void {
-  writeSigned(writer, field?.length ?? NULL)
-  if (field !== null) writer.raw(field)
+/** @returns where the next field begins */
+function putField(bytes: Buffer, at: number, field: Buffer | null): number {
+  if (field === null) return putSigned(bytes, at, NULL)
+  const start = putSigned(bytes, at, field.length)
+  bytes.set(field, start)
+  return start + field.length
 }
 
-function writeSigned(writer: WireWriter, value: number): void {
-  writer.varint(value < 0 ? -2 * value - 1 : 2 * value)
+/** @returns where the next field begins */
+function putSigned(bytes: Buffer, from: number, value: number): number {
+  let at = from
+  let left = value < 0 ? -2 * value - 1 : 2 * value
+  for (; left >= 0x80; left = Math.floor(left / 0x80)) bytes[at++] = (left % 0x80) | 0x80
+  bytes[at] = left
+  return at + 1
 }
 
 /**
