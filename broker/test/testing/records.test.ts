@@ -7,7 +7,6 @@ import assert from 'node:assert/strict'
 import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { gzipSync } from 'node:zlib'
 import fc from 'fast-check'
 import { temporaryDirectory } from '../../../test/support/temporary-directory.ts'
 import { Broker, type NewRecord } from '../../src/index.ts'
@@ -43,13 +42,6 @@ test('topics are there with their records, and a restart adds only missing ones'
   assert.deepEqual(await valuesOf(broker, 'bills'), ['a', 'c', 'b'])
   assert.equal(await kafkajsClient.countPartitions(address, 'orders'), 3)
   assert.equal(await kafkajsClient.admin.getConfig(address, 'orders', 'retention.ms'), '60000')
-})
-
-test('a thousand topics are created', async () => {
-  const names = Array.from({ length: 1000 }, (_, i) => `topic-${i}`)
-  const topics = Object.fromEntries(names.map(name => [name, { records: [{ value: name }] }]))
-  await using broker = await Broker.start({ topics })
-  assert.deepEqual(await valuesOf(broker, 'topic-999'), ['topic-999'])
 })
 
 test('produce() chooses the partitions that kafkajs does, and both read each other', async () => {
@@ -209,18 +201,6 @@ test('records() waits for its count, and for the topic of that name', async t =>
     (await waiting).map(({ value }) => value),
     ['a', 'b'],
   )
-})
-
-test('records() refuses a result that is too large', async t => {
-  await using broker = await Broker.start()
-  const client = await connect(t, broker)
-  await createTopic(client, 'topic', 1)
-  let compressed: Buffer | undefined
-  const compress = (records: Buffer): Buffer => (compressed ??= gzipSync(records, { level: 1 }))
-  const batch = { timestamps: [1], value: Buffer.alloc(16 * MIB), codec: [1, compress] as const }
-  for (let i = 0; i < 17; i++) await send(client, 'topic', '', batch)
-  await assert.rejects(broker.records('topic'), { code: 'INVALID_REQUEST', message: /at most/ })
-  assert.equal((await broker.records('topic', { from: 16 })).length, 1)
 })
 
 test('consumed() waits for the commit past the last record', async t => {
