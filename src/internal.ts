@@ -4,6 +4,7 @@
  */
 
 export { unknownVersion } from './codec/errors.ts'
+export { hasBucketOnDisk } from './main/api/metastore.ts'
 export { Queue } from './main/base/queue.ts'
 export { addressText } from './main/net/options.ts'
 export { SHARDS_IF_NEW } from './main/options/options.ts'

@@ -9,12 +9,13 @@ import {
 } from '../shared/bucket/stores/measured-object-store.ts'
 import { PortObjectStore } from '../shared/bucket/stores/port-object-store.ts'
 import { S3ObjectStore } from '../shared/bucket/stores/s3/s3-object-store.ts'
+import { BLOCKING_CALLS } from '../shared/files/file-calls.ts'
 import { CacheFiles } from './io/cache-files.ts'
 import { runIoTask } from './io/run-io-task.ts'
 
 export default async function runTask(request: IoRequest): Promise<IoAnswer> {
   const { task, deadlineMs } = request
-  const store = openStore(request.store)
+  const store = openStore(request.store, task.type === 'smallTransfers')
   const requests: BucketRequest[] = []
   try {
     if (store instanceof DirectoryObjectStore && task.type === 'reach' && task.makesDirectory) {
@@ -54,15 +55,16 @@ async function transferring(answer: IoAnswer, { buffer }: Uint8Array): Promise<I
 /** Kept as long as the thread, with their connections. */
 const stores = new Map<string, ObjectStore>()
 
-function openStore(access: StoreAccess): ObjectStore {
+/** @param mayBlock a directory is reached by blocking calls */
+function openStore(access: StoreAccess, mayBlock: boolean): ObjectStore {
   if (access.type === 'port') return new PortObjectStore(access.port)
-  const name = JSON.stringify(access)
+  const name = JSON.stringify([access, mayBlock])
   let store = stores.get(name)
   if (store === undefined) {
     store =
       access.type === 's3'
         ? new S3ObjectStore(access.location)
-        : new DirectoryObjectStore(access.root)
+        : new DirectoryObjectStore(access.root, mayBlock ? BLOCKING_CALLS : undefined)
     stores.set(name, store)
   }
   return store

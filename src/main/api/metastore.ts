@@ -53,6 +53,11 @@ export function engineOf(store: Metastore): Engine {
   return engine
 }
 
+/** Whether the store's bucket is a directory. For the broker; the package does not export this. */
+export function hasBucketOnDisk(store: Metastore): boolean {
+  return ENGINES.get(store)?.options.objectStore.type === 'directory'
+}
+
 export class Metastore extends MetastoreCalls {
   readonly #engine: Engine
 

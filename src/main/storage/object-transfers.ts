@@ -3,10 +3,12 @@
  * I/O tasks that this takes.
  */
 import { MetastoreError } from '../../codec/errors.ts'
+import type { SmallOutcome, SmallTransfer } from '../../shared/bucket/io-tasks.ts'
 import type { StoreLocation } from '../../shared/bucket/stores/store-location.ts'
 import { Slots } from '../base/slots.ts'
 import { type IoRunner, tasksAtOnce } from '../threads/io-pool.ts'
 import { keepingAwake } from '../threads/worker-thread.ts'
+import { SMALL_BYTES_MAX, SmallTransfers } from './small-transfers.ts'
 
 /** Of the data of one call, and of all calls under way together. */
 export const TRANSFER_BYTES_MAX: number = 256 * 1024 * 1024
@@ -20,6 +22,8 @@ export class ObjectTransfers {
   readonly #inParts: boolean
   /** Half of the I/O threads' tasks: the metastore's own must not queue behind these. */
   readonly #slots: Slots
+  /** Only for a directory. */
+  readonly #small: SmallTransfers | undefined
   #bytesUnderWay = 0
 
   /** @param ioThreads the most that there are */
@@ -27,6 +31,7 @@ export class ObjectTransfers {
     this.#io = io
     this.#inParts = location.type !== 'directory'
     this.#slots = new Slots(Math.ceil(tasksAtOnce(location, ioThreads) / 2))
+    if (location.type === 'directory') this.#small = new SmallTransfers(io, this.#slots)
   }
 
   /** @throws OVERLOADED; CONFLICT when the object is there with other bytes */
@@ -34,12 +39,19 @@ export class ObjectTransfers {
     this.#expectRoom(sizeBytes)
     // Copied before anything is awaited: the caller may change the pieces as soon as it goes on.
     const body = joined(pieces, sizeBytes)
+    if (this.#isSmall(sizeBytes) && (await this.#attempt({ key, body }, sizeBytes)) === 'created') {
+      return
+    }
     await this.#run(sizeBytes, () => this.#io.run({ type: 'putCallerObject', key, body }))
   }
 
   /** @throws OVERLOADED; OUT_OF_RANGE when the object is not there, or ends before the range */
   async get(key: string, offset: number, length: number): Promise<Uint8Array> {
     this.#expectRoom(length)
+    if (this.#isSmall(length)) {
+      const outcome = await this.#attempt({ key, offset, length }, length)
+      if (typeof outcome !== 'string') return outcome
+    }
     const range = { key, offset, length, inParts: this.#inParts }
     return await this.#run(length, () => this.#io.run({ type: 'getCallerObject', ...range }))
   }
@@ -62,11 +74,23 @@ export class ObjectTransfers {
     throw new MetastoreError('OVERLOADED', message, { details: { retryAfterMs: RETRY_AFTER_MS } })
   }
 
-  /** @param sizeBytes memory that the task needs */
-  async #run<T>(sizeBytes: number, task: () => Promise<T>): Promise<T> {
+  #isSmall(sizeBytes: number): boolean {
+    return this.#small !== undefined && sizeBytes <= SMALL_BYTES_MAX
+  }
+
+  #attempt(transfer: SmallTransfer, sizeBytes: number): Promise<SmallOutcome> {
+    return this.#counting(sizeBytes, (this.#small as SmallTransfers).attempt(transfer))
+  }
+
+  #run<T>(sizeBytes: number, task: () => Promise<T>): Promise<T> {
+    return this.#counting(sizeBytes, keepingAwake(this.#slots.run(task)))
+  }
+
+  /** @param sizeBytes memory that the work needs */
+  async #counting<T>(sizeBytes: number, work: Promise<T>): Promise<T> {
     this.#bytesUnderWay += sizeBytes + CALL_BYTES
     try {
-      return await keepingAwake(this.#slots.run(task))
+      return await work
     } finally {
       this.#bytesUnderWay -= sizeBytes + CALL_BYTES
     }

@@ -1,7 +1,7 @@
 /** Puts and gets callers' objects. They may be large, and never change once they are there. */
 import { conflict, outOfRange } from '../../codec/errors.ts'
 import { putOnce } from './conditional-put.ts'
-import type { ObjectRange } from './io-tasks.ts'
+import type { ObjectRange, SmallOutcome, SmallTransfer } from './io-tasks.ts'
 import type { ObjectStore } from './object-store.ts'
 import { type RetryOptions, withRetry } from './retry.ts'
 
@@ -21,6 +21,25 @@ export async function putCallerObject(
   if ((await putOnce(bucket, key, body, options)) === 'created') return null
   if (await hasBytes(bucket, key, body, options)) return null
   throw conflict(`${key} is in the bucket already, with other bytes`)
+}
+
+/** One attempt. The caller repeats a failed one by putCallerObject() or getCallerObject(). */
+export async function transferSmall(
+  bucket: ObjectStore,
+  transfer: SmallTransfer,
+): Promise<SmallOutcome> {
+  try {
+    if ('body' in transfer) {
+      const answer = await bucket.put(transfer.key, transfer.body, { ifNoneMatch: true })
+      return answer === 'created' ? answer : 'failed'
+    }
+    const { key, offset, length } = transfer
+    const bytes = await bucket.get(key, { offset, length })
+    return bytes?.length === length ? bytes : 'failed'
+  } catch {
+    // The repetition meets the same error, and reports it.
+    return 'failed'
+  }
 }
 
 async function hasBytes(

@@ -46,6 +46,8 @@ interface ObjectTasks {
 }
 
 interface IoTasks extends ObjectTasks {
+  /** As transferSmall(), by blocking calls if the bucket is a directory. */
+  smallTransfers(task: { transfers: SmallTransfer[] }): SmallOutcome[]
   /** Writes the rows of a memtable to tables, in the bucket and in the local cache. */
   flushTables(task: TableJob & { memory: SharedArrayBuffer; lastSequence: number }): BuiltTable[]
   /** Merges tables into tables of one level. Deletes of keys that deeper levels have stay. */
@@ -124,6 +126,12 @@ export interface ObjectRange {
   inParts: boolean
 }
 
+/** The put or the get of a caller's object. */
+export type SmallTransfer = { key: string; body: Uint8Array } | Omit<ObjectRange, 'inParts'>
+
+/** The bytes of a get, 'created' for a put, or 'failed'. */
+export type SmallOutcome = Uint8Array | 'created' | 'failed'
+
 /** Inclusive. */
 export interface KeyRange {
   smallest: Uint8Array
@@ -146,7 +154,6 @@ export interface NewestNames {
   tail: TailName | null
 }
 
-/** A tail object to put (workers/io/put-tail.ts). */
 /** A record in a file of the log. */
 export interface EntryPlace {
   path: string
@@ -164,6 +171,7 @@ export interface LogRowsTask {
   after: number
 }
 
+/** A tail object to put (workers/io/put-tail.ts). */
 export interface TailTask {
   name: TailName
   /** The tail object before this one; null when a manifest covers what was before. */

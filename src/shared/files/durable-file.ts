@@ -1,6 +1,7 @@
 /** Writes small files and directories so that they survive a power cut. */
 import { mkdir, open, rename, stat } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
+import type { FileCalls } from './file-calls.ts'
 
 /** Replaces a file: after a power cut it has its old or its new contents. One call at a time. */
 export async function writeDurably(
@@ -21,8 +22,11 @@ export async function writeDurably(
 }
 
 /** Makes the names in a directory durable. */
-export async function syncDirectory(path: string): Promise<void> {
-  const directory = await open(path, 'r')
+export async function syncDirectory(
+  path: string,
+  files: Pick<FileCalls, 'open'> = { open },
+): Promise<void> {
+  const directory = await files.open(path, 'r')
   try {
     await directory.sync()
   } finally {

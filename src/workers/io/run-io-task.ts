@@ -4,6 +4,7 @@ import { tableKey } from '../../codec/bucket/bucket-layout.ts'
 import { TAIL_OBJECT } from '../../codec/bucket/bucket-objects.ts'
 import { conflict } from '../../codec/errors.ts'
 import { readObject } from '../../shared/bucket/bucket-reads.ts'
+import { transferSmall } from '../../shared/bucket/caller-objects.ts'
 import { putOnce } from '../../shared/bucket/conditional-put.ts'
 import type { BuiltTable, IoTask } from '../../shared/bucket/io-tasks.ts'
 import type { ObjectStore } from '../../shared/bucket/object-store.ts'
@@ -66,6 +67,8 @@ export async function runIoTask(task: IoTask, context: IoTaskContext): Promise<u
     case 'putCallerObject':
     case 'getCallerObject':
       return runObjectTask(task, bucket, { deadlineMs })
+    case 'smallTransfers':
+      return Promise.all(task.transfers.map(transfer => transferSmall(bucket, transfer)))
     case 'collectGarbage':
       return collectGarbage(bucket, task, deadlineMs)
     case 'deleteObjects':

@@ -5,22 +5,13 @@
 
 import { randomBytes } from 'node:crypto'
 import { type Dirent, type Stats, unlinkSync } from 'node:fs'
-import {
-  type FileHandle,
-  link,
-  lstat,
-  mkdir,
-  open,
-  readdir,
-  rename,
-  rm,
-  stat,
-} from 'node:fs/promises'
+import fileCalls, { lstat, mkdir, readdir, stat } from 'node:fs/promises'
 import { dirname, join, resolve } from 'node:path'
 import { threadId } from 'node:worker_threads'
 import { invalidRequest, MetastoreError } from '../../../codec/errors.ts'
 import { nextTurn } from '../../clock.ts'
 import { makeDirectories, syncDirectory } from '../../files/durable-file.ts'
+import type { FileCalls, OpenFile } from '../../files/file-calls.ts'
 import {
   checkKey,
   checkMetadata,
@@ -67,9 +58,16 @@ export class DirectoryObjectStore implements ObjectStore {
   readonly #temporaryDirectory: string
   /** Directories that are durable: their names are synced in their parents. */
   readonly #durable = new Set<string>()
+  readonly #files: FileCalls
+  /** The syncs of directories that have not begun yet. */
+  readonly #dueSyncs = new Map<string, Promise<void>>()
+  /** With the number of a put, it makes the name of a temporary file unique. */
+  readonly #writer = `${process.pid}-${threadId}-${randomBytes(6).toString('hex')}`
+  #puts = 0
 
   /** The root must exist, see makeRoot(). If it does not, its file system may not be mounted. */
-  constructor(root: string) {
+  constructor(root: string, files: FileCalls = fileCalls) {
+    this.#files = files
     this.#root = resolve(root)
     this.#temporaryDirectory = join(this.#root, RESERVED_SEGMENT_PREFIX)
   }
@@ -187,28 +185,42 @@ export class DirectoryObjectStore implements ObjectStore {
     const path = this.#path(key)
     await this.#makeDirectory(dirname(path))
     await this.#makeDirectory(this.#temporaryDirectory)
-    const writer = `${process.pid}-${threadId}-${randomBytes(12).toString('hex')}`
-    const temporary = join(this.#temporaryDirectory, `${uploadName(key)}.${writer}`)
+    const name = `${uploadName(key)}.${this.#writer}-${this.#puts++}`
+    const temporary = join(this.#temporaryDirectory, name)
+    const files = this.#files
     let answer: PutAnswer = 'created'
     try {
-      await writeObjectFile(temporary, body, metadata, options)
+      await writeObjectFile(await files.open(temporary, 'wx'), body, metadata, options)
       signal?.throwIfAborted()
       // From here on the object may be visible, so an abort comes too late.
       if (ifMatch !== undefined) {
         const lock = join(this.#root, MATCH_LOCK)
         if (!(await replaceMatching(lock, temporary, path, ifMatch, signal))) answer = 'changed'
-      } else if (!ifNoneMatch) await rename(temporary, path)
-      else if (!(await linkNew(temporary, path))) answer = 'exists'
+      } else if (!ifNoneMatch) await files.rename(temporary, path)
+      else if (!(await linkNew(files, temporary, path))) answer = 'exists'
     } catch (error) {
       if (await isDirectory(path)) throw keyIsDirectory(key)
       throw error
     } finally {
-      await rm(temporary, { force: true })
+      await unlessMissing(files.unlink(temporary))
     }
     if (answer === 'exists' && (await isDirectory(path))) throw keyIsDirectory(key)
     // Also for 'exists': the other put may not have synced the object yet.
-    await syncDirectory(dirname(path))
+    await this.#syncSoon(dirname(path))
     return answer
+  }
+
+  /** Puts that end at the same moment share one sync of their directory. */
+  #syncSoon(directory: string): Promise<void> {
+    let due = this.#dueSyncs.get(directory)
+    if (due === undefined) {
+      due = Promise.resolve().then(() => {
+        this.#dueSyncs.delete(directory)
+        return syncDirectory(directory, this.#files)
+      })
+      this.#dueSyncs.set(directory, due)
+    }
+    return due
   }
 
   /** Makes a directory and its ancestors, and syncs their names. */
@@ -229,9 +241,9 @@ export class DirectoryObjectStore implements ObjectStore {
   /** Calls `use` with the open object; null when there is none. */
   async #withObject<T>(
     key: string,
-    use: (file: FileHandle, stats: Stats) => Promise<T>,
+    use: (file: OpenFile, stats: Stats) => Promise<T>,
   ): Promise<T | null> {
-    const file = await unlessMissing(open(this.#path(key), 'r'))
+    const file = await unlessMissing(this.#files.open(this.#path(key), 'r'))
     if (file === null) {
       await this.#expectRoot()
       return null
@@ -319,9 +331,9 @@ function uploadName(key: string): string {
 }
 
 /** @returns false when the name is taken; link() decides atomically between processes */
-async function linkNew(temporary: string, path: string): Promise<boolean> {
+async function linkNew(files: FileCalls, temporary: string, path: string): Promise<boolean> {
   try {
-    await link(temporary, path)
+    await files.link(temporary, path)
     return true
   } catch (error) {
     if (hasCode(error, 'EEXIST')) return false

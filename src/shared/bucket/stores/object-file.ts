@@ -1,7 +1,7 @@
 /** An object as a file: its body, and its metadata as JSON in an extended attribute. */
 
-import { type FileHandle, open } from 'node:fs/promises'
 import { invalidRequest } from '../../../codec/errors.ts'
+import type { OpenFile } from '../../files/file-calls.ts'
 import { fsExtensions } from '../../files/fs-extensions.ts'
 import { PUT_ID_NAME } from '../conditional-put.ts'
 import type { CallOptions } from '../object-store.ts'
@@ -13,14 +13,13 @@ const METADATA_ATTRIBUTE = 'user.waymark.metadata'
 /** Written or read at a time; an abort takes effect in between. */
 const CHUNK_BYTES = 4 * 1024 * 1024
 
-/** Writes and syncs a new file. @throws the signal's reason */
+/** Writes, syncs and closes a new file. @throws the signal's reason */
 export async function writeObjectFile(
-  path: string,
+  file: OpenFile,
   body: Uint8Array,
   metadata: Metadata,
   { signal, onProgress }: CallOptions,
 ): Promise<void> {
-  const file = await open(path, 'wx')
   try {
     let written = 0
     while (written < body.length) {
@@ -37,7 +36,7 @@ export async function writeObjectFile(
 }
 
 export async function readRange(
-  file: FileHandle,
+  file: OpenFile,
   start: number,
   end: number,
   { signal, onProgress }: CallOptions,
@@ -56,7 +55,7 @@ export async function readRange(
   return filled === bytes.length ? bytes : bytes.slice(0, filled)
 }
 
-function writeMetadata(file: FileHandle, metadata: Metadata): void {
+function writeMetadata(file: OpenFile, metadata: Metadata): void {
   const addon = fsExtensions()
   if (addon === null) {
     // putOnce() can do without its id.
@@ -72,7 +71,7 @@ function writeMetadata(file: FileHandle, metadata: Metadata): void {
   }
 }
 
-export function readMetadata(file: FileHandle): Metadata {
+export function readMetadata(file: OpenFile): Metadata {
   try {
     const value = fsExtensions()?.getAttrSync(file.fd, METADATA_ATTRIBUTE) ?? null
     return value === null ? {} : (JSON.parse(Buffer.from(value).toString()) as Metadata)

@@ -1,0 +1,59 @@
+/**
+ * Puts and gets small objects of a directory. All that wait go to an I/O thread as one task, which
+ * makes blocking calls: two wake-ups of threads in all, instead of twenty for each object.
+ */
+import type { SmallOutcome, SmallTransfer } from '../../shared/bucket/io-tasks.ts'
+import { clock, microtask } from '../../shared/clock.ts'
+import type { Slots } from '../base/slots.ts'
+import type { IoRunner } from '../threads/io-pool.ts'
+
+/** A larger transfer takes longer than the wake-ups that it would save. */
+export const SMALL_BYTES_MAX: number = 256 * 1024
+const TRANSFERS_A_TASK = 64
+/** A thread that hangs in the file system cannot time out by itself. */
+const HANG_MS = 30_000
+
+interface Waiting {
+  readonly transfer: SmallTransfer
+  readonly resolve: (outcome: SmallOutcome) => void
+}
+
+export class SmallTransfers {
+  readonly #io: IoRunner
+  readonly #slots: Slots
+  /** The transfers of the next task, until that has a slot or is full. */
+  #gathering: Waiting[] | undefined
+
+  constructor(io: IoRunner, slots: Slots) {
+    this.#io = io
+    this.#slots = slots
+  }
+
+  /** Tries once, and never rejects. After 'failed', the caller's own task retries and tells why. */
+  attempt(transfer: SmallTransfer): Promise<SmallOutcome> {
+    if (this.#gathering === undefined || this.#gathering.length === TRANSFERS_A_TASK) {
+      const group: Waiting[] = []
+      this.#gathering = group
+      // Calls that are made at the same moment join the task, even if a slot is free.
+      microtask(() => void this.#slots.run(() => this.#run(group)))
+    }
+    const group = this.#gathering
+    return new Promise(resolve => group.push({ transfer, resolve }))
+  }
+
+  #run(group: readonly Waiting[]): Promise<void> {
+    if (this.#gathering === group) this.#gathering = undefined
+    return new Promise(ended => {
+      const end = (outcomes: readonly SmallOutcome[]): void => {
+        clock.clear(timer)
+        for (const [i, { resolve }] of group.entries()) resolve(outcomes[i] ?? 'failed')
+        ended()
+      }
+      const fail = (): void => end([])
+      // This timer also keeps the process running.
+      const timer = clock.setTimeout(fail, HANG_MS)
+      const transfers = group.map(({ transfer }) => transfer)
+      this.#io.run({ type: 'smallTransfers', transfers }).then(end, fail)
+    })
+  }
+}
