@@ -4,7 +4,13 @@ import { mkdtemp, rm } from 'node:fs/promises'
 import { hostname, tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { Metastore, type MetastoreOptions, serveAdmin, serveStatusPage } from 'waymark'
-import { addressText, clock, dropMemoryObjectStore, SHARDS_IF_NEW } from 'waymark/internal'
+import {
+  addressText,
+  clock,
+  dropMemoryObjectStore,
+  hasBucketOnDisk,
+  SHARDS_IF_NEW,
+} from 'waymark/internal'
 import { flushAtEnd, waitUntil } from './ending.ts'
 import { GroupCoordinator } from './groups/coordinator.ts'
 import { Logs } from './log/logs.ts'
@@ -67,7 +73,8 @@ export class Broker extends TestCalls implements AsyncDisposable {
       const topics = await TopicRegistry.open(store, checked.topicDefaults)
       const time = new MovableClock()
       const { now } = time
-      const logs = new Logs(store, { ...checked, nodeId, now })
+      const isBucketOnDisk = hasBucketOnDisk(store)
+      const logs = new Logs(store, { ...checked, nodeId, now, isBucketOnDisk })
       const { groupInitialDelayMs: initialDelayMs, groupSessionMs: sessionMs, logger } = checked
       const groups = new GroupCoordinator(store, { nodeId, initialDelayMs, sessionMs, logger, now })
       const advertised = { host: '', port: 0 }

@@ -1,6 +1,7 @@
 /** The options of a broker, their checks and defaults. */
 import type { AdminOptions, Logger, MetastoreOptions, StatusPageOptions } from 'waymark'
 import { Metastore } from 'waymark'
+import { hasBucketOnDisk } from 'waymark/internal'
 import {
   boolean,
   checkObject,
@@ -46,7 +47,7 @@ export interface BrokerOptions {
   topics?: Readonly<Record<string, TopicOptions>>
   /**
    * Milliseconds between two uploads of a shard. Longer is cheaper; a write takes that much longer.
-   * Default: 0 with a bucket in memory, 5 with a directory, 250 with S3.
+   * Default: 0 with a bucket in memory, 1 with a directory, 250 with S3.
    */
   uploadIntervalMs?: number
   /** An object is uploaded at once when it has so many bytes. Default 8 MiB. */
@@ -163,9 +164,10 @@ function readCacheBytesOf({ cacheBytesMax }: BrokerOptions): number {
 /** A bucket in memory costs nothing for each upload, and S3 some 5 dollars for a million. */
 function intervalOf(metastore: BrokerOptions['metastore']): number {
   if (metastore === undefined) return 0
-  const store = metastore instanceof Metastore ? undefined : metastore.objectStore
+  if (metastore instanceof Metastore) return hasBucketOnDisk(metastore) ? 1 : 5
+  const store = metastore.objectStore
   if (typeof store !== 'string') return 5
-  return store.startsWith('s3:') ? 250 : store.startsWith('memory:') ? 0 : 5
+  return store.startsWith('s3:') ? 250 : store.startsWith('memory:') ? 0 : 1
 }
 
 function checkTopicDefaults(value: unknown, name: string): ReadonlyMap<string, string> {

@@ -10,13 +10,23 @@ import {
   type Partition,
 } from 'waymark'
 import { ERROR, KafkaError } from '../protocol/errors.ts'
+import { BacklogReader } from './backlog-reader.ts'
 import { ExtentReader } from './extent-reader.ts'
 import { PartitionLog } from './partition-log.ts'
-import { ShardLog, type ShardLogOptions } from './shard-log.ts'
+import { PieceCache } from './piece-cache.ts'
+import { ShardLog } from './shard-log.ts'
 import { TailCache } from './tail-cache.ts'
+import { UploadRounds } from './upload-rounds.ts'
 import { Uploads } from './uploads.ts'
 
-export interface LogsOptions extends ShardLogOptions {
+/** The next round does not wait longer for the last one: one shard must not stop the others. */
+const DISK_ROUND_MS = 100
+
+export interface LogsOptions {
+  readonly uploadIntervalMs: number
+  readonly objectBytesMax: number
+  /** The bucket is a directory. */
+  readonly isBucketOnDisk: boolean
   /** The broker's node id in the metastore. */
   readonly nodeId: number
   /** Of committed batches that are kept in memory. */
@@ -38,10 +48,17 @@ interface Place {
 
 export class Logs {
   readonly extents: ExtentReader
+  readonly backlogs: BacklogReader
+  readonly #pieces: PieceCache
   readonly #store: Metastore
   readonly #options: LogsOptions
   readonly #uploads: Uploads
   readonly #cache: TailCache
+  /**
+   * A disk syncs one file after the other, so all shards share one round at a time. Other buckets
+   * take many requests at once: there each shard has rounds of its own, and this is undefined.
+   */
+  readonly #diskRounds: UploadRounds | undefined
   /** By shard. */
   readonly #shards = new Map<number, ShardLog>()
   /** By topic id and partition number. */
@@ -53,7 +70,11 @@ export class Logs {
     this.#options = options
     this.#uploads = new Uploads(store)
     this.#cache = new TailCache(options.cacheBytesMax)
-    this.extents = new ExtentReader(store, options.readCacheBytesMax, options.logger)
+    this.#pieces = new PieceCache(store, options.readCacheBytesMax)
+    this.extents = new ExtentReader(this.#pieces, options.logger)
+    this.backlogs = new BacklogReader(this.#pieces, this.extents)
+    if (options.isBucketOnDisk)
+      this.#diskRounds = new UploadRounds(options.uploadIntervalMs, DISK_ROUND_MS)
     store.on('leader', this.#onLeader)
   }
 
@@ -116,7 +137,9 @@ export class Logs {
     const known = this.#shards.get(shard)
     if (known !== undefined && !known.isDropped && known.term === leader.term) return known
     known?.drop(notLeading())
-    const log = new ShardLog(this.#store, leader.term, this.#uploads, this.#options)
+    const { uploadIntervalMs, objectBytesMax } = this.#options
+    const rounds = this.#diskRounds ?? new UploadRounds(uploadIntervalMs)
+    const log = new ShardLog(this.#store, leader.term, this.#uploads, rounds, objectBytesMax)
     this.#shards.set(shard, log)
     return log
   }
@@ -134,7 +157,7 @@ export class Logs {
   /** Forgets the partitions of a topic that was deleted. */
   remove(topicId: string): void {
     this.#drop(topicId, new KafkaError(ERROR.UNKNOWN_TOPIC_OR_PARTITION, 'the topic was deleted'))
-    this.extents.forget(topicId)
+    this.#pieces.forget(topicId)
   }
 
   #drop(topicId: string, error: KafkaError): void {
@@ -150,7 +173,7 @@ export class Logs {
     await Promise.all([...this.#shards.values()].map(shard => shard.close()))
     for (const topicId of [...this.#topics.keys()]) this.#drop(topicId, notLeading())
     this.#cache.clear()
-    this.extents.close()
+    this.#pieces.close()
   }
 }
 

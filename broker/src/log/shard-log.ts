@@ -24,6 +24,7 @@ import { ERROR, KafkaError } from '../protocol/errors.ts'
 import type { RecordBatch } from '../protocol/record-batch.ts'
 import { encodeFooter, type ObjectExtent } from './object-format.ts'
 import { type BatchWriter, type PartitionLog, PRODUCER_ROWS } from './partition-log.ts'
+import type { Seal, UploadRounds } from './upload-rounds.ts'
 import type { Uploads } from './uploads.ts'
 
 /** Uploads of one shard that run side by side. */
@@ -33,11 +34,6 @@ const COMMIT_OBJECTS_MAX = 16
 /** After this time of failures the producers are told to send again. */
 const COMMIT_DEADLINE_MS = 30_000
 const COMMIT_AGAIN_MS = 50
-
-export interface ShardLogOptions {
-  readonly uploadIntervalMs: number
-  readonly objectBytesMax: number
-}
 
 /** The batches that a partition has in one object. */
 class Extent implements ObjectExtent {
@@ -99,22 +95,27 @@ export class ShardLog implements BatchWriter {
   readonly term: number
   readonly #store: Metastore
   readonly #uploads: Uploads
-  readonly #options: ShardLogOptions
+  readonly #rounds: UploadRounds
+  readonly #objectBytesMax: number
   /** The last one takes batches until it is full. The others wait for their upload. */
   readonly #open: OpenObject[] = []
-  #sealedAt = Number.NEGATIVE_INFINITY
-  /** Cancels the sealing that is due. */
-  #sealing: (() => void) | undefined
   readonly #sealed: SealedObject[] = []
   #uploadsUnderWay = 0
   #committing: Promise<void> | undefined
   #dropped: KafkaError | undefined
 
-  constructor(store: Metastore, term: number, uploads: Uploads, options: ShardLogOptions) {
+  constructor(
+    store: Metastore,
+    term: number,
+    uploads: Uploads,
+    rounds: UploadRounds,
+    objectBytesMax: number,
+  ) {
     this.#store = store
     this.term = term
     this.#uploads = uploads
-    this.#options = options
+    this.#rounds = rounds
+    this.#objectBytesMax = objectBytesMax
   }
 
   get isDropped(): boolean {
@@ -143,35 +144,26 @@ export class ShardLog implements BatchWriter {
   }
 
   #isFull({ sizeBytes }: OpenObject): boolean {
-    return sizeBytes >= this.#options.objectBytesMax
+    return sizeBytes >= this.#objectBytesMax
   }
 
   // ---------------------------------------------------------------- sealing
 
-  /** Seals full objects now, and the last one when the interval since the last seal is over. */
+  /** Seals full objects now, and the last one in the next round. */
   #sealSoon(): void {
-    while (this.#canUpload && this.#isFull(this.#open[0])) this.#seal()
-    if (!this.#canUpload || this.#sealing !== undefined) return
-    const seal = (): void => {
-      this.#seal()
-      this.#sealSoon()
+    while (this.#canUpload && this.#isFull(this.#open[0])) {
+      void this.#seal()
+      this.#rounds.restart(this.#seal)
     }
-    const waitMs = this.#sealedAt + this.#options.uploadIntervalMs - clock.monotonicMs()
-    // Batches that come in the same turn of the event loop share an object.
-    this.#sealing = later(waitMs, seal)
+    if (this.#canUpload) this.#rounds.join(this.#seal)
+    else this.#rounds.leave(this.#seal)
   }
 
   get #canUpload(): boolean {
     return this.#open.length > 0 && this.#uploadsUnderWay < UPLOADS_MAX
   }
 
-  #cancelSealing(): void {
-    this.#sealing?.()
-    this.#sealing = undefined
-  }
-
-  #seal(): void {
-    this.#cancelSealing()
+  readonly #seal: Seal = async () => {
     const extents: Extent[] = []
     const pieces: Uint8Array[] = []
     let position = 0
@@ -189,7 +181,6 @@ export class ShardLog implements BatchWriter {
     const footer = encodeFooter(extents)
     pieces.push(footer)
 
-    this.#sealedAt = clock.monotonicMs()
     this.#uploadsUnderWay++
     const object: SealedObject = {
       ...{ extents, footerPosition: position, sizeBytes: position + footer.length },
@@ -203,6 +194,7 @@ export class ShardLog implements BatchWriter {
     })
     this.#sealed.push(object)
     this.#committing ??= this.#commitAll()
+    await object.uploaded
   }
 
   // ---------------------------------------------------------------- committing
@@ -288,7 +280,7 @@ export class ShardLog implements BatchWriter {
   drop(error: KafkaError): void {
     if (this.#dropped !== undefined) return
     this.#dropped = error
-    this.#cancelSealing()
+    this.#rounds.leave(this.#seal)
     for (const { extents } of [...this.#sealed.splice(0), ...this.#open.splice(0)]) {
       for (const { log, refuse } of extents.values()) {
         log.drop(error)
@@ -300,7 +292,7 @@ export class ShardLog implements BatchWriter {
   /** Commits what was written, and takes no more. */
   async close(): Promise<void> {
     while (this.#open.length > 0 || this.#committing !== undefined) {
-      this.#seal()
+      void this.#seal()
       await this.#committing
     }
     this.drop(new KafkaError(ERROR.NOT_LEADER_OR_FOLLOWER, 'the broker is closing'))
@@ -332,19 +324,4 @@ function requestOf(
     records.push({ topicPartition, kind: PRODUCER_ROWS, operations })
   }
   return { objects: added, terms, records }
-}
-
-/** Runs `task` after `waitMs`, or in the next turn if that is 0 or less. @returns its cancel */
-function later(waitMs: number, task: () => void): () => void {
-  if (waitMs > 0) {
-    const timer = clock.setTimeout(task, waitMs)
-    return () => clock.clear(timer)
-  }
-  let isCancelled = false
-  clock.setImmediate(() => {
-    if (!isCancelled) task()
-  })
-  return () => {
-    isCancelled = true
-  }
 }

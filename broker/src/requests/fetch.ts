@@ -5,7 +5,8 @@
 
 import { ExtentColumns, MetastoreError } from 'waymark'
 import { clock } from 'waymark/internal'
-import type { LoadedExtent } from '../log/extent-reader.ts'
+import type { Backlog } from '../log/backlog.ts'
+import type { Wish } from '../log/backlog-reader.ts'
 import type { PartitionLog } from '../log/partition-log.ts'
 import { offsetAfter } from '../log/stored-batches.ts'
 import type { RequestOf, ResponseOf } from '../protocol/apis.ts'
@@ -16,14 +17,19 @@ import type { Refusal } from './refusal-log.ts'
 
 /** From this version on, topics are named by their ids. */
 const TOPIC_IDS_FROM = 13
-/** Of an answer, whatever the client asks for; and of the extents that are read for it. */
+/** Of an answer, whatever the client asks for. */
 const ANSWER_BYTES_MAX = 55 * 1024 * 1024
-const READ_BYTES_MAX = 32 * 1024 * 1024
+/** A fetch waits so long for the bucket to fill its answer, or for MaxWaitMs if that is longer. */
+const PATIENCE_MS = 1000
 /** A waiting fetch looks that often whether its client is still there. */
 const CLIENT_CHECK_MS = 5000
 /** Partitions that are looked up for an answer; further ones wait for the next. */
 const LOOKUPS_MAX = 65_536
 const SPARE_ROWS = 256
+const JUST_DELETED: Refusal = {
+  errorCode: ERROR.OFFSET_OUT_OF_RANGE,
+  errorMessage: 'the records were deleted a moment ago',
+}
 
 /** The columns for the next lookups; undefined while a fetch waits with them. */
 let spareColumns: ExtentColumns | undefined
@@ -42,7 +48,7 @@ interface Reading {
   mustReadAgain: boolean
   records: readonly Uint8Array[]
   sizeBytes: number
-  /** The log has more: a limit of bytes or the end of an extent has ended the reading. */
+  /** The log has more: a limit of bytes, of GETs or of time has ended the reading. */
   isCutShort: boolean
   errorCode: ErrorCode
   errorMessage: string | null
@@ -66,8 +72,9 @@ export const fetch: Handler<'Fetch'> = async (broker, request, client) => {
 
   const maxBytes = Math.min(request.maxBytes, ANSWER_BYTES_MAX)
   const deadline = clock.monotonicMs() + request.maxWaitMs
+  const patienceMs = Math.max(request.maxWaitMs, PATIENCE_MS)
   for (;;) {
-    await readChanged(broker, readings, maxBytes)
+    await readChanged(broker, readings, maxBytes, patienceMs)
     if (sizeOf(readings) === 0 && readings.some(one => one.mustReadAgain)) continue
     const waitMs = deadline - clock.monotonicMs()
     const isEnough = sizeOf(readings) >= Math.min(request.minBytes, maxBytes)
@@ -134,24 +141,22 @@ async function readChanged(
   broker: BrokerContext,
   readings: readonly Reading[],
   sizeBytesMax: number,
+  patienceMs: number,
 ): Promise<void> {
   const changed = readings.filter(hasChanged)
   for (const reading of changed) keep(reading, [])
   await Promise.all(changed.map(reading => openLog(broker, reading)))
   let left = sizeBytesMax - sizeOf(readings)
-  const extents = await loadExtents(broker, changed, left)
+  const backlogs = await loadBacklogs(broker, changed, left, patienceMs)
   for (const reading of changed) {
     const { log, wanted, committed, errorCode } = reading
     const { fetchOffset, partitionMaxBytes } = wanted
     if (errorCode !== ERROR.NONE || log === undefined || fetchOffset >= committed) continue
     const isFirst = left === sizeBytesMax
     const limits = [Math.min(partitionMaxBytes, left), isFirst] as const
-    const extent = extents.get(reading)
+    const backlog = backlogs.get(reading)
     try {
-      const records =
-        extent === undefined
-          ? log.tail.read(fetchOffset, ...limits)
-          : broker.logs.extents.read(log, extent, fetchOffset, ...limits)
+      const records = backlog ? backlog.read(...limits) : log.tail.read(fetchOffset, ...limits)
       keep(reading, records ?? [])
       left -= reading.sizeBytes
       const last = reading.records.at(-1) as Buffer | undefined
@@ -161,6 +166,7 @@ async function readChanged(
       Object.assign(reading, refusalOf(error))
     }
   }
+  if (backlogs.size > 0) void broker.logs.backlogs.readAhead([...backlogs.values()])
 }
 
 function keep(reading: Reading, records: readonly Uint8Array[]): void {
@@ -190,45 +196,37 @@ async function openLog(broker: BrokerContext, reading: Reading): Promise<void> {
   }
 }
 
-/**
- * Loads the extents of partitions that are read behind their tails: as many as the answer has room
- * for, and at least one.
- */
-async function loadExtents(
-  { store, logs: { extents } }: BrokerContext,
+/** Loads the extents of the partitions that are read behind their tails. */
+async function loadBacklogs(
+  { store, logs }: BrokerContext,
   readings: readonly Reading[],
   sizeBytesMax: number,
-): Promise<Map<Reading, LoadedExtent>> {
-  const loaded = new Map<Reading, LoadedExtent>()
+  patienceMs: number,
+): Promise<Map<Reading, Backlog>> {
   const behind = readings.filter(isBehindTail).slice(0, LOOKUPS_MAX)
-  if (behind.length === 0) return loaded
+  if (behind.length === 0) return new Map()
   const found = takeColumns(behind.length)
   const partitions = behind.map(({ log }) => log.handle)
   const offsets = behind.map(({ wanted }) => wanted.fetchOffset)
   await store.findByOffsetsInto(partitions, offsets, found)
-  let left = sizeBytesMax
-  let readBytes = 0
-  const loads = behind.map(async (reading, i) => {
-    try {
-      if (found.errors.has(i)) throw found.errors.get(i)
-      if (found.baseOffsets[i] > offsets[i]) {
-        throw new KafkaError(ERROR.OFFSET_OUT_OF_RANGE, 'the records were deleted a moment ago')
-      }
-      if (left <= 0 && i > 0) return
-      const location = found.location(i)
-      const missingBytes = extents.missingBytes(location)
-      if (missingBytes > 0 && readBytes >= READ_BYTES_MAX) return
-      left -= Math.min(location.sizeBytes, reading.wanted.partitionMaxBytes)
-      readBytes += missingBytes
-      loaded.set(reading, await extents.load(reading.log, location, offsets[i]))
-    } catch (error) {
-      Object.assign(reading, refusalOf(error))
+  const wishes = new Map<Reading, Wish>()
+  for (const [i, reading] of behind.entries()) {
+    const { log, wanted } = reading
+    if (found.errors.has(i)) Object.assign(reading, refusalOf(found.errors.get(i)))
+    else if (found.baseOffsets[i] > offsets[i]) Object.assign(reading, JUST_DELETED)
+    else {
+      const extent = found.location(i)
+      wishes.set(reading, {
+        log,
+        offset: offsets[i],
+        sizeBytesMax: wanted.partitionMaxBytes,
+        extent,
+      })
     }
-  })
-  // Each load has read its row before it waits.
+  }
   if (found.capacity === SPARE_ROWS) spareColumns = found
-  await Promise.all(loads)
-  return loaded
+  const backlogs = await logs.backlogs.load([...wishes.values()], sizeBytesMax, patienceMs)
+  return new Map(Array.from(wishes.keys(), (reading, i) => [reading, backlogs[i]]))
 }
 
 function isBehindTail(reading: Reading): reading is Reading & { log: PartitionLog } {

@@ -8,66 +8,23 @@ import { test } from 'node:test'
 import { type ExtentColumns, type Metastore, MetastoreError, Partition } from 'waymark'
 import { ExtentReader } from '../../src/log/extent-reader.ts'
 import type { Logs } from '../../src/log/logs.ts'
-import type { RequestOf, ResponseOf } from '../../src/protocol/apis.ts'
+import { PieceCache } from '../../src/log/piece-cache.ts'
 import { ERROR } from '../../src/protocol/errors.ts'
-import { NO_UUID } from '../../src/protocol/schema.ts'
-import type { BrokerContext } from '../../src/requests/context.ts'
 import { fetch } from '../../src/requests/fetch.ts'
 import { newBatch } from '../batches.ts'
 import { until } from '../network/server.ts'
+import {
+  type Answer,
+  append,
+  fetchAll,
+  type Limits,
+  MIB,
+  offsetsOf,
+  requestOf,
+  SIZE,
+  type Wanted,
+} from './fetches.ts'
 import { NO_LOGGER, newBroker, newClient, openStorage, TOPIC_ID, withCalls } from './storage.ts'
-
-const SIZE = newBatch().bytes.length
-const MIB = 1024 * 1024
-
-interface Wanted {
-  partition: number
-  offset: number
-  bytes?: number
-  epoch?: number
-}
-
-type Limits = Partial<Pick<RequestOf<'Fetch'>, 'maxWaitMs' | 'minBytes' | 'maxBytes' | 'sessionId'>>
-type Answer = ResponseOf<'Fetch'>['responses'][number]['partitions'][number]
-
-function requestOf(wanted: readonly Wanted[], limits: Limits): RequestOf<'Fetch'> {
-  const partitions = wanted.map(({ partition, offset, bytes = MIB, epoch = -1 }) => ({
-    ...{ partition, fetchOffset: offset, partitionMaxBytes: bytes, currentLeaderEpoch: epoch },
-    ...{ lastFetchedEpoch: -1, logStartOffset: -1 },
-  }))
-  return {
-    ...{ replicaId: -1, maxWaitMs: 0, minBytes: 1, maxBytes: 50 * MIB, isolationLevel: 0 },
-    ...{ sessionId: 0, sessionEpoch: -1, forgottenTopicsData: [], rackId: '' },
-    ...limits,
-    topics: [{ topic: 'topic', topicId: NO_UUID, partitions }],
-  }
-}
-
-async function fetchAll(
-  broker: BrokerContext,
-  wanted: readonly Wanted[],
-  limits: Limits = {},
-): Promise<Answer[]> {
-  const answer = await fetch(broker, requestOf(wanted, limits), newClient(11))
-  return answer?.responses[0].partitions ?? []
-}
-
-/** The base offsets of the batches of an answer. */
-function offsetsOf({ records }: Answer): number[] {
-  const bytes = Buffer.concat(records)
-  const offsets: number[] = []
-  for (let at = 0; at < bytes.length; at += 12 + bytes.readInt32BE(at + 8)) {
-    offsets.push(Number(bytes.readBigInt64BE(at)))
-  }
-  return offsets
-}
-
-/** Appends one record after the other, each in an extent of its own. */
-async function append(logs: Logs, partition: number, count: number, valueBytes = 5): Promise<void> {
-  const log = await logs.open(TOPIC_ID, partition)
-  const value = Buffer.alloc(valueBytes)
-  for (let i = 0; i < count; i++) await log.append(newBatch({ value }))
-}
 
 test('the tail and the bucket give the same batches', async () => {
   await using storage = await openStorage()
@@ -305,7 +262,7 @@ test('a consumer that reads on finds the next extents in memory', async () => {
     await new Promise(setImmediate)
     counts.push(reads.length)
   }
-  assert.deepEqual(counts, [2, 4, 7, 8, 9, 10, 11, 12, 12, 12, 12, 12])
+  assert.deepEqual(counts, [3, 6, 9, 12, 12, 12, 12, 12, 12, 12, 12, 12])
 })
 
 test('the cache has a limit, and a failed read is repeated', async () => {
@@ -313,7 +270,7 @@ test('the cache has a limit, and a failed read is repeated', async () => {
   await append(storage.newLogs(), 0, 3, MIB)
   const logs = storage.newLogs()
   const log = await logs.open(TOPIC_ID, 0)
-  const reader = new ExtentReader(storage.store, 2.5 * MIB, NO_LOGGER)
+  const reader = new ExtentReader(new PieceCache(storage.store, 2.5 * MIB), NO_LOGGER)
   const load = async (offset: number): Promise<number> =>
     (await reader.load(log, await log.handle.findByOffset(offset))).bytes.length
   const { gets } = storage.bucket
@@ -355,7 +312,8 @@ test('a fetch does not wait for bytes that the log has', { timeout: 60_000 }, as
     ]
     return offsetsOf((await fetchAll(newBroker(storage.store, from, 2), wanted, limits))[1])
   }
-  assert.deepEqual(await firstOf(storage.newLogs(), MIB, waitingFor(5 * SIZE)), [0], 'one extent')
+  const all = [0, 1, 2, 3, 4, 5, 6, 7]
+  assert.deepEqual(await firstOf(storage.newLogs(), MIB, waitingFor(5 * SIZE)), all)
   // Whole batches cannot fill these limits.
   const room = 2 * SIZE + 1
   assert.deepEqual(await firstOf(logs, room, waitingFor(room)), [0, 1])

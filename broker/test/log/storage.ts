@@ -130,6 +130,7 @@ export function withCalls<T extends object>(target: T, calls: Partial<T>): T {
 const LOGS_OPTIONS: LogsOptions = {
   ...{ nodeId: 1, uploadIntervalMs: 0, objectBytesMax: 8 * 2 ** 20, cacheBytesMax: 2 ** 28 },
   readCacheBytesMax: 2 ** 27,
+  isBucketOnDisk: false,
   logger: NO_LOGGER,
 }
 

@@ -1,0 +1,169 @@
+/**
+ * Reads from the bucket for consumers that are behind the tail cache. A fetch reads as many extents
+ * as its answer has room for, side by side. While a consumer reads on, the next extents are read
+ * before it asks: at most twice the bytes that it has had.
+ */
+import type { ExtentLocation } from 'waymark'
+import { clock } from 'waymark/internal'
+import { Backlog, type PlannedExtent } from './backlog.ts'
+import type { ExtentReader } from './extent-reader.ts'
+import { type JoinedRange, joinRanges } from './joined-ranges.ts'
+import type { PartitionLog } from './partition-log.ts'
+import type { Piece, PieceCache } from './piece-cache.ts'
+
+/** A fetch begins no further GET after so many bytes. */
+const READ_BYTES_MAX = 32 * 1024 * 1024
+/** Nor after so many GETs, except for the first extent of a partition. */
+const GETS_MAX = 256
+/** A fetch shares so many lookups among its partitions. */
+const EXTENTS_MAX = 16_384
+/** Reading ahead begins again when consumers have had this share of what was read ahead. */
+const REFILL_SHARE = 1 / 4
+/** The positions of so many consumers of a partition are remembered. */
+const STREAKS_MAX = 8
+
+/** A partition of a fetch. */
+export interface Wish {
+  readonly log: PartitionLog
+  readonly offset: number
+  readonly sizeBytesMax: number
+  /** The extent that holds the offset. */
+  readonly extent: ExtentLocation
+}
+
+/** A consumer whose fetches have each begun where the last one ended. */
+interface Streak {
+  servedBytes: number
+  /** About the bytes behind its position that are in the cache, or on their way. */
+  aheadBytes: number
+}
+
+interface Missing {
+  readonly extent: ExtentLocation
+  readonly rank: number
+  readonly planned: PlannedExtent
+  readonly topicId: string
+}
+
+export class BacklogReader {
+  readonly #pieces: PieceCache
+  readonly #reader: ExtentReader
+  /** By the offset that a consumer will ask for next. */
+  readonly #streaks = new WeakMap<PartitionLog, Map<number, Streak>>()
+
+  constructor(pieces: PieceCache, reader: ExtentReader) {
+    this.#pieces = pieces
+    this.#reader = reader
+  }
+
+  /**
+   * Loads the extents for an answer, at least the first one of the first wish.
+   * @param sizeBytesMax of the answer
+   * @param patienceMs after this time, only the first extent of each partition is waited for
+   * @returns a backlog for each wish
+   */
+  async load(
+    wishes: readonly Wish[],
+    sizeBytesMax: number,
+    patienceMs: number,
+  ): Promise<Backlog[]> {
+    const backlogs = wishes.map(({ log, offset }) => new Backlog(log, offset, this.#reader))
+    const extents = Math.ceil(EXTENTS_MAX / wishes.length)
+    let left = sizeBytesMax
+    for (const [i, wish] of wishes.entries()) {
+      if (left <= 0 && i > 0) break
+      const sizeBytes = Math.min(wish.sizeBytesMax, left)
+      await backlogs[i].plan(this.#pieces, { sizeBytes, extents, missing: GETS_MAX }, wish.extent)
+      left -= Math.min(backlogs[i].plannedBytes, sizeBytes)
+    }
+    let readBytes = 0
+    for (const [gets, range] of this.#missingRanges(backlogs).entries()) {
+      const hasFirstExtent = range.rank < backlogs.length
+      if (readBytes >= READ_BYTES_MAX || (gets >= GETS_MAX && !hasFirstExtent)) break
+      this.#begin(range, false)
+      readBytes += range.sizeBytes
+    }
+    const coming = new Set<Piece>()
+    for (const { planned } of backlogs) {
+      for (const { piece } of planned) {
+        if (piece === undefined) break
+        this.#pieces.use(piece)
+        if (piece.bytes === undefined) coming.add(piece)
+      }
+    }
+    await Promise.all([arrivalOf(coming, patienceMs), ...backlogs.map(one => one.loadFirst())])
+    return backlogs
+  }
+
+  /** Call it after read() of the backlogs. Never rejects. */
+  async readAhead(served: readonly Backlog[]): Promise<void> {
+    const shareBytes = Math.min(READ_BYTES_MAX, this.#pieces.sizeBytesMax / 2) / served.length
+    const extents = Math.ceil(EXTENTS_MAX / served.length)
+    const ahead = new Map<Backlog, Streak>()
+    const streaks = served.map(backlog => this.#continued(backlog))
+    for (const [i, streak] of streaks.entries()) {
+      const sizeBytes = Math.min(2 * streak.servedBytes, shareBytes)
+      const isDue = streak.aheadBytes < sizeBytes * (1 - REFILL_SHARE)
+      if (!isDue || !this.#pieces.hasRoomAhead(0)) continue
+      const backlog = new Backlog(served[i].log, served[i].nextOffset, this.#reader)
+      await backlog.plan(this.#pieces, { sizeBytes, extents, missing: GETS_MAX / 16 })
+      ahead.set(backlog, streak)
+    }
+    for (const range of this.#missingRanges([...ahead.keys()])) {
+      if (!this.#pieces.hasRoomAhead(range.sizeBytes)) break
+      this.#begin(range, true)
+    }
+    for (const [{ planned, plannedBytes }, streak] of ahead) {
+      streak.aheadBytes = planned.reduce(
+        (sum, { extent, piece }) => (piece === undefined ? sum - extent.sizeBytes : sum),
+        plannedBytes,
+      )
+    }
+  }
+
+  /** Moves the consumer's streak to its new position, or begins one. */
+  #continued({ log, offset, nextOffset, servedBytes }: Backlog): Streak {
+    const streaks = this.#streaks.get(log) ?? new Map<number, Streak>()
+    this.#streaks.set(log, streaks)
+    const streak = streaks.get(offset) ?? { servedBytes: 0, aheadBytes: 0 }
+    streak.servedBytes += servedBytes
+    streak.aheadBytes = Math.max(0, streak.aheadBytes - servedBytes)
+    streaks.delete(offset)
+    streaks.set(nextOffset, streak)
+    if (streaks.size > STREAKS_MAX) streaks.delete(streaks.keys().next().value as number)
+    return streak
+  }
+
+  /** The first extents of all partitions come first, then their second ones, and so on. */
+  #missingRanges(backlogs: readonly Backlog[]): JoinedRange<Missing>[] {
+    const missing: Missing[] = []
+    for (const [i, backlog] of backlogs.entries()) {
+      const { topicId } = backlog.log.handle
+      for (const [depth, planned] of backlog.planned.entries()) {
+        const { extent } = planned
+        // Another fetch may have begun the read while this one was planning.
+        planned.piece ??= this.#pieces.find(extent)
+        const rank = depth * backlogs.length + i
+        if (planned.piece === undefined) missing.push({ extent, rank, planned, topicId })
+      }
+    }
+    return joinRanges(missing)
+  }
+
+  #begin(range: JoinedRange<Missing>, isAhead: boolean): void {
+    const piece = this.#pieces.read(range, range.parts[0].topicId, isAhead)
+    for (const { planned } of range.parts) planned.piece = piece
+  }
+}
+
+/** Resolves when all pieces have come or failed, or after `waitMs`. */
+function arrivalOf(pieces: ReadonlySet<Piece>, waitMs: number): Promise<void> | undefined {
+  if (pieces.size === 0) return undefined
+  return new Promise(resolve => {
+    const timer = clock.setTimeout(resolve, waitMs)
+    void Promise.allSettled(Array.from(pieces, ({ reading }) => reading)).then(() => {
+      clock.clear(timer)
+      resolve()
+    })
+  })
+}

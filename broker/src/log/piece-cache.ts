@@ -1,0 +1,142 @@
+/** Reads ranges of objects from the bucket, and keeps the ones that were used last. */
+import type { Metastore } from 'waymark'
+import { Queue } from 'waymark/internal'
+import { inOwnMemory } from '../protocol/own-memory.ts'
+import { whenRoom } from './uploads.ts'
+
+/** The memory that a cached piece takes besides its bytes. */
+const PIECE_BYTES = 1000
+/** Reads that run side by side. Uploads share the bucket's threads with them. */
+const READS_MAX = 16
+/** Reads ahead leave room for those that a consumer waits for. */
+const READS_AHEAD_MAX = 12
+
+/** The bytes [position, position + sizeBytes) of an object. */
+export interface ObjectRange {
+  readonly objectId: string
+  readonly position: number
+  readonly sizeBytes: number
+}
+
+/** A range that is in memory, or on its way. It holds one extent or several. */
+export interface Piece extends ObjectRange {
+  /** The topic that the piece was read for. */
+  readonly topicId: string
+  readonly reading: Promise<Buffer>
+  /** undefined: it is still being read, or that has failed. */
+  bytes: Buffer | undefined
+  /** The positions of the extents that were found intact. */
+  readonly checked: Set<number>
+  /** It was read ahead, and no consumer has asked for it yet. */
+  isUnused: boolean
+}
+
+export class PieceCache {
+  readonly sizeBytesMax: number
+  readonly #store: Metastore
+  /** The piece that was used last comes last. */
+  readonly #pieces = new Set<Piece>()
+  readonly #byObject = new Map<string, Set<Piece>>()
+  #cachedBytes = 0
+  #unusedBytes = 0
+  /** Reads that run or wait. */
+  #reads = 0
+  readonly #waiting = new Queue<() => void>()
+  #isClosed = false
+
+  constructor(store: Metastore, sizeBytesMax: number) {
+    this.#store = store
+    this.sizeBytesMax = sizeBytesMax
+  }
+
+  get isClosed(): boolean {
+    return this.#isClosed
+  }
+
+  /** A piece that has the whole range. */
+  find({ objectId, position, sizeBytes }: ObjectRange): Piece | undefined {
+    for (const piece of this.#byObject.get(objectId) ?? []) {
+      const end = piece.position + piece.sizeBytes
+      if (piece.position <= position && position + sizeBytes <= end) return piece
+    }
+    return undefined
+  }
+
+  /** Whether so many bytes may be read ahead now. */
+  hasRoomAhead(sizeBytes: number): boolean {
+    const fits = this.#unusedBytes + sizeBytes <= this.sizeBytesMax / 2
+    return fits && this.#reads < READS_AHEAD_MAX && !this.#isClosed
+  }
+
+  /** Begins to read a range. The newest piece stays in the cache whatever its size. */
+  read(range: ObjectRange, topicId: string, isAhead: boolean): Piece {
+    const { objectId, position, sizeBytes } = range
+    const piece: Piece = {
+      objectId,
+      position,
+      sizeBytes,
+      topicId,
+      reading: this.#get(range),
+      bytes: undefined,
+      checked: new Set(),
+      isUnused: isAhead,
+    }
+    piece.reading.then(
+      bytes => {
+        piece.bytes = bytes
+      },
+      () => this.remove(piece),
+    )
+    if (this.#isClosed) return piece
+    this.#pieces.add(piece)
+    this.#byObject.set(objectId, (this.#byObject.get(objectId) ?? new Set<Piece>()).add(piece))
+    this.#cachedBytes += sizeBytes + PIECE_BYTES
+    if (isAhead) this.#unusedBytes += sizeBytes
+    for (const oldest of this.#pieces) {
+      if (this.#cachedBytes <= this.sizeBytesMax || oldest === piece) break
+      this.remove(oldest)
+    }
+    return piece
+  }
+
+  /** The piece is the last one to go now. */
+  use(piece: Piece): void {
+    if (!this.#pieces.delete(piece)) return
+    this.#pieces.add(piece)
+    if (piece.isUnused) this.#unusedBytes -= piece.sizeBytes
+    piece.isUnused = false
+  }
+
+  remove(piece: Piece): void {
+    if (!this.#pieces.delete(piece)) return
+    if (piece.isUnused) this.#unusedBytes -= piece.sizeBytes
+    this.#cachedBytes -= piece.sizeBytes + PIECE_BYTES
+    const siblings = this.#byObject.get(piece.objectId) as Set<Piece>
+    siblings.delete(piece)
+    if (siblings.size === 0) this.#byObject.delete(piece.objectId)
+  }
+
+  /** Frees the pieces of a topic that was deleted. */
+  forget(topicId: string): void {
+    for (const piece of this.#pieces) if (piece.topicId === topicId) this.remove(piece)
+  }
+
+  /** Frees everything, and keeps nothing that is read from now on. */
+  close(): void {
+    this.#isClosed = true
+    for (const piece of this.#pieces) this.remove(piece)
+  }
+
+  async #get({ objectId, position, sizeBytes }: ObjectRange): Promise<Buffer> {
+    if (++this.#reads > READS_MAX) await new Promise<void>(resolve => this.#waiting.push(resolve))
+    try {
+      const get = (): Promise<Uint8Array> =>
+        this.#store.objects.get(objectId, { position, sizeBytes })
+      const { buffer, byteOffset, length } = inOwnMemory(await whenRoom(get))
+      return Buffer.from(buffer, byteOffset, length)
+    } finally {
+      this.#reads--
+      this.#waiting.shift()?.()
+    }
+  }
+}

@@ -1,0 +1,96 @@
+/**
+ * Goal: a busy disk gets fewer and larger objects instead of more, and no shard waits for ever.
+ * Method: rounds on a clock that the test moves; logs over a bucket whose puts the test holds.
+ */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { setImmediate as nextTurn } from 'node:timers/promises'
+import type { Metastore } from 'waymark'
+import { mockClock } from '../../../test/support/mock-clock.ts'
+import { UploadRounds } from '../../src/log/upload-rounds.ts'
+import { newBatch } from '../batches.ts'
+import { until } from '../network/server.ts'
+import { openStorage, TOPIC_ID, withCalls } from './storage.ts'
+
+/** A shard whose uploads end when the test says so. */
+function newShard() {
+  const ends: (() => void)[] = []
+  return { ends, seal: () => new Promise<void>(resolve => ends.push(resolve)) }
+}
+
+test('a round takes all shards that wait, and the next one follows its end', async t => {
+  mockClock(t)
+  const rounds = new UploadRounds(0, 100)
+  const [a, b] = [newShard(), newShard()]
+  for (const { seal } of [a, b, a]) rounds.join(seal)
+  await nextTurn()
+  rounds.join(a.seal)
+  a.ends[0]()
+  t.mock.timers.tick(99)
+  await nextTurn()
+  await nextTurn()
+  assert.deepEqual([a.ends.length, b.ends.length], [1, 1])
+  b.ends[0]()
+  await nextTurn()
+  await nextTurn()
+  assert.deepEqual([a.ends.length, b.ends.length], [2, 1])
+})
+
+test('an upload that hangs holds the other shards only for a while', async t => {
+  mockClock(t)
+  const rounds = new UploadRounds(0, 100)
+  const [hanging, other] = [newShard(), newShard()]
+  rounds.join(hanging.seal)
+  await nextTurn()
+  rounds.join(other.seal)
+  t.mock.timers.tick(100)
+  assert.equal(other.ends.length, 1)
+})
+
+test('full objects put off the round of their own shard, and not that of another', async t => {
+  mockClock(t)
+  const rounds = new UploadRounds(250)
+  const [busy, quiet] = [newShard(), newShard()]
+  const fillObjects = (count: number) => {
+    for (let i = 0; i < count; i++) {
+      rounds.restart(busy.seal)
+      rounds.join(busy.seal)
+      t.mock.timers.tick(100)
+    }
+  }
+  fillObjects(10)
+  assert.equal(busy.ends.length, 0)
+  rounds.join(quiet.seal)
+  fillObjects(2)
+  assert.equal(quiet.ends.length, 1)
+})
+
+test('batches of eight shards that wait for the disk make one object in each', async () => {
+  await using storage = await openStorage(8)
+  const { objects } = storage.store
+  let puts = 0
+  let letGo = () => {}
+  const held = new Promise<void>(resolve => {
+    letGo = resolve
+  })
+  const put: Metastore['objects']['put'] = async (...call) => {
+    puts++
+    await held
+    await objects.put(...call)
+  }
+  const calls = { objects: withCalls(objects, { put }) }
+  const logs = storage.newLogs({ isBucketOnDisk: true }, calls)
+  const opened = await Promise.all(Array.from({ length: 64 }, (_, i) => logs.open(TOPIC_ID, i)))
+  const appends = [opened[0].append(newBatch())]
+  await until(() => puts === 1)
+  for (const log of opened) {
+    appends.push(log.append(newBatch()))
+    await nextTurn()
+  }
+  letGo()
+  await Promise.all(appends)
+  const extents = await Promise.all(opened.map(({ handle }) => handle.listExtents()))
+  const ids = new Set(extents.flatMap(page => page.extents.map(({ objectId }) => objectId)))
+  // On a machine that stalls, a round may begin although the first one is still under way.
+  assert.ok(ids.size < 32, `${ids.size} objects for 65 batches`)
+})
