@@ -6,10 +6,13 @@ import { join } from 'node:path'
 import { parseArgs } from 'node:util'
 import { type Figure, measure } from '../../bench/measure.ts'
 import { figureLine, HEADING, machine, setUpBlock } from '../../bench/report.ts'
+import { kafkaVersion, whyNoKafka } from '../test/kafka/apache-kafka.ts'
+import { comparisonLine, comparisonsOf } from './comparisons.ts'
 import { GET_MS, PUT_MS } from './far-object-store.ts'
 import type { LoadGenerator } from './load.ts'
 import { ownGenerator } from './own-generator.ts'
 import { rdkafka } from './rdkafka.ts'
+import { KAFKA, KafkaPeer } from './subjects.ts'
 import { WORKLOADS } from './workloads.ts'
 
 const NAMES = Object.keys(WORKLOADS) as (keyof typeof WORKLOADS)[]
@@ -18,6 +21,7 @@ const USAGE = `npm run dev -- bench:broker [options]
   --small           a few messages and one round: shows that it works, measures nothing
   --rounds N        default: 5
   --own             uses the bench's own load generator, even if rdkafka_performance is there
+  --alone           leaves out Apache Kafka, even if it is installed
   --json PATH       where to write set-up and figures as JSON
   --profiles DIR    where each broker writes a CPU profile
   --directory DIR   where the run makes its folder; default: that for temporary files
@@ -26,6 +30,7 @@ const USAGE = `npm run dev -- bench:broker [options]
 NAMES are separated by commas.
 `
 const ROUNDS_MAX = 100
+const KAFKA_SETTINGS = 'one node, the JVM options of its start script; syncs by flush.messages=1'
 
 function say(line: string): void {
   process.stdout.write(`${line}\n`)
@@ -38,6 +43,7 @@ function parseOptions() {
       small: { type: 'boolean', default: false },
       rounds: { type: 'string' },
       own: { type: 'boolean', default: false },
+      alone: { type: 'boolean', default: false },
       json: { type: 'string' },
       profiles: { type: 'string' },
       directory: { type: 'string', default: tmpdir() },
@@ -69,6 +75,9 @@ async function run(options: Options, directory: string): Promise<void> {
       missing.push({ name: 'rdkafka_performance', reason: String(error) })
     }
   }
+  const whyAlone = process.platform === 'linux' ? whyNoKafka() : 'the comparison needs Linux'
+  if (whyAlone !== undefined && !options.alone) missing.push({ name: KAFKA, reason: whyAlone })
+  const kafka = whyAlone === undefined && !options.alone ? new KafkaPeer(directory) : undefined
   const generators = [...new Set([generator, ownGenerator])]
   const manifest = readFileSync(new URL('../package.json', import.meta.url), 'utf8')
   const { version } = JSON.parse(manifest) as { version: string }
@@ -77,21 +86,29 @@ async function run(options: Options, directory: string): Promise<void> {
     ...{ ...machine(), rounds, isSmall, missing },
     stores: [
       { name: 'waymark-broker', version, settings },
+      ...(kafka ? [{ name: KAFKA, version: kafkaVersion(), settings: KAFKA_SETTINGS }] : []),
       ...generators.map(({ name, version }) => ({ name, version, settings: 'load generator' })),
     ],
   }
   say(setUpBlock(setUp))
-  const context = { isSmall, directory, generator, profiles }
+  const context = { isSmall, directory, generator, profiles, kafka }
   const figures: Figure[] = []
   for (const workload of workloads) {
     say(HEADING)
+    // An idle Kafka would take a part of the cores from one that starts.
+    if (workload === 'start') await kafka?.close()
     const cases = WORKLOADS[workload](context).map(variant => ({ ...variant, workload }))
     const measured = await measure('broker', rounds, cases)
     figures.push(...measured)
     for (const figure of measured) say(figureLine(figure))
     say('')
   }
-  if (json !== undefined) await writeFile(json, `${JSON.stringify({ setUp, figures }, null, 2)}\n`)
+  await kafka?.close()
+  const comparisons = comparisonsOf(figures)
+  if (comparisons.length > 0) say(`the broker's medians over those of ${KAFKA}`)
+  for (const comparison of comparisons) say(comparisonLine(comparison))
+  if (json === undefined) return
+  await writeFile(json, `${JSON.stringify({ setUp, figures, comparisons }, null, 2)}\n`)
 }
 
 async function main(): Promise<void> {

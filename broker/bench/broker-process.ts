@@ -9,29 +9,47 @@ import type { BrokerOptions } from '../src/options.ts'
 const PROGRAM = fileURLToPath(new URL('./run-broker.js', import.meta.url))
 
 export interface BrokerSettings
-  extends Pick<BrokerOptions, 'uploadIntervalMs' | 'cacheBytesMax' | 'readCacheBytesMax'> {
-  /** far: a request takes as long as one of S3 (far-object-store.ts), and uploads are 250 ms apart. */
-  readonly bucket: 'memory' | 'directory' | 'far'
+  extends Pick<
+    BrokerOptions,
+    | 'uploadIntervalMs'
+    | 'objectBytesMax'
+    | 'cacheBytesMax'
+    | 'readCacheBytesMax'
+    | 'groupInitialDelayMs'
+  > {
+  /**
+   * default: as Broker.start() without a metastore. far: a request takes as long as one of S3
+   * (far-object-store.ts), and uploads are 250 ms apart.
+   */
+  readonly bucket: 'default' | 'memory' | 'directory' | 'far'
+  /** Default 1. */
+  readonly shards?: number
   /** The broker's own. */
   readonly directory: string
 }
 
-export interface BrokerStatus {
+export interface ProcessStatus {
   /** CPU time of all threads since the process began. */
   readonly cpuMs: number
   readonly residentBytes: number
   /** The most since the process began. */
   readonly peakResidentBytes: number
+}
+
+export interface BrokerStatus extends ProcessStatus {
   /** Requests to the slow bucket since the process began. */
   readonly requests: { readonly records: number; readonly metadata: number }
 }
 
 export class BrokerProcess {
   readonly address: string
+  /** By performance.now(): when the process was started. */
+  readonly startedAt: number
   readonly #child: ChildProcess
   readonly #directory: string
 
-  private constructor(child: ChildProcess, address: string, directory: string) {
+  private constructor(child: ChildProcess, address: string, directory: string, startedAt: number) {
+    this.startedAt = startedAt
     this.#child = child
     this.address = address
     this.#directory = directory
@@ -48,10 +66,11 @@ export class BrokerProcess {
   ): Promise<BrokerProcess> {
     const directory = await mkdtemp(join(folder, 'broker-'))
     const profiling = profiles === undefined ? [] : ['--cpu-prof', `--cpu-prof-dir=${profiles}`]
+    const startedAt = performance.now()
     const child = fork(PROGRAM, [JSON.stringify({ ...settings, directory })], {
-      execArgv: ['--enable-source-maps', ...profiling],
+      execArgv: profiling,
     })
-    return new BrokerProcess(child, (await answerOf(child)) as string, directory)
+    return new BrokerProcess(child, (await answerOf(child)) as string, directory, startedAt)
   }
 
   status(): Promise<BrokerStatus> {

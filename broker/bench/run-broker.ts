@@ -4,18 +4,20 @@ import { Broker } from '../src/broker.ts'
 import type { BrokerSettings, BrokerStatus } from './broker-process.ts'
 import { FarObjectStore } from './far-object-store.ts'
 
-const { bucket, directory, ...options } = JSON.parse(process.argv[2]) as BrokerSettings
+const { bucket, shards = 1, directory, ...options } = JSON.parse(process.argv[2]) as BrokerSettings
 const far = new FarObjectStore()
 const stores = { memory: 'memory:bench', directory: `file:${join(directory, 'bucket')}`, far }
 const broker = await Broker.start({
   ...(bucket === 'far' && { uploadIntervalMs: 250 }),
   ...options,
-  metastore: {
-    dataDir: join(directory, 'data'),
-    objectStore: stores[bucket],
-    shards: 1,
-    durability: bucket === 'memory' ? 'os' : 'fsync',
-  },
+  ...(bucket !== 'default' && {
+    metastore: {
+      dataDir: join(directory, 'data'),
+      objectStore: stores[bucket],
+      shards,
+      durability: bucket === 'memory' ? 'os' : 'fsync',
+    },
+  }),
 })
 
 process.on('message', () => {

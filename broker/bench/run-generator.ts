@@ -3,7 +3,7 @@ import { crc32c } from '@node-rs/crc32'
 import { callAtRate, callInFlight } from '../../bench/in-flight.ts'
 import { Latencies } from '../../bench/latencies.ts'
 import { ERROR } from '../src/protocol/errors.ts'
-import { batchBytesAt, checkBatch } from '../src/protocol/record-batch.ts'
+import { BATCH_HEADER_BYTES, batchBytesAt, checkBatch } from '../src/protocol/record-batch.ts'
 import { NO_UUID } from '../src/protocol/schema.ts'
 import { batchBytes } from '../test/batches.ts'
 import type { ConsumeLoad, LoadResult, ProduceLoad } from './load.ts'
@@ -53,11 +53,10 @@ function withSequence(batch: Buffer, producerId: number, sequence: number): Buff
   return copy
 }
 
-/** The time counts from the first records on. */
 async function consume(client: WireClient, load: ConsumeLoad): Promise<LoadResult> {
   const offsets = new Array<number>(load.partitions).fill(0)
   let messages = 0
-  let startedAt = 0
+  const startedAt = performance.now()
   while (messages < load.messages) {
     const partitions = offsets.map((fetchOffset, partition) => ({
       ...{ partition, fetchOffset, partitionMaxBytes: MIB },
@@ -68,7 +67,6 @@ async function consume(client: WireClient, load: ConsumeLoad): Promise<LoadResul
       ...{ sessionId: 0, sessionEpoch: -1, forgottenTopicsData: [], rackId: '' },
       topics: [{ topic: load.topic, topicId: NO_UUID, partitions }],
     })
-    startedAt ||= performance.now()
     for (const { partitionIndex, errorCode, records } of responses[0].partitions) {
       check(errorCode)
       const read = readBatches(records[0] as Buffer | undefined, offsets[partitionIndex])
@@ -82,8 +80,10 @@ async function consume(client: WireClient, load: ConsumeLoad): Promise<LoadResul
 /** Checks batches that begin at `offset`. @returns the number of their records */
 function readBatches(bytes: Buffer = Buffer.alloc(0), offset: number): number {
   let next = offset
-  for (let at = 0; at < bytes.length; ) {
+  for (let at = 0; at + BATCH_HEADER_BYTES <= bytes.length; ) {
     const end = at + batchBytesAt(bytes, at)
+    // Kafka ends an answer in the middle of a batch.
+    if (end > bytes.length) break
     const batch = checkBatch(bytes.subarray(at, end), bytes.length)
     if (batch.baseOffset !== next) {
       throw new Error(`a batch begins at ${batch.baseOffset} and not at ${next}`)

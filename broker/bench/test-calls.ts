@@ -4,15 +4,14 @@ import { once } from 'node:events'
 import { fileURLToPath } from 'node:url'
 import { Answers } from '../../bench/answers.ts'
 import { Latencies } from '../../bench/latencies.ts'
-import type { Case, Round } from '../../bench/measure.ts'
+import type { Round } from '../../bench/measure.ts'
 import { answerOf } from './broker-process.ts'
 import type { TimedCalls } from './timed-calls.ts'
+import type { Variant } from './workloads.ts'
 
 const PROGRAM = fileURLToPath(new URL('./timed-calls.js', import.meta.url))
 /** Each has three partitions and a hundred records of 100 bytes. */
 const TOPICS = 10
-
-type Variant = Omit<Case, 'workload'>
 
 /** A test file's first broker loads and compiles code, and its later ones do not. */
 export function testCalls(): Variant[] {

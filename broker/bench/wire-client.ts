@@ -1,6 +1,7 @@
 /** A client that speaks the protocol with the broker's own codec, and does nothing besides. */
 import { once } from 'node:events'
 import { connect, type Socket } from 'node:net'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { APIS, type ApiName, type RequestOf, type ResponseOf } from '../src/protocol/apis.ts'
 import { ERROR } from '../src/protocol/errors.ts'
 import { type Message, NO_UUID } from '../src/protocol/schema.ts'
@@ -8,6 +9,7 @@ import { WireReader, WireWriter } from '../src/protocol/wire.ts'
 
 /** A timestamp that stands for the end of a partition. */
 const END = -1
+const TRIES_MAX = 3000
 
 interface Waiting {
   answer(frame: Buffer): void
@@ -87,21 +89,38 @@ export class WireClient {
   }
 }
 
-/** Creates a topic. @throws Error */
+/** Creates a topic, and waits until its partitions take requests. @throws Error */
 export async function createTopic(
   address: string,
   name: string,
   partitions: number,
+  configs: Readonly<Record<string, string>> = {},
 ): Promise<void> {
   const client = await WireClient.connect(address)
-  const topic = { name, numPartitions: partitions, replicationFactor: 1 }
+  const topic = { name, numPartitions: partitions, replicationFactor: 1, assignments: [] }
   const { topics } = await client.call('CreateTopics', 5, {
-    topics: [{ ...topic, assignments: [], configs: [] }],
+    topics: [
+      { ...topic, configs: Object.entries(configs).map(([name, value]) => ({ name, value })) },
+    ],
     ...{ timeoutMs: 30_000, validateOnly: false },
   })
+  try {
+    const [{ errorCode, errorMessage }] = topics
+    if (errorCode !== ERROR.NONE) throw new Error(`no topic ${name}: ${errorMessage}`)
+    // Apache Kafka answers before it has made the partitions.
+    for (let tries = 0; (await endsOf(client, name, partitions)).includes(-1); tries++) {
+      if (tries === TRIES_MAX) throw new Error(`the partitions of ${name} do not come`)
+      await sleep(20)
+    }
+  } finally {
+    client.close()
+  }
+}
+
+export async function deleteTopic(address: string, name: string): Promise<void> {
+  const client = await WireClient.connect(address)
+  await client.call('DeleteTopics', 5, { topics: [], topicNames: [name], timeoutMs: 30_000 })
   client.close()
-  const [{ errorCode, errorMessage }] = topics
-  if (errorCode !== ERROR.NONE) throw new Error(`no topic ${name}: ${errorMessage}`)
 }
 
 /** The messages that a topic has, by the ends of its partitions. */
@@ -111,7 +130,14 @@ export async function countMessages(address: string, name: string): Promise<numb
     ...{ topics: [{ name, topicId: NO_UUID }], allowAutoTopicCreation: false },
     ...{ includeClusterAuthorizedOperations: false, includeTopicAuthorizedOperations: false },
   })
-  const partitions = metadata.topics[0].partitions.map(({ partitionIndex }) => ({
+  const ends = await endsOf(client, name, metadata.topics[0].partitions.length)
+  client.close()
+  return ends.reduce((sum, end) => sum + end, 0)
+}
+
+/** -1 for a partition that answers an error. */
+async function endsOf(client: WireClient, name: string, count: number): Promise<number[]> {
+  const partitions = Array.from({ length: count }, (_, partitionIndex) => ({
     partitionIndex,
     currentLeaderEpoch: -1,
     timestamp: END,
@@ -120,6 +146,5 @@ export async function countMessages(address: string, name: string): Promise<numb
   const { topics } = await client.call('ListOffsets', 5, {
     ...{ replicaId: -1, isolationLevel: 0, topics: [{ name, partitions }] },
   })
-  client.close()
-  return topics[0].partitions.reduce((sum, { offset }) => sum + offset, 0)
+  return topics[0].partitions.map(({ offset }) => offset)
 }

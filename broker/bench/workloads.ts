@@ -1,32 +1,36 @@
 /** The workloads of the bench: docs/benchmarks.md tells what each one measures. */
-import { fork } from 'node:child_process'
-import { once } from 'node:events'
 import { open, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { fileURLToPath } from 'node:url'
 import { Answers } from '../../bench/answers.ts'
 import { Latencies } from '../../bench/latencies.ts'
 import type { Case, Round } from '../../bench/measure.ts'
-import { answerOf, BrokerProcess, type BrokerSettings } from './broker-process.ts'
-import type { FirstMessage } from './first-message.ts'
-import type { LoadGenerator, LoadResult, ProduceLoad } from './load.ts'
+import { BrokerProcess } from './broker-process.ts'
+import type { LoadGenerator, LoadResult, ProduceLoad, Topic } from './load.ts'
 import { ownGenerator } from './own-generator.ts'
+import { starts } from './starts.ts'
+import {
+  type BenchFolders,
+  type KafkaPeer,
+  ownBroker,
+  type Running,
+  type Subject,
+  syncDisks,
+} from './subjects.ts'
+import { testCalls } from './test-calls.ts'
 import { countMessages, createTopic } from './wire-client.ts'
 
-export interface BenchContext {
+export interface BenchContext extends BenchFolders {
   /** Sizes for the tests. */
   readonly isSmall: boolean
-  /** The folder of the run, which is deleted at its end. */
-  readonly directory: string
   readonly generator: LoadGenerator
-  /** Where brokers write their CPU profiles. */
-  readonly profiles: string | undefined
+  /** undefined: Apache Kafka is left out. */
+  readonly kafka: KafkaPeer | undefined
 }
 
-type Settings = Omit<BrokerSettings, 'directory'>
 /** A case of a workload, which gives it its name. */
-type Variant = Omit<Case, 'workload'>
+export type Variant = Omit<Case, 'workload'>
+type Size = Pick<ProduceLoad, 'messageBytes' | 'batchMessages' | 'inFlight'>
 
 /** Messages of 1 KiB in batches of almost a million bytes, small ones, and one in each request. */
 const LARGE = { messageBytes: 1024, batchMessages: 960, inFlight: 64 }
@@ -36,70 +40,109 @@ const SINGLE = { messageBytes: 100, batchMessages: 1, inFlight: 64 }
 const CACHE_BYTES_MAX = 1024 ** 3
 /** The read cache is that of a broker with its defaults. */
 const NO_TAIL_CACHE = { cacheBytesMax: 0, readCacheBytesMax: 128 * 1024 ** 2 }
-
-/** The measured topic. Each broker warms up on another one first. */
-const TOPIC = 'measured'
-const WARM_UP = 'warm-up'
+/** Each batch gets an object of its own, as with a producer that writes seldom. */
+const LONE_BATCHES = { objectBytesMax: 1 }
 
 /** The cases of a workload are compared: each round runs them in turn. */
 export const WORKLOADS = {
   produce: context => [
     disk(context),
-    produce(context, '1 KiB, 16 partitions, memory', { bucket: 'memory' }, 500_000, LARGE),
-    produce(context, '1 KiB, 16 partitions, directory', { bucket: 'directory' }, 500_000, LARGE),
+    ...onDisks(context).map(on => produce(context, '1 KiB, 16 partitions', on, 500_000, LARGE)),
   ],
-  'produce-small': context => [
-    produce(context, '100 bytes, 16 partitions, memory', { bucket: 'memory' }, 3_000_000, SMALL),
-  ],
-  consume: context => [
-    consume(context, '1 KiB, 16 partitions, from the tail cache', 16, {
-      ...{ bucket: 'memory', cacheBytesMax: CACHE_BYTES_MAX },
-    }),
-  ],
+  'produce-small': context =>
+    onDisks(context).map(on => produce(context, '100 bytes, 16 partitions', on, 3_000_000, SMALL)),
+  consume: context =>
+    [
+      ownBroker(context, 'from the tail cache', {
+        bucket: 'directory',
+        cacheBytesMax: CACHE_BYTES_MAX,
+      }),
+      ...kafkas(context).slice(0, 1),
+    ].map(on => consume(context, '1 KiB, 16 partitions', on, 16)),
   // Uploads are so far apart that objects become full, and extents have 8 MiB.
-  backlog: context => [
-    consume(context, '1 KiB, 1 partition, directory', 1, {
-      ...NO_TAIL_CACHE,
-      bucket: 'directory',
-      uploadIntervalMs: 250,
-    }),
-    consume(context, '1 KiB, 1 partition, S3', 1, { ...NO_TAIL_CACHE, bucket: 'far' }),
-  ],
-  requests: context => [
-    produce(context, 'of 1 message, 64 in flight, memory', { bucket: 'memory' }, 50_000, SINGLE, 1),
-  ],
-  latency: context => [
-    latency(context, '1000 a second, directory', { bucket: 'directory' }, 10_000, 1000),
-    latency(context, '1000 a second, S3', { bucket: 'far' }, 10_000, 1000),
-  ],
-  'lone-producer': context => [latency(context, '1 a second, S3', { bucket: 'far' }, 10, 1)],
+  backlog: context =>
+    [
+      ownBroker(context, 'directory', {
+        ...NO_TAIL_CACHE,
+        bucket: 'directory',
+        uploadIntervalMs: 250,
+      }),
+      ownBroker(context, 'S3', { ...NO_TAIL_CACHE, bucket: 'far' }),
+      ...kafkas(context).slice(0, 1),
+    ].map(on => consume(context, '1 KiB, 1 partition', on, 1)),
+  'small-backlog': context =>
+    [
+      ownBroker(context, 'directory', { ...NO_TAIL_CACHE, ...LONE_BATCHES, bucket: 'directory' }),
+      ownBroker(context, 'S3', { ...NO_TAIL_CACHE, ...LONE_BATCHES, bucket: 'far' }),
+      ...kafkas(context).slice(0, 1),
+    ].map(on => smallBacklog(context, on)),
+  requests: context =>
+    onDisks(context)
+      .slice(0, 3)
+      .map(on => produce(context, 'of 1 message, 64 in flight', on, 50_000, SINGLE, 1)),
+  latency: context =>
+    [
+      ownBroker(context, 'directory', { bucket: 'directory' }),
+      ownBroker(context, 'directory, 3 shards', { bucket: 'directory', shards: 3 }),
+      ownBroker(context, 'directory, 8 shards', { bucket: 'directory', shards: 8 }),
+      onS3(context),
+      ...kafkas(context),
+    ].map(on => latency(context, on, 5000, 1000)),
+  'lone-producer': context => [latency(context, onS3(context), 10, 1)],
   idempotent: context => [idempotent(context)],
   memory: context => [memory(context, 4), memory(context, 1000)],
-  start: () => [firstMessage()],
+  start: starts,
+  'test-calls': testCalls,
   idle: context => [idle(context)],
 } satisfies Record<string, (context: BenchContext) => Variant[]>
 
-/** Has a new broker in each round. */
-function onBroker(
-  { directory, profiles }: BenchContext,
-  variant: Omit<Variant, 'run'>,
-  settings: Settings,
-  prepare: (address: string) => Promise<unknown>,
-  load: (address: string) => Promise<LoadResult & { details?: Record<string, number> }>,
-): Variant {
-  let broker: BrokerProcess
+function kafkas({ kafka }: BenchContext): Subject[] {
+  return kafka?.subjects() ?? []
+}
+
+/** The broker in memory and on a directory, then both kinds of Kafka. */
+function onDisks(context: BenchContext): Subject[] {
+  const buckets = ['memory', 'directory'] as const
+  return [...buckets.map(bucket => ownBroker(context, bucket, { bucket })), ...kafkas(context)]
+}
+
+function onS3(context: BenchContext): Subject {
+  return ownBroker(context, 'S3', { bucket: 'far' })
+}
+
+/** What a round does on its broker. Both calls get the measured topic, and one to warm up on. */
+interface Load {
+  readonly name: string
+  readonly partitions: number
+  readonly messageBytes?: number
+  prepare?(topic: Topic, warmUp: Topic): Promise<unknown>
+  run(topic: Topic, warmUp: Topic): Promise<LoadResult & { details?: Record<string, number> }>
+}
+
+function caseOf(subject: Subject, load: Load): Variant {
+  let broker: Running
+  let topics: [Topic, Topic]
+  const { partitions, messageBytes } = load
+  const newTopic = async (use: 'measured' | 'warm-up'): Promise<Topic> => {
+    return { address: broker.address, topic: await broker.newTopic(use, partitions), partitions }
+  }
   return {
-    ...variant,
+    ...(subject.store !== undefined && { store: subject.store }),
+    variant: `${load.name}, ${subject.name}`,
+    unit: 'messages',
+    ...(messageBytes !== undefined && { operationBytes: messageBytes }),
     async prepare() {
-      broker = await BrokerProcess.start(directory, settings, profiles)
-      await prepare(broker.address)
+      broker = await subject.open()
+      topics = [await newTopic('measured'), await newTopic('warm-up')]
+      await load.prepare?.(...topics)
+      if (subject.store !== undefined) await syncDisks()
     },
     async run(): Promise<Round> {
       const before = await broker.status()
-      const { messages, elapsedMs, latenciesMs, details } = await load(broker.address)
+      const { messages, elapsedMs, latenciesMs, details } = await load.run(...topics)
       const after = await broker.status()
       const answers = new Answers()
-      answers.expect(messages, await countMessages(broker.address, TOPIC))
+      answers.expect(messages, await countMessages(broker.address, topics[0].topic))
       const latencies = new Latencies()
       for (const ms of latenciesMs) latencies.record(ms)
       return {
@@ -116,74 +159,68 @@ function onBroker(
   }
 }
 
+/** The same load runs once before it is measured, which fills the caches. */
 function produce(
-  context: BenchContext,
-  variant: string,
-  settings: Settings,
+  { generator, isSmall }: BenchContext,
+  name: string,
+  subject: Subject,
   count: number,
-  size: Pick<ProduceLoad, 'messageBytes' | 'batchMessages' | 'inFlight'>,
+  size: Size,
   partitions = 16,
 ): Variant {
-  const { generator, isSmall } = context
   const messages = isSmall ? count / 1000 : count
-  return onBroker(
-    context,
-    { variant, unit: 'messages', operationBytes: size.messageBytes },
-    settings,
-    async address => {
-      await createTopic(address, WARM_UP, partitions)
-      await createTopic(address, TOPIC, partitions)
-      const part = { ...size, partitions, messages: Math.ceil(messages / 4) }
-      await generator.produce({ ...part, address, topic: WARM_UP })
-    },
-    address => generator.produce({ ...size, partitions, messages, address, topic: TOPIC }),
-  )
+  const run = (topic: Topic): Promise<LoadResult> =>
+    generator.produce({ ...size, ...topic, messages })
+  const { messageBytes } = size
+  return caseOf(subject, { name, partitions, messageBytes, prepare: (_, to) => run(to), run })
 }
 
 /** Everything is read once before it is measured. */
 function consume(
-  context: BenchContext,
-  variant: string,
+  { generator, isSmall }: BenchContext,
+  name: string,
+  subject: Subject,
   partitions: number,
-  settings: Settings,
 ): Variant {
-  const { generator, isSmall } = context
   const messages = (isSmall ? 2 : 730) * LARGE.batchMessages
-  return onBroker(
-    context,
-    { variant, unit: 'messages', operationBytes: LARGE.messageBytes },
-    settings,
-    async address => {
-      await createTopic(address, TOPIC, partitions)
-      await generator.produce({ ...LARGE, messages, partitions, address, topic: TOPIC })
-      await generator.consume({ messages, partitions, address, topic: TOPIC })
-    },
-    address => generator.consume({ messages, partitions, address, topic: TOPIC }),
-  )
+  const run = (topic: Topic): Promise<LoadResult> => generator.consume({ ...topic, messages })
+  const prepare = async (topic: Topic): Promise<void> => {
+    await generator.produce({ ...LARGE, ...topic, messages })
+    await run(topic)
+  }
+  return caseOf(subject, { name, partitions, messageBytes: LARGE.messageBytes, prepare, run })
+}
+
+/** Nothing is read before, and the time begins with the first fetch. */
+function smallBacklog({ isSmall }: BenchContext, subject: Subject): Variant {
+  const messages = isSmall ? 10 : 500
+  return caseOf(subject, {
+    name: 'batches of 1 message',
+    partitions: 1,
+    prepare: topic => ownGenerator.produce({ ...SINGLE, ...topic, messages }),
+    run: topic => ownGenerator.consume({ ...topic, messages }),
+  })
 }
 
 /** Each message is a request. rdkafka_performance would keep a core busy between them. */
 function latency(
-  context: BenchContext,
-  variant: string,
-  settings: Settings,
+  { isSmall }: BenchContext,
+  subject: Subject,
   count: number,
   perSecond: number,
 ): Variant {
-  const messages = context.isSmall ? Math.ceil(count / 100) : count
-  const load = { ...SINGLE, inFlight: 10_000, partitions: 16 }
-  return onBroker(
-    context,
-    { variant, unit: 'messages' },
-    settings,
-    async address => {
-      await createTopic(address, WARM_UP, load.partitions)
-      await createTopic(address, TOPIC, load.partitions)
-      const warmUp = { ...load, perSecond: 1000, messages: context.isSmall ? 16 : 3000 }
-      await ownGenerator.produce({ ...warmUp, address, topic: WARM_UP })
+  const messages = isSmall ? Math.ceil(count / 100) : count
+  const load = { ...SINGLE, inFlight: 10_000 }
+  return caseOf(subject, {
+    name: `${perSecond} a second`,
+    partitions: 16,
+    async prepare(_, warmUp) {
+      await ownGenerator.produce({ ...load, ...warmUp, messages: isSmall ? 16 : 10_000 })
+      const paced = { perSecond: 1000, messages: isSmall ? 16 : 3000 }
+      await ownGenerator.produce({ ...load, ...warmUp, ...paced })
     },
-    address => ownGenerator.produce({ ...load, perSecond, messages, address, topic: TOPIC }),
-  )
+    run: topic => ownGenerator.produce({ ...load, ...topic, perSecond, messages }),
+  })
 }
 
 /**
@@ -193,48 +230,32 @@ function latency(
  * partition after the other.
  */
 function idempotent(context: BenchContext): Variant {
-  const { isSmall } = context
-  const load = { ...LARGE, partitions: 1, isIdempotent: true }
-  const messages = (isSmall ? 5 : 100) * load.batchMessages
-  return onBroker(
-    context,
-    {
-      ...{ variant: '1 KiB, 1 partition, 5 in flight, S3', unit: 'messages' },
-      operationBytes: load.messageBytes,
-    },
-    { bucket: 'far' },
-    async address => {
-      await createTopic(address, WARM_UP, 1)
-      await createTopic(address, TOPIC, 1)
-    },
-    async address => {
+  const load = { ...LARGE, isIdempotent: true }
+  const messages = (context.isSmall ? 5 : 100) * load.batchMessages
+  return caseOf(onS3(context), {
+    name: '1 KiB, 1 partition, 5 in flight',
+    partitions: 1,
+    messageBytes: load.messageBytes,
+    async run(topic, warmUp) {
       const alone = { ...load, inFlight: 1, messages: messages / 5 }
-      const one = await ownGenerator.produce({ ...alone, address, topic: WARM_UP })
-      const five = await ownGenerator.produce({
-        ...load,
-        inFlight: 5,
-        messages,
-        address,
-        topic: TOPIC,
-      })
+      const one = await ownGenerator.produce({ ...alone, ...warmUp })
+      const five = await ownGenerator.produce({ ...load, ...topic, inFlight: 5, messages })
       const ratio = five.messages / five.elapsedMs / (one.messages / one.elapsedMs)
       return { ...five, details: { 'times the rate of 1 in flight': ratio } }
     },
-  )
+  })
 }
 
 /** The producer sends more than pendingBytesMax ahead, so that all of the broker's room is used. */
 function memory(context: BenchContext, partitions: number): Variant {
-  const load = { messageBytes: 1000, batchMessages: 1000, inFlight: 512, partitions }
+  const load = { messageBytes: 1000, batchMessages: 1000, inFlight: 512 }
   const messages = (context.isSmall ? 8 : 2000) * load.batchMessages
-  const variant = `2 GB in batches of 1 MB, ${partitions} partitions, directory`
-  return onBroker(
-    context,
-    { variant, unit: 'messages', operationBytes: load.messageBytes },
-    { bucket: 'directory' },
-    address => createTopic(address, TOPIC, partitions),
-    address => ownGenerator.produce({ ...load, messages, address, topic: TOPIC }),
-  )
+  return caseOf(ownBroker(context, 'directory', { bucket: 'directory' }), {
+    name: `2 GB in batches of 1 MB, ${partitions} partitions`,
+    partitions,
+    messageBytes: load.messageBytes,
+    run: topic => ownGenerator.produce({ ...load, ...topic, messages }),
+  })
 }
 
 /** Measures the disk alone: writes and syncs files of 8 MiB, eight at a time. */
@@ -262,31 +283,6 @@ function disk({ directory, isSmall }: BenchContext): Variant {
   }
 }
 
-function firstMessage(): Variant {
-  const program = fileURLToPath(new URL('./first-message.js', import.meta.url))
-  return {
-    ...{ variant: 'Broker.start() to the first message consumed', unit: 'starts' },
-    async run(): Promise<Round> {
-      const child = fork(program, { timeout: 60_000 })
-      const exit = once(child, 'exit')
-      const first = (await answerOf(child)) as FirstMessage
-      await exit
-      const answers = new Answers()
-      answers.expect(first.messageBytes, 7)
-      const latencies = new Latencies()
-      latencies.record(first.consumedMs)
-      return {
-        ...{ operations: 1, elapsedMs: first.consumedMs, answers, latencies },
-        details: {
-          'ms of start()': first.startedMs,
-          'resident MB then': first.brokerBytes / 1e6,
-          'at the end, with kafkajs': first.residentBytes / 1e6,
-        },
-      }
-    },
-  }
-}
-
 /** Counts the requests to the bucket when the clients have gone and everything is written. */
 function idle({ directory, profiles, isSmall }: BenchContext): Variant {
   return {
@@ -294,11 +290,12 @@ function idle({ directory, profiles, isSmall }: BenchContext): Variant {
     async run(): Promise<Round> {
       const broker = await BrokerProcess.start(directory, { bucket: 'far' }, profiles)
       const { address } = broker
-      await createTopic(address, TOPIC, 16)
+      const topic = 'measured'
+      await createTopic(address, topic, 16)
       const load = { ...SINGLE, partitions: 16, messages: 160 }
-      const { messages } = await ownGenerator.produce({ ...load, address, topic: TOPIC })
+      const { messages } = await ownGenerator.produce({ ...load, address, topic })
       const answers = new Answers()
-      answers.expect(messages, await countMessages(address, TOPIC))
+      answers.expect(messages, await countMessages(address, topic))
       // The metastore writes its tail 5 s later.
       await sleep(isSmall ? 0 : 15_000)
       const [before, startedAt] = [await broker.status(), performance.now()]

@@ -12,13 +12,17 @@ import { after, test } from 'node:test'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import type { Figure } from '../../bench/measure.ts'
+import type { Comparison } from '../bench/comparisons.ts'
+import { whyNoKafka } from './kafka/apache-kafka.ts'
+import { skipFor } from './peers.ts'
 
 const PROGRAM = fileURLToPath(new URL('../bench/bench.js', import.meta.url))
 /** How many cases each workload has. */
 const CASES = {
-  ...{ produce: 3, 'produce-small': 1, consume: 1, backlog: 2, requests: 1, latency: 2 },
-  ...{ 'lone-producer': 1, idempotent: 1, start: 1, idle: 1 },
+  ...{ produce: 3, 'produce-small': 2, consume: 1, backlog: 2, requests: 2, latency: 4 },
+  ...{ 'small-backlog': 2, 'lone-producer': 1, idempotent: 1, start: 3, idle: 1 },
   memory: 2,
+  'test-calls': 5,
 }
 
 const directory = mkdtempSync(join(tmpdir(), 'broker-bench-test-'))
@@ -31,7 +35,7 @@ async function run(...args: string[]): Promise<{ stdout: string; stderr: string 
 
 test('the small mode runs every case, checks answers and leaves nothing behind', async () => {
   const json = join(directory, 'figures.json')
-  const { stdout, stderr } = await run('--small', '--own', '--json', json)
+  const { stdout, stderr } = await run('--small', '--own', '--alone', '--json', json)
   assert.equal(stderr, '')
   const { figures } = JSON.parse(readFileSync(json, 'utf8')) as { figures: Figure[] }
   const cases: Record<string, number> = {}
@@ -46,8 +50,24 @@ test('the small mode runs every case, checks answers and leaves nothing behind',
 })
 
 test('rdkafka_performance is used, or said to be missing', async () => {
-  const { stdout } = await run('--small', '--only', 'produce-small,consume')
+  const { stdout } = await run('--small', '--alone', '--only', 'produce-small,consume')
   assert.match(stdout, /rdkafka_performance +(librdkafka \d|NOT MEASURED: .)/)
+})
+
+test('Apache Kafka runs the same loads', { skip: skipFor(whyNoKafka()) }, async () => {
+  const json = join(directory, 'kafka.json')
+  await run('--small', '--only', 'produce,consume,start', '--json', json)
+  const { comparisons } = JSON.parse(readFileSync(json, 'utf8')) as { comparisons: Comparison[] }
+  assert.deepEqual(
+    comparisons.map(({ workload, against }) => `${workload}, ${against}`),
+    [
+      ...['produce, as it comes', 'produce, syncs each write'],
+      ...['produce, as it comes', 'produce, syncs each write'],
+      ...['consume, as it comes', 'start, as it comes', 'start, as it comes'],
+    ],
+  )
+  assert.ok(comparisons.slice(-2).every(({ ratios }) => ratios.rate > 0 && ratios.memory > 0))
+  assert.deepEqual(readdirSync(join(directory, 'runs')), [])
 })
 
 test('an option that is wrong is named', async () => {

@@ -1,0 +1,51 @@
+/** The broker's figures as ratios to those of Apache Kafka in the same workload. */
+import type { Figure } from '../../bench/measure.ts'
+import { RESIDENT } from './starts.ts'
+import { KAFKA } from './subjects.ts'
+
+export interface Comparison {
+  readonly workload: string
+  readonly variant: string
+  /** The case of Kafka. */
+  readonly against: string
+  /** The ratios of medians, the broker's over Kafka's, by what was measured. */
+  readonly ratios: Record<string, number>
+}
+
+/** Cases that Kafka has nothing to compare with. */
+const UNLIKE = /, S3$|^Broker\.start/
+
+export function comparisonsOf(figures: readonly Figure[]): Comparison[] {
+  const own = figures.filter(({ store, variant }) => store === 'waymark' && !UNLIKE.test(variant))
+  return own.flatMap(figure =>
+    figures
+      .filter(({ store, workload }) => store === KAFKA && workload === figure.workload)
+      .map(peer => ({
+        workload: figure.workload,
+        variant: figure.variant,
+        against: peer.variant.slice(peer.variant.lastIndexOf(', ') + 2),
+        ratios: ratiosOf(figure, peer),
+      })),
+  )
+}
+
+function ratiosOf(own: Figure, peer: Figure): Record<string, number> {
+  const measures: Record<string, (figure: Figure) => number | undefined> = {
+    // The rate of a paced load is that of its generator.
+    rate: ({ workload, median }) => (workload === 'latency' ? undefined : median),
+    p50: ({ workload, p50Us }) => (workload === 'latency' ? p50Us : undefined),
+    p99: ({ workload, p99Us }) => (workload === 'latency' ? p99Us : undefined),
+    'CPU time': ({ details }) => details?.['CPU us each'],
+    memory: ({ details }) => details?.[RESIDENT],
+  }
+  const ratios = Object.entries(measures).map(([name, of]): [string, number] => [
+    name,
+    (of(own) ?? Number.NaN) / (of(peer) ?? Number.NaN),
+  ])
+  return Object.fromEntries(ratios.filter(([, ratio]) => Number.isFinite(ratio)))
+}
+
+export function comparisonLine({ workload, variant, against, ratios }: Comparison): string {
+  const texts = Object.entries(ratios).map(([name, ratio]) => `${name} ${ratio.toFixed(2)}`)
+  return `${workload.padEnd(16)} ${variant.padEnd(46)} ${against.padEnd(18)} ${texts.join(', ')}`
+}
