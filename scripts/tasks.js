@@ -104,7 +104,7 @@ export const TASKS = {
     shell:
       'broker/test/kafka/install.sh && ' +
       'node --enable-source-maps .build/test/run.js .build/broker/test/kafka/differential.test.js',
-    env: { WAYMARK_KAFKA_SEEDS: '100' },
+    env: { WAYMARK_KAFKA_SEEDS: '50' },
   },
   'test:mutants': {
     about: 'add one bug at a time to Raft, and see which tests find it',

@@ -3,7 +3,8 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ERROR } from '../../src/protocol/errors.ts'
 import { NO_UUID } from '../../src/protocol/schema.ts'
-import { newTopic, UNKNOWN_ID } from '../kafka/sequences/common.ts'
+import { CONFIG_TYPE } from '../../src/topics/configs.ts'
+import { newTopic, RESOURCE, UNKNOWN_ID } from '../kafka/sequences/common.ts'
 import { topicResource } from '../kafka/sequences/configs.ts'
 import { codesOf, createTopic, wire } from './broker.ts'
 
@@ -78,6 +79,14 @@ test('values of configs are shown as Kafka writes them', async () => {
   const { name } = await createTopic(configs)
   const values = await valuesOf(name, ...Object.keys(configs))
   assert.deepEqual(values, ['delete,compact', '1.0', 'true', '90'])
+})
+
+test("a broker's configs have Kafka's types and defaults", async () => {
+  const configurationKeys = ['advertised.listeners', 'num.recovery.threads.per.data.dir']
+  const resources = [{ resourceType: RESOURCE.BROKER, resourceName: '1', configurationKeys }]
+  const [listeners, threads] = (await wire.ask('DescribeConfigs', 4, { resources })).results[0]
+    .configs
+  assert.deepEqual([listeners.configType, threads.value], [CONFIG_TYPE.LIST, '2'])
 })
 
 test('configs take the values that Kafka takes', async () => {

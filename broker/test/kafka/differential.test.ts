@@ -21,7 +21,7 @@ import type { Outcome } from './wire.ts'
 
 const FIRST_SEED = Number(process.env.WAYMARK_KAFKA_SEED ?? 1)
 const SEEDS = Number(process.env.WAYMARK_KAFKA_SEEDS ?? 3)
-/** The steps of these seeds are kept, and must cover all APIs and versions. */
+/** The steps of the first seeds are kept, and must cover all APIs and versions. */
 const SEEDS_KEPT = 3
 const TIMEOUT = { timeout: 300_000 }
 
@@ -49,7 +49,7 @@ describe('beside Apache Kafka', { skip: skipFor(whyNoKafka()) }, () => {
       const title = `${name}, seed ${seed}`
       test(title, TIMEOUT, () =>
         play(sequence, seed, (step, run) => {
-          if (seed < FIRST_SEED + SEEDS_KEPT) kept.push({ step, run })
+          if (seed <= SEEDS_KEPT) kept.push({ step, run })
           expectNone(title, unexplained(step, run))
         }),
       )
@@ -68,7 +68,7 @@ describe('beside Apache Kafka', { skip: skipFor(whyNoKafka()) }, () => {
     })
   }
 
-  const skip = SEEDS < SEEDS_KEPT && `it needs ${SEEDS_KEPT} seeds`
+  const skip = (FIRST_SEED !== 1 || SEEDS < SEEDS_KEPT) && `it needs the seeds 1 to ${SEEDS_KEPT}`
   for (const api of Object.keys(APIS) as ApiName[]) {
     test(`${api} is compared in all versions, and each wrong field is found`, { skip }, () => {
       const answered = kept.filter(({ step }) => step.api === api && typeof step.ours !== 'string')

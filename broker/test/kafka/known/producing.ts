@@ -7,7 +7,7 @@ import type { Run } from '../run.ts'
 import { changed, MINUTE_MS, OLDEST, withRecord } from '../sequences/batches.ts'
 import { type Configs, createTopic } from '../sequences/common.ts'
 import { produceRequest } from '../sequences/records.ts'
-import { anyOf, codes, field, type Known } from './entry.ts'
+import { anyOf, codes, field, isSet, type Known } from './entry.ts'
 
 const { NONE, INVALID_RECORD, INVALID_TIMESTAMP, UNKNOWN_SERVER_ERROR } = ERROR
 const NO_TRANSACTIONS = ERROR.TRANSACTIONAL_ID_AUTHORIZATION_FAILED
@@ -19,6 +19,16 @@ function sending(batches: readonly Buffer[], version = 9, configs: Configs = {})
   return async (run: Run): Promise<void> => {
     const topic = await createTopic(run, 'topic', 1, configs)
     for (const bytes of batches) await run.ask('Produce', produceRequest(topic, bytes), { version })
+  }
+}
+
+/** Sends one request with a plain batch and `second`, to these partitions of a new topic. */
+function sendingTogether(indexes: readonly number[], second: Buffer) {
+  return async (run: Run): Promise<void> => {
+    const { name } = await createTopic(run, 'topic', 2)
+    const batches = [batchBytes(PLAIN), second]
+    const partitionData = indexes.map((index, i) => ({ index, records: [batches[i]] }))
+    await run.ask('Produce', { acks: -1, topicData: [{ name, partitionData }] })
   }
 }
 
@@ -86,6 +96,36 @@ export const OF_PRODUCING: readonly Known[] = [
     reason: 'The producer would take lost records for written',
     rule: codes(NONE, INVALID_RECORD),
     example: sending([Buffer.concat([batchBytes(PLAIN), batchBytes(PLAIN).subarray(0, -1)])]),
+  },
+  {
+    apis: ['Produce'],
+    when: 'a batch is longer than it says',
+    kafka: 'CORRUPT_MESSAGE',
+    ours: 'INVALID_RECORD',
+    reason: 'As above: what follows a batch is refused',
+    rule: codes(ERROR.CORRUPT_MESSAGE, INVALID_RECORD),
+    example: sending([changed(PLAIN, bytes => bytes.writeInt32BE(bytes.length - 13, 8))]),
+  },
+  {
+    apis: ['Produce'],
+    when: 'the batch of another partition has an impossible format or length',
+    kafka: 'CORRUPT_MESSAGE for all partitions',
+    ours: 'appends the sound batches',
+    reason: 'Each partition has its own answer',
+    rule: codes(ERROR.CORRUPT_MESSAGE, NONE),
+    example: sendingTogether(
+      [0, 1],
+      changed(PLAIN, bytes => bytes.writeInt8(3, 16)),
+    ),
+  },
+  {
+    apis: ['Produce'],
+    when: 'a partition comes twice',
+    kafka: 'drops the first batch, and answers once',
+    ours: 'appends both, and answers twice',
+    reason: 'The producer would take lost records for written',
+    rule: field('0+', undefined, isSet),
+    example: sendingTogether([0, 0], batchBytes(PLAIN)),
   },
   {
     apis: ['Produce'],

@@ -3,10 +3,10 @@ import { ERROR } from '../../../src/protocol/errors.ts'
 import { batchBytes } from '../../batches.ts'
 import { splitBatches } from '../names.ts'
 import type { Difference, Run } from '../run.ts'
-import { OLDEST } from '../sequences/batches.ts'
+import { changed, OLDEST } from '../sequences/batches.ts'
 import { createTopic, TIMEOUT_MS, type Topic } from '../sequences/common.ts'
-import { fetchRequest, produce, TIME } from '../sequences/records.ts'
-import { anyOf, codes, field, isPositive, type Known, stepOf } from './entry.ts'
+import { fetchRequest, produce, produceRequest, TIME } from '../sequences/records.ts'
+import { anyOf, codes, field, isPositive, isSet, type Known, stepOf } from './entry.ts'
 
 /** Its first record is the newest, and is deleted. */
 async function shortenedTopic(run: Run): Promise<Topic> {
@@ -91,6 +91,47 @@ export const OF_READING: readonly Known[] = [
       const topic = await createTopic(run, 'topic', 1, { 'compression.type': 'gzip' })
       await produce(run, topic)
       await run.ask('Fetch', fetchRequest(topic, {}))
+    },
+  },
+  {
+    apis: ['Fetch'],
+    when: 'a batch has claimed the time of an append, in a topic with `CreateTime`',
+    kafka: "keeps the header's greatest timestamp",
+    ours: 'takes it from the records',
+    reason: 'Retention and lookups go by the times that consumers see',
+    rule: ({ path }) => path.at(-1) === 'batches',
+    async example(run) {
+      const topic = await createTopic(run)
+      const batch = { timestamps: [OLDEST], maxTimestamp: OLDEST - 1 }
+      const claiming = changed(batch, bytes => bytes.writeInt8(0x08, 22))
+      await run.ask('Produce', produceRequest(topic, claiming))
+      await run.ask('Fetch', fetchRequest(topic, {}))
+    },
+  },
+  {
+    apis: ['Fetch'],
+    when: 'it comes from a follower',
+    kafka: 'refuses a broker that is no replica',
+    ours: 'serves it as a consumer',
+    reason: 'There are no followers',
+    rule: codes(ERROR.NOT_LEADER_OR_FOLLOWER, ERROR.NONE),
+    async example(run) {
+      const request = fetchRequest(await createTopic(run), {})
+      await run.ask('Fetch', { ...request, replicaId: 7 }, { version: 12 })
+    },
+  },
+  {
+    apis: ['Fetch', 'DeleteRecords'],
+    when: 'a partition comes twice',
+    kafka: 'answers once',
+    ours: 'answers twice',
+    reason: 'Each item of the request gets its answer',
+    rule: field('0+', undefined, isSet),
+    async example(run) {
+      const topic = await createTopic(run)
+      await run.ask('Fetch', fetchRequest(topic, {}, {}))
+      const topics = [{ name: topic.name, partitions: [{}, {}] }]
+      await run.ask('DeleteRecords', { topics, timeoutMs: TIMEOUT_MS })
     },
   },
   {

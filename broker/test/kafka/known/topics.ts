@@ -103,6 +103,37 @@ export const OF_TOPICS: readonly Known[] = [
     },
   },
   {
+    apis: ['Metadata'],
+    when: 'an id in version 10 or 11',
+    kafka: 'INVALID_REQUEST, and nothing about the cluster',
+    ours: 'answers as in version 12',
+    reason: 'These versions have the field',
+    rule: difference =>
+      stepOf<'Metadata'>(difference).kafka.topics[0].errorCode === ERROR.INVALID_REQUEST,
+    async example(run) {
+      await run.ask('Metadata', { topics: [await createTopic(run)] }, { version: 11 })
+    },
+  },
+  {
+    apis: ['DeleteTopics'],
+    when: 'a topic is named by its name and by its id',
+    kafka: 'INVALID_REQUEST',
+    ours: 'deletes it, and then does not find it',
+    reason: 'Both items ask for the same',
+    rule: difference => {
+      const { kafka, ours } = stepOf<'DeleteTopics'>(difference)
+      const codesOf = ({ responses }: typeof ours): string =>
+        responses.map(({ errorCode }) => errorCode).join()
+      const expected = `${NONE},${ERROR.UNKNOWN_TOPIC_ID}`
+      return codesOf(kafka) === `${ERROR.INVALID_REQUEST}` && codesOf(ours) === expected
+    },
+    async example(run) {
+      const { name, topicId } = await createTopic(run)
+      const request = { topics: [{ name }, { topicId }], timeoutMs: TIMEOUT_MS }
+      await run.ask('DeleteTopics', request, { from: 6 })
+    },
+  },
+  {
     apis: ['CreateTopics'],
     when: 'more replicas than brokers',
     kafka: 'INVALID_REPLICATION_FACTOR',

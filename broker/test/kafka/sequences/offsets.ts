@@ -61,6 +61,12 @@ export async function offsets(run: Run): Promise<void> {
     const member = stranger()
     return run.ask('LeaveGroup', { ...member, members: [member] })
   }
+  // The group with the empty id may have offsets too. All runs share it, so it is deleted again.
+  const kept = { name: names[0], partitions: [{ committedOffset: 3 }], partitionIndexes: [0] }
+  const nameless = { groupId: '', topics: [kept] }
+  await run.ask('OffsetCommit', nameless)
+  await run.ask('OffsetFetch', { ...nameless, groups: [nameless] })
+  await run.ask('DeleteGroups', { groupsNames: [''] })
   await takeSteps(run, 100, [
     [14, commit],
     [10, fetch],
