@@ -10,15 +10,18 @@ const parts = (test: string, names: string): string[] => words(names).map(name =
 /** These need a broker that creates no topics by itself. 0045 has tests for both kinds. */
 export const WITHOUT_AUTO_CREATE: readonly string[] = ['0045-noautocreate', '0107', '0111']
 
-/** These measure time, so nothing runs beside them. */
-export const ALONE: readonly string[] = ['0001', '0038', '0125', '0127']
+/**
+ * Nothing runs beside these. They measure time, but for 0033: if deleting its topics takes long,
+ * its consumer asks for one of them again, and so creates it.
+ */
+export const ALONE: readonly string[] = ['0001', '0033', '0038', '0125', '0127']
 
 export const CASES: readonly string[] = [
   // The longest begin first.
   ...words('0113 0089 0076 0091 0026 0045 0094 0102'),
   ...words(`
     0002 0003 0005 0007 0008 0011 0012 0013 0014 0015 0016 0017 0018 0019 0020 0021 0022 0029 0030
-    0031 0033 0034 0035 0036 0039 0040 0041 0042 0044 0048 0049 0050 0051 0052 0053 0054 0056 0057
+    0031 0034 0035 0036 0039 0040 0041 0042 0044 0048 0049 0050 0051 0052 0053 0054 0056 0057
     0059 0060 0061 0063 0064 0065 0067 0068 0069 0070 0073 0075 0082 0083 0084 0085 0086 0088 0090
     0092 0093 0099 0109 0110 0112 0114 0118 0122 0123 0130 0132 0140`),
   // The other parts need ACLs or logins.
