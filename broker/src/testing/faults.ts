@@ -101,10 +101,10 @@ export class Faults {
 
   async #refuse(turn: Turn, answer: ResponseOf<ApiName>, isAfterWork: boolean): Answering {
     const { request, work, connection } = turn
-    const produce = request.name === 'Produce' && (request.content as RequestOf<'Produce'>)
+    const produce = request.name === 'Produce' ? (request.content as RequestOf<'Produce'>) : null
     if (isAfterWork) await work()
-    else if (produce) await expectBatchesAgain(this.#broker, produce)
-    if (!produce || produce.acks !== 0) return answer
+    else if (produce !== null) await expectBatchesAgain(this.#broker, produce)
+    if (produce?.acks !== 0) return answer
     // Like Kafka, tell a producer that wants no answer by closing its connection.
     connection.close()
     return undefined
