@@ -24,8 +24,9 @@ def send(broker, topic, messages, codec, is_idempotent):
     config = {
         "bootstrap.servers": broker,
         "compression.codec": codec,
-        # Else it waits up to 10 s when connections fail again and again.
+        # Else it waits for seconds when connections fail again and again.
         "reconnect.backoff.max.ms": 100,
+        "retry.backoff.ms": 10,
     }
     if is_idempotent:
         config.update({"enable.idempotence": True, "batch.num.messages": 1})
