@@ -10,6 +10,7 @@ export { addressText } from './main/net/options.ts'
 export { SHARDS_IF_NEW } from './main/options/options.ts'
 export { dropMemoryObjectStore } from './shared/bucket/stores/memory-object-store.ts'
 export { clock, microtask, nextTurn, sleep, type Timer } from './shared/clock.ts'
+export { SpareBuffers } from './shared/spare-buffers.ts'
 
 /** Loaded on demand: only the broker's command needs the parser of YAML. */
 export function configReader(): Promise<typeof import('./main/config/broker-config.ts')> {

@@ -28,6 +28,9 @@ export default async function runTask(request: IoRequest): Promise<IoAnswer> {
         : new MeasuredObjectStore(store, ended => requests.push(ended))
     const cacheOf = (directory: string): CacheFiles => new CacheFiles(directory)
     const value = await runIoTask(task, { bucket, deadlineMs, cacheOf })
+    if (task.type === 'putCallerObject' && store instanceof DirectoryObjectStore) {
+      return await transferring({ value: task.body, requests }, task.body)
+    }
     const answer = { value, requests }
     const hasBytes = task.type === 'getCallerObject' || task.type === 'readLogRows'
     return hasBytes && value !== null ? await transferring(answer, value as Uint8Array) : answer

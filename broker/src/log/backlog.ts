@@ -1,4 +1,4 @@
-/** The extents of one partition that a fetch reads from the bucket, in the order of their offsets. */
+/** The extents of one partition that a fetch reads from the bucket, in their order. */
 import type { ExtentLocation } from 'waymark'
 import type { KafkaError } from '../protocol/errors.ts'
 import { inOwnMemory } from '../protocol/own-memory.ts'

@@ -21,6 +21,7 @@ import {
 } from 'waymark'
 import { clock, sleep } from 'waymark/internal'
 import { ERROR, KafkaError } from '../protocol/errors.ts'
+import { hold, release } from '../protocol/leased-memory.ts'
 import type { RecordBatch } from '../protocol/record-batch.ts'
 import { encodeFooter, type ObjectExtent } from './object-format.ts'
 import { type BatchWriter, type PartitionLog, PRODUCER_ROWS } from './partition-log.ts'
@@ -66,6 +67,8 @@ class Extent implements ObjectExtent {
 
   add(batch: RecordBatch): void {
     const { bytes, lastOffset, maxTimestamp, producerId } = batch
+    // A refused request is answered while its upload may still wait.
+    hold(bytes)
     this.batches.push(batch)
     this.lastOffset = lastOffset
     this.sizeBytes += bytes.length
@@ -188,6 +191,7 @@ export class ShardLog implements BatchWriter {
       outcome: undefined,
     }
     void object.uploaded.then(outcome => {
+      for (const piece of pieces) release(piece)
       object.outcome = outcome
       this.#uploadsUnderWay--
       this.#sealSoon()

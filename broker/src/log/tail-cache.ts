@@ -3,6 +3,7 @@
  * here. When there is no more room, the oldest batch of all partitions goes first.
  */
 import { Queue } from 'waymark/internal'
+import { hold, release } from '../protocol/leased-memory.ts'
 import { inOwnMemory } from '../protocol/own-memory.ts'
 import { RecordBatch } from '../protocol/record-batch.ts'
 
@@ -28,6 +29,7 @@ export class Tail {
   removeBefore(offset: number): void {
     const batches = this.#batches
     while (this.#first < batches.length && this.#at(this.#first).lastOffset < offset) {
+      release(this.#at(this.#first).bytes)
       batches[this.#first++] = undefined
     }
     if (this.#first === 0 || this.#first * 2 < batches.length) return
@@ -45,7 +47,7 @@ export class Tail {
   }
 
   /**
-   * Whole batches from the one with `offset` on.
+   * Whole batches from the one with `offset` on. The caller holds them (leased-memory.ts).
    * @param sizeBytesMax of all together
    * @param atLeastOne the first batch comes whatever its size
    * @returns none at the end of the log; undefined when the batch of this offset is gone
@@ -66,6 +68,7 @@ export class Tail {
       const { bytes } = this.#at(i)
       sizeBytes += bytes.length
       if (sizeBytes > sizeBytesMax && (i > low || !atLeastOne)) break
+      hold(bytes)
       found.push(bytes)
     }
     return found

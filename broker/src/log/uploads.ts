@@ -86,19 +86,20 @@ export class Uploads {
   async #upload(id: string, pieces: readonly Uint8Array[]): Promise<void> {
     const startedAt = clock.monotonicMs()
     const sizeBytes = pieces.reduce((sum, { length }) => sum + length, 0)
-    const put = (): Promise<void> => whenRoom(() => this.#store.objects.put(id, pieces))
+    const put = (): Promise<void> => this.#store.objects.put(id, pieces)
     let timer: Timer | undefined
     this.#sinceRepetition++
     const second = new Promise<void>(resolve => {
       const again = (): void => {
         if (this.#sinceRepetition < UPLOADS_A_REPETITION) return
         this.#sinceRepetition = 0
+        // Only the first put waits for room, and only its failure counts.
         put().then(resolve, () => {})
       }
       timer = clock.setTimeout(again, this.#slowMs(sizeBytes))
     })
     try {
-      await Promise.race([put(), second])
+      await Promise.race([whenRoom(put), second])
     } finally {
       clock.clear(timer)
     }

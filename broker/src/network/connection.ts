@@ -12,7 +12,9 @@
 import type { Socket } from 'node:net'
 import { clock } from 'waymark/internal'
 import { APIS } from '../protocol/apis.ts'
+import { lease, release } from '../protocol/leased-memory.ts'
 import { ProtocolError } from '../protocol/wire.ts'
+import { readingInto } from './direct-socket.ts'
 import type { MemoryBudget } from './memory-budget.ts'
 
 const PRODUCE = APIS.Produce.request.api
@@ -29,6 +31,9 @@ const UNREAD_BYTES_MAX = 1024 * 1024
 const IDLE_MS = 10 * 60_000
 const STALLED_MS = 60_000
 const NOTHING = Buffer.alloc(0)
+/** All connections read into this, unless they know that a large part of a request comes next. */
+const SHARED_ROOM = Buffer.allocUnsafeSlow(64 * 1024)
+const OWN_ROOM_BYTES_MIN = 4096
 
 export interface ConnectionOptions {
   readonly frameBytesMax: number
@@ -79,14 +84,23 @@ export class Connection {
   #sentBytes = 0
   readonly #goOn = (): void => this.#read()
 
-  constructor(socket: Socket, options: ConnectionOptions) {
+  /** The part of #frame that the socket reads into. */
+  #room: Buffer | undefined
+  /** The chunks of answers that the socket has, and may not have sent yet. */
+  #sentChunks: Uint8Array[] = []
+
+  /** @param accepted has not read yet */
+  constructor(accepted: Socket, options: ConnectionOptions) {
+    const socket = readingInto(accepted, {
+      room: () => this.#nextRoom(),
+      onRead: (sizeBytes, room) => this.#onRead(sizeBytes, room),
+    })
     this.#socket = socket
     this.#options = options
     this.remoteAddress = socket.remoteAddress ?? ''
     socket.setNoDelay(true)
     socket.setTimeout(options.idleMs ?? IDLE_MS)
     socket.on('timeout', () => this.#onTimeout())
-    socket.on('data', chunk => this.#onData(chunk))
     socket.on('drain', () => this.#send())
     // The client is gone, which is no failure of the broker. 'close' follows.
     socket.on('error', () => {})
@@ -122,7 +136,9 @@ export class Connection {
     answerMemory.give(this.#unreadBytes)
     // Requests that are still worked on hold this connection, and must not hold its buffers.
     this.#frame = undefined
+    this.#room = undefined
     this.#rest = NOTHING
+    this.#sentChunks = []
     this.#requests.length = 0
     onClose(this)
   }
@@ -139,10 +155,23 @@ export class Connection {
 
   // ---------------------------------------------------------------- requests
 
-  #onData(chunk: Buffer): void {
+  #nextRoom(): Buffer {
+    const frame = this.#frame
+    const isLarge = frame !== undefined && frame.length - this.#filled >= OWN_ROOM_BYTES_MIN
+    this.#room = isLarge && !this.isClosed ? frame.subarray(this.#filled) : undefined
+    return this.#room ?? SHARED_ROOM
+  }
+
+  #onRead(sizeBytes: number, room: Buffer): void {
     if (this.isClosed) return
-    this.#rest = this.#rest.length === 0 ? chunk : Buffer.concat([this.#rest, chunk])
+    if (room === this.#room) this.#filled += sizeBytes
+    else {
+      const chunk = room.subarray(0, sizeBytes)
+      this.#rest = this.#rest.length === 0 ? chunk : Buffer.concat([this.#rest, chunk])
+    }
     this.#read()
+    // The next read of any connection overwrites the shared room.
+    if (this.#rest.buffer === SHARED_ROOM.buffer) this.#rest = Buffer.from(this.#rest)
   }
 
   /** Reads the requests that have come, as far as there is room for them. */
@@ -184,10 +213,12 @@ export class Connection {
       const limits = `${FRAME_BYTES_MIN} to ${frameBytesMax}`
       throw new ProtocolError(`a request has ${size} bytes, not ${limits}`)
     }
-    if (rest.length < HEAD_BYTES || this.#mustWait(rest.readInt16BE(SIZE_BYTES))) return false
+    if (rest.length < HEAD_BYTES) return false
+    const api = rest.readInt16BE(SIZE_BYTES)
+    if (this.#mustWait(api)) return false
     requestMemory.take(size)
-    // Batches stay in memory for long: a request must not keep a chunk of the socket alive.
-    this.#frame = Buffer.allocUnsafeSlow(size)
+    // Groups keep views on the bytes of their requests, and do not hold them.
+    this.#frame = api === PRODUCE ? lease(size) : Buffer.allocUnsafeSlow(size)
     this.#filled = 0
     this.#rest = rest.subarray(SIZE_BYTES)
     return true
@@ -211,7 +242,10 @@ export class Connection {
     this.#isOccupied ||= !isProduce
     this.#requests.push(request)
     answer.then(
-      chunks => this.#onAnswer(request, chunks ?? []),
+      chunks => {
+        release(frame)
+        this.#onAnswer(request, chunks ?? [])
+      },
       error => {
         this.#fail(error)
         this.#onAnswer(request, [])
@@ -251,12 +285,16 @@ export class Connection {
       if (answer === undefined) break
       for (const chunk of answer) {
         socket.write(chunk)
+        this.#sentChunks.push(chunk)
         this.#sentBytes += chunk.length
       }
     }
     socket.uncork()
     this.#requests.splice(0, count)
+    if (socket.writableLength === 0) for (const chunk of this.#sentChunks.splice(0)) release(chunk)
     if (!socket.writableNeedDrain) {
+      // Chunks that the socket still has are left to the garbage collector.
+      this.#sentChunks.length = 0
       this.#unreadBytes -= this.#sentBytes
       this.#options.answerMemory.give(this.#sentBytes)
       this.#sentBytes = 0

@@ -3,6 +3,7 @@
 import { once } from 'node:events'
 import { createServer, type Server } from 'node:net'
 import { clock, nextTurn } from 'waymark/internal'
+import { freeSpares } from '../protocol/leased-memory.ts'
 import { Connection, type ConnectionOptions } from './connection.ts'
 
 /** Clients have so long to close their connections when the broker ends. */
@@ -22,15 +23,19 @@ export class Listener {
   readonly #server: Server
   readonly #connections = new Set<Connection>()
   readonly #closed: Promise<void>
+  /** Set by close(). */
+  #onLastClosed: (() => void) | undefined
 
   private constructor(options: ListenerOptions) {
     const onClose = (connection: Connection): void => {
       this.#connections.delete(connection)
+      if (this.#connections.size === 0) this.#onLastClosed?.()
     }
-    this.#server = createServer(socket => {
-      this.#connections.add(new Connection(socket, { ...options, onClose }))
+    // The server does not count a socket whose handle has moved (direct-socket.ts).
+    this.#server = createServer({ pauseOnConnect: true }, socket => {
+      if (this.#connections.size >= options.connectionsMax) socket.destroy()
+      else this.#connections.add(new Connection(socket, { ...options, onClose }))
     })
-    this.#server.maxConnections = options.connectionsMax
     this.#closed = new Promise(resolve => this.#server.once('close', () => resolve()))
   }
 
@@ -64,7 +69,13 @@ export class Listener {
     const timer = clock.setTimeout(() => {
       for (const connection of this.#connections) connection.close()
     }, CLOSE_MS)
+    if (this.#connections.size > 0) {
+      await new Promise<void>(resolve => {
+        this.#onLastClosed = resolve
+      })
+    }
     await this.#closed
     clock.clear(timer)
+    freeSpares()
   }
 }

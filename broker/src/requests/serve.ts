@@ -27,6 +27,30 @@ export interface Request {
   readonly client: Client
 }
 
+interface Origin {
+  readonly remoteAddress: string
+  readonly isClosed: boolean
+}
+
+/** A class, because a literal with a getter gives each request a shape of its own in V8. */
+class Sender implements Client {
+  readonly version: number
+  readonly clientId: string
+  readonly host: string
+  readonly #connection: Origin
+
+  constructor(version: number, clientId: string, connection: Origin) {
+    this.version = version
+    this.clientId = clientId
+    this.host = connection.remoteAddress
+    this.#connection = connection
+  }
+
+  get isClosed(): boolean {
+    return this.#connection.isClosed
+  }
+}
+
 /** undefined: no answer is sent. */
 export type Answering = Promise<ResponseOf<ApiName> | undefined>
 
@@ -40,7 +64,7 @@ export type Interceptor = (request: Request, work: () => Answering) => Answering
 export function serveRequest(
   broker: BrokerContext,
   frame: Buffer,
-  connection: { readonly remoteAddress: string; readonly isClosed: boolean },
+  connection: Origin,
   intercept?: Interceptor,
 ): Promise<readonly Uint8Array[] | undefined> {
   const reader = new WireReader(frame)
@@ -62,12 +86,7 @@ export function serveRequest(
   const isFlexible = request.isFlexible(version)
   if (isFlexible) skipTags(reader)
   const content = request.read(reader, version)
-  const client: Client = {
-    ...{ version, clientId, host: connection.remoteAddress },
-    get isClosed() {
-      return connection.isClosed
-    },
-  }
+  const client = new Sender(version, clientId, connection)
   const handler = HANDLERS[name] as Handler<ApiName>
   const hasTags = isFlexible && name !== 'ApiVersions'
   const answering =

@@ -5,6 +5,7 @@
 import { MetastoreError } from '../../codec/errors.ts'
 import type { SmallOutcome, SmallTransfer } from '../../shared/bucket/io-tasks.ts'
 import type { StoreLocation } from '../../shared/bucket/stores/store-location.ts'
+import { SpareBuffers } from '../../shared/spare-buffers.ts'
 import { Slots } from '../base/slots.ts'
 import { type IoRunner, tasksAtOnce } from '../threads/io-pool.ts'
 import { keepingAwake } from '../threads/worker-thread.ts'
@@ -24,6 +25,8 @@ export class ObjectTransfers {
   readonly #slots: Slots
   /** Only for a directory. */
   readonly #small: SmallTransfers | undefined
+  /** For the large puts to a directory. */
+  readonly #spares = new SpareBuffers(1)
   #bytesUnderWay = 0
 
   /** @param ioThreads the most that there are */
@@ -38,11 +41,16 @@ export class ObjectTransfers {
   async put(key: string, pieces: readonly Uint8Array[], sizeBytes: number): Promise<void> {
     this.#expectRoom(sizeBytes)
     // Copied before anything is awaited: the caller may change the pieces as soon as it goes on.
-    const body = joined(pieces, sizeBytes)
+    const isSpared = this.#small !== undefined && !this.#isSmall(sizeBytes)
+    // Memory from Node's pool of small buffers cannot be transferred.
+    const body = isSpared ? this.#spares.take(sizeBytes) : Buffer.allocUnsafeSlow(sizeBytes)
+    join(pieces, body)
     if (this.#isSmall(sizeBytes) && (await this.#attempt({ key, body }, sizeBytes)) === 'created') {
       return
     }
-    await this.#run(sizeBytes, () => this.#io.run({ type: 'putCallerObject', key, body }))
+    const task = { type: 'putCallerObject', key, body } as const
+    const back = await this.#run(sizeBytes, () => this.#io.run(task))
+    if (isSpared && back !== null) this.#spares.give(back.buffer as ArrayBuffer)
   }
 
   /** @throws OVERLOADED; OUT_OF_RANGE when the object is not there, or ends before the range */
@@ -61,6 +69,11 @@ export class ObjectTransfers {
     this.#expectRoom(0)
     const [sizeBytes] = await this.#run(0, () => this.#io.run({ type: 'sizes', keys: [key] }))
     return sizeBytes
+  }
+
+  /** Call it when the I/O pool is closed. */
+  close(): void {
+    this.#spares.clear()
   }
 
   get isBusy(): boolean {
@@ -97,14 +110,10 @@ export class ObjectTransfers {
   }
 }
 
-/** The pieces in memory of their own, which can be transferred to another thread. */
-function joined(pieces: readonly Uint8Array[], sizeBytes: number): Uint8Array<ArrayBuffer> {
-  // Memory from the pool of small buffers cannot be transferred.
-  const bytes = Buffer.allocUnsafeSlow(sizeBytes)
+function join(pieces: readonly Uint8Array[], bytes: Uint8Array): void {
   let at = 0
   for (const piece of pieces) {
     bytes.set(piece, at)
     at += piece.length
   }
-  return bytes
 }

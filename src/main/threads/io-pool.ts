@@ -27,10 +27,10 @@ const TASK_DEADLINE_MS = 30_000
 /**
  * Tasks that a thread has at a time. With one, and 30 ms from request to answer, it would get 33 a
  * second. A directory answers at once, and its calls go through the four threads of libuv that the
- * log's syncs need as well: there it is one.
+ * log's syncs need as well: there it is two, so that one file is written while another is synced.
  */
 const TASKS_A_THREAD = 16
-const TASKS_A_THREAD_OF_DIRECTORIES = 1
+const TASKS_A_THREAD_OF_DIRECTORIES = 2
 
 /** Runs tasks of the pool; a simulation has its own implementation. */
 export type IoRunner = Pick<IoPool, 'run'>

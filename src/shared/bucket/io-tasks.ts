@@ -39,8 +39,11 @@ interface ObjectTasks {
   keys(task: { prefix: string; after?: string | undefined }): string[]
   /** In bytes, in the order of the keys; null for an object that is not there. */
   sizes(task: { keys: string[] }): (number | null)[]
-  /** As putCallerObject(). The memory of `body` is transferred to the thread. */
-  putCallerObject(task: { key: string; body: Uint8Array<ArrayBuffer> }): null
+  /**
+   * As putCallerObject(). The memory of `body` is transferred to the thread. A directory has done
+   * with it afterwards, and gives it back.
+   */
+  putCallerObject(task: { key: string; body: Uint8Array<ArrayBuffer> }): Uint8Array | null
   /** As getCallerObject(). The memory of the result is transferred back. */
   getCallerObject(task: ObjectRange): Uint8Array
 }

@@ -122,8 +122,8 @@ test('a thread has many tasks that wait for the bucket, and few that make tables
   }
 })
 
-test('a thread has one task at a time when the bucket is a directory', () => {
-  assert.equal(tasksAtOnce({ type: 'directory', root: directory }, 3), 3)
+test('a thread has two tasks at a time when the bucket is a directory', () => {
+  assert.equal(tasksAtOnce({ type: 'directory', root: directory }, 3), 6)
   assert.equal(tasksAtOnce({ type: 'object', store: new MemoryObjectStore() }, 3), 48)
 })
 

@@ -1,0 +1,68 @@
+/**
+ * Large buffers that can be used again. New ones are dear: the system fills their pages with zeros,
+ * and V8 runs a full garbage collection for every few of them.
+ */
+import { clock, type Timer } from './clock.ts'
+
+const SPARE_BYTES_MAX = 96 * 1024 * 1024
+/** The spares of a size are freed when none was taken for one or two such intervals. */
+const IDLE_MS = 500
+
+interface Stock {
+  readonly spares: ArrayBuffer[]
+  isUsed: boolean
+}
+
+export class SpareBuffers {
+  readonly #steps: number
+  readonly #bySize = new Map<number, Stock>()
+  #spareBytes = 0
+  /** Runs while there is a stock. */
+  #timer: Timer | undefined
+
+  /** @param steps sizes from one power of 2 to the next; itself a power of 2 */
+  constructor(steps: number) {
+    this.#steps = steps
+  }
+
+  /** The beginning of a buffer that is larger by less than a step. It has any contents. */
+  take(sizeBytes: number): Buffer<ArrayBuffer> {
+    const stepBytes = Math.max(1, 2 ** (31 - Math.clz32(sizeBytes)) / this.#steps)
+    const roomBytes = Math.ceil(sizeBytes / stepBytes) * stepBytes
+    const stock = this.#bySize.get(roomBytes)
+    const spare = stock?.spares.pop()
+    if (stock !== undefined) stock.isUsed = true
+    if (spare !== undefined) this.#spareBytes -= roomBytes
+    return Buffer.from(spare ?? Buffer.allocUnsafeSlow(roomBytes).buffer, 0, sizeBytes)
+  }
+
+  /** @param memory from take(); no view on it may be used any more */
+  give(memory: ArrayBuffer): void {
+    const { byteLength } = memory
+    if (this.#spareBytes + byteLength > SPARE_BYTES_MAX) return
+    const stock = this.#bySize.get(byteLength) ?? { spares: [], isUsed: true }
+    this.#bySize.set(byteLength, stock)
+    stock.spares.push(memory)
+    this.#spareBytes += byteLength
+    this.#timer ??= clock.setInterval(() => this.#freeIdle(), IDLE_MS).unref()
+  }
+
+  /** Frees all spares, and leaves no timer. */
+  clear(): void {
+    this.#bySize.clear()
+    this.#spareBytes = 0
+    clock.clear(this.#timer)
+    this.#timer = undefined
+  }
+
+  #freeIdle(): void {
+    for (const [sizeBytes, stock] of this.#bySize) {
+      if (!stock.isUsed) {
+        this.#bySize.delete(sizeBytes)
+        this.#spareBytes -= sizeBytes * stock.spares.length
+      }
+      stock.isUsed = false
+    }
+    if (this.#bySize.size === 0) this.clear()
+  }
+}
