@@ -78,11 +78,12 @@ export class BrokerProcess {
     return answerOf(this.#child) as Promise<BrokerStatus>
   }
 
-  async close(): Promise<void> {
+  /** @param keepsFiles they go with the folder of the run */
+  async close(keepsFiles = false): Promise<void> {
     const exit = once(this.#child, 'exit')
     this.#child.disconnect()
     await exit
-    await rm(this.#directory, { recursive: true, force: true })
+    if (!keepsFiles) await rm(this.#directory, { recursive: true, force: true })
   }
 }
 

@@ -14,6 +14,7 @@ export interface Comparison {
 
 /** Cases that Kafka has nothing to compare with. */
 const UNLIKE = /, S3$|^Broker\.start/
+const PACED = ['latency', 'producers']
 
 export function comparisonsOf(figures: readonly Figure[]): Comparison[] {
   const own = figures.filter(({ store, variant }) => store === 'waymark' && !UNLIKE.test(variant))
@@ -32,9 +33,9 @@ export function comparisonsOf(figures: readonly Figure[]): Comparison[] {
 function ratiosOf(own: Figure, peer: Figure): Record<string, number> {
   const measures: Record<string, (figure: Figure) => number | undefined> = {
     // The rate of a paced load is that of its generator.
-    rate: ({ workload, median }) => (workload === 'latency' ? undefined : median),
-    p50: ({ workload, p50Us }) => (workload === 'latency' ? p50Us : undefined),
-    p99: ({ workload, p99Us }) => (workload === 'latency' ? p99Us : undefined),
+    rate: ({ workload, median }) => (PACED.includes(workload) ? undefined : median),
+    p50: ({ workload, p50Us }) => (PACED.includes(workload) ? p50Us : undefined),
+    p99: ({ workload, p99Us }) => (PACED.includes(workload) ? p99Us : undefined),
     'CPU time': ({ details }) => details?.['CPU us each'],
     memory: ({ details }) => details?.[RESIDENT],
   }

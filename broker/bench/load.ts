@@ -18,6 +18,8 @@ export interface ProduceLoad extends Topic {
   readonly batchMessages: number
   /** Requests that are not answered yet, at most. */
   readonly inFlight: number
+  /** Only for the bench's own generator. Each partition has one of them. Default 1. */
+  readonly connections?: number
   readonly isIdempotent?: boolean
   /** Messages that are sent in a second. Default: as many as the broker takes. */
   readonly perSecond?: number

@@ -17,11 +17,14 @@ async function produce(client: WireClient, load: ProduceLoad): Promise<LoadResul
   const batch = batchBytes({ timestamps, value: Buffer.alloc(messageBytes, 'waymark ') })
   const requests = Math.ceil(load.messages / timestamps.length)
   const producerId = load.isIdempotent ? await newProducerId(client) : -1
+  const clients = [client]
+  while (clients.length < (load.connections ?? 1))
+    clients.push(await WireClient.connect(load.address))
   const call = async (i: number): Promise<void> => {
     const sequence = i * timestamps.length
     const records = [producerId < 0 ? batch : withSequence(batch, producerId, sequence)]
     const partitionData = [{ index: i % partitions, records }]
-    const { responses } = await client.call('Produce', 9, {
+    const { responses } = await clients[(i % partitions) % clients.length].call('Produce', 9, {
       ...{ transactionalId: null, acks: -1, timeoutMs: 30_000 },
       topicData: [{ name: topic, partitionData }],
     })
@@ -32,6 +35,7 @@ async function produce(client: WireClient, load: ProduceLoad): Promise<LoadResul
     perSecond === undefined
       ? await callInFlight(requests, inFlight, latencies, call)
       : await callAtRate(requests, perSecond / timestamps.length, inFlight, latencies, call)
+  for (const other of clients.slice(1)) other.close()
   const latenciesMs = perSecond === undefined ? [] : latencies.elapsedMs
   return { messages: requests * timestamps.length, elapsedMs, latenciesMs }
 }

@@ -25,7 +25,7 @@ export interface Running {
   /** Creates an empty topic. @returns its name */
   newTopic(use: 'measured' | 'warm-up', partitions: number): Promise<string>
   status(): Promise<ProcessStatus>
-  close(): Promise<void>
+  close(keepsFiles: boolean): Promise<void>
 }
 
 export interface Subject {
@@ -48,7 +48,7 @@ export function ownBroker(
       address: broker.address,
       newTopic: (use, partitions) => createTopic(broker.address, use, partitions).then(() => use),
       status: () => broker.status(),
-      close: () => broker.close(),
+      close: keepsFiles => broker.close(keepsFiles),
     }
   }
   return { store: undefined, name, open }

@@ -87,7 +87,14 @@ export const WORKLOADS = {
       ownBroker(context, 'directory, 8 shards', { bucket: 'directory', shards: 8 }),
       onS3(context),
       ...kafkas(context),
-    ].map(on => latency(context, on, 5000, 1000)),
+    ].map(on => latency(context, on, 4000, 1000)),
+  // Kafka works on one request of a connection at a time.
+  producers: context =>
+    [
+      ownBroker(context, 'directory', { bucket: 'directory' }),
+      ownBroker(context, 'directory, interval 0', { bucket: 'directory', uploadIntervalMs: 0 }),
+      ...kafkas(context).slice(1),
+    ].map(on => latency(context, on, 4000, 1000, 8)),
   'lone-producer': context => [latency(context, onS3(context), 10, 1)],
   idempotent: context => [idempotent(context)],
   memory: context => [memory(context, 4), memory(context, 1000)],
@@ -155,7 +162,8 @@ function caseOf(subject: Subject, load: Load): Variant {
         },
       }
     },
-    finish: () => broker.close(),
+    // ext4 can be slow to make files after many were deleted, and small loads fill no disk.
+    finish: () => broker.close(messageBytes === undefined),
   }
 }
 
@@ -208,15 +216,16 @@ function latency(
   subject: Subject,
   count: number,
   perSecond: number,
+  connections = 1,
 ): Variant {
   const messages = isSmall ? Math.ceil(count / 100) : count
-  const load = { ...SINGLE, inFlight: 10_000 }
+  const load = { ...SINGLE, inFlight: 10_000, connections }
   return caseOf(subject, {
-    name: `${perSecond} a second`,
+    name: `${perSecond} a second${connections > 1 ? ` by ${connections}` : ''}`,
     partitions: 16,
     async prepare(_, warmUp) {
       await ownGenerator.produce({ ...load, ...warmUp, messages: isSmall ? 16 : 10_000 })
-      const paced = { perSecond: 1000, messages: isSmall ? 16 : 3000 }
+      const paced = { perSecond: 2000, messages: isSmall ? 16 : 8000 }
       await ownGenerator.produce({ ...load, ...warmUp, ...paced })
     },
     run: topic => ownGenerator.produce({ ...load, ...topic, perSecond, messages }),

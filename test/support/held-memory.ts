@@ -18,6 +18,11 @@ export async function heldMib(): Promise<number> {
 
 /** @param before an earlier heldMib() */
 export async function expectGrowthAtMost(mib: number, before: number): Promise<void> {
-  const grown = (await heldMib()) - before
+  let grown = (await heldMib()) - before
+  // Spare buffers are freed when they have been idle for a second (spare-buffers.ts).
+  for (let i = 0; i < 3 && grown > mib; i++) {
+    await sleep(500)
+    grown = (await heldMib()) - before
+  }
   assert.ok(grown <= mib, `${grown.toFixed(1)} MiB are held, more than ${mib}`)
 }

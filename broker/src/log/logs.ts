@@ -19,9 +19,6 @@ import { TailCache } from './tail-cache.ts'
 import { UploadRounds } from './upload-rounds.ts'
 import { Uploads } from './uploads.ts'
 
-/** The next round does not wait longer for the last one: one shard must not stop the others. */
-const DISK_ROUND_MS = 100
-
 export interface LogsOptions {
   readonly uploadIntervalMs: number
   readonly objectBytesMax: number
@@ -54,10 +51,7 @@ export class Logs {
   readonly #options: LogsOptions
   readonly #uploads: Uploads
   readonly #cache: TailCache
-  /**
-   * A disk syncs one file after the other, so all shards share one round at a time. Other buckets
-   * take many requests at once: there each shard has rounds of its own, and this is undefined.
-   */
+  /** All shards share the rounds of a disk. With another bucket each has its own. */
   readonly #diskRounds: UploadRounds | undefined
   /** By shard. */
   readonly #shards = new Map<number, ShardLog>()
@@ -73,8 +67,7 @@ export class Logs {
     this.#pieces = new PieceCache(store, options.readCacheBytesMax)
     this.extents = new ExtentReader(this.#pieces, options.logger)
     this.backlogs = new BacklogReader(this.#pieces, this.extents)
-    if (options.isBucketOnDisk)
-      this.#diskRounds = new UploadRounds(options.uploadIntervalMs, DISK_ROUND_MS)
+    if (options.isBucketOnDisk) this.#diskRounds = new UploadRounds(options.uploadIntervalMs, true)
     store.on('leader', this.#onLeader)
   }
 
@@ -138,7 +131,7 @@ export class Logs {
     if (known !== undefined && !known.isDropped && known.term === leader.term) return known
     known?.drop(notLeading())
     const { uploadIntervalMs, objectBytesMax } = this.#options
-    const rounds = this.#diskRounds ?? new UploadRounds(uploadIntervalMs)
+    const rounds = this.#diskRounds ?? new UploadRounds(uploadIntervalMs, false)
     const log = new ShardLog(this.#store, leader.term, this.#uploads, rounds, objectBytesMax)
     this.#shards.set(shard, log)
     return log

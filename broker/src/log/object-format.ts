@@ -11,6 +11,7 @@
 import type { TopicPartition } from 'waymark'
 import { unknownVersion } from 'waymark/internal'
 import { xxh64 } from '../compression/xxhash.ts'
+import { putInt64 } from '../protocol/record-batch.ts'
 
 const VERSION = 1
 const MAGIC = 0x574d4b00 + VERSION
@@ -37,16 +38,11 @@ export function encodeFooter(extents: readonly ObjectExtent[]): Buffer {
     const { topicId, partition } = extent.topicPartition
     bytes.write(topicId.replaceAll('-', ''), at, 'hex')
     bytes.writeUInt32BE(partition, at + 16)
-    const { baseOffset, lastOffset, maxTimestamp, position, sizeBytes } = extent
-    for (const [j, value] of [
-      baseOffset,
-      lastOffset,
-      maxTimestamp,
-      position,
-      sizeBytes,
-    ].entries()) {
-      bytes.writeBigInt64BE(BigInt(value), at + 20 + 8 * j)
-    }
+    putInt64(bytes, at + 20, extent.baseOffset)
+    putInt64(bytes, at + 28, extent.lastOffset)
+    putInt64(bytes, at + 36, extent.maxTimestamp)
+    putInt64(bytes, at + 44, extent.position)
+    putInt64(bytes, at + 52, extent.sizeBytes)
   }
   bytes.writeBigUInt64BE(xxh64(bytes.subarray(0, extentBytes)), extentBytes)
   bytes.writeUInt32BE(extents.length, extentBytes + 8)

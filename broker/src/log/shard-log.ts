@@ -12,18 +12,11 @@
  */
 
 import { randomUUID } from 'node:crypto'
-import {
-  type AddObjectsResult,
-  type Metastore,
-  MetastoreError,
-  type NewObject,
-  type TopicPartition,
-} from 'waymark'
+import { type AddObjectsResult, type Metastore, MetastoreError, type NewObject } from 'waymark'
 import { clock, sleep } from 'waymark/internal'
 import { ERROR, KafkaError } from '../protocol/errors.ts'
-import { hold, release } from '../protocol/leased-memory.ts'
 import type { RecordBatch } from '../protocol/record-batch.ts'
-import { encodeFooter, type ObjectExtent } from './object-format.ts'
+import { Extent, ObjectBody } from './object-body.ts'
 import { type BatchWriter, type PartitionLog, PRODUCER_ROWS } from './partition-log.ts'
 import type { Seal, UploadRounds } from './upload-rounds.ts'
 import type { Uploads } from './uploads.ts'
@@ -35,49 +28,6 @@ const COMMIT_OBJECTS_MAX = 16
 /** After this time of failures the producers are told to send again. */
 const COMMIT_DEADLINE_MS = 30_000
 const COMMIT_AGAIN_MS = 50
-
-/** The batches that a partition has in one object. */
-class Extent implements ObjectExtent {
-  readonly log: PartitionLog
-  readonly batches: RecordBatch[] = []
-  /** Of the batches of idempotent producers. */
-  readonly producerIds: Set<number> = new Set()
-  readonly baseOffset: number
-  lastOffset = -1
-  maxTimestamp = 0
-  /** Known when the object is sealed. */
-  position = 0
-  sizeBytes = 0
-  commit: () => void = () => {}
-  refuse: (error: KafkaError) => void = () => {}
-  /** Resolves by commit(), rejects by refuse(). */
-  readonly committing: Promise<void> = new Promise((resolve, reject) => {
-    this.commit = resolve
-    this.refuse = reject
-  })
-
-  constructor(log: PartitionLog, baseOffset: number) {
-    this.log = log
-    this.baseOffset = baseOffset
-  }
-
-  get topicPartition(): TopicPartition {
-    return this.log.handle
-  }
-
-  add(batch: RecordBatch): void {
-    const { bytes, lastOffset, maxTimestamp, producerId } = batch
-    // A refused request is answered while its upload may still wait.
-    hold(bytes)
-    this.batches.push(batch)
-    this.lastOffset = lastOffset
-    this.sizeBytes += bytes.length
-    // Records without a time age from now on. Others may have any 64 bits as a timestamp.
-    const time = maxTimestamp < 0 ? clock.wallMs() : Math.min(maxTimestamp, Number.MAX_SAFE_INTEGER)
-    this.maxTimestamp = Math.max(this.maxTimestamp, time)
-    if (producerId >= 0) this.producerIds.add(producerId)
-  }
-}
 
 interface OpenObject {
   readonly extents: Map<PartitionLog, Extent>
@@ -155,7 +105,7 @@ export class ShardLog implements BatchWriter {
   /** Seals full objects now, and the last one in the next round. */
   #sealSoon(): void {
     while (this.#canUpload && this.#isFull(this.#open[0])) {
-      void this.#seal()
+      this.#sealNow()
       this.#rounds.restart(this.#seal)
     }
     if (this.#canUpload) this.#rounds.join(this.#seal)
@@ -166,39 +116,41 @@ export class ShardLog implements BatchWriter {
     return this.#open.length > 0 && this.#uploadsUnderWay < UPLOADS_MAX
   }
 
-  readonly #seal: Seal = async () => {
+  readonly #seal: Seal = () => {
     const extents: Extent[] = []
-    const pieces: Uint8Array[] = []
-    let position = 0
     for (const [log, extent] of this.#open.shift()?.extents ?? []) {
-      if (log.dropped !== undefined) {
-        extent.refuse(log.dropped)
-        continue
-      }
-      extents.push(extent)
-      for (const { bytes } of extent.batches) pieces.push(bytes)
-      extent.position = position
-      position += extent.sizeBytes
+      if (log.dropped === undefined) extents.push(extent)
+      else extent.refuse(log.dropped)
     }
-    if (extents.length === 0) return
-    const footer = encodeFooter(extents)
-    pieces.push(footer)
+    if (extents.length === 0) return undefined
+    return { extents, upload: body => this.#upload(extents, body) }
+  }
 
-    this.#uploadsUnderWay++
+  /** Uploads the first open object outside of a round. */
+  #sealNow(): void {
+    const sealed = this.#seal()
+    void sealed?.upload(new ObjectBody(sealed.extents))
+  }
+
+  #upload(extents: readonly Extent[], body: ObjectBody): Promise<void> {
+    const { footerPosition, sizeBytes, pieces } = body
+    const uploaded = body.holding(() => this.#uploads.put(extents[0].log.handle, pieces))
     const object: SealedObject = {
-      ...{ extents, footerPosition: position, sizeBytes: position + footer.length },
-      uploaded: this.#uploads.put(extents[0].log.handle, pieces),
+      extents,
+      footerPosition,
+      sizeBytes,
+      uploaded,
       outcome: undefined,
     }
-    void object.uploaded.then(outcome => {
-      for (const piece of pieces) release(piece)
+    this.#uploadsUnderWay++
+    const ended = uploaded.then(outcome => {
       object.outcome = outcome
       this.#uploadsUnderWay--
       this.#sealSoon()
     })
     this.#sealed.push(object)
     this.#committing ??= this.#commitAll()
-    await object.uploaded
+    return ended
   }
 
   // ---------------------------------------------------------------- committing
@@ -259,8 +211,11 @@ export class ShardLog implements BatchWriter {
 
   /** Makes the same call again until it is known whether it was applied. @throws KafkaError */
   async #addObjects(request: AddRequest): Promise<AddObjectsResult> {
+    const requestId = randomUUID()
     const options = {
-      ...{ requestId: randomUUID(), leaderTerm: this.term, skipRefused: true },
+      requestId,
+      leaderTerm: this.term,
+      skipRefused: true,
       overload: 'wait',
     } as const
     const deadline = clock.monotonicMs() + COMMIT_DEADLINE_MS
@@ -296,7 +251,7 @@ export class ShardLog implements BatchWriter {
   /** Commits what was written, and takes no more. */
   async close(): Promise<void> {
     while (this.#open.length > 0 || this.#committing !== undefined) {
-      void this.#seal()
+      this.#sealNow()
       await this.#committing
     }
     this.drop(new KafkaError(ERROR.NOT_LEADER_OR_FOLLOWER, 'the broker is closing'))

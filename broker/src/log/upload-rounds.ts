@@ -3,13 +3,33 @@
  * wait for it. Until then batches gather, so a busy bucket gets fewer and larger objects.
  */
 import { clock, type Timer } from 'waymark/internal'
+import { bodiesOf, type Extent, type ObjectBody } from './object-body.ts'
 
-/** Seals a shard's open object. Resolves when its upload has ended, and never rejects. */
-export type Seal = () => Promise<void>
+/** Takes a shard's open object. undefined: it has nothing to upload. */
+export type Seal = () => Sealed | undefined
+
+interface Sealed {
+  readonly extents: readonly Extent[]
+  /** Resolves when the upload has ended, and never rejects. */
+  upload(body: ObjectBody): Promise<void>
+}
+
+/** On a disk, a round waits at most so long for the last: one shard must not stop the others. */
+const BUSY_MS = 100
+/**
+ * When batches queue behind a round, the next one begins after so many times its duration: each
+ * round wakes several threads, and rounds without a pause would take a whole core.
+ */
+const STRETCH = 6
+/** That pause is at most so many times the interval, and at most so long. */
+const STRETCH_RATIO_MAX = 12
+const STRETCHED_MS_MAX = 12
 
 export class UploadRounds {
   readonly #intervalMs: number
-  readonly #busyIntervalMs: number
+  readonly #isDisk: boolean
+  /** The interval after the last round that has ended. */
+  #stretchedMs = 0
   readonly #waiting = new Set<Seal>()
   #underWay = 0
   #begunAt = Number.NEGATIVE_INFINITY
@@ -19,11 +39,11 @@ export class UploadRounds {
 
   /**
    * @param intervalMs from the beginning of a round to that of the next
-   * @param busyIntervalMs the same while a round is under way, if that is longer
+   * @param isDisk a disk syncs one file after the other, so it gets one round at a time
    */
-  constructor(intervalMs: number, busyIntervalMs = 0) {
+  constructor(intervalMs: number, isDisk: boolean) {
     this.#intervalMs = intervalMs
-    this.#busyIntervalMs = Math.max(intervalMs, busyIntervalMs)
+    this.#isDisk = isDisk
   }
 
   /** The next round calls `seal`, once. */
@@ -50,7 +70,8 @@ export class UploadRounds {
 
   #schedule(): void {
     if (this.#isDue || this.#waiting.size === 0) return
-    const intervalMs = this.#underWay > 0 ? this.#busyIntervalMs : this.#intervalMs
+    const diskMs = this.#underWay > 0 ? BUSY_MS : this.#stretchedMs
+    const intervalMs = Math.max(this.#intervalMs, this.#isDisk ? diskMs : 0)
     const waitMs = this.#begunAt + intervalMs - clock.monotonicMs()
     if (waitMs > 0) {
       this.#timer = clock.setTimeout(this.#begin, waitMs)
@@ -65,12 +86,17 @@ export class UploadRounds {
     this.#isDue = false
     this.#timer = undefined
     if (this.#waiting.size === 0) return
-    const seals = [...this.#waiting]
+    const objects = [...this.#waiting].flatMap(seal => seal() ?? [])
+    const bodies = bodiesOf(objects.map(({ extents }) => extents))
     this.#waiting.clear()
-    this.#begunAt = clock.monotonicMs()
+    const begunAt = clock.monotonicMs()
+    this.#begunAt = begunAt
     this.#underWay++
-    void Promise.all(seals.map(seal => seal())).then(() => {
+    void Promise.all(objects.map(({ upload }, i) => upload(bodies[i]))).then(() => {
       this.#underWay--
+      const longestMs = Math.min(STRETCHED_MS_MAX, STRETCH_RATIO_MAX * this.#intervalMs)
+      const stretchedMs = Math.min(longestMs, STRETCH * (clock.monotonicMs() - begunAt))
+      this.#stretchedMs = this.#waiting.size > 0 ? stretchedMs : 0
       this.#stopTimer()
       this.#schedule()
     })

@@ -42,7 +42,7 @@ function int64At(bytes: Buffer, at: number): number {
   return bytes.readInt32BE(at) * TWO_32 + bytes.readUInt32BE(at + 4)
 }
 
-function putInt64(bytes: Buffer, at: number, value: number): void {
+export function putInt64(bytes: Buffer, at: number, value: number): void {
   bytes.writeInt32BE(Math.floor(value / TWO_32), at)
   bytes.writeUInt32BE(value >>> 0, at + 4)
 }

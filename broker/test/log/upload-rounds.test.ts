@@ -3,10 +3,14 @@
  * Method: rounds on a clock that the test moves; logs over a bucket whose puts the test holds.
  */
 import assert from 'node:assert/strict'
+import { readdir, rm, stat } from 'node:fs/promises'
+import { join } from 'node:path'
 import { test } from 'node:test'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import type { Metastore } from 'waymark'
 import { mockClock } from '../../../test/support/mock-clock.ts'
+import { temporaryDirectory } from '../../../test/support/temporary-directory.ts'
+import { Broker } from '../../src/broker.ts'
 import { UploadRounds } from '../../src/log/upload-rounds.ts'
 import { newBatch } from '../batches.ts'
 import { until } from '../network/server.ts'
@@ -15,12 +19,13 @@ import { openStorage, TOPIC_ID, withCalls } from './storage.ts'
 /** A shard whose uploads end when the test says so. */
 function newShard() {
   const ends: (() => void)[] = []
-  return { ends, seal: () => new Promise<void>(resolve => ends.push(resolve)) }
+  const upload = () => new Promise<void>(resolve => ends.push(resolve))
+  return { ends, seal: () => ({ extents: [], upload }) }
 }
 
 test('a round takes all shards that wait, and the next one follows its end', async t => {
   mockClock(t)
-  const rounds = new UploadRounds(0, 100)
+  const rounds = new UploadRounds(0, true)
   const [a, b] = [newShard(), newShard()]
   for (const { seal } of [a, b, a]) rounds.join(seal)
   await nextTurn()
@@ -36,9 +41,35 @@ test('a round takes all shards that wait, and the next one follows its end', asy
   assert.deepEqual([a.ends.length, b.ends.length], [2, 1])
 })
 
+test('batches that queue behind a round wait longer, and a lone one does not', async t => {
+  mockClock(t)
+  const rounds = new UploadRounds(1, true)
+  const { ends, seal } = newShard()
+  const pass = async (ms: number) => {
+    t.mock.timers.tick(ms)
+    for (let i = 0; i < 3; i++) await nextTurn()
+  }
+  rounds.join(seal)
+  await pass(0)
+  rounds.join(seal)
+  await pass(1)
+  ends[0]()
+  await pass(0)
+  await pass(4)
+  assert.equal(ends.length, 1, 'the pause is six times the round')
+  await pass(1)
+  assert.equal(ends.length, 2)
+  await pass(1)
+  ends[1]()
+  await pass(0)
+  rounds.join(seal)
+  await pass(0)
+  assert.equal(ends.length, 3)
+})
+
 test('an upload that hangs holds the other shards only for a while', async t => {
   mockClock(t)
-  const rounds = new UploadRounds(0, 100)
+  const rounds = new UploadRounds(0, true)
   const [hanging, other] = [newShard(), newShard()]
   rounds.join(hanging.seal)
   await nextTurn()
@@ -49,7 +80,7 @@ test('an upload that hangs holds the other shards only for a while', async t => 
 
 test('full objects put off the round of their own shard, and not that of another', async t => {
   mockClock(t)
-  const rounds = new UploadRounds(250)
+  const rounds = new UploadRounds(250, true)
   const [busy, quiet] = [newShard(), newShard()]
   const fillObjects = (count: number) => {
     for (let i = 0; i < count; i++) {
@@ -93,4 +124,34 @@ test('batches of eight shards that wait for the disk make one object in each', a
   const ids = new Set(extents.flatMap(page => page.extents.map(({ objectId }) => objectId)))
   // On a machine that stalls, a round may begin although the first one is still under way.
   assert.ok(ids.size < 32, `${ids.size} objects for 65 batches`)
+})
+
+test('the small objects of a round are one file, and each shard finds its batches in it', async t => {
+  const directory = await temporaryDirectory()
+  t.after(() => rm(directory, { recursive: true }))
+  const metastore = {
+    dataDir: join(directory, 'data'),
+    objectStore: `file:${join(directory, 'bucket')}`,
+    shards: 8,
+  }
+  const partitions = Array.from({ length: 64 }, (_, partition) => partition)
+  await using broker = await Broker.start({ metastore, partitions: 64, cacheBytesMax: 0 })
+  const filesNow = async () => {
+    const folder = join(directory, 'bucket/object')
+    const names = await readdir(folder, { recursive: true })
+    const found = await Promise.all(names.map(name => stat(join(folder, name))))
+    const inodes = found.filter(one => one.isFile()).map(({ ino }) => ino)
+    return { names: inodes.length, inodes: new Set(inodes).size }
+  }
+  const records = partitions.map(partition => ({ partition, value: `${partition}` }))
+  // The first uploads wait for their ids, one shard after the other.
+  await broker.produce('topic', records)
+  const before = await filesNow()
+  await broker.produce('topic', records)
+  assert.deepEqual(await filesNow(), { names: before.names + 8, inodes: before.inodes + 1 })
+  const read = await broker.records('topic', { encoding: 'utf8' })
+  assert.deepEqual(
+    read.map(({ value }) => value),
+    partitions.flatMap(partition => [`${partition}`, `${partition}`]),
+  )
 })

@@ -23,6 +23,7 @@ export interface Limits {
   requestBytes: number
   answerBytes: number
   connectionsMax: number
+  frameBytesMax: number
   idleMs: number
   stalledMs: number
 }

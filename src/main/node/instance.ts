@@ -190,6 +190,7 @@ export abstract class Instance<W extends World> {
     await step(() => this.threads.stop())
     this.end(this.#closedError())
     this.threads.release()
+    this.transfers.close()
     await this.#unshared
   }
 

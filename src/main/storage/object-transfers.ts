@@ -26,7 +26,7 @@ export class ObjectTransfers {
   /** Only for a directory. */
   readonly #small: SmallTransfers | undefined
   /** For the large puts to a directory. */
-  readonly #spares = new SpareBuffers(1)
+  readonly #spares = new SpareBuffers(4)
   #bytesUnderWay = 0
 
   /** @param ioThreads the most that there are */
@@ -71,7 +71,7 @@ export class ObjectTransfers {
     return sizeBytes
   }
 
-  /** Call it when the I/O pool is closed. */
+  /** Frees the spare buffers. */
   close(): void {
     this.#spares.clear()
   }

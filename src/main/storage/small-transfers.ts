@@ -52,8 +52,18 @@ export class SmallTransfers {
       const fail = (): void => end([])
       // This timer also keeps the process running.
       const timer = clock.setTimeout(fail, HANG_MS)
-      const transfers = group.map(({ transfer }) => transfer)
+      const transfers = sharingBodies(group.map(({ transfer }) => transfer))
       this.#io.run({ type: 'smallTransfers', transfers }).then(end, fail)
     })
   }
+}
+
+/** Neighbouring puts of equal bytes get one body, by which the directory gives them one file. */
+function sharingBodies(transfers: readonly SmallTransfer[]): SmallTransfer[] {
+  let body: Uint8Array | undefined
+  return transfers.map(transfer => {
+    if (!('body' in transfer)) return transfer
+    if (body === undefined || Buffer.compare(body, transfer.body) !== 0) body = transfer.body
+    return { key: transfer.key, body }
+  })
 }

@@ -3,11 +3,9 @@
  * path below the root (docs/object-stores.md).
  */
 
-import { randomBytes } from 'node:crypto'
 import { type Dirent, type Stats, unlinkSync } from 'node:fs'
 import fileCalls, { lstat, mkdir, readdir, stat } from 'node:fs/promises'
 import { dirname, join, resolve } from 'node:path'
-import { threadId } from 'node:worker_threads'
 import { invalidRequest, MetastoreError } from '../../../codec/errors.ts'
 import { nextTurn } from '../../clock.ts'
 import { makeDirectories, syncDirectory } from '../../files/durable-file.ts'
@@ -36,13 +34,11 @@ import type {
 } from '../object-store.ts'
 import { replaceMatching, versionOf } from './directory-match.ts'
 import { type FileRefusal, hasCode, isMissing, refusalOf, unlessMissing } from './file-errors.ts'
-import { readMetadata, readRange, writeObjectFile } from './object-file.ts'
+import { readMetadata, readRange } from './object-file.ts'
+import { TemporaryFiles, uploadName } from './temporary-files.ts'
 
 /** Not in the directory of temporary files, which is swept. */
 const MATCH_LOCK = `${RESERVED_SEGMENT_PREFIX}-lock`
-
-/** A file name may have 255 bytes; the others are the writer's id. */
-const UPLOAD_NAME_BYTES_MAX = 200
 
 const STATS_AT_ONCE = 32
 /** After so many deletes the event loop runs, so that a signal can end the call. */
@@ -55,21 +51,18 @@ const DELETES_A_TURN = 64
  */
 export class DirectoryObjectStore implements ObjectStore {
   readonly #root: string
-  readonly #temporaryDirectory: string
+  readonly #temporary: TemporaryFiles
   /** Directories that are durable: their names are synced in their parents. */
   readonly #durable = new Set<string>()
   readonly #files: FileCalls
   /** The syncs of directories that have not begun yet. */
   readonly #dueSyncs = new Map<string, Promise<void>>()
-  /** With the number of a put, it makes the name of a temporary file unique. */
-  readonly #writer = `${process.pid}-${threadId}-${randomBytes(6).toString('hex')}`
-  #puts = 0
 
   /** The root must exist, see makeRoot(). If it does not, its file system may not be mounted. */
   constructor(root: string, files: FileCalls = fileCalls) {
     this.#files = files
     this.#root = resolve(root)
-    this.#temporaryDirectory = join(this.#root, RESERVED_SEGMENT_PREFIX)
+    this.#temporary = new TemporaryFiles(join(this.#root, RESERVED_SEGMENT_PREFIX), files)
   }
 
   /** Makes the root and the missing directories above it. */
@@ -169,9 +162,9 @@ export class DirectoryObjectStore implements ObjectStore {
     const { before, dryRun = false } = options
     return await this.#guard('abort uploads', prefix, options, async () => {
       let uploads = 0
-      for (const { name } of await entriesOf(this.#temporaryDirectory)) {
+      for (const { name } of await entriesOf(this.#temporary.directory)) {
         if (!name.startsWith(uploadName(prefix))) continue
-        const path = join(this.#temporaryDirectory, name)
+        const path = join(this.#temporary.directory, name)
         const found = await unlessMissing(lstat(path))
         if (!found?.isFile() || found.mtimeMs > before) continue
         if (dryRun || (await removeFile(path))) uploads++
@@ -181,28 +174,17 @@ export class DirectoryObjectStore implements ObjectStore {
   }
 
   async #put(key: string, body: Uint8Array, options: PutOptions): Promise<PutAnswer> {
-    const { ifNoneMatch = false, ifMatch, metadata = {}, signal } = options
     const path = this.#path(key)
     await this.#makeDirectory(dirname(path))
-    await this.#makeDirectory(this.#temporaryDirectory)
-    const name = `${uploadName(key)}.${this.#writer}-${this.#puts++}`
-    const temporary = join(this.#temporaryDirectory, name)
-    const files = this.#files
-    let answer: PutAnswer = 'created'
+    await this.#makeDirectory(this.#temporary.directory)
+    let answer: PutAnswer
     try {
-      await writeObjectFile(await files.open(temporary, 'wx'), body, metadata, options)
-      signal?.throwIfAborted()
-      // From here on the object may be visible, so an abort comes too late.
-      if (ifMatch !== undefined) {
-        const lock = join(this.#root, MATCH_LOCK)
-        if (!(await replaceMatching(lock, temporary, path, ifMatch, signal))) answer = 'changed'
-      } else if (!ifNoneMatch) await files.rename(temporary, path)
-      else if (!(await linkNew(files, temporary, path))) answer = 'exists'
+      answer = await this.#temporary.with(key, body, options, file =>
+        this.#name(file, path, options),
+      )
     } catch (error) {
       if (await isDirectory(path)) throw keyIsDirectory(key)
       throw error
-    } finally {
-      await unlessMissing(files.unlink(temporary))
     }
     if (answer === 'exists' && (await isDirectory(path))) throw keyIsDirectory(key)
     // Also for 'exists': the other put may not have synced the object yet.
@@ -210,11 +192,25 @@ export class DirectoryObjectStore implements ObjectStore {
     return answer
   }
 
+  /** Gives a temporary file the path of its object. */
+  async #name(temporary: string, path: string, options: PutOptions): Promise<PutAnswer> {
+    const { ifNoneMatch = false, ifMatch, signal } = options
+    signal?.throwIfAborted()
+    // From here on the object may be visible, so an abort comes too late.
+    if (ifMatch !== undefined) {
+      const lock = join(this.#root, MATCH_LOCK)
+      return (await replaceMatching(lock, temporary, path, ifMatch, signal)) ? 'created' : 'changed'
+    }
+    if (ifNoneMatch) return (await linkNew(this.#files, temporary, path)) ? 'created' : 'exists'
+    await this.#files.rename(temporary, path)
+    return 'created'
+  }
+
   /** Puts that end at the same moment share one sync of their directory. */
   #syncSoon(directory: string): Promise<void> {
     let due = this.#dueSyncs.get(directory)
     if (due === undefined) {
-      due = Promise.resolve().then(() => {
+      due = nextTurn().then(() => {
         this.#dueSyncs.delete(directory)
         return syncDirectory(directory, this.#files)
       })
@@ -323,11 +319,6 @@ export class DirectoryObjectStore implements ObjectStore {
       throw new MetastoreError('UNAVAILABLE', message, { details, cause: error })
     }
   }
-}
-
-/** The temporary file's name begins with the object's key. */
-function uploadName(key: string): string {
-  return encodeURIComponent(key).slice(0, UPLOAD_NAME_BYTES_MAX)
 }
 
 /** @returns false when the name is taken; link() decides atomically between processes */

@@ -1,0 +1,35 @@
+/** Goal: spare buffers are used again, within their limit, and are freed when nobody takes them. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { clock } from '../../src/shared/clock.ts'
+import { SpareBuffers } from '../../src/shared/spare-buffers.ts'
+
+const MIB = 1024 * 1024
+
+test('a buffer serves the sizes of its step, until it has been idle', t => {
+  let sweep = () => {}
+  t.mock.method(clock, 'setInterval', (task: () => void) => {
+    sweep = task
+    return { unref: () => undefined }
+  })
+  const spares = new SpareBuffers(4)
+  const { buffer } = spares.take(MIB + 1)
+  assert.equal(buffer.byteLength, 1.25 * MIB)
+  spares.give(buffer)
+  sweep()
+  assert.notEqual(spares.take(MIB).buffer, buffer)
+  assert.equal(spares.take(1.25 * MIB).buffer, buffer)
+  spares.give(buffer)
+  sweep()
+  sweep()
+  assert.notEqual(spares.take(1.25 * MIB).buffer, buffer)
+})
+
+test('no more than 96 MiB are kept', () => {
+  const spares = new SpareBuffers(1)
+  const take = () => Array.from({ length: 4 }, () => spares.take(32 * MIB).buffer)
+  const first = take()
+  for (const buffer of first) spares.give(buffer)
+  assert.equal(take().filter(buffer => first.includes(buffer)).length, 3)
+  spares.clear()
+})
