@@ -117,7 +117,7 @@ function onS3(context: BenchContext): Subject {
   return ownBroker(context, 'S3', { bucket: 'far' })
 }
 
-/** What a round does on its broker. Both calls get the measured topic, and one to warm up on. */
+/** The work of a round. Both calls get the measured topic, and one to warm up on. */
 interface Load {
   readonly name: string
   readonly partitions: number

@@ -329,7 +329,7 @@ export class Group {
     this.#protocol = null
     this.#leader = null
     this.idleSince = this.#env.now()
-    // If this fails, the row still has the last members. Who reads it finds that they are silent.
+    // If this fails, the row still has the last members. The next coordinator finds them silent.
     this.#env.save(this.row()).catch(() => {})
   }
 

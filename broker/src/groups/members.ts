@@ -110,7 +110,7 @@ export class Members {
     }
   }
 
-  /** What the leader needs to share out the partitions. */
+  /** The members and their subscriptions, from which the leader shares out the partitions. */
   forLeader(protocol: string | null): JoinGroupResponse['members'] {
     return this.all().map(member => ({
       memberId: member.memberId,

@@ -16,7 +16,7 @@ export interface PlannedExtent {
 export interface PlanLimits {
   readonly sizeBytes: number
   readonly extents: number
-  /** Of the extents that are not in the cache. */
+  /** The most extents that are not in the cache. */
   readonly missing: number
 }
 

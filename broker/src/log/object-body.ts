@@ -14,7 +14,7 @@ const SHARED_BYTES_MAX = 32 * 1024
 export class Extent implements ObjectExtent {
   readonly log: PartitionLog
   readonly batches: RecordBatch[] = []
-  /** Of the batches of idempotent producers. */
+  /** The idempotent producers that have batches here. */
   readonly producerIds: Set<number> = new Set()
   readonly baseOffset: number
   lastOffset = -1

@@ -17,7 +17,7 @@ import type { Refusal } from './refusal-log.ts'
 
 /** From this version on, topics are named by their ids. */
 const TOPIC_IDS_FROM = 13
-/** Of an answer, whatever the client asks for. */
+/** The limit of an answer, whatever the client asks for. */
 const ANSWER_BYTES_MAX = 55 * 1024 * 1024
 /** A fetch waits so long for the bucket to fill its answer, or for MaxWaitMs if that is longer. */
 const PATIENCE_MS = 1000

@@ -10,7 +10,7 @@ import type { BrokerContext, Client, Handler } from './context.ts'
 import { type BrokerAddress, brokersOf } from './metadata.ts'
 
 const KEY_TYPE = { GROUP: 0, TRANSACTION: 1 } as const
-/** Of an offset, in UTF-16 code units, as Java counts. */
+/** The limit of an offset's metadata, in UTF-16 code units, as Java counts. */
 const METADATA_LENGTH_MAX = 4096
 /** Before this version of OffsetCommit, clients do not expect GROUP_ID_NOT_FOUND. */
 const NOT_FOUND_FROM = 9

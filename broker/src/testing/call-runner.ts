@@ -6,7 +6,7 @@ import { KafkaError } from '../protocol/errors.ts'
 export const WAIT_MS = 5000
 const PAUSE_MS_MAX = 10
 
-/** What a wait has found in place of what it waits for; undefined: the wait is over. */
+/** The reason why a wait goes on, for its error; undefined: the wait is over. */
 export type Lack = string | undefined
 
 export class CallRunner {

@@ -19,7 +19,7 @@ import { expectBatchesAgain } from './refused-batches.ts'
 import { traitsOf } from './subjects.ts'
 import type { Fault } from './types.ts'
 
-/** That are not over yet. */
+/** The limit of faults that are not over yet. */
 const FAULTS_MAX = 1000
 const ERROR_MESSAGE = 'a fault of the test has refused this request'
 

@@ -18,7 +18,7 @@ import type { StoredRecord } from './types.ts'
 const RECORDS_MAX = 1_000_000
 const DATA_BYTES_MAX = 256 * 1024 * 1024
 const FETCH_BYTES = 8 * 1024 * 1024
-/** Of topics or partitions in a message. */
+/** An error names at most so many topics or partitions. */
 const LISTED_MAX = 10
 const TIME = { LATEST: -1, EARLIEST: -2 } as const
 const ISOLATION = { UNCOMMITTED: 0, COMMITTED: 1 } as const
@@ -38,7 +38,7 @@ interface Bounds {
   readonly end: number
 }
 
-/** What was read of a partition. */
+/** The reading of one partition so far. */
 interface Progress {
   readonly records: StoredRecord<Buffer | string>[]
   next: number
@@ -50,7 +50,7 @@ export class TopicReader {
   readonly #name: string
   readonly #wanted: Wanted
   readonly #isolationLevel: number
-  /** What was read is forgotten when the name stands for another topic, or for none. */
+  /** The progress is forgotten when the name stands for another topic, or for none. */
   #topicId: string | undefined
   readonly #partitions = new Map<number, Progress>()
   #count = 0

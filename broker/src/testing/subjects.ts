@@ -71,7 +71,7 @@ export const SUBJECTS: { readonly [N in ApiName]: Subjects<RequestOf<N>> } = {
   DescribeCluster: {},
 }
 
-/** What faults tell requests apart by. */
+/** The properties by which faults tell requests apart. */
 export interface Traits {
   readonly api: ApiName
   readonly clientId: string

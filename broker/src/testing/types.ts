@@ -72,7 +72,7 @@ interface FaultTarget {
   clientId?: string
   /** How many requests the fault acts on; Infinity: all until its end. Default 1. */
   times?: number
-  /** Of the waits `reached` and `done`. Default: 5000, and the delays of `delayMs`. */
+  /** The time limit of `reached` and `done`. Default: 5000 plus the delays of `delayMs`. */
   timeoutMs?: number
 }
 

@@ -22,7 +22,7 @@ export interface ConfigDefinition {
 const VALUE_LENGTH_MAX = 32_767
 const INT_MAX = 2n ** 31n - 1n
 const LONG_MAX = 2n ** 63n - 1n
-/** Of an array in Java. */
+/** The greatest size of an array in Java. */
 const ARRAY_BYTES_MAX = 2 ** 31 - 9
 
 export function bool(initial: boolean): ConfigDefinition {
@@ -170,7 +170,7 @@ export class TopicConfigs {
   /** What holds for the others, where that is not the built-in value. */
   readonly #defaults: ReadonlyMap<string, string>
   readonly maxMessageBytes: number
-  /** Of one record of a compressed batch. */
+  /** The limit of one record of a compressed batch. */
   readonly maxDecompressedBytes: number
   /** Records get the time of the broker, not that of their producer. */
   readonly isLogAppendTime: boolean

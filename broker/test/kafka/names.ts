@@ -1,5 +1,5 @@
 /**
- * What must differ between two brokers gets the same name on both: ids, addresses, leader epochs
+ * Values that differ between two brokers get the same name on both: ids, addresses, leader epochs
  * and the times of appends. A value is named after the step that has shown it first, and keeps that
  * name. Sequences see the names only, and send them in place of ids.
  */

@@ -133,6 +133,7 @@ test('the small objects of a round are one file, and each shard finds its batche
     dataDir: join(directory, 'data'),
     objectStore: `file:${join(directory, 'bucket')}`,
     shards: 8,
+    garbageDelayMs: 0,
   }
   const partitions = Array.from({ length: 64 }, (_, partition) => partition)
   await using broker = await Broker.start({ metastore, partitions: 64, cacheBytesMax: 0 })
@@ -154,4 +155,11 @@ test('the small objects of a round are one file, and each shard finds its batche
     read.map(({ value }) => value),
     partitions.flatMap(partition => [`${partition}`, `${partition}`]),
   )
+  // An object is garbage without its own shard's extents, whatever else its file has.
+  await broker.advanceTime(8 * 86_400_000)
+  for (let i = 0; i < 3; i++) {
+    await broker.store.flush()
+    await broker.store.collectGarbage()
+  }
+  assert.deepEqual(await filesNow(), { names: 0, inodes: 0 })
 })

@@ -1,4 +1,4 @@
-/** What the tests of the calls for tests share. */
+/** Shared helpers for the tests in this folder. */
 import type { TestContext } from 'node:test'
 import { WireClient } from '../../bench/wire-client.ts'
 import type { Broker } from '../../src/index.ts'

@@ -1,4 +1,4 @@
-/** What several sequences need. */
+/** Steps and values that several sequences share. */
 import type { Dice } from '../../../../test/support/dice.ts'
 import type { Run } from '../run.ts'
 import type { Request } from '../wire.ts'

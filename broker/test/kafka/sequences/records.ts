@@ -229,7 +229,7 @@ class Log {
     }
   }
 
-  /** Of partitions that have all their records. */
+  /** Asks for the sizes of partitions that have all their records. */
   describeSizes(): Promise<unknown> {
     const whole = this.#places.filter(({ start }) => start === 0)
     const topics = this.#byTopic(({ index }) => index, several(this.#run.dice, whole))
