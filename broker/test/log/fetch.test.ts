@@ -368,12 +368,13 @@ test('a damaged batch is read once more, and is neither served nor kept', async 
   assert.deepEqual(Buffer.concat(answer.records), intact, 'the second read is intact')
 })
 
-test('an answer keeps no more memory than it has bytes', async () => {
+test('an answer keeps hardly more memory than it has bytes', async () => {
   await using storage = await openStorage()
   const log = await storage.newLogs().open(TOPIC_ID, 0)
   const value = Buffer.alloc(100_000)
   await Promise.all(Array.from({ length: 20 }, () => log.append(newBatch({ value }))))
   const broker = newBroker(storage.store, storage.newLogs(), 1)
   const [{ records }] = await fetchAll(broker, [{ partition: 0, offset: 3, bytes: 1 }])
-  assert.equal(records[0].buffer.byteLength, records[0].length)
+  // Buffers that are used again have sizes in steps of a sixteenth.
+  assert.ok(records[0].buffer.byteLength <= (records[0].length * 17) / 16)
 })
