@@ -11,10 +11,6 @@ const FREE_RATIO = 32
 /** Records that one answer names. */
 const CULPRITS_MAX = 10_000
 
-const LZ4 = 3
-const LZ4_FLAGS_AT = 4
-const LZ4_INDEPENDENT_BLOCKS = 0x20
-
 /** A record that its topic does not take, as the answer of Produce names it. */
 export interface Culprit {
   readonly batchIndex: number
@@ -54,10 +50,6 @@ export class RecordChecks {
    * @throws KafkaError INVALID_RECORD, INVALID_TIMESTAMP, MESSAGE_TOO_LARGE
    */
   admit(batch: RecordBatch, configs: TopicConfigs): void {
-    if (batch.baseOffset !== 0) {
-      const message = `the base offset of a new batch must be 0, not ${batch.baseOffset}`
-      throw new KafkaError(ERROR.INVALID_RECORD, message)
-    }
     const { isCompacted, isLogAppendTime, pastMsMax, futureMsMax } = configs
     const oldest = isLogAppendTime ? Number.NEGATIVE_INFINITY : this.#now - pastMsMax
     const newest = isLogAppendTime ? Number.POSITIVE_INFINITY : this.#now + futureMsMax
@@ -107,9 +99,6 @@ export class RecordChecks {
     try {
       const records = decompress(batch.compression, batch.payload, sizeBytesMax)
       usedBytes = records.length
-      if (batch.compression === LZ4 && !(batch.payload[LZ4_FLAGS_AT] & LZ4_INDEPENDENT_BLOCKS)) {
-        throw new DamageError("Java's consumers need LZ4 with independent blocks")
-      }
       return records
     } catch (error) {
       if (error instanceof TooLargeError) {

@@ -32,11 +32,9 @@ function sendingTogether(indexes: readonly number[], second: Buffer) {
   }
 }
 
-const UNREADABLE: readonly Codec[] = [
-  ...[1, 2, 3, 4, 5].map((codec): Codec => [codec, () => Buffer.from('no compressed bytes')]),
-  // Its blocks may depend on each other.
-  [3, lz4.compress],
-]
+const UNREADABLE: readonly Codec[] = [1, 2, 3, 4, 5].map(
+  (codec): Codec => [codec, () => Buffer.from('no compressed bytes')],
+)
 
 export const OF_PRODUCING: readonly Known[] = [
   {
@@ -67,6 +65,24 @@ export const OF_PRODUCING: readonly Known[] = [
     reason: "As in Kafka 3, so that a producer's clock may be a fake one",
     rule: codes(INVALID_TIMESTAMP, NONE),
     example: sending([batchBytes({ timestamps: [OLDEST + 1440 * MINUTE_MS] })]),
+  },
+  {
+    apis: ['Produce'],
+    when: 'a batch whose base offset is not 0',
+    kafka: 'INVALID_RECORD',
+    ours: 'takes it',
+    reason: 'The broker sets the offset anyway, and programs that rely on that keep working',
+    rule: codes(INVALID_RECORD, NONE),
+    example: sending([changed(PLAIN, bytes => bytes.writeInt32BE(5, 4))]),
+  },
+  {
+    apis: ['Produce'],
+    when: 'LZ4 with dependent blocks, as `lz4js` writes it',
+    kafka: 'UNKNOWN_SERVER_ERROR',
+    ours: 'takes it',
+    reason: "Programs that write it keep working. Java's consumers cannot read it",
+    rule: codes(UNKNOWN_SERVER_ERROR, NONE),
+    example: sending([batchBytes({ ...PLAIN, codec: [3, lz4.compress] })]),
   },
   {
     apis: ['Produce'],

@@ -60,8 +60,7 @@ export const ODD_BATCHES: readonly ((batch: NewBatch, dice: Dice) => Buffer)[] =
   batch => Buffer.concat([batchBytes(batch), batchBytes(batch)]),
   (batch, dice) => changed(batch, bytes => bytes.writeInt32BE(dice.pick([-1, 5, 10_000]), 8)),
   (batch, dice) => changed(batch, bytes => bytes.writeInt8(dice.pick([1, 3, -1]), 16)),
-  // The header: base offset, last offset delta, control batch, count, sequence.
-  batch => changed(batch, bytes => bytes.writeInt32BE(5, 4)),
+  // The header: last offset delta, control batch, count, sequence.
   (batch, dice) => changed(batch, bytes => bytes.writeInt32BE(dice.pick([-1, 9]), 23)),
   batch => changed(batch, bytes => bytes.writeInt8(bytes[22] | 0x20, 22)),
   (batch, dice) => batchBytes({ ...batch, count: dice.pick([0, 9]) }),
