@@ -8,8 +8,8 @@ import { clock } from 'waymark/internal'
 import { Backlog, type PlannedExtent } from './backlog.ts'
 import type { ExtentReader } from './extent-reader.ts'
 import { type JoinedRange, joinRanges } from './joined-ranges.ts'
-import type { PartitionLog } from './partition-log.ts'
 import type { Piece, PieceCache } from './piece-cache.ts'
+import type { ReadableLog } from './readable-log.ts'
 
 /** A fetch begins no further GET after so many bytes. */
 const READ_BYTES_MAX = 32 * 1024 * 1024
@@ -24,7 +24,7 @@ const STREAKS_MAX = 8
 
 /** A partition of a fetch. */
 export interface Wish {
-  readonly log: PartitionLog
+  readonly log: ReadableLog
   readonly offset: number
   readonly sizeBytesMax: number
   /** The extent that holds the offset. */
@@ -49,7 +49,7 @@ export class BacklogReader {
   readonly #pieces: PieceCache
   readonly #reader: ExtentReader
   /** By the offset that a consumer will ask for next. */
-  readonly #streaks = new WeakMap<PartitionLog, Map<number, Streak>>()
+  readonly #streaks = new WeakMap<ReadableLog, Map<number, Streak>>()
 
   constructor(pieces: PieceCache, reader: ExtentReader) {
     this.#pieces = pieces

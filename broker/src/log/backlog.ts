@@ -3,8 +3,8 @@ import type { ExtentLocation } from 'waymark'
 import type { KafkaError } from '../protocol/errors.ts'
 import { inOwnMemory } from '../protocol/own-memory.ts'
 import type { ExtentReader } from './extent-reader.ts'
-import type { PartitionLog } from './partition-log.ts'
 import type { Piece, PieceCache } from './piece-cache.ts'
+import type { ReadableLog } from './readable-log.ts'
 import { cutBatches, offsetAfter, type Run } from './stored-batches.ts'
 
 export interface PlannedExtent {
@@ -21,7 +21,7 @@ export interface PlanLimits {
 }
 
 export class Backlog {
-  readonly log: PartitionLog
+  readonly log: ReadableLog
   readonly offset: number
   readonly planned: PlannedExtent[] = []
   /** About the bytes of the planned extents, from `offset` on. */
@@ -33,7 +33,7 @@ export class Backlog {
   /** Set by loadFirst(). */
   #first: Run | KafkaError | undefined
 
-  constructor(log: PartitionLog, offset: number, reader: ExtentReader) {
+  constructor(log: ReadableLog, offset: number, reader: ExtentReader) {
     this.log = log
     this.offset = offset
     this.nextOffset = offset
@@ -109,7 +109,7 @@ export class Backlog {
   }
 }
 
-function extentInMemory(log: PartitionLog, offset: number): ExtentLocation | undefined {
+function extentInMemory(log: ReadableLog, offset: number): ExtentLocation | undefined {
   try {
     return log.handle.findByOffsetSync(offset)
   } catch {
@@ -119,6 +119,6 @@ function extentInMemory(log: PartitionLog, offset: number): ExtentLocation | und
 }
 
 /** The fetch that begins at this offset reports a failure. */
-function extentFromBucket(log: PartitionLog, offset: number): Promise<ExtentLocation | undefined> {
+function extentFromBucket(log: ReadableLog, offset: number): Promise<ExtentLocation | undefined> {
   return log.handle.findByOffset(offset).catch(() => undefined)
 }

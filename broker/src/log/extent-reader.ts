@@ -7,8 +7,8 @@ import type { ExtentLocation, Logger } from 'waymark'
 import { clock } from 'waymark/internal'
 import { ERROR, KafkaError } from '../protocol/errors.ts'
 import { RecordBatch } from '../protocol/record-batch.ts'
-import type { PartitionLog } from './partition-log.ts'
 import type { Piece, PieceCache } from './piece-cache.ts'
+import type { ReadableLog } from './readable-log.ts'
 import { batchesOf, intactRuns, type Run } from './stored-batches.ts'
 
 /** Consumers repeat a failed read at once: the log gets one failure in this time. */
@@ -31,7 +31,7 @@ export class ExtentReader {
    * @throws KafkaError KAFKA_STORAGE_ERROR
    */
   async load(
-    log: PartitionLog,
+    log: ReadableLog,
     extent: ExtentLocation,
     offset?: number,
     begun?: Piece,
@@ -59,7 +59,7 @@ export class ExtentReader {
   }
 
   /** The batches of an extent. @throws KafkaError */
-  async batches(log: PartitionLog, extent: ExtentLocation): Promise<Iterable<RecordBatch>> {
+  async batches(log: ReadableLog, extent: ExtentLocation): Promise<Iterable<RecordBatch>> {
     const tail = log.tail.read(extent.baseOffset, extent.sizeBytes)
     if (tail !== undefined) return tail.map(bytes => new RecordBatch(bytes as Buffer))
     return batchesOf((await this.load(log, extent)).bytes)
@@ -80,13 +80,13 @@ export class ExtentReader {
     return { baseOffset, lastOffset, bytes }
   }
 
-  #pieceOf(log: PartitionLog, extent: ExtentLocation): Piece {
+  #pieceOf(log: ReadableLog, extent: ExtentLocation): Piece {
     return this.#pieces.find(extent) ?? this.#pieces.read(extent, log.handle.topicId, false)
   }
 
   /** The answer to a fetch has room only for a code. */
   #logFailure(
-    log: PartitionLog,
+    log: ReadableLog,
     extent: ExtentLocation,
     offset: number | undefined,
     err: unknown,

@@ -1,5 +1,5 @@
 /** Reads ranges of objects from the bucket, and keeps the ones that were used last. */
-import type { Metastore } from 'waymark'
+import type { ReadReplica } from 'waymark'
 import { Queue } from 'waymark/internal'
 import { inOwnMemory } from '../protocol/own-memory.ts'
 import { whenRoom } from './uploads.ts'
@@ -33,7 +33,7 @@ export interface Piece extends ObjectRange {
 
 export class PieceCache {
   readonly sizeBytesMax: number
-  readonly #store: Metastore
+  readonly #store: Pick<ReadReplica, 'objects'>
   /** The piece that was used last comes last. */
   readonly #pieces = new Set<Piece>()
   readonly #byObject = new Map<string, Set<Piece>>()
@@ -44,7 +44,7 @@ export class PieceCache {
   readonly #waiting = new Queue<() => void>()
   #isClosed = false
 
-  constructor(store: Metastore, sizeBytesMax: number) {
+  constructor(store: Pick<ReadReplica, 'objects'>, sizeBytesMax: number) {
     this.#store = store
     this.sizeBytesMax = sizeBytesMax
   }

@@ -8,7 +8,7 @@
 import { type Extent, type ExtentLocation, MetastoreError } from 'waymark'
 import { NO_TIMESTAMP } from '../protocol/record-batch.ts'
 import type { ExtentReader } from './extent-reader.ts'
-import type { PartitionLog } from './partition-log.ts'
+import type { ReadableLog } from './readable-log.ts'
 import { type FoundRecord, findRecord, greatestTimestamp } from './records.ts'
 import { writtenBy } from './uploads.ts'
 
@@ -29,14 +29,14 @@ interface Times {
 }
 
 /** The true times of extents whose time in the metastore is wrong, by base offset. */
-const knownTimes = new WeakMap<PartitionLog, Map<number, Times>>()
+const knownTimes = new WeakMap<ReadableLog, Map<number, Times>>()
 
 export class TimeSearch {
   readonly #extents: ExtentReader
-  readonly #log: PartitionLog
+  readonly #log: ReadableLog
   readonly #known: Map<number, Times>
 
-  constructor(extents: ExtentReader, log: PartitionLog) {
+  constructor(extents: ExtentReader, log: ReadableLog) {
     this.#extents = extents
     this.#log = log
     this.#known = knownTimes.get(log) ?? new Map()

@@ -1,0 +1,38 @@
+/** What consumers are served from: a partition that this broker writes, or one of a source. */
+import type { Partition } from 'waymark'
+import type { KafkaError } from '../protocol/errors.ts'
+import type { Tail } from './tail-cache.ts'
+
+/** Looks up the extents of a partition. `shard` is the one whose leader serves the partition. */
+export type LogHandle = Pick<
+  Partition,
+  | 'topicId'
+  | 'partition'
+  | 'shard'
+  | 'getOffsets'
+  | 'findByOffset'
+  | 'findByOffsetSync'
+  | 'findByTimestamp'
+  | 'listExtents'
+  | 'extents'
+  | 'getTermForOffset'
+  | 'getEndOffsetForTerm'
+>
+
+export interface ReadableLog {
+  readonly handle: LogHandle
+  readonly tail: Tail
+  /** Consumers see the offsets from `start` to before `committed`. */
+  readonly start: number
+  readonly committed: number
+  /** A fetch of a greater offset is out of range. Up to this one it waits. */
+  readonly end: number
+  /** The term in which this broker leads the shard. */
+  readonly term: number
+  /** Why this state is not used any more. */
+  readonly dropped: KafkaError | undefined
+  /** Called when `start` or `committed` has moved, and at the end of this state. */
+  readonly watchers: Set<() => void>
+  /** Records below `offset` were deleted. */
+  onTruncated(offset: number): void
+}
