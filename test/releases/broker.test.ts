@@ -1,17 +1,14 @@
 /**
  * Goal: a broker opens what a released broker has stored: messages, offsets of groups, producers.
- * Method: kafkajs reads a kept store (stores.ts). The clock is set back to the day of its making,
- * because producers and groups expire.
+ * Method: kafkajs reads a kept store (stores.ts).
  */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { connect } from 'node:net'
 import { test } from 'node:test'
 import { Broker } from 'waymark-broker'
-import { clock } from '../../src/shared/clock.ts'
-import { REAL_CLOCK } from '../support/mock-clock.ts'
 import { consume, readMessages } from './broker-workload.ts'
-import { optionsIn, unpack, using, versionsWith } from './stores.ts'
+import { optionsIn, setClockBack, unpack, using, versionsWith } from './stores.ts'
 
 /** In a Produce response for one partition of "orders": behind length, id, topic and partition. */
 const ERROR_AT = 4 + 4 + 4 + 2 + 'orders'.length + 4 + 4
@@ -31,9 +28,7 @@ async function produceAgain(address: string, frame: Buffer): Promise<[number, bi
 for (const version of versionsWith('broker')) {
   test(`a broker of version ${version} keeps messages, groups and producers`, async t => {
     const { directory, writtenAt, lastProduce, answers } = await unpack(t, version, 'broker')
-    const behindMs = Date.now() - writtenAt
-    clock.wallMs = () => Date.now() - behindMs
-    t.after(() => Object.assign(clock, REAL_CLOCK))
+    setClockBack(t, writtenAt)
     // The unpacked dataDir is a copy of one that was open.
     const metastore = { ...optionsIn(directory), takeOver: true }
     const starting = Broker.start({ metastore, groupInitialDelayMs: 0 })

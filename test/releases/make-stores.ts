@@ -1,6 +1,6 @@
 /**
  * Lets a released commit write its stores, and packs them into `stores/{version}`. Run it once for
- * each release; the stores of earlier ones are never made again.
+ * each release, and after adding a kind of store. Stores that exist are never made again.
  *
  *   npm run compile && node .build/test/releases/make-stores.js 24842cc 0.1.0
  *
@@ -36,15 +36,17 @@ try {
   build(commit, release)
   const names = ['closed', 'killed', 'bucket', 'cluster', 'level']
   if (version === '0.1.0') names.push('tables')
-  if (existsSync(join(release, 'broker'))) names.push('broker')
+  if (existsSync(join(release, 'broker'))) names.push('broker', 'topics')
   mkdirSync(join(STORES, version), { recursive: true })
   for (const name of names) {
+    const file = join(STORES, version, `${name}.json.br`)
+    if (existsSync(file)) continue
     const directory = join(work, name)
     const args = [join(import.meta.dirname, 'write-store.js'), release, name, directory]
     const { stdout, stderr } = spawnSync(process.execPath, args, { timeout: TIMEOUT_MS })
     if (stdout.length === 0) throw new Error(`${name} was not written: ${stderr}`)
     const packed = pack(directory, commit, JSON.parse(stdout.toString()))
-    writeFileSync(join(STORES, version, `${name}.json.br`), packed)
+    writeFileSync(file, packed)
     console.log(`${name}: ${packed.length} bytes`)
   }
 } finally {

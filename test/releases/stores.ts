@@ -8,6 +8,8 @@ import { dirname, join } from 'node:path'
 import type { TestContext } from 'node:test'
 import { brotliCompressSync, brotliDecompressSync } from 'node:zlib'
 import type { MetastoreOptions } from '../../src/index.ts'
+import { clock } from '../../src/shared/clock.ts'
+import { REAL_CLOCK } from '../support/mock-clock.ts'
 import { temporaryDirectory } from '../support/temporary-directory.ts'
 import type { Repeatable } from './workload.ts'
 
@@ -40,6 +42,8 @@ export interface Facts {
   level: { entries: [string, string][] }
   /** `node` and `bucket` of a broker that was killed. */
   broker: BrokerFacts
+  /** The same, with changed and deleted topics, and with all of it in the bucket too. */
+  topics: { clusterId: string; writtenAt: number; answers: unknown }
 }
 
 export interface BrokerFacts {
@@ -115,6 +119,13 @@ export async function unpack<Name extends keyof Facts>(
   t.after(() => rm(directory, { recursive: true, force: true }))
   await putFiles(directory, files)
   return { ...(facts as Facts[Name]), directory }
+}
+
+/** For this test it is the day of a store's making again, because producers and groups expire. */
+export function setClockBack(t: TestContext, writtenAt: number): void {
+  const behindMs = Date.now() - writtenAt
+  clock.wallMs = () => Date.now() - behindMs
+  t.after(() => Object.assign(clock, REAL_CLOCK))
 }
 
 /** Closes the store after `use`. */

@@ -7,6 +7,7 @@
 import { cpSync, writeSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { writeTopics } from '../../broker/test/releases/workload.ts'
 import type { MetastoreOptions, RestorePoint } from '../../src/index.ts'
 import { freePorts } from '../support/free-ports.ts'
 import { readMessages, writeMessages } from './broker-workload.ts'
@@ -154,6 +155,15 @@ const WRITERS: { [Name in keyof Facts]: () => Promise<Facts[Name]> } = {
     const frame = await writeMessages(broker.address, () => metastore.flush())
     const answers = await readMessages(broker.address, 'first-reader')
     return { writtenAt: Date.now(), lastProduce: frame.toString('base64'), answers }
+  },
+
+  async topics() {
+    const { Broker } = (await load('broker/dist/index.js')) as typeof import('waymark-broker')
+    const metastore = await open('node', { tailIntervalMs: 100 })
+    const broker = await Broker.start({ metastore })
+    const answers = await writeTopics(broker.address, () => metastore.flush())
+    await shipped(metastore)
+    return { clusterId: metastore.clusterId, writtenAt: Date.now(), answers }
   },
 }
 
