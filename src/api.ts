@@ -113,6 +113,33 @@ export interface Extent extends ExtentRange {
   object?: { footerPosition: number; sizeBytes: number }
 }
 
+export interface ObjectQuery {
+  /** Only objects with a greater id: the last one of the page before. */
+  after?: AnyId
+  /** 1 to 100 000; default 1000. */
+  limit?: number
+}
+
+/** A committed object that has extents. */
+export interface ListedObject {
+  objectId: ObjectId
+  sizeBytes: number
+  footerPosition: number
+  /** Bytes of all extents that it was committed with. */
+  dataBytes: number
+  /** Bytes of those that are still in their logs, and their number. */
+  usedBytes: number
+  extentCount: number
+  /** When it was committed, or last lost an extent; milliseconds since the epoch. */
+  updatedAt: number
+}
+
+export interface ObjectList {
+  objects: ListedObject[]
+  /** False exactly when the shard has more objects after these. */
+  endOfStream: boolean
+}
+
 export interface CompactionInfo {
   dirtyRanges: OffsetRange[]
   removableTombstoneRanges: OffsetRange[]

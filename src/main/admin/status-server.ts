@@ -22,7 +22,7 @@ import { statusWithOldNames } from '../compat/old-names.ts'
 import { addressText, isLoopback } from '../net/options.ts'
 import type { Engine } from '../node/engine.ts'
 import type { Overview } from '../node/overview.ts'
-import { integer, optional, readFields, text, withDefault } from '../options/fields.ts'
+import { type Fields, integer, optional, readFields, text, withDefault } from '../options/fields.ts'
 import { checkToken } from './admin-port.ts'
 import { statusPage } from './pages.ts'
 
@@ -43,7 +43,14 @@ export interface StatusPageOptions {
    * and heads, default 0.4.
    */
   prices?: { write: number; read: number }
+  /** Your own metrics in the text format of Prometheus. /metrics has them after the store's. */
+  metrics?: () => string | Promise<string>
+  /** Your own condition for /healthz, which answers 503 unless this returns true. */
+  isReady?: () => boolean | Promise<boolean>
 }
+
+/** The options that only a program can give, and no config file. */
+type Hooks = Pick<StatusPageOptions, 'metrics' | 'isReady'>
 
 export interface StatusPage {
   /** For example http://127.0.0.1:4300/. */
@@ -52,7 +59,8 @@ export interface StatusPage {
   close(): Promise<void>
 }
 
-export interface CheckedStatusOptions extends Required<Omit<StatusPageOptions, 'token'>> {
+export interface CheckedStatusOptions
+  extends Required<Omit<StatusPageOptions, 'token' | keyof Hooks>> {
   token: string | undefined
 }
 
@@ -78,6 +86,15 @@ const IDLE_MS = 10_000
 /** Browsers share an overview for this long, so more browsers do not mean more member requests. */
 const OVERVIEW_MS = 500
 const S3_PRICES = { write: 5, read: 0.4 }
+const FIELDS: Fields<CheckedStatusOptions> = {
+  host: withDefault('127.0.0.1', text('a name or address')),
+  port: withDefault(4300, integer(0, 65_535)),
+  token: optional(checkToken),
+  insecure: withDefault(false, checkBoolean),
+  prices: withDefault(S3_PRICES, (prices, field) =>
+    readFields(prices, field, { write: checkPrice, read: checkPrice }),
+  ),
+}
 
 /**
  * Serves the read-only status page of the store's cluster, and /metrics, /healthz and /livez
@@ -88,7 +105,12 @@ export async function serveStatusPage(
   store: Metastore,
   options: StatusPageOptions = {},
 ): Promise<StatusPage> {
-  const server = await StatusServer.listen(checkStatusOptions(options, 'options'))
+  const checked = readFields<CheckedStatusOptions & Hooks>(options, 'options', {
+    ...FIELDS,
+    metrics: optional(checkFunction<Hooks['metrics']>),
+    isReady: optional(checkFunction<Hooks['isReady']>),
+  })
+  const server = await StatusServer.listen(checked)
   try {
     await server.attach(store)
   } catch (error) {
@@ -99,15 +121,12 @@ export async function serveStatusPage(
 }
 
 export function checkStatusOptions(options: unknown, name: string): CheckedStatusOptions {
-  return readFields(options, name, {
-    host: withDefault('127.0.0.1', text('a name or address')),
-    port: withDefault(4300, integer(0, 65_535)),
-    token: optional(checkToken),
-    insecure: withDefault(false, checkBoolean),
-    prices: withDefault(S3_PRICES, (prices, field) =>
-      readFields(prices, field, { write: checkPrice, read: checkPrice }),
-    ),
-  })
+  return readFields(options, name, FIELDS)
+}
+
+function checkFunction<T>(value: unknown, name: string): T {
+  if (typeof value === 'function') return value as T
+  throw invalidRequest(`${name} must be a function, not ${show(value)}`)
 }
 
 function checkPrice(price: unknown, name: string): number {
@@ -119,13 +138,13 @@ export class StatusServer implements StatusPage {
   readonly url: string
   readonly port: number
   readonly #server: Server
-  readonly #options: CheckedStatusOptions
+  readonly #options: CheckedStatusOptions & Hooks
   /** Undefined while the store is being opened. */
   #engine: Engine | undefined
   #page: string | undefined
   #overview: { askedAt: number; answer: Promise<Overview> } | undefined
 
-  private constructor(server: Server, options: CheckedStatusOptions) {
+  private constructor(server: Server, options: CheckedStatusOptions & Hooks) {
     this.#server = server
     this.#options = options
     this.port = (server.address() as AddressInfo).port
@@ -133,7 +152,7 @@ export class StatusServer implements StatusPage {
     server.on('error', err => this.#engine?.options.logger.warn({ err }, 'the HTTP port failed'))
     server.on('request', (request, response) => {
       void this.#answer(request)
-        .catch((error: Error) => json(503, { state: 'failed', error: error.message }))
+        .catch(failed)
         .then(({ code, headers, body }) => {
           response.writeHead(code, { ...HEADERS, ...headers }).end(body)
         })
@@ -141,7 +160,7 @@ export class StatusServer implements StatusPage {
   }
 
   /** Listens before the store is open, so that probes get answers during a long recovery. */
-  static async listen(options: CheckedStatusOptions): Promise<StatusServer> {
+  static async listen(options: CheckedStatusOptions & Hooks): Promise<StatusServer> {
     const server = createServer({ requestTimeout: IDLE_MS }).setTimeout(IDLE_MS)
     server.maxConnections = CONNECTIONS_MAX
     try {
@@ -188,13 +207,15 @@ export class StatusServer implements StatusPage {
     const engine = this.#engine
     if (engine === undefined) return json(503, { state: 'opening' })
     const metrics = await engine.metrics()
-    if (path === '/healthz') return healthOf(engine.status().shards)
+    const { isReady = () => true, metrics: ownMetrics = () => '', prices } = this.#options
+    if (path === '/healthz') return healthOf(engine.status().shards, (await isReady()) === true)
     if (path === '/status') return json(200, statusWithOldNames(engine.status()))
-    if (path === '/metrics') return ok('text/plain; version=0.0.4', await metrics.text())
+    if (path === '/metrics') {
+      return ok('text/plain; version=0.0.4', asLines(await metrics.text(), await ownMetrics()))
+    }
     const after = Number(new URLSearchParams(query).get('after'))
     const samples = metrics.history().samples.filter(({ time }) => time > after)
     const overview = await this.#sharedOverview(engine)
-    const { prices } = this.#options
     const { objectStore } = engine.options
     const isLocal = objectStore.type === 'directory' || objectStore.type === 'memory'
     return json(200, {
@@ -247,13 +268,23 @@ function hasToken(authorization: string | undefined, token: string): boolean {
   return timingSafeEqual(hash(given), hash(token))
 }
 
-/** A node is healthy when it knows a leader of each shard that it has a replica of. */
-function healthOf(shards: readonly ShardStatus[]): Answer {
+/** A node is healthy when its host is ready, and it knows a leader for each of its replicas. */
+function healthOf(shards: readonly ShardStatus[], isReady: boolean): Answer {
   const withoutLeader = shards
     .filter(({ role, leader }) => role !== 'none' && leader === null)
     .map(({ shard }) => shard)
-  if (withoutLeader.length === 0) return json(200, { state: 'ok', withoutLeader })
-  return json(503, { state: 'waiting for leaders', withoutLeader })
+  if (withoutLeader.length > 0) return json(503, { state: 'waiting for leaders', withoutLeader })
+  return json(isReady ? 200 : 503, { state: isReady ? 'ok' : 'not ready', withoutLeader })
+}
+
+/** Prometheus refuses a text whose last line has no end. */
+function asLines(...texts: readonly string[]): string {
+  return texts.map(text => (text === '' || text.endsWith('\n') ? text : `${text}\n`)).join('')
+}
+
+/** @param error a function of the host may throw anything */
+function failed(error: unknown): Answer {
+  return json(503, { state: 'failed', error: error instanceof Error ? error.message : show(error) })
 }
 
 function ok(type: string, body: string): Answer {

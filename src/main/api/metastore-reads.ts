@@ -10,6 +10,8 @@ import type {
   ExtentLocation,
   ExtentQuery,
   LevelingInfo,
+  ObjectList,
+  ObjectQuery,
   ReadOptions,
   TopicPartition,
   ValidateOptions,
@@ -32,6 +34,7 @@ import { within } from '../threads/call-limits.ts'
 import { limitsOf } from './call-options.ts'
 import type { ExtentColumns } from './extent-columns.ts'
 import { iterated } from './iterated.ts'
+import { listObjects } from './object-list.ts'
 import { OffsetBatches, type OffsetQuery } from './offset-batches.ts'
 import { type Consistency, checkReadOptions, READ_FIELDS } from './read-options.ts'
 import { RecordStore } from './record-store.ts'
@@ -77,7 +80,7 @@ export abstract class MetastoreReads implements AsyncDisposable {
       ...(['getOffsets', 'getSize', 'findByOffset', 'findByOffsets', 'findByTimestamp'] as const),
       ...(['getOffsetForBytes', 'getTermForOffset', 'getEndOffsetForTerm', 'listExtents'] as const),
       ...(['listPartitions', 'getCompactionInfo', 'getLevelingInfo', 'validate'] as const),
-      'findByOffsetsInto',
+      ...(['findByOffsetsInto', 'listObjects'] as const),
     ])
   }
 
@@ -279,6 +282,14 @@ export abstract class MetastoreReads implements AsyncDisposable {
       shard.read('listPartitions', topic, undefined, o?.consistency, limits),
     )
     return (await within(limits, Promise.all(lists))).flat().sort((a, b) => a - b)
+  }
+
+  /** A page of the shard's objects that have extents, in the order of their ids. */
+  async listObjects(shard: number, q: ObjectQuery = {}, o?: ReadOptions): Promise<ObjectList> {
+    checkNumber(shard, 'shard', this.shardCount - 1)
+    const limits = checkReadOptions(o, READ_FIELDS, this.#consistencies)
+    const from = this.#queries.openShards()[shard]
+    return within(limits, listObjects(from, q, this.#engine.steps, o?.consistency, limits))
   }
 
   /**

@@ -30,7 +30,7 @@ import { checkMember } from '../options/cluster-options.ts'
 import { each, integer, optional, readFields, withDefault } from '../options/fields.ts'
 import { checkOptions, type MetastoreOptions } from '../options/options.ts'
 import type { SharedStore } from '../sharing/messages.ts'
-import { within } from '../threads/call-limits.ts'
+import { type CallLimits, within } from '../threads/call-limits.ts'
 import { CALL_CHECKS, checkCallOptions, limitsOf, readOptions } from './call-options.ts'
 import { AttachedMetastore, MetastoreCalls } from './metastore-calls.ts'
 
@@ -64,7 +64,7 @@ export class Metastore extends MetastoreCalls {
   static {
     observeCalls(Metastore.prototype, store => store.#engine.calls, [
       ...(['flush', 'compact', 'collectGarbage', 'checkpoint', 'checkpoints'] as const),
-      ...(['deleteCheckpoint', 'transferLeadership', 'changeMembers'] as const),
+      ...(['deleteCheckpoint', 'transferLeadership', 'changeMembers', 'shipTail'] as const),
     ])
   }
 
@@ -107,6 +107,17 @@ export class Metastore extends MetastoreCalls {
   get restoreReport(): RestoreReport | undefined {
     const report = this.#engine.restoreReport
     return report && reportWithOldNames(report)
+  }
+
+  /**
+   * Waits for the answers to earlier calls, hands this node's shards over, and loses nothing that
+   * was acknowledged. May be called again. With `abrupt` the node ends as in a crash, for tests of
+   * failover: nothing is handed over, and calls under way are CLOSED or INDETERMINATE.
+   */
+  override async close(options?: { abrupt?: boolean }): Promise<void> {
+    // Other fields are ignored: hosts pass close() as a listener, which gets any argument.
+    const isAbrupt = checkBoolean(options?.abrupt ?? false, 'abrupt')
+    await (isAbrupt ? this.#engine.closeAbruptly() : super.close())
   }
 
   // ---------------------------------------------------------------- other threads
@@ -166,6 +177,18 @@ export class Metastore extends MetastoreCalls {
   async flush(options: ShardOptions = {}): Promise<void> {
     const checked = this.#checkShard(options)
     await this.#administer(checked, () => this.#engine.flush(checked.shard))
+  }
+
+  /**
+   * Resolves when the bucket has every write that was acknowledged on any node before the call, for
+   * one shard or for all: a restore finds it, and so does a read replica that refreshes. Calls
+   * share their requests to the bucket, and make none when nothing is new. With
+   * `tailIntervalMs: null` it flushes.
+   * @throws UNAVAILABLE without a leader or the bucket; it may always be called again
+   */
+  async shipTail(options: { shard?: number } & CallOptions = {}): Promise<void> {
+    const checked = this.#checkShard(options)
+    await this.#administer(checked, limits => this.#engine.shipTail(checked.shard, limits))
   }
 
   /**
@@ -277,11 +300,14 @@ export class Metastore extends MetastoreCalls {
   }
 
   /** Does an operation on the cluster. It goes on when its caller gives it up. */
-  async #administer<T>(options: CallOptions, operate: () => Promise<T>): Promise<T> {
+  async #administer<T>(
+    options: CallOptions,
+    operate: (limits: CallLimits | undefined) => Promise<T>,
+  ): Promise<T> {
     const limits = limitsOf(options)
     this.#engine.expectOpen()
     limits?.addOperation()
-    return await within(limits, operate())
+    return await within(limits, operate(limits))
   }
 
   async status(options?: CallOptions): Promise<MetastoreStatus> {

@@ -1,7 +1,7 @@
 /**
  * Encodes operations on records as rows, sorted by key: a memtable inserts a row fastest right
- * behind the row before. record-writes.ts has the batches with `requestId` or `expect`; for all
- * others the worker gets a finished row batch (workers/writes/state-machine.ts):
+ * behind the row before. record-writes.ts has the batches with `requestId`, `leaderTerm` or
+ * `expect`; for all others the worker gets a finished row batch (workers/writes/state-machine.ts):
  *
  *   20 topic partition | row batch without shard and sequence (codec/row-batch.ts)
  */

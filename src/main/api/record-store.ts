@@ -1,6 +1,6 @@
 /** Rows of the caller's own beside the metadata of a partition, in the order of their keys. */
 
-import type { ReadOptions, TopicPartition, WriteOptions } from '../../api.ts'
+import type { LeaderOptions, ReadOptions, TopicPartition } from '../../api.ts'
 import { invalidRequest } from '../../codec/errors.ts'
 import { RecordsPlace } from '../../shared/memtable/records-place.ts'
 import type { RecordPage } from '../../shared/reads/record-reads.ts'
@@ -41,7 +41,7 @@ import {
   writeCheckedRecords,
 } from './record-writes.ts'
 import { type ApiShard, copyOfPartition } from './router.ts'
-import { checkWriteOptions, WRITE_FIELDS } from './write-options.ts'
+import { checkWriteOptions, LEADER_FIELDS } from './write-options.ts'
 
 export type { RecordRange }
 
@@ -299,21 +299,23 @@ export class RecordStore {
     tp: TopicPartition,
     key: RecordKey,
     value: Uint8Array,
-    options?: WriteOptions,
+    options?: LeaderOptions,
   ): Promise<void> {
-    if (options !== undefined) checkOptionFields(options, WRITE_FIELDS)
+    if (options !== undefined) checkOptionFields(options, LEADER_FIELDS)
     await this.batch(tp, [{ type: 'put', key, value }], options)
   }
 
   /** Succeeds also when there is no such row. */
-  async delete(tp: TopicPartition, key: RecordKey, options?: WriteOptions): Promise<void> {
-    if (options !== undefined) checkOptionFields(options, WRITE_FIELDS)
+  async delete(tp: TopicPartition, key: RecordKey, options?: LeaderOptions): Promise<void> {
+    if (options !== undefined) checkOptionFields(options, LEADER_FIELDS)
     await this.batch(tp, [{ type: 'delete', key }], options)
   }
 
   /**
-   * Applies all operations or none. Of several operations on one key the last one counts.
-   * @throws CONFLICT, details {key}, when a row is not as `expect` says; nothing is written
+   * Applies all operations or none. Of several operations on one key the last one counts. Without
+   * operations and with `leaderTerm`, it confirms that this term still leads, and writes nothing.
+   * @throws CONFLICT, details {key}, when a row is not as `expect` says, and details {leaderTerm}
+   *   in another term; nothing is written
    */
   async batch(
     tp: TopicPartition,
@@ -322,8 +324,8 @@ export class RecordStore {
   ): Promise<void> {
     const { shard, place } = this.#placeOf(tp)
     const checked = checkWriteOptions(options, RECORD_WRITE_FIELDS)
-    const { requestId, limits } = checked
-    if (requestId !== undefined || options?.expect !== undefined) {
+    const { requestId, leaderTerm, limits } = checked
+    if (requestId !== undefined || leaderTerm !== undefined || options?.expect !== undefined) {
       await writeCheckedRecords(shard, place, operations, options?.expect ?? [], checked)
       return
     }

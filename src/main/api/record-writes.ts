@@ -1,12 +1,12 @@
 /**
- * Writes of records with options: a request id, or rows that must be as the caller expects. Encodes
- * them for the worker (workers/writes/checked-records.ts):
+ * Writes of records with options: a request id, a leader's term, or rows that must be as the caller
+ * expects. Encodes them for the worker (workers/writes/checked-records.ts):
  *
  *   20 topic partition |
  *     varint expected rows | (blob row key | u8 0, or u8 1 and blob row value) each |
  *     varint rows | rows as in a row batch
  */
-import type { WriteOptions } from '../../api.ts'
+import type { LeaderOptions } from '../../api.ts'
 import { ByteWriter, equalBytes } from '../../codec/bytes.ts'
 import { MetastoreError } from '../../codec/errors.ts'
 import { ROW_VERSION } from '../../codec/rows.ts'
@@ -24,7 +24,7 @@ import {
   VALUE_BYTES_MAX,
 } from './record-batch.ts'
 import type { ApiShard } from './router.ts'
-import { type CheckedWriteOptions, WRITE_FIELDS } from './write-options.ts'
+import { type CheckedWriteOptions, LEADER_FIELDS } from './write-options.ts'
 
 /** A row that must be as it is here, or the batch is not written. */
 export interface ExpectedRecord {
@@ -33,12 +33,12 @@ export interface ExpectedRecord {
   value: Uint8Array | null
 }
 
-export interface RecordWriteOptions extends WriteOptions {
+export interface RecordWriteOptions extends LeaderOptions {
   /** CONFLICT, details {key}, and nothing is written, when one of these rows differs. */
   expect?: ExpectedRecord[]
 }
 
-export const RECORD_WRITE_FIELDS: ReadonlySet<string> = new Set([...WRITE_FIELDS, 'expect'])
+export const RECORD_WRITE_FIELDS: ReadonlySet<string> = new Set([...LEADER_FIELDS, 'expect'])
 
 const rows = new ByteWriter(4096)
 
@@ -48,13 +48,15 @@ export async function writeCheckedRecords(
   place: RecordsPlace,
   operations: readonly RecordBatchOperation[],
   expect: readonly ExpectedRecord[],
-  { requestId, limits }: CheckedWriteOptions,
+  { requestId, leaderTerm, limits }: CheckedWriteOptions,
 ): Promise<void> {
-  const write = encodeWrite(WRITE_KIND.checkedRecords, requestId, out => {
+  const put = (out: ByteWriter): void => {
     putExpected(out.raw(place.tp), place, expect)
     const count = putRecordRows(rows.reset(), place.bytes, operations, 'operations')
     out.varint(count).raw(rows.view())
-  })
+  }
+  const kind = leaderTerm === undefined ? WRITE_KIND.checkedRecords : WRITE_KIND.fencedRecords
+  const write = encodeWrite(kind, requestId, put, 0, leaderTerm)
   const keys = expect.map(({ key }) => ({ given: key, copy: ownKey(key, 'key') }))
   try {
     const isRepeatable = requestId !== undefined

@@ -58,6 +58,11 @@ export class Loop {
     return this.#running === undefined && this.#failures === 0
   }
 
+  /** Whether the last run has failed, and the next one has not begun. */
+  get isPausing(): boolean {
+    return this.#running === undefined && this.#failures > 0
+  }
+
   /** There is work: runs now, after the present run, or after the pause that follows a failure. */
   wake(): void {
     this.#isWoken = true

@@ -226,6 +226,8 @@ export class ClusterNode {
         return await storage.led(shard).collector.collect(operation === 'countGarbage')
       case 'checkpoint':
         return await storage.led(shard).checkpoint()
+      case 'ship':
+        return await storage.led(shard).ship()
       case 'transfer': {
         const [target] = args
         return await leadership.handOver(shard, target)
@@ -264,6 +266,12 @@ export class ClusterNode {
     this.members?.fail(error)
     this.node.stop(error)
     this.leaders.end()
+  }
+
+  /** Ends all connections now, so that other members get no further answer. */
+  disconnect(): void {
+    // close() gets the same promise, and reports its failure.
+    this.#transport?.close().catch(() => {})
   }
 
   /** Resolves when all entries that were proposed are durable and all connections are closed. */

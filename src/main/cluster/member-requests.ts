@@ -61,6 +61,8 @@ export const ADMIN_OPERATIONS = [
    * whether that node leads.
    */
   'keep',
+  /** Answers when the bucket has all writes that were committed before the request. */
+  'ship',
 ] as const
 export type AdminOperation = (typeof ADMIN_OPERATIONS)[number]
 

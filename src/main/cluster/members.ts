@@ -116,11 +116,15 @@ export class Members {
     }
   }
 
-  /** Has the leader of a shard carry out an operation. */
+  /**
+   * Has the leader of a shard carry out an operation.
+   * @param limits say how long a leader is looked for, and the operation is repeated
+   */
   async administer(
     operation: AdminOperation,
     shard: number,
     args: readonly number[],
+    limits?: CallLimits,
   ): Promise<unknown> {
     const client = this.clients[shard]
     return await client.call<unknown>(
@@ -136,6 +140,7 @@ export class Members {
         const answer = await client.ask(leader, MEMBER_REQUEST.admin, out.take(), dueMs)
         return JSON.parse(new TextDecoder().decode(answer)) as unknown
       },
+      limits,
     )
   }
 

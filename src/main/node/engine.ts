@@ -19,6 +19,7 @@ import type { Owner } from '../sharing/owner-calls.ts'
 import { type Announced, Checkpoints } from '../storage/checkpoints.ts'
 import type { ShardGarbage } from '../storage/garbage-collector.ts'
 import { collectEverywhere } from '../storage/garbage-report.ts'
+import type { CallLimits } from '../threads/call-limits.ts'
 import { IoPool } from '../threads/io-pool.ts'
 import { keepingAwake } from '../threads/worker-thread.ts'
 import { DataFormat } from './data-format.ts'
@@ -47,7 +48,8 @@ export class Engine extends Instance<NodeWorld> {
   readonly disk: DiskLog
   readonly clusterNode: ClusterNode
   readonly #parts: EngineParts
-  #isStarted = false
+  /** Whether close() notes in dataDir that the node has ended in order. */
+  #endsInOrder = false
   #metrics: Metrics | undefined
 
   /** @param restore what to restore into an empty dataDir */
@@ -104,7 +106,7 @@ export class Engine extends Instance<NodeWorld> {
   protected async start(): Promise<void> {
     const { claim, begunAt } = this.#parts
     await Promise.all([this.clusterNode.start(() => this.#report()), claim.settle()])
-    this.#isStarted = true
+    this.#endsInOrder = true
     this.dataFormat.start()
     const tookMs = Math.round(clock.monotonicMs() - begunAt)
     this.options.logger.info({ clusterId: this.cluster.clusterId, tookMs }, 'recovered')
@@ -118,6 +120,16 @@ export class Engine extends Instance<NodeWorld> {
   protected override end(error: MetastoreError): void {
     this.clusterNode.fail(error)
     super.end(error)
+  }
+
+  /** Ends as a crash does, also during close(). Then frees what close() frees. */
+  closeAbruptly(): Promise<void> {
+    if (this.failure === undefined) {
+      this.#endsInOrder = false
+      this.end(this.closedError())
+      this.clusterNode.disconnect()
+    }
+    return this.close()
   }
 
   protected async closeParts(step: Step): Promise<void> {
@@ -143,7 +155,7 @@ export class Engine extends Instance<NodeWorld> {
     await this.closeThreads(step)
     await step(() => this.clusterNode.close())
     await step(() => this.disk.close())
-    if (this.#isStarted) await this.#parts.claim.release()
+    if (this.#endsInOrder) await this.#parts.claim.release()
     await step(() => world.dataDir.close())
   }
 
@@ -166,10 +178,18 @@ export class Engine extends Instance<NodeWorld> {
     return this.#atLeaders('compact', shard)
   }
 
+  shipTail(shard: number | undefined, limits: CallLimits | undefined): Promise<void> {
+    return this.#atLeaders('ship', shard, limits)
+  }
+
   /** @param shard undefined: all shards */
-  async #atLeaders(operation: AdminOperation, shard: number | undefined): Promise<void> {
+  async #atLeaders(
+    operation: AdminOperation,
+    shard: number | undefined,
+    limits?: CallLimits,
+  ): Promise<void> {
     const shards = shard === undefined ? this.shards.keys() : [shard]
-    await Promise.all(Array.from(shards, shard => this.atLeader(operation, shard)))
+    await Promise.all(Array.from(shards, shard => this.#atLeader(operation, shard, [], limits)))
   }
 
   async transferLeadership(shard: number, toNodeId: number): Promise<void> {
@@ -186,9 +206,18 @@ export class Engine extends Instance<NodeWorld> {
   }
 
   /** Has the node that leads the shard carry out an operation. */
-  async atLeader(operation: AdminOperation, shard: number, ...args: number[]): Promise<unknown> {
+  atLeader(operation: AdminOperation, shard: number, ...args: number[]): Promise<unknown> {
+    return this.#atLeader(operation, shard, args)
+  }
+
+  async #atLeader(
+    operation: AdminOperation,
+    shard: number,
+    args: readonly number[],
+    limits?: CallLimits,
+  ): Promise<unknown> {
     const { clusterNode } = this
-    const elsewhere = clusterNode.members?.administer(operation, shard, args)
+    const elsewhere = clusterNode.members?.administer(operation, shard, args, limits)
     return await (elsewhere ?? keepingAwake(clusterNode.administer(operation, shard, args)))
   }
 

@@ -142,7 +142,7 @@ export abstract class Instance<W extends World> {
 
   /** @throws CLOSED after close(), UNAVAILABLE after a failure */
   expectOpen(): void {
-    if (this.#closing !== undefined) throw this.#closedError()
+    if (this.#closing !== undefined) throw this.closedError()
     if (this.failure !== undefined) throw this.failure
   }
 
@@ -188,7 +188,7 @@ export abstract class Instance<W extends World> {
   protected async closeThreads(step: Step): Promise<void> {
     await step(() => this.threads.tables.cache.close())
     await step(() => this.threads.stop())
-    this.end(this.#closedError())
+    this.end(this.closedError())
     this.threads.release()
     this.transfers.close()
     await this.#unshared
@@ -208,7 +208,7 @@ export abstract class Instance<W extends World> {
     return this.threads.isBusy || this.transfers.isBusy
   }
 
-  #closedError(): MetastoreError {
+  protected closedError(): MetastoreError {
     return new MetastoreError('CLOSED', `the ${this.#name} is closed`)
   }
 }

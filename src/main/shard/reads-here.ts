@@ -38,6 +38,7 @@ import type { WritesUnderWay } from './writes-under-way.ts'
 /** Reads of many rows by callers that are in no hurry: never on this thread. */
 const IN_BACKGROUND: ReadonlySet<ReadName> = new Set([
   ...(['scanCollectable', 'getObjectStates', 'validatePage', 'scanPartitions'] as const),
+  'scanObjects',
 ])
 /** Reads of a row or two: for those, blocks that the cache lacks are read from local files. */
 const LOOKUPS: ReadonlySet<ReadName> = new Set(['findByOffset', 'getRecord'])

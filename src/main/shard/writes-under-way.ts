@@ -49,7 +49,11 @@ export class WritesUnderWay {
     const argumentsAt = writeArgumentsAt(write)
     const kind = write[argumentsAt - 1]
     call.countedAt = -1
-    if (kind === WRITE_KIND.records || kind === WRITE_KIND.checkedRecords) {
+    if (
+      kind === WRITE_KIND.records ||
+      kind === WRITE_KIND.checkedRecords ||
+      kind === WRITE_KIND.fencedRecords
+    ) {
       call.countedAt = RECORDS + hashOf(write, argumentsAt)
     } else if ((write[0] & WRITE_OPTION.records) !== 0) {
       call.records = addedRecords(write, argumentsAt)

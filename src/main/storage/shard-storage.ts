@@ -4,6 +4,7 @@
  */
 
 import { manifestName } from '../../codec/bucket/manifest.ts'
+import { nextTurn, sleep } from '../../shared/clock.ts'
 import { Loop } from '../base/loop.ts'
 import type { LocalShard } from '../shard/local-shard.ts'
 import type { Tenure } from '../shard/tenure.ts'
@@ -17,6 +18,8 @@ import { TailShipper } from './tail-shipper.ts'
 
 /** The longest pause between failed shipments, unless the interval is longer. */
 const TAIL_RETRY_MS_MAX = 30_000
+/** How long ship() waits after a failed shipment, so that its callers' retries do not spin. */
+const SHIP_RETRY_MS = 100
 
 export class ShardStorage {
   readonly committer: ManifestCommitter
@@ -26,8 +29,11 @@ export class ShardStorage {
   /** Undefined when tails are not shipped. */
   readonly tail: TailShipper | undefined
   readonly #context: StorageContext
+  readonly #shard: LocalShard
   readonly #collecting: Loop
   readonly #shipping: Loop
+  /** The run of #shipping that is under way. */
+  #shipment: Promise<void> | undefined
 
   /** @param names see ManifestCommitter */
   constructor(
@@ -37,6 +43,7 @@ export class ShardStorage {
     names: NextNames | undefined,
   ) {
     this.#context = context
+    this.#shard = shard
     const { garbageIntervalMs, tailIntervalMs, logger } = context.options
     const { number } = shard
     this.committer = new ManifestCommitter(context, shard, tenure, names)
@@ -51,7 +58,12 @@ export class ShardStorage {
     })
     if (tailIntervalMs !== null) this.tail = new TailShipper(context, shard, this.committer)
     this.#shipping = new Loop({
-      work: () => this.#shipTail(),
+      work: () => {
+        this.#shipment = this.#shipTail().finally(() => {
+          this.#shipment = undefined
+        })
+        return this.#shipment
+      },
       retryMsFirst: tailIntervalMs ?? undefined,
       retryMsMax: Math.max(tailIntervalMs ?? 0, TAIL_RETRY_MS_MAX),
       onFailure: err => {
@@ -71,6 +83,28 @@ export class ShardStorage {
     }
   }
 
+  /**
+   * Resolves when a restore would find all writes that were committed before the call.
+   * @throws UNAVAILABLE when this node does not lead any more; the error of an attempt
+   */
+  async ship(): Promise<void> {
+    const { tail, committer } = this
+    // A deposed leader that does not know it yet lacks the writes of its successor.
+    const confirmed = this.#shard.owner.confirmLeading()
+    if (confirmed !== undefined) await committer.tenure.inEffect(await confirmed)
+    const sequence = this.#shard.visibleSequence
+    if (tail === undefined) {
+      if (committer.announcedSequence < sequence) await this.flusher.flush()
+      return
+    }
+    while (!tail.hasShipped(sequence)) {
+      if (this.#shipping.isPausing) await sleep(SHIP_RETRY_MS)
+      // The shipment under way may reach far enough. If not, all who waited share the next one.
+      await (this.#shipment ?? this.#shipping.run())
+      if (!tail.isBaseAnnounced) await this.flusher.announce()
+    }
+  }
+
   /** Called once per `garbageIntervalMs`. */
   onGarbageTurn(): void {
     if (this.collector.isDue) this.#collecting.wake()
@@ -86,7 +120,7 @@ export class ShardStorage {
   /** Nothing new begins; the work under way ends by itself, or with the I/O pool. */
   async close(reason: Error): Promise<void> {
     void this.#collecting.close()
-    void this.#shipping.close()
+    void this.#shipping.close(reason)
     await Promise.all([
       this.flusher.close(reason),
       this.compactor.close(reason),
@@ -111,6 +145,8 @@ export class ShardStorage {
       if (shipment.sizeBytes > 0) counts.tails.puts++
       counts.tails.bytes += shipment.sizeBytes
       hasMore = shipment.hasMore
+      // The rows are about to take effect. ship() tries again at once, and must let that happen.
+      if (shipment.sizeBytes === 0) await nextTurn()
     }
   }
 }

@@ -96,9 +96,14 @@ export class TailShipper {
     return Math.max(this.#sequence, this.#committer.announcedSequence)
   }
 
+  /** Whether a restore would find all writes up to the sequence. */
+  hasShipped(sequence: number): boolean {
+    return sequence <= this.shippedSequence && this.isBaseAnnounced
+  }
+
   /** The greatest age of a write that is not in the bucket; 0 when all writes are. */
   get recoveryPointMs(): number {
-    if (this.#committedSequence <= this.shippedSequence && this.#isBaseAnnounced) return 0
+    if (this.hasShipped(this.#committedSequence)) return 0
     const { isAnnounced } = this.#committer
     const unflushedSince = isAnnounced ? this.#shard.memtables.unflushedSince : undefined
     const since = Math.max(this.#coveredAt, unflushedSince ?? this.#coveredAt)
@@ -287,14 +292,14 @@ export class TailShipper {
 
   #reached(takenAt: number): void {
     this.#waitingSince = undefined
-    if (this.#isBaseAnnounced) this.#coveredAt = takenAt
+    if (this.isBaseAnnounced) this.#coveredAt = takenAt
   }
 
   /**
    * Until the bucket's pointer names the manifest that this tenure began with, a restore begins
    * with an older one, and may find a gap before this tail.
    */
-  get #isBaseAnnounced(): boolean {
+  get isBaseAnnounced(): boolean {
     return this.#committer.announcedSequence >= this.#base
   }
 

@@ -15,7 +15,7 @@ import {
   getOffsetForBytes,
   listExtents,
 } from './extent-reads.ts'
-import { getObjectStates, scanCollectable } from './object-reads.ts'
+import { getObjectStates, scanCollectable, scanObjects } from './object-reads.ts'
 import {
   getEndOffsetForTerm,
   getOffsets,
@@ -49,6 +49,7 @@ class Reads {
   readonly getObjectStates: typeof getObjectStates = getObjectStates
   readonly validatePage: typeof validatePage = validatePage
   readonly scanPartitions: typeof scanPartitions = scanPartitions
+  readonly scanObjects: typeof scanObjects = scanObjects
 }
 
 export type ReadName = keyof Reads
@@ -78,6 +79,7 @@ export const READ_NUMBER: Readonly<Record<ReadName, number>> = {
   getObjectStates: 16,
   validatePage: 17,
   scanPartitions: 18,
+  scanObjects: 19,
 }
 
 const BY_NUMBER: Read<unknown, unknown>[] = []

@@ -45,14 +45,15 @@ export function executeWrite(
     execute(context, kind, reader, out)
     return
   }
-  const known = ledger.answerTo(context, requestId, kind)
+  const storedKind = kind === WRITE_KIND.fencedRecords ? WRITE_KIND.checkedRecords : kind
+  const known = ledger.answerTo(context, requestId, storedKind)
   if (known !== undefined) {
     out.raw(known)
     return
   }
   const start = out.length
   execute(context, kind, reader, out)
-  ledger.store(context, requestId, kind, out.bytes.slice(start, out.length))
+  ledger.store(context, requestId, storedKind, out.bytes.slice(start, out.length))
 }
 
 function execute(context: WriteContext, kind: number, reader: ByteReader, out: ByteWriter): void {
@@ -84,6 +85,7 @@ function execute(context: WriteContext, kind: number, reader: ByteReader, out: B
       context.rows.take(reader.raw(reader.remaining))
       break
     case WRITE_KIND.checkedRecords:
+    case WRITE_KIND.fencedRecords:
       writeCheckedRecords(context, reader)
       break
     case WRITE_KIND.expireObjects:
