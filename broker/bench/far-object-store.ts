@@ -21,8 +21,11 @@ const RECORDS = 'object/'
 export class FarObjectStore extends MemoryObjectStore {
   /** Requests for objects with records, and for all others. */
   readonly requests: { records: number; metadata: number } = { records: 0, metadata: 0 }
+  /** The PUTs among them. */
+  readonly puts: { records: number; metadata: number } = { records: 0, metadata: 0 }
 
   override async put(key: string, body: Uint8Array, options?: PutOptions): Promise<PutAnswer> {
+    this.puts[kindOf(key)]++
     await this.#travel(key, PUT_MS)
     return await super.put(key, body, options)
   }
@@ -48,8 +51,11 @@ export class FarObjectStore extends MemoryObjectStore {
   }
 
   async #travel(key: string, ms: number): Promise<void> {
-    if (key.startsWith(RECORDS)) this.requests.records++
-    else this.requests.metadata++
+    this.requests[kindOf(key)]++
     await sleep(ms)
   }
+}
+
+function kindOf(key: string): 'records' | 'metadata' {
+  return key.startsWith(RECORDS) ? 'records' : 'metadata'
 }

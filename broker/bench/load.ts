@@ -4,7 +4,7 @@
 export const LOAD_MS_MAX = 300_000
 
 export interface Topic {
-  /** Host and port of the broker. */
+  /** Host and port of a broker. Consumers of the bench's own generator ask no other. */
   readonly address: string
   readonly topic: string
   /** All are used. */

@@ -2,13 +2,14 @@
 import { once } from 'node:events'
 import { connect, type Socket } from 'node:net'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { addressText } from '../../src/main/net/options.ts'
 import { APIS, type ApiName, type RequestOf, type ResponseOf } from '../src/protocol/apis.ts'
 import { ERROR } from '../src/protocol/errors.ts'
 import { type Message, NO_UUID } from '../src/protocol/schema.ts'
 import { WireReader, WireWriter } from '../src/protocol/wire.ts'
 
-/** A timestamp that stands for the end of a partition. */
-const END = -1
+/** Asks ListOffsets for the end of a partition. */
+const END = { currentLeaderEpoch: -1, timestamp: -1, maxNumOffsets: 1 }
 const TRIES_MAX = 3000
 
 interface Waiting {
@@ -89,62 +90,99 @@ export class WireClient {
   }
 }
 
+/** Opens a connection for `use`, and closes it afterwards. */
+export async function withClient<T>(
+  address: string,
+  use: (client: WireClient) => Promise<T>,
+): Promise<T> {
+  const client = await WireClient.connect(address)
+  try {
+    return await use(client)
+  } finally {
+    client.close()
+  }
+}
+
+/** Asks until the answer is true. @param what ends the sentence "gave up waiting until" */
+export async function until(what: string, isSo: () => Promise<boolean>): Promise<void> {
+  for (let tries = 0; !(await isSo()); tries++) {
+    if (tries === TRIES_MAX) throw new Error(`gave up waiting until ${what}`)
+    await sleep(20)
+  }
+}
+
 /** Creates a topic, and waits until its partitions take requests. @throws Error */
 export async function createTopic(
   address: string,
   name: string,
   partitions: number,
   configs: Readonly<Record<string, string>> = {},
+  replicationFactor = 1,
 ): Promise<void> {
-  const client = await WireClient.connect(address)
-  const topic = { name, numPartitions: partitions, replicationFactor: 1, assignments: [] }
-  const { topics } = await client.call('CreateTopics', 5, {
-    topics: [
-      { ...topic, configs: Object.entries(configs).map(([name, value]) => ({ name, value })) },
-    ],
-    ...{ timeoutMs: 30_000, validateOnly: false },
-  })
-  try {
-    const [{ errorCode, errorMessage }] = topics
-    if (errorCode !== ERROR.NONE) throw new Error(`no topic ${name}: ${errorMessage}`)
-    // Apache Kafka answers before it has made the partitions.
-    for (let tries = 0; (await endsOf(client, name, partitions)).includes(-1); tries++) {
-      if (tries === TRIES_MAX) throw new Error(`the partitions of ${name} do not come`)
-      await sleep(20)
-    }
-  } finally {
-    client.close()
-  }
+  const topic = { name, numPartitions: partitions, replicationFactor, assignments: [] }
+  const { topics } = await withClient(address, client =>
+    client.call('CreateTopics', 5, {
+      topics: [
+        { ...topic, configs: Object.entries(configs).map(([name, value]) => ({ name, value })) },
+      ],
+      ...{ timeoutMs: 30_000, validateOnly: false },
+    }),
+  )
+  const [{ errorCode, errorMessage }] = topics
+  if (errorCode !== ERROR.NONE) throw new Error(`no topic ${name}: ${errorMessage}`)
+  // Apache Kafka answers before it has made the partitions.
+  await endsOf(address, name)
 }
 
 export async function deleteTopic(address: string, name: string): Promise<void> {
-  const client = await WireClient.connect(address)
-  await client.call('DeleteTopics', 5, { topics: [], topicNames: [name], timeoutMs: 30_000 })
-  client.close()
+  await withClient(address, client =>
+    client.call('DeleteTopics', 5, { topics: [], topicNames: [name], timeoutMs: 30_000 }),
+  )
+}
+
+export function metadataOf(address: string, ...names: string[]): Promise<ResponseOf<'Metadata'>> {
+  return withClient(address, client =>
+    client.call('Metadata', 5, {
+      topics: names.map(name => ({ name, topicId: NO_UUID })),
+      allowAutoTopicCreation: false,
+      ...{ includeClusterAuthorizedOperations: false, includeTopicAuthorizedOperations: false },
+    }),
+  )
+}
+
+/** The address of each partition's leader; undefined if it has none. Empty for an unknown topic. */
+export async function leadersOf(address: string, name: string): Promise<(string | undefined)[]> {
+  const { brokers, topics } = await metadataOf(address, name)
+  const addresses = new Map(brokers.map(broker => [broker.nodeId, addressText(broker)]))
+  return topics[0].partitions
+    .toSorted((a, b) => a.partitionIndex - b.partitionIndex)
+    .map(({ leaderId }) => addresses.get(leaderId))
 }
 
 /** The messages that a topic has, by the ends of its partitions. */
 export async function countMessages(address: string, name: string): Promise<number> {
-  const client = await WireClient.connect(address)
-  const metadata = await client.call('Metadata', 5, {
-    ...{ topics: [{ name, topicId: NO_UUID }], allowAutoTopicCreation: false },
-    ...{ includeClusterAuthorizedOperations: false, includeTopicAuthorizedOperations: false },
-  })
-  const ends = await endsOf(client, name, metadata.topics[0].partitions.length)
-  client.close()
-  return ends.reduce((sum, end) => sum + end, 0)
+  return (await endsOf(address, name)).reduce((sum, end) => sum + end, 0)
 }
 
-/** -1 for a partition that answers an error. */
-async function endsOf(client: WireClient, name: string, count: number): Promise<number[]> {
-  const partitions = Array.from({ length: count }, (_, partitionIndex) => ({
-    partitionIndex,
-    currentLeaderEpoch: -1,
-    timestamp: END,
-    maxNumOffsets: 1,
-  }))
-  const { topics } = await client.call('ListOffsets', 5, {
-    ...{ replicaId: -1, isolationLevel: 0, topics: [{ name, partitions }] },
+/** Asks the leaders, until each of them answers without an error. */
+async function endsOf(address: string, name: string): Promise<number[]> {
+  let ends: number[] = []
+  await until(`all partitions of ${name} answer`, async () => {
+    const leaders = await leadersOf(address, name)
+    ends = leaders.map(() => -1)
+    for (const leader of new Set(leaders)) {
+      if (leader === undefined) return false
+      const partitions = [...leaders.keys()]
+        .filter(partition => leaders[partition] === leader)
+        .map(partitionIndex => ({ partitionIndex, ...END }))
+      const { topics } = await withClient(leader, client =>
+        client.call('ListOffsets', 5, {
+          ...{ replicaId: -1, isolationLevel: 0, topics: [{ name, partitions }] },
+        }),
+      )
+      for (const { partitionIndex, offset } of topics[0].partitions) ends[partitionIndex] = offset
+    }
+    return ends.length > 0 && !ends.includes(-1)
   })
-  return topics[0].partitions.map(({ offset }) => offset)
+  return ends
 }

@@ -1,23 +1,32 @@
-/** Apache Kafka as one process in KRaft mode, on loopback. install.sh installs it. */
+/** Apache Kafka in KRaft mode on loopback, alone or as a cluster. install.sh installs it. */
 import { type ChildProcess, execFile, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { existsSync, readFileSync } from 'node:fs'
-import { mkdtemp, rm, writeFile } from 'node:fs/promises'
+import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises'
 import { connect } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { promisify } from 'node:util'
 import { freePorts } from '../../../test/support/free-ports.ts'
-import { WireClient } from '../../bench/wire-client.ts'
+import { metadataOf } from '../../bench/wire-client.ts'
 import { PEERS } from '../peers.ts'
 
 const HOME = join(PEERS, 'kafka')
 const CLUSTER_ID = 'd2F5bWFyay1qdWRnZS0wMQ'
+const PROPERTIES = 'server.properties'
 const START_MS_MAX = 180_000
 /** When a test hangs, its Kafka ends some time. */
 const LIFE_MS_MAX = 30 * 60_000
 const OUTPUT_KEPT = 20_000
+/** As in Kafka's own config/server.properties, which is for one node. */
+const ONE_REPLICA = {
+  'offsets.topic.replication.factor': 1,
+  'transaction.state.log.replication.factor': 1,
+  'transaction.state.log.min.isr': 1,
+  'share.coordinator.state.topic.replication.factor': 1,
+  'share.coordinator.state.topic.min.isr': 1,
+}
 
 /** The jars of the broker, the clients and the tools. */
 export const KAFKA_CLASS_PATH = join(HOME, 'libs/*')
@@ -31,7 +40,7 @@ export const STOCK_JVM = [
 ]
 
 export interface KafkaSettings {
-  /** Lines of server.properties, besides those that one node on loopback needs. */
+  /** Lines of server.properties, besides those that a node on loopback needs. */
   readonly properties?: Readonly<Record<string, string | number | boolean>>
   /** Default: QUICK_JVM. */
   readonly jvm?: readonly string[]
@@ -79,32 +88,45 @@ export class ApacheKafka implements AsyncDisposable {
 
   /** Resolves when Kafka names itself as a broker. @throws Error with its output */
   static async start(settings: KafkaSettings = {}): Promise<ApacheKafka> {
-    const directory = await mkdtemp(join(settings.folder ?? tmpdir(), 'apache-kafka-'))
-    const [port, controllerPort] = await freePorts(2)
-    const file = join(directory, 'server.properties')
-    const properties = { ...oneNode(directory, port, controllerPort), ...settings.properties }
-    const lines = Object.entries(properties).map(([name, value]) => `${name}=${value}\n`)
-    await writeFile(file, lines.join(''))
-    const [java, ...tool] = javaCommand('kafka.tools.StorageTool')
-    const format = [...tool, 'format', '--standalone', '-t', CLUSTER_ID, '-c', file]
-    await promisify(execFile)(java, format, { timeout: START_MS_MAX })
-    const command = [...javaCommand('kafka.Kafka', settings.jvm), file]
-    const kafka = new ApacheKafka(`127.0.0.1:${port}`, directory, command)
+    const [kafka] = await ApacheKafka.startCluster(1, settings)
+    return kafka
+  }
+
+  /**
+   * Each node is a broker and a controller. Their ids count from 1. Resolves when each node names
+   * all as brokers. @throws Error with the output of a node
+   */
+  static async startCluster(count: number, settings: KafkaSettings = {}): Promise<ApacheKafka[]> {
+    const ports = await freePorts(2 * count)
+    const controllerPorts = ports.splice(count)
+    const directories = await Promise.all(
+      ports.map((port, i) => format(i + 1, port, controllerPorts, settings)),
+    )
+    const nodes = directories.map((directory, i) => {
+      const command = [...javaCommand('kafka.Kafka', settings.jvm), join(directory, PROPERTIES)]
+      return new ApacheKafka(`127.0.0.1:${ports[i]}`, directory, command)
+    })
     try {
-      await kafka.#waitUntilReady(port)
+      for (const [i, node] of nodes.entries()) await node.#waitUntilReady(ports[i], count)
     } catch (error) {
-      await kafka.close()
+      await Promise.all(nodes.map(node => node.close()))
       throw error
     }
-    return kafka
+    return nodes
+  }
+
+  /** The id of the active controller. Metadata does not tell it: it names any broker. */
+  async activeController(): Promise<number> {
+    const file = join(this.#directory, 'logs/__cluster_metadata-0/quorum-state')
+    return (JSON.parse(await readFile(file, 'utf8')) as { leaderId: number }).leaderId
   }
 
   get pid(): number {
     return this.#child.pid as number
   }
 
-  async #waitUntilReady(port: number): Promise<void> {
-    while (!((await listens(port)) && (await namesBroker(this.address)))) {
+  async #waitUntilReady(port: number, brokers: number): Promise<void> {
+    while (!(await listens(port)) || (await metadataOf(this.address)).brokers.length < brokers) {
       const isLate = performance.now() > this.startedAt + START_MS_MAX
       if (this.#child.exitCode !== null || isLate) {
         throw new Error(`Apache Kafka has not started: ${this.#output}`)
@@ -117,6 +139,7 @@ export class ApacheKafka implements AsyncDisposable {
     this.#child.kill('SIGKILL')
   }
 
+  /** Kills the process, and removes its directory. */
   async close(): Promise<void> {
     process.off('exit', this.#kill)
     this.#kill()
@@ -129,22 +152,36 @@ export class ApacheKafka implements AsyncDisposable {
   }
 }
 
-/** Kafka's config/server.properties for one node, with other ports and another directory. */
-function oneNode(directory: string, port: number, controllerPort: number): object {
-  return {
+/** Makes the directory of a node, with its properties and a formatted disk. */
+async function format(
+  nodeId: number,
+  port: number,
+  controllerPorts: readonly number[],
+  settings: KafkaSettings,
+): Promise<string> {
+  const directory = await mkdtemp(join(settings.folder ?? tmpdir(), 'apache-kafka-'))
+  const isAlone = controllerPorts.length === 1
+  const controller = `127.0.0.1:${controllerPorts[nodeId - 1]}`
+  const voters = controllerPorts.map((port, i) => `${i + 1}@127.0.0.1:${port}`).join(',')
+  const properties = {
     'process.roles': 'broker,controller',
-    'node.id': 1,
-    'controller.quorum.bootstrap.servers': `127.0.0.1:${controllerPort}`,
-    listeners: `PLAINTEXT://127.0.0.1:${port},CONTROLLER://127.0.0.1:${controllerPort}`,
+    'node.id': nodeId,
+    listeners: `PLAINTEXT://127.0.0.1:${port},CONTROLLER://${controller}`,
     'controller.listener.names': 'CONTROLLER',
     'listener.security.protocol.map': 'PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT',
     'log.dirs': join(directory, 'logs'),
-    'offsets.topic.replication.factor': 1,
-    'transaction.state.log.replication.factor': 1,
-    'transaction.state.log.min.isr': 1,
-    'share.coordinator.state.topic.replication.factor': 1,
-    'share.coordinator.state.topic.min.isr': 1,
+    ...(isAlone
+      ? { 'controller.quorum.bootstrap.servers': controller, ...ONE_REPLICA }
+      : { 'controller.quorum.voters': voters }),
+    ...settings.properties,
   }
+  const file = join(directory, PROPERTIES)
+  const lines = Object.entries(properties).map(([name, value]) => `${name}=${value}\n`)
+  await writeFile(file, lines.join(''))
+  const [java, ...tool] = javaCommand('kafka.tools.StorageTool')
+  const args = ['format', ...(isAlone ? ['--standalone'] : []), '-t', CLUSTER_ID, '-c', file]
+  await promisify(execFile)(java, [...tool, ...args], { timeout: START_MS_MAX })
+  return directory
 }
 
 function listens(port: number): Promise<boolean> {
@@ -156,19 +193,4 @@ function listens(port: number): Promise<boolean> {
       resolve(true)
     })
   })
-}
-
-async function namesBroker(address: string): Promise<boolean> {
-  const client = await WireClient.connect(address)
-  try {
-    const { brokers } = await client.call('Metadata', 5, {
-      topics: [],
-      allowAutoTopicCreation: false,
-      includeClusterAuthorizedOperations: false,
-      includeTopicAuthorizedOperations: false,
-    })
-    return brokers.length > 0
-  } finally {
-    client.close()
-  }
 }
