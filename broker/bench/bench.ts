@@ -30,7 +30,8 @@ const USAGE = `npm run dev -- bench:broker [options]
 NAMES are separated by commas.
 `
 const ROUNDS_MAX = 100
-const KAFKA_SETTINGS = 'one node, the JVM options of its start script; syncs by flush.messages=1'
+const KAFKA_SETTINGS =
+  'one node (killed: three), the JVM options of its start script; syncs by flush.messages=1'
 
 function say(line: string): void {
   process.stdout.write(`${line}\n`)
@@ -81,7 +82,7 @@ async function run(options: Options, directory: string): Promise<void> {
   const generators = [...new Set([generator, ownGenerator])]
   const manifest = readFileSync(new URL('../package.json', import.meta.url), 'utf8')
   const { version } = JSON.parse(manifest) as { version: string }
-  const settings = `1 shard, defaults; S3 is memory with ${PUT_MS} ms a PUT, ${GET_MS} ms a GET`
+  const settings = `1 shard each, defaults; S3 is memory with ${PUT_MS} ms a PUT, ${GET_MS} ms a GET`
   const setUp = {
     ...{ ...machine(), rounds, isSmall, missing },
     stores: [
@@ -95,8 +96,8 @@ async function run(options: Options, directory: string): Promise<void> {
   const figures: Figure[] = []
   for (const workload of workloads) {
     say(HEADING)
-    // An idle Kafka would take a part of the cores from one that starts.
-    if (workload === 'start') await kafka?.close()
+    // These workloads start their own Kafka or need none, and an idle one takes CPU time.
+    if (NAMES.indexOf(workload) >= NAMES.indexOf('start')) await kafka?.close()
     const cases = WORKLOADS[workload](context).map(variant => ({ ...variant, workload }))
     const measured = await measure('broker', rounds, cases)
     figures.push(...measured)

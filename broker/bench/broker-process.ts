@@ -4,6 +4,7 @@ import { once } from 'node:events'
 import { mkdtemp, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
+import type { MetastoreOptions } from 'waymark'
 import type { BrokerOptions } from '../src/options.ts'
 
 const PROGRAM = fileURLToPath(new URL('./run-broker.js', import.meta.url))
@@ -24,6 +25,8 @@ export interface BrokerSettings
   readonly bucket: 'default' | 'memory' | 'directory' | 'far'
   /** Default 1. */
   readonly shards?: number
+  /** Overrule the options that follow from `bucket`. */
+  readonly metastore?: Partial<MetastoreOptions>
   /** The broker's own. */
   readonly directory: string
 }
@@ -46,11 +49,13 @@ export class BrokerProcess {
   /** By performance.now(): when the process was started. */
   readonly startedAt: number
   readonly #child: ChildProcess
+  readonly #exited: Promise<unknown>
   readonly #directory: string
 
   private constructor(child: ChildProcess, address: string, directory: string, startedAt: number) {
     this.startedAt = startedAt
     this.#child = child
+    this.#exited = once(child, 'exit')
     this.address = address
     this.#directory = directory
   }
@@ -78,11 +83,15 @@ export class BrokerProcess {
     return answerOf(this.#child) as Promise<BrokerStatus>
   }
 
+  async kill(): Promise<void> {
+    this.#child.kill('SIGKILL')
+    await this.#exited
+  }
+
   /** @param keepsFiles they go with the folder of the run */
   async close(keepsFiles = false): Promise<void> {
-    const exit = once(this.#child, 'exit')
-    this.#child.disconnect()
-    await exit
+    if (this.#child.connected) this.#child.disconnect()
+    await this.#exited
     if (!keepsFiles) await rm(this.#directory, { recursive: true, force: true })
   }
 }

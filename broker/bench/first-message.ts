@@ -1,4 +1,4 @@
-/** Starts a broker in this process, and passes one message through it. */
+/** Starts a broker in this process, or with the argument `cluster` three, and passes one message. */
 import { Broker } from '../src/broker.ts'
 import { passMessage } from './kafkajs-message.ts'
 
@@ -13,10 +13,13 @@ export interface FirstMessage {
 }
 
 const startedAt = performance.now()
-const broker = await Broker.start()
+const broker = await (process.argv[2] === 'cluster'
+  ? Broker.startCluster({ brokers: 3 })
+  : Broker.start())
 const startedMs = performance.now() - startedAt
 const brokerBytes = process.memoryUsage.rss()
-const answer = await passMessage(broker.address, (value): FirstMessage => {
+const address = broker instanceof Broker ? broker.address : broker.addresses[0]
+const answer = await passMessage(address, (value): FirstMessage => {
   const consumedMs = performance.now() - startedAt
   return { startedMs, consumedMs, brokerBytes, residentBytes: process.memoryUsage.rss(), value }
 })

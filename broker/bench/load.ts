@@ -3,6 +3,15 @@
 /** A generator that takes longer is ended. */
 export const LOAD_MS_MAX = 300_000
 
+/** Messages of 1 KiB in batches of almost a million bytes, small ones, and one in each request. */
+export const LARGE = { messageBytes: 1024, batchMessages: 960, inFlight: 64 }
+export const SMALL = { messageBytes: 100, batchMessages: 9000, inFlight: 64 }
+export const SINGLE = { messageBytes: 100, batchMessages: 1, inFlight: 64 }
+/** Options of a broker that reads all from its bucket. The read cache is that of the defaults. */
+export const NO_TAIL_CACHE = { cacheBytesMax: 0, readCacheBytesMax: 128 * 1024 ** 2 }
+/** Each batch gets an object of its own, as with a producer that writes seldom. */
+export const LONE_BATCHES = { objectBytesMax: 1 }
+
 export interface Topic {
   /** Host and port of a broker. Consumers of the bench's own generator ask no other. */
   readonly address: string

@@ -4,7 +4,8 @@ import { Broker } from '../src/broker.ts'
 import type { BrokerSettings, BrokerStatus } from './broker-process.ts'
 import { FarObjectStore } from './far-object-store.ts'
 
-const { bucket, shards = 1, directory, ...options } = JSON.parse(process.argv[2]) as BrokerSettings
+const settings = JSON.parse(process.argv[2]) as BrokerSettings
+const { bucket, shards = 1, metastore, directory, ...options } = settings
 const far = new FarObjectStore()
 const stores = { memory: 'memory:bench', directory: `file:${join(directory, 'bucket')}`, far }
 const broker = await Broker.start({
@@ -16,6 +17,7 @@ const broker = await Broker.start({
       objectStore: stores[bucket],
       shards,
       durability: bucket === 'memory' ? 'os' : 'fsync',
+      ...metastore,
     },
   }),
 })

@@ -38,6 +38,10 @@ export function starts({ directory, kafka }: BenchContext): Variant[] {
   return [...cases, { ...asProcess(`a process, ${AS_IT_COMES}`, startKafka), store: KAFKA }]
 }
 
+export function clusterStarts(): Variant[] {
+  return [{ ...inThisProcess(), isBaseline: true }, inThisProcess('startCluster', ['cluster'])]
+}
+
 /** Counts from the start of the process. The client runs in the bench's process. */
 function asProcess(variant: string, start: () => Promise<Started>): Variant {
   const run = async (): Promise<Round> => {
@@ -55,10 +59,10 @@ function asProcess(variant: string, start: () => Promise<Started>): Variant {
   return { variant, unit: 'starts', run }
 }
 
-function inThisProcess(): Variant {
+function inThisProcess(call = 'start', args: readonly string[] = []): Variant {
   const program = fileURLToPath(new URL('./first-message.js', import.meta.url))
   const run = async (): Promise<Round> => {
-    const child = fork(program, { timeout: 60_000 })
+    const child = fork(program, args, { timeout: 60_000 })
     const exit = once(child, 'exit')
     const first = (await answerOf(child)) as FirstMessage
     await exit
@@ -68,7 +72,7 @@ function inThisProcess(): Variant {
       'at the end, with kafkajs': first.residentBytes / 1e6,
     })
   }
-  return { variant: 'Broker.start() to the first message consumed', unit: 'starts', run }
+  return { variant: `Broker.${call}() to the first message consumed`, unit: 'starts', run }
 }
 
 function roundOf(value: string, elapsedMs: number, details: Record<string, number>): Round {

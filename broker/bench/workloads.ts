@@ -6,9 +6,23 @@ import { Answers } from '../../bench/answers.ts'
 import { Latencies } from '../../bench/latencies.ts'
 import type { Case, Round } from '../../bench/measure.ts'
 import { BrokerProcess } from './broker-process.ts'
-import type { LoadGenerator, LoadResult, ProduceLoad, Topic } from './load.ts'
+import { killed, stopped } from './failover.ts'
+import {
+  LARGE,
+  LONE_BATCHES,
+  type LoadGenerator,
+  type LoadResult,
+  NO_TAIL_CACHE,
+  type ProduceLoad,
+  SINGLE,
+  SMALL,
+  type Topic,
+} from './load.ts'
 import { ownGenerator } from './own-generator.ts'
-import { starts } from './starts.ts'
+import { threeBrokers } from './process-cluster.ts'
+import { replicas } from './replicas.ts'
+import { restores, runPuts } from './restores.ts'
+import { clusterStarts, starts } from './starts.ts'
 import {
   type BenchFolders,
   type KafkaPeer,
@@ -32,16 +46,8 @@ export interface BenchContext extends BenchFolders {
 export type Variant = Omit<Case, 'workload'>
 type Size = Pick<ProduceLoad, 'messageBytes' | 'batchMessages' | 'inFlight'>
 
-/** Messages of 1 KiB in batches of almost a million bytes, small ones, and one in each request. */
-const LARGE = { messageBytes: 1024, batchMessages: 960, inFlight: 64 }
-const SMALL = { messageBytes: 100, batchMessages: 9000, inFlight: 64 }
-const SINGLE = { messageBytes: 100, batchMessages: 1, inFlight: 64 }
 /** Has room for all that is read from the tail cache. */
 const CACHE_BYTES_MAX = 1024 ** 3
-/** The read cache is that of a broker with its defaults. */
-const NO_TAIL_CACHE = { cacheBytesMax: 0, readCacheBytesMax: 128 * 1024 ** 2 }
-/** Each batch gets an object of its own, as with a producer that writes seldom. */
-const LONE_BATCHES = { objectBytesMax: 1 }
 
 /** The cases of a workload are compared: each round runs them in turn. */
 export const WORKLOADS = {
@@ -101,6 +107,19 @@ export const WORKLOADS = {
   start: starts,
   'test-calls': testCalls,
   idle: context => [idle(context)],
+  'cluster-produce': context =>
+    [ownBroker(context, 'one broker', { bucket: 'directory' }), threeBrokers(context)].map(
+      (on, i) => ({
+        ...produce(context, '1 KiB, 16 partitions', on, 500_000, LARGE),
+        isBaseline: i === 0,
+      }),
+    ),
+  killed,
+  stopped,
+  'cluster-start': clusterStarts,
+  'run-puts': runPuts,
+  restore: restores,
+  replica: replicas,
 } satisfies Record<string, (context: BenchContext) => Variant[]>
 
 function kafkas({ kafka }: BenchContext): Subject[] {

@@ -24,6 +24,8 @@ const CASES = {
   memory: 2,
   producers: 2,
   'test-calls': 5,
+  ...{ 'cluster-produce': 2, killed: 1, stopped: 1, 'cluster-start': 2 },
+  ...{ 'run-puts': 1, restore: 1, replica: 2 },
 }
 
 const directory = mkdtempSync(join(tmpdir(), 'broker-bench-test-'))
