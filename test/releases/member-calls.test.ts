@@ -10,13 +10,16 @@ import { test } from 'node:test'
 import { ByteWriter, toHex } from '../../src/codec/bytes.ts'
 import { ERROR_CODES, type MetastoreError, unknownVersion } from '../../src/codec/errors.ts'
 import { encodeResponse } from '../../src/codec/net/request-format.ts'
+import { formatUuid } from '../../src/codec/uuid.ts'
+import { RecordStore } from '../../src/main/api/record-store.ts'
+import type { ApiShard } from '../../src/main/api/router.ts'
 import { decodeMembers, encodeMembers } from '../../src/main/cluster/member-book.ts'
 import * as requests from '../../src/main/cluster/member-requests.ts'
 import { ENTRY_KIND } from '../../src/main/log/replicated-log.ts'
 import { Engine } from '../../src/main/node/engine.ts'
 import { checkOptions } from '../../src/main/options/options.ts'
 import { Call } from '../../src/main/threads/calls.ts'
-import { READ_NUMBER } from '../../src/shared/reads/index.ts'
+import { putRead, putResult, READ_NUMBER } from '../../src/shared/reads/index.ts'
 import { putErrorAnswer } from '../../src/shared/threads/messages.ts'
 import { WRITE_KIND, WRITE_OPTION } from '../../src/shared/writes/write-kinds.ts'
 import { ReplicaFixture } from '../main/replication/replica-fixture.ts'
@@ -55,6 +58,31 @@ test('reads, writes, entries, requests and errors have the numbers of 0.2.0', ()
   expectNumbers(positions(requests.ADMIN_OPERATIONS), 0, operations)
   expectNumbers(positions(requests.CONSISTENCIES), 0, 'leader linearizable stale')
   expectNumbers(positions(ERROR_CODES), 0, errors)
+})
+
+test('what 0.3.0 has added keeps its numbers and bytes', () => {
+  expectNumbers(READ_NUMBER, 19, 'scanObjects')
+  expectNumbers(WRITE_KIND, 12, 'fencedRecords')
+  expectNumbers(positions(requests.ADMIN_OPERATIONS), 8, 'ship')
+  const id = new Uint8Array(16).fill(0x11)
+  const object = {
+    ...{ objectId: formatUuid(id), sizeBytes: 1, footerPosition: 2, dataBytes: 3 },
+    ...{ usedBytes: 4, extentCount: 5, updatedAt: 6 },
+  }
+  const out = new ByteWriter()
+  putRead(out, 'scanObjects', id)
+  assert.equal(toHex(out.view()), `1301${toHex(id)}`)
+  putResult(out.reset(), 'scanObjects', { objects: [object], next: undefined })
+  assert.equal(toHex(out.view()), `01${toHex(id)}01020304050600`)
+})
+
+test('records with a term have a kind that older leaders refuse: they would ignore the term', async () => {
+  const writes: string[] = []
+  const shard = { write: async (write: Uint8Array) => void writes.push(toHex(write)) }
+  const tp = new Uint8Array(20)
+  const records = new RecordStore('k', () => ({ shard: shard as unknown as ApiShard, tp }), [])
+  await records.batch({ topicId: formatUuid(tp), partition: 0 }, [], { leaderTerm: 7 })
+  assert.deepEqual(writes, [`0207000000000000000c${toHex(tp)}0000`])
 })
 
 test('writes, reads and their answers have the bytes of 0.2.0', async t => {

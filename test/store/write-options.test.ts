@@ -167,6 +167,30 @@ test('a write for another term is refused, but a repeated one is answered', asyn
   await assert.rejects(again, { code: 'CONFLICT', message: /already committed/ })
 })
 
+test('records are only written in their term, and an empty batch confirms it', async () => {
+  const tp = newPartition()
+  const records = store.records('producers')
+  const leaderTerm = await termOf(store)
+  const other = { leaderTerm: leaderTerm + 1 }
+  const refusal = { code: 'CONFLICT', details: { leaderTerm } }
+  // Not awaited: a read sees the writes that were called before it.
+  const put = records.put(tp, 'p1', bytes('1'), { leaderTerm })
+  assert.equal(await producer(tp), '1')
+  await put
+  const [{ committedSequence }] = (await store.status()).shards
+  await assert.rejects(records.put(tp, 'p1', bytes('2'), other), refusal)
+  await assert.rejects(records.delete(tp, 'p1', other), refusal)
+  await assert.rejects(records.batch(tp, [], other), refusal)
+  await records.batch(tp, [], { leaderTerm })
+  assert.equal((await store.status()).shards[0].committedSequence, committedSequence)
+  // A repeated call is answered in every term, and without one.
+  const requestId = randomUUID()
+  await records.put(tp, 'p1', bytes('3'), { leaderTerm, requestId })
+  await records.put(tp, 'p1', bytes('4'), { ...other, requestId })
+  await records.put(tp, 'p1', bytes('5'), { requestId })
+  assert.equal(await producer(tp), '3')
+})
+
 test('a leader term is refused for several shards', async () => {
   await using several = await openStore(8)
   const tps = Array.from({ length: 20 }, newPartition)

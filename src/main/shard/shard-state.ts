@@ -20,9 +20,10 @@ export interface ShardOwner {
   }
   /**
    * Resolves when this node certainly still leads, and rejects when that does not become known.
-   * Undefined: no other node can lead.
+   * Its value is the newest entry that was committed before the call. Undefined: no other node can
+   * lead.
    */
-  confirmLeading(): Promise<unknown> | undefined
+  confirmLeading(): Promise<number> | undefined
   /** The worker has rows that will never be committed. */
   onLostRows(): void
   /** Committed row batches that reads on this node do not see yet, oldest first. */

@@ -59,6 +59,24 @@ test('with a token, strangers get the probes only', async () => {
   }
 })
 
+test('the host adds metrics of its own, and a condition for /healthz', async () => {
+  let isReady = (): boolean => false
+  const metrics = async (): Promise<string> => 'own_total 1'
+  const page = await serveStatusPage(store, { port: 0, metrics, isReady: () => isReady() })
+  const textAt = async (path: string): Promise<string> => (await fetch(page.url + path)).text()
+  assert.match(await textAt('metrics'), /^waymark_build_info.*\nown_total 1\n$/ms)
+  assert.equal(await codes(page), '200 200 200 200 503 200')
+  assert.match(await textAt('healthz'), /"state":"not ready"/)
+  isReady = () => true
+  assert.equal(await codes(page), '200 200 200 200 200 200')
+  isReady = () => {
+    throw null
+  }
+  assert.equal(await codes(page), '200 200 200 200 503 200')
+  const wrong = serveStatusPage(store, { port: 0, isReady: true as never })
+  await assert.rejects(wrong, { code: 'INVALID_REQUEST', message: /isReady must be a function/ })
+})
+
 test('the port closes with the store, and wrong options are named', async () => {
   const page = await serveStatusPage(store, { port: 0 })
   await assert.rejects(serveStatusPage(store, { port: page.port }), { code: 'UNAVAILABLE' })

@@ -55,6 +55,11 @@ export class BucketGuard {
     this.#expectWhole(manifest, 'the manifest that was installed')
   }
 
+  /** The last sequence of the manifest that the shard's pointer names. */
+  flushedSequence(shard: string): number {
+    return this.#pointedAt.get(shard)?.lastSequence ?? 0
+  }
+
   /** Whether it was there once and is there no more. */
   isCollected(key: unknown): boolean {
     return typeof key === 'string' && !this.#keys.has(key)

@@ -49,6 +49,7 @@ export class Nemesis {
       [6, () => this.#badBucket()],
       [4, () => operators.administer('transfer')],
       [5, () => operators.administer('flush')],
+      [10, () => operators.ship()],
       [2, () => operators.administer('compact')],
       [12, () => operators.administer('collectGarbage')],
       settings.changesMembers

@@ -1,13 +1,14 @@
 /**
  * What people do to a cluster, and ask for under fire: flushes, compactions, collections of garbage,
- * transfers of leadership. In some seeds they move voters of single shards; in the others nodes are
- * added, removed, or lost for good and replaced, one change a storm, which is asked for until it is
- * done: in calm it must come to its end.
+ * shipments, transfers of leadership. In some seeds they move voters of single shards; in the others
+ * nodes are added, removed, or lost for good and replaced, one change a storm, which is asked for
+ * until it is done: in calm it must come to its end.
  */
 import type { AdminOperation } from '../../../src/main/cluster/member-requests.ts'
 import type { Dice } from '../../support/dice.ts'
 import type { EventQueue } from '../core/event-queue.ts'
 import type { Trace } from '../core/trace.ts'
+import type { Bucket } from './bucket.ts'
 import { membersOf } from './node-options.ts'
 import type { NodeSettings } from './settings.ts'
 import type { SimNode } from './sim-node.ts'
@@ -20,6 +21,8 @@ export interface OperatorsOptions {
   /** A node with an empty disk that is to become a member of these and itself. */
   readonly addNode: (members: readonly number[]) => SimNode
   readonly trace: Trace
+  readonly bucket: Bucket
+  readonly onDefect: (error: unknown) => void
 }
 
 interface Change {
@@ -47,6 +50,8 @@ export class Operators {
   #storm = 0
   /** Changes of members that were done. */
   changes = 0
+  /** Calls of shipTail() that have resolved. */
+  shipments = 0
 
   constructor(options: OperatorsOptions) {
     this.#options = options
@@ -80,6 +85,22 @@ export class Operators {
     const shard = dice.below(settings.shards)
     const args = operation === 'transfer' ? [this.#any().id] : []
     this.#ask(operation, shard, args, () => {})
+  }
+
+  /** When shipTail() resolves, a restore must find all that any node showed before the call. */
+  ship(): void {
+    const { dice, settings, nodes, bucket, onDefect } = this.#options
+    const shard = dice.below(settings.shards)
+    const replicas = nodes.flatMap(({ running }) => running?.shards[shard] ?? [])
+    if (replicas.length === 0) return
+    const { uuid } = replicas[0]
+    const committed = Math.max(...replicas.map(({ visibleSequence }) => visibleSequence))
+    this.#ask('ship', shard, [], () => {
+      this.shipments++
+      const reach = bucket.tails.reach(uuid, bucket.guard.flushedSequence(uuid))
+      if (reach >= committed) return
+      onDefect(new Error(`shard ${shard} was shipped up to ${reach}, not ${committed}`))
+    })
   }
 
   #any(): SimNode {

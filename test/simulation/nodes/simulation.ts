@@ -61,6 +61,8 @@ export interface NodeOutcome {
   readonly counted: number
   readonly collected: number
   readonly changes: number
+  /** Calls of shipTail() that were checked against the bucket. */
+  readonly shipments: number
   readonly frames: number
   readonly beats: number
   readonly tails: number
@@ -240,6 +242,7 @@ class NodeSimulation {
         collected,
         tails,
         changes: this.#operators.changes,
+        shipments: this.#operators.shipments,
         frames: this.#network.sent,
         beats: this.#wire.beats,
         watched: this.#watchers?.changes ?? 0,

@@ -131,6 +131,7 @@ export interface AbstractRecords {
   /** By the numbers of keys; `isSame`: what the row has, else something different. */
   expect: { key: number; isSame: boolean }[]
   request: RequestNumber
+  leaderTerm: AbstractOptions['leaderTerm']
 }
 
 export interface AbstractRemove {
@@ -172,11 +173,12 @@ const request = fc.oneof(
   { weight: 4, arbitrary: fc.constant(null) },
   { weight: 1, arbitrary: small(60) },
 )
+const leaderTerm = fc.constantFrom('none', 'none', 'none', 'present', 'present', 'other')
 const options: fc.Arbitrary<AbstractOptions> = fc.record({
   request,
   onMisaligned: fc.constantFrom('correct', 'reject'),
   skipRefused: fc.boolean(),
-  leaderTerm: fc.constantFrom('none', 'none', 'none', 'present', 'present', 'other'),
+  leaderTerm,
 })
 const recordNumbers = fc.array(small(40), { maxLength: 4 })
 const idFault = fc.oneof(
@@ -279,6 +281,7 @@ const records: fc.Arbitrary<AbstractRecords> = fc.record({
   operations: recordNumbers,
   expect: fc.array(fc.record({ key: small(3), isSame: mostly(true, false) }), { maxLength: 2 }),
   request,
+  leaderTerm,
 })
 
 const remove: fc.Arbitrary<AbstractRemove> = fc.record({

@@ -164,8 +164,10 @@ function recordsCall(operation: AbstractRecords, model: MetastoreModel): Call {
     if (isSame) return { key, value }
     return { key, value: value === null ? Uint8Array.of(1) : null }
   })
-  const { request } = operation
+  const { request, leaderTerm } = operation
+  const term = model.terms[model.shardOf(tp)] + (leaderTerm === 'other' ? 1 : 0)
   const options = {
+    ...(leaderTerm !== 'none' && { leaderTerm: term }),
     ...(expect.length > 0 && { expect }),
     ...(request !== null && { requestId: numberedUuid(REQUEST_TAG, 0, request) }),
   }

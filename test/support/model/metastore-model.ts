@@ -151,11 +151,11 @@ export class MetastoreModel {
 
   records(kind: string): RecordsModel {
     return {
-      batch: (tp, operations, { requestId, expect } = {}) => {
+      batch: (tp, operations, { requestId, ...options } = {}) => {
         checkTopicPartition('topicPartition', tp)
         checkOperations(kind, operations)
         const shard = this.#shardFor(tp)
-        shard.once('records', requestId, () => shard.writeRecords(tp, kind, operations, expect))
+        shard.once('records', requestId, () => shard.writeRecords(tp, kind, operations, options))
       },
       scan: tp => {
         const rows = [...(this.#shardFor(tp).records.get(`${keyOf(tp)} ${kind}`) ?? [])]

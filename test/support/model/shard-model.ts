@@ -13,7 +13,7 @@ import type {
 import { conflict, MetastoreError, outOfRange } from '../../../src/codec/errors.ts'
 import type { NewRecords } from '../../../src/main/api/added-records.ts'
 import type { RecordBatchOperation } from '../../../src/main/api/record-batch.ts'
-import type { ExpectedRecord } from '../../../src/main/api/record-writes.ts'
+import type { RecordWriteOptions } from '../../../src/main/api/record-writes.ts'
 import { advanceCompaction, clipCompaction } from './compaction-model.ts'
 import type { Commit, CommitKind, Dropped, ObjectRow } from './object-model.ts'
 import {
@@ -169,11 +169,12 @@ export class ShardModel {
     tp: TopicPartition,
     kind: string,
     operations: readonly RecordBatchOperation[],
-    expect: readonly ExpectedRecord[] = [],
+    options: RecordWriteOptions,
   ): void {
+    this.#expectTerm(options)
     if (this.isRemoved(tp.topicId)) throw conflict(`${keyOf(tp)} is of a removed topic`)
     const rows = this.records.get(`${keyOf(tp)} ${kind}`)
-    for (const { key, value } of expect) {
+    for (const { key, value } of options.expect ?? []) {
       const found = rows?.get(textOf(key))
       const isSame = value === null ? found === undefined : found && textOf(found) === textOf(value)
       if (!isSame) throw conflict('a record differs', { key })
