@@ -1,0 +1,98 @@
+/** One `waymark-broker` of a chaos run, through all the processes that it has. */
+import { appendFileSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { PATIENCE_MS } from '../history/topic-client.ts'
+import type { BucketAccess } from './buckets.ts'
+import { Child } from './child.ts'
+import type { Journal } from './journal.ts'
+
+const PROGRAM = join(import.meta.dirname, '../../src/cli.js')
+/** A start may fail by these: the bucket or the majority is away, or another test has the port. */
+const PASSING = /"code":"(UNAVAILABLE|EADDRINUSE)"/
+const START_AGAIN_MS = 1000
+
+export interface NodeSettings extends Pick<BucketAccess, 'execArgv' | 'env'> {
+  /** Gets its config and its log. */
+  readonly directory: string
+  /** Is called for each start. */
+  readonly config: () => object
+}
+
+export class BrokerNode {
+  readonly nodeId: number
+  readonly #settings: NodeSettings
+  readonly #journal: Journal
+  #child: Child | undefined
+  #isClosed = false
+
+  constructor(nodeId: number, settings: NodeSettings, journal: Journal) {
+    this.nodeId = nodeId
+    this.#settings = settings
+    this.#journal = journal
+  }
+
+  /** Resolves when it listens. @throws Error when it cannot start */
+  async start(): Promise<void> {
+    const deadline = performance.now() + PATIENCE_MS
+    while (!this.#isClosed) {
+      const failure = await this.#startOnce()
+      if (failure === undefined || this.#isClosed) return
+      const message = `broker ${this.nodeId} has not started: ${failure}`
+      if (!PASSING.test(failure) || performance.now() > deadline) throw new Error(message)
+      this.#journal.note(message)
+      await sleep(START_AGAIN_MS)
+    }
+  }
+
+  /** @returns why it has ended; undefined: it listens */
+  #startOnce(): Promise<string | undefined> {
+    const { directory, config, execArgv, env } = this.#settings
+    const [configFile, logFile] = ['json', 'log'].map(ending =>
+      join(directory, `broker-${this.nodeId}.${ending}`),
+    )
+    writeFileSync(configFile, JSON.stringify(config()))
+    return new Promise(resolve => {
+      let [listens, lastLine] = [false, '']
+      const timer = setTimeout(() => child.signal('SIGKILL'), PATIENCE_MS)
+      const onLine = (line: string): void => {
+        appendFileSync(logFile, `${line}\n`)
+        lastLine = line
+        if (!line.endsWith('"msg":"listens"}')) return
+        listens = true
+        clearTimeout(timer)
+        resolve(undefined)
+      }
+      const command = [process.execPath, ...execArgv, PROGRAM, '--config', configFile]
+      const child = new Child(command, { logFile, onLine, env })
+      this.#child = child
+      void child.ended.then(status => {
+        clearTimeout(timer)
+        const why = `it ended with ${status} after ${lastLine}`
+        if (listens && !child.isEnding) this.#journal.problem(`broker ${this.nodeId}: ${why}`)
+        resolve(why)
+      })
+    })
+  }
+
+  signal(signal: 'SIGSTOP' | 'SIGCONT'): void {
+    this.#child?.signal(signal)
+  }
+
+  async kill(): Promise<void> {
+    await this.#child?.end('SIGKILL')
+  }
+
+  /** @throws Error unless it ends in order */
+  async stop(): Promise<void> {
+    const status = await this.#child?.end('SIGTERM')
+    if (status === 0 || this.#isClosed) return
+    throw new Error(`broker ${this.nodeId} ended with ${status} after SIGTERM`)
+  }
+
+  /** Kills it for good. */
+  close(): Promise<void> {
+    this.#isClosed = true
+    return this.kill()
+  }
+}

@@ -1,0 +1,38 @@
+/**
+ * Goal: three brokers keep their promises to real clients under faults, with either kind of bucket.
+ * Method: half a minute of the chaos run on each, side by side. npm run dev -- chaos:broker has
+ * longer runs.
+ */
+import assert from 'node:assert/strict'
+import { describe, test } from 'node:test'
+import { withoutServer } from '../../../test/s3/s3-server.ts'
+import { skipFor } from '../peers.ts'
+import { runChaos } from './chaos-run.ts'
+import { PROGRAMS } from './programs.ts'
+
+const DURATION_MS = 30_000
+const RUNS = [
+  { bucket: 'directory', seed: 1, skip: false },
+  { bucket: 's3', seed: 2, skip: withoutServer },
+] as const
+
+const programs = PROGRAMS.filter(({ whyMissing }) => whyMissing === undefined)
+for (const { name, whyMissing } of PROGRAMS) {
+  const skip = skipFor(whyMissing)
+  if (skip) test(`${name} takes part in the chaos`, { skip })
+}
+
+describe('three brokers under faults', { concurrency: true }, () => {
+  for (const { bucket, seed, skip } of RUNS) {
+    test(`the checker finds nothing: ${bucket}`, { skip, timeout: 540_000 }, async t => {
+      // A run fails unless it has had every kind of fault, and every client has got work done.
+      const { problems, keptIn, summary } = await runChaos({
+        ...{ seed, bucket, programs, durationMs: DURATION_MS, legMsMax: DURATION_MS },
+        say: () => {},
+      })
+      t.diagnostic(summary.join('; '))
+      assert.equal(problems.length, 0, [`kept in ${keptIn}`, ...problems].join('\n'))
+      assert.match(summary.join('\n'), /^changes of partitions' leaders: [1-9]/m)
+    })
+  }
+})

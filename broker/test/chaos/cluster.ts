@@ -1,0 +1,195 @@
+/** Three brokers as processes, with a proxy on each way between them and on those of clients. */
+import { join } from 'node:path'
+import type { MetastoreOptions } from '../../../src/index.ts'
+import type { AdminCalls } from '../../../src/main/admin/admin-calls.ts'
+import { AdminClient } from '../../../src/main/admin/admin-client.ts'
+import { FAIR_BUCKET } from '../../../test/programs/chaos/faulty-object-store.ts'
+import { FAIR, TcpProxy } from '../../../test/programs/chaos/tcp-proxy.ts'
+import { freePorts } from '../../../test/support/free-ports.ts'
+import type { BrokerOptions } from '../../src/index.ts'
+import { eventually } from '../history/topic-client.ts'
+import { BrokerNode } from './broker-node.ts'
+import { type ChaosBucket, NODE_IDS } from './buckets.ts'
+import type { Journal } from './journal.ts'
+
+/** One id for all: each broker sees the others at other addresses. */
+export const CLUSTER_ID = '11111111-2222-4333-8444-666666666666'
+export const SHARDS = 3
+/** Stands for the clients, where a way begins. */
+export const CLIENTS = 0
+const HOST = '127.0.0.1'
+const TOKEN = 'the token of the chaos'
+const KIB = 1024
+
+export interface ClusterSettings {
+  /** Gets the brokers' data, configs and logs. */
+  readonly directory: string
+  readonly bucket: ChaosBucket
+  readonly journal: Journal
+  /** Instead of the options that the run has. */
+  readonly metastore?: Partial<MetastoreOptions>
+  /** Further options of Node for the brokers. */
+  readonly execArgv?: readonly string[]
+}
+
+interface Ports {
+  readonly kafka: number
+  readonly member: number
+  readonly admin: number
+  /** Of the proxies before this broker, by who connects to them. */
+  readonly from: readonly number[]
+}
+
+export class ChaosCluster implements AsyncDisposable {
+  readonly nodes: readonly BrokerNode[]
+  readonly bucket: ChaosBucket
+  /** For clients, in the order of the nodes. */
+  readonly addresses: readonly string[]
+  readonly #settings: ClusterSettings
+  readonly #ports: readonly Ports[]
+  readonly #proxies = new Map<string, TcpProxy>()
+  #metastore: Partial<MetastoreOptions>
+
+  private constructor(settings: ClusterSettings, ports: readonly Ports[]) {
+    const { directory, bucket, journal, metastore = {}, execArgv: further = [] } = settings
+    this.#settings = settings
+    this.#ports = ports
+    this.#metastore = metastore
+    this.bucket = bucket
+    this.addresses = ports.map(({ from }) => `${HOST}:${from[CLIENTS]}`)
+    this.nodes = NODE_IDS.map(nodeId => {
+      const { execArgv, env } = bucket.accessOf(nodeId)
+      const config = (): object => this.#configOf(nodeId)
+      const own = { directory, config, env, execArgv: [...execArgv, ...further] }
+      return new BrokerNode(nodeId, own, journal)
+    })
+  }
+
+  static async start(settings: ClusterSettings): Promise<ChaosCluster> {
+    const each = 4 + NODE_IDS.length
+    const free = await freePorts(NODE_IDS.length * each)
+    const ports = NODE_IDS.map((): Ports => {
+      const [kafka, member, admin, ...from] = free.splice(0, each)
+      return { kafka, member, admin, from }
+    })
+    const cluster = new ChaosCluster(settings, ports)
+    try {
+      await cluster.#startProxies()
+      await Promise.all(cluster.nodes.map(node => node.start()))
+      await cluster.heal()
+      return cluster
+    } catch (error) {
+      await cluster.close()
+      throw error
+    }
+  }
+
+  async #startProxies(): Promise<void> {
+    for (const to of NODE_IDS) {
+      const { kafka, member, from: ports } = this.#ports[to - 1]
+      for (const from of [CLIENTS, ...NODE_IDS].filter(id => id !== to)) {
+        const target = from === CLIENTS ? kafka : member
+        this.#proxies.set(`${from}>${to}`, await TcpProxy.start(target, ports[from]))
+      }
+    }
+  }
+
+  /** Tables, cuts of the log and collections come often, and consumers soon leave the cache. */
+  #configOf(nodeId: number): BrokerOptions {
+    const { directory, bucket } = this.#settings
+    const own = this.#ports[nodeId - 1]
+    const members = NODE_IDS.map(to => {
+      const port = to === nodeId ? own.member : this.#ports[to - 1].from[nodeId]
+      return { nodeId: to, host: HOST, port }
+    })
+    return {
+      listen: { host: HOST, port: own.kafka },
+      advertise: { host: HOST, port: own.from[CLIENTS] },
+      admin: { host: HOST, port: own.admin, token: TOKEN },
+      autoCreateTopics: false,
+      uploadIntervalMs: 150,
+      cacheBytesMax: 16 * KIB,
+      metastore: {
+        ...bucket.accessOf(nodeId).options,
+        dataDir: join(directory, `data-${nodeId}`),
+        ...{ clusterId: CLUSTER_ID, shards: SHARDS, workers: 1, ioThreads: { min: 1, max: 1 } },
+        ...{ memtableBytesMax: 256 * KIB, logBytesMax: 2048 * KIB, flushIntervalMs: 15_000 },
+        ...{ garbageIntervalMs: 30_000, garbageDelayMs: 60_000 },
+        cluster: { nodeId, listen: { host: HOST, port: own.member }, members },
+        ...this.#metastore,
+      },
+    }
+  }
+
+  /** @param from a node id, or CLIENTS */
+  proxy(from: number, to: number): TcpProxy {
+    const proxy = this.#proxies.get(`${from}>${to}`)
+    if (proxy === undefined) throw new Error(`there is no way from ${from} to ${to}`)
+    return proxy
+  }
+
+  /** A call of a broker's admin port. @throws MetastoreError */
+  async admin<N extends keyof AdminCalls>(
+    nodeId: number,
+    name: N,
+    args: Parameters<AdminCalls[N]>[0],
+  ): Promise<Awaited<ReturnType<AdminCalls[N]>>> {
+    const port = this.#ports[nodeId - 1].admin
+    const client = await AdminClient.connect({ host: HOST, port, token: TOKEN })
+    try {
+      return await client.call(name, args)
+    } finally {
+      await client.close()
+    }
+  }
+
+  /** Repeats a call until it succeeds: on a slow machine leaders change without a fault, too. */
+  async insist<N extends keyof AdminCalls>(
+    name: N,
+    args: Parameters<AdminCalls[N]>[0],
+  ): Promise<Awaited<ReturnType<AdminCalls[N]>>> {
+    let failure: unknown
+    const { result } = await eventually(
+      () => `${name} to succeed: ${failure}`,
+      async () => {
+        try {
+          return { result: await this.admin(NODE_IDS[0], name, args) }
+        } catch (error) {
+          failure = error
+          return undefined
+        }
+      },
+    )
+    return result
+  }
+
+  /** Ends the faults of network and bucket, and waits until all are up and all shards are led. */
+  async heal(): Promise<void> {
+    for (const proxy of this.#proxies.values()) proxy.weather = FAIR
+    for (const nodeId of NODE_IDS) this.bucket.setWeather(nodeId, FAIR_BUCKET)
+    await eventually('all brokers and leaders', async () => {
+      const { members, health } = await this.insist('overview', {})
+      return health !== 'unavailable' && members.every(({ isUp }) => isUp)
+    })
+  }
+
+  /** Restarts one broker after the other, with these options from now on. */
+  async reconfigure(metastore: Partial<MetastoreOptions>): Promise<void> {
+    this.#metastore = { ...this.#metastore, ...metastore }
+    for (const node of this.nodes) {
+      await node.stop()
+      await node.start()
+    }
+    await this.heal()
+  }
+
+  /** Kills all brokers. */
+  async close(): Promise<void> {
+    await Promise.all(this.nodes.map(node => node.close()))
+    await Promise.all([...this.#proxies.values()].map(proxy => proxy.close()))
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close()
+  }
+}

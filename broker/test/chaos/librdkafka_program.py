@@ -1,0 +1,149 @@
+"""librdkafka in a chaos run. programs.ts says what it does."""
+import itertools
+import json
+import os
+import random
+import sys
+import threading
+import time
+import traceback
+from functools import partial
+
+from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
+
+SETTINGS = json.loads(sys.argv[1])
+NAME, TOPIC, GROUP = SETTINGS["name"], SETTINGS["topic"], SETTINGS["group"]
+# A producer waits while it has so many records under way.
+UNDER_WAY_MAX = 200
+
+ending = threading.Event()
+printing = threading.Lock()
+
+
+def now():
+    return time.monotonic() * 1000
+
+
+def log(what):
+    print(f"{now():.0f} {what}", file=sys.stderr, flush=True)
+
+
+def tell(kind, start, **fields):
+    with printing:
+        print(json.dumps({"type": kind, "start": start, "end": now(), **fields}), flush=True)
+
+
+def on_error(error):
+    log(error)
+    if error.fatal():
+        os._exit(1)
+
+
+COMMON = {
+    "bootstrap.servers": ",".join(SETTINGS["brokers"]),
+    "reconnect.backoff.max.ms": 1000,
+    "socket.timeout.ms": 10000,
+    "error_cb": on_error,
+}
+
+
+def on_delivery(start, send, error, message):
+    if error is not None:
+        log(error)
+        tell("send", start, **send, outcome="unknown")
+    elif message.offset() is None or message.offset() < 0:
+        tell("send", start, **send, outcome="done")
+    else:
+        tell("send", start, **send, outcome="done", offset=message.offset())
+
+
+def produce(mode):
+    client = f"{NAME} {mode}"
+    # Without a timeout it never gives a record up, after which it would begin a new epoch.
+    config = {"enable.idempotence": mode == "idempotent", "message.timeout.ms": 0}
+    producer = Producer({**COMMON, **config})
+    sequences = itertools.count()
+    while not ending.is_set():
+        partition = random.randrange(SETTINGS["partitions"])
+        for _ in range(random.randint(1, 4) if len(producer) < UNDER_WAY_MAX else 0):
+            sequence = next(sequences)
+            value = f"{client} {sequence}"
+            send = dict(client=client, mode=mode, partition=partition, sequence=sequence, value=value)
+            callback = partial(on_delivery, now(), send)
+            producer.produce(TOPIC, value.encode(), partition=partition, on_delivery=callback)
+        send_at = now() + SETTINGS["sendIntervalMs"]
+        while (left_ms := send_at - now()) > 1:
+            producer.poll(left_ms / 1000)
+    producer.flush()
+
+
+def commit(consumer, client, partition, offset):
+    start, outcome = now(), "unknown"
+    try:
+        place = TopicPartition(TOPIC, partition, offset)
+        [answer] = consumer.commit(offsets=[place], asynchronous=False)
+        if answer.error is None:
+            outcome = "done"
+    except KafkaException as error:
+        log(error)
+    place = dict(client=client, group=GROUP, partition=partition)
+    tell("commit", start, **place, offset=offset, outcome=outcome)
+
+
+def consume(client):
+    """One life of a member."""
+    consumer = Consumer(
+        {
+            **COMMON,
+            "group.id": GROUP,
+            "auto.offset.reset": "earliest",
+            "enable.auto.commit": False,
+            "session.timeout.ms": 6000,
+            "heartbeat.interval.ms": 1000,
+            "max.poll.interval.ms": 20000,
+            "fetch.wait.max.ms": 1000,
+        }
+    )
+
+    def on_assign(_, places):
+        for place in places:
+            tell("assign", now(), client=client, group=GROUP, partition=place.partition)
+
+    consumer.subscribe([TOPIC], on_assign=on_assign)
+    leave_at = now() + SETTINGS["memberLifeMs"] * (1 + random.random())
+    commit_at = 0
+    while not ending.is_set() and now() < leave_at:
+        start = now()
+        message = consumer.poll(0.5)
+        if message is None:
+            continue
+        if message.error() is not None:
+            on_error(message.error())
+            continue
+        partition, offset = message.partition(), message.offset()
+        records = [[offset, message.value().decode()]]
+        tell("poll", start, client=client, group=GROUP, partition=partition, records=records)
+        if now() >= commit_at:
+            commit(consumer, client, partition, offset + 1)
+            commit_at = now() + SETTINGS["commitIntervalMs"]
+    consumer.close()
+
+
+def be_member(number):
+    for life in itertools.count(1):
+        if ending.is_set():
+            return
+        consume(f"{NAME} member {number}.{life}")
+
+
+def fail(failure):
+    traceback.print_exception(failure.exc_value)
+    os._exit(1)
+
+
+threading.excepthook = fail
+JOBS = [(produce, "idempotent"), (produce, "retrying"), (be_member, 1), (be_member, 2)]
+for job, argument in JOBS:
+    threading.Thread(target=job, args=[argument]).start()
+sys.stdin.read()
+ending.set()

@@ -1,0 +1,204 @@
+/**
+ * Makes faults. Processes, links and the bucket each have one fault at a time and a calm time after
+ * it, so faults overlap, and yet the cluster gets work done. Each fault ends by itself.
+ */
+import { setTimeout as sleep } from 'node:timers/promises'
+import { MetastoreError } from '../../../src/index.ts'
+import { type BucketWeather, FAIR_BUCKET } from '../../../test/programs/chaos/faulty-object-store.ts'
+import { FAIR, type Weather } from '../../../test/programs/chaos/tcp-proxy.ts'
+import type { Dice } from '../../../test/support/dice.ts'
+import { shuffled } from '../../../test/support/random.ts'
+import type { BrokerNode } from './broker-node.ts'
+import { NODE_IDS } from './buckets.ts'
+import { type ChaosCluster, CLIENTS, SHARDS } from './cluster.ts'
+import { Counts } from './counts.ts'
+import type { Journal } from './journal.ts'
+
+interface Fault {
+  readonly name: string
+  /** How often it is drawn, once every fault has had its turn. */
+  readonly weight: number
+  /** Resolves with false if it had no effect. */
+  readonly make: (dice: Dice) => Promise<unknown>
+}
+
+type Way = readonly [from: number, to: number]
+
+const HELD: Weather = { ...FAIR, holdsForward: true, holdsBack: true }
+const CUT: Weather = { ...FAIR, isCut: true }
+
+export class Nemesis {
+  /** The faults that were made, by their names. */
+  readonly counts = new Counts()
+  readonly #cluster: ChaosCluster
+  readonly #journal: Journal
+  readonly #stopping = new AbortController()
+  readonly #lanes: Promise<unknown>
+
+  constructor(cluster: ChaosCluster, dice: Dice, journal: Journal) {
+    this.#cluster = cluster
+    this.#journal = journal
+    const { nodes } = cluster
+    const processes: Fault[] = [
+      { name: 'kill -9', weight: 5, make: own => this.#restart(own, [own.pick(nodes)], 'kill') },
+      { name: 'kill -9 of all', weight: 1, make: own => this.#restart(own, nodes, 'kill') },
+      { name: 'clean stop', weight: 3, make: own => this.#restart(own, [own.pick(nodes)], 'stop') },
+      { name: 'pause', weight: 5, make: own => this.#pause(own) },
+    ]
+    const links: Fault[] = [
+      { name: 'isolated broker', weight: 3, make: own => this.#isolate(own) },
+      { name: 'cut link', weight: 1, make: own => this.#cutLink(own) },
+      { name: 'lost answers', weight: 3, make: own => this.#loseAnswers(own) },
+      { name: 'moved leader', weight: 4, make: own => this.#moveLeader(own) },
+    ]
+    const bucket: Fault[] = [
+      { name: 'slow bucket', weight: 1, make: own => this.#spoilBucket(own, 'slow') },
+      { name: 'failing bucket', weight: 1, make: own => this.#spoilBucket(own, 'failing') },
+    ]
+    this.#lanes = Promise.all([
+      this.#run(processes, dice.fork(), 10_000),
+      this.#run(links, dice.fork(), 8_000),
+      this.#run(bucket, dice.fork(), 20_000),
+    ])
+  }
+
+  get hasMadeAllFaults(): boolean {
+    return [...this.counts.values()].every(count => count > 0)
+  }
+
+  /** Cuts the faults under way short. Afterwards all brokers run, unless there is a problem. */
+  async stop(): Promise<void> {
+    this.#stopping.abort()
+    await this.#lanes
+  }
+
+  async #run(faults: readonly Fault[], dice: Dice, calmMsMax: number): Promise<void> {
+    for (const { name } of faults) this.counts.set(name, 0)
+    const due = shuffled(faults, dice.below(2 ** 31))
+    const weighted = faults.flatMap(fault => new Array<Fault>(fault.weight).fill(fault))
+    try {
+      for (;;) {
+        // The first round is brisk, so that a short run has every fault.
+        await this.#wait(dice.between(1_000, due.length > 0 ? calmMsMax / 2 : calmMsMax))
+        if (this.#stopping.signal.aborted) return
+        const fault = due.shift() ?? dice.pick(weighted)
+        if ((await fault.make(dice)) !== false) this.counts.add(fault.name)
+        else if (this.counts.get(fault.name) === 0) due.push(fault)
+      }
+    } catch (error) {
+      this.#journal.problem(error)
+    }
+  }
+
+  async #wait(ms: number): Promise<void> {
+    // stop() ends the wait early.
+    await sleep(ms, undefined, { signal: this.#stopping.signal }).catch(() => {})
+  }
+
+  /** Notes when a fault begins and when it ends. */
+  async #during(what: string, work: () => Promise<void>): Promise<void> {
+    this.#journal.note(what)
+    await work()
+    this.#journal.note(`end of: ${what}`)
+  }
+
+  // ---------------------------------------------------------------- processes
+
+  #restart(dice: Dice, nodes: readonly BrokerNode[], how: 'kill' | 'stop'): Promise<void> {
+    const awayMs = dice.between(0, 3_000)
+    return this.#during(`${how} ${nodes.map(({ nodeId }) => nodeId)}`, async () => {
+      await Promise.all(nodes.map(node => node[how]()))
+      await this.#wait(awayMs)
+      await Promise.all(nodes.map(node => node.start()))
+    })
+  }
+
+  #pause(dice: Dice): Promise<void> {
+    const node = dice.pick(this.#cluster.nodes)
+    return this.#during(`pause ${node.nodeId}`, async () => {
+      node.signal('SIGSTOP')
+      await this.#wait(dice.between(500, 7_000))
+      node.signal('SIGCONT')
+    })
+  }
+
+  // ---------------------------------------------------------------- links
+
+  async #weather(ways: readonly Way[], weather: Weather, ms: number): Promise<void> {
+    for (const way of ways) this.#cluster.proxy(...way).weather = weather
+    await this.#wait(ms)
+    for (const way of ways) this.#cluster.proxy(...way).weather = FAIR
+  }
+
+  /** Clients still reach the broker, which takes itself for a leader for a while. */
+  #isolate(dice: Dice): Promise<void> {
+    const one = dice.pick(NODE_IDS)
+    const ways = NODE_IDS.filter(id => id !== one).flatMap(other => between(one, other))
+    const weather = dice.pick([CUT, HELD])
+    return this.#during(`isolate ${one}, ${weather.isCut ? 'cut' : 'held'}`, () =>
+      this.#weather(ways, weather, dice.between(1_000, 5_000)),
+    )
+  }
+
+  #cutLink(dice: Dice): Promise<void> {
+    const [one, other] = shuffled(NODE_IDS, dice.below(2 ** 31))
+    const weather = dice.pick([CUT, HELD, { ...FAIR, holdsBack: true }])
+    return this.#during(`link of ${one} and ${other}: ${JSON.stringify(weather)}`, () =>
+      this.#weather(between(one, other), weather, dice.between(1_000, 5_000)),
+    )
+  }
+
+  /** A broker does what clients ask, and their connections end before the answers arrive. */
+  #loseAnswers(dice: Dice): Promise<void> {
+    const nodeId = dice.pick(NODE_IDS)
+    return this.#during(`lose the answers of ${nodeId}`, async () => {
+      const proxy = this.#cluster.proxy(CLIENTS, nodeId)
+      proxy.weather = { ...FAIR, holdsBack: true }
+      await this.#wait(dice.between(500, 2_500))
+      proxy.weather = CUT
+      proxy.weather = FAIR
+    })
+  }
+
+  async #moveLeader(dice: Dice): Promise<boolean> {
+    const [asked, shard, step] = [dice.pick(NODE_IDS), dice.below(SHARDS), dice.whole(1, 2)]
+    try {
+      const { leader } = (await this.#cluster.admin(asked, 'overview', {})).shards[shard]
+      if (leader === null) return false
+      const to = NODE_IDS[(leader - 1 + step) % NODE_IDS.length]
+      await this.#during(`move shard ${shard} from ${leader} to ${to}`, () =>
+        this.#cluster.admin(asked, 'moveLeader', { shard, to, keepMs: 1_000 }),
+      )
+      return true
+    } catch (error) {
+      if (!(error instanceof MetastoreError)) throw error
+      this.#journal.note(`shard ${shard} was not moved: ${error.message}`)
+      return false
+    }
+  }
+
+  // ---------------------------------------------------------------- the bucket
+
+  async #spoilBucket(dice: Dice, how: 'slow' | 'failing'): Promise<boolean> {
+    const { bucket } = this.#cluster
+    const ids = dice.chance(50) ? NODE_IDS : [dice.pick(NODE_IDS)]
+    const weather: BucketWeather =
+      how === 'slow'
+        ? { ...FAIR_BUCKET, delayMsMax: dice.pick([200, 1_500]) }
+        : { ...FAIR_BUCKET, failPercent: dice.pick([30, 100]) }
+    const before = bucket.spoiledCalls
+    await this.#during(`bucket of ${ids}: ${JSON.stringify(weather)}`, async () => {
+      for (const nodeId of ids) bucket.setWeather(nodeId, weather)
+      await this.#wait(dice.between(1_000, 7_000))
+      for (const nodeId of ids) bucket.setWeather(nodeId, FAIR_BUCKET)
+    })
+    return bucket.spoiledCalls > before
+  }
+}
+
+function between(one: number, other: number): Way[] {
+  return [
+    [one, other],
+    [other, one],
+  ]
+}

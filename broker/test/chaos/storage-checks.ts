@@ -1,0 +1,78 @@
+/** Checks of the metadata and the bucket, for a cluster without faults and without clients. */
+import { OBJECT_PREFIX } from '../../../src/codec/bucket/bucket-layout.ts'
+import type { ObjectStore, TopicPartition } from '../../../src/index.ts'
+import { eventually } from '../history/topic-client.ts'
+import { type ChaosCluster, SHARDS } from './cluster.ts'
+import { PARTITIONS } from './workload.ts'
+
+function partitionsOf(topicIds: readonly string[]): TopicPartition[] {
+  return topicIds.flatMap(topicId =>
+    Array.from({ length: PARTITIONS }, (_, partition) => ({ topicId, partition })),
+  )
+}
+
+/** Also looks for each extent's object. @returns the number of extents @throws Error */
+export async function validate(cluster: ChaosCluster, topicIds: readonly string[]): Promise<number> {
+  let extents = 0
+  for (const tp of partitionsOf(topicIds)) {
+    const report = await cluster.insist('validate', { tp, checkStorage: true })
+    if (report.anomalies.length > 0 || report.resumeAtOffset !== null) {
+      throw new Error(`validate of ${JSON.stringify(tp)}: ${JSON.stringify(report)}`)
+    }
+    extents += report.extentsValidated
+  }
+  return extents
+}
+
+/**
+ * Collects all garbage, until the bucket has the objects of these topics' extents and no others.
+ * @returns the number of objects @throws Error if others stay, or one is missing
+ */
+export async function expectNoGarbage(
+  cluster: ChaosCluster,
+  bucket: ObjectStore,
+  topicIds: readonly string[],
+): Promise<number> {
+  await cluster.reconfigure({ garbageDelayMs: 0, preregistrationTtlMs: 0 })
+  const used = await objectsOfExtents(cluster, topicIds)
+  let stored = new Set<string>()
+  const unused = (): string[] => [...stored].filter(id => !used.has(id))
+  await eventually(
+    () => `the end of ${unused().length} objects without extents, such as ${unused()[0]}`,
+    async () => {
+      for (let shard = 0; shard < SHARDS; shard++) await cluster.insist('flush', { shard })
+      await cluster.insist('collectGarbage', { dryRun: false })
+      stored = await objectsIn(bucket)
+      return unused().length === 0
+    },
+  )
+  const missing = [...used].filter(id => !stored.has(id))
+  if (missing.length === 0) return stored.size
+  throw new Error(`the bucket lacks ${missing.length} objects with extents, such as ${missing[0]}`)
+}
+
+async function objectsOfExtents(
+  cluster: ChaosCluster,
+  topicIds: readonly string[],
+): Promise<Set<string>> {
+  const ids = new Set<string>()
+  for (const tp of partitionsOf(topicIds)) {
+    for (let minOffset = 0; ; ) {
+      const extents = await cluster.insist('extents', { tp, minOffset })
+      if (extents.length === 0) break
+      for (const { objectId } of extents) ids.add(objectId)
+      minOffset = extents[extents.length - 1].lastOffset + 1
+    }
+  }
+  return ids
+}
+
+async function objectsIn(bucket: ObjectStore): Promise<Set<string>> {
+  const ids = new Set<string>()
+  for (let after: string | null = ''; after !== null; ) {
+    const page = await bucket.list(OBJECT_PREFIX, after === '' ? {} : { after })
+    for (const { key } of page.objects) ids.add(key.slice(OBJECT_PREFIX.length))
+    after = page.next
+  }
+  return ids
+}

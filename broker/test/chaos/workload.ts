@@ -1,0 +1,167 @@
+/** All clients of one topic: the wire clients in this process, and the programs beside it. */
+import { join } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
+import type { Dice } from '../../../test/support/dice.ts'
+import { type HistoryEvent, now, type OnEvent } from '../history/events.ts'
+import { eventually, TopicClient } from '../history/topic-client.ts'
+import { WireConsumer, WireProbe, WireProducer } from '../history/wire-clients.ts'
+import { Child } from './child.ts'
+import type { Counts } from './counts.ts'
+import type { Journal } from './journal.ts'
+import type { Program, ProgramSettings } from './programs.ts'
+import { Progress } from './progress.ts'
+
+export const PARTITIONS = 6
+/** A light load: the faults need operations under way, not many of them. */
+const PACE = { sendIntervalMs: 400, commitIntervalMs: 1_000, memberLifeMs: 20_000 }
+const POLL_INTERVAL_MS = 150
+const PROBE_INTERVAL_MS = 400
+/** Short, so that a paused broker wakes to questions that are newer than its successor's writes. */
+const PROBE_TIMEOUT_MS = 1_500
+
+export interface WorkloadSettings {
+  readonly addresses: readonly string[]
+  readonly topic: string
+  readonly programs: readonly Program[]
+  /** Gets the logs of the programs. */
+  readonly directory: string
+  readonly journal: Journal
+  readonly dice: Dice
+  readonly onEvent: OnEvent
+}
+
+export class Workload implements AsyncDisposable {
+  readonly topicId: string
+  readonly #settings: WorkloadSettings
+  readonly #progress: Progress
+  readonly #stopping = new AbortController()
+  /** The consumer's is the first. */
+  readonly #clients: TopicClient[] = []
+  readonly #loops: Promise<void>[] = []
+  readonly #children: readonly Child[]
+
+  private constructor(settings: WorkloadSettings, topicId: string) {
+    this.#settings = settings
+    this.topicId = topicId
+    const names = settings.programs.map(({ name }) => name)
+    const producers = names.flatMap(name => [`${name} idempotent`, `${name} retrying`])
+    const groups = ['wire', ...names].map(name => this.#groupOf(name))
+    this.#progress = new Progress(PARTITIONS, ['wire idempotent', 'wire once', ...producers], groups)
+    this.#startWireClients(groups)
+    this.#children = settings.programs.map(program => this.#startProgram(program))
+  }
+
+  /** Creates the topic. */
+  static async start(settings: WorkloadSettings): Promise<Workload> {
+    using client = new TopicClient(settings.addresses, settings.topic, PARTITIONS)
+    return new Workload(settings, await client.create())
+  }
+
+  /** What the clients have done, by names. */
+  get counts(): Counts {
+    this.#progress.counts.set("changes of partitions' leaders", this.#clients[0].leaderChanges)
+    return this.#progress.counts
+  }
+
+  #groupOf(name: string): string {
+    return `${this.#settings.topic}-${name}`
+  }
+
+  readonly #onEvent: OnEvent = event => {
+    this.#progress.add(event)
+    this.#settings.onEvent(event)
+  }
+
+  #startWireClients(groups: readonly string[]): void {
+    const { addresses, topic } = this.#settings
+    const newClient = (timeoutMs?: number): TopicClient => {
+      const client = new TopicClient(addresses, topic, PARTITIONS, timeoutMs)
+      this.#clients.push(client)
+      return client
+    }
+    const consumer = new WireConsumer(newClient(), this.#onEvent, this.#groupOf('wire'))
+    this.#repeat(POLL_INTERVAL_MS, async dice => {
+      const partition = dice.below(PARTITIONS)
+      await consumer.poll(partition)
+      if (dice.chance(25)) await consumer.commit(partition)
+    })
+    for (const mode of ['idempotent', 'once'] as const) {
+      const producer = new WireProducer(newClient(), this.#onEvent, `wire ${mode}`, mode)
+      this.#repeat(PACE.sendIntervalMs, dice =>
+        producer.step(dice.below(PARTITIONS), dice.whole(1, 3), this.#stopping.signal),
+      )
+    }
+    for (const address of addresses) {
+      const probe = new WireProbe(newClient(PROBE_TIMEOUT_MS), this.#onEvent, address)
+      this.#repeat(PROBE_INTERVAL_MS, dice => {
+        const partition = dice.below(PARTITIONS)
+        return probe.step(partition, dice.pick(groups), this.#progress.ends[partition])
+      })
+    }
+  }
+
+  #repeat(intervalMs: number, step: (dice: Dice) => Promise<void>): void {
+    const dice = this.#settings.dice.fork()
+    const loop = async (): Promise<void> => {
+      for (; !this.#stopping.signal.aborted; await sleep(intervalMs)) await step(dice)
+    }
+    this.#loops.push(loop().catch(error => this.#settings.journal.problem(error)))
+  }
+
+  #startProgram({ name, command }: Program): Child {
+    const { addresses: brokers, topic, directory, journal } = this.#settings
+    const group = this.#groupOf(name)
+    const own: ProgramSettings = { name, brokers, topic, partitions: PARTITIONS, group, ...PACE }
+    const startedAt = now()
+    const onLine = (line: string): void => {
+      try {
+        const event = JSON.parse(line) as HistoryEvent
+        if (event.start < startedAt || event.end > now()) throw new Error('its clock is another')
+        this.#onEvent(event)
+      } catch (error) {
+        // The last line of a killed program may be cut off.
+        if (!this.#isKilled) journal.problem(`${name} has printed ${line}: ${error}`)
+      }
+    }
+    const logFile = join(directory, `${group}.log`)
+    const child = new Child([...command, JSON.stringify(own)], { logFile, onLine })
+    void child.ended.then(status => {
+      if (this.#isKilled || (child.isEnding && status === 0)) return
+      journal.problem(`${name} has ended with ${status}: see ${logFile}`)
+    })
+    return child
+  }
+
+  #isKilled = false
+
+  /**
+   * Waits until every producer and group has written again, and every group has read what was
+   * acknowledged by now. @throws Error if a client is stuck
+   */
+  async drain(): Promise<void> {
+    const [since, ends] = [now(), [...this.#progress.ends]]
+    const behind = (): string[] => this.#progress.behind(since, ends)
+    await eventually(
+      () => `the progress of ${behind().join(', ')}`,
+      () => {
+        this.#settings.journal.signal.throwIfAborted()
+        return behind().length === 0
+      },
+    )
+  }
+
+  /** Lets the clients finish, which needs a healthy cluster. Afterwards the history is whole. */
+  async stop(): Promise<void> {
+    this.#stopping.abort()
+    await Promise.all([...this.#loops, ...this.#children.map(child => child.end('stdin'))])
+    for (const client of this.#clients) client[Symbol.dispose]()
+  }
+
+  /** Ends the clients at once. */
+  async [Symbol.asyncDispose](): Promise<void> {
+    this.#isKilled = true
+    this.#stopping.abort()
+    for (const client of this.#clients) client[Symbol.dispose]()
+    await Promise.all([...this.#loops, ...this.#children.map(child => child.end('SIGKILL'))])
+  }
+}

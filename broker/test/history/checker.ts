@@ -1,0 +1,54 @@
+/**
+ * Checks a history (events.ts) for the breaches in findings.ts. It keeps each send and commit, and
+ * one value for each offset, however many consumers have read it.
+ */
+import { entryOf } from './collections.ts'
+import type { HistoryEvent } from './events.ts'
+import type { Finding, FindingKind, Report } from './findings.ts'
+import { GroupCheck } from './group-check.ts'
+import { PartitionCheck } from './partition-check.ts'
+
+/** One defect has many effects. */
+const FINDINGS_OF_A_KIND_MAX = 20
+
+export class Checker {
+  readonly #partitions = new Map<number, PartitionCheck>()
+  readonly #groups = new Map<string, GroupCheck>()
+  readonly #findings = new Map<FindingKind, Finding[]>()
+
+  add(event: HistoryEvent): void {
+    const { partition } = event
+    const records = entryOf(
+      this.#partitions,
+      partition,
+      () => new PartitionCheck(this.#reportOf(`partition ${partition}`)),
+    )
+    if (event.type === 'send') records.addSend(event)
+    else if (event.type === 'end') records.addEnd(event)
+    else if (event.type === 'log') records.addLog(event)
+    else {
+      if (event.type === 'poll') records.addRead(event.client, event.records)
+      const place = `group ${event.group}, partition ${partition}`
+      entryOf(this.#groups, place, () => new GroupCheck(this.#reportOf(place))).add(event)
+    }
+  }
+
+  /** Call it once, when every client has told all its operations. */
+  finish(): Finding[] {
+    for (const part of [...this.#partitions.values(), ...this.#groups.values()]) part.finish()
+    return [...this.#findings.values()].flat()
+  }
+
+  #reportOf(place: string): Report {
+    return (kind, message) => {
+      const found = entryOf(this.#findings, kind, () => [])
+      if (found.length < FINDINGS_OF_A_KIND_MAX) found.push({ kind, message: `${place}: ${message}` })
+    }
+  }
+}
+
+export function check(events: Iterable<HistoryEvent>): Finding[] {
+  const checker = new Checker()
+  for (const event of events) checker.add(event)
+  return checker.finish()
+}

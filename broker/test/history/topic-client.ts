@@ -1,0 +1,210 @@
+/**
+ * Single requests about one topic, each sent to the broker that is in charge. Nothing is sent
+ * again: undefined stands for no answer, and after any failure the broker is looked up anew.
+ */
+import { setTimeout as sleep } from 'node:timers/promises'
+import type { ResponseOf } from '../../src/protocol/apis.ts'
+import { ERROR } from '../../src/protocol/errors.ts'
+import { NO_UUID } from '../../src/protocol/schema.ts'
+import { Connections } from './connections.ts'
+
+/** How long something may take that needs nothing but a healthy cluster, on the slowest machine. */
+export const PATIENCE_MS = 180_000
+const AGAIN_MS = 100
+const FETCH_BYTES = 1024 * 1024
+const LATEST = -1
+
+type Produced = ResponseOf<'Produce'>['responses'][number]['partitionResponses'][number]
+type Fetched = ResponseOf<'Fetch'>['responses'][number]['partitions'][number]
+
+/** Tries until there is a result. @param what is waited for @throws Error after PATIENCE_MS */
+export async function eventually<T>(
+  what: string | (() => string),
+  attempt: () => Promise<T | undefined | false> | T | undefined | false,
+): Promise<T> {
+  const deadline = performance.now() + PATIENCE_MS
+  for (; performance.now() < deadline; await sleep(AGAIN_MS)) {
+    const result = await attempt()
+    if (result !== undefined && result !== false) return result
+  }
+  throw new Error(`waited ${PATIENCE_MS} ms for ${typeof what === 'string' ? what : what()}`)
+}
+
+export class TopicClient implements Disposable {
+  readonly topic: string
+  readonly partitions: number
+  /** How often this client has seen a partition go to another broker. */
+  leaderChanges = 0
+  readonly #addresses: readonly string[]
+  readonly #connections: Connections
+  readonly #timeoutMs: number
+  /** Addresses by partition, and by group. */
+  readonly #inCharge = new Map<number | string, string>()
+  readonly #newestLeaders = new Map<number, { leaderId: number; leaderEpoch: number }>()
+  #turn = 0
+
+  constructor(addresses: readonly string[], topic: string, partitions: number, timeoutMs = 10_000) {
+    this.#addresses = addresses
+    this.topic = topic
+    this.partitions = partitions
+    this.#timeoutMs = timeoutMs
+    this.#connections = new Connections(timeoutMs)
+  }
+
+  /** The brokers take turns. */
+  get #anyBroker(): string {
+    return this.#addresses[this.#turn++ % this.#addresses.length]
+  }
+
+  // ---------------------------------------------------------------- the topic
+
+  /** Tries until the topic exists. @returns its id */
+  async create(): Promise<string> {
+    const { topic: name, partitions: numPartitions } = this
+    const topics = [{ name, numPartitions, replicationFactor: -1, assignments: [], configs: [] }]
+    const request = { topics, timeoutMs: this.#timeoutMs, validateOnly: false }
+    await eventually(`the creation of ${name}`, async () => {
+      const answer = await this.#connections.ask(this.#anyBroker, 'CreateTopics', 5, request)
+      const code = answer?.topics[0].errorCode
+      return code === ERROR.NONE || code === ERROR.TOPIC_ALREADY_EXISTS
+    })
+    return await eventually(`the id of ${name}`, () => this.#refresh())
+  }
+
+  /** Tries until the topic is gone. */
+  async remove(): Promise<void> {
+    const request = { topics: [], topicNames: [this.topic], timeoutMs: this.#timeoutMs }
+    await eventually(`the deletion of ${this.topic}`, async () => {
+      const answer = await this.#connections.ask(this.#anyBroker, 'DeleteTopics', 5, request)
+      const code = answer?.responses[0].errorCode
+      return code === ERROR.NONE || code === ERROR.UNKNOWN_TOPIC_OR_PARTITION
+    })
+  }
+
+  /** Looks the leaders up. @returns the topic's id */
+  async #refresh(): Promise<string | undefined> {
+    const answer = await this.#connections.ask(this.#anyBroker, 'Metadata', 12, {
+      topics: [{ name: this.topic, topicId: NO_UUID }],
+      allowAutoTopicCreation: false,
+      includeClusterAuthorizedOperations: false,
+      includeTopicAuthorizedOperations: false,
+    })
+    if (answer?.topics[0].errorCode !== ERROR.NONE) return undefined
+    for (const { partitionIndex, leaderId, leaderEpoch } of answer.topics[0].partitions) {
+      const leader = answer.brokers.find(({ nodeId }) => nodeId === leaderId)
+      if (leader === undefined) continue
+      this.#inCharge.set(partitionIndex, `${leader.host}:${leader.port}`)
+      const newest = this.#newestLeaders.get(partitionIndex)
+      if (newest !== undefined && newest.leaderEpoch >= leaderEpoch) continue
+      if (newest !== undefined && newest.leaderId !== leaderId) this.leaderChanges++
+      this.#newestLeaders.set(partitionIndex, { leaderId, leaderEpoch })
+    }
+    return answer.topics[0].topicId
+  }
+
+  async #findCoordinator(group: string): Promise<void> {
+    const request = { key: group, keyType: 0, coordinatorKeys: [] }
+    const answer = await this.#connections.ask(this.#anyBroker, 'FindCoordinator', 3, request)
+    if (answer?.errorCode === ERROR.NONE) this.#inCharge.set(group, `${answer.host}:${answer.port}`)
+  }
+
+  /** @param subject a partition or a group */
+  async #brokerOf(subject: number | string): Promise<string | undefined> {
+    if (!this.#inCharge.has(subject)) {
+      await (typeof subject === 'number' ? this.#refresh() : this.#findCoordinator(subject))
+    }
+    return this.#inCharge.get(subject)
+  }
+
+  /** @param at the address of the broker to ask, whoever is in charge */
+  async #ask<T extends { errorCode: number }>(
+    subject: number | string,
+    at: string | undefined,
+    ask: (address: string) => Promise<T | undefined>,
+  ): Promise<T | undefined> {
+    const address = at ?? (await this.#brokerOf(subject))
+    const answer = address === undefined ? undefined : await ask(address)
+    if (answer?.errorCode !== ERROR.NONE) this.#inCharge.delete(subject)
+    return answer
+  }
+
+  // ---------------------------------------------------------------- records
+
+  async newProducerId(): Promise<number | undefined> {
+    const answer = await this.#connections.ask(this.#anyBroker, 'InitProducerId', 1, {
+      ...{ transactionalId: null, transactionTimeoutMs: 0, producerId: -1, producerEpoch: -1 },
+    })
+    return answer?.errorCode === ERROR.NONE ? answer.producerId : undefined
+  }
+
+  /** Each batch has a request of its own, which does not wait for the answers before it. */
+  async produce(index: number, batches: readonly Buffer[]): Promise<(Produced | undefined)[]> {
+    const leader = await this.#brokerOf(index)
+    if (leader === undefined) return batches.map(() => undefined)
+    const send = async (batch: Buffer): Promise<Produced | undefined> => {
+      const answer = await this.#connections.ask(leader, 'Produce', 9, {
+        ...{ transactionalId: null, acks: -1, timeoutMs: this.#timeoutMs },
+        topicData: [{ name: this.topic, partitionData: [{ index, records: [batch] }] }],
+      })
+      return answer?.responses[0].partitionResponses[0]
+    }
+    return await Promise.all(batches.map(batch => this.#ask(index, leader, () => send(batch))))
+  }
+
+  /** Does not wait for new records. */
+  fetch(partition: number, fetchOffset: number, at?: string): Promise<Fetched | undefined> {
+    const unset = { currentLeaderEpoch: -1, lastFetchedEpoch: -1, logStartOffset: -1 }
+    const partitions = [{ partition, fetchOffset, partitionMaxBytes: FETCH_BYTES, ...unset }]
+    return this.#ask(partition, at, async address => {
+      const answer = await this.#connections.ask(address, 'Fetch', 11, {
+        ...{ replicaId: -1, maxWaitMs: 0, minBytes: 0, maxBytes: FETCH_BYTES, isolationLevel: 0 },
+        ...{ sessionId: 0, sessionEpoch: -1, forgottenTopicsData: [], rackId: '' },
+        topics: [{ topic: this.topic, topicId: NO_UUID, partitions }],
+      })
+      return answer?.responses[0]?.partitions[0]
+    })
+  }
+
+  /** The offset after the last record. */
+  async endOf(partitionIndex: number, at?: string): Promise<number | undefined> {
+    const wanted = { partitionIndex, currentLeaderEpoch: -1, timestamp: LATEST, maxNumOffsets: 1 }
+    const found = await this.#ask(partitionIndex, at, async address => {
+      const answer = await this.#connections.ask(address, 'ListOffsets', 5, {
+        ...{ replicaId: -1, isolationLevel: 0 },
+        topics: [{ name: this.topic, partitions: [wanted] }],
+      })
+      return answer?.topics[0].partitions[0]
+    })
+    return found?.errorCode === ERROR.NONE ? found.offset : undefined
+  }
+
+  // ---------------------------------------------------------------- offsets of groups
+
+  /** Commits for a group without members. @returns the error code */
+  async commit(groupId: string, partition: number, offset: number): Promise<number | undefined> {
+    const unset = { committedLeaderEpoch: -1, commitTimestamp: -1, committedMetadata: null }
+    const partitions = [{ partitionIndex: partition, committedOffset: offset, ...unset }]
+    const found = await this.#ask(groupId, undefined, async address => {
+      const answer = await this.#connections.ask(address, 'OffsetCommit', 7, {
+        ...{ groupId, generationIdOrMemberEpoch: -1, memberId: '', groupInstanceId: null },
+        ...{ retentionTimeMs: -1, topics: [{ name: this.topic, partitions }] },
+      })
+      return answer?.topics[0].partitions[0]
+    })
+    return found?.errorCode
+  }
+
+  async committed(groupId: string, partition: number, at?: string): Promise<number | undefined> {
+    const topics = [{ name: this.topic, partitionIndexes: [partition] }]
+    const found = await this.#ask(groupId, at, async address => {
+      const request = { groupId, topics, groups: [], requireStable: false }
+      const answer = await this.#connections.ask(address, 'OffsetFetch', 5, request)
+      return answer?.errorCode === ERROR.NONE ? answer.topics[0].partitions[0] : undefined
+    })
+    return found?.errorCode === ERROR.NONE ? found.committedOffset : undefined
+  }
+
+  [Symbol.dispose](): void {
+    this.#connections[Symbol.dispose]()
+  }
+}

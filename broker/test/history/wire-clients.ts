@@ -1,0 +1,208 @@
+/**
+ * Clients that send the requests themselves, and tell their operations as events. Unlike real
+ * clients they see each error code, and can ask a broker that is not in charge.
+ */
+import { setTimeout as sleep } from 'node:timers/promises'
+import { batchesOf } from '../../src/log/stored-batches.ts'
+import { ERROR } from '../../src/protocol/errors.ts'
+import { decodeBatch, encodeBatch } from '../../src/testing/batches.ts'
+import { withChecksum } from '../batches.ts'
+import { type Log, now, type OnEvent, type Outcome, type ReadRecord } from './events.ts'
+import { eventually, PATIENCE_MS, type TopicClient } from './topic-client.ts'
+
+const AGAIN_MS = 100
+const RECORDS_A_BATCH = 2
+/** Places in the header of a batch. */
+const [ATTRIBUTES_AT, PRODUCER_ID_AT, EPOCH_AT, SEQUENCE_AT] = [21, 43, 51, 53]
+const IS_CONTROL = 0x20
+/** After any other error of Produce, nothing was written. */
+const UNSURE: readonly number[] = [ERROR.REQUEST_TIMED_OUT, ERROR.UNKNOWN_SERVER_ERROR]
+/** After any other error of OffsetCommit, the offset may have been written. */
+const REFUSED_COMMITS: readonly number[] = [
+  ERROR.ILLEGAL_GENERATION,
+  ERROR.UNKNOWN_MEMBER_ID,
+  ERROR.REBALANCE_IN_PROGRESS,
+]
+
+interface Batch {
+  /** Of its first record, among all of the producer. */
+  readonly sequence: number
+  readonly values: readonly string[]
+  readonly bytes: Buffer
+}
+
+export class WireProducer {
+  readonly #client: TopicClient
+  readonly #onEvent: OnEvent
+  readonly #name: string
+  readonly #mode: 'idempotent' | 'once'
+  /** The next sequence in each partition, as Kafka counts them. */
+  readonly #sequences: number[]
+  #producerId: number | undefined
+  #sent = 0
+
+  constructor(client: TopicClient, onEvent: OnEvent, name: string, mode: 'idempotent' | 'once') {
+    this.#client = client
+    this.#onEvent = onEvent
+    this.#name = name
+    this.#mode = mode
+    this.#sequences = new Array(client.partitions).fill(0)
+  }
+
+  /**
+   * Sends up to five batches at once. An idempotent producer repeats them until they are
+   * acknowledged, or until the signal ends its work for good.
+   */
+  async step(partition: number, count: number, signal?: AbortSignal): Promise<void> {
+    const isIdempotent = this.#mode === 'idempotent'
+    if (isIdempotent) {
+      this.#producerId ??= await this.#client.newProducerId()
+      if (this.#producerId === undefined) return
+    }
+    const start = now()
+    let open = Array.from({ length: count }, () => this.#newBatch(partition))
+    while (open.length > 0) {
+      const bytes = open.map(batch => batch.bytes)
+      const answers = await this.#client.produce(partition, bytes)
+      const again: Batch[] = []
+      for (const [i, batch] of open.entries()) {
+        const { errorCode = ERROR.REQUEST_TIMED_OUT, baseOffset = -1 } = answers[i] ?? {}
+        const isRefused = !isIdempotent && !UNSURE.includes(errorCode)
+        if (errorCode === ERROR.NONE) this.#tell(partition, batch, start, 'done', baseOffset)
+        else if (isIdempotent && !signal?.aborted) again.push(batch)
+        else this.#tell(partition, batch, start, isRefused ? 'failed' : 'unknown')
+      }
+      open = again
+      if (open.length > 0) await sleep(AGAIN_MS)
+    }
+  }
+
+  #newBatch(partition: number): Batch {
+    const sequence = this.#sent
+    const values = Array.from({ length: RECORDS_A_BATCH }, () => `${this.#name} ${this.#sent++}`)
+    const records = values.map(value => ({
+      ...{ key: null, value: Buffer.from(value), headers: [] },
+      ...{ partition, timestamp: undefined },
+    }))
+    const bytes = encodeBatch(records, Date.now())
+    if (this.#producerId !== undefined) {
+      bytes.writeBigInt64BE(BigInt(this.#producerId), PRODUCER_ID_AT)
+      bytes.writeInt16BE(0, EPOCH_AT)
+      bytes.writeInt32BE(this.#sequences[partition], SEQUENCE_AT)
+      this.#sequences[partition] += RECORDS_A_BATCH
+    }
+    return { sequence, values, bytes: withChecksum(bytes) }
+  }
+
+  #tell(partition: number, batch: Batch, start: number, outcome: Outcome, offset?: number): void {
+    const [client, mode, end] = [this.#name, this.#mode, now()]
+    for (const [i, value] of batch.values.entries()) {
+      const send = { client, mode, partition, sequence: batch.sequence + i, value, outcome }
+      const place = offset === undefined ? {} : { offset: offset + i }
+      this.#onEvent({ type: 'send', ...send, ...place, start, end })
+    }
+  }
+}
+
+/** The only consumer of a group. Told that its offset is out of range, it begins again. */
+export class WireConsumer {
+  readonly #client: TopicClient
+  readonly #onEvent: OnEvent
+  readonly #group: string
+  readonly #positions: number[]
+
+  constructor(client: TopicClient, onEvent: OnEvent, group: string) {
+    this.#client = client
+    this.#onEvent = onEvent
+    this.#group = group
+    this.#positions = new Array(client.partitions).fill(0)
+  }
+
+  async poll(partition: number): Promise<void> {
+    const [group, start] = [this.#group, now()]
+    const answer = await this.#client.fetch(partition, this.#positions[partition])
+    if (answer?.errorCode === ERROR.OFFSET_OUT_OF_RANGE) this.#positions[partition] = 0
+    if (answer?.errorCode !== ERROR.NONE) return
+    const { records, next } = recordsFrom(this.#positions[partition], answer.records)
+    this.#positions[partition] = next
+    if (records.length === 0) return
+    this.#onEvent({ type: 'poll', client: 'wire', group, partition, records, start, end: now() })
+  }
+
+  async commit(partition: number): Promise<void> {
+    const [group, offset, start] = [this.#group, this.#positions[partition], now()]
+    const code = (await this.#client.commit(group, partition, offset)) ?? ERROR.REQUEST_TIMED_OUT
+    const failure = REFUSED_COMMITS.includes(code) ? 'failed' : 'unknown'
+    const outcome = code === ERROR.NONE ? 'done' : failure
+    const commit = { client: 'wire', group, partition, offset, start, end: now() }
+    this.#onEvent({ type: 'commit', ...commit, outcome })
+  }
+}
+
+/** Asks one broker, in charge or not, for what makes consumers jump. It may refuse, but not err. */
+export class WireProbe {
+  readonly #client: TopicClient
+  readonly #onEvent: OnEvent
+  readonly #address: string
+
+  constructor(client: TopicClient, onEvent: OnEvent, address: string) {
+    this.#client = client
+    this.#onEvent = onEvent
+    this.#address = address
+  }
+
+  /** @param knownEnd the offset after a record that was acknowledged */
+  async step(partition: number, group: string, knownEnd: number): Promise<void> {
+    const [at, start] = [this.#address, now()]
+    const [endOffset, fetched, committed] = await Promise.all([
+      this.#client.endOf(partition, at),
+      this.#client.fetch(partition, knownEnd, at),
+      this.#client.committed(group, partition, at),
+    ])
+    const told = { client: `the probe of ${at}`, partition, start, end: now() }
+    if (endOffset !== undefined) this.#onEvent({ type: 'end', ...told, offset: endOffset })
+    if (fetched?.errorCode === ERROR.OFFSET_OUT_OF_RANGE) {
+      this.#onEvent({ type: 'end', ...told, offset: knownEnd - 1 })
+    }
+    if (committed === undefined) return
+    this.#onEvent({ type: 'committed', ...told, group, offset: committed })
+  }
+}
+
+/** Reads all partitions to their ends. @param patienceMs a read that is stuck so long gives up */
+export function readLogs(client: TopicClient, patienceMs = PATIENCE_MS): Promise<Log[]> {
+  const readLog = async (partition: number): Promise<Log> => {
+    const start = now()
+    const what = `the end of ${client.topic}-${partition}`
+    const endOffset = await eventually(what, () => client.endOf(partition))
+    const records: ReadRecord[] = []
+    let [reachedOffset, deadline] = [0, now() + patienceMs]
+    while (reachedOffset < endOffset && now() < deadline) {
+      const answer = await client.fetch(partition, reachedOffset)
+      const found = recordsFrom(reachedOffset, answer?.records ?? [])
+      for (const record of found.records) records.push(record)
+      if (found.next === reachedOffset) await sleep(AGAIN_MS)
+      else [reachedOffset, deadline] = [found.next, now() + patienceMs]
+    }
+    const log = { partition, records, endOffset, reachedOffset, start, end: now() }
+    return { type: 'log', client: 'the last reader', ...log }
+  }
+  return Promise.all(Array.from({ length: client.partitions }, (_, i) => readLog(i)))
+}
+
+/** The records of an answer to Fetch from an offset on, and the offset after its batches. */
+function recordsFrom(
+  from: number,
+  pieces: readonly Uint8Array[],
+): { records: ReadRecord[]; next: number } {
+  const records: ReadRecord[] = []
+  let next = from
+  for (const batch of batchesOf(Buffer.concat(pieces))) {
+    next = Math.max(next, batch.lastOffset + 1)
+    if ((batch.bytes.readInt16BE(ATTRIBUTES_AT) & IS_CONTROL) !== 0) continue
+    for (const { offset, value } of decodeBatch(batch, 0, 2 ** 30, bytes => bytes.toString())) {
+      if (offset >= from) records.push([offset, value ?? ''])
+    }
+  }
+  return { records, next }
+}
