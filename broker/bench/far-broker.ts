@@ -24,7 +24,12 @@ export class FarBroker implements AsyncDisposable {
   readonly directory: string
   readonly #broker: Broker
 
-  private constructor(objectStore: FarObjectStore, broker: Broker, topic: Topic, directory: string) {
+  private constructor(
+    objectStore: FarObjectStore,
+    broker: Broker,
+    topic: Topic,
+    directory: string,
+  ) {
     this.objectStore = objectStore
     this.store = broker.store
     this.topic = topic

@@ -24,7 +24,11 @@ export function replicas(context: BenchContext): Variant[] {
       operationBytes: LARGE.messageBytes,
       run: () => withReplica(context, backlog),
     },
-    { variant: 'the age of new records, S3', unit: 'messages', run: () => withReplica(context, age) },
+    {
+      variant: 'the age of new records, S3',
+      unit: 'messages',
+      run: () => withReplica(context, age),
+    },
   ]
 }
 
@@ -90,7 +94,10 @@ async function age(source: FarBroker, replica: Topic, isSmall: boolean): Promise
     }
     answers.expect(offsets[0], messages)
   }
-  await Promise.all([withClient(source.topic.address, produce), withClient(replica.address, consume)])
+  await Promise.all([
+    withClient(source.topic.address, produce),
+    withClient(replica.address, consume),
+  ])
   return {
     ...{ operations: messages, elapsedMs: performance.now() - startedAt, answers, latencies },
     details: { 'ms on average': ages.reduce((sum, ms) => sum + ms) / messages },

@@ -58,7 +58,11 @@ export function restores({ directory, isSmall }: BenchContext): Variant[] {
 }
 
 /** Reads all messages from the restored broker. @returns the milliseconds until it served */
-async function restoreBroker(source: FarBroker, messages: number, answers: Answers): Promise<number> {
+async function restoreBroker(
+  source: FarBroker,
+  messages: number,
+  answers: Answers,
+): Promise<number> {
   const metastore = { dataDir: join(source.directory, 'broker'), objectStore: source.objectStore }
   const startedAt = performance.now()
   await using broker = await Broker.restore({
@@ -66,6 +70,7 @@ async function restoreBroker(source: FarBroker, messages: number, answers: Answe
     from: { clusterId: source.store.clusterId },
   })
   const elapsedMs = performance.now() - startedAt
+  answers.expect(broker.restored.adopted.records, messages)
   const topic = { ...source.topic, address: broker.address }
   answers.expect(await countMessages(topic.address, topic.topic), messages)
   answers.expect((await ownGenerator.consume({ ...topic, messages })).messages, messages)

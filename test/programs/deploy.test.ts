@@ -4,29 +4,28 @@
  * temporary directory; compares every query with the metrics of a cluster; promtool reads them.
  */
 import assert from 'node:assert/strict'
-import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
-import { dirname, join } from 'node:path'
+import { writeFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { test } from 'node:test'
-import { setTimeout as sleep } from 'node:timers/promises'
-import { parse, parseAllDocuments } from 'yaml'
+import { parse } from 'yaml'
 import { ERROR_CODES } from '../../src/index.ts'
 import { ConfigFile } from '../../src/main/cli/config.ts'
 import { Workload } from '../../src/main/cli/tuning/workload.ts'
 import { ROOT, Shell, without } from '../main/cli/shell.ts'
 import { TestCluster } from '../store/cluster/test-cluster.ts'
-import { freeBasePort, freePorts } from '../support/free-ports.ts'
+import { freeBasePort } from '../support/free-ports.ts'
 import { readPrometheusText } from '../support/prometheus-text.ts'
+import { Machines, named, Pods, readDeployed, unitOf } from './machines.ts'
 
-const read = (name: string): string => readFileSync(join(ROOT, 'deploy', name), 'utf8')
-const alerts: { alert: string; expr: string }[] = parse(read('alerts.yaml')).groups[0].rules
-const panels: { targets: { expr: string }[] }[] = JSON.parse(read('grafana-dashboard.json')).panels
+const alerts: { alert: string; expr: string }[] = parse(readDeployed('alerts.yaml')).groups[0].rules
+const panels: { targets: { expr: string }[] }[] = JSON.parse(
+  readDeployed('grafana-dashboard.json'),
+).panels
 const panelQueries = panels.flatMap(({ targets }) => targets.map(({ expr }) => expr))
 
 test('the systemd unit starts a node from a config of init, and knows its exit codes', async () => {
   await using shell = await Shell.open()
-  const unit = Object.fromEntries(
-    [...read('waymark.service').matchAll(/^(\w+)=(.*)$/gm)].map(line => line.slice(1)),
-  )
+  const unit = unitOf('waymark.service')
   const start = `${unit.Environment} ${unit.ExecStart.replace('/etc/waymark', '.')}`
   await shell.fails(start, Number(unit.RestartPreventExitStatus), /no such file/)
   await shell.out(
@@ -41,73 +40,21 @@ test('the systemd unit starts a node from a config of init, and knows its exit c
 
 test('the pods of the StatefulSet form a cluster, pass their probes, and one is replaced', async () => {
   await using shell = await Shell.open()
-  const [{ data }, service, , set] = parseAllDocuments(read('kubernetes.yaml')).map(one =>
-    one.toJS(),
-  )
-  const [container] = set.spec.template.spec.containers
-  const named = (list: Record<string, string>[], name: string) =>
-    list.find(one => one.name === name) ?? assert.fail(name)
+  const machines = await Machines.open(shell)
+  const pods = new Pods(machines, 'kubernetes.yaml', 'docs/deploy.md')
+  const { data, container } = pods
   const config = parse(data['waymark.yaml'])
   assert.equal(named(container.ports, 'members').containerPort, config.cluster.listen.port)
   assert.ok(config.dataDir.startsWith(named(container.volumeMounts, 'data').mountPath))
-  assert.equal(set.spec.serviceName, service.metadata.name)
-  const docs = readFileSync(join(ROOT, 'docs/deploy.md'), 'utf8')
-  const secrets = [...docs.matchAll(/--from-literal=([a-z-]+)=/g)].map(([, name]) => [
-    name,
-    name.repeat(3),
-  ])
-  const ports = await freePorts(9)
-  const host = new RegExp(`${set.metadata.name}-(\\d)\\.${set.spec.serviceName}, port: 4100`, 'g')
-  /** Gives a pod its own paths and ports on this machine. */
-  const inPod = (pod: number, text: string): string =>
-    text
-      .replace(
-        /\b4([123])00(?<!waymark, port: 4100)\b/g,
-        (_, kind) => `${ports[3 * pod + Number(kind) - 1]}`,
-      )
-      .replace(host, (_, other) => `127.0.0.1, port: ${ports[3 * other]}`)
-      .replace(/\/(etc|run|var\/lib)\/waymark/g, shell.path(`${pod}$&`))
-      .replace(/s3:\S+/, `file:${shell.path('bucket')}`)
-      .replaceAll('0.0.0.0', '127.0.0.1')
-  const env = container.env.map(({ name, value }: Record<string, string>) => `${name}=${value}`)
-  const exec = (pod: number, command: string): Promise<string> =>
-    shell.out(inPod(pod, `HOSTNAME=${set.metadata.name}-${pod} ${env.join(' ')} ${command}`))
-  const startPod = async (pod: number): Promise<void> => {
-    for (const [volume, files] of Object.entries({
-      config: Object.entries<string>(data),
-      secrets,
-    })) {
-      for (const [name, text] of files) {
-        const path = inPod(pod, `${named(container.volumeMounts, volume).mountPath}/${name}`)
-        mkdirSync(dirname(path), { recursive: true })
-        writeFileSync(path, inPod(pod, text))
-      }
-    }
-    await exec(pod, `'${container.command.join("' '")}' > ${pod}.log 2>&1 & echo $! > ${pod}.pid`)
-  }
 
-  for (let pod = 0; pod < set.spec.replicas; pod++) await startPod(pod)
-  assert.match(await exec(0, 'waymark status --wait 1m'), /3 of 3 nodes are up/)
-  for (const { httpGet } of [
-    container.startupProbe,
-    container.livenessProbe,
-    container.readinessProbe,
-  ]) {
-    const url = inPod(
-      0,
-      `http://0.0.0.0:${named(container.ports, httpGet.port).containerPort}${httpGet.path}`,
-    )
-    // A shard has no leader for a moment while balancing moves it.
-    for (let tries = 0; !(await fetch(url)).ok; tries++) {
-      assert.ok(tries < 200, url)
-      await sleep(50)
-    }
-  }
+  for (let pod = 0; pod < pods.replicas; pod++) await pods.start(pod)
+  assert.match(await pods.exec(0, 'waymark status --wait 1m'), /3 of 3 nodes are up/)
+  await pods.ready(0)
   await shell.out('kill -9 $(cat 2.pid); mv 2 lost')
   data['waymark-2'] = '4'
-  await startPod(2)
-  await exec(0, `waymark members add 4 127.0.0.1:${ports[6]} --replace 3`)
-  assert.match(await exec(2, 'waymark status --wait 1m'), /3 of 3 nodes are up.*\n4 +up/s)
+  await pods.start(2)
+  await pods.exec(0, `waymark members add 4 127.0.0.1:${machines.port(2, 4100)} --replace 3`)
+  assert.match(await pods.exec(2, 'waymark status --wait 1m'), /3 of 3 nodes are up.*\n4 +up/s)
 })
 
 test('alerts and dashboard use only metrics, labels and values that a node has', async () => {

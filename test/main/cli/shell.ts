@@ -1,4 +1,4 @@
-/** A temporary directory in which tests run the compiled command `waymark` as an operator does. */
+/** A temporary directory in which tests run the compiled commands as an operator does. */
 import assert from 'node:assert/strict'
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
@@ -9,7 +9,10 @@ import { temporaryDirectory } from '../../support/temporary-directory.ts'
 
 export const ROOT: string = join(import.meta.dirname, '../../../..')
 export const TOKEN = 'an-admin-token-of-the-tests'
-const PROGRAM = join(ROOT, '.build/src/main/cli/waymark.js')
+const PROGRAMS = {
+  waymark: join(ROOT, '.build/src/main/cli/waymark.js'),
+  'waymark-broker': join(ROOT, '.build/broker/src/cli.js'),
+}
 const TIMEOUT_MS = 120_000
 
 export interface Ended {
@@ -40,8 +43,10 @@ export class Shell implements AsyncDisposable {
   static async open(): Promise<Shell> {
     const shell = new Shell(await temporaryDirectory())
     await mkdir(shell.path('.bin'))
-    const script = `#!/bin/sh\nexec '${process.execPath}' '${PROGRAM}' "$@"\n`
-    await writeFile(shell.path('.bin/waymark'), script, { mode: 0o755 })
+    for (const [name, program] of Object.entries(PROGRAMS)) {
+      const script = `#!/bin/sh\nexec '${process.execPath}' '${program}' "$@"\n`
+      await writeFile(shell.path(`.bin/${name}`), script, { mode: 0o755 })
+    }
     return shell
   }
 

@@ -10,13 +10,7 @@ import { test } from 'node:test'
 import { ROOT, Shell } from '../../main/cli/shell.ts'
 import { withoutBrowser, withPage } from '../../support/browser.ts'
 import { freeBasePort } from '../../support/free-ports.ts'
-import { snippetsOf } from './snippets.ts'
-
-const linesOf = (text: string): string[] =>
-  text
-    .replace(/[0-9a-f-]{36}/g, '<id>')
-    .trimEnd()
-    .split('\n')
+import { runTour } from './tours.ts'
 
 async function watchKill(url: string, kill: () => Promise<unknown>): Promise<void> {
   await withPage(url, {}, async page => {
@@ -38,14 +32,11 @@ test('the tour for operators does what it says', async t => {
     .replace(/127\.0\.0\.1:(4\d{3})/g, (_, shown) => `127.0.0.1:${port + Number(shown) - 4100}`)
     .replaceAll('init --nodes 3', `init --nodes 3 --port ${port}`)
   const [url] = /http:\S+\//.exec(tour) ?? assert.fail('the tour names no status page')
-  let printed: string[] = []
-  for (const { language, code } of snippetsOf(tour)) {
-    if (language === 'output') {
-      for (const line of linesOf(code)) assert.ok(printed.includes(line), printed.join('\n'))
-    } else if (code === 'kill -9 $(cat node-3.pid)\n') {
-      if (withoutBrowser) t.diagnostic(`the page is not watched: ${withoutBrowser}`)
-      if (withoutBrowser) await shell.out(`${code} waymark flush -c node-1.yaml`)
-      else await watchKill(url, () => shell.out(code))
-    } else if (language === 'bash') printed = linesOf(await shell.out(code))
-  }
+  await runTour(tour, async code => {
+    if (code !== 'kill -9 $(cat node-3.pid)\n') return await shell.out(code)
+    if (withoutBrowser) t.diagnostic(`the page is not watched: ${withoutBrowser}`)
+    if (withoutBrowser) await shell.out(`${code} waymark flush -c node-1.yaml`)
+    else await watchKill(url, () => shell.out(code))
+    return ''
+  })
 })

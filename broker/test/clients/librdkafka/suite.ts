@@ -12,34 +12,61 @@ import { ALONE, CASES, WITHOUT_AUTO_CREATE } from './cases.ts'
 import { runCase } from './run-case.ts'
 
 /** Most cases only wait. */
-const CONCURRENCY = 8
+const JOBS = 8
+const JOBS_MAX = 64
+const BROKERS_MAX = 15
 /** The tests expect so many in a topic that is created by asking for it. */
 const PARTITIONS = 4
 
 const { values, positionals } = parseArgs({
-  options: { brokers: { type: 'string' }, 'brokers-without-auto-create': { type: 'string' } },
+  options: {
+    brokers: { type: 'string' },
+    'brokers-without-auto-create': { type: 'string' },
+    cluster: { type: 'string' },
+    jobs: { type: 'string', default: String(JOBS) },
+  },
   allowPositionals: true,
 })
 const unknown = positionals.filter(name => !CASES.includes(name))
 if (unknown.length > 0) {
-  console.error(`There is no case ${unknown.join(', ')}. These are the cases:\n${CASES.join(' ')}`)
+  refuse(`There is no case ${unknown.join(', ')}. These are the cases:\n${CASES.join(' ')}`)
+}
+const isOwn = values.brokers === undefined && values['brokers-without-auto-create'] === undefined
+if (!isOwn && values.cluster !== undefined) refuse('--cluster starts brokers; give no addresses')
+const jobs = countOf('--jobs', values.jobs, JOBS_MAX)
+const brokers = countOf('--cluster', values.cluster ?? '1', BROKERS_MAX)
+
+function refuse(message: string): never {
+  console.error(message)
   process.exit(2)
 }
 
+function countOf(flag: string, text: string, max: number): number {
+  if (/^[1-9]\d*$/.test(text) && Number(text) <= max) return Number(text)
+  return refuse(`${flag} must be an integer from 1 to ${max}, not '${text}'`)
+}
+
 const interruption = new AbortController()
-setMaxListeners(2 * CONCURRENCY, interruption.signal)
+setMaxListeners(2 * jobs, interruption.signal)
 for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => interruption.abort())
 
 const folder = await mkdtemp(join(tmpdir(), 'librdkafka-suite-'))
 const data = join(folder, 'data')
-const started: Broker[] = []
+const started: { close(): Promise<void> }[] = []
 const counts = { passed: 0, failed: 0, skipped: 0 }
 
-async function startBroker(autoCreateTopics: boolean): Promise<string> {
+/** @returns their addresses */
+async function startBrokers(autoCreateTopics: boolean): Promise<string> {
+  const options = { autoCreateTopics, partitions: PARTITIONS, groupInitialDelayMs: 500 }
+  if (brokers > 1) {
+    const cluster = await Broker.startCluster({ ...options, brokers })
+    started.push(cluster)
+    return cluster.addresses.join(',')
+  }
   const home = join(data, String(started.length))
   const objectStore = `file:${join(home, 'bucket')}`
   const metastore = { dataDir: join(home, 'metadata'), objectStore, shards: 1 }
-  const broker = await Broker.start({ metastore, autoCreateTopics, partitions: PARTITIONS })
+  const broker = await Broker.start({ ...options, metastore })
   started.push(broker)
   return broker.address
 }
@@ -60,9 +87,8 @@ async function report(name: string, address: string | undefined): Promise<void> 
 }
 
 try {
-  const isOwn = Object.keys(values).length === 0
-  const creating = isOwn ? await startBroker(true) : values.brokers
-  const refusing = isOwn ? await startBroker(false) : values['brokers-without-auto-create']
+  const creating = isOwn ? await startBrokers(true) : values.brokers
+  const refusing = isOwn ? await startBrokers(false) : values['brokers-without-auto-create']
   const runAll = async (queue: string[]): Promise<void> => {
     for (let name = queue.shift(); name !== undefined; name = queue.shift()) {
       await report(name, WITHOUT_AUTO_CREATE.includes(name) ? refusing : creating)
@@ -70,7 +96,7 @@ try {
   }
   const chosen = positionals.length > 0 ? [...new Set(positionals)] : CASES
   const together = chosen.filter(name => !ALONE.includes(name))
-  await Promise.all(Array.from({ length: CONCURRENCY }, () => runAll(together)))
+  await Promise.all(Array.from({ length: jobs }, () => runAll(together)))
   await runAll(chosen.filter(name => ALONE.includes(name)))
 } finally {
   // After an error, other cases are still running.

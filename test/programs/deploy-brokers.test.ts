@@ -1,0 +1,112 @@
+/**
+ * Goal: the files in deploy/ for a cluster of brokers fit the real commands and config.
+ * Method: runs the commands of the unit and of the pods as processes (machines.ts), and reaches the
+ * brokers by the addresses that they advertise.
+ */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { parse } from 'yaml'
+import { Answers } from '../../bench/answers.ts'
+import { SteadyProducer } from '../../broker/bench/steady-producer.ts'
+import { countMessages, createTopic, metadataOf, until } from '../../broker/bench/wire-client.ts'
+import { newProducerId } from '../../broker/bench/wire-records.ts'
+import { Shell } from '../main/cli/shell.ts'
+import { Machines, named, Pods, readDeployed, unitOf } from './machines.ts'
+
+const ALL = [0, 1, 2]
+const KAFKA_PORT = 9092
+
+/** The ports of the brokers that one of them names, when there are three. */
+async function advertisedPorts(address: string): Promise<number[]> {
+  await until('there are three brokers', async () => {
+    return (await metadataOf(address)).brokers.length === ALL.length
+  })
+  const { brokers } = await metadataOf(address)
+  return brokers.toSorted((a, b) => a.nodeId - b.nodeId).map(({ port }) => port)
+}
+
+test('the systemd unit starts three brokers from one config, and knows their exit codes', async () => {
+  await using shell = await Shell.open()
+  const machines = await Machines.open(shell)
+  const unit = unitOf('waymark-broker.service')
+  const config = readDeployed('broker.yaml')
+  assert.ok(parse(config).metastore.dataDir.startsWith(`/var/lib/${unit.StateDirectory}/`))
+  const start = (machine: number): string =>
+    machines.local(
+      machine,
+      `env $(cat ${unit.EnvironmentFile}) ${unit.Environment} ${unit.ExecStart}`,
+    )
+  for (const machine of ALL) {
+    machines.write(machine, unit.EnvironmentFile, `NODE_ID=${machine + 1}\nBROKER_HOST=127.0.0.1\n`)
+    machines.write(machine, '/etc/waymark/broker.yaml', config)
+    machines.write(machine, '/etc/waymark/admin.token', 'an admin token of the tests')
+  }
+  const refused = await shell.run(start(0))
+  assert.equal(refused.code, Number(unit.RestartPreventExitStatus))
+  assert.match(refused.err, /secretFile/)
+
+  for (const machine of ALL) machines.write(machine, '/etc/waymark/cluster.secret', 'a secret')
+  const run = (machine: number): string =>
+    `${start(machine)} > ${machine}.log 2>&1 & echo $! > ${machine}.pid`
+  for (const machine of [0, 1]) await shell.out(run(machine))
+  const last = shell.out(`${run(2)}; wait $!`)
+  const status = machines.local(0, 'waymark status -c /etc/waymark/broker.yaml --wait 1m')
+  assert.match(await shell.out(status), /3 of 3 nodes are up/)
+  for (const machine of ALL) await machines.probe(machine, 4300, '/healthz')
+  assert.deepEqual(
+    await advertisedPorts(`127.0.0.1:${machines.port(0, KAFKA_PORT)}`),
+    ALL.map(machine => machines.port(machine, KAFKA_PORT)),
+  )
+  await Promise.all([last, shell.out('kill $(cat 2.pid)')])
+})
+
+test('the pods of the StatefulSet serve, one is replaced, and all are restored', async () => {
+  await using shell = await Shell.open()
+  const machines = await Machines.open(shell)
+  const pods = new Pods(machines, 'kubernetes-brokers.yaml', 'broker/docs/deploy.md')
+  const { data, container, initContainer } = pods
+  const { listen, advertise, metastore } = parse(data['broker.yaml'])
+  assert.equal(named(container.ports, 'kafka').containerPort, listen.port)
+  assert.equal(named(container.ports, 'members').containerPort, metastore.cluster.listen.port)
+  assert.ok(metastore.dataDir.startsWith(named(container.volumeMounts, 'data').mountPath))
+  for (const [variable] of advertise.host.matchAll(/(?<=\$\{)(?!HOSTNAME)\w+/g)) {
+    for (const { env } of [container, initContainer]) named(env, variable)
+  }
+  data['broker.yaml'] = data['broker.yaml'].replace(advertise.host, '127.0.0.1')
+  const address = `127.0.0.1:${machines.port(0, KAFKA_PORT)}`
+
+  for (let pod = 0; pod < pods.replicas; pod++) await pods.start(pod)
+  for (const pod of ALL) await pods.ready(pod)
+  await createTopic(address, 'orders', 3)
+
+  await shell.out('kill -9 $(cat 2.pid); mv 2 lost')
+  data['kafka-2'] = '4'
+  await pods.start(2)
+  await pods.exec(0, `waymark members add 4 127.0.0.1:${machines.port(2, 4100)} --replace 3`)
+  await pods.ready(2)
+  assert.equal((await advertisedPorts(address))[2], machines.port(2, KAFKA_PORT))
+  await write(address)
+  const [oldId] = /[0-9a-f-]{36}/.exec(await pods.exec(0, 'waymark status --wait 1m')) ?? []
+
+  await shell.out('kill -9 $(cat [012].pid); mkdir gone; mv 0 1 2 gone')
+  data['broker.yaml'] = data['broker.yaml'].replace(
+    'metastore:\n',
+    `$&  clusterId: ${crypto.randomUUID()}\n`,
+  )
+  named(initContainer.env, 'RESTORE').value = 'yes'
+  assert.match(await pods.start(0), new RegExp(`Restored cluster ${oldId}`))
+  await pods.ready(0)
+  assert.equal(await countMessages(address, 'orders'), 3)
+  const retire = `sh -c 'NODE_ID=1 waymark-broker retire ${oldId} -c $WAYMARK_CONFIG'`
+  assert.match(await pods.exec(0, retire), /Retired cluster/)
+})
+
+/** A message for each partition. Leaders may still move. */
+async function write(address: string): Promise<void> {
+  const target = { address, topic: 'orders', producerId: await newProducerId(address) }
+  for (const partition of ALL) {
+    const producer = new SteadyProducer({ ...target, partition }, new Answers())
+    await producer.sendUntil(() => producer.sent === 1)
+    producer.close()
+  }
+}
