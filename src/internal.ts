@@ -4,13 +4,21 @@
  */
 
 export { unknownVersion } from './codec/errors.ts'
+export { foundersOf, objectStatesOf, relativesOf, sourceOf } from './main/api/lineage.ts'
 export { hasBucketOnDisk } from './main/api/metastore.ts'
 export { Queue } from './main/base/queue.ts'
+export { inParallel } from './main/base/slots.ts'
+export type { RestoreFlags } from './main/cli/broker-commands.ts'
 export { addressText } from './main/net/options.ts'
 export { SHARDS_IF_NEW } from './main/options/options.ts'
 export { dropMemoryObjectStore } from './shared/bucket/stores/memory-object-store.ts'
 export { clock, microtask, nextTurn, sleep, type Timer } from './shared/clock.ts'
 export { SpareBuffers } from './shared/spare-buffers.ts'
+
+/** Loaded on demand: only the broker's command needs them. */
+export function bucketCommands(): Promise<typeof import('./main/cli/broker-commands.ts')> {
+  return import('./main/cli/broker-commands.ts')
+}
 
 /** Loaded on demand: only the broker's command needs the parser of YAML. */
 export function configReader(): Promise<typeof import('./main/config/broker-config.ts')> {

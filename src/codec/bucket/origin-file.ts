@@ -12,16 +12,30 @@ interface Ancestor {
   sequence: number
 }
 
+/** What a restore has made a shard of. */
+export interface ShardSource {
+  clusterId: string
+  /** The shard has all writes that the bucket had of its source: no earlier point, no damage. */
+  isLatest: boolean
+}
+
 export interface OriginFile {
   /** UUID. */
   shard: string
   /** The nearest first. */
   ancestors: Ancestor[]
+  /** Absent after a load, and after a restore by an earlier release. */
+  source?: ShardSource
 }
 
+const isSource = objectOf<ShardSource>({
+  clusterId: isUuid,
+  isLatest: value => typeof value === 'boolean',
+})
 const FILE = jsonFile<OriginFile>('waymark-origin', {
   shard: isUuid,
   ancestors: listOf(objectOf<Ancestor>({ shard: isUuid, sequence: isCount })),
+  source: (value): value is ShardSource | undefined => value === undefined || isSource(value),
 })
 export const encodeOrigin: JsonFile<OriginFile>['encode'] = FILE.encode
 export const decodeOrigin: JsonFile<OriginFile>['decode'] = FILE.decode

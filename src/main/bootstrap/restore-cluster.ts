@@ -12,7 +12,7 @@ import { committedKey, manifestKey, originKey, tailKey } from '../../codec/bucke
 import { ORIGIN_OBJECT } from '../../codec/bucket/bucket-objects.ts'
 import type { ClusterFile } from '../../codec/bucket/cluster-file.ts'
 import { encodeManifest, type Manifest } from '../../codec/bucket/manifest.ts'
-import { encodeOrigin } from '../../codec/bucket/origin-file.ts'
+import { encodeOrigin, type ShardSource } from '../../codec/bucket/origin-file.ts'
 import { conflict, invalidRequest, MetastoreError } from '../../codec/errors.ts'
 import { SOLO_NODE_ID } from '../../codec/files/node-file.ts'
 import { readObject } from '../../shared/bucket/bucket-reads.ts'
@@ -65,8 +65,12 @@ export async function restoreCluster(
     await writeNewLog(groups, dataDir, options)
     return { found, cluster, groups }
   })
-  await publishCluster(dataDir, io, cluster, groups, shards)
   const report = reportOf(request, cluster, found, groups)
+  const sources = report.shards.map(({ skipped, notUsed }) => {
+    const isWhole = skipped === null && notUsed.every(({ why }) => why !== 'gap')
+    return { clusterId: sourceId, isLatest: request.at === 'latest' && isWhole }
+  })
+  await publishCluster(dataDir, io, cluster, groups, shards, sources)
   for (const { skipped, ...shard } of report.shards) {
     const details = { sourceId, clusterId: cluster.clusterId, at: request.at, skipped, ...shard }
     if (skipped === null) options.logger.info(details, 'restored a shard')
@@ -86,6 +90,7 @@ export function descendantCluster(
 /**
  * Puts a new cluster into the bucket, and finishes its dataDir. Its log must be durable.
  * @param ancestors UUIDs of the shards that its shards descend from
+ * @param sources of its shards, after a restore
  */
 export async function publishCluster(
   dataDir: DataDir,
@@ -93,10 +98,11 @@ export async function publishCluster(
   cluster: ClusterFile,
   groups: readonly RestoredGroup[],
   ancestors: readonly string[],
+  sources: readonly ShardSource[] = [],
 ): Promise<void> {
   // Before the cluster: collection must know whose objects the cluster may use (docs/storage.md).
   await inParallel(groups, PUBLISHED_AT_ONCE, ({ shard, tail }, i) =>
-    putOrigin(io, shard, ancestors[i], tail.reached),
+    putOrigin(io, shard, ancestors[i], tail.reached, sources[i]),
   )
   await putCluster(dataDir, io, cluster)
   await inParallel(groups, PUBLISHED_AT_ONCE, of => publish(io, of.shard, of.manifest))
@@ -197,12 +203,14 @@ export async function putOrigin(
   shard: string,
   ancestor: string,
   sequence: number,
+  source?: ShardSource,
 ): Promise<void> {
   const origin = await readObject(bucketOf(io), ORIGIN_OBJECT, originKey(ancestor))
   const further = (origin?.ancestors ?? []).map(one => {
     return { ...one, sequence: Math.min(one.sequence, sequence) }
   })
-  const bytes = encodeOrigin({ shard, ancestors: [{ shard: ancestor, sequence }, ...further] })
+  const ancestors = [{ shard: ancestor, sequence }, ...further]
+  const bytes = encodeOrigin({ shard, ancestors, ...(source && { source }) })
   await io.run({ type: 'overwrite', key: originKey(shard), bytes })
 }
 

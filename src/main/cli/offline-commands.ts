@@ -133,7 +133,7 @@ async function orFormat1<T>(
 }
 
 /** This id; without one, that of the only cluster that is not `except`. */
-async function chooseCluster(
+export async function chooseCluster(
   io: IoRunner,
   id: string | undefined,
   flag: string,
@@ -148,7 +148,7 @@ async function chooseCluster(
   )
 }
 
-function pointOf({ checkpoint, timestamp }: StateFlags): RestorePoint {
+export function pointOf({ checkpoint, timestamp }: StateFlags): RestorePoint {
   if (checkpoint !== undefined)
     return { checkpoint: checkCheckpointName(checkpoint, '--checkpoint') }
   return timestamp === undefined ? 'latest' : { timestamp }

@@ -62,3 +62,13 @@ test('relatives share the history up to where they parted', () => {
     assert.equal(sharedHistory(b, a), sequence, `${b.shard} ${a.shard}`)
   }
 })
+
+test('the source of a restore has its golden text', () => {
+  const origin = { ...ORIGIN, source: { clusterId: OTHER, isLatest: true } }
+  const bytes = encodeOrigin(origin)
+  const fields = `"sequence":7}],"source":{"clusterId":"${OTHER}","isLatest":true},"checksum"`
+  assert.ok(new TextDecoder().decode(bytes).includes(fields))
+  assert.deepEqual(decodeOrigin(bytes, 'f'), origin)
+  const bad = { format: 'waymark-origin', version: 1, ...ORIGIN, source: { clusterId: OTHER } }
+  refusesFile(decodeOrigin, sealed(bad))
+})
