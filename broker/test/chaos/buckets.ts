@@ -2,6 +2,8 @@
 import { mkdirSync, renameSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { S3Location, S3Options } from '../../../src/shared/bucket/s3-options.ts'
+import { DirectoryObjectStore } from '../../../src/shared/bucket/stores/directory-object-store.ts'
+import { S3ObjectStore } from '../../../src/shared/bucket/stores/s3/s3-object-store.ts'
 import { type BucketWeather, FAIR_BUCKET } from '../../../test/programs/chaos/faulty-object-store.ts'
 import { FaultProxy, type ProxyFault } from '../../../test/s3/fault-proxy.ts'
 
@@ -23,7 +25,9 @@ export interface ChaosBucket extends AsyncDisposable {
 
 /** The faults are made inside the brokers, by directory-faults.cts. */
 export class DirectoryBucket implements ChaosBucket {
-  readonly root: string
+  /** The bucket without faults. */
+  readonly store: DirectoryObjectStore
+  readonly #root: string
   readonly #directory: string
   /** Grows by a byte for each spoiled call. */
   readonly #tally: string
@@ -31,9 +35,10 @@ export class DirectoryBucket implements ChaosBucket {
   /** @param directory gets the bucket, and the files by which the brokers learn their weather */
   constructor(directory: string) {
     this.#directory = directory
-    this.root = join(directory, 'bucket')
+    this.#root = join(directory, 'bucket')
     this.#tally = join(directory, 'spoiled-calls')
-    mkdirSync(this.root)
+    mkdirSync(this.#root)
+    this.store = new DirectoryObjectStore(this.#root)
     writeFileSync(this.#tally, '')
     for (const nodeId of NODE_IDS) this.setWeather(nodeId, FAIR_BUCKET)
   }
@@ -43,9 +48,9 @@ export class DirectoryBucket implements ChaosBucket {
   }
 
   accessOf(nodeId: number): BucketAccess {
-    const paths = { root: this.root, weather: this.#weatherFile(nodeId), tally: this.#tally }
+    const paths = { root: this.#root, weather: this.#weatherFile(nodeId), tally: this.#tally }
     return {
-      options: { objectStore: `file:${this.root}` },
+      options: { objectStore: `file:${this.#root}` },
       execArgv: ['--require', join(import.meta.dirname, 'directory-faults.cjs')],
       env: { WAYMARK_THREAD_PRELOADS: '1', CHAOS_BUCKET: JSON.stringify(paths) },
     }
@@ -68,10 +73,13 @@ export class DirectoryBucket implements ChaosBucket {
 /** The faults are made by proxies of HTTP. */
 export class S3Bucket implements ChaosBucket {
   spoiledCalls = 0
+  /** The bucket without faults. */
+  readonly store: S3ObjectStore
   readonly #location: S3Location
   readonly #proxies: readonly FaultProxy[]
 
   private constructor(location: S3Location, proxies: readonly FaultProxy[]) {
+    this.store = new S3ObjectStore(location)
     this.#location = location
     this.#proxies = proxies
     for (const nodeId of NODE_IDS) this.setWeather(nodeId, FAIR_BUCKET)
@@ -105,7 +113,7 @@ export class S3Bucket implements ChaosBucket {
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
-    await Promise.all(this.#proxies.map(proxy => proxy.close()))
+    await Promise.all([this.store, ...this.#proxies].map(part => part.close()))
   }
 }
 

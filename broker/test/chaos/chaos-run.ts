@@ -7,16 +7,13 @@ import { appendFileSync, mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { ObjectStore } from '../../../src/index.ts'
-import { DirectoryObjectStore } from '../../../src/shared/bucket/stores/directory-object-store.ts'
-import { S3ObjectStore } from '../../../src/shared/bucket/stores/s3/s3-object-store.ts'
 import { freshLocation, makeBucket } from '../../../test/s3/s3-server.ts'
 import { Dice } from '../../../test/support/dice.ts'
 import { Checker } from '../history/checker.ts'
 import type { OnEvent } from '../history/events.ts'
 import { eventually, TopicClient } from '../history/topic-client.ts'
 import { readLogs } from '../history/wire-clients.ts'
-import { type ChaosBucket, DirectoryBucket, S3Bucket } from './buckets.ts'
+import { DirectoryBucket, S3Bucket } from './buckets.ts'
 import { ChaosCluster } from './cluster.ts'
 import { Counts } from './counts.ts'
 import { Journal } from './journal.ts'
@@ -57,13 +54,12 @@ export async function runChaos(settings: ChaosSettings): Promise<ChaosResult> {
   const counts = new Counts()
   try {
     journal.note(`${new Date().toISOString()}: seed ${seed}, ${settings.bucket}, in ${directory}`)
-    const opened = await openBucket(settings.bucket, directory)
-    await using bucket = opened.bucket
+    await using bucket = await openBucket(settings.bucket, directory)
     await using cluster = await ChaosCluster.start({ directory, bucket, journal })
     const run = new Run({ cluster, journal, directory, counts }, settings)
     const legs = Math.ceil(durationMs / legMsMax)
     for (let leg = 1; leg <= legs; leg++) await run.leg(`leg-${leg}`, durationMs / legs)
-    const objects = await expectNoGarbage(cluster, opened.store, run.topicIds)
+    const objects = await expectNoGarbage(cluster, bucket.store, run.topicIds)
     counts.add('objects in the collected bucket', objects)
     counts.add('calls of the bucket that were spoiled', bucket.spoiledCalls)
   } catch (error) {
@@ -75,18 +71,10 @@ export async function runChaos(settings: ChaosSettings): Promise<ChaosResult> {
   return { problems, keptIn: problems.length === 0 ? undefined : directory, summary }
 }
 
-/** `store` reaches the bucket without faults. */
-async function openBucket(
-  kind: BucketKind,
-  directory: string,
-): Promise<{ bucket: ChaosBucket; store: ObjectStore }> {
-  if (kind === 'directory') {
-    const bucket = new DirectoryBucket(directory)
-    return { bucket, store: new DirectoryObjectStore(bucket.root) }
-  }
+async function openBucket(kind: BucketKind, directory: string): Promise<DirectoryBucket | S3Bucket> {
+  if (kind === 'directory') return new DirectoryBucket(directory)
   await makeBucket()
-  const location = freshLocation()
-  return { bucket: await S3Bucket.open(location), store: new S3ObjectStore(location) }
+  return await S3Bucket.open(freshLocation())
 }
 
 interface RunParts {

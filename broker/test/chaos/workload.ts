@@ -39,6 +39,7 @@ export class Workload implements AsyncDisposable {
   readonly #clients: TopicClient[] = []
   readonly #loops: Promise<void>[] = []
   readonly #children: readonly Child[]
+  #isKilled = false
 
   private constructor(settings: WorkloadSettings, topicId: string) {
     this.#settings = settings
@@ -131,8 +132,6 @@ export class Workload implements AsyncDisposable {
     })
     return child
   }
-
-  #isKilled = false
 
   /**
    * Waits until every producer and group has written again, and every group has read what was

@@ -1,0 +1,237 @@
+/**
+ * Goal: the checker finds each kind of breach in the history of a real broker that has a defect,
+ * and nothing in that of a sound one.
+ * Method: the wire clients play one script against a broker in this process, whose handlers get one
+ * defect at a time. The sound broker, too, loses answers and refuses batches.
+ */
+import assert from 'node:assert/strict'
+import { after, before, type TestContext, test } from 'node:test'
+import { Broker } from '../../src/index.ts'
+import type { ApiName } from '../../src/protocol/apis.ts'
+import { ERROR } from '../../src/protocol/errors.ts'
+import { RecordBatch } from '../../src/protocol/record-batch.ts'
+import type { Handler } from '../../src/requests/context.ts'
+import { HANDLERS } from '../../src/requests/handlers.ts'
+import { check } from './checker.ts'
+import type { HistoryEvent } from './events.ts'
+import type { FindingKind } from './findings.ts'
+import { TopicClient } from './topic-client.ts'
+import { readLogs, WireConsumer, WireProbe, WireProducer } from './wire-clients.ts'
+
+const ROUNDS = 6
+const TIMEOUT = { timeout: 120_000 }
+
+let broker: Broker
+before(async () => {
+  broker = await Broker.start()
+})
+after(() => broker.close())
+
+/** @param patienceMs of the last read */
+async function play(topic: string, patienceMs?: number): Promise<HistoryEvent[]> {
+  const events: HistoryEvent[] = []
+  const onEvent = (event: HistoryEvent): void => void events.push(event)
+  using client = new TopicClient([broker.address], topic, 2, TIMEOUT.timeout)
+  await client.create()
+  const idempotent = new WireProducer(client, onEvent, 'idempotent', 'idempotent')
+  const once = new WireProducer(client, onEvent, 'once', 'once')
+  const consumer = new WireConsumer(client, onEvent, topic)
+  const probe = new WireProbe(client, onEvent, broker.address)
+  for (let round = 0; round < ROUNDS; round++) {
+    await idempotent.step(0, 2)
+    await once.step(0, 1)
+    await consumer.poll(0)
+    await consumer.commit(0)
+    await probe.step(0, topic, 0)
+  }
+  return [...events, ...(await readLogs(client, patienceMs))]
+}
+
+type Args<N extends ApiName> = Parameters<Handler<N>>
+type Answering<N extends ApiName> = ReturnType<Handler<N>>
+
+/** Gives a handler a defect until the test ends. @param defect `call` counts from 1 */
+function spoil<N extends ApiName>(
+  t: TestContext,
+  api: N,
+  defect: (call: number, sound: () => Answering<N>, ...args: Args<N>) => Answering<N>,
+): void {
+  const handlers = HANDLERS as Record<N, unknown>
+  const sound = handlers[api] as Handler<N>
+  let calls = 0
+  handlers[api] = (...args: Args<N>) => defect(++calls, () => sound(...args), ...args)
+  t.after(() => {
+    handlers[api] = sound
+  })
+}
+
+/** Each round sends three batches: the last one is that of the producer that sends once. */
+const [FIRST_OF_ROUND_2, ONCE_IN_ROUND_2, LAST_BATCH] = [4, 6, 3 * ROUNDS]
+
+async function produced(
+  request: Args<'Produce'>[1],
+  errorCode: number,
+  baseOffset = -1,
+): Answering<'Produce'> {
+  const [{ name, partitionData }] = request.topicData
+  const rest = { logAppendTimeMs: -1, logStartOffset: 0, recordErrors: [], errorMessage: null }
+  const partitionResponses = [{ index: partitionData[0].index, errorCode, baseOffset, ...rest }]
+  return { responses: [{ name, partitionResponses }], throttleTimeMs: 0 }
+}
+
+/** Writes the batch of that call, and answers it with an error all the same. */
+function failAfterWriting(t: TestContext, failing: number, errorCode: number): void {
+  spoil(t, 'Produce', async (call, sound, _, request) => {
+    const answer = await sound()
+    return call === failing ? await produced(request, errorCode) : answer
+  })
+}
+
+function ignoreProducerIds(t: TestContext): void {
+  t.mock.getter(RecordBatch.prototype, 'producerId', () => -1)
+}
+
+/** Changes the first fetch of partition 0 that asks for an offset above 0. */
+function spoilFetch(t: TestContext, offsetOf: (asked: number) => number): void {
+  let isDone = false
+  spoil(t, 'Fetch', (_, sound, __, { topics }) => {
+    const [wanted] = topics[0].partitions
+    if (!isDone && wanted.fetchOffset > 0) {
+      isDone = true
+      Object.assign(wanted, { fetchOffset: offsetOf(wanted.fetchOffset) })
+    }
+    return sound()
+  })
+}
+
+async function committed(
+  { topics }: Args<'OffsetCommit'>[1],
+  errorCode: number,
+): Answering<'OffsetCommit'> {
+  const partitions = [{ partitionIndex: 0, errorCode }]
+  return { throttleTimeMs: 0, topics: [{ name: topics[0].name, partitions }] }
+}
+
+interface Defect {
+  readonly name: string
+  readonly build: (t: TestContext) => void
+  /** Other kinds of findings that follow from it. */
+  readonly also?: readonly FindingKind[]
+}
+
+const DEFECTS: Record<FindingKind, Defect> = {
+  lost: {
+    name: 'acknowledges a batch that it has not written',
+    build: t =>
+      spoil(t, 'Produce', (call, sound, _, request) =>
+        call === LAST_BATCH ? produced(request, ERROR.NONE, 2 * (LAST_BATCH - 1)) : sound(),
+      ),
+    also: ['staleEnd'],
+  },
+  duplicate: {
+    name: 'does not recognise a batch that is sent again',
+    build(t) {
+      ignoreProducerIds(t)
+      failAfterWriting(t, FIRST_OF_ROUND_2 + 1, ERROR.REQUEST_TIMED_OUT)
+    },
+  },
+  conflict: {
+    name: 'gives the offsets of a batch out again',
+    build: t =>
+      spoil(t, 'Produce', (call, sound, _, request) =>
+        call === ONCE_IN_ROUND_2 ? produced(request, ERROR.NONE, 2 * (call - 1)) : sound(),
+      ),
+    also: ['lost', 'staleEnd'],
+  },
+  failedButRead: {
+    name: 'answers "not the leader" for a batch that it has written',
+    build: t => failAfterWriting(t, ONCE_IN_ROUND_2, ERROR.NOT_LEADER_OR_FOLLOWER),
+  },
+  foreign: {
+    name: 'writes a batch to another partition',
+    build: t =>
+      spoil(t, 'Produce', async (call, sound, _, request) => {
+        if (call !== ONCE_IN_ROUND_2) return await sound()
+        Object.assign(request.topicData[0].partitionData[0], { index: 1 })
+        await sound()
+        return await produced(request, ERROR.REQUEST_TIMED_OUT)
+      }),
+  },
+  disorder: {
+    name: 'takes a batch whose predecessor it has refused',
+    build(t) {
+      ignoreProducerIds(t)
+      spoil(t, 'Produce', (call, sound, _, request) =>
+        call === FIRST_OF_ROUND_2 ? produced(request, ERROR.NOT_LEADER_OR_FOLLOWER) : sound(),
+      )
+    },
+  },
+  unreadable: {
+    name: 'serves nothing from some offset on',
+    build: t =>
+      spoil(t, 'Fetch', async (_, sound) => {
+        const answer = await sound()
+        const found = answer?.responses[0].partitions[0]
+        if (found !== undefined && found.highWatermark > 20) Object.assign(found, { records: [] })
+        return answer
+      }),
+  },
+  skip: { name: 'begins an answer a batch too late', build: t => spoilFetch(t, asked => asked + 2) },
+  backwards: {
+    name: 'calls an offset out of range that it has',
+    build: t => spoilFetch(t, () => 1_000),
+  },
+  staleEnd: {
+    name: 'tells the end that a partition had before',
+    build(t) {
+      let first: Answering<'ListOffsets'> | undefined
+      spoil(t, 'ListOffsets', (call, sound) => {
+        first ??= sound()
+        return call <= ROUNDS ? first : sound()
+      })
+    },
+  },
+  staleOffset: {
+    name: 'acknowledges a commit that it has not written',
+    build: t =>
+      spoil(t, 'OffsetCommit', (call, sound, _, request) =>
+        call === 3 ? committed(request, ERROR.NONE) : sound(),
+      ),
+  },
+  foreignOffset: {
+    name: 'refuses a commit that it has written',
+    build: t =>
+      spoil(t, 'OffsetCommit', async (call, sound, _, request) => {
+        const answer = await sound()
+        return call === 3 ? await committed(request, ERROR.ILLEGAL_GENERATION) : answer
+      }),
+  },
+}
+
+for (const [kind, { name, build, also = [] }] of Object.entries(DEFECTS)) {
+  test(`${kind}: a broker that ${name}`, TIMEOUT, async t => {
+    build(t)
+    const findings = check(await play(kind, kind === 'unreadable' ? 200 : undefined))
+    assert.deepEqual(new Set(findings.map(found => found.kind)), new Set([kind, ...also]))
+  })
+}
+
+test('nothing is found of a broker that loses answers and refuses batches', TIMEOUT, async t => {
+  // The idempotent producer sends its batch again, which moves the later rounds by one.
+  const [unanswered, refused] = [[ONCE_IN_ROUND_2, ONCE_IN_ROUND_2 + 1], LAST_BATCH + 1]
+  spoil(t, 'Produce', async (call, sound, _, request) => {
+    if (call === refused) return await produced(request, ERROR.NOT_LEADER_OR_FOLLOWER)
+    const answer = await sound()
+    return unanswered.includes(call) ? await produced(request, ERROR.REQUEST_TIMED_OUT) : answer
+  })
+  spoil(t, 'OffsetCommit', async (call, sound, _, request) => {
+    if (call % 3 === 0) return await sound()
+    if (call % 3 === 1) await sound()
+    return await committed(request, ERROR.COORDINATOR_NOT_AVAILABLE)
+  })
+  const events = await play('sound')
+  assert.deepEqual(check(events), [])
+  const outcomes = events.flatMap(one => ('outcome' in one ? [`${one.type} ${one.outcome}`] : []))
+  const all = ['send done', 'send failed', 'send unknown', 'commit done', 'commit unknown']
+  assert.deepEqual(new Set(outcomes), new Set(all))
+})
