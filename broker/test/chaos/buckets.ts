@@ -4,7 +4,10 @@ import { join } from 'node:path'
 import type { S3Location, S3Options } from '../../../src/shared/bucket/s3-options.ts'
 import { DirectoryObjectStore } from '../../../src/shared/bucket/stores/directory-object-store.ts'
 import { S3ObjectStore } from '../../../src/shared/bucket/stores/s3/s3-object-store.ts'
-import { type BucketWeather, FAIR_BUCKET } from '../../../test/programs/chaos/faulty-object-store.ts'
+import {
+  type BucketWeather,
+  FAIR_BUCKET,
+} from '../../../test/programs/chaos/faulty-object-store.ts'
 import { FaultProxy, type ProxyFault } from '../../../test/s3/fault-proxy.ts'
 
 export const NODE_IDS: readonly number[] = [1, 2, 3]
@@ -88,7 +91,10 @@ export class S3Bucket implements ChaosBucket {
   static async open(location: S3Location): Promise<S3Bucket> {
     const { endpoint } = location.options
     if (endpoint === undefined) throw new Error('the location of the bucket has no endpoint')
-    return new S3Bucket(location, await Promise.all(NODE_IDS.map(() => FaultProxy.listen(endpoint))))
+    return new S3Bucket(
+      location,
+      await Promise.all(NODE_IDS.map(() => FaultProxy.listen(endpoint))),
+    )
   }
 
   accessOf(nodeId: number): BucketAccess {

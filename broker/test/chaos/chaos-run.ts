@@ -71,7 +71,10 @@ export async function runChaos(settings: ChaosSettings): Promise<ChaosResult> {
   return { problems, keptIn: problems.length === 0 ? undefined : directory, summary }
 }
 
-async function openBucket(kind: BucketKind, directory: string): Promise<DirectoryBucket | S3Bucket> {
+async function openBucket(
+  kind: BucketKind,
+  directory: string,
+): Promise<DirectoryBucket | S3Bucket> {
   if (kind === 'directory') return new DirectoryBucket(directory)
   await makeBucket()
   return await S3Bucket.open(freshLocation())
@@ -125,7 +128,8 @@ class Run {
     journal.note(`${topic}: all clients have caught up and ended`)
     using reader = new TopicClient(addresses, topic, PARTITIONS)
     for (const log of await readLogs(reader)) onEvent(log)
-    for (const { kind, message } of checker.finish()) journal.problem(`${topic}: ${kind}: ${message}`)
+    for (const { kind, message } of checker.finish())
+      journal.problem(`${topic}: ${kind}: ${message}`)
     this.#topics.set(topic, workload.topicId)
     counts.add('extents validated', await validate(cluster, this.topicIds))
     journal.signal.throwIfAborted()
@@ -137,7 +141,10 @@ class Run {
     const { signal } = journal
     const nemesis = new Nemesis(cluster, this.#dice.fork(), journal)
     try {
-      await Promise.all([sleep(durationMs, undefined, { signal }), this.#removeOldTopic(durationMs)])
+      await Promise.all([
+        sleep(durationMs, undefined, { signal }),
+        this.#removeOldTopic(durationMs),
+      ])
       await eventually('a fault of every kind', () => signal.aborted || nemesis.hasMadeAllFaults)
     } finally {
       await nemesis.stop()

@@ -12,7 +12,10 @@ type Call = (...args: unknown[]) => unknown
 const paths = JSON.parse(process.env.CHAOS_BUCKET ?? '') as Record<string, string>
 
 /** @param isNaming the call gives a file its name, which can happen although it fails */
-function faultOf(path: unknown, isNaming: boolean): { delayMs: number; fails?: 'before' | 'after' } {
+function faultOf(
+  path: unknown,
+  isNaming: boolean,
+): { delayMs: number; fails?: 'before' | 'after' } {
   if (typeof path !== 'string' || !path.startsWith(paths.root)) return { delayMs: 0 }
   const { delayMsMax, failPercent } = JSON.parse(fs.readFileSync(paths.weather, 'utf8'))
   const luck = Math.random() * 100

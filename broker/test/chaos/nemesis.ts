@@ -4,7 +4,10 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { MetastoreError } from '../../../src/index.ts'
-import { type BucketWeather, FAIR_BUCKET } from '../../../test/programs/chaos/faulty-object-store.ts'
+import {
+  type BucketWeather,
+  FAIR_BUCKET,
+} from '../../../test/programs/chaos/faulty-object-store.ts'
 import { FAIR, type Weather } from '../../../test/programs/chaos/tcp-proxy.ts'
 import type { Dice } from '../../../test/support/dice.ts'
 import { shuffled } from '../../../test/support/random.ts'

@@ -12,7 +12,10 @@ function partitionsOf(topicIds: readonly string[]): TopicPartition[] {
 }
 
 /** Also looks for each extent's object. @returns the number of extents @throws Error */
-export async function validate(cluster: ChaosCluster, topicIds: readonly string[]): Promise<number> {
+export async function validate(
+  cluster: ChaosCluster,
+  topicIds: readonly string[],
+): Promise<number> {
   let extents = 0
   for (const tp of partitionsOf(topicIds)) {
     const report = await cluster.insist('validate', { tp, checkStorage: true })

@@ -47,7 +47,11 @@ export class Workload implements AsyncDisposable {
     const names = settings.programs.map(({ name }) => name)
     const producers = names.flatMap(name => [`${name} idempotent`, `${name} retrying`])
     const groups = ['wire', ...names].map(name => this.#groupOf(name))
-    this.#progress = new Progress(PARTITIONS, ['wire idempotent', 'wire once', ...producers], groups)
+    this.#progress = new Progress(
+      PARTITIONS,
+      ['wire idempotent', 'wire once', ...producers],
+      groups,
+    )
     this.#startWireClients(groups)
     this.#children = settings.programs.map(program => this.#startProgram(program))
   }

@@ -42,7 +42,8 @@ export class Checker {
   #reportOf(place: string): Report {
     return (kind, message) => {
       const found = entryOf(this.#findings, kind, () => [])
-      if (found.length < FINDINGS_OF_A_KIND_MAX) found.push({ kind, message: `${place}: ${message}` })
+      if (found.length < FINDINGS_OF_A_KIND_MAX)
+        found.push({ kind, message: `${place}: ${message}` })
     }
   }
 }

@@ -141,7 +141,7 @@ const DEFECTS: Record<FindingKind, Defect> = {
       spoil(t, 'Produce', (call, sound, _, request) =>
         call === ONCE_IN_ROUND_2 ? produced(request, ERROR.NONE, 2 * (call - 1)) : sound(),
       ),
-    also: ['lost', 'staleEnd'],
+    also: ['lost', 'staleEnd', 'disorder'],
   },
   failedButRead: {
     name: 'answers "not the leader" for a batch that it has written',
@@ -176,7 +176,10 @@ const DEFECTS: Record<FindingKind, Defect> = {
         return answer
       }),
   },
-  skip: { name: 'begins an answer a batch too late', build: t => spoilFetch(t, asked => asked + 2) },
+  skip: {
+    name: 'begins an answer a batch too late',
+    build: t => spoilFetch(t, asked => asked + 2),
+  },
   backwards: {
     name: 'calls an offset out of range that it has',
     build: t => spoilFetch(t, () => 1_000),
