@@ -103,17 +103,28 @@ test('both packages have the command', async () => {
   }
 })
 
-test('a program that imports waymark loads nothing of the broker', async () => {
+/** The URLs of the scripts that an import loads. */
+function loadedBy(name: string): Promise<string> {
   const program = `
     import { Session } from 'node:inspector'
     const session = new Session()
     session.connect()
     session.on('Debugger.scriptParsed', ({ params }) => console.log(params.url))
-    await import('waymark')
+    await import('${name}')
     session.post('Debugger.enable')`
-  const loaded = await outputOf('--input-type=module', '--eval', program)
+  return outputOf('--input-type=module', '--eval', program)
+}
+
+test('a program that imports waymark loads nothing of the broker', async () => {
+  const loaded = await loadedBy('waymark')
   assert.match(loaded, /waymark\/dist\/index\.js/)
   assert.doesNotMatch(loaded, /broker\/dist|@node-rs|zstddec/)
+})
+
+test('the broker is loaded from three files of the package', async () => {
+  const loaded = await loadedBy('waymark/broker')
+  const files = loaded.match(/(?<=node_modules\/waymark\/).*dist\/.*/g)?.sort()
+  assert.deepEqual(files, ['broker/dist/bundle.cjs', 'broker/dist/index.js', 'dist/bundle.cjs'])
 })
 
 test('the links in the installed pages of waymark lead to installed files', async () => {

@@ -1,6 +1,6 @@
 /**
- * Goal: the scripts that docs and comments name can be run, and a thread's stack trace names the
- * source file.
+ * Goal: the scripts that docs and comments name can be run, and bundling changes no names: neither
+ * those of classes, nor those of source files in stack traces.
  * Method: reads package.json and scripts/tasks.js; makes each bundled worker fail.
  */
 import assert from 'node:assert/strict'
@@ -11,6 +11,8 @@ import { join } from 'node:path'
 import { test } from 'node:test'
 import { pathToFileURL } from 'node:url'
 import { Worker } from 'node:worker_threads'
+import * as broker from 'waymark-broker'
+import * as waymark from '../../src/index.ts'
 
 const root = join(import.meta.dirname, '../../..')
 const { scripts } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'))
@@ -63,4 +65,18 @@ test('with --enable-source-maps, the stack trace of a thread names the source fi
   const workerData = new Int32Array(new SharedArrayBuffer(8))
   const [ioError] = await once(new Worker(program, { eval: true, execArgv, workerData }), 'error')
   assert.match(ioError.stack, /\/src\/workers\/io-worker\.ts:\d+/)
+})
+
+test('the stack trace of the calling thread names the source file too', () => {
+  const program = `import { Metastore } from '${import.meta.resolve('../../src/index.js')}'
+    await Metastore.open({})`
+  const args = ['--enable-source-maps', '--input-type=module', '--eval', program]
+  const { stderr } = spawnSync(process.execPath, args, { encoding: 'utf8' })
+  assert.match(stderr, /\/src\/main\/options\/options\.ts:\d+/)
+})
+
+test('public classes and functions keep their names', () => {
+  for (const [name, value] of Object.entries({ ...waymark, ...broker })) {
+    if (typeof value === 'function') assert.equal(value.name, name)
+  }
 })

@@ -42,6 +42,7 @@ async function installPacked(): Promise<string> {
   const dist = join(packed, 'dist')
   await run(tsc, ['-p', join(root, 'tsconfig.build.json'), '--outDir', dist])
   await run(process.execPath, [join(root, 'scripts/bundle-threads.js'), dist])
+  await run(process.execPath, [join(root, 'scripts/bundle-modules.js'), join(root, 'src'), dist])
   const folder = await mkdtemp(join(directory, 'app-'))
   const pack = ['pack', '--ignore-scripts', '--silent', '--pack-destination', folder]
   const { stdout: archive } = await run('npm', pack, { cwd: packed })

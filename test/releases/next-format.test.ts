@@ -31,7 +31,8 @@ test('the next format waits for every member and read replica, then keeps this r
     [/(\bDATA_FORMAT_MAX =) \d+/, `$1 ${NEXT}`],
     [/(\bWIRE_VERSIONS = .*newest:) \d+/, '$1 99'],
     [/(\bADMIN_VERSIONS = .*newest:) \d+/, '$1 99'],
-    [/(\bFORMAT_LOOK_MS =) \d+/, '$1 50'],
+    // esbuild writes 5000 as 5e3.
+    [/(\bFORMAT_LOOK_MS =) [\de]+/, '$1 50'],
   ])
   t.after(remove)
   let waitsFor = ''

@@ -38,6 +38,14 @@ export class Workshop {
       await cp(join(this.#root, '.build', part), join(this.folder, part), { recursive: true })
     }
     await cp(join(this.#root, 'src'), this.#source('src'), { recursive: true })
+    // Replaces the bundle, whose modules would go on using the core that is in it.
+    await this.#configure('src')
+    await this.compile()
+    await this.#configure(CORE)
+  }
+
+  /** @param folder the sources that compile() takes */
+  async #configure(folder: string): Promise<void> {
     const configuration = {
       extends: '../../tsconfig.test.json',
       // What a mutant leaves out may leave names without a use.
@@ -47,7 +55,7 @@ export class Workshop {
         noUnusedLocals: false,
         noUnusedParameters: false,
       },
-      include: [CORE],
+      include: [folder],
       // Not the folder of compiled files, as else: the sources are in it.
       exclude: [],
     }
