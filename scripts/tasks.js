@@ -122,6 +122,10 @@ export const TASKS = {
     about: "a cluster of processes under operators' mistakes",
     program: 'test/programs/chaos/mistakes/run.js',
   },
+  'chaos:broker': {
+    about: 'three brokers and real Kafka clients under faults',
+    program: 'broker/test/chaos/run.js',
+  },
 
   // Benchmarks beside `npm run bench`
   'bench:broker': {

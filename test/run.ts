@@ -18,6 +18,7 @@ const SLOW = [
   ...['store/metastore-property', 'store/threads/histories', 'store/threads/terminations'],
   ...['store/cluster/closing', 'store/cluster/failover', 'store/cluster/order'],
   ...['store/cluster/slow-', 'store/threads/stalls', '../broker/test/ending'],
+  '../broker/test/chaos/',
   '../broker/test/clients/peers/',
   '../broker/test/testing/limits',
   '../broker/test/kafka/differential',
