@@ -4,7 +4,7 @@
  */
 
 import { randomFillSync } from 'node:crypto'
-import { workerData } from 'node:worker_threads'
+import { parentPort } from 'node:worker_threads'
 import { orderedIds, UUID_BYTES } from '../codec/uuid.ts'
 import { clock } from '../shared/clock.ts'
 import { Doorbell } from '../shared/threads/doorbell.ts'
@@ -67,4 +67,7 @@ function randomBytes(): (into: Uint8Array) => void {
   }
 }
 
-run(workerData as ShardWorkerData)
+// The thread may start before its shards are known. null: it is not needed after all.
+parentPort?.once('message', (data: ShardWorkerData | null) => {
+  if (data !== null) run(data)
+})

@@ -57,8 +57,9 @@ test('npm run dev lists the tasks, and refuses another name', () => {
 test('with --enable-source-maps, the stack trace of a thread names the source file', async () => {
   const workers = join(root, '.build/src/workers')
   const execArgv = ['--enable-source-maps']
-  // Without its workerData, and with a task that is none.
+  // With data that is none, and with a task that is none.
   const shard = new Worker(join(workers, 'shard-thread.cjs'), { execArgv })
+  shard.postMessage({})
   const [shardError] = await once(shard, 'error')
   assert.match(shardError.stack, /\/src\/workers\/shard-worker\.ts:\d+/)
   const program = `require(${JSON.stringify(join(workers, 'io-thread.cjs'))}).then(run => run())`

@@ -21,7 +21,7 @@ import type { ShardGarbage } from '../storage/garbage-collector.ts'
 import { collectEverywhere } from '../storage/garbage-report.ts'
 import type { CallLimits } from '../threads/call-limits.ts'
 import { IoPool } from '../threads/io-pool.ts'
-import { keepingAwake } from '../threads/worker-thread.ts'
+import { keepingAwake, ShardThread } from '../threads/worker-thread.ts'
 import { DataFormat } from './data-format.ts'
 import { Instance, type InstanceParts, type Step } from './instance.ts'
 import { Metrics } from './metrics.ts'
@@ -52,30 +52,41 @@ export class Engine extends Instance<NodeWorld> {
   #endsInOrder = false
   #metrics: Metrics | undefined
 
-  /** @param restore what to restore into an empty dataDir */
+  /**
+   * @param restore what to restore into an empty dataDir
+   * @param simulated replaces files, bucket and threads
+   */
   static open(
     options: CheckedOptions,
     restore?: RestoreRequest,
-    opening: Promise<NodeWorld> = openNodeWorld(options, restore),
+    simulated?: Promise<NodeWorld>,
   ): Promise<Engine> {
-    return Instance.opened(options, opening, async (parts, onAbort) => {
-      const { world, threads, onFailure } = parts
-      const { cluster: clusterFile, dataDir, io } = world
-      const { durability, logBytesMax, logger } = options
-      const begunAt = clock.monotonicMs()
-      // The threads start while the node is claimed. Nothing is written before the bucket answers.
-      const claim = await world.claim(onFailure)
-      const directory = dataDir.logDirectory
-      const log = { directory, durability, logBytesMax, logger, onFatal: onFailure, ...world.log }
-      const disk = await DiskLog.open(log)
-      onAbort(() => disk.close())
-      const { shards, tables } = threads
-      await tables.cache.load()
-      const storage = { io, tables, claim }
-      const node = { nodeOptions: options, clusterFile, shards, disk, dataDir, storage, onFailure }
-      const clusterNode = await ClusterNode.open({ ...node, ...world.network })
-      return new Engine({ ...parts, claim, disk, clusterNode, begunAt })
-    })
+    // Every node has this worker. Its thread loads while dataDir and the bucket are opened.
+    const firstThread = simulated === undefined ? new ShardThread(0) : undefined
+    const opening = simulated ?? openNodeWorld(options, restore)
+    return Instance.opened(options, opening, Engine.#build, firstThread)
+  }
+
+  static async #build(
+    parts: InstanceParts<NodeWorld>,
+    onAbort: (close: () => unknown) => void,
+  ): Promise<Engine> {
+    const { options, world, threads, onFailure } = parts
+    const { cluster: clusterFile, dataDir, io } = world
+    const { durability, logBytesMax, logger } = options
+    const begunAt = clock.monotonicMs()
+    // The threads start while the node is claimed. Nothing is written before the bucket answers.
+    const claim = await world.claim(onFailure)
+    const directory = dataDir.logDirectory
+    const log = { directory, durability, logBytesMax, logger, onFatal: onFailure, ...world.log }
+    const disk = await DiskLog.open(log)
+    onAbort(() => disk.close())
+    const { shards, tables } = threads
+    await tables.cache.load()
+    const storage = { io, tables, claim }
+    const node = { nodeOptions: options, clusterFile, shards, disk, dataDir, storage, onFailure }
+    const clusterNode = await ClusterNode.open({ ...node, ...world.network })
+    return new Engine({ ...parts, claim, disk, clusterNode, begunAt })
   }
 
   private constructor(parts: EngineParts) {

@@ -12,7 +12,12 @@ import type { Owner } from '../sharing/owner-calls.ts'
 import { Sharing } from '../sharing/sharing.ts'
 import { ObjectTransfers } from '../storage/object-transfers.ts'
 import type { IoRunner } from '../threads/io-pool.ts'
-import { keepingAwake } from '../threads/worker-thread.ts'
+import {
+  keepingAwake,
+  type ShardThread,
+  type StartWorker,
+  startWorkerThread,
+} from '../threads/worker-thread.ts'
 import type { World } from './world.ts'
 
 /** Does a part of close(). A failure does not keep the other parts from being done. */
@@ -64,12 +69,18 @@ export abstract class Instance<W extends World> {
    * Starts the workers, has `build` make the other parts and the instance, and starts that. When
    * any of it fails, everything is closed again.
    * @param build tells `onAbort` how to close each part that it has opened
+   * @param firstThread that of worker 0, if it was started before `opening`
    */
   protected static async opened<W extends World, T extends Instance<W>>(
     options: CheckedOptions,
     opening: Promise<W>,
     build: (parts: InstanceParts<W>, onAbort: (close: () => unknown) => void) => Promise<T>,
+    firstThread?: ShardThread,
   ): Promise<T> {
+    const startThread: StartWorker = (data, onFailure) =>
+      data.worker === 0 && firstThread !== undefined
+        ? firstThread.begin(data, onFailure)
+        : startWorkerThread(data, onFailure)
     const open = async (): Promise<T> => {
       const world = await opening
       const { cluster, dataDir, io, workers } = world
@@ -82,14 +93,13 @@ export abstract class Instance<W extends World> {
       }
       try {
         const { cacheDirectory } = dataDir
-        const simulated = workers && { startWorker: workers.startWorker }
         const threads = new ShardThreads({
           options,
           cluster,
           io,
           cacheDirectory,
           onFailure,
-          ...simulated,
+          startWorker: workers?.startWorker ?? startThread,
         })
         closers.push(
           () => threads.tables.cache.close(),
@@ -113,6 +123,7 @@ export abstract class Instance<W extends World> {
     try {
       return await keepingAwake(open())
     } catch (error) {
+      await firstThread?.discard()
       throw asOpenError(error, options.dataDir)
     }
   }

@@ -8,7 +8,7 @@
 
 import type { Transferable, Worker } from 'node:worker_threads'
 import { Piscina } from 'piscina'
-import type { IoAnswer, IoRequest } from '../../shared/bucket/io-tasks.ts'
+import type { IoAnswer, IoRequest, IoTask } from '../../shared/bucket/io-tasks.ts'
 import { clock, sleep } from '../../shared/clock.ts'
 import type { IoStopWords } from '../../shared/threads/worker-data.ts'
 import { threadOptions } from './thread-options.ts'
@@ -17,6 +17,11 @@ import { threadOptions } from './thread-options.ts'
 const STOP_GRACE_MS = 2_000
 /** Has a thread collect what its tasks leave behind before it is much. */
 const YOUNG_GENERATION_MB = 12
+/** Tasks on small files and on names. They wait for the bucket, and hardly use their thread. */
+const WAITING_TASKS: ReadonlySet<string> = new Set<IoTask['type']>([
+  ...(['reach', 'probe', 'recheck', 'read', 'keys', 'newestNames', 'tailReach'] as const),
+  ...(['create', 'overwrite', 'replace', 'moveCommitted'] as const),
+])
 
 export interface IoThreadEvents {
   /** It has loaded its modules, and takes tasks. */
@@ -30,6 +35,9 @@ export class IoThread {
   readonly exited: Promise<void>
   readonly #piscina: Piscina
   readonly #stopWords: IoStopWords = new Int32Array(new SharedArrayBuffer(8))
+  readonly #tasksMax: number
+  /** Its tasks but for the WAITING_TASKS. */
+  #workingTasks = 0
   #isOver = false
   isReady = false
   /** Tasks that it has not answered. */
@@ -37,6 +45,7 @@ export class IoThread {
 
   /** @throws when the system has no thread left */
   constructor(tasksMax: number, events: IoThreadEvents) {
+    this.#tasksMax = tasksMax
     this.#piscina = new Piscina({
       ...threadOptions(),
       filename: new URL('../../workers/io-thread.cjs', import.meta.url).href,
@@ -75,13 +84,21 @@ export class IoThread {
     })
   }
 
+  /** Whether another task would begin as soon as on a thread that has none. */
+  get isFree(): boolean {
+    return this.#workingTasks === 0 && this.tasks < this.#tasksMax
+  }
+
   /** Only while it is ready, and has fewer than `tasksMax` tasks. */
   async run(request: IoRequest, transferList: Transferable[]): Promise<IoAnswer> {
+    const working = WAITING_TASKS.has(request.task.type) ? 0 : 1
     this.tasks++
+    this.#workingTasks += working
     try {
       return await this.#piscina.run(request, { transferList })
     } finally {
       this.tasks--
+      this.#workingTasks -= working
     }
   }
 

@@ -74,7 +74,7 @@ export class IoThreads {
     await Promise.all(Array.from(this.#living, thread => this.#end(thread)))
   }
 
-  /** Gives each task to an idle thread, else to a new one, else to the least busy one. */
+  /** Gives each task to a free thread, else to a new one, else to the least busy one. */
   #advance(): void {
     if (this.#isClosed) return
     const { min, max } = this.#limits
@@ -86,11 +86,11 @@ export class IoThreads {
         else if (least === undefined || thread.tasks < least.tasks) least = thread
       }
       const isSurplus = this.#waiting.length > starting
-      const isIdle = least?.tasks === 0
-      const wanted = isSurplus && !isIdle ? max : min
+      const isFree = least?.isFree === true
+      const wanted = isSurplus && !isFree ? max : min
       if (this.#serving.size < wanted && this.#pause === undefined) this.#start()
       else if (least === undefined || least.tasks >= this.#tasksMax) return
-      else if (isIdle || isSurplus) void this.#give(least, this.#waiting.shift() as Waiting)
+      else if (isFree || isSurplus) void this.#give(least, this.#waiting.shift() as Waiting)
       else return
     }
   }

@@ -2,12 +2,14 @@
 
 import { Worker } from 'node:worker_threads'
 import { MetastoreError } from '../../codec/errors.ts'
-import { clock, microtask } from '../../shared/clock.ts'
+import { clock } from '../../shared/clock.ts'
 import type { ShardWorkerData } from '../../shared/threads/worker-data.ts'
 import { threadOptions } from './thread-options.ts'
 
 /** Hardly anything that a request leaves on the heap outlives it. */
 const YOUNG_GENERATION_MB = 12
+/** A thread without shards ends as soon as it has loaded its code. */
+const DISCARD_GRACE_MS = 5_000
 
 export interface WorkerThread {
   /** Whether it keeps the process running. */
@@ -22,45 +24,72 @@ export type StartWorker = (
   onFailure: (error: MetastoreError) => void,
 ) => WorkerThread
 
-export const startWorkerThread: StartWorker = (data, onFailure) => {
-  const name = `shard worker ${data.worker}`
-  const fail = (cause: Error): void => {
-    onFailure(new MetastoreError('UNAVAILABLE', `${name} failed: ${cause.message}`, { cause }))
+export const startWorkerThread: StartWorker = (data, onFailure) =>
+  new ShardThread(data.worker).begin(data, onFailure)
+
+/** A thread that loads its code at once, and gets its shards later. */
+export class ShardThread implements WorkerThread {
+  readonly #name: string
+  /** Undefined when the system had no thread left. */
+  readonly #thread: Worker | undefined
+  /** Resolves with the thread's error, if it had one. */
+  readonly #exited: Promise<Error | undefined>
+  #hasBegun = false
+  #isStopping = false
+
+  constructor(worker: number) {
+    this.#name = `shard worker ${worker}`
+    try {
+      const thread = new Worker(new URL('../../workers/shard-thread.cjs', import.meta.url), {
+        ...threadOptions(),
+        name: `waymark-shard-${worker}`,
+        resourceLimits: { maxYoungGenerationSizeMb: YOUNG_GENERATION_MB },
+      })
+      let failure: Error | undefined
+      thread.on('error', error => {
+        failure ??= error
+      })
+      this.#exited = new Promise(resolve => thread.once('exit', () => resolve(failure)))
+      thread.unref()
+      this.#thread = thread
+    } catch (error) {
+      // begin() tells it. The workers that did start are then ended as after any failure.
+      this.#exited = Promise.resolve(error as Error)
+    }
   }
-  let thread: Worker
-  try {
-    thread = new Worker(new URL('../../workers/shard-thread.cjs', import.meta.url), {
-      ...threadOptions(),
-      name: `waymark-shard-${data.worker}`,
-      workerData: data,
-      transferList: [data.port],
-      resourceLimits: { maxYoungGenerationSizeMb: YOUNG_GENERATION_MB },
+
+  /** As StartWorker. It also tells a failure from before this call. */
+  begin(data: ShardWorkerData, onFailure: (error: MetastoreError) => void): this {
+    this.#hasBegun = true
+    this.#thread?.postMessage(data, [data.port])
+    void this.#exited.then(cause => {
+      if (cause !== undefined) {
+        const message = `${this.#name} failed: ${cause.message}`
+        onFailure(new MetastoreError('UNAVAILABLE', message, { cause }))
+      } else if (!this.#isStopping) {
+        onFailure(new MetastoreError('UNAVAILABLE', `${this.#name} has ended`))
+      }
     })
-  } catch (error) {
-    // The system has no thread left. The workers that did start are ended as after any failure.
-    microtask(() => fail(error as Error))
-    return { keepAwake() {}, async ended() {} }
+    return this
   }
-  let isStopping = false
-  thread.on('error', fail)
-  const exited = new Promise<void>(resolve => {
-    thread.once('exit', () => {
-      if (!isStopping) onFailure(new MetastoreError('UNAVAILABLE', `${name} has ended`))
-      resolve()
-    })
-  })
-  thread.unref()
-  return {
-    keepAwake(isAwake) {
-      if (isAwake) thread.ref()
-      else thread.unref()
-    },
-    async ended(graceMs) {
-      isStopping = true
-      const timer = clock.setTimeout(() => void thread.terminate(), graceMs)
-      await exited
-      clock.clear(timer)
-    },
+
+  /** Ends the thread, unless begin() was called. */
+  async discard(): Promise<void> {
+    if (this.#hasBegun) return
+    this.#thread?.postMessage(null)
+    await this.ended(DISCARD_GRACE_MS)
+  }
+
+  keepAwake(isAwake: boolean): void {
+    if (isAwake) this.#thread?.ref()
+    else this.#thread?.unref()
+  }
+
+  async ended(graceMs: number): Promise<void> {
+    this.#isStopping = true
+    const timer = clock.setTimeout(() => void this.#thread?.terminate(), graceMs)
+    await this.#exited
+    clock.clear(timer)
   }
 }
 

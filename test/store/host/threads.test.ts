@@ -129,6 +129,18 @@ test('open() rejects when a shard worker cannot start, and leaves no thread', as
     assert.deepEqual(new Set(started.map(thread => thread.threadId)), new Set([-1]))`)
 })
 
+test('a store on a directory opens with two threads, and a refused open() leaves none', async () => {
+  await runHost(`
+    const started = []
+    process.on('worker', thread => started.push(thread))
+    const store = await open()
+    assert.equal(started.length, 2)
+    // A shard worker has been started by the time that the lock refuses it.
+    await assert.rejects(open(), { code: 'CONFLICT' })
+    assert.deepEqual(started.slice(2).map(thread => thread.threadId), [-1])
+    await store.close()`)
+})
+
 describe('preloaded modules', () => {
   const USE = `
     const store = await open()
