@@ -1,8 +1,39 @@
-/** The steps of a broker's end that need the bucket, which may not answer. */
+/** The steps of a broker's end. Some need the bucket, which may not answer. */
 import { type Logger, type Metastore, MetastoreError } from 'waymark'
 import { clock, sleep, type Timer } from 'waymark/internal'
 
 const FLUSH_AGAIN_MS = 500
+/** Clients of a stopping broker's shards wait while it ships them. */
+const SHIP_MS = 2000
+
+type End = () => unknown
+
+/** What has to be done at the end of something that was begun in steps. */
+export class Ends {
+  readonly #ends: End[] = []
+
+  add(end: End): void {
+    this.#ends.push(end)
+  }
+
+  /** As endAll(), the last one first. Each is called once. */
+  run(): Promise<void> {
+    return endAll(this.#ends.splice(0).reverse())
+  }
+}
+
+/** Runs all steps in turn. Rejects with the first failure, after all of them. */
+export async function endAll(ends: readonly End[]): Promise<void> {
+  const failures: unknown[] = []
+  for (const end of ends) {
+    try {
+      await end()
+    } catch (error) {
+      failures.push(error)
+    }
+  }
+  if (failures.length > 0) throw failures[0]
+}
 
 /** Waits for `work` until the deadline, a time of clock.monotonicMs(). The work may go on. */
 export async function waitUntil(deadline: number, work: Promise<void>): Promise<void> {
@@ -40,6 +71,23 @@ export async function flushAtEnd(
       }
       await sleep(FLUSH_AGAIN_MS)
     }
+  }
+}
+
+/**
+ * As flushAtEnd(), for a broker that others go on after: only its own shards, and without waiting
+ * long. Their next leaders ship what is left.
+ */
+export async function shipAtEnd(
+  store: Metastore,
+  shards: readonly number[],
+  logger: Logger,
+): Promise<void> {
+  try {
+    await Promise.all(shards.map(shard => store.shipTail({ shard, timeoutMs: SHIP_MS })))
+  } catch (error) {
+    if (!(error instanceof MetastoreError)) throw error
+    logger.warn({ err: error }, 'the bucket may lack the newest writes: keep dataDir')
   }
 }
 

@@ -1,5 +1,7 @@
 /** The public API of `waymark-broker`: a Kafka broker that runs in your process. */
 export { Broker } from './broker.ts'
+export { BrokerCluster } from './broker-cluster.ts'
+export type { BrokerClusterOptions } from './cluster-options.ts'
 export type { BrokerOptions } from './options.ts'
 export type { ApiName } from './protocol/apis.ts'
 export type { KafkaErrorName } from './testing/error-names.ts'

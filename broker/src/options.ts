@@ -73,6 +73,11 @@ export interface BrokerOptions {
   /** The session timeouts that members may ask for. Default 6 000 to 1 800 000 ms. */
   groupSessionMs?: { min?: number; max?: number }
   /**
+   * In a cluster, start() waits so long for a majority of the members. Default 60 000 ms; the
+   * command waits without end.
+   */
+  startTimeoutMs?: number
+  /**
    * close() waits so long for writes under way, and as long again for the bucket to get all that
    * was acknowledged. Default 10 000 ms.
    */
@@ -103,6 +108,7 @@ export interface CheckedOptions {
   readonly connectionsMax: number
   readonly groupInitialDelayMs: number
   readonly groupSessionMs: { readonly min: number; readonly max: number }
+  readonly startTimeoutMs: number
   readonly closeTimeoutMs: number
   readonly http: object | undefined
   readonly admin: object | undefined
@@ -145,14 +151,25 @@ export function checkOptions(options: BrokerOptions): CheckedOptions {
     connectionsMax: withDefault(10_000, integer(1)),
     groupInitialDelayMs: withDefault(metastore === undefined ? 0 : 500, MS),
     groupSessionMs: object({ min: withDefault(6_000, MS), max: withDefault(1_800_000, MS) }),
+    startTimeoutMs: withDefault(60_000, integer(1, TIMER_MS_MAX)),
     closeTimeoutMs: withDefault(10_000, integer(1, TIMER_MS_MAX)),
     http: optional(checkObject),
     admin: optional(checkObject),
     logger: withDefault(NO_LOGGER, checkLogger),
   })(options, 'options')
+  checkFirstRecords(checked)
   const { min, max } = checked.groupSessionMs
   if (min <= max) return checked
   throw invalid(`groupSessionMs.min is ${min}, and groupSessionMs.max is only ${max}`)
+}
+
+/** A broker appends only to partitions that it leads, and cannot choose which those are. */
+function checkFirstRecords({ metastore, topics }: CheckedOptions): void {
+  const filled = topics?.find(({ records }) => records.length > 0)
+  const members = metastore instanceof Metastore ? metastore.members() : metastore?.cluster?.members
+  if (filled === undefined || !Array.isArray(members) || members.length < 2) return
+  const advice = 'send them with a client, or use Broker.startCluster()'
+  throw invalid(`topics.${filled.name}.records: one broker of several cannot write them; ${advice}`)
 }
 
 /** An extent is read whole and may have 16 MiB, so the least default has room for two. */

@@ -1,9 +1,8 @@
 /**
  * The groups of one partition, while this broker is their coordinator.
  *
- * The row `term` has the term of the shard's leader in which the coordinator began. Every write
- * expects it, and a new coordinator writes it before it reads anything. So a former one, which may
- * not know yet that it is replaced, cannot change a group behind the back of the new one.
+ * Every write carries the term in which this broker leads the shard. So a former coordinator, which
+ * may not know yet that it is replaced, cannot change a group behind the back of the new one.
  */
 
 import { randomUUID } from 'node:crypto'
@@ -29,8 +28,6 @@ import {
   offsetKeys,
   offsetRow,
   partitionOfOffsetKey,
-  TERM_KEY,
-  termRow,
 } from './rows.ts'
 
 /** The metastore takes no larger values. */
@@ -53,8 +50,6 @@ export class GroupsPartition {
   readonly term: number
   readonly #rows: PartitionRecords
   readonly #settings: GroupSettings
-  /** Resolves when the row `term` is written. */
-  readonly #begun: Promise<void>
   readonly #groups = new Map<string, Promise<Group>>()
   #dropped: KafkaError | undefined
 
@@ -62,25 +57,10 @@ export class GroupsPartition {
     this.term = term
     this.#rows = partition.records(GROUP_ROWS)
     this.#settings = settings
-    this.#begun = this.#begin()
-    this.#begun.catch(error => void this.drop(error))
   }
 
   get isDropped(): boolean {
     return this.#dropped !== undefined
-  }
-
-  async #begin(): Promise<void> {
-    try {
-      const before = await this.#rows.get(TERM_KEY)
-      // Throws for a row of a later format, which must not be overwritten.
-      if (before !== undefined) termRow.decode(before)
-      const value = termRow.encode({ term: this.term })
-      const expect = [{ key: TERM_KEY, value: before ?? null }]
-      await this.#rows.batch([{ type: 'put', key: TERM_KEY, value }], { expect, overload: 'wait' })
-    } catch (error) {
-      throw refusalOf(error)
-    }
   }
 
   /**
@@ -106,13 +86,13 @@ export class GroupsPartition {
   async use<T>(groupId: string, act: (group: Group) => T | Promise<T>): Promise<T> {
     for (;;) {
       if (this.#dropped !== undefined) throw this.#dropped
-      const group = await (this.#groups.get(groupId) ?? this.#open(groupId, this.#begun))
+      const group = await (this.#groups.get(groupId) ?? this.#open(groupId))
       if (!group.isDropped) return await act(group)
     }
   }
 
   /** @param ready reads the group after that */
-  #open(groupId: string, ready: Promise<unknown>): Promise<Group> {
+  #open(groupId: string, ready: Promise<unknown> = Promise.resolve()): Promise<Group> {
     const opening = ready.then(() => this.#load(groupId))
     this.#groups.set(groupId, opening)
     opening.catch(() => {
@@ -245,9 +225,8 @@ export class GroupsPartition {
   // ---------------------------------------------------------------- writes
 
   async #write(operations: RecordBatchOperation[]): Promise<void> {
-    const expect = [{ key: TERM_KEY, value: termRow.encode({ term: this.term }) }]
     try {
-      await this.#rows.batch(operations, { expect, overload: 'wait' })
+      await this.#rows.batch(operations, { leaderTerm: this.term, overload: 'wait' })
     } catch (error) {
       throw this.#refusalOf(error)
     }

@@ -1,10 +1,8 @@
 /**
  * The rows of consumer groups, and where they are. All rows of a group are of one kind in one
- * partition, so that each write can compare the term (groups-partition.ts). docs/formats.md has the
- * formats.
+ * partition, so that one batch can write any of them. docs/formats.md has the formats.
  *
  *   key                                                       value
- *   term                                                      FORMAT | term of the coordinator
  *   group/{group id}                                          FORMAT | the group
  *   offset/ | u16 length | group id | topic id | u32 partition    FORMAT | a committed offset
  */
@@ -28,14 +26,11 @@ export const GROUP_ROWS = 'groups'
 /** An offset's key has the group id, and a key has at most 4096 bytes. */
 export const GROUP_ID_BYTES_MAX = 1024
 
-export const TERM_KEY = 'term'
 const GROUP_KEY = 'group/'
 const OFFSET_KEY = 'offset/'
 const UUID_BYTES = 16
 /** What follows the group id in the key of an offset. */
 const OFFSET_KEY_END_BYTES = UUID_BYTES + 4
-
-export const termRow: RowFormat<{ term: number }> = rowFormat(struct({ term: int64 }))
 
 const groupFields = {
   /** 0: the group has never had members. */

@@ -50,6 +50,13 @@ export class Listener {
     return listener
   }
 
+  /** Binds the address for a moment. @throws as open() */
+  static async expectFree({ host, port }: Pick<ListenerOptions, 'host' | 'port'>): Promise<void> {
+    const server = createServer(socket => socket.destroy())
+    await once(server.listen(port, host), 'listening')
+    await once(server.close(), 'close')
+  }
+
   get port(): number {
     const address = this.#server.address()
     return typeof address === 'object' && address !== null ? address.port : 0
@@ -58,6 +65,12 @@ export class Listener {
   /** Accepts no more connections. */
   stop(): void {
     this.#server.close()
+  }
+
+  /** Ends all connections at once, without their answers. Call close() afterwards. */
+  destroy(): void {
+    this.stop()
+    for (const connection of this.#connections) connection.close()
   }
 
   /** Ends all connections, after the answers to requests that are done. */

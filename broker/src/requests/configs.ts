@@ -12,6 +12,7 @@ import {
 } from '../topics/configs.ts'
 import { type ConfigsChange, checkName, type Topic } from '../topics/registry.ts'
 import type { BrokerContext, Handler } from './context.ts'
+import { whenShipped } from './current-topics.ts'
 import { attempt } from './refusal-log.ts'
 import { Repeated } from './repeated.ts'
 
@@ -196,7 +197,7 @@ async function alter<R extends Resource & { readonly configs: { readonly name: s
     })
     responses.push({ ...outcome, resourceType, resourceName })
   }
-  return { throttleTimeMs: 0, responses }
+  return { throttleTimeMs: 0, responses: await whenShipped(broker, responses, validateOnly) }
 }
 
 /** A known config's definition. Its initial value is the one that the resource inherits. */

@@ -1,5 +1,6 @@
 /** What the handlers of requests work with. */
 import type { Logger, Metastore } from 'waymark'
+import type { Leadership } from '../cluster/leadership.ts'
 import type { GroupCoordinator } from '../groups/coordinator.ts'
 import type { Logs } from '../log/logs.ts'
 import type { CheckedOptions } from '../options.ts'
@@ -16,6 +17,7 @@ export interface BrokerContext {
   /** Where clients reach this broker. */
   readonly advertised: { readonly host: string; readonly port: number }
   readonly options: CheckedOptions
+  readonly leadership: Leadership
   readonly topics: TopicRegistry
   readonly producerIds: ProducerIds
   readonly logs: Logs

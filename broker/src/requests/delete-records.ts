@@ -33,6 +33,8 @@ async function deleteFrom(
 ): Promise<number> {
   const topic = broker.topics.get(name)
   const log = await openPartition(broker, topic, partition, -1)
+  // A deposed leader would take its own end for that of the partition.
+  await broker.leadership.confirmLog(log)
   if (topic?.configs.allowsDeletion === false) {
     const message = `the cleanup.policy of ${name} does not have delete`
     throw new KafkaError(ERROR.POLICY_VIOLATION, message)

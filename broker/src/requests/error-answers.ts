@@ -1,10 +1,10 @@
 /** For each API, the answer that refuses all that a request asks for with one error code. */
+import { brokersOf } from '../cluster/brokers.ts'
 import { APIS, type ApiName, type RequestOf, type ResponseOf } from '../protocol/apis.ts'
 import { ERROR } from '../protocol/errors.ts'
 import { complete, type Sketch } from '../protocol/sketch.ts'
 import { apiVersions } from './api-versions.ts'
 import type { BrokerContext } from './context.ts'
-import { brokersOf } from './metadata.ts'
 import type { Request } from './serve.ts'
 
 /** A struct takes those of these fields that it has. */

@@ -1,4 +1,5 @@
 /** The requests about consumer groups: who coordinates them, their members, offsets and state. */
+import { type BrokerAddress, brokersOf } from '../cluster/brokers.ts'
 import { type GroupDescription, notEmpty } from '../groups/coordinator.ts'
 import type { CommittedOffset, OffsetPlace } from '../groups/groups-partition.ts'
 import { inconsistent, noSuchGroup, refusedJoin } from '../groups/members.ts'
@@ -7,7 +8,6 @@ import { ERROR, type ErrorCode, KafkaError } from '../protocol/errors.ts'
 import { ProtocolError, WireReader } from '../protocol/wire.ts'
 import type { Topic } from '../topics/registry.ts'
 import type { BrokerContext, Client, Handler } from './context.ts'
-import { type BrokerAddress, brokersOf } from './metadata.ts'
 
 const KEY_TYPE = { GROUP: 0, TRANSACTION: 1 } as const
 /** The limit of an offset's metadata, in UTF-16 code units, as Java counts. */

@@ -1,10 +1,12 @@
 /** Metadata, DescribeCluster and DescribeLogDirs: who leads which partition, and its size. */
 import { type Metastore, MetastoreError, type TopicPartition } from 'waymark'
+import { type BrokerAddress, brokersOf } from '../cluster/brokers.ts'
 import type { RequestOf, ResponseOf } from '../protocol/apis.ts'
-import { ERROR, KafkaError } from '../protocol/errors.ts'
+import { ERROR, type ErrorCode, KafkaError } from '../protocol/errors.ts'
 import { NO_UUID } from '../protocol/schema.ts'
 import { checkName, type Topic } from '../topics/registry.ts'
 import type { BrokerContext, Handler } from './context.ts'
+import { refreshed } from './current-topics.ts'
 
 /** One bit for each of Kafka's operations: there are no ACLs, so everybody may do everything. */
 const TOPIC_OPERATIONS = 0b1101_1111_1000
@@ -13,19 +15,11 @@ const NOT_ASKED = -(2 ** 31)
 
 const ENDPOINT = { BROKERS: 1, CONTROLLERS: 2 } as const
 
-const REFRESH_MS = 1000
-
-export interface BrokerAddress {
-  readonly nodeId: number
-  readonly host: string
-  readonly port: number
-  readonly rack: string | null
-}
-
-/** The brokers that clients can connect to. This one is always among them. */
-export function brokersOf({ nodeId, advertised: { host, port } }: BrokerContext): BrokerAddress[] {
-  return [{ nodeId, host, port, rack: null }]
-}
+/** Failures to create a topic that pass. It "exists" while another broker is deleting it. */
+const PASSING_FAILURES: ReadonlySet<ErrorCode> = new Set([
+  ERROR.REQUEST_TIMED_OUT,
+  ERROR.TOPIC_ALREADY_EXISTS,
+])
 
 /** Clients fail when the controller is not among the brokers. While none is known, ask this one. */
 function controllerOf({ topics, nodeId }: BrokerContext, brokers: BrokerAddress[]): number {
@@ -38,13 +32,8 @@ type TopicAnswer = ResponseOf<'Metadata'>['topics'][number]
 type WantedTopic = NonNullable<RequestOf<'Metadata'>['topics']>[number]
 
 export const metadata: Handler<'Metadata'> = async (broker, request, client) => {
-  const { topics, logger } = broker
-  try {
-    await topics.refresh(REFRESH_MS)
-  } catch (error) {
-    // Clients that look for a new leader need an answer soon, also while the registry has none.
-    logger.warn({ err: error }, 'the topics in an answer to Metadata may be outdated')
-  }
+  const { topics } = broker
+  const isCurrent = await refreshed(broker)
   const brokers = brokersOf(broker)
   const topicAuthorizedOperations = request.includeTopicAuthorizedOperations
     ? TOPIC_OPERATIONS
@@ -60,7 +49,7 @@ export const metadata: Handler<'Metadata'> = async (broker, request, client) => 
   const answers = wanted === null ? topics.all().map(describe) : []
   for (const topic of distinct(wanted ?? [])) {
     try {
-      answers.push(describe(await find(broker, topic, request.allowAutoTopicCreation)))
+      answers.push(describe(await find(broker, topic, request.allowAutoTopicCreation, isCurrent)))
     } catch (error) {
       if (!(error instanceof KafkaError)) throw error
       const refusal = { errorCode: error.code, errorMessage: error.message }
@@ -89,16 +78,21 @@ function distinct(wanted: readonly WantedTopic[]): Iterable<WantedTopic> {
   return new Map(topics.map(item => [item.name ?? `id ${item.topicId}`, item])).values()
 }
 
-/** @throws KafkaError when there is no such topic, and none can be created */
+/**
+ * @param isCurrent the copy of the registry has all that was there when the request came
+ * @throws KafkaError when there is no such topic, and none can be created
+ */
 async function find(
   { topics, options }: BrokerContext,
   { name, topicId }: WantedTopic,
   mayCreate: boolean,
+  isCurrent: boolean,
 ): Promise<Topic> {
   const known = name === null ? topics.byId(topicId) : topics.get(name)
   if (known !== undefined) return known
+  if (name !== null) checkName(name)
+  if (!isCurrent) throw new KafkaError(ERROR.LEADER_NOT_AVAILABLE, 'the topics cannot be read now')
   if (name === null) throw new KafkaError(ERROR.UNKNOWN_TOPIC_ID, `there is no topic ${topicId}`)
-  checkName(name)
   if (!mayCreate || !options.autoCreateTopics) {
     throw new KafkaError(ERROR.UNKNOWN_TOPIC_OR_PARTITION, `there is no topic ${name}`)
   }
@@ -108,8 +102,10 @@ async function find(
   } catch (error) {
     // Another request was faster.
     const created = topics.get(name)
-    if (created === undefined) throw error
-    return created
+    if (created !== undefined) return created
+    // In Metadata, some clients ask again only after LEADER_NOT_AVAILABLE.
+    const isPassing = error instanceof KafkaError && PASSING_FAILURES.has(error.code)
+    throw isPassing ? new KafkaError(ERROR.LEADER_NOT_AVAILABLE, error.message) : error
   }
 }
 

@@ -1,19 +1,14 @@
-/** CreateTopics, DeleteTopics and CreatePartitions. Only the controller takes them. */
+/** CreateTopics, DeleteTopics and CreatePartitions. Any broker takes them. */
+import { brokersOf } from '../cluster/brokers.ts'
 import type { RequestOf, ResponseOf } from '../protocol/apis.ts'
 import { ERROR, KafkaError } from '../protocol/errors.ts'
 import { NO_UUID } from '../protocol/schema.ts'
 import type { Topic, TopicSettings } from '../topics/registry.ts'
 import { describeTopicConfigs } from './configs.ts'
 import type { BrokerContext, Handler } from './context.ts'
-import { brokersOf } from './metadata.ts'
+import { whenShipped } from './current-topics.ts'
 import { attempt } from './refusal-log.ts'
 import { Repeated } from './repeated.ts'
-
-/** @throws KafkaError NOT_CONTROLLER */
-function expectController({ topics, nodeId }: BrokerContext): void {
-  if (topics.controller === nodeId) return
-  throw new KafkaError(ERROR.NOT_CONTROLLER, `broker ${nodeId} is not the controller`)
-}
 
 // ---------------------------------------------------------------- CreateTopics
 
@@ -32,7 +27,6 @@ export const createTopics: Handler<'CreateTopics'> = async (broker, request, cli
     const { name } = wanted
     let topic: Topic | undefined
     const result = await broker.refusals.attempt('CreateTopics', client, name, async () => {
-      expectController(broker)
       repeated.check(wanted)
       topic = await broker.topics.create(name, settingsOf(broker, wanted), validateOnly)
     })
@@ -47,7 +41,7 @@ export const createTopics: Handler<'CreateTopics'> = async (broker, request, cli
           : describeTopicConfigs(broker, topic),
     })
   }
-  return { throttleTimeMs: 0, topics: answers }
+  return { throttleTimeMs: 0, topics: await whenShipped(broker, answers, validateOnly) }
 }
 
 /** @throws KafkaError INVALID_REQUEST, INVALID_REPLICA_ASSIGNMENT, INVALID_CONFIG */
@@ -103,7 +97,6 @@ export const createPartitions: Handler<'CreatePartitions'> = async (broker, requ
   for (const wanted of repeated.distinct) {
     const { name, count, assignments } = wanted
     const result = await attempt(async () => {
-      expectController(broker)
       repeated.check(wanted)
       const added = count - (broker.topics.get(name)?.partitions ?? count)
       if (assignments !== null && added > 0) checkAdded(broker, assignments, added)
@@ -111,7 +104,7 @@ export const createPartitions: Handler<'CreatePartitions'> = async (broker, requ
     })
     results.push({ name, ...result })
   }
-  return { throttleTimeMs: 0, results }
+  return { throttleTimeMs: 0, results: await whenShipped(broker, results, validateOnly) }
 }
 
 /** @throws KafkaError INVALID_REPLICA_ASSIGNMENT */
@@ -125,7 +118,7 @@ function checkAdded(broker: BrokerContext, assignments: Assignments, added: numb
 // ---------------------------------------------------------------- DeleteTopics
 
 export const deleteTopics: Handler<'DeleteTopics'> = async (broker, request, client) => {
-  const { topics, logs, logger } = broker
+  const { topics, logger } = broker
   const wanted =
     client.version >= 6
       ? request.topics
@@ -136,7 +129,6 @@ export const deleteTopics: Handler<'DeleteTopics'> = async (broker, request, cli
     const { name, topicId } = item
     let topic: Topic | undefined
     const result = await attempt(async () => {
-      expectController(broker)
       if ((name === null) === (topicId === NO_UUID)) {
         throw new KafkaError(ERROR.INVALID_REQUEST, 'a topic needs either its name or its id')
       }
@@ -148,16 +140,17 @@ export const deleteTopics: Handler<'DeleteTopics'> = async (broker, request, cli
         throw new KafkaError(code, `there is no topic ${name ?? topicId}`)
       }
       await topics.delete(topic.topicId)
-      logs.remove(topic.topicId)
     })
     broker.refusals.add('DeleteTopics', client, result, name ?? topicId)
     const found = { name: topic?.name ?? name, topicId: topic?.topicId ?? topicId }
     responses.push({ ...found, ...result })
   }
+  const answers = await whenShipped(broker, responses, false)
   try {
-    await topics.removeDeleted()
+    // After a failure the removal would wait for the bucket once more. Upkeep does it later.
+    if (answers.some(({ errorCode }) => errorCode === ERROR.NONE)) await topics.removeDeleted()
   } catch (error) {
     logger.warn({ err: error }, 'the data of deleted topics is not removed yet')
   }
-  return { throttleTimeMs: 0, responses }
+  return { throttleTimeMs: 0, responses: answers }
 }

@@ -4,7 +4,7 @@
  */
 import { crc32c } from '@node-rs/crc32'
 import { decompress } from '../compression/decompress.ts'
-import { BATCH_HEADER_BYTES, type RecordBatch } from '../protocol/record-batch.ts'
+import { BATCH_HEADER_BYTES, putInt64, type RecordBatch } from '../protocol/record-batch.ts'
 import { RecordReader } from '../protocol/record-reader.ts'
 import { WireReader, WireWriter } from '../protocol/wire.ts'
 import type { CheckedRecord } from './record-arguments.ts'
@@ -16,6 +16,9 @@ const NO_ATTRIBUTES = 0
 /** The base offset and the length, which does not count them. */
 const UNCOUNTED_BYTES = 12
 const CRC_AT = 17
+/** The producer's id, its epoch and the first sequence number lie together. */
+const PRODUCER_AT = 43
+const PRODUCER_BYTES = 8 + 2 + 4
 /** A record's length, timestamp delta and offset delta, at their longest. */
 const RECORD_HEAD_BYTES_MAX = 5 + 8 + 3
 
@@ -60,6 +63,19 @@ export function encodeBatch(records: readonly CheckedRecord[], now: number): Buf
   header.int32(NULL)
   header.int32(records.length)
   bytes.set(header.take()[0])
+  return withChecksum(bytes)
+}
+
+/** A copy of a batch, as the first one of an idempotent producer. */
+export function asIdempotent(batch: Buffer, producerId: number): Buffer {
+  const bytes = Buffer.allocUnsafeSlow(batch.length)
+  bytes.set(batch)
+  bytes.fill(0, PRODUCER_AT, PRODUCER_AT + PRODUCER_BYTES)
+  putInt64(bytes, PRODUCER_AT, producerId)
+  return withChecksum(bytes)
+}
+
+function withChecksum(bytes: Buffer): Buffer {
   bytes.writeUInt32BE(crc32c(bytes.subarray(CRC_AT + 4)), CRC_AT)
   return bytes
 }

@@ -27,23 +27,23 @@ interface Connection {
   close(): void
 }
 
-/** A request, with its handler and its connection. */
+/** A request, with its broker, its handler and its connection. */
 interface Turn {
+  readonly broker: BrokerContext
   readonly request: Request
   readonly work: () => Answering
   readonly connection: Connection
 }
 
+/** The brokers of a cluster share one. */
 export class Faults {
-  readonly #broker: BrokerContext
   readonly #calls: CallRunner
   readonly #faults = new Set<ActiveFault>()
   /** A connection limits how many of its requests are unanswered, and so the length of its line. */
   readonly #lines = new Map<Connection, ((isDropped: boolean) => void)[]>()
   #isClosed = false
 
-  constructor(broker: BrokerContext, calls: CallRunner) {
-    this.#broker = broker
+  constructor(calls: CallRunner) {
     this.#calls = calls
   }
 
@@ -59,9 +59,9 @@ export class Faults {
   }
 
   /** undefined while there are no faults: requests then go straight to their handlers. */
-  interceptorOf(connection: Connection): Interceptor | undefined {
+  interceptorOf(broker: BrokerContext, connection: Connection): Interceptor | undefined {
     if (this.#faults.size === 0 && this.#lines.size === 0) return undefined
-    return (request, work) => this.#serve({ request, work, connection })
+    return (request, work) => this.#serve({ broker, request, work, connection })
   }
 
   /** Requests that are held are not carried out: their connections are closed. */
@@ -72,14 +72,14 @@ export class Faults {
   }
 
   async #serve(turn: Turn): Answering {
-    const { request, work, connection } = turn
+    const { broker, request, work, connection } = turn
     const line = this.#lines.get(connection)
     if (line !== undefined) {
       return await new Promise(resolve => {
         line.push(isDropped => resolve(isDropped ? undefined : this.#serve(turn)))
       })
     }
-    const traits = traitsOf(request, this.#broker.topics)
+    const traits = traitsOf(request, broker.topics)
     for (const fault of this.#faults) {
       const act = fault.fits(traits) ? this.#actionOf(fault, turn) : undefined
       if (act !== undefined) return await fault.meet(act)
@@ -94,16 +94,16 @@ export class Faults {
     if (drop === 'answer') return () => dropAnswer(turn)
     if (errorCode === undefined) return () => this.#stop(turn, fault.hold(), false)
     const failure = { errorCode, errorMessage: ERROR_MESSAGE }
-    const answer = errorAnswer(this.#broker, turn.request, failure)
+    const answer = errorAnswer(turn.broker, turn.request, failure)
     if (answer === undefined) return undefined
     return () => this.#refuse(turn, answer, after)
   }
 
   async #refuse(turn: Turn, answer: ResponseOf<ApiName>, isAfterWork: boolean): Answering {
-    const { request, work, connection } = turn
+    const { broker, request, work, connection } = turn
     const produce = request.name === 'Produce' ? (request.content as RequestOf<'Produce'>) : null
     if (isAfterWork) await work()
-    else if (produce !== null) await expectBatchesAgain(this.#broker, produce)
+    else if (produce !== null) await expectBatchesAgain(broker, produce)
     if (produce?.acks !== 0) return answer
     // Like Kafka, tell a producer that wants no answer by closing its connection.
     connection.close()

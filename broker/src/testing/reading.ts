@@ -12,6 +12,7 @@ import { ask, expectNoError } from './ask.ts'
 import { decodeBatch } from './batches.ts'
 import type { Lack } from './call-runner.ts'
 import { noPartition } from './record-arguments.ts'
+import type { TestBrokers } from './test-brokers.ts'
 import type { StoredRecord } from './types.ts'
 
 /** Limits of one result of records(). The bytes are those of keys, values and headers. */
@@ -33,6 +34,7 @@ export interface Wanted {
 
 /** The offsets that a partition has: from `start` to before `end`. */
 interface Bounds {
+  readonly leader: BrokerContext
   readonly partition: number
   readonly start: number
   readonly end: number
@@ -46,7 +48,7 @@ interface Progress {
 
 /** Collects the records of a topic. Each look goes on where the last one has ended. */
 export class TopicReader {
-  readonly #broker: BrokerContext
+  readonly #brokers: TestBrokers
   readonly #name: string
   readonly #wanted: Wanted
   readonly #isolationLevel: number
@@ -56,8 +58,8 @@ export class TopicReader {
   #count = 0
   #dataBytes = 0
 
-  constructor(broker: BrokerContext, name: string, wanted: Wanted) {
-    this.#broker = broker
+  constructor(brokers: TestBrokers, name: string, wanted: Wanted) {
+    this.#brokers = brokers
     this.#name = name
     this.#wanted = wanted
     this.#isolationLevel = wanted.uncommitted ? ISOLATION.UNCOMMITTED : ISOLATION.COMMITTED
@@ -69,7 +71,7 @@ export class TopicReader {
   }
 
   async look(): Promise<Lack> {
-    const broker = this.#broker
+    const broker = await this.#brokers.current()
     const { partition, count } = this.#wanted
     const topic = broker.topics.get(this.#name)
     if (topic?.topicId !== this.#topicId) this.#beginAnew(topic)
@@ -81,7 +83,7 @@ export class TopicReader {
       throw noPartition('partition', partition, topic.partitions)
     }
     const partitions = partition === undefined ? partitionsOf(topic) : [partition]
-    for (const bounds of await boundsOf(broker, topic, partitions, this.#isolationLevel)) {
+    for (const bounds of await boundsOf(this.#brokers, topic, partitions, this.#isolationLevel)) {
       await this.#read(bounds)
     }
     if (this.#count >= (count ?? 0)) return undefined
@@ -99,13 +101,13 @@ export class TopicReader {
     this.#dataBytes = 0
   }
 
-  async #read({ partition, start, end }: Bounds): Promise<void> {
+  async #read({ leader, partition, start, end }: Bounds): Promise<void> {
     const progress = this.#partitions.get(partition) ?? { records: [], next: this.#wanted.from }
     this.#partitions.set(partition, progress)
     progress.next = Math.max(progress.next, start)
     while (progress.next < end) {
       const partitions = [{ partition, fetchOffset: progress.next, partitionMaxBytes: FETCH_BYTES }]
-      const { responses } = await ask(this.#broker, 'Fetch', {
+      const { responses } = await ask(leader, 'Fetch', {
         isolationLevel: this.#isolationLevel,
         maxBytes: FETCH_BYTES,
         topics: [{ topic: this.#name, partitions }],
@@ -148,16 +150,18 @@ export class TopicReader {
 
 /** Looks whether a group has committed past the last record of each partition. */
 export async function lookAtGroup(
-  broker: BrokerContext,
+  brokers: TestBrokers,
   groupId: string,
   name: string,
 ): Promise<Lack> {
+  await brokers.current()
+  const broker = brokers.coordinatorOf(groupId)
   const topic = broker.topics.get(name)
   if (topic === undefined) return noTopic(broker, name)
   const partitionIndexes = partitionsOf(topic)
   const answer = await ask(broker, 'OffsetFetch', { groupId, topics: [{ name, partitionIndexes }] })
   expectNoError(answer, `the group ${groupId}`)
-  const bounds = await boundsOf(broker, topic, partitionIndexes, ISOLATION.COMMITTED)
+  const bounds = await boundsOf(brokers, topic, partitionIndexes, ISOLATION.COMMITTED)
   const behind = bounds.flatMap(({ partition, start, end }) => {
     const { committedOffset } = answer.topics[0].partitions[partition]
     if (start === end || committedOffset >= end) return []
@@ -173,8 +177,23 @@ export async function lookAtGroup(
   return `the group ${groupId} has committed ${listed(behind)} of ${name}; ${state}`
 }
 
+/** Asks each leader about its partitions. @returns by partition number */
 async function boundsOf(
-  broker: BrokerContext,
+  brokers: TestBrokers,
+  topic: Topic,
+  partitions: readonly number[],
+  isolationLevel: number,
+): Promise<Bounds[]> {
+  const leaders = partitions.map(partition => brokers.leaderOf(topic, partition))
+  const asked = [...new Set(leaders)].map(leader => {
+    const led = partitions.filter((_, i) => leaders[i] === leader)
+    return boundsAt(leader, topic, led, isolationLevel)
+  })
+  return (await Promise.all(asked)).flat().sort((a, b) => a.partition - b.partition)
+}
+
+async function boundsAt(
+  leader: BrokerContext,
   { name }: Topic,
   partitions: readonly number[],
   isolationLevel: number,
@@ -182,7 +201,7 @@ async function boundsOf(
   const offsetsAt = async (timestamp: number): Promise<number[]> => {
     const wanted = partitions.map(partitionIndex => ({ partitionIndex, timestamp }))
     const request = { replicaId: -1, isolationLevel, topics: [{ name, partitions: wanted }] }
-    const { topics } = await ask(broker, 'ListOffsets', request)
+    const { topics } = await ask(leader, 'ListOffsets', request)
     return topics[0].partitions.map(answer => {
       expectNoError(answer, `${name}-${answer.partitionIndex}`)
       return answer.offset
@@ -190,14 +209,14 @@ async function boundsOf(
   }
   const starts = await offsetsAt(TIME.EARLIEST)
   const ends = await offsetsAt(TIME.LATEST)
-  return partitions.map((partition, i) => ({ partition, start: starts[i], end: ends[i] }))
+  return partitions.map((partition, i) => ({ leader, partition, start: starts[i], end: ends[i] }))
 }
 
 function partitionsOf({ partitions }: Topic): number[] {
   return Array.from({ length: partitions }, (_, partition) => partition)
 }
 
-function noTopic({ topics }: BrokerContext, name: string): string {
+export function noTopic({ topics }: BrokerContext, name: string): string {
   const others = topics.all().map(topic => topic.name)
   return `there is no topic ${name}; the broker has ${listed(others) || 'none'}`
 }

@@ -1,13 +1,12 @@
-/** The calls by which a test fills, reads and disturbs a broker: docs/testing.md. */
+/** The calls by which a test fills, reads and disturbs a broker or a cluster: docs/testing.md. */
 import { boolean, integer, MS, object, oneOf, optional, withDefault } from '../checks.ts'
-import type { BrokerContext } from '../requests/context.ts'
-import type { MovableClock } from '../upkeep/movable-clock.ts'
-import type { Upkeep } from '../upkeep/retention.ts'
-import { type CallRunner, WAIT_MS } from './call-runner.ts'
+import { MovableClock } from '../upkeep/movable-clock.ts'
+import { CallRunner, WAIT_MS } from './call-runner.ts'
 import { checkFault, groupId } from './fault-arguments.ts'
-import type { Faults } from './faults.ts'
+import { Faults } from './faults.ts'
 import { lookAtGroup, TopicReader, type Wanted } from './reading.ts'
 import { checkRecords, topicName } from './record-arguments.ts'
+import type { TestBrokers } from './test-brokers.ts'
 import type {
   Fault,
   FaultOptions,
@@ -33,12 +32,16 @@ const RECORDS_OPTIONS = object<Wanted & Required<WaitOptions>>({
   timeoutMs: TIMEOUT,
 })
 
-export interface TestParts {
-  readonly broker: BrokerContext
-  readonly calls: CallRunner
-  readonly faults: Faults
-  readonly time: MovableClock
-  readonly upkeep: Upkeep
+/** The state of the calls. The brokers of a cluster share it, so it outlasts their restarts. */
+export class TestState {
+  readonly calls: CallRunner = new CallRunner()
+  readonly faults: Faults = new Faults(this.calls)
+  readonly time: MovableClock = new MovableClock()
+
+  close(): Promise<void> {
+    this.faults.close()
+    return this.calls.close()
+  }
 }
 
 /**
@@ -46,10 +49,12 @@ export interface TestParts {
  * wait is over, saying what it has found, and CLOSED.
  */
 export abstract class TestCalls {
-  readonly #parts: TestParts
+  readonly #state: TestState
+  readonly #brokers: TestBrokers
 
-  protected constructor(parts: TestParts) {
-    this.#parts = parts
+  protected constructor(state: TestState, brokers: TestBrokers) {
+    this.#state = state
+    this.#brokers = brokers
   }
 
   /**
@@ -58,9 +63,8 @@ export abstract class TestCalls {
    * @returns the place of each record, when consumers can read them all
    */
   produce(topic: string, records: readonly NewRecord[]): Promise<RecordPlace[]> {
-    const { broker, calls } = this.#parts
-    return calls.run(() =>
-      produce(broker, topicName(topic, 'topic'), checkRecords(records, 'records')),
+    return this.#state.calls.run(() =>
+      produce(this.#brokers, topicName(topic, 'topic'), checkRecords(records, 'records')),
     )
   }
 
@@ -72,10 +76,10 @@ export abstract class TestCalls {
   /** The records of a topic, by partition and offset. `count` waits for at least so many. */
   records(topic: string, options?: RecordsOptions): Promise<StoredRecord[]>
   records(topic: string, options?: RecordsOptions): Promise<StoredRecord<Buffer | string>[]> {
-    const { broker, calls } = this.#parts
+    const { calls } = this.#state
     return calls.run(async () => {
       const { timeoutMs, ...wanted } = RECORDS_OPTIONS(options, 'options')
-      const reader = new TopicReader(broker, topicName(topic, 'topic'), wanted)
+      const reader = new TopicReader(this.#brokers, topicName(topic, 'topic'), wanted)
       await calls.waitFor(() => reader.look(), timeoutMs)
       return reader.records
     })
@@ -83,17 +87,17 @@ export abstract class TestCalls {
 
   /** Resolves when the group has committed past the last record of each partition of the topic. */
   consumed(group: string, topic: string, options?: WaitOptions): Promise<void> {
-    const { broker, calls } = this.#parts
+    const { calls } = this.#state
     return calls.run(async () => {
       const [id, name] = [groupId(group, 'group'), topicName(topic, 'topic')]
       const { timeoutMs } = WAIT_OPTIONS(options, 'options')
-      await calls.waitFor(() => lookAtGroup(broker, id, name), timeoutMs)
+      await calls.waitFor(() => lookAtGroup(this.#brokers, id, name), timeoutMs)
     })
   }
 
   /** Refuses, drops or holds the next requests of clients that fit. These calls meet no fault. */
   fault(options: FaultOptions): Fault {
-    const { calls, faults } = this.#parts
+    const { calls, faults } = this.#state
     calls.expectOpen()
     return faults.add(checkFault(options))
   }
@@ -103,10 +107,12 @@ export abstract class TestCalls {
    * that have expired by it. Sessions, fetch waits and the timestamps of records keep real time.
    */
   advanceTime(ms: number): Promise<void> {
-    const { broker, calls, time, upkeep } = this.#parts
+    const { calls, time } = this.#state
     return calls.run(async () => {
       time.aheadMs += integer(0, AHEAD_MS_MAX - time.aheadMs)(ms, 'ms')
-      await Promise.all([upkeep.catchUp(), broker.groups.deleteIdle()])
+      await this.#brokers.atAllLeaders(({ broker, upkeep }) =>
+        Promise.all([upkeep?.catchUp(), broker.groups.deleteIdle()]),
+      )
     })
   }
 }

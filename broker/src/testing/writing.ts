@@ -2,7 +2,6 @@
  * Creates the topics of a test and appends its records. All records are checked before the first
  * change, so a refused one leaves nothing behind.
  */
-import { MetastoreError } from 'waymark'
 import { clock } from 'waymark/internal'
 import { invalid } from '../checks.ts'
 import { murmur2 } from '../groups/rows.ts'
@@ -12,10 +11,10 @@ import { BATCH_HEADER_BYTES, checkBatch } from '../protocol/record-batch.ts'
 import type { BrokerContext } from '../requests/context.ts'
 import { TopicConfigs } from '../topics/configs.ts'
 import type { Topic } from '../topics/registry.ts'
-import { ask } from './ask.ts'
+import { appendAll } from './appending.ts'
 import { encodeBatch, recordBytesMax } from './batches.ts'
-import { nameOfError } from './error-names.ts'
 import { type CheckedRecord, type CheckedTopic, checkPartitionsOf } from './record-arguments.ts'
+import type { TestBrokers } from './test-brokers.ts'
 import type { RecordPlace } from './types.ts'
 
 /** Unless one record is larger. Consumers ask for 1 MiB of a partition at a time. */
@@ -30,9 +29,11 @@ interface Batch {
 
 /** The option `topics`: one write creates all that are missing, and their records share uploads. */
 export async function createMissingTopics(
-  broker: BrokerContext,
+  brokers: TestBrokers,
   wanted: readonly CheckedTopic[],
 ): Promise<void> {
+  if (wanted.length === 0) return
+  const broker = await brokers.whenCurrent()
   const missing = wanted.filter(({ name }) => broker.topics.get(name) === undefined)
   if (missing.length === 0) return
   const batches = new Map(
@@ -41,25 +42,40 @@ export async function createMissingTopics(
     }),
   )
   const created = await create(broker, missing)
-  await Promise.all(created.map(({ name }) => append(broker, name, batches.get(name) ?? [])))
+  await brokers.whenCurrent()
+  await Promise.all(created.map(topic => append(brokers, topic, batches.get(topic.name) ?? [])))
 }
 
 /** Creates a missing topic if a client's request would. */
-export async function produce(
-  broker: BrokerContext,
+export function produce(
+  brokers: TestBrokers,
   name: string,
   records: readonly CheckedRecord[],
 ): Promise<RecordPlace[]> {
+  return brokers.inOrder(async () => {
+    const topic = await topicFor(brokers, name, records)
+    return await append(brokers, topic, batchesOf(topic, records, 'records'))
+  })
+}
+
+/** @returns the topic, when all brokers know it */
+async function topicFor(
+  brokers: TestBrokers,
+  name: string,
+  records: readonly CheckedRecord[],
+): Promise<Topic> {
+  const broker = await brokers.whenCurrent()
   const { topics, options } = broker
   if (topics.get(name) === undefined && options.autoCreateTopics) {
     const wanted = { name, partitions: options.partitions, configs: new Map(), records }
     // Only to check them: a client may be first to create the topic, with other settings.
     firstBatchesOf(broker, wanted, 'records')
     await create(broker, [wanted])
+    await brokers.whenCurrent()
   }
   const topic = topics.get(name)
   if (topic === undefined) throw invalid(`there is no topic ${name}, and autoCreateTopics is off`)
-  return await append(broker, name, batchesOf(topic, records, 'records'))
+  return topic
 }
 
 /** @returns the topics that were missing */
@@ -68,7 +84,9 @@ async function create(broker: BrokerContext, wanted: readonly CheckedTopic[]): P
     return [name, { partitions, configs, replicationFactor: 1 }] as const
   })
   try {
-    return await broker.topics.createMissing(new Map(settings))
+    const created = await broker.topics.createMissing(new Map(settings))
+    await broker.topics.shipped()
+    return created
   } catch (error) {
     const isRefused = error instanceof KafkaError && error.code !== ERROR.REQUEST_TIMED_OUT
     throw isRefused ? invalid(error.message) : error
@@ -133,28 +151,17 @@ function shareOut(
   return batches
 }
 
-/** Sends all batches at once, each as a request. @throws MetastoreError INDETERMINATE */
+/** @throws MetastoreError INDETERMINATE */
 async function append(
-  broker: BrokerContext,
-  name: string,
+  brokers: TestBrokers,
+  topic: Topic,
   batches: readonly Batch[],
 ): Promise<RecordPlace[]> {
-  const answers = await Promise.all(
-    batches.map(({ partition, bytes }) => {
-      const topicData = [{ name, partitionData: [{ index: partition, records: [bytes] }] }]
-      return ask(broker, 'Produce', { acks: -1, topicData })
-    }),
-  )
+  const baseOffsets = await appendAll(brokers, topic, batches)
   const places: RecordPlace[] = []
   for (const [i, { partition, indexes }] of batches.entries()) {
-    const [{ errorCode, errorMessage, baseOffset }] = answers[i].responses[0].partitionResponses
-    if (errorCode !== ERROR.NONE) {
-      const failure = `${name}-${partition} has the error ${nameOfError(errorCode)}`
-      const message = `${failure} (${errorMessage}); some of the records may be written`
-      throw new MetastoreError('INDETERMINATE', message)
-    }
     for (const [at, index] of indexes.entries()) {
-      places[index] = { partition, offset: baseOffset + at }
+      places[index] = { partition, offset: baseOffsets[i] + at }
     }
   }
   return places

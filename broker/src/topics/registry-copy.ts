@@ -1,7 +1,20 @@
 /** What the rows of the topic registry say, in memory. */
+import { unknownVersion } from 'waymark/internal'
 import { BrokerConfigs } from './broker-configs.ts'
 import { TopicConfigs } from './configs.ts'
-import { BROKER_KEY, brokerRow, TOPIC_KEY, TOPIC_STATE, topicRow } from './rows.ts'
+import {
+  BROKER_KEY,
+  brokerRow,
+  FORMAT_LEVEL,
+  LEVEL_KEY,
+  levelRow,
+  NODE_KEY,
+  type NodeRow,
+  nodeRow,
+  TOPIC_KEY,
+  TOPIC_STATE,
+  topicRow,
+} from './rows.ts'
 
 export interface Topic {
   readonly name: string
@@ -11,6 +24,8 @@ export interface Topic {
   /** As it was asked for, whatever the number of brokers. */
   readonly replicationFactor: number
   readonly configs: TopicConfigs
+  /** Milliseconds since 1970; 0: an earlier release has created it. */
+  readonly createdAt: number
 }
 
 export interface RowChange {
@@ -36,6 +51,12 @@ export class Copy {
   readonly deleting = new Map<string, string>()
   /** Configs by node id; '' for all brokers. */
   readonly brokers = new Map<string, ReadonlyMap<string, string>>()
+  /** The brokers of a cluster that have ever started, by node id. */
+  readonly nodes = new Map<number, NodeRow>()
+  /** The keys of all rows. */
+  readonly keys = new Set<string>()
+  /** Called when a topic has left the copy. */
+  onDeleted: (topicId: string) => void = () => {}
   /** Those that hold for the owner. The topics have inherited them. */
   configs: BrokerConfigs
   readonly #owner: Owner
@@ -45,12 +66,25 @@ export class Copy {
     this.configs = new BrokerConfigs(NO_TEXTS, NO_TEXTS, owner.topicDefaults)
   }
 
+  /** @throws NEWER_FORMAT */
   apply({ key, value }: RowChange): void {
+    if (value === undefined) this.keys.delete(key)
+    else this.keys.add(key)
     if (key.startsWith(TOPIC_KEY)) {
-      this.#applyTopic(key.slice(TOPIC_KEY.length), value)
+      const name = key.slice(TOPIC_KEY.length)
+      const topicId = this.topics.get(name)?.topicId
+      this.#applyTopic(name, value)
+      if (topicId !== undefined && !this.byId.has(topicId)) this.onDeleted(topicId)
     } else if (key.startsWith(BROKER_KEY) && value !== undefined) {
       this.brokers.set(key.slice(BROKER_KEY.length), textsOf(brokerRow.decode(value)))
       this.#inherit()
+    } else if (key.startsWith(NODE_KEY)) {
+      const nodeId = Number(key.slice(NODE_KEY.length))
+      if (value === undefined) this.nodes.delete(nodeId)
+      else this.nodes.set(nodeId, nodeRow.decode(value))
+    } else if (key === LEVEL_KEY && value !== undefined) {
+      const { formatLevel } = levelRow.decode(value)
+      if (formatLevel > FORMAT_LEVEL) throw unknownVersion('broker data', formatLevel, FORMAT_LEVEL)
     }
   }
 
@@ -74,18 +108,19 @@ export class Copy {
   }
 
   #applyTopic(name: string, value: Uint8Array | undefined): void {
+    // Decoded first: a row that cannot be read must not make its topic unknown.
+    const row = value && topicRow.decode(value)
     this.byId.delete(this.topics.get(name)?.topicId ?? '')
     this.topics.delete(name)
     this.deleting.delete(name)
-    if (value === undefined) return
-    const row = topicRow.decode(value)
-    const { state, topicId, partitions, replicationFactor } = row
+    if (row === undefined) return
+    const { state, topicId, partitions, replicationFactor, createdAt = 0 } = row
     if (state === TOPIC_STATE.DELETING) {
       this.deleting.set(name, topicId)
       return
     }
     const configs = this.topicConfigs(textsOf(row))
-    this.#keep({ name, topicId, partitions, replicationFactor, configs })
+    this.#keep({ name, topicId, partitions, replicationFactor, configs, createdAt })
   }
 }
 

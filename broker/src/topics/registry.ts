@@ -1,38 +1,38 @@
 /**
- * The topics of the cluster, and the configs of its brokers. They are rows of the metastore, with a
- * copy in memory.
- *
- * Every change also raises the number in the version row, and is written only if that row is as the
- * copy has it. When another broker was faster, the copy is read anew and the change is tried again.
- * So changes are always made to the newest state, and one read tells whether the copy is current.
+ * The topics of the cluster, and the configs and addresses of its brokers. They are rows of the
+ * metastore, with a copy in memory. Any broker may change them (registry-rows.ts).
  */
-import { randomUUID } from 'node:crypto'
-import {
-  type Metastore,
-  MetastoreError,
-  type PartitionRecords,
-  type RecordBatchOperation,
-} from 'waymark'
+import { type Metastore, MetastoreError } from 'waymark'
+import { clock } from 'waymark/internal'
 import { ERROR, KafkaError } from '../protocol/errors.ts'
 import { BROKER_CONFIGS, type BrokerConfigs } from './broker-configs.ts'
 import { checkConfigs, TOPIC_CONFIGS } from './configs.ts'
+import { shardsOf } from './home.ts'
 import { Copy, NO_TEXTS, type Owner, type RowChange, type Topic } from './registry-copy.ts'
+import { RegistryRows } from './registry-rows.ts'
 import {
   BROKER_KEY,
   brokerRow,
+  FORMAT_LEVEL,
+  NODE_KEY,
+  type NodeRow,
+  nodeRow,
   REGISTRY_PARTITION,
   REGISTRY_ROWS,
   TOPIC_KEY,
   TOPIC_STATE,
   topicRow,
-  VERSION_KEY,
-  versionRow,
 } from './rows.ts'
+import { newTopicId } from './topic-ids.ts'
 
 export type { Topic }
 
 /** Answers list every partition, so their number must have a limit. */
 export const PARTITIONS_MAX = 100_000
+/** Deleted topics whose data is removed together. */
+const REMOVALS_MAX = 100
+/** A change that the bucket has not taken in this time is answered with a timeout. */
+const SHIP_MS = 10_000
 const NAME = /^[a-zA-Z0-9._-]{1,249}$/
 
 export interface TopicSettings {
@@ -44,35 +44,47 @@ export interface TopicSettings {
 /** Gets a copy of the configs that are set, and changes it. It may be called several times. */
 export type ConfigsChange = (texts: Map<string, string>) => void
 
+interface OpenOptions {
+  /** false: nobody can restore from the bucket, so nothing is shipped. Default true. */
+  readonly isRestorable?: boolean
+  /** As for refresh(). */
+  readonly timeoutMs?: number | undefined
+}
+
 export class TopicRegistry {
   readonly #store: Metastore
-  readonly #rows: PartitionRecords
+  readonly #nodeId: number
   readonly #shard: number
-  readonly #owner: Owner
-  #copy: Copy
-  /** The number in the version row that the copy belongs to. undefined: read the copy anew. */
-  #changes: number | undefined
-  /** Changes and reads of all rows follow one another. */
-  #last: Promise<void> = Promise.resolve()
+  readonly #copy: Copy
+  readonly #rows: RegistryRows
+  readonly #isRestorable: boolean
+  /** The bucket has at least what the copy had at this revision. */
+  #shippedRevision = 0
+  #isPolling = false
 
-  private constructor(store: Metastore, owner: Owner) {
+  private constructor(store: Metastore, owner: Owner, isRestorable: boolean) {
     const partition = store.partition(REGISTRY_PARTITION.topicId, REGISTRY_PARTITION.partition)
     this.#store = store
-    this.#owner = owner
-    this.#copy = new Copy(owner)
-    this.#rows = partition.records(REGISTRY_ROWS)
+    this.#nodeId = owner.nodeId
     this.#shard = partition.shard
+    this.#copy = new Copy(owner)
+    this.#rows = new RegistryRows(partition.records(REGISTRY_ROWS), this.#copy)
+    this.#isRestorable = isRestorable
   }
 
   /**
    * Reads the topics.
    * @param topicDefaults the broker's option of that name
-   * @throws KafkaError REQUEST_TIMED_OUT
+   * @throws the errors of the metastore; NEWER_FORMAT for the data of a later release
    */
-  static async open(store: Metastore, topicDefaults = NO_TEXTS): Promise<TopicRegistry> {
+  static async open(
+    store: Metastore,
+    topicDefaults = NO_TEXTS,
+    { isRestorable = true, timeoutMs }: OpenOptions = {},
+  ): Promise<TopicRegistry> {
     const { nodeId } = await store.status()
-    const registry = new TopicRegistry(store, { nodeId, topicDefaults })
-    await registry.refresh()
+    const registry = new TopicRegistry(store, { nodeId, topicDefaults }, isRestorable)
+    await registry.#rows.refresh(timeoutMs)
     return registry
   }
 
@@ -91,7 +103,17 @@ export class TopicRegistry {
     return [...this.#copy.topics.values()]
   }
 
-  /** The broker that changes topics: it leads the registry's shard. undefined: none is known. */
+  /** Where clients reach the brokers that have ever started in a cluster, by node id. */
+  get nodes(): ReadonlyMap<number, NodeRow> {
+    return this.#copy.nodes
+  }
+
+  /** Sets what is called when a topic has left the copy, whichever broker has deleted it. */
+  onDeleted(listener: (topicId: string) => void): void {
+    this.#copy.onDeleted = listener
+  }
+
+  /** The broker that leads the registry's shard. undefined: none is known. */
   get controller(): number | undefined {
     return this.#store.leaderOf(this.#shard)?.nodeId
   }
@@ -111,36 +133,46 @@ export class TopicRegistry {
    * @param timeoutMs for that row; default: as long as the metastore looks for a leader
    * @throws KafkaError REQUEST_TIMED_OUT; the copy stays as it was
    */
-  async refresh(timeoutMs?: number): Promise<void> {
-    try {
-      const changes = await this.#readChanges(timeoutMs)
-      if (changes !== this.#changes) await this.#inTurn(() => this.#update())
-    } catch (error) {
-      throw refusalOf(error)
-    }
+  refresh(timeoutMs?: number): Promise<void> {
+    return this.#rows.refresh(timeoutMs).catch(refuse)
   }
 
-  async #readChanges(timeoutMs?: number): Promise<number> {
-    const row = await this.#rows.get(VERSION_KEY, timeoutMs === undefined ? {} : { timeoutMs })
-    return row === undefined ? 0 : versionRow.decode(row).changes
+  /** Takes over the changes that have reached this node's replica. For a timer. */
+  poll(): void {
+    if (this.#isPolling) return
+    this.#isPolling = true
+    const end = (): void => {
+      this.#isPolling = false
+    }
+    // After a failure the next poll tries again, and requests that need the newest state are told.
+    this.#rows.poll().then(end, end)
   }
 
-  async #update(): Promise<void> {
-    // Read before the other rows: the next refresh() notices a change that comes meanwhile.
-    const changes = await this.#readChanges()
-    if (changes === this.#changes) return
-    const copy = new Copy(this.#owner)
-    for await (const { key, value } of this.#rows.scan()) {
-      copy.apply({ key: Buffer.from(key).toString(), value })
-    }
-    this.#copy = copy
-    this.#changes = changes
+  // ---------------------------------------------------------------- the bucket
+
+  /**
+   * Resolves when the bucket has all that the copy has now, so that a restore finds it. Call it
+   * before a change is acknowledged. It makes no request if the copy is as at the last call.
+   * @throws KafkaError REQUEST_TIMED_OUT
+   */
+  async shipped(): Promise<void> {
+    const { revision } = this.#rows
+    if (revision <= this.#shippedRevision) return
+    await this.#ship([this.#shard])
+    this.#shippedRevision = Math.max(this.#shippedRevision, revision)
+  }
+
+  async #ship(shards: readonly number[]): Promise<void> {
+    if (!this.#isRestorable) return
+    const ship = (shard: number): Promise<void> =>
+      this.#store.shipTail({ shard, timeoutMs: SHIP_MS })
+    await Promise.all(shards.map(ship)).catch(refuse)
   }
 
   // ---------------------------------------------------------------- changes
   //
   // All of them also throw REQUEST_TIMED_OUT: the change may have been made, or not. With
-  // `validateOnly` they make all checks and change nothing.
+  // `validateOnly` they make all checks and change nothing. None waits for the bucket to have it.
 
   /**
    * Creates a topic under a new id. If one of that name is being deleted, its data goes first.
@@ -148,23 +180,24 @@ export class TopicRegistry {
    *   INVALID_REPLICATION_FACTOR, INVALID_CONFIG
    */
   async create(name: string, settings: TopicSettings, validateOnly = false): Promise<Topic> {
-    if (!validateOnly) await this.#removeData(name)
+    if (!validateOnly) await this.#removeData([name])
     return await this.#changeTopic(validateOnly, () => this.#newTopic(name, settings, validateOnly))
   }
 
   /** As create(), with one write for all. @returns the topics that did not exist */
   async createMissing(wanted: ReadonlyMap<string, TopicSettings>): Promise<Topic[]> {
-    for (const name of wanted.keys()) await this.#removeData(name)
+    await this.#removeData([...wanted.keys()])
     let created: Topic[] = []
     await this.#change(false, () => {
       const missing = [...wanted].filter(([name]) => !this.#copy.topics.has(name))
-      created = missing.map(([name, settings]) => this.#newTopic(name, settings, false))
+      created = missing.map(([name, settings], i) => this.#newTopic(name, settings, false, i))
       return created.map(topic => rowOf(topic, TOPIC_STATE.ALIVE))
     })
     return created
   }
 
-  #newTopic(name: string, settings: TopicSettings, validateOnly: boolean): Topic {
+  /** @param before the topics that the same write creates before this one */
+  #newTopic(name: string, settings: TopicSettings, validateOnly: boolean, before = 0): Topic {
     checkName(name)
     if (this.#copy.topics.has(name) || (this.#copy.deleting.has(name) && !validateOnly)) {
       throw new KafkaError(ERROR.TOPIC_ALREADY_EXISTS, `there is a topic ${name} already`)
@@ -176,7 +209,8 @@ export class TopicRegistry {
       throw new KafkaError(ERROR.INVALID_REPLICATION_FACTOR, message)
     }
     const configs = this.#copy.topicConfigs(checkConfigs(settings.configs, TOPIC_CONFIGS))
-    return { name, topicId: randomUUID(), partitions, replicationFactor, configs }
+    const topicId = newTopicId(this.#store, partitions, this.#copy.topics.size + before)
+    return { name, topicId, partitions, replicationFactor, configs, createdAt: clock.wallMs() }
   }
 
   /** @throws KafkaError UNKNOWN_TOPIC_OR_PARTITION, INVALID_PARTITIONS */
@@ -220,6 +254,21 @@ export class TopicRegistry {
   }
 
   /**
+   * Writes this broker's row, unless that has the address already.
+   * @param check is called with a current copy before the write, and may throw
+   * @throws the errors of the metastore, as they are
+   */
+  register({ host, port }: Omit<NodeRow, 'formatLevel'>, check: () => void): Promise<void> {
+    const value = nodeRow.encode({ host, port, formatLevel: FORMAT_LEVEL })
+    return this.#rows.change(() => {
+      const known = this.nodes.get(this.#nodeId)
+      if (known !== undefined && Buffer.compare(nodeRow.encode(known), value) === 0) return []
+      check()
+      return [{ key: NODE_KEY + this.#nodeId, value }]
+    })
+  }
+
+  /**
    * Deletes a topic: it is gone for clients, and its name can be used again. Call removeDeleted()
    * afterwards.
    * @throws KafkaError UNKNOWN_TOPIC_ID
@@ -236,22 +285,30 @@ export class TopicRegistry {
 
   /** Removes the data of all deleted topics, also of those that an earlier run has left. */
   async removeDeleted(): Promise<void> {
-    for (const name of [...this.#copy.deleting.keys()]) await this.#removeData(name)
+    await this.#removeData([...this.#copy.deleting.keys()])
   }
 
-  async #removeData(name: string): Promise<void> {
-    const topicId = this.#copy.deleting.get(name)
-    if (topicId === undefined) return
-    try {
-      while ((await this.#store.removeTopics([topicId])).notRemoved.length > 0);
-    } catch (error) {
-      throw refusalOf(error)
+  /** Removes the data and the rows of those of these topics that are being deleted. */
+  async #removeData(names: readonly string[]): Promise<void> {
+    const { deleting } = this.#copy
+    const all = names.flatMap(name => {
+      const topicId = deleting.get(name)
+      return topicId === undefined ? [] : [{ name, topicId }]
+    })
+    for (let at = 0; at < all.length; at += REMOVALS_MAX) {
+      const topics = all.slice(at, at + REMOVALS_MAX)
+      // Else a restore could find a topic that is alive, and has lost a part of its records.
+      await this.shipped()
+      let left = topics.map(({ topicId }) => topicId)
+      while (left.length > 0) left = (await this.#store.removeTopics(left).catch(refuse)).notRemoved
+      // Else a restore could find data that no row names, and that nobody would ever remove.
+      await this.#ship(shardsOf(this.#store))
+      await this.#change(false, () =>
+        topics
+          .filter(({ name, topicId }) => deleting.get(name) === topicId)
+          .map(({ name }) => ({ key: TOPIC_KEY + name, value: undefined })),
+      )
     }
-    await this.#change(false, () =>
-      this.#copy.deleting.get(name) === topicId
-        ? { key: TOPIC_KEY + name, value: undefined }
-        : undefined,
-    )
   }
 
   #expect(name: string): Topic {
@@ -275,47 +332,11 @@ export class TopicRegistry {
     validateOnly: boolean,
     edit: () => RowChange | RowChange[] | undefined,
   ): Promise<void> {
-    await this.#inTurn(async () => {
-      for (;;) {
-        await this.#update()
-        const rows = [edit() ?? []].flat()
-        if (rows.length === 0 || validateOnly) return
-        if (await this.#write(rows)) return
-      }
-    }).catch(error => {
-      throw refusalOf(error)
+    const changed = this.#rows.change(() => {
+      const rows = [edit() ?? []].flat()
+      return validateOnly ? [] : rows
     })
-  }
-
-  /** @returns false when another broker has changed the registry: nothing was written */
-  async #write(rows: readonly RowChange[]): Promise<boolean> {
-    const changes = this.#changes ?? 0
-    const before = changes === 0 ? null : versionRow.encode({ changes })
-    // If the outcome of this write stays unknown, the copy must be read anew.
-    this.#changes = undefined
-    try {
-      await this.#rows.batch(
-        [
-          ...rows.map(({ key, value }): RecordBatchOperation => {
-            return value === undefined ? { type: 'delete', key } : { type: 'put', key, value }
-          }),
-          { type: 'put', key: VERSION_KEY, value: versionRow.encode({ changes: changes + 1 }) },
-        ],
-        { expect: [{ key: VERSION_KEY, value: before }], requestId: randomUUID() },
-      )
-    } catch (error) {
-      if (error instanceof MetastoreError && error.code === 'CONFLICT') return false
-      throw error
-    }
-    for (const row of rows) this.#copy.apply(row)
-    this.#changes = changes + 1
-    return true
-  }
-
-  #inTurn(work: () => Promise<void>): Promise<void> {
-    const result = this.#last.then(work)
-    this.#last = result.catch(() => {})
-    return result
+    await changed.catch(refuse)
   }
 }
 
@@ -343,7 +364,7 @@ function configsOf(texts: ReadonlyMap<string, string>): { name: string; value: s
 }
 
 /** What the metastore cannot do now, clients try again. */
-function refusalOf(error: unknown): unknown {
-  if (!(error instanceof MetastoreError)) return error
-  return new KafkaError(ERROR.REQUEST_TIMED_OUT, `the metastore does not answer: ${error.message}`)
+function refuse(error: unknown): never {
+  if (!(error instanceof MetastoreError)) throw error
+  throw new KafkaError(ERROR.REQUEST_TIMED_OUT, `the metastore does not answer: ${error.message}`)
 }

@@ -6,9 +6,13 @@
  *   version              FORMAT | how often the registry was changed
  *   topic/{name}         FORMAT | a topic, or what is left of one that is being deleted
  *   broker/{node id}     FORMAT | configs of a broker; the key "broker/" is for all brokers
+ *   node/{node id}       FORMAT | where clients reach a broker of a cluster, and its format level
+ *   change/ | u64        FORMAT | the keys that this version has changed
+ *   level                FORMAT | the format level of the data; absent: 1
  */
 import { unknownVersion } from 'waymark/internal'
 import {
+  array,
   int8,
   int16,
   int32,
@@ -18,6 +22,7 @@ import {
   struct,
   structs,
   type Type,
+  tagged,
   uuid,
 } from '../protocol/schema.ts'
 import { WireReader, WireWriter } from '../protocol/wire.ts'
@@ -32,6 +37,12 @@ export const REGISTRY_ROWS = 'topics'
 export const VERSION_KEY = 'version'
 export const TOPIC_KEY = 'topic/'
 export const BROKER_KEY = 'broker/'
+export const NODE_KEY = 'node/'
+export const CHANGE_KEY = 'change/'
+export const LEVEL_KEY = 'level'
+
+/** The newest set of formats that this release reads. */
+export const FORMAT_LEVEL = 1
 
 export const TOPIC_STATE = { ALIVE: 0, DELETING: 1 } as const
 
@@ -73,8 +84,25 @@ const topicFields = {
   partitions: int32,
   replicationFactor: int16,
   configs,
+  /** Milliseconds since 1970. Topics of earlier releases lack it. */
+  createdAt: tagged(0, int64),
 }
 export type TopicRow = StructOf<typeof topicFields>
 export const topicRow: RowFormat<TopicRow> = rowFormat(struct(topicFields))
 
 export const brokerRow = rowFormat(struct({ configs }))
+
+const nodeFields = { host: string, port: int32, formatLevel: int16 }
+export type NodeRow = StructOf<typeof nodeFields>
+export const nodeRow: RowFormat<NodeRow> = rowFormat(struct(nodeFields))
+
+export const levelRow = rowFormat(struct({ formatLevel: int16 }))
+
+export const changeRow = rowFormat(struct({ keys: array(string) }))
+
+/** @param changes the number that the version row has after the change */
+export function changeKey(changes: number): Buffer {
+  const key = Buffer.alloc(CHANGE_KEY.length + 8)
+  key.writeBigUInt64BE(BigInt(changes), key.write(CHANGE_KEY))
+  return key
+}

@@ -6,6 +6,7 @@
 
 import { type Logger, type Metastore, MetastoreError, type Partition } from 'waymark'
 import { clock, type Timer } from 'waymark/internal'
+import type { Leadership } from '../cluster/leadership.ts'
 import type { ExtentReader } from '../log/extent-reader.ts'
 import type { Logs } from '../log/logs.ts'
 import { type PartitionLog, PRODUCER_ROWS } from '../log/partition-log.ts'
@@ -24,6 +25,7 @@ const HURRIED_LANES = 32
 interface UpkeepParts {
   readonly store: Metastore
   readonly nodeId: number
+  readonly leadership: Leadership
   readonly topics: TopicRegistry
   readonly logs: Logs
   readonly logger: Logger
@@ -91,7 +93,7 @@ export class Upkeep {
    * @returns the errors of what has failed
    */
   async #sweep(recordsTime: number, isProducersTurn: boolean, lanes: number): Promise<unknown[]> {
-    const { store, topics, logs, nodeId } = this.#broker
+    const { store, topics, logs, leadership, nodeId } = this.#broker
     const failures: unknown[] = []
     const attempt = async (work: () => Promise<void>): Promise<void> => {
       try {
@@ -101,6 +103,8 @@ export class Upkeep {
       }
     }
     await attempt(() => topics.refresh())
+    // Another broker may have raised a retention that this copy does not have yet.
+    if (failures.length > 0) return failures
     if (topics.controller === nodeId) await attempt(() => topics.removeDeleted())
     const silentSince = this.#brokerTime() - Number(topics.configs.get('producer.id.expiration.ms'))
     // The lanes share this iterator, so each partition is taken once.
@@ -108,13 +112,14 @@ export class Upkeep {
     const lane = async (): Promise<void> => {
       for (const { topicId, partition, configs } of partitions) {
         if (this.#isClosed) return
-        if (!logs.leads(topicId, partition)) continue
+        const term = leadership.termOf({ topicId, partition })
+        if (term === undefined) continue
         const handle = store.partition(topicId, partition)
         await attempt(async () => {
           const open = (): Promise<PartitionLog> => logs.open(topicId, partition)
           await applyRetention(handle, configs, recordsTime, open, logs.extents)
           if (!isProducersTurn) return
-          await removeProducers(handle, silentSince)
+          await removeProducers(handle, term, silentSince)
           logs.get(topicId, partition)?.forgetIdleProducers()
         })
       }
@@ -175,15 +180,15 @@ async function applyRetention(
 }
 
 /** Removes the rows of producers whose last batch is older than `time`. */
-async function removeProducers(partition: Partition, time: number): Promise<void> {
+async function removeProducers(partition: Partition, term: number, time: number): Promise<void> {
   const rows = partition.records(PRODUCER_ROWS)
   let silent: { key: Uint8Array; value: Uint8Array }[] = []
   const remove = async (): Promise<void> => {
     const operations = silent.map(({ key }) => ({ type: 'delete' as const, key }))
     try {
-      await rows.batch(operations, { expect: silent })
+      await rows.batch(operations, { expect: silent, leaderTerm: term })
     } catch (error) {
-      // One of them has just sent a batch again. The next run removes the others.
+      // One of them has just sent a batch again, or another broker leads. The next run goes on.
       if (!(error instanceof MetastoreError) || error.code !== 'CONFLICT') throw error
     }
     silent = []

@@ -10,7 +10,6 @@ import {
   offsetRow,
   partitionOfGroup,
   partitionOfOffsetKey,
-  termRow,
 } from '../../src/groups/rows.ts'
 
 const TOPIC_ID = '00112233-4455-6677-8899-aabbccddeeff'
@@ -27,7 +26,6 @@ function checkRow<T>(
 }
 
 test('the rows have the bytes that docs/formats.md describes', () => {
-  checkRow(termRow, { term: 7 }, '01 0000000000000007 00')
   checkRow(
     offsetRow,
     { offset: 2 ** 40, leaderEpoch: -1, metadata: 'm', time: 1_700_000_000_000 },

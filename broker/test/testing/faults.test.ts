@@ -201,15 +201,16 @@ test('close() gives held requests up, and leaves no timer', async t => {
 })
 
 test('without faults nothing stands between a request and its handler', async () => {
-  const faults = new Faults({} as BrokerContext, new CallRunner())
+  const faults = new Faults(new CallRunner())
+  const broker = {} as BrokerContext
   const connection = { close() {} }
-  assert.equal(faults.interceptorOf(connection), undefined)
+  assert.equal(faults.interceptorOf(broker, connection), undefined)
   faults.add(checkFault({ delayMs: 0 })).end()
-  assert.equal(faults.interceptorOf(connection), undefined)
+  assert.equal(faults.interceptorOf(broker, connection), undefined)
   faults.add(checkFault({ delayMs: 0 }))
   const request = { name: 'ListGroups', content: {}, client: {} } as never
-  assert.equal(await faults.interceptorOf(connection)?.(request, async () => 7 as never), 7)
-  assert.equal(faults.interceptorOf(connection), undefined)
+  assert.equal(await faults.interceptorOf(broker, connection)?.(request, async () => 7 as never), 7)
+  assert.equal(faults.interceptorOf(broker, connection), undefined)
 })
 
 test('errors have the codes that a client has for their names', () => {

@@ -1,4 +1,5 @@
 /** What the handlers of requests get, over a metastore in memory, and without a network. */
+import { Leadership } from '../../src/cluster/leadership.ts'
 import type { GroupCoordinator } from '../../src/groups/coordinator.ts'
 import { type BrokerOptions, checkOptions } from '../../src/options.ts'
 import type { ApiName, RequestOf, ResponseOf } from '../../src/protocol/apis.ts'
@@ -15,9 +16,12 @@ export async function newContext(
   const { nodeId, clusterId } = await store.status()
   const checked = checkOptions(options)
   const topics = await TopicRegistry.open(store, checked.topicDefaults)
+  const logs = newLogs({ nodeId })
+  topics.onDeleted(topicId => logs.remove(topicId))
   return {
     ...{ store, nodeId, clusterId, topics, options: checked, logger: checked.logger },
-    ...{ advertised: { host: 'localhost', port: 9092 }, logs: newLogs({ nodeId }) },
+    ...{ advertised: { host: 'localhost', port: 9092 }, logs },
+    leadership: new Leadership(store, nodeId),
     refusals: new RefusalLog(checked.logger),
     producerIds: new ProducerIds(store),
     // No request about topics needs it.

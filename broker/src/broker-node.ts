@@ -1,0 +1,193 @@
+/** The life of one broker, from its start to its stop or its kill. */
+import { hostname } from 'node:os'
+import {
+  type AdminOptions,
+  Metastore,
+  MetastoreError,
+  type StatusPageOptions,
+  serveAdmin,
+  serveStatusPage,
+} from 'waymark'
+import { clock } from 'waymark/internal'
+import { listen, openParts } from './broker-parts.ts'
+import { register } from './cluster/brokers.ts'
+import { withMajority } from './cluster/majority.ts'
+import { Ends, endAll, flushAtEnd, shipAtEnd, waitUntil } from './ending.ts'
+import { Listener } from './network/listener.ts'
+import type { CheckedOptions } from './options.ts'
+import { bucketInMemory, temporaryDirectory, withDefaultShards } from './own-store.ts'
+import type { BrokerContext } from './requests/context.ts'
+import type { RunningBroker } from './testing/test-brokers.ts'
+import type { TestState } from './testing/test-calls.ts'
+import { shardsOf } from './topics/home.ts'
+
+/** Addresses on which a server listens everywhere, and which clients cannot connect to. */
+const EVERYWHERE: ReadonlySet<string> = new Set(['0.0.0.0', '::'])
+const IN_MEMORY_INTERVAL_MS = 1000
+
+export interface NodeSettings {
+  readonly options: CheckedOptions
+  /** false: the bucket ends with the broker, so nothing is shipped. */
+  readonly isRestorable: boolean
+  readonly state: TestState
+  /** The last step before clients can connect. */
+  beforeListening?(running: RunningBroker): Promise<void>
+  /** The first step of the end, while all parts still work. */
+  beforeClosing?(): Promise<void>
+}
+
+export class BrokerNode {
+  /** Resolves when the broker serves clients. If it rejects, nothing is left of the broker. */
+  readonly started: Promise<RunningBroker>
+  readonly #settings: NodeSettings
+  readonly #ends = new Ends()
+  /** The metastore, if this broker has opened it. */
+  #ownStore: Metastore | undefined
+  #listener: Listener | undefined
+  #isServing = false
+  #isKilled = false
+  #ending: Promise<void> | undefined
+  /** The steps of the end share one timeout, which begins with the first. */
+  #deadline: number | undefined
+
+  constructor(settings: NodeSettings) {
+    this.#settings = settings
+    this.started = this.#start().catch(async error => {
+      // The reason why it did not start matters more than a failure to end.
+      await this.#ends.run().catch(() => {})
+      throw error
+    })
+  }
+
+  // ---------------------------------------------------------------- the start
+
+  async #start(): Promise<RunningBroker> {
+    const { options, isRestorable, state, beforeListening } = this.#settings
+    // A port that is taken is found before any file is written, or any member is joined.
+    if (options.listen.port !== 0) await Listener.expectFree(options.listen)
+    const store = await this.#openStore()
+    await this.#serveOperators(store)
+    const advertised = { host: '', port: 0 }
+    const settings = { options, isRestorable, advertised, now: state.time.now }
+    const running = await openParts(store, settings, this.#ends)
+    this.#ends.add(() => this.#closeParts(running))
+    await beforeListening?.(running)
+    const { broker } = running
+    this.#listener = await listen(broker, state.faults)
+    const { listen: own, advertise } = options
+    advertised.host = advertise?.host ?? (EVERYWHERE.has(own.host) ? hostname() : own.host)
+    advertised.port = advertise?.port ?? this.#listener.port
+    if (!broker.leadership.isAlone) await withMajority(store, options, () => register(broker))
+    this.#isServing = true
+    return running
+  }
+
+  async #openStore(): Promise<Metastore> {
+    const { metastore } = this.#settings.options
+    if (metastore instanceof Metastore) return metastore
+    const options = metastore ?? {
+      dataDir: await temporaryDirectory(this.#ends),
+      ...bucketInMemory(this.#ends, IN_MEMORY_INTERVAL_MS),
+    }
+    const store = await Metastore.open(withDefaultShards(options))
+    this.#ownStore = store
+    this.#ends.add(() => store.close())
+    if (this.#ending !== undefined) throw new MetastoreError('CLOSED', 'the broker is closed')
+    return store
+  }
+
+  async #serveOperators(store: Metastore): Promise<void> {
+    const { http, admin } = this.#settings.options
+    if (http !== undefined) {
+      const given: StatusPageOptions = http
+      const isReady = async (): Promise<boolean> =>
+        this.#isReady(store) && ((await given.isReady?.()) ?? true)
+      const page = await serveStatusPage(store, { ...given, isReady })
+      this.#ends.add(() => page.close())
+    }
+    if (admin !== undefined) {
+      const port = await serveAdmin(store, admin as AdminOptions)
+      this.#ends.add(() => port.close())
+    }
+  }
+
+  #isReady(store: Metastore): boolean {
+    if (!this.#isServing || this.#ending !== undefined) return false
+    return shardsOf(store).every(shard => store.leaderOf(shard) !== undefined)
+  }
+
+  // ---------------------------------------------------------------- the end
+
+  /** Answers what the broker has taken, and hands its shards over. It also gives up a start. */
+  stop(): Promise<void> {
+    this.#ending ??= this.#end()
+    return this.#ending
+  }
+
+  /** Ends as a crash does: no client gets another answer, and no member is told. */
+  kill(): Promise<void> {
+    if (this.#ending === undefined) {
+      this.#isKilled = true
+      this.#listener?.destroy()
+    }
+    return this.stop()
+  }
+
+  #end(): Promise<void> {
+    const abrupt = this.#isKilled
+    return endAll([
+      // A start that waits for the other members ends with its metastore.
+      () => (abrupt || !this.#isServing) && this.#ownStore?.close({ abrupt }),
+      // Whoever has begun the start is told why it has failed.
+      () => this.started.catch(() => {}),
+      () => this.#ends.run(),
+    ])
+  }
+
+  #closeParts({ broker, upkeep }: RunningBroker): Promise<void> {
+    const { store, leadership, groups, logs, options, logger } = broker
+    const listener = this.#listener
+    const mustShip = this.#settings.isRestorable && this.#isServing && !this.#isKilled
+    const upkeepClosed = upkeep?.close()
+    const closeUpkeep = (): Promise<void> => this.#inTime(upkeepClosed)
+    // Answers to what was committed leave before their connections end.
+    const answer = [
+      () => this.#inTime(this.#settings.beforeClosing?.()),
+      () => this.#inTime(groups.close()),
+      () => this.#inTime(logs.close()),
+    ]
+    if (leadership.isAlone) {
+      // The flush follows the last answer, so that it has all that was acknowledged.
+      const flush = (): unknown => mustShip && flushAtEnd(store, options.closeTimeoutMs, logger)
+      return endAll([
+        () => listener?.stop(),
+        ...answer,
+        () => listener?.close(),
+        closeUpkeep,
+        flush,
+      ])
+    }
+    const ship = (): unknown => mustShip && shipAtEnd(store, leadership.shards, logger)
+    // Upkeep is awaited last: clients wait from the first step until the shards are handed over.
+    return endAll([
+      ...answer,
+      ship,
+      () => this.#leave(broker),
+      () => listener?.close(),
+      closeUpkeep,
+    ])
+  }
+
+  /** Clients are served meanwhile, and so learn the new leaders. */
+  async #leave({ leadership }: BrokerContext): Promise<void> {
+    if (this.#ownStore === undefined) return
+    const handedOver = leadership.handedOver()
+    // A failure to close is reported by the later step that waits for all of it.
+    await Promise.race([handedOver, this.#ownStore.close().catch(() => {})])
+  }
+
+  async #inTime(work: Promise<void> | undefined): Promise<void> {
+    this.#deadline ??= clock.monotonicMs() + this.#settings.options.closeTimeoutMs
+    if (work !== undefined) await waitUntil(this.#deadline, work)
+  }
+}

@@ -1,0 +1,87 @@
+/** Makes the parts of a broker over an open metastore, and the way of a request through them. */
+import type { Metastore } from 'waymark'
+import { clock, hasBucketOnDisk } from 'waymark/internal'
+import { Leadership } from './cluster/leadership.ts'
+import { withMajority } from './cluster/majority.ts'
+import type { Ends } from './ending.ts'
+import { GroupCoordinator } from './groups/coordinator.ts'
+import { Logs } from './log/logs.ts'
+import { Listener } from './network/listener.ts'
+import { MemoryBudget } from './network/memory-budget.ts'
+import type { CheckedOptions } from './options.ts'
+import type { BrokerContext } from './requests/context.ts'
+import { InCluster } from './requests/in-cluster.ts'
+import { RefusalLog } from './requests/refusal-log.ts'
+import { type Interceptor, serveRequest } from './requests/serve.ts'
+import type { Faults } from './testing/faults.ts'
+import type { RunningBroker } from './testing/test-brokers.ts'
+import { ProducerIds } from './topics/producer-ids.ts'
+import { TopicRegistry } from './topics/registry.ts'
+import { Upkeep } from './upkeep/retention.ts'
+
+/** A broker of a cluster looks so often for changes that others have made to the registry. */
+const POLL_MS = 250
+
+export interface PartsSettings {
+  readonly options: CheckedOptions
+  /** false: the bucket ends with the broker, so nothing is shipped. */
+  readonly isRestorable: boolean
+  /** Filled in when the broker listens. */
+  readonly advertised: BrokerContext['advertised']
+  /** The time by which producers and groups expire. */
+  readonly now: () => number
+}
+
+/** The caller closes `logs`, `groups` and `upkeep`, in an order that depends on the cluster. */
+export async function openParts(
+  store: Metastore,
+  { options, isRestorable, advertised, now }: PartsSettings,
+  ends: Ends,
+): Promise<RunningBroker> {
+  const { nodeId, clusterId } = await store.status()
+  const topics = await withMajority(store, options, async timeoutMs => {
+    return await TopicRegistry.open(store, options.topicDefaults, { isRestorable, timeoutMs })
+  })
+  const leadership = new Leadership(store, nodeId)
+  const isBucketOnDisk = hasBucketOnDisk(store)
+  const logs = new Logs(store, { ...options, nodeId, now, isBucketOnDisk })
+  topics.onDeleted(topicId => logs.remove(topicId))
+  const { groupInitialDelayMs: initialDelayMs, groupSessionMs: sessionMs, logger } = options
+  const groups = new GroupCoordinator(store, { nodeId, initialDelayMs, sessionMs, logger, now })
+  const broker: BrokerContext = {
+    ...{ store, nodeId, clusterId, advertised, options, logger, leadership },
+    ...{ topics, producerIds: new ProducerIds(store), logs, groups },
+    refusals: new RefusalLog(logger),
+  }
+  if (!leadership.isAlone) {
+    const timer = clock.setInterval(() => topics.poll(), POLL_MS).unref()
+    ends.add(() => clock.clear(timer))
+  }
+  return { broker, upkeep: new Upkeep(broker, () => clock.wallMs(), now) }
+}
+
+/** @throws the error of the system when the port is taken */
+export function listen(broker: BrokerContext, faults: Faults): Promise<Listener> {
+  const { listen: own, connectionsMax, requestBytesMax, pendingBytesMax } = broker.options
+  const inCluster = broker.leadership.isAlone ? undefined : new InCluster(broker)
+  return Listener.open({
+    ...{ ...own, connectionsMax, frameBytesMax: requestBytesMax },
+    requestMemory: new MemoryBudget(pendingBytesMax),
+    answerMemory: new MemoryBudget(pendingBytesMax),
+    serve: (frame, connection) => {
+      const outer = faults.interceptorOf(broker, connection)
+      const intercept = around(outer, inCluster?.interceptorOf(connection))
+      return serveRequest(broker, frame, connection, intercept)
+    },
+    onError: (error, client) => broker.refusals.addClosed(error, client?.remoteAddress),
+  })
+}
+
+/** A request meets `outer` first. */
+function around(
+  outer: Interceptor | undefined,
+  inner: Interceptor | undefined,
+): Interceptor | undefined {
+  if (outer === undefined || inner === undefined) return outer ?? inner
+  return (request, work) => outer(request, () => inner(request, work))
+}

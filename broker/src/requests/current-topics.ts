@@ -1,0 +1,31 @@
+/** What an answer about topics waits for: the newest state of the registry, or the bucket. */
+import { ERROR } from '../protocol/errors.ts'
+import type { BrokerContext } from './context.ts'
+import { attempt } from './refusal-log.ts'
+
+/** Clients that look for a new leader need an answer soon, also while the registry has none. */
+const REFRESH_MS = 1000
+
+/** @returns false: the copy of the registry may be old, so no topic may be called unknown */
+export async function refreshed(
+  { topics }: BrokerContext,
+  timeoutMs: number = REFRESH_MS,
+): Promise<boolean> {
+  const { errorCode } = await attempt(() => topics.refresh(timeoutMs))
+  return errorCode === ERROR.NONE
+}
+
+/**
+ * The outcomes of a request's changes, when a restore would find those that were made. If the
+ * bucket does not take them, they become timeouts.
+ */
+export async function whenShipped<T extends { readonly errorCode: number }>(
+  { topics }: BrokerContext,
+  outcomes: T[],
+  validateOnly: boolean,
+): Promise<T[]> {
+  const isMade = ({ errorCode }: T): boolean => errorCode === ERROR.NONE
+  if (validateOnly || !outcomes.some(isMade)) return outcomes
+  const shipment = await attempt(() => topics.shipped())
+  return outcomes.map(outcome => (isMade(outcome) ? { ...outcome, ...shipment } : outcome))
+}

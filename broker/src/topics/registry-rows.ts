@@ -1,0 +1,134 @@
+/**
+ * Keeps a copy equal to the rows of the registry, which all brokers change.
+ *
+ * Every change also raises the number in the version row, and is written only if that row is as the
+ * copy has it. When another broker was faster, the copy is brought up to date and the change is
+ * tried again. So changes are always made to the newest state, and one read tells whether the copy
+ * is current. If it is not, the change rows tell which others to read.
+ *
+ * All calls throw the errors of the metastore.
+ */
+import { randomUUID } from 'node:crypto'
+import { MetastoreError, type PartitionRecords, type RecordBatchOperation } from 'waymark'
+import type { Copy, RowChange } from './registry-copy.ts'
+import { CHANGE_KEY, changeKey, changeRow, VERSION_KEY, versionRow } from './rows.ts'
+
+/** A copy that is further behind reads all rows. */
+const CHANGES_KEPT = 1000
+/** A change of more rows gets no change row: other copies then read all rows. */
+const CHANGE_KEYS_MAX = 1000
+
+export class RegistryRows {
+  /** Grows whenever the copy changes. */
+  revision = 0
+  readonly #rows: PartitionRecords
+  readonly #copy: Copy
+  /** The number in the version row that the copy belongs to. undefined: nothing is read yet. */
+  #changes: number | undefined
+  /** Changes and updates follow one another. */
+  #last: Promise<void> = Promise.resolve()
+
+  constructor(rows: PartitionRecords, copy: Copy) {
+    this.#rows = rows
+    this.#copy = copy
+  }
+
+  /** Sees every change that was acknowledged before this call. @param timeoutMs for the version */
+  async refresh(timeoutMs?: number): Promise<void> {
+    const row = await this.#rows.get(VERSION_KEY, timeoutMs === undefined ? {} : { timeoutMs })
+    if (changesIn(row) !== this.#changes) await this.#inTurn(() => this.#update())
+  }
+
+  /** Sees what this node's replica has. Asks no other node while that has nothing new. */
+  async poll(): Promise<void> {
+    const row = await this.#rows.get(VERSION_KEY, { consistency: 'stale' })
+    if (changesIn(row) > (this.#changes ?? -1)) await this.refresh()
+  }
+
+  async #update(): Promise<void> {
+    // Read before the other rows: the next refresh() notices a change that comes meanwhile.
+    const changes = changesIn(await this.#rows.get(VERSION_KEY))
+    if (changes === this.#changes) return
+    this.#apply((await this.#readChanged(changes)) ?? (await this.#readAll()), changes)
+  }
+
+  /** undefined: the change rows do not tell all that has changed. */
+  async #readChanged(changes: number): Promise<RowChange[] | undefined> {
+    const known = this.#changes
+    if (known === undefined || changes < known || changes - known > CHANGES_KEPT) return undefined
+    const missed = Array.from({ length: changes - known }, (_, i) => changeKey(known + 1 + i))
+    const changed = new Set<string>()
+    for (const row of await this.#rows.getMany(missed)) {
+      if (row === undefined) return undefined
+      for (const key of changeRow.decode(row).keys) changed.add(key)
+    }
+    const keys = [...changed]
+    return (await this.#rows.getMany(keys)).map((value, i) => ({ key: keys[i], value }))
+  }
+
+  /** Rows that only the copy has come as deleted. */
+  async #readAll(): Promise<RowChange[]> {
+    const values = new Map<string, Uint8Array | undefined>()
+    for (const key of this.#copy.keys) values.set(key, undefined)
+    for await (const row of this.#rows.scan()) {
+      const key = Buffer.from(row.key).toString()
+      if (!key.startsWith(CHANGE_KEY)) values.set(key, row.value)
+    }
+    return Array.from(values, ([key, value]) => ({ key, value }))
+  }
+
+  #apply(rows: readonly RowChange[], changes: number): void {
+    this.revision++
+    for (const row of rows) this.#copy.apply(row)
+    this.#changes = changes
+  }
+
+  /** @param edit gives the rows to write, by a copy that is current; it may be called again */
+  change(edit: () => readonly RowChange[]): Promise<void> {
+    return this.#inTurn(async () => {
+      for (;;) {
+        await this.#update()
+        const rows = edit()
+        if (rows.length === 0 || (await this.#write(rows))) return
+      }
+    })
+  }
+
+  /** @returns false when another broker has changed the registry: nothing was written */
+  async #write(rows: readonly RowChange[]): Promise<boolean> {
+    const before = this.#changes ?? 0
+    const changes = before + 1
+    const operations = rows.map(({ key, value }): RecordBatchOperation => {
+      return value === undefined ? { type: 'delete', key } : { type: 'put', key, value }
+    })
+    operations.push({ type: 'put', key: VERSION_KEY, value: versionRow.encode({ changes }) })
+    if (rows.length <= CHANGE_KEYS_MAX) {
+      const value = changeRow.encode({ keys: rows.map(({ key }) => key) })
+      operations.push({ type: 'put', key: changeKey(changes), value })
+    }
+    if (changes > CHANGES_KEPT) {
+      operations.push({ type: 'delete', key: changeKey(changes - CHANGES_KEPT) })
+    }
+    const value = before === 0 ? null : versionRow.encode({ changes: before })
+    try {
+      const expect = [{ key: VERSION_KEY, value }]
+      await this.#rows.batch(operations, { expect, requestId: randomUUID() })
+    } catch (error) {
+      if (error instanceof MetastoreError && error.code === 'CONFLICT') return false
+      throw error
+    }
+    this.#apply(rows, changes)
+    return true
+  }
+
+  #inTurn(work: () => Promise<void>): Promise<void> {
+    const result = this.#last.then(work)
+    // The caller gets the error; the next in turn goes on.
+    this.#last = result.catch(() => {})
+    return result
+  }
+}
+
+function changesIn(row: Uint8Array | undefined): number {
+  return row === undefined ? 0 : versionRow.decode(row).changes
+}
