@@ -17,6 +17,8 @@ import { Listener } from './network/listener.ts'
 import type { CheckedOptions } from './options.ts'
 import { bucketInMemory, temporaryDirectory, withDefaultShards } from './own-store.ts'
 import type { BrokerContext } from './requests/context.ts'
+import { type BrokerRestoreReport, warnOfRelatives } from './restore/report.ts'
+import { prepareData } from './restore/restore.ts'
 import type { RunningBroker } from './testing/test-brokers.ts'
 import type { TestState } from './testing/test-calls.ts'
 import { shardsOf } from './topics/home.ts'
@@ -39,6 +41,8 @@ export interface NodeSettings {
 export class BrokerNode {
   /** Resolves when the broker serves clients. If it rejects, nothing is left of the broker. */
   readonly started: Promise<RunningBroker>
+  /** Set if the start has finished a restore. */
+  restored: BrokerRestoreReport | undefined
   readonly #settings: NodeSettings
   readonly #ends = new Ends()
   /** The metastore, if this broker has opened it. */
@@ -67,6 +71,7 @@ export class BrokerNode {
     if (options.listen.port !== 0) await Listener.expectFree(options.listen)
     const store = await this.#openStore()
     await this.#serveOperators(store)
+    if (isRestorable) this.restored = await prepareData(store, options)
     const advertised = { host: '', port: 0 }
     const settings = { options, isRestorable, advertised, now: state.time.now }
     const running = await openParts(store, settings, this.#ends)
@@ -78,6 +83,7 @@ export class BrokerNode {
     advertised.host = advertise?.host ?? (EVERYWHERE.has(own.host) ? hostname() : own.host)
     advertised.port = advertise?.port ?? this.#listener.port
     if (!broker.leadership.isAlone) await withMajority(store, options, () => register(broker))
+    if (isRestorable) void warnOfRelatives(store, options.logger)
     this.#isServing = true
     return running
   }

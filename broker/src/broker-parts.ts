@@ -44,7 +44,15 @@ export async function openParts(
   })
   const leadership = new Leadership(store, nodeId)
   const isBucketOnDisk = hasBucketOnDisk(store)
-  const logs = new Logs(store, { ...options, nodeId, now, isBucketOnDisk })
+  const topicsShipped = (): Promise<void> => topics.shipped()
+  const logs = new Logs(store, {
+    ...options,
+    nodeId,
+    now,
+    isBucketOnDisk,
+    isRestorable,
+    topicsShipped,
+  })
   topics.onDeleted(topicId => logs.remove(topicId))
   const { groupInitialDelayMs: initialDelayMs, groupSessionMs: sessionMs, logger } = options
   const groups = new GroupCoordinator(store, { nodeId, initialDelayMs, sessionMs, logger, now })

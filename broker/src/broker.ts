@@ -3,8 +3,11 @@ import type { Metastore } from 'waymark'
 import { addressText } from 'waymark/internal'
 import { BrokerCluster } from './broker-cluster.ts'
 import { BrokerNode } from './broker-node.ts'
+import { checkObject } from './checks.ts'
 import type { BrokerClusterOptions } from './cluster-options.ts'
 import { type BrokerOptions, checkOptions } from './options.ts'
+import type { BrokerRestoreReport } from './restore/report.ts'
+import { type BrokerRestoreOptions, restoreData } from './restore/restore.ts'
 import { type RunningBroker, TestBrokers } from './testing/test-brokers.ts'
 import { TestCalls, TestState } from './testing/test-calls.ts'
 import { createMissingTopics } from './testing/writing.ts'
@@ -44,6 +47,26 @@ export class Broker extends TestCalls implements AsyncDisposable {
       beforeClosing: () => state.close(),
     })
     return new Broker(node, await node.started, state)
+  }
+
+  /**
+   * Makes a new cluster in an empty dataDir from the bucket of another one, with every record that
+   * was acknowledged, and starts its first broker (docs/restore.md). The other one is only read.
+   * @throws as start() and Metastore.restore(); CORRUPTION for a damaged object of records, unless
+   *   `from.partial`
+   */
+  static async restore(options: BrokerRestoreOptions): Promise<Broker> {
+    checkObject(options, 'options')
+    const { from, ...own } = options
+    const restored = await restoreData(own, from)
+    const broker = await Broker.start(own)
+    broker.#node.restored = restored
+    return broker
+  }
+
+  /** The report of restore(), or of a start that has finished a restore; else undefined. */
+  get restored(): BrokerRestoreReport | undefined {
+    return this.#node.restored
   }
 
   /**

@@ -1,16 +1,18 @@
 #!/usr/bin/env node
 /**
- * The command `waymark-broker`: runs a broker until a signal or a failure. The exit code tells
- * whatever started it (systemd, Kubernetes) whether to start it again.
+ * The command `waymark-broker`: runs a broker until a signal or a failure, or restores its data. The
+ * exit code tells whatever started it (systemd, Kubernetes) whether to start it again.
  */
 import { createRequire } from 'node:module'
 import { hostname } from 'node:os'
-import { Command, InvalidArgumentError } from 'commander'
+import { Command, InvalidArgumentError, Option } from 'commander'
 import { type Logger, MetastoreError } from 'waymark'
-import { configReader } from 'waymark/internal'
+import { configReader, type RestoreFlags } from 'waymark/internal'
 import { Broker } from './broker.ts'
+import { TIMER_MS_MAX } from './checks.ts'
 import { commandOptions, type Flags } from './command-options.ts'
 import type { BrokerOptions } from './options.ts'
+import { restoreCommand, retireCommand } from './restore/commands.ts'
 
 const EXIT_CODE = { ended: 0, failed: 1, wrongUse: 2 } as const
 /** The levels of pino. */
@@ -19,7 +21,7 @@ const LEVEL = { debug: 20, info: 30, warn: 40, error: 50 } as const
 /** Both packages have this file and the same version, but only `waymark` is always installed. */
 const { version } = createRequire(import.meta.url)('waymark/package.json') as { version: string }
 
-void new Command('waymark-broker')
+const program = new Command('waymark-broker')
   .description('a Kafka broker that keeps its data in object storage')
   .version(version)
   .option('-c, --config <file>', 'YAML or JSON: see README.md')
@@ -27,8 +29,23 @@ void new Command('waymark-broker')
   .option('--data-dir <dir>', 'where the data goes; default: ./broker-data', parseDirectory)
   .option('--check', 'only check the config')
   .exitOverride(({ exitCode }) => process.exit(exitCode === 0 ? 0 : EXIT_CODE.wrongUse))
-  .action(async (flags: Flags & { check?: true }) => process.exit(await serve(flags)))
-  .parseAsync()
+  .configureHelp({ showGlobalOptions: true })
+  .action(() => execute())
+program
+  .command('restore')
+  .description('fill an empty dataDir from the bucket, with all acknowledged records')
+  .option('--from <clusterId>', 'the old cluster; default: the only one in the bucket')
+  .option('--checkpoint <name>', 'this checkpoint, not the newest state')
+  .addOption(new Option('--timestamp <time>', 'the state at this time').conflicts('checkpoint'))
+  .option('--partial', 'leave out what is damaged')
+  .option('--json', 'print the report as JSON')
+  .action((flags: RestoreFlags) => execute(options => restoreCommand(options, flags)))
+program
+  .command('retire')
+  .description('give up a related cluster for good, so that deleted records leave the bucket')
+  .argument('<clusterId>', 'the cluster that is gone')
+  .action((clusterId: string) => execute(options => retireCommand(options, clusterId)))
+void program.parseAsync()
 
 function parsePort(text: string): number {
   if (/^\d+$/.test(text) && Number(text) <= 65_535) return Number(text)
@@ -40,30 +57,42 @@ function parseDirectory(text: string): string {
   throw new InvalidArgumentError('Use a path.')
 }
 
-/** Resolves with the exit code. */
-async function serve(flags: Flags & { check?: true }): Promise<number> {
+/**
+ * Ends the process.
+ * @param task is done instead of serving, and resolves with what to print
+ */
+async function execute(task?: (options: BrokerOptions) => Promise<string>): Promise<void> {
+  const flags = program.opts<Flags & { check?: true }>()
   const { printable } = await configReader()
   const tell = (message: string): void => {
     process.stderr.write(`waymark-broker: ${printable(message)}\n`)
   }
-  const logger = jsonLinesLogger(flags.config === undefined ? LEVEL.warn : LEVEL.debug)
+  const isServing = task === undefined && !flags.check
+  const least = isServing && flags.config !== undefined ? LEVEL.debug : LEVEL.warn
+  const logger = jsonLinesLogger(least, isServing ? process.stdout : process.stderr)
   const warn = (message: string): void =>
-    flags.check ? tell(`warning: ${message}`) : logger.warn({}, message)
+    isServing ? logger.warn({}, message) : tell(`warning: ${message}`)
   try {
     const options = await commandOptions(flags, logger, warn)
-    if (flags.check) process.stdout.write(`${printable(flags.config ?? 'The default')} is valid.\n`)
+    if (flags.check) await print(`${printable(flags.config ?? 'The default')} is valid.`)
+    else if (task !== undefined) await print(await task(options))
     else await run(options, flags.config, logger)
-    return EXIT_CODE.ended
+    process.exit(EXIT_CODE.ended)
   } catch (error) {
     const isWrongUse = error instanceof MetastoreError && error.code === 'INVALID_REQUEST'
     // Programs read the log, and people the sentence. A wrong config needs no stack trace.
     if (isWrongUse) delete error.stack
-    if (!flags.check && !(isWrongUse && process.stdout.isTTY)) {
+    if (isServing && !(isWrongUse && process.stdout.isTTY)) {
       logger.error({ err: error }, 'ended by a failure')
     }
     tell(error instanceof Error ? error.message : String(error))
-    return isWrongUse ? EXIT_CODE.wrongUse : EXIT_CODE.failed
+    process.exit(isWrongUse ? EXIT_CODE.wrongUse : EXIT_CODE.failed)
   }
+}
+
+/** Resolves when a pipe has taken all of the text. */
+function print(text: string): Promise<unknown> {
+  return new Promise(resolve => process.stdout.write(`${text}\n`, resolve))
 }
 
 async function run(
@@ -72,7 +101,9 @@ async function run(
   logger: Logger,
 ): Promise<void> {
   const stop = firstSignal()
-  const broker = await Promise.race([Broker.start(options), stop])
+  // A process waits for the other members without end: its supervisor decides when to give up.
+  const starting = Broker.start({ startTimeoutMs: TIMER_MS_MAX, ...options })
+  const broker = await Promise.race([starting, stop])
   if (typeof broker === 'string') {
     // No need to close: it has answered no client, and a crash does not harm its files.
     logger.info({ signal: broker }, 'ended before it was open')
@@ -102,14 +133,14 @@ function firstSignal(): Promise<string> {
 }
 
 /** Writes each message as a line of JSON, in the format of pino. */
-function jsonLinesLogger(least: number): Logger {
+function jsonLinesLogger(least: number, output: NodeJS.WriteStream): Logger {
   const fields = { pid: process.pid, hostname: hostname() }
   const at =
     (level: number) =>
     (details: object, msg: string): void => {
       if (level < least) return
       const line = { level, time: Date.now(), ...fields, ...details, msg }
-      process.stdout.write(`${JSON.stringify(line, plain)}\n`)
+      output.write(`${JSON.stringify(line, plain)}\n`)
     }
   const { debug, info, warn, error } = LEVEL
   return { debug: at(debug), info: at(info), warn: at(warn), error: at(error) }

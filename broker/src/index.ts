@@ -4,6 +4,8 @@ export { BrokerCluster } from './broker-cluster.ts'
 export type { BrokerClusterOptions } from './cluster-options.ts'
 export type { BrokerOptions } from './options.ts'
 export type { ApiName } from './protocol/apis.ts'
+export type { BrokerRestoreReport, PartitionRange } from './restore/report.ts'
+export type { BrokerRestoreOptions } from './restore/restore.ts'
 export type { KafkaErrorName } from './testing/error-names.ts'
 export type {
   Fault,

@@ -1,9 +1,9 @@
 /** Goal: ids that may have expired are not used for uploads, whatever is done to the wall clock. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { Metastore, Partition } from 'waymark'
+import type { Metastore } from 'waymark'
 import { clock } from 'waymark/internal'
-import { Uploads } from '../src/log/uploads.ts'
+import { RunIds } from '../src/log/run-ids.ts'
 
 const HOUR_MS = 3_600_000
 
@@ -17,9 +17,11 @@ for (const [what, wallMs, monotonicMs] of [
     context.mock.method(clock, 'monotonicMs', () => time.monotonicMs)
     let stocks = 0
     const preregisterObjects = async (count: number) => Array(count).fill(`stock ${++stocks}`)
-    const near = { shard: 0, preregisterObjects } as unknown as Partition
-    const uploads = new Uploads({ objects: { put: async () => {} } } as unknown as Metastore)
-    const put = () => uploads.put(near, [new Uint8Array(1)])
+    const home = { shard: 0, preregisterObjects }
+    const store = { shardCount: 1, shardOf: () => 0, partition: () => home }
+    const run = { shard: 0, term: 1, isRestorable: false, dropped: undefined, fail: assert.ifError }
+    const ids = new RunIds(store as unknown as Metastore, run)
+    const put = () => ids.take().id
     assert.deepEqual([await put(), await put()], ['stock 1', 'stock 1'])
     Object.assign(time, { wallMs, monotonicMs })
     assert.equal(await put(), 'stock 2')

@@ -9,19 +9,22 @@ import {
   MetastoreError,
   type Partition,
 } from 'waymark'
+import { clock } from 'waymark/internal'
 import { ERROR, KafkaError } from '../protocol/errors.ts'
 import { BacklogReader } from './backlog-reader.ts'
 import { ExtentReader } from './extent-reader.ts'
 import { PartitionLog } from './partition-log.ts'
 import { PieceCache } from './piece-cache.ts'
-import { ShardLog } from './shard-log.ts'
+import { type RunOptions, ShardLog } from './shard-log.ts'
 import { TailCache } from './tail-cache.ts'
 import { UploadRounds } from './upload-rounds.ts'
 import { Uploads } from './uploads.ts'
 
-export interface LogsOptions {
+/** For so long after a change of leaders, a batch may still be with the one before. */
+const NEW_LEADER_MS = 60_000
+
+export interface LogsOptions extends RunOptions {
   readonly uploadIntervalMs: number
-  readonly objectBytesMax: number
   /** The bucket is a directory. */
   readonly isBucketOnDisk: boolean
   /** The broker's node id in the metastore. */
@@ -57,6 +60,8 @@ export class Logs {
   readonly #shards = new Map<number, ShardLog>()
   /** By topic id and partition number. */
   readonly #topics = new Map<string, Map<number, Place>>()
+  /** By shard: when it got its present leader. Empty for a single broker. */
+  readonly #ledSince = new Map<number, { wallMs: number; monotonicMs: number }>()
   #isClosed = false
 
   constructor(store: Metastore, options: LogsOptions) {
@@ -68,7 +73,23 @@ export class Logs {
     this.extents = new ExtentReader(this.#pieces, options.logger)
     this.backlogs = new BacklogReader(this.#pieces, this.extents)
     if (options.isBucketOnDisk) this.#diskRounds = new UploadRounds(options.uploadIntervalMs, true)
+    for (let shard = 0; shard < store.shardCount; shard++) this.#noteNewLeader(shard)
     store.on('leader', this.#onLeader)
+  }
+
+  #noteNewLeader(shard: number): void {
+    if (this.#store.members().length === 1) return
+    this.#ledSince.set(shard, { wallMs: clock.wallMs(), monotonicMs: clock.monotonicMs() })
+  }
+
+  /**
+   * Whether producers may still have batches with the broker that led a shard before.
+   * @param createdAt of the topic: a newer one than this leadership has had no other leader
+   */
+  isLeaderNew(shard: number, createdAt = 0): boolean {
+    const since = this.#ledSince.get(shard)
+    if (since === undefined || createdAt > since.wallMs) return false
+    return clock.monotonicMs() - since.monotonicMs < NEW_LEADER_MS
   }
 
   /** Whether this broker leads a partition, as far as it knows. */
@@ -85,7 +106,7 @@ export class Logs {
 
   /**
    * The log of a partition that this broker leads; read from the metastore at first use.
-   * @throws KafkaError NOT_LEADER_OR_FOLLOWER
+   * @throws KafkaError NOT_LEADER_OR_FOLLOWER; UNKNOWN_TOPIC_OR_PARTITION after remove()
    */
   async open(topicId: string, partition: number): Promise<PartitionLog> {
     for (;;) {
@@ -100,6 +121,8 @@ export class Logs {
         place.loading = undefined
       })
       await place.loading
+      // A second state of a deleted topic would assign the offsets of the first one again.
+      if (!this.#isClosed && this.#topics.get(topicId) !== places) throw topicDeleted()
     }
   }
 
@@ -128,16 +151,17 @@ export class Logs {
       throw new KafkaError(ERROR.NOT_LEADER_OR_FOLLOWER, `this broker does not lead shard ${shard}`)
     }
     const known = this.#shards.get(shard)
-    if (known !== undefined && !known.isDropped && known.term === leader.term) return known
+    if (known?.term === leader.term && known.dropped === undefined) return known
     known?.drop(notLeading())
-    const { uploadIntervalMs, objectBytesMax } = this.#options
-    const rounds = this.#diskRounds ?? new UploadRounds(uploadIntervalMs, false)
-    const log = new ShardLog(this.#store, leader.term, this.#uploads, rounds, objectBytesMax)
+    const rounds = this.#diskRounds ?? new UploadRounds(this.#options.uploadIntervalMs, false)
+    const led = { shard, term: leader.term }
+    const log = new ShardLog(this.#store, led, this.#uploads, rounds, this.#options)
     this.#shards.set(shard, log)
     return log
   }
 
   readonly #onLeader = ({ shard, nodeId, term }: LeaderChange): void => {
+    if (nodeId === this.#options.nodeId) this.#noteNewLeader(shard)
     const led = this.#shards.get(shard)
     if (led === undefined || (nodeId === this.#options.nodeId && term === led.term)) return
     this.#shards.delete(shard)
@@ -149,7 +173,7 @@ export class Logs {
 
   /** Forgets the partitions of a topic that was deleted. */
   remove(topicId: string): void {
-    this.#drop(topicId, new KafkaError(ERROR.UNKNOWN_TOPIC_OR_PARTITION, 'the topic was deleted'))
+    this.#drop(topicId, topicDeleted())
     this.#pieces.forget(topicId)
   }
 
@@ -174,8 +198,14 @@ function notLeading(): KafkaError {
   return new KafkaError(ERROR.NOT_LEADER_OR_FOLLOWER, 'this broker does not lead any more')
 }
 
+function topicDeleted(): KafkaError {
+  return new KafkaError(ERROR.UNKNOWN_TOPIC_OR_PARTITION, 'the topic was deleted')
+}
+
 /** A partition that has never had an extent is unknown to the metastore. */
-async function offsetsOf(handle: Partition): Promise<{ startOffset: number; nextOffset: number }> {
+export async function offsetsOf(
+  handle: Partition,
+): Promise<{ startOffset: number; nextOffset: number }> {
   try {
     return await handle.getOffsets()
   } catch (error) {

@@ -14,8 +14,6 @@ const SHARED_BYTES_MAX = 32 * 1024
 export class Extent implements ObjectExtent {
   readonly log: PartitionLog
   readonly batches: RecordBatch[] = []
-  /** The idempotent producers that have batches here. */
-  readonly producerIds: Set<number> = new Set()
   readonly baseOffset: number
   lastOffset = -1
   maxTimestamp = 0
@@ -40,14 +38,13 @@ export class Extent implements ObjectExtent {
   }
 
   add(batch: RecordBatch): void {
-    const { bytes, lastOffset, maxTimestamp, producerId } = batch
+    const { bytes, lastOffset, maxTimestamp } = batch
     this.batches.push(batch)
     this.lastOffset = lastOffset
     this.sizeBytes += bytes.length
     // Records without a time age from now on. Others may have any 64 bits as a timestamp.
     const time = maxTimestamp < 0 ? clock.wallMs() : Math.min(maxTimestamp, Number.MAX_SAFE_INTEGER)
     this.maxTimestamp = Math.max(this.maxTimestamp, time)
-    if (producerId >= 0) this.producerIds.add(producerId)
   }
 }
 

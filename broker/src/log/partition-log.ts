@@ -10,7 +10,8 @@
  *     others.
  *  3. A state that has failed once is dropped as a whole, and never used again: the metastore would
  *     refuse all later offsets. The next call loads a new one (logs.ts).
- *  4. A batch that was refused comes again before later ones of its producer are taken.
+ *  4. A batch that was refused comes again before later ones of its producer are taken. So does one
+ *     that may still be with the leader before.
  */
 
 import { MetastoreError, type Partition } from 'waymark'
@@ -18,15 +19,15 @@ import { clock } from 'waymark/internal'
 import { ERROR, KafkaError } from '../protocol/errors.ts'
 import type { RecordBatch } from '../protocol/record-batch.ts'
 import {
-  addBatch,
+  applyBatch,
   checkSequence,
   committedUpTo,
   decodeProducer,
-  encodeProducer,
   type KnownBatch,
-  newProducer,
   type Producer,
+  type ProducerRow,
   producerKey,
+  rowsAfter,
   uncommitted,
 } from './producers.ts'
 import { Tail, type TailCache } from './tail-cache.ts'
@@ -42,10 +43,20 @@ const REFUSED_KEPT = 10_000
 /** Takes batches whose offsets are assigned. */
 export interface BatchWriter {
   readonly term: number
-  /** It refuses all further batches. */
-  readonly isDropped: boolean
-  /** Resolves when the batch is committed. @throws KafkaError */
+  /** Why it takes no further batches. */
+  readonly dropped: KafkaError | undefined
+  /** Resolves when the batch is committed. Not after the writer was dropped. @throws KafkaError */
   write(log: PartitionLog, batch: RecordBatch): Promise<void>
+  /** Drops the writer with all its partitions. */
+  fail(cause: unknown): void
+}
+
+/** An idempotent producer, twice. */
+interface ProducerStates {
+  /** With all batches that have their offsets. The next one is checked against this. */
+  readonly assigned: Producer
+  /** As its row is when the commit under way has succeeded. */
+  readonly settled: Producer
 }
 
 export class PartitionLog {
@@ -59,7 +70,7 @@ export class PartitionLog {
   end: number
   /** Why this state is not used any more. */
   dropped: KafkaError | undefined
-  readonly #producers = new Map<number, Producer>()
+  readonly #producers = new Map<number, ProducerStates>()
   /**
    * Producers that have no row and have to send refused batches again, by their ids. All states of
    * the partition share it.
@@ -94,7 +105,7 @@ export class PartitionLog {
 
   /** Whether batches may be appended. */
   get isUsable(): boolean {
-    return this.dropped === undefined && !this.#writer.isDropped
+    return this.dropped === undefined && this.#writer.dropped === undefined
   }
 
   /** The leader epoch that new batches get. */
@@ -105,9 +116,10 @@ export class PartitionLog {
   /**
    * Appends a batch, or recognises one that its producer has sent before. Resolves with its base
    * offset when it is committed.
+   * @param isLeaderNew earlier batches of its producer may still be with the leader before
    * @throws KafkaError
    */
-  async append(batch: RecordBatch): Promise<number> {
+  async append(batch: RecordBatch, isLeaderNew = false): Promise<number> {
     const { producerId } = batch
     let producer: Producer | undefined
     for (;;) {
@@ -118,21 +130,26 @@ export class PartitionLog {
         if (this.#reading === reading) this.#reading = undefined
         continue
       }
+      if (this.#writer.dropped !== undefined) this.drop(this.#writer.dropped)
       if (this.dropped !== undefined) {
         if (producerId >= 0) this.#refuse(producerId, batch.producerEpoch, batch.baseSequence)
         throw this.dropped
       }
       if (producerId < 0) break
-      producer = this.#producers.get(producerId)
+      producer = this.#producers.get(producerId)?.assigned
       if (producer !== undefined) break
       this.#readProducer(producerId)
+    }
+    if (isLeaderNew && producer?.batches.length === 0 && batch.baseSequence !== 0) {
+      const message = 'the leader is new, and has not seen the earlier batches of this producer'
+      throw new KafkaError(ERROR.NOT_LEADER_OR_FOLLOWER, message)
     }
     const known = producer && checkSequence(producer, batch)
     if (known !== undefined) return await answerOf(known)
     batch.assign(this.end, this.term)
     this.end += batch.offsetCount
     const committing = this.#writer.write(this, batch)
-    if (producer !== undefined) addBatch(producer, batch, this.#now(), committing)
+    if (producer !== undefined) applyBatch(producer, batch, this.#now(), committing)
     await committing
     return batch.baseOffset
   }
@@ -143,11 +160,12 @@ export class PartitionLog {
     const key = producerKey(id)
     const keep = (row: Uint8Array | undefined): void => {
       if (this.#producers.size >= PRODUCERS_KEPT) this.forgetIdleProducers()
-      const known = row === undefined ? newProducer() : decodeProducer(row)
+      const settled = decodeProducer(row)
       const refused = this.#refused.get(id)
       this.#refused.delete(id)
       // The last batch of a row tells which one is next.
-      this.#producers.set(id, known.batches.length > 0 ? known : (refused ?? known))
+      const assigned = (settled.batches.length === 0 && refused) || decodeProducer(row)
+      this.#producers.set(id, { assigned, settled })
     }
     try {
       keep(rows.getSync(key))
@@ -157,16 +175,14 @@ export class PartitionLog {
       this.#reading = rows
         .get(key)
         .then(keep)
-        .catch(({ message }: Error) => {
-          this.drop(new KafkaError(ERROR.NOT_LEADER_OR_FOLLOWER, message))
-        })
+        .catch(error => this.#writer.fail(error))
     }
   }
 
   /** Their rows are read again when they come back, unless upkeep has removed them. */
   forgetIdleProducers(): void {
-    for (const [id, producer] of this.#producers) {
-      if (uncommitted(producer) === undefined) this.#producers.delete(id)
+    for (const [id, { assigned }] of this.#producers) {
+      if (uncommitted(assigned) === undefined) this.#producers.delete(id)
     }
   }
 
@@ -183,31 +199,20 @@ export class PartitionLog {
     this.#refused.set(id, { epoch, batches: [], next })
   }
 
-  /**
-   * The rows of producers as they are when a batch of each is committed.
-   * @param nextOffset of the partition after that commit
-   */
-  producerRows(
-    producerIds: Iterable<number>,
-    nextOffset: number,
-  ): { type: 'put'; key: Uint8Array; value: Uint8Array }[] {
-    return [...producerIds].flatMap(id => {
-      const producer = this.#producers.get(id)
-      if (producer === undefined) return []
-      return [{ type: 'put', key: producerKey(id), value: encodeProducer(producer, nextOffset) }]
-    })
+  /** The rows of producers that are to be committed with these batches, which are the next ones. */
+  settle(batches: readonly RecordBatch[]): ProducerRow[] {
+    // A producer stays in memory while it has batches under way.
+    const stateOf = (id: number): Producer => (this.#producers.get(id) as ProducerStates).settled
+    return rowsAfter(batches, stateOf, this.#now())
   }
 
-  /**
-   * The metastore has accepted these batches, which are the next ones.
-   * @param producerIds of those that are idempotent
-   */
-  onCommitted(batches: readonly RecordBatch[], producerIds: Iterable<number>): void {
+  /** The metastore has accepted these batches, which are the next ones. */
+  onCommitted(batches: readonly RecordBatch[]): void {
     this.committed = batches[batches.length - 1].lastOffset + 1
-    for (const batch of batches) this.#cache.add(this.tail, batch)
-    for (const id of producerIds) {
-      const producer = this.#producers.get(id)
-      if (producer !== undefined) committedUpTo(producer, this.committed)
+    for (const batch of batches) {
+      this.#cache.add(this.tail, batch)
+      const producer = this.#producers.get(batch.producerId)
+      if (producer !== undefined) committedUpTo(producer.assigned, this.committed)
     }
     this.#tell()
   }
@@ -223,9 +228,9 @@ export class PartitionLog {
     if (this.dropped !== undefined) return
     this.dropped = error
     this.tail.clear()
-    for (const [id, producer] of this.#producers) {
-      const next = uncommitted(producer)
-      if (next !== undefined) this.#refuse(id, producer.epoch, next)
+    for (const [id, { assigned }] of this.#producers) {
+      const next = uncommitted(assigned)
+      if (next !== undefined) this.#refuse(id, assigned.epoch, next)
     }
     this.#producers.clear()
     this.#tell()

@@ -37,19 +37,18 @@ export interface Producer {
   next: number | undefined
 }
 
-/** A producer without a row. */
-export function newProducer(): Producer {
-  return { epoch: -1, batches: [], next: undefined }
-}
-
 export function producerKey(producerId: number): Uint8Array {
   const key = Buffer.alloc(8)
   key.writeBigUInt64BE(BigInt(producerId))
   return key
 }
 
-/** @throws NEWER_FORMAT for a row of a later release */
-export function decodeProducer(row: Uint8Array): Producer {
+/**
+ * @param row undefined: the producer has none
+ * @throws NEWER_FORMAT for a row of a later release
+ */
+export function decodeProducer(row: Uint8Array | undefined): Producer {
+  if (row === undefined) return { epoch: -1, batches: [], next: undefined }
   if (row[0] !== ROW_VERSION) throw unknownVersion('producer row', row[0], ROW_VERSION)
   const bytes = Buffer.from(row.buffer, row.byteOffset, row.length)
   const batches: KnownBatch[] = []
@@ -65,17 +64,12 @@ export function decodeProducer(row: Uint8Array): Producer {
   return { epoch: bytes.readInt16BE(1), batches, next: undefined }
 }
 
-/**
- * The row after a commit.
- * @param nextOffset of the partition after that commit; later batches are still under way
- */
-export function encodeProducer({ epoch, batches }: Producer, nextOffset: number): Uint8Array {
-  const committed = batches.filter(({ baseOffset }) => baseOffset < nextOffset).slice(-BATCHES_KEPT)
-  const bytes = Buffer.alloc(ROW_HEADER_BYTES + committed.length * ROW_BATCH_BYTES)
+export function encodeProducer({ epoch, batches }: Producer): Uint8Array {
+  const bytes = Buffer.alloc(ROW_HEADER_BYTES + batches.length * ROW_BATCH_BYTES)
   bytes.writeUInt8(ROW_VERSION, 0)
   bytes.writeInt16BE(epoch, 1)
-  bytes.writeUInt8(committed.length, 3)
-  for (const [i, { firstSequence, lastSequence, baseOffset, time }] of committed.entries()) {
+  bytes.writeUInt8(batches.length, 3)
+  for (const [i, { firstSequence, lastSequence, baseOffset, time }] of batches.entries()) {
     const at = ROW_HEADER_BYTES + i * ROW_BATCH_BYTES
     bytes.writeInt32BE(firstSequence, at)
     bytes.writeInt32BE(lastSequence, at + 4)
@@ -86,8 +80,8 @@ export function encodeProducer({ epoch, batches }: Producer, nextOffset: number)
 }
 
 /**
- * Finds out whether a batch is new. An epoch that begins forgets the batches of the one before.
- * A repeated batch that has the time of its append gets the time of the first one.
+ * Finds out whether a batch is new. A repeated batch that has the time of its append gets the time
+ * of the first one.
  * @returns the batch that was sent before, if this one repeats it; undefined: append it
  * @throws KafkaError OUT_OF_ORDER_SEQUENCE_NUMBER, INVALID_PRODUCER_EPOCH
  */
@@ -100,7 +94,6 @@ export function checkSequence(producer: Producer, batch: RecordBatch): KnownBatc
   }
   if (producerEpoch > epoch) {
     if (epoch !== -1 && baseSequence !== 0) throw outOfOrder(baseSequence, 0)
-    Object.assign(producer, { epoch: producerEpoch, batches: [], next: undefined })
     return undefined
   }
   const lastSequence = lastSequenceOf(batch)
@@ -117,18 +110,55 @@ export function checkSequence(producer: Producer, batch: RecordBatch): KnownBatc
   return undefined
 }
 
-/** Remembers a batch whose offset was assigned. */
-export function addBatch(
+/**
+ * Remembers a batch whose offset was assigned; only its header is read. An epoch that begins forgets
+ * the batches of the one before.
+ * @param committing undefined: `producer` is the state of a row, which keeps only the last batches
+ */
+export function applyBatch(
   producer: Producer,
   batch: RecordBatch,
   now: number,
-  committing: Promise<void>,
+  committing?: Promise<void>,
 ): void {
-  const { baseSequence: firstSequence, baseOffset } = batch
+  const { baseSequence: firstSequence, baseOffset, producerEpoch } = batch
+  if (producerEpoch !== producer.epoch) {
+    producer.epoch = producerEpoch
+    producer.batches = []
+  }
+  const { batches } = producer
   const time = batch.isLogAppendTime ? batch.maxTimestamp : now
-  const known = { firstSequence, lastSequence: lastSequenceOf(batch), baseOffset, time, committing }
-  producer.batches.push(known)
+  batches.push({ firstSequence, lastSequence: lastSequenceOf(batch), baseOffset, time, committing })
+  if (committing === undefined && batches.length > BATCHES_KEPT) batches.shift()
   producer.next = undefined
+}
+
+export interface ProducerRow {
+  readonly type: 'put'
+  readonly key: Uint8Array
+  readonly value: Uint8Array
+}
+
+/**
+ * The rows to write together with these batches, for a commit and for a restore alike.
+ * @param stateOf gives what a producer's row has so far; the batches are applied to it
+ */
+export function rowsAfter(
+  batches: readonly RecordBatch[],
+  stateOf: (producerId: number) => Producer,
+  now: number,
+): ProducerRow[] {
+  const changed = new Map<number, Producer>()
+  for (const batch of batches) {
+    const { producerId } = batch
+    if (producerId < 0) continue
+    const producer = changed.get(producerId) ?? stateOf(producerId)
+    changed.set(producerId, producer)
+    applyBatch(producer, batch, now)
+  }
+  return Array.from(changed, ([id, producer]) => {
+    return { type: 'put', key: producerKey(id), value: encodeProducer(producer) }
+  })
 }
 
 /** The first sequence that is not committed; undefined: all are. */

@@ -1,23 +1,27 @@
 /**
- * Brings the batches of one shard to the bucket, and commits them.
+ * Brings the batches of one shard to the bucket, and commits them. One ShardLog is one *run*: a time
+ * in which this broker writes the shard in one term, without a failure.
  *
  *   batches ─▶ open objects ─▶ sealed objects: uploaded side by side ─▶ committed in their order
  *
  * Invariants
- *  1. Objects are committed in the order in which they were sealed. If the upload of one failed,
- *     its partitions are dropped first: a later extent of them would leave a gap.
- *  2. A commit carries the term of this leadership: a late one cannot reach the log behind the back
+ *  1. Objects take their ids and are committed in the order in which they were sealed.
+ *  2. An object is committed only when the bucket knows its id (run-ids.ts) and its topics.
+ *  3. A run assigns each offset once, so its objects cannot contradict each other in a restore. Any
+ *     failure therefore ends it as a whole. Only a deleted topic drops out alone.
+ *  4. A commit carries the term of this leadership: a late one cannot reach the log behind the back
  *     of the next leader.
- *  3. Each extent is settled once: committed, or refused with a KafkaError.
+ *  5. Each extent is settled once: committed, or refused with a KafkaError. For a sealed one that is
+ *     REQUEST_TIMED_OUT, "it may be written", because a restore may adopt its object.
  */
 
 import { randomUUID } from 'node:crypto'
-import { type AddObjectsResult, type Metastore, MetastoreError, type NewObject } from 'waymark'
-import { clock, sleep } from 'waymark/internal'
+import type { AddObjectsResult, Metastore, NewObject, TopicPartition } from 'waymark'
 import { ERROR, KafkaError } from '../protocol/errors.ts'
 import type { RecordBatch } from '../protocol/record-batch.ts'
 import { Extent, ObjectBody } from './object-body.ts'
 import { type BatchWriter, type PartitionLog, PRODUCER_ROWS } from './partition-log.ts'
+import { persistently, type Run, RunIds, type Ticket } from './run-ids.ts'
 import type { Seal, UploadRounds } from './upload-rounds.ts'
 import type { Uploads } from './uploads.ts'
 
@@ -25,9 +29,14 @@ import type { Uploads } from './uploads.ts'
 const UPLOADS_MAX = 8
 /** Uploaded objects that one call commits. */
 const COMMIT_OBJECTS_MAX = 16
-/** After this time of failures the producers are told to send again. */
-const COMMIT_DEADLINE_MS = 30_000
-const COMMIT_AGAIN_MS = 50
+
+export interface RunOptions {
+  readonly objectBytesMax: number
+  /** Somebody may restore from the bucket. Default false. */
+  readonly isRestorable?: boolean
+  /** Resolves when the bucket has all topics that this broker knows. */
+  readonly topicsShipped?: () => Promise<void>
+}
 
 interface OpenObject {
   readonly extents: Map<PartitionLog, Extent>
@@ -35,51 +44,50 @@ interface OpenObject {
 }
 
 interface SealedObject {
+  readonly ticket: Ticket
   readonly extents: readonly Extent[]
   readonly footerPosition: number
   readonly sizeBytes: number
   /** Resolves with the id, or with why the upload has failed. */
   readonly uploaded: Promise<string | KafkaError>
-  /** What `uploaded` has resolved with. */
-  outcome: string | KafkaError | undefined
+  /** Set when the upload has succeeded. */
+  objectId: string | undefined
 }
 
-export class ShardLog implements BatchWriter {
+export class ShardLog implements BatchWriter, Run {
+  readonly shard: number
   readonly term: number
+  readonly isRestorable: boolean
+  dropped: KafkaError | undefined
   readonly #store: Metastore
+  readonly #ids: RunIds
   readonly #uploads: Uploads
   readonly #rounds: UploadRounds
-  readonly #objectBytesMax: number
+  readonly #options: RunOptions
   /** The last one takes batches until it is full. The others wait for their upload. */
   readonly #open: OpenObject[] = []
   readonly #sealed: SealedObject[] = []
   #uploadsUnderWay = 0
   #committing: Promise<void> | undefined
-  #dropped: KafkaError | undefined
 
   constructor(
     store: Metastore,
-    term: number,
+    { shard, term }: { shard: number; term: number },
     uploads: Uploads,
     rounds: UploadRounds,
-    objectBytesMax: number,
+    options: RunOptions,
   ) {
-    this.#store = store
+    this.shard = shard
     this.term = term
+    this.isRestorable = options.isRestorable ?? false
+    this.#store = store
+    this.#ids = new RunIds(store, this)
     this.#uploads = uploads
     this.#rounds = rounds
-    this.#objectBytesMax = objectBytesMax
-  }
-
-  get isDropped(): boolean {
-    return this.#dropped !== undefined
+    this.#options = options
   }
 
   write(log: PartitionLog, batch: RecordBatch): Promise<void> {
-    if (this.#dropped !== undefined) {
-      log.drop(this.#dropped)
-      return Promise.reject(this.#dropped)
-    }
     let object = this.#open.at(-1)
     if (object === undefined || this.#isFull(object)) {
       object = { extents: new Map(), sizeBytes: 0 }
@@ -97,7 +105,7 @@ export class ShardLog implements BatchWriter {
   }
 
   #isFull({ sizeBytes }: OpenObject): boolean {
-    return sizeBytes >= this.#objectBytesMax
+    return sizeBytes >= this.#options.objectBytesMax
   }
 
   // ---------------------------------------------------------------- sealing
@@ -134,17 +142,19 @@ export class ShardLog implements BatchWriter {
 
   #upload(extents: readonly Extent[], body: ObjectBody): Promise<void> {
     const { footerPosition, sizeBytes, pieces } = body
-    const uploaded = body.holding(() => this.#uploads.put(extents[0].log.handle, pieces))
+    const ticket = this.#ids.take()
+    const uploaded = body.holding(() => this.#uploads.put(ticket.id, pieces))
     const object: SealedObject = {
+      ticket,
       extents,
       footerPosition,
       sizeBytes,
       uploaded,
-      outcome: undefined,
+      objectId: undefined,
     }
     this.#uploadsUnderWay++
     const ended = uploaded.then(outcome => {
-      object.outcome = outcome
+      if (typeof outcome === 'string') object.objectId = outcome
       this.#uploadsUnderWay--
       this.#sealSoon()
     })
@@ -157,90 +167,90 @@ export class ShardLog implements BatchWriter {
 
   async #commitAll(): Promise<void> {
     while (this.#sealed.length > 0) {
-      await this.#sealed[0].uploaded
-      const count = this.#sealed.findIndex(({ outcome }) => outcome === undefined)
-      const uploaded = count === -1 ? this.#sealed.length : Math.max(1, count)
-      await this.#commit(this.#sealed.splice(0, Math.min(uploaded, COMMIT_OBJECTS_MAX)))
+      const outcome = await this.#sealed[0].uploaded
+      if (outcome instanceof KafkaError) this.drop(outcome)
+      else if (this.dropped === undefined) await this.#commitUploaded()
     }
     this.#committing = undefined
   }
 
-  async #commit(objects: readonly SealedObject[]): Promise<void> {
-    for (const { outcome, extents } of objects) {
-      if (outcome instanceof KafkaError) for (const { log } of extents) log.drop(outcome)
+  /** Commits the first sealed objects. Until the bucket knows them, drop() can refuse them. */
+  async #commitUploaded(): Promise<void> {
+    const objects = this.#sealed.slice(0, COMMIT_OBJECTS_MAX)
+    const waiting = objects.findIndex(({ objectId }) => objectId === undefined)
+    if (waiting !== -1) objects.length = waiting
+    const { ticket } = objects[objects.length - 1]
+    try {
+      await ticket.block.shipped
+      // Clients can see a topic before the bucket has it.
+      if (objects.some(beginsPartition)) await this.#options.topicsShipped?.()
+      if (this.dropped !== undefined) return
+      await this.#commit(this.#sealed.splice(0, objects.length))
+      this.#ids.onCommitted(ticket)
+    } catch (error) {
+      this.fail(error)
+      for (const { extents } of objects) refuseSealed(extents, error as Error)
     }
+  }
+
+  async #commit(objects: readonly SealedObject[]): Promise<void> {
     /** Those of a partition follow each other. */
     const committed = new Map<PartitionLog, Extent[]>()
     for (const extent of objects.flatMap(({ extents }) => extents)) {
       const { log } = extent
       const group = committed.get(log)
-      if (log.dropped !== undefined) extent.refuse(log.dropped)
+      if (log.dropped !== undefined) refuseSealed([extent], log.dropped)
       else if (group === undefined) committed.set(log, [extent])
       else group.push(extent)
     }
     if (committed.size === 0) return
-    const refuse = (log: PartitionLog, error: KafkaError): void => {
-      log.drop(error)
-      for (const extent of committed.get(log) ?? []) extent.refuse(error)
-      committed.delete(log)
-    }
-    try {
-      const result = await this.#addObjects(requestOf(objects, committed))
-      const names = [...result.correctedNextOffsets, ...(result.refused ?? [])]
-      for (const log of committed.keys()) {
-        const { topicId, partition } = log.handle
-        const isRefused = names.some(
-          ({ topicPartition: name }) => name.topicId === topicId && name.partition === partition,
-        )
-        if (isRefused) {
-          refuse(log, new KafkaError(ERROR.NOT_LEADER_OR_FOLLOWER, 'the append was refused'))
-        }
-      }
-    } catch (error) {
-      this.drop(error as KafkaError)
-      for (const log of committed.keys()) refuse(log, error as KafkaError)
-    }
+    const { correctedNextOffsets, refused = [] } = await this.#addObjects(
+      requestOf(objects, committed),
+    )
+    const names = [...correctedNextOffsets, ...refused].map(({ topicPartition }) => topicPartition)
     for (const [log, extents] of committed) {
-      for (const { batches, producerIds, commit } of extents) {
+      if (names.some(name => isSame(name, log.handle))) {
+        refuseSealed(extents, appendRefused())
+        continue
+      }
+      for (const { batches, commit } of extents) {
         // The leadership may have ended meanwhile. The batches are committed all the same.
-        if (log.dropped === undefined) log.onCommitted(batches, producerIds)
+        if (log.dropped === undefined) log.onCommitted(batches)
         commit()
       }
     }
+    if (names.length > refused.filter(({ reason }) => reason === 'topic-removed').length) {
+      this.drop(appendRefused())
+    }
   }
 
-  /** Makes the same call again until it is known whether it was applied. @throws KafkaError */
-  async #addObjects(request: AddRequest): Promise<AddObjectsResult> {
-    const requestId = randomUUID()
+  /** Makes the same call again until it is known whether it was applied. */
+  #addObjects(request: AddRequest): Promise<AddObjectsResult> {
     const options = {
-      requestId,
+      requestId: randomUUID(),
       leaderTerm: this.term,
       skipRefused: true,
       overload: 'wait',
     } as const
-    const deadline = clock.monotonicMs() + COMMIT_DEADLINE_MS
-    for (;;) {
-      try {
-        return await this.#store.addObjects(request, options)
-      } catch (error) {
-        const { code, message } = error as MetastoreError
-        const isTransient =
-          error instanceof MetastoreError && (error.retryable || code === 'INDETERMINATE')
-        if (!isTransient) throw new KafkaError(ERROR.NOT_LEADER_OR_FOLLOWER, message)
-        if (clock.monotonicMs() > deadline) throw new KafkaError(ERROR.REQUEST_TIMED_OUT, message)
-        await sleep(COMMIT_AGAIN_MS)
-      }
-    }
+    return persistently(this, () => this.#store.addObjects(request, options))
   }
 
   // ---------------------------------------------------------------- the end
 
-  /** Refuses all batches that are not being committed: this broker does not lead any more. */
+  fail(cause: unknown): void {
+    this.drop(new KafkaError(ERROR.NOT_LEADER_OR_FOLLOWER, (cause as Error).message))
+  }
+
+  /**
+   * Ends the run, and refuses all batches that are not being committed.
+   * @param error for the batches that are not sealed
+   */
   drop(error: KafkaError): void {
-    if (this.#dropped !== undefined) return
-    this.#dropped = error
+    if (this.dropped !== undefined) return
+    this.dropped = error
     this.#rounds.leave(this.#seal)
-    for (const { extents } of [...this.#sealed.splice(0), ...this.#open.splice(0)]) {
+    for (const { extents } of this.#sealed.splice(0)) refuseSealed(extents, error)
+    for (const { extents } of this.#open.splice(0)) {
       for (const { log, refuse } of extents.values()) {
         log.drop(error)
         refuse(error)
@@ -258,6 +268,28 @@ export class ShardLog implements BatchWriter {
   }
 }
 
+function beginsPartition({ extents }: SealedObject): boolean {
+  return extents.some(({ baseOffset }) => baseOffset === 0)
+}
+
+function isSame(a: TopicPartition, b: TopicPartition): boolean {
+  return a.topicId === b.topicId && a.partition === b.partition
+}
+
+function appendRefused(): KafkaError {
+  return new KafkaError(ERROR.NOT_LEADER_OR_FOLLOWER, 'the append was refused')
+}
+
+/** Drops the partitions of these extents, and tells their producers that they may be written. */
+function refuseSealed(extents: readonly Extent[], { message }: Error): void {
+  const unknown = new KafkaError(ERROR.REQUEST_TIMED_OUT, message)
+  const notWritten = new KafkaError(ERROR.NOT_LEADER_OR_FOLLOWER, message)
+  for (const { log, refuse } of extents) {
+    log.drop(notWritten)
+    refuse(unknown)
+  }
+}
+
 type AddRequest = Parameters<Metastore['addObjects']>[0]
 
 /** @param committed the extents to commit; the objects may also have some of dropped partitions */
@@ -266,10 +298,10 @@ function requestOf(
   committed: ReadonlyMap<PartitionLog, readonly Extent[]>,
 ): AddRequest {
   const added: NewObject[] = []
-  for (const { outcome, extents, footerPosition, sizeBytes } of objects) {
+  for (const { objectId, extents, footerPosition, sizeBytes } of objects) {
     const kept = extents.filter(({ log }) => committed.has(log))
-    if (typeof outcome === 'string' && kept.length > 0) {
-      added.push({ objectId: outcome, footerPosition, sizeBytes, extents: kept })
+    if (objectId !== undefined && kept.length > 0) {
+      added.push({ objectId, footerPosition, sizeBytes, extents: kept })
     }
   }
   const terms: AddRequest['terms'] = []
@@ -277,10 +309,8 @@ function requestOf(
   for (const [log, extents] of committed) {
     const { handle: topicPartition, term } = log
     terms.push({ topicPartition, terms: [{ term, startOffset: extents[0].baseOffset }] })
-    const producerIds = new Set(extents.flatMap(extent => [...extent.producerIds]))
-    if (producerIds.size === 0) continue
-    const operations = log.producerRows(producerIds, extents[extents.length - 1].lastOffset + 1)
-    records.push({ topicPartition, kind: PRODUCER_ROWS, operations })
+    const operations = log.settle(extents.flatMap(({ batches }) => batches))
+    if (operations.length > 0) records.push({ topicPartition, kind: PRODUCER_ROWS, operations })
   }
   return { objects: added, terms, records }
 }

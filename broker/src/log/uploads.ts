@@ -1,13 +1,10 @@
 /** Puts the broker's objects into the bucket, under ids that were preregistered before. */
 
-import { type Metastore, MetastoreError, type Partition } from 'waymark'
+import { type Metastore, MetastoreError } from 'waymark'
 import { clock, sleep, type Timer } from 'waymark/internal'
 import { ERROR, KafkaError } from '../protocol/errors.ts'
+import { IDS_KEPT_MS } from './run-ids.ts'
 
-/** Ids that are fetched at a time. */
-const IDS = 64
-/** Ids that nobody has used for this time may have expired. */
-const IDS_KEPT_MS = 30 * 60_000
 /** An upload that takes that many times the usual time is sent a second time. */
 const SLOW = 2
 const SLOW_MS_MIN = 100
@@ -18,21 +15,8 @@ const UPLOADS_A_REPETITION = 10
 /** The metastore limits what goes to and from the bucket at a time. */
 const OVERLOADED_MS = 20
 
-interface Ids {
-  readonly left: string[]
-  readonly madeAt: { readonly wallMs: number; readonly monotonicMs: number }
-}
-
-/** By both clocks: the wall clock may be set back, but preregistrations expire by it. */
-function areFresh({ madeAt }: Ids): boolean {
-  const ageMs = Math.max(clock.wallMs() - madeAt.wallMs, clock.monotonicMs() - madeAt.monotonicMs)
-  return ageMs < IDS_KEPT_MS
-}
-
 export class Uploads {
   readonly #store: Metastore
-  /** By shard. */
-  readonly #ids = new Map<number, Promise<Ids>>()
   /** The moving averages of an upload's time and size. */
   #usualMs = 0
   #usualBytes = 0
@@ -43,39 +27,17 @@ export class Uploads {
     this.#store = store
   }
 
-  /**
-   * Puts an object into the shard of `near`.
-   * @returns its id, or why that has failed; never rejects
-   */
-  async put(near: Partition, pieces: readonly Uint8Array[]): Promise<string | KafkaError> {
+  /** @returns the object's id, or why the upload has failed; never rejects */
+  async put(
+    objectId: Promise<string>,
+    pieces: readonly Uint8Array[],
+  ): Promise<string | KafkaError> {
     try {
-      const id = await this.#nextId(near)
+      const id = await objectId
       await this.#upload(id, pieces)
       return id
     } catch (error) {
       return new KafkaError(ERROR.KAFKA_STORAGE_ERROR, (error as Error).message)
-    }
-  }
-
-  async #nextId(near: Partition): Promise<string> {
-    const { shard } = near
-    for (;;) {
-      const stock = this.#ids.get(shard)
-      const ids = await stock
-      const id = ids && areFresh(ids) ? ids.left.pop() : undefined
-      if (id !== undefined) return id
-      // Several uploads may wait for the same new ids.
-      if (this.#ids.get(shard) === stock) this.#ids.set(shard, this.#preregister(near))
-    }
-  }
-
-  async #preregister(near: Partition): Promise<Ids> {
-    const madeAt = { wallMs: clock.wallMs(), monotonicMs: clock.monotonicMs() }
-    try {
-      return { left: await near.preregisterObjects(IDS, { overload: 'wait' }), madeAt }
-    } catch (error) {
-      this.#ids.delete(near.shard)
-      throw error
     }
   }
 

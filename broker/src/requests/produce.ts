@@ -82,12 +82,12 @@ async function append(
   if (!ACKS.includes(acks)) {
     throw new KafkaError(ERROR.INVALID_REQUIRED_ACKS, `acks must be 0, 1 or -1, not ${acks}`)
   }
-  const { topicId, configs } = topic
+  const { topicId, configs, createdAt } = topic
   const log = logs.get(topicId, index) ?? (await logs.open(topicId, index))
   try {
     const batch = checkBatch(bytes, configs.maxMessageBytes)
     checks.admit(batch, configs)
-    const baseOffset = await log.append(batch)
+    const baseOffset = await log.append(batch, logs.isLeaderNew(log.handle.shard, createdAt))
     return {
       index,
       errorCode: ERROR.NONE,

@@ -11,6 +11,19 @@ const BLOCK = 1000
 /** The first id that no broker has reserved. */
 export const producerIdRow = rowFormat(struct({ next: int64 }))
 
+function rowsOf(store: Metastore): PartitionRecords {
+  const { topicId, partition } = REGISTRY_PARTITION
+  return store.partition(topicId, partition).records(PRODUCER_ID_ROWS)
+}
+
+/** Makes sure that the next ids are never given out. No broker may be serving. */
+export async function skipProducerIds(store: Metastore, count: number): Promise<void> {
+  const rows = rowsOf(store)
+  const row = await rows.get(NEXT_KEY)
+  const next = row === undefined ? 0 : producerIdRow.decode(row).next
+  await rows.put(NEXT_KEY, producerIdRow.encode({ next: next + count }))
+}
+
 export class ProducerIds {
   readonly #rows: PartitionRecords
   #next = 0
@@ -18,8 +31,7 @@ export class ProducerIds {
   #reserving: Promise<void> | undefined
 
   constructor(store: Metastore) {
-    const { topicId, partition } = REGISTRY_PARTITION
-    this.#rows = store.partition(topicId, partition).records(PRODUCER_ID_ROWS)
+    this.#rows = rowsOf(store)
   }
 
   /** An id that nobody else gets. @throws KafkaError COORDINATOR_LOAD_IN_PROGRESS: ask again */

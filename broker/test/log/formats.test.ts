@@ -14,7 +14,7 @@ const PRODUCER: Producer = { epoch: 2, batches: [BATCH], next: undefined }
 const GOLDEN = '01 0002 01 00000003 00000004 0000000000000100 0000000000000009'.replaceAll(' ', '')
 
 test('the row of a producer has these bytes', () => {
-  assert.equal(Buffer.from(encodeProducer(PRODUCER, 258)).toString('hex'), GOLDEN)
+  assert.equal(Buffer.from(encodeProducer(PRODUCER)).toString('hex'), GOLDEN)
   assert.deepEqual(decodeProducer(Buffer.from(GOLDEN, 'hex')), PRODUCER)
 })
 

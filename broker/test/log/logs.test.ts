@@ -1,6 +1,6 @@
 /**
  * Goal: what a producer is told is true. A batch is either committed at the offset of the answer,
- * or refused and not written; and a partition goes on after every kind of failure.
+ * or refused, definitely only if it is in no object; and a partition goes on after every kind of failure.
  * Method: logs over a metastore in memory, whose bucket fails and whose calls are replaced.
  */
 import assert from 'node:assert/strict'
@@ -14,6 +14,8 @@ import { openStorage, TOPIC_ID, withCalls } from './storage.ts'
 
 /** Each batch gets an object of its own. */
 const LONE = { objectBytesMax: 1 }
+/** The answer for a batch in a sealed object, which a restore may adopt. */
+const UNKNOWN = { code: ERROR.REQUEST_TIMED_OUT }
 
 async function append(logs: Logs, partition: number, batch = newBatch()): Promise<number> {
   const log = await logs.open(TOPIC_ID, partition)
@@ -68,17 +70,18 @@ test('an object is not larger than it may be, whatever has waited', async () => 
   assert.ok(extents.every(({ sizeBytes }) => sizeBytes <= 3 * length))
 })
 
-test('after a failed upload its partition begins anew, and the others go on', async () => {
+test('after a failed upload all partitions of the shard begin anew', async () => {
   await using storage = await openStorage()
   const logs = storage.newLogs(LONE)
   await append(logs, 0)
+  await logs.open(TOPIC_ID, 1)
   storage.bucket.putFailures = 1
   const outcomes = await Promise.all(
     [append(logs, 0), append(logs, 0), append(logs, 1)].map(outcomeOf),
   )
-  const refusal = { code: ERROR.KAFKA_STORAGE_ERROR }
-  assert.deepEqual(outcomes, [refusal, refusal, 0])
-  assert.deepEqual(await Promise.all([append(logs, 0), append(logs, 0)]), [1, 2])
+  assert.deepEqual(outcomes, [UNKNOWN, UNKNOWN, UNKNOWN])
+  const again = [append(logs, 0), append(logs, 0), append(logs, 1)]
+  assert.deepEqual(await Promise.all(again), [1, 2, 0])
 })
 
 test('an upload that hangs is sent a second time', async () => {
@@ -107,8 +110,10 @@ test('an append that the metastore refuses is not written, and the next one is',
   const [one, other] = [storage.newLogs(), storage.newLogs()]
   await append(one, 0)
   await append(other, 0)
+  const neighbour = await one.open(TOPIC_ID, 1)
   const outcomes = await Promise.all([append(one, 0), append(one, 1)].map(outcomeOf))
-  assert.deepEqual(outcomes, [{ code: ERROR.NOT_LEADER_OR_FOLLOWER }, 0])
+  assert.deepEqual(outcomes, [UNKNOWN, 0])
+  assert.ok(!neighbour.isUsable, 'the run has ended')
   assert.equal(await append(one, 0), 2)
 })
 
@@ -123,7 +128,7 @@ test('after a failed commit the other partitions of the shard go on', async () =
   const logs = storage.newLogs({}, { addObjects })
   await Promise.all([append(logs, 0), append(logs, 1)])
   isFailing = true
-  assert.deepEqual(await outcomeOf(append(logs, 0)), { code: ERROR.NOT_LEADER_OR_FOLLOWER })
+  assert.deepEqual(await outcomeOf(append(logs, 0)), UNKNOWN)
   isFailing = false
   assert.deepEqual(await Promise.all([append(logs, 1), append(logs, 0)]), [1, 1])
 })
@@ -178,7 +183,7 @@ test('a broker that leads no more refuses what it is not committing', async () =
   leader = undefined
   tellLeader({ shard: 0, nodeId: undefined, term: led.term })
   const refusal = { code: ERROR.NOT_LEADER_OR_FOLLOWER }
-  assert.deepEqual([await second, await elsewhere], [refusal, refusal])
+  assert.deepEqual([await second, await elsewhere], [UNKNOWN, UNKNOWN])
   assert.equal(wakes, 1)
   assert.deepEqual(await outcomeOf(append(logs, 0)), refusal)
   goOn.open()

@@ -109,7 +109,7 @@ test('after a refusal, later batches do not overtake those that must come again'
   const logs = storage.newLogs({ objectBytesMax: 1 })
   storage.bucket.putFailures = 1
   const refused = await Promise.all([pair(0), pair(2)].map(batch => send(logs, batch)))
-  const failure = { code: ERROR.KAFKA_STORAGE_ERROR }
+  const failure = { code: ERROR.REQUEST_TIMED_OUT }
   assert.deepEqual(refused, [failure, failure])
   const outcomes = [pair(4), pair(0), pair(2), pair(4)].map(batch => send(logs, batch))
   assert.deepEqual(await Promise.all(outcomes), [OUT_OF_ORDER, 0, 2, 4])

@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { setImmediate as nextTurn } from 'node:timers/promises'
-import type { Metastore, Partition } from 'waymark'
+import type { Metastore } from 'waymark'
 import { mockClock } from '../../../test/support/mock-clock.ts'
 import { Uploads } from '../../src/log/uploads.ts'
 
@@ -17,10 +17,9 @@ function uploader(t: TestContext): (sizeBytes: number, tookMs: number) => Promis
   const finishes: (() => void)[] = []
   const put = (): Promise<void> => new Promise(resolve => finishes.push(resolve))
   const uploads = new Uploads({ objects: { put } } as unknown as Metastore)
-  const near = { shard: 0, preregisterObjects: async () => ['id'] } as unknown as Partition
   return async (sizeBytes, tookMs) => {
     finishes.length = 0
-    const uploaded = uploads.put(near, [new Uint8Array(sizeBytes)])
+    const uploaded = uploads.put(Promise.resolve('id'), [new Uint8Array(sizeBytes)])
     await nextTurn()
     t.mock.timers.tick(tookMs)
     finishes[0]()

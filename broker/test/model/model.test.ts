@@ -277,6 +277,8 @@ class Player {
     const deleting = deleteTopic(this.#connections[0], topic)
     const outcomes: readonly number[] = [
       ...[ERROR.NONE, ERROR.UNKNOWN_TOPIC_OR_PARTITION, ERROR.NOT_LEADER_OR_FOLLOWER],
+      // For a batch that was in a sealed object.
+      ERROR.REQUEST_TIMED_OUT,
     ]
     const [answers] = await Promise.all([Promise.all(writing), deleting])
     for (const [{ errorCode }] of answers) {

@@ -157,7 +157,7 @@ test('produce() tells of a bucket that fails', async t => {
   objectStore.putFailures = 1
   await assert.rejects(broker.produce('topic', [{ value: 'a' }]), {
     code: 'INDETERMINATE',
-    message: /^topic-0 has the error KAFKA_STORAGE_ERROR \(.*no access/,
+    message: /^topic-0 has the error REQUEST_TIMED_OUT \(.*no access/,
   })
   assert.deepEqual(await broker.produce('topic', [{}]), [{ partition: 0, offset: 0 }])
 })

@@ -1,5 +1,6 @@
 /** The checks that all clients have to pass. */
 import type { Client } from '../client.ts'
+import { testGaps } from './gaps.ts'
 import { testGroups } from './groups.ts'
 import { testLargestMessage, testManyPartitions } from './limits.ts'
 import { testLostAnswers } from './lost-answers.ts'
@@ -16,4 +17,5 @@ export function testClients(clients: readonly Client[], pairs: readonly Pair[]):
   testMessages(pairs)
   testManyPartitions(clients)
   testGroups(clients)
+  testGaps(clients)
 }

@@ -1,0 +1,50 @@
+/** `waymark-broker restore` and `retire`. Each resolves with what it prints. */
+import type { MetastoreOptions } from 'waymark'
+import { bucketCommands, type RestoreFlags } from 'waymark/internal'
+import type { BrokerOptions } from '../options.ts'
+import { adviceOn, type BrokerRestoreReport } from './report.ts'
+import { restoreData } from './restore.ts'
+
+export async function restoreCommand(
+  options: BrokerOptions,
+  flags: RestoreFlags & { json?: true },
+): Promise<string> {
+  const { restoreFromOf, plural } = await bucketCommands()
+  const metastore = options.metastore as MetastoreOptions
+  const report = await restoreData(options, await restoreFromOf(metastore, flags))
+  if (flags.json) return JSON.stringify(report)
+  const { sourceId, clusterId, topics, adopted } = report
+  const others = `the others, with "clusterId: ${clusterId}" under metastore and empty dataDirs`
+  return [
+    `Restored cluster ${sourceId} as cluster ${clusterId}.`,
+    `Adopted ${plural(adopted.records, 'record')} in ${plural(adopted.objects, 'object')}.`,
+    `It has ${plural(topics, 'topic')}.`,
+    ...lossesOf(report, plural),
+    `Start this broker as usual${metastore.cluster ? `, then ${others}` : ''}. Restart the clients.`,
+    ...noteOf(report.advice),
+  ].join('\n')
+}
+
+function lossesOf(
+  { leftOut, damaged, gaps }: BrokerRestoreReport,
+  plural: (count: number, noun: string) => string,
+): string[] {
+  const lines = damaged.map(objectId => `Passed over object/${objectId}, which is damaged.`)
+  const records = leftOut.reduce((sum, range) => sum + range.lastOffset - range.baseOffset + 1, 0)
+  if (records > 0) lines.push(`Left out ${plural(records, 'record')} behind a missing object.`)
+  if (gaps.length > 0) {
+    const partitions = plural(gaps.length, 'partition')
+    lines.push(`Acknowledged records may be missing: offsets go on after a gap in ${partitions}.`)
+  }
+  return lines
+}
+
+export async function retireCommand(options: BrokerOptions, clusterId: string): Promise<string> {
+  const { retireRelative } = await bucketCommands()
+  const left = await retireRelative(options.metastore as MetastoreOptions, clusterId)
+  return [`Retired cluster ${clusterId}.`, ...noteOf(adviceOn(left))].join('\n')
+}
+
+function noteOf(advice: string | null): string[] {
+  return advice === null ? [] : [`Note: ${advice}.`]
+}

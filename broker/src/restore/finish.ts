@@ -1,0 +1,114 @@
+/**
+ * Makes restored metadata fit for a broker (docs/restore.md). Each shard either gets all records
+ * that its source has acknowledged, or a gap in each partition: no offset is used twice.
+ *
+ * Every step may be done again after a crash; that only makes gaps longer. The row `owner` is last.
+ */
+import type { Logger, Metastore } from 'waymark'
+import { inParallel, relativesOf, sourceOf } from 'waymark/internal'
+import { RUN_KEY, RUN_ROWS, runRow } from '../log/run-ids.ts'
+import { homeOf, shardsOf } from '../topics/home.ts'
+import { skipProducerIds } from '../topics/producer-ids.ts'
+import { Copy, NO_TEXTS } from '../topics/registry-copy.ts'
+import { NODE_KEY, REGISTRY_ROWS } from '../topics/rows.ts'
+import { type AdoptionOptions, adoptRun, type LiveTopics } from './adoption.ts'
+import { appendGaps } from './gaps.ts'
+import { readOwner, registryOf, writeOwner } from './owner.ts'
+import { adviceOn, type BrokerRestoreReport, type PartitionRange } from './report.ts'
+
+const SHARDS_AT_ONCE = 4
+/** More than the source can have given out since its last shipment, or since any restore point. */
+const PRODUCER_IDS_SKIPPED = 10 ** 9
+
+export interface FinishOptions extends Pick<AdoptionOptions, 'isLate' | 'isPartial'> {
+  readonly sourceId: string
+  readonly logger: Logger
+}
+
+/** @throws MetastoreError CORRUPTION for a damaged object, unless `isPartial` */
+export async function finishRestore(
+  store: Metastore,
+  { sourceId, logger, isLate, isPartial }: FinishOptions,
+): Promise<BrokerRestoreReport> {
+  const owner = await readOwner(store)
+  const { byId: topics, nodes } = await readRegistry(store)
+  const relatives = await relativesOf(store)
+  const report: BrokerRestoreReport = {
+    ...{ sourceId, clusterId: store.clusterId, topics: topics.size },
+    adopted: { objects: 0, records: 0, bytes: 0 },
+    ...{ leftOut: [], damaged: [], gaps: [], relatives, advice: adviceOn(relatives) },
+    ...(store.restoreReport && { metastore: store.restoreReport }),
+  }
+  const adoption = { store, topics, report, isLate, isPartial }
+  // Only the source's presence in the bucket has kept collection from deleting its last objects.
+  const isKept = relatives.includes(sourceId)
+  const shards = shardsOf(store)
+  const areWhole = await inParallel(shards, SHARDS_AT_ONCE, async shard => {
+    return (await completeShard(adoption, shard, owner)) && isKept
+  })
+  const gaps = await inParallel(shards, SHARDS_AT_ONCE, async shard => {
+    return areWhole[shard] ? [] : await skipOffsets(store, topics, shard)
+  })
+  report.gaps = gaps.flat()
+  await skipProducerIds(store, PRODUCER_IDS_SKIPPED)
+  // Clients must not be sent to the addresses of the source's brokers.
+  const registry = registryOf(store)
+  for (const nodeId of nodes.keys()) await registry.records(REGISTRY_ROWS).delete(NODE_KEY + nodeId)
+  // No row `run` of this cluster names the adopted objects and the gaps.
+  await store.flush()
+  await writeOwner(store)
+  await store.shipTail({ shard: registry.shard })
+  logReport(logger, report)
+  return report
+}
+
+/**
+ * Adopts the objects of the shard's last run, if the shard has its source's newest state. The row of
+ * an older state may name objects whose offsets a later run has given to other records.
+ * @returns whether the shard now has all that its source has acknowledged
+ */
+async function completeShard(
+  options: AdoptionOptions,
+  shard: number,
+  owner: string | undefined,
+): Promise<boolean> {
+  const source = await sourceOf(options.store, shard)
+  if (source === undefined || !source.isLatest) return false
+  const row = await homeOf(options.store, shard).records(RUN_ROWS).get(RUN_KEY)
+  const run = row && runRow.decode(row)
+  // Without a run the source has committed nothing, unless its release had no runs.
+  if (run?.clusterId !== source.clusterId) return owner === source.clusterId
+  return await adoptRun(options, shard, run.objectIds)
+}
+
+async function skipOffsets(
+  store: Metastore,
+  topics: LiveTopics,
+  shard: number,
+): Promise<PartitionRange[]> {
+  const places = [...topics].flatMap(([topicId, { name, partitions }]) =>
+    Array.from({ length: partitions }, (_, partition) => ({ name, topicId, partition })),
+  )
+  const own = places.filter(place => store.shardOf(place) === shard)
+  const handles = own.map(({ topicId, partition }) => store.partition(topicId, partition))
+  const { term } = (await store.status()).shards[shard]
+  const gaps = await appendGaps(store, handles, term)
+  return own.map(({ name, partition }, i) => ({ topic: name, partition, ...gaps[i] }))
+}
+
+/** @throws MetastoreError NEWER_FORMAT for data of a later release */
+async function readRegistry(store: Metastore): Promise<Copy> {
+  const copy = new Copy({ nodeId: 0, topicDefaults: NO_TEXTS })
+  for await (const { key, value } of registryOf(store).records(REGISTRY_ROWS).scan()) {
+    copy.apply({ key: Buffer.from(key).toString(), value })
+  }
+  return copy
+}
+
+function logReport(logger: Logger, report: BrokerRestoreReport): void {
+  const { sourceId, clusterId, topics, adopted, damaged } = report
+  const counts = { leftOut: report.leftOut.length, gaps: report.gaps.length }
+  const details = { sourceId, clusterId, topics, adopted, damaged, ...counts }
+  if (counts.gaps === 0) logger.info(details, 'finished the restore')
+  else logger.warn(details, 'finished the restore with gaps: acknowledged records may be missing')
+}

@@ -1,0 +1,52 @@
+/** What a restore tells its operator (docs/restore.md). */
+import type { Logger, Metastore, OffsetRange, RestoreReport } from 'waymark'
+import { relativesOf } from 'waymark/internal'
+
+export interface PartitionRange extends OffsetRange {
+  topic: string
+  partition: number
+}
+
+export interface BrokerRestoreReport {
+  /** The id of the cluster that was restored. */
+  sourceId: string
+  /** The id of the new cluster. */
+  clusterId: string
+  /** How many topics it has. */
+  topics: number
+  /** What was found in objects whose commits the bucket lacked. */
+  adopted: { objects: number; records: number; bytes: number }
+  /** Records in such objects that follow a missing one. With an intact bucket none was acknowledged. */
+  leftOut: (PartitionRange & { objectId: string })[]
+  /** Ids of such objects that are damaged. */
+  damaged: string[]
+  /** Offsets that were skipped, because lost records may have had them. */
+  gaps: PartitionRange[]
+  /** Ids of the clusters in the bucket that share objects with the new one. */
+  relatives: string[]
+  /** What to do about these before the bucket's space is freed; null: there are none. */
+  advice: string | null
+  /** Of the metadata. Absent when an earlier process has restored that. */
+  metastore?: RestoreReport
+}
+
+export function adviceOn(relatives: readonly string[]): string | null {
+  if (relatives.length === 0) return null
+  const commands = relatives.map(id => `"waymark-broker retire ${id}"`).join(' and ')
+  return (
+    'deleted records stay in the bucket while it has a related cluster. When that one is gone ' +
+    `for good, run ${commands} with this broker's config`
+  )
+}
+
+/** Each start repeats the advice while it holds. Never rejects. */
+export async function warnOfRelatives(store: Metastore, logger: Logger): Promise<void> {
+  try {
+    const relatives = await relativesOf(store)
+    const advice = adviceOn(relatives)
+    if (advice !== null) logger.warn({ relatives }, advice)
+  } catch (err) {
+    // The broker works without knowing, and may have been closed meanwhile.
+    logger.debug({ err }, 'the bucket was not searched for related clusters')
+  }
+}

@@ -1,0 +1,119 @@
+/** Finds and checks the objects of a shard's last run whose commits a restored cluster lacks. */
+import { type Metastore, MetastoreError } from 'waymark'
+import { objectStatesOf } from 'waymark/internal'
+import { decodeFooter, type ObjectExtent } from '../log/object-format.ts'
+import { batchesOf, intactRuns } from '../log/stored-batches.ts'
+import { whenRoom } from '../log/uploads.ts'
+import { BATCH_HEADER_BYTES, RecordBatch } from '../protocol/record-batch.ts'
+
+/** Objects that are read side by side. A run has fewer uploads under way. */
+const OBJECTS_AT_ONCE = 32
+const LEADER_EPOCH_AT = 12
+
+export interface FoundExtent extends ObjectExtent {
+  readonly term: number
+  /** The headers of the batches of idempotent producers. */
+  readonly headers: readonly RecordBatch[]
+}
+
+export interface FoundObject {
+  readonly objectId: string
+  readonly footerPosition: number
+  readonly sizeBytes: number
+  /** Only those of the shard: small objects share their bytes with those of other shards. */
+  readonly extents: readonly FoundExtent[]
+}
+
+export interface DamagedObject {
+  readonly objectId: string
+  readonly damage: string
+}
+
+/**
+ * The objects after the last committed one, in the order of the run.
+ * @param readsExpired also those whose ids can no longer be committed
+ */
+export async function* objectsOfRun(
+  store: Metastore,
+  shard: number,
+  objectIds: readonly string[],
+  readsExpired: boolean,
+): AsyncGenerator<FoundObject | DamagedObject> {
+  const first = await countCommitted(store, shard, objectIds)
+  for (let at = first; at < objectIds.length; at += OBJECTS_AT_ONCE) {
+    const ids = objectIds.slice(at, at + OBJECTS_AT_ONCE)
+    const states = await objectStatesOf(store, shard, ids)
+    const wanted = ids.filter((_, i) => readsExpired || states[i] === 'used')
+    const read = await Promise.all(wanted.map(id => readTwice(store, shard, id)))
+    const found = read.filter(object => object !== undefined)
+    // A preregistered object that is missing was never committed, and so was none after it.
+    if (found.length === 0 && states.includes('used')) return
+    yield* found
+  }
+}
+
+/** A run commits in order: the last id that has extents tells of all before it. */
+async function countCommitted(
+  store: Metastore,
+  shard: number,
+  objectIds: readonly string[],
+): Promise<number> {
+  const places = new Map(objectIds.map((id, i) => [id, i]))
+  const sorted = [...objectIds].sort()
+  let count = 0
+  // An id begins with the time of its making.
+  let after = `${sorted[0].slice(0, 13)}-0000-0000-000000000000`
+  for (;;) {
+    const { objects, endOfStream } = await store.listObjects(shard, { after })
+    for (const { objectId } of objects) {
+      count = Math.max(count, (places.get(objectId) ?? -1) + 1)
+      after = objectId
+    }
+    if (endOfStream || after >= sorted[sorted.length - 1]) return count
+  }
+}
+
+/** Damage may have happened on the way from the bucket. undefined: there is no such object. */
+async function readTwice(
+  store: Metastore,
+  shard: number,
+  objectId: string,
+): Promise<FoundObject | DamagedObject | undefined> {
+  const first = await read(store, shard, objectId)
+  return first !== undefined && 'damage' in first ? await read(store, shard, objectId) : first
+}
+
+async function read(
+  store: Metastore,
+  shard: number,
+  objectId: string,
+): Promise<FoundObject | DamagedObject | undefined> {
+  try {
+    const { buffer, byteOffset, length } = await whenRoom(() => store.objects.get(objectId))
+    const bytes = Buffer.from(buffer, byteOffset, length)
+    const all = decodeFooter(bytes)
+    const footerPosition = all.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0)
+    const extents = all
+      .filter(({ topicPartition }) => store.shardOf(topicPartition) === shard)
+      .map(extent => checkExtent(bytes, extent))
+    return { objectId, footerPosition, sizeBytes: length, extents }
+  } catch (error) {
+    if (!(error instanceof MetastoreError)) return { objectId, damage: (error as Error).message }
+    if (error.code === 'OUT_OF_RANGE') return undefined
+    throw error
+  }
+}
+
+/** The result does not keep the object in memory. @throws Error for a damaged batch */
+function checkExtent(object: Buffer, extent: ObjectExtent): FoundExtent {
+  const { position, sizeBytes, baseOffset, lastOffset } = extent
+  const bytes = object.subarray(position, position + sizeBytes)
+  const run = intactRuns(bytes, baseOffset).at(0)
+  if (run?.bytes.length !== sizeBytes || run.lastOffset !== lastOffset) {
+    throw new Error('a record batch is damaged')
+  }
+  const headers = [...batchesOf(bytes)]
+    .filter(({ producerId }) => producerId >= 0)
+    .map(batch => new RecordBatch(Buffer.from(batch.bytes.subarray(0, BATCH_HEADER_BYTES))))
+  return { ...extent, term: bytes.readInt32BE(LEADER_EPOCH_AT), headers }
+}

@@ -1,0 +1,115 @@
+/** A broker whose bucket gets only what its barriers ship, and restores from that bucket. */
+import assert from 'node:assert/strict'
+import { rm } from 'node:fs/promises'
+import { join } from 'node:path'
+import type { TestContext } from 'node:test'
+import type { MetastoreOptions, PutAnswer, PutOptions, RestoreFrom } from 'waymark'
+import { temporaryDirectory } from '../../../test/support/temporary-directory.ts'
+import { WireClient } from '../../bench/wire-client.ts'
+import { Broker, type BrokerOptions, type BrokerRestoreReport } from '../../src/index.ts'
+import { Bucket } from '../log/storage.ts'
+import { until } from '../network/server.ts'
+
+export const GAP = 2 ** 40
+export const OBJECTS = 'object/'
+const HOUR_MS = 3_600_000
+
+export class HeldBucket extends Bucket {
+  /** Puts of these keys wait. */
+  isHeld: (key: string) => boolean = () => false
+  /** The keys of all puts that have begun. */
+  readonly begun: string[] = []
+
+  override async put(key: string, body: Uint8Array, options?: PutOptions): Promise<PutAnswer> {
+    this.begun.push(key)
+    await until(() => !this.isHeld(key))
+    return await super.put(key, body, options)
+  }
+
+  async keys(prefix = ''): Promise<string[]> {
+    const { objects } = await this.list(prefix, { limit: Number.POSITIVE_INFINITY })
+    return objects.map(({ key }) => key)
+  }
+
+  /** The bucket at this moment: no put comes between these steps. */
+  async copy(): Promise<HeldBucket> {
+    const copy = new HeldBucket()
+    for (const key of await this.keys()) {
+      const [body, info] = [await this.get(key), await this.head(key)]
+      if (body !== null && info !== null) await copy.put(key, body, { metadata: info.metadata })
+    }
+    return copy
+  }
+
+  async untilObjects(count: number): Promise<void> {
+    while ((await this.keys(OBJECTS)).length < count) await new Promise(setImmediate)
+  }
+}
+
+/** Closes and removes all that it has made when the test ends. */
+export class Scene {
+  readonly bucket: HeldBucket = new HeldBucket()
+  readonly directory: string
+  readonly #ends: (() => unknown)[] = []
+  #dataDirs = 0
+
+  private constructor(directory: string) {
+    this.directory = directory
+  }
+
+  static async of(t: TestContext): Promise<Scene> {
+    const scene = new Scene(await temporaryDirectory())
+    t.after(async () => {
+      scene.bucket.isHeld = () => false
+      for (const end of scene.#ends.reverse()) await end()
+      await rm(scene.directory, { recursive: true })
+    })
+    return scene
+  }
+
+  /** With an empty dataDir. */
+  metastore(more: Partial<MetastoreOptions> = {}): MetastoreOptions {
+    const dataDir = join(this.directory, `data-${this.#dataDirs++}`)
+    const small = { shards: 2, workers: 1, durability: 'os' } as const
+    return { dataDir, objectStore: this.bucket, tailIntervalMs: HOUR_MS, ...small, ...more }
+  }
+
+  async keep<T extends { close(): unknown }>(opening: Promise<T>): Promise<T> {
+    const opened = await opening
+    this.#ends.push(() => opened.close())
+    return opened
+  }
+
+  start(options: BrokerOptions = {}): Promise<Broker> {
+    return this.keep(Broker.start({ metastore: this.metastore(), ...options }))
+  }
+
+  connect({ address }: Broker): Promise<WireClient> {
+    return this.keep(WireClient.connect(address))
+  }
+
+  /** Restores as if all disks were lost now; by default from a copy of the bucket. */
+  async restore(
+    { store: { clusterId } }: Broker,
+    more: Partial<MetastoreOptions> = {},
+    from: Omit<RestoreFrom, 'clusterId'> = {},
+  ): Promise<[Broker, BrokerRestoreReport]> {
+    const objectStore = more.objectStore ?? (await this.bucket.copy())
+    const metastore = this.metastore({ ...more, objectStore })
+    const broker = await this.keep(Broker.restore({ metastore, from: { clusterId, ...from } }))
+    assert.ok(broker.restored !== undefined)
+    return [broker, broker.restored]
+  }
+}
+
+/** The records of a topic, each as `partition@offset=value`. */
+export async function contentsOf(broker: Broker, topic = 'topic'): Promise<string[]> {
+  const records = await broker.records(topic, { encoding: 'utf8' })
+  return records.map(({ partition, offset, value }) => `${partition}@${offset}=${value}`)
+}
+
+/** @returns the offset of the record */
+export async function put(broker: Broker, value: string, partition = 0): Promise<number> {
+  const [{ offset }] = await broker.produce('topic', [{ value, partition }])
+  return offset
+}
