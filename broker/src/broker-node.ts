@@ -16,6 +16,7 @@ import { Ends, endAll, flushAtEnd, shipAtEnd, waitUntil } from './ending.ts'
 import { Listener } from './network/listener.ts'
 import type { CheckedOptions } from './options.ts'
 import { bucketInMemory, temporaryDirectory, withDefaultShards } from './own-store.ts'
+import { openSourceReader } from './replica/source-reader.ts'
 import type { BrokerContext } from './requests/context.ts'
 import { type BrokerRestoreReport, warnOfRelatives } from './restore/report.ts'
 import { prepareData } from './restore/restore.ts'
@@ -69,11 +70,20 @@ export class BrokerNode {
     const { options, isRestorable, state, beforeListening } = this.#settings
     // A port that is taken is found before any file is written, or any member is joined.
     if (options.listen.port !== 0) await Listener.expectFree(options.listen)
+    // So is a wrong source.
+    const reader = options.source && (await openSourceReader(options.source, options.logger))
+    this.#ends.add(() => reader?.close())
     const store = await this.#openStore()
     await this.#serveOperators(store)
     if (isRestorable) this.restored = await prepareData(store, options)
     const advertised = { host: '', port: 0 }
-    const settings = { options, isRestorable, advertised, now: state.time.now }
+    const settings = {
+      options,
+      isRestorable,
+      advertised,
+      now: state.time.now,
+      replica: reader?.replica,
+    }
     const running = await openParts(store, settings, this.#ends)
     this.#ends.add(() => this.#closeParts(running))
     await beforeListening?.(running)
@@ -160,6 +170,7 @@ export class BrokerNode {
     const answer = [
       () => this.#inTime(this.#settings.beforeClosing?.()),
       () => this.#inTime(groups.close()),
+      () => broker.source?.close(),
       () => this.#inTime(logs.close()),
     ]
     if (leadership.isAlone) {

@@ -1,5 +1,5 @@
 /** Makes the parts of a broker over an open metastore, and the way of a request through them. */
-import type { Metastore } from 'waymark'
+import type { Metastore, ReadReplica } from 'waymark'
 import { clock, hasBucketOnDisk } from 'waymark/internal'
 import { Leadership } from './cluster/leadership.ts'
 import { withMajority } from './cluster/majority.ts'
@@ -9,6 +9,8 @@ import { Logs } from './log/logs.ts'
 import { Listener } from './network/listener.ts'
 import { MemoryBudget } from './network/memory-budget.ts'
 import type { CheckedOptions } from './options.ts'
+import { readOnly } from './replica/read-only.ts'
+import { Source } from './replica/source.ts'
 import type { BrokerContext } from './requests/context.ts'
 import { InCluster } from './requests/in-cluster.ts'
 import { RefusalLog } from './requests/refusal-log.ts'
@@ -30,18 +32,31 @@ export interface PartsSettings {
   readonly advertised: BrokerContext['advertised']
   /** The time by which producers and groups expire. */
   readonly now: () => number
+  /** The metadata of `options.source`. */
+  readonly replica?: ReadReplica | undefined
 }
 
 /** The caller closes `logs`, `groups` and `upkeep`, in an order that depends on the cluster. */
 export async function openParts(
   store: Metastore,
-  { options, isRestorable, advertised, now }: PartsSettings,
+  { options, isRestorable, advertised, now, replica }: PartsSettings,
   ends: Ends,
 ): Promise<RunningBroker> {
   const { nodeId, clusterId } = await store.status()
   const topics = await withMajority(store, options, async timeoutMs => {
     return await TopicRegistry.open(store, options.topicDefaults, { isRestorable, timeoutMs })
   })
+  const source =
+    options.source &&
+    replica &&
+    (await Source.follow({
+      ...options,
+      refreshIntervalMs: options.source.refreshIntervalMs,
+      replica,
+      store,
+      nodeId,
+      topics,
+    }))
   const leadership = new Leadership(store, nodeId)
   const isBucketOnDisk = hasBucketOnDisk(store)
   const topicsShipped = (): Promise<void> => topics.shipped()
@@ -58,26 +73,28 @@ export async function openParts(
   const groups = new GroupCoordinator(store, { nodeId, initialDelayMs, sessionMs, logger, now })
   const broker: BrokerContext = {
     ...{ store, nodeId, clusterId, advertised, options, logger, leadership },
-    ...{ topics, producerIds: new ProducerIds(store), logs, groups },
+    ...{ topics, producerIds: new ProducerIds(store), logs, groups, source },
     refusals: new RefusalLog(logger),
   }
   if (!leadership.isAlone) {
     const timer = clock.setInterval(() => topics.poll(), POLL_MS).unref()
     ends.add(() => clock.clear(timer))
   }
-  return { broker, upkeep: new Upkeep(broker, () => clock.wallMs(), now) }
+  // Retention is the matter of a replica's source.
+  return { broker, upkeep: source ? undefined : new Upkeep(broker, () => clock.wallMs(), now) }
 }
 
 /** @throws the error of the system when the port is taken */
 export function listen(broker: BrokerContext, faults: Faults): Promise<Listener> {
   const { listen: own, connectionsMax, requestBytesMax, pendingBytesMax } = broker.options
   const inCluster = broker.leadership.isAlone ? undefined : new InCluster(broker)
+  const asReplica = broker.source && readOnly(broker, broker.source)
   return Listener.open({
     ...{ ...own, connectionsMax, frameBytesMax: requestBytesMax },
     requestMemory: new MemoryBudget(pendingBytesMax),
     answerMemory: new MemoryBudget(pendingBytesMax),
     serve: (frame, connection) => {
-      const outer = faults.interceptorOf(broker, connection)
+      const outer = around(faults.interceptorOf(broker, connection), asReplica)
       const intercept = around(outer, inCluster?.interceptorOf(connection))
       return serveRequest(broker, frame, connection, intercept)
     },

@@ -6,6 +6,7 @@ import { BrokerNode } from './broker-node.ts'
 import { checkObject } from './checks.ts'
 import type { BrokerClusterOptions } from './cluster-options.ts'
 import { type BrokerOptions, checkOptions } from './options.ts'
+import type { BrokerSource } from './requests/context.ts'
 import type { BrokerRestoreReport } from './restore/report.ts'
 import { type BrokerRestoreOptions, restoreData } from './restore/restore.ts'
 import { type RunningBroker, TestBrokers } from './testing/test-brokers.ts'
@@ -17,12 +18,15 @@ export class Broker extends TestCalls implements AsyncDisposable {
   readonly address: string
   /** The metastore that has the broker's metadata. */
   readonly store: Metastore
+  /** Of a read replica: the cluster whose topics it serves. */
+  readonly source: BrokerSource | undefined
   readonly #node: BrokerNode
 
   private constructor(node: BrokerNode, running: RunningBroker, state: TestState) {
     super(state, new TestBrokers(state.calls, () => [running]))
     this.address = addressText(running.broker.advertised)
     this.store = running.broker.store
+    this.source = running.broker.source
     this.#node = node
   }
 

@@ -116,7 +116,7 @@ async function run(
       const example = `echo hello | kcat -b ${address} -t test -P`
       process.stderr.write(`A Kafka broker listens on ${address}. Try: ${example}\n`)
     }
-    const signal = await Promise.race([stop, store.closed])
+    const signal = await Promise.race([stop, store.closed, (broker.source ?? store).closed])
     if (signal instanceof MetastoreError) throw signal
     logger.info({ signal }, 'closing')
   } finally {

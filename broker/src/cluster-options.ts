@@ -83,6 +83,7 @@ function expectNoneOfOneBroker(options: Record<string, unknown>): void {
     admin: options.admin,
     'listen.port': part(options.listen, 'listen').port,
     'advertise.port': part(options.advertise, 'advertise').port,
+    'source.dataDir': part(options.source, 'source').dataDir,
     'metastore.dataDir': metastore.dataDir,
     'metastore.cluster.nodeId': cluster.nodeId,
     'metastore.cluster.listen': cluster.listen,

@@ -44,5 +44,8 @@ export async function commandOptions(
   located(() => checkMetastoreOptions(metastore), 'metastore')
 
   const listen = { ...options.listen, port: flags.port ?? options.listen?.port ?? PORT }
+  // A temporary directory would stay behind after each crash.
+  const hasRoom = metastore.dataDir === join(directory, 'metadata')
+  if (options.source !== undefined && hasRoom) options.source.dataDir ??= join(directory, 'source')
   return { ...options, listen, metastore: { ...metastore, logger }, logger }
 }

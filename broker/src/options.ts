@@ -16,6 +16,12 @@ import {
   topicConfigs,
   withDefault,
 } from './checks.ts'
+import {
+  type CheckedSource,
+  checkBesideSource,
+  checkSource,
+  type SourceOptions,
+} from './replica/source-options.ts'
 import { type CheckedTopic, checkTopics } from './testing/record-arguments.ts'
 import type { TopicOptions } from './testing/types.ts'
 import { hasBrokerDefault } from './topics/broker-configs.ts'
@@ -27,11 +33,16 @@ export interface BrokerOptions {
    * close().
    */
   metastore?: MetastoreOptions | Metastore
+  /**
+   * Makes the broker a read replica, which serves the topics of another cluster from its bucket.
+   * `metastore` then has only the replica's groups. Default: none.
+   */
+  source?: SourceOptions
   /** Default: a free port on 127.0.0.1. */
   listen?: { host?: string; port?: number }
   /** Where clients reach this broker, if that is not where it listens. */
   advertise?: { host: string; port?: number }
-  /** Topics that do not exist are created when clients ask for them. Default true. */
+  /** Topics are created when clients ask for them. Default true; a read replica creates none. */
   autoCreateTopics?: boolean
   /** Partitions of topics whose creator does not say how many. Default 1. */
   partitions?: number
@@ -93,6 +104,7 @@ export interface BrokerOptions {
 /** All fields have a value. */
 export interface CheckedOptions {
   readonly metastore: BrokerOptions['metastore']
+  readonly source: CheckedSource | undefined
   readonly listen: { readonly host: string; readonly port: number }
   readonly advertise: { readonly host: string; readonly port: number | undefined } | undefined
   readonly autoCreateTopics: boolean
@@ -130,12 +142,13 @@ export function checkOptions(options: BrokerOptions): CheckedOptions {
   if (metastore !== undefined) checkObject(metastore, 'metastore')
   const checked = object<CheckedOptions>({
     metastore: () => metastore,
+    source: optional(checkSource),
     listen: object({
       host: withDefault('127.0.0.1', text),
       port: withDefault(0, integer(0, PORT_MAX)),
     }),
     advertise: optional(object({ host: text, port: optional(integer(1, PORT_MAX)) })),
-    autoCreateTopics: withDefault(true, boolean),
+    autoCreateTopics: withDefault(options.source === undefined, boolean),
     partitions: PARTITIONS,
     topicDefaults: withDefault(new Map(), checkTopicDefaults),
     topics: optional((value, name) =>
@@ -157,6 +170,7 @@ export function checkOptions(options: BrokerOptions): CheckedOptions {
     admin: optional(checkObject),
     logger: withDefault(NO_LOGGER, checkLogger),
   })(options, 'options')
+  if (checked.source !== undefined) checkBesideSource(options, checked.source)
   checkFirstRecords(checked)
   const { min, max } = checked.groupSessionMs
   if (min <= max) return checked

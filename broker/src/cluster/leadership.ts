@@ -2,8 +2,9 @@
  * Which shards this broker leads. A broker that was paused or cut off may believe that it leads
  * while another has long taken over, so it confirms its term before an answer that depends on it.
  */
-import { type Metastore, MetastoreError, type Partition, type TopicPartition } from 'waymark'
+import { type Metastore, MetastoreError, type TopicPartition } from 'waymark'
 import { nextTurn } from 'waymark/internal'
+import type { ReadableLog } from '../log/readable-log.ts'
 import { orNothing } from '../log/time-search.ts'
 import { ERROR, KafkaError } from '../protocol/errors.ts'
 import { homeOf, shardsOf } from '../topics/home.ts'
@@ -11,14 +12,6 @@ import { homeOf, shardsOf } from '../topics/home.ts'
 /** A confirmation is a batch without operations, so there are no rows of this kind. */
 const NO_ROWS = 'leader'
 const CONFIRM_MS = 3000
-
-/** What confirmLog() needs of a partition's log. */
-interface LedLog {
-  readonly handle: Partition
-  readonly term: number
-  readonly start: number
-  onTruncated(offset: number): void
-}
 
 export class Leadership {
   /** This node is the whole cluster, and no other can join it: nobody else ever leads or writes. */
@@ -69,7 +62,7 @@ export class Leadership {
    * As confirm(). Also reads the start of the log again, which a former leader may have moved.
    * @throws KafkaError NOT_LEADER_OR_FOLLOWER
    */
-  async confirmLog(log: LedLog): Promise<void> {
+  async confirmLog(log: ReadableLog): Promise<void> {
     if (this.isAlone) return
     await this.confirm(log.handle.shard, log.term)
     const offsets = await orNothing(log.handle.getOffsets()).catch(notConfirmed)

@@ -111,7 +111,7 @@ export class Backlog {
 
 function extentInMemory(log: ReadableLog, offset: number): ExtentLocation | undefined {
   try {
-    return log.handle.findByOffsetSync(offset)
+    return log.handle.findByOffsetSync?.(offset)
   } catch {
     // The rows may be in the bucket: extentFromBucket() finds that out.
     return undefined

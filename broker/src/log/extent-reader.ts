@@ -9,7 +9,7 @@ import { ERROR, KafkaError } from '../protocol/errors.ts'
 import { RecordBatch } from '../protocol/record-batch.ts'
 import type { Piece, PieceCache } from './piece-cache.ts'
 import type { ReadableLog } from './readable-log.ts'
-import { batchesOf, intactRuns, type Run } from './stored-batches.ts'
+import { batchesOf, firstOffsetIn, intactRuns, type Run } from './stored-batches.ts'
 
 /** Consumers repeat a failed read at once: the log gets one failure in this time. */
 const LOG_INTERVAL_MS = 10_000
@@ -71,7 +71,7 @@ export class ExtentReader {
     const { baseOffset, lastOffset, position, sizeBytes } = extent
     const bytes = cutExtent(piece.bytes, piece, extent)
     if (!piece.checked.has(position)) {
-      if (intactRuns(bytes, baseOffset)[0]?.bytes.length !== sizeBytes) {
+      if (intactRuns(bytes, firstOffsetIn(bytes, extent))[0]?.bytes.length !== sizeBytes) {
         this.#pieces.remove(piece)
         return undefined
       }

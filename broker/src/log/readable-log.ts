@@ -11,13 +11,13 @@ export type LogHandle = Pick<
   | 'shard'
   | 'getOffsets'
   | 'findByOffset'
-  | 'findByOffsetSync'
   | 'findByTimestamp'
   | 'listExtents'
   | 'extents'
   | 'getTermForOffset'
   | 'getEndOffsetForTerm'
->
+> &
+  Partial<Pick<Partition, 'findByOffsetSync'>>
 
 export interface ReadableLog {
   readonly handle: LogHandle

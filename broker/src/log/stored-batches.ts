@@ -44,6 +44,15 @@ export function intactRuns(extent: Buffer, baseOffset: number): Run[] {
   return runs
 }
 
+/**
+ * The offset at which the first batch of an extent has to begin. The gap that a restore leaves is
+ * an extent with nothing but a marker at its last offset.
+ */
+export function firstOffsetIn(bytes: Buffer, extent: Omit<Run, 'bytes'>): number {
+  const isOneBatch = bytes.length >= BATCH_HEADER_BYTES && batchBytesAt(bytes, 0) === bytes.length
+  return isOneBatch && new RecordBatch(bytes).isControl ? extent.lastOffset : extent.baseOffset
+}
+
 function isIntact(batch: Buffer): boolean {
   if (batch[MAGIC_AT] !== MAGIC) return false
   return batch.readUInt32BE(CRC_AT) === crc32c(batch.subarray(CRC_AT + 4))

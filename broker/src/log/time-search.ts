@@ -139,7 +139,8 @@ export class TimeSearch {
   async #firstIn(extent: ExtentLocation, time: number): Promise<FoundRecord | undefined> {
     if ((this.#known.get(extent.baseOffset)?.greatest ?? time) < time) return undefined
     for (const batch of await this.#extents.batches(this.#log, extent)) {
-      const found = findRecord(batch, time, this.#log.start)
+      // Consumers never get a marker, so it is no answer.
+      const found = batch.isControl ? undefined : findRecord(batch, time, this.#log.start)
       if (found !== undefined) return found
     }
     // The next lookup need not read it again.

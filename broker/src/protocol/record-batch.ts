@@ -88,6 +88,11 @@ export class RecordBatch {
     return (this.bytes.readInt16BE(ATTRIBUTES_AT) & IS_LOG_APPEND_TIME) !== 0
   }
 
+  /** A marker, which clients skip. Only the gap of a restore has one. */
+  get isControl(): boolean {
+    return (this.bytes.readInt16BE(ATTRIBUTES_AT) & IS_CONTROL) !== 0
+  }
+
   get maxTimestamp(): number {
     return int64At(this.bytes, MAX_TIMESTAMP_AT)
   }

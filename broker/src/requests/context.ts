@@ -1,8 +1,9 @@
 /** What the handlers of requests work with. */
-import type { Logger, Metastore } from 'waymark'
+import type { Logger, Metastore, MetastoreError, ReadReplica } from 'waymark'
 import type { Leadership } from '../cluster/leadership.ts'
 import type { GroupCoordinator } from '../groups/coordinator.ts'
 import type { Logs } from '../log/logs.ts'
+import type { ReadableLog } from '../log/readable-log.ts'
 import type { CheckedOptions } from '../options.ts'
 import type { ApiName, RequestOf, ResponseOf } from '../protocol/apis.ts'
 import type { ProducerIds } from '../topics/producer-ids.ts'
@@ -24,6 +25,34 @@ export interface BrokerContext {
   readonly groups: GroupCoordinator
   readonly logger: Logger
   readonly refusals: RefusalLog
+  /** Only a read replica has it. Its `store` then has groups, and its `logs` stay empty. */
+  readonly source?: ServedSource | undefined
+}
+
+/** `broker.source` of a read replica. */
+export interface BrokerSource {
+  readonly clusterId: string
+  /** How many milliseconds the broker may be behind the source's bucket. */
+  lagMs(): number
+  /**
+   * Resolves when the broker serves all that the bucket had at the call.
+   * @throws MetastoreError UNAVAILABLE or CORRUPTION when the bucket cannot be read
+   */
+  refresh(): Promise<void>
+  /** As ReadReplica.closed: after a failure, close the broker and start it again. */
+  readonly closed: Promise<MetastoreError | undefined>
+}
+
+/** The source of a read replica, as its handlers need it. */
+export interface ServedSource extends BrokerSource, Pick<Logs, 'extents' | 'backlogs'> {
+  /** The source's metadata. */
+  readonly store: ReadReplica
+  /** What a writer is told. */
+  readonly readOnlyReason: string
+  /** @throws KafkaError NOT_LEADER_OR_FOLLOWER; MetastoreError when the bucket cannot be read */
+  open(topicId: string, partition: number): Promise<ReadableLog>
+  /** Ends the fetches that wait. */
+  close(): void
 }
 
 /** The sender of a request, and its connection. */

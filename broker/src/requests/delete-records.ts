@@ -2,7 +2,7 @@
 import { ERROR, KafkaError } from '../protocol/errors.ts'
 import { deleteBefore } from '../upkeep/retention.ts'
 import type { BrokerContext, Handler } from './context.ts'
-import { openPartition, refusalOf } from './fetch.ts'
+import { openPartition, refusalOf } from './partitions.ts'
 
 /** Stands for the end: all records are deleted. */
 const END = -1

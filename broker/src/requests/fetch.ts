@@ -3,16 +3,17 @@
  * would have less than MinBytes waits for new ones, but only if it has all that the logs have.
  */
 
-import { ExtentColumns, MetastoreError } from 'waymark'
+import { ExtentColumns } from 'waymark'
 import { clock } from 'waymark/internal'
 import type { Backlog } from '../log/backlog.ts'
 import type { Wish } from '../log/backlog-reader.ts'
-import type { PartitionLog } from '../log/partition-log.ts'
+import type { ReadableLog } from '../log/readable-log.ts'
 import { offsetAfter } from '../log/stored-batches.ts'
 import type { RequestOf, ResponseOf } from '../protocol/apis.ts'
 import { ERROR, type ErrorCode, KafkaError } from '../protocol/errors.ts'
 import type { Topic } from '../topics/registry.ts'
 import type { BrokerContext, Handler } from './context.ts'
+import { openForReading, refusalOf } from './partitions.ts'
 import type { Refusal } from './refusal-log.ts'
 
 /** From this version on, topics are named by their ids. */
@@ -41,7 +42,7 @@ type Answer = ResponseOf<'Fetch'>['responses'][number]['partitions'][number]
 interface Reading {
   readonly topic: Topic | undefined
   readonly wanted: Request['topics'][number]['partitions'][number]
-  log: PartitionLog | undefined
+  log: ReadableLog | undefined
   /** The high watermark when the partition was read; 0 before that. */
   committed: number
   /** The cache has dropped the batch while it was being read: the bucket has it now. */
@@ -84,6 +85,7 @@ export const fetch: Handler<'Fetch'> = async (broker, request, client) => {
       await nextChange(readings, Math.min(waitMs, CLIENT_CHECK_MS))
     }
   }
+  if (readings.some(isOutOfRange)) await confirmOutOfRange(broker, readings)
   for (const reading of readings) {
     if (reading.errorMessage === null) continue
     broker.refusals.add(
@@ -98,6 +100,23 @@ export const fetch: Handler<'Fetch'> = async (broker, request, client) => {
     partitions: readings.map(answerOf),
   }))
   return { ...answer, responses }
+}
+
+function isOutOfRange(reading: Reading): reading is Reading & { log: ReadableLog } {
+  return reading.errorCode === ERROR.OFFSET_OUT_OF_RANGE && reading.log !== undefined
+}
+
+/** This error makes a consumer jump, and a deposed leader does not know where the log ends. */
+async function confirmOutOfRange(
+  { leadership }: BrokerContext,
+  readings: readonly Reading[],
+): Promise<void> {
+  const confirmations = readings
+    .filter(isOutOfRange)
+    .map(reading =>
+      leadership.confirmLog(reading.log).catch(error => Object.assign(reading, refusalOf(error))),
+    )
+  await Promise.all(confirmations)
 }
 
 function readingOf(topic: Topic | undefined, wanted: Reading['wanted']): Reading {
@@ -166,7 +185,9 @@ async function readChanged(
       Object.assign(reading, refusalOf(error))
     }
   }
-  if (backlogs.size > 0) void broker.logs.backlogs.readAhead([...backlogs.values()])
+  if (backlogs.size > 0) {
+    void (broker.source ?? broker.logs).backlogs.readAhead([...backlogs.values()])
+  }
 }
 
 function keep(reading: Reading, records: readonly Uint8Array[]): void {
@@ -180,7 +201,7 @@ async function openLog(broker: BrokerContext, reading: Reading): Promise<void> {
   const { partition, currentLeaderEpoch, fetchOffset } = reading.wanted
   try {
     // Only in Fetch does Kafka take every negative epoch for none.
-    const log = await openPartition(
+    const log = await openForReading(
       broker,
       reading.topic,
       partition,
@@ -192,13 +213,13 @@ async function openLog(broker: BrokerContext, reading: Reading): Promise<void> {
       throw new KafkaError(ERROR.OFFSET_OUT_OF_RANGE, `there is no offset ${fetchOffset}`)
     }
   } catch (error) {
-    Object.assign(reading, refusalOf(error))
+    Object.assign(reading, refusalOf(error, broker.source))
   }
 }
 
 /** Loads the extents of the partitions that are read behind their tails. */
 async function loadBacklogs(
-  { store, logs }: BrokerContext,
+  { store, logs, source }: BrokerContext,
   readings: readonly Reading[],
   sizeBytesMax: number,
   patienceMs: number,
@@ -208,11 +229,11 @@ async function loadBacklogs(
   const found = takeColumns(behind.length)
   const partitions = behind.map(({ log }) => log.handle)
   const offsets = behind.map(({ wanted }) => wanted.fetchOffset)
-  await store.findByOffsetsInto(partitions, offsets, found)
+  await (source?.store ?? store).findByOffsetsInto(partitions, offsets, found)
   const wishes = new Map<Reading, Wish>()
   for (const [i, reading] of behind.entries()) {
     const { log, wanted } = reading
-    if (found.errors.has(i)) Object.assign(reading, refusalOf(found.errors.get(i)))
+    if (found.errors.has(i)) Object.assign(reading, refusalOf(found.errors.get(i), source))
     else if (found.baseOffsets[i] > offsets[i]) Object.assign(reading, JUST_DELETED)
     else {
       const extent = found.location(i)
@@ -225,11 +246,15 @@ async function loadBacklogs(
     }
   }
   if (found.capacity === SPARE_ROWS) spareColumns = found
-  const backlogs = await logs.backlogs.load([...wishes.values()], sizeBytesMax, patienceMs)
+  const backlogs = await (source ?? logs).backlogs.load(
+    [...wishes.values()],
+    sizeBytesMax,
+    patienceMs,
+  )
   return new Map(Array.from(wishes.keys(), (reading, i) => [reading, backlogs[i]]))
 }
 
-function isBehindTail(reading: Reading): reading is Reading & { log: PartitionLog } {
+function isBehindTail(reading: Reading): reading is Reading & { log: ReadableLog } {
   const { log, wanted, committed, errorCode } = reading
   if (errorCode !== ERROR.NONE || log === undefined) return false
   return wanted.fetchOffset < Math.min(committed, log.tail.baseOffset ?? committed)
@@ -252,37 +277,4 @@ function answerOf({ wanted, log, records, errorCode }: Reading): Answer {
   const { committed, start: logStartOffset } = log
   const offsets = { highWatermark: committed, lastStableOffset: committed, logStartOffset }
   return { partitionIndex, errorCode, ...offsets, ...nothing, records }
-}
-
-/**
- * The log of a partition that this broker leads.
- * @param epoch the leader epoch that the client knows; -1: none
- * @throws KafkaError
- */
-export async function openPartition(
-  { logs, topics }: BrokerContext,
-  topic: Topic | undefined,
-  partition: number,
-  epoch: number,
-): Promise<PartitionLog> {
-  // The topic of a waiting fetch may have been deleted.
-  const isKnown = topic !== undefined && topics.byId(topic.topicId) !== undefined
-  if (!isKnown || partition < 0 || partition >= topic.partitions) {
-    throw new KafkaError(ERROR.UNKNOWN_TOPIC_OR_PARTITION, 'there is no such partition')
-  }
-  const log = await logs.open(topic.topicId, partition)
-  if (epoch !== -1 && epoch !== log.term) {
-    const code = epoch < log.term ? ERROR.FENCED_LEADER_EPOCH : ERROR.UNKNOWN_LEADER_EPOCH
-    throw new KafkaError(code, `the leader epoch is ${log.term}, not ${epoch}`)
-  }
-  return log
-}
-
-/** What a client is told when a read has failed. @throws the error when it is a defect */
-export function refusalOf(error: unknown): Refusal {
-  if (error instanceof KafkaError) return { errorCode: error.code, errorMessage: error.message }
-  if (!(error instanceof MetastoreError)) throw error
-  const isGone = error.code === 'OUT_OF_RANGE' || error.code === 'MISSING_PARTITION'
-  const errorCode = isGone ? ERROR.OFFSET_OUT_OF_RANGE : ERROR.NOT_LEADER_OR_FOLLOWER
-  return { errorCode, errorMessage: error.message }
 }

@@ -179,7 +179,9 @@ class NewLeaders {
   }
 
   nameIn(outcome: Outcome, topic: Topic | undefined, partition: number): void {
-    const { store, nodeId } = this.#broker
+    const { store, nodeId, source } = this.#broker
+    // Clients go by the epoch of a named leader, and a read replica has none.
+    if (source !== undefined) return
     const isMoved = outcome.errorCode === ERROR.NOT_LEADER_OR_FOLLOWER
     if (!(isMoved || outcome.errorCode === ERROR.FENCED_LEADER_EPOCH)) return
     if (!has(topic, partition)) return

@@ -110,7 +110,7 @@ async function find(
 }
 
 function partitionsOf(
-  { store }: BrokerContext,
+  { store, source }: BrokerContext,
   { topicId, partitions, replicationFactor }: Topic,
   brokers: readonly BrokerAddress[],
 ): TopicAnswer['partitions'] {
@@ -125,7 +125,7 @@ function partitionsOf(
       errorCode: isKnown ? ERROR.NONE : ERROR.LEADER_NOT_AVAILABLE,
       partitionIndex,
       leaderId: isKnown ? leader.nodeId : -1,
-      leaderEpoch: isKnown ? leader.term : -1,
+      leaderEpoch: isKnown && source === undefined ? leader.term : -1,
       replicaNodes: replicas,
       isrNodes: replicas,
       offlineReplicas: [],
@@ -173,7 +173,7 @@ function refusedEndpoint(type: number): ResponseOf<'DescribeCluster'> {
 const LOG_DIR = 'bucket'
 
 export const describeLogDirs: Handler<'DescribeLogDirs'> = async (
-  { topics, logs, store },
+  { topics, logs, store, source },
   request,
 ) => {
   const asked =
@@ -186,7 +186,7 @@ export const describeLogDirs: Handler<'DescribeLogDirs'> = async (
     const partitions = []
     for (let partition = 0; partition < count; partition++) {
       if (asked?.get(name)?.has(partition) === false || !logs.leads(topicId, partition)) continue
-      const partitionSize = await sizeOf(store, { topicId, partition })
+      const partitionSize = await sizeOf(source?.store ?? store, { topicId, partition })
       const size = { partitionSize, offsetLag: 0, isFutureKey: false }
       partitions.push({ partitionIndex: partition, ...size })
     }
@@ -198,7 +198,10 @@ export const describeLogDirs: Handler<'DescribeLogDirs'> = async (
 }
 
 /** -1: the metastore does not tell now. */
-async function sizeOf(store: Metastore, partition: TopicPartition): Promise<number> {
+async function sizeOf(
+  store: Pick<Metastore, 'getSize'>,
+  partition: TopicPartition,
+): Promise<number> {
   try {
     return (await store.getSize(partition)).sizeBytes
   } catch (error) {

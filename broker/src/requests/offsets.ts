@@ -1,11 +1,12 @@
 /** ListOffsets and OffsetForLeaderEpoch: where a consumer begins, and whether its log is ours. */
 import type { ExtentReader } from '../log/extent-reader.ts'
-import type { PartitionLog } from '../log/partition-log.ts'
+import type { ReadableLog } from '../log/readable-log.ts'
 import type { FoundRecord } from '../log/records.ts'
 import { NOTHING, orNothing, TimeSearch } from '../log/time-search.ts'
 import { ERROR, KafkaError } from '../protocol/errors.ts'
-import type { Handler } from './context.ts'
-import { openPartition, refusalOf } from './fetch.ts'
+import type { Topic } from '../topics/registry.ts'
+import type { BrokerContext, Handler } from './context.ts'
+import { openForReading, refusalOf } from './partitions.ts'
 import { Repeated } from './repeated.ts'
 
 /** What clients may ask for instead of a time. */
@@ -35,13 +36,13 @@ export const listOffsets: Handler<'ListOffsets'> = async (broker, request, clien
       try {
         repeated.check(place)
         checkTime(timestamp, client.version)
-        const log = await openPartition(broker, topic, partitionIndex, currentLeaderEpoch)
-        const found = await find(broker.logs.extents, log, timestamp)
-        const leaderEpoch = await epochAt(log, found.offset)
+        const log = await openConfirmed(broker, topic, partitionIndex, currentLeaderEpoch)
+        const found = await find((broker.source ?? broker.logs).extents, log, timestamp)
+        const leaderEpoch = broker.source === undefined ? await epochAt(log, found.offset) : -1
         const oldStyleOffsets = client.version === 0 ? offsetsUpTo(log, found, maxNumOffsets) : []
         return { partitionIndex, errorCode: ERROR.NONE, ...found, leaderEpoch, oldStyleOffsets }
       } catch (error) {
-        const refusal = refusalOf(error)
+        const refusal = refusalOf(error, broker.source)
         broker.refusals.add('ListOffsets', client, refusal, place)
         const { errorCode } = refusal
         return { partitionIndex, errorCode, ...NOTHING, leaderEpoch: -1, oldStyleOffsets: [] }
@@ -52,6 +53,18 @@ export const listOffsets: Handler<'ListOffsets'> = async (broker, request, clien
   return { throttleTimeMs: 0, topics: await Promise.all(topics) }
 }
 
+/** These answers move a consumer, so they must not come from a deposed leader. */
+async function openConfirmed(
+  broker: BrokerContext,
+  topic: Topic | undefined,
+  partition: number,
+  epoch: number,
+): Promise<ReadableLog> {
+  const log = await openForReading(broker, topic, partition, epoch)
+  await broker.leadership.confirmLog(log)
+  return log
+}
+
 /** @throws KafkaError UNSUPPORTED_VERSION */
 function checkTime(time: number, version: number): void {
   if (time >= 0 || version >= (VERSIONS_MIN.get(time) ?? Number.POSITIVE_INFINITY)) return
@@ -59,7 +72,7 @@ function checkTime(time: number, version: number): void {
   throw new KafkaError(ERROR.UNSUPPORTED_VERSION, message)
 }
 
-async function find(extents: ExtentReader, log: PartitionLog, time: number): Promise<FoundRecord> {
+async function find(extents: ExtentReader, log: ReadableLog, time: number): Promise<FoundRecord> {
   if (time >= 0) return await new TimeSearch(extents, log).first(time)
   if (time === GREATEST_TIMESTAMP) return await new TimeSearch(extents, log).newest()
   return { offset: time === LATEST ? log.committed : log.start, timestamp: -1 }
@@ -69,13 +82,13 @@ async function find(extents: ExtentReader, log: PartitionLog, time: number): Pro
  * Version 0 answers with offsets to begin at, the newest first. Kafka has those of its segments;
  * here they are the one that was found, or else the end, and the start.
  */
-function offsetsUpTo(log: PartitionLog, found: FoundRecord, countMax: number): number[] {
+function offsetsUpTo(log: ReadableLog, found: FoundRecord, countMax: number): number[] {
   const offsets = new Set([found === NOTHING ? log.committed : found.offset, log.start])
   return [...offsets].slice(0, Math.max(0, countMax))
 }
 
 /** The leader epoch under which a record was written; at the end of the log, the present one. */
-async function epochAt(log: PartitionLog, offset: number): Promise<number> {
+async function epochAt(log: ReadableLog, offset: number): Promise<number> {
   if (offset < 0) return -1
   if (offset >= log.committed) return log.term
   return (await orNothing(log.handle.getTermForOffset(offset))) ?? -1
@@ -90,10 +103,15 @@ export const offsetForLeaderEpoch: Handler<'OffsetForLeaderEpoch'> = async (
     const topic = broker.topics.get(name)
     const answers = partitions.map(async ({ partition, currentLeaderEpoch, leaderEpoch }) => {
       try {
-        const log = await openPartition(broker, topic, partition, currentLeaderEpoch)
-        return { errorCode: ERROR.NONE, partition, ...(await endOfEpoch(log, leaderEpoch)) }
+        const log = await openConfirmed(broker, topic, partition, currentLeaderEpoch)
+        // A read replica may be behind its consumer, and the source never truncates what it served.
+        const end =
+          broker.source === undefined
+            ? await endOfEpoch(log, leaderEpoch)
+            : { leaderEpoch, endOffset: Number.MAX_SAFE_INTEGER }
+        return { errorCode: ERROR.NONE, partition, ...end }
       } catch (error) {
-        const refusal = refusalOf(error)
+        const refusal = refusalOf(error, broker.source)
         broker.refusals.add('OffsetForLeaderEpoch', client, refusal, `${name}-${partition}`)
         return { errorCode: refusal.errorCode, partition, leaderEpoch: -1, endOffset: -1 }
       }
@@ -105,7 +123,7 @@ export const offsetForLeaderEpoch: Handler<'OffsetForLeaderEpoch'> = async (
 
 /** Where the records end that were written under an epoch, or under the last one before it. */
 async function endOfEpoch(
-  log: PartitionLog,
+  log: ReadableLog,
   epoch: number,
 ): Promise<{ leaderEpoch: number; endOffset: number }> {
   if (epoch < 0 || epoch > log.term) return { leaderEpoch: -1, endOffset: -1 }

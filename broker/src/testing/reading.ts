@@ -119,7 +119,8 @@ export class TopicReader {
       if (bytes.length === 0) throw new KafkaError(ERROR.REQUEST_TIMED_OUT, 'a fetch was empty')
       for (let at = 0; at < bytes.length; at += batchBytesAt(bytes, at)) {
         const batch = new RecordBatch(bytes.subarray(at, at + batchBytesAt(bytes, at)))
-        this.#keep(batch, partition, progress)
+        if (!batch.isControl) this.#keep(batch, partition, progress)
+        progress.next = Math.max(progress.next, batch.lastOffset + 1)
       }
     }
   }
@@ -144,7 +145,6 @@ export class TopicReader {
     } catch (error) {
       throw error instanceof TooLargeError ? tooMany() : error
     }
-    progress.next = Math.max(progress.next, batch.lastOffset + 1)
   }
 }
 

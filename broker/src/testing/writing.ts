@@ -2,6 +2,7 @@
  * Creates the topics of a test and appends its records. All records are checked before the first
  * change, so a refused one leaves nothing behind.
  */
+import { MetastoreError } from 'waymark'
 import { clock } from 'waymark/internal'
 import { invalid } from '../checks.ts'
 import { murmur2 } from '../groups/rows.ts'
@@ -65,7 +66,8 @@ async function topicFor(
   records: readonly CheckedRecord[],
 ): Promise<Topic> {
   const broker = await brokers.whenCurrent()
-  const { topics, options } = broker
+  const { topics, options, source } = broker
+  if (source !== undefined) throw new MetastoreError('READ_ONLY', source.readOnlyReason)
   if (topics.get(name) === undefined && options.autoCreateTopics) {
     const wanted = { name, partitions: options.partitions, configs: new Map(), records }
     // Only to check them: a client may be first to create the topic, with other settings.

@@ -56,6 +56,8 @@ export class TopicRegistry {
   readonly #nodeId: number
   readonly #shard: number
   readonly #copy: Copy
+  /** The copy that tells topics and configs: on a read replica, that of its source. */
+  #shown: Copy
   readonly #rows: RegistryRows
   readonly #isRestorable: boolean
   /** The bucket has at least what the copy had at this revision. */
@@ -68,6 +70,7 @@ export class TopicRegistry {
     this.#nodeId = owner.nodeId
     this.#shard = partition.shard
     this.#copy = new Copy(owner)
+    this.#shown = this.#copy
     this.#rows = new RegistryRows(partition.records(REGISTRY_ROWS), this.#copy)
     this.#isRestorable = isRestorable
   }
@@ -92,15 +95,20 @@ export class TopicRegistry {
 
   /** As the last refresh() or change has found it. */
   get(name: string): Topic | undefined {
-    return this.#copy.topics.get(name)
+    return this.#shown.topics.get(name)
   }
 
   byId(topicId: string): Topic | undefined {
-    return this.#copy.byId.get(topicId)
+    return this.#shown.byId.get(topicId)
   }
 
   all(): Topic[] {
-    return [...this.#copy.topics.values()]
+    return [...this.#shown.topics.values()]
+  }
+
+  /** Shows the topics and configs of a read replica's source from now on. */
+  mirror(copy: Copy): void {
+    this.#shown = copy
   }
 
   /** Where clients reach the brokers that have ever started in a cluster, by node id. */
@@ -120,12 +128,12 @@ export class TopicRegistry {
 
   /** The configs that hold for this broker. */
   get configs(): BrokerConfigs {
-    return this.#copy.configs
+    return this.#shown.configs
   }
 
   /** The configs that were set. @param nodeId of a broker, as text; '': for all brokers */
   brokerConfigs(nodeId: string): ReadonlyMap<string, string> {
-    return this.#copy.brokers.get(nodeId) ?? new Map()
+    return this.#shown.brokers.get(nodeId) ?? new Map()
   }
 
   /**

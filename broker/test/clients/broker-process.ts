@@ -22,7 +22,7 @@ export class BrokerProcess implements AsyncDisposable {
     this.#directory = directory
   }
 
-  static async start(): Promise<BrokerProcess> {
+  static async start(more: BrokerOptions = {}): Promise<BrokerProcess> {
     const directory = await mkdtemp(join(tmpdir(), 'waymark-broker-test-'))
     const [port] = await freePorts(1)
     const config: BrokerOptions = {
@@ -34,6 +34,7 @@ export class BrokerProcess implements AsyncDisposable {
       },
       groupInitialDelayMs: 0,
       groupSessionMs: { min: 0 },
+      ...more,
     }
     await writeFile(join(directory, 'config.json'), JSON.stringify(config))
     const broker = new BrokerProcess(`127.0.0.1:${port}`, directory)

@@ -13,6 +13,7 @@ import {
   type PutAnswer,
   type PutOptions,
 } from 'waymark'
+import { Leadership } from '../../src/cluster/leadership.ts'
 import { Logs, type LogsOptions } from '../../src/log/logs.ts'
 import type { BrokerContext, Client } from '../../src/requests/context.ts'
 import { RefusalLog } from '../../src/requests/refusal-log.ts'
@@ -142,7 +143,8 @@ export function newBroker(store: Metastore, logs: Logs, partitions: number): Bro
     get: (name: string) => (name === topic.name ? topic : undefined),
     byId: (topicId: string) => (topicId === TOPIC_ID ? topic : undefined),
   }
-  return { store, logs, topics, refusals: new RefusalLog(NO_LOGGER) } as unknown as BrokerContext
+  const [leadership, refusals] = [new Leadership(store, 1), new RefusalLog(NO_LOGGER)]
+  return { store, logs, topics, leadership, refusals } as unknown as BrokerContext
 }
 
 export function newClient(version: number): Client {

@@ -28,6 +28,7 @@ export interface ReaderOptions {
 }
 
 const SCHEME = { dataDir: '', objectStore: 'file:' } as const
+const ROLES = ['dataDir', 'objectStore'] as const
 
 /** Fields are named with their sections: `cluster.listen.port`, `cluster.members[0]`. */
 export class ConfigReader {
@@ -147,7 +148,9 @@ export class ConfigReader {
       )
     }
     try {
-      const role = (['dataDir', 'objectStore'] as const).find(one => name === this.#nameOf(one))
+      const ofSource = ROLES.find(one => this.isBroker && name === `source.${one}`)
+      if (ofSource !== undefined) return this.#placeOfSource(tree, name, ofSource)
+      const role = ROLES.find(one => name === this.#nameOf(one))
       return role === undefined ? this.#leafValue(tree, name) : this.#place(tree, role)
     } catch (error) {
       throw error instanceof MetastoreError ? this.#fault(error, tree) : error
@@ -183,6 +186,14 @@ export class ConfigReader {
     }
     const directories = literal.map(path => resolve(base, path))
     return scheme + unlessDataIsIn(directories, role, this.warn, read)
+  }
+
+  /** Of a read replica's source. No earlier version has read these paths in another way. */
+  #placeOfSource(leaf: Leaf, name: string, role: Role): unknown {
+    const value = this.#leafValue(leaf, name)
+    const scheme = SCHEME[role]
+    if (typeof value !== 'string' || !value.startsWith(scheme) || value === scheme) return value
+    return scheme + directoryFrom(this.#base, value, role)
   }
 
   /** Where relative paths begin. */

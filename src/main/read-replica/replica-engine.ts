@@ -155,6 +155,7 @@ async function readerIdIn(dataDir: DataDir, clusterId: string): Promise<string |
   if (known !== undefined && known.clusterId !== clusterId) {
     throw invalidRequest(
       `clusterId is ${clusterId}; dataDir ${dataDir.path} has a replica of ${known.clusterId}`,
+      { replicaOf: known.clusterId },
     )
   }
   const isMetastores =

@@ -1,0 +1,79 @@
+/** What a read replica does with a request before, or instead of, its handler. */
+import type { ApiName, RequestOf } from '../protocol/apis.ts'
+import { ERROR, type ErrorCode, KafkaError } from '../protocol/errors.ts'
+import type { BrokerContext, ServedSource } from '../requests/context.ts'
+import { errorAnswer } from '../requests/error-answers.ts'
+import type { Answering, Interceptor, Request } from '../requests/serve.ts'
+
+/**
+ * InitProducerId is not among them. Clients differ in what they make of its errors, and some wait
+ * for ever; an id costs nothing, and the producer's first batch gets the refusal.
+ */
+const WRITES: ReadonlySet<ApiName> = new Set<ApiName>([
+  'Produce',
+  'CreateTopics',
+  'DeleteTopics',
+  'CreatePartitions',
+  'DeleteRecords',
+  'AlterConfigs',
+  'IncrementalAlterConfigs',
+])
+
+export function readOnly(broker: BrokerContext, source: ServedSource): Interceptor {
+  return (request, work) => {
+    if (WRITES.has(request.name)) return refuseWrite(broker, source, request, work)
+    const isAhead = request.name === 'OffsetFetch' && namesUnknown(broker, request)
+    return isAhead ? afterRefresh(broker, source, request, work) : work()
+  }
+}
+
+async function refuseWrite(
+  broker: BrokerContext,
+  { readOnlyReason }: ServedSource,
+  request: Request,
+  work: () => Answering,
+): Answering {
+  // As for any refusal, a producer that wants no answer is told by the end of its connection.
+  if (request.name === 'Produce' && (request.content as RequestOf<'Produce'>).acks === 0) {
+    throw new KafkaError(ERROR.POLICY_VIOLATION, readOnlyReason)
+  }
+  // A request that names nothing changes nothing.
+  return refuse(broker, request, ERROR.POLICY_VIOLATION, readOnlyReason) ?? (await work())
+}
+
+/** Whether an OffsetFetch names a partition that this broker has not found in the bucket yet. */
+function namesUnknown({ topics }: BrokerContext, { content }: Request): boolean {
+  const request = content as RequestOf<'OffsetFetch'>
+  return [request, ...request.groups]
+    .flatMap(group => group.topics ?? [])
+    .some(({ name, partitionIndexes }) => {
+      const partitions = topics.get(name)?.partitions ?? 0
+      return partitionIndexes.some(partition => partition >= partitions)
+    })
+}
+
+/** The coordinator before this one may have known the partition: "no offset" could be wrong. */
+async function afterRefresh(
+  broker: BrokerContext,
+  source: ServedSource,
+  request: Request,
+  work: () => Answering,
+): Answering {
+  try {
+    await source.refresh()
+  } catch (error) {
+    return refuse(broker, request, ERROR.COORDINATOR_LOAD_IN_PROGRESS, (error as Error).message)
+  }
+  return await work()
+}
+
+/** undefined: the request names nothing that could have the code. */
+function refuse(
+  broker: BrokerContext,
+  request: Request,
+  errorCode: ErrorCode,
+  errorMessage: string,
+): Awaited<Answering> {
+  broker.refusals.add(request.name, request.client, { errorCode, errorMessage })
+  return errorAnswer(broker, request, { errorCode, errorMessage })
+}

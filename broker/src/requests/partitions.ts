@@ -1,0 +1,60 @@
+/** Finds the partition that a request names, and turns failures into what clients are told. */
+import { MetastoreError } from 'waymark'
+import type { PartitionLog } from '../log/partition-log.ts'
+import type { ReadableLog } from '../log/readable-log.ts'
+import { ERROR, KafkaError } from '../protocol/errors.ts'
+import type { Topic } from '../topics/registry.ts'
+import type { BrokerContext, ServedSource } from './context.ts'
+import type { Refusal } from './refusal-log.ts'
+
+/**
+ * The log of a partition that this broker leads.
+ * @param epoch the leader epoch that the client knows; -1: none
+ * @throws KafkaError
+ */
+export async function openPartition(
+  broker: BrokerContext,
+  topic: Topic | undefined,
+  partition: number,
+  epoch: number,
+): Promise<PartitionLog> {
+  const log = await broker.logs.open(idOf(broker, topic, partition), partition)
+  if (epoch !== -1 && epoch !== log.term) {
+    const code = epoch < log.term ? ERROR.FENCED_LEADER_EPOCH : ERROR.UNKNOWN_LEADER_EPOCH
+    throw new KafkaError(code, `the leader epoch is ${log.term}, not ${epoch}`)
+  }
+  return log
+}
+
+/** As openPartition(). A read replica gives the partition of its source, whatever the epoch. */
+export function openForReading(
+  broker: BrokerContext,
+  topic: Topic | undefined,
+  partition: number,
+  epoch: number,
+): Promise<ReadableLog> {
+  const { source } = broker
+  if (source === undefined) return openPartition(broker, topic, partition, epoch)
+  return source.open(idOf(broker, topic, partition), partition)
+}
+
+/** @throws KafkaError UNKNOWN_TOPIC_OR_PARTITION */
+function idOf({ topics }: BrokerContext, topic: Topic | undefined, partition: number): string {
+  // The topic of a waiting fetch may have been deleted.
+  const isKnown = topic !== undefined && topics.byId(topic.topicId) !== undefined
+  if (isKnown && partition >= 0 && partition < topic.partitions) return topic.topicId
+  throw new KafkaError(ERROR.UNKNOWN_TOPIC_OR_PARTITION, 'there is no such partition')
+}
+
+/**
+ * What a client is told when a read has failed.
+ * @param source of a read replica: its metadata is in the bucket, so another leader would not help
+ * @throws the error when it is a defect
+ */
+export function refusalOf(error: unknown, source?: ServedSource): Refusal {
+  if (error instanceof KafkaError) return { errorCode: error.code, errorMessage: error.message }
+  if (!(error instanceof MetastoreError)) throw error
+  const isGone = error.code === 'OUT_OF_RANGE' || error.code === 'MISSING_PARTITION'
+  const failure = source === undefined ? ERROR.NOT_LEADER_OR_FOLLOWER : ERROR.KAFKA_STORAGE_ERROR
+  return { errorCode: isGone ? ERROR.OFFSET_OUT_OF_RANGE : failure, errorMessage: error.message }
+}
