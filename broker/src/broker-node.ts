@@ -33,6 +33,8 @@ export interface NodeSettings {
   /** false: the bucket ends with the broker, so nothing is shipped. */
   readonly isRestorable: boolean
   readonly state: TestState
+  /** Runs while the metastore's threads start, when this thread would wait. It must not throw. */
+  whileOpening?(): void
   /** The last step before clients can connect. */
   beforeListening?(running: RunningBroker): Promise<void>
   /** The first step of the end, while all parts still work. */
@@ -105,7 +107,9 @@ export class BrokerNode {
       dataDir: await temporaryDirectory(this.#ends),
       ...bucketInMemory(this.#ends, IN_MEMORY_INTERVAL_MS),
     }
-    const store = await Metastore.open(withDefaultShards(options))
+    const opening = Metastore.open(withDefaultShards(options))
+    this.#settings.whileOpening?.()
+    const store = await opening
     this.#ownStore = store
     this.#ends.add(() => store.close())
     if (this.#ending !== undefined) throw new MetastoreError('CLOSED', 'the broker is closed')

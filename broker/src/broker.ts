@@ -11,7 +11,7 @@ import type { BrokerRestoreReport } from './restore/report.ts'
 import { type BrokerRestoreOptions, restoreData } from './restore/restore.ts'
 import { type RunningBroker, TestBrokers } from './testing/test-brokers.ts'
 import { TestCalls, TestState } from './testing/test-calls.ts'
-import { createMissingTopics } from './testing/writing.ts'
+import { createMissingTopics, FirstBatches } from './testing/writing.ts'
 
 export class Broker extends TestCalls implements AsyncDisposable {
   /** For the `brokers` or `bootstrap.servers` of a client: host and port, IPv6 in brackets. */
@@ -41,12 +41,14 @@ export class Broker extends TestCalls implements AsyncDisposable {
     const checked = checkOptions(options)
     const state = new TestState()
     const { calls } = state
+    const first = new FirstBatches()
     const node = new BrokerNode({
       ...{ options: checked, state, isRestorable: checked.metastore !== undefined },
+      whileOpening: () => first.prepare(checked.topics ?? [], checked.topicDefaults),
       // No client finds a topic without its first records.
       beforeListening: running => {
         const brokers = new TestBrokers(calls, () => [running])
-        return calls.run(() => createMissingTopics(brokers, checked.topics ?? []))
+        return calls.run(() => createMissingTopics(brokers, checked.topics ?? [], first))
       },
       beforeClosing: () => state.close(),
     })

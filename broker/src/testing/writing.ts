@@ -2,6 +2,8 @@
  * Creates the topics of a test and appends its records. All records are checked before the first
  * change, so a refused one leaves nothing behind.
  */
+
+import { isDeepStrictEqual } from 'node:util'
 import { MetastoreError } from 'waymark'
 import { clock } from 'waymark/internal'
 import { invalid } from '../checks.ts'
@@ -10,6 +12,7 @@ import { RecordChecks, RecordsError } from '../log/record-checks.ts'
 import { ERROR, KafkaError } from '../protocol/errors.ts'
 import { BATCH_HEADER_BYTES, checkBatch } from '../protocol/record-batch.ts'
 import type { BrokerContext } from '../requests/context.ts'
+import { BrokerConfigs, type Texts } from '../topics/broker-configs.ts'
 import { TopicConfigs } from '../topics/configs.ts'
 import type { Topic } from '../topics/registry.ts'
 import { appendAll } from './appending.ts'
@@ -28,20 +31,50 @@ interface Batch {
   readonly bytes: Buffer
 }
 
+/** The batches of the option `topics`. They can be made before the metastore is open. */
+export class FirstBatches {
+  #prepared: { readonly defaults: Texts; readonly batches: Map<string, Batch[]> } | undefined
+
+  /** Assumes that the metastore has no configs of brokers. @param options the option topicDefaults */
+  prepare(topics: readonly CheckedTopic[], options: Texts): void {
+    if (topics.length === 0) return
+    const { topicDefaults: defaults } = new BrokerConfigs(new Map(), new Map(), options)
+    try {
+      this.#prepared = { defaults, batches: this.take(topics, defaults) }
+    } catch {
+      // The next take() tells the reason, unless that topic exists or has other configs by then.
+    }
+  }
+
+  /**
+   * @param defaults the configs that topics inherit
+   * @returns the batches by topic @throws as batchesOf()
+   */
+  take(topics: readonly CheckedTopic[], defaults: Texts): Map<string, Batch[]> {
+    const prepared = this.#prepared
+    this.#prepared = undefined
+    if (prepared !== undefined && isDeepStrictEqual(prepared.defaults, defaults))
+      return prepared.batches
+    return new Map(
+      topics.map(topic => [
+        topic.name,
+        firstBatchesOf(topic, defaults, `topics.${topic.name}.records`),
+      ]),
+    )
+  }
+}
+
 /** The option `topics`: one write creates all that are missing, and their records share uploads. */
 export async function createMissingTopics(
   brokers: TestBrokers,
   wanted: readonly CheckedTopic[],
+  first: FirstBatches = new FirstBatches(),
 ): Promise<void> {
   if (wanted.length === 0) return
   const broker = await brokers.whenCurrent()
   const missing = wanted.filter(({ name }) => broker.topics.get(name) === undefined)
+  const batches = first.take(missing, broker.topics.configs.topicDefaults)
   if (missing.length === 0) return
-  const batches = new Map(
-    missing.map(topic => {
-      return [topic.name, firstBatchesOf(broker, topic, `topics.${topic.name}.records`)]
-    }),
-  )
   const created = await create(broker, missing)
   await brokers.whenCurrent()
   await Promise.all(created.map(topic => append(brokers, topic, batches.get(topic.name) ?? [])))
@@ -71,7 +104,7 @@ async function topicFor(
   if (topics.get(name) === undefined && options.autoCreateTopics) {
     const wanted = { name, partitions: options.partitions, configs: new Map(), records }
     // Only to check them: a client may be first to create the topic, with other settings.
-    firstBatchesOf(broker, wanted, 'records')
+    firstBatchesOf(wanted, topics.configs.topicDefaults, 'records')
     await create(broker, [wanted])
     await brokers.whenCurrent()
   }
@@ -96,8 +129,8 @@ async function create(broker: BrokerContext, wanted: readonly CheckedTopic[]): P
 }
 
 /** The batches of a topic that does not exist yet. */
-function firstBatchesOf({ topics }: BrokerContext, wanted: CheckedTopic, field: string): Batch[] {
-  const configs = new TopicConfigs(wanted.configs, topics.configs.topicDefaults)
+function firstBatchesOf(wanted: CheckedTopic, defaults: Texts, field: string): Batch[] {
+  const configs = new TopicConfigs(wanted.configs, defaults)
   return batchesOf({ partitions: wanted.partitions, configs }, wanted.records, field)
 }
 

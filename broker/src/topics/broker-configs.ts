@@ -99,7 +99,7 @@ export interface Setting {
   readonly source: number
 }
 
-type Texts = ReadonlyMap<string, string>
+export type Texts = ReadonlyMap<string, string>
 
 const BROKER_NAMES: ReadonlyMap<string, string> = new Map(
   TOPIC_DEFAULTS.map(([name, topicConfig]) => [topicConfig, name]),
