@@ -58,13 +58,15 @@ const counts = { passed: 0, failed: 0, skipped: 0 }
 /** @returns their addresses */
 async function startBrokers(autoCreateTopics: boolean): Promise<string> {
   const options = { autoCreateTopics, partitions: PARTITIONS, groupInitialDelayMs: 500 }
+  const home = join(data, String(started.length))
+  const objectStore = `file:${join(home, 'bucket')}`
   if (brokers > 1) {
-    const cluster = await Broker.startCluster({ ...options, brokers })
+    // The election timeout of production: the tests expect that leaders stay.
+    const metastore = { objectStore, cluster: { electionTimeoutMs: 1000 } }
+    const cluster = await Broker.startCluster({ ...options, brokers, metastore })
     started.push(cluster)
     return cluster.addresses.join(',')
   }
-  const home = join(data, String(started.length))
-  const objectStore = `file:${join(home, 'bucket')}`
   const metastore = { dataDir: join(home, 'metadata'), objectStore, shards: 1 }
   const broker = await Broker.start({ ...options, metastore })
   started.push(broker)
