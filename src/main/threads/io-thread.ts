@@ -17,11 +17,18 @@ import { threadOptions } from './thread-options.ts'
 const STOP_GRACE_MS = 2_000
 /** Has a thread collect what its tasks leave behind before it is much. */
 const YOUNG_GENERATION_MB = 12
-/** Tasks on small files and on names. They wait for the bucket, and hardly use their thread. */
-const WAITING_TASKS: ReadonlySet<string> = new Set<IoTask['type']>([
+/** Tasks on small files and on names. */
+const LIGHT_TASKS: ReadonlySet<string> = new Set<IoTask['type']>([
   ...(['reach', 'probe', 'recheck', 'read', 'keys', 'newestNames', 'tailReach'] as const),
   ...(['create', 'overwrite', 'replace', 'moveCommitted'] as const),
 ])
+const LIGHT_TAIL_BYTES_MAX = 64 * 1024
+
+/** Whether the task only waits for the bucket, and hardly uses its thread. */
+function isLight(task: IoTask): boolean {
+  if (task.type === 'putTail') return task.batches.buffer.byteLength <= LIGHT_TAIL_BYTES_MAX
+  return LIGHT_TASKS.has(task.type)
+}
 
 export interface IoThreadEvents {
   /** It has loaded its modules, and takes tasks. */
@@ -36,8 +43,8 @@ export class IoThread {
   readonly #piscina: Piscina
   readonly #stopWords: IoStopWords = new Int32Array(new SharedArrayBuffer(8))
   readonly #tasksMax: number
-  /** Its tasks but for the WAITING_TASKS. */
-  #workingTasks = 0
+  /** Its tasks that are not light. */
+  #heavyTasks = 0
   #isOver = false
   isReady = false
   /** Tasks that it has not answered. */
@@ -84,21 +91,21 @@ export class IoThread {
     })
   }
 
-  /** Whether another task would begin as soon as on a thread that has none. */
-  get isFree(): boolean {
-    return this.#workingTasks === 0 && this.tasks < this.#tasksMax
+  /** Whether it has room for the task, and another thread would gain nothing. */
+  isFreeFor(task: IoTask): boolean {
+    return this.tasks < this.#tasksMax && (this.#heavyTasks === 0 || isLight(task))
   }
 
   /** Only while it is ready, and has fewer than `tasksMax` tasks. */
   async run(request: IoRequest, transferList: Transferable[]): Promise<IoAnswer> {
-    const working = WAITING_TASKS.has(request.task.type) ? 0 : 1
+    const heavy = isLight(request.task) ? 0 : 1
     this.tasks++
-    this.#workingTasks += working
+    this.#heavyTasks += heavy
     try {
       return await this.#piscina.run(request, { transferList })
     } finally {
       this.tasks--
-      this.#workingTasks -= working
+      this.#heavyTasks -= heavy
     }
   }
 

@@ -86,7 +86,7 @@ export class IoThreads {
         else if (least === undefined || thread.tasks < least.tasks) least = thread
       }
       const isSurplus = this.#waiting.length > starting
-      const isFree = least?.isFree === true
+      const isFree = least?.isFreeFor(this.#waiting[0].request.task) === true
       const wanted = isSurplus && !isFree ? max : min
       if (this.#serving.size < wanted && this.#pause === undefined) this.#start()
       else if (least === undefined || least.tasks >= this.#tasksMax) return

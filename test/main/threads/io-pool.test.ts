@@ -127,6 +127,23 @@ test('a thread has two tasks at a time when the bucket is a directory', () => {
   assert.equal(tasksAtOnce({ type: 'object', store: new MemoryObjectStore() }, 3), 48)
 })
 
+test('a read of a small file starts no second thread, and a second table does', async () => {
+  const root = join(directory, 'shared')
+  const pool = new IoPool({ type: 'directory', root }, THREADS)
+  try {
+    await pool.run({ type: 'reach', makesDirectory: true })
+    const small = (): Promise<unknown> => pool.run({ type: 'read', key: 'absent' })
+    await Promise.all([small(), small()])
+    await Promise.all([read(pool), small()])
+    await Promise.all([small(), read(pool)])
+    assert.equal(pool.threadCount, 1)
+    await Promise.all([flush(pool, 11), flush(pool, 12)])
+    assert.equal(pool.threadCount, 2)
+  } finally {
+    await pool.close()
+  }
+})
+
 test('close() ends tasks that run, wait for a thread or wait for their turn', async () => {
   const bucket = new HeldBucket()
   const pool = new IoPool({ type: 'object', store: bucket }, THREADS)
