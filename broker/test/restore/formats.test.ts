@@ -28,7 +28,7 @@ test('the rows of a run and of the owner have these bytes', () => {
 })
 
 test('the marker of a gap has these bytes', () => {
-  const header = `0000010000000000 00000042 00000007 02 CRCCRCCR 0030 00000000 ${'ff'.repeat(30)}`
+  const header = `0000010000000000 00000042 00000007 02 12b7ad51 0030 00000000 ${'ff'.repeat(30)}`
   const golden = `${header} 00000001 20000000 0800000001 0c000000000000 00`
   assert.equal(markerAt(2 ** 40, 7).toString('hex'), golden.replaceAll(' ', ''))
 })
