@@ -80,6 +80,7 @@ export class BrokerCluster extends TestCalls implements AsyncDisposable {
       this.#voters = shardsOf(brokers[0].store).map(shard =>
         ids.filter(id => statuses[id - 1].shards[shard].role !== 'none'),
       )
+      await this.#settled()
       await createMissingTopics(this.#brokers, this.#plan.shared.topics ?? [])
     })
   }
@@ -149,7 +150,7 @@ export class BrokerCluster extends TestCalls implements AsyncDisposable {
 
   /**
    * Starts a broker again, with its ports and files; one that runs is stopped first. Resolves when
-   * it is ready, or at once if there is still no majority. Its shards come back to it in seconds.
+   * it is ready, or at once if there is still no majority. It gets its shards back.
    */
   restart(id: number): Promise<void> {
     const { calls } = this.#state
@@ -219,7 +220,23 @@ export class BrokerCluster extends TestCalls implements AsyncDisposable {
         return `broker ${id} knows no leader of shard ${shard}`
       }
     }
-    return undefined
+    return await this.#balance()
+  }
+
+  /**
+   * Gives each shard to the voter that the metastore prefers, if that runs. The metastore would do
+   * so within seconds, when the test has asked who leads, and relies on it.
+   */
+  async #balance(): Promise<Lack> {
+    const moves = this.#voters.flatMap((ids, shard) => {
+      const id = ids[shard % ids.length]
+      const store = this.#lives.get(id)?.running?.broker.store
+      if (store === undefined || store.leaderOf(shard)?.nodeId === id) return []
+      return [store.transferLeadership(shard, id)]
+    })
+    // The next look finds a move that has failed, and makes it again.
+    await Promise.allSettled(moves)
+    return moves.length === 0 ? undefined : 'shards go to the brokers that should lead them'
   }
 
   /** Ends all brokers, and removes their files. A bucket that the options have named stays. */

@@ -156,8 +156,14 @@ describe('groups', () => {
   })
 })
 
+/** @param term default: the one in which the store leads */
+function newPartition(number: number, term?: number): GroupsPartition {
+  const place = store.partition(GROUPS_TOPIC_ID, number)
+  return new GroupsPartition(place, term ?? store.leaderOf(place.shard)?.term ?? 0, OPTIONS)
+}
+
 test('a group that leaves the memory goes on from its row', async () => {
-  const partition = new GroupsPartition(store.partition(GROUPS_TOPIC_ID, 1), 1, OPTIONS)
+  const partition = newPartition(1)
   const joinAndLeave = async (): Promise<number> => {
     const { memberId, generationId } = await partition.use('g', group =>
       group.join(joinRequest(), CLIENT),
@@ -213,16 +219,17 @@ describe('which broker coordinates', () => {
   })
 
   test('a former coordinator cannot write any more', async () => {
-    const place = store.partition(GROUPS_TOPIC_ID, 0)
     const request = commitRequest('fenced')
     const commit = (partition: GroupsPartition, value: number): Promise<void> =>
       partition.use('fenced', async group => {
         group.checkCommit(request)
         await partition.commit('fenced', group, [offset(0, value)])
       })
-    const former = new GroupsPartition(place, 1, OPTIONS)
-    await commit(former, 1)
-    const next = new GroupsPartition(place, 2, OPTIONS)
+    const first = newPartition(0)
+    await commit(first, 1)
+    await restart()
+    const next = newPartition(0)
+    const former = newPartition(0, first.term)
     await commit(next, 2)
     await refuses(ERROR.NOT_COORDINATOR, commit(former, 3))
     assert.ok(former.isDropped)
