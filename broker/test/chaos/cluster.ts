@@ -107,15 +107,15 @@ export class ChaosCluster implements AsyncDisposable {
       advertise: { host: HOST, port: own.from[CLIENTS] },
       admin: { host: HOST, port: own.admin, token: TOKEN },
       autoCreateTopics: false,
-      uploadIntervalMs: 150,
-      cacheBytesMax: 16 * KIB,
+      uploadIntervalMs: 250,
+      cacheBytesMax: 4 * KIB,
       metastore: {
         ...bucket.accessOf(nodeId).options,
         dataDir: join(directory, `data-${nodeId}`),
         ...{ clusterId: CLUSTER_ID, shards: SHARDS, workers: 1, ioThreads: { min: 1, max: 1 } },
         ...{ memtableBytesMax: 256 * KIB, logBytesMax: 2048 * KIB, flushIntervalMs: 15_000 },
         ...{ garbageIntervalMs: 30_000, garbageDelayMs: 60_000 },
-        cluster: { nodeId, listen: { host: HOST, port: own.member }, members },
+        cluster: { nodeId, listen: { host: HOST, port: own.member }, members, heartbeatIntervalMs: 200 },
         ...this.#metastore,
       },
     }

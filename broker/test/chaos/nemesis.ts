@@ -59,8 +59,8 @@ export class Nemesis {
       { name: 'failing bucket', weight: 1, make: own => this.#spoilBucket(own, 'failing') },
     ]
     this.#lanes = Promise.all([
-      this.#run(processes, dice.fork(), 10_000),
-      this.#run(links, dice.fork(), 8_000),
+      this.#run(processes, dice.fork(), 18_000),
+      this.#run(links, dice.fork(), 10_000),
       this.#run(bucket, dice.fork(), 20_000),
     ])
   }
@@ -82,7 +82,7 @@ export class Nemesis {
     try {
       for (;;) {
         // The first round is brisk, so that a short run has every fault.
-        await this.#wait(dice.between(1_000, due.length > 0 ? calmMsMax / 2 : calmMsMax))
+        await this.#wait(dice.between(1_000, due.length > 0 ? 5_000 : calmMsMax))
         if (this.#stopping.signal.aborted) return
         const fault = due.shift() ?? dice.pick(weighted)
         if ((await fault.make(dice)) !== false) this.counts.add(fault.name)
@@ -116,12 +116,16 @@ export class Nemesis {
     })
   }
 
+  /** The broker hears its clients before it hears that it has a successor. */
   #pause(dice: Dice): Promise<void> {
     const node = dice.pick(this.#cluster.nodes)
     return this.#during(`pause ${node.nodeId}`, async () => {
+      const [pauseMs, unheardMs] = [dice.between(1_000, 7_000), dice.between(0, 1_500)]
       node.signal('SIGSTOP')
-      await this.#wait(dice.between(500, 7_000))
+      const held = this.#weather(waysOf(node.nodeId), HELD, pauseMs + unheardMs)
+      await this.#wait(pauseMs)
       node.signal('SIGCONT')
+      await held
     })
   }
 
@@ -136,10 +140,9 @@ export class Nemesis {
   /** Clients still reach the broker, which takes itself for a leader for a while. */
   #isolate(dice: Dice): Promise<void> {
     const one = dice.pick(NODE_IDS)
-    const ways = NODE_IDS.filter(id => id !== one).flatMap(other => between(one, other))
     const weather = dice.pick([CUT, HELD])
     return this.#during(`isolate ${one}, ${weather.isCut ? 'cut' : 'held'}`, () =>
-      this.#weather(ways, weather, dice.between(1_000, 5_000)),
+      this.#weather(waysOf(one), weather, dice.between(1_000, 5_000)),
     )
   }
 
@@ -197,6 +200,11 @@ export class Nemesis {
     })
     return bucket.spoiledCalls > before
   }
+}
+
+/** The ways between a broker and the others. */
+function waysOf(one: number): Way[] {
+  return NODE_IDS.filter(id => id !== one).flatMap(other => between(one, other))
 }
 
 function between(one: number, other: number): Way[] {

@@ -13,9 +13,9 @@ import { Progress } from './progress.ts'
 
 export const PARTITIONS = 6
 /** A light load: the faults need operations under way, not many of them. */
-const PACE = { sendIntervalMs: 400, commitIntervalMs: 1_000, memberLifeMs: 20_000 }
-const POLL_INTERVAL_MS = 150
-const PROBE_INTERVAL_MS = 400
+const PACE = { sendIntervalMs: 700, commitIntervalMs: 1_500, memberLifeMs: 25_000 }
+const POLL_INTERVAL_MS = 250
+const PROBE_INTERVAL_MS = 500
 /** Short, so that a paused broker wakes to questions that are newer than its successor's writes. */
 const PROBE_TIMEOUT_MS = 1_500
 
