@@ -115,7 +115,12 @@ export class ChaosCluster implements AsyncDisposable {
         ...{ clusterId: CLUSTER_ID, shards: SHARDS, workers: 1, ioThreads: { min: 1, max: 1 } },
         ...{ memtableBytesMax: 256 * KIB, logBytesMax: 2048 * KIB, flushIntervalMs: 15_000 },
         ...{ garbageIntervalMs: 30_000, garbageDelayMs: 60_000 },
-        cluster: { nodeId, listen: { host: HOST, port: own.member }, members, heartbeatIntervalMs: 200 },
+        cluster: {
+          nodeId,
+          listen: { host: HOST, port: own.member },
+          members,
+          heartbeatIntervalMs: 200,
+        },
         ...this.#metastore,
       },
     }
