@@ -8,6 +8,8 @@ const SET_FOR_TOPIC = 1
 const SET = 0
 const TIMEOUT = { timeoutMs: 30_000, validateOnly: false }
 
+export type Caller = Pick<WireClient, 'call'>
+
 export interface TopicState {
   readonly name: string
   readonly topicId: string
@@ -17,7 +19,7 @@ export interface TopicState {
 }
 
 export async function create(
-  client: WireClient,
+  client: Caller,
   name: string,
   numPartitions: number,
   configs: Readonly<Record<string, string>> = {},
@@ -28,14 +30,14 @@ export async function create(
   return topics[0].errorCode
 }
 
-export async function grow(client: WireClient, name: string, count: number): Promise<number> {
+export async function grow(client: Caller, name: string, count: number): Promise<number> {
   const topics = [{ name, count, assignments: null }]
   const { results } = await client.call('CreatePartitions', 3, { topics, ...TIMEOUT })
   return results[0].errorCode
 }
 
 export async function configure(
-  client: WireClient,
+  client: Caller,
   resourceName: string,
   name: string,
   value: string,
@@ -47,14 +49,14 @@ export async function configure(
   return responses[0].errorCode
 }
 
-export async function remove(client: WireClient, name: string): Promise<number> {
+export async function remove(client: Caller, name: string): Promise<number> {
   const request = { topics: [], topicNames: [name], timeoutMs: TIMEOUT.timeoutMs }
   const { responses } = await client.call('DeleteTopics', 5, request)
   return responses[0].errorCode
 }
 
 /** All topics, in the order of their names. */
-export async function describeTopics(client: WireClient): Promise<TopicState[]> {
+export async function describeTopics(client: Caller): Promise<TopicState[]> {
   const { topics } = await client.call('Metadata', 12, {
     ...{ topics: null, allowAutoTopicCreation: false },
     ...{ includeClusterAuthorizedOperations: false, includeTopicAuthorizedOperations: false },

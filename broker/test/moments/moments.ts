@@ -1,0 +1,60 @@
+/** Chooses the moments of a run at which the loss of all disks hurts most. */
+import { objectIdOf, tailOfKey } from '../../../src/codec/bucket/bucket-layout.ts'
+import type { Dice } from '../../../test/support/dice.ts'
+import type { Past } from './restore-check.ts'
+
+export interface Moment {
+  /** How many changes the bucket has had. */
+  readonly changes: number
+  readonly kind: string
+}
+
+/** The kinds of moments take turns. @param since no moment is before this time */
+export function chooseMoments(past: Past, since: number, count: number, dice: Dice): Moment[] {
+  const first = momentAt(past, since)
+  const chosen = new Map<number, Moment>()
+  let kinds = Object.entries(candidatesOf(past))
+  while (chosen.size < count && kinds.length > 0) {
+    const [[kind, candidates], ...others] = kinds
+    const left = candidates.filter(changes => changes >= first && !chosen.has(changes))
+    kinds = others
+    if (left.length === 0) continue
+    const changes = dice.pick(left)
+    chosen.set(changes, { changes, kind })
+    kinds.push([kind, left])
+  }
+  return [...chosen.values()].sort((a, b) => a.changes - b.changes)
+}
+
+function momentAt({ changes }: Past, time: number): number {
+  return changes.findLastIndex(change => change.time < time) + 1
+}
+
+function candidatesOf(past: Past): Record<string, number[]> {
+  const { changes, topics } = past
+  const where = (fits: (index: number) => boolean): number[] => [...changes.keys()].filter(fits)
+  const isPut = (i: number): boolean => changes[i].object !== undefined
+  const isUpload = (i: number): boolean => isPut(i) && objectIdOf(changes[i].key) !== undefined
+  const shipments = where(i => isPut(i) && tailOfKey(changes[i].key) !== undefined)
+  const termOf = (i: number): string => changes[i].key.replace(/-\d+-\d+$/, '')
+  const firstOfTerms = [...new Map(shipments.toReversed().map(i => [termOf(i), i])).values()]
+  const sends = topics.flatMap(({ events }) => events.filter(event => event.type === 'send'))
+  const endsOf = (outcome: string): number[] =>
+    sends.filter(send => send.outcome === outcome).map(({ end }) => momentAt(past, end))
+  const topicChanges = topics.flatMap(topic => topic.changes)
+  const deletions = topicChanges.filter(({ shape }) => shape === null)
+  return {
+    'records were just acknowledged': endsOf('done'),
+    "before a new leader's first shipment": firstOfTerms,
+    'a change of a topic was just answered': topicChanges.map(({ end }) => momentAt(past, end)),
+    'after an upload': where(isUpload).map(i => i + 1),
+    "after a new leader's first shipment": firstOfTerms.map(i => i + 1),
+    'within the deletion of a topic': shipments
+      .filter(i => deletions.some(({ start, end }) => start < changes[i].time && changes[i].time < end))
+      .map(i => i + 1),
+    'a batch has just failed': [...endsOf('unknown'), ...endsOf('failed')],
+    'before a shipment': shipments,
+    'after a table or manifest': where(i => isPut(i) && /\/(table|manifest)\//.test(changes[i].key)).map(i => i + 1),
+    'after garbage was deleted': where(i => !isPut(i) && !changes[i].key.startsWith('cluster/')).map(i => i + 1),
+  }
+}

@@ -1,0 +1,23 @@
+/**
+ * Goal: whenever a cluster under faults loses all its disks, a restore keeps its promises.
+ * Method: restores from moments of a short chaos run. npm run dev -- test:restores has a longer run,
+ * with real clients and a hundred moments.
+ */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { runRestores } from './restores-run.ts'
+
+const MOMENTS = 20
+
+test('a restore from any moment of a chaos run loses nothing', { timeout: 540_000 }, async t => {
+  const { problems, keptIn, counts } = await runRestores({
+    ...{ seed: 1, durationMs: 20_000, moments: MOMENTS, programs: [] },
+    say: () => {},
+  })
+  t.diagnostic([...counts].map(([name, count]) => `${name}: ${count}`).join('; '))
+  assert.equal(problems.length, 0, [`kept in ${keptIn}`, ...problems].join('\n'))
+  assert.equal(counts.get('moments'), MOMENTS)
+  for (const name of ['records adopted', 'records adopted again', 'batches recognised']) {
+    assert.ok((counts.get(name) ?? 0) > 0, `no ${name}`)
+  }
+})
