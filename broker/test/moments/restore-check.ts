@@ -59,8 +59,15 @@ export async function quietNode(
   return { metastore, [Symbol.asyncDispose]: () => rm(dataDir, { recursive: true }) }
 }
 
+/** Looks at a restored broker. @returns further breaches */
+export type Inspection = (broker: Broker) => Promise<string[]>
+
 /** @param moment how many of its changes the bucket has had when all disks are lost */
-export async function checkRestore(past: Past, moment = past.changes.length): Promise<Verdict> {
+export async function checkRestore(
+  past: Past,
+  moment = past.changes.length,
+  inspect?: Inspection,
+): Promise<Verdict> {
   // The bucket was like this until its next change, and all that was told by then counts.
   const time = past.changes.at(moment)?.time ?? now()
   const topics = past.topics.map(topic => topicUntil(topic, time))
@@ -79,6 +86,7 @@ export async function checkRestore(past: Past, moment = past.changes.length): Pr
     breaches: [
       ...checks.flatMap(({ breaches }) => [...breaches]),
       ...gaps.map(({ topic, partition }) => `gap: ${topic}, partition ${partition}`),
+      ...((await inspect?.(broker)) ?? []),
     ],
     adopted: adopted.records,
     recognised: checks.reduce((sum, { recognised }) => sum + recognised, 0),
@@ -127,6 +135,7 @@ class TopicCheck {
     using client = new TopicClient([address], this.#before.name, this.#shape.partitions, STUCK_MS)
     // First, because a batch that is sent again would fill the place that it has lost.
     const values = await this.#checkLogs(client)
+    if (this.breaches.size > 0) return
     await this.#sendAgain(client, values)
     const name = `after ${now()}`
     const producer = new WireProducer(client, event => this.#events.push(event), name, 'idempotent')

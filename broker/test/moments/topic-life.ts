@@ -1,5 +1,7 @@
 /** A topic that is created, grown, configured and deleted, and all that its clients were told. */
 import { ERROR } from '../../src/protocol/errors.ts'
+import { RecordBatch } from '../../src/protocol/record-batch.ts'
+import { NO_UUID } from '../../src/protocol/schema.ts'
 import { Connections } from '../history/connections.ts'
 import { type HistoryEvent, now, type Span } from '../history/events.ts'
 import { eventually, TopicClient } from '../history/topic-client.ts'
@@ -7,7 +9,8 @@ import { WireConsumer, WireProducer } from '../history/wire-clients.ts'
 import { type Caller, configure, create, grow, remove, type TopicState } from '../topic-calls.ts'
 
 const TIMEOUT_MS = 10_000
-const [FIRST_PARTITIONS, PARTITIONS] = [2, 4]
+export const FIRST_PARTITIONS = 2
+const PARTITIONS = 4
 const CONFIG = { name: 'max.message.bytes', value: '123456' }
 
 /** null: there is no such topic. */
@@ -39,7 +42,8 @@ class KeepingClient extends TopicClient {
   readonly sent: SentBatches[] = []
 
   override produce(partition: number, batches: readonly Buffer[]): ReturnType<TopicClient['produce']> {
-    this.sent.push({ start: now(), partition, batches })
+    const isIdempotent = new RecordBatch(batches[0]).producerId >= 0
+    if (isIdempotent) this.sent.push({ start: now(), partition, batches })
     return super.produce(partition, batches)
   }
 }
@@ -52,6 +56,7 @@ export class TopicLife implements TopicHistory, Disposable {
   readonly #connections = new Connections(TIMEOUT_MS)
   readonly #client: KeepingClient
   readonly #producer: WireProducer
+  readonly #plainProducer: WireProducer
   readonly #consumer: WireConsumer
   readonly #ending = new AbortController()
   #turn: number
@@ -66,6 +71,7 @@ export class TopicLife implements TopicHistory, Disposable {
     this.#client = new KeepingClient(addresses, name, PARTITIONS)
     const note = (event: HistoryEvent): void => void this.events.push(event)
     this.#producer = new WireProducer(this.#client, note, 'idempotent', 'idempotent')
+    this.#plainProducer = new WireProducer(this.#client, note, 'once', 'once')
     this.#consumer = new WireConsumer(this.#client, note, 'reader')
   }
 
@@ -82,6 +88,7 @@ export class TopicLife implements TopicHistory, Disposable {
     for (let partition = PARTITIONS - 1; partition >= 0; partition--) await this.write(partition)
     await this.configure()
     await this.write(1)
+    await this.writeOnce(1)
     if (isDeleted && !mayBeCreatedAgain) await this.remove()
   }
 
@@ -90,6 +97,18 @@ export class TopicLife implements TopicHistory, Disposable {
     return this.#change(shape, ERROR.TOPIC_ALREADY_EXISTS, broker =>
       create(broker, this.name, FIRST_PARTITIONS),
     )
+  }
+
+  /** Asks for the topic, which a broker creates then. That is no acknowledgement of a change. */
+  mention(): Promise<void> {
+    const shape = { partitions: FIRST_PARTITIONS, configs: {} }
+    return this.#change(shape, ERROR.TOPIC_ALREADY_EXISTS, async broker => {
+      const { topics } = await broker.call('Metadata', 12, {
+        ...{ topics: [{ name: this.name, topicId: NO_UUID }], allowAutoTopicCreation: true },
+        ...{ includeClusterAuthorizedOperations: false, includeTopicAuthorizedOperations: false },
+      })
+      return topics[0].errorCode || ERROR.TOPIC_ALREADY_EXISTS
+    })
   }
 
   grow(): Promise<void> {
@@ -114,6 +133,11 @@ export class TopicLife implements TopicHistory, Disposable {
   async write(partition: number): Promise<void> {
     await this.#producer.step(partition, 2, this.#ending.signal)
     await this.#consumer.poll(partition)
+  }
+
+  /** Sends a batch without a producer id, whatever comes of it. */
+  writeOnce(partition: number): Promise<void> {
+    return this.#plainProducer.step(partition, 1)
   }
 
   /** @param doneBefore the error which tells that an earlier attempt has had its effect */

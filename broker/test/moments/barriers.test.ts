@@ -1,0 +1,244 @@
+/**
+ * Goal: each barrier by which a restore loses nothing is needed, and a test notices its absence.
+ * Method: a short scenario ends with the loss of the disk. The real broker must then be restored
+ * without a breach, and a mutant without that barrier must show the breach that it prevents.
+ */
+import assert from 'node:assert/strict'
+import { describe, test } from 'node:test'
+import { objectIdOf } from '../../../src/codec/bucket/bucket-layout.ts'
+import { Broker } from '../../src/index.ts'
+import { type Edit, mutantOf } from './mutants.ts'
+import { Scene } from './scene.ts'
+import { FIRST_PARTITIONS, type TopicLife } from './topic-life.ts'
+
+const TIMEOUT = { timeout: 240_000 }
+/** More than the first row of a run names. */
+const MANY_OBJECTS = 260
+
+interface Barrier {
+  readonly name: string
+  readonly leftOut: Edit
+  readonly breach: RegExp
+}
+
+function scenario(name: string, play: (scene: Scene) => Promise<void>, ...barriers: Barrier[]): void {
+  const breachesOf = async (kind: typeof Broker): Promise<string> => {
+    await using scene = new Scene(kind, kind !== Broker)
+    await play(scene)
+    return (await scene.breaches()).join('\n')
+  }
+  describe(name, () => {
+    test('the restore has no breach', TIMEOUT, async () => {
+      assert.equal(await breachesOf(Broker), '')
+    })
+    for (const { name, leftOut, breach } of barriers) {
+      test(`it has one unless ${name}`, TIMEOUT, async () => {
+        assert.match(await breachesOf(mutantOf(leftOut)), breach)
+      })
+    }
+  })
+}
+
+/** Starts the broker, and writes to both shards. */
+async function filledTopic(scene: Scene, kind = scene.Broker): Promise<TopicLife> {
+  await scene.start({}, kind)
+  const topic = scene.topic()
+  await topic.create()
+  for (const partition of [0, 1]) await topic.write(partition)
+  return topic
+}
+
+const SHIP_RUN = /await persistently\(this\.#run, \(\) => this\.#store\.shipTail\(.*/
+
+// ---------------------------------------------------------------- runs
+
+scenario(
+  'records are acknowledged',
+  async scene => {
+    await filledTopic(scene)
+    scene.mark()
+  },
+  { name: 'a run ships its ids', leftOut: [SHIP_RUN, ''], breach: /^lost/ },
+)
+
+scenario(
+  'the ids of a run are slow to reach the bucket',
+  async scene => {
+    await scene.start()
+    const topic = scene.topic()
+    await topic.create()
+    const { release } = scene.holdShipments()
+    const writing = topic.write(0)
+    await scene.tempt(() => topic.events.length > 0)
+    scene.mark()
+    release()
+    await writing
+  },
+  { name: 'commits wait for them', leftOut: [/await ticket\.block\.shipped;/, ''], breach: /^lost/ },
+)
+
+scenario(
+  'a run uses up its first ids',
+  async scene => {
+    const topic = await filledTopic(scene)
+    const uploads = (): number => scene.bucket.changes.filter(({ key }) => objectIdOf(key)).length
+    for (const end = uploads() + MANY_OBJECTS; uploads() < end; ) await topic.writeOnce(0)
+    scene.mark()
+  },
+  {
+    name: 'it ships the next ones',
+    leftOut: [SHIP_RUN, 'if (this.#blocks[0] === newest) $&'],
+    breach: /^lost/,
+  },
+)
+
+scenario(
+  'an upload fails, though its object has arrived',
+  async scene => {
+    const topic = await filledTopic(scene)
+    scene.loseAnswerToUpload()
+    await topic.writeOnce(0)
+    scene.mark()
+    await topic.write(0)
+    scene.mark()
+  },
+  {
+    name: 'its batches get a timeout',
+    leftOut: [/refuse\d*\(unknown\d*\)/, 'refuse(notWritten)'],
+    breach: /^failedButRead/,
+  },
+  {
+    name: 'that ends the whole run',
+    leftOut: [/this\.drop\(outcome\)/, 'refuseSealed(this.#sealed.shift().extents, outcome)'],
+    breach: /^conflict/m,
+  },
+)
+
+// ---------------------------------------------------------------- topics
+
+scenario(
+  'a topic is created, grown, configured and deleted',
+  async scene => {
+    await scene.start()
+    const topic = scene.topic()
+    for (const change of ['create', 'grow', 'configure', 'remove'] as const) {
+      await topic[change]()
+      scene.mark()
+    }
+  },
+  {
+    name: 'answers wait for the bucket',
+    leftOut: [/attempt\(\(\) => topics\d*\.shipped\(\)\)/, 'attempt(async () => {})'],
+    breach: /^topic/,
+  },
+)
+
+scenario(
+  'the options of a broker name a topic',
+  async scene => {
+    await scene.start({ topics: { topic: {} } })
+    const shape = { partitions: FIRST_PARTITIONS, configs: {} }
+    scene.topic().changes.push({ shape, start: 0, end: 0, isAcknowledged: true })
+    scene.mark()
+  },
+  {
+    name: 'its start waits for the bucket',
+    leftOut: [/await broker\.topics\.shipped\(\);/, ''],
+    breach: /^topic/,
+  },
+)
+
+scenario(
+  'a topic is written to as soon as clients see it',
+  async scene => {
+    await scene.start()
+    const topic = scene.topic()
+    await topic.mention()
+    await topic.write((await scene.apartFromRegistry(topic)).partition)
+    scene.mark()
+  },
+  {
+    name: 'a first write ships the topics',
+    leftOut: [/await this\.#options\.topicsShipped\?\.\(\)/, ''],
+    breach: /^lost/,
+  },
+)
+
+scenario(
+  'upkeep meets a deletion that the bucket lacks',
+  async scene => {
+    const topic = await filledTopic(scene)
+    const { reached, release } = scene.holdShipments()
+    const removing = topic.remove()
+    await reached
+    const before = scene.bucket.changes.length
+    const upkeep = scene.broker.advanceTime(0)
+    await scene.tempt(() => scene.bucket.changes.length > before)
+    scene.mark()
+    release()
+    await Promise.all([removing, upkeep])
+  },
+  {
+    name: 'it ships that before it removes records',
+    leftOut: [/await this\.shipped\(\);/, ''],
+    breach: /^lost/,
+  },
+)
+
+scenario(
+  'the row of a deleted topic is gone',
+  async scene => {
+    const topic = await filledTopic(scene)
+    const { topicId, partition } = await scene.apartFromRegistry(topic)
+    await scene.broker.store.shipTail()
+    await topic.remove()
+    await scene.topic('next').create()
+    scene.mark()
+    scene.inspect = async restored => {
+      await restored.advanceTime(0)
+      const found = await Promise.allSettled([restored.store.getOffsets({ topicId, partition })])
+      return found[0].status === 'fulfilled' ? ['leftover: records of no topic'] : []
+    }
+  },
+  {
+    name: 'all shards have shipped the removal',
+    leftOut: [/await this\.#ship\(shardsOf\(this\.#store\)\);/, ''],
+    breach: /^leftover/,
+  },
+)
+
+// ---------------------------------------------------------------- starts
+
+scenario(
+  'a restored cluster loses its disk at once',
+  async scene => {
+    await filledTopic(scene)
+    await scene.restore()
+    scene.mark()
+  },
+  {
+    name: 'it has flushed what it has adopted',
+    leftOut: [/await store\.flush\(\);(\s+await writeOwner)/, '$1'],
+    breach: /^lost/,
+  },
+  {
+    name: 'it has shipped that the restore is finished',
+    leftOut: [/await store\.shipTail\(\{ shard: registry\d*\.shard \}\);/, ''],
+    breach: /^gap/,
+  },
+)
+
+scenario(
+  'a broker starts on data of a release without runs',
+  async scene => {
+    const earlier = mutantOf(
+      [/isRestorable: checked\.metastore !== void 0/, 'isRestorable: false'],
+      [/async function writeOwner\(store\) \{/, '$& return;'],
+    )
+    await filledTopic(scene, earlier)
+    await scene.start()
+    await scene.topic('next').create()
+    scene.mark()
+  },
+  { name: 'it ships that first', leftOut: [/await store\.shipTail\(\);/, ''], breach: /^lost/ },
+)
