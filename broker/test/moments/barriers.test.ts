@@ -4,10 +4,15 @@
  * without a breach, and a mutant without that barrier must show the breach that it prevents.
  */
 import assert from 'node:assert/strict'
+import { randomUUID } from 'node:crypto'
 import { describe, test } from 'node:test'
 import { objectIdOf } from '../../../src/codec/bucket/bucket-layout.ts'
 import { Broker } from '../../src/index.ts'
+import { ERROR } from '../../src/protocol/errors.ts'
+import { eventually, TopicClient } from '../history/topic-client.ts'
 import { type Edit, mutantOf } from './mutants.ts'
+import { NotedBucket } from './noted-bucket.ts'
+import { quietNode } from './restore-check.ts'
 import { Scene } from './scene.ts'
 import { FIRST_PARTITIONS, type TopicLife } from './topic-life.ts'
 
@@ -21,7 +26,11 @@ interface Barrier {
   readonly breach: RegExp
 }
 
-function scenario(name: string, play: (scene: Scene) => Promise<void>, ...barriers: Barrier[]): void {
+function scenario(
+  name: string,
+  play: (scene: Scene) => Promise<void>,
+  ...barriers: Barrier[]
+): void {
   const breachesOf = async (kind: typeof Broker): Promise<string> => {
     await using scene = new Scene(kind, kind !== Broker)
     await play(scene)
@@ -74,7 +83,11 @@ scenario(
     release()
     await writing
   },
-  { name: 'commits wait for them', leftOut: [/await ticket\.block\.shipped;/, ''], breach: /^lost/ },
+  {
+    name: 'commits wait for them',
+    leftOut: [/await ticket\.block\.shipped;/, ''],
+    breach: /^lost/,
+  },
 )
 
 scenario(
@@ -104,7 +117,7 @@ scenario(
   },
   {
     name: 'its batches get a timeout',
-    leftOut: [/refuse\d*\(unknown\d*\)/, 'refuse(notWritten)'],
+    leftOut: [/(refuse\d*)\(unknown\d*\)/, '$1(notWritten)'],
     breach: /^failedButRead/,
   },
   {
@@ -242,3 +255,31 @@ scenario(
   },
   { name: 'it ships that first', leftOut: [/await store\.shipTail\(\);/, ''], breach: /^lost/ },
 )
+
+// ---------------------------------------------------------------- the end of a broker
+
+/** The offset that a restore finds, when its group's coordinator was stopped after the commit. */
+async function commitAfterStop(kind: typeof Broker): Promise<number | undefined> {
+  const objectStore = new NotedBucket()
+  await using node = await quietNode(objectStore)
+  const { dataDir, ...quiet } = node.metastore
+  const clusterId = randomUUID()
+  // A leader that is replaced meanwhile would have nothing to ship.
+  const metastore = { ...quiet, clusterId, shards: 1, cluster: { electionTimeoutMs: 3000 } }
+  await using cluster = await kind.startCluster({ brokers: 2, metastore, topics: { topic: {} } })
+  using client = new TopicClient(cluster.addresses, 'topic', 1)
+  await eventually('the commit', async () => (await client.commit('group', 0, 7)) === ERROR.NONE)
+  await cluster.stop(await cluster.coordinatorOf('group'))
+  const lost = { ...node.metastore, objectStore: await NotedBucket.after(objectStore.changes) }
+  await using restored = await Broker.restore({ metastore: lost, from: { clusterId } })
+  using reader = new TopicClient([restored.address], 'topic', 1)
+  return await eventually('the offset', () => reader.committed('group', 0))
+}
+
+test('the commits of groups outlast a stopped broker, because it ships them', TIMEOUT, async () => {
+  assert.equal(await commitAfterStop(Broker), 7)
+  assert.equal(
+    await commitAfterStop(mutantOf([/mustShip && shipAtEnd\(/, 'false && shipAtEnd('])),
+    -1,
+  )
+})

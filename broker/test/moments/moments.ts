@@ -50,11 +50,17 @@ function candidatesOf(past: Past): Record<string, number[]> {
     'after an upload': where(isUpload).map(i => i + 1),
     "after a new leader's first shipment": firstOfTerms.map(i => i + 1),
     'within the deletion of a topic': shipments
-      .filter(i => deletions.some(({ start, end }) => start < changes[i].time && changes[i].time < end))
+      .filter(i =>
+        deletions.some(({ start, end }) => start < changes[i].time && changes[i].time < end),
+      )
       .map(i => i + 1),
     'a batch has just failed': [...endsOf('unknown'), ...endsOf('failed')],
     'before a shipment': shipments,
-    'after a table or manifest': where(i => isPut(i) && /\/(table|manifest)\//.test(changes[i].key)).map(i => i + 1),
-    'after garbage was deleted': where(i => !isPut(i) && !changes[i].key.startsWith('cluster/')).map(i => i + 1),
+    'after a table or manifest': where(
+      i => isPut(i) && /\/(table|manifest)\//.test(changes[i].key),
+    ).map(i => i + 1),
+    'after garbage was deleted': where(
+      i => !isPut(i) && !changes[i].key.startsWith('cluster/'),
+    ).map(i => i + 1),
   }
 }

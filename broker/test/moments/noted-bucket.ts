@@ -1,7 +1,8 @@
 /** Buckets that note each of their changes, so that the bucket of any moment can be made again. */
+
+import type { PutAnswer, PutOptions } from '../../../src/shared/bucket/object-store.ts'
 import { MemoryObjectStore } from '../../../src/shared/bucket/stores/memory-object-store.ts'
 import { MockS3 } from '../../../test/s3/mock-s3.ts'
-import type { PutAnswer, PutOptions } from '../../../src/shared/bucket/object-store.ts'
 import { now } from '../history/events.ts'
 
 const S3_METADATA = 'x-amz-meta-'

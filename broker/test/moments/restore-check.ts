@@ -62,16 +62,14 @@ export async function quietNode(
 /** Looks at a restored broker. @returns further breaches */
 export type Inspection = (broker: Broker) => Promise<string[]>
 
-/** @param moment how many of its changes the bucket has had when all disks are lost */
+/** @param time at which all disks are lost, by now() */
 export async function checkRestore(
   past: Past,
-  moment = past.changes.length,
+  time = now(),
   inspect?: Inspection,
 ): Promise<Verdict> {
-  // The bucket was like this until its next change, and all that was told by then counts.
-  const time = past.changes.at(moment)?.time ?? now()
   const topics = past.topics.map(topic => topicUntil(topic, time))
-  const bucket = await NotedBucket.after(past.changes.slice(0, moment))
+  const bucket = await NotedBucket.after(past.changes.filter(change => change.time < time))
   await using node = await quietNode(bucket)
   const from = { clusterId: past.clusterId }
   await using broker = await Broker.restore({ metastore: node.metastore, from })
@@ -98,7 +96,9 @@ function topicUntil({ name, changes, events, sent }: TopicHistory, time: number)
   // A batch that is refused later must be absent too. Commits of groups may be lost.
   const isRefused = (event: HistoryEvent): boolean =>
     event.type === 'send' && event.outcome === 'failed'
-  const others = events.filter(event => ['send', 'poll', 'end'].includes(event.type) && !isRefused(event))
+  const others = events.filter(
+    event => ['send', 'poll', 'end'].includes(event.type) && !isRefused(event),
+  )
   return {
     name,
     changes: changes
@@ -119,7 +119,8 @@ class TopicCheck {
 
   constructor(before: TopicHistory, state: TopicState | undefined) {
     this.#before = before
-    this.#shape = state === undefined ? null : { partitions: state.partitions, configs: state.configs }
+    this.#shape =
+      state === undefined ? null : { partitions: state.partitions, configs: state.configs }
     this.#events = [...before.events]
   }
 
@@ -162,7 +163,8 @@ class TopicCheck {
     const mayBeDeleted = changes.at(-1)?.shape === null
     if (this.#shape === null && mayBeDeleted) return
     for (const event of events) {
-      const hasRecords = event.type === 'poll' || (event.type === 'send' && event.outcome === 'done')
+      const hasRecords =
+        event.type === 'poll' || (event.type === 'send' && event.outcome === 'done')
       if (!hasRecords || event.partition < (this.#shape?.partitions ?? 0)) continue
       this.#report('lost', `partition ${event.partition}: it had records, and does not exist`)
     }
@@ -176,7 +178,8 @@ class TopicCheck {
       if (kind !== 'skip') this.#report(kind, message)
     }
     for (const event of this.#events) {
-      if (event.type !== 'end' || event.offset <= (logs.at(event.partition)?.endOffset ?? 0)) continue
+      if (event.type !== 'end' || event.offset <= (logs.at(event.partition)?.endOffset ?? 0))
+        continue
       this.#report('lost', `partition ${event.partition}: its end was ${event.offset}`)
     }
     return new Set(logs.flatMap(({ records }) => records.map(([, value]) => value)))

@@ -81,7 +81,12 @@ class RestoresRun {
     const s3 = await notedS3(changes)
     await using _ = { [Symbol.asyncDispose]: () => s3.close() }
     await using bucket = await S3Bucket.open(s3.location)
-    await using cluster = await ChaosCluster.start({ directory, bucket, journal, metastore: METASTORE })
+    await using cluster = await ChaosCluster.start({
+      directory,
+      bucket,
+      journal,
+      metastore: METASTORE,
+    })
     const events: HistoryEvent[] = []
     await using workload = await Workload.start({
       ...{ addresses: cluster.addresses, topic: 'steady', directory, journal },
@@ -95,7 +100,12 @@ class RestoresRun {
     const shape = { partitions: PARTITIONS, configs: {} }
     const created = { shape, start: 0, end: 0, isAcknowledged: true }
     const steady: TopicHistory = { name: 'steady', changes: [created], events, sent: [] }
-    const lives = this.#lives.map(({ name, changes, events, sent }) => ({ name, changes, events, sent }))
+    const lives = this.#lives.map(({ name, changes, events, sent }) => ({
+      name,
+      changes,
+      events,
+      sent,
+    }))
     this.counts.add('changes of the bucket', changes.length)
     this.counts.add('changes of topics', lives.flatMap(life => life.changes).length)
     return { past: { clusterId: CLUSTER_ID, changes, topics: [steady, ...lives] }, since }
@@ -138,7 +148,9 @@ class RestoresRun {
     const moments = chooseMoments(past, since, this.#settings.moments, this.#dice)
     for (const [i, { changes, kind }] of moments.entries()) {
       const name = `moment ${changes} of ${past.changes.length} (${kind})`
-      const restored = await this.#restore(name, past, changes)
+      // The bucket was like this until its next change, and all that was told by then counts.
+      const time = past.changes.at(changes)?.time ?? now()
+      const restored = await this.#restore(name, past, time)
       this.counts.add('moments')
       this.counts.add(`moments, ${kind}`)
       if (i % ONE_OF !== 0) continue
@@ -147,11 +159,11 @@ class RestoresRun {
     }
   }
 
-  async #restore(name: string, past: Past, moment?: number): Promise<Past> {
-    const { breaches, adopted, recognised, past: restored } = await checkRestore(past, moment)
+  async #restore(name: string, past: Past, time?: number): Promise<Past> {
+    const { breaches, adopted, recognised, past: restored } = await checkRestore(past, time)
     this.journal.note(`${name}: ${adopted} records adopted`)
     if (breaches.length > 0) this.journal.problem([name, ...breaches].join('\n  '))
-    this.counts.add(moment === undefined ? 'records adopted again' : 'records adopted', adopted)
+    this.counts.add(time === undefined ? 'records adopted again' : 'records adopted', adopted)
     this.counts.add('batches recognised', recognised)
     return restored
   }

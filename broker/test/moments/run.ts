@@ -30,5 +30,7 @@ const result = await runRestores({ seed, durationMs, moments, programs, say: con
 const { problems, keptIn, counts } = result
 const summary = [...counts].map(([name, count]) => `${name}: ${count}`).sort()
 console.log([`seed ${seed}:`, ...summary].join('\n  '))
-console.log(problems.length === 0 ? 'No problem.' : `${problems.length} problems; kept in ${keptIn}`)
+console.log(
+  problems.length === 0 ? 'No problem.' : `${problems.length} problems; kept in ${keptIn}`,
+)
 process.exitCode = problems.length === 0 ? 0 : 1

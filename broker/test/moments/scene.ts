@@ -9,6 +9,7 @@ import { objectIdOf, tailOfKey } from '../../../src/codec/bucket/bucket-layout.t
 import { WireClient } from '../../bench/wire-client.ts'
 import type { Broker, BrokerOptions } from '../../src/index.ts'
 import { REGISTRY_PARTITION } from '../../src/topics/rows.ts'
+import { now } from '../history/events.ts'
 import { eventually } from '../history/topic-client.ts'
 import { describeTopics } from '../topic-calls.ts'
 import { NotedBucket } from './noted-bucket.ts'
@@ -25,7 +26,7 @@ export class Scene implements AsyncDisposable {
   inspect: Inspection | undefined
   readonly #isMutant: boolean
   readonly #lives: TopicLife[] = []
-  readonly #moments: { clusterId: string; changes: number }[] = []
+  readonly #moments: { clusterId: string; time: number }[] = []
   /** The last one is called first. */
   readonly #ends: (() => unknown)[] = []
   #store: Metastore | undefined
@@ -92,7 +93,7 @@ export class Scene implements AsyncDisposable {
   /** The disk is lost now. */
   mark(): void {
     const { clusterId } = this.broker.store
-    this.#moments.push({ clusterId, changes: this.bucket.changes.length })
+    this.#moments.push({ clusterId, time: now() })
   }
 
   /**
@@ -137,9 +138,9 @@ export class Scene implements AsyncDisposable {
   /** Restores the marked moments with the real broker, up to the first that has a breach. */
   async breaches(): Promise<readonly string[]> {
     assert.ok(this.#moments.length > 0, 'a moment was marked')
-    for (const { clusterId, changes } of this.#moments) {
+    for (const { clusterId, time } of this.#moments) {
       const past: Past = { clusterId, changes: this.bucket.changes, topics: this.#lives }
-      const { breaches } = await checkRestore(past, changes, this.inspect)
+      const { breaches } = await checkRestore(past, time, this.inspect)
       if (breaches.length > 0) return breaches
     }
     return []

@@ -41,7 +41,10 @@ export interface TopicHistory {
 class KeepingClient extends TopicClient {
   readonly sent: SentBatches[] = []
 
-  override produce(partition: number, batches: readonly Buffer[]): ReturnType<TopicClient['produce']> {
+  override produce(
+    partition: number,
+    batches: readonly Buffer[],
+  ): ReturnType<TopicClient['produce']> {
     const isIdempotent = new RecordBatch(batches[0]).producerId >= 0
     if (isIdempotent) this.sent.push({ start: now(), partition, batches })
     return super.produce(partition, batches)
@@ -164,7 +167,8 @@ export class TopicLife implements TopicHistory, Disposable {
     const address = this.#addresses[this.#turn++ % this.#addresses.length]
     return {
       call: async (...request) =>
-        (await this.#connections.ask(address, ...request)) ?? Promise.reject(new Error('no answer')),
+        (await this.#connections.ask(address, ...request)) ??
+        Promise.reject(new Error('no answer')),
     }
   }
 
