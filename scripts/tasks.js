@@ -106,6 +106,10 @@ export const TASKS = {
       'node --enable-source-maps .build/test/run.js .build/broker/test/kafka/differential.test.js',
     env: { WAYMARK_KAFKA_SEEDS: '50' },
   },
+  'test:restores': {
+    about: 'restore brokers from a hundred moments of a chaos run',
+    program: 'broker/test/moments/run.js',
+  },
   'test:mutants': {
     about: 'add one bug at a time to Raft, and see which tests find it',
     program: 'test/main/raft/mutants/run-mutants.js',
