@@ -81,10 +81,8 @@ test('a lease keeps replaced objects; without one, the next fetch finds the new 
     await store.collectGarbage()
     await sleep(10)
   }
-  const first = await read(replica, topics[1], 0)
-  // A missing table is noticed before the missing object, and then no fetch fails.
-  const second = first === ERROR.KAFKA_STORAGE_ERROR ? await read(replica, topics[1], 0) : first
-  assert.deepEqual(second, [0])
+  assert.equal(await read(replica, topics[1], 0), ERROR.KAFKA_STORAGE_ERROR)
+  assert.deepEqual(await read(replica, topics[1], 0), [0])
 })
 
 test('a restored source has all that was served, and committed offsets stay valid', async () => {

@@ -56,7 +56,7 @@ for (const [i, client] of [kafkajsClient, KCAT].entries()) {
     await until(() => received().length >= VALUES.length)
     await member.leave()
     assert.deepEqual(received().sort(), VALUES)
-    await waitForCommits(replica.address, `group-${i}`, 'orders', VALUES.length)
+    await waitForCommits(replica.address, 'orders', `group-${i}`, VALUES.length)
   })
 
   test(`a producer of ${client.name} fails`, { skip: skipOf(client) }, async () => {
@@ -70,5 +70,5 @@ for (const [i, client] of [kafkajsClient, KCAT].entries()) {
 test('the commits of groups outlive a crash of the replica', async () => {
   await replica.killAndRestart()
   assert.ok((await kafkajsClient.admin.listGroups(replica.address)).includes('group-0'))
-  await waitForCommits(replica.address, 'group-0', 'orders', VALUES.length)
+  await waitForCommits(replica.address, 'orders', 'group-0', VALUES.length)
 })

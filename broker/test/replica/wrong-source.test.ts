@@ -57,7 +57,7 @@ test('a source that is not there leaves no directory and no object', async () =>
   await mkdir(join(directory, 'empty'))
   await expectRefusal(optionsWith({ objectStore: `file:${directory}/empty` }), /it has no cluster/)
   const missing = { objectStore: `file:${directory}/missing`, openTimeoutMs: 50 }
-  await expectRefusal(optionsWith(missing), /^source: .*missing/, 'UNAVAILABLE')
+  await expectRefusal(optionsWith(missing), /^source\.objectStore .*missing/, 'UNAVAILABLE')
   for (const name of ['own', 'own-bucket', 'cache', 'missing']) {
     assert.equal(existsSync(join(directory, name)), false, name)
   }
