@@ -21,6 +21,7 @@ const SLOW = [
   '../broker/test/chaos/',
   '../broker/test/moments/',
   '../broker/test/clients/peers/',
+  '../broker/test/replica/process',
   '../broker/test/testing/limits',
   '../broker/test/kafka/differential',
 ].map(pathOf)
