@@ -1,7 +1,7 @@
 #!/usr/bin/env node
 /**
- * The command `waymark-broker`: runs a broker until a signal or a failure, or restores its data. The
- * exit code tells whatever started it (systemd, Kubernetes) whether to start it again.
+ * The command `waymark-broker`: runs a broker until a signal or a failure, or restores its data.
+ * The exit code tells whatever started it (systemd, Kubernetes) whether to start it again.
  */
 import { createRequire } from 'node:module'
 import { hostname } from 'node:os'

@@ -111,8 +111,8 @@ export function checkSequence(producer: Producer, batch: RecordBatch): KnownBatc
 }
 
 /**
- * Remembers a batch whose offset was assigned; only its header is read. An epoch that begins forgets
- * the batches of the one before.
+ * Remembers a batch whose offset was assigned; only its header is read. An epoch that begins
+ * forgets the batches of the one before.
  * @param committing undefined: `producer` is the state of a row, which keeps only the last batches
  */
 export function applyBatch(

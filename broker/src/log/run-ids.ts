@@ -80,7 +80,7 @@ export class RunIds {
     this.#home = homeOf(store, run.shard)
   }
 
-  /** The next id. An upload may begin when `id` resolves, and its commit when the block is shipped. */
+  /** An upload may begin when `id` resolves, and its commit when the block is shipped. */
   take(): Ticket {
     if (this.#stock.length === 0 || ageMsOf(this.#stock[0]) >= IDS_KEPT_MS) {
       for (const block of this.#stock) block.count = block.taken

@@ -1,6 +1,6 @@
 /**
- * Brings the batches of one shard to the bucket, and commits them. One ShardLog is one *run*: a time
- * in which this broker writes the shard in one term, without a failure.
+ * Brings the batches of one shard to the bucket, and commits them. One ShardLog is one *run*: a
+ * time in which this broker writes the shard in one term, without a failure.
  *
  *   batches ─▶ open objects ─▶ sealed objects: uploaded side by side ─▶ committed in their order
  *
@@ -11,8 +11,8 @@
  *     failure therefore ends it as a whole. Only a deleted topic drops out alone.
  *  4. A commit carries the term of this leadership: a late one cannot reach the log behind the back
  *     of the next leader.
- *  5. Each extent is settled once: committed, or refused with a KafkaError. For a sealed one that is
- *     REQUEST_TIMED_OUT, "it may be written", because a restore may adopt its object.
+ *  5. Each extent is settled once: committed, or refused with a KafkaError. For a sealed one that
+ *     is REQUEST_TIMED_OUT, "it may be written", because a restore may adopt its object.
  */
 
 import { randomUUID } from 'node:crypto'

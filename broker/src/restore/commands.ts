@@ -20,7 +20,8 @@ export async function restoreCommand(
     `Adopted ${plural(adopted.records, 'record')} in ${plural(adopted.objects, 'object')}.`,
     `It has ${plural(topics, 'topic')}.`,
     ...lossesOf(report, plural),
-    `Start this broker as usual${metastore.cluster ? `, then ${others}` : ''}. Restart the clients.`,
+    `Start this broker as usual${metastore.cluster ? `, then ${others}` : ''}.`,
+    'Restart the clients.',
     ...noteOf(report.advice),
   ].join('\n')
 }

@@ -63,8 +63,8 @@ export async function finishRestore(
 }
 
 /**
- * Adopts the objects of the shard's last run, if the shard has its source's newest state. The row of
- * an older state may name objects whose offsets a later run has given to other records.
+ * Adopts the objects of the shard's last run, if the shard has its source's newest state. The row
+ * of an older state may name objects whose offsets a later run has given to other records.
  * @returns whether the shard now has all that its source has acknowledged
  */
 async function completeShard(

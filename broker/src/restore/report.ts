@@ -16,7 +16,7 @@ export interface BrokerRestoreReport {
   topics: number
   /** What was found in objects whose commits the bucket lacked. */
   adopted: { objects: number; records: number; bytes: number }
-  /** Records in such objects that follow a missing one. With an intact bucket none was acknowledged. */
+  /** Records behind a missing object. With an intact bucket none of them was acknowledged. */
   leftOut: (PartitionRange & { objectId: string })[]
   /** Ids of such objects that are damaged. */
   damaged: string[]

@@ -32,13 +32,15 @@ test('restore, start, and retire the old cluster', { timeout: 180_000 }, async t
   await put(source, 'a')
   const metastore = scene.metastore({ objectStore, garbageDelayMs: 0 })
   const config = join(scene.directory, 'broker.json')
-  await writeFile(config, JSON.stringify({ metastore }))
   const refused = async (message: RegExp, ...args: string[]): Promise<void> => {
     const { code, stdout, stderr } = await command(...args, '-c', config)
     assert.deepEqual([code, stdout], [2, ''])
     assert.match(stderr, message)
   }
 
+  await writeFile(config, JSON.stringify({ metastore: { ...metastore, clusterId: oldId } }))
+  await refused(/set a new metastore.clusterId/, 'restore')
+  await writeFile(config, JSON.stringify({ metastore }))
   await refused(/--from .* is not in the bucket/, 'restore', '--from', randomUUID())
   await refused(/--timestamp: use a time/, 'restore', '--timestamp', 'soon')
   await refused(/has no cluster/, 'retire', oldId)

@@ -99,7 +99,8 @@ test('other members wait for the one that has restored', TIMEOUT, async t => {
   const shared = { clusterId: randomUUID(), objectStore: await scene.bucket.copy() }
   const nodeOf = (nodeId: number) => ({
     ...shared,
-    cluster: { nodeId, members, listen: { host: '127.0.0.1', port: members[nodeId - 1].port } },
+    cluster: {
+nodeId, members, listen: { host: '127.0.0.1', port: members[nodeId - 1].port }, electionTimeoutMs: 300 },
   })
   const store = await scene.keep(Metastore.open(await restoreMetadata(scene, source, nodeOf(2))))
   const warnings: string[] = []

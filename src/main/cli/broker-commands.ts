@@ -7,9 +7,9 @@ import { conflict, invalidRequest } from '../../codec/errors.ts'
 import { relativesIn } from '../api/lineage.ts'
 import { checkUuid } from '../base/checks.ts'
 import { DataDir } from '../bootstrap/data-dir.ts'
-import { readCluster } from '../bootstrap/read-cluster.ts'
+import { clusterIdsIn, readCluster } from '../bootstrap/read-cluster.ts'
 import type { RestoreFrom } from '../bootstrap/restore-request.ts'
-import type { MetastoreOptions } from '../options/options.ts'
+import { checkOptions, type MetastoreOptions } from '../options/options.ts'
 import { parseTime } from './arguments.ts'
 import { withBucket } from './connect.ts'
 import { chooseCluster, pointOf } from './offline-commands.ts'
@@ -40,8 +40,12 @@ export async function restoreFromOf(
   }
   const clusterId = await withBucket(options, async io => {
     // A restore that broke off may have left the new cluster in the bucket, and goes on with it.
-    const begun = (await DataDir.isBeingCreated(options.dataDir)) ? options.clusterId : undefined
-    const id = await chooseCluster(io, from, '--from', begun)
+    const { clusterId: newId } = checkOptions(options)
+    const isTaken = (await clusterIdsIn(io)).some(id => id === newId)
+    if (isTaken && !(await DataDir.isBeingCreated(options.dataDir))) {
+      throw invalidRequest(`the bucket already has cluster ${newId}; set a new metastore.clusterId`)
+    }
+    const id = await chooseCluster(io, from, '--from', newId)
     await readCluster(io, id, '--from')
     return id
   })

@@ -21,10 +21,12 @@ export function testGaps(clients: readonly Client[]): void {
         const messages = await client.consume(broker.address, 'topic', count, start)
         return messages.map(({ offset, value }) => [offset, value])
       }
-      const after = [1 + GAP, 'after']
-      assert.deepEqual(await read(2, 'beginning'), [[0, 'before'], after])
+      // This client knows no control batches, and shows every marker.
+      const marker = client.name === 'kafka-python' ? [[GAP, '\0'.repeat(6)]] : []
+      const rest = [...marker, [1 + GAP, 'after']]
+      assert.deepEqual(await read(1 + rest.length, 'beginning'), [[0, 'before'], ...rest])
       // A consumer that had read lost records is within the gap.
-      assert.deepEqual(await read(1, { offset: 1000 }), [after])
+      assert.deepEqual(await read(rest.length, { offset: 1000 }), rest)
     }
     await Promise.all(
       clients.map(client => t.test(client.name, { skip: skipOf(client) }, () => check(client))),
