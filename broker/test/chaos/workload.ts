@@ -98,10 +98,9 @@ export class Workload implements AsyncDisposable {
     }
     for (const address of addresses) {
       const probe = new WireProbe(newClient(PROBE_TIMEOUT_MS), this.#onEvent, address)
-      this.#repeat(PROBE_INTERVAL_MS, dice => {
-        const partition = dice.below(PARTITIONS)
-        return probe.step(partition, dice.pick(groups), this.#progress.ends[partition])
-      })
+      this.#repeat(PROBE_INTERVAL_MS, dice =>
+        probe.step(dice.below(PARTITIONS), dice.pick(groups), this.#progress.ends),
+      )
     }
   }
 

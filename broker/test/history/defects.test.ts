@@ -42,7 +42,7 @@ async function play(topic: string, patienceMs?: number): Promise<HistoryEvent[]>
     await once.step(0, 1)
     await consumer.poll(0)
     await consumer.commit(0)
-    await probe.step(0, topic, 0)
+    await probe.step(0, topic, [0])
   }
   return [...events, ...(await readLogs(client, patienceMs))]
 }

@@ -144,6 +144,7 @@ export class WireProbe {
   readonly #client: TopicClient
   readonly #onEvent: OnEvent
   readonly #address: string
+  #isSilent = false
 
   constructor(client: TopicClient, onEvent: OnEvent, address: string) {
     this.#client = client
@@ -151,21 +152,37 @@ export class WireProbe {
     this.#address = address
   }
 
-  /** @param knownEnd the offset after a record that was acknowledged */
-  async step(partition: number, group: string, knownEnd: number): Promise<void> {
+  /**
+   * A broker that has not answered may wake from a pause, and still take itself for a leader for a
+   * moment. So it is asked about all partitions, and first what it can answer without the others.
+   * @param knownEnds for each partition, the offset after a record that was acknowledged
+   */
+  async step(partition: number, group: string, knownEnds: readonly number[]): Promise<void> {
     const [at, start] = [this.#address, now()]
-    const [endOffset, fetched, committed] = await Promise.all([
-      this.#client.endOf(partition, at),
-      this.#client.fetch(partition, knownEnd, at),
-      this.#client.committed(group, partition, at),
-    ])
-    const told = { client: `the probe of ${at}`, partition, start, end: now() }
-    if (endOffset !== undefined) this.#onEvent({ type: 'end', ...told, offset: endOffset })
-    if (fetched?.errorCode === ERROR.OFFSET_OUT_OF_RANGE) {
-      this.#onEvent({ type: 'end', ...told, offset: knownEnd - 1 })
+    const told = (about: number) => ({
+      client: `probe of ${at}`,
+      partition: about,
+      start,
+      end: now(),
+    })
+    const fetchAtEnd = async (about: number): Promise<void> => {
+      const knownEnd = knownEnds[about]
+      const answer = await this.#client.fetch(about, knownEnd, at)
+      this.#isSilent = answer === undefined
+      if (answer?.errorCode !== ERROR.OFFSET_OUT_OF_RANGE) return
+      this.#onEvent({ type: 'end', ...told(about), offset: knownEnd - 1 })
     }
-    if (committed === undefined) return
-    this.#onEvent({ type: 'committed', ...told, group, offset: committed })
+    const askForEnd = async (): Promise<void> => {
+      const offset = await this.#client.endOf(partition, at)
+      if (offset !== undefined) this.#onEvent({ type: 'end', ...told(partition), offset })
+    }
+    const askForCommitted = async (): Promise<void> => {
+      const offset = await this.#client.committed(group, partition, at)
+      if (offset === undefined) return
+      this.#onEvent({ type: 'committed', ...told(partition), group, offset })
+    }
+    const fetched = this.#isSilent ? [...knownEnds.keys()] : [partition]
+    await Promise.all([...fetched.map(fetchAtEnd), askForEnd(), askForCommitted()])
   }
 }
 
