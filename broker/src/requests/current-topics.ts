@@ -1,4 +1,6 @@
 /** What an answer about topics waits for: the newest state of the registry, or the bucket. */
+import { clock } from 'waymark/internal'
+import { waitUntil } from '../ending.ts'
 import { ERROR } from '../protocol/errors.ts'
 import type { BrokerContext } from './context.ts'
 import { attempt } from './refusal-log.ts'
@@ -11,8 +13,13 @@ export async function refreshed(
   { topics }: BrokerContext,
   timeoutMs: number = REFRESH_MS,
 ): Promise<boolean> {
-  const { errorCode } = await attempt(() => topics.refresh(timeoutMs))
-  return errorCode === ERROR.NONE
+  let isCurrent = false
+  const refreshing = attempt(() => topics.refresh(timeoutMs)).then(({ errorCode }) => {
+    isCurrent = errorCode === ERROR.NONE
+  })
+  // refresh() limits only its first read. It may then wait behind a change that has no leader.
+  await waitUntil(clock.monotonicMs() + timeoutMs, refreshing)
+  return isCurrent
 }
 
 /**

@@ -169,11 +169,19 @@ test('without a majority nothing is acknowledged, and nothing is lost', TIMEOUT,
   const id = await cluster.leaderOf('alone', 0)
   const others = IDS.filter(other => other !== id)
   await Promise.all(others.map(other => cluster.kill(other)))
-  assert.notEqual((await send(addresses[id - 1], topic)).errorCode, ERROR.NONE)
+  const store = cluster.storeOf(id)
+  const isAcknowledged = send(addresses[id - 1], topic).then(
+    ({ errorCode }) => errorCode === ERROR.NONE,
+    () => false,
+  )
+  const shard = store.shardOf({ ...topic, partition: 0 })
+  await until('it has stepped down', async () => store.leaderOf(shard) === undefined)
   // It cannot tell whether it is the one that is cut off.
   assert.deepEqual(await listedBy(addresses[id - 1]), IDS)
 
   await cluster.kill(id)
+  assert.equal(await isAcknowledged, false)
+  // The other two elect first, so the batch is dropped even if it was in this broker's log.
   for (const one of [...others, id]) await cluster.restart(one)
   const records = await cluster.records('alone', { ...PATIENT, encoding: 'utf8' })
   assert.deepEqual(

@@ -79,7 +79,8 @@ test('any broker creates, enlarges and deletes topics', TIMEOUT, async () => {
       baseOffset: 0,
     })
     await withClient(third, client => deleteTopic(client, topic))
-    const { topics } = await call(address, 'Metadata', 12, { topics: [{ name: topic.name }] })
+    const request = { topics: [{ name: topic.name }], allowAutoTopicCreation: false }
+    const { topics } = await call(address, 'Metadata', 12, request)
     assert.equal(topics[0].errorCode, ERROR.UNKNOWN_TOPIC_OR_PARTITION)
   }
 })
