@@ -100,7 +100,11 @@ test('other members wait for the one that has restored', TIMEOUT, async t => {
   const nodeOf = (nodeId: number) => ({
     ...shared,
     cluster: {
-nodeId, members, listen: { host: '127.0.0.1', port: members[nodeId - 1].port }, electionTimeoutMs: 300 },
+      nodeId,
+      members,
+      listen: { host: '127.0.0.1', port: members[nodeId - 1].port },
+      electionTimeoutMs: 300,
+    },
   })
   const store = await scene.keep(Metastore.open(await restoreMetadata(scene, source, nodeOf(2))))
   const warnings: string[] = []
