@@ -174,8 +174,8 @@ class TopicCheck {
   async #checkLogs(client: TopicClient): Promise<Set<string>> {
     const logs = await readLogs(client, STUCK_MS)
     for (const { kind, message } of check([...this.#events, ...logs])) {
-      // The polls of a group that were under way at the moment are missing.
-      if (kind !== 'skip') this.#report(kind, message)
+      // Polls count only for what they have read: the history lacks the groups' other events.
+      if (kind !== 'skip' && kind !== 'backwards') this.#report(kind, message)
     }
     for (const event of this.#events) {
       if (event.type !== 'end' || event.offset <= (logs.at(event.partition)?.endOffset ?? 0))

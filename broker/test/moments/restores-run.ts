@@ -22,7 +22,7 @@ import { type TopicHistory, TopicLife } from './topic-life.ts'
 /** So that a short run has tables, and deletes tail objects. */
 const METASTORE = { flushIntervalMs: 4_000, garbageIntervalMs: 2_000, garbageDelayMs: 10_000 }
 /** Topics that change at the same time. */
-const LANES = 2
+const LANES = 4
 const BETWEEN_LIVES_MS = 500
 /** One topic of so many stays, and one restored cluster of so many is restored again. */
 const ONE_OF = 5
