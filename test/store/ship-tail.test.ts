@@ -102,7 +102,7 @@ test('a failed shipment rejects, and the next call does not wait for the interva
   assert.equal((await store.status()).recoveryPointMs, 0)
 })
 
-test('a tail does not count before the pointer names the manifest that it continues', async () => {
+test('no tail is put, and no call resolves, before the pointer names the manifest that it continues', async () => {
   const source = new Source()
   const first = await source.open()
   await first.records('k').put(TP, 'a', bytes('1'))
@@ -120,9 +120,10 @@ test('a tail does not count before the pointer names the manifest that it contin
   const shipping = store.shipTail().then(() => {
     isShipped = true
   })
-  await until('the tail is put', async () => (await store.status()).tail?.puts === 1)
-  await store.records('k').put(TP, 'c', bytes('3'))
-  assert.equal(isShipped, false)
+  const refusals = (): number => source.bucket.calls.filter(({ fault }) => fault !== null).length
+  const before = refusals()
+  await until('the pointer was tried again', async () => refusals() >= before + 4)
+  assert.deepEqual([isShipped, source.tailPuts], [false, 0])
   source.bucket.plan = () => null
   await shipping
   const from = { clusterId: store.clusterId }

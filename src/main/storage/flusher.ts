@@ -69,14 +69,6 @@ export class Flusher {
     }
   }
 
-  /**
-   * Resolves when the bucket's pointer names the manifest that this tenure began with, or a newer
-   * one. @throws as flush()
-   */
-  announce(): Promise<void> {
-    return this.#loop.next()
-  }
-
   /** When the oldest row was written that no manifest covers; undefined when there is none. */
   get unflushedSince(): number | undefined {
     return this.#shard.memtables.unflushedSince

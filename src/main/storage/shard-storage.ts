@@ -101,7 +101,6 @@ export class ShardStorage {
       if (this.#shipping.isPausing) await sleep(SHIP_RETRY_MS)
       // The shipment under way may reach far enough. If not, all who waited share the next one.
       await (this.#shipment ?? this.#shipping.run())
-      if (!tail.isBaseAnnounced) await this.flusher.announce()
     }
   }
 
@@ -138,7 +137,11 @@ export class ShardStorage {
   /** Ships all rows that are committed by now, object by object, in turns with other shards. */
   async #shipTail(): Promise<void> {
     const { tail } = this
-    if (tail?.look() !== true) return
+    if (tail === undefined) return
+    const hasRows = tail.look()
+    // Else the tail could follow a gap, which a restore cannot tell from a lost object.
+    if (!tail.isBaseAnnounced) await this.committer.announce()
+    if (!hasRows) return
     const { counts, slots } = this.#context
     for (let hasMore = true; hasMore; ) {
       const shipment = await slots.shipments.run(() => tail.ship())

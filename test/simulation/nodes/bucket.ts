@@ -37,7 +37,7 @@ export class Bucket extends MemoryObjectStore {
     if (outcome !== 'created') return outcome
     this.#watch(() => {
       this.guard.wasPut(key, body)
-      this.tails.created(key, body)
+      this.tails.created(key, body, shard => this.guard.flushedSequence(shard))
     })
     return outcome
   }

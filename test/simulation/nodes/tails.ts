@@ -1,6 +1,6 @@
 /**
  * The tail objects of all shards, as they come into the bucket: whoever has shipped it, a sequence
- * is one batch for ever.
+ * is one batch for ever, and no object follows a gap.
  */
 import { tailOfKey } from '../../../src/codec/bucket/bucket-layout.ts'
 import { decodeTail, type TailName } from '../../../src/codec/bucket/tail.ts'
@@ -16,10 +16,12 @@ export class Tails {
     return this.#names.length
   }
 
-  /** An object was created. */
-  created(key: string, body: Uint8Array): void {
+  /** An object was created. @param flushed the last sequence that a shard's pointer covers */
+  created(key: string, body: Uint8Array, flushed: (shard: string) => number): void {
     const name = tailOfKey(key)
     if (name === undefined) return
+    const reach = this.reach(name.shard, flushed(name.shard))
+    if (name.first > reach + 1) this.defect ??= `${key} follows a gap after ${reach}`
     this.#names.push(name)
     for (const [i, batch] of decodeTail(body, key).batches.entries()) {
       const place = `${name.shard} ${name.first + i}`
