@@ -35,7 +35,10 @@ interface Batch {
 export class FirstBatches {
   #prepared: { readonly defaults: Texts; readonly batches: Map<string, Batch[]> } | undefined
 
-  /** Assumes that the metastore has no configs of brokers. @param options the option topicDefaults */
+  /**
+   * Assumes that the metastore has no configs of brokers.
+   * @param options the option topicDefaults
+   */
   prepare(topics: readonly CheckedTopic[], options: Texts): void {
     if (topics.length === 0) return
     const { topicDefaults: defaults } = new BrokerConfigs(new Map(), new Map(), options)
