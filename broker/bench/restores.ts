@@ -70,7 +70,7 @@ async function restoreBroker(
     from: { clusterId: source.store.clusterId },
   })
   const elapsedMs = performance.now() - startedAt
-  answers.expect(broker.restored.adopted.records, messages)
+  answers.expect(broker.restored?.adopted.records ?? 0, messages)
   const topic = { ...source.topic, address: broker.address }
   answers.expect(await countMessages(topic.address, topic.topic), messages)
   answers.expect((await ownGenerator.consume({ ...topic, messages })).messages, messages)
