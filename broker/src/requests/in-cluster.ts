@@ -16,6 +16,7 @@ import type { Topic } from '../topics/registry.ts'
 import type { BrokerContext } from './context.ts'
 import { refreshed } from './current-topics.ts'
 import { errorAnswer } from './error-answers.ts'
+import { showsEpochs } from './metadata.ts'
 import type { Answering, Interceptor, Request } from './serve.ts'
 
 /** The first versions whose answers can name a leader with its address. */
@@ -179,12 +180,11 @@ class NewLeaders {
   }
 
   nameIn(outcome: Outcome, topic: Topic | undefined, partition: number): void {
-    const { store, nodeId, source } = this.#broker
-    // Clients go by the epoch of a named leader, and a read replica has none.
-    if (source !== undefined) return
+    const { store, nodeId } = this.#broker
     const isMoved = outcome.errorCode === ERROR.NOT_LEADER_OR_FOLLOWER
     if (!(isMoved || outcome.errorCode === ERROR.FENCED_LEADER_EPOCH)) return
-    if (!has(topic, partition)) return
+    // Clients go by the epoch of a named leader.
+    if (!has(topic, partition) || !showsEpochs(this.#broker, topic)) return
     const leader = store.leaderOf(store.shardOf({ topicId: topic.topicId, partition }))
     // A broker that stops refuses batches before it has handed its shards over.
     if (leader === undefined || (isMoved && leader.nodeId === nodeId)) return

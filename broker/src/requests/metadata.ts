@@ -4,6 +4,7 @@ import { type BrokerAddress, brokersOf } from '../cluster/brokers.ts'
 import type { RequestOf, ResponseOf } from '../protocol/apis.ts'
 import { ERROR, type ErrorCode, KafkaError } from '../protocol/errors.ts'
 import { NO_UUID } from '../protocol/schema.ts'
+import { replicasOf } from '../topics/assignments.ts'
 import { checkName, type Topic } from '../topics/registry.ts'
 import type { BrokerContext, Handler } from './context.ts'
 import { refreshed } from './current-topics.ts'
@@ -110,27 +111,40 @@ async function find(
 }
 
 function partitionsOf(
-  { store, source }: BrokerContext,
-  { topicId, partitions, replicationFactor }: Topic,
+  broker: BrokerContext,
+  topic: Topic,
   brokers: readonly BrokerAddress[],
 ): TopicAnswer['partitions'] {
+  const { store } = broker
+  const { topicId, partitions } = topic
   const all = brokers.map(({ nodeId }) => nodeId)
+  const hasEpochs = showsEpochs(broker, topic)
   return Array.from({ length: partitions }, (_, partitionIndex) => {
     const leader = store.leaderOf(store.shardOf({ topicId, partition: partitionIndex }))
     const isKnown = leader !== undefined && all.includes(leader.nodeId)
-    // The data is in the bucket, so any broker can be named as a replica: the leader and others.
-    const others = all.filter(nodeId => nodeId !== leader?.nodeId)
-    const replicas = [...(isKnown ? [leader.nodeId] : []), ...others].slice(0, replicationFactor)
+    const replicas = replicasOf(topic, partitionIndex, isKnown ? leader.nodeId : undefined, all)
     return {
       errorCode: isKnown ? ERROR.NONE : ERROR.LEADER_NOT_AVAILABLE,
       partitionIndex,
       leaderId: isKnown ? leader.nodeId : -1,
-      leaderEpoch: isKnown && source === undefined ? leader.term : -1,
+      leaderEpoch: isKnown && hasEpochs ? leader.term : -1,
       replicaNodes: replicas,
       isrNodes: replicas,
       offlineReplicas: [],
     }
   })
+}
+
+/**
+ * A read replica has no leader epochs. A topic that was just created again shows none either: its
+ * shards may have lower terms than those of the earlier topic, and librdkafka would ignore their
+ * leaders for good. An epoch of -1 makes it forget the earlier ones.
+ */
+export function showsEpochs(
+  { source, leadership, topics }: BrokerContext,
+  { name }: Topic,
+): boolean {
+  return source === undefined && (leadership.isAlone || !topics.wasJustDeleted(name))
 }
 
 // ---------------------------------------------------------------- DescribeCluster

@@ -69,12 +69,16 @@ function settingsOf(broker: BrokerContext, wanted: NewTopic): TopicSettings {
     throw new KafkaError(ERROR.INVALID_REPLICA_ASSIGNMENT, message)
   }
   const replicas = checkAssignments(broker, assignments)
-  return { partitions: assignments.length, replicationFactor: replicas, configs }
+  const inOrder = assignments.toSorted((a, b) => a.partitionIndex - b.partitionIndex)
+  return {
+    ...{ partitions: assignments.length, replicationFactor: replicas, configs },
+    assignments: inOrder.map(({ brokerIds }) => brokerIds),
+  }
 }
 
 /**
- * Leaders are chosen by the metastore, so of an assignment only the number of brokers is kept.
- * @returns that number @throws KafkaError INVALID_REPLICA_ASSIGNMENT
+ * @returns the number of brokers that each partition has
+ * @throws KafkaError INVALID_REPLICA_ASSIGNMENT
  */
 function checkAssignments(broker: BrokerContext, assignments: Assignments): number {
   const known = new Set(brokersOf(broker).map(({ nodeId }) => nodeId))
@@ -100,7 +104,8 @@ export const createPartitions: Handler<'CreatePartitions'> = async (broker, requ
       repeated.check(wanted)
       const added = count - (broker.topics.get(name)?.partitions ?? count)
       if (assignments !== null && added > 0) checkAdded(broker, assignments, added)
-      await broker.topics.grow(name, count, validateOnly)
+      const assigned = assignments?.map(({ brokerIds }) => brokerIds)
+      await broker.topics.grow(name, count, validateOnly, assigned)
     })
     results.push({ name, ...result })
   }

@@ -1,5 +1,5 @@
 /** What the rows of the topic registry say, in memory. */
-import { unknownVersion } from 'waymark/internal'
+import { clock, unknownVersion } from 'waymark/internal'
 import { BrokerConfigs } from './broker-configs.ts'
 import { TopicConfigs } from './configs.ts'
 import {
@@ -16,6 +16,13 @@ import {
   topicRow,
 } from './rows.ts'
 
+/** Twice the time in which librdkafka asks for Metadata again. */
+const DELETED_NAMES_MS = 600_000
+const DELETED_NAMES_MAX = 10_000
+
+/** By partition: the ids of its brokers. Empty for one without an assignment. */
+export type Assignments = number[][]
+
 export interface Topic {
   readonly name: string
   /** UUID in lower case. A topic that is created again gets a new one. */
@@ -26,6 +33,8 @@ export interface Topic {
   readonly configs: TopicConfigs
   /** Milliseconds since 1970; 0: an earlier release has created it. */
   readonly createdAt: number
+  /** As clients have asked for. They only decide which replicas Metadata shows. */
+  readonly assignments?: Assignments | undefined
 }
 
 export interface RowChange {
@@ -60,6 +69,8 @@ export class Copy {
   /** Those that hold for the owner. The topics have inherited them. */
   configs: BrokerConfigs
   readonly #owner: Owner
+  /** When topics have left the copy, by clock.monotonicMs(); the oldest first. */
+  readonly #deletedAt = new Map<string, number>()
 
   constructor(owner: Owner) {
     this.#owner = owner
@@ -74,7 +85,7 @@ export class Copy {
       const name = key.slice(TOPIC_KEY.length)
       const topicId = this.topics.get(name)?.topicId
       this.#applyTopic(name, value)
-      if (topicId !== undefined && !this.byId.has(topicId)) this.onDeleted(topicId)
+      if (topicId !== undefined && !this.byId.has(topicId)) this.#noteDeleted(name, topicId)
     } else if (key.startsWith(BROKER_KEY) && value !== undefined) {
       this.brokers.set(key.slice(BROKER_KEY.length), textsOf(brokerRow.decode(value)))
       this.#inherit()
@@ -86,6 +97,20 @@ export class Copy {
       const { formatLevel } = levelRow.decode(value)
       if (formatLevel > FORMAT_LEVEL) throw unknownVersion('broker data', formatLevel, FORMAT_LEVEL)
     }
+  }
+
+  #noteDeleted(name: string, topicId: string): void {
+    this.#deletedAt.delete(name)
+    this.#deletedAt.set(name, clock.monotonicMs())
+    const [oldest] = this.#deletedAt.keys()
+    if (this.#deletedAt.size > DELETED_NAMES_MAX) this.#deletedAt.delete(oldest)
+    this.onDeleted(topicId)
+  }
+
+  /** Whether clients may still know an earlier topic of this name. */
+  wasJustDeleted(name: string): boolean {
+    const at = this.#deletedAt.get(name)
+    return at !== undefined && clock.monotonicMs() - at < DELETED_NAMES_MS
   }
 
   #inherit(): void {
@@ -114,13 +139,14 @@ export class Copy {
     this.topics.delete(name)
     this.deleting.delete(name)
     if (row === undefined) return
-    const { state, topicId, partitions, replicationFactor, createdAt = 0 } = row
+    const { state, topicId, partitions, replicationFactor, createdAt = 0, assignments } = row
     if (state === TOPIC_STATE.DELETING) {
       this.deleting.set(name, topicId)
       return
     }
     const configs = this.topicConfigs(textsOf(row))
-    this.#keep({ name, topicId, partitions, replicationFactor, configs, createdAt })
+    const topic = { name, topicId, partitions, replicationFactor, configs, createdAt }
+    this.#keep({ ...topic, ...(assignments && { assignments }) })
   }
 }
 

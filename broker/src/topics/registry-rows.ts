@@ -36,7 +36,12 @@ export class RegistryRows {
   /** Sees every change that was acknowledged before this call. @param timeoutMs for the version */
   async refresh(timeoutMs?: number): Promise<void> {
     const row = await this.#rows.get(VERSION_KEY, timeoutMs === undefined ? {} : { timeoutMs })
-    if (changesIn(row) !== this.#changes) await this.#inTurn(() => this.#update())
+    const isCurrent = (): boolean => (this.#changes ?? -1) >= changesIn(row)
+    if (isCurrent()) return
+    // Many calls may wait for their turn, and the first one's update is enough for them all.
+    await this.#inTurn(async () => {
+      if (!isCurrent()) await this.#update()
+    })
   }
 
   /** Sees what this node's replica has. Asks no other node while that has nothing new. */

@@ -5,10 +5,18 @@
 import { type Metastore, MetastoreError } from 'waymark'
 import { clock } from 'waymark/internal'
 import { ERROR, KafkaError } from '../protocol/errors.ts'
+import { withAssignments } from './assignments.ts'
 import { BROKER_CONFIGS, type BrokerConfigs } from './broker-configs.ts'
 import { checkConfigs, TOPIC_CONFIGS } from './configs.ts'
 import { shardsOf } from './home.ts'
-import { Copy, NO_TEXTS, type Owner, type RowChange, type Topic } from './registry-copy.ts'
+import {
+  type Assignments,
+  Copy,
+  NO_TEXTS,
+  type Owner,
+  type RowChange,
+  type Topic,
+} from './registry-copy.ts'
 import { RegistryRows } from './registry-rows.ts'
 import {
   BROKER_KEY,
@@ -39,6 +47,7 @@ export interface TopicSettings {
   readonly partitions: number
   readonly replicationFactor: number
   readonly configs: ReadonlyMap<string, string>
+  readonly assignments?: Assignments
 }
 
 /** Gets a copy of the configs that are set, and changes it. It may be called several times. */
@@ -109,6 +118,11 @@ export class TopicRegistry {
   /** Shows the topics and configs of a read replica's source from now on. */
   mirror(copy: Copy): void {
     this.#shown = copy
+  }
+
+  /** Whether clients may still know an earlier topic of this name. */
+  wasJustDeleted(name: string): boolean {
+    return this.#copy.wasJustDeleted(name)
   }
 
   /** Where clients reach the brokers that have ever started in a cluster, by node id. */
@@ -218,11 +232,21 @@ export class TopicRegistry {
     }
     const configs = this.#copy.topicConfigs(checkConfigs(settings.configs, TOPIC_CONFIGS))
     const topicId = newTopicId(this.#store, partitions, this.#copy.topics.size + before)
-    return { name, topicId, partitions, replicationFactor, configs, createdAt: clock.wallMs() }
+    const createdAt = clock.wallMs()
+    const topic = { name, topicId, partitions, replicationFactor, configs, createdAt }
+    return withAssignments(topic, 0, settings.assignments)
   }
 
-  /** @throws KafkaError UNKNOWN_TOPIC_OR_PARTITION, INVALID_PARTITIONS */
-  async grow(name: string, partitions: number, validateOnly = false): Promise<Topic> {
+  /**
+   * @param assignments of the new partitions
+   * @throws KafkaError UNKNOWN_TOPIC_OR_PARTITION, INVALID_PARTITIONS
+   */
+  async grow(
+    name: string,
+    partitions: number,
+    validateOnly = false,
+    assignments?: Assignments,
+  ): Promise<Topic> {
     return await this.#changeTopic(validateOnly, () => {
       const topic = this.#expect(name)
       checkPartitions(partitions)
@@ -230,7 +254,7 @@ export class TopicRegistry {
         const message = `${name} has ${topic.partitions} partitions, and can only get more`
         throw new KafkaError(ERROR.INVALID_PARTITIONS, message)
       }
-      return { ...topic, partitions }
+      return withAssignments({ ...topic, partitions }, topic.partitions, assignments)
     })
   }
 

@@ -86,6 +86,8 @@ const topicFields = {
   configs,
   /** Milliseconds since 1970. Topics of earlier releases lack it. */
   createdAt: tagged(0, int64),
+  /** By partition: the brokers that a client has assigned to it. */
+  assignments: tagged(1, array(array(int32))),
 }
 export type TopicRow = StructOf<typeof topicFields>
 export const topicRow: RowFormat<TopicRow> = rowFormat(struct(topicFields))

@@ -13,7 +13,7 @@ import { freeBasePort } from '../../support/free-ports.ts'
 import { runTour } from './tours.ts'
 
 /** The tour's ports are these, followed by the id of a broker. */
-const PORT_STARTS = ['909', '410', '420']
+const PORT_STARTS = ['909', '410', '420', '430']
 
 /** A multiple of ten, behind which the ports of all kinds and brokers are free. */
 async function freeTens(): Promise<number> {

@@ -57,7 +57,9 @@ const counts = { passed: 0, failed: 0, skipped: 0 }
 
 /** @returns their addresses */
 async function startBrokers(autoCreateTopics: boolean): Promise<string> {
-  const options = { autoCreateTopics, partitions: PARTITIONS, groupInitialDelayMs: 500 }
+  // Kafka's default: in a cluster, one member may need a second longer to reach the coordinator.
+  const groupInitialDelayMs = brokers > 1 ? 3000 : 500
+  const options = { autoCreateTopics, partitions: PARTITIONS, groupInitialDelayMs }
   const home = join(data, String(started.length))
   const objectStore = `file:${join(home, 'bucket')}`
   if (brokers > 1) {
