@@ -237,15 +237,12 @@ export class TopicRegistry {
     return withAssignments(topic, 0, settings.assignments)
   }
 
-  /**
-   * @param assignments of the new partitions
-   * @throws KafkaError UNKNOWN_TOPIC_OR_PARTITION, INVALID_PARTITIONS
-   */
+  /** @throws KafkaError UNKNOWN_TOPIC_OR_PARTITION, INVALID_PARTITIONS */
   async grow(
     name: string,
     partitions: number,
     validateOnly = false,
-    assignments?: Assignments,
+    added?: Assignments,
   ): Promise<Topic> {
     return await this.#changeTopic(validateOnly, () => {
       const topic = this.#expect(name)
@@ -254,7 +251,7 @@ export class TopicRegistry {
         const message = `${name} has ${topic.partitions} partitions, and can only get more`
         throw new KafkaError(ERROR.INVALID_PARTITIONS, message)
       }
-      return withAssignments({ ...topic, partitions }, topic.partitions, assignments)
+      return withAssignments({ ...topic, partitions }, topic.partitions, added)
     })
   }
 

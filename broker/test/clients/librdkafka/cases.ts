@@ -18,7 +18,15 @@ export const ALONE: readonly string[] = ['0001', '0033', '0038', '0125', '0127']
 
 export const CASES: readonly string[] = [
   // The longest begin first.
-  ...words('0113 0089 0076 0091 0026 0045 0094 0102'),
+  ...[0, 1, 2].map(variation => `0113:subscription_variation: ${variation}`),
+  ...words('0089 0076 0091 0026 0045 0094 0102'),
+  // As a whole, this test takes ten minutes.
+  ...parts(
+    '0113',
+    `t_max_poll s_subscribe v_commit x_incremental a_assign b_subscribe c_subscribe d_change
+    e_change f_assign g_incremental h_delete i_delete j_delete k_add l_unsubscribe m_unsubscribe
+    n_wildcard`,
+  ),
   ...words(`
     0002 0003 0005 0007 0008 0011 0012 0013 0014 0015 0016 0017 0018 0019 0020 0021 0022 0029 0030
     0031 0034 0035 0036 0039 0040 0041 0042 0044 0048 0049 0050 0051 0052 0053 0054 0056 0057

@@ -21,7 +21,7 @@ export async function runCase(
   signal: AbortSignal,
 ): Promise<string | undefined> {
   const test = name.slice(0, 4)
-  const [, part] = name.split(':')
+  const part = name[4] === ':' ? name.slice(5) : undefined
   await writeFiles(folder, broker)
   const env = {
     PATH: process.env.PATH,

@@ -27,9 +27,12 @@ const { values, positionals } = parseArgs({
   },
   allowPositionals: true,
 })
-const unknown = positionals.filter(name => !CASES.includes(name))
+/** The number of a test stands for all its parts. */
+const casesOf = (name: string): string[] =>
+  CASES.filter(known => known === name || known.startsWith(`${name}:`))
+const unknown = positionals.filter(name => casesOf(name).length === 0)
 if (unknown.length > 0) {
-  refuse(`There is no case ${unknown.join(', ')}. These are the cases:\n${CASES.join(' ')}`)
+  refuse(`There is no case ${unknown.join(', ')}. These are the cases:\n${CASES.join(', ')}`)
 }
 const isOwn = values.brokers === undefined && values['brokers-without-auto-create'] === undefined
 if (!isOwn && values.cluster !== undefined) refuse('--cluster starts brokers; give no addresses')
@@ -82,7 +85,7 @@ async function report(name: string, address: string | undefined): Promise<void> 
     return
   }
   const startedAt = performance.now()
-  const caseFolder = join(folder, name.replace(':', '-'))
+  const caseFolder = join(folder, name.replace(/\W+/g, '-'))
   const failure = await runCase(name, address, caseFolder, interruption.signal)
   const title = `${name} (${Math.round((performance.now() - startedAt) / 1000)} s)`
   counts[failure === undefined ? 'passed' : 'failed']++
@@ -98,7 +101,7 @@ try {
       await report(name, WITHOUT_AUTO_CREATE.includes(name) ? refusing : creating)
     }
   }
-  const chosen = positionals.length > 0 ? [...new Set(positionals)] : CASES
+  const chosen = positionals.length > 0 ? [...new Set(positionals.flatMap(casesOf))] : CASES
   const together = chosen.filter(name => !ALONE.includes(name))
   await Promise.all(Array.from({ length: jobs }, () => runAll(together)))
   await runAll(chosen.filter(name => ALONE.includes(name)))
