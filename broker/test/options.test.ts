@@ -9,7 +9,7 @@ import { type BrokerOptions, checkOptions } from '../src/options.ts'
 const WRONG: readonly [options: unknown, message: RegExp][] = [
   [null, /^options must be an object, not null$/],
   [[], /^options must be an object, not an array$/],
-  [{ prot: 1 }, /^unknown field prot in options; there are metastore, listen, advertise, /],
+  [{ prot: 1 }, /^unknown field prot in options; there are metastore, source, listen, advertise, /],
   [{ metastore: 'secret' }, /^metastore must be an object, not text$/],
   [{ metastore: null }, /^metastore must be an object, not null$/],
   [{ listen: 'secret' }, /^listen must be an object, not text$/],

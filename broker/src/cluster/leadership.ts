@@ -71,15 +71,19 @@ export class Leadership {
     }
   }
 
-  /** Resolves when this broker leads no shard any more, at the latest when the store has ended. */
+  /** Resolves when other brokers lead the shards that this one leads now, which may be never. */
   handedOver(): Promise<void> {
+    const store = this.#store
+    const { shards } = this
+    const isTakenOver = (shard: number): boolean =>
+      (store.leaderOf(shard)?.nodeId ?? this.#nodeId) !== this.#nodeId
     return new Promise(resolve => {
       const look = (): void => {
-        if (this.shards.length > 0) return
-        this.#store.off('leader', look)
+        if (!shards.every(isTakenOver)) return
+        store.off('leader', look)
         resolve()
       }
-      if (this.shards.length > 0) this.#store.on('leader', look)
+      if (shards.length > 0) store.on('leader', look)
       else resolve()
     })
   }

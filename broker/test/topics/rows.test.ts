@@ -25,6 +25,8 @@ test('the rows of the registry have the documented bytes', () => {
       partitions: 12,
       replicationFactor: 3,
       configs: [{ name: 'retention.ms', value: '500' }],
+      createdAt: undefined,
+      assignments: undefined,
     },
     '01 01 00112233445566778899aabbccddeeff 0000000c 0003' +
       '02 0d 726574656e74696f6e2e6d73 04 353030 00 00',
