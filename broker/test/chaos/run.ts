@@ -19,6 +19,7 @@ const { values } = parseArgs({
     quiet: { type: 'boolean', default: false },
   },
 })
+const SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP']
 const KINDS = new Map<string, BucketKind[]>([
   ['directory', ['directory']],
   ['s3', ['s3']],
@@ -39,7 +40,12 @@ function number(name: 'minutes' | 'leg-minutes' | 'seed', least: number, most: n
 /** Runs this program again, beside the S3 server. @returns its exit code */
 async function runWithServer(): Promise<number> {
   const itself = [process.execPath, ...process.execArgv, ...process.argv.slice(1)]
-  const child = spawn('test/s3/server.sh', ['with', ...itself], { stdio: 'inherit' })
+  const child = spawn('test/s3/server.sh', ['with', ...itself], {
+    stdio: ['ignore', 'inherit', 'inherit'],
+    detached: true,
+  })
+  // The script does not pass signals on, so they go to its whole group.
+  for (const signal of SIGNALS) process.once(signal, () => child.pid && process.kill(-child.pid))
   const [code] = await once(child, 'exit')
   return code ?? 1
 }
@@ -47,7 +53,7 @@ async function runWithServer(): Promise<number> {
 /** @returns the exit code */
 async function runAll(buckets: readonly BucketKind[]): Promise<number> {
   // Exiting kills the brokers and clients.
-  for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => process.exit(1))
+  for (const signal of SIGNALS) process.once(signal, () => process.exit(1))
   const programs = PROGRAMS.filter(({ name, whyMissing }) => {
     if (skipFor(whyMissing)) console.log(`Runs without ${name}: ${whyMissing}`)
     return whyMissing === undefined
