@@ -5,7 +5,11 @@ import type { Assignments, Topic } from './registry-copy.ts'
 const ASSIGNED_MAX = 10_000
 
 /** @param added for the partitions from `first` on */
-export function withAssignments(topic: Topic, first: number, added: Assignments | undefined): Topic {
+export function withAssignments(
+  topic: Topic,
+  first: number,
+  added: Assignments | undefined,
+): Topic {
   if (added === undefined) return topic
   const before = Array.from({ length: first }, (_, i) => topic.assignments?.[i] ?? [])
   const assignments = [...before, ...added]
