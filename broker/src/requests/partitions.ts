@@ -19,7 +19,9 @@ export async function openPartition(
   epoch: number,
 ): Promise<PartitionLog> {
   const log = await broker.logs.open(idOf(broker, topic, partition), partition)
-  if (epoch !== -1 && epoch !== log.term) {
+  // librdkafka sends 0 while a cluster's Metadata shows no epoch. Terms begin at 1.
+  const hasEpoch = epoch !== -1 && (epoch !== 0 || broker.leadership.isAlone)
+  if (hasEpoch && epoch !== log.term) {
     const code = epoch < log.term ? ERROR.FENCED_LEADER_EPOCH : ERROR.UNKNOWN_LEADER_EPOCH
     throw new KafkaError(code, `the leader epoch is ${log.term}, not ${epoch}`)
   }

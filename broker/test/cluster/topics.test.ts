@@ -68,6 +68,11 @@ test('a topic that is created again makes clients forget the old epochs', TIMEOU
   const [{ leaderId, leaderEpoch }] = await partitionsOf('again')
   assert.ok(leaderId > 0)
   assert.equal(leaderEpoch, -1)
+  // librdkafka then fetches with the epoch 0.
+  const partitions = [{ partition: 0, currentLeaderEpoch: 0, partitionMaxBytes: 1000 }]
+  const request = { replicaId: -1, sessionEpoch: -1, topics: [{ topic: 'again', partitions }] }
+  const { responses } = await call(cluster.addresses[leaderId - 1], 'Fetch', 11, request)
+  assert.equal(responses[0].partitions[0].errorCode, 0)
 })
 
 test('refreshes that wait for the same change share one update', TIMEOUT, async () => {
