@@ -95,8 +95,9 @@ export class BacklogReader {
     return backlogs
   }
 
-  /** Call it after read() of the backlogs. Never rejects. */
+  /** Call it once, after read() of the backlogs: it ends their use of pieces. Never rejects. */
   async readAhead(served: readonly Backlog[]): Promise<void> {
+    this.#done(served)
     const shareBytes = Math.min(READ_BYTES_MAX, this.#pieces.sizeBytesMax / 2) / served.length
     const extents = Math.ceil(EXTENTS_MAX / served.length)
     const ahead = new Map<Backlog, Streak>()
@@ -118,6 +119,13 @@ export class BacklogReader {
         (sum, { extent, piece }) => (piece === undefined ? sum - extent.sizeBytes : sum),
         plannedBytes,
       )
+    }
+    this.#done(ahead.keys())
+  }
+
+  #done(backlogs: Iterable<Backlog>): void {
+    for (const { planned } of backlogs) {
+      for (const { piece } of planned) if (piece !== undefined) this.#pieces.done(piece)
     }
   }
 
@@ -151,7 +159,7 @@ export class BacklogReader {
   }
 
   #begin(range: JoinedRange<Missing>, isAhead: boolean): void {
-    const piece = this.#pieces.read(range, range.parts[0].topicId, isAhead)
+    const piece = this.#pieces.read(range, range.parts[0].topicId, isAhead, range.parts.length)
     for (const { planned } of range.parts) planned.piece = piece
   }
 }

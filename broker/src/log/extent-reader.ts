@@ -80,6 +80,7 @@ export class ExtentReader {
     return { baseOffset, lastOffset, bytes }
   }
 
+  /** Searches by time and second attempts are rare, so they never end their use of a piece. */
   #pieceOf(log: ReadableLog, extent: ExtentLocation): Piece {
     return this.#pieces.find(extent) ?? this.#pieces.read(extent, log.handle.topicId, false)
   }

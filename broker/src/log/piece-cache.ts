@@ -1,6 +1,12 @@
-/** Reads ranges of objects from the bucket, and keeps the ones that were used last. */
+/**
+ * Reads ranges of objects from the bucket, and keeps the ones that were used last.
+ *
+ * Whoever gets a piece from find() or read() is one of its users until done(). A piece that has
+ * left the cache is freed when it has no user. Without done() the garbage collector frees it.
+ */
 import type { ReadReplica } from 'waymark'
 import { Queue } from 'waymark/internal'
+import { adopt, release } from '../protocol/leased-memory.ts'
 import { inOwnMemory } from '../protocol/own-memory.ts'
 import { whenRoom } from './uploads.ts'
 
@@ -23,12 +29,13 @@ export interface Piece extends ObjectRange {
   /** The topic that the piece was read for. */
   readonly topicId: string
   readonly reading: Promise<Buffer>
-  /** undefined: it is still being read, or that has failed. */
+  /** undefined: it is still being read, that has failed, or it was freed. */
   bytes: Buffer | undefined
   /** The positions of the extents that were found intact. */
   readonly checked: Set<number>
   /** It was read ahead, and no consumer has asked for it yet. */
   isUnused: boolean
+  users: number
 }
 
 export class PieceCache {
@@ -57,7 +64,9 @@ export class PieceCache {
   find({ objectId, position, sizeBytes }: ObjectRange): Piece | undefined {
     for (const piece of this.#byObject.get(objectId) ?? []) {
       const end = piece.position + piece.sizeBytes
-      if (piece.position <= position && position + sizeBytes <= end) return piece
+      if (position < piece.position || end < position + sizeBytes) continue
+      piece.users++
+      return piece
     }
     return undefined
   }
@@ -69,7 +78,7 @@ export class PieceCache {
   }
 
   /** Begins to read a range. The newest piece stays in the cache whatever its size. */
-  read(range: ObjectRange, topicId: string, isAhead: boolean): Piece {
+  read(range: ObjectRange, topicId: string, isAhead: boolean, users = 1): Piece {
     const { objectId, position, sizeBytes } = range
     const piece: Piece = {
       objectId,
@@ -80,6 +89,7 @@ export class PieceCache {
       bytes: undefined,
       checked: new Set(),
       isUnused: isAhead,
+      users,
     }
     piece.reading.then(
       bytes => {
@@ -114,6 +124,19 @@ export class PieceCache {
     const siblings = this.#byObject.get(piece.objectId) as Set<Piece>
     siblings.delete(piece)
     if (siblings.size === 0) this.#byObject.delete(piece.objectId)
+    this.#freeIfIdle(piece)
+  }
+
+  /** One user needs the piece, and its views on it, no more. */
+  done(piece: Piece): void {
+    piece.users--
+    this.#freeIfIdle(piece)
+  }
+
+  #freeIfIdle(piece: Piece): void {
+    if (piece.users > 0 || piece.bytes === undefined || this.#pieces.has(piece)) return
+    release(piece.bytes)
+    piece.bytes = undefined
   }
 
   /** Frees the pieces of a topic that was deleted. */
@@ -132,8 +155,9 @@ export class PieceCache {
     try {
       const get = (): Promise<Uint8Array> =>
         this.#store.objects.get(objectId, { position, sizeBytes })
-      const { buffer, byteOffset, length } = inOwnMemory(await whenRoom(get))
-      return Buffer.from(buffer, byteOffset, length)
+      const bytes = inOwnMemory(await whenRoom(get))
+      adopt(bytes)
+      return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
     } finally {
       this.#reads--
       this.#waiting.shift()?.()

@@ -1,14 +1,15 @@
 /**
  * Memory for record batches that is used again when its last holder has let go. The holders are a
- * request until it is answered, an object until it is uploaded, the tail cache, and an answer until
- * its socket has sent it.
+ * request until it is answered, an object until it is uploaded, the tail cache, a piece that was
+ * read from the bucket, and an answer until its socket has sent it.
  *
  * Invariants
  *  1. Code that keeps a view across an await holds it, or is called by a holder that waits.
- *  2. Each release() follows a lease() or hold() of the same memory.
+ *  2. Each release() follows a lease(), adopt() or hold() of the same memory.
  *
  * A hold that is never released is harmless: the garbage collector frees that memory as usual.
  */
+import { MessageChannel, type MessagePort } from 'node:worker_threads'
 import { SpareBuffers } from 'waymark/internal'
 
 /** Smaller buffers are cheap to make and to collect. */
@@ -16,6 +17,10 @@ const LEASED_BYTES_MIN = 16 * 1024
 /** A buffer has at most a sixteenth more than is asked for. */
 const spares = new SpareBuffers(16)
 const holders = new WeakMap<ArrayBufferLike, number>()
+/** Smaller buffers cost more to free than to collect. */
+const ADOPTED_BYTES_MIN = 256 * 1024
+const adopted = new WeakSet<ArrayBufferLike>()
+let closedPort: MessagePort | undefined
 
 /** Memory of its own with any contents, which the caller holds. */
 export function lease(sizeBytes: number): Buffer {
@@ -23,6 +28,16 @@ export function lease(sizeBytes: number): Buffer {
   const bytes = spares.take(sizeBytes)
   holders.set(bytes.buffer, 1)
   return bytes
+}
+
+/**
+ * The caller holds a large buffer that was made elsewhere, and that nobody else has. The last
+ * release() frees it at once: V8 would run a full garbage collection for every few of them.
+ */
+export function adopt({ buffer, length }: Uint8Array): void {
+  if (length < ADOPTED_BYTES_MIN || length !== buffer.byteLength || holders.has(buffer)) return
+  holders.set(buffer, 1)
+  adopted.add(buffer)
 }
 
 /** Does nothing for a view on other memory, as release() does. */
@@ -39,7 +54,17 @@ export function release({ buffer }: Uint8Array): void {
     return
   }
   holders.delete(buffer)
-  spares.give(buffer as ArrayBuffer)
+  if (adopted.has(buffer)) free(buffer as ArrayBuffer)
+  else spares.give(buffer as ArrayBuffer)
+}
+
+/** Node 20 has no ArrayBuffer.transfer(). A closed port takes the memory, and drops it. */
+function free(buffer: ArrayBuffer): void {
+  if (closedPort === undefined) {
+    closedPort = new MessageChannel().port1
+    closedPort.close()
+  }
+  closedPort.postMessage(null, [buffer])
 }
 
 /** For the end of a broker. Other brokers of the thread share the spares, and make new ones. */
