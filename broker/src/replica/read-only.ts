@@ -22,8 +22,7 @@ const WRITES: ReadonlySet<ApiName> = new Set<ApiName>([
 export function readOnly(broker: BrokerContext, source: ServedSource): Interceptor {
   return (request, work) => {
     if (WRITES.has(request.name)) return refuseWrite(broker, source, request, work)
-    const isAhead = request.name === 'OffsetFetch' && namesUnknown(broker, request)
-    return isAhead ? afterRefresh(broker, source, request, work) : work()
+    return namesUnknown(broker, request) ? afterRefresh(broker, source, request, work) : work()
   }
 }
 
@@ -41,18 +40,23 @@ async function refuseWrite(
   return refuse(broker, request, ERROR.POLICY_VIOLATION, readOnlyReason) ?? (await work())
 }
 
-/** Whether an OffsetFetch names a partition that this broker has not found in the bucket yet. */
-function namesUnknown({ topics }: BrokerContext, { content }: Request): boolean {
+/** Whether a request about a group's offsets names a partition that this broker has not seen. */
+function namesUnknown({ topics }: BrokerContext, { name, content }: Request): boolean {
+  const isUnknown = (topic: string, partition: number): boolean =>
+    partition >= (topics.get(topic)?.partitions ?? 0)
+  if (name === 'OffsetCommit') {
+    return (content as RequestOf<'OffsetCommit'>).topics.some(topic =>
+      topic.partitions.some(({ partitionIndex }) => isUnknown(topic.name, partitionIndex)),
+    )
+  }
+  if (name !== 'OffsetFetch') return false
   const request = content as RequestOf<'OffsetFetch'>
   return [request, ...request.groups]
     .flatMap(group => group.topics ?? [])
-    .some(({ name, partitionIndexes }) => {
-      const partitions = topics.get(name)?.partitions ?? 0
-      return partitionIndexes.some(partition => partition >= partitions)
-    })
+    .some(topic => topic.partitionIndexes.some(partition => isUnknown(topic.name, partition)))
 }
 
-/** The coordinator before this one may have known the partition: "no offset" could be wrong. */
+/** Another broker may know the partition: "no offset" or "unknown" would lose a position. */
 async function afterRefresh(
   broker: BrokerContext,
   source: ServedSource,

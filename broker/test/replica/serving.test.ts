@@ -160,7 +160,8 @@ test('groups belong to the replica, and know a topic that it has not seen yet', 
   await commit(scene.source, 'there', topic, 1)
   await scene.ship()
   assert.deepEqual(await committed(replica, 'there', topic), [ERROR.NONE, -1])
-  // That request has made the replica look at the bucket.
+  assert.deepEqual(await read(replica, topic, 0), [0, 1])
+  await commit(replica, 'here', await scene.topic('committed'), 0)
   await commit(replica, 'here', topic, 2)
   assert.deepEqual(await committed(replica, 'here', topic), [ERROR.NONE, 2])
   assert.deepEqual(await groupsOf(replica.client), ['here'])
