@@ -24,6 +24,7 @@ const STORE = { dataDir: '/data', objectStore: 's3://bucket' }
 /** What a section must have before its other fields are looked at. */
 const LEAST: Readonly<Record<string, Json>> = {
   metastore: STORE,
+  source: { objectStore: 's3://source', clusterId: '6f1c2a9e-3b7d-4e58-9a10-c4d2e8f7b635' },
   cluster: { nodeId: 1, listen: { host: '127.0.0.1', port: 4100 }, members: [MEMBER] },
   admin: { token: 'the token of this test' },
   health: { host: '127.0.0.1', port: 0 },
