@@ -1,4 +1,5 @@
 /** kafkajs in a chaos run. programs.ts says what it does. */
+import { createRequire } from 'node:module'
 import { setTimeout as sleep } from 'node:timers/promises'
 import kafkajs, { type Consumer, type EachBatchPayload, type Producer } from 'kafkajs'
 import { type HistoryEvent, now, type ReadRecord } from '../history/events.ts'
@@ -17,6 +18,19 @@ const ending = new AbortController()
 process.stdin.on('end', () => ending.abort()).resume()
 // After a lost connection kafkajs rejects promises that nobody can wait for.
 process.on('unhandledRejection', log)
+endFetchersOfStoppedConsumers()
+
+/**
+ * When a consumer stops while the list of brokers changes, kafkajs 2.2.4 starts new fetchers after
+ * the stop. They loop without waiting, and block the whole process. An error ends them.
+ */
+function endFetchersOfStoppedConsumers(): void {
+  const { prototype } = createRequire(import.meta.url)('kafkajs/src/consumer/runner.js')
+  const { fetch } = prototype
+  prototype.fetch = function (nodeId: string) {
+    return this.running ? fetch.call(this, nodeId) : Promise.reject(new Error('it has stopped'))
+  }
+}
 
 function log(what: unknown): undefined {
   process.stderr.write(`${now().toFixed()} ${what}\n`)
