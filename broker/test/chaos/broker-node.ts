@@ -2,7 +2,7 @@
 import { appendFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { PATIENCE_MS } from '../history/topic-client.ts'
+import { Patience } from '../history/patience.ts'
 import type { BucketAccess } from './buckets.ts'
 import { Child } from './child.ts'
 import type { Journal } from './journal.ts'
@@ -34,12 +34,12 @@ export class BrokerNode {
 
   /** Resolves when it listens. @throws Error when it cannot start */
   async start(): Promise<void> {
-    const deadline = performance.now() + PATIENCE_MS
+    using patience = new Patience(() => this.#child?.signal('SIGKILL'))
     while (!this.#isClosed) {
       const failure = await this.#startOnce()
       if (failure === undefined || this.#isClosed) return
       const message = `broker ${this.nodeId} has not started: ${failure}`
-      if (!PASSING.test(failure) || performance.now() > deadline) throw new Error(message)
+      if (!PASSING.test(failure) || patience.isOver) throw new Error(message)
       this.#journal.note(message)
       await sleep(START_AGAIN_MS)
     }
@@ -54,20 +54,17 @@ export class BrokerNode {
     writeFileSync(configFile, JSON.stringify(config()))
     return new Promise(resolve => {
       let [listens, lastLine] = [false, '']
-      const timer = setTimeout(() => child.signal('SIGKILL'), PATIENCE_MS)
       const onLine = (line: string): void => {
         appendFileSync(logFile, `${line}\n`)
         lastLine = line
         if (!line.endsWith('"msg":"listens"}')) return
         listens = true
-        clearTimeout(timer)
         resolve(undefined)
       }
       const command = [process.execPath, ...execArgv, PROGRAM, '--config', configFile]
       const child = new Child(command, { logFile, onLine, env })
       this.#child = child
       void child.ended.then(status => {
-        clearTimeout(timer)
         const why = `it ended with ${status} after ${lastLine}`
         if (listens && !child.isEnding) this.#journal.problem(`broker ${this.nodeId}: ${why}`)
         resolve(why)

@@ -3,7 +3,7 @@ import { type ChildProcessByStdio, spawn } from 'node:child_process'
 import { appendFileSync, closeSync, openSync } from 'node:fs'
 import { createInterface } from 'node:readline'
 import type { Readable, Writable } from 'node:stream'
-import { PATIENCE_MS } from '../history/topic-client.ts'
+import { Patience } from '../history/patience.ts'
 
 const RUNNING = new Set<Child>()
 process.once('exit', () => {
@@ -55,9 +55,7 @@ export class Child {
     this.isEnding = true
     if (how === 'stdin') this.#process.stdin.end()
     else this.signal(how)
-    const timer = setTimeout(() => this.signal('SIGKILL'), PATIENCE_MS)
-    const status = await this.ended
-    clearTimeout(timer)
-    return status
+    using _ = new Patience(() => this.signal('SIGKILL'))
+    return await this.ended
   }
 }

@@ -7,9 +7,8 @@ import type { ResponseOf } from '../../src/protocol/apis.ts'
 import { ERROR } from '../../src/protocol/errors.ts'
 import { NO_UUID } from '../../src/protocol/schema.ts'
 import { Connections } from './connections.ts'
+import { PATIENCE_MS, Patience } from './patience.ts'
 
-/** How long something may take that needs nothing but a healthy cluster, on the slowest machine. */
-export const PATIENCE_MS = 180_000
 const AGAIN_MS = 100
 const FETCH_BYTES = 1024 * 1024
 const LATEST = -1
@@ -17,17 +16,17 @@ const LATEST = -1
 type Produced = ResponseOf<'Produce'>['responses'][number]['partitionResponses'][number]
 type Fetched = ResponseOf<'Fetch'>['responses'][number]['partitions'][number]
 
-/** Tries until there is a result. @param what is waited for @throws Error after PATIENCE_MS */
+/** Tries until there is a result. @param what is waited for @throws Error when patience is over */
 export async function eventually<T>(
   what: string | (() => string),
   attempt: () => Promise<T | undefined | false> | T | undefined | false,
 ): Promise<T> {
-  const deadline = performance.now() + PATIENCE_MS
-  for (; performance.now() < deadline; await sleep(AGAIN_MS)) {
+  using patience = new Patience()
+  for (; !patience.isOver; await sleep(AGAIN_MS)) {
     const result = await attempt()
     if (result !== undefined && result !== false) return result
   }
-  throw new Error(`waited ${PATIENCE_MS} ms for ${typeof what === 'string' ? what : what()}`)
+  throw new Error(`waited over ${PATIENCE_MS} ms for ${typeof what === 'string' ? what : what()}`)
 }
 
 export class TopicClient implements Disposable {

@@ -8,7 +8,8 @@ import { ERROR } from '../../src/protocol/errors.ts'
 import { decodeBatch, encodeBatch } from '../../src/testing/batches.ts'
 import { withChecksum } from '../batches.ts'
 import { type Log, now, type OnEvent, type Outcome, type ReadRecord } from './events.ts'
-import { eventually, PATIENCE_MS, type TopicClient } from './topic-client.ts'
+import { PATIENCE_MS } from './patience.ts'
+import { eventually, type TopicClient } from './topic-client.ts'
 
 const AGAIN_MS = 100
 const RECORDS_A_BATCH = 2
