@@ -90,6 +90,25 @@ def commit(consumer, client, partition, offset):
     tell("commit", start, **place, offset=offset, outcome=outcome)
 
 
+class EpochStarts:
+    """
+    librdkafka may go back to the first record of a new leader. It asks where the old leader's epoch
+    ends, reads on meanwhile, and takes the right answer for a truncation of what it has just read.
+    """
+
+    def __init__(self):
+        self.last = {}
+        self.starts = set()
+
+    def is_read_again(self, message):
+        partition, offset, epoch = message.partition(), message.offset(), message.leader_epoch()
+        last_offset, last_epoch = self.last.get(partition, (-1, epoch))
+        self.last[partition] = (offset, epoch)
+        if offset > last_offset and epoch != last_epoch:
+            self.starts.add((partition, offset))
+        return offset <= last_offset and (partition, offset) in self.starts
+
+
 def consume(client):
     """One life of a member."""
     consumer = Consumer(
@@ -112,6 +131,7 @@ def consume(client):
     consumer.subscribe([TOPIC], on_assign=on_assign)
     leave_at = now() + SETTINGS["memberLifeMs"] * (1 + random.random())
     commit_at = 0
+    epoch_starts = EpochStarts()
     while not ending.is_set() and now() < leave_at:
         start = now()
         message = consumer.poll(0.5)
@@ -122,7 +142,8 @@ def consume(client):
             continue
         partition, offset = message.partition(), message.offset()
         records = [[offset, message.value().decode()]]
-        tell("poll", start, client=client, group=GROUP, partition=partition, records=records)
+        place = dict(client=client, group=GROUP, partition=partition)
+        tell("poll", start, **place, records=records, mayJump=epoch_starts.is_read_again(message))
         if now() >= commit_at:
             commit(consumer, client, partition, offset + 1)
             commit_at = now() + SETTINGS["commitIntervalMs"]
