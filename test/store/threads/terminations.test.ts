@@ -68,8 +68,11 @@ test(`${TERMINATIONS} threads are terminated at random moments`, async () => {
   }
   for (let i = 0; i < TERMINATIONS; i++) {
     const actor = await Actor.attach(own.store)
+    const written = Atomics.load(words, 0)
     const failed = actor.run(work, words, 0)
     const upkeep = i % 10 === 0 ? own.store.compact() : undefined
+    // On a busy machine, all threads would otherwise end before their first acknowledged write.
+    while (i % 2 === 0 && Atomics.load(words, 0) === written) await Promise.race([sleep(1), failed])
     await Promise.race([sleep(random.below(50)), failed, surviving])
     await actor[Symbol.asyncDispose]()
     await upkeep
