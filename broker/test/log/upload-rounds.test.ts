@@ -145,15 +145,21 @@ test('the small objects of a round are one file, and each shard finds its batche
     return { names: inodes.length, inodes: new Set(inodes).size }
   }
   const records = partitions.map(partition => ({ partition, value: `${partition}` }))
-  // The first uploads wait for their ids, one shard after the other.
+  // The first uploads wait for their ids, and those of a new I/O thread for their directories.
   await broker.produce('topic', records)
-  const before = await filesNow()
-  await broker.produce('topic', records)
-  assert.deepEqual(await filesNow(), { names: before.names + 8, inodes: before.inodes + 1 })
+  let [rounds, newFiles] = [1, 0]
+  for (; newFiles !== 1 && rounds < 6; rounds++) {
+    const before = await filesNow()
+    await broker.produce('topic', records)
+    const after = await filesNow()
+    assert.equal(after.names, before.names + 8)
+    newFiles = after.inodes - before.inodes
+  }
+  assert.equal(newFiles, 1)
   const read = await broker.records('topic', { encoding: 'utf8' })
   assert.deepEqual(
     read.map(({ value }) => value),
-    partitions.flatMap(partition => [`${partition}`, `${partition}`]),
+    partitions.flatMap(partition => new Array(rounds).fill(`${partition}`)),
   )
   // An object is garbage without its own shard's extents, whatever else its file has.
   await broker.advanceTime(8 * 86_400_000)

@@ -40,14 +40,15 @@ const NODE_ID = integer(1, 2 ** 31 - 1)
 
 type ShardOptions = { shard?: number } & CallOptions & OldShardOption
 
-const ENGINES = new WeakMap<Metastore, Engine>()
+/** By the store's `closed`, which is the same for a Proxy that a host has put around the store. */
+const ENGINES = new WeakMap<object, Engine>()
 
 /**
  * The engine of a store, for the admin port and the status page. The package does not export this.
  * @throws INVALID_REQUEST; CLOSED
  */
 export function engineOf(store: Metastore): Engine {
-  const engine = ENGINES.get(store)
+  const engine = ENGINES.get(store?.closed)
   if (engine === undefined) throw invalidRequest(`store must be a Metastore, not ${show(store)}`)
   engine.expectOpen()
   return engine
@@ -55,7 +56,7 @@ export function engineOf(store: Metastore): Engine {
 
 /** Whether the store's bucket is a directory. For the broker; the package does not export this. */
 export function hasBucketOnDisk(store: Metastore): boolean {
-  return ENGINES.get(store)?.options.objectStore.type === 'directory'
+  return ENGINES.get(store.closed)?.options.objectStore.type === 'directory'
 }
 
 export class Metastore extends MetastoreCalls {
@@ -71,7 +72,7 @@ export class Metastore extends MetastoreCalls {
   private constructor(engine: Engine) {
     super(engine, shard => engine.leaders.of(shard))
     this.#engine = engine
-    ENGINES.set(this, engine)
+    ENGINES.set(this.closed, engine)
   }
 
   // ---------------------------------------------------------------- open
