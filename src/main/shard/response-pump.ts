@@ -1,6 +1,7 @@
 /** Has the main thread handle the workers' responses whenever one of them rings its doorbell. */
 import { clock } from '../../shared/clock.ts'
 import type { Doorbell } from '../../shared/threads/doorbell.ts'
+import { RECORDS_A_DRAIN } from '../../shared/threads/ring.ts'
 
 /** Turns in which main looks for an answer before it sleeps: waking up takes longer than most. */
 const POLLED_TURNS = 64
@@ -47,8 +48,10 @@ export class ResponsePump {
     const count = this.#responses.handleResponses()
     if (!this.#isPumping) return
     this.#idleTurns = count > 0 ? 0 : this.#idleTurns + 1
+    // A full drain may leave responses behind, for which the worker has rung already.
+    const looksAgain = count >= RECORDS_A_DRAIN || this.#shouldPoll()
     // Waiting for a ring does not keep the process running; a worker that has calls does.
-    const rung = this.#shouldPoll() ? undefined : this.#doorbell.waitAsync(seen)
+    const rung = looksAgain ? undefined : this.#doorbell.waitAsync(seen)
     if (rung === undefined) clock.setImmediate(() => this.#pump())
     else void rung.then(() => this.#pump())
   }

@@ -34,6 +34,8 @@ const LENGTH_MASK = 0x7fffffff
 
 /** Reading so many bytes takes longer than waking a thread. */
 const PUBLISHED_BYTES = 65_536
+/** The most records that drain() takes by default, so that the other work of its thread goes on. */
+export const RECORDS_A_DRAIN = 1024
 
 /**
  * The memory of an empty ring.
@@ -184,7 +186,7 @@ export class RingConsumer {
    * Calls `handler` for the published records, at most `recordsMax`, then frees their space.
    * @returns fragments and records consumed
    */
-  drain(handler: RecordHandler, recordsMax = 1024): number {
+  drain(handler: RecordHandler, recordsMax: number = RECORDS_A_DRAIN): number {
     const tail = Atomics.load(this.#control, TAIL) >>> 0
     let consumed = 0
     try {

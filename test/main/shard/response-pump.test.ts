@@ -7,6 +7,7 @@ import { type TestContext, test } from 'node:test'
 import { ResponsePump } from '../../../src/main/shard/response-pump.ts'
 import { nextTurn } from '../../../src/shared/clock.ts'
 import { Doorbell } from '../../../src/shared/threads/doorbell.ts'
+import { createRing, RingConsumer, RingProducer } from '../../../src/shared/threads/ring.ts'
 
 /** More than main ever polls. */
 const LATE_TURNS = 100
@@ -47,4 +48,23 @@ test('after polling in vain, main sleeps at once, and tries again later', async 
   for (let i = 0; i < 100; i++) looks.push(await answerAndWait(LATE_TURNS))
   const polls = looks.filter(count => count > 0).length
   assert.ok(polls >= 2 && polls <= 5, String(looks))
+})
+
+test('main takes all responses of one ring of the doorbell, however many they are', async t => {
+  const doorbell = Doorbell.ofMain(Doorbell.memoryFor(0))
+  const ring = createRing(1 << 20)
+  const [producer, consumer] = [new RingProducer(ring), new RingConsumer(ring)]
+  let handled = 0
+  const pump = new ResponsePump(doorbell, {
+    isAwaited: () => false,
+    handleResponses: () => consumer.drain(() => handled++),
+  })
+  pump.start()
+  t.after(() => pump.stop())
+  for (let i = 0; i < 5000; i++) assert.ok(producer.push(new Uint8Array(8)))
+  producer.publish()
+  doorbell.ring()
+  while (handled === 0) await nextTurn()
+  for (let i = 0; i < LATE_TURNS; i++) await nextTurn()
+  assert.equal(handled, 5000)
 })
