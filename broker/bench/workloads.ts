@@ -110,7 +110,8 @@ export const WORKLOADS = {
   'cluster-produce': context =>
     [ownBroker(context, 'one broker', { bucket: 'directory' }), threeBrokers(context)].map(
       (on, i) => ({
-        ...produce(context, '1 KiB, 16 partitions', on, 500_000, LARGE),
+        // The warm-up is as long, and must fill the cache of each broker: new memory is slow.
+        ...produce(context, '1 KiB, 16 partitions', on, 1_500_000, LARGE),
         isBaseline: i === 0,
       }),
     ),
