@@ -11,7 +11,7 @@ import { createTopic } from './wire-client.ts'
 export const NO_TIMED_SHIPMENTS = 3_600_000
 
 export interface FarSettings extends BrokerOptions {
-  /** Of the one topic. */
+  /** The number of partitions of the broker's one topic. */
   readonly partitions: number
   readonly tailIntervalMs: number
 }

@@ -158,7 +158,7 @@ export class BrokerNode {
     return endAll([
       // A start that waits for the other members ends with its metastore.
       () => (abrupt || !this.#isServing) && this.#ownStore?.close({ abrupt }),
-      // Whoever has begun the start is told why it has failed.
+      // The caller of start() gets the error of a failed start.
       () => this.started.catch(() => {}),
       () => this.#ends.run(),
     ])

@@ -18,7 +18,7 @@ export class Broker extends TestCalls implements AsyncDisposable {
   readonly address: string
   /** The metastore that has the broker's metadata. */
   readonly store: Metastore
-  /** Of a read replica: the cluster whose topics it serves. */
+  /** The cluster whose topics a read replica serves; undefined for other brokers. */
   readonly source: BrokerSource | undefined
   readonly #node: BrokerNode
 

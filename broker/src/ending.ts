@@ -8,7 +8,7 @@ const SHIP_MS = 2000
 
 type End = () => unknown
 
-/** What has to be done at the end of something that was begun in steps. */
+/** The steps that close the parts which a start has opened. */
 export class Ends {
   readonly #ends: End[] = []
 

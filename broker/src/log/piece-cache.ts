@@ -1,7 +1,7 @@
 /**
  * Reads ranges of objects from the bucket, and keeps the ones that were used last.
  *
- * Whoever gets a piece from find() or read() is one of its users until done(). A piece that has
+ * A caller of find() or read() uses the piece until it calls done(). A piece that has
  * left the cache is freed when it has no user. Without done() the garbage collector frees it.
  */
 import type { ReadReplica } from 'waymark'

@@ -1,4 +1,4 @@
-/** What consumers are served from: a partition that this broker writes, or one of a source. */
+/** A log that consumers read: a partition that this broker writes, or one of a source. */
 import type { Partition } from 'waymark'
 import type { KafkaError } from '../protocol/errors.ts'
 import type { Tail } from './tail-cache.ts'

@@ -32,7 +32,7 @@ const COMMIT_OBJECTS_MAX = 16
 
 export interface RunOptions {
   readonly objectBytesMax: number
-  /** Somebody may restore from the bucket. Default false. */
+  /** Whether the bucket outlives the broker, so that runs ship their ids. Default false. */
   readonly isRestorable?: boolean
   /** Resolves when the bucket has all topics that this broker knows. */
   readonly topicsShipped?: () => Promise<void>

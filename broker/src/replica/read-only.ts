@@ -1,4 +1,4 @@
-/** What a read replica does with a request before, or instead of, its handler. */
+/** A read replica's steps before a request's handler, and its refusals of writes. */
 import type { ApiName, RequestOf } from '../protocol/apis.ts'
 import { ERROR, type ErrorCode, KafkaError } from '../protocol/errors.ts'
 import type { BrokerContext, ServedSource } from '../requests/context.ts'

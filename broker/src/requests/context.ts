@@ -47,7 +47,7 @@ export interface BrokerSource {
 export interface ServedSource extends BrokerSource, Pick<Logs, 'extents' | 'backlogs'> {
   /** The source's metadata. */
   readonly store: ReadReplica
-  /** What a writer is told. */
+  /** The error message for a client that tries to write. */
   readonly readOnlyReason: string
   /** @throws KafkaError NOT_LEADER_OR_FOLLOWER; MetastoreError when the bucket cannot be read */
   open(topicId: string, partition: number): Promise<ReadableLog>

@@ -1,4 +1,4 @@
-/** What an answer about topics waits for: the newest state of the registry, or the bucket. */
+/** Lets an answer about topics wait for the newest state of the registry, or for the bucket. */
 import { clock } from 'waymark/internal'
 import { waitUntil } from '../ending.ts'
 import { ERROR } from '../protocol/errors.ts'

@@ -1,6 +1,6 @@
 /**
- * What a broker does around its handlers when there are others, which change topics and take shards
- * over. A broker that is alone needs none of it.
+ * The steps around the handlers in a cluster, where other brokers change topics and take shards
+ * over. A single broker needs none of them.
  *
  * Invariants
  *  1. A topic or partition is called unknown only if the registry was read after the request came.

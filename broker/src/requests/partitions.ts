@@ -49,7 +49,7 @@ function idOf({ topics }: BrokerContext, topic: Topic | undefined, partition: nu
 }
 
 /**
- * What a client is told when a read has failed.
+ * The error code and message for a client whose read has failed.
  * @param source of a read replica: its metadata is in the bucket, so another leader would not help
  * @throws the error when it is a defect
  */

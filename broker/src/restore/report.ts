@@ -1,4 +1,4 @@
-/** What a restore tells its operator (docs/restore.md). */
+/** The report of a restore, and its advice to the operator (docs/restore.md). */
 import type { Logger, Metastore, OffsetRange, RestoreReport } from 'waymark'
 import { relativesOf } from 'waymark/internal'
 
@@ -14,7 +14,7 @@ export interface BrokerRestoreReport {
   clusterId: string
   /** How many topics it has. */
   topics: number
-  /** What was found in objects whose commits the bucket lacked. */
+  /** The objects whose commits the bucket lacked, and which the restore has committed. */
   adopted: { objects: number; records: number; bytes: number }
   /** Records behind a missing object. With an intact bucket none of them was acknowledged. */
   leftOut: (PartitionRange & { objectId: string })[]
@@ -24,9 +24,9 @@ export interface BrokerRestoreReport {
   gaps: PartitionRange[]
   /** Ids of the clusters in the bucket that share objects with the new one. */
   relatives: string[]
-  /** What to do about these before the bucket's space is freed; null: there are none. */
+  /** A sentence with the commands that retire the relatives; null: there are none. */
   advice: string | null
-  /** Of the metadata. Absent when an earlier process has restored that. */
+  /** The report on the metadata. Absent when an earlier process has restored the metadata. */
   metastore?: RestoreReport
 }
 

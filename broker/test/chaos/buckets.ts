@@ -12,7 +12,7 @@ import { FaultProxy, type ProxyFault } from '../../../test/s3/fault-proxy.ts'
 
 export const NODE_IDS: readonly number[] = [1, 2, 3]
 
-/** What a broker's process needs to use a bucket. */
+/** The settings with which a broker's process uses a bucket. */
 export interface BucketAccess {
   readonly options: { readonly objectStore: string; readonly s3?: S3Options }
   readonly execArgv: readonly string[]

@@ -27,7 +27,7 @@ export type BucketKind = 'directory' | 's3'
 export interface ChaosSettings {
   readonly seed: number
   readonly bucket: BucketKind
-  /** Of the faults. A leg goes on until it has had every kind of them. */
+  /** The time under faults. A leg goes on until it has had every kind of fault. */
   readonly durationMs: number
   readonly legMsMax: number
   readonly programs: readonly Program[]
@@ -40,7 +40,7 @@ export interface ChaosResult {
   readonly problems: readonly string[]
   /** With problems: the folder with the journal, the histories, the logs and the data. */
   readonly keptIn: string | undefined
-  /** What the run has done, a line for each count. */
+  /** The run's counts of records and faults, one on each line. */
   readonly summary: readonly string[]
 }
 

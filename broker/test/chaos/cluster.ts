@@ -36,7 +36,7 @@ interface Ports {
   readonly kafka: number
   readonly member: number
   readonly admin: number
-  /** Of the proxies before this broker, by who connects to them. */
+  /** The ports of the proxies in front of this broker, by the node that connects to them. */
   readonly from: readonly number[]
 }
 
