@@ -182,7 +182,6 @@ export class BrokerCluster extends TestCalls implements AsyncDisposable {
     const ending = this.#lives.get(id)?.node[how]()
     this.#lives.delete(id)
     // Only the call that has begun an end is told of its failure.
-    // The copy in #endings is only waited for: it must not reject a second time.
     if (ending !== undefined)
       this.#endings.set(
         id,
