@@ -6,6 +6,7 @@ import { withMajority } from './cluster/majority.ts'
 import type { Ends } from './ending.ts'
 import { GroupCoordinator } from './groups/coordinator.ts'
 import { Logs } from './log/logs.ts'
+import { Counts } from './metrics/counts.ts'
 import { Listener } from './network/listener.ts'
 import { MemoryBudget } from './network/memory-budget.ts'
 import type { CheckedOptions } from './options.ts'
@@ -46,6 +47,7 @@ export async function openParts(
   const topics = await withMajority(store, options, async timeoutMs => {
     return await TopicRegistry.open(store, options.topicDefaults, { isRestorable, timeoutMs })
   })
+  const counts = new Counts(topicId => topics.byId(topicId) !== undefined)
   const source =
     options.source &&
     replica &&
@@ -75,6 +77,7 @@ export async function openParts(
     ...{ store, nodeId, clusterId, advertised, options, logger, leadership },
     ...{ topics, producerIds: new ProducerIds(store), logs, groups, source },
     refusals: new RefusalLog(logger),
+    counts,
   }
   if (!leadership.isAlone) {
     const timer = clock.setInterval(() => topics.poll(), POLL_MS).unref()

@@ -4,6 +4,7 @@ import type { Leadership } from '../cluster/leadership.ts'
 import type { GroupCoordinator } from '../groups/coordinator.ts'
 import type { Logs } from '../log/logs.ts'
 import type { ReadableLog } from '../log/readable-log.ts'
+import type { Counts } from '../metrics/counts.ts'
 import type { CheckedOptions } from '../options.ts'
 import type { ApiName, RequestOf, ResponseOf } from '../protocol/apis.ts'
 import type { ProducerIds } from '../topics/producer-ids.ts'
@@ -25,6 +26,7 @@ export interface BrokerContext {
   readonly groups: GroupCoordinator
   readonly logger: Logger
   readonly refusals: RefusalLog
+  readonly counts: Counts
   /** Only a read replica has it. Its `store` then has groups, and its `logs` stay empty. */
   readonly source?: ServedSource | undefined
 }

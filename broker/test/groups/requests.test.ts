@@ -1,4 +1,5 @@
 /** The requests about groups in each version, from the bytes of a client to the bytes of the answer. */
+
 import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'
 import { rm } from 'node:fs/promises'
@@ -6,6 +7,7 @@ import { after, before, describe, test } from 'node:test'
 import { Metastore } from 'waymark'
 import { temporaryDirectory } from '../../../test/support/temporary-directory.ts'
 import { GroupCoordinator } from '../../src/groups/coordinator.ts'
+import { Counts } from '../../src/metrics/counts.ts'
 import { APIS, type RequestOf, type ResponseOf } from '../../src/protocol/apis.ts'
 import { ERROR } from '../../src/protocol/errors.ts'
 import type { Message } from '../../src/protocol/schema.ts'
@@ -50,6 +52,7 @@ before(async () => {
     groups,
     logger,
     refusals,
+    counts: new Counts(),
   } as unknown as BrokerContext
 })
 after(async () => {

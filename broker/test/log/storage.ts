@@ -1,4 +1,5 @@
 /** A metastore in memory, with a bucket that can fail, and the logs of a broker over it. */
+
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
@@ -15,6 +16,7 @@ import {
 } from 'waymark'
 import { Leadership } from '../../src/cluster/leadership.ts'
 import { Logs, type LogsOptions } from '../../src/log/logs.ts'
+import { Counts } from '../../src/metrics/counts.ts'
 import type { BrokerContext, Client } from '../../src/requests/context.ts'
 import { RefusalLog } from '../../src/requests/refusal-log.ts'
 import { TopicConfigs } from '../../src/topics/configs.ts'
@@ -144,7 +146,14 @@ export function newBroker(store: Metastore, logs: Logs, partitions: number): Bro
     byId: (topicId: string) => (topicId === TOPIC_ID ? topic : undefined),
   }
   const [leadership, refusals] = [new Leadership(store, 1), new RefusalLog(NO_LOGGER)]
-  return { store, logs, topics, leadership, refusals } as unknown as BrokerContext
+  return {
+    store,
+    logs,
+    topics,
+    leadership,
+    refusals,
+    counts: new Counts(),
+  } as unknown as BrokerContext
 }
 
 export function newClient(version: number): Client {

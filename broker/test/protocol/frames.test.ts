@@ -3,8 +3,10 @@
  * Method: requests and answers written by hand, in versions before and after the first flexible
  * one.
  */
+
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { Counts } from '../../src/metrics/counts.ts'
 import { APIS, type ApiName } from '../../src/protocol/apis.ts'
 import type { BrokerContext } from '../../src/requests/context.ts'
 import { RefusalLog } from '../../src/requests/refusal-log.ts'
@@ -21,7 +23,11 @@ function bytes(hex: string): Buffer {
 
 /** @param request without its size @returns the answer with its size */
 async function ask(request: string): Promise<Buffer> {
-  const broker = { groups: GROUPS, refusals: new RefusalLog(NO_LOGGER) } as unknown as BrokerContext
+  const broker = {
+    groups: GROUPS,
+    refusals: new RefusalLog(NO_LOGGER),
+    counts: new Counts(),
+  } as unknown as BrokerContext
   const answer = await serveRequest(broker, bytes(request), CONNECTION)
   return Buffer.concat(answer ?? [])
 }

@@ -1,6 +1,8 @@
 /** What the handlers of requests get, over a metastore in memory, and without a network. */
+
 import { Leadership } from '../../src/cluster/leadership.ts'
 import type { GroupCoordinator } from '../../src/groups/coordinator.ts'
+import { Counts } from '../../src/metrics/counts.ts'
 import { type BrokerOptions, checkOptions } from '../../src/options.ts'
 import type { ApiName, RequestOf, ResponseOf } from '../../src/protocol/apis.ts'
 import type { BrokerContext, Client, Handler } from '../../src/requests/context.ts'
@@ -23,6 +25,7 @@ export async function newContext(
     ...{ advertised: { host: 'localhost', port: 9092 }, logs },
     leadership: new Leadership(store, nodeId),
     refusals: new RefusalLog(checked.logger),
+    counts: new Counts(),
     producerIds: new ProducerIds(store),
     // No request about topics needs it.
     groups: undefined as unknown as GroupCoordinator,
