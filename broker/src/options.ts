@@ -17,6 +17,13 @@ import {
   withDefault,
 } from './checks.ts'
 import {
+  defaultConnections,
+  defaultRequestBytes,
+  MEMORY_BYTES,
+  type MemoryShares,
+  sharesOf,
+} from './memory/shares.ts'
+import {
   type CheckedSource,
   checkBesideSource,
   checkSource,
@@ -63,21 +70,27 @@ export interface BrokerOptions {
   uploadIntervalMs?: number
   /** An object is uploaded at once when it has so many bytes. Default 8 MiB. */
   objectBytesMax?: number
-  /** Of the newest records, which are kept in memory for consumers. Default 256 MiB. */
+  /**
+   * The memory that the broker divides among its caches, requests, answers and upkeep. The process
+   * takes up to 1.5 times as much and 200 MB. At least 64 MiB; default 1 GiB.
+   */
+  memoryBytesMax?: number
+  /** The limit of the cache for the newest records. Default: a quarter of memoryBytesMax. */
   cacheBytesMax?: number
   /**
    * The limit of the cache for older records, read from the bucket. Default: half of
-   * cacheBytesMax, within 32 to 128 MiB.
+   * cacheBytesMax, at least 32 MiB, and at most an eighth of memoryBytesMax.
    */
   readCacheBytesMax?: number
   /**
    * Of requests that are not answered yet: beyond that, producers are not read. As much again of
-   * answers that clients have not read: beyond that, fetches wait. Default 128 MiB.
+   * answers that clients have not read: beyond that, fetches wait. Default: an eighth of
+   * memoryBytesMax.
    */
   pendingBytesMax?: number
-  /** Of one request. Default 100 MiB. */
+  /** The limit of one request. Default: 100 MiB, or an eighth of memoryBytesMax if that is less. */
   requestBytesMax?: number
-  /** Clients that are connected at a time. Default 10 000. */
+  /** Clients that are connected at a time. Default: one for 32 KiB of memory, up to 10 000. */
   connectionsMax?: number
   /** An empty consumer group waits so long for further members. Default 0 in a test, else 500. */
   groupInitialDelayMs?: number
@@ -113,6 +126,9 @@ export interface CheckedOptions {
   readonly topics: readonly CheckedTopic[] | undefined
   readonly uploadIntervalMs: number
   readonly objectBytesMax: number
+  readonly memoryBytesMax: number
+  /** The shares of memoryBytesMax, with the options that overrule them. */
+  readonly memory: MemoryShares
   readonly cacheBytesMax: number
   readonly readCacheBytesMax: number
   readonly pendingBytesMax: number
@@ -130,7 +146,8 @@ export interface CheckedOptions {
 const MIB = 1024 * 1024
 const PORT_MAX = 65_535
 const PARTITIONS = withDefault(1, integer(1))
-const CACHE_BYTES = withDefault(256 * MIB, integer(0))
+const CACHE_BYTES = optional(integer(0))
+const PENDING_BYTES = optional(integer(1))
 const NO_LOGGER: Logger = { debug() {}, info() {}, warn() {}, error() {} }
 
 /**
@@ -140,7 +157,13 @@ const NO_LOGGER: Logger = { debug() {}, info() {}, warn() {}, error() {} }
 export function checkOptions(options: BrokerOptions): CheckedOptions {
   const { metastore } = checkObject(options, 'options') as BrokerOptions
   if (metastore !== undefined) checkObject(metastore, 'metastore')
-  const checked = object<CheckedOptions>({
+  const memoryBytesMax = MEMORY_BYTES(options.memoryBytesMax, 'memoryBytesMax')
+  const memory = sharesOf(memoryBytesMax, {
+    cacheBytesMax: CACHE_BYTES(options.cacheBytesMax, 'cacheBytesMax'),
+    readCacheBytesMax: CACHE_BYTES(options.readCacheBytesMax, 'readCacheBytesMax'),
+    pendingBytesMax: PENDING_BYTES(options.pendingBytesMax, 'pendingBytesMax'),
+  })
+  const checked = object<Omit<CheckedOptions, 'memory'>>({
     metastore: () => metastore,
     source: optional(checkSource),
     listen: object({
@@ -156,12 +179,12 @@ export function checkOptions(options: BrokerOptions): CheckedOptions {
     ),
     uploadIntervalMs: withDefault(intervalOf(metastore), MS),
     objectBytesMax: withDefault(8 * MIB, integer(1)),
-    cacheBytesMax: CACHE_BYTES,
-    readCacheBytesMax: (value, name) =>
-      withDefault(readCacheBytesOf(options), integer(0))(value, name),
-    pendingBytesMax: withDefault(128 * MIB, integer(1)),
-    requestBytesMax: withDefault(100 * MIB, integer(1024)),
-    connectionsMax: withDefault(10_000, integer(1)),
+    memoryBytesMax: () => memoryBytesMax,
+    cacheBytesMax: () => memory.tailCacheBytes,
+    readCacheBytesMax: () => memory.readCacheBytes,
+    pendingBytesMax: () => memory.produceBytes,
+    requestBytesMax: withDefault(defaultRequestBytes(memoryBytesMax), integer(1024)),
+    connectionsMax: withDefault(defaultConnections(memoryBytesMax), integer(1)),
     groupInitialDelayMs: withDefault(metastore === undefined ? 0 : 500, MS),
     groupSessionMs: object({ min: withDefault(6_000, MS), max: withDefault(1_800_000, MS) }),
     startTimeoutMs: withDefault(60_000, integer(1, TIMER_MS_MAX)),
@@ -173,23 +196,17 @@ export function checkOptions(options: BrokerOptions): CheckedOptions {
   if (checked.source !== undefined) checkBesideSource(options, checked.source)
   checkFirstRecords(checked)
   const { min, max } = checked.groupSessionMs
-  if (min <= max) return checked
+  if (min <= max) return { ...checked, memory }
   throw invalid(`groupSessionMs.min is ${min}, and groupSessionMs.max is only ${max}`)
 }
 
 /** A broker appends only to partitions that it leads, and cannot choose which those are. */
-function checkFirstRecords({ metastore, topics }: CheckedOptions): void {
+function checkFirstRecords({ metastore, topics }: Omit<CheckedOptions, 'memory'>): void {
   const filled = topics?.find(({ records }) => records.length > 0)
   const members = metastore instanceof Metastore ? metastore.members() : metastore?.cluster?.members
   if (filled === undefined || !Array.isArray(members) || members.length < 2) return
   const advice = 'send them with a client, or use Broker.startCluster()'
   throw invalid(`topics.${filled.name}.records: one broker of several cannot write them; ${advice}`)
-}
-
-/** An extent is read whole and may have 16 MiB, so the least default has room for two. */
-function readCacheBytesOf({ cacheBytesMax }: BrokerOptions): number {
-  const half = Math.floor(CACHE_BYTES(cacheBytesMax, 'cacheBytesMax') / 2)
-  return Math.min(128 * MIB, Math.max(32 * MIB, half))
 }
 
 /** A bucket in memory costs nothing for each upload, and S3 some 5 dollars for a million. */

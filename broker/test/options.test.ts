@@ -23,6 +23,7 @@ const WRONG: readonly [options: unknown, message: RegExp][] = [
   [{ partitions: 0 }, /^partitions must be an integer from 1 to .*, not 0$/],
   [{ partitions: null }, /^partitions must be an integer .*, not null$/],
   [{ uploadIntervalMs: 2 ** 31 }, /^uploadIntervalMs must be .* to 2147483647, not 2147483648$/],
+  [{ memoryBytesMax: 512 }, /^memoryBytesMax must be an integer from 67108864 to .*, not 512$/],
   [{ cacheBytesMax: -1 }, /^cacheBytesMax must be an integer from 0 to .*, not -1$/],
   [{ readCacheBytesMax: -1 }, /^readCacheBytesMax must be an integer from 0 to .*, not -1$/],
   [{ closeTimeoutMs: 0 }, /^closeTimeoutMs must be an integer from 1 to .*, not 0$/],
@@ -43,6 +44,21 @@ test('the read cache follows cacheBytesMax, within bounds', () => {
   const mibOf = (mib: number): number =>
     checkOptions({ cacheBytesMax: mib * 2 ** 20 }).readCacheBytesMax / 2 ** 20
   assert.deepEqual([0, 100, 256, 4096].map(mibOf), [32, 50, 128, 128])
+})
+
+test('the shares add up to memoryBytesMax, and options overrule theirs', () => {
+  for (const memoryBytesMax of [2 ** 26, 2 ** 30, 2 ** 34]) {
+    const sum = Object.values(checkOptions({ memoryBytesMax }).memory).reduce((a, b) => a + b)
+    assert.equal(sum, memoryBytesMax)
+  }
+  const usual = checkOptions({})
+  assert.deepEqual(
+    [usual.cacheBytesMax, usual.pendingBytesMax, usual.requestBytesMax, usual.connectionsMax],
+    [2 ** 28, 2 ** 27, 100 * 2 ** 20, 10_000],
+  )
+  const { memory } = checkOptions({ cacheBytesMax: 1, readCacheBytesMax: 2, pendingBytesMax: 3 })
+  const overruled = { tailCacheBytes: 1, readCacheBytes: 2, produceBytes: 3, answerBytes: 3 }
+  assert.deepEqual(memory, { ...usual.memory, ...overruled })
 })
 
 test('an option that is undefined has its default', () => {

@@ -1,0 +1,69 @@
+/** Divides `memoryBytesMax` among the parts of a broker: docs/memory.md. */
+import { type Check, integer, withDefault } from '../checks.ts'
+
+const KIB = 1024
+const MIB = 1024 * KIB
+
+/** Below the least limit, a share has no room for one batch of the usual size. */
+export const MEMORY_BYTES: Check<number> = withDefault(1024 * MIB, integer(64 * MIB))
+
+/** The most bytes that each part keeps in memory. */
+export interface MemoryShares {
+  /** The newest records, for consumers. */
+  readonly tailCacheBytes: number
+  /** Older records, read from the bucket. */
+  readonly readCacheBytes: number
+  /** Produce requests until they are answered. */
+  readonly produceBytes: number
+  /** Other requests until they are answered. */
+  readonly requestBytes: number
+  /** Answers until clients have read them. */
+  readonly answerBytes: number
+  /** Answers that describe topics, groups or configs, until clients have read them. */
+  readonly descriptionBytes: number
+  /** The one job of upkeep that runs. */
+  readonly upkeepBytes: number
+  /** Batches that are acknowledged and not in the bucket yet. */
+  readonly unsettledBytes: number
+  /** Waymark's memtables, block cache and indexes of tables. */
+  readonly metastoreBytes: number
+  /** Consumer groups and their members. */
+  readonly groupBytes: number
+  /** The states of idempotent producers. */
+  readonly producerBytes: number
+}
+
+/** The options that overrule a share. */
+type Overrides = Partial<
+  Record<'cacheBytesMax' | 'readCacheBytesMax' | 'pendingBytesMax', number | undefined>
+>
+
+export function sharesOf(memoryBytesMax: number, given: Overrides = {}): MemoryShares {
+  const sixtyFourths = (count: number): number => Math.floor((memoryBytesMax / 64) * count)
+  const tailCacheBytes = given.cacheBytesMax ?? sixtyFourths(16)
+  // An extent is read whole and may have 16 MiB, so a small tail cache leaves room for two.
+  const besideTail = Math.max(32 * MIB, Math.floor(tailCacheBytes / 2))
+  return {
+    tailCacheBytes,
+    readCacheBytes: given.readCacheBytesMax ?? Math.min(sixtyFourths(8), besideTail),
+    produceBytes: given.pendingBytesMax ?? sixtyFourths(8),
+    requestBytes: sixtyFourths(3),
+    answerBytes: given.pendingBytesMax ?? sixtyFourths(8),
+    descriptionBytes: sixtyFourths(1),
+    upkeepBytes: sixtyFourths(8),
+    unsettledBytes: sixtyFourths(4),
+    metastoreBytes: sixtyFourths(5),
+    groupBytes: sixtyFourths(2),
+    producerBytes: sixtyFourths(1),
+  }
+}
+
+/** The default of `requestBytesMax`: Kafka's, if the share of Produce requests has room for it. */
+export function defaultRequestBytes(memoryBytesMax: number): number {
+  return Math.min(100 * MIB, sharesOf(memoryBytesMax).produceBytes)
+}
+
+/** The default of `connectionsMax`. A connection takes memory that no share counts. */
+export function defaultConnections(memoryBytesMax: number): number {
+  return Math.min(10_000, Math.floor(memoryBytesMax / (32 * KIB)))
+}
