@@ -1,6 +1,9 @@
 /**
  * The partitions that this broker leads. It leads a partition when its node of the metastore leads
  * the shard that the partition belongs to.
+ *
+ * A partition is read from the metastore at its first use, and leaves the memory when it is idle.
+ * Invariant: a state leaves only after it was dropped, and only if the rows tell all that it knew.
  */
 import {
   type LeaderChange,
@@ -9,7 +12,7 @@ import {
   MetastoreError,
   type Partition,
 } from 'waymark'
-import { clock } from 'waymark/internal'
+import { clock, type Timer } from 'waymark/internal'
 import { ERROR, KafkaError } from '../protocol/errors.ts'
 import { BacklogReader } from './backlog-reader.ts'
 import { ExtentReader } from './extent-reader.ts'
@@ -22,6 +25,7 @@ import { Uploads } from './uploads.ts'
 
 /** For so long after a change of leaders, a batch may still be with the one before. */
 const NEW_LEADER_MS = 60_000
+const IDLE_MS = 600_000
 
 export interface LogsOptions extends RunOptions {
   readonly uploadIntervalMs: number
@@ -36,6 +40,8 @@ export interface LogsOptions extends RunOptions {
   readonly logger: Logger
   /** The time by which producers expire; default: the real one. */
   readonly now?: () => number
+  /** An unused partition leaves the memory after one to two of these times. Default 10 minutes. */
+  readonly idleMs?: number
 }
 
 /** A partition that was asked for. */
@@ -44,6 +50,8 @@ interface Place {
   log: PartitionLog | undefined
   /** A new state is being read. */
   loading: Promise<void> | undefined
+  /** It was asked for since the last forgetIdle(). */
+  isUsed: boolean
 }
 
 export class Logs {
@@ -62,6 +70,7 @@ export class Logs {
   readonly #topics = new Map<string, Map<number, Place>>()
   /** By shard: when it got its present leader. Empty for a single broker. */
   readonly #ledSince = new Map<number, { wallMs: number; monotonicMs: number }>()
+  readonly #idleTimer: Timer
   #isClosed = false
 
   constructor(store: Metastore, options: LogsOptions) {
@@ -75,6 +84,7 @@ export class Logs {
     if (options.isBucketOnDisk) this.#diskRounds = new UploadRounds(options.uploadIntervalMs, true)
     for (let shard = 0; shard < store.shardCount; shard++) this.#noteNewLeader(shard)
     store.on('leader', this.#onLeader)
+    this.#idleTimer = clock.setInterval(() => this.forgetIdle(), options.idleMs ?? IDLE_MS).unref()
   }
 
   #noteNewLeader(shard: number): void {
@@ -100,8 +110,26 @@ export class Logs {
 
   /** As open(), but undefined when the partition has to be read from the metastore first. */
   get(topicId: string, partition: number): PartitionLog | undefined {
-    const log = this.#isClosed ? undefined : this.#topics.get(topicId)?.get(partition)?.log
-    return log?.isUsable ? log : undefined
+    const place = this.#usablePlace(topicId, partition)
+    if (place !== undefined) place.isUsed = true
+    return place?.log
+  }
+
+  /** As get(), for upkeep and reports: it does not keep the partition in memory. */
+  peek(topicId: string, partition: number): PartitionLog | undefined {
+    return this.#usablePlace(topicId, partition)?.log
+  }
+
+  #usablePlace(topicId: string, partition: number): Place | undefined {
+    const place = this.#isClosed ? undefined : this.#topics.get(topicId)?.get(partition)
+    return place?.log?.isUsable ? place : undefined
+  }
+
+  /** The number of partitions that take memory, also those whose state was dropped. */
+  get inMemory(): number {
+    let count = 0
+    for (const places of this.#topics.values()) count += places.size
+    return count
   }
 
   /**
@@ -114,7 +142,8 @@ export class Logs {
       if (log !== undefined) return log
       const places = this.#topics.get(topicId) ?? new Map<number, Place>()
       this.#topics.set(topicId, places)
-      const place = places.get(partition) ?? { log: undefined, loading: undefined }
+      const place = places.get(partition) ?? { log: undefined, loading: undefined, isUsed: true }
+      place.isUsed = true
       places.set(partition, place)
       const handle = this.#store.partition(topicId, partition)
       place.loading ??= this.#load(place, handle).finally(() => {
@@ -165,9 +194,26 @@ export class Logs {
     const led = this.#shards.get(shard)
     if (led === undefined || (nodeId === this.#options.nodeId && term === led.term)) return
     this.#shards.delete(shard)
-    led.drop(notLeading())
+    const error = notLeading()
+    led.drop(error)
     for (const places of this.#topics.values()) {
-      for (const { log } of places.values()) if (log?.handle.shard === shard) log.drop(notLeading())
+      for (const { log } of places.values()) if (log?.handle.shard === shard) log.drop(error)
+    }
+  }
+
+  /** Forgets the partitions that nobody has used since the last call. A timer calls it. */
+  forgetIdle(): void {
+    const error = new KafkaError(ERROR.NOT_LEADER_OR_FOLLOWER, 'the partition was idle')
+    for (const [topicId, places] of this.#topics) {
+      for (const [partition, place] of places) {
+        const { log, loading, isUsed } = place
+        place.isUsed = false
+        if (isUsed || loading !== undefined || log?.isIdle === false) continue
+        log?.drop(error)
+        // The next state takes the refused producers over from the dropped one.
+        if (!log?.hasRefused) places.delete(partition)
+      }
+      if (places.size === 0) this.#topics.delete(topicId)
     }
   }
 
@@ -187,8 +233,10 @@ export class Logs {
   async close(): Promise<void> {
     this.#isClosed = true
     this.#store.off('leader', this.#onLeader)
+    clock.clear(this.#idleTimer)
     await Promise.all([...this.#shards.values()].map(shard => shard.close()))
-    for (const topicId of [...this.#topics.keys()]) this.#drop(topicId, notLeading())
+    const error = notLeading()
+    for (const topicId of [...this.#topics.keys()]) this.#drop(topicId, error)
     this.#cache.clear()
     this.#pieces.close()
   }

@@ -108,6 +108,17 @@ export class PartitionLog {
     return this.dropped === undefined && this.#writer.dropped === undefined
   }
 
+  /** Whether no batch is under way and no fetch waits, so that the state may be dropped. */
+  get isIdle(): boolean {
+    if (this.#reading !== undefined || this.watchers.size > 0) return false
+    return this.dropped !== undefined || this.end === this.committed
+  }
+
+  /** Whether producers have to send refused batches again, which no row tells. */
+  get hasRefused(): boolean {
+    return this.#refused.size > 0
+  }
+
   /** The leader epoch that new batches get. */
   get term(): number {
     return this.#writer.term

@@ -7,13 +7,14 @@ import { ExtentColumns } from 'waymark'
 import { clock } from 'waymark/internal'
 import type { Backlog } from '../log/backlog.ts'
 import type { Wish } from '../log/backlog-reader.ts'
+import { LogWatch } from '../log/log-watch.ts'
 import type { ReadableLog } from '../log/readable-log.ts'
 import { offsetAfter } from '../log/stored-batches.ts'
 import type { RequestOf, ResponseOf } from '../protocol/apis.ts'
-import { ERROR, type ErrorCode, KafkaError } from '../protocol/errors.ts'
+import { ERROR, type ErrorCode } from '../protocol/errors.ts'
 import type { Topic } from '../topics/registry.ts'
-import type { BrokerContext, Handler } from './context.ts'
-import { openForReading, refusalOf } from './partitions.ts'
+import type { BrokerContext, Client, Handler } from './context.ts'
+import { getForReading, openForReading, refusalOf } from './partitions.ts'
 import type { Refusal } from './refusal-log.ts'
 
 /** From this version on, topics are named by their ids. */
@@ -27,6 +28,7 @@ const CLIENT_CHECK_MS = 5000
 /** Partitions that are looked up for an answer; further ones wait for the next. */
 const LOOKUPS_MAX = 65_536
 const SPARE_ROWS = 256
+const NO_RECORDS: readonly Uint8Array[] = []
 const JUST_DELETED: Refusal = {
   errorCode: ERROR.OFFSET_OUT_OF_RANGE,
   errorMessage: 'the records were deleted a moment ago',
@@ -41,6 +43,8 @@ type Answer = ResponseOf<'Fetch'>['responses'][number]['partitions'][number]
 /** A partition that a consumer has asked for, and what was found for it. */
 interface Reading {
   readonly topic: Topic | undefined
+  /** Its place among the partitions of the request. */
+  readonly rank: number
   readonly wanted: Request['topics'][number]['partitions'][number]
   log: ReadableLog | undefined
   /** The high watermark when the partition was read; 0 before that. */
@@ -63,28 +67,16 @@ export const fetch: Handler<'Fetch'> = async (broker, request, client) => {
     return { ...answer, errorCode: ERROR.FETCH_SESSION_ID_NOT_FOUND }
   }
   const hasIds = client.version >= TOPIC_IDS_FROM
+  let rank = 0
   const topics = request.topics.map(({ topic, topicId, partitions }) => {
     const known = hasIds ? broker.topics.byId(topicId) : broker.topics.get(topic)
-    return { topic, topicId, readings: partitions.map(wanted => readingOf(known, wanted)) }
+    return { topic, topicId, readings: partitions.map(wanted => readingOf(known, wanted, rank++)) }
   })
   const readings = topics.flatMap(topic => topic.readings)
   const unknown = hasIds ? ERROR.UNKNOWN_TOPIC_ID : ERROR.UNKNOWN_TOPIC_OR_PARTITION
   for (const reading of readings) if (reading.topic === undefined) reading.errorCode = unknown
 
-  const maxBytes = Math.min(request.maxBytes, ANSWER_BYTES_MAX)
-  const deadline = clock.monotonicMs() + request.maxWaitMs
-  const patienceMs = Math.max(request.maxWaitMs, PATIENCE_MS)
-  for (;;) {
-    await readChanged(broker, readings, maxBytes, patienceMs)
-    if (sizeOf(readings) === 0 && readings.some(one => one.mustReadAgain)) continue
-    const waitMs = deadline - clock.monotonicMs()
-    const isEnough = sizeOf(readings) >= Math.min(request.minBytes, maxBytes)
-    const isFinal = readings.some(one => one.isCutShort || one.errorCode !== ERROR.NONE)
-    if (isEnough || isFinal || waitMs <= 0 || readings.length === 0 || client.isClosed) break
-    if (!readings.some(hasChanged)) {
-      await nextChange(readings, Math.min(waitMs, CLIENT_CHECK_MS))
-    }
-  }
+  await readUntilEnough(broker, readings, request, client)
   if (readings.some(isOutOfRange)) await confirmOutOfRange(broker, readings)
   for (const reading of readings) {
     if (reading.errorMessage === null) continue
@@ -100,6 +92,43 @@ export const fetch: Handler<'Fetch'> = async (broker, request, client) => {
     partitions: readings.map(answerOf),
   }))
   return { ...answer, responses }
+}
+
+/** Reads all partitions once, and while the fetch waits, only those that have changed. */
+async function readUntilEnough(
+  broker: BrokerContext,
+  readings: readonly Reading[],
+  request: Request,
+  client: Client,
+): Promise<void> {
+  const maxBytes = Math.min(request.maxBytes, ANSWER_BYTES_MAX)
+  const deadline = clock.monotonicMs() + request.maxWaitMs
+  const patienceMs = Math.max(request.maxWaitMs, PATIENCE_MS)
+  let changed = readings.filter(hasChanged)
+  let isFinal = readings.length === 0 || changed.length < readings.length
+  let sizeBytes = 0
+  let watch: LogWatch<Reading> | undefined
+  try {
+    for (;;) {
+      sizeBytes -= sizeOf(changed)
+      await read(broker, changed, { sizeBytesMax: maxBytes, sizeBytes, patienceMs })
+      sizeBytes += sizeOf(changed)
+      isFinal ||= changed.some(one => one.isCutShort || one.errorCode !== ERROR.NONE)
+      const waitMs = deadline - clock.monotonicMs()
+      const isEnough = sizeBytes >= Math.min(request.minBytes, maxBytes)
+      const mustGoOn = sizeBytes === 0 && changed.some(one => one.mustReadAgain)
+      if (!mustGoOn && (isEnough || isFinal || waitMs <= 0 || client.isClosed)) return
+      watch ??= new LogWatch()
+      for (const reading of changed) {
+        if (reading.log !== undefined) watch.follow(reading, reading.log)
+        if (hasChanged(reading)) watch.mark(reading)
+      }
+      const marked = await watch.changes(Math.min(waitMs, CLIENT_CHECK_MS))
+      changed = marked.filter(hasChanged).sort((a, b) => a.rank - b.rank)
+    }
+  } finally {
+    watch?.close()
+  }
 }
 
 function isOutOfRange(reading: Reading): reading is Reading & { log: ReadableLog } {
@@ -119,12 +148,16 @@ async function confirmOutOfRange(
   await Promise.all(confirmations)
 }
 
-function readingOf(topic: Topic | undefined, wanted: Reading['wanted']): Reading {
-  const nothing = { log: undefined, committed: 0, records: [], sizeBytes: 0, isCutShort: false }
+function readingOf(topic: Topic | undefined, wanted: Reading['wanted'], rank: number): Reading {
   return {
     topic,
+    rank,
     wanted,
-    ...nothing,
+    log: undefined,
+    committed: 0,
+    records: NO_RECORDS,
+    sizeBytes: 0,
+    isCutShort: false,
     mustReadAgain: false,
     errorCode: ERROR.NONE,
     errorMessage: null,
@@ -142,30 +175,28 @@ function hasChanged({ log, committed, mustReadAgain, wanted, errorCode }: Readin
   return log.committed !== committed || wanted.fetchOffset < log.start
 }
 
-/** Resolves when a partition changes, or after `waitMs`. */
-function nextChange(readings: readonly Reading[], waitMs: number): Promise<void> {
-  return new Promise(resolve => {
-    const wake = (): void => {
-      clock.clear(timer)
-      for (const { log } of readings) log?.watchers.delete(wake)
-      resolve()
-    }
-    const timer = clock.setTimeout(wake, waitMs)
-    for (const { log } of readings) log?.watchers.add(wake)
-  })
+interface ReadLimits {
+  /** The limit of the answer. */
+  readonly sizeBytesMax: number
+  /** The bytes that the answer has of other partitions. */
+  readonly sizeBytes: number
+  readonly patienceMs: number
 }
 
-/** Reads the partitions that have changed, in their order. @param sizeBytesMax of all together */
-async function readChanged(
+/** Reads these partitions anew, in their order. */
+async function read(
   broker: BrokerContext,
-  readings: readonly Reading[],
-  sizeBytesMax: number,
-  patienceMs: number,
+  changed: readonly Reading[],
+  { sizeBytesMax, sizeBytes, patienceMs }: ReadLimits,
 ): Promise<void> {
-  const changed = readings.filter(hasChanged)
-  for (const reading of changed) keep(reading, [])
-  await Promise.all(changed.map(reading => openLog(broker, reading)))
-  let left = sizeBytesMax - sizeOf(readings)
+  const loads: Promise<void>[] = []
+  for (const reading of changed) {
+    keep(reading, NO_RECORDS)
+    const loading = openLog(broker, reading)
+    if (loading !== undefined) loads.push(loading)
+  }
+  await Promise.all(loads)
+  let left = sizeBytesMax - sizeBytes
   const backlogs = await loadBacklogs(broker, changed, left, patienceMs)
   for (const reading of changed) {
     const { log, wanted, committed, errorCode } = reading
@@ -197,24 +228,33 @@ function keep(reading: Reading, records: readonly Uint8Array[]): void {
   reading.mustReadAgain = false
 }
 
-async function openLog(broker: BrokerContext, reading: Reading): Promise<void> {
-  const { partition, currentLeaderEpoch, fetchOffset } = reading.wanted
+/** @returns a promise only if the log is not in memory: a fetch may name thousands */
+function openLog(broker: BrokerContext, reading: Reading): Promise<void> | undefined {
+  const { topic, wanted } = reading
+  // Only in Fetch does Kafka take every negative epoch for none.
+  const epoch = Math.max(-1, wanted.currentLeaderEpoch)
   try {
-    // Only in Fetch does Kafka take every negative epoch for none.
-    const log = await openForReading(
-      broker,
-      reading.topic,
-      partition,
-      Math.max(-1, currentLeaderEpoch),
-    )
-    reading.log = log
-    reading.committed = log.committed
-    if (fetchOffset < log.start || fetchOffset > log.end) {
-      throw new KafkaError(ERROR.OFFSET_OUT_OF_RANGE, `there is no offset ${fetchOffset}`)
+    const log = getForReading(broker, topic, wanted.partition, epoch)
+    if (log === undefined) {
+      return openForReading(broker, topic, wanted.partition, epoch).then(
+        opened => useLog(reading, opened),
+        error => void Object.assign(reading, refusalOf(error, broker.source)),
+      )
     }
+    useLog(reading, log)
   } catch (error) {
     Object.assign(reading, refusalOf(error, broker.source))
   }
+  return undefined
+}
+
+function useLog(reading: Reading, log: ReadableLog): void {
+  const { fetchOffset } = reading.wanted
+  reading.log = log
+  reading.committed = log.committed
+  if (fetchOffset >= log.start && fetchOffset <= log.end) return
+  reading.errorCode = ERROR.OFFSET_OUT_OF_RANGE
+  reading.errorMessage = `there is no offset ${fetchOffset}`
 }
 
 /** Loads the extents of the partitions that are read behind their tails. */
@@ -268,13 +308,15 @@ function takeColumns(rows: number): ExtentColumns {
 }
 
 function answerOf({ wanted, log, records, errorCode }: Reading): Answer {
-  const { partition: partitionIndex } = wanted
-  const nothing = { abortedTransactions: null, preferredReadReplica: -1 }
-  if (errorCode !== ERROR.NONE || log === undefined) {
-    const none = { highWatermark: -1, lastStableOffset: -1, logStartOffset: -1, records: [] }
-    return { partitionIndex, errorCode, ...none, ...nothing }
+  const served = errorCode === ERROR.NONE ? log : undefined
+  return {
+    partitionIndex: wanted.partition,
+    errorCode,
+    highWatermark: served?.committed ?? -1,
+    lastStableOffset: served?.committed ?? -1,
+    logStartOffset: served?.start ?? -1,
+    abortedTransactions: null,
+    preferredReadReplica: -1,
+    records: served === undefined ? NO_RECORDS : records,
   }
-  const { committed, start: logStartOffset } = log
-  const offsets = { highWatermark: committed, lastStableOffset: committed, logStartOffset }
-  return { partitionIndex, errorCode, ...offsets, ...nothing, records }
 }

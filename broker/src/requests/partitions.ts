@@ -19,6 +19,22 @@ export async function openPartition(
   epoch: number,
 ): Promise<PartitionLog> {
   const log = await broker.logs.open(idOf(broker, topic, partition), partition)
+  return inEpoch(broker, log, epoch)
+}
+
+/** As openForReading(), but undefined when the log cannot be had without waiting. */
+export function getForReading(
+  broker: BrokerContext,
+  topic: Topic | undefined,
+  partition: number,
+  epoch: number,
+): ReadableLog | undefined {
+  const log = broker.logs.get(idOf(broker, topic, partition), partition)
+  return log && inEpoch(broker, log, epoch)
+}
+
+/** @throws KafkaError FENCED_LEADER_EPOCH, UNKNOWN_LEADER_EPOCH */
+function inEpoch(broker: BrokerContext, log: PartitionLog, epoch: number): PartitionLog {
   // librdkafka sends 0 while a cluster's Metadata shows no epoch. Terms begin at 1.
   const hasEpoch = epoch !== -1 && (epoch !== 0 || broker.leadership.isAlone)
   if (hasEpoch && epoch !== log.term) {
