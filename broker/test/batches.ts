@@ -7,6 +7,8 @@ export interface NewBatch {
   timestamps?: readonly number[]
   /** The value of each record. */
   value?: Buffer
+  /** The value of each record, instead of `value`; null makes a tombstone. */
+  values?: readonly (string | null)[]
   /** The key of each record; default: none. */
   keys?: readonly (string | null)[]
   /** Of the header; default: the greatest timestamp. */
@@ -28,6 +30,7 @@ export function newBatch(batch: NewBatch = {}): RecordBatch {
 export function batchBytes({
   timestamps = [1000],
   value = Buffer.from('value'),
+  values,
   keys = [],
   maxTimestamp = timestamps.reduce((a, b) => Math.max(a, b)),
   count = timestamps.length,
@@ -38,9 +41,8 @@ export function batchBytes({
 }: NewBatch = {}): Buffer {
   const [first] = timestamps
   const records = timestamps.map((timestamp, i) => {
-    const name = keys[i] ?? null
-    const key = name === null ? varint(-1) : Buffer.concat([varint(name.length), Buffer.from(name)])
-    const content = [varint(timestamp - first), varint(i), key, varint(value.length), value]
+    const fields = [keys[i] ?? null, values === undefined ? value : values[i]].flatMap(fieldOf)
+    const content = [varint(timestamp - first), varint(i), ...fields]
     const body = Buffer.concat([Buffer.from([0]), ...content, varint(0)])
     return Buffer.concat([varint(body.length), body])
   })
@@ -57,6 +59,12 @@ export function batchBytes({
   header.writeInt32BE(baseSequence, 53)
   header.writeInt32BE(count, 57)
   return withChecksum(Buffer.concat([header, payload]))
+}
+
+function fieldOf(content: string | Buffer | null): Buffer[] {
+  if (content === null) return [varint(-1)]
+  const bytes = typeof content === 'string' ? Buffer.from(content) : content
+  return [varint(bytes.length), bytes]
 }
 
 /** Makes the checksum of a batch right. */

@@ -27,15 +27,15 @@ export function findRecord(
   const { baseOffset, firstTimestamp, maxTimestamp } = batch
   if (batch.lastOffset < minOffset || (maxTimestamp < time && hasTime(batch))) return undefined
   const first = Math.max(baseOffset, minOffset)
-  if (batch.isLogAppendTime) {
+  const { isLogAppendTime } = batch
+  if (isLogAppendTime && batch.recordCount === batch.offsetCount) {
     return maxTimestamp < time ? undefined : { offset: first, timestamp: maxTimestamp }
   }
   try {
     for (const reader = readerOf(batch); reader.next(); ) {
-      const { timestamp, index } = reader
-      if (timestamp >= time && baseOffset + index >= first) {
-        return { offset: baseOffset + index, timestamp }
-      }
+      const timestamp = isLogAppendTime ? maxTimestamp : reader.timestamp
+      const offset = baseOffset + reader.offsetDelta
+      if (timestamp >= time && offset >= first) return { offset, timestamp }
     }
     return undefined
   } catch {

@@ -142,6 +142,21 @@ export class RecordBatch {
     if (!isTrue || this.isLogAppendTime) this.#setTime(0, safe)
   }
 
+  /**
+   * Makes the header true for the records that compaction has kept, which follow it in `bytes`.
+   * @param kept `timestamp` is the greatest one of these records
+   */
+  setRecords(kept: { count: number; lastDelta: number; codec: number; timestamp: number }): void {
+    const { bytes, isLogAppendTime } = this
+    const attributes = bytes.readInt16BE(ATTRIBUTES_AT)
+    bytes.writeInt32BE(bytes.length - LENGTH_AT - 4, LENGTH_AT)
+    bytes.writeInt16BE((attributes & ~COMPRESSION_MASK) | kept.codec, ATTRIBUTES_AT)
+    bytes.writeInt32BE(kept.lastDelta, LAST_DELTA_AT)
+    bytes.writeInt32BE(kept.count, COUNT_AT)
+    if (isLogAppendTime) this.setAppendTime(this.maxTimestamp)
+    else this.#setTime(0, Math.min(kept.timestamp, Number.MAX_SAFE_INTEGER))
+  }
+
   #setTime(type: number, timestamp: number): void {
     const attributes = this.bytes.readInt16BE(ATTRIBUTES_AT)
     this.bytes.writeInt16BE((attributes & ~IS_LOG_APPEND_TIME) | type, ATTRIBUTES_AT)

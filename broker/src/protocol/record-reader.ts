@@ -13,22 +13,40 @@ import type { RecordBatch } from './record-batch.ts'
 const NULL = -1
 
 export class RecordReader {
-  /** The index of the record that next() has read. Its offset is the batch's plus this. */
+  /** The index of the record that next() has read. */
   index = -1
+  /** The record's offset less the batch's. It equals the index, unless compaction left holes. */
+  offsetDelta = -1
   timestamp = Number.NaN
   hasKey = false
+  hasValue = false
   /** Without its length. */
   sizeBytes = 0
   readonly #bytes: Buffer
   readonly #count: number
   readonly #firstTimestamp: number
+  /** The offsets of the batch that have no record. */
+  readonly #holes: number
   #at = 0
+  #keyBytes = NULL
+  #keyEnd = 0
 
   /** @param records those of the batch, decompressed */
   constructor(batch: RecordBatch, records: Buffer) {
     this.#bytes = records
     this.#count = batch.recordCount
     this.#firstTimestamp = batch.firstTimestamp
+    this.#holes = batch.offsetCount - batch.recordCount
+  }
+
+  /** A view on the record's key, if it has one. */
+  get key(): Buffer {
+    return this.#bytes.subarray(this.#keyEnd - this.#keyBytes, this.#keyEnd)
+  }
+
+  /** Where the record ends in the decompressed bytes. */
+  get end(): number {
+    return this.#at
   }
 
   /**
@@ -50,26 +68,31 @@ export class RecordReader {
     this.#at++
     this.timestamp = this.#firstTimestamp + this.#varlong(end)
     const offsetDelta = this.#varint(end)
-    if (offsetDelta !== this.index) throw this.#invalid(`has the offset delta ${offsetDelta}`)
-    this.hasKey = this.#skipField(end)
-    this.#skipField(end)
+    if (offsetDelta <= this.offsetDelta || offsetDelta > this.index + this.#holes) {
+      throw this.#invalid(`has the offset delta ${offsetDelta}`)
+    }
+    this.offsetDelta = offsetDelta
+    this.#keyBytes = this.#skipField(end)
+    this.#keyEnd = this.#at
+    this.hasKey = this.#keyBytes !== NULL
+    this.hasValue = this.#skipField(end) !== NULL
     const headers = this.#varint(end)
     if (headers < 0) throw this.#invalid(`has ${headers} headers`)
     for (let i = 0; i < headers; i++) {
-      if (!this.#skipField(end)) throw this.#invalid('has a header without a name')
+      if (this.#skipField(end) === NULL) throw this.#invalid('has a header without a name')
       this.#skipField(end)
     }
     if (this.#at !== end) throw this.#invalid('is shorter than it says')
     return true
   }
 
-  /** Moves over a length and its bytes. @returns false for null */
-  #skipField(end: number): boolean {
+  /** Moves over a length and its bytes. @returns the length */
+  #skipField(end: number): number {
     const length = this.#varint(end)
-    if (length === NULL) return false
+    if (length === NULL) return NULL
     if (length < 0 || length > end - this.#at) throw this.#invalid(`has a field of ${length} bytes`)
     this.#at += length
-    return true
+    return length
   }
 
   #varint(end: number): number {
