@@ -23,6 +23,8 @@ export interface BrokerSettings
    * (far-object-store.ts), and uploads are 250 ms apart.
    */
   readonly bucket: 'default' | 'memory' | 'directory' | 'far'
+  /** A directory that exists, in which a far bucket has its objects. Default: memory. */
+  readonly farDirectory?: string
   /** Default 1. */
   readonly shards?: number
   /** Overrule the options that follow from `bucket`. */

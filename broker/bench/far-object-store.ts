@@ -1,4 +1,4 @@
-/** A bucket in memory whose requests take as long as those of S3, and are counted. */
+/** A bucket whose requests take as long as those of S3, and are counted. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import type {
   CallOptions,
@@ -6,6 +6,7 @@ import type {
   ListOptions,
   ObjectInfo,
   ObjectPage,
+  ObjectStore,
   PutAnswer,
   PutOptions,
 } from '../../src/shared/bucket/object-store.ts'
@@ -18,36 +19,42 @@ export const GET_MS = 50
 /** The broker's own objects; all others are those of the metastore. */
 const RECORDS = 'object/'
 
-export class FarObjectStore extends MemoryObjectStore {
+export class FarObjectStore implements ObjectStore {
   /** Requests for objects with records, and for all others. */
   readonly requests: { records: number; metadata: number } = { records: 0, metadata: 0 }
   /** The PUTs among them. */
   readonly puts: { records: number; metadata: number } = { records: 0, metadata: 0 }
+  readonly #near: ObjectStore
 
-  override async put(key: string, body: Uint8Array, options?: PutOptions): Promise<PutAnswer> {
+  /** @param near has the objects. Several processes can share a directory. */
+  constructor(near: ObjectStore = new MemoryObjectStore()) {
+    this.#near = near
+  }
+
+  async put(key: string, body: Uint8Array, options?: PutOptions): Promise<PutAnswer> {
     this.puts[kindOf(key)]++
     await this.#travel(key, PUT_MS)
-    return await super.put(key, body, options)
+    return await this.#near.put(key, body, options)
   }
 
-  override async get(key: string, options?: GetOptions): Promise<Uint8Array | null> {
+  async get(key: string, options?: GetOptions): Promise<Uint8Array | null> {
     await this.#travel(key, GET_MS)
-    return await super.get(key, options)
+    return await this.#near.get(key, options)
   }
 
-  override async head(key: string, options?: CallOptions): Promise<ObjectInfo | null> {
+  async head(key: string, options?: CallOptions): Promise<ObjectInfo | null> {
     await this.#travel(key, GET_MS)
-    return await super.head(key, options)
+    return await this.#near.head(key, options)
   }
 
-  override async list(prefix: string, options?: ListOptions): Promise<ObjectPage> {
+  async list(prefix: string, options?: ListOptions): Promise<ObjectPage> {
     await this.#travel(prefix, GET_MS)
-    return await super.list(prefix, options)
+    return await this.#near.list(prefix, options)
   }
 
-  override async delete(keys: readonly string[], options?: CallOptions): Promise<void> {
+  async delete(keys: readonly string[], options?: CallOptions): Promise<void> {
     await this.#travel(keys[0] ?? '', GET_MS)
-    await super.delete(keys, options)
+    await this.#near.delete(keys, options)
   }
 
   async #travel(key: string, ms: number): Promise<void> {

@@ -1,6 +1,6 @@
 /** Three brokers as processes on loopback, with one directory as their bucket. */
 import { randomUUID } from 'node:crypto'
-import { mkdtemp, rm } from 'node:fs/promises'
+import { mkdir, mkdtemp, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { freePorts } from '../../test/support/free-ports.ts'
 import { BrokerProcess, type ProcessStatus } from './broker-process.ts'
@@ -21,16 +21,22 @@ export class ProcessCluster implements Running {
     this.#folders = folders
   }
 
-  static async start({ directory: parent, profiles }: BenchFolders): Promise<ProcessCluster> {
+  /** @param bucket far: each request to the directory takes as long as one of S3 */
+  static async start(
+    { directory: parent, profiles }: BenchFolders,
+    bucket: 'directory' | 'far' = 'directory',
+  ): Promise<ProcessCluster> {
     const directory = await mkdtemp(join(parent, 'cluster-'))
     const ports = await freePorts(BROKERS)
     const members = ports.map((port, i) => ({ nodeId: i + 1, host: '127.0.0.1', port }))
     const shared = { members, secret: randomUUID() }
-    const objectStore = `file:${join(directory, 'bucket')}`
+    const farDirectory = join(directory, 'bucket')
+    await mkdir(farDirectory)
+    const near = bucket === 'directory' && { objectStore: `file:${farDirectory}` }
     const brokers = await Promise.all(
       members.map(({ nodeId, ...listen }) => {
-        const metastore = { objectStore, cluster: { ...shared, nodeId, listen } }
-        const settings = { bucket: 'directory', shards: BROKERS, metastore } as const
+        const metastore = { ...near, cluster: { ...shared, nodeId, listen } }
+        const settings = { bucket, farDirectory, shards: BROKERS, metastore }
         return BrokerProcess.start(directory, settings, profiles)
       }),
     )

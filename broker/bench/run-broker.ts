@@ -1,12 +1,15 @@
 /** The broker that is measured, in a process of its own: broker-process.ts starts it. */
 import { join } from 'node:path'
+import { DirectoryObjectStore } from '../../src/shared/bucket/stores/directory-object-store.ts'
 import { Broker } from '../src/broker.ts'
 import type { BrokerSettings, BrokerStatus } from './broker-process.ts'
 import { FarObjectStore } from './far-object-store.ts'
 
 const settings = JSON.parse(process.argv[2]) as BrokerSettings
-const { bucket, shards = 1, metastore, directory, ...options } = settings
-const far = new FarObjectStore()
+const { bucket, shards = 1, metastore, directory, farDirectory, ...options } = settings
+const far = new FarObjectStore(
+  farDirectory === undefined ? undefined : new DirectoryObjectStore(farDirectory),
+)
 const stores = { memory: 'memory:bench', directory: `file:${join(directory, 'bucket')}`, far }
 const broker = await Broker.start({
   ...(bucket === 'far' && { uploadIntervalMs: 250 }),
