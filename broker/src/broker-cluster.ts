@@ -115,6 +115,13 @@ export class BrokerCluster extends TestCalls implements AsyncDisposable {
     return this.#runningOf(this.#checkId(id)).broker.store
   }
 
+  /** As Broker.metrics(), of a broker that runs. After a restart its counters begin at 0. */
+  async metricsOf(id: number): Promise<string> {
+    this.#state.calls.expectOpen()
+    this.#runningOf(this.#checkId(id))
+    return await (this.#lives.get(id) as Life).node.metrics()
+  }
+
   #checkId(id: unknown): number {
     return integer(1, this.#plan.each.length)(id, 'id')
   }

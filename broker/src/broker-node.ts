@@ -1,4 +1,5 @@
 /** The life of one broker, from its start to its stop or its kill. */
+
 import { hostname } from 'node:os'
 import {
   type AdminOptions,
@@ -20,6 +21,7 @@ import { openSourceReader } from './replica/source-reader.ts'
 import type { BrokerContext } from './requests/context.ts'
 import { type BrokerRestoreReport, warnOfRelatives } from './restore/report.ts'
 import { prepareData } from './restore/restore.ts'
+import { BrokerMetrics, besideUsers } from './scrape/broker-metrics.ts'
 import type { RunningBroker } from './testing/test-brokers.ts'
 import type { TestState } from './testing/test-calls.ts'
 import { shardsOf } from './topics/home.ts'
@@ -51,6 +53,8 @@ export class BrokerNode {
   /** The metastore, if this broker has opened it. */
   #ownStore: Metastore | undefined
   #listener: Listener | undefined
+  /** undefined until the parts are open. */
+  #metrics: BrokerMetrics | undefined
   #isServing = false
   #isKilled = false
   #ending: Promise<void> | undefined
@@ -90,7 +94,10 @@ export class BrokerNode {
     this.#ends.add(() => this.#closeParts(running))
     await beforeListening?.(running)
     const { broker } = running
+    this.#metrics = new BrokerMetrics(broker)
+    this.#ends.add(() => this.#metrics?.close())
     this.#listener = await listen(broker, state.faults)
+    broker.counts.connections = () => this.#listener?.connections ?? 0
     const { listen: own, advertise } = options
     advertised.host = advertise?.host ?? (EVERYWHERE.has(own.host) ? hostname() : own.host)
     advertised.port = advertise?.port ?? this.#listener.port
@@ -122,7 +129,8 @@ export class BrokerNode {
       const given: StatusPageOptions = http
       const isReady = async (): Promise<boolean> =>
         this.#isReady(store) && ((await given.isReady?.()) ?? true)
-      const page = await serveStatusPage(store, { ...given, isReady })
+      const metrics = besideUsers(() => this.#metrics?.text() ?? '', given.metrics)
+      const page = await serveStatusPage(store, { ...given, metrics, isReady })
       this.#ends.add(() => page.close())
     }
     if (admin !== undefined) {
@@ -134,6 +142,12 @@ export class BrokerNode {
   #isReady(store: Metastore): boolean {
     if (!this.#isServing || this.#ending !== undefined) return false
     return shardsOf(store).every(shard => store.leaderOf(shard) !== undefined)
+  }
+
+  /** @throws MetastoreError CLOSED */
+  async metrics(): Promise<string> {
+    if (this.#metrics !== undefined && this.#ending === undefined) return await this.#metrics.text()
+    throw new MetastoreError('CLOSED', 'the broker is closed')
   }
 
   // ---------------------------------------------------------------- the end

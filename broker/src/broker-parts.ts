@@ -58,6 +58,7 @@ export async function openParts(
       store,
       nodeId,
       topics,
+      counts,
     }))
   const leadership = new Leadership(store, nodeId)
   const isBucketOnDisk = hasBucketOnDisk(store)
@@ -69,10 +70,15 @@ export async function openParts(
     isBucketOnDisk,
     isRestorable,
     topicsShipped,
+    // The logs of a replica stay empty: its source has the cache to report.
+    counts: source ? undefined : counts,
   })
   topics.onDeleted(topicId => logs.remove(topicId))
   const { groupInitialDelayMs: initialDelayMs, groupSessionMs: sessionMs, logger } = options
-  const groups = new GroupCoordinator(store, { nodeId, initialDelayMs, sessionMs, logger, now })
+  const groups = new GroupCoordinator(store, {
+    ...{ nodeId, initialDelayMs, sessionMs, logger, now },
+    onRebalance: () => counts.rebalances++,
+  })
   const broker: BrokerContext = {
     ...{ store, nodeId, clusterId, advertised, options, logger, leadership },
     ...{ topics, producerIds: new ProducerIds(store), logs, groups, source },

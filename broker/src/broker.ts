@@ -76,6 +76,15 @@ export class Broker extends TestCalls implements AsyncDisposable {
   }
 
   /**
+   * The broker's metrics in the text format of Prometheus: docs/metrics.md. `store.metrics()` has
+   * those of its metastore, and the two texts can share a page.
+   * @throws MetastoreError CLOSED
+   */
+  metrics(): Promise<string> {
+    return this.#node.metrics()
+  }
+
+  /**
    * Starts several brokers in this process, which a test can kill, stop and restart. Resolves when
    * all are ready.
    * @throws as start()

@@ -272,6 +272,7 @@ export class Group {
     this.#isDelayed = this.state === 'Empty' && initialDelayMs > 0
     if (this.state === 'CompletingRebalance') this.#members.assign([])
     this.state = 'PreparingRebalance'
+    this.#env.onRebalance?.()
     this.#members.endSyncs(rebalancing())
     if (this.#isDelayed) this.#startTimer(initialDelayMs, () => this.#waitForMembers())
     else this.#waitForMembers()

@@ -39,7 +39,10 @@ export interface OffsetPlace {
   readonly partition: number
 }
 export type CommittedOffset = OffsetPlace & Omit<OffsetRow, 'time'>
-export type GroupSettings = Pick<GroupEnvironment, 'initialDelayMs' | 'sessionMs'> & {
+export type GroupSettings = Pick<
+  GroupEnvironment,
+  'initialDelayMs' | 'sessionMs' | 'onRebalance'
+> & {
   /** The time by which groups expire; default: the real one. */
   readonly now?: () => number
 }

@@ -30,6 +30,8 @@ export interface GroupEnvironment {
   uniqueId(): string
   /** Stores the group. */
   save(row: GroupRow): Promise<void>
+  /** Called when a rebalance begins. */
+  readonly onRebalance?: () => void
 }
 
 /** Who sends a JoinGroup request. */

@@ -84,11 +84,13 @@ export class BacklogReader {
       readBytes += range.sizeBytes
     }
     const coming = new Set<Piece>()
-    for (const { planned } of backlogs) {
-      for (const { piece } of planned) {
+    for (const backlog of backlogs) {
+      for (const { piece } of backlog.planned) {
         if (piece === undefined) break
         this.#pieces.use(piece)
-        if (piece.bytes === undefined) coming.add(piece)
+        if (piece.bytes !== undefined) continue
+        coming.add(piece)
+        backlog.hasWaited = true
       }
     }
     await Promise.all([arrivalOf(coming, patienceMs), ...backlogs.map(one => one.loadFirst())])

@@ -29,6 +29,8 @@ export class Backlog {
   /** The bytes that read() has returned, and the offset after them. */
   servedBytes = 0
   nextOffset: number
+  /** The fetch has waited for the bucket. */
+  hasWaited = false
   readonly #reader: ExtentReader
   /** Set by loadFirst(). */
   #first: Run | KafkaError | undefined

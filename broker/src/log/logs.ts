@@ -5,6 +5,7 @@
  * A partition is read from the metastore at its first use, and leaves the memory when it is idle.
  * Invariant: a state leaves only after it was dropped, and only if the rows tell all that it knew.
  */
+
 import {
   type LeaderChange,
   type Logger,
@@ -13,6 +14,7 @@ import {
   type Partition,
 } from 'waymark'
 import { clock, type Timer } from 'waymark/internal'
+import type { Counts } from '../metrics/counts.ts'
 import { ERROR, KafkaError } from '../protocol/errors.ts'
 import { BacklogReader } from './backlog-reader.ts'
 import { ExtentReader } from './extent-reader.ts'
@@ -38,6 +40,7 @@ export interface LogsOptions extends RunOptions {
   /** The limit of the cache for records read from the bucket. */
   readonly readCacheBytesMax: number
   readonly logger: Logger
+  readonly counts?: Counts | undefined
   /** The time by which producers expire; default: the real one. */
   readonly now?: () => number
   /** An unused partition leaves the memory after one to two of these times. Default 10 minutes. */
@@ -78,7 +81,9 @@ export class Logs {
     this.#options = options
     this.#uploads = new Uploads(store)
     this.#cache = new TailCache(options.cacheBytesMax)
-    this.#pieces = new PieceCache(store, options.readCacheBytesMax)
+    this.#pieces = new PieceCache(store, options.readCacheBytesMax, options.counts)
+    const usedBytes = (): number => this.#cache.sizeBytes
+    options.counts?.memory.set('tail_cache', { bytesMax: options.cacheBytesMax, usedBytes })
     this.extents = new ExtentReader(this.#pieces, options.logger)
     this.backlogs = new BacklogReader(this.#pieces, this.extents)
     if (options.isBucketOnDisk) this.#diskRounds = new UploadRounds(options.uploadIntervalMs, true)

@@ -4,8 +4,10 @@
  * A caller of find() or read() uses the piece until it calls done(). A piece that has
  * left the cache is freed when it has no user. Without done() the garbage collector frees it.
  */
+
 import type { ReadReplica } from 'waymark'
 import { Queue } from 'waymark/internal'
+import { Counts } from '../metrics/counts.ts'
 import { adopt, release } from '../protocol/leased-memory.ts'
 import { inOwnMemory } from '../protocol/own-memory.ts'
 import { whenRoom } from './uploads.ts'
@@ -41,6 +43,7 @@ export interface Piece extends ObjectRange {
 export class PieceCache {
   readonly sizeBytesMax: number
   readonly #store: Pick<ReadReplica, 'objects'>
+  readonly #counts: Counts
   /** The piece that was used last comes last. */
   readonly #pieces = new Set<Piece>()
   readonly #byObject = new Map<string, Set<Piece>>()
@@ -51,9 +54,14 @@ export class PieceCache {
   readonly #waiting = new Queue<() => void>()
   #isClosed = false
 
-  constructor(store: Pick<ReadReplica, 'objects'>, sizeBytesMax: number) {
+  constructor(store: Pick<ReadReplica, 'objects'>, sizeBytesMax: number, counts = new Counts()) {
     this.#store = store
     this.sizeBytesMax = sizeBytesMax
+    this.#counts = counts
+    counts.memory.set('extent_cache', {
+      bytesMax: sizeBytesMax,
+      usedBytes: () => this.#cachedBytes,
+    })
   }
 
   get isClosed(): boolean {
@@ -152,6 +160,7 @@ export class PieceCache {
 
   async #get({ objectId, position, sizeBytes }: ObjectRange): Promise<Buffer> {
     if (++this.#reads > READS_MAX) await new Promise<void>(resolve => this.#waiting.push(resolve))
+    this.#counts.bucketRequests.fetch++
     try {
       const get = (): Promise<Uint8Array> =>
         this.#store.objects.get(objectId, { position, sizeBytes })

@@ -2,12 +2,13 @@
  * The numbers that a broker keeps about its work. Its parts raise them directly, and only a scrape
  * turns them into metrics. docs/metrics.md explains each.
  */
+import { clock } from 'waymark/internal'
 import type { ApiName } from '../protocol/apis.ts'
 import { Durations } from './durations.ts'
 
 /** So many topics, and as many groups, are named in labels. The others share one label. */
 export const LABELS_MAX = 1000
-/** Deleted topics are looked for when the list has twice its length after the last look, or this. */
+/** Deleted topics are swept out when their map has doubled, and has at least so many entries. */
 const SWEEP_TOPICS_MIN = 64
 
 /** A topic's traffic through this broker, as its batches are on the wire. */
@@ -98,14 +99,15 @@ export class Counts {
     this.#hasTopic = hasTopic
   }
 
-  addRequest(api: ApiName, errorCode: number, ms: number): void {
+  /** A request has ended. @param begunAt by clock.monotonicMs() */
+  addRequest(api: ApiName, errorCode: number, begunAt: number): void {
     let counts = this.apis.get(api)
     if (counts === undefined) {
       counts = new ApiCounts()
       this.apis.set(api, counts)
     }
     counts.byError.set(errorCode, (counts.byError.get(errorCode) ?? 0) + 1)
-    counts.durations.add(ms)
+    counts.durations.add(clock.monotonicMs() - begunAt)
   }
 
   /** The counts to raise for a topic. */

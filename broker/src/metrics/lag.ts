@@ -3,6 +3,7 @@
  * broker can tell it for any group.
  */
 import { type Metastore, MetastoreError, type ReadReplica } from 'waymark'
+import { nextTurn } from 'waymark/internal'
 import {
   GROUP_KEYS,
   GROUP_ROWS,
@@ -20,12 +21,14 @@ import type { TopicRegistry } from '../topics/registry.ts'
 
 /** These reads need no leader, so they also answer while a cluster has no majority. */
 const LOCAL = { consistency: 'stale' } as const
+/** Rows in memory come without a turn of the event loop, which clients need now and then. */
+const ROWS_A_TURN = 200
 
 interface LagParts {
   readonly store: Metastore
   readonly topics: TopicRegistry
   readonly logs: {
-    get(topicId: string, partition: number): { start: number; committed: number } | undefined
+    peek(topicId: string, partition: number): { start: number; committed: number } | undefined
   }
   readonly source?: { readonly store: ReadReplica } | undefined
 }
@@ -45,11 +48,12 @@ export interface PartitionLag extends Offsets {
   readonly lag: number
 }
 
-/** One look at the groups. It reads the offsets of a partition once, however many groups have it. */
+/** One look at the groups. It reads a partition's offsets once, however many groups have it. */
 export class Lags {
   readonly #parts: LagParts
   /** By topic id and partition number. */
   readonly #offsets = new Map<string, Offsets>()
+  #rows = 0
 
   constructor(parts: LagParts) {
     this.#parts = parts
@@ -62,6 +66,7 @@ export class Lags {
       const place = store.partition(GROUPS_TOPIC_ID, number)
       if (coordinator !== undefined && store.leaderOf(place.shard)?.nodeId !== coordinator) continue
       for await (const { key, value } of place.records(GROUP_ROWS).scan(GROUP_KEYS, LOCAL)) {
+        if (++this.#rows % ROWS_A_TURN === 0) await nextTurn()
         yield { groupId: groupOfKey(key), row: groupRow.decode(value) }
       }
     }
@@ -73,6 +78,7 @@ export class Lags {
     const rows = store.partition(GROUPS_TOPIC_ID, partitionOfGroup(groupId)).records(GROUP_ROWS)
     const lags: PartitionLag[] = []
     for await (const { key, value } of rows.scan(offsetKeys(groupId), LOCAL)) {
+      if (++this.#rows % ROWS_A_TURN === 0) await nextTurn()
       const { topicId, partition } = partitionOfOffsetKey(key)
       const topic = topics.byId(topicId)?.name
       const { offset } = offsetRow.decode(value)
@@ -88,7 +94,7 @@ export class Lags {
   /** Only its leader knows the records of a partition that are not in the bucket yet. */
   async offsetsOf(topicId: string, partition: number): Promise<Offsets> {
     const { store, logs, source } = this.#parts
-    const log = logs.get(topicId, partition)
+    const log = logs.peek(topicId, partition)
     if (log !== undefined) return { startOffset: log.start, nextOffset: log.committed }
     const key = `${topicId}/${partition}`
     const offsets =

@@ -57,6 +57,10 @@ export class Listener {
     await once(server.close(), 'close')
   }
 
+  get connections(): number {
+    return this.#connections.size
+  }
+
   get port(): number {
     const address = this.#server.address()
     return typeof address === 'object' && address !== null ? address.port : 0

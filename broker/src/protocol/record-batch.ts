@@ -57,6 +57,16 @@ export function lastOffsetAt(bytes: Buffer, at: number): number {
   return int64At(bytes, at) + bytes.readInt32BE(at + LAST_DELTA_AT)
 }
 
+/** The records in batches that follow each other. */
+export function recordsIn(batches: Buffer): number {
+  let records = 0
+  for (let at = 0; at < batches.length; at += batchBytesAt(batches, at)) {
+    const isControl = (batches.readInt16BE(at + ATTRIBUTES_AT) & IS_CONTROL) !== 0
+    if (!isControl) records += batches.readInt32BE(at + COUNT_AT)
+  }
+  return records
+}
+
 /** A batch whose offsets were assigned, or are about to be. */
 export class RecordBatch {
   readonly bytes: Buffer

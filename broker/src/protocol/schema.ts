@@ -277,6 +277,15 @@ export function struct<F extends Fields>(fields: F): Type<StructOf<F>> {
   }
 }
 
+/** Metrics count an answer by its first error, and so need no second walk through it. */
+const ERROR_CODE: Codec<number> = {
+  read: reader => reader.int16(),
+  write(writer, value) {
+    writer.errorCode ||= value
+    writer.int16(value)
+  },
+}
+
 function structCodec<F extends Fields>(
   fields: F,
   version: number,
@@ -290,7 +299,7 @@ function structCodec<F extends Fields>(
       tag: type.tag,
       absent: type.absent,
       isThere,
-      codec: type.codec(version, isFlexible),
+      codec: name === 'errorCode' ? ERROR_CODE : type.codec(version, isFlexible),
     }
   })
   const written = all.filter(({ isThere, tag }) => isThere && tag === undefined)

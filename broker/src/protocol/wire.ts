@@ -94,6 +94,8 @@ const CHUNK_BYTES_MAX = 64 * 1024
 
 /** Writes one message as a list of chunks. Never change large values before they are sent. */
 export class WireWriter {
+  /** The first error code in the message; 0: it has none. */
+  errorCode = 0
   readonly #chunks: Uint8Array[] = []
   #bytes: Buffer = Buffer.allocUnsafe(CHUNK_BYTES)
   /** Where the part of #bytes begins that is not among the chunks yet. */

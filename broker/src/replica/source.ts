@@ -6,6 +6,7 @@
  *  2. An offset beyond the end of a partition is not out of range (source-log.ts).
  *  3. The ends of partitions never go back, also when leadership moves (source-logs.ts).
  */
+
 import { type Logger, type Metastore, MetastoreError, type ReadReplica } from 'waymark'
 import { Loop } from 'waymark/internal'
 import { invalid } from '../checks.ts'
@@ -13,6 +14,7 @@ import { BacklogReader } from '../log/backlog-reader.ts'
 import { ExtentReader } from '../log/extent-reader.ts'
 import { PieceCache } from '../log/piece-cache.ts'
 import type { ReadableLog } from '../log/readable-log.ts'
+import type { Counts } from '../metrics/counts.ts'
 import type { ServedSource } from '../requests/context.ts'
 import type { TopicRegistry } from '../topics/registry.ts'
 import { Copy, type Owner } from '../topics/registry-copy.ts'
@@ -28,6 +30,7 @@ export interface SourceParts extends Owner {
   readonly refreshIntervalMs: number
   readonly readCacheBytesMax: number
   readonly logger: Logger
+  readonly counts: Counts
 }
 
 export class Source implements ServedSource {
@@ -47,7 +50,11 @@ export class Source implements ServedSource {
     this.#parts = parts
     this.store = replica
     this.readOnlyReason = `this broker is a read replica; write to the cluster ${replica.clusterId}`
-    this.#pieces = new PieceCache({ objects: { get: this.#get } }, parts.readCacheBytesMax)
+    this.#pieces = new PieceCache(
+      { objects: { get: this.#get } },
+      parts.readCacheBytesMax,
+      parts.counts,
+    )
     this.extents = new ExtentReader(this.#pieces, logger)
     this.backlogs = new BacklogReader(this.#pieces, this.extents)
     this.#logs = new SourceLogs({ ...parts, refresh: () => this.refresh() })

@@ -10,8 +10,10 @@ import type { Wish } from '../log/backlog-reader.ts'
 import { LogWatch } from '../log/log-watch.ts'
 import type { ReadableLog } from '../log/readable-log.ts'
 import { offsetAfter } from '../log/stored-batches.ts'
+import type { Counts } from '../metrics/counts.ts'
 import type { RequestOf, ResponseOf } from '../protocol/apis.ts'
 import { ERROR, type ErrorCode } from '../protocol/errors.ts'
+import { recordsIn } from '../protocol/record-batch.ts'
 import type { Topic } from '../topics/registry.ts'
 import type { BrokerContext, Client, Handler } from './context.ts'
 import { getForReading, openForReading, refusalOf } from './partitions.ts'
@@ -53,6 +55,8 @@ interface Reading {
   mustReadAgain: boolean
   records: readonly Uint8Array[]
   sizeBytes: number
+  /** Where the records were when they were asked for. */
+  from: keyof Counts['fetchedBytes']
   /** The log has more: a limit of bytes, of GETs or of time has ended the reading. */
   isCutShort: boolean
   errorCode: ErrorCode
@@ -79,6 +83,7 @@ export const fetch: Handler<'Fetch'> = async (broker, request, client) => {
   await readUntilEnough(broker, readings, request, client)
   if (readings.some(isOutOfRange)) await confirmOutOfRange(broker, readings)
   for (const reading of readings) {
+    if (reading.sizeBytes > 0) count(broker.counts, reading)
     if (reading.errorMessage === null) continue
     broker.refusals.add(
       'Fetch',
@@ -131,6 +136,13 @@ async function readUntilEnough(
   }
 }
 
+function count(counts: Counts, { topic, records, sizeBytes, from }: Reading): void {
+  const traffic = counts.topic((topic as Topic).topicId)
+  traffic.bytesOut += sizeBytes
+  for (const batches of records) traffic.recordsOut += recordsIn(batches as Buffer)
+  counts.fetchedBytes[from] += sizeBytes
+}
+
 function isOutOfRange(reading: Reading): reading is Reading & { log: ReadableLog } {
   return reading.errorCode === ERROR.OFFSET_OUT_OF_RANGE && reading.log !== undefined
 }
@@ -157,6 +169,7 @@ function readingOf(topic: Topic | undefined, wanted: Reading['wanted'], rank: nu
     committed: 0,
     records: NO_RECORDS,
     sizeBytes: 0,
+    from: 'tail',
     isCutShort: false,
     mustReadAgain: false,
     errorCode: ERROR.NONE,
@@ -208,6 +221,7 @@ async function read(
     try {
       const records = backlog ? backlog.read(...limits) : log.tail.read(fetchOffset, ...limits)
       keep(reading, records ?? [])
+      reading.from = backlog ? (backlog.hasWaited ? 'bucket' : 'extent_cache') : 'tail'
       left -= reading.sizeBytes
       const last = reading.records.at(-1) as Buffer | undefined
       reading.isCutShort = last === undefined ? !isFirst : offsetAfter(last) < committed

@@ -67,7 +67,7 @@ function checkVersion(version: number): void {
 
 /** The checks come in Kafka's order. @throws KafkaError */
 async function append(
-  { topics, logs }: BrokerContext,
+  { topics, logs, counts }: BrokerContext,
   name: string,
   { index, records }: PartitionData,
   acks: number,
@@ -88,6 +88,9 @@ async function append(
     const batch = checkBatch(bytes, configs.maxMessageBytes)
     checks.admit(batch, configs)
     const baseOffset = await log.append(batch, logs.isLeaderNew(log.handle.shard, createdAt))
+    const traffic = counts.topic(topicId)
+    traffic.bytesIn += bytes.length
+    traffic.recordsIn += batch.recordCount
     return {
       index,
       errorCode: ERROR.NONE,

@@ -8,8 +8,9 @@
  * The answer of ApiVersions never has tagged fields before its message: a client that sends it does
  * not know the broker's versions yet.
  */
+import { clock } from 'waymark/internal'
 import { APIS, type ApiName, type RequestOf, type ResponseOf } from '../protocol/apis.ts'
-import { ERROR } from '../protocol/errors.ts'
+import { ERROR, KafkaError } from '../protocol/errors.ts'
 import type { Message } from '../protocol/schema.ts'
 import { ProtocolError, WireReader, WireWriter } from '../protocol/wire.ts'
 import { apiVersions } from './api-versions.ts'
@@ -67,6 +68,7 @@ export function serveRequest(
   connection: Origin,
   intercept?: Interceptor,
 ): Promise<readonly Uint8Array[] | undefined> {
+  const begunAt = clock.monotonicMs()
   const reader = new WireReader(frame)
   const key = reader.int16()
   const version = reader.int16()
@@ -79,7 +81,8 @@ export function serveRequest(
     if (name !== 'ApiVersions') throw new ProtocolError(`${name} has no version ${version}`)
     // The client reads this answer as version 0, and asks again.
     const refusal = { ...apiVersions(), errorCode: ERROR.UNSUPPORTED_VERSION }
-    return Promise.resolve(encode(response, refusal, 0, correlationId, false))
+    broker.counts.addRequest(name, refusal.errorCode, begunAt)
+    return Promise.resolve(encode(response, refusal, 0, correlationId, false).takeFrame())
   }
   const clientIdBytes = reader.int16()
   const clientId = clientIdBytes < 0 ? '' : reader.raw(clientIdBytes).toString()
@@ -93,16 +96,25 @@ export function serveRequest(
     intercept === undefined
       ? handler(broker, content, client)
       : intercept({ name, content, client }, () => handler(broker, content, client))
-  return answering.then(result => {
-    if (result === undefined) return undefined
-    const isRefused = name === 'ApiVersions' && refusesVersion(result as ResponseOf<'ApiVersions'>)
-    return encode(response, result, isRefused ? 0 : version, correlationId, hasTags)
-  })
+  return answering.then(
+    result => {
+      const isRefused = name === 'ApiVersions' && refusesVersion(result)
+      const writer =
+        result && encode(response, result, isRefused ? 0 : version, correlationId, hasTags)
+      broker.counts.addRequest(name, writer?.errorCode ?? ERROR.NONE, begunAt)
+      return writer?.takeFrame()
+    },
+    error => {
+      const code = error instanceof KafkaError ? error.code : ERROR.UNKNOWN_SERVER_ERROR
+      broker.counts.addRequest(name, code, begunAt)
+      throw error
+    },
+  )
 }
 
 /** Clients read such an answer as version 0, whichever they have asked for. */
-function refusesVersion({ errorCode }: ResponseOf<'ApiVersions'>): boolean {
-  return errorCode === ERROR.UNSUPPORTED_VERSION
+function refusesVersion(answer: Awaited<Answering>): boolean {
+  return (answer as ResponseOf<'ApiVersions'> | undefined)?.errorCode === ERROR.UNSUPPORTED_VERSION
 }
 
 function encode(
@@ -111,13 +123,13 @@ function encode(
   version: number,
   correlationId: number,
   hasTags: boolean,
-): readonly Uint8Array[] {
+): WireWriter {
   const writer = new WireWriter()
   writer.int32(0)
   writer.int32(correlationId)
   if (hasTags) writer.varint(0)
   ;(message as Message<unknown>).write(writer, content, version)
-  return writer.takeFrame()
+  return writer
 }
 
 function skipTags(reader: WireReader): void {

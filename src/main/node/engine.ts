@@ -1,6 +1,5 @@
 /** A node of a metastore: its parts, the order in which they open and close, administration. */
 
-import { createRequire } from 'node:module'
 import type { GarbageReport, MetastoreStatus, RestoreReport } from '../../api.ts'
 import { invalidRequest, type MetastoreError } from '../../codec/errors.ts'
 import { VERSION } from '../../codec/versions.ts'
@@ -24,7 +23,7 @@ import { IoPool } from '../threads/io-pool.ts'
 import { keepingAwake, ShardThread } from '../threads/worker-thread.ts'
 import { DataFormat } from './data-format.ts'
 import { Instance, type InstanceParts, type Step } from './instance.ts'
-import { Metrics } from './metrics.ts'
+import { Metrics, promClient } from './metrics.ts'
 import { type NodeReport, type Overview, overviewOf, replicasOf } from './overview.ts'
 import { shardStatus, storageStatus } from './status.ts'
 import { type NodeWorld, openNodeWorld } from './world.ts'
@@ -285,9 +284,7 @@ export class Engine extends Instance<NodeWorld> {
 
   /** The first call begins to measure. */
   async metrics(): Promise<Metrics> {
-    // Other programs do not pay for its modules. import() would remember a failure in a shortage of
-    // descriptors for ever.
-    const client: typeof import('prom-client') = createRequire(import.meta.url)('prom-client')
+    const client = promClient()
     this.expectOpen()
     const { calls, threads, clusterNode, disk, io } = this
     if (!(io instanceof IoPool)) throw new Error('nothing to measure')

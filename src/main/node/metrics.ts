@@ -4,6 +4,7 @@
  * docs/metrics.md explains every metric.
  */
 
+import { createRequire } from 'node:module'
 import { type IntervalHistogram, monitorEventLoopDelay } from 'node:perf_hooks'
 import type { Counter, Histogram, Registry } from 'prom-client'
 import type { MetastoreStatus } from '../../api.ts'
@@ -30,6 +31,14 @@ const DELAY_INTERVAL_MS = 20
 
 /** A value, and those of the metric's labels in their order. */
 type Sample = readonly [value: number, ...labels: (string | number)[]]
+
+/**
+ * Loads the library at the first call: other programs do not pay for its modules. import() would
+ * remember a failure in a shortage of descriptors for ever.
+ */
+export function promClient(): typeof import('prom-client') {
+  return createRequire(import.meta.url)('prom-client')
+}
 
 export class Metrics {
   readonly #client: typeof import('prom-client')

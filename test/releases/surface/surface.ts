@@ -118,6 +118,8 @@ async function metricLines(release: Release, scratch: string): Promise<string[]>
     const { Broker } = await release.load<typeof import('waymark-broker')>('broker/dist/index.js')
     await using broker = await Broker.start({ metastore: store })
     await broker.store.metrics()
+    // Earlier releases have no metrics of the broker.
+    await broker.metrics?.()
   } finally {
     client.Registry.prototype.registerMetric = registerMetric
   }

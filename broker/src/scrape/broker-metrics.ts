@@ -1,0 +1,93 @@
+/** The metrics of one broker as text for Prometheus. Only a scrape does any work here. */
+import type { StatusPageOptions } from 'waymark'
+import { promClient } from 'waymark/internal'
+import { BOUNDS_MS, type Durations } from '../metrics/durations.ts'
+import type { BrokerContext } from '../requests/context.ts'
+import { Survey } from './survey.ts'
+import { type GroupLags, type ObjectUse, surveyGroups, surveyObjects } from './surveys.ts'
+import { METRICS, type Sample } from './table.ts'
+
+const PREFIX = 'waymark_broker_'
+
+/** A line of the text, as prom-client takes it. */
+interface Series {
+  readonly metricName: string
+  readonly labels: Readonly<Record<string, string>>
+  readonly value: number
+}
+
+export class BrokerMetrics {
+  readonly #broker: BrokerContext
+  readonly #groups: Survey<GroupLags>
+  readonly #objects: Survey<ObjectUse>
+  readonly #closing = new AbortController()
+
+  constructor(broker: BrokerContext) {
+    const { signal } = this.#closing
+    const onFailure = (err: unknown): void => {
+      if (!signal.aborted) broker.logger.warn({ err }, 'some metrics could not be read')
+    }
+    this.#broker = broker
+    this.#groups = new Survey(() => surveyGroups(broker, signal), onFailure)
+    this.#objects = new Survey(() => surveyObjects(broker, signal), onFailure)
+  }
+
+  async text(): Promise<string> {
+    const registry = new (promClient().Registry)()
+    const [groupLags, objectUse] = await Promise.all([
+      this.#groups.result(),
+      this.#objects.result(),
+    ])
+    const scraped = { ...this.#broker, groupLags, objectUse }
+    for (const [ending, { help, labels: labelNames = [], read }] of Object.entries(METRICS)) {
+      const name = PREFIX + ending
+      const values = read(scraped).flatMap(sample => seriesOf(name, labelNames, sample))
+      const metric = { name, help, labelNames, type: typeOf(name), values }
+      // The library's own Histogram cannot take buckets that are counted already.
+      registry.registerMetric({ ...metric, get: () => metric } as never)
+    }
+    return await registry.metrics()
+  }
+
+  /** Ends the surveys under way. */
+  close(): void {
+    this.#closing.abort()
+  }
+}
+
+/** The option `metrics` of the HTTP port: the broker's text, and then the user's. */
+export function besideUsers(
+  brokers: () => Promise<string> | string,
+  users: StatusPageOptions['metrics'] = () => '',
+): NonNullable<StatusPageOptions['metrics']> {
+  // serveStatusPage() refuses such a value, and names the option.
+  if (typeof users !== 'function') return users
+  return async () => (await brokers()) + (await users())
+}
+
+function typeOf(name: string): string {
+  if (name.endsWith('_total')) return 'counter'
+  return name.endsWith('_duration_seconds') ? 'histogram' : 'gauge'
+}
+
+function seriesOf(name: string, labelNames: readonly string[], sample: Sample): Series[] {
+  const [value, ...texts] = sample
+  if (value === undefined) return []
+  const labels = Object.fromEntries(labelNames.map((label, i) => [label, texts[i]]))
+  if (typeof value === 'number') return [{ metricName: name, labels, value }]
+  return histogramOf(name, labels, value)
+}
+
+function histogramOf(name: string, labels: Series['labels'], durations: Durations): Series[] {
+  let count = 0
+  const buckets = Array.from(durations.buckets, (added, i): Series => {
+    count += added
+    const le = i < BOUNDS_MS.length ? String(BOUNDS_MS[i] / 1000) : '+Inf'
+    return { metricName: `${name}_bucket`, labels: { ...labels, le }, value: count }
+  })
+  return [
+    ...buckets,
+    { metricName: `${name}_sum`, labels, value: durations.sumMs / 1000 },
+    { metricName: `${name}_count`, labels, value: count },
+  ]
+}
