@@ -5,23 +5,19 @@
  */
 import assert from 'node:assert/strict'
 import { writeFileSync } from 'node:fs'
-import { join } from 'node:path'
 import { test } from 'node:test'
 import { parse } from 'yaml'
 import { ERROR_CODES } from '../../src/index.ts'
 import { ConfigFile } from '../../src/main/cli/config.ts'
 import { Workload } from '../../src/main/cli/tuning/workload.ts'
-import { ROOT, Shell, without } from '../main/cli/shell.ts'
+import { Shell, without } from '../main/cli/shell.ts'
 import { TestCluster } from '../store/cluster/test-cluster.ts'
 import { freeBasePort } from '../support/free-ports.ts'
+import { Monitoring } from '../support/prometheus-queries.ts'
 import { readPrometheusText } from '../support/prometheus-text.ts'
-import { Machines, named, Pods, readDeployed, unitOf } from './machines.ts'
+import { Machines, named, Pods, unitOf } from './machines.ts'
 
-const alerts: { alert: string; expr: string }[] = parse(readDeployed('alerts.yaml')).groups[0].rules
-const panels: { targets: { expr: string }[] }[] = JSON.parse(
-  readDeployed('grafana-dashboard.json'),
-).panels
-const panelQueries = panels.flatMap(({ targets }) => targets.map(({ expr }) => expr))
+const monitoring = new Monitoring('alerts.yaml', 'grafana-dashboard.json')
 
 test('the systemd unit starts a node from a config of init, and knows its exit codes', async () => {
   await using shell = await Shell.open()
@@ -65,34 +61,14 @@ test('alerts and dashboard use only metrics, labels and values that a node has',
   const all = [...readPrometheusText(await store.metrics()).values()].flatMap(
     ({ series }) => series,
   )
-  const rare: Record<string, readonly string[]> = { code: ERROR_CODES, role: ['none'] }
-  for (const query of [...alerts.map(({ expr }) => expr), ...panelQueries]) {
-    const labels = new Set(['job', 'instance'])
-    for (const [, name, matchers = ''] of query.matchAll(/(waymark_\w+)(\{.*?\})?/g)) {
-      const series = all.filter(one => one.name === name)
-      assert.ok(series.length > 0, `there is no ${name}`)
-      for (const label of Object.keys(series[0].labels)) labels.add(label)
-      for (const [, label, values] of matchers.matchAll(/(\w+)=~?"([^$"]+)"/g)) {
-        const known = [...series.map(one => one.labels[label]), ...(rare[label] ?? [])]
-        for (const value of values.split('|'))
-          assert.ok(known.includes(value), `${query}: ${value}`)
-      }
-    }
-    for (const [, list] of query.matchAll(/\b(?:by|on) \((.*?)\)/g)) {
-      for (const label of list.split(', ')) assert.ok(labels.has(label), `${query}: ${label}`)
-    }
-  }
+  monitoring.expectKnown(all, { code: ERROR_CODES, role: ['none'] })
 })
 
 test('Prometheus takes all queries; each alert fires for a sick node only', {
   skip: without('promtool'),
 }, async () => {
   await using shell = await Shell.open()
-  const rules = panelQueries.map((expr, i) => ({
-    record: `p${i}`,
-    expr: expr.replaceAll('$__rate_interval', '1m'),
-  }))
-  writeFileSync(shell.path('panels.json'), JSON.stringify({ groups: [{ name: 'panels', rules }] }))
+  writeFileSync(shell.path('panels.json'), monitoring.panelRules())
   /** A series, and its start and step per minute on a well and on a sick node. */
   const series = [
     ['up{', '1+0', '0+0'],
@@ -120,13 +96,13 @@ test('Prometheus takes all queries; each alert fires for a sick node only', {
     })),
   )
   const expr = 'count by (instance) (ALERTS{alertstate="firing"})'
-  const exp_samples = [{ labels: '{instance="sick"}', value: alerts.length }]
+  const exp_samples = [{ labels: '{instance="sick"}', value: monitoring.alerts.length }]
   const tests = [
     { interval: '1m', input_series, promql_expr_test: [{ expr, eval_time: '25m', exp_samples }] },
   ]
   writeFileSync(
     shell.path('test.json'),
-    JSON.stringify({ rule_files: [join(ROOT, 'deploy/alerts.yaml')], tests }),
+    JSON.stringify({ rule_files: [monitoring.alertsFile], tests }),
   )
   await shell.out('promtool check rules panels.json && promtool test rules test.json')
 })

@@ -1,0 +1,108 @@
+# Alerts for Kafka brokers. Load alerts.yaml too: it watches their metastore, and that they are up.
+# broker/docs/metrics.md says more about each.
+groups:
+  - name: waymark-broker
+    rules:
+      - alert: WaymarkBrokerRequestsFail
+        expr: sum by (job, instance, api, error) (rate(waymark_broker_requests_total{error=~"UNKNOWN_SERVER_ERROR|REQUEST_TIMED_OUT|KAFKA_STORAGE_ERROR|COORDINATOR_NOT_AVAILABLE"}[2m])) > 0
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.api }} fails with {{ $labels.error }} on {{ $labels.instance }}"
+          description: Read the broker's log for the cause. Check the bucket, and run "waymark status".
+
+      - alert: WaymarkBrokerWritesSlow
+        expr: histogram_quantile(0.99, rate(waymark_broker_write_step_duration_seconds_bucket{step=~"upload|ship|commit"}[5m])) > 2.5
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "The step {{ $labels.step }} of writes is slow on {{ $labels.instance }}"
+          description: For upload and ship, check the bucket. For commit, check the disks and the network between the brokers.
+
+      - alert: WaymarkBrokerWritesAbandoned
+        expr: increase(waymark_broker_ended_runs_total{cause=~"upload|commit"}[15m]) > 3
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} gives up batches after a failed {{ $labels.cause }}"
+          description: Producers have to send them again. Read the broker's log for the error.
+
+      - alert: WaymarkBrokerUnsettledOld
+        expr: waymark_broker_unsettled_age_seconds > 30
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: "Acknowledged records of {{ $labels.instance }} do not reach the bucket"
+          description: Only the disks have them. Repair the access to the bucket, and keep every dataDir.
+
+      - alert: WaymarkBrokerGroupFallsBehind
+        expr: max by (job, group, topic) (waymark_broker_group_lag) > 10000 and max by (job, group, topic) (deriv(waymark_broker_group_lag[15m])) > 0
+        for: 30m
+        labels: { severity: warning }
+        annotations:
+          summary: "The group {{ $labels.group }} falls behind in {{ $labels.topic }}"
+          description: Start or add consumers before retention deletes what they have not read. Delete a group that nobody needs.
+
+      - alert: WaymarkBrokerFrequentRebalances
+        expr: increase(waymark_broker_rebalances_total[15m]) > 60
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "Groups rebalance again and again on {{ $labels.instance }}"
+          description: Look for consumers that crash, or that exceed their session timeout or max.poll.interval.ms.
+
+      - alert: WaymarkBrokerReplicaBehind
+        expr: waymark_broker_replica_lag_seconds > 60
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The read replica {{ $labels.instance }} is behind its source"
+          description: Its consumers get no new records. Check its access to the source's bucket.
+
+      - alert: WaymarkBrokerUpkeepBehind
+        expr: waymark_broker_upkeep_wait_seconds > 3600
+        for: 30m
+        labels: { severity: warning }
+        annotations:
+          summary: "The rule {{ $labels.rule }} of upkeep is behind on {{ $labels.instance }}"
+          description: Check the latency of the bucket and the broker's CPU, or spread the shards over more brokers.
+
+      - alert: WaymarkBrokerUpkeepFails
+        expr: increase(waymark_broker_upkeep_failures_total[1h]) > 3
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "The rule {{ $labels.rule }} of upkeep fails on {{ $labels.instance }}"
+          description: No record is lost, but the bucket grows. Read the broker's log for the error.
+
+      - alert: WaymarkBrokerCompactionStuck
+        expr: waymark_broker_uncompactable_partitions > 0
+        for: 30m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} cannot compact {{ $value }} partitions"
+          description: The broker's log names each partition, and the batch that cannot be read.
+
+      - alert: WaymarkBrokerBucketWasted
+        expr: waymark_broker_object_bytes > 2 * waymark_broker_object_used_bytes + 1e9
+        for: 3h
+        labels: { severity: warning }
+        annotations:
+          summary: "Most bytes in the objects of {{ $labels.instance }} are deleted records"
+          description: Check that upkeep.levelling is on, and that the rule repack does not fail.
+
+      - alert: WaymarkBrokerMemoryFull
+        expr: avg_over_time(waymark_broker_memory_bytes{share=~"requests|answers|unsettled"}[5m]) > 0.9 * waymark_broker_memory_max_bytes
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "The memory for {{ $labels.share }} is full on {{ $labels.instance }}"
+          description: Clients have to wait. Look for a slow bucket or for consumers that do not read, or raise memoryBytesMax.
+
+      - alert: WaymarkBrokerConnectionsNearLimit
+        expr: waymark_broker_connections > 0.9 * waymark_broker_connections_max
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} will soon refuse clients"
+          description: Look for clients that leak connections, or raise connectionsMax.
