@@ -6,6 +6,7 @@
 export { unknownVersion } from './codec/errors.ts'
 export { foundersOf, objectStatesOf, relativesOf, sourceOf } from './main/api/lineage.ts'
 export { hasBucketOnDisk } from './main/api/metastore.ts'
+export { shardsOfTopic } from './main/api/router.ts'
 export { Loop } from './main/base/loop.ts'
 export { Queue } from './main/base/queue.ts'
 export { inParallel } from './main/base/slots.ts'

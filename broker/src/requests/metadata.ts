@@ -1,5 +1,6 @@
 /** Metadata, DescribeCluster and DescribeLogDirs: who leads which partition, and its size. */
 import { type Metastore, MetastoreError, type TopicPartition } from 'waymark'
+import { shardsOfTopic } from 'waymark/internal'
 import { type BrokerAddress, brokersOf } from '../cluster/brokers.ts'
 import type { RequestOf, ResponseOf } from '../protocol/apis.ts'
 import { ERROR, type ErrorCode, KafkaError } from '../protocol/errors.ts'
@@ -8,6 +9,7 @@ import { replicasOf } from '../topics/assignments.ts'
 import { checkName, type Topic } from '../topics/registry.ts'
 import type { BrokerContext, Handler } from './context.ts'
 import { refreshed } from './current-topics.ts'
+import { inSlices } from './in-slices.ts'
 
 /** One bit for each of Kafka's operations: there are no ACLs, so everybody may do everything. */
 const TOPIC_OPERATIONS = 0b1101_1111_1000
@@ -30,6 +32,7 @@ function controllerOf({ topics, nodeId }: BrokerContext, brokers: BrokerAddress[
 // ---------------------------------------------------------------- Metadata
 
 type TopicAnswer = ResponseOf<'Metadata'>['topics'][number]
+type PartitionAnswer = TopicAnswer['partitions'][number]
 type WantedTopic = NonNullable<RequestOf<'Metadata'>['topics']>[number]
 
 export const metadata: Handler<'Metadata'> = async (broker, request, client) => {
@@ -47,10 +50,9 @@ export const metadata: Handler<'Metadata'> = async (broker, request, client) => 
   }
 
   const wanted = client.version === 0 && request.topics?.length === 0 ? null : request.topics
-  const answers = wanted === null ? topics.all().map(describe) : []
-  for (const topic of distinct(wanted ?? [])) {
+  const answerFor = async (topic: WantedTopic): Promise<TopicAnswer> => {
     try {
-      answers.push(describe(await find(broker, topic, request.allowAutoTopicCreation, isCurrent)))
+      return describe(await find(broker, topic, request.allowAutoTopicCreation, isCurrent))
     } catch (error) {
       if (!(error instanceof KafkaError)) throw error
       const refusal = { errorCode: error.code, errorMessage: error.message }
@@ -58,9 +60,11 @@ export const metadata: Handler<'Metadata'> = async (broker, request, client) => 
       // Rights go by names, so an unknown id has none.
       const operations = topic.name === null ? NOT_ASKED : topicAuthorizedOperations
       const nothing = { isInternal: false, partitions: [], topicAuthorizedOperations: operations }
-      answers.push({ errorCode: error.code, ...topic, ...nothing })
+      return { errorCode: error.code, ...topic, ...nothing }
     }
   }
+  const answers =
+    wanted === null ? topics.all().map(describe) : await inSlices(distinct(wanted), answerFor)
   return {
     throttleTimeMs: 0,
     brokers,
@@ -74,9 +78,9 @@ export const metadata: Handler<'Metadata'> = async (broker, request, client) => 
 }
 
 /** Each topic once. An id counts before the name: Java's clients send an empty name with it. */
-function distinct(wanted: readonly WantedTopic[]): Iterable<WantedTopic> {
+function distinct(wanted: readonly WantedTopic[]): WantedTopic[] {
   const topics = wanted.map(item => (item.topicId === NO_UUID ? item : { ...item, name: null }))
-  return new Map(topics.map(item => [item.name ?? `id ${item.topicId}`, item])).values()
+  return [...new Map(topics.map(item => [item.name ?? `id ${item.topicId}`, item])).values()]
 }
 
 /**
@@ -114,13 +118,13 @@ function partitionsOf(
   broker: BrokerContext,
   topic: Topic,
   brokers: readonly BrokerAddress[],
-): TopicAnswer['partitions'] {
+): PartitionAnswer[] {
   const { store } = broker
   const { topicId, partitions } = topic
   const all = brokers.map(({ nodeId }) => nodeId)
   const hasEpochs = showsEpochs(broker, topic)
-  return Array.from({ length: partitions }, (_, partitionIndex) => {
-    const leader = store.leaderOf(store.shardOf({ topicId, partition: partitionIndex }))
+  const describe = (shard: number, partitionIndex: number): PartitionAnswer => {
+    const leader = store.leaderOf(shard)
     const isKnown = leader !== undefined && all.includes(leader.nodeId)
     const replicas = replicasOf(topic, partitionIndex, isKnown ? leader.nodeId : undefined, all)
     return {
@@ -132,6 +136,14 @@ function partitionsOf(
       isrNodes: replicas,
       offlineReplicas: [],
     }
+  }
+  const shards = shardsOfTopic(topicId, partitions, store.shardCount)
+  if (topic.assignments !== undefined) return shards.map(describe)
+  // The partitions of a shard differ only in their numbers.
+  const byShard: PartitionAnswer[] = []
+  return shards.map((shard, partitionIndex) => {
+    byShard[shard] ??= describe(shard, partitionIndex)
+    return { ...byShard[shard], partitionIndex }
   })
 }
 
@@ -197,13 +209,13 @@ export const describeLogDirs: Handler<'DescribeLogDirs'> = async (
   const found = []
   for (const { name, topicId, partitions: count } of topics.all()) {
     if (asked !== undefined && !asked.has(name)) continue
-    const partitions = []
-    for (let partition = 0; partition < count; partition++) {
-      if (asked?.get(name)?.has(partition) === false || !logs.leads(topicId, partition)) continue
+    const wanted = Array.from({ length: count }, (_, partition) => partition).filter(
+      partition => asked?.get(name)?.has(partition) !== false && logs.leads(topicId, partition),
+    )
+    const partitions = await inSlices(wanted, async partition => {
       const partitionSize = await sizeOf(source?.store ?? store, { topicId, partition })
-      const size = { partitionSize, offsetLag: 0, isFutureKey: false }
-      partitions.push({ partitionIndex: partition, ...size })
-    }
+      return { partitionIndex: partition, partitionSize, offsetLag: 0, isFutureKey: false }
+    })
     if (partitions.length > 0) found.push({ name, partitions })
   }
   const unknown = { totalBytes: -1, usableBytes: -1 }

@@ -7,6 +7,7 @@ import type { Topic, TopicSettings } from '../topics/registry.ts'
 import { describeTopicConfigs } from './configs.ts'
 import type { BrokerContext, Handler } from './context.ts'
 import { whenShipped } from './current-topics.ts'
+import { inSlices } from './in-slices.ts'
 import { attempt } from './refusal-log.ts'
 import { Repeated } from './repeated.ts'
 
@@ -21,26 +22,22 @@ type CreatedTopic = ResponseOf<'CreateTopics'>['topics'][number]
 
 export const createTopics: Handler<'CreateTopics'> = async (broker, request, client) => {
   const { topics, validateOnly } = request
-  const answers: CreatedTopic[] = []
   const repeated = new Repeated(topics, ({ name }) => name)
-  for (const wanted of repeated.distinct) {
+  const answers = await inSlices(repeated.distinct, async (wanted, i): Promise<CreatedTopic> => {
     const { name } = wanted
     let topic: Topic | undefined
     const result = await broker.refusals.attempt('CreateTopics', client, name, async () => {
       repeated.check(wanted)
       topic = await broker.topics.create(name, settingsOf(broker, wanted), validateOnly)
     })
-    answers.push({
+    return {
       ...{ name, ...result },
       topicId: topic?.topicId ?? NO_UUID,
       numPartitions: topic?.partitions ?? -1,
       replicationFactor: topic?.replicationFactor ?? -1,
-      configs:
-        topic === undefined || answers.length >= DESCRIBED_MAX
-          ? []
-          : describeTopicConfigs(broker, topic),
-    })
-  }
+      configs: topic === undefined || i >= DESCRIBED_MAX ? [] : describeTopicConfigs(broker, topic),
+    }
+  })
   return { throttleTimeMs: 0, topics: await whenShipped(broker, answers, validateOnly) }
 }
 
@@ -97,8 +94,7 @@ function checkAssignments(broker: BrokerContext, assignments: Assignments): numb
 export const createPartitions: Handler<'CreatePartitions'> = async (broker, request) => {
   const { topics, validateOnly } = request
   const repeated = new Repeated(topics, ({ name }) => name)
-  const results = []
-  for (const wanted of repeated.distinct) {
+  const results = await inSlices(repeated.distinct, async wanted => {
     const { name, count, assignments } = wanted
     const result = await attempt(async () => {
       repeated.check(wanted)
@@ -107,8 +103,8 @@ export const createPartitions: Handler<'CreatePartitions'> = async (broker, requ
       const assigned = assignments?.map(({ brokerIds }) => brokerIds)
       await broker.topics.grow(name, count, validateOnly, assigned)
     })
-    results.push({ name, ...result })
-  }
+    return { name, ...result }
+  })
   return { throttleTimeMs: 0, results: await whenShipped(broker, results, validateOnly) }
 }
 
@@ -128,9 +124,8 @@ export const deleteTopics: Handler<'DeleteTopics'> = async (broker, request, cli
     client.version >= 6
       ? request.topics
       : request.topicNames.map(name => ({ name, topicId: NO_UUID }))
-  const responses: ResponseOf<'DeleteTopics'>['responses'] = []
   const repeated = new Repeated(wanted, ({ name, topicId }) => name ?? `the id ${topicId}`)
-  for (const item of repeated.distinct) {
+  const responses = await inSlices(repeated.distinct, async item => {
     const { name, topicId } = item
     let topic: Topic | undefined
     const result = await attempt(async () => {
@@ -148,8 +143,8 @@ export const deleteTopics: Handler<'DeleteTopics'> = async (broker, request, cli
     })
     broker.refusals.add('DeleteTopics', client, result, name ?? topicId)
     const found = { name: topic?.name ?? name, topicId: topic?.topicId ?? topicId }
-    responses.push({ ...found, ...result })
-  }
+    return { ...found, ...result }
+  })
   const answers = await whenShipped(broker, responses, false)
   try {
     // After a failure the removal would wait for the bucket once more. Upkeep does it later.

@@ -6,6 +6,8 @@
  * tried again. So changes are always made to the newest state, and one read tells whether the copy
  * is current. If it is not, the change rows tell which others to read.
  *
+ * Changes of different rows that wait at the same time share one write.
+ *
  * All calls throw the errors of the metastore.
  */
 import { randomUUID } from 'node:crypto'
@@ -17,6 +19,19 @@ import { CHANGE_KEY, changeKey, changeRow, VERSION_KEY, versionRow } from './row
 const CHANGES_KEPT = 1000
 /** A change of more rows gets no change row: other copies then read all rows. */
 const CHANGE_KEYS_MAX = 1000
+const JOINED_MAX = 128
+
+/**
+ * Gives the rows to write, by a copy that is current. It may be called again.
+ * @param before the number of rows that the same write has of other changes
+ */
+type Edit = (before: number) => readonly RowChange[]
+
+interface Change {
+  readonly edit: Edit
+  resolve(): void
+  reject(error: unknown): void
+}
 
 export class RegistryRows {
   /** Grows whenever the copy changes. */
@@ -27,6 +42,7 @@ export class RegistryRows {
   #changes: number | undefined
   /** Changes and updates follow one another. */
   #last: Promise<void> = Promise.resolve()
+  readonly #waiting: Change[] = []
 
   constructor(rows: PartitionRecords, copy: Copy) {
     this.#rows = rows
@@ -88,15 +104,48 @@ export class RegistryRows {
     this.#changes = changes
   }
 
-  /** @param edit gives the rows to write, by a copy that is current; it may be called again */
-  change(edit: () => readonly RowChange[]): Promise<void> {
-    return this.#inTurn(async () => {
-      for (;;) {
-        await this.#update()
-        const rows = edit()
-        if (rows.length === 0 || (await this.#write(rows))) return
-      }
+  change(edit: Edit): Promise<void> {
+    return new Promise((resolve, reject) => {
+      this.#waiting.push({ edit, resolve, reject })
+      void this.#inTurn(() => this.#makeWaiting())
     })
+  }
+
+  async #makeWaiting(): Promise<void> {
+    // Taken before the update: a refusal must rest on a read that began after its call.
+    const changes = this.#waiting.splice(0, JOINED_MAX)
+    try {
+      while (changes.length > 0) {
+        await this.#update()
+        await this.#makeFirst(changes)
+      }
+    } catch (error) {
+      for (const { reject } of changes) reject(error)
+    }
+  }
+
+  /**
+   * Makes the first changes with one write, and removes them from the list. A change that may
+   * depend on those before it waits for the next: one that is refused, has no rows, or has theirs.
+   */
+  async #makeFirst(changes: Change[]): Promise<void> {
+    const rows = new Map<string, RowChange>()
+    let joined = 0
+    while (joined < changes.length) {
+      let own: readonly RowChange[] = []
+      try {
+        own = changes[joined].edit(rows.size)
+      } catch (error) {
+        // Behind others, the change is judged again when the copy has their rows.
+        if (joined === 0) changes[0].reject(error)
+      }
+      if (own.length === 0 && joined === 0) changes.shift()?.resolve()
+      else if (own.length === 0 || own.some(({ key }) => rows.has(key))) break
+      else joined++
+      for (const row of own) rows.set(row.key, row)
+    }
+    if (joined === 0 || !(await this.#write([...rows.values()]))) return
+    for (const { resolve } of changes.splice(0, joined)) resolve()
   }
 
   /** @returns false when another broker has changed the registry: nothing was written */

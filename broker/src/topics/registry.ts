@@ -31,17 +31,15 @@ import {
   TOPIC_STATE,
   topicRow,
 } from './rows.ts'
+import { checkName, checkPartitions, PARTITIONS_MAX } from './topic-checks.ts'
 import { newTopicId } from './topic-ids.ts'
 
-export type { Topic }
+export { checkName, PARTITIONS_MAX, type Topic }
 
-/** Answers list every partition, so their number must have a limit. */
-export const PARTITIONS_MAX = 100_000
 /** Deleted topics whose data is removed together. */
 const REMOVALS_MAX = 100
 /** A change that the bucket has not taken in this time is answered with a timeout. */
 const SHIP_MS = 10_000
-const NAME = /^[a-zA-Z0-9._-]{1,249}$/
 
 export interface TopicSettings {
   readonly partitions: number
@@ -203,7 +201,9 @@ export class TopicRegistry {
    */
   async create(name: string, settings: TopicSettings, validateOnly = false): Promise<Topic> {
     if (!validateOnly) await this.#removeData([name])
-    return await this.#changeTopic(validateOnly, () => this.#newTopic(name, settings, validateOnly))
+    return await this.#changeTopic(validateOnly, i =>
+      this.#newTopic(name, settings, validateOnly, i),
+    )
   }
 
   /** As create(), with one write for all. @returns the topics that did not exist */
@@ -219,7 +219,7 @@ export class TopicRegistry {
   }
 
   /** @param before the topics that the same write creates before this one */
-  #newTopic(name: string, settings: TopicSettings, validateOnly: boolean, before = 0): Topic {
+  #newTopic(name: string, settings: TopicSettings, validateOnly: boolean, before: number): Topic {
     checkName(name)
     if (this.#copy.topics.has(name) || (this.#copy.deleting.has(name) && !validateOnly)) {
       throw new KafkaError(ERROR.TOPIC_ALREADY_EXISTS, `there is a topic ${name} already`)
@@ -231,7 +231,7 @@ export class TopicRegistry {
       throw new KafkaError(ERROR.INVALID_REPLICATION_FACTOR, message)
     }
     const configs = this.#copy.topicConfigs(checkConfigs(settings.configs, TOPIC_CONFIGS))
-    const topicId = newTopicId(this.#store, partitions, this.#copy.topics.size + before)
+    const topicId = newTopicId(this.#store.shardCount, partitions, this.#copy.topics.size + before)
     const createdAt = clock.wallMs()
     const topic = { name, topicId, partitions, replicationFactor, configs, createdAt }
     return withAssignments(topic, 0, settings.assignments)
@@ -346,41 +346,26 @@ export class TopicRegistry {
     throw new KafkaError(ERROR.UNKNOWN_TOPIC_OR_PARTITION, `there is no topic ${name}`)
   }
 
-  async #changeTopic(validateOnly: boolean, edit: () => Topic): Promise<Topic> {
+  async #changeTopic(validateOnly: boolean, edit: (before: number) => Topic): Promise<Topic> {
     const edited: Topic[] = []
-    await this.#change(validateOnly, () => {
-      const topic = edit()
-      edited[0] = topic
-      return rowOf(topic, TOPIC_STATE.ALIVE)
+    await this.#change(validateOnly, before => {
+      edited[0] = edit(before)
+      return rowOf(edited[0], TOPIC_STATE.ALIVE)
     })
     return edited[0]
   }
 
-  /** @param edit makes a change to the newest state; undefined: there is nothing to do */
+  /** @param edit as for RegistryRows.change() */
   async #change(
     validateOnly: boolean,
-    edit: () => RowChange | RowChange[] | undefined,
+    edit: (before: number) => RowChange | RowChange[],
   ): Promise<void> {
-    const changed = this.#rows.change(() => {
-      const rows = [edit() ?? []].flat()
+    const rowsOf = (before: number): RowChange[] => {
+      const rows = [edit(before)].flat()
       return validateOnly ? [] : rows
-    })
-    await changed.catch(refuse)
+    }
+    await this.#rows.change(rowsOf).catch(refuse)
   }
-}
-
-/** @throws KafkaError INVALID_TOPIC_EXCEPTION */
-export function checkName(name: string): void {
-  if (NAME.test(name) && name !== '.' && name !== '..') return
-  const message =
-    'the name of a topic has 1 to 249 characters of [a-zA-Z0-9._-], and is not . or ..'
-  throw new KafkaError(ERROR.INVALID_TOPIC_EXCEPTION, message)
-}
-
-function checkPartitions(partitions: number): void {
-  if (partitions >= 1 && partitions <= PARTITIONS_MAX) return
-  const message = `a topic has 1 to ${PARTITIONS_MAX} partitions, not ${partitions}`
-  throw new KafkaError(ERROR.INVALID_PARTITIONS, message)
 }
 
 function rowOf({ name, configs, ...topic }: Topic, state: number): RowChange {

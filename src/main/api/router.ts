@@ -13,7 +13,7 @@ import type { AnyId, TopicId, TopicPartition } from '../../api.ts'
 import { invalidRequest } from '../../codec/errors.ts'
 import { putU32be, TP_BYTES } from '../../codec/keys.ts'
 import { murmur2 } from '../../codec/murmur2.ts'
-import { formatUuid, UUID_BYTES } from '../../codec/uuid.ts'
+import { formatUuid, UUID_BYTES, uuidBytes } from '../../codec/uuid.ts'
 import { ExtentsPlace } from '../../shared/memtable/extents-place.ts'
 import { checkId, checkNumber } from '../base/checks.ts'
 import { show } from '../base/show.ts'
@@ -105,6 +105,18 @@ export function nameOf({ topicId, partition }: TopicPartition): string {
 /** A partition that route() has taken, for a call that needs it after it has returned. */
 export function copyOfPartition({ topicId, partition }: NamedPartition): TopicPartition {
   return { topicId: typeof topicId === 'string' ? topicId : formatUuid(topicId), partition }
+}
+
+/** The shard of each partition of a topic. Unlike the router it keeps nothing in memory. */
+export function shardsOfTopic(topicId: string, partitions: number, shards: number): number[] {
+  const tp = new Uint8Array(TP_BYTES)
+  tp.set(uuidBytes(topicId))
+  const found: number[] = []
+  for (let partition = 0; partition < partitions; partition++) {
+    putU32be(tp, UUID_BYTES, partition)
+    found.push(murmur2(tp) % shards)
+  }
+  return found
 }
 
 export class Router {

@@ -1,0 +1,21 @@
+/** The limits of a topic's name and size. */
+import { ERROR, KafkaError } from '../protocol/errors.ts'
+
+/** Answers list every partition, so their number must have a limit. */
+export const PARTITIONS_MAX = 100_000
+const NAME = /^[a-zA-Z0-9._-]{1,249}$/
+
+/** @throws KafkaError INVALID_TOPIC_EXCEPTION */
+export function checkName(name: string): void {
+  if (NAME.test(name) && name !== '.' && name !== '..') return
+  const message =
+    'the name of a topic has 1 to 249 characters of [a-zA-Z0-9._-], and is not . or ..'
+  throw new KafkaError(ERROR.INVALID_TOPIC_EXCEPTION, message)
+}
+
+/** @throws KafkaError INVALID_PARTITIONS */
+export function checkPartitions(partitions: number): void {
+  if (partitions >= 1 && partitions <= PARTITIONS_MAX) return
+  const message = `a topic has 1 to ${PARTITIONS_MAX} partitions, not ${partitions}`
+  throw new KafkaError(ERROR.INVALID_PARTITIONS, message)
+}
