@@ -10,9 +10,9 @@ import { check, produceBatch, withSequence } from './wire-records.ts'
 /** Between an answer and the next message. */
 const GAP_MS = 10
 /** The default of retry.backoff.ms, in Java's client and in librdkafka. */
-const BACKOFF_MS = 100
+export const BACKOFF_MS = 100
 const NOT_ENOUGH_REPLICAS = [19, 20]
-const RETRIED: readonly number[] = [
+export const RETRIED: readonly number[] = [
   ...[ERROR.NOT_LEADER_OR_FOLLOWER, ERROR.REQUEST_TIMED_OUT, ERROR.KAFKA_STORAGE_ERROR],
   ...[ERROR.LEADER_NOT_AVAILABLE, ERROR.UNKNOWN_TOPIC_OR_PARTITION, ...NOT_ENOUGH_REPLICAS],
 ]

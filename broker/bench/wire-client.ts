@@ -9,7 +9,7 @@ import { type Message, NO_UUID } from '../src/protocol/schema.ts'
 import { WireReader, WireWriter } from '../src/protocol/wire.ts'
 
 /** Asks ListOffsets for the end of a partition. */
-const END = { currentLeaderEpoch: -1, timestamp: -1, maxNumOffsets: 1 }
+export const END = { currentLeaderEpoch: -1, timestamp: -1, maxNumOffsets: 1 }
 const TRIES_MAX = 3000
 
 interface Waiting {
