@@ -18,7 +18,9 @@ import type { Counts } from '../metrics/counts.ts'
 import { ERROR, KafkaError } from '../protocol/errors.ts'
 import { BacklogReader } from './backlog-reader.ts'
 import { ExtentReader } from './extent-reader.ts'
-import { PartitionLog } from './partition-log.ts'
+import { PartitionLog, readProducers } from './partition-log.ts'
+import type { PendingContext, PendingParts } from './pending-log.ts'
+import { readPending } from './pending-rows.ts'
 import { PieceCache } from './piece-cache.ts'
 import { type RunOptions, ShardLog } from './shard-log.ts'
 import { TailCache } from './tail-cache.ts'
@@ -45,6 +47,8 @@ export interface LogsOptions extends RunOptions {
   readonly now?: () => number
   /** An unused partition leaves the memory after one to two of these times. Default 10 minutes. */
   readonly idleMs?: number
+  /** Without it, the bucket acknowledges all topics. */
+  readonly fast?: (PendingParts & { close(logsClosed: Promise<void>): Promise<void> }) | undefined
 }
 
 /** A partition that was asked for. */
@@ -156,7 +160,9 @@ export class Logs {
       })
       await place.loading
       // A second state of a deleted topic would assign the offsets of the first one again.
-      if (!this.#isClosed && this.#topics.get(topicId) !== places) throw topicDeleted()
+      if (this.#isClosed || this.#topics.get(topicId) === places) continue
+      place.log?.drop(topicDeleted())
+      throw topicDeleted()
     }
   }
 
@@ -166,6 +172,8 @@ export class Logs {
     place.log?.drop(notLeading())
     try {
       const offsets = await offsetsOf(handle)
+      const pending = await readPending(handle, offsets.nextOffset, place.log === undefined)
+      const producers = pending && (await readProducers(handle, pending))
       place.log = new PartitionLog(
         handle,
         offsets,
@@ -173,10 +181,28 @@ export class Logs {
         this.#cache,
         place.log,
         this.#options.now,
+        this.#contextOf(shard),
       )
+      if (pending && producers) place.log.resume(pending, producers)
     } catch (error) {
       throw new KafkaError(ERROR.NOT_LEADER_OR_FOLLOWER, (error as Error).message)
     }
+  }
+
+  #contextOf({ shard, term }: ShardLog): PendingContext | undefined {
+    const { fast: parts, nodeId } = this.#options
+    const isLed = (): boolean => {
+      const leader = this.#store.leaderOf(shard)
+      return leader?.nodeId === nodeId && leader.term === term
+    }
+    const run = (): ShardLog => {
+      const known = this.#shards.get(shard)
+      // A run that is closing still takes the last batches.
+      if (known?.term === term && known.dropped === undefined) return known
+      if (!isLed()) throw notLeading()
+      return this.#shardOf(shard)
+    }
+    return parts && { parts, isLed, run }
   }
 
   #shardOf(shard: number): ShardLog {
@@ -235,10 +261,18 @@ export class Logs {
   }
 
   /** Commits what was appended, and takes no more. */
-  async close(): Promise<void> {
+  close(): Promise<void> {
+    const closing = this.#close()
+    return this.#options.fast?.close(closing) ?? closing
+  }
+
+  async #close(): Promise<void> {
     this.#isClosed = true
     this.#store.off('leader', this.#onLeader)
     clock.clear(this.#idleTimer)
+    const places = [...this.#topics.values()].flatMap(topic => [...topic.values()])
+    const writes = places.flatMap(({ log }) => log?.written() ?? [])
+    if (writes.length > 0) await Promise.all(writes)
     await Promise.all([...this.#shards.values()].map(shard => shard.close()))
     const error = notLeading()
     for (const topicId of [...this.#topics.keys()]) this.#drop(topicId, error)

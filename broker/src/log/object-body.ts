@@ -4,15 +4,17 @@ import { clock } from 'waymark/internal'
 import type { KafkaError } from '../protocol/errors.ts'
 import { hold, release } from '../protocol/leased-memory.ts'
 import type { RecordBatch } from '../protocol/record-batch.ts'
+import type { ExtentOwner } from './batch-writer.ts'
 import { encodeFooter, type ObjectExtent } from './object-format.ts'
-import type { PartitionLog } from './partition-log.ts'
 
 /** Objects of several shards have one body up to this size of all their batches. */
 const SHARED_BYTES_MAX = 32 * 1024
 
+export type Placed = Pick<ExtentOwner, 'handle'>
+
 /** The batches that a partition has in one object. */
-export class Extent implements ObjectExtent {
-  readonly log: PartitionLog
+export class Extent<Owner extends Placed = ExtentOwner> implements ObjectExtent {
+  readonly log: Owner
   readonly batches: RecordBatch[] = []
   readonly baseOffset: number
   lastOffset = -1
@@ -28,7 +30,7 @@ export class Extent implements ObjectExtent {
     this.refuse = reject
   })
 
-  constructor(log: PartitionLog, baseOffset: number) {
+  constructor(log: Owner, baseOffset: number) {
     this.log = log
     this.baseOffset = baseOffset
   }
@@ -54,7 +56,7 @@ export class ObjectBody {
   readonly sizeBytes: number
 
   /** Gives each extent its position. */
-  constructor(extents: readonly Extent[]) {
+  constructor(extents: readonly Extent<Placed>[]) {
     for (const extent of extents) {
       for (const { bytes } of extent.batches) this.pieces.push(bytes)
       extent.position = this.footerPosition

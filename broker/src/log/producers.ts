@@ -140,7 +140,8 @@ export interface ProducerRow {
 }
 
 /**
- * The rows to write together with these batches, for a commit and for a restore alike.
+ * The rows to write together with these batches, for a commit and for a restore alike. A state
+ * may have a log-acknowledged batch already, from a commit that has failed.
  * @param stateOf gives what a producer's row has so far; the batches are applied to it
  */
 export function rowsAfter(
@@ -154,11 +155,16 @@ export function rowsAfter(
     if (producerId < 0) continue
     const producer = changed.get(producerId) ?? stateOf(producerId)
     changed.set(producerId, producer)
-    applyBatch(producer, batch, now)
+    if (isBefore(producer, batch.baseOffset)) applyBatch(producer, batch, now)
   }
   return Array.from(changed, ([id, producer]) => {
     return { type: 'put', key: producerKey(id), value: encodeProducer(producer) }
   })
+}
+
+/** Whether all batches of the producer begin below this offset. */
+export function isBefore({ batches }: Producer, offset: number): boolean {
+  return (batches.at(-1)?.baseOffset ?? -1) < offset
 }
 
 /** The first sequence that is not committed; undefined: all are. */

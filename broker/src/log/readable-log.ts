@@ -25,6 +25,8 @@ export interface ReadableLog {
   /** Consumers see the offsets from `start` to before `committed`. */
   readonly start: number
   readonly committed: number
+  /** Extents have the offsets below this one. Only the tail has those from here on. */
+  readonly settled: number
   /** A fetch of a greater offset is out of range. Up to this one it waits. */
   readonly end: number
   /** The term in which this broker leads the shard. */

@@ -96,6 +96,12 @@ export class RunIds {
     return { block, id: block.ids.then(ids => ids[index]) }
   }
 
+  /** Resolves when the bucket has a row of this run, which replaces that of the run before. */
+  begin(): Promise<void> {
+    if (this.#blocks.length === 0) this.#stock = [this.#newBlock(BLOCK_IDS_MIN)]
+    return this.#blocks[0].shipped
+  }
+
   /** This object and all before it are committed. */
   onCommitted({ block }: Ticket): void {
     while (this.#blocks[0] !== block) this.#blocks.shift()

@@ -11,16 +11,18 @@
  *     failure therefore ends it as a whole. Only a deleted topic drops out alone.
  *  4. A commit carries the term of this leadership: a late one cannot reach the log behind the back
  *     of the next leader.
- *  5. Each extent is settled once: committed, or refused with a KafkaError. For a sealed one that
+ *  5. Each extent has one outcome: committed, or refused with a KafkaError. For a sealed one that
  *     is REQUEST_TIMED_OUT, "it may be written", because a restore may adopt its object.
+ *
+ * Log-acknowledged batches come here when their producers have their answers (settler.ts).
  */
 
 import { randomUUID } from 'node:crypto'
 import type { AddObjectsResult, Metastore, NewObject, TopicPartition } from 'waymark'
 import { ERROR, KafkaError } from '../protocol/errors.ts'
 import type { RecordBatch } from '../protocol/record-batch.ts'
+import { type BatchWriter, type ExtentOwner, termsOf } from './batch-writer.ts'
 import { Extent, ObjectBody } from './object-body.ts'
-import { type BatchWriter, type PartitionLog, PRODUCER_ROWS } from './partition-log.ts'
 import { persistently, type Run, RunIds, type Ticket } from './run-ids.ts'
 import type { Seal, UploadRounds } from './upload-rounds.ts'
 import type { Uploads } from './uploads.ts'
@@ -39,7 +41,7 @@ export interface RunOptions {
 }
 
 interface OpenObject {
-  readonly extents: Map<PartitionLog, Extent>
+  readonly extents: Map<ExtentOwner, Extent>
   sizeBytes: number
 }
 
@@ -87,7 +89,7 @@ export class ShardLog implements BatchWriter, Run {
     this.#options = options
   }
 
-  write(log: PartitionLog, batch: RecordBatch): Promise<void> {
+  write(log: ExtentOwner, batch: RecordBatch): Promise<void> {
     let object = this.#open.at(-1)
     if (object === undefined || this.#isFull(object)) {
       object = { extents: new Map(), sizeBytes: 0 }
@@ -102,6 +104,11 @@ export class ShardLog implements BatchWriter, Run {
     object.sizeBytes += batch.bytes.length
     this.#sealSoon()
     return extent.committing
+  }
+
+  async ship(): Promise<void> {
+    await this.#ids.begin()
+    await persistently(this, () => this.#store.shipTail({ shard: this.shard }))
   }
 
   #isFull({ sizeBytes }: OpenObject): boolean {
@@ -195,7 +202,7 @@ export class ShardLog implements BatchWriter, Run {
 
   async #commit(objects: readonly SealedObject[]): Promise<void> {
     /** Those of a partition follow each other. */
-    const committed = new Map<PartitionLog, Extent[]>()
+    const committed = new Map<ExtentOwner, Extent[]>()
     for (const extent of objects.flatMap(({ extents }) => extents)) {
       const { log } = extent
       const group = committed.get(log)
@@ -207,9 +214,10 @@ export class ShardLog implements BatchWriter, Run {
     const { correctedNextOffsets, refused = [] } = await this.#addObjects(
       requestOf(objects, committed),
     )
-    const names = [...correctedNextOffsets, ...refused].map(({ topicPartition }) => topicPartition)
+    const dropped = [...correctedNextOffsets, ...refused]
+    const names = new Set(dropped.map(({ topicPartition }) => nameOf(topicPartition)))
     for (const [log, extents] of committed) {
-      if (names.some(name => isSame(name, log.handle))) {
+      if (names.size > 0 && names.has(nameOf(log.handle))) {
         refuseSealed(extents, appendRefused())
         continue
       }
@@ -219,7 +227,7 @@ export class ShardLog implements BatchWriter, Run {
         commit()
       }
     }
-    if (names.length > refused.filter(({ reason }) => reason === 'topic-removed').length) {
+    if (dropped.length > refused.filter(({ reason }) => reason === 'topic-removed').length) {
       this.drop(appendRefused())
     }
   }
@@ -272,8 +280,8 @@ function beginsPartition({ extents }: SealedObject): boolean {
   return extents.some(({ baseOffset }) => baseOffset === 0)
 }
 
-function isSame(a: TopicPartition, b: TopicPartition): boolean {
-  return a.topicId === b.topicId && a.partition === b.partition
+function nameOf({ topicId, partition }: TopicPartition): string {
+  return `${topicId}/${partition}`
 }
 
 function appendRefused(): KafkaError {
@@ -295,7 +303,7 @@ type AddRequest = Parameters<Metastore['addObjects']>[0]
 /** @param committed the extents to commit; the objects may also have some of dropped partitions */
 function requestOf(
   objects: readonly SealedObject[],
-  committed: ReadonlyMap<PartitionLog, readonly Extent[]>,
+  committed: ReadonlyMap<ExtentOwner, readonly Extent[]>,
 ): AddRequest {
   const added: NewObject[] = []
   for (const { objectId, extents, footerPosition, sizeBytes } of objects) {
@@ -307,10 +315,9 @@ function requestOf(
   const terms: AddRequest['terms'] = []
   const records: NonNullable<AddRequest['records']> = []
   for (const [log, extents] of committed) {
-    const { handle: topicPartition, term } = log
-    terms.push({ topicPartition, terms: [{ term, startOffset: extents[0].baseOffset }] })
-    const operations = log.settle(extents.flatMap(({ batches }) => batches))
-    if (operations.length > 0) records.push({ topicPartition, kind: PRODUCER_ROWS, operations })
+    const batches = extents.flatMap(extent => extent.batches)
+    terms.push({ topicPartition: log.handle, terms: termsOf(batches) })
+    records.push(...log.rowsWith(batches))
   }
   return { objects: added, terms, records }
 }

@@ -1,6 +1,7 @@
 /**
  * The newest committed batches, as they came from the producers. Nearly all consumers read from
  * here. When there is no more room, the oldest batch of all partitions goes first.
+ * Unsettled batches stay: no extent has them, and they have a limit of their own (unsettled.ts).
  */
 import { Queue } from 'waymark/internal'
 import { hold, release } from '../protocol/leased-memory.ts'
@@ -75,6 +76,12 @@ export class Tail {
   }
 }
 
+/** The batch in memory that nothing larger shares. The caller holds it (leased-memory.ts). */
+export function keptBatch(batch: RecordBatch): RecordBatch {
+  const bytes = inOwnMemory(batch.bytes)
+  return bytes === batch.bytes ? batch : new RecordBatch(bytes)
+}
+
 interface Added {
   readonly tail: Tail
   readonly nextOffset: number
@@ -93,9 +100,14 @@ export class TailCache {
   }
 
   add(tail: Tail, batch: RecordBatch): void {
-    const bytes = inOwnMemory(batch.bytes)
-    const sizeBytes = bytes.buffer.byteLength + BATCH_BYTES
-    tail.add(bytes === batch.bytes ? batch : new RecordBatch(bytes))
+    const kept = keptBatch(batch)
+    tail.add(kept)
+    this.count(tail, kept)
+  }
+
+  /** Makes a batch that its tail has already part of the cache, which may then remove it. */
+  count(tail: Tail, batch: RecordBatch): void {
+    const sizeBytes = batch.bytes.buffer.byteLength + BATCH_BYTES
     this.#added.push({ tail, nextOffset: batch.lastOffset + 1, sizeBytes })
     this.sizeBytes += sizeBytes
     while (this.sizeBytes > this.#sizeBytesMax) this.#removeOldest()

@@ -10,6 +10,7 @@ import { NO_TIMESTAMP } from '../protocol/record-batch.ts'
 import type { ExtentReader } from './extent-reader.ts'
 import type { ReadableLog } from './readable-log.ts'
 import { type FoundRecord, findRecord, greatestTimestamp } from './records.ts'
+import { unsettledOf } from './unsettled-reads.ts'
 import { writtenBy } from './uploads.ts'
 
 /** No record is as new as that, or the log is empty. */
@@ -45,21 +46,37 @@ export class TimeSearch {
 
   /** The first record that is not older than `time`. */
   async first(time: number): Promise<FoundRecord> {
+    const unsettled = unsettledOf(this.#log)
     const dated = await this.#firstDated(time)
-    const end = dated === NOTHING ? this.#log.committed : dated.offset
+    const end = dated === NOTHING ? this.#log.settled : dated.offset
     for (const extent of await this.#undatedBefore(end, time)) {
       const found = await this.#firstIn(extent, time)
       if (found !== undefined) return found
     }
-    return dated
+    if (dated !== NOTHING) return dated
+    for (const batch of unsettled) {
+      const found = findRecord(batch, time, this.#log.start)
+      if (found !== undefined) return found
+    }
+    return NOTHING
   }
 
   /** The first record that has the greatest timestamp. */
   async newest(): Promise<FoundRecord> {
+    const unsettled = unsettledOf(this.#log)
+    let found = await this.#newestSettled()
+    for (const batch of unsettled) {
+      const time = greatestTimestamp(batch)
+      if (time > found.timestamp) found = findRecord(batch, time, this.#log.start) ?? found
+    }
+    return found
+  }
+
+  async #newestSettled(): Promise<FoundRecord> {
     const log = this.#log
-    if (log.start === log.committed) return NOTHING
+    if (log.start >= log.settled) return NOTHING
     let found = await this.#newestDated()
-    for (const extent of await this.#undatedBefore(log.committed, found.timestamp)) {
+    for (const extent of await this.#undatedBefore(log.settled, found.timestamp)) {
       const { greatest } = await this.#timesOf(extent)
       const isAhead = greatest === found.timestamp && extent.baseOffset < found.offset
       if (greatest > found.timestamp || isAhead) {
@@ -101,11 +118,11 @@ export class TimeSearch {
 
   /** Two lookups are enough when the last extent has the newest record, and some 80 for any log. */
   async #newestDated(): Promise<FoundRecord> {
-    const { handle, committed } = this.#log
+    const { handle, settled } = this.#log
     let found = NOTHING
     // The greatest timestamp is in this range, or is that of `found`.
     let [low, high] = [0, Number.MAX_SAFE_INTEGER]
-    let { maxTimestamp: time } = await handle.findByOffset(committed - 1)
+    let { maxTimestamp: time } = await handle.findByOffset(settled - 1)
     for (let isNext = true; low <= high; isNext = !isNext) {
       const newer = await this.#firstDated(time)
       if (newer === NOTHING) high = time - 1

@@ -84,6 +84,10 @@ export class RecordBatch {
     return this.baseOffset + this.bytes.readInt32BE(LAST_DELTA_AT)
   }
 
+  get leaderEpoch(): number {
+    return this.bytes.readInt32BE(EPOCH_AT)
+  }
+
   get offsetCount(): number {
     return this.bytes.readInt32BE(LAST_DELTA_AT) + 1
   }

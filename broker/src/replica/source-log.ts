@@ -38,6 +38,11 @@ export class SourceLog implements ReadableLog {
     }
   }
 
+  /** A replica knows only extents. */
+  get settled(): number {
+    return this.committed
+  }
+
   /** Reads the offsets again. @throws MetastoreError */
   async update(): Promise<void> {
     const offsets = await orNothing(this.handle.getOffsets())

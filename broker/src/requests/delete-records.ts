@@ -1,4 +1,6 @@
 /** DeleteRecords: moves the start of partitions. */
+import { clock } from 'waymark/internal'
+import { waitUntil } from '../ending.ts'
 import { ERROR, KafkaError } from '../protocol/errors.ts'
 import { deleteBefore } from '../upkeep/retention.ts'
 import type { BrokerContext, Handler } from './context.ts'
@@ -6,6 +8,8 @@ import { openPartition, refusalOf } from './partitions.ts'
 
 /** Stands for the end: all records are deleted. */
 const END = -1
+/** Only extents can be cut, so records that are not in the bucket yet are waited for. */
+const SETTLE_MS = 10_000
 
 export const deleteRecords: Handler<'DeleteRecords'> = async (broker, request, client) => {
   const topics = request.topics.map(async ({ name, partitions }) => {
@@ -43,6 +47,11 @@ async function deleteFrom(
     const message = `the partition ends at ${log.committed}, before ${offset}`
     throw new KafkaError(ERROR.OFFSET_OUT_OF_RANGE, message)
   }
-  await deleteBefore(log, offset === END ? log.committed : offset)
+  const start = offset === END ? log.committed : offset
+  if (start > log.settled) await waitUntil(clock.monotonicMs() + SETTLE_MS, log.whenSettled(start))
+  if (start > log.settled) {
+    throw new KafkaError(ERROR.REQUEST_TIMED_OUT, 'the bucket does not have these records yet')
+  }
+  await deleteBefore(log, start)
   return log.start
 }

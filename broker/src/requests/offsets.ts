@@ -3,6 +3,7 @@ import type { ExtentReader } from '../log/extent-reader.ts'
 import type { ReadableLog } from '../log/readable-log.ts'
 import type { FoundRecord } from '../log/records.ts'
 import { NOTHING, orNothing, TimeSearch } from '../log/time-search.ts'
+import { unsettledOf } from '../log/unsettled-reads.ts'
 import { ERROR, KafkaError } from '../protocol/errors.ts'
 import type { Topic } from '../topics/registry.ts'
 import type { BrokerContext, Handler } from './context.ts'
@@ -91,6 +92,7 @@ function offsetsUpTo(log: ReadableLog, found: FoundRecord, countMax: number): nu
 async function epochAt(log: ReadableLog, offset: number): Promise<number> {
   if (offset < 0) return -1
   if (offset >= log.committed) return log.term
+  if (offset >= log.settled) return unsettledOf(log, offset, 0).at(0)?.leaderEpoch ?? -1
   return (await orNothing(log.handle.getTermForOffset(offset))) ?? -1
 }
 
@@ -127,12 +129,12 @@ async function endOfEpoch(
   epoch: number,
 ): Promise<{ leaderEpoch: number; endOffset: number }> {
   if (epoch < 0 || epoch > log.term) return { leaderEpoch: -1, endOffset: -1 }
-  const endOffset = await orNothing(log.handle.getEndOffsetForTerm(epoch))
+  const { settled, committed } = log
+  const unsettled = unsettledOf(log).find(({ leaderEpoch }) => leaderEpoch > epoch)?.baseOffset
+  const stored = await orNothing(log.handle.getEndOffsetForTerm(epoch))
+  const endOffset = stored !== undefined && stored < settled ? stored : unsettled
   // Nothing was written under a newer one.
-  if (endOffset === undefined || endOffset >= log.committed) {
-    return { leaderEpoch: epoch, endOffset: log.committed }
-  }
-  const known =
-    endOffset > 0 ? await orNothing(log.handle.getTermForOffset(endOffset - 1)) : undefined
-  return { leaderEpoch: known ?? epoch, endOffset }
+  if (endOffset === undefined) return { leaderEpoch: epoch, endOffset: committed }
+  const known = await epochAt(log, endOffset - 1)
+  return { leaderEpoch: known === -1 ? epoch : known, endOffset }
 }

@@ -87,7 +87,8 @@ async function append(
   try {
     const batch = checkBatch(bytes, configs.maxMessageBytes)
     checks.admit(batch, configs)
-    const baseOffset = await log.append(batch, logs.isLeaderNew(log.handle.shard, createdAt))
+    const isLeaderNew = logs.isLeaderNew(log.handle.shard, createdAt)
+    const baseOffset = await log.append(batch, isLeaderNew, configs.isLogAcknowledged)
     const traffic = counts.topic(topicId)
     traffic.bytesIn += bytes.length
     traffic.recordsIn += batch.recordCount

@@ -6,8 +6,9 @@
 import { type Metastore, MetastoreError, type NewRecords, type Partition } from 'waymark'
 import { clock } from 'waymark/internal'
 import { offsetsOf } from '../log/logs.ts'
-import { PRODUCER_ROWS } from '../log/partition-log.ts'
-import { decodeProducer, type Producer, producerKey, rowsAfter } from '../log/producers.ts'
+import { PRODUCER_ROWS, readProducers } from '../log/partition-log.ts'
+import { decodeProducer, rowsAfter } from '../log/producers.ts'
+import type { RecordBatch } from '../protocol/record-batch.ts'
 import type { BrokerRestoreReport } from './report.ts'
 import { type FoundExtent, type FoundObject, objectsOfRun } from './run-objects.ts'
 
@@ -52,12 +53,9 @@ async function adopt(options: AdoptionOptions, object: FoundObject): Promise<boo
   const { store, report } = options
   const extents = await fittingExtents(options, object)
   if (extents.length === 0) return true
-  const terms = extents.map(({ topicPartition, term, baseOffset }) => {
-    return { topicPartition, terms: [{ term, startOffset: baseOffset }] }
-  })
-  const records = await Promise.all(
-    extents.filter(({ headers }) => headers.length > 0).map(extent => rowsOf(store, extent)),
-  )
+  const terms = extents.map(({ topicPartition, terms }) => ({ topicPartition, terms }))
+  const rows = extents.map(extent => producerRowsOf(handleOf(store, extent), extent.headers))
+  const records = (await Promise.all(rows)).flat()
   try {
     await store.addObjects(
       { objects: [{ ...object, extents }], terms, records },
@@ -96,15 +94,14 @@ async function fittingExtents(
   return extents.filter((_, i) => fits[i])
 }
 
-/** The rows of the extent's producers, as its commit in the source has written them. */
-async function rowsOf(store: Metastore, extent: FoundExtent): Promise<NewRecords> {
-  const { topicPartition, headers } = extent
-  const ids = [...new Set(headers.map(({ producerId }) => producerId))]
-  const rows = await handleOf(store, extent).records(PRODUCER_ROWS).getMany(ids.map(producerKey))
-  const rowOf = new Map(ids.map((id, i) => [id, rows[i]]))
-  const stateOf = (id: number): Producer => decodeProducer(rowOf.get(id))
-  const operations = rowsAfter(headers, stateOf, clock.wallMs())
-  return { topicPartition, kind: PRODUCER_ROWS, operations }
+/** The rows of these batches' producers, as their commit in the source has written them, or would. */
+export async function producerRowsOf(
+  handle: Partition,
+  batches: readonly RecordBatch[],
+): Promise<NewRecords[]> {
+  const rows = await readProducers(handle, batches)
+  const operations = rowsAfter(batches, id => decodeProducer(rows.get(id)), clock.wallMs())
+  return rows.size === 0 ? [] : [{ topicPartition: handle, kind: PRODUCER_ROWS, operations }]
 }
 
 function handleOf(store: Metastore, { topicPartition }: FoundExtent): Partition {

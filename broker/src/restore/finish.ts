@@ -1,6 +1,7 @@
 /**
  * Makes restored metadata fit for a broker (docs/restore.md). Each shard either gets all records
- * that its source has acknowledged, or a gap in each partition: no offset is used twice.
+ * that its source has acknowledged, or a gap in each partition: no offset is used twice. A
+ * log-acknowledged partition always gets a gap.
  *
  * Every step may be done again after a crash; that only makes gaps longer. The row `owner` is last.
  */
@@ -11,9 +12,10 @@ import { homeOf, shardsOf } from '../topics/home.ts'
 import { skipProducerIds } from '../topics/producer-ids.ts'
 import { Copy, NO_TEXTS } from '../topics/registry-copy.ts'
 import { NODE_KEY, REGISTRY_ROWS } from '../topics/rows.ts'
-import { type AdoptionOptions, adoptRun, type LiveTopics } from './adoption.ts'
+import { type AdoptionOptions, adoptRun } from './adoption.ts'
 import { appendGaps } from './gaps.ts'
 import { readOwner, registryOf, writeOwner } from './owner.ts'
+import { deletePending, settlePending } from './pending.ts'
 import { adviceOn, type BrokerRestoreReport, type PartitionRange } from './report.ts'
 
 const SHARDS_AT_ONCE = 4
@@ -46,9 +48,9 @@ export async function finishRestore(
   const areWhole = await inParallel(shards, SHARDS_AT_ONCE, async shard => {
     return (await completeShard(adoption, shard, owner)) && isKept
   })
-  const gaps = await inParallel(shards, SHARDS_AT_ONCE, async shard => {
-    return areWhole[shard] ? [] : await skipOffsets(store, topics, shard)
-  })
+  const gaps = await inParallel(shards, SHARDS_AT_ONCE, shard =>
+    skipOffsets(adoption, shard, areWhole[shard]),
+  )
   report.gaps = gaps.flat()
   await skipProducerIds(store, PRODUCER_IDS_SKIPPED)
   // Clients must not be sent to the addresses of the source's brokers.
@@ -81,19 +83,26 @@ async function completeShard(
   return await adoptRun(options, shard, run.objectIds)
 }
 
+/** @param isWhole only the shard's log-acknowledged partitions may lack records */
 async function skipOffsets(
-  store: Metastore,
-  topics: LiveTopics,
+  { store, topics, report }: AdoptionOptions,
   shard: number,
+  isWhole: boolean,
 ): Promise<PartitionRange[]> {
   const places = [...topics].flatMap(([topicId, { name, partitions }]) =>
     Array.from({ length: partitions }, (_, partition) => ({ name, topicId, partition })),
   )
   const own = places.filter(place => store.shardOf(place) === shard)
-  const handles = own.map(({ topicId, partition }) => store.partition(topicId, partition))
+  const names = new Map(own.map(one => [store.partition(one.topicId, one.partition), one.name]))
+  const pending = await settlePending(store, [...names.keys()], report.adopted)
+  const skipped = isWhole ? pending : [...names.keys()]
+  if (skipped.length === 0) return []
   const { term } = (await store.status()).shards[shard]
-  const gaps = await appendGaps(store, handles, term)
-  return own.map(({ name, partition }, i) => ({ topic: name, partition, ...gaps[i] }))
+  const gaps = await appendGaps(store, skipped, term)
+  await deletePending(pending)
+  return skipped.map((handle, i) => {
+    return { topic: names.get(handle) ?? '', partition: handle.partition, ...gaps[i] }
+  })
 }
 
 /** @throws MetastoreError NEWER_FORMAT for data of a later release */

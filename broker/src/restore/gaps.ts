@@ -8,11 +8,10 @@ import type { Metastore, OffsetRange, Partition } from 'waymark'
 import { clock } from 'waymark/internal'
 import { offsetsOf } from '../log/logs.ts'
 import { encodeFooter, type ObjectExtent } from '../log/object-format.ts'
+import { GAP_OFFSETS } from '../log/pending-log.ts'
 import { whenRoom } from '../log/uploads.ts'
 import { RecordBatch } from '../protocol/record-batch.ts'
 
-/** No partition takes so many records between two restore points. */
-const GAP_OFFSETS = 2 ** 40
 const GAPS_AN_OBJECT = 1000
 const CRC_AT = 17
 

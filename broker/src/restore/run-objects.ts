@@ -1,6 +1,7 @@
 /** Finds and checks the objects of a shard's last run whose commits a restored cluster lacks. */
 import { type Metastore, MetastoreError } from 'waymark'
 import { objectStatesOf } from 'waymark/internal'
+import { termsOf } from '../log/batch-writer.ts'
 import { decodeFooter, type ObjectExtent } from '../log/object-format.ts'
 import { batchesOf, intactRuns } from '../log/stored-batches.ts'
 import { whenRoom } from '../log/uploads.ts'
@@ -8,10 +9,9 @@ import { BATCH_HEADER_BYTES, RecordBatch } from '../protocol/record-batch.ts'
 
 /** Objects that are read side by side. A run has fewer uploads under way. */
 const OBJECTS_AT_ONCE = 32
-const LEADER_EPOCH_AT = 12
 
 export interface FoundExtent extends ObjectExtent {
-  readonly term: number
+  readonly terms: { term: number; startOffset: number }[]
   /** The headers of the batches of idempotent producers. */
   readonly headers: readonly RecordBatch[]
 }
@@ -115,5 +115,5 @@ function checkExtent(object: Buffer, extent: ObjectExtent): FoundExtent {
   const headers = [...batchesOf(bytes)]
     .filter(({ producerId }) => producerId >= 0)
     .map(batch => new RecordBatch(Buffer.from(batch.bytes.subarray(0, BATCH_HEADER_BYTES))))
-  return { ...extent, term: bytes.readInt32BE(LEADER_EPOCH_AT), headers }
+  return { ...extent, terms: termsOf(batchesOf(bytes)), headers }
 }

@@ -48,6 +48,7 @@ const TOPIC_DEFAULTS = [
   ['message.max.bytes', 'max.message.bytes'],
   ['min.insync.replicas', 'min.insync.replicas'],
   ['unclean.leader.election.enable', 'unclean.leader.election.enable'],
+  ['waymark.acknowledge', 'waymark.acknowledge'],
 ] as const
 
 const INT_MAX = 2 ** 31 - 1

@@ -94,7 +94,7 @@ const GZIP_LEVEL: ConfigDefinition = {
 /** All of them, or each as partition:broker. */
 const REPLICAS = list('', /^(\*|\d+:\d+)$/)
 
-/** Kafka's configs of topics, with its defaults. */
+/** Kafka's configs of topics, with its defaults, and one that only this broker has. */
 export const TOPIC_CONFIGS: ReadonlyMap<string, ConfigDefinition> = new Map([
   ['cleanup.policy', list('delete', /^(delete|compact)$/)],
   ['compression.gzip.level', GZIP_LEVEL],
@@ -139,6 +139,7 @@ export const TOPIC_CONFIGS: ReadonlyMap<string, ConfigDefinition> = new Map([
   ['segment.jitter.ms', long(0)],
   ['segment.ms', long(604_800_000, 1)],
   ['unclean.leader.election.enable', bool(false)],
+  ['waymark.acknowledge', text('bucket', ['bucket', 'log'])],
 ])
 
 /**
@@ -174,6 +175,8 @@ export class TopicConfigs {
   readonly maxDecompressedBytes: number
   /** Records get the time of the broker, not that of their producer. */
   readonly isLogAppendTime: boolean
+  /** Producers are answered when the metastore's log has their batches, before the bucket. */
+  readonly isLogAcknowledged: boolean
   /** -1: for ever, also in a topic that is only compacted. */
   readonly retentionMs: number
   /** Negative: no limit, also in a topic that is only compacted. */
@@ -197,6 +200,7 @@ export class TopicConfigs {
     this.maxMessageBytes = Number(this.get('max.message.bytes'))
     this.maxDecompressedBytes = Number(this.get('max.decompressed.message.bytes'))
     this.isLogAppendTime = this.get('message.timestamp.type') === 'LogAppendTime'
+    this.isLogAcknowledged = this.get('waymark.acknowledge') === 'log'
     this.retentionMs = isDeleted ? safe(this.get('retention.ms')) : -1
     this.retentionBytes = isDeleted ? safe(this.get('retention.bytes')) : -1
     this.isCompacted = policy.includes('compact')

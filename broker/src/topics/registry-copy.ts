@@ -64,6 +64,7 @@ export class Copy {
   readonly nodes = new Map<number, NodeRow>()
   /** The keys of all rows. */
   readonly keys = new Set<string>()
+  formatLevel = 1
   /** Called when a topic has left the copy. */
   onDeleted: (topicId: string) => void = () => {}
   /** Those that hold for the owner. The topics have inherited them. */
@@ -96,6 +97,7 @@ export class Copy {
     } else if (key === LEVEL_KEY && value !== undefined) {
       const { formatLevel } = levelRow.decode(value)
       if (formatLevel > FORMAT_LEVEL) throw unknownVersion('broker data', formatLevel, FORMAT_LEVEL)
+      this.formatLevel = formatLevel
     }
   }
 
@@ -152,4 +154,13 @@ export class Copy {
 
 function textsOf(row: { configs: { name: string; value: string }[] }): Map<string, string> {
   return new Map(row.configs.map(({ name, value }) => [name, value]))
+}
+
+export function rowOf({ name, configs, ...topic }: Topic, state: number): RowChange {
+  const value = topicRow.encode({ ...topic, state, configs: configsOf(configs.texts) })
+  return { key: TOPIC_KEY + name, value }
+}
+
+export function configsOf(texts: ReadonlyMap<string, string>): { name: string; value: string }[] {
+  return [...texts].map(([name, value]) => ({ name, value }))
 }

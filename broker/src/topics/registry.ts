@@ -8,13 +8,16 @@ import { ERROR, KafkaError } from '../protocol/errors.ts'
 import { withAssignments } from './assignments.ts'
 import { BROKER_CONFIGS, type BrokerConfigs } from './broker-configs.ts'
 import { checkConfigs, TOPIC_CONFIGS } from './configs.ts'
+import { FormatLevel } from './format-level.ts'
 import { shardsOf } from './home.ts'
 import {
   type Assignments,
   Copy,
+  configsOf,
   NO_TEXTS,
   type Owner,
   type RowChange,
+  rowOf,
   type Topic,
 } from './registry-copy.ts'
 import { RegistryRows } from './registry-rows.ts'
@@ -29,7 +32,6 @@ import {
   REGISTRY_ROWS,
   TOPIC_KEY,
   TOPIC_STATE,
-  topicRow,
 } from './rows.ts'
 import { checkName, checkPartitions, PARTITIONS_MAX } from './topic-checks.ts'
 import { newTopicId } from './topic-ids.ts'
@@ -59,6 +61,7 @@ interface OpenOptions {
 }
 
 export class TopicRegistry {
+  readonly level: FormatLevel
   readonly #store: Metastore
   readonly #nodeId: number
   readonly #shard: number
@@ -79,6 +82,7 @@ export class TopicRegistry {
     this.#copy = new Copy(owner)
     this.#shown = this.#copy
     this.#rows = new RegistryRows(partition.records(REGISTRY_ROWS), this.#copy)
+    this.level = new FormatLevel(store, owner.nodeId, this.#copy, this.#rows)
     this.#isRestorable = isRestorable
   }
 
@@ -366,15 +370,6 @@ export class TopicRegistry {
     }
     await this.#rows.change(rowsOf).catch(refuse)
   }
-}
-
-function rowOf({ name, configs, ...topic }: Topic, state: number): RowChange {
-  const value = topicRow.encode({ ...topic, state, configs: configsOf(configs.texts) })
-  return { key: TOPIC_KEY + name, value }
-}
-
-function configsOf(texts: ReadonlyMap<string, string>): { name: string; value: string }[] {
-  return [...texts].map(([name, value]) => ({ name, value }))
 }
 
 /** What the metastore cannot do now, clients try again. */

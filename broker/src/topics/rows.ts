@@ -41,8 +41,8 @@ export const NODE_KEY = 'node/'
 export const CHANGE_KEY = 'change/'
 export const LEVEL_KEY = 'level'
 
-/** The newest set of formats that this release reads. */
-export const FORMAT_LEVEL = 1
+/** The newest set of formats that this release reads: format-level.ts. */
+export const FORMAT_LEVEL = 2
 
 export const TOPIC_STATE = { ALIVE: 0, DELETING: 1 } as const
 

@@ -234,9 +234,9 @@ test('upkeep works only in its own term, and only by current configs', TIMEOUT, 
 
 test('a broker does not start on data of a later format level', TIMEOUT, async () => {
   await using storage = await openStorage()
-  await rowsOf(storage.store).put(LEVEL_KEY, levelRow.encode({ formatLevel: 2 }))
+  await rowsOf(storage.store).put(LEVEL_KEY, levelRow.encode({ formatLevel: 3 }))
   await assert.rejects(Broker.start({ metastore: storage.store }), {
     code: 'NEWER_FORMAT',
-    message: /version 2 is newer than 1/,
+    message: /version 3 is newer than 2/,
   })
 })

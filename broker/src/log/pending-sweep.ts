@@ -1,0 +1,111 @@
+/**
+ * Loads the partitions whose rows have batches, also if no client asks for them: only a loaded
+ * partition brings its batches to the bucket. A topic's config does not tell which these are, since
+ * it may have changed.
+ */
+import type { LeaderChange, Logger, Metastore, Partition } from 'waymark'
+import { inParallel, sleep } from 'waymark/internal'
+import { shardsOf } from '../topics/home.ts'
+import type { TopicRegistry } from '../topics/registry.ts'
+import { type Logs, offsetsOf } from './logs.ts'
+import { decodeEnd, END_KEY, PENDING_ROWS } from './pending-rows.ts'
+import { PAUSE_MS } from './unsettled.ts'
+
+const PARTITIONS_AT_ONCE = 32
+
+interface SweepParts {
+  readonly store: Metastore
+  readonly nodeId: number
+  readonly topics: TopicRegistry
+  readonly logs: Logs
+  readonly logger: Logger
+}
+
+export class PendingSweep {
+  readonly #parts: SweepParts
+  /** Shards whose next sweep has not begun yet. */
+  readonly #due = new Set<number>()
+  readonly #closed = new AbortController()
+
+  /** @param isAlone no other broker can have written since `topics` was read */
+  constructor(parts: SweepParts, isAlone: boolean) {
+    this.#parts = parts
+    parts.store.on('leader', this.#onLeader)
+    if (isAlone && !parts.topics.level.isRaised) return
+    for (const shard of shardsOf(parts.store)) this.soon(shard, 0)
+  }
+
+  readonly #onLeader = ({ shard }: LeaderChange): void => this.soon(shard, 0)
+
+  /** Sweeps a shard that this broker leads, again and again until that succeeds. */
+  soon(shard: number, delayMs: number = PAUSE_MS): void {
+    const { signal } = this.#closed
+    if (signal.aborted || this.#due.has(shard) || this.#termOf(shard) === undefined) return
+    this.#due.add(shard)
+    sleep(delayMs, { signal, ref: false })
+      .then(() => this.#sweep(shard))
+      .catch(err => {
+        if (signal.aborted || this.#termOf(shard) === undefined) return
+        this.#parts.logger.debug({ err, shard }, 'pending batches were not loaded; tries again')
+        this.soon(shard)
+      })
+  }
+
+  async #sweep(shard: number): Promise<void> {
+    const { topics, logs } = this.#parts
+    this.#due.delete(shard)
+    await topics.refresh()
+    const failures: unknown[] = []
+    await inParallel(this.#partitionsOf(shard), PARTITIONS_AT_ONCE, async handle => {
+      const { topicId, partition } = handle
+      if (this.#termOf(shard) === undefined || logs.peek(topicId, partition)) return
+      try {
+        if ((await stateOf(handle)) === 'pending') await logs.open(topicId, partition)
+      } catch (error) {
+        // One partition must not keep the others from the bucket.
+        failures.push(error)
+      }
+    })
+    if (failures.length > 0) throw failures[0]
+  }
+
+  /** None while no broker has ever written pending rows. */
+  #partitionsOf(shard: number): Partition[] {
+    const { store, topics } = this.#parts
+    if (!topics.level.isRaised) return []
+    return topics.all().flatMap(({ topicId, partitions }) => {
+      const all = Array.from({ length: partitions }, (_, i) => store.partition(topicId, i))
+      return all.filter(handle => handle.shard === shard)
+    })
+  }
+
+  #termOf(shard: number): number | undefined {
+    const leader = this.#parts.store.leaderOf(shard)
+    return leader?.nodeId === this.#parts.nodeId ? leader.term : undefined
+  }
+
+  /**
+   * For the stop of a single broker, after its logs were closed: a restore needs no gap in a
+   * partition that is settled. Never rejects.
+   */
+  async leaveSettled(): Promise<void> {
+    const { store, logger } = this.#parts
+    const partitions = shardsOf(store).flatMap(shard => this.#partitionsOf(shard))
+    await inParallel(partitions, PARTITIONS_AT_ONCE, async handle => {
+      if ((await stateOf(handle)) !== 'settled') return
+      await handle.records(PENDING_ROWS).delete(END_KEY, { overload: 'wait' })
+    }).catch(err => logger.warn({ err }, 'a restore will leave gaps in log-acknowledged topics'))
+  }
+
+  close(): void {
+    this.#parts.store.off('leader', this.#onLeader)
+    this.#closed.abort()
+  }
+}
+
+/** undefined: the partition is not log-acknowledged. */
+async function stateOf(handle: Partition): Promise<'pending' | 'settled' | undefined> {
+  const row = await handle.records(PENDING_ROWS).get(END_KEY)
+  if (row === undefined) return undefined
+  return decodeEnd(row) > (await offsetsOf(handle)).nextOffset ? 'pending' : 'settled'
+}
