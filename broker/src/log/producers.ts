@@ -8,7 +8,7 @@
  */
 import { unknownVersion } from 'waymark/internal'
 import { ERROR, KafkaError } from '../protocol/errors.ts'
-import type { RecordBatch } from '../protocol/record-batch.ts'
+import { putInt64, type RecordBatch } from '../protocol/record-batch.ts'
 
 const ROW_VERSION = 1
 const ROW_HEADER_BYTES = 4
@@ -39,7 +39,9 @@ export interface Producer {
 
 export function producerKey(producerId: number): Uint8Array {
   const key = Buffer.alloc(8)
-  key.writeBigUInt64BE(BigInt(producerId))
+  // Unsigned: the greatest id of a client is rounded up to 2^63.
+  key.writeUInt32BE(Math.floor(producerId / 2 ** 32), 0)
+  key.writeUInt32BE(producerId >>> 0, 4)
   return key
 }
 
@@ -65,7 +67,7 @@ export function decodeProducer(row: Uint8Array | undefined): Producer {
 }
 
 export function encodeProducer({ epoch, batches }: Producer): Uint8Array {
-  const bytes = Buffer.alloc(ROW_HEADER_BYTES + batches.length * ROW_BATCH_BYTES)
+  const bytes = Buffer.allocUnsafe(ROW_HEADER_BYTES + batches.length * ROW_BATCH_BYTES)
   bytes.writeUInt8(ROW_VERSION, 0)
   bytes.writeInt16BE(epoch, 1)
   bytes.writeUInt8(batches.length, 3)
@@ -73,8 +75,8 @@ export function encodeProducer({ epoch, batches }: Producer): Uint8Array {
     const at = ROW_HEADER_BYTES + i * ROW_BATCH_BYTES
     bytes.writeInt32BE(firstSequence, at)
     bytes.writeInt32BE(lastSequence, at + 4)
-    bytes.writeBigInt64BE(BigInt(baseOffset), at + 8)
-    bytes.writeBigInt64BE(BigInt(time), at + 16)
+    putInt64(bytes, at + 8, baseOffset)
+    putInt64(bytes, at + 16, time)
   }
   return bytes
 }
