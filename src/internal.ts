@@ -4,6 +4,8 @@
  */
 
 export { unknownVersion } from './codec/errors.ts'
+export { webPage } from './main/admin/pages.ts'
+export { type StatusFront, serveWithFront } from './main/admin/status-server.ts'
 export { foundersOf, objectStatesOf, relativesOf, sourceOf } from './main/api/lineage.ts'
 export { hasBucketOnDisk } from './main/api/metastore.ts'
 export { shardsOfTopic } from './main/api/router.ts'

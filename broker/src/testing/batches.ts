@@ -155,7 +155,8 @@ export function* decodeBatch<T extends Buffer | string>(
   }
 }
 
-function readSigned(reader: WireReader): number {
+/** A varint with a sign, as records have them. */
+export function readSigned(reader: WireReader): number {
   const bits = reader.varint()
   return (bits >>> 1) ^ -(bits & 1)
 }

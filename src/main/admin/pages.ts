@@ -16,8 +16,16 @@ export interface Chart {
   lines: Readonly<Record<string, readonly number[]>>
 }
 
-export function statusPage(): string {
-  return page('Waymark', webFile('status.html'), webFile('status.js'))
+/** @param isBehindBroker a broker's page is at `/`, and this one links to it */
+export function statusPage(isBehindBroker = false): string {
+  const back = isBehindBroker ? '<nav><a href="./">← Kafka</a></nav>' : ''
+  return page('Waymark', back + webFile('status.html'), webFile('status.js'))
+}
+
+/** A page of other files in web/, with the common styles and web/charts.js before them. */
+export function webPage(body: string, style: string, scripts: readonly string[]): string {
+  const styled = `<style>${webFile(style)}</style>${webFile(body)}`
+  return page('Waymark', styled, scripts.map(webFile).join('\n'))
 }
 
 /** @param body HTML, for example from chart(), tiles() and table() */

@@ -2,7 +2,8 @@
  * The HTTP port of a node: the status page, metrics and probes (docs/running.md).
  *
  * Invariants:
- *  - No request changes the store, and no answer has rows or secrets.
+ *  - No request changes the store, and no answer has rows or secrets. Only a broker's front
+ *    shows records, and only to trusted requests.
  *  - With a token, only the probes answer without it.
  *  - Without a token, other machines get only the probes and the metrics, unless `insecure` is set.
  */
@@ -52,6 +53,20 @@ export interface StatusPageOptions {
 /** The options that only a program can give, and no config file. */
 type Hooks = Pick<StatusPageOptions, 'metrics' | 'isReady'>
 
+/** A broker's page. It takes the path `/`, and the store's page moves to `/metastore`. */
+export interface StatusFront {
+  /** Returns the HTML. */
+  page(): string
+  /** The paths of its data, which have the same protection as the page. */
+  readonly paths: readonly string[]
+  /** @param isTrusted the request has the token, or comes straight from this machine */
+  answer(
+    path: string,
+    query: URLSearchParams,
+    isTrusted: boolean,
+  ): Promise<{ code: number; value: unknown }>
+}
+
 export interface StatusPage {
   /** For example http://127.0.0.1:4300/. */
   readonly url: string
@@ -72,6 +87,9 @@ interface Answer {
 
 const PROBES: readonly string[] = ['/livez', '/healthz']
 const PATHS: readonly string[] = ['/', '/overview', '/status', '/metrics', ...PROBES]
+const BEHIND_FRONT = '/metastore'
+/** A request with one of these has passed a proxy, and may come from anywhere. */
+const PROXY_HEADERS = /^(forwarded|via|x-real-ip|x-forwarded-.*)$/
 const HEADERS = {
   'cache-control': 'no-store',
   'x-content-type-options': 'nosniff',
@@ -101,16 +119,25 @@ const FIELDS: Fields<CheckedStatusOptions> = {
  * (docs/running.md). The port closes with the store, and keeps the process running until then.
  * @throws INVALID_REQUEST naming an option; UNAVAILABLE when the address is in use; CLOSED
  */
-export async function serveStatusPage(
+export function serveStatusPage(
   store: Metastore,
   options: StatusPageOptions = {},
+): Promise<StatusPage> {
+  return serveWithFront(store, options, undefined)
+}
+
+/** As serveStatusPage(), for a broker. */
+export async function serveWithFront(
+  store: Metastore,
+  options: StatusPageOptions,
+  front: StatusFront | undefined,
 ): Promise<StatusPage> {
   const checked = readFields<CheckedStatusOptions & Hooks>(options, 'options', {
     ...FIELDS,
     metrics: optional(checkFunction<Hooks['metrics']>),
     isReady: optional(checkFunction<Hooks['isReady']>),
   })
-  const server = await StatusServer.listen(checked)
+  const server = await StatusServer.listen(checked, front)
   try {
     await server.attach(store)
   } catch (error) {
@@ -139,13 +166,16 @@ export class StatusServer implements StatusPage {
   readonly port: number
   readonly #server: Server
   readonly #options: CheckedStatusOptions & Hooks
+  readonly #front: StatusFront | undefined
   /** Undefined while the store is being opened. */
   #engine: Engine | undefined
   #page: string | undefined
+  #frontPage: string | undefined
   #overview: { askedAt: number; answer: Promise<Overview> } | undefined
 
-  private constructor(server: Server, options: CheckedStatusOptions & Hooks) {
+  private constructor(server: Server, options: CheckedStatusOptions & Hooks, front?: StatusFront) {
     this.#server = server
+    this.#front = front
     this.#options = options
     this.port = (server.address() as AddressInfo).port
     this.url = `http://${addressText({ host: options.host, port: this.port })}/`
@@ -160,7 +190,10 @@ export class StatusServer implements StatusPage {
   }
 
   /** Listens before the store is open, so that probes get answers during a long recovery. */
-  static async listen(options: CheckedStatusOptions & Hooks): Promise<StatusServer> {
+  static async listen(
+    options: CheckedStatusOptions & Hooks,
+    front?: StatusFront,
+  ): Promise<StatusServer> {
     const server = createServer({ requestTimeout: IDLE_MS }).setTimeout(IDLE_MS)
     server.maxConnections = CONNECTIONS_MAX
     try {
@@ -169,7 +202,7 @@ export class StatusServer implements StatusPage {
       const message = `cannot listen at ${addressText(options)}: ${(cause as Error).message}`
       throw new MetastoreError('UNAVAILABLE', message, { cause })
     }
-    return new StatusServer(server, options)
+    return new StatusServer(server, options, front)
   }
 
   /** Serves this store from now on, and closes with it. */
@@ -196,13 +229,23 @@ export class StatusServer implements StatusPage {
   }
 
   async #answer(request: IncomingMessage): Promise<Answer> {
-    const [path, query] = (request.url ?? '').split('?')
+    const [path, ...rest] = (request.url ?? '').split('?')
+    const query = new URLSearchParams(rest.join('?'))
     const refusal = this.#refusalOf(request, path)
     if (refusal !== undefined) return refusal
     if (path === '/livez') return json(200, { state: 'alive' })
-    if (path === '/') {
-      this.#page ??= statusPage()
+    const front = this.#front
+    if (path === '/' && front !== undefined) {
+      this.#frontPage ??= front.page()
+      return ok('text/html', this.#frontPage)
+    }
+    if (path === '/' || path === BEHIND_FRONT) {
+      this.#page ??= statusPage(front !== undefined)
       return ok('text/html', this.#page)
+    }
+    if (front?.paths.includes(path)) {
+      const { code, value } = await front.answer(path, query, this.#isTrusted(request))
+      return json(code, value)
     }
     const engine = this.#engine
     if (engine === undefined) return json(503, { state: 'opening' })
@@ -213,7 +256,7 @@ export class StatusServer implements StatusPage {
     if (path === '/metrics') {
       return ok('text/plain; version=0.0.4', asLines(await metrics.text(), await ownMetrics()))
     }
-    const after = Number(new URLSearchParams(query).get('after'))
+    const after = Number(query.get('after'))
     const samples = metrics.history().samples.filter(({ time }) => time > after)
     const overview = await this.#sharedOverview(engine)
     const { objectStore } = engine.options
@@ -230,7 +273,8 @@ export class StatusServer implements StatusPage {
   }
 
   #refusalOf({ method, headers }: IncomingMessage, path: string): Answer | undefined {
-    if (!PATHS.includes(path)) return json(404, { error: `the paths are ${PATHS.join(', ')}` })
+    const paths = this.#front ? [...PATHS, BEHIND_FRONT, ...this.#front.paths] : PATHS
+    if (!paths.includes(path)) return json(404, { error: `the paths are ${paths.join(', ')}` })
     if (method !== 'GET' && method !== 'HEAD') {
       return json(405, { error: `method must be GET, not ${method}` }, { allow: 'GET, HEAD' })
     }
@@ -247,6 +291,14 @@ export class StatusServer implements StatusPage {
     const host = (headers.host ?? '').replace(/:\d+$/, '').replace(/^\[|\]$/g, '')
     if (isLoopback(host)) return undefined
     return json(403, { error: `without a token, open the page as ${this.url}` })
+  }
+
+  /** For a request that was not refused: it has the token if there is one. */
+  #isTrusted({ headers }: IncomingMessage): boolean {
+    const { token, insecure } = this.#options
+    if (token !== undefined) return true
+    // Without `insecure`, the port and the Host header are those of loopback.
+    return !insecure && !Object.keys(headers).some(name => PROXY_HEADERS.test(name))
   }
 
   #sharedOverview(engine: Engine): Promise<Overview> {
