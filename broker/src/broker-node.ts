@@ -14,9 +14,10 @@ import { listen, openParts } from './broker-parts.ts'
 import { register } from './cluster/brokers.ts'
 import { withMajority } from './cluster/majority.ts'
 import { Ends, endAll, flushAtEnd, shipAtEnd, waitUntil } from './ending.ts'
+import { withCacheSizes } from './memory/store-sizes.ts'
 import { Listener } from './network/listener.ts'
 import type { CheckedOptions } from './options.ts'
-import { bucketInMemory, temporaryDirectory, withDefaultShards } from './own-store.ts'
+import { bucketInMemory, temporaryDirectory, withBrokerDefaults } from './own-store.ts'
 import { openSourceReader } from './replica/source-reader.ts'
 import type { BrokerContext } from './requests/context.ts'
 import { type BrokerRestoreReport, warnOfRelatives } from './restore/report.ts'
@@ -77,7 +78,8 @@ export class BrokerNode {
     // A port that is taken is found before any file is written, or any member is joined.
     if (options.listen.port !== 0) await Listener.expectFree(options.listen)
     // So is a wrong source.
-    const reader = options.source && (await openSourceReader(options.source, options.logger))
+    const source = options.source && withCacheSizes(options.source, options.memory.metastoreBytes)
+    const reader = source && (await openSourceReader(source, options.logger))
     this.#ends.add(() => reader?.close())
     const store = await this.#openStore()
     await this.#serveOperators(store)
@@ -114,7 +116,7 @@ export class BrokerNode {
       dataDir: await temporaryDirectory(this.#ends),
       ...bucketInMemory(this.#ends, IN_MEMORY_INTERVAL_MS),
     }
-    const opening = Metastore.open(withDefaultShards(options))
+    const opening = Metastore.open(withBrokerDefaults(options, this.#settings.options.memory))
     this.#settings.whileOpening?.()
     const store = await opening
     this.#ownStore = store

@@ -7,9 +7,10 @@ import type { Ends } from './ending.ts'
 import { GroupCoordinator } from './groups/coordinator.ts'
 import { Logs } from './log/logs.ts'
 import { Counts } from './metrics/counts.ts'
+import { clientMemoryOf } from './network/client-memory.ts'
 import { Listener } from './network/listener.ts'
-import { MemoryBudget } from './network/memory-budget.ts'
 import type { CheckedOptions } from './options.ts'
+import { limitSpares } from './protocol/leased-memory.ts'
 import { readOnly } from './replica/read-only.ts'
 import { Source } from './replica/source.ts'
 import type { BrokerContext } from './requests/context.ts'
@@ -24,6 +25,8 @@ import { Upkeep } from './upkeep/retention.ts'
 
 /** A broker of a cluster looks so often for changes that others have made to the registry. */
 const POLL_MS = 250
+/** Spare buffers may take this part of memoryBytesMax, besides the shares. */
+const SPARE_SHARE = 3 / 32
 
 export interface PartsSettings {
   readonly options: CheckedOptions
@@ -77,7 +80,12 @@ export async function openParts(
   const { groupInitialDelayMs: initialDelayMs, groupSessionMs: sessionMs, logger } = options
   const groups = new GroupCoordinator(store, {
     ...{ nodeId, initialDelayMs, sessionMs, logger, now },
+    groupBytes: options.memory.groupBytes,
     onRebalance: () => counts.rebalances++,
+  })
+  counts.memory.set('groups', {
+    bytesMax: options.memory.groupBytes,
+    usedBytes: () => groups.memory.usedBytes,
   })
   const broker: BrokerContext = {
     ...{ store, nodeId, clusterId, advertised, options, logger, leadership },
@@ -95,17 +103,24 @@ export async function openParts(
 
 /** @throws the error of the system when the port is taken */
 export function listen(broker: BrokerContext, faults: Faults): Promise<Listener> {
-  const { listen: own, connectionsMax, requestBytesMax, pendingBytesMax } = broker.options
+  const { listen: own, connectionsMax, requestBytesMax, memoryBytesMax } = broker.options
+  const memory = clientMemoryOf(memoryBytesMax, broker.options.memory)
+  for (const share of ['produce', 'requests', 'answers', 'descriptions'] as const) {
+    const budget = memory[share]
+    broker.counts.memory.set(share, {
+      bytesMax: budget.bytesMax,
+      usedBytes: () => budget.heldBytes,
+    })
+  }
+  limitSpares(memoryBytesMax * SPARE_SHARE)
   const inCluster = broker.leadership.isAlone ? undefined : new InCluster(broker)
   const asReplica = broker.source && readOnly(broker, broker.source)
   return Listener.open({
-    ...{ ...own, connectionsMax, frameBytesMax: requestBytesMax },
-    requestMemory: new MemoryBudget(pendingBytesMax),
-    answerMemory: new MemoryBudget(pendingBytesMax),
-    serve: (frame, connection) => {
+    ...{ ...own, connectionsMax, frameBytesMax: requestBytesMax, memory },
+    serve: (frame, connection, room) => {
       const outer = around(faults.interceptorOf(broker, connection), asReplica)
       const intercept = around(outer, inCluster?.interceptorOf(connection))
-      return serveRequest(broker, frame, connection, intercept)
+      return serveRequest(broker, frame, connection, intercept, room)
     },
     onError: (error, client) => broker.refusals.addClosed(error, client?.remoteAddress),
   })

@@ -6,13 +6,22 @@ import { join } from 'node:path'
 import type { MetastoreOptions } from 'waymark'
 import { dropMemoryObjectStore, SHARDS_IF_NEW } from 'waymark/internal'
 import type { Ends } from './ending.ts'
+import type { MemoryShares } from './memory/shares.ts'
+import { withSizes } from './memory/store-sizes.ts'
 
 /**
  * Each shard uploads objects of its own, so new data has few unless the options ask for more: one,
- * or one for each broker of the smallest cluster that outlasts a failure.
+ * or one for each broker of the smallest cluster that outlasts a failure. Memtables and caches
+ * that the options do not size fit into the metastore's share of the memory.
  */
-export function withDefaultShards<T extends MetastoreOptions>(options: T): T {
-  return { ...options, [SHARDS_IF_NEW]: options.cluster === undefined ? 1 : 3 }
+export function withBrokerDefaults(
+  options: MetastoreOptions,
+  memory: MemoryShares,
+): MetastoreOptions {
+  const shardsIfNew = options.cluster === undefined ? 1 : 3
+  // Waymark refuses a number of shards that is none, and names it.
+  const shards = Number.isSafeInteger(options.shards) ? Number(options.shards) : shardsIfNew
+  return withSizes({ ...options, [SHARDS_IF_NEW]: shardsIfNew }, memory.metastoreBytes, shards)
 }
 
 /** A directory that is removed with `ends`. */

@@ -14,6 +14,8 @@ interface Stock {
 }
 
 export class SpareBuffers {
+  /** The limit of all spares together. */
+  bytesMax: number = SPARE_BYTES_MAX
   readonly #steps: number
   readonly #bySize = new Map<number, Stock>()
   #spareBytes = 0
@@ -39,7 +41,7 @@ export class SpareBuffers {
   /** @param memory from take(); no view on it may be used any more */
   give(memory: ArrayBuffer): void {
     const { byteLength } = memory
-    if (this.#spareBytes + byteLength > SPARE_BYTES_MAX) return
+    if (this.#spareBytes + byteLength > this.bytesMax) return
     const stock = this.#bySize.get(byteLength) ?? { spares: [], isUsed: true }
     this.#bySize.set(byteLength, stock)
     stock.spares.push(memory)

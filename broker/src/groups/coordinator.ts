@@ -15,6 +15,7 @@ import type {
   SyncGroupResponse,
 } from '../protocol/messages/groups.ts'
 import type { Group } from './group.ts'
+import { GroupMemory } from './group-memory.ts'
 import {
   type CommittedOffset,
   type GroupSettings,
@@ -24,7 +25,7 @@ import {
   storedGroups,
   timeOf,
 } from './groups-partition.ts'
-import { type JoiningClient, type MemberName, noSuchGroup } from './members.ts'
+import { bytesOf, type JoiningClient, type MemberName, noSuchGroup } from './members.ts'
 import {
   GROUP_ID_BYTES_MAX,
   GROUPS_PARTITIONS,
@@ -42,6 +43,8 @@ const FORGET_INTERVAL_MS = 60_000
 export interface CoordinatorOptions extends GroupSettings {
   readonly nodeId: number
   readonly logger: Logger
+  /** The limit of the groups in memory. Default: none. */
+  readonly groupBytes?: number
 }
 
 /** A group as DescribeGroups and ListGroups show it. */
@@ -55,6 +58,7 @@ export interface GroupDescription {
  * COORDINATOR_NOT_AVAILABLE, INVALID_GROUP_ID.
  */
 export class GroupCoordinator {
+  readonly memory: GroupMemory
   readonly #store: Metastore
   readonly #options: CoordinatorOptions
   /** Where the rows of groups are, by partition number. */
@@ -68,12 +72,14 @@ export class GroupCoordinator {
   constructor(store: Metastore, options: CoordinatorOptions) {
     this.#store = store
     this.#options = options
+    const { groupBytes = Number.POSITIVE_INFINITY } = options
+    this.memory = new GroupMemory(groupBytes, () => this.#forgetIdle())
     this.#places = Array.from({ length: GROUPS_PARTITIONS }, (_, i) =>
       store.partition(GROUPS_TOPIC_ID, i),
     )
     store.on('leader', this.#onLeader)
     this.#timers = [
-      clock.setInterval(() => this.#forgetIdle(), FORGET_INTERVAL_MS).unref(),
+      clock.setInterval(() => this.memory.count(), FORGET_INTERVAL_MS).unref(),
       clock.setInterval(() => this.#deleteIdleInTurn(), DELETE_INTERVAL_MS).unref(),
     ]
   }
@@ -86,6 +92,7 @@ export class GroupCoordinator {
     const partitions = [...this.#partitions.values()]
     this.#partitions.clear()
     await Promise.all(partitions.map(partition => partition.drop(notCoordinator())))
+    this.memory.clear()
     await this.#deleting
   }
 
@@ -104,7 +111,7 @@ export class GroupCoordinator {
     const known = this.#partitions.get(number)
     if (known?.term === leader.term && !known.isDropped) return known
     void known?.drop(notCoordinator())
-    const partition = new GroupsPartition(place, leader.term, this.#options)
+    const partition = new GroupsPartition(place, leader.term, this.#options, this.memory)
     this.#partitions.set(number, partition)
     return partition
   }
@@ -132,14 +139,21 @@ export class GroupCoordinator {
 
   // ---------------------------------------------------------------- members
 
-  /** @throws also the errors of Group.join() */
+  /** @throws also the errors of Group.join() and GroupMemory.admit() */
   async join(request: JoinGroupRequest, client: JoiningClient): Promise<JoinGroupResponse> {
-    return await this.#use(notEmpty(request.groupId), group => group.join(request, client))
+    return await this.#use(notEmpty(request.groupId), group => {
+      this.memory.admit(bytesOf(request, client), request.memberId === '')
+      return group.join(request, client)
+    })
   }
 
-  /** @throws also the errors of Group.sync() */
+  /** @throws also the errors of Group.sync() and GroupMemory.admit() */
   async sync(request: SyncGroupRequest): Promise<SyncGroupResponse> {
-    return await this.#use(notEmpty(request.groupId), group => group.sync(request))
+    return await this.#use(notEmpty(request.groupId), group => {
+      const sizeBytes = request.assignments.reduce((sum, one) => sum + one.assignment.length, 0)
+      if (sizeBytes > 0) this.memory.admit(sizeBytes, false)
+      return group.sync(request)
+    })
   }
 
   /** @throws also the errors of Group.heartbeat() */

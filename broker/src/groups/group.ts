@@ -98,6 +98,10 @@ export class Group {
     return !this.isIdle || this.isStored || this.#generation > 0
   }
 
+  get sizeBytes(): number {
+    return this.#members.sizeBytes
+  }
+
   /** The group as it is stored. */
   row(): GroupRow {
     return {

@@ -15,6 +15,7 @@ import {
 import { clock } from 'waymark/internal'
 import { ERROR, KafkaError } from '../protocol/errors.ts'
 import { Group } from './group.ts'
+import type { GroupMemory } from './group-memory.ts'
 import { type GroupEnvironment, noSuchGroup } from './members.ts'
 import {
   GROUP_KEYS,
@@ -53,10 +54,12 @@ export class GroupsPartition {
   readonly term: number
   readonly #rows: PartitionRecords
   readonly #settings: GroupSettings
+  readonly #memory: GroupMemory | undefined
   readonly #groups = new Map<string, Promise<Group>>()
   #dropped: KafkaError | undefined
 
-  constructor(partition: Partition, term: number, settings: GroupSettings) {
+  constructor(partition: Partition, term: number, settings: GroupSettings, memory?: GroupMemory) {
+    this.#memory = memory
     this.term = term
     this.#rows = partition.records(GROUP_ROWS)
     this.#settings = settings
@@ -126,6 +129,7 @@ export class GroupsPartition {
     )
     // drop() has not seen it.
     if (this.#dropped !== undefined) group.drop(this.#dropped)
+    else this.#memory?.add(group, groupId)
     return group
   }
 

@@ -9,13 +9,16 @@ import type {
   SyncGroupRequest,
   SyncGroupResponse,
 } from '../protocol/messages/groups.ts'
-import { inOwnMemory } from '../protocol/own-memory.ts'
 import type { GroupRow } from './rows.ts'
 
 /** Members, and ids that were given to clients that have not joined yet. */
 const MEMBERS_MAX = 1000
 /** A member id begins with so many characters of the client's id. */
 const CLIENT_ID_SHOWN = 200
+/** The memory of a group, a member and one of its protocols, besides their texts and bytes. */
+export const GROUP_BYTES = 2048
+const MEMBER_BYTES = 1024
+const PROTOCOL_BYTES = 256
 
 /** What a group needs from outside. */
 export interface GroupEnvironment {
@@ -86,6 +89,14 @@ export class Members {
     return [...this.#byId.values()]
   }
 
+  /** About the memory of the group, with its members and promised ids. */
+  get sizeBytes(): number {
+    let sum = GROUP_BYTES + this.#promisedIds.size * MEMBER_BYTES
+    for (const member of this.#byId.values())
+      sum += bytesOf(member, member) + member.assignment.length
+    return sum
+  }
+
   /** A leader stays while it is in the group. Then the member leads that has been there longest. */
   leaderAfter(leader: string | null): string | null {
     if (leader !== null && this.#byId.has(leader)) return leader
@@ -96,7 +107,7 @@ export class Members {
   assign(assignments: SyncGroupRequest['assignments']): void {
     const byId = new Map(assignments.map(({ memberId, assignment }) => [memberId, assignment]))
     for (const member of this.all()) {
-      member.assignment = inOwnMemory(byId.get(member.memberId) ?? Buffer.alloc(0))
+      member.assignment = copyOf(byId.get(member.memberId) ?? Buffer.alloc(0))
     }
   }
 
@@ -273,7 +284,29 @@ export function settingsOf(
   const { sessionTimeoutMs, rebalanceTimeoutMs, protocols } = request
   // Version 0 has only one timeout.
   const ownTimeoutMs = rebalanceTimeoutMs > 0 ? rebalanceTimeoutMs : sessionTimeoutMs
-  return { sessionTimeoutMs, rebalanceTimeoutMs: ownTimeoutMs, protocols }
+  return {
+    sessionTimeoutMs,
+    rebalanceTimeoutMs: ownTimeoutMs,
+    protocols: protocols.map(({ name, metadata }) => ({ name, metadata: copyOf(metadata) })),
+  }
+}
+
+/**
+ * A view would keep its whole request in memory. Leased memory does not fit either: it is used
+ * again when an answer has sent it.
+ */
+function copyOf(bytes: Uint8Array): Buffer {
+  return Buffer.from(new Uint8Array(bytes).buffer)
+}
+
+/** About the memory of a member without its assignment. */
+export function bytesOf(
+  { protocols, groupInstanceId }: Pick<Member, 'protocols' | 'groupInstanceId'>,
+  { clientId }: Pick<Member, 'clientId'>,
+): number {
+  let sum = MEMBER_BYTES + clientId.length + (groupInstanceId?.length ?? 0)
+  for (const { name, metadata } of protocols) sum += PROTOCOL_BYTES + name.length + metadata.length
+  return sum
 }
 
 export function hasProtocols(member: Member, protocols: Member['protocols']): boolean {

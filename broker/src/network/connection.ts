@@ -7,6 +7,7 @@
  *  2. After a frame that is no valid request the connection is closed, and nothing else happens.
  *  3. A request that has begun to arrive is read to its end. One for which there is no room is not
  *     begun: until there is, nothing more is read, and the client has to wait.
+ *  4. A client that stalls while it holds memory is closed early if others wait for that memory.
  */
 
 import type { Socket } from 'node:net'
@@ -14,11 +15,12 @@ import { clock } from 'waymark/internal'
 import { APIS } from '../protocol/apis.ts'
 import { lease, release } from '../protocol/leased-memory.ts'
 import { ProtocolError } from '../protocol/wire.ts'
+import type { ClientMemory } from './client-memory.ts'
 import { readingInto } from './direct-socket.ts'
 import type { MemoryBudget } from './memory-budget.ts'
+import { fullBudgetOf, RequestRoom } from './request-room.ts'
 
 const PRODUCE = APIS.Produce.request.api
-const FETCH = APIS.Fetch.request.api
 
 const FRAME_BYTES_MIN = 8
 const SIZE_BYTES = 4
@@ -30,20 +32,18 @@ const REQUESTS_MAX = 4096
 const UNREAD_BYTES_MAX = 1024 * 1024
 const IDLE_MS = 10 * 60_000
 const STALLED_MS = 60_000
+/** After this share of that time, a stalled client has to make room for others. */
+const PATIENCE_SHARE = 1 / 12
 const NOTHING = Buffer.alloc(0)
 /** All connections read into this, unless they know that a large part of a request comes next. */
 const SHARED_ROOM = Buffer.allocUnsafeSlow(64 * 1024)
+/** A connection that has to wait keeps what it has read, so most reads are small. */
+const SMALL_ROOM = SHARED_ROOM.subarray(0, 4096)
 const OWN_ROOM_BYTES_MIN = 4096
 
 export interface ConnectionOptions {
   readonly frameBytesMax: number
-  /** Of requests until they are answered. Producers wait while it is full. */
-  readonly requestMemory: MemoryBudget
-  /**
-   * Of answers until clients have read them. Fetches wait while it is full; the answers of those
-   * that have begun may exceed it.
-   */
-  readonly answerMemory: MemoryBudget
+  readonly memory: ClientMemory
   /** A connection without a request is closed after so many milliseconds. Default: 10 minutes. */
   readonly idleMs?: number
   /** So is one whose client stops within a request or an answer. Default: 1 minute. */
@@ -53,14 +53,17 @@ export interface ConnectionOptions {
    * connection.
    * @returns the whole answer; undefined: none is sent
    */
-  serve(frame: Buffer, connection: Connection): Promise<readonly Uint8Array[] | undefined>
+  serve(
+    frame: Buffer,
+    connection: Connection,
+    room: RequestRoom,
+  ): Promise<readonly Uint8Array[] | undefined>
   onError(error: unknown, connection: Connection): void
   onClose(connection: Connection): void
 }
 
 interface Request {
-  readonly sizeBytes: number
-  readonly isProduce: boolean
+  readonly room: RequestRoom
   /** undefined: it is being worked on. */
   answer: readonly Uint8Array[] | undefined
 }
@@ -74,29 +77,38 @@ export class Connection {
   /** The request that is being read, and how many of its bytes are there. */
   #frame: Buffer | undefined
   #filled = 0
+  #frameRoom: RequestRoom | undefined
   /** Those whose answers are not sent, in the order in which they came. */
   readonly #requests: Request[] = []
   /** A request other than Produce is being worked on. */
   #isOccupied = false
   #isSendDue = false
-  /** Of answers that the client has not read yet, and of these the ones that the socket has. */
+  /** The bytes of the answers that the client has not read yet. */
   #unreadBytes = 0
-  #sentBytes = 0
+  /** The unread answers that the socket has. */
+  readonly #sent: RequestRoom[] = []
+  /** The budget for which the next request has waited last. */
+  #awaited: MemoryBudget | undefined
+  /** Set while the client stalls: the budgets of which it holds a part. */
+  #blocked: ReadonlySet<MemoryBudget> | undefined
   readonly #goOn = (): void => this.#read()
+  readonly #close = (): void => this.close()
 
   /** The part of #frame that the socket reads into. */
   #room: Buffer | undefined
+  /** The last read has filled its room, so more has probably come. */
+  #hasMore = false
   /** The chunks of answers that the socket has, and may not have sent yet. */
   #sentChunks: Uint8Array[] = []
 
   /** @param accepted has not read yet */
   constructor(accepted: Socket, options: ConnectionOptions) {
+    this.#options = options
     const socket = readingInto(accepted, {
       room: () => this.#nextRoom(),
       onRead: (sizeBytes, room) => this.#onRead(sizeBytes, room),
     })
     this.#socket = socket
-    this.#options = options
     this.remoteAddress = socket.remoteAddress ?? ''
     socket.setNoDelay(true)
     socket.setTimeout(options.idleMs ?? IDLE_MS)
@@ -131,16 +143,24 @@ export class Connection {
   }
 
   #onClose(): void {
-    const { requestMemory, answerMemory, onClose } = this.#options
-    requestMemory.give(this.#frame?.length ?? 0)
-    answerMemory.give(this.#unreadBytes)
+    this.#awaited?.forget(this.#goOn)
+    this.#endStall()
+    this.#frameRoom?.onAnswered(0)
+    for (const room of this.#unread()) room.onRead()
     // Requests that are still worked on hold this connection, and must not hold its buffers.
     this.#frame = undefined
+    this.#frameRoom = undefined
+    this.#sent.length = 0
     this.#room = undefined
     this.#rest = NOTHING
     this.#sentChunks = []
     this.#requests.length = 0
-    onClose(this)
+    this.#options.onClose(this)
+  }
+
+  #unread(): RequestRoom[] {
+    const answered = this.#requests.filter(({ answer }) => answer !== undefined)
+    return [...this.#sent, ...answered.map(({ room }) => room)]
   }
 
   /** The client has sent a part of a request, or has read a part of its answers. */
@@ -150,7 +170,24 @@ export class Connection {
 
   /** Nothing was read or written for a while. A client that waits for an answer is not idle. */
   #onTimeout(): void {
-    if (this.isClosed || this.#isMidway || this.#requests.length === 0) this.close()
+    if (this.isClosed || this.#blocked !== undefined) this.close()
+    else if (this.#isMidway) this.#beginStall()
+    else if (this.#requests.length === 0) this.close()
+  }
+
+  #beginStall(): void {
+    const blocked = new Set(this.#unread().map(({ answerBudget }) => answerBudget))
+    const { requestBudget } = this.#frameRoom ?? {}
+    if (requestBudget !== undefined) blocked.add(requestBudget)
+    this.#blocked = blocked
+    this.#socket.setTimeout((this.#options.stalledMs ?? STALLED_MS) * (1 - PATIENCE_SHARE))
+    for (const budget of blocked) budget.addStalled(this.#close)
+  }
+
+  #endStall(): void {
+    if (this.#blocked === undefined) return
+    for (const budget of this.#blocked) budget.forget(this.#close)
+    this.#blocked = undefined
   }
 
   // ---------------------------------------------------------------- requests
@@ -159,11 +196,14 @@ export class Connection {
     const frame = this.#frame
     const isLarge = frame !== undefined && frame.length - this.#filled >= OWN_ROOM_BYTES_MIN
     this.#room = isLarge && !this.isClosed ? frame.subarray(this.#filled) : undefined
-    return this.#room ?? SHARED_ROOM
+    if (this.#room !== undefined) return this.#room
+    const mayWait = this.#rest.length >= HEAD_BYTES || this.#options.memory.produce.isFull
+    return this.#hasMore && !mayWait ? SHARED_ROOM : SMALL_ROOM
   }
 
   #onRead(sizeBytes: number, room: Buffer): void {
     if (this.isClosed) return
+    this.#hasMore = sizeBytes === room.length && room !== this.#room
     if (room === this.#room) this.#filled += sizeBytes
     else {
       const chunk = room.subarray(0, sizeBytes)
@@ -185,8 +225,9 @@ export class Connection {
         this.#rest = taken === this.#rest.length ? NOTHING : this.#rest.subarray(taken)
         this.#filled += taken
         if (this.#filled < frame.length) break
-        this.#serve(frame)
+        this.#serve(frame, this.#frameRoom as RequestRoom)
         this.#frame = undefined
+        this.#frameRoom = undefined
       }
     } catch (error) {
       this.#fail(error)
@@ -199,7 +240,8 @@ export class Connection {
       else socket.resume()
     }
     const { idleMs = IDLE_MS, stalledMs = STALLED_MS } = this.#options
-    const timeoutMs = this.#isMidway ? stalledMs : idleMs
+    const timeoutMs = this.#isMidway ? stalledMs * PATIENCE_SHARE : idleMs
+    this.#endStall()
     if (socket.timeout !== timeoutMs) socket.setTimeout(timeoutMs)
   }
 
@@ -208,15 +250,15 @@ export class Connection {
     const rest = this.#rest
     if (rest.length < SIZE_BYTES) return false
     const size = rest.readInt32BE(0)
-    const { frameBytesMax, requestMemory } = this.#options
+    const { frameBytesMax, memory } = this.#options
     if (size < FRAME_BYTES_MIN || size > frameBytesMax) {
       const limits = `${FRAME_BYTES_MIN} to ${frameBytesMax}`
       throw new ProtocolError(`a request has ${size} bytes, not ${limits}`)
     }
     if (rest.length < HEAD_BYTES) return false
     const api = rest.readInt16BE(SIZE_BYTES)
-    if (this.#mustWait(api)) return false
-    requestMemory.take(size)
+    if (this.#mustWait(api, size)) return false
+    this.#frameRoom = new RequestRoom(memory, api, size)
     // Groups keep views on the bytes of their requests, and do not hold them.
     this.#frame = api === PRODUCE ? lease(size) : Buffer.allocUnsafeSlow(size)
     this.#filled = 0
@@ -225,21 +267,20 @@ export class Connection {
   }
 
   /** Whether there is no room for a request of this API. If so, #read() is called when there is. */
-  #mustWait(api: number): boolean {
+  #mustWait(api: number, sizeBytes: number): boolean {
     if (this.#requests.length >= REQUESTS_MAX || this.#unreadBytes >= UNREAD_BYTES_MAX) return true
     if (api !== PRODUCE && this.#isOccupied) return true
-    const { requestMemory, answerMemory } = this.#options
-    const memory = api === PRODUCE ? requestMemory : api === FETCH ? answerMemory : undefined
-    if (memory === undefined || !memory.isFull) return false
-    memory.whenFree(this.#goOn)
-    return true
+    const full = fullBudgetOf(this.#options.memory, api, sizeBytes)
+    if (full !== this.#awaited) this.#awaited?.forget(this.#goOn)
+    this.#awaited = full
+    full?.whenFree(this.#goOn)
+    return full !== undefined
   }
 
-  #serve(frame: Buffer): void {
-    const isProduce = frame.readInt16BE(0) === PRODUCE
-    const request: Request = { sizeBytes: frame.length, isProduce, answer: undefined }
-    const answer = this.#options.serve(frame, this)
-    this.#isOccupied ||= !isProduce
+  #serve(frame: Buffer, room: RequestRoom): void {
+    const request: Request = { room, answer: undefined }
+    const answer = this.#options.serve(frame, this, room)
+    this.#isOccupied ||= !room.isProduce
     this.#requests.push(request)
     answer.then(
       chunks => {
@@ -256,15 +297,17 @@ export class Connection {
   // ---------------------------------------------------------------- answers
 
   #onAnswer(request: Request, answer: readonly Uint8Array[]): void {
-    const { requestMemory, answerMemory } = this.#options
-    requestMemory.give(request.sizeBytes)
-    if (!request.isProduce) this.#isOccupied = false
-    if (this.isClosed) return
-    request.answer = answer
-    for (const { length } of answer) {
-      answerMemory.take(length)
-      this.#unreadBytes += length
+    const { room } = request
+    let sizeBytes = 0
+    if (!this.isClosed) for (const { length } of answer) sizeBytes += length
+    room.onAnswered(sizeBytes)
+    if (!room.isProduce) this.#isOccupied = false
+    if (this.isClosed) {
+      room.onRead()
+      return
     }
+    request.answer = answer
+    this.#unreadBytes += sizeBytes
     // Requests that are committed together are answered together, with one call of the system.
     if (this.#isSendDue) return
     this.#isSendDue = true
@@ -286,8 +329,8 @@ export class Connection {
       for (const chunk of answer) {
         socket.write(chunk)
         this.#sentChunks.push(chunk)
-        this.#sentBytes += chunk.length
       }
+      this.#sent.push(this.#requests[count].room)
     }
     socket.uncork()
     this.#requests.splice(0, count)
@@ -295,9 +338,10 @@ export class Connection {
     if (!socket.writableNeedDrain) {
       // Chunks that the socket still has are left to the garbage collector.
       this.#sentChunks.length = 0
-      this.#unreadBytes -= this.#sentBytes
-      this.#options.answerMemory.give(this.#sentBytes)
-      this.#sentBytes = 0
+      for (const room of this.#sent.splice(0)) {
+        this.#unreadBytes -= room.answerBytes
+        room.onRead()
+      }
     }
     this.#read()
   }

@@ -67,6 +67,11 @@ function free(buffer: ArrayBuffer): void {
   closedPort.postMessage(null, [buffer])
 }
 
+/** The brokers of a thread share the spares, so the limit of the last one holds. */
+export function limitSpares(bytesMax: number): void {
+  spares.bytesMax = bytesMax
+}
+
 /** For the end of a broker. Other brokers of the thread share the spares, and make new ones. */
 export function freeSpares(): void {
   spares.clear()

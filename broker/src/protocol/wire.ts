@@ -22,7 +22,9 @@ export class WireReader {
   readonly bytes: Buffer
   at: number
   readonly end: number
-  #elements = 0
+  /** The elements of the arrays that were read, and their limit. */
+  elementCount = 0
+  elementsMax: number = ELEMENTS_MAX
 
   constructor(bytes: Buffer, at = 0, end: number = bytes.length) {
     this.bytes = bytes
@@ -74,9 +76,10 @@ export class WireReader {
 
   /** Checks the length of an array before it is read. */
   elements(count: number): void {
-    this.#elements += count
-    if (count > this.remaining || this.#elements > ELEMENTS_MAX) {
-      throw new ProtocolError(`an array of ${count} elements is too long`)
+    this.elementCount += count
+    if (count > this.remaining || this.elementCount > this.elementsMax) {
+      const limit = `a message has at most ${this.elementsMax} in all its arrays`
+      throw new ProtocolError(`an array of ${count} elements is too long: ${limit}`)
     }
   }
 

@@ -5,6 +5,7 @@ import type { GroupCoordinator } from '../groups/coordinator.ts'
 import type { Logs } from '../log/logs.ts'
 import type { ReadableLog } from '../log/readable-log.ts'
 import type { Counts } from '../metrics/counts.ts'
+import type { RequestRoom } from '../network/request-room.ts'
 import type { CheckedOptions } from '../options.ts'
 import type { ApiName, RequestOf, ResponseOf } from '../protocol/apis.ts'
 import type { ProducerIds } from '../topics/producer-ids.ts'
@@ -65,6 +66,8 @@ export interface Client {
   readonly host: string
   /** The connection is gone: the answer is not needed any more. */
   readonly isClosed: boolean
+  /** The request's memory; undefined: it has not come over a connection, and has no limit. */
+  readonly room?: RequestRoom | undefined
 }
 
 /**

@@ -11,6 +11,7 @@ import { LogWatch } from '../log/log-watch.ts'
 import type { ReadableLog } from '../log/readable-log.ts'
 import { offsetAfter } from '../log/stored-batches.ts'
 import type { Counts } from '../metrics/counts.ts'
+import type { RequestRoom } from '../network/request-room.ts'
 import type { RequestOf, ResponseOf } from '../protocol/apis.ts'
 import { ERROR, type ErrorCode } from '../protocol/errors.ts'
 import { recordsIn } from '../protocol/record-batch.ts'
@@ -29,6 +30,8 @@ const PATIENCE_MS = 1000
 const CLIENT_CHECK_MS = 5000
 /** Partitions that are looked up for an answer; further ones wait for the next. */
 const LOOKUPS_MAX = 65_536
+/** A fetch loads no more from the bucket, but for its first extent. */
+const LOAD_BYTES_MAX = 32 * 1024 * 1024
 const SPARE_ROWS = 256
 const NO_RECORDS: readonly Uint8Array[] = []
 const JUST_DELETED: Refusal = {
@@ -116,7 +119,12 @@ async function readUntilEnough(
   try {
     for (;;) {
       sizeBytes -= sizeOf(changed)
-      await read(broker, changed, { sizeBytesMax: maxBytes, sizeBytes, patienceMs })
+      await read(broker, changed, {
+        sizeBytesMax: maxBytes,
+        sizeBytes,
+        patienceMs,
+        room: client.room,
+      })
       sizeBytes += sizeOf(changed)
       isFinal ||= changed.some(one => one.isCutShort || one.errorCode !== ERROR.NONE)
       const waitMs = deadline - clock.monotonicMs()
@@ -194,14 +202,16 @@ interface ReadLimits {
   /** The bytes that the answer has of other partitions. */
   readonly sizeBytes: number
   readonly patienceMs: number
+  readonly room: RequestRoom | undefined
 }
 
 /** Reads these partitions anew, in their order. */
 async function read(
   broker: BrokerContext,
   changed: readonly Reading[],
-  { sizeBytesMax, sizeBytes, patienceMs }: ReadLimits,
+  { sizeBytesMax, sizeBytes, patienceMs, room }: ReadLimits,
 ): Promise<void> {
+  room?.keepAnswer(sizeBytes)
   const loads: Promise<void>[] = []
   for (const reading of changed) {
     keep(reading, NO_RECORDS)
@@ -210,12 +220,17 @@ async function read(
   }
   await Promise.all(loads)
   let left = sizeBytesMax - sizeBytes
-  const backlogs = await loadBacklogs(broker, changed, left, patienceMs)
+  const backlogs = await loadBacklogs(broker, changed, left, patienceMs, room)
+  if (room !== undefined && changed.some(hasRecords)) {
+    while (room.mustWait) await room.answerBudget.freed()
+    left = Math.min(left, room.recordBytesMax)
+  }
+  let keptBytes = sizeBytes
   for (const reading of changed) {
-    const { log, wanted, committed, errorCode } = reading
+    if (!hasRecords(reading)) continue
+    const { log, wanted, committed } = reading
     const { fetchOffset, partitionMaxBytes } = wanted
-    if (errorCode !== ERROR.NONE || log === undefined || fetchOffset >= committed) continue
-    const isFirst = left === sizeBytesMax
+    const isFirst = keptBytes === 0
     const limits = [Math.min(partitionMaxBytes, left), isFirst] as const
     const backlog = backlogs.get(reading)
     try {
@@ -223,6 +238,7 @@ async function read(
       keep(reading, records ?? [])
       reading.from = backlog ? (backlog.hasWaited ? 'bucket' : 'extent_cache') : 'tail'
       left -= reading.sizeBytes
+      keptBytes += reading.sizeBytes
       const last = reading.records.at(-1) as Buffer | undefined
       reading.isCutShort = last === undefined ? !isFirst : offsetAfter(last) < committed
       reading.mustReadAgain = records === undefined
@@ -230,9 +246,15 @@ async function read(
       Object.assign(reading, refusalOf(error))
     }
   }
+  room?.keepAnswer(keptBytes)
   if (backlogs.size > 0) {
     void (broker.source ?? broker.logs).backlogs.readAhead([...backlogs.values()])
   }
+}
+
+function hasRecords(reading: Reading): reading is Reading & { log: ReadableLog } {
+  const { log, wanted, committed, errorCode } = reading
+  return errorCode === ERROR.NONE && log !== undefined && wanted.fetchOffset < committed
 }
 
 function keep(reading: Reading, records: readonly Uint8Array[]): void {
@@ -277,6 +299,7 @@ async function loadBacklogs(
   readings: readonly Reading[],
   sizeBytesMax: number,
   patienceMs: number,
+  room: RequestRoom | undefined,
 ): Promise<Map<Reading, Backlog>> {
   const behind = readings.filter(isBehindTail).slice(0, LOOKUPS_MAX)
   if (behind.length === 0) return new Map()
@@ -300,9 +323,13 @@ async function loadBacklogs(
     }
   }
   if (found.capacity === SPARE_ROWS) spareColumns = found
+  let loadBytes = 0
+  for (const wish of wishes.values())
+    loadBytes += wish.extent.sizeBytes + Math.max(0, wish.sizeBytesMax)
+  await room?.reserveBacklog(Math.min(loadBytes, LOAD_BYTES_MAX))
   const backlogs = await (source ?? logs).backlogs.load(
     [...wishes.values()],
-    sizeBytesMax,
+    Math.min(sizeBytesMax, room?.recordBytesMax ?? sizeBytesMax),
     patienceMs,
   )
   return new Map(Array.from(wishes.keys(), (reading, i) => [reading, backlogs[i]]))

@@ -9,6 +9,7 @@
  * not know the broker's versions yet.
  */
 import { clock } from 'waymark/internal'
+import type { RequestRoom } from '../network/request-room.ts'
 import { APIS, type ApiName, type RequestOf, type ResponseOf } from '../protocol/apis.ts'
 import { ERROR, KafkaError } from '../protocol/errors.ts'
 import type { Message } from '../protocol/schema.ts'
@@ -38,9 +39,16 @@ class Sender implements Client {
   readonly version: number
   readonly clientId: string
   readonly host: string
+  readonly room: RequestRoom | undefined
   readonly #connection: Origin
 
-  constructor(version: number, clientId: string, connection: Origin) {
+  constructor(
+    version: number,
+    clientId: string,
+    connection: Origin,
+    room: RequestRoom | undefined,
+  ) {
+    this.room = room
     this.version = version
     this.clientId = clientId
     this.host = connection.remoteAddress
@@ -67,6 +75,7 @@ export function serveRequest(
   frame: Buffer,
   connection: Origin,
   intercept?: Interceptor,
+  room?: RequestRoom,
 ): Promise<readonly Uint8Array[] | undefined> {
   const begunAt = clock.monotonicMs()
   const reader = new WireReader(frame)
@@ -88,8 +97,10 @@ export function serveRequest(
   const clientId = clientIdBytes < 0 ? '' : reader.raw(clientIdBytes).toString()
   const isFlexible = request.isFlexible(version)
   if (isFlexible) skipTags(reader)
+  if (room !== undefined) reader.elementsMax = room.elementsMax
   const content = request.read(reader, version)
-  const client = new Sender(version, clientId, connection)
+  room?.onDecoded(reader.elementCount)
+  const client = new Sender(version, clientId, connection, room)
   const handler = HANDLERS[name] as Handler<ApiName>
   const hasTags = isFlexible && name !== 'ApiVersions'
   const answering =

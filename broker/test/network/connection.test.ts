@@ -8,10 +8,9 @@ import { Duplex } from 'node:stream'
 import { test } from 'node:test'
 import { setImmediate } from 'node:timers/promises'
 import { Connection } from '../../src/network/connection.ts'
-import { MemoryBudget } from '../../src/network/memory-budget.ts'
 import { ProtocolError } from '../../src/protocol/wire.ts'
 import { frameOf, withSizes } from './peer.ts'
-import { echo, FETCH, headOf, LARGE, METADATA, open, PRODUCE, until } from './server.ts'
+import { echo, FETCH, headOf, LARGE, METADATA, memoryOf, open, PRODUCE, until } from './server.ts'
 
 const TIMEOUT = { timeout: 30_000 }
 const INVALID = 99
@@ -40,13 +39,12 @@ test('requests arrive whole, wherever they are cut', TIMEOUT, async () => {
   const frames = [frameOf(PRODUCE, 1, 11), frameOf(FETCH, 2), frameOf(METADATA, 3, 30)]
   const bytes = withSizes(...frames)
   const answers = withSizes(...frames.map(frame => frame.subarray(0, 8)))
-  const requestMemory = new MemoryBudget(100)
-  const answerMemory = new MemoryBudget(100)
+  const memory = memoryOf(100, 100)
   const arrive = async (chunks: readonly Buffer[]): Promise<void> => {
     const served: Buffer[] = []
     const socket = new FakeSocket()
     new Connection(socket as unknown as Socket, {
-      ...{ requestMemory, answerMemory, frameBytesMax: 100 },
+      ...{ memory, frameBytesMax: 100 },
       serve(frame) {
         served.push(frame)
         return echo(frame)
@@ -58,7 +56,10 @@ test('requests arrive whole, wherever they are cut', TIMEOUT, async () => {
     await until(() => socket.sent.length === frames.length)
     assert.deepEqual(served, frames)
     assert.deepEqual(Buffer.concat(socket.sent), answers)
-    assert.deepEqual([requestMemory.heldBytes, answerMemory.heldBytes], [0, 0])
+    assert.deepEqual(
+      [memory.produce, memory.answers, memory.descriptions].map(({ heldBytes }) => heldBytes),
+      [0, 0, 0],
+    )
   }
   for (let cut = 0; cut < bytes.length; cut++) {
     await arrive([bytes.subarray(0, cut), bytes.subarray(cut)])

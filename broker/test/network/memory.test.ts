@@ -48,12 +48,13 @@ test('a client gets the next large answer when it has read the last one', TIMEOU
   await using server = await open(serve, { answerBytes: 10 * LARGE.length })
   using peer = await server.connect()
   peer.send(...[METADATA, FETCH, FETCH, METADATA].map((api, id) => frameOf(api, id)))
+  const held = (): number => server.answerMemory.heldBytes + server.memory.descriptions.heldBytes
   for (let count = 1; count <= 4; count++) {
-    await until(() => served === count && server.answerMemory.heldBytes > 0)
-    assert.equal(server.answerMemory.heldBytes, LARGE.length)
+    await until(() => served === count && held() > 0)
+    assert.equal(held(), LARGE.length)
     await peer.read()
   }
-  await until(() => server.answerMemory.heldBytes === 0)
+  await until(() => held() === 0)
 })
 
 test('fetches wait while unread answers fill the memory', TIMEOUT, async () => {
@@ -79,4 +80,56 @@ test('fetches wait while unread answers fill the memory', TIMEOUT, async () => {
   slow.socket.destroy()
   await other.read()
   await until(() => held.heldBytes === 0)
+})
+
+test('large requests wait for each other, and small ones do not', TIMEOUT, async () => {
+  const done: (() => void)[] = []
+  const serve = (frame: Buffer): Promise<readonly Uint8Array[]> =>
+    headOf(frame)[0] === FETCH
+      ? new Promise(resolve => done.push(() => resolve(echo(frame))))
+      : echo(frame)
+  await using server = await open(serve, { requestBytes: 2000, frameBytesMax: 3000 })
+  using first = await server.connect()
+  using second = await server.connect()
+  // It is larger than the whole budget.
+  first.send(frameOf(FETCH, 1, 3000))
+  await until(() => done.length === 1)
+  second.send(frameOf(METADATA, 2), frameOf(PRODUCE, 3), frameOf(FETCH, 4, 2000))
+  assert.deepEqual(headOf(await second.read()), [METADATA, 2])
+  assert.deepEqual(headOf(await second.read()), [PRODUCE, 3])
+  assert.deepEqual([done.length, server.memory.requests.heldBytes], [1, 3000])
+  done[0]()
+  await until(() => done.length === 2)
+  done[1]()
+  assert.deepEqual(headOf(await second.read()), [FETCH, 4])
+  assert.equal(server.memory.requests.heldBytes, 0)
+})
+
+test('descriptions wait while unread ones fill their memory', TIMEOUT, async () => {
+  await using server = await open(async frame => {
+    return headOf(frame)[0] === METADATA ? [LARGE] : echo(frame)
+  })
+  const held = server.memory.descriptions
+  using slow = await server.connect()
+  using other = await server.connect()
+  slow.send(frameOf(METADATA, 1))
+  await until(() => held.heldBytes === LARGE.length)
+  other.send(frameOf(FETCH, 2), frameOf(METADATA, 3))
+  assert.deepEqual(headOf(await other.read()), [FETCH, 2])
+  assert.equal(held.heldBytes, LARGE.length)
+  await slow.read()
+  await other.read()
+  await until(() => held.heldBytes === 0)
+})
+
+test('a stalled client is closed early if another one waits for its memory', TIMEOUT, async () => {
+  // Without the other client, this one would stay beyond the timeout of the test.
+  await using server = await open(echo, { requestBytes: 500, stalledMs: 36_000 })
+  using stalled = await server.connect()
+  using other = await server.connect()
+  stalled.socket.write(withSizes(frameOf(PRODUCE, 1, 500)).subarray(0, 100))
+  await until(() => server.requestMemory.isFull)
+  other.send(frameOf(PRODUCE, 2))
+  assert.deepEqual(headOf(await other.read()), [PRODUCE, 2])
+  await stalled.closed()
 })

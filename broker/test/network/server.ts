@@ -1,7 +1,8 @@
 /** A listener over the loopback interface whose requests the test answers. */
 import { setTimeout } from 'node:timers/promises'
+import { type ClientMemory, clientMemoryOf } from '../../src/network/client-memory.ts'
 import { Listener, type ListenerOptions } from '../../src/network/listener.ts'
-import { MemoryBudget } from '../../src/network/memory-budget.ts'
+import type { MemoryBudget } from '../../src/network/memory-budget.ts'
 import { Peer, withSizes } from './peer.ts'
 
 /** Numbers of APIs. The connection has rules of its own for the first two. */
@@ -13,6 +14,8 @@ export const LARGE: Buffer = withSizes(Buffer.alloc(16 * MIB))
 /** Ends with `await using`. */
 export interface Server extends AsyncDisposable {
   readonly listener: Listener
+  readonly memory: ClientMemory
+  /** The budgets of Produce requests and of answers. */
   readonly requestMemory: MemoryBudget
   readonly answerMemory: MemoryBudget
   readonly errors: unknown[]
@@ -28,22 +31,27 @@ export interface Limits {
   stalledMs: number
 }
 
+/** @param requestBytes for Produce requests, and as much for others @param answerBytes likewise */
+export function memoryOf(requestBytes: number, answerBytes: number): ClientMemory {
+  const shares = { produceBytes: requestBytes, requestBytes, answerBytes }
+  return clientMemoryOf(64 * MIB, { ...shares, descriptionBytes: answerBytes })
+}
+
 export async function open(
   serve: ListenerOptions['serve'],
   { requestBytes = MIB, answerBytes = MIB, ...limits }: Partial<Limits> = {},
 ): Promise<Server> {
   const errors: unknown[] = []
-  const requestMemory = new MemoryBudget(requestBytes)
-  const answerMemory = new MemoryBudget(answerBytes)
+  const memory = memoryOf(requestBytes, answerBytes)
   const listener = await Listener.open({
     ...{ host: '127.0.0.1', port: 0, connectionsMax: 10, frameBytesMax: 1000, ...limits },
-    ...{ requestMemory, answerMemory, serve },
+    ...{ memory, serve },
     onError(error) {
       errors.push(error)
     },
   })
   return {
-    ...{ listener, requestMemory, answerMemory, errors },
+    ...{ listener, memory, requestMemory: memory.produce, answerMemory: memory.answers, errors },
     connect: () => Peer.connect(listener.port),
     [Symbol.asyncDispose]: () => listener.close(),
   }

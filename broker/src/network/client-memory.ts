@@ -1,0 +1,43 @@
+/**
+ * The memory that all connections of a broker share. Each kind of work has a budget of its own, so
+ * that one which is stuck does not hold up the others: a bucket that has stopped fills `produce`
+ * and `backlogs`, and consumers that have stopped fill `answers`.
+ */
+import type { MemoryShares } from '../memory/shares.ts'
+import { MemoryBudget } from './memory-budget.ts'
+
+/** A request of the greatest number of elements may take about a quarter of the memory. */
+const BYTES_AN_ELEMENT = 4096
+const ELEMENTS_LEAST = 32_768
+
+export interface ClientMemory {
+  /** Produce requests, until they are answered. */
+  readonly produce: MemoryBudget
+  /** Other requests that are not small, until they are answered. */
+  readonly requests: MemoryBudget
+  /** Answers, until clients have read them. Only fetches wait for it. */
+  readonly answers: MemoryBudget
+  /** The same for answers that describe topics, groups or configs. */
+  readonly descriptions: MemoryBudget
+  /** The extents that fetches wait for. They lie in the read cache, which cannot free them. */
+  readonly backlogs: MemoryBudget
+  /** The most elements in all arrays of a request. */
+  readonly elementsMax: number
+}
+
+type Shares = Pick<
+  MemoryShares,
+  'produceBytes' | 'requestBytes' | 'answerBytes' | 'descriptionBytes'
+>
+
+export function clientMemoryOf(memoryBytesMax: number, shares: Shares): ClientMemory {
+  return {
+    produce: new MemoryBudget(shares.produceBytes),
+    requests: new MemoryBudget(shares.requestBytes),
+    answers: new MemoryBudget(shares.answerBytes),
+    descriptions: new MemoryBudget(shares.descriptionBytes),
+    // The read cache may be set to nothing, and fetches must still read side by side.
+    backlogs: new MemoryBudget(memoryBytesMax / 8),
+    elementsMax: Math.max(ELEMENTS_LEAST, Math.floor(memoryBytesMax / BYTES_AN_ELEMENT)),
+  }
+}

@@ -1,0 +1,132 @@
+/**
+ * The room that one request has in the budgets, from its first byte until its answer is read.
+ *
+ * Invariants
+ *  1. A request waits while its budget is full, and then takes all that it needs. So a request or
+ *     a batch that is larger than its budget gets through, and overdraws it by no more than itself.
+ *  2. A fetch that holds records waits for no budget: fetches cannot wait for each other in a ring.
+ *  3. After onAnswered() and onRead() the request holds nothing.
+ */
+import { APIS } from '../protocol/apis.ts'
+import type { ClientMemory } from './client-memory.ts'
+import type { MemoryBudget } from './memory-budget.ts'
+
+const PRODUCE = APIS.Produce.request.api
+const FETCH = APIS.Fetch.request.api
+/** A few bytes of these requests can ask for a large answer. */
+const DESCRIBING: ReadonlySet<number> = new Set(
+  [
+    ...[APIS.Metadata, APIS.OffsetFetch, APIS.DescribeGroups, APIS.ListGroups],
+    ...[APIS.DescribeConfigs, APIS.DescribeLogDirs],
+  ].map(({ request }) => request.api),
+)
+
+/** Up to this size a request never waits, as a heartbeat must not. A connection has one at a time. */
+const SMALL_BYTES = 1024
+/** The objects and promises for a topic or partition of a request, while it is worked on. */
+const PRODUCE_ELEMENT_BYTES = 2048
+const ELEMENT_BYTES = 256
+/** A description counts so much until its size is known. */
+const DESCRIPTION_BYTES = 16 * 1024
+/** A fetch that gets room at all may fill so many bytes. */
+const RECORD_BYTES_LEAST = 1024 * 1024
+
+/** The full budget for which a request has to wait before it is read; undefined: it may begin. */
+export function fullBudgetOf(
+  memory: ClientMemory,
+  api: number,
+  sizeBytes: number,
+): MemoryBudget | undefined {
+  const budget = requestBudgetOf(memory, api, sizeBytes)
+  if (budget?.isFull) return budget
+  if (api === FETCH && memory.answers.isFull) return memory.answers
+  return memory.descriptions.isFull && DESCRIBING.has(api) ? memory.descriptions : undefined
+}
+
+function requestBudgetOf(
+  { produce, requests }: ClientMemory,
+  api: number,
+  sizeBytes: number,
+): MemoryBudget | undefined {
+  return api === PRODUCE ? produce : sizeBytes > SMALL_BYTES ? requests : undefined
+}
+
+export class RequestRoom {
+  readonly isProduce: boolean
+  /** undefined: the request is small. */
+  readonly requestBudget: MemoryBudget | undefined
+  readonly answerBudget: MemoryBudget
+  readonly #memory: ClientMemory
+  #requestBytes: number
+  #answerBytes = 0
+  #backlogBytes = 0
+
+  /** @param sizeBytes of the request's frame */
+  constructor(memory: ClientMemory, api: number, sizeBytes: number) {
+    this.isProduce = api === PRODUCE
+    this.requestBudget = requestBudgetOf(memory, api, sizeBytes)
+    this.answerBudget = DESCRIBING.has(api) ? memory.descriptions : memory.answers
+    this.#memory = memory
+    this.#requestBytes = sizeBytes
+    this.requestBudget?.take(sizeBytes)
+  }
+
+  get elementsMax(): number {
+    return this.#memory.elementsMax
+  }
+
+  get answerBytes(): number {
+    return this.#answerBytes
+  }
+
+  /** Counts what the request takes besides its frame. @param elements of all its arrays */
+  onDecoded(elements: number): void {
+    const sizeBytes = elements * (this.isProduce ? PRODUCE_ELEMENT_BYTES : ELEMENT_BYTES)
+    this.#requestBytes += sizeBytes
+    this.requestBudget?.take(sizeBytes)
+    if (this.answerBudget === this.#memory.descriptions) this.keepAnswer(DESCRIPTION_BYTES)
+  }
+
+  /** Waits until a fetch may load so many bytes from the bucket. They count until keepAnswer(). */
+  async reserveBacklog(sizeBytes: number): Promise<void> {
+    const { backlogs } = this.#memory
+    while (backlogs.isFull && this.#answerBytes === 0) await backlogs.freed()
+    backlogs.take(sizeBytes)
+    this.#backlogBytes += sizeBytes
+  }
+
+  /** Whether a fetch has to wait for `answerBudget` before it takes records. */
+  get mustWait(): boolean {
+    return this.answerBudget.isFull && this.#answerBytes === 0
+  }
+
+  /**
+   * The bytes of records that a fetch may add now; it calls keepAnswer() before it awaits anything.
+   * It gets half of the free room, so that a few stalled consumers cannot take all.
+   */
+  get recordBytesMax(): number {
+    return Math.max(RECORD_BYTES_LEAST, Math.floor(this.answerBudget.freeBytes / 2))
+  }
+
+  /** The answer has so many bytes now. */
+  keepAnswer(sizeBytes: number): void {
+    const moreBytes = sizeBytes - this.#answerBytes
+    this.#answerBytes = sizeBytes
+    if (moreBytes > 0) this.answerBudget.take(moreBytes)
+    else if (moreBytes < 0) this.answerBudget.give(-moreBytes)
+    if (this.#backlogBytes === 0) return
+    this.#memory.backlogs.give(this.#backlogBytes)
+    this.#backlogBytes = 0
+  }
+
+  /** @param sizeBytes of the answer; 0 if none is sent */
+  onAnswered(sizeBytes: number): void {
+    this.keepAnswer(sizeBytes)
+    this.requestBudget?.give(this.#requestBytes)
+  }
+
+  /** The client has the answer, or is gone. */
+  onRead(): void {
+    this.keepAnswer(0)
+  }
+}
