@@ -92,6 +92,16 @@ export interface BrokerOptions {
   requestBytesMax?: number
   /** Clients that are connected at a time. Default: one for 32 KiB of memory, up to 10 000. */
   connectionsMax?: number
+  /** Retention, compaction, and the rewriting of small and mostly dead objects. */
+  upkeep?: {
+    /** Retention runs so often. All other periods of upkeep change with it. Default 60 000 ms. */
+    intervalMs?: number
+    /**
+     * false: small extents are not joined, and no object is rewritten to free its dead parts.
+     * Default: both are done; with the default bucket in memory, only the second.
+     */
+    levelling?: boolean
+  }
   /** An empty consumer group waits so long for further members. Default 0 in a test, else 500. */
   groupInitialDelayMs?: number
   /** The session timeouts that members may ask for. Default 6 000 to 1 800 000 ms. */
@@ -134,6 +144,7 @@ export interface CheckedOptions {
   readonly pendingBytesMax: number
   readonly requestBytesMax: number
   readonly connectionsMax: number
+  readonly upkeep: { readonly intervalMs: number; readonly levelling: boolean | undefined }
   readonly groupInitialDelayMs: number
   readonly groupSessionMs: { readonly min: number; readonly max: number }
   readonly startTimeoutMs: number
@@ -145,6 +156,8 @@ export interface CheckedOptions {
 
 const MIB = 1024 * 1024
 const PORT_MAX = 65_535
+/** Six hours. The longest period of upkeep has sixty intervals, and must fit a timer. */
+const UPKEEP_INTERVAL_MS_MAX = 21_600_000
 const PARTITIONS = withDefault(1, integer(1))
 const CACHE_BYTES = optional(integer(0))
 const PENDING_BYTES = optional(integer(1))
@@ -185,6 +198,10 @@ export function checkOptions(options: BrokerOptions): CheckedOptions {
     pendingBytesMax: () => memory.produceBytes,
     requestBytesMax: withDefault(defaultRequestBytes(memoryBytesMax), integer(1024)),
     connectionsMax: withDefault(defaultConnections(memoryBytesMax), integer(1)),
+    upkeep: object({
+      intervalMs: withDefault(60_000, integer(10, UPKEEP_INTERVAL_MS_MAX)),
+      levelling: optional(boolean),
+    }),
     groupInitialDelayMs: withDefault(metastore === undefined ? 0 : 500, MS),
     groupSessionMs: object({ min: withDefault(6_000, MS), max: withDefault(1_800_000, MS) }),
     startTimeoutMs: withDefault(60_000, integer(1, TIMER_MS_MAX)),

@@ -1,6 +1,6 @@
 /** The extents of one partition that a fetch reads from the bucket, in their order. */
 import type { ExtentLocation } from 'waymark'
-import type { KafkaError } from '../protocol/errors.ts'
+import { ERROR, KafkaError } from '../protocol/errors.ts'
 import { inOwnMemory } from '../protocol/own-memory.ts'
 import type { ExtentReader } from './extent-reader.ts'
 import type { Piece, PieceCache } from './piece-cache.ts'
@@ -34,6 +34,8 @@ export class Backlog {
   readonly #reader: ExtentReader
   /** Set by loadFirst(). */
   #first: Run | KafkaError | undefined
+  /** The planned extents before this one are served. */
+  #nextIndex = 0
 
   constructor(log: ReadableLog, offset: number, reader: ExtentReader) {
     this.log = log
@@ -64,15 +66,37 @@ export class Backlog {
     }
   }
 
-  /** Waits for the first extent, if its read has begun. read() throws a failure. */
+  /**
+   * Waits for the first extent, if its read has begun. If the offset is in a hole at its end, waits
+   * for the next one that has a batch. read() throws a failure.
+   */
   async loadFirst(): Promise<void> {
     const [first] = this.planned
     if (first?.piece === undefined) return
     try {
-      this.#first = await this.#reader.load(this.log, first.extent, this.offset, first.piece)
+      const { log } = this
+      let run = await this.#reader.load(log, first.extent, this.offset, first.piece)
+      while (this.#endsInHole(run)) {
+        this.nextOffset = run.lastOffset + 1
+        if (this.nextOffset >= (log.tail.baseOffset ?? log.committed)) break
+        const extent = await extentFromBucket(log, this.nextOffset)
+        // The consumer asks again, and is then told that the records are deleted, or what fails.
+        if (extent === undefined || extent.baseOffset > this.nextOffset) {
+          throw new KafkaError(ERROR.KAFKA_STORAGE_ERROR, 'the records after a hole were not found')
+        }
+        const known = this.planned.find(one => one.extent.baseOffset === extent.baseOffset)
+        const piece = known?.extent.objectId === extent.objectId ? known.piece : undefined
+        run = await this.#reader.load(log, extent, this.nextOffset, piece)
+      }
+      this.#first = run
     } catch (error) {
       this.#first = error as KafkaError
     }
+  }
+
+  /** Whether a run has no batch from `nextOffset` on. */
+  #endsInHole({ bytes }: Run): boolean {
+    return cutBatches(bytes, this.nextOffset, 1, true).batches.length === 0
   }
 
   /**
@@ -80,7 +104,7 @@ export class Backlog {
    * has failed ends them: it is the first of the next fetch, which reports it.
    * @param sizeBytesMax of all together
    * @param atLeastOne the first batch comes whatever its size
-   * @returns undefined: the fetch had no room to read any
+   * @returns undefined: the fetch had no room to read any, or has to look again
    * @throws KafkaError KAFKA_STORAGE_ERROR
    */
   read(sizeBytesMax: number, atLeastOne: boolean): Uint8Array[] | undefined {
@@ -88,25 +112,31 @@ export class Backlog {
     let run = this.#first
     if (run === undefined) return undefined
     const found: Uint8Array[] = []
-    for (let i = 1; run !== undefined; run = this.#runAt(i++)) {
+    for (; run !== undefined; run = this.#nextRun()) {
       const left = sizeBytesMax - this.servedBytes
-      const { batches, isEnd } = cutBatches(run.bytes, this.nextOffset, left, atLeastOne && i === 1)
-      if (batches.length === 0) break
+      const mustFit = !atLeastOne || found.length > 0
+      const { batches, isEnd } = cutBatches(run.bytes, this.nextOffset, left, !mustFit)
+      if (batches.length === 0 && !isEnd) break
       // An answer that waits for a slow client may outlive the piece.
-      found.push(inOwnMemory(batches))
+      if (batches.length > 0) found.push(inOwnMemory(batches))
       this.servedBytes += batches.length
       this.nextOffset = isEnd ? run.lastOffset + 1 : offsetAfter(batches)
       if (!isEnd) break
-      const tail = this.log.tail.read(this.nextOffset, left - batches.length, false)
+      const isFirst = atLeastOne && found.length === 0
+      const tail = this.log.tail.read(this.nextOffset, left - batches.length, isFirst)
       if (tail !== undefined) return found.concat(tail)
     }
-    return found
+    // A hole has led to the tail, which has lost that batch since.
+    const isLost = run === undefined && found.length === 0 && this.nextOffset < this.log.committed
+    return isLost ? undefined : found
   }
 
-  /** undefined also after a damaged extent, of which only a part was served. */
-  #runAt(index: number): Run | undefined {
-    const { extent, piece } = this.planned[index] ?? {}
-    if (piece === undefined || extent.baseOffset !== this.nextOffset) return undefined
+  /** The extent at `nextOffset`. undefined also after a damaged one, of which a part was served. */
+  #nextRun(): Run | undefined {
+    const { planned, nextOffset } = this
+    while (planned[this.#nextIndex]?.extent.baseOffset < nextOffset) this.#nextIndex++
+    const { extent, piece } = planned[this.#nextIndex] ?? {}
+    if (piece === undefined || extent.baseOffset !== nextOffset) return undefined
     return this.#reader.runOf(piece, extent)
   }
 }

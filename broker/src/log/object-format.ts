@@ -15,7 +15,7 @@ import { putInt64 } from '../protocol/record-batch.ts'
 
 const VERSION = 1
 const MAGIC = 0x574d4b00 + VERSION
-const EXTENT_BYTES = 60
+export const FOOTER_EXTENT_BYTES = 60
 const END_BYTES = 16
 
 /** Offsets of a partition that lie together in one object. */
@@ -31,10 +31,10 @@ export interface ObjectExtent {
 }
 
 export function encodeFooter(extents: readonly ObjectExtent[]): Buffer {
-  const extentBytes = extents.length * EXTENT_BYTES
+  const extentBytes = extents.length * FOOTER_EXTENT_BYTES
   const bytes = Buffer.alloc(extentBytes + END_BYTES)
   for (const [i, extent] of extents.entries()) {
-    const at = i * EXTENT_BYTES
+    const at = i * FOOTER_EXTENT_BYTES
     const { topicId, partition } = extent.topicPartition
     bytes.write(topicId.replaceAll('-', ''), at, 'hex')
     bytes.writeUInt32BE(partition, at + 16)
@@ -61,11 +61,11 @@ export function decodeFooter(bytes: Buffer): ObjectExtent[] {
   if (magic >>> 8 !== MAGIC >>> 8) throw new Error('the object has no footer')
   if (magic !== MAGIC) throw unknownVersion('object footer', magic & 0xff, VERSION)
   const count = bytes.readUInt32BE(end + 8)
-  const start = end - count * EXTENT_BYTES
+  const start = end - count * FOOTER_EXTENT_BYTES
   const isWhole = start >= 0 && xxh64(bytes.subarray(start, end)) === bytes.readBigUInt64BE(end)
   if (!isWhole) throw new Error('the footer of the object is damaged')
   return Array.from({ length: count }, (_, i) => {
-    const at = start + i * EXTENT_BYTES
+    const at = start + i * FOOTER_EXTENT_BYTES
     const hex = bytes.toString('hex', at, at + 16)
     const number = (place: number): number => Number(bytes.readBigInt64BE(at + 20 + 8 * place))
     return {

@@ -52,6 +52,8 @@ export class PieceCache {
   /** Reads that run or wait. */
   #reads = 0
   readonly #waiting = new Queue<() => void>()
+  /** Reads of upkeep that wait until consumers leave room. */
+  readonly #waitingLast: (() => void)[] = []
   #isClosed = false
 
   constructor(store: Pick<ReadReplica, 'objects'>, sizeBytesMax: number, counts = new Counts()) {
@@ -155,10 +157,32 @@ export class PieceCache {
   /** Frees everything, and keeps nothing that is read from now on. */
   close(): void {
     this.#isClosed = true
+    this.#wakeLast()
     for (const piece of this.#pieces) this.remove(piece)
   }
 
+  /**
+   * Reads a range that is not kept. It begins only while consumers leave room in the queue, and
+   * takes none of theirs.
+   */
+  async readLast(range: ObjectRange, signal: AbortSignal): Promise<Buffer> {
+    while (this.#reads >= READS_MAX && !this.#isClosed) {
+      await new Promise<void>(resolve => this.#waitingLast.push(resolve))
+    }
+    const { objectId, position, sizeBytes } = range
+    const get = (): Promise<Uint8Array> =>
+      this.#store.objects.get(objectId, { position, sizeBytes }, { signal })
+    const { buffer, byteOffset, length } = await whenRoom(get)
+    return Buffer.from(buffer, byteOffset, length)
+  }
+
+  #wakeLast(): void {
+    for (const wake of this.#waitingLast.splice(0)) wake()
+  }
+
   async #get({ objectId, position, sizeBytes }: ObjectRange): Promise<Buffer> {
+    // Compaction leaves extents without bytes.
+    if (sizeBytes === 0) return Buffer.alloc(0)
     if (++this.#reads > READS_MAX) await new Promise<void>(resolve => this.#waiting.push(resolve))
     this.#counts.bucketRequests.fetch++
     try {
@@ -170,6 +194,7 @@ export class PieceCache {
     } finally {
       this.#reads--
       this.#waiting.shift()?.()
+      if (this.#waitingLast.length > 0 && this.#reads < READS_MAX) this.#wakeLast()
     }
   }
 }

@@ -14,14 +14,14 @@ const MAGIC_AT = 16
 const MAGIC = 2
 const CRC_AT = 17
 
-/** Batches that follow each other. */
+/** All batches of a range of offsets, in their order. */
 export interface Run {
   readonly baseOffset: number
   readonly lastOffset: number
   readonly bytes: Buffer
 }
 
-/** The runs of undamaged batches in an extent. One run with all its bytes: nothing is damaged. */
+/** The runs of undamaged batches in an extent, as far as it has no hole. */
 export function intactRuns(extent: Buffer, baseOffset: number): Run[] {
   const runs: Run[] = []
   let [at, offset] = [0, baseOffset]
@@ -45,12 +45,20 @@ export function intactRuns(extent: Buffer, baseOffset: number): Run[] {
 }
 
 /**
- * The offset at which the first batch of an extent has to begin. The gap that a restore leaves is
- * an extent with nothing but a marker at its last offset.
+ * Whether no batch of an extent is damaged. Compaction and the gap of a restore leave holes, which
+ * are offsets without a batch. Where there is none, any wrong offset breaks the order.
  */
-export function firstOffsetIn(bytes: Buffer, extent: Omit<Run, 'bytes'>): number {
-  const isOneBatch = bytes.length >= BATCH_HEADER_BYTES && batchBytesAt(bytes, 0) === bytes.length
-  return isOneBatch && new RecordBatch(bytes).isControl ? extent.lastOffset : extent.baseOffset
+export function isWhole(bytes: Buffer, { baseOffset, lastOffset }: Omit<Run, 'bytes'>): boolean {
+  let [at, offset] = [0, baseOffset]
+  while (bytes.length - at >= BATCH_HEADER_BYTES) {
+    const end = at + batchBytesAt(bytes, at)
+    if (end < at + BATCH_HEADER_BYTES || end > bytes.length) return false
+    const batch = new RecordBatch(bytes.subarray(at, end))
+    if (batch.baseOffset < offset || !isIntact(batch.bytes)) return false
+    at = end
+    offset = batch.lastOffset + 1
+  }
+  return at === bytes.length && offset <= lastOffset + 1
 }
 
 function isIntact(batch: Buffer): boolean {

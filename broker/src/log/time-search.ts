@@ -16,7 +16,7 @@ import { writtenBy } from './uploads.ts'
 /** No record is as new as that, or the log is empty. */
 export const NOTHING: FoundRecord = { offset: -1, timestamp: -1 }
 
-const UNDATED = 0
+export const UNDATED = 0
 /** Lookups expect no undated extent to have records that are further ahead of their append. */
 const AHEAD_MS_MAX = 3_600_000
 /** A partition remembers the times of at most this many extents. */
@@ -29,13 +29,13 @@ interface Times {
   readonly hasTimeless: boolean
 }
 
-/** The true times of extents whose time in the metastore is wrong, by base offset. */
-const knownTimes = new WeakMap<ReadableLog, Map<number, Times>>()
+/** The true times of extents whose time in the metastore is wrong, by placeOf(). */
+const knownTimes = new WeakMap<ReadableLog, Map<string, Times>>()
 
 export class TimeSearch {
   readonly #extents: ExtentReader
   readonly #log: ReadableLog
-  readonly #known: Map<number, Times>
+  readonly #known: Map<string, Times>
 
   constructor(extents: ExtentReader, log: ReadableLog) {
     this.#extents = extents
@@ -154,7 +154,7 @@ export class TimeSearch {
   }
 
   async #firstIn(extent: ExtentLocation, time: number): Promise<FoundRecord | undefined> {
-    if ((this.#known.get(extent.baseOffset)?.greatest ?? time) < time) return undefined
+    if ((this.#known.get(placeOf(extent))?.greatest ?? time) < time) return undefined
     for (const batch of await this.#extents.batches(this.#log, extent)) {
       // Consumers never get a marker, so it is no answer.
       const found = batch.isControl ? undefined : findRecord(batch, time, this.#log.start)
@@ -166,7 +166,7 @@ export class TimeSearch {
   }
 
   async #timesOf(extent: ExtentLocation): Promise<Times> {
-    const known = this.#known.get(extent.baseOffset)
+    const known = this.#known.get(placeOf(extent))
     if (known !== undefined) return known
     const times = { greatest: NO_TIMESTAMP, hasTimeless: false }
     for (const batch of await this.#extents.batches(this.#log, extent)) {
@@ -175,9 +175,14 @@ export class TimeSearch {
       times.hasTimeless ||= greatest === NO_TIMESTAMP
     }
     if (this.#known.size >= KNOWN_EXTENTS_MAX) this.#known.clear()
-    this.#known.set(extent.baseOffset, times)
+    this.#known.set(placeOf(extent), times)
     return times
   }
+}
+
+/** Upkeep gives the same base offset to an extent with other records, in another object. */
+function placeOf({ objectId, baseOffset }: ExtentLocation): string {
+  return `${objectId}/${baseOffset}`
 }
 
 /** @param extent that was listed with its object */

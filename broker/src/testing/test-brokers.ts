@@ -6,7 +6,7 @@ import { ERROR, KafkaError } from '../protocol/errors.ts'
 import type { BrokerContext } from '../requests/context.ts'
 import { shardsOf } from '../topics/home.ts'
 import type { Topic } from '../topics/registry.ts'
-import type { Upkeep } from '../upkeep/retention.ts'
+import type { Upkeep } from '../upkeep/upkeep.ts'
 import type { CallRunner, Lack } from './call-runner.ts'
 
 /** A call that has no option `timeoutMs` waits so long for leaders. */

@@ -19,7 +19,7 @@ import {
   REGISTRY_ROWS,
   topicRow,
 } from '../../src/topics/rows.ts'
-import { Upkeep } from '../../src/upkeep/retention.ts'
+import { Upkeep } from '../../src/upkeep/upkeep.ts'
 import { newBatch } from '../batches.ts'
 import { openStorage, withCalls } from '../log/storage.ts'
 import { ask, newContext } from '../topics/context.ts'

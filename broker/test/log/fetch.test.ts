@@ -280,7 +280,10 @@ test('the cache has a limit, and a failed read is repeated', async () => {
   assert.equal(gets.length, 4)
 
   const extent = await log.handle.findByOffset(0)
-  const missing = { ...extent, objectId: TOPIC_ID }
+  const replaced = { ...extent, objectId: TOPIC_ID }
+  assert.equal((await reader.load(log, replaced)).bytes.length, extent.sizeBytes)
+  const missing = await log.handle.findByOffset(2)
+  await storage.bucket.delete([`object/${missing.objectId}`])
   await assert.rejects(reader.load(log, missing), { code: ERROR.KAFKA_STORAGE_ERROR })
   await assert.rejects(reader.load(log, missing), { code: ERROR.KAFKA_STORAGE_ERROR })
 })

@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Broker } from '../../src/index.ts'
-import { Upkeep } from '../../src/upkeep/retention.ts'
+import { Upkeep } from '../../src/upkeep/upkeep.ts'
 import { commitOffset, fetchOffset } from '../groups/calls.ts'
 import { joinRequest } from '../groups/fake-group.ts'
 import { newProducerId } from '../model/calls.ts'

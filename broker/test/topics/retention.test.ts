@@ -1,14 +1,15 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import type { Partition } from 'waymark'
 import { PRODUCER_ROWS } from '../../src/log/partition-log.ts'
 import { producerKey } from '../../src/log/producers.ts'
 import { ERROR } from '../../src/protocol/errors.ts'
 import type { BrokerContext } from '../../src/requests/context.ts'
 import { deleteRecords } from '../../src/requests/delete-records.ts'
 import type { Topic } from '../../src/topics/registry.ts'
-import { Upkeep } from '../../src/upkeep/retention.ts'
+import { Upkeep } from '../../src/upkeep/upkeep.ts'
 import { newBatch } from '../batches.ts'
-import { openStorage } from '../log/storage.ts'
+import { openStorage, withCalls } from '../log/storage.ts'
 import { ask, newContext } from './context.ts'
 
 const TIMEOUT = { timeout: 60_000 }
@@ -89,7 +90,7 @@ test('a record that comes while retention looks for old ones stays', TIMEOUT, as
       return await found
     },
   }
-  const store = { partition: () => partition } as unknown as BrokerContext['store']
+  const store = withCalls(broker.store, { partition: () => partition as unknown as Partition })
   const upkeep = new Upkeep({ ...broker, store }, () => DAY)
   await upkeep.run()
   assert.deepEqual(await log.handle.getOffsets(), { startOffset: 4, nextOffset: 5 })

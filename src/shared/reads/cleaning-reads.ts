@@ -110,6 +110,8 @@ function smallRuns(
   partition: PartitionRow,
 ): LevelingInfo['ranges'] {
   const runs: LevelingInfo['ranges'] = []
+  // No extent is smaller than that, so a caller that wants only the epoch causes no scan.
+  if (spec.minExtentBytes === 0) return runs
   let run: LevelingInfo['ranges'][number] | undefined
   const close = (): void => {
     if (run !== undefined && run.extentCount >= 2) runs.push(run)

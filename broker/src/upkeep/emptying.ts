@@ -1,0 +1,136 @@
+/**
+ * Moves all living extents out of objects, which thereby become garbage. An object's footer names
+ * the extents that it may have. Only the metastore tells which of them live in it: others were
+ * deleted, replaced or never committed, or belong to another shard that shares the bytes.
+ */
+import type { ListedObject } from 'waymark'
+import { decodeFooter, FOOTER_EXTENT_BYTES, type ObjectExtent } from '../log/object-format.ts'
+import type { ObjectRange } from '../log/piece-cache.ts'
+import { type Job, jobsOf } from './job.ts'
+import { joinable } from './joining.ts'
+import { keyOf, type LedPartition, type UpkeepParts } from './parts.ts'
+import type { Pass } from './pass.ts'
+import { Rewrite, type Source, unlessGone } from './rewrite.ts'
+import { isRewritten } from './rewritten-objects.ts'
+
+/** An object up to this size is read whole with its footer, which saves the second GET. */
+const WHOLE_BYTES_MAX = 64 * 1024
+/** Extents that one call looks up. The main thread does that, and clients wait meanwhile. */
+const LOOKUPS_MAX = 1000
+
+/** An extent that a footer names. */
+interface Named {
+  readonly partition: LedPartition
+  readonly source: Source
+  /** No compaction has changed it, so the tail cache has the same bytes. */
+  readonly isAsProduced: boolean
+}
+
+/** Cuts a list of objects into the parts that one call of emptyObjects() can take. */
+export function emptyingJobs(objects: readonly ListedObject[], pass: Pass): ListedObject[][] {
+  return jobsOf(objects, pass.jobBytesMax, ({ sizeBytes, footerPosition, usedBytes }) => {
+    const footerBytes = sizeBytes - footerPosition
+    return {
+      sizeBytes: sizeBytes <= WHOLE_BYTES_MAX ? sizeBytes : usedBytes + footerBytes,
+      extentCount: Math.floor(footerBytes / FOOTER_EXTENT_BYTES),
+    }
+  })
+}
+
+/** One job. */
+export function emptyObjects(
+  broker: UpkeepParts,
+  pass: Pass,
+  shard: number,
+  objects: readonly ListedObject[],
+): Promise<void> {
+  return pass.job(async job => {
+    if (!broker.leadership.shards.includes(shard)) return
+    const named = await namedExtents(pass, job, shard, objects)
+    const partitions = [...new Set(named.map(({ partition }) => partition))]
+    const rewrite = await Rewrite.begin(broker, pass, job, partitions)
+    const living = new Map(partitions.map(partition => [partition, [] as Source[]]))
+    for (const { partition, source, isAsProduced } of await livingOf(broker, named)) {
+      if (isAsProduced && source.bytes === undefined) takeFromTail(broker, job, partition, source)
+      living.get(partition)?.push(source)
+    }
+    for (const [partition, sources] of living) {
+      sources.sort((a, b) => a.baseOffset - b.baseOffset)
+      for (const group of joinable(sources, partition.configs, broker.options)) {
+        rewrite.add(partition, group)
+      }
+    }
+    await rewrite.commit(true)
+  })
+}
+
+/** Reads the footers. Extents of deleted topics and of other shards are left out. */
+async function namedExtents(
+  pass: Pass,
+  job: Job,
+  shard: number,
+  objects: readonly ListedObject[],
+): Promise<Named[]> {
+  const ranges = objects.map(({ objectId, sizeBytes, footerPosition }): ObjectRange => {
+    const position = sizeBytes <= WHOLE_BYTES_MAX ? 0 : Math.min(footerPosition, sizeBytes)
+    return { objectId, position, sizeBytes: sizeBytes - position }
+  })
+  const partitions = new Map<string, LedPartition | undefined>()
+  const named: Named[] = []
+  for (const [i, bytes] of (await job.read(ranges)).entries()) {
+    if (bytes === undefined) continue
+    const { objectId, position: readFrom } = ranges[i]
+    const isAsProduced = !isRewritten(objects[i])
+    for (const { topicPartition, ...range } of extentsOf(pass, objectId, bytes)) {
+      const key = keyOf(topicPartition)
+      if (!partitions.has(key)) partitions.set(key, pass.led(topicPartition))
+      const partition = partitions.get(key)
+      if (partition?.shard !== shard) continue
+      const { position, sizeBytes } = range
+      const own = readFrom === 0 ? bytes.subarray(position, position + sizeBytes) : undefined
+      named.push({ partition, source: { ...range, objectId, bytes: own }, isAsProduced })
+    }
+  }
+  return named
+}
+
+/** An object with a damaged footer stays, and does not hold up the others. */
+function extentsOf(pass: Pass, objectId: string, bytes: Buffer): ObjectExtent[] {
+  try {
+    return decodeFooter(bytes)
+  } catch (cause) {
+    pass.failures.push(new Error(`object/${objectId}: ${(cause as Error).message}`, { cause }))
+    return []
+  }
+}
+
+async function livingOf({ store }: UpkeepParts, named: readonly Named[]): Promise<Named[]> {
+  const living: Named[] = []
+  for (let at = 0; at < named.length; at += LOOKUPS_MAX) {
+    const some = named.slice(at, at + LOOKUPS_MAX)
+    const answers = await store.findByOffsets(
+      some.map(({ partition, source }) => {
+        return { topicPartition: partition, offset: source.baseOffset }
+      }),
+    )
+    for (const [i, { source }] of some.entries()) {
+      const found = unlessGone(answers[i])
+      const isSame = found?.objectId === source.objectId && found.baseOffset === source.baseOffset
+      if (isSame) living.push(some[i])
+    }
+  }
+  return living
+}
+
+function takeFromTail(
+  { logs }: UpkeepParts,
+  job: Job,
+  { topicId, partition }: LedPartition,
+  source: Source,
+): void {
+  const batches = logs.peek(topicId, partition)?.tail.read(source.baseOffset, source.sizeBytes)
+  if (batches === undefined) return
+  job.keep(batches)
+  const sizeBytes = batches.reduce((sum, { length }) => sum + length, 0)
+  if (sizeBytes === source.sizeBytes) source.pieces = batches
+}

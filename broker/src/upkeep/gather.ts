@@ -1,0 +1,83 @@
+/**
+ * The rule that rewrites the objects of producers soon after their upload. Many small objects become
+ * a few, in which each partition has one extent. It reads each object once, whatever its partitions.
+ */
+import type { ListedObject } from 'waymark'
+import { clock } from 'waymark/internal'
+import { writtenBy } from '../log/uploads.ts'
+import { emptyingJobs, emptyObjects } from './emptying.ts'
+import { SMALL_EXTENT_BYTES } from './merge.ts'
+import { MINUTE_MS, scaled, type UpkeepParts } from './parts.ts'
+import type { Pass } from './pass.ts'
+import { isRewritten } from './rewritten-objects.ts'
+import type { Rule } from './rule.ts'
+
+/** The rule looks often, so that the tail cache still has the batches of a full job. */
+const PERIOD_MS = 5000
+const PERIOD_MS_MIN = 250
+/** A pass takes at most about so many objects of a shard. */
+const OBJECTS_MAX = 50_000
+/** An object is committed within this time after its upload has begun, or never. */
+const COMMIT_MS_MAX = 10 * MINUTE_MS
+
+export class Gather implements Rule {
+  readonly name = 'gather'
+  readonly periodMs: number
+  readonly #broker: UpkeepParts
+  /**
+   * By shard: no object up to this id needs the rule. It only spares the rule the whole list at
+   * each look. Producers' objects are committed in the order of their ids.
+   */
+  readonly #doneUpTo = new Map<number, string>()
+
+  constructor(broker: UpkeepParts) {
+    const { options } = broker
+    this.#broker = broker
+    const leastMs = Math.min(PERIOD_MS_MIN, options.upkeep.intervalMs)
+    this.periodMs = Math.max(leastMs, scaled(options, PERIOD_MS))
+  }
+
+  async run(pass: Pass): Promise<void> {
+    for (const shard of this.#broker.leadership.shards) {
+      await pass.attempt(() => this.#gather(pass, shard))
+    }
+  }
+
+  async #gather(pass: Pass, shard: number): Promise<void> {
+    const { small, seenUpTo } = await this.#look(pass, shard)
+    const jobs = emptyingJobs(small, pass)
+    for (const objects of jobs) {
+      // The last job is not full. After a clock was set back, its objects are from the future.
+      const ageMs = Math.abs(pass.now - objects[0].updatedAt)
+      if (objects === jobs.at(-1) && ageMs < this.#broker.options.upkeep.intervalMs) return
+      if (objects.length > 1) await emptyObjects(this.#broker, pass, shard, objects)
+      this.#doneUpTo.set(shard, objects[objects.length - 1].objectId)
+    }
+    if (seenUpTo !== undefined) this.#doneUpTo.set(shard, seenUpTo)
+  }
+
+  /** The new objects with small extents, and the id up to which no further one can come. */
+  async #look(
+    pass: Pass,
+    shard: number,
+  ): Promise<{ small: ListedObject[]; seenUpTo: string | undefined }> {
+    const small: ListedObject[] = []
+    let seenUpTo: string | undefined
+    let after = this.#doneUpTo.get(shard)
+    const closedBefore = clock.wallMs() - COMMIT_MS_MAX
+    for (let isEnd = false; !isEnd && small.length < OBJECTS_MAX && !pass.isOver; ) {
+      // A look that asks no other node lets an idle cluster rest. The job checks what it finds.
+      const query = after === undefined ? {} : { after }
+      const page = await this.#broker.store.listObjects(shard, query, { consistency: 'stale' })
+      for (const object of page.objects) {
+        after = object.objectId
+        const isNew = !isRewritten(object)
+        // A run takes its ids in advance, so its next objects come before upkeep's last ones.
+        if (isNew || writtenBy(after) < closedBefore) seenUpTo = after
+        if (isNew && object.usedBytes < object.extentCount * SMALL_EXTENT_BYTES) small.push(object)
+      }
+      isEnd = page.endOfStream
+    }
+    return { small, seenUpTo }
+  }
+}

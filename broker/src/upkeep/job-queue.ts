@@ -1,0 +1,52 @@
+/** Runs the jobs of all rules one at a time, in the order in which they come. */
+import { MetastoreError } from 'waymark'
+import { Job } from './job.ts'
+import type { RuleName, UpkeepParts } from './parts.ts'
+
+const JOB_BYTES_MAX = 32 * 1024 * 1024
+
+export class JobQueue {
+  /** The bytes of extents that one job takes. */
+  readonly jobBytesMax: number
+  isClosed = false
+  readonly #broker: UpkeepParts
+  #current: Job | undefined
+  /** A rule waits for its job, so no more jobs queue than there are rules. */
+  #last: Promise<unknown> = Promise.resolve()
+
+  constructor(broker: UpkeepParts) {
+    this.#broker = broker
+    const { upkeepBytes: bytesMax } = broker.options.memory
+    // Besides its extents, a job has the gaps between them, and the copies for its uploads.
+    this.jobBytesMax = Math.min(JOB_BYTES_MAX, Math.floor(bytesMax / 4))
+    broker.counts.memory.set('upkeep', { bytesMax, usedBytes: () => this.#current?.heldBytes ?? 0 })
+  }
+
+  /** @throws the error of `work`; MetastoreError CLOSED */
+  run<T>(rule: RuleName, work: (job: Job) => Promise<T>): Promise<T> {
+    const outcome = this.#last.then(() => this.#runNow(rule, work))
+    // The caller gets the error, and the next job begins all the same.
+    this.#last = outcome.catch(() => {})
+    return outcome
+  }
+
+  async #runNow<T>(rule: RuleName, work: (job: Job) => Promise<T>): Promise<T> {
+    if (this.isClosed) throw new MetastoreError('CLOSED', 'the broker is closing')
+    const job = new Job(this.#broker, rule, this.jobBytesMax)
+    this.#current = job
+    let isDone = false
+    try {
+      const outcome = await work(job)
+      isDone = true
+      return outcome
+    } finally {
+      this.#current = undefined
+      job.end(isDone)
+    }
+  }
+
+  close(): void {
+    this.isClosed = true
+    this.#current?.abort()
+  }
+}

@@ -1,0 +1,173 @@
+/** One bounded piece of upkeep that moves bytes: its reads, its uploads and its memory. */
+import { setMaxListeners } from 'node:events'
+import { MetastoreError, type NewObject } from 'waymark'
+import { inParallel } from 'waymark/internal'
+import { type JoinedRange, joinRanges, type Wanted } from '../log/joined-ranges.ts'
+import type { ObjectRange } from '../log/piece-cache.ts'
+import { whenRoom } from '../log/uploads.ts'
+import type { RuleCounts } from '../metrics/counts.ts'
+import { adopt, release } from '../protocol/leased-memory.ts'
+import type { RuleName, UpkeepParts } from './parts.ts'
+import { layOut, type WrittenExtent } from './rewritten-objects.ts'
+
+/** One write of the metastore replaces all extents of a job, and other writes wait for it. */
+export const JOB_EXTENTS_MAX = 20_000
+const GETS_AT_ONCE = 8
+const PUTS_AT_ONCE = 2
+/** The most ids that the metastore gives in one call. */
+const IDS_MAX = 10_000
+/** A GET of which a greater share lies between the wanted ranges is not kept whole. */
+const GAPS_SHARE_MAX = 1 / 4
+
+export class Job {
+  /** The bytes of extents that the job may take. */
+  readonly bytesMax: number
+  /** Aborts when the broker closes, and at the end of the job. */
+  readonly signal: AbortSignal
+  heldBytes = 0
+  readonly #broker: UpkeepParts
+  readonly #rule: RuleName
+  readonly #counts: RuleCounts
+  readonly #ending = new AbortController()
+  readonly #held: Uint8Array[] = []
+  #hasRead = false
+  #writtenBytes = 0
+
+  constructor(broker: UpkeepParts, rule: RuleName, bytesMax: number) {
+    this.bytesMax = bytesMax
+    this.signal = this.#ending.signal
+    // Each request under way listens.
+    setMaxListeners(0, this.signal)
+    this.#broker = broker
+    this.#rule = rule
+    this.#counts = broker.counts.upkeep[rule]
+  }
+
+  /**
+   * Reads ranges of objects, with one GET for those that lie near each other. Consumers read first.
+   * The bytes are not checked. They are valid until the job ends, and may share their buffers.
+   * @returns the bytes in the order of the ranges; undefined for an object that is gone
+   */
+  async read(ranges: readonly ObjectRange[]): Promise<(Buffer | undefined)[]> {
+    if (ranges.length === 0) return []
+    if (!this.#hasRead) this.#broker.logger.debug({ rule: this.#rule }, 'upkeep begins a job')
+    this.#hasRead = true
+    const found = ranges.map<Buffer | undefined>(({ sizeBytes }) =>
+      sizeBytes === 0 ? Buffer.alloc(0) : undefined,
+    )
+    const wanted = ranges.map((extent, rank) => ({ extent, rank }))
+    const gets = joinRanges(wanted.filter(({ extent }) => extent.sizeBytes > 0))
+    const largest = gets.reduce((most, { sizeBytes }) => Math.max(most, sizeBytes), 1)
+    const atOnce = Math.max(1, Math.min(GETS_AT_ONCE, Math.floor(this.bytesMax / largest)))
+    await inParallel(gets, atOnce, get => this.#get(get, found))
+    return found
+  }
+
+  /** @param found gets the bytes of each part, at its rank */
+  async #get(range: JoinedRange<Wanted>, found: (Buffer | undefined)[]): Promise<void> {
+    this.#broker.counts.bucketRequests.upkeep++
+    let bytes: Buffer
+    try {
+      bytes = await this.#broker.logs.extents.readLast(range, this.signal)
+    } catch (error) {
+      if (error instanceof MetastoreError && error.code === 'OUT_OF_RANGE') return
+      throw error
+    }
+    this.#counts.readBytes += bytes.length
+    adopt(bytes)
+    let parts = range.parts.map(({ extent: { position, sizeBytes } }) =>
+      bytes.subarray(position - range.position, position - range.position + sizeBytes),
+    )
+    if (bytesOf(parts) < bytes.length * (1 - GAPS_SHARE_MAX)) {
+      parts = copiesOf(parts)
+      this.heldBytes += bytesOf(parts)
+      release(bytes)
+    } else this.keep([bytes])
+    for (const [i, { rank }] of range.parts.entries()) found[rank] = parts[i]
+  }
+
+  /** The job releases memory that the caller has held (leased-memory.ts) at its end. */
+  keep(pieces: readonly Uint8Array[]): void {
+    for (const piece of pieces) this.#held.push(piece)
+    this.heldBytes += bytesOf(pieces)
+  }
+
+  /**
+   * Uploads extents of one shard in new objects. Objects that the caller does not commit expire.
+   * No row `run` names their ids, so a restore never adopts them.
+   */
+  async put(extents: readonly WrittenExtent[]): Promise<NewObject[]> {
+    const { store, counts } = this.#broker
+    const { signal } = this
+    const bodies = layOut(extents)
+    const ids: string[] = []
+    while (ids.length < bodies.length) {
+      const count = Math.min(IDS_MAX, bodies.length - ids.length)
+      const options = { overload: 'wait', signal } as const
+      ids.push(...(await store.preregisterObjects(extents[0].topicPartition, count, options)))
+    }
+    return await inParallel(bodies, PUTS_AT_ONCE, async ({ pieces, ...object }, i) => {
+      counts.bucketRequests.upkeep++
+      await whenRoom(() => store.objects.put(ids[i], pieces, { signal }))
+      this.#writtenBytes += object.sizeBytes
+      this.#counts.writtenBytes += object.sizeBytes
+      return { ...object, objectId: ids[i] }
+    })
+  }
+
+  /** Makes the requests under way fail, and all later ones. */
+  abort(): void {
+    this.#ending.abort()
+  }
+
+  /** Frees the memory. Requests that a failure has left behind must not use it any more. */
+  end(isDone: boolean): void {
+    this.abort()
+    // A buffer that was transferred to another thread has no bytes here.
+    for (const bytes of this.#held.splice(0)) if (bytes.length > 0) release(bytes)
+    if (!this.#hasRead) return
+    const details = { rule: this.#rule, writtenBytes: this.#writtenBytes, isDone }
+    this.#broker.logger.debug(details, 'upkeep has ended a job')
+  }
+}
+
+interface Weight {
+  readonly sizeBytes: number
+  readonly extentCount: number
+}
+
+/** Cuts a list into the parts that jobs can take. A part has at least one item. */
+export function jobsOf<T>(
+  items: readonly T[],
+  bytesMax: number,
+  weigh: (item: T) => Weight,
+): T[][] {
+  const jobs: T[][] = []
+  let [bytes, extents] = [0, 0]
+  for (const item of items) {
+    const { sizeBytes, extentCount } = weigh(item)
+    bytes += sizeBytes
+    extents += extentCount
+    if (jobs.length === 0 || bytes > bytesMax || extents > JOB_EXTENTS_MAX) {
+      jobs.push([])
+      bytes = sizeBytes
+      extents = extentCount
+    }
+    jobs[jobs.length - 1].push(item)
+  }
+  return jobs
+}
+
+function bytesOf(pieces: readonly Uint8Array[]): number {
+  return pieces.reduce((sum, { length }) => sum + length, 0)
+}
+
+/** The same bytes in one new buffer. */
+function copiesOf(parts: readonly Buffer[]): Buffer[] {
+  const all = Buffer.allocUnsafeSlow(bytesOf(parts))
+  let end = 0
+  return parts.map(part => {
+    end += part.copy(all, end)
+    return all.subarray(end - part.length, end)
+  })
+}

@@ -1,0 +1,94 @@
+/**
+ * The rule that joins the small extents of each partition, in three sizes: a byte is rewritten about
+ * once for each. It also cuts deleted records off the first extent of a log.
+ */
+import type { LevelingInfo } from 'waymark'
+import { orNothing } from '../log/time-search.ts'
+import { JOB_EXTENTS_MAX, jobsOf } from './job.ts'
+import { joinable } from './joining.ts'
+import { type LedPartition, MINUTE_MS, scaled, type UpkeepParts } from './parts.ts'
+import type { Pass } from './pass.ts'
+import { Rewrite, unlessGone } from './rewrite.ts'
+import type { Rule } from './rule.ts'
+import { Trimming } from './trimming.ts'
+
+const KIB = 1024
+/** A larger extent is left alone: it fills half of what a consumer asks of a partition. */
+export const SMALL_EXTENT_BYTES: number = 512 * KIB
+/** Extents below each size are joined when together they reach it. */
+const SIZES: readonly number[] = [SMALL_EXTENT_BYTES, 64 * KIB, 4 * KIB]
+/** A fetch reads whole extents, so large ones in many partitions would overrun the read cache. */
+const RANGE_BYTES_MAX = 1024 * KIB
+const PARTITIONS_AT_ONCE = 256
+
+type Range = LevelingInfo['ranges'][number] & {
+  readonly partition: LedPartition
+  /** Its place among the ranges of its partition. */
+  readonly nth: number
+}
+
+export class Merge implements Rule {
+  readonly name = 'merge'
+  readonly periodMs: number
+  readonly #broker: UpkeepParts
+  readonly #trimming: Trimming
+
+  constructor(broker: UpkeepParts) {
+    this.#broker = broker
+    this.#trimming = new Trimming(broker)
+    this.periodMs = scaled(broker.options, 10 * MINUTE_MS)
+  }
+
+  async run(pass: Pass): Promise<void> {
+    const all = [...pass.partitions()]
+    for (const shard of this.#broker.leadership.shards) {
+      const own = all.filter(partition => partition.shard === shard)
+      for (let at = 0; at < own.length; at += PARTITIONS_AT_ONCE) {
+        await pass.attempt(() => this.#level(pass, own.slice(at, at + PARTITIONS_AT_ONCE)))
+      }
+    }
+  }
+
+  /** @param partitions of one shard */
+  async #level(pass: Pass, partitions: readonly LedPartition[]): Promise<void> {
+    const written = await this.#trimming.trim(pass, partitions)
+    for (const minExtentBytes of SIZES) {
+      const specs = written.map(topicPartition => {
+        return { topicPartition, minExtentBytes, maxRangeBytes: RANGE_BYTES_MAX }
+      })
+      const ranges = (await this.#broker.store.getLevelingInfo(specs)).flatMap((info, i) =>
+        (unlessGone(info)?.ranges ?? []).map((one, nth) => ({
+          ...one,
+          partition: written[i],
+          nth,
+        })),
+      )
+      // The nth ranges of neighbouring partitions lie in the same objects, and so share GETs.
+      ranges.sort((a, b) => a.nth - b.nth)
+      for (const some of jobsOf(ranges, pass.jobBytesMax, range => range)) {
+        await this.#join(pass, some, minExtentBytes)
+      }
+    }
+  }
+
+  #join(pass: Pass, ranges: readonly Range[], sizeBytes: number): Promise<void> {
+    const { store, options } = this.#broker
+    return pass.job(async job => {
+      const partitions = [...new Set(ranges.map(({ partition }) => partition))]
+      const rewrite = await Rewrite.begin(this.#broker, pass, job, partitions)
+      const add = async ({ partition, baseOffset, lastOffset }: Range): Promise<void> => {
+        const query = { minOffset: baseOffset, maxOffset: lastOffset, limit: JOB_EXTENTS_MAX }
+        const { extents = [] } = (await orNothing(store.listExtents(partition, query))) ?? {}
+        const groups = joinable(extents, partition.configs, options)
+        // The part after the last cut may still grow, and would be rewritten in every pass.
+        const lastBytes = groups.at(-1)?.reduce((sum, extent) => sum + extent.sizeBytes, 0) ?? 0
+        if (groups.length > 1 && lastBytes < sizeBytes) groups.pop()
+        for (const group of groups) if (group.length > 1) rewrite.add(partition, group)
+      }
+      for (let at = 0; at < ranges.length; at += PARTITIONS_AT_ONCE) {
+        await Promise.all(ranges.slice(at, at + PARTITIONS_AT_ONCE).map(add))
+      }
+      await rewrite.commit(false)
+    })
+  }
+}

@@ -1,0 +1,40 @@
+/** The parts of a broker that upkeep works with, and the pace that its options set. */
+import type { Logger, Metastore, TopicPartition } from 'waymark'
+import type { Leadership } from '../cluster/leadership.ts'
+import type { Logs } from '../log/logs.ts'
+import type { Counts } from '../metrics/counts.ts'
+import type { CheckedOptions } from '../options.ts'
+import type { TopicConfigs } from '../topics/configs.ts'
+import type { TopicRegistry } from '../topics/registry.ts'
+
+export const MINUTE_MS = 60_000
+
+export interface UpkeepParts {
+  readonly store: Metastore
+  readonly nodeId: number
+  readonly options: CheckedOptions
+  readonly leadership: Leadership
+  readonly topics: TopicRegistry
+  readonly logs: Logs
+  readonly counts: Counts
+  readonly logger: Logger
+}
+
+export type RuleName = keyof Counts['upkeep']
+
+/** A partition that this broker has led in `term`, with the configs of that moment. */
+export interface LedPartition extends TopicPartition {
+  readonly shard: number
+  readonly term: number
+  readonly configs: TopicConfigs
+}
+
+/** Periods and least ages are stated for the default interval, a minute, and change with it. */
+export function scaled({ upkeep }: Pick<CheckedOptions, 'upkeep'>, ms: number): number {
+  return (ms * upkeep.intervalMs) / MINUTE_MS
+}
+
+/** A partition as the key of a Map. */
+export function keyOf({ topicId, partition }: TopicPartition): string {
+  return `${topicId}/${partition}`
+}

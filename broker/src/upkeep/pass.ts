@@ -1,0 +1,110 @@
+/** One run of a rule over all that the broker leads: its time, its configs and its failures. */
+import { MetastoreError, type TopicPartition } from 'waymark'
+import { clock } from 'waymark/internal'
+import type { Topic } from '../topics/registry.ts'
+import type { Job } from './job.ts'
+import type { JobQueue } from './job-queue.ts'
+import type { LedPartition, RuleName, UpkeepParts } from './parts.ts'
+
+/** Configs are read again at the first age, and count as unknown at the second. */
+const REFRESH_MS = 5000
+const FRESH_MS_MAX = 10_000
+
+/** Times are in milliseconds since 1970, as of the beginning of the pass. */
+interface PassTimes {
+  readonly now: number
+  readonly brokerTime: number
+  readonly isHurried: boolean
+}
+
+export class Pass implements PassTimes {
+  /** The time by which records and objects are judged. */
+  readonly now: number
+  /** The time by which producers expire. */
+  readonly brokerTime: number
+  /** A test has moved the broker's time, and waits for this pass. */
+  readonly isHurried: boolean
+  readonly jobBytesMax: number
+  readonly failures: unknown[] = []
+  readonly #broker: UpkeepParts
+  readonly #jobs: JobQueue
+  readonly #rule: RuleName
+  #refresh: { readonly begunAt: number; readonly done: Promise<void> } | undefined
+
+  constructor(broker: UpkeepParts, jobs: JobQueue, rule: RuleName, times: PassTimes) {
+    this.now = times.now
+    this.brokerTime = times.brokerTime
+    this.isHurried = times.isHurried
+    this.jobBytesMax = jobs.jobBytesMax
+    this.#broker = broker
+    this.#jobs = jobs
+    this.#rule = rule
+  }
+
+  /** The broker closes: a rule should begin nothing more. */
+  get isOver(): boolean {
+    return this.#jobs.isClosed
+  }
+
+  /** The partitions that the broker leads when their turn comes. Their configs may be old. */
+  *partitions(): Generator<LedPartition> {
+    for (const { topicId, partitions } of this.#broker.topics.all()) {
+      for (let partition = 0; partition < partitions && !this.isOver; partition++) {
+        const led = this.led({ topicId, partition })
+        if (led !== undefined) yield led
+      }
+    }
+  }
+
+  /** undefined: another broker leads the partition, or its topic is deleted. */
+  led(place: TopicPartition): LedPartition | undefined {
+    const { topics, leadership, store } = this.#broker
+    const { topicId, partition } = place
+    const configs = topics.byId(topicId)?.configs
+    if (configs === undefined) return undefined
+    const term = leadership.termOf(place)
+    if (term === undefined) return undefined
+    return { topicId, partition, shard: store.shardOf(place), term, configs }
+  }
+
+  /**
+   * Resolves when the broker's topics have all changes from before this pass, and all that are ten
+   * seconds old. Another broker may have raised a retention.
+   * @throws KafkaError when the registry does not answer
+   */
+  async refresh(): Promise<void> {
+    for (;;) {
+      const now = clock.monotonicMs()
+      if (this.#refresh === undefined || now - this.#refresh.begunAt > REFRESH_MS) {
+        this.#refresh = { begunAt: now, done: this.#broker.topics.refresh() }
+      }
+      const { begunAt, done } = this.#refresh
+      await done
+      if (clock.monotonicMs() - begunAt <= FRESH_MS_MAX) return
+    }
+  }
+
+  /** A topic as of refresh(). Ask for it right before a write that removes records. */
+  async freshTopic(topicId: string): Promise<Topic | undefined> {
+    await this.refresh()
+    return this.#broker.topics.byId(topicId)
+  }
+
+  /** Notes a failure of `work`, so that the pass can go on with other work. Never rejects. */
+  async attempt(work: () => Promise<unknown>): Promise<void> {
+    if (this.isOver) return
+    try {
+      await work()
+    } catch (error) {
+      if (error instanceof MetastoreError && error.code === 'CONFLICT') {
+        // Another leader, retention or a deletion came in between. The next pass decides again.
+        this.#broker.logger.debug({ err: error, rule: this.#rule }, 'upkeep was overtaken')
+      } else if (!this.isOver) this.failures.push(error)
+    }
+  }
+
+  /** Runs `work` when no other job of this broker runs. Others may have replaced extents by then. */
+  job<T>(work: (job: Job) => Promise<T>): Promise<T> {
+    return this.#jobs.run(this.#rule, work)
+  }
+}

@@ -1,0 +1,145 @@
+/**
+ * Writes extents of one shard into new objects, and replaces the old ones by them.
+ *
+ * Invariants
+ *  1. No byte of a batch changes, and only batches below the start of their log are left out.
+ *  2. A partition's epoch is read before its extents are looked up. The replacement carries it and
+ *     the leader's term, so it cannot undo a compaction, nor come from a deposed leader.
+ *  3. Bytes from the bucket are checked first: damage on their way must not replace a good copy.
+ *  4. Only the replacement changes anything. Before it the job may end at any step.
+ */
+import { type Extent, MetastoreError, type PartitionEpoch } from 'waymark'
+import { cutBatches, isWhole } from '../log/stored-batches.ts'
+import { RecordBatch } from '../protocol/record-batch.ts'
+import type { Job } from './job.ts'
+import { joinedRange } from './joining.ts'
+import type { LedPartition, UpkeepParts } from './parts.ts'
+import type { Pass } from './pass.ts'
+import type { WrittenExtent } from './rewritten-objects.ts'
+
+/** An extent that is to be rewritten, perhaps with bytes that are at hand. */
+export interface Source extends Extent {
+  /** From the bucket, and not checked yet. */
+  bytes?: Buffer | undefined
+  /** Its batches, known to be good. */
+  pieces?: readonly Uint8Array[] | undefined
+}
+
+export class Rewrite {
+  readonly #broker: UpkeepParts
+  readonly #pass: Pass
+  readonly #job: Job
+  readonly #epochs: ReadonlyMap<LedPartition, number>
+  readonly #groups: { partition: LedPartition; sources: Source[]; startOffset: number }[] = []
+
+  private constructor(
+    broker: UpkeepParts,
+    pass: Pass,
+    job: Job,
+    epochs: ReadonlyMap<LedPartition, number>,
+  ) {
+    this.#broker = broker
+    this.#pass = pass
+    this.#job = job
+    this.#epochs = epochs
+  }
+
+  /** Call it before the extents of these partitions are looked up. */
+  static async begin(
+    broker: UpkeepParts,
+    pass: Pass,
+    job: Job,
+    partitions: readonly LedPartition[],
+  ): Promise<Rewrite> {
+    const specs = partitions.map(topicPartition => ({ topicPartition, minExtentBytes: 0 }))
+    const epochs = new Map<LedPartition, number>()
+    for (const [i, answer] of (await broker.store.getLevelingInfo(specs)).entries()) {
+      const info = unlessGone(answer)
+      if (info !== undefined) epochs.set(partitions[i], info.epoch)
+    }
+    return new Rewrite(broker, pass, job, epochs)
+  }
+
+  /**
+   * Makes one extent of neighbours.
+   * @param partition one of those of begin()
+   * @param startOffset of the log, if a lone extent is to lose the batches below it
+   */
+  add(partition: LedPartition, sources: Source[], startOffset = 0): void {
+    if (this.#epochs.has(partition)) this.#groups.push({ partition, sources, startOffset })
+  }
+
+  /**
+   * @param movesAll also extents that stay as they are get a new object, to free the old one
+   * @throws MetastoreError CONFLICT when the logs have changed too much meanwhile
+   */
+  async commit(movesAll: boolean): Promise<void> {
+    await this.#load()
+    const extents: WrittenExtent[] = []
+    const epochs = new Map<LedPartition, PartitionEpoch>()
+    for (const { partition: topicPartition, sources, startOffset } of this.#groups) {
+      for (const run of loadedRuns(sources)) {
+        const pieces = run.flatMap(source => source.pieces ?? [])
+        const whole = { topicPartition, ...joinedRange(run), pieces }
+        const extent = trimmed(whole, startOffset)
+        if (!movesAll && run.length === 1 && extent === whole) continue
+        extents.push(extent)
+        const epoch = this.#epochs.get(topicPartition) as number
+        epochs.set(topicPartition, { topicPartition, epoch })
+      }
+    }
+    if (extents.length === 0) return
+    const objects = await this.#job.put(extents)
+    const { term: leaderTerm } = this.#groups[0].partition
+    await this.#broker.store.replaceObjects(
+      { objects, expectedEpochs: [...epochs.values()] },
+      { leaderTerm, skipRefused: true, overload: 'wait', signal: this.#job.signal },
+    )
+  }
+
+  /** Gives each source its pieces. One that is damaged or gone stays without, and in its place. */
+  async #load(): Promise<void> {
+    const all = this.#groups.flatMap(({ sources }) => sources)
+    const missing = all.filter(({ bytes, pieces }) => bytes === undefined && pieces === undefined)
+    for (const [i, bytes] of (await this.#job.read(missing)).entries()) missing[i].bytes = bytes
+    for (const source of all) {
+      const { bytes, objectId, baseOffset } = source
+      if (bytes === undefined) continue
+      if (isWhole(bytes, source)) source.pieces = [bytes]
+      else {
+        const message = `the extent at offset ${baseOffset} in object/${objectId} is damaged`
+        this.#pass.failures.push(new Error(message))
+      }
+    }
+  }
+}
+
+/** One answer of a call about many partitions. undefined: there is no such partition or offset. */
+export function unlessGone<T>(answer: T | MetastoreError): T | undefined {
+  if (!(answer instanceof MetastoreError)) return answer
+  if (answer.code === 'MISSING_PARTITION' || answer.code === 'OUT_OF_RANGE') return undefined
+  throw answer
+}
+
+/** The parts of a group between its sources without pieces. */
+function loadedRuns(sources: readonly Source[]): Source[][] {
+  const runs: Source[][] = [[]]
+  for (const source of sources) {
+    if (source.pieces === undefined) runs.push([])
+    else runs[runs.length - 1].push(source)
+  }
+  return runs.filter(run => run.length > 0)
+}
+
+/**
+ * An extent of one piece without its batches below the start; the same if it has none. The metastore
+ * takes a new first offset only below the start, so the batch of the last deleted record stays.
+ */
+function trimmed(extent: WrittenExtent, startOffset: number): WrittenExtent {
+  if (startOffset <= extent.baseOffset) return extent
+  const bytes = extent.pieces[0] as Buffer
+  const { batches } = cutBatches(bytes, startOffset - 1, Number.POSITIVE_INFINITY, true)
+  if (batches.length === bytes.length) return extent
+  const first = batches.length === 0 ? startOffset : new RecordBatch(batches).baseOffset
+  return { ...extent, baseOffset: Math.min(first, startOffset - 1), pieces: [batches] }
+}
