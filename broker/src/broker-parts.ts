@@ -21,7 +21,8 @@ import type { Faults } from './testing/faults.ts'
 import type { RunningBroker } from './testing/test-brokers.ts'
 import { ProducerIds } from './topics/producer-ids.ts'
 import { TopicRegistry } from './topics/registry.ts'
-import { Upkeep } from './upkeep/retention.ts'
+import { rulesOf } from './upkeep/rules.ts'
+import { Upkeep } from './upkeep/upkeep.ts'
 
 /** A broker of a cluster looks so often for changes that others have made to the registry. */
 const POLL_MS = 250
@@ -98,7 +99,12 @@ export async function openParts(
     ends.add(() => clock.clear(timer))
   }
   // Retention is the matter of a replica's source.
-  return { broker, upkeep: source ? undefined : new Upkeep(broker, () => clock.wallMs(), now) }
+  return {
+    broker,
+    upkeep: source
+      ? undefined
+      : new Upkeep(broker, () => clock.wallMs(), now, rulesOf(broker, !isRestorable)),
+  }
 }
 
 /** @throws the error of the system when the port is taken */
