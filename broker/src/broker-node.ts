@@ -7,9 +7,8 @@ import {
   MetastoreError,
   type StatusPageOptions,
   serveAdmin,
-  serveStatusPage,
 } from 'waymark'
-import { clock } from 'waymark/internal'
+import { clock, serveWithFront } from 'waymark/internal'
 import { listen, openParts } from './broker-parts.ts'
 import { register } from './cluster/brokers.ts'
 import { withMajority } from './cluster/majority.ts'
@@ -18,6 +17,7 @@ import { withCacheSizes } from './memory/store-sizes.ts'
 import { Listener } from './network/listener.ts'
 import type { CheckedOptions } from './options.ts'
 import { bucketInMemory, temporaryDirectory, withBrokerDefaults } from './own-store.ts'
+import { kafkaFront } from './page/front.ts'
 import { openSourceReader } from './replica/source-reader.ts'
 import type { BrokerContext } from './requests/context.ts'
 import { type BrokerRestoreReport, warnOfRelatives } from './restore/report.ts'
@@ -56,7 +56,8 @@ export class BrokerNode {
   #listener: Listener | undefined
   /** undefined until the parts are open. */
   #metrics: BrokerMetrics | undefined
-  #isServing = false
+  /** Set when the broker begins to serve clients. */
+  #serving: BrokerContext | undefined
   #isKilled = false
   #ending: Promise<void> | undefined
   /** The steps of the end share one timeout, which begins with the first. */
@@ -105,7 +106,7 @@ export class BrokerNode {
     advertised.port = advertise?.port ?? this.#listener.port
     if (!broker.leadership.isAlone) await withMajority(store, options, () => register(broker))
     if (isRestorable) void warnOfRelatives(store, options.logger)
-    this.#isServing = true
+    this.#serving = broker
     return running
   }
 
@@ -132,13 +133,18 @@ export class BrokerNode {
       const isReady = async (): Promise<boolean> =>
         this.#isReady(store) && ((await given.isReady?.()) ?? true)
       const metrics = besideUsers(() => this.#metrics?.text() ?? '', given.metrics)
-      const page = await serveStatusPage(store, { ...given, metrics, isReady })
+      const front = kafkaFront(() => (this.#ending === undefined ? this.#serving : undefined))
+      const page = await serveWithFront(store, { ...given, metrics, isReady }, front)
       this.#ends.add(() => page.close())
     }
     if (admin !== undefined) {
       const port = await serveAdmin(store, admin as AdminOptions)
       this.#ends.add(() => port.close())
     }
+  }
+
+  get #isServing(): boolean {
+    return this.#serving !== undefined
   }
 
   #isReady(store: Metastore): boolean {

@@ -210,6 +210,21 @@ export class GroupCoordinator {
     return groups
   }
 
+  /**
+   * The groups that are in memory. Unlike list() it reads none, and so starts no member's session.
+   * @param only the id of the one group that is wanted
+   */
+  async inMemory(only?: string): Promise<Map<string, GroupDescription>> {
+    const groups = new Map<string, GroupDescription>()
+    for (const partition of [...this.#partitions.values()]) {
+      for (const groupId of only === undefined ? partition.groupIds : [only]) {
+        const group = await partition.peek(groupId)
+        if (group?.exists) groups.set(groupId, { state: group.state, row: group.row() })
+      }
+    }
+    return groups
+  }
+
   /** Deletes a group and its offsets. @throws KafkaError GROUP_ID_NOT_FOUND, NON_EMPTY_GROUP */
   async delete(groupId: string): Promise<void> {
     await this.#use(groupId, async (group, partition) => {

@@ -138,6 +138,12 @@ export class GroupsPartition {
     return [...this.#groups.keys()]
   }
 
+  /** The group if it is in memory. It neither reads a group, nor waits for one that is read. */
+  async peek(groupId: string): Promise<Group | undefined> {
+    // The call that reads the group gets its failure.
+    return await Promise.race([this.#groups.get(groupId), undefined]).catch(() => undefined)
+  }
+
   /** Forgets groups whose rows have all that there is. */
   forgetIdle(): void {
     for (const [groupId, opening] of this.#groups) {

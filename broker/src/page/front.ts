@@ -1,0 +1,24 @@
+/** The Kafka side of a broker's status page. Its logic is loaded when somebody first asks. */
+import { type StatusFront, webPage } from 'waymark/internal'
+import type { BrokerContext } from '../requests/context.ts'
+import type { Routes, View } from './routes.ts'
+
+const VIEWS: readonly View[] = ['cluster', 'topics', 'topic', 'groups', 'group', 'records']
+const SCRIPTS = ['broker-parts.js', 'broker-records.js', 'broker-views.js', 'broker.js']
+const PREFIX = '/kafka/'
+
+/** @param serving the broker while it serves clients; undefined before and after */
+export function kafkaFront(serving: () => BrokerContext | undefined): StatusFront {
+  let routes: Promise<Routes> | undefined
+  return {
+    page: () => webPage('broker.html', 'broker.css', SCRIPTS),
+    paths: VIEWS.map(view => PREFIX + view),
+    async answer(path, query, isTrusted) {
+      const broker = serving()
+      if (broker === undefined) return { code: 503, value: { error: 'it is starting or stopping' } }
+      const isOver = (): boolean => serving() === undefined
+      routes ??= import('./routes.ts').then(({ Routes }) => new Routes(broker, isOver))
+      return await (await routes).answer(path.slice(PREFIX.length) as View, query, isTrusted)
+    },
+  }
+}

@@ -1,0 +1,112 @@
+/** Reads the last records of a batch, and cuts their keys, values and headers for the page. */
+import { decompress } from '../compression/decompress.ts'
+import type { RecordBatch } from '../protocol/record-batch.ts'
+import { RecordReader } from '../protocol/record-reader.ts'
+import { WireReader } from '../protocol/wire.ts'
+import { readSigned } from '../testing/batches.ts'
+
+const VALUE_BYTES_MAX = 32 * 1024
+const KEY_BYTES_MAX = 1024
+/** For each name and each value. */
+const HEADER_BYTES_MAX = 256
+const HEADERS_MAX = 32
+const BINARY_BYTES_MAX = 512
+/** UTF-8 with more control characters than this share is shown as bytes, like a number. */
+const CONTROL_SHARE_MAX = 0.1
+const CONTROLS = /[^\P{Cc}\t\n\r]/gu
+const CODECS = ['none', 'gzip', 'snappy', 'lz4', 'zstd']
+
+/** `sizeBytes` is the whole length, also if the rest is cut off. */
+type Shown = { sizeBytes: number; isCut: boolean } & ({ text: string } | { hex: string })
+
+export interface ShownRecord {
+  readonly partition: number
+  readonly offset: number
+  /** Milliseconds since 1970; -1: the record has none. */
+  readonly timestamp: number
+  readonly compression: string
+  readonly key: Shown | null
+  readonly value: Shown | null
+  readonly headers: { name: Shown | null; value: Shown | null }[]
+  readonly headerCount: number
+}
+
+/** The last `count` records with offsets from `from` to before `before`. */
+export interface WantedRecords {
+  readonly partition: number
+  readonly from: number
+  readonly before: number
+  readonly count: number
+}
+
+/**
+ * @param sizeBytesMax of the records when they are decompressed
+ * @returns the newest record first, and the bytes of all that the batch has
+ * @throws KafkaError INVALID_RECORD, and the errors of decompress()
+ */
+export function lastRecords(
+  batch: RecordBatch,
+  { partition, from, before, count }: WantedRecords,
+  sizeBytesMax: number,
+): { records: ShownRecord[]; sizeBytes: number } {
+  const bytes = decompress(batch.compression, batch.payload, sizeBytesMax)
+  const { baseOffset } = batch
+  // A ring: a batch may have a million records, and only the last ones are decoded.
+  const last: { at: number; offset: number; timestamp: number }[] = []
+  let found = 0
+  const reader = new RecordReader(batch, bytes)
+  for (let at = 0; reader.next(); at = reader.end) {
+    const offset = baseOffset + reader.offsetDelta
+    if (offset >= before) break
+    if (offset >= from) last[found++ % count] = { at, offset, timestamp: reader.timestamp }
+  }
+  const records = last.map(({ at, offset, timestamp }) => ({
+    ...{ partition, offset, compression: CODECS[batch.compression] },
+    timestamp: batch.isLogAppendTime ? batch.maxTimestamp : timestamp,
+    ...contentOf(new WireReader(bytes, at)),
+  }))
+  return { records: records.sort((a, b) => b.offset - a.offset), sizeBytes: bytes.length }
+}
+
+function contentOf(
+  reader: WireReader,
+): Pick<ShownRecord, 'key' | 'value' | 'headers' | 'headerCount'> {
+  const field = (sizeBytesMax: number): Shown | null => {
+    const length = readSigned(reader)
+    return length < 0 ? null : shown(reader.raw(length), sizeBytesMax)
+  }
+  // Skips the length, the attributes, and the deltas of the timestamp and the offset.
+  reader.varint()
+  reader.skip(1)
+  for (let deltas = 2; deltas > 0; ) if (reader.int8() >= 0) deltas--
+  const key = field(KEY_BYTES_MAX)
+  const value = field(VALUE_BYTES_MAX)
+  const headerCount = readSigned(reader)
+  const headers = Array.from({ length: Math.min(headerCount, HEADERS_MAX) }, () => ({
+    name: field(HEADER_BYTES_MAX),
+    value: field(HEADER_BYTES_MAX),
+  }))
+  return { key, value, headers, headerCount }
+}
+
+function shown(bytes: Buffer, sizeBytesMax: number): Shown {
+  const sizeBytes = bytes.length
+  const isCut = sizeBytes > sizeBytesMax
+  const text = textOf(bytes.subarray(0, sizeBytesMax), isCut)
+  if (text !== undefined) return { sizeBytes, isCut, text }
+  const length = Math.min(sizeBytesMax, BINARY_BYTES_MAX)
+  return { sizeBytes, isCut: sizeBytes > length, hex: bytes.toString('hex', 0, length) }
+}
+
+/** undefined: the bytes are no text. @param isCut the last character may be incomplete */
+function textOf(bytes: Buffer, isCut: boolean): string | undefined {
+  try {
+    const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
+    const text = decoder.decode(bytes, { stream: isCut })
+    const controls = text.match(CONTROLS)?.length ?? 0
+    return controls <= CONTROL_SHARE_MAX * text.length ? text : undefined
+  } catch {
+    // The decoder throws only for bytes that are not UTF-8.
+    return undefined
+  }
+}

@@ -1,0 +1,151 @@
+/**
+ * One look at all topics and groups, which all browsers share. A survey is made only when somebody
+ * asks, and the longer it took, the longer it is used.
+ */
+import { clock, nextTurn } from 'waymark/internal'
+import { waitUntil } from '../ending.ts'
+import { Lags } from '../metrics/lag.ts'
+import type { BrokerContext } from '../requests/context.ts'
+import type { Topic } from '../topics/registry.ts'
+import { type GroupView, liveGroup } from './group-view.ts'
+import { Rates, type Traffic } from './rates.ts'
+import { inPortions, leaderOf, readPartition, viewOfRow } from './reads.ts'
+
+const GROUPS_MAX = 10_000
+/** A survey is used for so many times its duration, within the limits below. */
+const PAUSE_FACTOR = 20
+const PAUSE_MS_MIN = 1500
+const PAUSE_MS_MAX = 60_000
+/** A request waits so long for a new survey. Then it gets the one before, or none. */
+const WAIT_MS = 3000
+
+interface TopicSums {
+  /** Offsets between the starts and the ends. Compaction and gaps leave some without a record. */
+  records: number
+  /** The sum of the ends. */
+  written: number
+  sizeBytes: number
+}
+
+export interface GroupSummary extends Pick<GroupView, 'state' | 'isStored'> {
+  readonly name: string
+  readonly members: number
+  /** By topic name; empty if the group has committed nothing. */
+  readonly lags: ReadonlyMap<string, number>
+}
+
+export class Survey {
+  /** By clock.monotonicMs(). */
+  readonly begunAt: number = clock.monotonicMs()
+  /** By topic id. A topic that could not be read is missing. */
+  readonly topics: Map<string, TopicSums> = new Map()
+  readonly groups: GroupSummary[] = []
+  /** The number of partitions by their leader. */
+  readonly led: Map<number | null, number> = new Map()
+  /** Sentences about what the survey lacks. */
+  readonly problems: string[] = []
+  /** By topic id; empty in the first survey. */
+  rates: ReadonlyMap<string, Traffic> = new Map()
+
+  async readTopics(broker: BrokerContext, lags: Lags, isOver: () => boolean): Promise<void> {
+    const topics = broker.topics.all()
+    for (const { topicId } of topics) {
+      this.topics.set(topicId, { records: 0, written: 0, sizeBytes: 0 })
+    }
+    let failure: Error | undefined
+    await inPortions(partitionsOf(topics), isOver, async ([topicId, partition]) => {
+      const leader = leaderOf(broker, topicId, partition)
+      this.led.set(leader, (this.led.get(leader) ?? 0) + 1)
+      const sums = this.topics.get(topicId)
+      if (sums === undefined) return
+      try {
+        const read = await readPartition(broker, lags, topicId, partition)
+        sums.records += read.nextOffset - read.startOffset
+        sums.written += read.nextOffset
+        sums.sizeBytes += read.sizeBytes
+      } catch (error) {
+        failure ??= error as Error
+        this.topics.delete(topicId)
+      }
+    })
+    if (failure !== undefined) this.problems.push(`Some topics lack figures: ${failure.message}`)
+  }
+
+  async readGroups(broker: BrokerContext, lags: Lags, isOver: () => boolean): Promise<void> {
+    try {
+      for await (const [name, { state, isStored, memberCount }] of groupsOf(broker, lags)) {
+        if (isOver()) return
+        if (this.groups.length === GROUPS_MAX) {
+          this.problems.push(`There are more groups than the ${GROUPS_MAX} that this page lists.`)
+          return
+        }
+        const byTopic = new Map<string, number>()
+        for (const { topic, lag } of await lags.ofGroup(name)) {
+          byTopic.set(topic, (byTopic.get(topic) ?? 0) + lag)
+        }
+        this.groups.push({ name, state, isStored, members: memberCount, lags: byTopic })
+        await nextTurn()
+      }
+    } catch (error) {
+      this.problems.push(`Some groups are missing: ${(error as Error).message}`)
+    }
+  }
+}
+
+export class Surveys {
+  readonly #broker: BrokerContext
+  readonly #isOver: () => boolean
+  readonly #rates = new Rates()
+  #last: Survey | undefined
+  #usedUntil = 0
+  /** Ends with the survey under way, or after WAIT_MS. */
+  #waiting: Promise<unknown> | undefined
+
+  /** @param isOver the broker is ending */
+  constructor(broker: BrokerContext, isOver: () => boolean) {
+    this.#broker = broker
+    this.#isOver = isOver
+  }
+
+  /** undefined: the first survey is still under way. */
+  async current(): Promise<Survey | undefined> {
+    const now = clock.monotonicMs()
+    if (now >= this.#usedUntil) this.#waiting ??= waitUntil(now + WAIT_MS, this.#make())
+    await this.#waiting
+    return this.#last
+  }
+
+  async #make(): Promise<void> {
+    const broker = this.#broker
+    const survey = new Survey()
+    const lags = new Lags(broker)
+    await survey.readTopics(broker, lags, this.#isOver)
+    const counts = broker.counts.topics()
+    const totals = Array.from(survey.topics, ([topicId, { written }]): [string, Traffic] => {
+      const { bytesIn = 0, bytesOut = 0 } = counts.get(topicId) ?? {}
+      return [topicId, { recordsIn: written, bytesIn, bytesOut }]
+    })
+    survey.rates = this.#rates.add(survey.begunAt, new Map(totals))
+    await survey.readGroups(broker, lags, this.#isOver)
+    const now = clock.monotonicMs()
+    const pauseMs = Math.max(PAUSE_MS_MIN, PAUSE_FACTOR * (now - survey.begunAt))
+    this.#usedUntil = now + Math.min(pauseMs, PAUSE_MS_MAX)
+    this.#last = survey
+    this.#waiting = undefined
+  }
+}
+
+function* partitionsOf(topics: readonly Topic[]): Generator<[topicId: string, partition: number]> {
+  for (const { topicId, partitions } of topics) {
+    for (let partition = 0; partition < partitions; partition++) yield [topicId, partition]
+  }
+}
+
+/** The groups in this broker's memory, and then the other stored ones of all coordinators. */
+async function* groupsOf(broker: BrokerContext, lags: Lags): AsyncGenerator<[string, GroupView]> {
+  const live = await broker.groups.inMemory()
+  for (const [id, group] of live) yield [id, liveGroup(group)]
+  for await (const { groupId, row } of lags.groups()) {
+    if (!live.has(groupId)) yield [groupId, viewOfRow(broker, groupId, row)]
+  }
+}

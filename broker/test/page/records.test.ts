@@ -1,0 +1,123 @@
+/**
+ * Goal: the page finds the newest records of a topic, within its limits, and says what it has left
+ * out. Method: one broker, and requests for the page's data.
+ */
+import assert from 'node:assert/strict'
+import { after, test } from 'node:test'
+import { call, create, send } from '../cluster/calls.ts'
+import { CODECS } from '../compressors.ts'
+import { type Answer, startWithPage, valuesIn } from './scene.ts'
+
+const [broker, page] = await startWithPage({ topicDefaults: { 'retention.ms': -1 } })
+after(() => broker.close())
+const { address } = broker
+
+const descending = (from: number, length: number): string[] =>
+  Array.from({ length }, (_, i) => String(from - i))
+
+test('the newest records of all partitions are merged by time', async () => {
+  await create(address, 'merged', 4)
+  assert.deepEqual(await page.get('records', { name: 'merged' }), {
+    records: [],
+    older: null,
+    problems: [],
+  })
+  for (let from = 0; from < 200; from += 20) {
+    const records = Array.from({ length: 20 }, (_, i) => from + i).map(n => ({
+      ...{ value: String(n), timestamp: 1000 + n },
+      partition: n < 100 ? 3 : n % 2,
+    }))
+    await broker.produce('merged', records)
+  }
+  assert.deepEqual(await page.values('merged'), descending(199, 50))
+  assert.deepEqual(await page.values('merged', { limit: 130 }), descending(199, 130))
+})
+
+test('a partition is paged by offset, down to its start', async () => {
+  await create(address, 'paged')
+  for (let from = 0; from < 90; from += 30) {
+    // The times fall, and do not decide the order.
+    const records = Array.from({ length: 30 }, (_, i) => ({
+      value: String(from + i),
+      timestamp: 999 - from - i,
+    }))
+    await broker.produce('paged', records)
+  }
+  const topics = [{ name: 'paged', partitions: [{ partitionIndex: 0, offset: 7 }] }]
+  await call(address, 'DeleteRecords', 2, { topics, timeoutMs: 60_000 })
+  const first = await page.get('records', { name: 'paged' })
+  assert.deepEqual([valuesIn(first), first.older], [descending(89, 50), 40])
+  const second = await page.get('records', { name: 'paged', before: first.older })
+  assert.deepEqual([valuesIn(second), second.older], [descending(39, 33), null])
+})
+
+test('batches of every codec are opened, but not beyond the limit', async () => {
+  const topic = await create(address, 'packed')
+  for (const [name, codec] of Object.entries(CODECS)) {
+    await send(address, topic, 0, {
+      codec,
+      value: Buffer.from(name.repeat(30)),
+      timestamps: [5, 6],
+    })
+  }
+  const bomb = { codec: CODECS.zstd, value: Buffer.alloc(17 * 2 ** 20, 'x') }
+  const { errorCode, baseOffset } = await send(address, topic, 0, bomb)
+  assert.equal(errorCode, 0)
+  const found = await page.get('records', { name: 'packed' })
+  const expected = Object.keys(CODECS).flatMap(name => [name.repeat(30), name.repeat(30)])
+  assert.deepEqual(valuesIn(found), expected.reverse())
+  assert.deepEqual([found.records[0].compression, found.records[0].timestamp], ['zstd', 6])
+  const offsets = `The offsets ${baseOffset} to ${baseOffset} of partition 0`
+  assert.deepEqual(found.problems, [`${offsets} have more than 16 MiB when decompressed.`])
+
+  for (let i = 0; i < 3; i++) await send(address, topic, 0, bomb)
+  const cut = await page.get('records', { name: 'packed' })
+  assert.deepEqual([cut.records, cut.older], [[], baseOffset])
+  assert.match(cut.problems.at(-1), /the search has ended at its limit of 64 MiB/)
+})
+
+test('large fields are cut between characters, and binary ones are bytes', async () => {
+  await create(address, 'fields')
+  const headers = {
+    twice: ['1', null],
+    ...Object.fromEntries(descending(40, 40).map(n => [`h${n}`, 'y'.repeat(300)])),
+  }
+  await broker.produce('fields', [
+    { key: Buffer.from([0, 0, 0, 7]), value: Buffer.alloc(900_000, 0xff) },
+    { key: '\ufeffkey', value: '€'.repeat(20_000), headers },
+    { key: '', value: null },
+  ])
+  const [tombstone, large, binary] = (await page.get('records', { name: 'fields' })).records
+  assert.deepEqual(
+    [tombstone.key, tombstone.value],
+    [{ sizeBytes: 0, isCut: false, text: '' }, null],
+  )
+  assert.equal(large.key.text, '\ufeffkey')
+  assert.deepEqual(large.value, { sizeBytes: 60_000, isCut: true, text: '€'.repeat(10_922) })
+  assert.deepEqual([large.headerCount, large.headers.length], [42, 32])
+  const pairs = large.headers.map(({ name, value }: Answer) => [name.text, value?.text])
+  assert.deepEqual(pairs.slice(0, 3), [
+    ['twice', '1'],
+    ['twice', undefined],
+    ['h40', 'y'.repeat(256)],
+  ])
+  assert.deepEqual(binary.key, { sizeBytes: 4, isCut: false, hex: '00000007' })
+  assert.deepEqual(binary.value, { sizeBytes: 900_000, isCut: true, hex: 'ff'.repeat(512) })
+})
+
+test('a wrong query is refused by its cause, and creates no topic', async () => {
+  await create(address, 'two', 2)
+  for (const [view, fields, code, error] of [
+    ['records', {}, 400, 'the query lacks name'],
+    ['records', { name: 'missing' }, 404, 'there is no such topic'],
+    ['records', { name: 'two', partition: 2 }, 400, 'partition must be an integer from 0 to 1'],
+    ['records', { name: 'two', limit: 201 }, 400, 'limit must be an integer from 1 to 200'],
+    ['records', { name: 'two', before: 5 }, 400, 'before needs a partition'],
+    ['groups', { sort: 'constructor' }, 400, 'sort must be one of name, members, lag'],
+    ['group', { name: 'g'.repeat(5000) }, 404, 'there is no such group'],
+  ] as const) {
+    const response = await page.fetch(view, fields)
+    assert.deepEqual([response.status, await response.json()], [code, { error }])
+  }
+  assert.equal((await page.get('topics', { search: 'missing' })).total, 0)
+})

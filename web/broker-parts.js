@@ -1,0 +1,173 @@
+/**
+ * The building blocks of a broker's page. Whatever a client has written reaches the page through
+ * userText(), and no script of the page parses HTML. charts.js stands before this script.
+ */
+// biome-ignore-all lint/correctness/noUnusedVariables: the later scripts of the page use them
+const PAGE_ROWS = 50
+const TIMEOUT_MS = 12_000
+/** Characters that cannot be seen, or that reorder their neighbours. Emoji keep their joiners. */
+const HIDDEN = /(?![\t\n]|\u200d\p{Extended_Pictographic})([\p{Cc}\p{Cf}\p{Zl}\p{Zp}])/u
+
+const byId = id => document.getElementById(id)
+const badge = (tone, text) => element('span', `badge ${tone}`, text)
+const note = (...parts) => element('p', 'note', ...parts)
+const orDash = format => value => (value === null ? '–' : format(value))
+const exact = orDash(value => value.toLocaleString('en-US').replaceAll(',', '\u202f'))
+const rounded = orDash(FORMAT.count)
+const size = orDash(FORMAT.bytes)
+const sizeRate = orDash(value => `${FORMAT.bytes(Math.round(value))}/s`)
+const counted = (count, noun) => `${exact(count)} ${noun}${count === 1 ? '' : 's'}`
+const sentence = text => `${text[0].toUpperCase()}${text.slice(1)}.`
+
+function withAttributes(node, attributes) {
+  for (const [name, value] of Object.entries(attributes)) node.setAttribute(name, value)
+  return node
+}
+
+/** Text in which hidden characters are marks with their code, and which cannot affect its neighbours. */
+function userText(text, className = '') {
+  const made = withAttributes(element('bdi', className), { dir: 'ltr' })
+  for (const [i, part] of text.split(HIDDEN).entries()) {
+    if (i % 2 === 0) made.append(part)
+    else made.append(element('mark', '', codeOf(part)))
+  }
+  return made
+}
+
+function codeOf(character) {
+  if (character === '\r') return '\\r'
+  return `U+${character.codePointAt(0).toString(16).toUpperCase().padStart(4, '0')}`
+}
+
+/** A name on one line. */
+function userName(name) {
+  if (name === '') return element('i', 'muted', 'empty')
+  const made = element('span', 'name')
+  for (const [i, part] of name.split(/([\t\n])/).entries()) {
+    made.append(i % 2 === 0 ? userText(part) : element('mark', '', codeOf(part)))
+  }
+  return made
+}
+
+/** The view and its fields are in the URL after the #, so that links and the history work. */
+function place() {
+  const [, view, query] = /^#?([^?]*)\??(.*)$/s.exec(location.hash)
+  return { view, fields: Object.fromEntries(new URLSearchParams(query)) }
+}
+
+function queryOf(fields) {
+  return new URLSearchParams(Object.entries(fields).filter(([, value]) => value !== undefined))
+}
+
+function link(view, fields, ...children) {
+  return withAttributes(element('a', '', ...children), { href: `#${view}?${queryOf(fields)}` })
+}
+
+/** A link to the present view with other fields. */
+function linkHere(changes, ...children) {
+  const { view, fields } = place()
+  return link(view, { ...fields, ...changes }, ...children)
+}
+
+class Refused extends Error {
+  constructor(status, message) {
+    super(message)
+    this.status = status
+  }
+}
+
+/** Resolves with the JSON of a path. @throws Refused; its status is 0 without an answer */
+async function ask(path, fields = {}) {
+  // fetch() refuses a relative URL when the page's own URL has a password in it.
+  const url = new URL(`${path}?${queryOf(fields)}`, location.origin + location.pathname)
+  let response
+  let body
+  try {
+    response = await fetch(url, { signal: AbortSignal.timeout(TIMEOUT_MS) })
+    body = await response.json()
+  } catch {
+    throw new Refused(0, 'this broker does not answer: start it, or open the page of another one')
+  }
+  if (response.ok) return body
+  const reason = body.error ?? 'it is starting'
+  const isAboutBroker = response.status === 503
+  throw new Refused(response.status, isAboutBroker ? `this broker is not ready: ${reason}` : reason)
+}
+
+function emptyCard(...parts) {
+  return element('div', 'card empty', ...parts)
+}
+
+/** @param all label, value and note of each */
+function tiles(all) {
+  const cards = all.map(([label, value, below]) => {
+    const parts = [element('h3', '', label), element('strong', '', value), element('p', '', below)]
+    return element('div', 'card', ...parts)
+  })
+  return element('div', 'tiles', ...cards)
+}
+
+/**
+ * A column has a `title` and a function `cell`. `kind` is its class, and `sort` the field by which
+ * the server can sort it.
+ */
+function table(rows, columns, { isSortable = false } = {}) {
+  const headings = columns.map(({ title, kind }) => element('th', kind, title))
+  const lines = rows.map(row => {
+    const cells = columns.map(({ title, kind, cell }) =>
+      withAttributes(element('td', kind, ...[cell(row)].flat()), { 'data-label': title }),
+    )
+    return element('tr', '', ...cells)
+  })
+  const sorted = place().fields.sort ?? 'name'
+  for (const [i, { title, sort }] of isSortable ? columns.entries() : []) {
+    if (sort === undefined) continue
+    headings[i].classList.add('sorts')
+    headings[i].replaceChildren(linkHere({ sort, from: undefined }, title))
+    if (sort === sorted) headings[i].ariaSort = sort === 'name' ? 'ascending' : 'descending'
+  }
+  const head = element('thead', '', element('tr', '', ...headings))
+  const whole = element('table', '', head, element('tbody', '', ...lines))
+  return element('div', 'card scrolls live', whole)
+}
+
+/** A page of a list, with links to its neighbours. */
+function pagedTable({ rows, from, total }, columns, whenEmpty, options) {
+  if (total === 0) return [emptyCard(whenEmpty)]
+  const shown = table(rows, columns, options)
+  if (rows.length === total) return [shown]
+  const step = (text, to, isPossible) =>
+    isPossible ? linkHere({ from: to }, text) : element('span', 'off', text)
+  const pager = element(
+    'nav',
+    'pager',
+    element('span', '', `${exact(from + 1)} to ${exact(from + rows.length)} of ${exact(total)}`),
+    step('Previous', Math.max(0, from - PAGE_ROWS), from > 0),
+    step('Next', from + PAGE_ROWS, from + PAGE_ROWS < total),
+  )
+  return [shown, pager]
+}
+
+/** @param titles by the value of the field `tab` */
+function tabs(current, titles) {
+  const { view, fields } = place()
+  const links = Object.entries(titles).map(([tab, title]) => {
+    const made = link(view, { name: fields.name, tab }, title)
+    if (tab === current) made.ariaCurrent = 'page'
+    return made
+  })
+  return element('nav', 'tabs', ...links)
+}
+
+/** Gives `parent` these children. Nodes that are the same stay, and keep focus and selection. */
+function patch(parent, children) {
+  const olds = [...parent.childNodes]
+  for (const [i, child] of children.entries()) {
+    const old = olds[i]
+    if (old === undefined) parent.append(child)
+    else if (old.isEqualNode(child)) continue
+    else if (old.cloneNode().isEqualNode(child.cloneNode())) patch(old, [...child.childNodes])
+    else old.replaceWith(child)
+  }
+  for (const old of olds.slice(children.length)) old.remove()
+}

@@ -1,0 +1,113 @@
+/**
+ * The page of a broker: shows the view that the URL names, and keeps it fresh while it is visible.
+ * The other scripts of that page stand before this one.
+ */
+const REFRESH_MS = 2000
+const REFRESH_MS_MAX = 10_000
+/** A view that takes the broker long is refreshed after so many times its duration. */
+const PAUSE_FACTOR = 10
+const TYPING_MS = 150
+/** Figures that are older say so. */
+const FRESH_MS = 5000
+const TONES = { healthy: 'good', degraded: 'warn' }
+
+let timer
+/** Counts the refreshes: the answers of an earlier one are dropped. */
+let round = 0
+/** The URL for which the records were read. */
+let recordsAt
+
+function showHealth(health, problems) {
+  document.title = `Waymark broker: ${health}`
+  byId('health').className = `badge ${TONES[health] ?? 'bad'}`
+  patch(byId('health'), [new Text(health)])
+  patch(
+    byId('problems'),
+    problems.map(text => element('p', 'card', text)),
+  )
+  document.querySelector('main').classList.toggle('stale', health === 'no answer')
+}
+
+function showIdentity({ clusterId, nodeId, source, ageMs }) {
+  const seconds = ms => `${Math.round(ms / 1000)} s`
+  const parts = [
+    `broker ${nodeId} of `,
+    source ? `a read replica of cluster ${source.clusterId}` : `cluster ${clusterId}`,
+    source ? `, up to ${seconds(source.lagMs)} behind its bucket` : '',
+    ageMs > FRESH_MS ? `, counted ${seconds(ageMs)} ago` : '',
+  ]
+  patch(
+    byId('identity'),
+    parts.map(text => new Text(text)),
+  )
+}
+
+/** A view that the broker refuses, such as that of a deleted topic, shows the reason. */
+async function viewOrRefusal(makeView, fields, cluster) {
+  try {
+    return { nodes: await makeView(fields, cluster), isRefused: false }
+  } catch (error) {
+    if (error.status !== 400 && error.status !== 404) throw error
+    return { nodes: [emptyCard(sentence(error.message))], isRefused: true }
+  }
+}
+
+async function showView(isCurrent) {
+  const { view, fields } = place()
+  const [makeView, menuLink] = VIEWS.get(view) ?? VIEWS.get('')
+  const cluster = await ask('kafka/cluster')
+  const { nodes, isRefused } = await viewOrRefusal(makeView, fields, cluster)
+  if (!isCurrent()) return cluster
+  for (const entry of byId('menu').children) {
+    entry.ariaCurrent = entry.getAttribute('href') === menuLink ? 'page' : null
+  }
+  showIdentity(cluster)
+  patch(byId('view'), nodes)
+  const hasRecords = view === 'topic' && !isRefused && (fields.tab ?? 'records') === 'records'
+  if (!hasRecords) byId('records').replaceChildren()
+  else if (recordsAt !== location.hash) void showRecords()
+  recordsAt = hasRecords ? location.hash : undefined
+  return cluster
+}
+
+async function refresh() {
+  clearTimeout(timer)
+  const own = ++round
+  const isCurrent = () => own === round
+  const begunAt = performance.now()
+  // The health has an answer of its own, for which no view waits: it asks the other nodes.
+  const [shown, overview] = await Promise.allSettled([
+    showView(isCurrent),
+    ask('overview', { after: Number.MAX_SAFE_INTEGER }),
+  ])
+  if (!isCurrent()) return
+  const pauseMs = Math.max(REFRESH_MS, PAUSE_FACTOR * (performance.now() - begunAt))
+  const failure = shown.reason ?? overview.reason
+  if (!document.hidden) refreshIn(failure ? REFRESH_MS : Math.min(pauseMs, REFRESH_MS_MAX))
+  if (failure === undefined) {
+    showHealth(overview.value.health, [...overview.value.problems, ...shown.value.problems])
+  } else if (failure instanceof Refused) showHealth('no answer', [sentence(failure.message)])
+  else throw failure
+}
+
+function refreshIn(ms) {
+  clearTimeout(timer)
+  timer = setTimeout(() => void refresh(), ms)
+}
+
+addEventListener('hashchange', () => {
+  const search = byId('search')
+  if (search !== null) search.value = place().fields.search ?? ''
+  scrollTo(0, Math.min(scrollY, document.querySelector('#view .tabs')?.offsetTop ?? 0))
+  void refresh()
+})
+addEventListener('input', ({ target }) => {
+  if (target.id !== 'search') return
+  history.replaceState(null, '', linkHere({ search: target.value, from: undefined }).href)
+  round++
+  refreshIn(TYPING_MS)
+})
+document.addEventListener('visibilitychange', () => {
+  if (!document.hidden) void refresh()
+})
+void refresh()
