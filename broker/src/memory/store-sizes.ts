@@ -21,7 +21,7 @@ export function withSizes<T extends MetastoreOptions>(
   shards: number,
 ): T {
   // Each busy shard has two memtables, and three more are on their way to the bucket.
-  const fittingBytes = Math.floor((shareBytes * 3) / 5 / (2 * shards + 3))
+  const fittingBytes = MIB * Math.floor((shareBytes * 3) / 5 / (2 * shards + 3) / MIB)
   const { least, most } = MEMTABLE_BYTES
   const { memtableBytesMax = Math.min(most, Math.max(least, fittingBytes)) } = options
   return { ...withCacheSizes(options, shareBytes), memtableBytesMax }
