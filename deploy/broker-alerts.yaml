@@ -92,7 +92,7 @@ groups:
           description: Check that upkeep.levelling is on, and that the rule repack does not fail.
 
       - alert: WaymarkBrokerMemoryFull
-        expr: avg_over_time(waymark_broker_memory_bytes{share=~"requests|answers|unsettled"}[5m]) > 0.9 * waymark_broker_memory_max_bytes
+        expr: avg_over_time(waymark_broker_memory_bytes{share=~"produce|requests|answers|descriptions|unsettled"}[5m]) > 0.9 * waymark_broker_memory_max_bytes
         for: 10m
         labels: { severity: warning }
         annotations:

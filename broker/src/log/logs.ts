@@ -14,7 +14,6 @@ import {
   type Partition,
 } from 'waymark'
 import { clock, type Timer } from 'waymark/internal'
-import type { Counts } from '../metrics/counts.ts'
 import { ERROR, KafkaError } from '../protocol/errors.ts'
 import { BacklogReader } from './backlog-reader.ts'
 import { ExtentReader } from './extent-reader.ts'
@@ -42,7 +41,6 @@ export interface LogsOptions extends RunOptions {
   /** The limit of the cache for records read from the bucket. */
   readonly readCacheBytesMax: number
   readonly logger: Logger
-  readonly counts?: Counts | undefined
   /** The time by which producers expire; default: the real one. */
   readonly now?: () => number
   /** An unused partition leaves the memory after one to two of these times. Default 10 minutes. */

@@ -19,6 +19,8 @@
 
 import { randomUUID } from 'node:crypto'
 import type { AddObjectsResult, Metastore, NewObject, TopicPartition } from 'waymark'
+import { clock } from 'waymark/internal'
+import { Counts } from '../metrics/counts.ts'
 import { ERROR, KafkaError } from '../protocol/errors.ts'
 import type { RecordBatch } from '../protocol/record-batch.ts'
 import { type BatchWriter, type ExtentOwner, termsOf } from './batch-writer.ts'
@@ -38,10 +40,12 @@ export interface RunOptions {
   readonly isRestorable?: boolean
   /** Resolves when the bucket has all topics that this broker knows. */
   readonly topicsShipped?: () => Promise<void>
+  readonly counts?: Counts | undefined
 }
 
 interface OpenObject {
   readonly extents: Map<ExtentOwner, Extent>
+  readonly begunAt: number
   sizeBytes: number
 }
 
@@ -66,6 +70,7 @@ export class ShardLog implements BatchWriter, Run {
   readonly #uploads: Uploads
   readonly #rounds: UploadRounds
   readonly #options: RunOptions
+  readonly #counts: Counts
   /** The last one takes batches until it is full. The others wait for their upload. */
   readonly #open: OpenObject[] = []
   readonly #sealed: SealedObject[] = []
@@ -87,12 +92,13 @@ export class ShardLog implements BatchWriter, Run {
     this.#uploads = uploads
     this.#rounds = rounds
     this.#options = options
+    this.#counts = options.counts ?? new Counts()
   }
 
   write(log: ExtentOwner, batch: RecordBatch): Promise<void> {
     let object = this.#open.at(-1)
     if (object === undefined || this.#isFull(object)) {
-      object = { extents: new Map(), sizeBytes: 0 }
+      object = { extents: new Map(), begunAt: clock.monotonicMs(), sizeBytes: 0 }
       this.#open.push(object)
     }
     let extent = object.extents.get(log)
@@ -133,7 +139,10 @@ export class ShardLog implements BatchWriter, Run {
 
   readonly #seal: Seal = () => {
     const extents: Extent[] = []
-    for (const [log, extent] of this.#open.shift()?.extents ?? []) {
+    const object = this.#open.shift()
+    if (object === undefined) return undefined
+    this.#counts.steps.seal.addSince(object.begunAt)
+    for (const [log, extent] of object.extents) {
       if (log.dropped === undefined) extents.push(extent)
       else extent.refuse(log.dropped)
     }
@@ -149,6 +158,8 @@ export class ShardLog implements BatchWriter, Run {
 
   #upload(extents: readonly Extent[], body: ObjectBody): Promise<void> {
     const { footerPosition, sizeBytes, pieces } = body
+    const begunAt = clock.monotonicMs()
+    this.#counts.bucketRequests.produce++
     const ticket = this.#ids.take()
     const uploaded = body.holding(() => this.#uploads.put(ticket.id, pieces))
     const object: SealedObject = {
@@ -162,6 +173,7 @@ export class ShardLog implements BatchWriter, Run {
     this.#uploadsUnderWay++
     const ended = uploaded.then(outcome => {
       if (typeof outcome === 'string') object.objectId = outcome
+      this.#counts.steps.upload.addSince(begunAt)
       this.#uploadsUnderWay--
       this.#sealSoon()
     })
@@ -175,7 +187,7 @@ export class ShardLog implements BatchWriter, Run {
   async #commitAll(): Promise<void> {
     while (this.#sealed.length > 0) {
       const outcome = await this.#sealed[0].uploaded
-      if (outcome instanceof KafkaError) this.drop(outcome)
+      if (outcome instanceof KafkaError) this.drop(outcome, 'upload')
       else if (this.dropped === undefined) await this.#commitUploaded()
     }
     this.#committing = undefined
@@ -187,12 +199,16 @@ export class ShardLog implements BatchWriter, Run {
     const waiting = objects.findIndex(({ objectId }) => objectId === undefined)
     if (waiting !== -1) objects.length = waiting
     const { ticket } = objects[objects.length - 1]
+    const { steps } = this.#counts
+    const begunAt = clock.monotonicMs()
     try {
       await ticket.block.shipped
       // Clients can see a topic before the bucket has it.
       if (objects.some(beginsPartition)) await this.#options.topicsShipped?.()
       if (this.dropped !== undefined) return
+      const shippedAt = steps.ship.addSince(begunAt)
       await this.#commit(this.#sealed.splice(0, objects.length))
+      steps.commit.addSince(shippedAt)
       this.#ids.onCommitted(ticket)
     } catch (error) {
       this.fail(error)
@@ -228,7 +244,7 @@ export class ShardLog implements BatchWriter, Run {
       }
     }
     if (dropped.length > refused.filter(({ reason }) => reason === 'topic-removed').length) {
-      this.drop(appendRefused())
+      this.drop(appendRefused(), 'commit')
     }
   }
 
@@ -246,15 +262,16 @@ export class ShardLog implements BatchWriter, Run {
   // ---------------------------------------------------------------- the end
 
   fail(cause: unknown): void {
-    this.drop(new KafkaError(ERROR.NOT_LEADER_OR_FOLLOWER, (cause as Error).message))
+    this.drop(new KafkaError(ERROR.NOT_LEADER_OR_FOLLOWER, (cause as Error).message), 'commit')
   }
 
   /**
    * Ends the run, and refuses all batches that are not being committed.
    * @param error for the batches that are not sealed
    */
-  drop(error: KafkaError): void {
+  drop(error: KafkaError, cause: keyof Counts['endedRuns'] | 'close' = 'leadership'): void {
     if (this.dropped !== undefined) return
+    if (cause !== 'close') this.#counts.endedRuns[cause]++
     this.dropped = error
     this.#rounds.leave(this.#seal)
     for (const { extents } of this.#sealed.splice(0)) refuseSealed(extents, error)
@@ -272,7 +289,7 @@ export class ShardLog implements BatchWriter, Run {
       this.#sealNow()
       await this.#committing
     }
-    this.drop(new KafkaError(ERROR.NOT_LEADER_OR_FOLLOWER, 'the broker is closing'))
+    this.drop(new KafkaError(ERROR.NOT_LEADER_OR_FOLLOWER, 'the broker is closing'), 'close')
   }
 }
 

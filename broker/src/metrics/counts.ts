@@ -2,7 +2,6 @@
  * The numbers that a broker keeps about its work. Its parts raise them directly, and only a scrape
  * turns them into metrics. docs/metrics.md explains each.
  */
-import { clock } from 'waymark/internal'
 import type { ApiName } from '../protocol/apis.ts'
 import { Durations } from './durations.ts'
 
@@ -107,7 +106,7 @@ export class Counts {
       this.apis.set(api, counts)
     }
     counts.byError.set(errorCode, (counts.byError.get(errorCode) ?? 0) + 1)
-    counts.durations.add(clock.monotonicMs() - begunAt)
+    counts.durations.addSince(begunAt)
   }
 
   /** The counts to raise for a topic. */

@@ -4,7 +4,7 @@ import { waitUntil } from '../ending.ts'
 
 /** A survey of up to so many rows is made again for each scrape. */
 const FEW_ROWS = 1000
-/** A larger one is kept so long for each row: about a hundred times what the row has cost. */
+/** A larger one is kept so long for each row: many times what the row has cost. */
 const KEPT_MS_A_ROW = 2
 /** A scrape waits so long for a survey, and then takes the one before. */
 const PATIENCE_MS = 2000
