@@ -20,6 +20,8 @@ import { build } from 'esbuild'
 const BUNDLE = 'bundle.cjs'
 /** The entries, by the names under which the broker imports those of Waymark. */
 const ENTRIES = { waymark: 'index.ts', 'waymark/internal': 'internal.ts' }
+/** The entries of the broker's threads. Each becomes one file that loads neither bundle. */
+const THREADS = ['upkeep/compaction/cleaner-thread.ts']
 const WAYMARK_SOURCE = join(import.meta.dirname, '../src')
 
 const [source, target] = process.argv.slice(2).map(folder => resolve(folder))
@@ -142,3 +144,16 @@ for (const { path, text } of outputFiles) {
   await writeFile(path, path.endsWith(BUNDLE) ? withClassNames(text) : text)
 }
 await Promise.all(modules.map(replaceCompiled))
+for (const entry of THREADS.filter(entry => existsSync(join(source, entry)))) {
+  await build({
+    ...common,
+    entryPoints: [entry],
+    outfile: join(target, entry.replace(/ts$/, 'cjs')),
+    plugins: [],
+    define: { 'import.meta.url': '__filename' },
+    banner: { js: "'use strict';" },
+    sourcemap: true,
+    sourcesContent: false,
+    write: true,
+  })
+}

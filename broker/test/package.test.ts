@@ -95,6 +95,20 @@ for (const name of ['waymark/broker', 'waymark-broker']) {
   })
 }
 
+for (const name of ['waymark/broker', 'waymark-broker']) {
+  test(`${name} finds the thread of compaction, and the process ends`, async () => {
+    const program = `
+      import { Broker } from '${name}'
+      const records = [{ key: 'a', value: '1' }, { key: 'a', value: '2' }]
+      const topics = { tea: { configs: { 'cleanup.policy': 'compact' }, records } }
+      const broker = await Broker.start({ topics })
+      await broker.advanceTime(0)
+      console.log((await broker.records('tea')).map(({ offset }) => offset))
+      await broker.close()`
+    assert.equal(await outputOf('--input-type=module', '--eval', program), '[ 1 ]\n')
+  })
+}
+
 test('both packages have the command', async () => {
   for (const name of ['waymark', 'waymark-broker']) {
     const home = join(directory, 'node_modules', name)

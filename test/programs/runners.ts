@@ -76,6 +76,15 @@ const BROKER_TEST = `
     expect(await broker.records('tea')).toEqual([])
     await broker.close()
   }, 60_000)
+
+  test('a broker compacts in its thread', async () => {
+    const records = ['1', '2'].map(value => ({ key: 'a', value: value.padEnd(100_000) }))
+    const topics = { tea: { configs: { 'cleanup.policy': 'compact' }, records } }
+    const broker = await Broker.start({ topics })
+    await broker.advanceTime(0)
+    expect((await broker.records('tea')).map(({ offset }) => offset)).toEqual([1])
+    await broker.close()
+  }, 60_000)
 `
 const FAKE_TIMERS = `
   const runner = globalThis.vi ?? import.meta.jest

@@ -1,4 +1,5 @@
 /** The rules that a broker has, in the order in which advanceTime() applies them. */
+import { CompactionRule } from './compaction/compaction-rule.ts'
 import { Gather } from './gather.ts'
 import { Merge } from './merge.ts'
 import type { UpkeepParts } from './parts.ts'
@@ -9,7 +10,7 @@ import type { Rule } from './rule.ts'
 /** @param isInMemory the bucket ends with the broker: its GETs cost nothing, and its bytes much */
 export function rulesOf(broker: UpkeepParts, isInMemory: boolean): Rule[] {
   const { levelling } = broker.options.upkeep
-  const rules: Rule[] = [new Retention(broker)]
+  const rules: Rule[] = [new Retention(broker), new CompactionRule(broker)]
   if (levelling ?? !isInMemory) rules.push(new Gather(broker), new Merge(broker))
   if (levelling !== false) rules.push(new Repack(broker, isInMemory))
   return rules

@@ -10,7 +10,11 @@ export const BARRIER = 'barrier'
 export const SESSION_MS = { min: 100, max: 1_800_000 } as const
 const DAY_MS = 86_400_000
 
-export const BROKER_OPTIONS: BrokerOptions = { groupSessionMs: SESSION_MS }
+export const BROKER_OPTIONS: BrokerOptions = {
+  groupSessionMs: SESSION_MS,
+  // The broker compacts nothing by itself while the test runs.
+  upkeep: { intervalMs: 3_600_000 },
+}
 
 export const KAFKA_PROPERTIES = {
   'group.min.session.timeout.ms': SESSION_MS.min,

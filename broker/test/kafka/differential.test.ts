@@ -2,6 +2,7 @@
  * Goal: the broker answers as Apache Kafka does, but for the list of differences.
  * Method: seeded sequences of right and wrong requests go to both, and all fields of the answers
  * are compared. Then single fields of our answers are falsified, and each must be found.
+ * At the end both compact the same batches.
  *
  * WAYMARK_KAFKA_SEEDS is the number of seeds, and WAYMARK_KAFKA_SEED the first one.
  */
@@ -9,9 +10,11 @@ import assert from 'node:assert/strict'
 import { after, before, describe, test } from 'node:test'
 import { Broker } from '../../src/index.ts'
 import { APIS, type ApiName } from '../../src/protocol/apis.ts'
+import { CODECS } from '../compressors.ts'
 import { skipFor } from '../peers.ts'
 import { ApacheKafka, whyNoKafka } from './apache-kafka.ts'
 import { BROKER_OPTIONS, type Brokers, KAFKA_PROPERTIES, openBrokers } from './brokers.ts'
+import { compareCompaction, hurryCleaner } from './compaction.ts'
 import { forgeries } from './falsify.ts'
 import { KNOWN } from './known/list.ts'
 import { type Judge, Run, type Sequence, type Step } from './run.ts'
@@ -105,5 +108,13 @@ describe('beside Apache Kafka', { skip: skipFor(whyNoKafka()) }, () => {
       ...['request: .*-plain', "Kafka's answer: .*-plain", 'our answer: .*-plain'],
     ]
     await assert.rejects(playing, { message: new RegExp(parts.join('.*'), 's') })
+  })
+
+  test('compaction keeps the same records, with every codec', TIMEOUT, async t => {
+    const { kafka } = brokers as Brokers
+    await hurryCleaner(kafka)
+    for (const [i, codec] of Object.keys(CODECS).entries()) {
+      await t.test(codec, () => compareCompaction(kafka, broker as Broker, codec, FIRST_SEED + i))
+    }
   })
 })

@@ -2,6 +2,7 @@
 import type { Client } from '../client.ts'
 import { testGaps } from './gaps.ts'
 import { testGroups } from './groups.ts'
+import { testHoles } from './holes.ts'
 import { testLargestMessage, testManyPartitions } from './limits.ts'
 import { testLostAnswers } from './lost-answers.ts'
 import { type Pair, testMessages } from './messages.ts'
@@ -18,4 +19,5 @@ export function testClients(clients: readonly Client[], pairs: readonly Pair[]):
   testManyPartitions(clients)
   testGroups(clients)
   testGaps(clients)
+  testHoles(clients)
 }

@@ -19,7 +19,7 @@ export const ALONE: readonly string[] = ['0001', '0033', '0038', '0125', '0127']
 export const CASES: readonly string[] = [
   // The longest begin first.
   ...[0, 1, 2].map(variation => `0113:subscription_variation: ${variation}`),
-  ...words('0089 0076 0091 0026 0045 0094 0102'),
+  ...words('0077 0089 0076 0091 0026 0045 0094 0102'),
   // As a whole, this test takes ten minutes.
   ...parts(
     '0113',

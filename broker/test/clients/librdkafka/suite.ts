@@ -17,6 +17,8 @@ const JOBS_MAX = 64
 const BROKERS_MAX = 15
 /** The tests expect so many in a topic that is created by asking for it. */
 const PARTITIONS = 4
+/** Test 0077 waits 20 s for a compaction. */
+const upkeep = { intervalMs: 5000 }
 
 const { values, positionals } = parseArgs({
   options: {
@@ -62,7 +64,7 @@ const counts = { passed: 0, failed: 0, skipped: 0 }
 async function startBrokers(autoCreateTopics: boolean): Promise<string> {
   // Kafka's default: in a cluster, one member may need a second longer to reach the coordinator.
   const groupInitialDelayMs = brokers > 1 ? 3000 : 500
-  const options = { autoCreateTopics, partitions: PARTITIONS, groupInitialDelayMs }
+  const options = { autoCreateTopics, partitions: PARTITIONS, groupInitialDelayMs, upkeep }
   const home = join(data, String(started.length))
   const objectStore = `file:${join(home, 'bucket')}`
   if (brokers > 1) {

@@ -1,0 +1,22 @@
+/**
+ * The entry of the thread that looks at records for compaction. scripts/bundle-modules.js makes one
+ * CommonJS file of it and its imports, so it must import no value of Waymark.
+ */
+import { getPriority, setPriority } from 'node:os'
+import { type MessagePort, parentPort } from 'node:worker_threads'
+import { clean } from './cleaning.ts'
+import { mapKeys } from './mapping.ts'
+import { type Answer, memoryOf, type Task } from './tasks.ts'
+
+const NICER_BY = 5
+const NICE_MAX = 19
+// Clients come first when processors are few. Only Linux has a priority for each thread.
+if (process.platform === 'linux') setPriority(Math.min(NICE_MAX, getPriority() + NICER_BY))
+
+const port = parentPort as MessagePort
+port.on('message', (task: Task | null) => {
+  if (task === null) return port.close()
+  const result = task.kind === 'map' ? mapKeys(task) : clean(task)
+  const answer: Answer = { result, keys: task.keys, memory: memoryOf(task) }
+  port.postMessage(answer, [answer.keys, ...answer.memory])
+})

@@ -1,0 +1,148 @@
+/**
+ * The second half of a compaction: removes records from extents, in the memory that has them.
+ *
+ * A batch that loses no record keeps its bytes, and one that loses all disappears. Any other keeps
+ * its base offset, leader epoch and producer. It ends with its last record, so that each batch of
+ * an answer has a record for the consumer: kafkajs passes other offsets one fetch at a time.
+ */
+import { gzipSync } from 'node:zlib'
+import type { OffsetRange } from 'waymark'
+import { BATCH_HEADER_BYTES, NO_TIMESTAMP, RecordBatch } from '../../protocol/record-batch.ts'
+import { RecordReader } from '../../protocol/record-reader.ts'
+import {
+  bufferOf,
+  DECOMPRESSED_BYTES_MAX,
+  ObstacleError,
+  type OpenBatch,
+  openBatches,
+} from './checked-batches.ts'
+import { KeyMap } from './key-map.ts'
+import type { Cleaned, CleanedExtent, CleanTask, LoadedExtent } from './tasks.ts'
+
+/** The one codec that Node can write in all versions, and that every client reads. */
+const GZIP = 1
+
+/** The records of a batch that stay. */
+interface Kept {
+  /** Their bytes in the decompressed records: from, to, from, to and so on. */
+  readonly spans: number[]
+  count: number
+  lastDelta: number
+  timestamp: number
+}
+
+export function clean(task: CleanTask): Cleaned {
+  try {
+    return new Cleaning(task).run()
+  } catch (error) {
+    if (!(error instanceof ObstacleError)) throw error
+    return { extents: [], obstacle: error.obstacle }
+  }
+}
+
+class Cleaning {
+  readonly #task: CleanTask
+  readonly #map: KeyMap
+  #tombstones: OffsetRange | undefined
+  /** The bytes of batches that gzip has made too large for their place. */
+  #addedBytes = 0
+
+  constructor(task: CleanTask) {
+    this.#task = task
+    this.#map = new KeyMap(task.keys)
+  }
+
+  run(): Cleaned {
+    const extents = this.#task.extents.map(extent => this.#cleanExtent(extent))
+    return { extents, tombstones: this.#tombstones }
+  }
+
+  #cleanExtent(extent: LoadedExtent): CleanedExtent {
+    const bytes = bufferOf(extent.bytes)
+    const pieces: Uint8Array[] = []
+    let [pieceAt, written, read] = [0, 0, 0]
+    let maxTimestamp = 0
+    let isChanged = false
+    const keep = (batches: Buffer, timestamp: number): void => {
+      maxTimestamp = Math.max(maxTimestamp, timestamp < 0 ? extent.maxTimestamp : timestamp)
+      if (written + batches.length <= read) {
+        written += batches.copy(bytes, written)
+        return
+      }
+      pieces.push(bytes.subarray(pieceAt, written), batches)
+      pieceAt = written
+      this.#addedBytes += batches.length
+      if (this.#addedBytes <= DECOMPRESSED_BYTES_MAX) return
+      throw new ObstacleError(extent.baseOffset, 'its extent grows too much as gzip')
+    }
+    for (const open of openBatches(extent, this.#task.bound)) {
+      const { batch } = open
+      read += batch.bytes.length
+      const kept = this.#choose(open)
+      const isThinned = kept.count < batch.recordCount
+      isChanged ||= isThinned
+      if (kept.count > 0) keep(isThinned ? thin(open, kept) : batch.bytes, kept.timestamp)
+    }
+    const beyondBound = bytes.subarray(read)
+    read = bytes.length
+    if (beyondBound.length > 0) keep(beyondBound, NO_TIMESTAMP)
+    pieces.push(bytes.subarray(pieceAt, written))
+    return {
+      pieces: pieces.filter(({ length }) => length > 0),
+      maxTimestamp: Math.min(maxTimestamp, Number.MAX_SAFE_INTEGER),
+      isChanged,
+    }
+  }
+
+  #choose({ batch, records }: OpenBatch): Kept {
+    const { baseOffset, isControl } = batch
+    const kept: Kept = { spans: [], count: 0, lastDelta: 0, timestamp: NO_TIMESTAMP }
+    const reader = new RecordReader(batch, records)
+    for (let at = 0; reader.next(); at = reader.end) {
+      const offset = baseOffset + reader.offsetDelta
+      if (!this.#stays(reader, offset, isControl)) continue
+      if (!reader.hasValue && reader.hasKey) this.#noteTombstone(offset)
+      if (kept.spans.at(-1) === at) kept.spans[kept.spans.length - 1] = reader.end
+      else kept.spans.push(at, reader.end)
+      kept.count++
+      kept.lastDelta = reader.offsetDelta
+      kept.timestamp = Math.max(kept.timestamp, reader.timestamp)
+    }
+    if (batch.isLogAppendTime) kept.timestamp = batch.maxTimestamp
+    return kept
+  }
+
+  #stays(record: RecordReader, offset: number, isMarker: boolean): boolean {
+    const { bound, lastOffset, removable } = this.#task
+    if (offset >= bound || offset === lastOffset) return true
+    if (isMarker) return false
+    if (!record.hasKey) return true
+    if (this.#map.get(record.key) > offset) return false
+    return (
+      record.hasValue ||
+      !removable.some(range => range.baseOffset <= offset && offset <= range.lastOffset)
+    )
+  }
+
+  #noteTombstone(offset: number): void {
+    if (offset < this.#task.dirtyFrom || offset >= this.#task.bound) return
+    this.#tombstones ??= { baseOffset: offset, lastOffset: offset }
+    this.#tombstones.lastOffset = offset
+  }
+}
+
+/** The batch with only the records that stay. An uncompressed one is changed where it lies. */
+function thin({ batch, records }: OpenBatch, kept: Kept): Buffer {
+  const { spans } = kept
+  let length = 0
+  for (let i = 0; i < spans.length; i += 2) {
+    length += records.copy(records, length, spans[i], spans[i + 1])
+  }
+  const isCompressed = batch.compression !== 0
+  const header = batch.bytes.subarray(0, BATCH_HEADER_BYTES)
+  const bytes = isCompressed
+    ? Buffer.concat([header, gzipSync(records.subarray(0, length))])
+    : batch.bytes.subarray(0, BATCH_HEADER_BYTES + length)
+  new RecordBatch(bytes).setRecords({ ...kept, codec: isCompressed ? GZIP : 0 })
+  return bytes
+}

@@ -1,0 +1,245 @@
+/**
+ * One compaction of one partition: maps the keys of the dirty records, rewrites the log below the
+ * bound, and records what is clean. Each step is a job, so other upkeep goes on between them.
+ *
+ * Invariants
+ *  1. Only a settled, readable record replaces one of its key, so each step is right by itself.
+ *  2. Offsets count as clean only when every record that theirs replace is gone.
+ *  3. A tombstone goes only when it has been clean for `delete.retention.ms`. With 2, no value is
+ *     left that it deletes, wherever a compaction was interrupted.
+ */
+import type { CleanedRange, CompactionUpdate, Extent, OffsetRange, Partition } from 'waymark'
+import { adopt, release } from '../../protocol/leased-memory.ts'
+import type { Job } from '../job.ts'
+import { joinable, joinedRange } from '../joining.ts'
+import type { LedPartition, UpkeepParts } from '../parts.ts'
+import type { Pass } from '../pass.ts'
+import type { Cleaner } from './cleaner.ts'
+import { keyMapMemory } from './key-map.ts'
+import { type Plan, timeOf } from './plan.ts'
+import type { CleanedExtent, LoadedExtent, Obstacle } from './tasks.ts'
+
+/** A step reads at most so many extents. */
+const STEP_EXTENTS_MAX = 2000
+/** A smaller extent that loses nothing is written all the same, to join those around it. */
+const JOINED_BYTES_MAX = 64 * 1024
+/** Small results of the metastore may lie in a pool of this size, which others use too. */
+const POOL_BYTES_MAX = 64 * 1024
+/** These decide which records go. A compaction ends when one of them changes. */
+const DECIDING_CONFIGS = ['cleanup.policy', 'min.compaction.lag.ms', 'delete.retention.ms']
+
+/** The compaction ends early, and nothing is wrong: the next look decides again. */
+export class OvertakenError extends Error {}
+
+export interface CompactionParts {
+  readonly broker: UpkeepParts
+  readonly pass: Pass
+  readonly cleaner: Cleaner
+  /** The time of the pass, which goes on while it lasts. */
+  readonly now: () => number
+}
+
+export interface Outcome {
+  /** The dirty records had more keys than the map takes. */
+  readonly isMapFull: boolean
+  readonly obstacle: Obstacle | undefined
+}
+
+export class Compaction {
+  readonly #parts: CompactionParts
+  readonly #led: LedPartition
+  readonly #partition: Partition
+  readonly #plan: Plan
+  #epoch: number
+  #keys: ArrayBuffer
+  /** The plan's, until a full map or an obstacle lowers it. */
+  #bound: number
+  #obstacle: Obstacle | undefined
+  /** From the first to the last tombstone of the dirty records that has stayed. */
+  #tombstones: OffsetRange | undefined
+
+  constructor(parts: CompactionParts, led: LedPartition, plan: Plan) {
+    const { store, options } = parts.broker
+    this.#parts = parts
+    this.#led = led
+    this.#partition = store.partition(led.topicId, led.partition)
+    this.#plan = plan
+    this.#epoch = plan.epoch
+    this.#bound = plan.bound
+    this.#keys = keyMapMemory(plan.bound - plan.dirtyFrom, options.memory.upkeepBytes / 4)
+  }
+
+  /** @throws OvertakenError, MetastoreError; Error when the thread dies */
+  async run(): Promise<Outcome> {
+    const { startOffset, dirtyFrom, removable } = this.#plan
+    try {
+      for (let from = dirtyFrom; from < this.#bound; ) from = await this.#map(from)
+      const isMapFull = this.#bound < this.#plan.bound && this.#obstacle === undefined
+      const whole = { baseOffset: startOffset, lastOffset: this.#bound - 1 }
+      const ranges = this.#bound > dirtyFrom ? [whole] : removable
+      if (await this.#cleanAll(ranges)) await this.#commit()
+      return { isMapFull, obstacle: this.#obstacle }
+    } finally {
+      free([this.#keys])
+    }
+  }
+
+  /** Maps the keys of the next extents. @returns the offset after them */
+  #map(from: number): Promise<number> {
+    return this.#parts.pass.job(async job => {
+      const bound = this.#bound
+      const listed = await this.#list(job, from, bound)
+      const extents = await this.#load(job, listed)
+      const task = { kind: 'map', keys: this.#keys, extents, from, bound } as const
+      const { result, keys, memory } = await this.#parts.cleaner.run(task)
+      free(memory)
+      this.#keys = keys
+      this.#bound = result.bound
+      this.#obstacle = result.obstacle
+      return listed[listed.length - 1].lastOffset + 1
+    })
+  }
+
+  /** @returns false: an obstacle has ended it */
+  async #cleanAll(ranges: readonly OffsetRange[]): Promise<boolean> {
+    for (const { baseOffset, lastOffset } of ranges) {
+      for (let from: number | undefined = baseOffset; from <= lastOffset; ) {
+        from = await this.#clean(from, lastOffset + 1)
+        if (from === undefined) return false
+      }
+    }
+    return ranges.length > 0
+  }
+
+  /** Cleans the next extents. @returns the offset after them; undefined at an obstacle */
+  #clean(from: number, bound: number): Promise<number | undefined> {
+    const { lastOffset, removable, dirtyFrom } = this.#plan
+    return this.#parts.pass.job(async job => {
+      const listed = await this.#list(job, from, bound)
+      const extents = await this.#load(job, listed)
+      const limits = { bound, lastOffset, removable, dirtyFrom }
+      const task = { kind: 'clean', keys: this.#keys, extents, ...limits } as const
+      const { result, keys, memory } = await this.#parts.cleaner.run(task)
+      this.#keys = keys
+      if (result.obstacle === undefined) await this.#replace(job, listed, result.extents)
+      // After a failure the garbage collector frees the memory: an upload may still need it.
+      free(memory)
+      if (result.obstacle !== undefined) {
+        this.#obstacle = result.obstacle
+        return undefined
+      }
+      this.#noteTombstones(result.tombstones)
+      return listed[listed.length - 1].lastOffset + 1
+    })
+  }
+
+  #noteTombstones(found: OffsetRange | undefined): void {
+    if (found === undefined) return
+    // A step sees earlier offsets again if levelling has joined them to its first extent.
+    const baseOffset = Math.min(found.baseOffset, this.#tombstones?.baseOffset ?? found.baseOffset)
+    this.#tombstones = { baseOffset, lastOffset: found.lastOffset }
+  }
+
+  /** The extents of a step, at least one. Only within a job does levelling leave them alone. */
+  async #list(job: Job, from: number, bound: number): Promise<Extent[]> {
+    const query = { minOffset: from, maxOffset: bound - 1, limit: STEP_EXTENTS_MAX }
+    const { extents } = await this.#partition.listExtents(query)
+    if (extents.length === 0 || this.#parts.pass.isOver) throw new OvertakenError()
+    // Upkeep's memory also holds the map, a decompressed batch and the copies for the upload.
+    let left = job.bytesMax / 2
+    return extents.filter(({ sizeBytes }, i) => {
+      left -= sizeBytes
+      return i === 0 || left >= 0
+    })
+  }
+
+  async #load(job: Job, extents: readonly Extent[]): Promise<LoadedExtent[]> {
+    const read = await job.read(extents)
+    const gone = extents.find((_, i) => read[i] === undefined)
+    if (gone !== undefined) {
+      const { startOffset } = await this.#partition.getOffsets()
+      if (gone.lastOffset < startOffset) throw new OvertakenError()
+      throw new Error(`the bucket does not have the object ${gone.objectId}`)
+    }
+    return extents.map((extent, i) => ({
+      baseOffset: extent.baseOffset,
+      lastOffset: extent.lastOffset,
+      maxTimestamp: timeOf(extent),
+      bytes: transferable(read[i] as Buffer),
+    }))
+  }
+
+  /** Writes the extents that have lost records, joined with their small neighbours. */
+  async #replace(job: Job, old: readonly Extent[], cleaned: CleanedExtent[]): Promise<void> {
+    const { store, logs, options } = this.#parts.broker
+    const { topicId, partition, configs, term } = this.#led
+    const all = cleaned.map(({ pieces, isChanged, maxTimestamp }, i) => ({
+      ...{ ...old[i], pieces, isChanged },
+      sizeBytes: pieces.reduce((sum, { length }) => sum + length, 0),
+      // The time of an empty extent must hold up no retention.
+      maxTimestamp: pieces.length > 0 ? maxTimestamp : Math.min(timeOf(old[i]), this.#parts.now()),
+    }))
+    const wanted = all.filter(
+      ({ isChanged, sizeBytes }) => isChanged || sizeBytes < JOINED_BYTES_MAX,
+    )
+    const extents = joinable(wanted, configs, options)
+      .filter(group => group.some(({ isChanged }) => isChanged))
+      .map(group => ({
+        ...joinedRange(group),
+        topicPartition: this.#partition,
+        pieces: group.flatMap(({ pieces }) => pieces),
+      }))
+    if (extents.length === 0) return
+    const objects = await job.put(extents)
+    await this.#expectSameConfigs()
+    // Before the commit, whose outcome may stay unknown: the cache must not outlive these extents.
+    logs.peek(topicId, partition)?.tail.removeBefore(extents[extents.length - 1].lastOffset + 1)
+    const request = { objects, updates: [this.#update([], [])] }
+    await store.compactObjects(request, { leaderTerm: term, overload: 'wait' })
+    this.#epoch++
+  }
+
+  /** @throws OvertakenError */
+  async #expectSameConfigs(): Promise<void> {
+    const { topicId, configs } = this.#led
+    const topic = await this.#parts.pass.freshTopic(topicId)
+    const isSame = DECIDING_CONFIGS.every(name => topic?.configs.get(name) === configs.get(name))
+    if (!isSame) throw new OvertakenError()
+  }
+
+  /** It needs no term: the epoch shows that no other leader has compacted meanwhile. */
+  async #commit(): Promise<void> {
+    const { dirtyFrom, removable } = this.#plan
+    const end = this.#bound
+    const { baseOffset, lastOffset } = this.#tombstones ?? { baseOffset: end, lastOffset: end - 1 }
+    const cleaned = [
+      { baseOffset: dirtyFrom, lastOffset: baseOffset - 1, hasTombstones: false },
+      { baseOffset, lastOffset, hasTombstones: true },
+      { baseOffset: lastOffset + 1, lastOffset: end - 1, hasTombstones: false },
+    ].filter(range => range.baseOffset <= range.lastOffset)
+    const updates = [this.#update(cleaned, removable)]
+    await this.#parts.broker.store.commitCompaction({ updates }, { overload: 'wait' })
+  }
+
+  #update(cleanedRanges: CleanedRange[], removedTombstoneRanges: OffsetRange[]): CompactionUpdate {
+    return {
+      ...{ topicPartition: this.#partition, expectedEpoch: this.#epoch },
+      ...{ cleanedAt: this.#parts.now(), cleanedRanges, removedTombstoneRanges },
+    }
+  }
+}
+
+function transferable(bytes: Buffer): Uint8Array {
+  return bytes.buffer.byteLength > POOL_BYTES_MAX ? bytes : new Uint8Array(bytes)
+}
+
+/** Frees large buffers at once: the garbage collector would stop the main thread for them. */
+function free(memory: readonly ArrayBuffer[]): void {
+  for (const buffer of memory) {
+    // A buffer has no bytes when it was lost with the thread.
+    if (buffer.byteLength === 0) continue
+    const bytes = new Uint8Array(buffer)
+    adopt(bytes)
+    release(bytes)
+  }
+}

@@ -1,0 +1,26 @@
+/** The first half of a compaction: finds the newest record of each key. */
+import { RecordReader } from '../../protocol/record-reader.ts'
+import { ObstacleError, openBatches } from './checked-batches.ts'
+import { KeyMap } from './key-map.ts'
+import type { Mapped, MapTask } from './tasks.ts'
+
+export function mapKeys({ keys, extents, from, bound }: MapTask): Mapped {
+  const map = new KeyMap(keys)
+  try {
+    for (const extent of extents) {
+      for (const { batch, records } of openBatches(extent, bound)) {
+        if (batch.isControl) continue
+        const { baseOffset } = batch
+        for (const reader = new RecordReader(batch, records); reader.next(); ) {
+          const offset = baseOffset + reader.offsetDelta
+          if (offset < from || offset >= bound || !reader.hasKey) continue
+          if (!map.set(reader.key, offset)) return { bound: offset }
+        }
+      }
+    }
+    return { bound }
+  } catch (error) {
+    if (!(error instanceof ObstacleError)) throw error
+    return { bound: error.obstacle.offset, obstacle: error.obstacle }
+  }
+}

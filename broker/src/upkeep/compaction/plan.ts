@@ -1,0 +1,120 @@
+/** Decides whether a partition is due for compaction, and how far that goes. */
+import type { CompactionInfo, Extent, OffsetRange, Partition } from 'waymark'
+import { writtenBy } from '../../log/uploads.ts'
+import type { TopicConfigs } from '../../topics/configs.ts'
+
+/** Fewer dirty bytes wait until they are old: each compaction reads the whole log. */
+const DIRTY_BYTES_MIN = 1024 * 1024
+
+/** The configs of a topic that compaction obeys, and the time by which it judges records. */
+export interface Policy {
+  readonly now: number
+  /** A test waits: all dirty records are due, however few and new they are. */
+  readonly isHurried: boolean
+  readonly dirtyRatioMin: number
+  /** From this age on, few dirty bytes are enough. */
+  readonly ripeMs: number
+  readonly lagMsMin: number
+  readonly lagMsMax: number
+  readonly tombstoneMs: number
+}
+
+export interface Plan {
+  /** Of the partition's compaction state in the metastore. */
+  readonly epoch: number
+  readonly startOffset: number
+  readonly lastOffset: number
+  /** The keys from `dirtyFrom` to before `bound` are mapped. Equal: only tombstones are due. */
+  readonly dirtyFrom: number
+  readonly bound: number
+  /** The ranges whose tombstones have been kept long enough. */
+  readonly removable: OffsetRange[]
+}
+
+/** @param ripeMsMax takes the place of a longer `segment.ms` */
+export function policyOf(
+  configs: TopicConfigs,
+  { now, isHurried }: Pick<Policy, 'now' | 'isHurried'>,
+  ripeMsMax: number,
+): Policy {
+  const numberOf = (name: string): number => Number(configs.get(name))
+  return {
+    ...{ now, isHurried },
+    dirtyRatioMin: numberOf('min.cleanable.dirty.ratio'),
+    ripeMs: Math.min(numberOf('segment.ms'), ripeMsMax),
+    lagMsMin: numberOf('min.compaction.lag.ms'),
+    lagMsMax: numberOf('max.compaction.lag.ms'),
+    tombstoneMs: numberOf('delete.retention.ms'),
+  }
+}
+
+/** false: planOf() would find nothing to do. It takes no further read. */
+export function mayBeDue(info: CompactionInfo, policy: Policy): boolean {
+  return info.removableTombstoneRanges.length > 0 || mayDirtBeDue(info, policy)
+}
+
+function mayDirtBeDue(info: CompactionInfo, policy: Policy): boolean {
+  const { dirtyRatio: ratio, earliestDirtyTimestamp: oldest } = info
+  return oldest !== null && isDirtDue({ ratio, oldest, sizeBytes: DIRTY_BYTES_MIN }, policy)
+}
+
+interface Dirt {
+  readonly sizeBytes: number
+  /** Its share of the bytes that compaction may look at. */
+  readonly ratio: number
+  /** The time of its oldest extent. */
+  readonly oldest: number
+}
+
+function isDirtDue({ sizeBytes, ratio, oldest }: Dirt, policy: Policy): boolean {
+  const ageMs = policy.now - oldest
+  if (policy.isHurried || ageMs >= policy.lagMsMax) return true
+  return ratio >= policy.dirtyRatioMin && (sizeBytes >= DIRTY_BYTES_MIN || ageMs >= policy.ripeMs)
+}
+
+/** undefined: nothing is due. @throws MetastoreError */
+export async function planOf(
+  partition: Partition,
+  info: CompactionInfo,
+  policy: Policy,
+): Promise<Plan | undefined> {
+  const { startOffset, nextOffset } = await partition.getOffsets()
+  const lastOffset = nextOffset - 1
+  // A tombstone at the last offset stays, so the metastore must go on tracking it.
+  const removable = info.removableTombstoneRanges
+    .map(range => ({ ...range, lastOffset: Math.min(range.lastOffset, lastOffset - 1) }))
+    .filter(range => range.lastOffset >= Math.max(range.baseOffset, startOffset))
+  // Each compaction goes on where the one before has ended, so one range is dirty.
+  const dirtyFrom = Math.max(startOffset, info.dirtyRanges.at(0)?.baseOffset ?? nextOffset)
+  const dirty = { baseOffset: dirtyFrom, lastOffset }
+  const isWorthALook = dirtyFrom < nextOffset && mayDirtBeDue(info, policy)
+  const bound = isWorthALook ? await boundOf(partition, dirty, info, policy) : dirtyFrom
+  if (bound === dirtyFrom && removable.length === 0) return undefined
+  return { epoch: info.epoch, startOffset, lastOffset, dirtyFrom, bound, removable }
+}
+
+/** Where the dirty extents end that are old enough; where they begin, if they are not due. */
+async function boundOf(
+  partition: Partition,
+  { baseOffset, lastOffset }: OffsetRange,
+  { dirtyRatio }: CompactionInfo,
+  policy: Policy,
+): Promise<number> {
+  const cleanBytes = (await partition.getSize()).sizeBytes * (1 - dirtyRatio)
+  let [bound, sizeBytes, oldest] = [baseOffset, 0, Number.POSITIVE_INFINITY]
+  for await (const extent of partition.extents({ minOffset: baseOffset, maxOffset: lastOffset })) {
+    // Without a lag, records from the future are compacted too.
+    if (policy.lagMsMin > 0 && timeOf(extent) > policy.now - policy.lagMsMin) break
+    bound = Math.min(extent.lastOffset, lastOffset) + 1
+    sizeBytes += extent.sizeBytes
+    oldest = Math.min(oldest, timeOf(extent))
+  }
+  // Records that are too young do not count, or a long lag would make a log due at every look.
+  const ratio = sizeBytes / (sizeBytes + cleanBytes)
+  return isDirtDue({ sizeBytes, ratio, oldest }, policy) ? bound : baseOffset
+}
+
+/** An undated extent (log/time-search.ts) counts as of its upload. */
+export function timeOf({ maxTimestamp, objectId }: Extent): number {
+  return maxTimestamp || writtenBy(objectId)
+}
