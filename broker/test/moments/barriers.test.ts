@@ -122,7 +122,10 @@ scenario(
   },
   {
     name: 'that ends the whole run',
-    leftOut: [/this\.drop\(outcome\)/, 'refuseSealed(this.#sealed.shift().extents, outcome)'],
+    leftOut: [
+      /this\.drop\(outcome, "upload"\)/,
+      'refuseSealed(this.#sealed.shift().extents, outcome)',
+    ],
     breach: /^conflict/m,
   },
 )
