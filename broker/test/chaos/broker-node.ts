@@ -6,6 +6,7 @@ import { Patience } from '../history/patience.ts'
 import type { BucketAccess } from './buckets.ts'
 import { Child } from './child.ts'
 import type { Journal } from './journal.ts'
+import { UpkeepJobs } from './upkeep-jobs.ts'
 
 const PROGRAM = join(import.meta.dirname, '../../src/cli.js')
 /** A start may fail by these: the bucket or the majority is away, or another test has the port. */
@@ -21,6 +22,7 @@ export interface NodeSettings extends Pick<BucketAccess, 'execArgv' | 'env'> {
 
 export class BrokerNode {
   readonly nodeId: number
+  readonly jobs = new UpkeepJobs()
   readonly #settings: NodeSettings
   readonly #journal: Journal
   #child: Child | undefined
@@ -30,6 +32,10 @@ export class BrokerNode {
     this.nodeId = nodeId
     this.#settings = settings
     this.#journal = journal
+  }
+
+  get pid(): number | undefined {
+    return this.#child?.pid
   }
 
   /** Resolves when it listens. @throws Error when it cannot start */
@@ -57,6 +63,7 @@ export class BrokerNode {
       const onLine = (line: string): void => {
         appendFileSync(logFile, `${line}\n`)
         lastLine = line
+        this.jobs.onLine(line)
         if (!line.endsWith('"msg":"listens"}')) return
         listens = true
         resolve(undefined)
@@ -78,6 +85,7 @@ export class BrokerNode {
 
   async kill(): Promise<void> {
     await this.#child?.end('SIGKILL')
+    this.jobs.onKilled()
   }
 
   /** @throws Error unless it ends in order */

@@ -1,6 +1,6 @@
 /**
- * One chaos run: a cluster lives through several legs. A leg has a topic and a history of its own,
- * which is checked at its end, so a defect shows within minutes. The seed decides which faults are
+ * One chaos run: a cluster lives through several legs. A leg has topics and histories of its own,
+ * which are checked at its end, so a defect shows within minutes. The seed decides which faults are
  * tried, not what comes of them.
  */
 import { appendFileSync, mkdtempSync, rmSync } from 'node:fs'
@@ -10,17 +10,18 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { freshLocation, makeBucket } from '../../../test/s3/s3-server.ts'
 import { Dice } from '../../../test/support/dice.ts'
 import { Checker } from '../history/checker.ts'
-import type { OnEvent } from '../history/events.ts'
+import type { HistoryEvent, OnEvent } from '../history/events.ts'
 import { eventually, TopicClient } from '../history/topic-client.ts'
-import { readLogs } from '../history/wire-clients.ts'
+import { readLogs, readSteadyLogs } from '../history/wire-clients.ts'
 import { DirectoryBucket, S3Bucket } from './buckets.ts'
 import { ChaosCluster } from './cluster.ts'
 import { Counts } from './counts.ts'
 import { Journal } from './journal.ts'
 import { Nemesis } from './nemesis.ts'
 import type { Program } from './programs.ts'
-import { expectNoGarbage, validate } from './storage-checks.ts'
-import { PARTITIONS, Workload } from './workload.ts'
+import { expectNoGarbage, expectUpkeep, validate } from './storage-checks.ts'
+import { isCompacted, PARTITIONS, type TopicPlan, type Workload } from './workload.ts'
+import { Workloads } from './workloads.ts'
 
 export type BucketKind = 'directory' | 's3'
 
@@ -59,6 +60,7 @@ export async function runChaos(settings: ChaosSettings): Promise<ChaosResult> {
     const run = new Run({ cluster, journal, directory, counts }, settings)
     const legs = Math.ceil(durationMs / legMsMax)
     for (let leg = 1; leg <= legs; leg++) await run.leg(`leg-${leg}`, durationMs / legs)
+    counts.addAll(cluster.jobCounts)
     const objects = await expectNoGarbage(cluster, bucket.store, run.topicIds)
     counts.add('objects in the collected bucket', objects)
     counts.add('calls of the bucket that were spoiled', bucket.spoiledCalls)
@@ -91,8 +93,8 @@ class Run {
   readonly #parts: RunParts
   readonly #programs: readonly Program[]
   readonly #dice: Dice
-  /** The ids of the topics that exist, by their names; the oldest first. */
-  readonly #topics = new Map<string, string>()
+  /** The topics that exist, by their legs; the oldest first. */
+  readonly #legs: Pick<Workload, 'topic' | 'topicId'>[][] = []
 
   constructor(parts: RunParts, { programs, seed }: ChaosSettings) {
     this.#parts = parts
@@ -101,39 +103,59 @@ class Run {
   }
 
   get topicIds(): string[] {
-    return [...this.#topics.values()]
+    return this.#legs.flat().map(({ topicId }) => topicId)
   }
 
   /** @throws after a problem */
-  async leg(topic: string, durationMs: number): Promise<void> {
+  async leg(prefix: string, durationMs: number): Promise<void> {
     const { cluster, journal, directory, counts } = this.#parts
-    const { addresses } = cluster
-    const checker = new Checker()
-    const onEvent: OnEvent = event => {
-      appendFileSync(join(directory, `${topic}.jsonl`), `${JSON.stringify(event)}\n`)
-      checker.add(event)
+    const checkers = new Map<string, Checker>()
+    const listenerOf = (topic: string, plan: TopicPlan): OnEvent => {
+      const checker = new Checker({ isCompacted: isCompacted(plan) })
+      checkers.set(topic, checker)
+      return event => {
+        this.#note(topic, event)
+        checker.add(event)
+      }
     }
-    await using workload = await Workload.start({
-      ...{ addresses, topic, directory, journal, onEvent },
-      ...{ programs: this.#programs, dice: this.#dice.fork() },
+    await using workloads = await Workloads.start({
+      ...{ addresses: cluster.addresses, prefix, directory, journal, listenerOf },
+      ...{ programs: { switched: this.#programs }, dice: this.#dice.fork() },
     })
-    await workload.drain()
-    journal.note(`${topic}: all clients work`)
+    await workloads.drain()
+    journal.note(`${prefix}: all clients work`)
     await this.#makeFaults(durationMs)
     await cluster.heal()
-    journal.note(`${topic}: the cluster is healthy`)
-    await workload.drain()
-    await workload.stop()
-    counts.addAll(workload.counts)
-    journal.note(`${topic}: all clients have caught up and ended`)
-    using reader = new TopicClient(addresses, topic, PARTITIONS)
-    for (const log of await readLogs(reader)) onEvent(log)
-    for (const { kind, message } of checker.finish())
-      journal.problem(`${topic}: ${kind}: ${message}`)
-    this.#topics.set(topic, workload.topicId)
+    journal.note(`${prefix}: the cluster is healthy`)
+    await Promise.all([workloads.drain(), expectUpkeep(cluster)])
+    await workloads.stop()
+    counts.addAll(workloads.counts)
+    journal.note(`${prefix}: all clients have caught up and ended`)
+    await Promise.all(
+      workloads.all.map(one => this.#check(one, checkers.get(one.topic) as Checker)),
+    )
+    this.#legs.push(workloads.all.map(({ topic, topicId }) => ({ topic, topicId })))
     counts.add('extents validated', await validate(cluster, this.topicIds))
     journal.signal.throwIfAborted()
-    journal.note(`${topic}: no finding`)
+    journal.note(`${prefix}: no finding`)
+  }
+
+  #note(topic: string, event: HistoryEvent): void {
+    appendFileSync(join(this.#parts.directory, `${topic}.jsonl`), `${JSON.stringify(event)}\n`)
+  }
+
+  /** Reads the topic to its end, and checks its history. */
+  async #check({ topic, plan }: Workload, checker: Checker): Promise<void> {
+    const { cluster, journal, counts } = this.#parts
+    using reader = new TopicClient(cluster.addresses, topic, PARTITIONS)
+    for (const log of await (isCompacted(plan) ? readSteadyLogs(reader) : readLogs(reader))) {
+      this.#note(topic, log)
+      checker.add(log)
+      counts.add('records removed by compaction', log.endOffset - log.records.length)
+    }
+    for (const { kind, message } of checker.finish()) {
+      journal.problem(`${topic}: ${kind}: ${message}`)
+    }
   }
 
   async #makeFaults(durationMs: number): Promise<void> {
@@ -143,7 +165,7 @@ class Run {
     try {
       await Promise.all([
         sleep(durationMs, undefined, { signal }),
-        this.#removeOldTopic(durationMs),
+        this.#removeOldTopics(durationMs),
       ])
       await eventually('a fault of every kind', () => signal.aborted || nemesis.hasMadeAllFaults)
     } finally {
@@ -153,16 +175,16 @@ class Run {
     signal.throwIfAborted()
   }
 
-  /** A topic lives through the faults of the next leg, and is deleted among those of the third. */
-  async #removeOldTopic(withinMs: number): Promise<void> {
+  /** Topics live through the faults of the next leg, and are deleted among those of the third. */
+  async #removeOldTopics(withinMs: number): Promise<void> {
     const { cluster, journal, counts } = this.#parts
-    if (this.#topics.size < 2) return
-    const [topic] = this.#topics.keys()
+    if (this.#legs.length < 2) return
     await sleep(this.#dice.between(0, withinMs / 2), undefined, { signal: journal.signal })
-    using client = new TopicClient(cluster.addresses, topic, PARTITIONS)
-    await client.remove()
-    this.#topics.delete(topic)
-    journal.note(`${topic} is deleted`)
-    counts.add('topics deleted')
+    for (const { topic } of this.#legs.shift() ?? []) {
+      using client = new TopicClient(cluster.addresses, topic, PARTITIONS)
+      await client.remove()
+      journal.note(`${topic} is deleted`)
+      counts.add('topics deleted')
+    }
   }
 }

@@ -16,6 +16,14 @@ const RUNS = [
   { bucket: 's3', seed: 2, skip: withoutServer },
 ] as const
 
+const MUST_HAPPEN = [
+  "changes of partitions' leaders",
+  'topics switched to log',
+  'topics switched to bucket',
+  'records removed by compaction',
+  'kills within a job, \\w+',
+]
+
 const programs = PROGRAMS.filter(({ whyMissing }) => whyMissing === undefined)
 for (const { name, whyMissing } of PROGRAMS) {
   const skip = skipFor(whyMissing)
@@ -25,14 +33,17 @@ for (const { name, whyMissing } of PROGRAMS) {
 describe('three brokers under faults', { concurrency: true }, () => {
   for (const { bucket, seed, skip } of RUNS) {
     test(`the checker finds nothing: ${bucket}`, { skip, timeout: 540_000 }, async t => {
-      // A run fails unless it has had every kind of fault, and every client has got work done.
+      // A run fails unless it has had every kind of fault, a kill within a job among them, and
+      // every client and every rule of upkeep has got work done.
       const { problems, keptIn, summary } = await runChaos({
         ...{ seed, bucket, programs, durationMs: DURATION_MS, legMsMax: DURATION_MS },
         say: () => {},
       })
       t.diagnostic(summary.join('; '))
       assert.equal(problems.length, 0, [`kept in ${keptIn}`, ...problems].join('\n'))
-      assert.match(summary.join('\n'), /^changes of partitions' leaders: [1-9]/m)
+      for (const name of MUST_HAPPEN) {
+        assert.match(summary.join('\n'), new RegExp(`^${name}: [1-9]`, 'm'))
+      }
     })
   }
 })

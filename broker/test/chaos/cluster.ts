@@ -10,6 +10,7 @@ import type { BrokerOptions } from '../../src/index.ts'
 import { eventually } from '../history/topic-client.ts'
 import { BrokerNode } from './broker-node.ts'
 import { type ChaosBucket, NODE_IDS } from './buckets.ts'
+import { Counts } from './counts.ts'
 import type { Journal } from './journal.ts'
 
 /** One id for all: each broker sees the others at other addresses. */
@@ -20,6 +21,7 @@ export const CLIENTS = 0
 const HOST = '127.0.0.1'
 const TOKEN = 'the token of the chaos'
 const KIB = 1024
+const DAY_MS = 86_400_000
 
 export interface ClusterSettings {
   /** Gets the brokers' data, configs and logs. */
@@ -49,6 +51,7 @@ export class ChaosCluster implements AsyncDisposable {
   readonly #ports: readonly Ports[]
   readonly #proxies = new Map<string, TcpProxy>()
   #metastore: Partial<MetastoreOptions>
+  #upkeepIntervalMs = 1000
 
   private constructor(settings: ClusterSettings, ports: readonly Ports[]) {
     const { directory, bucket, journal, metastore = {}, execArgv: further = [] } = settings
@@ -94,7 +97,7 @@ export class ChaosCluster implements AsyncDisposable {
     }
   }
 
-  /** Tables, cuts of the log and collections come often, and consumers soon leave the cache. */
+  /** Upkeep, tables, cuts of the log and collections come often. Consumers soon leave the cache. */
   #configOf(nodeId: number): BrokerOptions {
     const { directory, bucket } = this.#settings
     const own = this.#ports[nodeId - 1]
@@ -109,6 +112,7 @@ export class ChaosCluster implements AsyncDisposable {
       autoCreateTopics: false,
       uploadIntervalMs: 250,
       cacheBytesMax: 4 * KIB,
+      upkeep: { intervalMs: this.#upkeepIntervalMs },
       metastore: {
         ...bucket.accessOf(nodeId).options,
         dataDir: join(directory, `data-${nodeId}`),
@@ -124,6 +128,13 @@ export class ChaosCluster implements AsyncDisposable {
         ...this.#metastore,
       },
     }
+  }
+
+  /** The jobs of upkeep that all brokers have done, or were killed in. */
+  get jobCounts(): Counts {
+    const counts = new Counts()
+    for (const { jobs } of this.nodes) counts.addAll(jobs.counts)
+    return counts
   }
 
   /** @param from a node id, or CLIENTS */
@@ -178,8 +189,9 @@ export class ChaosCluster implements AsyncDisposable {
     })
   }
 
-  /** Restarts one broker after the other, with these options from now on. */
-  async reconfigure(metastore: Partial<MetastoreOptions>): Promise<void> {
+  /** Restarts one broker after the other, with these options and without upkeep from now on. */
+  async restartAtRest(metastore: Partial<MetastoreOptions>): Promise<void> {
+    this.#upkeepIntervalMs = DAY_MS
     this.#metastore = { ...this.#metastore, ...metastore }
     for (const node of this.nodes) {
       await node.stop()

@@ -16,6 +16,7 @@ import { NODE_IDS } from './buckets.ts'
 import { type ChaosCluster, CLIENTS, SHARDS } from './cluster.ts'
 import { Counts } from './counts.ts'
 import type { Journal } from './journal.ts'
+import { killsWithin, RULES, type Rule } from './upkeep-jobs.ts'
 
 interface Fault {
   readonly name: string
@@ -30,6 +31,12 @@ type Way = readonly [from: number, to: number]
 const HELD: Weather = { ...FAIR, holdsForward: true, holdsBack: true }
 const CUT: Weather = { ...FAIR, isCut: true }
 
+export const KILL_WITHIN_A_JOB = 'kill -9 within a job'
+/** The nemesis waits so long for a job of the rule that it wants, and then as long for any job. */
+const JOB_MS = 2_000
+/** The last lines of a paused broker are usually read within this time. */
+const LOG_MS = 50
+
 export class Nemesis {
   /** The faults that were made, by their names. */
   readonly counts = new Counts()
@@ -43,7 +50,8 @@ export class Nemesis {
     this.#journal = journal
     const { nodes } = cluster
     const processes: Fault[] = [
-      { name: 'kill -9', weight: 5, make: own => this.#restart(own, [own.pick(nodes)], 'kill') },
+      { name: KILL_WITHIN_A_JOB, weight: 6, make: own => this.#killWithinJob(own) },
+      { name: 'kill -9', weight: 3, make: own => this.#restart(own, [own.pick(nodes)], 'kill') },
       { name: 'kill -9 of all', weight: 1, make: own => this.#restart(own, nodes, 'kill') },
       { name: 'clean stop', weight: 3, make: own => this.#restart(own, [own.pick(nodes)], 'stop') },
       { name: 'pause', weight: 5, make: own => this.#pause(own) },
@@ -82,7 +90,7 @@ export class Nemesis {
     try {
       for (;;) {
         // The first round is brisk, so that a short run has every fault.
-        await this.#wait(dice.between(1_000, due.length > 0 ? 5_000 : calmMsMax))
+        await this.#wait(dice.between(1_000, due.length > 0 ? 3_000 : calmMsMax))
         if (this.#stopping.signal.aborted) return
         const fault = due.shift() ?? dice.pick(weighted)
         if ((await fault.make(dice)) !== false) this.counts.add(fault.name)
@@ -114,6 +122,41 @@ export class Nemesis {
       await this.#wait(awayMs)
       await Promise.all(nodes.map(node => node.start()))
     })
+  }
+
+  /** Prefers the rule in whose jobs the fewest brokers were killed. */
+  async #killWithinJob(dice: Dice): Promise<boolean> {
+    const killsOf = (rule: Rule): number => this.#cluster.jobCounts.get(killsWithin(rule)) ?? 0
+    const [rarest] = shuffled(RULES, dice.below(2 ** 31)).sort((a, b) => killsOf(a) - killsOf(b))
+    for (const rules of [[rarest], RULES, RULES, RULES]) {
+      const node = await this.#pauseWithinJob(rules, dice.between(0, 1))
+      const rule = node?.jobs.open?.rule
+      if (node === undefined || rule === undefined) continue
+      const before = killsOf(rule)
+      this.#journal.note(`broker ${node.nodeId} is within a job of ${rule}`)
+      await this.#restart(dice, [node], 'kill')
+      return killsOf(rule) > before
+    }
+    return false
+  }
+
+  /** @param share of the job's usual time @returns undefined: no job began, or it ended too soon */
+  async #pauseWithinJob(rules: readonly Rule[], share: number): Promise<BrokerNode | undefined> {
+    const { nodes } = this.#cluster
+    const begun = new Promise<[BrokerNode, number]>(resolve => {
+      for (const node of nodes) {
+        node.jobs.onBegin = (rule, usualMs) => rules.includes(rule) && resolve([node, usualMs])
+      }
+    })
+    const found = await Promise.race([begun, this.#wait(JOB_MS)])
+    if (!found) return undefined
+    const [node, usualMs] = found
+    await this.#wait(share * Math.min(usualMs, JOB_MS))
+    node.signal('SIGSTOP')
+    await sleep(LOG_MS)
+    if (node.jobs.open !== undefined) return node
+    node.signal('SIGCONT')
+    return undefined
   }
 
   /** The broker hears its clients before it hears that it has a successor. */

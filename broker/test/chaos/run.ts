@@ -8,6 +8,7 @@ import { parseArgs } from 'node:util'
 import { withoutServer } from '../../../test/s3/s3-server.ts'
 import { skipFor } from '../peers.ts'
 import { type BucketKind, runChaos } from './chaos-run.ts'
+import { ANY_SEED, numberFlag } from './command.ts'
 import { PROGRAMS } from './programs.ts'
 
 const { values } = parseArgs({
@@ -15,7 +16,7 @@ const { values } = parseArgs({
     minutes: { type: 'string', default: '2' },
     'leg-minutes': { type: 'string', default: '5' },
     bucket: { type: 'string', default: 'directory' },
-    seed: { type: 'string', default: String(1 + Math.floor(Math.random() * 1_000_000)) },
+    seed: { type: 'string', default: ANY_SEED },
     quiet: { type: 'boolean', default: false },
   },
 })
@@ -27,15 +28,9 @@ const KINDS = new Map<string, BucketKind[]>([
 ])
 const kinds = KINDS.get(values.bucket)
 if (kinds === undefined) throw new Error(`--bucket is directory, s3 or both, not ${values.bucket}`)
-const durationMs = (number('minutes', 0.1, 600) * 60_000) / kinds.length
-const legMsMax = number('leg-minutes', 0.1, 600) * 60_000
-const seed = number('seed', 1, 2 ** 31 - 2)
-
-function number(name: 'minutes' | 'leg-minutes' | 'seed', least: number, most: number): number {
-  const value = Number(values[name])
-  if (value >= least && value <= most) return value
-  throw new Error(`--${name} must be a number from ${least} to ${most}, not ${values[name]}`)
-}
+const durationMs = (numberFlag('minutes', values.minutes, 0.1, 600) * 60_000) / kinds.length
+const legMsMax = numberFlag('leg-minutes', values['leg-minutes'], 0.1, 600) * 60_000
+const seed = numberFlag('seed', values.seed, 1, 2 ** 31 - 2)
 
 /** Runs this program again, beside the S3 server. @returns its exit code */
 async function runWithServer(): Promise<number> {

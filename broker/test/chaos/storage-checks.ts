@@ -1,13 +1,22 @@
-/** Checks of the metadata and the bucket, for a cluster without faults and without clients. */
+/** Checks of the metadata and the bucket, for a cluster without faults. */
 import { OBJECT_PREFIX } from '../../../src/codec/bucket/bucket-layout.ts'
 import type { ObjectStore, TopicPartition } from '../../../src/index.ts'
 import { eventually } from '../history/topic-client.ts'
 import { type ChaosCluster, SHARDS } from './cluster.ts'
+import { idleRules } from './upkeep-jobs.ts'
 import { PARTITIONS } from './workload.ts'
 
 function partitionsOf(topicIds: readonly string[]): TopicPartition[] {
   return topicIds.flatMap(topicId =>
     Array.from({ length: PARTITIONS }, (_, partition) => ({ topicId, partition })),
+  )
+}
+
+/** Waits until each rule of upkeep has done a job. @throws Error if one never does */
+export async function expectUpkeep(cluster: ChaosCluster): Promise<void> {
+  await eventually(
+    () => `a job of ${idleRules(cluster.jobCounts).join(', ')}`,
+    () => idleRules(cluster.jobCounts).length === 0,
   )
 }
 
@@ -36,7 +45,7 @@ export async function expectNoGarbage(
   bucket: ObjectStore,
   topicIds: readonly string[],
 ): Promise<number> {
-  await cluster.reconfigure({ garbageDelayMs: 0, preregistrationTtlMs: 0 })
+  await cluster.restartAtRest({ garbageDelayMs: 0, preregistrationTtlMs: 0 })
   const used = await objectsOfExtents(cluster, topicIds)
   let stored = new Set<string>()
   const unused = (): string[] => [...stored].filter(id => !used.has(id))

@@ -4,7 +4,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import type { Dice } from '../../../test/support/dice.ts'
 import { type HistoryEvent, now, type OnEvent } from '../history/events.ts'
 import { eventually, TopicClient } from '../history/topic-client.ts'
-import { WireConsumer, WireProbe, WireProducer } from '../history/wire-clients.ts'
+import { type NextKey, WireConsumer, WireProbe, WireProducer } from '../history/wire-clients.ts'
 import { Child } from './child.ts'
 import type { Counts } from './counts.ts'
 import type { Journal } from './journal.ts'
@@ -19,9 +19,30 @@ const PROBE_INTERVAL_MS = 500
 /** Short, so that a paused broker wakes to questions that are newer than its successor's writes. */
 const PROBE_TIMEOUT_MS = 1_500
 
+const SWITCH_INTERVAL_MS = 4_000
+export const ACKNOWLEDGE = 'waymark.acknowledge'
+
+export interface TopicPlan {
+  /** switched: it changes between the two others under load. */
+  readonly acknowledge: 'bucket' | 'log' | 'switched'
+  /** Its other configs. */
+  readonly configs: Readonly<Record<string, string>>
+}
+
+export function isCompacted({ configs }: TopicPlan): boolean {
+  return configs['cleanup.policy'] === 'compact'
+}
+
+/** A key is written a few times and then left alone, so that a mistake stays to be seen. */
+function passingKeys(dice: Dice): NextKey {
+  let records = 0
+  return () => ({ key: `key ${(records++ >> 5) + dice.below(3)}`, isTombstone: dice.chance(30) })
+}
+
 export interface WorkloadSettings {
   readonly addresses: readonly string[]
   readonly topic: string
+  readonly plan: TopicPlan
   readonly programs: readonly Program[]
   /** Gets the logs of the programs. */
   readonly directory: string
@@ -31,7 +52,9 @@ export interface WorkloadSettings {
 }
 
 export class Workload implements AsyncDisposable {
+  readonly topic: string
   readonly topicId: string
+  readonly plan: TopicPlan
   readonly #settings: WorkloadSettings
   readonly #progress: Progress
   readonly #stopping = new AbortController()
@@ -43,7 +66,9 @@ export class Workload implements AsyncDisposable {
 
   private constructor(settings: WorkloadSettings, topicId: string) {
     this.#settings = settings
+    this.topic = settings.topic
     this.topicId = topicId
+    this.plan = settings.plan
     const names = settings.programs.map(({ name }) => name)
     const producers = names.flatMap(name => [`${name} idempotent`, `${name} retrying`])
     const groups = ['wire', ...names].map(name => this.#groupOf(name))
@@ -59,7 +84,9 @@ export class Workload implements AsyncDisposable {
   /** Creates the topic. */
   static async start(settings: WorkloadSettings): Promise<Workload> {
     using client = new TopicClient(settings.addresses, settings.topic, PARTITIONS)
-    return new Workload(settings, await client.create())
+    const { acknowledge, configs } = settings.plan
+    const first = acknowledge === 'log' ? { [ACKNOWLEDGE]: 'log' } : {}
+    return new Workload(settings, await client.create({ ...configs, ...first }))
   }
 
   /** What the clients have done, by names. */
@@ -90,8 +117,9 @@ export class Workload implements AsyncDisposable {
       await consumer.poll(partition)
       if (dice.chance(25)) await consumer.commit(partition)
     })
+    const nextKey = isCompacted(this.plan) ? passingKeys(this.#settings.dice.fork()) : undefined
     for (const mode of ['idempotent', 'once'] as const) {
-      const producer = new WireProducer(newClient(), this.#onEvent, `wire ${mode}`, mode)
+      const producer = new WireProducer(newClient(), this.#onEvent, `wire ${mode}`, mode, nextKey)
       this.#repeat(PACE.sendIntervalMs, dice =>
         producer.step(dice.below(PARTITIONS), dice.whole(1, 3), this.#stopping.signal),
       )
@@ -102,12 +130,28 @@ export class Workload implements AsyncDisposable {
         probe.step(dice.below(PARTITIONS), dice.pick(groups), this.#progress.ends),
       )
     }
+    if (this.plan.acknowledge === 'switched') this.#startSwitching(newClient())
+  }
+
+  #startSwitching(client: TopicClient): void {
+    let next = 'log'
+    this.#repeat(SWITCH_INTERVAL_MS, async () => {
+      if (!(await client.configure(ACKNOWLEDGE, next))) return
+      this.#settings.journal.note(`${this.topic} is switched to ${next}`)
+      this.#progress.counts.add(`topics switched to ${next}`)
+      next = next === 'log' ? 'bucket' : 'log'
+    })
   }
 
   #repeat(intervalMs: number, step: (dice: Dice) => Promise<void>): void {
     const dice = this.#settings.dice.fork()
     const loop = async (): Promise<void> => {
-      for (; !this.#stopping.signal.aborted; await sleep(intervalMs)) await step(dice)
+      const { signal } = this.#stopping
+      while (!signal.aborted) {
+        await step(dice)
+        // The end of the workload cuts the wait short.
+        await sleep(intervalMs, undefined, { signal }).catch(() => {})
+      }
     }
     this.#loops.push(loop().catch(error => this.#settings.journal.problem(error)))
   }

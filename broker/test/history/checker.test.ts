@@ -9,6 +9,7 @@ import { Checker, check } from './checker.ts'
 import {
   type Assign,
   type Commit,
+  type Gap,
   type HistoryEvent,
   type Log,
   type Outcome,
@@ -46,6 +47,14 @@ function log(records: ReadRecord[], endOffset = records.length): Log {
 
 function kindsIn(...events: HistoryEvent[]): string[] {
   return [...new Set(check(events).map(({ kind }) => kind))].sort()
+}
+
+function kindsIfCompacted(...events: HistoryEvent[]): string[] {
+  return [...new Set(check(events, { isCompacted: true }).map(({ kind }) => kind))].sort()
+}
+
+function gap(baseOffset: number, safeUntil: number): Gap {
+  return { type: 'gap', ...at(100), baseOffset, lastOffset: 99, safeUntil }
 }
 
 const SENDS = [0, 1, 2, 3].map(offset => send(offset))
@@ -106,6 +115,62 @@ test('a history up to a time demands only what was acknowledged by then', () => 
   assert.deepEqual(kindsIn(...until(SENDS, 2.2), log(recordsAt([0, 1, 2]))), [])
   assert.deepEqual(kindsIn(...until(SENDS, 2.7), firstTwo), ['lost'])
   assert.deepEqual(kindsIn(...until(SENDS, 0.7), firstTwo), ['foreign'])
+})
+
+/** The key a is set twice, and b is set and deleted. */
+const KEYED = ['a', 'a', 'b', 'b'].map((key, i) => send(i, { key, isTombstone: i === 3 }))
+
+test('a compacted topic may lack all but the last value of each key', () => {
+  const kindsWith = (...kept: number[]) => kindsIfCompacted(...KEYED, log(recordsAt(kept), 4))
+  for (const kept of [[0, 1, 2, 3], [1, 2, 3], [1, 3], [1]])
+    assert.deepEqual(kindsWith(...kept), [])
+  assert.deepEqual(kindsWith(0, 3), ['lostLastValue'])
+  assert.deepEqual(kindsWith(3), ['lostLastValue'])
+  assert.deepEqual(kindsWith(1, 2), ['resurrected'])
+  // Compaction neither removes records without a key, nor moves the end back.
+  assert.deepEqual(kindsIfCompacted(...KEYED, send(4), log(recordsAt([1]), 5)), ['lost'])
+  assert.deepEqual(kindsIfCompacted(...KEYED, log(recordsAt([1]), 3)), ['lost'])
+})
+
+test('a tombstone with an unknown outcome may have deleted its key, but not just one value', () => {
+  const unknown = send(4, { key: 'a', isTombstone: true, outcome: 'unknown' })
+  assert.deepEqual(kindsIfCompacted(...KEYED, unknown, log([], 5)), [])
+  assert.deepEqual(kindsIfCompacted(...KEYED, unknown, log(recordsAt([1]), 5)), [])
+  assert.deepEqual(kindsIfCompacted(...KEYED, unknown, log(recordsAt([0]), 5)), ['lostLastValue'])
+  const seen = [...KEYED, unknown, poll(9, [1, 4])]
+  assert.deepEqual(kindsIfCompacted(...seen, log(recordsAt([1]), 5)), ['resurrected'])
+})
+
+test('a consumer of a compacted topic may pass over holes, but over no record', () => {
+  const left = log(recordsAt([1, 3]), 4)
+  assert.deepEqual(kindsIfCompacted(...KEYED, poll(9, [1, 3]), left), [])
+  assert.deepEqual(kindsIfCompacted(...KEYED, poll(9, [0, 2, 3]), left), ['skip'])
+  assert.deepEqual(kindsIfCompacted(...KEYED, poll(9, [3]), left), ['skip'])
+})
+
+test('a restore may lose new records in its gap, and gives their offsets to no others', () => {
+  const [seen, firstTwo] = [[...SENDS, poll(5, [0, 1, 2])], recordsAt([0, 1])]
+  assert.deepEqual(kindsIn(...seen, gap(2, 2), log(firstTwo, 100)), [])
+  assert.deepEqual(kindsIn(...seen, gap(2, 3), log(firstTwo, 100)), ['lost'])
+  assert.deepEqual(kindsIn(...seen, gap(3, 0), log(firstTwo, 100)), ['lost'])
+  // A record that was lost may be sent again, and one that was kept may not.
+  assert.deepEqual(kindsIn(...seen, gap(2, 2), log([...firstTwo, [100, '2']], 101)), [])
+  assert.deepEqual(kindsIn(...seen, gap(2, 2), log([...firstTwo, [100, '1']], 101)), ['duplicate'])
+  const other = send(50, { outcome: 'unknown' })
+  for (const offset of [3, 50]) {
+    const reused = log([...firstTwo, [offset, '50']], 100)
+    assert.deepEqual(kindsIn(...seen, other, gap(2, 2), reused), ['conflict'])
+  }
+})
+
+test('a key keeps its value when a restore has lost its tombstone', () => {
+  assert.deepEqual(kindsIfCompacted(...KEYED, gap(3, 3), log(recordsAt([1, 2]), 100)), [])
+  assert.deepEqual(kindsIfCompacted(...KEYED, gap(3, 3), log(recordsAt([1]), 100)), [
+    'lostLastValue',
+  ])
+  assert.deepEqual(kindsIfCompacted(...KEYED, gap(3, 4), log(recordsAt([1, 2]), 100)), [
+    'resurrected',
+  ])
 })
 
 test('an hour of 70 records a second, read by four groups, takes less than 128 MiB', async t => {

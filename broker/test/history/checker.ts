@@ -11,25 +11,38 @@ import { PartitionCheck } from './partition-check.ts'
 /** One defect has many effects. */
 const FINDINGS_OF_A_KIND_MAX = 20
 
+export interface TopicRules {
+  /** Records with a key may be removed, as long as each key keeps its last value. */
+  readonly isCompacted?: boolean
+}
+
 export class Checker {
+  readonly #isCompacted: boolean
   readonly #partitions = new Map<number, PartitionCheck>()
   readonly #groups = new Map<string, GroupCheck>()
   readonly #findings = new Map<FindingKind, Finding[]>()
+
+  constructor({ isCompacted = false }: TopicRules = {}) {
+    this.#isCompacted = isCompacted
+  }
 
   add(event: HistoryEvent): void {
     const { partition } = event
     const records = entryOf(
       this.#partitions,
       partition,
-      () => new PartitionCheck(this.#reportOf(`partition ${partition}`)),
+      () => new PartitionCheck(this.#reportOf(`partition ${partition}`), this.#isCompacted),
     )
     if (event.type === 'send') records.addSend(event)
     else if (event.type === 'end') records.addEnd(event)
     else if (event.type === 'log') records.addLog(event)
+    else if (event.type === 'gap') records.addGap(event)
     else {
       if (event.type === 'poll') records.addRead(event.client, event.records)
       const place = `group ${event.group}, partition ${partition}`
-      entryOf(this.#groups, place, () => new GroupCheck(this.#reportOf(place))).add(event)
+      const newGroup = (): GroupCheck =>
+        new GroupCheck(this.#reportOf(place), (from, end) => records.isCompactedAway(from, end))
+      entryOf(this.#groups, place, newGroup).add(event)
     }
   }
 
@@ -48,8 +61,8 @@ export class Checker {
   }
 }
 
-export function check(events: Iterable<HistoryEvent>): Finding[] {
-  const checker = new Checker()
+export function check(events: Iterable<HistoryEvent>, rules?: TopicRules): Finding[] {
+  const checker = new Checker(rules)
   for (const event of events) checker.add(event)
   return checker.finish()
 }

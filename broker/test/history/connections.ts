@@ -1,6 +1,7 @@
 /** A connection to each broker that is asked, which is made again after a failure. */
 import { WireClient } from '../../bench/wire-client.ts'
 import type { ApiName, RequestOf, ResponseOf } from '../../src/protocol/apis.ts'
+import type { Caller } from '../topic-calls.ts'
 import { entryOf } from './collections.ts'
 
 export class Connections implements Disposable {
@@ -33,6 +34,14 @@ export class Connections implements Disposable {
     const isBroken = answer === undefined && this.#clients.get(address) === connecting
     if (isBroken) this.#clients.delete(address)
     return answer
+  }
+
+  /** Its calls reject when they get no answer. */
+  callerOf(address: string): Caller {
+    return {
+      call: async (...request) =>
+        (await this.ask(address, ...request)) ?? Promise.reject(new Error('no answer')),
+    }
   }
 
   [Symbol.dispose](): void {

@@ -7,16 +7,25 @@
 import assert from 'node:assert/strict'
 import { after, before, type TestContext, test } from 'node:test'
 import { Broker } from '../../src/index.ts'
+import { batchesOf } from '../../src/log/stored-batches.ts'
 import type { ApiName } from '../../src/protocol/apis.ts'
 import { ERROR } from '../../src/protocol/errors.ts'
 import { RecordBatch } from '../../src/protocol/record-batch.ts'
 import type { Handler } from '../../src/requests/context.ts'
 import { HANDLERS } from '../../src/requests/handlers.ts'
+import { EAGER_COMPACTION } from '../chaos/workloads.ts'
 import { check } from './checker.ts'
 import type { HistoryEvent } from './events.ts'
 import type { FindingKind } from './findings.ts'
-import { TopicClient } from './topic-client.ts'
-import { readLogs, WireConsumer, WireProbe, WireProducer } from './wire-clients.ts'
+import { eventually, TopicClient } from './topic-client.ts'
+import {
+  type NextKey,
+  readLogs,
+  readSteadyLogs,
+  WireConsumer,
+  WireProbe,
+  WireProducer,
+} from './wire-clients.ts'
 
 const ROUNDS = 6
 const TIMEOUT = { timeout: 120_000 }
@@ -27,14 +36,29 @@ before(async () => {
 })
 after(() => broker.close())
 
-/** @param patienceMs of the last read */
-async function play(topic: string, patienceMs?: number): Promise<HistoryEvent[]> {
+/** Each key has two batches. The second batch of every other key deletes it. */
+function keysInPairs(): NextKey {
+  let records = 0
+  return () => {
+    const batch = records++ >> 1
+    return { key: `key ${batch >> 1}`, isTombstone: batch % 4 === 3 }
+  }
+}
+
+interface Script {
+  /** Of the last read. */
+  readonly patienceMs?: number | undefined
+  readonly hasKeys?: boolean
+}
+
+async function play(topic: string, { patienceMs, hasKeys }: Script = {}): Promise<HistoryEvent[]> {
+  const nextKey = hasKeys ? keysInPairs() : undefined
   const events: HistoryEvent[] = []
   const onEvent = (event: HistoryEvent): void => void events.push(event)
   using client = new TopicClient([broker.address], topic, 2, TIMEOUT.timeout)
   await client.create()
-  const idempotent = new WireProducer(client, onEvent, 'idempotent', 'idempotent')
-  const once = new WireProducer(client, onEvent, 'once', 'once')
+  const idempotent = new WireProducer(client, onEvent, 'idempotent', 'idempotent', nextKey)
+  const once = new WireProducer(client, onEvent, 'once', 'once', nextKey)
   const consumer = new WireConsumer(client, onEvent, topic)
   const probe = new WireProbe(client, onEvent, broker.address)
   for (let round = 0; round < ROUNDS; round++) {
@@ -104,6 +128,19 @@ function spoilFetch(t: TestContext, offsetOf: (asked: number) => number): void {
   })
 }
 
+/** Fetches get the log as a compaction would leave it that removes the batch at this offset. */
+function removeBatch(t: TestContext, removed: number): void {
+  spoil(t, 'Fetch', async (_, sound) => {
+    const answer = await sound()
+    const found = answer?.responses[0].partitions[0]
+    if (found === undefined) return answer
+    const batches = [...batchesOf(Buffer.concat(found.records))]
+    const kept = batches.filter(({ baseOffset }) => baseOffset !== removed)
+    Object.assign(found, { records: kept.map(({ bytes }) => bytes) })
+    return answer
+  })
+}
+
 async function committed(
   { topics }: Args<'OffsetCommit'>[1],
   errorCode: number,
@@ -117,6 +154,7 @@ interface Defect {
   readonly build: (t: TestContext) => void
   /** Other kinds of findings that follow from it. */
   readonly also?: readonly FindingKind[]
+  readonly isCompacted?: boolean
 }
 
 const DEFECTS: Record<FindingKind, Defect> = {
@@ -127,6 +165,16 @@ const DEFECTS: Record<FindingKind, Defect> = {
         call === LAST_BATCH ? produced(request, ERROR.NONE, 2 * (LAST_BATCH - 1)) : sound(),
       ),
     also: ['staleEnd'],
+  },
+  lostLastValue: {
+    name: 'removes the newer batch of a key instead of the older one',
+    build: t => removeBatch(t, 2),
+    isCompacted: true,
+  },
+  resurrected: {
+    name: 'removes tombstones before the values that they delete',
+    build: t => removeBatch(t, 6),
+    isCompacted: true,
   },
   duplicate: {
     name: 'does not recognise a batch that is sent again',
@@ -211,13 +259,31 @@ const DEFECTS: Record<FindingKind, Defect> = {
   },
 }
 
-for (const [kind, { name, build, also = [] }] of Object.entries(DEFECTS)) {
+for (const [kind, { name, build, also = [], isCompacted = false }] of Object.entries(DEFECTS)) {
   test(`${kind}: a broker that ${name}`, TIMEOUT, async t => {
     build(t)
-    const findings = check(await play(kind, kind === 'unreadable' ? 200 : undefined))
+    const patienceMs = kind === 'unreadable' ? 200 : undefined
+    const findings = check(await play(kind, { patienceMs, hasKeys: isCompacted }), { isCompacted })
     assert.deepEqual(new Set(findings.map(found => found.kind)), new Set([kind, ...also]))
   })
 }
+
+test('the holes of a compacted topic are findings only in other topics', TIMEOUT, async () => {
+  const events = (await play('compacted', { hasKeys: true })).filter(({ type }) => type !== 'log')
+  using client = new TopicClient([broker.address], 'compacted', 2, TIMEOUT.timeout)
+  for (const [name, value] of Object.entries(EAGER_COMPACTION)) {
+    assert.ok(await client.configure(name, value))
+  }
+  const logs = await eventually('the end of the tombstones', async () => {
+    await broker.advanceTime(60_000)
+    const found = await readSteadyLogs(client)
+    return found[0].records.every(([, text]) => text.includes('sets')) && found
+  })
+  await new WireConsumer(client, event => events.push(event), 'late').poll(0)
+  assert.deepEqual(check([...events, ...logs], { isCompacted: true }), [])
+  const kinds = check([...events, ...logs]).map(({ kind }) => kind)
+  assert.deepEqual(new Set(kinds), new Set(['lost', 'skip']))
+})
 
 test('nothing is found of a broker that loses answers and refuses batches', TIMEOUT, async t => {
   // The idempotent producer sends its batch again, which moves the later rounds by one.

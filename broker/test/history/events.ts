@@ -32,6 +32,9 @@ export interface Send extends Operation {
   readonly sequence: number
   /** No other send of the history has it. */
   readonly value: string
+  readonly key?: string
+  /** Its value is null on the wire; `value` only names it. */
+  readonly isTombstone?: boolean
   readonly outcome: Outcome
   /** Absent: the client was not told. */
   readonly offset?: number
@@ -82,7 +85,16 @@ export interface Log extends Operation {
   readonly reachedOffset: number
 }
 
-export type HistoryEvent = Send | Assign | Poll | Commit | Committed | End | Log
+/** A restore has skipped these offsets, because it may lack records that had them. */
+export interface Gap extends Operation {
+  readonly type: 'gap'
+  readonly baseOffset: number
+  readonly lastOffset: number
+  /** Records that were acknowledged before this time must be there all the same. */
+  readonly safeUntil: number
+}
+
+export type HistoryEvent = Send | Assign | Poll | Commit | Committed | End | Log | Gap
 export type OnEvent = (event: HistoryEvent) => void
 
 /** Milliseconds of CLOCK_MONOTONIC, which Java and Python read too. */

@@ -3,9 +3,13 @@
 export type FindingKind =
   /** A record that was acknowledged or read is not at its offset in the end. */
   | 'lost'
+  /** A compacted topic lacks the last value of a key. */
+  | 'lostLastValue'
+  /** A compacted topic has a value of a key, and lacks the tombstone after it. */
+  | 'resurrected'
   /** A record has two offsets, though its producer is idempotent or has sent it once. */
   | 'duplicate'
-  /** An offset has two records. */
+  /** An offset has two records, or a record lies in a gap. */
   | 'conflict'
   /** A record is read whose producer had a definite error. */
   | 'failedButRead'

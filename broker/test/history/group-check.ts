@@ -21,14 +21,19 @@ const NO_COMMIT: Write = { offset: 0, outcome: 'done', start: -Infinity, end: -I
 
 export class GroupCheck {
   readonly #report: Report
+  readonly #isHole: (from: number, end: number) => boolean
+  /** Offsets that a consumer has passed over. Only the last read tells whether they had records. */
+  readonly #passed: { from: number; end: number; message: string }[] = []
   readonly #positions = new Map<string, Position>()
   /** Ranges of offsets that were polled. */
   readonly #polled: [from: number, end: number][] = []
   readonly #commits: Write[] = [NO_COMMIT]
   readonly #learnt: Learnt[] = []
 
-  constructor(report: Report) {
+  /** @param isHole tells at the end whether a consumer was right to pass over these offsets */
+  constructor(report: Report, isHole: (from: number, end: number) => boolean) {
     this.#report = report
+    this.#isHole = isHole
   }
 
   add(event: Assign | Poll | Commit | Committed): void {
@@ -54,8 +59,9 @@ export class GroupCheck {
       if (mayJump || offset === next) continue
       if (assignedAt !== undefined) this.#learnt.push({ client, offset, start: assignedAt, end })
       else if (next !== undefined) {
-        const kind = offset > next ? 'skip' : 'backwards'
-        this.#report(kind, `${client} got offset ${offset} after ${next - 1}, at ${end}`)
+        const message = `${client} got offset ${offset} after ${next - 1}, at ${end}`
+        if (offset > next) this.#passed.push({ from: next, end: offset, message })
+        else this.#report('backwards', message)
       }
     }
   }
@@ -66,9 +72,14 @@ export class GroupCheck {
   }
 
   #checkHoles(): void {
+    for (const { from, end, message } of this.#passed) {
+      if (!this.#isHole(from, end)) this.#report('skip', message)
+    }
     let reached = 0
     for (const [from, end] of this.#polled.toSorted((a, b) => a[0] - b[0])) {
-      if (from > reached) this.#report('skip', `no member got offsets ${reached} to ${from - 1}`)
+      if (from > reached && !this.#isHole(reached, from)) {
+        this.#report('skip', `no member got offsets ${reached} to ${from - 1}`)
+      }
       reached = Math.max(reached, end)
     }
   }

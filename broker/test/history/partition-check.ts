@@ -1,21 +1,23 @@
 /** Compares what was sent to a partition with what was read from it. */
 import { withGreatestBefore } from './collections.ts'
-import type { End, Log, ReadRecord, Send } from './events.ts'
+import type { End, Gap, Log, ReadRecord, Send } from './events.ts'
 import type { Report } from './findings.ts'
-
-type Placed = Send & { readonly offset: number }
+import { checkKeys, type Placed } from './key-check.ts'
 
 export class PartitionCheck {
   readonly #report: Report
+  readonly #isCompacted: boolean
   /** By their values. */
   readonly #sends = new Map<string, Send>()
   /** The value that was read first, by its offset. */
   readonly #read = new Map<number, string>()
   readonly #ends: End[] = []
+  readonly #gaps: Gap[] = []
   #log: Log | undefined
 
-  constructor(report: Report) {
+  constructor(report: Report, isCompacted: boolean) {
     this.#report = report
+    this.#isCompacted = isCompacted
   }
 
   addSend(send: Send): void {
@@ -42,6 +44,26 @@ export class PartitionCheck {
     this.addRead(log.client, log.records)
   }
 
+  addGap(gap: Gap): void {
+    this.#gaps.push(gap)
+  }
+
+  /** Compaction only removes: a record that is there in the end has been there for every reader. */
+  isCompactedAway(from: number, end: number): boolean {
+    if (!this.#isCompacted || this.#log === undefined || end > this.#log.endOffset) return false
+    return !this.#log.records.some(([offset]) => from <= offset && offset < end)
+  }
+
+  #gapAt(offset: number): Gap | undefined {
+    return this.#gaps.find(gap => gap.baseOffset <= offset && offset <= gap.lastOffset)
+  }
+
+  /** A restore was allowed to lose this record. @param offset -1: nobody knows it */
+  #isForfeit(offset: number, value: string): boolean {
+    const gap = offset < 0 ? this.#gaps.at(-1) : this.#gapAt(offset)
+    return gap !== undefined && (this.#sends.get(value)?.end ?? -Infinity) >= gap.safeUntil
+  }
+
   finish(): void {
     const offsets = this.#checkReads()
     const acknowledged: Placed[] = []
@@ -58,9 +80,9 @@ export class PartitionCheck {
     const isSure = ({ value, mode, offset }: Placed): boolean =>
       offset >= 0 && (mode !== 'retrying' || this.#sends.get(value)?.offset !== undefined)
     const placed = acknowledged.filter(isSure)
-    this.#checkOrder(placed)
+    this.#checkOrder(placed.filter(({ offset, value }) => !this.#isForfeit(offset, value)))
     this.#checkEnds(placed)
-    if (this.#log !== undefined) this.#checkLog(this.#log, acknowledged)
+    if (this.#log !== undefined) this.#checkLog(this.#log, acknowledged, offsets)
   }
 
   /** @returns an offset of each value that was read */
@@ -68,8 +90,10 @@ export class PartitionCheck {
     const offsets = new Map<string, number>()
     for (const [offset, value] of this.#read) {
       const send = this.#sends.get(value)
-      const other = offsets.get(value)
-      if (other === undefined) offsets.set(value, offset)
+      // A record that a restore has lost may be sent again.
+      const isForfeit = this.#isForfeit(offset, value)
+      const other = isForfeit ? undefined : offsets.get(value)
+      if (other === undefined && !isForfeit) offsets.set(value, offset)
       if (send === undefined) {
         this.#report('foreign', `nobody has sent "${value}", which is at ${offset}`)
       } else if (send.outcome === 'failed') {
@@ -108,14 +132,22 @@ export class PartitionCheck {
     }
   }
 
-  #checkLog(log: Log, acknowledged: readonly Placed[]): void {
+  /** @param offsets of the values that were read */
+  #checkLog(log: Log, acknowledged: readonly Placed[], offsets: ReadonlyMap<string, number>): void {
     const { reachedOffset, endOffset } = log
     if (reachedOffset < endOffset) {
       this.#report('unreadable', `the last read got to ${reachedOffset} of ${endOffset}`)
     }
     const values = new Map(log.records)
-    const isLost = (offset: number, value: string): boolean =>
+    for (const [offset, value] of values) {
+      if (this.#gapAt(offset)) this.#report('conflict', `"${value}" is at ${offset}, in a gap`)
+    }
+    const isMissing = (offset: number, value: string): boolean =>
       values.get(offset) !== value && (offset < reachedOffset || offset >= endOffset)
+    const isJudgedByKey = (offset: number, value: string): boolean =>
+      this.#isCompacted && offset < endOffset && this.#sends.get(value)?.key !== undefined
+    const isLost = (offset: number, value: string): boolean =>
+      isMissing(offset, value) && !this.#isForfeit(offset, value) && !isJudgedByKey(offset, value)
     for (const { offset, value, end } of acknowledged) {
       if (end > log.start || !isLost(offset, value)) continue
       this.#report('lost', `"${value}" was acknowledged at ${offset}, and is not there in the end`)
@@ -124,5 +156,17 @@ export class PartitionCheck {
       if (!isLost(offset, value)) continue
       this.#report('lost', `"${value}" was read at ${offset}, and is not there in the end`)
     }
+    if (!this.#isCompacted) return
+    const read = [...this.#read].flatMap(([offset, value]) => {
+      const send = this.#sends.get(value)
+      return send === undefined ? [] : [{ ...send, offset }]
+    })
+    const written = [...acknowledged.filter(({ end }) => end <= log.start), ...read]
+    checkKeys(
+      written.filter(({ offset, value }) => !this.#isForfeit(offset, value)),
+      [...this.#sends.values()].filter(one => one.outcome === 'unknown' && !offsets.has(one.value)),
+      ({ offset, value }) => !isMissing(offset, value),
+      this.#report,
+    )
   }
 }

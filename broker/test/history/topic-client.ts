@@ -6,12 +6,13 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import type { ResponseOf } from '../../src/protocol/apis.ts'
 import { ERROR } from '../../src/protocol/errors.ts'
 import { NO_UUID } from '../../src/protocol/schema.ts'
+import { configure } from '../topic-calls.ts'
 import { Connections } from './connections.ts'
 import { PATIENCE_MS, Patience } from './patience.ts'
 
 const AGAIN_MS = 100
 const FETCH_BYTES = 1024 * 1024
-const LATEST = -1
+const [LATEST, EARLIEST] = [-1, -2]
 
 type Produced = ResponseOf<'Produce'>['responses'][number]['partitionResponses'][number]
 type Fetched = ResponseOf<'Fetch'>['responses'][number]['partitions'][number]
@@ -58,9 +59,10 @@ export class TopicClient implements Disposable {
   // ---------------------------------------------------------------- the topic
 
   /** Tries until the topic exists. @returns its id */
-  async create(): Promise<string> {
+  async create(texts: Readonly<Record<string, string>> = {}): Promise<string> {
+    const configs = Object.entries(texts).map(([name, value]) => ({ name, value }))
     const { topic: name, partitions: numPartitions } = this
-    const topics = [{ name, numPartitions, replicationFactor: -1, assignments: [], configs: [] }]
+    const topics = [{ name, numPartitions, replicationFactor: -1, assignments: [], configs }]
     const request = { topics, timeoutMs: this.#timeoutMs, validateOnly: false }
     await eventually(`the creation of ${name}`, async () => {
       const answer = await this.#connections.ask(this.#anyBroker, 'CreateTopics', 5, request)
@@ -68,6 +70,13 @@ export class TopicClient implements Disposable {
       return code === ERROR.NONE || code === ERROR.TOPIC_ALREADY_EXISTS
     })
     return await eventually(`the id of ${name}`, () => this.#refresh())
+  }
+
+  /** @returns whether the change was acknowledged */
+  async configure(name: string, value: string): Promise<boolean> {
+    const broker = this.#connections.callerOf(this.#anyBroker)
+    // Brokers are down on purpose.
+    return (await configure(broker, this.topic, name, value).catch(() => {})) === ERROR.NONE
   }
 
   /** Tries until the topic is gone. */
@@ -165,8 +174,21 @@ export class TopicClient implements Disposable {
   }
 
   /** The offset after the last record. */
-  async endOf(partitionIndex: number, at?: string): Promise<number | undefined> {
-    const wanted = { partitionIndex, currentLeaderEpoch: -1, timestamp: LATEST, maxNumOffsets: 1 }
+  endOf(partition: number, at?: string): Promise<number | undefined> {
+    return this.#offsetOf(partition, LATEST, at)
+  }
+
+  /** The first offset that retention has left. */
+  startOf(partition: number): Promise<number | undefined> {
+    return this.#offsetOf(partition, EARLIEST)
+  }
+
+  async #offsetOf(
+    partitionIndex: number,
+    timestamp: number,
+    at?: string,
+  ): Promise<number | undefined> {
+    const wanted = { partitionIndex, currentLeaderEpoch: -1, timestamp, maxNumOffsets: 1 }
     const found = await this.#ask(partitionIndex, at, async address => {
       const answer = await this.#connections.ask(address, 'ListOffsets', 5, {
         ...{ replicaId: -1, isolationLevel: 0 },

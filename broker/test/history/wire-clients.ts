@@ -3,11 +3,13 @@
  * clients they see each error code, and can ask a broker that is not in charge.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
+import { isDeepStrictEqual } from 'node:util'
 import { batchesOf } from '../../src/log/stored-batches.ts'
 import { ERROR } from '../../src/protocol/errors.ts'
 import { decodeBatch, encodeBatch } from '../../src/testing/batches.ts'
+import type { StoredRecord } from '../../src/testing/types.ts'
 import { withChecksum } from '../batches.ts'
-import { type Log, now, type OnEvent, type Outcome, type ReadRecord } from './events.ts'
+import { type Log, now, type OnEvent, type Outcome, type ReadRecord, type Send } from './events.ts'
 import { PATIENCE_MS } from './patience.ts'
 import { eventually, type TopicClient } from './topic-client.ts'
 
@@ -25,10 +27,16 @@ const REFUSED_COMMITS: readonly number[] = [
   ERROR.REBALANCE_IN_PROGRESS,
 ]
 
+/** A tombstone has no value that could name it, so it has this header. */
+const NAME_HEADER = 'name'
+
+/** The next record's key, and whether it deletes that key. */
+export type NextKey = () => Required<Pick<Send, 'key' | 'isTombstone'>>
+
 interface Batch {
   /** Of its first record, among all of the producer. */
   readonly sequence: number
-  readonly values: readonly string[]
+  readonly records: readonly Pick<Send, 'value' | 'key' | 'isTombstone'>[]
   readonly bytes: Buffer
 }
 
@@ -37,12 +45,21 @@ export class WireProducer {
   readonly #onEvent: OnEvent
   readonly #name: string
   readonly #mode: 'idempotent' | 'once'
+  readonly #nextKey: NextKey | undefined
   /** The next sequence in each partition, as Kafka counts them. */
   readonly #sequences: number[]
   #producerId: number | undefined
   #sent = 0
 
-  constructor(client: TopicClient, onEvent: OnEvent, name: string, mode: 'idempotent' | 'once') {
+  /** @param nextKey default: records have no keys */
+  constructor(
+    client: TopicClient,
+    onEvent: OnEvent,
+    name: string,
+    mode: 'idempotent' | 'once',
+    nextKey?: NextKey,
+  ) {
+    this.#nextKey = nextKey
     this.#client = client
     this.#onEvent = onEvent
     this.#name = name
@@ -80,29 +97,51 @@ export class WireProducer {
 
   #newBatch(partition: number): Batch {
     const sequence = this.#sent
-    const values = Array.from({ length: RECORDS_A_BATCH }, () => `${this.#name} ${this.#sent++}`)
-    const records = values.map(value => ({
-      ...{ key: null, value: Buffer.from(value), headers: [] },
-      ...{ partition, timestamp: undefined },
+    const drafts = Array.from({ length: RECORDS_A_BATCH }, () => ({
+      name: `${this.#name} ${this.#sent++}`,
+      keyed: this.#nextKey?.(),
     }))
-    const bytes = encodeBatch(records, Date.now())
+    const bytes = encodeBatch(
+      drafts.map(({ name, keyed }) => ({
+        key: keyed === undefined ? null : Buffer.from(keyed.key),
+        value: keyed?.isTombstone ? null : Buffer.from(name),
+        headers: keyed?.isTombstone ? [[Buffer.from(NAME_HEADER), Buffer.from(name)] as const] : [],
+        ...{ partition, timestamp: undefined },
+      })),
+      Date.now(),
+    )
     if (this.#producerId !== undefined) {
-      bytes.writeBigInt64BE(BigInt(this.#producerId), PRODUCER_ID_AT)
-      bytes.writeInt16BE(0, EPOCH_AT)
-      bytes.writeInt32BE(this.#sequences[partition], SEQUENCE_AT)
+      setProducer(bytes, this.#producerId, this.#sequences[partition])
       this.#sequences[partition] += RECORDS_A_BATCH
     }
-    return { sequence, values, bytes: withChecksum(bytes) }
+    const records = drafts.map(({ name, keyed }) => ({
+      value: textOf(name, keyed?.key ?? null, keyed?.isTombstone ?? false),
+      ...keyed,
+    }))
+    return { sequence, records, bytes }
   }
 
   #tell(partition: number, batch: Batch, start: number, outcome: Outcome, offset?: number): void {
     const [client, mode, end] = [this.#name, this.#mode, now()]
-    for (const [i, value] of batch.values.entries()) {
-      const send = { client, mode, partition, sequence: batch.sequence + i, value, outcome }
+    for (const [i, record] of batch.records.entries()) {
+      const send = { client, mode, partition, sequence: batch.sequence + i, ...record, outcome }
       const place = offset === undefined ? {} : { offset: offset + i }
       this.#onEvent({ type: 'send', ...send, ...place, start, end })
     }
   }
+}
+
+/** Makes a batch one of an idempotent producer. */
+export function setProducer(batch: Buffer, producerId: number, baseSequence: number): void {
+  batch.writeBigInt64BE(BigInt(producerId), PRODUCER_ID_AT)
+  batch.writeInt16BE(0, EPOCH_AT)
+  batch.writeInt32BE(baseSequence, SEQUENCE_AT)
+  withChecksum(batch)
+}
+
+/** A record as the history names it: with its key, so that a changed key is noticed too. */
+function textOf(name: string, key: string | null, isTombstone: boolean): string {
+  return key === null ? name : `${name} ${isTombstone ? 'deletes' : 'sets'} ${key}`
 }
 
 /** The only consumer of a group. Told that its offset is out of range, it begins again. */
@@ -208,18 +247,43 @@ export function readLogs(client: TopicClient, patienceMs = PATIENCE_MS): Promise
   return Promise.all(Array.from({ length: client.partitions }, (_, i) => readLog(i)))
 }
 
-/** The records of an answer to Fetch from an offset on, and the offset after its batches. */
+/**
+ * Reads a compacted topic until two reads are equal. One slow read may get a value, and come too
+ * late for its tombstone; Kafka allows that after delete.retention.ms.
+ */
+export async function readSteadyLogs(client: TopicClient, patienceMs?: number): Promise<Log[]> {
+  let before: Log[] = []
+  return await eventually(`the end of the compaction of ${client.topic}`, async () => {
+    const logs = await readLogs(client, patienceMs)
+    const isSteady = logs.every((log, i) => isDeepStrictEqual(log.records, before.at(i)?.records))
+    before = logs
+    return isSteady && logs
+  })
+}
+
 function recordsFrom(
   from: number,
   pieces: readonly Uint8Array[],
 ): { records: ReadRecord[]; next: number } {
-  const records: ReadRecord[] = []
+  const { records, next } = decodeFetched(from, pieces)
+  const read = records.map(({ offset, key, value, headers }): ReadRecord => {
+    return [offset, textOf(value ?? `${headers[NAME_HEADER]}`, key, value === null)]
+  })
+  return { records: read, next }
+}
+
+/** The records of an answer to Fetch from an offset on, and the offset after its batches. */
+export function decodeFetched(
+  from: number,
+  pieces: readonly Uint8Array[],
+): { records: StoredRecord<string>[]; next: number } {
+  const records: StoredRecord<string>[] = []
   let next = from
   for (const batch of batchesOf(Buffer.concat(pieces))) {
     next = Math.max(next, batch.lastOffset + 1)
     if ((batch.bytes.readInt16BE(ATTRIBUTES_AT) & IS_CONTROL) !== 0) continue
-    for (const { offset, value } of decodeBatch(batch, 0, 2 ** 30, bytes => bytes.toString())) {
-      if (offset >= from) records.push([offset, value ?? ''])
+    for (const record of decodeBatch(batch, 0, 2 ** 30, bytes => bytes.toString())) {
+      if (record.offset >= from) records.push(record)
     }
   }
   return { records, next }

@@ -9,11 +9,24 @@ export interface Moment {
   readonly kind: string
 }
 
-/** The kinds of moments take turns. @param since no moment is before this time */
-export function chooseMoments(past: Past, since: number, count: number, dice: Dice): Moment[] {
+/** A chaos run that is over. */
+export interface Lived {
+  readonly past: Past
+  /** When the faults began. No moment is before this time. */
+  readonly since: number
+  /** When jobs of upkeep were done. */
+  readonly jobEnds: readonly number[]
+}
+
+/** The kinds of moments take turns. */
+export function chooseMoments(
+  { past, since, jobEnds }: Lived,
+  count: number,
+  dice: Dice,
+): Moment[] {
   const first = momentAt(past, since)
   const chosen = new Map<number, Moment>()
-  let kinds = Object.entries(candidatesOf(past))
+  let kinds = Object.entries(candidatesOf(past, jobEnds))
   while (chosen.size < count && kinds.length > 0) {
     const [[kind, candidates], ...others] = kinds
     const left = candidates.filter(changes => changes >= first && !chosen.has(changes))
@@ -30,7 +43,7 @@ function momentAt({ changes }: Past, time: number): number {
   return changes.findLastIndex(change => change.time < time) + 1
 }
 
-function candidatesOf(past: Past): Record<string, number[]> {
+function candidatesOf(past: Past, jobEnds: readonly number[]): Record<string, number[]> {
   const { changes, topics } = past
   const where = (fits: (index: number) => boolean): number[] => [...changes.keys()].filter(fits)
   const isPut = (i: number): boolean => changes[i].object !== undefined
@@ -55,6 +68,11 @@ function candidatesOf(past: Past): Record<string, number[]> {
       )
       .map(i => i + 1),
     'a batch has just failed': [...endsOf('unknown'), ...endsOf('failed')],
+    'just after a job of upkeep': jobEnds.map(end => momentAt(past, end)),
+    'after the shipment of such a job': jobEnds.flatMap(end => {
+      const next = shipments.find(i => changes[i].time > end)
+      return next === undefined ? [] : [next + 1]
+    }),
     'before a shipment': shipments,
     'after a table or manifest': where(
       i => isPut(i) && /\/(table|manifest)\//.test(changes[i].key),

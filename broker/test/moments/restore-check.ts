@@ -6,6 +6,9 @@
  *  2. No offset that a client has seen gets another record.
  *  3. A refused batch is absent, and a batch that is sent again is written once.
  *  4. Acknowledged changes of topics are there.
+ *
+ * A compacted topic keeps the last value of each key. A log-acknowledged topic may lose the records
+ * in its gaps, unless they were acknowledged before the last shipments.
  */
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
@@ -17,12 +20,15 @@ import { Broker } from '../../src/index.ts'
 import { ERROR } from '../../src/protocol/errors.ts'
 import { RecordBatch } from '../../src/protocol/record-batch.ts'
 import { decodeBatch } from '../../src/testing/batches.ts'
+import { shardsOf } from '../../src/topics/home.ts'
+import { ACKNOWLEDGE } from '../chaos/workload.ts'
 import { check } from '../history/checker.ts'
-import { type HistoryEvent, now, until } from '../history/events.ts'
+import { type Gap, type HistoryEvent, now, type Send, until } from '../history/events.ts'
 import { TopicClient } from '../history/topic-client.ts'
-import { readLogs, WireProducer } from '../history/wire-clients.ts'
+import { readLogs, readSteadyLogs, WireProducer } from '../history/wire-clients.ts'
 import { describeTopics, type TopicState } from '../topic-calls.ts'
 import { type Change, NotedBucket } from './noted-bucket.ts'
+import { shippedUntil } from './shipped.ts'
 import type { Shape, TopicHistory } from './topic-life.ts'
 
 /** Nothing is wrong with a restored broker's bucket, so a read that is stuck stays so. */
@@ -34,6 +40,8 @@ export interface Past {
   readonly clusterId: string
   readonly changes: readonly Change[]
   readonly topics: readonly TopicHistory[]
+  /** When the cluster came out of a restore, which has brought all that it had to the bucket. */
+  readonly restoredAt?: number
 }
 
 export interface Verdict {
@@ -43,6 +51,8 @@ export interface Verdict {
   readonly adopted: number
   /** Batches that were sent again, and were there already. */
   readonly recognised: number
+  /** Acknowledged records of topics that may have gaps: those before the gaps, and those in them. */
+  readonly risked: { readonly kept: number; readonly lost: number }
   /** Of the restored cluster, until its disk was lost too. */
   readonly past: Past
 }
@@ -69,38 +79,55 @@ export async function checkRestore(
   inspect?: Inspection,
 ): Promise<Verdict> {
   const topics = past.topics.map(topic => topicUntil(topic, time))
-  const bucket = await NotedBucket.after(past.changes.filter(change => change.time < time))
+  const changes = past.changes.filter(change => change.time < time)
+  const bucket = await NotedBucket.after(changes)
   await using node = await quietNode(bucket)
   const from = { clusterId: past.clusterId }
   await using broker = await Broker.restore({ metastore: node.metastore, from })
   const { adopted, gaps, clusterId } = broker.restored as NonNullable<Broker['restored']>
+  const restoredAt = now()
+  const safeUntil = past.restoredAt ?? shippedUntil(changes, shardsOf(broker.store).length)
   const states = await describeTopics(await WireClient.connect(broker.address))
   const checks = topics.map(topic => {
     const state = states.find(({ name }) => name === topic.name)
-    return new TopicCheck(topic, state)
+    const own = gaps.flatMap(({ topic: name, ...place }): Gap[] => {
+      const gap = { client: 'the restore', ...place, safeUntil, start: time, end: time }
+      return name === topic.name && topic.mayHaveGaps ? [{ type: 'gap', ...gap }] : []
+    })
+    return new TopicCheck(topic, state, own)
   })
+  const wrongGaps = gaps.filter(gap => !topics.find(({ name }) => name === gap.topic)?.mayHaveGaps)
+  const sum = (countOf: (one: TopicCheck) => number): number =>
+    checks.reduce((total, one) => total + countOf(one), 0)
   await Promise.all(checks.map(one => one.run(broker.address)))
   return {
     breaches: [
       ...checks.flatMap(({ breaches }) => [...breaches]),
-      ...gaps.map(({ topic, partition }) => `gap: ${topic}, partition ${partition}`),
+      ...wrongGaps.map(({ topic, partition }) => `gap: ${topic}, partition ${partition}`),
       ...((await inspect?.(broker)) ?? []),
     ],
     adopted: adopted.records,
-    recognised: checks.reduce((sum, { recognised }) => sum + recognised, 0),
-    past: { clusterId, changes: [...bucket.changes], topics: checks.map(({ history }) => history) },
+    recognised: sum(({ recognised }) => recognised),
+    risked: { kept: sum(({ risked }) => risked.kept), lost: sum(({ risked }) => risked.lost) },
+    past: {
+      clusterId,
+      restoredAt,
+      changes: [...bucket.changes],
+      topics: checks.map(({ history }) => history),
+    },
   }
 }
 
-function topicUntil({ name, changes, events, sent }: TopicHistory, time: number): TopicHistory {
+function topicUntil(topic: TopicHistory, time: number): TopicHistory {
+  const { name, changes, events, sent, isCompacted = false, mayHaveGaps = false } = topic
   // A batch that is refused later must be absent too. Commits of groups may be lost.
   const isRefused = (event: HistoryEvent): boolean =>
     event.type === 'send' && event.outcome === 'failed'
   const others = events.filter(
-    event => ['send', 'poll', 'end'].includes(event.type) && !isRefused(event),
+    event => ['send', 'poll', 'end', 'gap'].includes(event.type) && !isRefused(event),
   )
   return {
-    name,
+    ...{ name, isCompacted, mayHaveGaps },
     changes: changes
       .filter(({ start }) => start <= time)
       .map(change => ({ ...change, isAcknowledged: change.isAcknowledged && change.end <= time })),
@@ -113,15 +140,31 @@ function topicUntil({ name, changes, events, sent }: TopicHistory, time: number)
 class TopicCheck {
   readonly breaches = new Set<string>()
   recognised = 0
+  readonly risked = { kept: 0, lost: 0 }
   readonly #before: TopicHistory
   readonly #shape: Shape
   readonly #events: HistoryEvent[]
+  /** Also those of earlier restores. */
+  readonly #gaps: readonly Gap[]
 
-  constructor(before: TopicHistory, state: TopicState | undefined) {
+  constructor(before: TopicHistory, state: TopicState | undefined, gaps: readonly Gap[]) {
     this.#before = before
-    this.#shape =
-      state === undefined ? null : { partitions: state.partitions, configs: state.configs }
-    this.#events = [...before.events]
+    const { [ACKNOWLEDGE]: _, ...configs } = state?.configs ?? {}
+    this.#shape = state === undefined ? null : { partitions: state.partitions, configs }
+    this.#events = [...before.events, ...gaps]
+    this.#gaps = this.#events.filter(event => event.type === 'gap')
+    for (const event of before.events) {
+      if (!before.mayHaveGaps || event.type !== 'send' || event.outcome !== 'done') continue
+      this.risked[this.#isInGap(event) ? 'lost' : 'kept']++
+    }
+  }
+
+  #gapsOf(partition: number): Gap[] {
+    return this.#gaps.filter(gap => gap.partition === partition)
+  }
+
+  #isInGap({ partition, offset = -1 }: Send): boolean {
+    return this.#gapsOf(partition).some(gap => gap.baseOffset <= offset && offset <= gap.lastOffset)
   }
 
   /** With what this check has done. */
@@ -139,7 +182,9 @@ class TopicCheck {
     if (this.breaches.size > 0) return
     await this.#sendAgain(client, values)
     const name = `after ${now()}`
-    const producer = new WireProducer(client, event => this.#events.push(event), name, 'idempotent')
+    const nextKey = this.#before.isCompacted ? () => ({ key: name, isTombstone: false }) : undefined
+    const note = (event: HistoryEvent): void => void this.#events.push(event)
+    const producer = new WireProducer(client, note, name, 'idempotent', nextKey)
     const giveUp = AbortSignal.timeout(STUCK_MS)
     for (let partition = 0; partition < client.partitions; partition++) {
       await producer.step(partition, 1, giveUp)
@@ -172,8 +217,8 @@ class TopicCheck {
 
   /** @returns the values of the records */
   async #checkLogs(client: TopicClient): Promise<Set<string>> {
-    const logs = await readLogs(client, STUCK_MS)
-    for (const { kind, message } of check([...this.#events, ...logs])) {
+    const logs = await (this.#before.isCompacted ? readSteadyLogs : readLogs)(client, STUCK_MS)
+    for (const { kind, message } of check([...this.#events, ...logs], this.#before)) {
       // Polls count only for what they have read: the history lacks the groups' other events.
       if (kind !== 'skip' && kind !== 'backwards') this.#report(kind, message)
     }
@@ -194,6 +239,9 @@ class TopicCheck {
       for (const [i, batch] of batches.entries()) {
         const values = valuesOf(batch)
         const answer = answers[i]
+        // The batches before this one may be lost too.
+        const mayLackSequence = !present.has(values[0]) && this.#gapsOf(partition).length > 0
+        if (mayLackSequence && answer?.errorCode === ERROR.OUT_OF_ORDER_SEQUENCE_NUMBER) continue
         if (answer?.errorCode !== ERROR.NONE) {
           this.#report('retry', `"${values[0]}" is sent again, and gets ${answer?.errorCode}`)
           continue
@@ -209,7 +257,7 @@ class TopicCheck {
     const send = this.#events[at]
     if (send?.type !== 'send') throw new Error(`the history has no send of "${value}"`)
     if (send.outcome !== 'done') this.#events[at] = { ...send, outcome: 'done', offset, end: now() }
-    else if (send.offset !== offset) {
+    else if (send.offset !== offset && !this.#isInGap(send)) {
       this.#report('retry', `"${value}" was acknowledged at ${send.offset}, and now at ${offset}`)
     }
   }

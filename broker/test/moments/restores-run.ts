@@ -9,12 +9,14 @@ import { S3Bucket } from '../chaos/buckets.ts'
 import { ChaosCluster, CLUSTER_ID } from '../chaos/cluster.ts'
 import { Counts } from '../chaos/counts.ts'
 import { Journal } from '../chaos/journal.ts'
-import { Nemesis } from '../chaos/nemesis.ts'
+import { KILL_WITHIN_A_JOB, Nemesis } from '../chaos/nemesis.ts'
 import type { Program } from '../chaos/programs.ts'
-import { PARTITIONS, Workload } from '../chaos/workload.ts'
+import { expectUpkeep } from '../chaos/storage-checks.ts'
+import { isCompacted, PARTITIONS } from '../chaos/workload.ts'
+import { Workloads } from '../chaos/workloads.ts'
 import { type HistoryEvent, now } from '../history/events.ts'
 import { eventually } from '../history/topic-client.ts'
-import { chooseMoments } from './moments.ts'
+import { chooseMoments, type Lived } from './moments.ts'
 import { type Change, notedS3 } from './noted-bucket.ts'
 import { checkRestore, type Past } from './restore-check.ts'
 import { type TopicHistory, TopicLife } from './topic-life.ts'
@@ -26,10 +28,12 @@ const LANES = 4
 const BETWEEN_LIVES_MS = 500
 /** One topic of so many stays, and one restored cluster of so many is restored again. */
 const ONE_OF = 5
+/** One changing topic of so many is log-acknowledged. */
+const LOG_ONE_OF = 3
 
 export interface RestoresSettings {
   readonly seed: number
-  /** Of the faults. They go on until a partition has had a new leader. */
+  /** Of the faults. They go on until a leader has changed and a broker was killed in a job. */
   readonly durationMs: number
   readonly moments: number
   readonly programs: readonly Program[]
@@ -48,8 +52,9 @@ export async function runRestores(settings: RestoresSettings): Promise<RestoresR
   const run = new RestoresRun(settings)
   const { directory, journal, counts } = run
   try {
-    const { past, since } = await run.liveThroughChaos()
-    await run.restoreMoments(past, since)
+    const lived = await run.liveThroughChaos()
+    const { past } = lived
+    await run.restoreMoments(lived)
     if (journal.problems.length > 0) writeFileSync(join(directory, 'past.v8'), serialize(past))
   } catch (error) {
     journal.problem(error)
@@ -74,8 +79,7 @@ class RestoresRun {
     this.journal = new Journal(settings.say)
   }
 
-  /** @returns also the time at which the faults began */
-  async liveThroughChaos(): Promise<{ past: Past; since: number }> {
+  async liveThroughChaos(): Promise<Lived> {
     const { directory, journal } = this
     const changes: Change[] = []
     const s3 = await notedS3(changes)
@@ -87,41 +91,47 @@ class RestoresRun {
       journal,
       metastore: METASTORE,
     })
-    const events: HistoryEvent[] = []
-    await using workload = await Workload.start({
-      ...{ addresses: cluster.addresses, topic: 'steady', directory, journal },
-      ...{ programs: this.#settings.programs, dice: this.#dice.fork() },
-      onEvent: event => events.push(event),
+    const steady: TopicHistory[] = []
+    await using workloads = await Workloads.start({
+      ...{ addresses: cluster.addresses, prefix: 'steady', directory, journal },
+      ...{ programs: { bucket: this.#settings.programs }, dice: this.#dice.fork() },
+      listenerOf(name, plan) {
+        const events: HistoryEvent[] = []
+        const shape = { partitions: PARTITIONS, configs: plan.configs }
+        const created = { shape, start: 0, end: 0, isAcknowledged: true }
+        const rules = { isCompacted: isCompacted(plan), mayHaveGaps: plan.acknowledge !== 'bucket' }
+        steady.push({ name, changes: [created], events, sent: [], ...rules })
+        return event => events.push(event)
+      },
     })
-    await workload.drain()
+    await workloads.drain()
     const since = now()
-    await this.#makeFaults(cluster, workload)
-    await workload.stop()
-    const shape = { partitions: PARTITIONS, configs: {} }
-    const created = { shape, start: 0, end: 0, isAcknowledged: true }
-    const steady: TopicHistory = { name: 'steady', changes: [created], events, sent: [] }
-    const lives = this.#lives.map(({ name, changes, events, sent }) => ({
-      name,
-      changes,
-      events,
-      sent,
-    }))
+    await this.#makeFaults(cluster, workloads)
+    await expectUpkeep(cluster)
+    await workloads.stop()
+    const lives = this.#lives.map(({ name, mayHaveGaps, changes, events, sent }) => {
+      return { name, mayHaveGaps, changes, events, sent }
+    })
+    this.counts.addAll(cluster.jobCounts)
     this.counts.add('changes of the bucket', changes.length)
     this.counts.add('changes of topics', lives.flatMap(life => life.changes).length)
-    return { past: { clusterId: CLUSTER_ID, changes, topics: [steady, ...lives] }, since }
+    const past = { clusterId: CLUSTER_ID, changes, topics: [...steady, ...lives] }
+    return { past, since, jobEnds: cluster.nodes.flatMap(({ jobs }) => jobs.ends) }
   }
 
-  async #makeFaults(cluster: ChaosCluster, workload: Workload): Promise<void> {
+  async #makeFaults(cluster: ChaosCluster, workloads: Workloads): Promise<void> {
     const { journal } = this
     const { signal } = journal
     const nemesis = new Nemesis(cluster, this.#dice.fork(), journal)
     const lanes = Array.from({ length: LANES }, () =>
       this.#changeTopics(cluster.addresses).catch(error => journal.problem(error)),
     )
-    const leaderChanges = (): number => workload.counts.get("changes of partitions' leaders") ?? 0
+    const leaderChanges = (): number => workloads.counts.get("changes of partitions' leaders") ?? 0
     try {
       await sleep(this.#settings.durationMs, undefined, { signal })
       await eventually('a new leader', () => signal.aborted || leaderChanges() > 0)
+      const kills = (): number => nemesis.counts.get(KILL_WITHIN_A_JOB) ?? 0
+      await eventually('a kill within a job', () => signal.aborted || kills() > 0)
       this.#isCalm = true
       await nemesis.stop()
       signal.throwIfAborted()
@@ -138,14 +148,15 @@ class RestoresRun {
   async #changeTopics(addresses: readonly string[]): Promise<void> {
     for (; !this.#isCalm; await sleep(BETWEEN_LIVES_MS)) {
       const number = this.#lives.length
-      using life = new TopicLife(addresses, `topic-${number}`, number)
+      using life = new TopicLife(addresses, `topic-${number}`, number, number % LOG_ONE_OF === 1)
       this.#lives.push(life)
       await life.live(number % ONE_OF !== 0)
     }
   }
 
-  async restoreMoments(past: Past, since: number): Promise<void> {
-    const moments = chooseMoments(past, since, this.#settings.moments, this.#dice)
+  async restoreMoments(lived: Lived): Promise<void> {
+    const { past } = lived
+    const moments = chooseMoments(lived, this.#settings.moments, this.#dice)
     for (const [i, { changes, kind }] of moments.entries()) {
       const name = `moment ${changes} of ${past.changes.length} (${kind})`
       // The bucket was like this until its next change, and all that was told by then counts.
@@ -160,11 +171,13 @@ class RestoresRun {
   }
 
   async #restore(name: string, past: Past, time?: number): Promise<Past> {
-    const { breaches, adopted, recognised, past: restored } = await checkRestore(past, time)
+    const { breaches, adopted, recognised, risked, past: restored } = await checkRestore(past, time)
     this.journal.note(`${name}: ${adopted} records adopted`)
     if (breaches.length > 0) this.journal.problem([name, ...breaches].join('\n  '))
     this.counts.add(time === undefined ? 'records adopted again' : 'records adopted', adopted)
     this.counts.add('batches recognised', recognised)
+    this.counts.add('records kept before gaps', risked.kept)
+    this.counts.add('records lost in gaps', risked.lost)
     return restored
   }
 }

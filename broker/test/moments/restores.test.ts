@@ -8,8 +8,17 @@ import { test } from 'node:test'
 import { runRestores } from './restores-run.ts'
 
 const MOMENTS = 20
+/** The run itself waits for a job of each rule of upkeep, and for a kill within a job. */
+const MUST_HAPPEN = [
+  'records adopted',
+  'records adopted again',
+  'batches recognised',
+  'records kept before gaps',
+]
 
-test('a restore from any moment of a chaos run loses nothing', { timeout: 540_000 }, async t => {
+test('a restore from any moment of a chaos run keeps its promises', {
+  timeout: 540_000,
+}, async t => {
   const { problems, keptIn, counts } = await runRestores({
     ...{ seed: 1, durationMs: 20_000, moments: MOMENTS, programs: [] },
     say: () => {},
@@ -17,7 +26,7 @@ test('a restore from any moment of a chaos run loses nothing', { timeout: 540_00
   t.diagnostic([...counts].map(([name, count]) => `${name}: ${count}`).join('; '))
   assert.equal(problems.length, 0, [`kept in ${keptIn}`, ...problems].join('\n'))
   assert.equal(counts.get('moments'), MOMENTS)
-  for (const name of ['records adopted', 'records adopted again', 'batches recognised']) {
+  for (const name of MUST_HAPPEN) {
     assert.ok((counts.get(name) ?? 0) > 0, `no ${name}`)
   }
 })

@@ -1,5 +1,6 @@
 /** npm run dev -- test:restores --moments N --seconds S --seed S. Ends with 1 after a problem. */
 import { parseArgs } from 'node:util'
+import { ANY_SEED } from '../chaos/command.ts'
 import { PROGRAMS } from '../chaos/programs.ts'
 import { skipFor } from '../peers.ts'
 import { runRestores } from './restores-run.ts'
@@ -8,7 +9,7 @@ const { values } = parseArgs({
   options: {
     moments: { type: 'string', default: '100' },
     seconds: { type: 'string', default: '60' },
-    seed: { type: 'string', default: String(1 + Math.floor(Math.random() * 1_000_000)) },
+    seed: { type: 'string', default: ANY_SEED },
   },
 })
 

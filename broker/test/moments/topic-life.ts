@@ -2,6 +2,8 @@
 import { ERROR } from '../../src/protocol/errors.ts'
 import { RecordBatch } from '../../src/protocol/record-batch.ts'
 import { NO_UUID } from '../../src/protocol/schema.ts'
+import { ACKNOWLEDGE } from '../chaos/workload.ts'
+import type { TopicRules } from '../history/checker.ts'
 import { Connections } from '../history/connections.ts'
 import { type HistoryEvent, now, type Span } from '../history/events.ts'
 import { eventually, TopicClient } from '../history/topic-client.ts'
@@ -29,8 +31,10 @@ export interface SentBatches {
   readonly batches: readonly Buffer[]
 }
 
-export interface TopicHistory {
+export interface TopicHistory extends TopicRules {
   readonly name: string
+  /** The topic is log-acknowledged, or has been. Shapes leave that config out. */
+  readonly mayHaveGaps?: boolean
   /** One after the other. */
   readonly changes: readonly TopicChange[]
   readonly events: readonly HistoryEvent[]
@@ -53,6 +57,7 @@ class KeepingClient extends TopicClient {
 
 export class TopicLife implements TopicHistory, Disposable {
   readonly name: string
+  readonly mayHaveGaps: boolean
   readonly changes: TopicChange[] = []
   readonly events: HistoryEvent[] = []
   readonly #addresses: readonly string[]
@@ -67,8 +72,9 @@ export class TopicLife implements TopicHistory, Disposable {
   #hasUnanswered = false
 
   /** @param turn the broker that is asked first */
-  constructor(addresses: readonly string[], name: string, turn = 0) {
+  constructor(addresses: readonly string[], name: string, turn = 0, isLogAcknowledged = false) {
     this.name = name
+    this.mayHaveGaps = isLogAcknowledged
     this.#addresses = addresses
     this.#turn = turn
     this.#client = new KeepingClient(addresses, name, PARTITIONS)
@@ -98,7 +104,7 @@ export class TopicLife implements TopicHistory, Disposable {
   create(): Promise<void> {
     const shape = { partitions: FIRST_PARTITIONS, configs: {} }
     return this.#change(shape, ERROR.TOPIC_ALREADY_EXISTS, broker =>
-      create(broker, this.name, FIRST_PARTITIONS),
+      create(broker, this.name, FIRST_PARTITIONS, this.mayHaveGaps ? { [ACKNOWLEDGE]: 'log' } : {}),
     )
   }
 
@@ -164,12 +170,7 @@ export class TopicLife implements TopicHistory, Disposable {
   }
 
   #anyBroker(): Caller {
-    const address = this.#addresses[this.#turn++ % this.#addresses.length]
-    return {
-      call: async (...request) =>
-        (await this.#connections.ask(address, ...request)) ??
-        Promise.reject(new Error('no answer')),
-    }
+    return this.#connections.callerOf(this.#addresses[this.#turn++ % this.#addresses.length])
   }
 
   /** Calls under way end. */

@@ -1,0 +1,71 @@
+/** The workloads that run side by side: one topic of each kind. */
+import { Counts } from './counts.ts'
+import type { Program } from './programs.ts'
+import { type TopicPlan, Workload, type WorkloadSettings } from './workload.ts'
+
+/** Compaction is always due, and tombstones go soon. */
+export const EAGER_COMPACTION: Readonly<Record<string, string>> = {
+  'cleanup.policy': 'compact',
+  'min.cleanable.dirty.ratio': '0.01',
+  'segment.ms': '2000',
+  'delete.retention.ms': '3000',
+}
+
+const PLANS: Readonly<Record<string, TopicPlan>> = {
+  bucket: { acknowledge: 'bucket', configs: {} },
+  // Its extents are never joined, so they stay in objects that their neighbours have left, and
+  // upkeep has to repack these.
+  log: { acknowledge: 'log', configs: { 'segment.ms': '1' } },
+  switched: { acknowledge: 'switched', configs: {} },
+  compacted: { acknowledge: 'switched', configs: EAGER_COMPACTION },
+}
+
+export interface WorkloadsSettings
+  extends Omit<WorkloadSettings, 'topic' | 'plan' | 'programs' | 'onEvent'> {
+  /** The names of the topics begin with it. */
+  readonly prefix: string
+  /** The real clients, by the kind of topic that they use. */
+  readonly programs: { readonly [kind in 'bucket' | 'switched']?: readonly Program[] }
+  /** Makes the listener of a topic. */
+  readonly listenerOf: (topic: string, plan: TopicPlan) => WorkloadSettings['onEvent']
+}
+
+export class Workloads implements AsyncDisposable {
+  readonly all: Workload[] = []
+
+  /** Creates the topics. */
+  static async start(settings: WorkloadsSettings): Promise<Workloads> {
+    const workloads = new Workloads()
+    const programsOf = new Map(Object.entries(settings.programs))
+    try {
+      for (const [kind, plan] of Object.entries(PLANS)) {
+        const topic = `${settings.prefix}-${kind}`
+        const own = { topic, plan, programs: programsOf.get(kind) ?? [] }
+        const [dice, onEvent] = [settings.dice.fork(), settings.listenerOf(topic, plan)]
+        workloads.all.push(await Workload.start({ ...settings, ...own, dice, onEvent }))
+      }
+      return workloads
+    } catch (error) {
+      await workloads[Symbol.asyncDispose]()
+      throw error
+    }
+  }
+
+  get counts(): Counts {
+    const counts = new Counts()
+    for (const workload of this.all) counts.addAll(workload.counts)
+    return counts
+  }
+
+  async drain(): Promise<void> {
+    await Promise.all(this.all.map(workload => workload.drain()))
+  }
+
+  async stop(): Promise<void> {
+    await Promise.all(this.all.map(workload => workload.stop()))
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await Promise.all(this.all.map(workload => workload[Symbol.asyncDispose]()))
+  }
+}
