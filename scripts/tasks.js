@@ -130,6 +130,10 @@ export const TASKS = {
     about: 'three brokers and real Kafka clients under faults',
     program: 'broker/test/chaos/run.js',
   },
+  'soak:broker': {
+    about: 'an hour of steady load: memory and bucket of a broker must level off',
+    program: 'broker/test/soak/run.js',
+  },
 
   // Benchmarks beside `npm run bench`
   'bench:broker': {

@@ -22,6 +22,7 @@ const SLOW = [
   '../broker/test/cluster/failures',
   ...['../broker/test/restore/restore', '../broker/test/restore/start'],
   '../broker/test/moments/',
+  '../broker/test/soak/soak',
   '../broker/test/clients/peers/',
   '../broker/test/replica/process',
   '../broker/test/testing/limits',
