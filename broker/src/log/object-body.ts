@@ -22,8 +22,8 @@ export class Extent<Owner extends Placed = ExtentOwner> implements ObjectExtent 
   /** Known when the object is sealed. */
   position = 0
   sizeBytes = 0
-  commit: () => void = () => {}
-  refuse: (error: KafkaError) => void = () => {}
+  commit!: () => void
+  refuse!: (error: KafkaError) => void
   /** Resolves by commit(), rejects by refuse(). */
   readonly committing: Promise<void> = new Promise((resolve, reject) => {
     this.commit = resolve

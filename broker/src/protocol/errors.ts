@@ -67,7 +67,11 @@ export class KafkaError extends Error {
   readonly code: ErrorCode
 
   constructor(code: ErrorCode, message: string) {
+    const { stackTraceLimit } = Error
+    // After a failover each partition of each request gets this one, and a stack takes most time.
+    if (code === ERROR.NOT_LEADER_OR_FOLLOWER) Reflect.set(Error, 'stackTraceLimit', 0)
     super(message.slice(0, MESSAGE_LENGTH_MAX))
+    Reflect.set(Error, 'stackTraceLimit', stackTraceLimit)
     this.code = code
   }
 }

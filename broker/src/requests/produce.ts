@@ -3,11 +3,12 @@
  * only the wait for followers, as in Kafka, and there are none.
  */
 import { clock } from 'waymark/internal'
+import type { PartitionLog } from '../log/partition-log.ts'
 import { RecordChecks, RecordsError } from '../log/record-checks.ts'
 import type { RequestOf, ResponseOf } from '../protocol/apis.ts'
 import { ERROR, type ErrorCode, KafkaError } from '../protocol/errors.ts'
 import { checkBatch, checkFraming } from '../protocol/record-batch.ts'
-import type { BrokerContext, Handler } from './context.ts'
+import type { BrokerContext, Client, Handler } from './context.ts'
 import type { Refusal } from './refusal-log.ts'
 
 /** Before this version, requests have the old message formats. */
@@ -26,27 +27,23 @@ const WITH_START: ReadonlySet<ErrorCode> = new Set([
 type PartitionData = RequestOf<'Produce'>['topicData'][number]['partitionData'][number]
 type Outcome = ResponseOf<'Produce'>['responses'][number]['partitionResponses'][number] & Refusal
 
+/** The parts of a request that all its partitions share. */
+interface Sender {
+  readonly client: Client
+  readonly acks: number
+  readonly checks: RecordChecks
+}
+
 export const produce: Handler<'Produce'> = async (broker, { acks, topicData }, client) => {
   const checks = new RecordChecks(broker.options.requestBytesMax, clock.wallMs())
-  const outcomeOf = async (name: string, data: PartitionData): Promise<Outcome> => {
-    let outcome: Outcome
-    try {
-      checkVersion(client.version)
-      outcome = await append(broker, name, data, acks, checks)
-    } catch (error) {
-      if (!(error instanceof KafkaError)) throw error
-      outcome = refusalOf(data.index, error, -1)
-    }
-    if (outcome.errorCode !== ERROR.NONE) {
-      broker.refusals.add('Produce', client, outcome, `${name}-${data.index}`)
-    }
-    return outcome
-  }
+  const sender = { client, acks, checks }
   // All partitions begin at once: offsets are assigned in the order of the requests.
   const responses = await Promise.all(
     topicData.map(async ({ name, partitionData }) => ({
       name,
-      partitionResponses: await Promise.all(partitionData.map(data => outcomeOf(name, data))),
+      partitionResponses: await Promise.all(
+        partitionData.map(data => append(broker, sender, name, data)),
+      ),
     })),
   )
   if (acks !== 0) return { responses, throttleTimeMs: 0 }
@@ -65,26 +62,33 @@ function checkVersion(version: number): void {
   throw new KafkaError(ERROR.UNSUPPORTED_VERSION, message)
 }
 
-/** The checks come in Kafka's order. @throws KafkaError */
+/**
+ * The checks come in Kafka's order. It is one function because each that waits stays in memory, for
+ * each of the thousands of batches under way.
+ */
 async function append(
-  { topics, logs, counts }: BrokerContext,
+  { topics, logs, counts, refusals }: BrokerContext,
+  { client, acks, checks }: Sender,
   name: string,
   { index, records }: PartitionData,
-  acks: number,
-  checks: RecordChecks,
 ): Promise<Outcome> {
-  const topic = topics.get(name)
-  if (topic === undefined || index < 0 || index >= topic.partitions) {
-    throw new KafkaError(ERROR.UNKNOWN_TOPIC_OR_PARTITION, `there is no partition ${name}-${index}`)
-  }
-  const bytes = (records[0] as Buffer) ?? NO_BYTES
-  checkFraming(bytes)
-  if (!ACKS.includes(acks)) {
-    throw new KafkaError(ERROR.INVALID_REQUIRED_ACKS, `acks must be 0, 1 or -1, not ${acks}`)
-  }
-  const { topicId, configs, createdAt } = topic
-  const log = logs.get(topicId, index) ?? (await logs.open(topicId, index))
+  let log: PartitionLog | undefined
   try {
+    checkVersion(client.version)
+    const topic = topics.get(name)
+    if (topic === undefined || index < 0 || index >= topic.partitions) {
+      throw new KafkaError(
+        ERROR.UNKNOWN_TOPIC_OR_PARTITION,
+        `there is no partition ${name}-${index}`,
+      )
+    }
+    const bytes = (records[0] as Buffer) ?? NO_BYTES
+    checkFraming(bytes)
+    if (!ACKS.includes(acks)) {
+      throw new KafkaError(ERROR.INVALID_REQUIRED_ACKS, `acks must be 0, 1 or -1, not ${acks}`)
+    }
+    const { topicId, configs, createdAt } = topic
+    log = logs.get(topicId, index) ?? (await logs.open(topicId, index))
     const batch = checkBatch(bytes, configs.maxMessageBytes)
     checks.admit(batch, configs)
     const isLeaderNew = logs.isLeaderNew(log.handle.shard, createdAt)
@@ -102,8 +106,10 @@ async function append(
       errorMessage: null,
     }
   } catch (error) {
-    if (!(error instanceof KafkaError && WITH_START.has(error.code))) throw error
-    return refusalOf(index, error, log.start)
+    if (!(error instanceof KafkaError)) throw error
+    const refusal = refusalOf(index, error, WITH_START.has(error.code) ? (log?.start ?? -1) : -1)
+    refusals.add('Produce', client, refusal, `${name}-${index}`)
+    return refusal
   }
 }
 
