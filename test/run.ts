@@ -21,6 +21,7 @@ const SLOW = [
   '../broker/test/chaos/',
   '../broker/test/cluster/failures',
   ...['../broker/test/restore/restore', '../broker/test/restore/start'],
+  '../broker/test/memory-limit',
   '../broker/test/moments/',
   '../broker/test/soak/soak',
   '../broker/test/clients/peers/',

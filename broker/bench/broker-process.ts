@@ -14,15 +14,17 @@ export interface BrokerSettings
     BrokerOptions,
     | 'uploadIntervalMs'
     | 'objectBytesMax'
+    | 'memoryBytesMax'
     | 'cacheBytesMax'
     | 'readCacheBytesMax'
     | 'groupInitialDelayMs'
   > {
   /**
    * default: as Broker.start() without a metastore. far: a request takes as long as one of S3
-   * (far-object-store.ts), and uploads are 250 ms apart.
+   * (far-object-store.ts), and uploads are 250 ms apart. stoppable: a directory that stopBucket()
+   * stops.
    */
-  readonly bucket: 'default' | 'memory' | 'directory' | 'far'
+  readonly bucket: 'default' | 'memory' | 'directory' | 'far' | 'stoppable'
   /** A directory that exists, in which a far bucket has its objects. Default: memory. */
   readonly farDirectory?: string
   /** Default 1. */
@@ -83,6 +85,17 @@ export class BrokerProcess {
   status(): Promise<BrokerStatus> {
     this.#child.send('status')
     return answerOf(this.#child) as Promise<BrokerStatus>
+  }
+
+  metrics(): Promise<string> {
+    this.#child.send('metrics')
+    return answerOf(this.#child) as Promise<string>
+  }
+
+  /** From now on no put to a stoppable bucket ends. */
+  async stopBucket(): Promise<void> {
+    this.#child.send('stop')
+    await answerOf(this.#child)
   }
 
   async kill(): Promise<void> {

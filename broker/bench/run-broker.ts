@@ -4,13 +4,21 @@ import { DirectoryObjectStore } from '../../src/shared/bucket/stores/directory-o
 import { Broker } from '../src/broker.ts'
 import type { BrokerSettings, BrokerStatus } from './broker-process.ts'
 import { FarObjectStore } from './far-object-store.ts'
+import { StoppableObjectStore } from './stoppable-object-store.ts'
 
 const settings = JSON.parse(process.argv[2]) as BrokerSettings
 const { bucket, shards = 1, metastore, directory, farDirectory, ...options } = settings
 const far = new FarObjectStore(
   farDirectory === undefined ? undefined : new DirectoryObjectStore(farDirectory),
 )
-const stores = { memory: 'memory:bench', directory: `file:${join(directory, 'bucket')}`, far }
+const stoppable = new StoppableObjectStore(join(directory, 'bucket'))
+if (bucket === 'stoppable') await stoppable.makeRoot()
+const stores = {
+  stoppable,
+  memory: 'memory:bench',
+  directory: `file:${join(directory, 'bucket')}`,
+  far,
+}
 const broker = await Broker.start({
   ...(bucket === 'far' && { uploadIntervalMs: 250 }),
   ...options,
@@ -25,7 +33,9 @@ const broker = await Broker.start({
   }),
 })
 
-process.on('message', () => {
+process.on('message', async message => {
+  if (message === 'metrics') return void process.send?.(await broker.metrics())
+  if (message === 'stop') stoppable.isStopped = true
   const { user, system } = process.cpuUsage()
   const status: BrokerStatus = {
     cpuMs: (user + system) / 1000,

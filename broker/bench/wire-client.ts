@@ -70,6 +70,12 @@ export class WireClient {
     })
   }
 
+  /** Reads no more answers. @param bytes are sent as they are */
+  stall(bytes?: Buffer): void {
+    this.#socket.pause()
+    if (bytes !== undefined) this.#socket.write(bytes)
+  }
+
   close(): void {
     this.#socket.destroy()
   }

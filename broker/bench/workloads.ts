@@ -18,6 +18,7 @@ import {
   SMALL,
   type Topic,
 } from './load.ts'
+import { memoryLimits } from './memory-limit.ts'
 import { ownGenerator } from './own-generator.ts'
 import { threeBrokers } from './process-cluster.ts'
 import { replicas } from './replicas.ts'
@@ -121,6 +122,7 @@ export const WORKLOADS = {
   'run-puts': runPuts,
   restore: restores,
   replica: replicas,
+  'memory-limit': memoryLimits,
 } satisfies Record<string, (context: BenchContext) => Variant[]>
 
 function kafkas({ kafka }: BenchContext): Subject[] {

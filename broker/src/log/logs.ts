@@ -17,6 +17,7 @@ import { clock, type Timer } from 'waymark/internal'
 import { ERROR, KafkaError } from '../protocol/errors.ts'
 import { BacklogReader } from './backlog-reader.ts'
 import { ExtentReader } from './extent-reader.ts'
+import { KnownProducers } from './known-producers.ts'
 import { PartitionLog, readProducers } from './partition-log.ts'
 import type { PendingContext, PendingParts } from './pending-log.ts'
 import { readPending } from './pending-rows.ts'
@@ -40,6 +41,8 @@ export interface LogsOptions extends RunOptions {
   readonly cacheBytesMax: number
   /** The limit of the cache for records read from the bucket. */
   readonly readCacheBytesMax: number
+  /** The limit of the states of idempotent producers. Default: none. */
+  readonly memory?: { readonly producerBytes: number }
   readonly logger: Logger
   /** The time by which producers expire; default: the real one. */
   readonly now?: () => number
@@ -67,6 +70,7 @@ export class Logs {
   readonly #options: LogsOptions
   readonly #uploads: Uploads
   readonly #cache: TailCache
+  readonly #producers: KnownProducers
   /** All shards share the rounds of a disk. With another bucket each has its own. */
   readonly #diskRounds: UploadRounds | undefined
   /** By shard. */
@@ -83,6 +87,9 @@ export class Logs {
     this.#options = options
     this.#uploads = new Uploads(store)
     this.#cache = new TailCache(options.cacheBytesMax)
+    const { producerBytes = Number.POSITIVE_INFINITY } = options.memory ?? {}
+    this.#producers = new KnownProducers(producerBytes)
+    options.counts?.memory.set('producers', this.#producers)
     this.#pieces = new PieceCache(store, options.readCacheBytesMax, options.counts)
     const usedBytes = (): number => this.#cache.sizeBytes
     options.counts?.memory.set('tail_cache', { bytesMax: options.cacheBytesMax, usedBytes })
@@ -176,7 +183,7 @@ export class Logs {
         handle,
         offsets,
         shard,
-        this.#cache,
+        { cache: this.#cache, producers: this.#producers },
         place.log,
         this.#options.now,
         this.#contextOf(shard),

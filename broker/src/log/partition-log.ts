@@ -23,6 +23,7 @@ import { ERROR, KafkaError } from '../protocol/errors.ts'
 import { hold } from '../protocol/leased-memory.ts'
 import type { RecordBatch } from '../protocol/record-batch.ts'
 import type { BatchWriter, ExtentOwner } from './batch-writer.ts'
+import type { KnownProducers } from './known-producers.ts'
 import {
   enter,
   GAP_OFFSETS,
@@ -49,8 +50,6 @@ import { Tail, type TailCache } from './tail-cache.ts'
 /** The kind of the rows of producers. */
 export const PRODUCER_ROWS = 'producers'
 
-/** From that many on, producers are forgotten whose batches are all settled: they have a row. */
-const PRODUCERS_KEPT = 1000
 /** Some refused producers never come again. */
 const REFUSED_KEPT = 10_000
 
@@ -83,6 +82,7 @@ export class PartitionLog implements ExtentOwner {
   /** Set while the partition is log-acknowledged. It outlives the runs of its term. */
   #pending: PendingLog | undefined
   readonly #cache: TailCache
+  readonly #known: KnownProducers
   readonly #now: () => number
   start: number
   settled: number
@@ -115,7 +115,7 @@ export class PartitionLog implements ExtentOwner {
     handle: Partition,
     offsets: { startOffset: number; nextOffset: number },
     writer: BatchWriter,
-    cache: TailCache,
+    shared: { cache: TailCache; producers: KnownProducers },
     before?: PartitionLog,
     now: () => number = () => clock.wallMs(),
     context?: PendingContext,
@@ -127,7 +127,8 @@ export class PartitionLog implements ExtentOwner {
     this.end = offsets.nextOffset
     this.#writer = writer
     this.#context = context
-    this.#cache = cache
+    this.#cache = shared.cache
+    this.#known = shared.producers
     this.#now = now
     this.#refused = before === undefined ? new Map() : before.#refused
   }
@@ -263,6 +264,7 @@ export class PartitionLog implements ExtentOwner {
       this.#refused.delete(id)
       this.#producers.set(id, { assigned: decodeProducer(row), settled: decodeProducer(row) })
     }
+    this.#known.note(this, this.#producers.size)
     rowsAfter(batches, id => (this.#producers.get(id) as ProducerStates).assigned, this.#now())
     this.end = (batches.at(-1)?.lastOffset ?? this.end - 1) + 1
     this.#beginPending(this.#context, this.end).resume(batches)
@@ -289,13 +291,15 @@ export class PartitionLog implements ExtentOwner {
     const rows = this.handle.records(PRODUCER_ROWS)
     const key = producerKey(id)
     const keep = (row: Uint8Array | undefined): void => {
-      if (this.#producers.size >= PRODUCERS_KEPT) this.forgetIdleProducers()
+      if (this.dropped !== undefined) return
+      this.#known.makeRoom()
       const settled = decodeProducer(row)
       const refused = this.#refused.get(id)
       this.#refused.delete(id)
       // The last batch of a row tells which one is next.
       const assigned = (settled.batches.length === 0 && refused) || decodeProducer(row)
       this.#producers.set(id, { assigned, settled })
+      this.#known.note(this, this.#producers.size)
     }
     try {
       keep(rows.getSync(key))
@@ -315,6 +319,7 @@ export class PartitionLog implements ExtentOwner {
       const isSettled = uncommitted(assigned) === undefined && isBefore(assigned, this.settled)
       if (isSettled) this.#producers.delete(id)
     }
+    this.#known.note(this, this.#producers.size)
   }
 
   /** A batch was refused before it came here: its producer's later ones must not overtake it. */
@@ -371,6 +376,7 @@ export class PartitionLog implements ExtentOwner {
       if (next !== undefined) this.#refuse(id, assigned.epoch, next)
     }
     this.#producers.clear()
+    this.#known.note(this, 0)
     this.#tell()
   }
 

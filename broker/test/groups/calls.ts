@@ -44,10 +44,14 @@ export async function fetchOffset(
   return { errorCode, offset: topics[0].partitions[0].committedOffset }
 }
 
-/** Joins the group `g` as its only member, and gives itself the assignment. */
+/**
+ * Joins the group `g` as its only member, and gives itself the assignment.
+ * @param other is assigned to a member that is not there
+ */
 export async function joinAlone(
   client: WireClient,
   assignment: Buffer,
+  other?: Buffer,
 ): Promise<ResponseOf<'SyncGroup'>> {
   const { memberId, generationId } = await client.call('JoinGroup', 3, joinRequest())
   return await client.call('SyncGroup', 3, {
@@ -57,6 +61,9 @@ export async function joinAlone(
     groupInstanceId: null,
     protocolType: null,
     protocolName: null,
-    assignments: [{ memberId, assignment }],
+    assignments: [
+      { memberId, assignment },
+      ...(other ? [{ memberId: 'other', assignment: other }] : []),
+    ],
   })
 }

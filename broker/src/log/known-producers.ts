@@ -1,0 +1,50 @@
+/**
+ * Limits the states of idempotent producers that all partitions of a broker keep together. An idle
+ * state can be forgotten at any time, because its row has all that it knows.
+ */
+
+/** A state with its last batches, about. */
+const STATE_BYTES = 1024
+/** Forgetting makes room for this share of the limit, so that it is seldom needed. */
+const FREED_SHARE = 1 / 4
+
+/** A partition. It calls KnownProducers.note() whenever its number of states has changed. */
+export interface ProducerKeeper {
+  forgetIdleProducers(): void
+}
+
+export class KnownProducers {
+  readonly bytesMax: number
+  readonly #statesMax: number
+  /** The number of states of each partition. The one with the latest change comes last. */
+  readonly #counts = new Map<ProducerKeeper, number>()
+  #states = 0
+  /** Above the limit while that many producers have batches under way. */
+  #forgetAt: number
+
+  constructor(bytesMax: number) {
+    this.bytesMax = bytesMax
+    this.#statesMax = bytesMax / STATE_BYTES
+    this.#forgetAt = this.#statesMax
+  }
+
+  usedBytes(): number {
+    return this.#states * STATE_BYTES
+  }
+
+  note(keeper: ProducerKeeper, states: number): void {
+    this.#states += states - (this.#counts.get(keeper) ?? 0)
+    this.#counts.delete(keeper)
+    if (states > 0) this.#counts.set(keeper, states)
+  }
+
+  /** Call it before a state is added. */
+  makeRoom(): void {
+    if (this.#states < this.#forgetAt) return
+    for (const keeper of [...this.#counts.keys()]) {
+      if (this.#states <= this.#statesMax * (1 - FREED_SHARE)) break
+      keeper.forgetIdleProducers()
+    }
+    this.#forgetAt = Math.max(this.#statesMax, this.#states * (1 + FREED_SHARE))
+  }
+}
