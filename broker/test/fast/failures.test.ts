@@ -1,0 +1,173 @@
+/**
+ * Goal: no failure short of lost disks loses or repeats an acknowledged batch of a log-acknowledged
+ * topic, and no broker of the last release takes its offsets.
+ * Method: the bucket refuses records, so that only the rows have them; then brokers end, and calls
+ * of the metastore fail.
+ */
+import assert from 'node:assert/strict'
+import { type TestContext, test } from 'node:test'
+import { MetastoreError, PartitionRecords } from 'waymark'
+import { Broker } from '../../src/index.ts'
+import { END_KEY } from '../../src/log/pending-rows.ts'
+import { ERROR } from '../../src/protocol/errors.ts'
+import { leaderAt, PATIENT, send, TIMEOUT } from '../cluster/calls.ts'
+import { Members } from '../cluster/members.ts'
+import { eventually } from '../history/topic-client.ts'
+import { NO_LOGGER } from '../log/storage.ts'
+import { mutantOf } from '../moments/mutants.ts'
+import { FastScene, newTopic, numbered, RefusingBucket, whenSettled } from './scene.ts'
+
+type Batch = PartitionRecords['batch']
+
+/** Replaces the next write of pending batches. @param spoil gets the real write */
+function spoilWrite(t: TestContext, spoil: (write: () => Promise<void>) => Promise<void>): void {
+  const { batch } = PartitionRecords.prototype
+  const spoiled: Batch = function (this: PartitionRecords, operations, options) {
+    const write = (): Promise<void> => batch.call(this, operations, options)
+    if (options?.expect?.[0]?.key !== END_KEY) return write()
+    mock.restore()
+    return spoil(write)
+  }
+  const { mock } = t.mock.method(PartitionRecords.prototype, 'batch', spoiled)
+}
+
+const NO_ANSWER = new MetastoreError('INDETERMINATE', 'no answer')
+
+function lastRelease(): typeof Broker {
+  return mutantOf(
+    [/\bFORMAT_LEVEL = 2;/, 'FORMAT_LEVEL = 1;'],
+    [/this\.isLogAcknowledged = /, '$& false && '],
+  )
+}
+
+test('a start uploads what no client asks for, whatever the config says', TIMEOUT, async () => {
+  await using scene = await FastScene.start()
+  scene.bucket.isAway = true
+  for (const i of [0, 1]) await scene.send(`v${i}`, numbered(i))
+  await scene.acknowledgeBy('bucket')
+  await scene.restart()
+  scene.bucket.isAway = false
+  assert.equal(await whenSettled(scene.handle), 2)
+  await scene.restart()
+  assert.equal(await scene.send('v1', numbered(1)), 1, 'the row of the producer has it')
+  assert.deepEqual(await scene.contents(), ['0=v0', '1=v1'])
+})
+
+test('a write whose fate is unknown gets a timeout, and is recognised', TIMEOUT, async t => {
+  await using scene = await FastScene.start()
+  await scene.send('a', numbered(0))
+  await whenSettled(scene.handle)
+  spoilWrite(t, write => write().then(() => Promise.reject(NO_ANSWER)))
+  assert.equal(await scene.send('b', numbered(1)), -ERROR.REQUEST_TIMED_OUT)
+  assert.equal(await whenSettled(scene.handle), 2, 'the partition is loaded without a client')
+  assert.equal(await scene.send('b', numbered(1)), 1)
+  assert.deepEqual(await scene.contents(), ['0=a', '1=b'])
+})
+
+/** The answers to a batch whose write is lost, to the one behind it, and to the next. */
+async function behindLostWrite(t: TestContext, kind: typeof Broker): Promise<number[]> {
+  await using scene = await FastScene.start({}, kind)
+  await scene.send('a')
+  let behind: Promise<number> | undefined
+  spoilWrite(t, async () => {
+    await new Promise(resolve => {
+      spoilWrite(t, write => write().finally(() => resolve(undefined)))
+      behind = scene.send('c')
+    })
+    throw NO_ANSWER
+  })
+  return [await scene.send('b'), (await behind) ?? Number.NaN, await scene.send('d')]
+}
+
+test('the write behind a lost one is refused, because it expects its end', TIMEOUT, async t => {
+  const [lost, refused] = [-ERROR.REQUEST_TIMED_OUT, -ERROR.NOT_LEADER_OR_FOLLOWER]
+  assert.deepEqual(await behindLostWrite(t, Broker), [lost, refused, 1])
+  const mutant = mutantOf([
+    /key: END_KEY, value: encodeEnd\(this\.#end\) \}\]/,
+    '$&.map(({ key }) => ({ key, value: this.#rows.getSync(key) }))',
+  ])
+  assert.deepEqual(await behindLostWrite(t, mutant), [lost, 2, refused], 'the log has a hole')
+})
+
+test('a commit that fails after it was applied is not made again', TIMEOUT, async t => {
+  await using scene = await FastScene.start()
+  const { store } = scene.broker
+  const addObjects = store.addObjects.bind(store)
+  const { mock } = t.mock.method(
+    store,
+    'addObjects',
+    async (...call: Parameters<typeof addObjects>) => {
+      mock.restore()
+      await addObjects(...call)
+      throw new Error('no answer')
+    },
+  )
+  assert.equal(await scene.send('a', numbered(0)), 0)
+  await whenSettled(scene.handle)
+  assert.equal(await scene.send('b', numbered(1)), 1)
+  assert.equal(await whenSettled(scene.handle), 2)
+  await scene.restart()
+  assert.equal(await scene.send('a', numbered(0)), 0)
+  assert.deepEqual(await scene.contents(), ['0=a', '1=b'])
+})
+
+test('the successors of a killed and of a stopped leader have its batches', TIMEOUT, async () => {
+  const objectStore = new RefusingBucket()
+  await using cluster = await Broker.startCluster({ brokers: 3, metastore: { objectStore } })
+  const topic = await newTopic(cluster.addresses[0], 'topic')
+  const sendAt = (sequence: number): Promise<{ baseOffset: number }> =>
+    eventually('an acknowledgement', async () => {
+      const answer = await send(await leaderAt(cluster, 'topic'), topic, 0, numbered(sequence))
+      return answer.errorCode === ERROR.NONE && answer
+    })
+  objectStore.isAway = true
+  for (const [i, end] of (['kill', 'stop'] as const).entries()) {
+    assert.equal((await sendAt(i)).baseOffset, i)
+    const id = await cluster.leaderOf('topic', 0)
+    await cluster[end](id)
+    assert.equal((await sendAt(i)).baseOffset, i, 'it is recognised')
+    assert.equal((await cluster.records('topic', PATIENT)).length, i + 1)
+    await cluster.restart(id)
+  }
+  const id = await cluster.leaderOf('topic', 0)
+  await cluster.kill(id)
+  objectStore.isAway = false
+  const handle = cluster.storeOf((id % 3) + 1).partition(topic.topicId, 0)
+  assert.equal(await whenSettled(handle), 2, 'no client has asked the new leader')
+})
+
+test('the last release does not start on data that may have pending rows', TIMEOUT, async () => {
+  await using scene = await FastScene.start()
+  await scene.restart({}, lastRelease())
+  assert.equal(await scene.send('a'), 0)
+  await scene.restart()
+  scene.bucket.isAway = true
+  assert.equal(await scene.send('b'), 1)
+  await assert.rejects(scene.restart({}, lastRelease()), { code: 'NEWER_FORMAT' })
+  await assert.rejects(scene.restore(lastRelease()), { code: 'NEWER_FORMAT' })
+})
+
+test('the bucket acknowledges while a member runs the last release', TIMEOUT, async () => {
+  await using members = await Members.open()
+  const warnings: string[] = []
+  const logger = { ...NO_LOGGER, warn: (_: object, text: string) => void warnings.push(text) }
+  const starts = [1, 2].map(id => members.start(id, { logger }))
+  await using old = await lastRelease().start({ metastore: members.metastoreOf(3) })
+  const brokers = await Promise.all(starts)
+  const topic = await newTopic(brokers[0].address, 'topic')
+  const handle = brokers[0].store.partition(topic.topicId, 0)
+  const isLogAcknowledged = async (): Promise<boolean> => {
+    await eventually('an acknowledgement', async () => {
+      // The next attempt moves the shard again.
+      await brokers[0].store.transferLeadership(handle.shard, 1).catch(() => {})
+      return (await send(brokers[0].address, topic)).errorCode === ERROR.NONE
+    })
+    return (await handle.records('pending').get(END_KEY)) !== undefined
+  }
+  assert.equal(await isLogAcknowledged(), false)
+  assert.ok(warnings.some(text => text.includes('until all brokers run this release')))
+  await old.close()
+  assert.equal(await isLogAcknowledged(), false, 'a member that is down counts too')
+  await members.start(3)
+  await eventually('the change', isLogAcknowledged)
+})
