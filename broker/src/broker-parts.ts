@@ -4,6 +4,7 @@ import { clock, hasBucketOnDisk } from 'waymark/internal'
 import { Leadership } from './cluster/leadership.ts'
 import { withMajority } from './cluster/majority.ts'
 import type { Ends } from './ending.ts'
+import { FastTopics } from './fast-topics.ts'
 import { GroupCoordinator } from './groups/coordinator.ts'
 import { Logs } from './log/logs.ts'
 import { Counts } from './metrics/counts.ts'
@@ -67,6 +68,8 @@ export async function openParts(
   const leadership = new Leadership(store, nodeId)
   const isBucketOnDisk = hasBucketOnDisk(store)
   const topicsShipped = (): Promise<void> => topics.shipped()
+  const fastParts = { store, nodeId, topics, counts, logger: options.logger }
+  const fast = source ? undefined : new FastTopics(fastParts, options.memory.unsettledBytes)
   const logs = new Logs(store, {
     ...options,
     nodeId,
@@ -74,9 +77,11 @@ export async function openParts(
     isBucketOnDisk,
     isRestorable,
     topicsShipped,
+    fast,
     // The logs of a replica stay empty: its source has the cache to report.
     counts: source ? undefined : counts,
   })
+  fast?.watch(logs)
   topics.onDeleted(topicId => logs.remove(topicId))
   const { groupInitialDelayMs: initialDelayMs, groupSessionMs: sessionMs, logger } = options
   const groups = new GroupCoordinator(store, {

@@ -338,7 +338,7 @@ async function loadBacklogs(
 function isBehindTail(reading: Reading): reading is Reading & { log: ReadableLog } {
   const { log, wanted, committed, errorCode } = reading
   if (errorCode !== ERROR.NONE || log === undefined) return false
-  return wanted.fetchOffset < Math.min(committed, log.tail.baseOffset ?? committed)
+  return wanted.fetchOffset < Math.min(committed, log.tail.baseOffset ?? log.settled)
 }
 
 function takeColumns(rows: number): ExtentColumns {
