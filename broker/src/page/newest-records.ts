@@ -5,7 +5,7 @@
 import { type Extent, MetastoreError } from 'waymark'
 import { clock, nextTurn } from 'waymark/internal'
 import { DamageError, TooLargeError } from '../compression/output.ts'
-import { batchesOf, firstOffsetIn, intactRuns } from '../log/stored-batches.ts'
+import { batchesOf, intactRuns, isWhole } from '../log/stored-batches.ts'
 import { orNothing } from '../log/time-search.ts'
 import { KafkaError } from '../protocol/errors.ts'
 import type { RecordBatch } from '../protocol/record-batch.ts'
@@ -127,8 +127,9 @@ export class NewestRecords {
 
   async #read(cursor: Cursor, extent: Extent): Promise<void> {
     const bytes = await this.#get(cursor, extent)
-    const runs = bytes === undefined ? [] : intactRuns(bytes, firstOffsetIn(bytes, extent))
-    if (bytes !== undefined && runs[0]?.bytes.length !== bytes.length) {
+    let runs = bytes === undefined ? [] : [{ bytes }]
+    if (bytes !== undefined && !isWhole(bytes, extent)) {
+      runs = intactRuns(bytes, extent.baseOffset)
       this.#leaveOut(cursor, extent, 'are damaged in the bucket, in whole or in part')
     }
     for (const batch of runs.flatMap(run => [...batchesOf(run.bytes)]).reverse()) {
@@ -144,6 +145,8 @@ export class NewestRecords {
   /** undefined: the extent is left out. */
   async #get(cursor: Cursor, extent: Extent): Promise<Buffer | undefined> {
     const { objectId, position, sizeBytes } = extent
+    // Compaction leaves extents without a batch.
+    if (sizeBytes === 0) return undefined
     if (sizeBytes > SEARCH_BYTES_MAX) {
       this.#leaveOut(
         cursor,
