@@ -21,6 +21,7 @@ export function testCalls(): Variant[] {
     timed('fourth start, no topics', 'startMs', 0, 3),
     timed('fourth start, 10 topics, 1000 records', 'startMs', TOPICS, 3),
     timed('advanceTime() deletes these records', 'advanceMs', TOPICS, 0),
+    timed('advanceTime(0) compacts them (must: 200 ms)', 'advanceMs', TOPICS, 0, 'compact'),
   ]
 }
 
@@ -30,18 +31,19 @@ function timed(
   figure: 'startMs' | 'advanceMs',
   topics: number,
   warmUps: number,
+  policy: 'delete' | 'compact' = 'delete',
 ): Variant {
   return {
     variant,
     unit: 'calls',
     async run(): Promise<Round> {
-      const child = fork(PROGRAM, [`${topics}`, `${warmUps}`], { timeout: 60_000 })
+      const child = fork(PROGRAM, [`${topics}`, `${warmUps}`, policy], { timeout: 60_000 })
       const exit = once(child, 'exit')
       const calls = (await answerOf(child)) as TimedCalls
       await exit
       const answers = new Answers()
       answers.expect(calls.recordsBefore, topics * 100)
-      answers.expect(calls.recordsAfter, 0)
+      answers.expect(calls.recordsAfter, policy === 'compact' ? topics * 50 : 0)
       const latencies = new Latencies()
       latencies.record(calls[figure])
       return { operations: 1, elapsedMs: calls[figure], answers, latencies }

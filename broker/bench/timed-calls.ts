@@ -1,6 +1,6 @@
 /**
- * Times a start, with or without topics, and advanceTime(). Its arguments are the number of topics
- * and the number of brokers that warm the process up before.
+ * Times a start, with or without topics, and advanceTime(). Its arguments are the number of topics,
+ * the number of brokers that warm the process up before, and the topics' cleanup.policy.
  */
 import { Broker, type BrokerOptions } from '../src/index.ts'
 
@@ -12,10 +12,15 @@ export interface TimedCalls {
   readonly recordsAfter: number
 }
 
-const [topicCount, warmUps] = process.argv.slice(2).map(Number)
+const [topicCount, warmUps] = process.argv.slice(2, 4).map(Number)
+const policy = process.argv[4]
 const names = Array.from({ length: topicCount }, (_, i) => `topic-${i}`)
-const records = Array.from({ length: 100 }, (_, i) => ({ key: `${i}`, value: 'x'.repeat(100) }))
-const topic = { partitions: 3, configs: { 'retention.ms': 60_000 }, records }
+const records = Array.from({ length: 100 }, (_, i) => ({
+  key: `${i % 50}`,
+  value: 'x'.repeat(100),
+}))
+const configs = { 'retention.ms': 60_000, 'cleanup.policy': policy }
+const topic = { partitions: 3, configs, records }
 const options: BrokerOptions = { topics: Object.fromEntries(names.map(name => [name, topic])) }
 
 async function timeCalls(): Promise<TimedCalls> {
@@ -26,7 +31,7 @@ async function timeCalls(): Promise<TimedCalls> {
     (await Promise.all(names.map(name => broker.records(name)))).flat().length
   const recordsBefore = await count()
   const advancedAt = performance.now()
-  await broker.advanceTime(61_000)
+  await broker.advanceTime(policy === 'compact' ? 0 : 61_000)
   const advanceMs = performance.now() - advancedAt
   return { startMs, advanceMs, recordsBefore, recordsAfter: await count() }
 }

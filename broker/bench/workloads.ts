@@ -6,6 +6,7 @@ import { Answers } from '../../bench/answers.ts'
 import { Latencies } from '../../bench/latencies.ts'
 import type { Case, Round } from '../../bench/measure.ts'
 import { BrokerProcess } from './broker-process.ts'
+import { compaction } from './compaction.ts'
 import { killed, stopped } from './failover.ts'
 import {
   LARGE,
@@ -122,6 +123,7 @@ export const WORKLOADS = {
   'run-puts': runPuts,
   restore: restores,
   replica: replicas,
+  compaction,
   'memory-limit': memoryLimits,
 } satisfies Record<string, (context: BenchContext) => Variant[]>
 

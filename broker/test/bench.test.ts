@@ -24,7 +24,8 @@ const CASES = {
   memory: 2,
   'memory-limit': 1,
   producers: 2,
-  'test-calls': 5,
+  'test-calls': 6,
+  compaction: 1,
   ...{ 'cluster-produce': 2, killed: 1, stopped: 1, 'cluster-start': 2 },
   ...{ 'run-puts': 1, restore: 1, replica: 2 },
 }
