@@ -27,6 +27,7 @@ const SLOW = [
   '../broker/test/clients/peers/',
   '../broker/test/replica/process',
   '../broker/test/testing/limits',
+  '../broker/test/wide/clients',
   '../broker/test/kafka/differential',
 ].map(pathOf)
 const LONGEST = [

@@ -18,6 +18,7 @@ export interface BrokerSettings
     | 'cacheBytesMax'
     | 'readCacheBytesMax'
     | 'groupInitialDelayMs'
+    | 'upkeep'
   > {
   /**
    * default: as Broker.start() without a metastore. far: a request takes as long as one of S3

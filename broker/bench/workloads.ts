@@ -34,6 +34,7 @@ import {
   syncDisks,
 } from './subjects.ts'
 import { testCalls } from './test-calls.ts'
+import { wide, wideIdle, wideKilled } from './wide.ts'
 import { countMessages, createTopic } from './wire-client.ts'
 
 export interface BenchContext extends BenchFolders {
@@ -125,6 +126,9 @@ export const WORKLOADS = {
   replica: replicas,
   compaction,
   'memory-limit': memoryLimits,
+  wide,
+  'wide-killed': wideKilled,
+  'wide-idle': wideIdle,
 } satisfies Record<string, (context: BenchContext) => Variant[]>
 
 function kafkas({ kafka }: BenchContext): Subject[] {

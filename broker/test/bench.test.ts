@@ -28,6 +28,7 @@ const CASES = {
   compaction: 1,
   ...{ 'cluster-produce': 2, killed: 1, stopped: 1, 'cluster-start': 2 },
   ...{ 'run-puts': 1, restore: 1, replica: 2 },
+  ...{ wide: 2, 'wide-killed': 2, 'wide-idle': 1 },
 }
 
 const directory = mkdtempSync(join(tmpdir(), 'broker-bench-test-'))
