@@ -19,14 +19,21 @@ const GAP_OFFSETS_MIN = 2 ** 40
 
 type Joined = Omit<ExtentRange, 'position'>
 
-/** @param extents of one partition, by offset. Each is in one group, and some are alone */
+/**
+ * @param extents of one partition, by offset. Each is in one group, and some are alone
+ * @param isClean compaction has seen them, so their times matter only to retention
+ */
 export function joinable<T extends Joined>(
   extents: readonly T[],
   configs: TopicConfigs,
   { upkeep }: Pick<CheckedOptions, 'upkeep'>,
+  isClean = false,
 ): T[][] {
   const bytesMax = Math.min(EXTENT_BYTES_MAX, shareOf(configs.retentionBytes))
-  const spanMs = Math.min(Number(configs.get('segment.ms')), shareOf(configs.retentionMs))
+  const spanMs = Math.min(
+    isClean ? Number.POSITIVE_INFINITY : dirtySpanMs(configs),
+    shareOf(configs.retentionMs),
+  )
   // Retention looks once in each interval, so a shorter window would free nothing sooner.
   const windowMs = Math.max(spanMs, upkeep.intervalMs)
   const groups: T[][] = []
@@ -60,6 +67,12 @@ export function joinedRange(group: readonly Joined[]): Omit<Joined, 'sizeBytes'>
     lastOffset: group[group.length - 1].lastOffset,
     maxTimestamp: dated.reduce((most, { maxTimestamp }) => Math.max(most, maxTimestamp), 0),
   }
+}
+
+/** A joined extent is as young as its newest record, which puts off its compaction. */
+function dirtySpanMs(configs: TopicConfigs): number {
+  const lagMs = configs.isCompacted ? Number(configs.get('max.compaction.lag.ms')) : -1
+  return Math.min(Number(configs.get('segment.ms')), shareOf(lagMs))
 }
 
 /** @param limit negative: there is none */

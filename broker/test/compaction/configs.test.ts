@@ -141,10 +141,10 @@ test('a topic that becomes compacted keeps its records without a key', async t =
   assert.equal(await textOf(broker), '0:null=1 1:null 3:a=2')
 })
 
-test('extents that lose nothing are not written again', async t => {
-  const { broker } = await start(t)
+test('small extents of any age are joined, and a large one that loses nothing stays', async t => {
+  const { broker } = await start(t, { 'segment.ms': 1 })
   await writeLarge(broker, 'x')
-  await write(broker, 'a=1')
+  await write(broker, 'a=1 b=1', ago(600))
   await write(broker, 'a=2')
   const [large] = await extentsOf(broker)
   await broker.advanceTime(0)

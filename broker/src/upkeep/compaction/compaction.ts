@@ -182,7 +182,7 @@ export class Compaction {
     const wanted = all.filter(
       ({ isChanged, sizeBytes }) => isChanged || sizeBytes < JOINED_BYTES_MAX,
     )
-    const extents = joinable(wanted, configs, options)
+    const extents = joinable(wanted, configs, options, true)
       .filter(group => group.some(({ isChanged }) => isChanged))
       .map(group => ({
         ...joinedRange(group),
@@ -217,8 +217,12 @@ export class Compaction {
       { baseOffset, lastOffset, hasTombstones: true },
       { baseOffset: lastOffset + 1, lastOffset: end - 1, hasTombstones: false },
     ].filter(range => range.baseOffset <= range.lastOffset)
-    const updates = [this.#update(cleaned, removable)]
-    await this.#parts.broker.store.commitCompaction({ updates }, { overload: 'wait' })
+    const { broker, pass } = this.#parts
+    // Outside of a job, the new epoch would spoil the replacement that levelling has under way.
+    await pass.job(() => {
+      const updates = [this.#update(cleaned, removable)]
+      return broker.store.commitCompaction({ updates }, { overload: 'wait' })
+    })
   }
 
   #update(cleanedRanges: CleanedRange[], removedTombstoneRanges: OffsetRange[]): CompactionUpdate {
