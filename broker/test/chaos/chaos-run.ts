@@ -19,7 +19,7 @@ import { Counts } from './counts.ts'
 import { Journal } from './journal.ts'
 import { Nemesis } from './nemesis.ts'
 import type { Program } from './programs.ts'
-import { expectNoGarbage, expectUpkeep, validate } from './storage-checks.ts'
+import { countLogAcknowledged, expectNoGarbage, expectUpkeep, validate } from './storage-checks.ts'
 import { isCompacted, PARTITIONS, type TopicPlan, type Workload } from './workload.ts'
 import { Workloads } from './workloads.ts'
 
@@ -61,6 +61,7 @@ export async function runChaos(settings: ChaosSettings): Promise<ChaosResult> {
     const legs = Math.ceil(durationMs / legMsMax)
     for (let leg = 1; leg <= legs; leg++) await run.leg(`leg-${leg}`, durationMs / legs)
     counts.addAll(cluster.jobCounts)
+    counts.add('log-acknowledged partitions', await countLogAcknowledged(cluster, run.topicIds))
     const objects = await expectNoGarbage(cluster, bucket.store, run.topicIds)
     counts.add('objects in the collected bucket', objects)
     counts.add('calls of the bucket that were spoiled', bucket.spoiledCalls)

@@ -18,6 +18,7 @@ const RUNS = [
 
 const MUST_HAPPEN = [
   "changes of partitions' leaders",
+  'log-acknowledged partitions',
   'topics switched to log',
   'topics switched to bucket',
   'records removed by compaction',

@@ -1,6 +1,7 @@
 /** Checks of the metadata and the bucket, for a cluster without faults. */
 import { OBJECT_PREFIX } from '../../../src/codec/bucket/bucket-layout.ts'
 import type { ObjectStore, TopicPartition } from '../../../src/index.ts'
+import { END_KEY, PENDING_ROWS } from '../../src/log/pending-rows.ts'
 import { eventually } from '../history/topic-client.ts'
 import { type ChaosCluster, SHARDS } from './cluster.ts'
 import { idleRules } from './upkeep-jobs.ts'
@@ -18,6 +19,18 @@ export async function expectUpkeep(cluster: ChaosCluster): Promise<void> {
     () => `a job of ${idleRules(cluster.jobCounts).join(', ')}`,
     () => idleRules(cluster.jobCounts).length === 0,
   )
+}
+
+/** How many partitions of these topics have the row of a log-acknowledged one. */
+export async function countLogAcknowledged(
+  cluster: ChaosCluster,
+  topicIds: readonly string[],
+): Promise<number> {
+  let count = 0
+  for (const tp of partitionsOf(topicIds)) {
+    if ((await cluster.insist('get', { tp, kind: PENDING_ROWS, key: END_KEY })) !== null) count++
+  }
+  return count
 }
 
 /** Also looks for each extent's object. @returns the number of extents @throws Error */

@@ -51,7 +51,7 @@ export interface Verdict {
   readonly adopted: number
   /** Batches that were sent again, and were there already. */
   readonly recognised: number
-  /** Acknowledged records of topics that may have gaps: those before the gaps, and those in them. */
+  /** Acknowledged records of partitions with gaps: those before the gaps, and those in them. */
   readonly risked: { readonly kept: number; readonly lost: number }
   /** Of the restored cluster, until its disk was lost too. */
   readonly past: Past
@@ -154,7 +154,8 @@ class TopicCheck {
     this.#events = [...before.events, ...gaps]
     this.#gaps = this.#events.filter(event => event.type === 'gap')
     for (const event of before.events) {
-      if (!before.mayHaveGaps || event.type !== 'send' || event.outcome !== 'done') continue
+      if (event.type !== 'send' || event.outcome !== 'done') continue
+      if (this.#gapsOf(event.partition).length === 0) continue
       this.risked[this.#isInGap(event) ? 'lost' : 'kept']++
     }
   }
