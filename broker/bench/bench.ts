@@ -7,6 +7,7 @@ import { parseArgs } from 'node:util'
 import { type Figure, measure } from '../../bench/measure.ts'
 import { figureLine, HEADING, machine, setUpBlock } from '../../bench/report.ts'
 import { kafkaVersion, whyNoKafka } from '../test/kafka/apache-kafka.ts'
+import { NO_LEVELLING } from './broker-process.ts'
 import { comparisonLine, comparisonsOf } from './comparisons.ts'
 import { GET_MS, PUT_MS } from './far-object-store.ts'
 import type { LoadGenerator } from './load.ts'
@@ -22,6 +23,7 @@ const USAGE = `npm run dev -- bench:broker [options]
   --rounds N        default: 5
   --own             uses the bench's own load generator, even if rdkafka_performance is there
   --alone           leaves out Apache Kafka, even if it is installed
+  --no-levelling    turns levelling off in the brokers that are processes
   --json PATH       where to write set-up and figures as JSON
   --profiles DIR    where each broker writes a CPU profile
   --directory DIR   where the run makes its folder; default: that for temporary files
@@ -45,6 +47,7 @@ function parseOptions() {
       rounds: { type: 'string' },
       own: { type: 'boolean', default: false },
       alone: { type: 'boolean', default: false },
+      'no-levelling': { type: 'boolean', default: false },
       json: { type: 'string' },
       profiles: { type: 'string' },
       directory: { type: 'string', default: tmpdir() },
@@ -118,6 +121,7 @@ async function main(): Promise<void> {
     say(USAGE)
     return
   }
+  if (options['no-levelling']) process.env[NO_LEVELLING] = '1'
   await mkdir(options.directory, { recursive: true })
   const directory = await mkdtemp(join(options.directory, 'broker-bench-'))
   try {

@@ -9,6 +9,9 @@ import type { BrokerOptions } from '../src/options.ts'
 
 const PROGRAM = fileURLToPath(new URL('./run-broker.js', import.meta.url))
 
+/** While this variable of the environment is set, brokers level only if their settings say so. */
+export const NO_LEVELLING = 'BENCH_WITHOUT_LEVELLING'
+
 export interface BrokerSettings
   extends Pick<
     BrokerOptions,
@@ -18,6 +21,7 @@ export interface BrokerSettings
     | 'cacheBytesMax'
     | 'readCacheBytesMax'
     | 'groupInitialDelayMs'
+    | 'upkeep'
     | 'upkeep'
   > {
   /**

@@ -49,6 +49,10 @@ export class FarBroker implements AsyncDisposable {
     return new FarBroker(objectStore, broker, topic, directory)
   }
 
+  advanceTime(ms: number): Promise<void> {
+    return this.#broker.advanceTime(ms)
+  }
+
   /** The bucket stays as a crash leaves it. */
   async crash(): Promise<void> {
     await this.store.close({ abrupt: true })

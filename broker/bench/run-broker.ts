@@ -2,7 +2,7 @@
 import { join } from 'node:path'
 import { DirectoryObjectStore } from '../../src/shared/bucket/stores/directory-object-store.ts'
 import { Broker } from '../src/broker.ts'
-import type { BrokerSettings, BrokerStatus } from './broker-process.ts'
+import { type BrokerSettings, type BrokerStatus, NO_LEVELLING } from './broker-process.ts'
 import { FarObjectStore } from './far-object-store.ts'
 import { StoppableObjectStore } from './stoppable-object-store.ts'
 
@@ -21,6 +21,7 @@ const stores = {
 }
 const broker = await Broker.start({
   ...(bucket === 'far' && { uploadIntervalMs: 250 }),
+  ...(NO_LEVELLING in process.env && { upkeep: { levelling: false } }),
   ...options,
   ...(bucket !== 'default' && {
     metastore: {

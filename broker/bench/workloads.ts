@@ -8,6 +8,7 @@ import type { Case, Round } from '../../bench/measure.ts'
 import { BrokerProcess } from './broker-process.ts'
 import { compaction } from './compaction.ts'
 import { killed, stopped } from './failover.ts'
+import { EAGER_UPKEEP, LEVELLED, levelling } from './levelling.ts'
 import {
   LARGE,
   LONE_BATCHES,
@@ -124,6 +125,14 @@ export const WORKLOADS = {
   'run-puts': runPuts,
   restore: restores,
   replica: replicas,
+  'levelled-produce': context =>
+    [false, true].map(isOn => {
+      const upkeep = { ...EAGER_UPKEEP, levelling: isOn }
+      const name = isOn ? 'levelling (must: 0.6)' : 'no levelling'
+      const on = ownBroker(context, name, { bucket: 'directory', upkeep })
+      return { ...produce(context, '1 KiB, directory', on, 512_000, LEVELLED), isBaseline: !isOn }
+    }),
+  levelling,
   compaction,
   'memory-limit': memoryLimits,
   wide,

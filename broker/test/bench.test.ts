@@ -22,6 +22,7 @@ const CASES = {
   ...{ produce: 3, 'produce-small': 2, consume: 1, backlog: 2, requests: 2, latency: 4 },
   ...{ 'small-backlog': 2, 'lone-producer': 1, idempotent: 1, start: 3, idle: 1 },
   memory: 2,
+  ...{ 'levelled-produce': 2, levelling: 2 },
   'memory-limit': 1,
   producers: 2,
   'test-calls': 6,

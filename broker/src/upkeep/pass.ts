@@ -26,6 +26,8 @@ export class Pass implements PassTimes {
   readonly isHurried: boolean
   readonly jobBytesMax: number
   readonly failures: unknown[] = []
+  /** A write was refused, so work may be left although nothing has failed. */
+  wasOvertaken = false
   readonly #broker: UpkeepParts
   readonly #jobs: JobQueue
   readonly #rule: RuleName
@@ -98,6 +100,7 @@ export class Pass implements PassTimes {
     } catch (error) {
       if (error instanceof MetastoreError && error.code === 'CONFLICT') {
         // Another leader, retention or a deletion came in between. The next pass decides again.
+        this.wasOvertaken = true
         this.#broker.logger.debug({ err: error, rule: this.#rule }, 'upkeep was overtaken')
       } else if (!this.isOver) this.failures.push(error)
     }

@@ -6,7 +6,7 @@ import type { Pass } from './pass.ts'
 import { batchBytesOf } from './rewritten-objects.ts'
 import type { Rule } from './rule.ts'
 
-const PERIOD_MS = 60 * MINUTE_MS
+const PERIOD_MS = 10 * MINUTE_MS
 const IN_MEMORY_PERIOD_MS = 10_000
 /** An object that has just lost an extent often loses the rest soon. */
 const QUIET_MS = 10 * MINUTE_MS

@@ -92,7 +92,7 @@ export class Upkeep {
     counts.dueSince ??= clock.monotonicMs()
     await pass.attempt(() => rule.run(pass))
     counts.failures += pass.failures.length
-    if (pass.failures.length === 0) counts.dueSince = undefined
+    if (pass.failures.length === 0 && !pass.wasOvertaken) counts.dueSince = undefined
     return pass.failures
   }
 

@@ -1,0 +1,95 @@
+/** The workload `levelling`: the GETs that levelling saves, and the bytes that it writes. */
+import { mkdtemp, rm } from 'node:fs/promises'
+import { join } from 'node:path'
+import { Answers } from '../../bench/answers.ts'
+import type { Round } from '../../bench/measure.ts'
+import type { GetOptions } from '../../src/shared/bucket/object-store.ts'
+import { MemoryObjectStore } from '../../src/shared/bucket/stores/memory-object-store.ts'
+import { Broker } from '../src/index.ts'
+import { FarBroker } from './far-broker.ts'
+import { LARGE } from './load.ts'
+import { ownGenerator } from './own-generator.ts'
+import { countMessages } from './wire-client.ts'
+import type { BenchContext, Variant } from './workloads.ts'
+
+/** Batches of 32 KiB. The extents of larger ones soon need no levelling. */
+export const LEVELLED = { ...LARGE, batchMessages: 32, inFlight: 256 }
+/** Upkeep that begins within a round. */
+export const EAGER_UPKEEP = { intervalMs: 1000, levelling: true }
+/** All work of levelling is due after this time. */
+const DUE_MS = 3_600_000
+
+export function levelling(context: BenchContext): Variant[] {
+  return [
+    { variant: 'a backlog in 1000 partitions', unit: 'messages', run: () => backlog(context) },
+    { variant: '16 busy partitions, S3', unit: 'messages', run: () => writtenBytes(context) },
+  ]
+}
+
+class CountingStore extends MemoryObjectStore {
+  gets = 0
+
+  override get(key: string, options?: GetOptions): Promise<Uint8Array | null> {
+    if (key.startsWith('object/')) this.gets++
+    return super.get(key, options)
+  }
+}
+
+/** Each upload has a message of each partition. The time is that of levelling. */
+async function backlog({ directory, isSmall }: BenchContext): Promise<Round> {
+  const [uploads, partitions] = isSmall ? [4, 10] : [120, 1000]
+  const dataDir = await mkdtemp(join(directory, 'levelling-'))
+  const objectStore = new CountingStore()
+  const broker = await Broker.start({
+    metastore: { dataDir, objectStore, durability: 'os' },
+    // The rules run only when the clock is moved.
+    ...{ upkeep: { intervalMs: DUE_MS }, cacheBytesMax: 0, readCacheBytesMax: 0 },
+    ...{ uploadIntervalMs: 0, topics: { measured: { partitions } } },
+  })
+  try {
+    const value = Buffer.alloc(100)
+    const records = Array.from({ length: partitions }, (_, partition) => ({ partition, value }))
+    for (let i = 0; i < uploads; i++) await broker.produce('measured', records)
+    const answers = new Answers()
+    const getsToRead = async (): Promise<number> => {
+      objectStore.gets = 0
+      answers.expect((await broker.records('measured', { partition: 0 })).length, uploads)
+      return objectStore.gets
+    }
+    const before = await getsToRead()
+    const startedAt = performance.now()
+    await broker.advanceTime(DUE_MS)
+    const elapsedMs = performance.now() - startedAt
+    const after = await getsToRead()
+    const details = {
+      'GETs before': before,
+      'GETs after': after,
+      'times fewer (must: 20)': before / after,
+    }
+    return { operations: uploads * partitions, elapsedMs, answers, details }
+  } finally {
+    await broker.close()
+    await rm(dataDir, { recursive: true })
+  }
+}
+
+/** Upkeep runs beside the producer, and afterwards until it has nothing to do. */
+async function writtenBytes({ directory, isSmall }: BenchContext): Promise<Round> {
+  const messages = (isSmall ? 64 : 8000) * LEVELLED.batchMessages
+  let written = 0
+  const debug = (details: { writtenBytes?: number }): void => {
+    written += details.writtenBytes ?? 0
+  }
+  await using far = await FarBroker.start(directory, {
+    ...{ partitions: 16, tailIntervalMs: 5000, upkeep: EAGER_UPKEEP },
+    logger: { debug, info() {}, warn() {}, error() {} },
+  })
+  const { topic } = far
+  const { elapsedMs } = await ownGenerator.produce({ ...LEVELLED, ...topic, messages })
+  await far.advanceTime(DUE_MS)
+  const answers = new Answers()
+  answers.expect(await countMessages(topic.address, topic.topic), messages)
+  const ratio = written / (messages * LEVELLED.messageBytes)
+  const details = { 'bytes written for one produced (must: 1.2)': ratio }
+  return { operations: messages, elapsedMs, answers, details }
+}
