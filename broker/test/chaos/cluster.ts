@@ -21,7 +21,7 @@ export const CLIENTS = 0
 const HOST = '127.0.0.1'
 const TOKEN = 'the token of the chaos'
 const KIB = 1024
-const DAY_MS = 86_400_000
+const HOUR_MS = 3_600_000
 
 export interface ClusterSettings {
   /** Gets the brokers' data, configs and logs. */
@@ -191,7 +191,7 @@ export class ChaosCluster implements AsyncDisposable {
 
   /** Restarts one broker after the other, with these options and without upkeep from now on. */
   async restartAtRest(metastore: Partial<MetastoreOptions>): Promise<void> {
-    this.#upkeepIntervalMs = DAY_MS
+    this.#upkeepIntervalMs = HOUR_MS
     this.#metastore = { ...this.#metastore, ...metastore }
     for (const node of this.nodes) {
       await node.stop()
