@@ -21,9 +21,9 @@ const figure = (title, field, format) => ({
 })
 /** Bytes are counted by the broker that serves them. */
 const here = ({ brokers }) => (brokers.length > 1 ? ' here' : '')
-/** The offsets of a compacted topic are more than its records. */
-const recordCount = ({ records, isCompacted }, format) =>
-  `${isCompacted && records > 0 ? '≤\u00a0' : ''}${format(records)}`
+/** Compaction and the gap of a restore leave offsets without records; a gap, more than bytes. */
+const recordCount = ({ records, isCompacted, sizeBytes }, format) =>
+  `${records > (isCompacted ? 0 : sizeBytes) ? '≤\u00a0' : ''}${format(records)}`
 
 function topicNames({ topics, topicCount }) {
   if (topicCount === 0) return '–'

@@ -9,7 +9,7 @@ const PREFIX = '/kafka/'
 
 /** @param serving the broker while it serves clients; undefined before and after */
 export function kafkaFront(serving: () => BrokerContext | undefined): StatusFront {
-  let routes: Promise<Routes> | undefined
+  let routes: Routes | undefined
   return {
     page: () => webPage('broker.html', 'broker.css', SCRIPTS),
     paths: VIEWS.map(view => PREFIX + view),
@@ -17,8 +17,9 @@ export function kafkaFront(serving: () => BrokerContext | undefined): StatusFron
       const broker = serving()
       if (broker === undefined) return { code: 503, value: { error: 'it is starting or stopping' } }
       const isOver = (): boolean => serving() === undefined
-      routes ??= import('./routes.ts').then(({ Routes }) => new Routes(broker, isOver))
-      return await (await routes).answer(path.slice(PREFIX.length) as View, query, isTrusted)
+      const loaded = await import('./routes.ts')
+      routes ??= new loaded.Routes(broker, isOver)
+      return await routes.answer(path.slice(PREFIX.length) as View, query, isTrusted)
     },
   }
 }

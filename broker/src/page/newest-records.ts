@@ -51,6 +51,7 @@ interface Cursor {
 
 export class NewestRecords {
   readonly #store: ReturnType<typeof extentStore>
+  readonly #logs: BrokerContext['logs']
   readonly #search: RecordSearch
   readonly #isOver: () => boolean
   /** It includes the wait for other searches, so that the answer comes before its connection ends. */
@@ -64,6 +65,7 @@ export class NewestRecords {
   /** @param isOver the broker is ending */
   constructor(broker: BrokerContext, search: RecordSearch, isOver: () => boolean) {
     this.#store = extentStore(broker)
+    this.#logs = broker.logs
     this.#search = search
     this.#isOver = isOver
   }
@@ -93,7 +95,11 @@ export class NewestRecords {
 
   async #begin(partition: number): Promise<void> {
     const { topicId, before, limit } = this.#search
+    const end = Math.min(before, this.#logs.peek(topicId, partition)?.committed ?? 0)
     const offsets = await orNothing(this.#store.getOffsets({ topicId, partition }, LOCAL))
+    const waiting = { baseOffset: offsets?.nextOffset ?? 0, lastOffset: end - 1 }
+    if (waiting.baseOffset < end)
+      this.#leaveOut({ partition }, waiting, 'are not in the bucket yet')
     if (offsets === undefined) return
     const cursor: Cursor = {
       ...{ partition, from: offsets.startOffset, before: Math.min(before, offsets.nextOffset) },
@@ -202,7 +208,7 @@ export class NewestRecords {
   }
 
   #leaveOut(
-    { partition }: Cursor,
+    { partition }: Pick<Cursor, 'partition'>,
     range: { baseOffset: number; lastOffset: number },
     why: string,
   ): void {

@@ -110,7 +110,12 @@ export class Surveys {
   /** undefined: the first survey is still under way. */
   async current(): Promise<Survey | undefined> {
     const now = clock.monotonicMs()
-    if (now >= this.#usedUntil) this.#waiting ??= waitUntil(now + WAIT_MS, this.#make())
+    if (now >= this.#usedUntil && this.#waiting === undefined) {
+      const making = this.#make().finally(() => {
+        this.#waiting = undefined
+      })
+      this.#waiting = waitUntil(now + WAIT_MS, making)
+    }
     await this.#waiting
     return this.#last
   }
@@ -131,7 +136,6 @@ export class Surveys {
     const pauseMs = Math.max(PAUSE_MS_MIN, PAUSE_FACTOR * (now - survey.begunAt))
     this.#usedUntil = now + Math.min(pauseMs, PAUSE_MS_MAX)
     this.#last = survey
-    this.#waiting = undefined
   }
 }
 

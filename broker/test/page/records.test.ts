@@ -105,6 +105,32 @@ test('large fields are cut between characters, and binary ones are bytes', async
   assert.deepEqual(binary.value, { sizeBytes: 900_000, isCut: true, hex: 'ff'.repeat(512) })
 })
 
+test('a compacted topic shows the records that are left, at their offsets', async () => {
+  const configs = [{ name: 'cleanup.policy', value: 'compact' }]
+  const topics = [{ name: 'compacted', numPartitions: 1, replicationFactor: 1, configs }]
+  await call(address, 'CreateTopics', 5, { topics, timeoutMs: 60_000 })
+  for (const keys of ['aba', 'a', 'cad']) {
+    await broker.produce(
+      'compacted',
+      Array.from(keys, key => ({ key, value: key })),
+    )
+  }
+  await broker.advanceTime(8 * 86_400_000)
+  const { records, problems } = await page.get('records', { name: 'compacted' })
+  const found = records.map(({ offset, key }: Answer) => key.text + offset)
+  assert.deepEqual([found, problems], [['d6', 'a5', 'c4', 'b1'], []])
+})
+
+test('records that wait for the bucket are named', async t => {
+  const topics = { fast: { configs: { 'waymark.acknowledge': 'log' } } }
+  const [own, ownPage] = await startWithPage({ topics, uploadIntervalMs: 600_000 })
+  t.after(() => own.close())
+  // The first upload does not wait for the interval.
+  for (const value of ['a', 'b', 'c']) await own.produce('fast', [{ value }])
+  const { problems } = await ownPage.get('records', { name: 'fast' })
+  assert.match(problems.join(), /^The offsets \d to 2 of partition 0 are not in the bucket yet\.$/)
+})
+
 test('a wrong query is refused by its cause, and creates no topic', async () => {
   await create(address, 'two', 2)
   for (const [view, fields, code, error] of [
