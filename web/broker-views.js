@@ -116,7 +116,7 @@ async function overviewView(_, cluster) {
   return [
     tiles([
       ['Topics', exact(cluster.topics), counted(cluster.partitions, 'partition')],
-      ['Size', size(cluster.sizeBytes), 'of records in the bucket'],
+      ['Size', size(cluster.sizeBytes), 'in the bucket'],
       ...trafficTiles(cluster, cluster),
       ['Lag', rounded(cluster.lag), `in ${counted(cluster.groups, 'group')}`],
     ]),
@@ -235,7 +235,7 @@ async function groupView({ name, from, tab = 'partitions' }, cluster) {
       ['Lag', exact(group.lag), `in ${counted(partitionPage.total, 'partition')}`],
       ['Members', exact(memberPage.total), type === '' ? 'only commits offsets' : userName(type)],
       ['Assignor', orDash(userName)(assignor), 'shares out the partitions'],
-      ['Coordinator', orDash(String)(group.coordinator), 'is the broker of the group'],
+      ['Coordinator', brokerName(group.coordinator), 'manages the group'],
     ]),
     ...groupNote(group, cluster),
     tabs(tab, { partitions: 'Partitions', members: 'Members' }),
