@@ -23,6 +23,7 @@ const SLOW = [
   ...['../broker/test/restore/restore', '../broker/test/restore/start'],
   '../broker/test/memory-limit',
   '../broker/test/moments/',
+  ...['../broker/test/page/browser', '../broker/test/page/figures'],
   '../broker/test/soak/soak',
   '../broker/test/clients/peers/',
   '../broker/test/replica/process',

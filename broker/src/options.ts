@@ -116,7 +116,7 @@ export interface BrokerOptions {
    * was acknowledged. Default 10 000 ms.
    */
   closeTimeoutMs?: number
-  /** Serves the metastore's status page, metrics and probes, as serveStatusPage(). Default: no. */
+  /** Serves the status page (docs/status-page.md), metrics and probes. Default: no. */
   http?: StatusPageOptions
   /** Opens a port for the command `waymark`, as serveAdmin(). Default: no. */
   admin?: AdminOptions

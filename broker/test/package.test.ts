@@ -11,6 +11,7 @@ import { dirname, join } from 'node:path'
 import { after, before, test } from 'node:test'
 import { promisify } from 'node:util'
 import { brokenLinksIn } from '../../test/programs/docs/links.ts'
+import { freePorts } from '../../test/support/free-ports.ts'
 import { temporaryDirectory } from '../../test/support/temporary-directory.ts'
 
 const TIMEOUT_MS = 60_000
@@ -39,7 +40,9 @@ async function install(name: string, folder: string): Promise<{ dependencies: ob
   const manifest = JSON.parse(await readFile(join(root, folder, 'package.json'), 'utf8'))
   await writeFile(join(packed, 'package.json'), JSON.stringify({ ...manifest, scripts: {} }))
   if (name === 'waymark') {
-    for (const path of PAGES) await cp(join(root, path), join(packed, path), { recursive: true })
+    for (const path of [...PAGES, 'web']) {
+      await cp(join(root, path), join(packed, path), { recursive: true })
+    }
     await cp(join(root, '.build/broker/src'), join(packed, 'broker/dist'), { recursive: true })
   }
   await cp(join(root, '.build', folder, 'src'), join(packed, 'dist'), { recursive: true })
@@ -84,6 +87,18 @@ for (const name of ['waymark/broker', 'waymark-broker']) {
       import { Metastore } from 'waymark'
       import { Broker } from '${name}'`
     assert.equal(await outputOf('--input-type=module', '--eval', importing + PROGRAM), PRINTED)
+  })
+
+  test(`${name} has the files of its status page`, async () => {
+    const [port] = await freePorts(1)
+    const program = `
+      import { Broker } from '${name}'
+      const broker = await Broker.start({ http: { port: ${port} }, topics: { t: {} } })
+      const page = await fetch('http://127.0.0.1:${port}/')
+      const topics = await fetch('http://127.0.0.1:${port}/kafka/topics')
+      console.log((await page.text()).includes('kafka/records'), (await topics.json()).total)
+      await broker.close()`
+    assert.equal(await outputOf('--input-type=module', '--eval', program), 'true 1\n')
   })
 
   test(`a CommonJS program requires ${name}`, async () => {
