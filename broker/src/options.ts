@@ -90,7 +90,7 @@ export interface BrokerOptions {
   pendingBytesMax?: number
   /** The limit of one request. Default: 100 MiB, or an eighth of memoryBytesMax if that is less. */
   requestBytesMax?: number
-  /** Clients that are connected at a time. Default: one for 32 KiB of memory, up to 10 000. */
+  /** Clients that are connected at a time. Default: one for 64 KiB of memory, up to 10 000. */
   connectionsMax?: number
   /** Retention, compaction, and the rewriting of small and mostly dead objects. */
   upkeep?: {

@@ -12,7 +12,7 @@ import { withSizes } from './memory/store-sizes.ts'
 /**
  * Each shard uploads objects of its own, so new data has few unless the options ask for more: one,
  * or one for each broker of the smallest cluster that outlasts a failure. Memtables and caches
- * that the options do not size fit into the metastore's share of the memory.
+ * that the options do not size follow memoryBytesMax.
  */
 export function withBrokerDefaults(
   options: MetastoreOptions,
@@ -21,7 +21,7 @@ export function withBrokerDefaults(
   const shardsIfNew = options.cluster === undefined ? 1 : 3
   // Waymark refuses a number of shards that is none, and names it.
   const shards = Number.isSafeInteger(options.shards) ? Number(options.shards) : shardsIfNew
-  return withSizes({ ...options, [SHARDS_IF_NEW]: shardsIfNew }, memory.metastoreBytes, shards)
+  return withSizes({ ...options, [SHARDS_IF_NEW]: shardsIfNew }, memory, shards)
 }
 
 /** A directory that is removed with `ends`. */

@@ -110,13 +110,13 @@ test('an assignment outlives the answer that has sent it', TIMEOUT, async () => 
   })
 })
 
-test("the metastore's memory fits its share, unless the options size it", () => {
+test("the metastore's memory follows the limit, unless the options size it", () => {
   const memory = sharesOf(1024 * MIB)
   const sizesOf = (given: object): unknown[] => {
     const options = withBrokerDefaults({ dataDir: 'd', objectStore: 'memory:', ...given }, memory)
     return [options.memtableBytesMax, options.blockCacheBytesMax, options.tableMemoryBytesMax]
   }
-  assert.deepEqual(sizesOf({}), [9 * MIB, 16 * MIB, 16 * MIB])
-  assert.deepEqual(sizesOf({ shards: 64, blockCacheBytesMax: 0 }), [MIB, 0, 16 * MIB])
+  assert.deepEqual(sizesOf({}), [22 * MIB, 16 * MIB, 16 * MIB])
+  assert.deepEqual(sizesOf({ shards: 64, blockCacheBytesMax: 0 }), [2 * MIB, 0, 16 * MIB])
   assert.deepEqual(sizesOf({ memtableBytesMax: 7, tableMemoryBytesMax: 8 }), [7, 16 * MIB, 8])
 })

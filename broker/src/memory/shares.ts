@@ -65,5 +65,5 @@ export function defaultRequestBytes(memoryBytesMax: number): number {
 
 /** The default of `connectionsMax`. A connection takes memory that no share counts. */
 export function defaultConnections(memoryBytesMax: number): number {
-  return Math.min(10_000, Math.floor(memoryBytesMax / (32 * KIB)))
+  return Math.min(10_000, Math.floor(memoryBytesMax / (64 * KIB)))
 }

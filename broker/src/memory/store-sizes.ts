@@ -1,9 +1,10 @@
-/** Fits the memory of a metastore that the broker opens into its share. */
+/** Sizes the memory of a metastore that the broker opens. */
 import type { MetastoreOptions } from 'waymark'
+import type { MemoryShares } from './shares.ts'
 
 const MIB = 1024 * 1024
-/** Smaller memtables are flushed too often. Larger ones than Waymark's default gain nothing. */
-const MEMTABLE_BYTES = { least: MIB, most: 32 * MIB }
+/** Waymark takes no larger memtables. */
+const MEMTABLE_BYTES_MAX = 1024 * MIB
 
 type Caches = Pick<MetastoreOptions, 'blockCacheBytesMax' | 'tableMemoryBytesMax'>
 
@@ -14,15 +15,19 @@ export function withCacheSizes<T extends Caches>(options: T, shareBytes: number)
   return { ...options, blockCacheBytesMax, tableMemoryBytesMax }
 }
 
-/** As withCacheSizes(), and gives the rest to the memtables. */
+/**
+ * As withCacheSizes(), and sizes the memtables. While the bucket is away they cannot be flushed, and
+ * a shard whose five are full takes no write, not even of a group. So with up to three shards,
+ * three memtables have room for all unsettled batches.
+ */
 export function withSizes<T extends MetastoreOptions>(
   options: T,
-  shareBytes: number,
+  { metastoreBytes, unsettledBytes }: MemoryShares,
   shards: number,
 ): T {
   // Each busy shard has two memtables, and three more are on their way to the bucket.
-  const fittingBytes = MIB * Math.floor((shareBytes * 3) / 5 / (2 * shards + 3) / MIB)
-  const { least, most } = MEMTABLE_BYTES
-  const { memtableBytesMax = Math.min(most, Math.max(least, fittingBytes)) } = options
-  return { ...withCacheSizes(options, shareBytes), memtableBytesMax }
+  const memtables = 2 * Math.max(3, shards) + 3
+  const fittingBytes = MIB * Math.ceil((3 * unsettledBytes) / memtables / MIB)
+  const { memtableBytesMax = Math.min(MEMTABLE_BYTES_MAX, fittingBytes) } = options
+  return { ...withCacheSizes(options, metastoreBytes), memtableBytesMax }
 }

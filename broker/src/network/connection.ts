@@ -145,6 +145,7 @@ export class Connection {
   #onClose(): void {
     this.#awaited?.forget(this.#goOn)
     this.#endStall()
+    if (this.#frame !== undefined) release(this.#frame)
     this.#frameRoom?.onAnswered(0)
     for (const room of this.#unread()) room.onRead()
     // Requests that are still worked on hold this connection, and must not hold its buffers.
@@ -259,8 +260,8 @@ export class Connection {
     const api = rest.readInt16BE(SIZE_BYTES)
     if (this.#mustWait(api, size)) return false
     this.#frameRoom = new RequestRoom(memory, api, size)
-    // Groups keep views on the bytes of their requests, and do not hold them.
-    this.#frame = api === PRODUCE ? lease(size) : Buffer.allocUnsafeSlow(size)
+    // A handler that keeps bytes beyond its answer holds or copies them.
+    this.#frame = lease(size)
     this.#filled = 0
     this.#rest = rest.subarray(SIZE_BYTES)
     return true
