@@ -4,7 +4,7 @@
  */
 import type { StoredRecord } from '../../src/testing/types.ts'
 
-export const RECORDS_A_BATCH = 12
+export const RECORDS_A_BATCH = 16
 const VALUE_BYTES = 1000
 
 /** A topic has at most one of these. */

@@ -1,4 +1,4 @@
-/** The steady load of a soak: some 150 KB/s, to topics that stay and topics that come and go. */
+/** The steady load of a soak: some 140 KB/s, to topics that stay and topics that come and go. */
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { TopicPartition } from '../../../src/index.ts'
 import type { Dice } from '../../../test/support/dice.ts'
@@ -11,7 +11,7 @@ import { type SoakPlan, SoakTopic } from './soak-topic.ts'
 
 const MIB = 1024 * 1024
 /** Each topic gets a batch so often. */
-const WRITE_MS = 500
+const WRITE_MS = 700
 const AUDIT_MS = 10_000
 const MEMBER_MS = 60_000
 const PASSING_LIFE_MS = 30_000

@@ -33,7 +33,7 @@ test('a measure levels off after a start, with teeth and with stalls, but not wi
   assert.ok(!levelsOff(i => 100 * slowFirst(i)))
 })
 
-/** Ten batches of 1000 bytes: 120 records. The first three batches are an hour old. */
+/** Ten batches of 1000 bytes: 160 records. The first three batches are an hour old. */
 function needed(removal: Removal): number[] {
   const ledger = new Ledger('topic-0', removal)
   for (let i = 0; i < 10; i++) ledger.onSend(Date.now() - (i < 3 ? 3_600_000 : 0), 1000)
@@ -41,16 +41,16 @@ function needed(removal: Removal): number[] {
 }
 
 test('retention may remove only what is too old or too much', () => {
-  assert.equal(needed({}).length, 120)
-  assert.equal(needed({ retentionMs: 1_800_000 })[0], 36)
-  assert.equal(needed({ retentionBytes: 2000 })[0], 96)
-  assert.equal(needed({ retentionBytes: 2001 })[0], 84)
+  assert.equal(needed({}).length, 160)
+  assert.equal(needed({ retentionMs: 1_800_000 })[0], 48)
+  assert.equal(needed({ retentionBytes: 2000 })[0], 128)
+  assert.equal(needed({ retentionBytes: 2001 })[0], 112)
 })
 
 test('compaction may remove all but the values that a map would end up with', () => {
   const ledger = new Ledger('topic-0', { keyDistance: 20 })
   const offsets = new Map<string | null, number>()
-  for (let offset = 0; offset < 120; offset++) {
+  for (let offset = 0; offset < 160; offset++) {
     const { key, value } = ledger.contentAt(offset)
     offsets.delete(key)
     if (value !== null) offsets.set(key, offset)
