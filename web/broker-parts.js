@@ -39,7 +39,7 @@ function codeOf(character) {
   return `U+${character.codePointAt(0).toString(16).toUpperCase().padStart(4, '0')}`
 }
 
-/** A name on one line. */
+/** A name, in which tabs and line breaks are marks too. */
 function userName(name) {
   if (name === '') return element('i', 'muted', 'empty')
   const made = element('span', 'name')
