@@ -82,8 +82,9 @@ export async function createSpreadTopic(
   address: string,
   name: string,
   partitions: number,
+  configs: Readonly<Record<string, string>> = {},
 ): Promise<void> {
-  await createTopic(address, name, partitions, {}, BROKERS)
+  await createTopic(address, name, partitions, configs, BROKERS)
   await until(`each broker leads a partition of ${name}`, async () => {
     const leaders = new Set(await leadersOf(address, name))
     return leaders.size === BROKERS && !leaders.has(undefined)

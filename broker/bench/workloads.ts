@@ -9,6 +9,7 @@ import { BrokerProcess } from './broker-process.ts'
 import { compaction } from './compaction.ts'
 import { killed, stopped } from './failover.ts'
 import { EAGER_UPKEEP, LEVELLED, levelling } from './levelling.ts'
+import { BY_LOG, fastLatency, fastProduce } from './fast-topics.ts'
 import {
   LARGE,
   LONE_BATCHES,
@@ -96,6 +97,7 @@ export const WORKLOADS = {
       ownBroker(context, 'directory, 3 shards', { bucket: 'directory', shards: 3 }),
       ownBroker(context, 'directory, 8 shards', { bucket: 'directory', shards: 8 }),
       onS3(context),
+      logAcknowledged(context),
       ...kafkas(context),
     ].map(on => latency(context, on, 4000, 1000)),
   // Kafka works on one request of a connection at a time.
@@ -103,6 +105,7 @@ export const WORKLOADS = {
     [
       ownBroker(context, 'directory', { bucket: 'directory' }),
       ownBroker(context, 'directory, interval 0', { bucket: 'directory', uploadIntervalMs: 0 }),
+      logAcknowledged(context),
       ...kafkas(context).slice(1),
     ].map(on => latency(context, on, 4000, 1000, 8)),
   'lone-producer': context => [latency(context, onS3(context), 10, 1)],
@@ -133,6 +136,8 @@ export const WORKLOADS = {
       return { ...produce(context, '1 KiB, directory', on, 512_000, LEVELLED), isBaseline: !isOn }
     }),
   levelling,
+  'fast-latency': fastLatency,
+  'fast-produce': fastProduce,
   compaction,
   'memory-limit': memoryLimits,
   wide,
@@ -148,6 +153,10 @@ function kafkas({ kafka }: BenchContext): Subject[] {
 function onDisks(context: BenchContext): Subject[] {
   const buckets = ['memory', 'directory'] as const
   return [...buckets.map(bucket => ownBroker(context, bucket, { bucket })), ...kafkas(context)]
+}
+
+function logAcknowledged(context: BenchContext): Subject {
+  return ownBroker(context, 'directory, by the log', { bucket: 'directory', topicDefaults: BY_LOG })
 }
 
 function onS3(context: BenchContext): Subject {

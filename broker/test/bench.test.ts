@@ -19,12 +19,13 @@ import { skipFor } from './peers.ts'
 const PROGRAM = fileURLToPath(new URL('../bench/bench.js', import.meta.url))
 /** How many cases each workload has. */
 const CASES = {
-  ...{ produce: 3, 'produce-small': 2, consume: 1, backlog: 2, requests: 2, latency: 4 },
+  ...{ produce: 3, 'produce-small': 2, consume: 1, backlog: 2, requests: 2, latency: 5 },
   ...{ 'small-backlog': 2, 'lone-producer': 1, idempotent: 1, start: 3, idle: 1 },
   memory: 2,
   ...{ 'levelled-produce': 2, levelling: 2 },
   'memory-limit': 1,
-  producers: 2,
+  producers: 3,
+  ...{ 'fast-latency': 1, 'fast-produce': 1 },
   'test-calls': 6,
   compaction: 1,
   ...{ 'cluster-produce': 2, killed: 1, stopped: 1, 'cluster-start': 2 },

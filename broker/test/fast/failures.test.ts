@@ -21,14 +21,18 @@ type Batch = PartitionRecords['batch']
 
 /** Replaces the next write of pending batches. @param spoil gets the real write */
 function spoilWrite(t: TestContext, spoil: (write: () => Promise<void>) => Promise<void>): void {
-  const { batch } = PartitionRecords.prototype
-  const spoiled: Batch = function (this: PartitionRecords, operations, options) {
+  const { prototype } = PartitionRecords
+  const { batch } = prototype
+  const restore = (): boolean => Reflect.deleteProperty(prototype, 'batch')
+  const value: Batch = function (this: PartitionRecords, operations, options) {
     const write = (): Promise<void> => batch.call(this, operations, options)
     if (options?.expect?.[0]?.key !== END_KEY) return write()
-    mock.restore()
+    restore()
     return spoil(write)
   }
-  const { mock } = t.mock.method(PartitionRecords.prototype, 'batch', spoiled)
+  // The inherited method is frozen, so a mock of node:test could not be taken back.
+  Object.defineProperty(prototype, 'batch', { value, configurable: true })
+  t.after(restore)
 }
 
 const NO_ANSWER = new MetastoreError('INDETERMINATE', 'no answer')

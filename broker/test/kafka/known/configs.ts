@@ -4,7 +4,7 @@ import { ERROR } from '../../../src/protocol/errors.ts'
 import { SOURCE } from '../../../src/topics/broker-configs.ts'
 import type { Difference, Run } from '../run.ts'
 import { createTopic, RESOURCE } from '../sequences/common.ts'
-import { DROPPED_CONFIGS, topicResource } from '../sequences/configs.ts'
+import { DROPPED_CONFIGS, OWN_CONFIG, topicResource } from '../sequences/configs.ts'
 import { anyOf, codes, field, isSet, type Known, onlyWaits, type Rule, stepOf } from './entry.ts'
 
 const { NONE, INVALID_CONFIG, INVALID_REQUEST } = ERROR
@@ -81,6 +81,16 @@ export const OF_CONFIGS: readonly Known[] = [
     reason: 'Programs that set them keep working',
     isCommon: true,
     rule: within(DROPPED_CONFIGS, isMissing('kafka')),
+    example: run => describeTopic(run),
+  },
+  {
+    apis: WITH_CONFIGS,
+    when: `\`${OWN_CONFIG}\``,
+    kafka: 'does not know it',
+    ours: 'has it',
+    reason: 'It chooses [log-acknowledged topics](fast-topics.md)',
+    isCommon: true,
+    rule: within([OWN_CONFIG], isMissing('kafka')),
     example: run => describeTopic(run),
   },
   {
