@@ -19,6 +19,7 @@ const SLOW = [
   ...['store/cluster/closing', 'store/cluster/failover', 'store/cluster/order'],
   ...['store/cluster/slow-', 'store/threads/stalls', '../broker/test/ending'],
   '../broker/test/chaos/',
+  '../broker/test/fast/',
   '../broker/test/cluster/failures',
   ...['../broker/test/restore/restore', '../broker/test/restore/start'],
   '../broker/test/memory-limit',
