@@ -143,6 +143,8 @@ export class GroupCoordinator {
   async join(request: JoinGroupRequest, client: JoiningClient): Promise<JoinGroupResponse> {
     return await this.#use(notEmpty(request.groupId), group => {
       this.memory.admit(bytesOf(request, client), request.memberId === '')
+      // Members that wait must not hold the room that the rest of their group needs to join.
+      client.room?.giveRequestBack()
       return group.join(request, client)
     })
   }

@@ -43,6 +43,7 @@ export interface JoiningClient {
   readonly version: number
   readonly clientId: string
   readonly host: string
+  readonly room?: { giveRequestBack(): void } | undefined
 }
 
 interface WaitingCall<T> {

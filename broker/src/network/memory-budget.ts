@@ -18,6 +18,10 @@ export class MemoryBudget {
     return this.#heldBytes >= this.bytesMax
   }
 
+  get isAwaited(): boolean {
+    return this.#waiting.size > 0
+  }
+
   get freeBytes(): number {
     return Math.max(0, this.bytesMax - this.#heldBytes)
   }
@@ -49,7 +53,7 @@ export class MemoryBudget {
   /** Calls `close` as soon as anybody has to wait for this budget. */
   addStalled(close: () => void): void {
     this.#stalled.add(close)
-    if (this.#waiting.size > 0) this.#closeStalled()
+    if (this.isAwaited) this.#closeStalled()
   }
 
   /** Takes back a function that was given to whenFree() or addStalled(). */

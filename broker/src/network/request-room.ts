@@ -122,7 +122,14 @@ export class RequestRoom {
   /** @param sizeBytes of the answer; 0 if none is sent */
   onAnswered(sizeBytes: number): void {
     this.keepAnswer(sizeBytes)
-    this.requestBudget?.give(this.#requestBytes)
+    this.giveRequestBack()
+  }
+
+  /** The request counts no more: it is answered, or another share counts it while it waits. */
+  giveRequestBack(): void {
+    const sizeBytes = this.#requestBytes
+    this.#requestBytes = 0
+    this.requestBudget?.give(sizeBytes)
   }
 
   /** The client has the answer, or is gone. */

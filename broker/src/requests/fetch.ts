@@ -130,7 +130,9 @@ async function readUntilEnough(
       const waitMs = deadline - clock.monotonicMs()
       const isEnough = sizeBytes >= Math.min(request.minBytes, maxBytes)
       const mustGoOn = sizeBytes === 0 && changed.some(one => one.mustReadAgain)
-      if (!mustGoOn && (isEnough || isFinal || waitMs <= 0 || client.isClosed)) return
+      // A fetch that has waited once makes room for the requests that wait for its memory.
+      const mustYield = watch !== undefined && client.room?.requestBudget?.isAwaited
+      if (!mustGoOn && (isEnough || isFinal || waitMs <= 0 || client.isClosed || mustYield)) return
       watch ??= new LogWatch()
       for (const reading of changed) {
         if (reading.log !== undefined) watch.follow(reading, reading.log)
@@ -324,8 +326,9 @@ async function loadBacklogs(
   }
   if (found.capacity === SPARE_ROWS) spareColumns = found
   let loadBytes = 0
-  for (const wish of wishes.values())
-    loadBytes += wish.extent.sizeBytes + Math.max(0, wish.sizeBytesMax)
+  for (const wish of wishes.values()) loadBytes += wish.extent.sizeBytes
+  const wantedBytes = behind.reduce((sum, { wanted }) => sum + wanted.partitionMaxBytes, 0)
+  loadBytes += Math.max(0, Math.min(wantedBytes, sizeBytesMax))
   await room?.reserveBacklog(Math.min(loadBytes, LOAD_BYTES_MAX))
   const backlogs = await (source ?? logs).backlogs.load(
     [...wishes.values()],

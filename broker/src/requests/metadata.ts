@@ -31,12 +31,20 @@ function controllerOf({ topics, nodeId }: BrokerContext, brokers: BrokerAddress[
 
 // ---------------------------------------------------------------- Metadata
 
+/** The memory of a partition in an answer that is being built. */
+const PARTITION_BYTES = 200
+
 type TopicAnswer = ResponseOf<'Metadata'>['topics'][number]
 type PartitionAnswer = TopicAnswer['partitions'][number]
 type WantedTopic = NonNullable<RequestOf<'Metadata'>['topics']>[number]
 
 export const metadata: Handler<'Metadata'> = async (broker, request, client) => {
   const { topics } = broker
+  const wanted = client.version === 0 && request.topics?.length === 0 ? null : request.topics
+  // All requests that share a refresh build their answers at once, so these count beforehand.
+  const known = wanted?.map(({ name }) => topics.get(name ?? '')) ?? topics.all()
+  const count = known.reduce((sum, topic) => sum + (topic?.partitions ?? 1), 0)
+  client.room?.keepAnswer(Math.max(client.room.answerBytes, count * PARTITION_BYTES))
   const isCurrent = await refreshed(broker)
   const brokers = brokersOf(broker)
   const topicAuthorizedOperations = request.includeTopicAuthorizedOperations
@@ -49,7 +57,6 @@ export const metadata: Handler<'Metadata'> = async (broker, request, client) => 
     return { ...none, name, topicId, partitions }
   }
 
-  const wanted = client.version === 0 && request.topics?.length === 0 ? null : request.topics
   const answerFor = async (topic: WantedTopic): Promise<TopicAnswer> => {
     try {
       return describe(await find(broker, topic, request.allowAutoTopicCreation, isCurrent))
