@@ -8,8 +8,9 @@ const YOUNG_GENERATION_MB = 4
 
 interface Thread {
   readonly worker: Worker
-  /** Resolves with the cause of its end. */
-  readonly ended: Promise<Error>
+  /** The tasks under way. The thread answers them in their order. */
+  readonly waiting: { resolve(answer: Answer): void; reject(error: Error): void }[]
+  readonly ended: Promise<unknown>
 }
 
 export class Cleaner {
@@ -23,21 +24,26 @@ export class Cleaner {
     this.#idleMs = idleMs
   }
 
-  /**
-   * Transfers the task's memory to the thread. One task may be under way at a time.
-   * @throws Error when the thread dies; the next task gets a new one
-   */
-  async run<T extends Task>(task: T): Promise<Answer<T>> {
-    clock.clear(this.#timer)
-    this.#thread ??= this.#start()
-    try {
-      return await answerOf(this.#thread, task)
-    } finally {
-      this.#timer = clock.setTimeout(() => void this.close(), this.#idleMs).unref()
-    }
+  /** Starts the thread before its first task. */
+  start(): void {
+    this.#thread ??= this.#newThread()
+    this.#closeWhenIdle()
   }
 
-  /** Ends the thread, after the task under way. */
+  /**
+   * Transfers the task's memory to the thread.
+   * @throws Error when the thread dies; the next task gets a new one
+   */
+  run<T extends Task>(task: T): Promise<Answer<T>> {
+    return new Promise((resolve, reject) => {
+      this.#thread ??= this.#newThread()
+      this.#thread.worker.postMessage(task, [task.keys, ...memoryOf(task)])
+      this.#thread.waiting.push({ resolve, reject })
+      clock.clear(this.#timer)
+    })
+  }
+
+  /** Ends the thread, after the tasks under way. */
   async close(): Promise<void> {
     clock.clear(this.#timer)
     // A thread that is terminated while it loads a module may leave a descriptor open.
@@ -48,36 +54,32 @@ export class Cleaner {
     await this.#stopped
   }
 
-  #start(): Thread {
+  #closeWhenIdle(): void {
+    clock.clear(this.#timer)
+    if (this.#thread?.waiting.length !== 0) return
+    this.#timer = clock.setTimeout(() => void this.close(), this.#idleMs).unref()
+  }
+
+  #newThread(): Thread {
     const worker = new Worker(new URL('./cleaner-thread.cjs', import.meta.url), {
       ...threadOptions(),
       name: 'waymark-cleaner',
       resourceLimits: { maxYoungGenerationSizeMb: YOUNG_GENERATION_MB },
     })
+    const waiting: Thread['waiting'] = []
     let cause: Error | undefined
     worker.on('error', error => {
       cause ??= error
     })
-    const ended = new Promise<Error>(resolve => {
-      worker.once('exit', code => {
-        if (this.#thread?.worker === worker) this.#thread = undefined
-        resolve(cause ?? new Error(`exit code ${code}`))
-      })
+    worker.on('message', answer => {
+      waiting.shift()?.resolve(answer)
+      this.#closeWhenIdle()
     })
-    return { worker, ended }
+    worker.once('exit', code => {
+      if (this.#thread?.worker === worker) this.#thread = undefined
+      const message = `the thread of compaction has ended: ${cause?.message ?? `exit code ${code}`}`
+      for (const { reject } of waiting.splice(0)) reject(new Error(message, { cause }))
+    })
+    return { worker, waiting, ended: new Promise(resolve => worker.once('exit', resolve)) }
   }
-}
-
-function answerOf<T extends Task>({ worker, ended }: Thread, task: T): Promise<Answer<T>> {
-  return new Promise((resolve, reject) => {
-    const onExit = async (): Promise<void> => {
-      const cause = await ended
-      reject(new Error(`the thread of compaction has ended: ${cause.message}`, { cause }))
-    }
-    worker.postMessage(task, [task.keys, ...memoryOf(task)])
-    worker.once('exit', onExit).once('message', answer => {
-      worker.off('exit', onExit)
-      resolve(answer)
-    })
-  })
 }

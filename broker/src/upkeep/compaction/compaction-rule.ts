@@ -1,12 +1,13 @@
 /** The rule that compacts: finds the partitions that are due, and takes the dirtiest first. */
 import { type CompactionInfo, MetastoreError } from 'waymark'
 import { clock } from 'waymark/internal'
+import { KafkaError } from '../../protocol/errors.ts'
 import { keyOf, type LedPartition, MINUTE_MS, scaled, type UpkeepParts } from '../parts.ts'
 import type { Pass } from '../pass.ts'
 import type { Rule } from '../rule.ts'
 import { Cleaner } from './cleaner.ts'
-import { Compaction, type CompactionParts, OvertakenError } from './compaction.ts'
-import { mayBeDue, type Policy, planOf, policyOf } from './plan.ts'
+import { Compaction, type CompactionParts, OvertakenError, type Room } from './compaction.ts'
+import { mayBeDue, type Plan, type Policy, planOf, policyOf } from './plan.ts'
 import type { Obstacle } from './tasks.ts'
 
 const RIPE_MS_MAX = 60 * MINUTE_MS
@@ -15,11 +16,17 @@ const PAUSE_MS = 10 * MINUTE_MS
 const IDLE_THREAD_MS = 2000
 /** One call asks about so many partitions. */
 const ASKED_MAX = 256
+const SIDE_BY_SIDE = 32
 
 interface Candidate {
   readonly led: LedPartition
   readonly policy: Policy
   readonly info: CompactionInfo
+}
+
+interface Due {
+  readonly led: LedPartition
+  readonly plan: Plan
 }
 
 interface Pause {
@@ -34,7 +41,7 @@ export class CompactionRule implements Rule {
   readonly #broker: UpkeepParts
   readonly #cleaner = new Cleaner(IDLE_THREAD_MS)
   /** By topic id and partition. Each pass keeps only those of partitions that are still due. */
-  #pauses = new Map<string, Pause>()
+  readonly #pauses = new Map<string, Pause>()
 
   constructor(broker: UpkeepParts) {
     this.#broker = broker
@@ -42,44 +49,51 @@ export class CompactionRule implements Rule {
   }
 
   async run(pass: Pass): Promise<void> {
-    const broker = this.#broker
     const startedAt = clock.monotonicMs()
     const now = (): number => Math.floor(pass.now + clock.monotonicMs() - startedAt)
-    const parts = { broker, pass, cleaner: this.#cleaner, now }
     const compacted = [...pass.partitions()].filter(({ configs }) => configs.isCompacted)
-    const pauses = new Map<string, Pause>()
-    for (const candidate of await this.#candidatesOf(compacted, pass)) {
-      const name = keyOf(candidate.led)
-      const known = this.#pauses.get(name)
-      if (known !== undefined && known.until > startedAt && !pass.isHurried) {
-        pauses.set(name, known)
-        continue
-      }
-      const pause = (hasObstacle: boolean): void => {
-        const until = clock.monotonicMs() + scaled(broker.options, PAUSE_MS)
-        pauses.set(name, { until, hasObstacle })
-      }
-      await pass.attempt(async () => {
-        try {
-          const obstacle = await this.#compact(parts, candidate)
-          if (obstacle === undefined) return
-          pause(true)
-          this.#logObstacle(candidate.led, obstacle)
-        } catch (error) {
-          const code = error instanceof MetastoreError ? error.code : undefined
-          // Retention, a deletion or a change of configs came first: the next look decides again.
-          if (error instanceof OvertakenError || code === 'MISSING_PARTITION') return
-          if (code === undefined) pause(false)
-          throw error
-        }
-      })
+    const candidates = await this.#candidatesOf(compacted, pass)
+    const wanted = new Set(candidates.map(({ led }) => keyOf(led)))
+    for (const key of this.#pauses.keys()) if (!wanted.has(key)) this.#pauses.delete(key)
+    const ready = candidates.filter(
+      ({ led }) => pass.isHurried || (this.#pauses.get(keyOf(led))?.until ?? 0) <= startedAt,
+    )
+    // The thread loads its code while the first extents are looked up and read.
+    if (pass.isHurried && ready.length > 0) this.#cleaner.start()
+    const parts = { broker: this.#broker, pass, cleaner: this.#cleaner, now }
+    for (let at = 0; at < ready.length; at += SIDE_BY_SIDE) {
+      await this.#compactSome(parts, ready.slice(at, at + SIDE_BY_SIDE))
     }
     // The last step may have started the thread after close().
     if (pass.isOver) await this.close()
-    this.#pauses = pauses
-    broker.counts.uncompactablePartitions = [...pauses.values()].filter(
-      ({ hasObstacle }) => hasObstacle,
-    ).length
+    const stuck = [...this.#pauses.values()].filter(({ hasObstacle }) => hasObstacle)
+    this.#broker.counts.uncompactablePartitions = stuck.length
+  }
+
+  /** Small logs share one job, because their time goes into round trips. The others take turns. */
+  async #compactSome(parts: CompactionParts, candidates: readonly Candidate[]): Promise<void> {
+    const { pass } = parts
+    const { store, topics, options } = this.#broker
+    const due: Due[] = []
+    const find = async ({ led, info, policy }: Candidate): Promise<void> => {
+      const plan = await planOf(store.partition(led.topicId, led.partition), info, policy)
+      if (plan === undefined) this.#pauses.delete(keyOf(led))
+      // Brokers of the level below take holes for damage.
+      else if (await topics.level.raise()) due.push({ led, plan })
+    }
+    await Promise.all(candidates.map(one => this.#attempt(pass, one.led, () => find(one))))
+    const isSmall = ({ plan }: Due): boolean =>
+      plan.sizeBytes <= pass.jobBytesMax / 2 / SIDE_BY_SIDE
+    const mapBytesMax = options.memory.upkeepBytes / 4
+    const small = due.filter(isSmall)
+    if (small.length > 0) {
+      await pass.job(job => {
+        const room: Room = { mapBytesMax: mapBytesMax / small.length, step: work => work(job) }
+        return Promise.all(small.map(one => this.#compact(parts, room, one)))
+      })
+    }
+    const room: Room = { mapBytesMax, step: work => pass.job(work) }
+    for (const one of due) if (!isSmall(one)) await this.#compact(parts, room, one)
   }
 
   /** The partitions that may be due, the dirtiest first. */
@@ -105,18 +119,41 @@ export class CompactionRule implements Rule {
     return candidates.sort((a, b) => b.info.dirtyRatio - a.info.dirtyRatio)
   }
 
-  async #compact(
-    parts: CompactionParts,
-    { led, policy, info }: Candidate,
-  ): Promise<Obstacle | undefined> {
-    const { store, topics } = this.#broker
-    const plan = await planOf(store.partition(led.topicId, led.partition), info, policy)
-    // Brokers of the level below take holes for damage.
-    if (plan === undefined || !(await topics.level.raise())) return undefined
-    const { isMapFull, obstacle } = await new Compaction(parts, led, plan).run()
-    if (!isMapFull || obstacle !== undefined || !policy.isHurried) return obstacle
-    const [rest] = await this.#candidatesOf([led], parts.pass)
-    return rest && (await this.#compact(parts, rest))
+  /** For a test that waits, it goes on until the map has had all keys. Never rejects. */
+  #compact(parts: CompactionParts, room: Room, { led, plan }: Due): Promise<void> {
+    const { pass, broker } = parts
+    return this.#attempt(pass, led, async () => {
+      for (let next: Plan | undefined = plan; next !== undefined; ) {
+        const { isMapFull, obstacle } = await new Compaction(parts, room, led, next).run()
+        if (obstacle !== undefined) {
+          this.#pause(led, true)
+          return this.#logObstacle(led, obstacle)
+        }
+        this.#pauses.delete(keyOf(led))
+        const [rest] = isMapFull && pass.isHurried ? await this.#candidatesOf([led], pass) : []
+        const partition = broker.store.partition(led.topicId, led.partition)
+        next = rest && (await planOf(partition, rest.info, rest.policy))
+      }
+    })
+  }
+
+  #attempt(pass: Pass, led: LedPartition, work: () => Promise<void>): Promise<void> {
+    return pass.attempt(async () => {
+      try {
+        await work()
+      } catch (error) {
+        const code = error instanceof MetastoreError ? error.code : undefined
+        // Retention, a deletion or a change of configs came first: the next look decides again.
+        if (error instanceof OvertakenError || code === 'MISSING_PARTITION') return
+        if (code === undefined && !(error instanceof KafkaError)) this.#pause(led, false)
+        throw error
+      }
+    })
+  }
+
+  #pause(led: LedPartition, hasObstacle: boolean): void {
+    const until = clock.monotonicMs() + scaled(this.#broker.options, PAUSE_MS)
+    this.#pauses.set(keyOf(led), { until, hasObstacle })
   }
 
   #logObstacle({ topicId, partition }: LedPartition, { offset, reason }: Obstacle): void {

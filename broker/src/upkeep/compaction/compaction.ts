@@ -1,6 +1,6 @@
 /**
  * One compaction of one partition: maps the keys of the dirty records, rewrites the log below the
- * bound, and records what is clean. Each step is a job, so other upkeep goes on between them.
+ * bound, and records what is clean. Other upkeep can go on between its steps.
  *
  * Invariants
  *  1. Only a settled, readable record replaces one of its key, so each step is right by itself.
@@ -9,6 +9,7 @@
  *     left that it deletes, wherever a compaction was interrupted.
  */
 import type { CleanedRange, CompactionUpdate, Extent, OffsetRange, Partition } from 'waymark'
+import { hasBucketOnDisk } from 'waymark/internal'
 import { adopt, release } from '../../protocol/leased-memory.ts'
 import type { Job } from '../job.ts'
 import { joinable, joinedRange } from '../joining.ts'
@@ -21,6 +22,8 @@ import type { CleanedExtent, LoadedExtent, Obstacle } from './tasks.ts'
 
 /** A step reads at most so many extents. */
 const STEP_EXTENTS_MAX = 2000
+/** On a disk, the uploads of producers wait behind the reads and writes of a step. */
+const DISK_STEP_BYTES_MAX = 2 * 1024 * 1024
 /** A smaller extent that loses nothing is written all the same, to join those around it. */
 const JOINED_BYTES_MAX = 64 * 1024
 /** Small results of the metastore may lie in a pool of this size, which others use too. */
@@ -39,6 +42,13 @@ export interface CompactionParts {
   readonly now: () => number
 }
 
+/** The share of upkeep that a compaction has. */
+export interface Room {
+  readonly mapBytesMax: number
+  /** Runs a step within a job. */
+  step<T>(work: (job: Job) => Promise<T>): Promise<T>
+}
+
 export interface Outcome {
   /** The dirty records had more keys than the map takes. */
   readonly isMapFull: boolean
@@ -47,6 +57,7 @@ export interface Outcome {
 
 export class Compaction {
   readonly #parts: CompactionParts
+  readonly #room: Room
   readonly #led: LedPartition
   readonly #partition: Partition
   readonly #plan: Plan
@@ -58,15 +69,15 @@ export class Compaction {
   /** From the first to the last tombstone of the dirty records that has stayed. */
   #tombstones: OffsetRange | undefined
 
-  constructor(parts: CompactionParts, led: LedPartition, plan: Plan) {
-    const { store, options } = parts.broker
+  constructor(parts: CompactionParts, room: Room, led: LedPartition, plan: Plan) {
+    this.#room = room
     this.#parts = parts
     this.#led = led
-    this.#partition = store.partition(led.topicId, led.partition)
+    this.#partition = parts.broker.store.partition(led.topicId, led.partition)
     this.#plan = plan
     this.#epoch = plan.epoch
     this.#bound = plan.bound
-    this.#keys = keyMapMemory(plan.bound - plan.dirtyFrom, options.memory.upkeepBytes / 4)
+    this.#keys = keyMapMemory(plan.bound - plan.dirtyFrom, room.mapBytesMax)
   }
 
   /** @throws OvertakenError, MetastoreError; Error when the thread dies */
@@ -86,7 +97,7 @@ export class Compaction {
 
   /** Maps the keys of the next extents. @returns the offset after them */
   #map(from: number): Promise<number> {
-    return this.#parts.pass.job(async job => {
+    return this.#room.step(async job => {
       const bound = this.#bound
       const listed = await this.#list(job, from, bound)
       const extents = await this.#load(job, listed)
@@ -114,7 +125,7 @@ export class Compaction {
   /** Cleans the next extents. @returns the offset after them; undefined at an obstacle */
   #clean(from: number, bound: number): Promise<number | undefined> {
     const { lastOffset, removable, dirtyFrom } = this.#plan
-    return this.#parts.pass.job(async job => {
+    return this.#room.step(async job => {
       const listed = await this.#list(job, from, bound)
       const extents = await this.#load(job, listed)
       const limits = { bound, lastOffset, removable, dirtyFrom }
@@ -147,6 +158,7 @@ export class Compaction {
     if (extents.length === 0 || this.#parts.pass.isOver) throw new OvertakenError()
     // Upkeep's memory also holds the map, a decompressed batch and the copies for the upload.
     let left = job.bytesMax / 2
+    if (hasBucketOnDisk(this.#parts.broker.store)) left = Math.min(left, DISK_STEP_BYTES_MAX)
     return extents.filter(({ sizeBytes }, i) => {
       left -= sizeBytes
       return i === 0 || left >= 0
@@ -217,11 +229,10 @@ export class Compaction {
       { baseOffset, lastOffset, hasTombstones: true },
       { baseOffset: lastOffset + 1, lastOffset: end - 1, hasTombstones: false },
     ].filter(range => range.baseOffset <= range.lastOffset)
-    const { broker, pass } = this.#parts
     // Outside of a job, the new epoch would spoil the replacement that levelling has under way.
-    await pass.job(() => {
+    await this.#room.step(() => {
       const updates = [this.#update(cleaned, removable)]
-      return broker.store.commitCompaction({ updates }, { overload: 'wait' })
+      return this.#parts.broker.store.commitCompaction({ updates }, { overload: 'wait' })
     })
   }
 

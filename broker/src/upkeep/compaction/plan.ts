@@ -20,8 +20,10 @@ export interface Policy {
 }
 
 export interface Plan {
-  /** Of the partition's compaction state in the metastore. */
+  /** The epoch of the partition's compaction state in the metastore. */
   readonly epoch: number
+  /** The size of the whole log. */
+  readonly sizeBytes: number
   readonly startOffset: number
   readonly lastOffset: number
   /** The keys from `dirtyFrom` to before `bound` are mapped. Equal: only tombstones are due. */
@@ -78,7 +80,10 @@ export async function planOf(
   info: CompactionInfo,
   policy: Policy,
 ): Promise<Plan | undefined> {
-  const { startOffset, nextOffset } = await partition.getOffsets()
+  const [{ startOffset, nextOffset }, { sizeBytes }] = await Promise.all([
+    partition.getOffsets(),
+    partition.getSize(),
+  ])
   const lastOffset = nextOffset - 1
   // A tombstone at the last offset stays, so the metastore must go on tracking it.
   const removable = info.removableTombstoneRanges
@@ -88,19 +93,19 @@ export async function planOf(
   const dirtyFrom = Math.max(startOffset, info.dirtyRanges.at(0)?.baseOffset ?? nextOffset)
   const dirty = { baseOffset: dirtyFrom, lastOffset }
   const isWorthALook = dirtyFrom < nextOffset && mayDirtBeDue(info, policy)
-  const bound = isWorthALook ? await boundOf(partition, dirty, info, policy) : dirtyFrom
+  const cleanBytes = sizeBytes * (1 - info.dirtyRatio)
+  const bound = isWorthALook ? await boundOf(partition, dirty, cleanBytes, policy) : dirtyFrom
   if (bound === dirtyFrom && removable.length === 0) return undefined
-  return { epoch: info.epoch, startOffset, lastOffset, dirtyFrom, bound, removable }
+  return { epoch: info.epoch, sizeBytes, startOffset, lastOffset, dirtyFrom, bound, removable }
 }
 
 /** Where the dirty extents end that are old enough; where they begin, if they are not due. */
 async function boundOf(
   partition: Partition,
   { baseOffset, lastOffset }: OffsetRange,
-  { dirtyRatio }: CompactionInfo,
+  cleanBytes: number,
   policy: Policy,
 ): Promise<number> {
-  const cleanBytes = (await partition.getSize()).sizeBytes * (1 - dirtyRatio)
   let [bound, sizeBytes, oldest] = [baseOffset, 0, Number.POSITIVE_INFINITY]
   for await (const extent of partition.extents({ minOffset: baseOffset, maxOffset: lastOffset })) {
     // Without a lag, records from the future are compacted too.
