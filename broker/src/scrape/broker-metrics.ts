@@ -16,28 +16,41 @@ interface Series {
   readonly value: number
 }
 
+interface Surveys {
+  /** The shards that they are about, as text. */
+  readonly led: string
+  readonly groups: Survey<GroupLags>
+  readonly objects: Survey<ObjectUse>
+}
+
 export class BrokerMetrics {
   readonly #broker: BrokerContext
-  readonly #groups: Survey<GroupLags>
-  readonly #objects: Survey<ObjectUse>
   readonly #closing = new AbortController()
+  #surveys: Surveys | undefined
 
   constructor(broker: BrokerContext) {
+    this.#broker = broker
+  }
+
+  /** Results from before a change of leaders are dropped: the new leader reports them too. */
+  #currentSurveys(): Surveys {
+    const broker = this.#broker
+    const led = String(broker.leadership.shards)
+    if (this.#surveys?.led === led) return this.#surveys
     const { signal } = this.#closing
     const onFailure = (err: unknown): void => {
       if (!signal.aborted) broker.logger.warn({ err }, 'some metrics could not be read')
     }
-    this.#broker = broker
-    this.#groups = new Survey(() => surveyGroups(broker, signal), onFailure)
-    this.#objects = new Survey(() => surveyObjects(broker, signal), onFailure)
+    const groups = new Survey(() => surveyGroups(broker, signal), onFailure)
+    const objects = new Survey(() => surveyObjects(broker, signal), onFailure)
+    this.#surveys = { led, groups, objects }
+    return this.#surveys
   }
 
   async text(): Promise<string> {
     const registry = new (promClient().Registry)()
-    const [groupLags, objectUse] = await Promise.all([
-      this.#groups.result(),
-      this.#objects.result(),
-    ])
+    const { groups, objects } = this.#currentSurveys()
+    const [groupLags, objectUse] = await Promise.all([groups.result(), objects.result()])
     const scraped = { ...this.#broker, groupLags, objectUse }
     for (const [ending, { help, labels: labelNames = [], read }] of Object.entries(METRICS)) {
       const name = PREFIX + ending

@@ -8,6 +8,8 @@ const FEW_ROWS = 1000
 const KEPT_MS_A_ROW = 2
 /** A scrape waits so long for a survey, and then takes the one before. */
 const PATIENCE_MS = 2000
+/** After so long a survey counts as stuck, and the one before is not given any more. */
+const STUCK_MS = 300_000
 
 export interface Surveyed {
   /** The rows that were read for this result. */
@@ -19,6 +21,7 @@ export class Survey<T extends Surveyed> {
   readonly #onFailure: (error: unknown) => void
   #last: T | undefined
   #reading: Promise<void> | undefined
+  #begunAt = 0
   #keptUntil = Number.NEGATIVE_INFINITY
 
   constructor(read: () => Promise<T>, onFailure: (error: unknown) => void) {
@@ -26,7 +29,7 @@ export class Survey<T extends Surveyed> {
     this.#onFailure = onFailure
   }
 
-  /** Never rejects. undefined: the last survey has failed, or the first is still under way. */
+  /** Never rejects. undefined: the last survey has failed or is stuck, or none has ended yet. */
   async result(): Promise<T | undefined> {
     const now = clock.monotonicMs()
     if (now < this.#keptUntil) return this.#last
@@ -34,10 +37,12 @@ export class Survey<T extends Surveyed> {
       this.#reading = undefined
     })
     await waitUntil(now + PATIENCE_MS, this.#reading)
+    if (this.#reading !== undefined && now - this.#begunAt > STUCK_MS) this.#last = undefined
     return this.#last
   }
 
   async #renew(): Promise<void> {
+    this.#begunAt = clock.monotonicMs()
     try {
       this.#last = await this.#read()
       const { rows } = this.#last
