@@ -33,7 +33,7 @@ test('pending rows have these bytes, and those of a later release are refused', 
   assert.throws(() => decodeEnd(Buffer.from('020000000000000000', 'hex')), { code: 'NEWER_FORMAT' })
   const batch = newBatch({ value: Buffer.alloc(MIB / 2) })
   batch.assign(258, 1)
-  const rows = batchRows('put', [batch]) as { key: Buffer; value: Buffer }[]
+  const rows = batchRows('put', [batch]) as { type: 'put'; key: Buffer; value: Buffer }[]
   assert.deepEqual(
     rows.map(({ key }) => hex(key)),
     ['62617463682f00000000000001020000', '62617463682f00000000000001020001'],
