@@ -1,0 +1,138 @@
+/**
+ * Goal: consumers and searches by time get the right batches from logs that upkeep has rewritten, or
+ * rewrites at that moment, and upkeep's reads wait for theirs.
+ * Method: brokers without caches read extents with holes, and extents whose objects go meanwhile.
+ */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import type { Metastore } from 'waymark'
+import { nextTurn } from 'waymark/internal'
+import { PieceCache } from '../../src/log/piece-cache.ts'
+import { TimeSearch } from '../../src/log/time-search.ts'
+import type { BrokerContext } from '../../src/requests/context.ts'
+import type { Topic } from '../../src/topics/registry.ts'
+import { Job } from '../../src/upkeep/job.ts'
+import { newBatch } from '../batches.ts'
+import { offsetsOf } from '../log/fetches.ts'
+import { withCalls } from '../log/storage.ts'
+import { fetchFrom, Scene, TIMEOUT } from './scene.ts'
+
+/** The record at each offset has the time 1000 + offset, and an object of its own. */
+async function filled(scene: Scene, count: number): Promise<[Topic, Buffer[]]> {
+  const topic = await scene.topic()
+  const value = Buffer.alloc(3000)
+  const batches = Array.from({ length: count }, (_, i) =>
+    newBatch({ timestamps: [1000 + i], value }),
+  )
+  for (const batch of batches) await scene.upload([topic, 0, batch])
+  return [topic, batches.map(({ bytes }) => bytes)]
+}
+
+async function offsetAt(broker: BrokerContext, { topicId }: Topic, time: number): Promise<number> {
+  const log = await broker.logs.open(topicId, 0)
+  return (await new TimeSearch(broker.logs.extents, log).first(time)).offset
+}
+
+test('fetches and searches step over holes and empty extents', TIMEOUT, async () => {
+  await using scene = await Scene.open()
+  const [topic, batches] = await filled(scene, 16)
+  const log = await scene.log(topic)
+  const kept = [1, 3, 10, 12, 15]
+  const ranges = [0, 5, 7, 9, 11, 14].map((baseOffset, i, all) => {
+    return { baseOffset, lastOffset: (all[i + 1] ?? 15) - 1 }
+  })
+  const extents = ranges.map(({ baseOffset, lastOffset }) => {
+    const offsets = kept.filter(offset => baseOffset <= offset && offset <= lastOffset)
+    const pieces = offsets.map(offset => batches[offset])
+    const maxTimestamp = 1000 + lastOffset
+    return { topicPartition: log.handle, baseOffset, lastOffset, maxTimestamp, pieces }
+  })
+  const objects = await new Job(scene.broker, 'merge', 1).put(extents)
+  const expectedEpochs = [{ topicPartition: log.handle, epoch: 0 }]
+  await scene.store.replaceObjects({ objects, expectedEpochs })
+  // The last hole of this broker ends where its tail cache begins.
+  log.tail.removeBefore(15)
+  const expectAll = async (): Promise<void> => {
+    for (let offset = 0; offset < 16; offset++) {
+      const rest = kept.filter(one => one >= offset)
+      for (const broker of [scene.restarted(), scene.broker]) {
+        assert.deepEqual(offsetsOf(await fetchFrom(broker, topic, offset, 0, 1)), [rest[0]])
+        assert.deepEqual(offsetsOf(await fetchFrom(broker, topic, offset)), rest)
+        assert.equal(await offsetAt(broker, topic, 1000 + offset), rest[0])
+      }
+    }
+  }
+  await expectAll()
+  await scene.apply('merge')
+  // The first extent has two batches, which is too much for the least size.
+  assert.equal((await scene.extents(topic)).length, 2)
+  await expectAll()
+})
+
+test('a reader whose object goes after the lookup follows the extent', TIMEOUT, async () => {
+  await using scene = await Scene.open()
+  /** Before its first GET all extents are replaced, and their objects deleted. */
+  const overtaken = (): BrokerContext => {
+    const replace = async (): Promise<void> => {
+      const old = await scene.objectIds()
+      await scene.apply('gather')
+      await scene.storage.bucket.delete(old.map(id => `object/${id}`))
+    }
+    let replaced: Promise<void> | undefined
+    const get: Metastore['objects']['get'] = async (...call) => {
+      replaced ??= replace()
+      await replaced
+      return await scene.store.objects.get(...call)
+    }
+    return scene.restarted({ objects: withCalls(scene.store.objects, { get }) })
+  }
+  const [fetched] = await filled(scene, 4)
+  assert.deepEqual(offsetsOf(await fetchFrom(overtaken(), fetched, 1)), [1, 2, 3])
+  const [searched] = await filled(scene, 4)
+  assert.equal(await offsetAt(overtaken(), searched, 1002), 2)
+})
+
+test('a consumer reads each record once while its log is rewritten', TIMEOUT, async () => {
+  await using scene = await Scene.open()
+  const topic = await scene.topic()
+  const logs = scene.storage.newLogs({ cacheBytesMax: 0, readCacheBytesMax: 0 })
+  const broker = { ...scene.broker, logs }
+  const log = await logs.open(topic.topicId, 0)
+  const read: number[] = []
+  const readSome = async (count: number): Promise<void> => {
+    for (let i = 0; i < count; i++) {
+      read.push(...offsetsOf(await fetchFrom(broker, topic, read.length, 0, 1)))
+    }
+  }
+  for (let round = 0; round < 8; round++) {
+    for (let i = 0; i < 5; i++) await log.append(newBatch({ value: Buffer.alloc(5000) }))
+    await Promise.all([readSome(3), scene.apply(round % 2 === 0 ? 'gather' : 'merge', broker)])
+  }
+  await readSome(16)
+  assert.deepEqual(read, [...new Array(40).keys()])
+  assert.ok((await scene.extents(topic)).length < 8)
+})
+
+test('upkeep reads only while consumers leave room, and takes none of theirs', async () => {
+  const begun: string[] = []
+  const ends: (() => void)[] = []
+  const get = (objectId: string): Promise<Uint8Array> => {
+    begun.push(objectId)
+    return new Promise(resolve => ends.push(() => resolve(new Uint8Array(1))))
+  }
+  const pieces = new PieceCache({ objects: { get } } as Metastore, 0)
+  const range = { position: 0, sizeBytes: 1 }
+  const readLast = (): unknown =>
+    pieces.readLast({ ...range, objectId: 'upkeep' }, new AbortController().signal)
+  const read = (): unknown => pieces.read({ ...range, objectId: 'consumer' }, 'topic', false)
+  readLast()
+  for (let i = 0; i < 16; i++) read()
+  readLast()
+  read()
+  assert.deepEqual(begun.splice(0), ['upkeep', ...new Array(16).fill('consumer')])
+  for (const [i, next] of ['consumer', 'upkeep'].entries()) {
+    ends[1 + i]()
+    await nextTurn()
+    assert.deepEqual(begun.splice(0), [next])
+  }
+})
