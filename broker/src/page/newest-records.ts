@@ -14,7 +14,7 @@ import { extentStore, inPortions, LOCAL } from './reads.ts'
 import { lastRecords, type ShownRecord } from './shown-records.ts'
 
 const MIB = 1024 * 1024
-/** Limits of one search. Its bytes are those that it has read, and those that it has decompressed. */
+/** Limits of one search. Bytes count when they are read, and again when decompressed. */
 const SEARCH_BYTES_MAX = 64 * MIB
 const SEARCH_MS_MAX = 6000
 const BATCH_BYTES_MAX = 16 * MIB
@@ -54,7 +54,7 @@ export class NewestRecords {
   readonly #logs: BrokerContext['logs']
   readonly #search: RecordSearch
   readonly #isOver: () => boolean
-  /** It includes the wait for other searches, so that the answer comes before its connection ends. */
+  /** The wait for other searches counts, so that the answer comes before its connection ends. */
   readonly #deadline = clock.monotonicMs() + SEARCH_MS_MAX
   readonly #cursors: Cursor[] = []
   readonly #problems: string[] = []
