@@ -6,7 +6,13 @@ import { keyOf, type LedPartition, MINUTE_MS, scaled, type UpkeepParts } from '.
 import type { Pass } from '../pass.ts'
 import type { Rule } from '../rule.ts'
 import { Cleaner } from './cleaner.ts'
-import { Compaction, type CompactionParts, OvertakenError, type Room } from './compaction.ts'
+import {
+  Compaction,
+  type CompactionParts,
+  type Outcome,
+  OvertakenError,
+  type Room,
+} from './compaction.ts'
 import { mayBeDue, type Plan, type Policy, planOf, policyOf } from './plan.ts'
 import type { Obstacle } from './tasks.ts'
 
@@ -124,13 +130,14 @@ export class CompactionRule implements Rule {
     const { pass, broker } = parts
     return this.#attempt(pass, led, async () => {
       for (let next: Plan | undefined = plan; next !== undefined; ) {
-        const { isMapFull, obstacle } = await new Compaction(parts, room, led, next).run()
+        const { isMapFull, obstacle }: Outcome = await new Compaction(parts, room, led, next).run()
         if (obstacle !== undefined) {
           this.#pause(led, true)
           return this.#logObstacle(led, obstacle)
         }
         this.#pauses.delete(keyOf(led))
-        const [rest] = isMapFull && pass.isHurried ? await this.#candidatesOf([led], pass) : []
+        const [rest]: Candidate[] =
+          isMapFull && pass.isHurried ? await this.#candidatesOf([led], pass) : []
         const partition = broker.store.partition(led.topicId, led.partition)
         next = rest && (await planOf(partition, rest.info, rest.policy))
       }
