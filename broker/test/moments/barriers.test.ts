@@ -117,7 +117,7 @@ scenario(
   },
   {
     name: 'its batches get a timeout',
-    leftOut: [/(refuse\d*)\(unknown\d*\)/, '$1(notWritten)'],
+    leftOut: [/(refuse\d*)\(unknown\d*\)/, '$1(new KafkaError(ERROR.NOT_LEADER_OR_FOLLOWER, ""))'],
     breach: /^failedButRead/,
   },
   {
