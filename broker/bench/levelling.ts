@@ -82,6 +82,8 @@ async function writtenBytes({ directory, isSmall }: BenchContext): Promise<Round
   }
   await using far = await FarBroker.start(directory, {
     ...{ partitions: 16, tailIntervalMs: 5000, upkeep: EAGER_UPKEEP },
+    // Extents of 128 KiB, as at a lower rate. Those of full objects would need no levelling.
+    objectBytesMax: 2 * 1024 * 1024,
     logger: { debug, info() {}, warn() {}, error() {} },
   })
   const { topic } = far

@@ -44,7 +44,7 @@ export function emptyObjects(
   shard: number,
   objects: readonly ListedObject[],
 ): Promise<void> {
-  return pass.job(async job => {
+  return pass.pacedJob(async job => {
     if (!broker.leadership.shards.includes(shard)) return
     const named = await namedExtents(pass, job, shard, objects)
     const partitions = [...new Set(named.map(({ partition }) => partition))]

@@ -1,6 +1,7 @@
 /**
- * The rule that rewrites the objects of producers soon after their upload. Many small objects become
- * a few, in which each partition has one extent. It reads each object once, whatever its partitions.
+ * The rule that rewrites the objects of producers soon after their upload. Many small objects
+ * become a few, in which each partition has one extent. It reads each object once, whatever its
+ * partitions.
  */
 import type { ListedObject } from 'waymark'
 import { clock } from 'waymark/internal'

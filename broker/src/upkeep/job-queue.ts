@@ -1,5 +1,6 @@
 /** Runs the jobs of all rules one at a time, in the order in which they come. */
 import { MetastoreError } from 'waymark'
+import { sleep } from 'waymark/internal'
 import { Job } from './job.ts'
 import type { RuleName, UpkeepParts } from './parts.ts'
 
@@ -8,7 +9,7 @@ const JOB_BYTES_MAX = 32 * 1024 * 1024
 export class JobQueue {
   /** The bytes of extents that one job takes. */
   readonly jobBytesMax: number
-  isClosed = false
+  readonly #closing = new AbortController()
   readonly #broker: UpkeepParts
   #current: Job | undefined
   /** A rule waits for its job, so no more jobs queue than there are rules. */
@@ -45,8 +46,17 @@ export class JobQueue {
     }
   }
 
+  get isClosed(): boolean {
+    return this.#closing.signal.aborted
+  }
+
+  /** @throws when the queue is closed, at once */
+  rest(ms: number): Promise<void> {
+    return sleep(ms, { signal: this.#closing.signal })
+  }
+
   close(): void {
-    this.isClosed = true
+    this.#closing.abort()
     this.#current?.abort()
   }
 }

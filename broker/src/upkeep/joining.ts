@@ -2,9 +2,9 @@
  * Decides which neighbouring extents may become one. Retention deletes whole extents, so an extent
  * must stay small beside what its topic keeps, in bytes and in time.
  *
- * Time is cut into fixed windows, and no extent joins an earlier one from a later window. A limit on
- * the distance of timestamps would not do: a joined extent has the time of its newest record, and so
- * could be joined with newer ones again and again, and would never expire.
+ * Time is cut into fixed windows, and no extent joins an earlier one from a later window. A limit
+ * on the distance of timestamps would not do: a joined extent has the time of its newest record,
+ * and so could be joined with newer ones again and again, and would never expire.
  */
 import type { ExtentRange } from 'waymark'
 import { UNDATED } from '../log/time-search.ts'

@@ -1,6 +1,6 @@
 /**
- * The rule that joins the small extents of each partition, in three sizes: a byte is rewritten about
- * once for each. It also cuts deleted records off the first extent of a log.
+ * The rule that joins the small extents of each partition, in three sizes: a byte is rewritten
+ * about once for each. It also cuts deleted records off the first extent of a log.
  */
 import type { LevelingInfo } from 'waymark'
 import { orNothing } from '../log/time-search.ts'
@@ -73,7 +73,7 @@ export class Merge implements Rule {
 
   #join(pass: Pass, ranges: readonly Range[], sizeBytes: number): Promise<void> {
     const { store, options } = this.#broker
-    return pass.job(async job => {
+    return pass.pacedJob(async job => {
       const partitions = [...new Set(ranges.map(({ partition }) => partition))]
       const rewrite = await Rewrite.begin(this.#broker, pass, job, partitions)
       const add = async ({ partition, baseOffset, lastOffset }: Range): Promise<void> => {

@@ -1,6 +1,6 @@
 /** One run of a rule over all that the broker leads: its time, its configs and its failures. */
 import { MetastoreError, type TopicPartition } from 'waymark'
-import { clock } from 'waymark/internal'
+import { clock, hasBucketOnDisk } from 'waymark/internal'
 import type { Topic } from '../topics/registry.ts'
 import type { Job } from './job.ts'
 import type { JobQueue } from './job-queue.ts'
@@ -9,6 +9,8 @@ import type { LedPartition, RuleName, UpkeepParts } from './parts.ts'
 /** Configs are read again at the first age, and count as unknown at the second. */
 const REFRESH_MS = 5000
 const FRESH_MS_MAX = 10_000
+/** On a disk, levelling rests so many times as long as it has worked. */
+const REST_RATIO = 2
 
 /** Times are in milliseconds since 1970, as of the beginning of the pass. */
 interface PassTimes {
@@ -106,8 +108,21 @@ export class Pass implements PassTimes {
     }
   }
 
-  /** Runs `work` when no other job of this broker runs. Others may have replaced extents by then. */
+  /**
+   * Runs `work` when no other job of this broker runs. Others may have replaced extents by then.
+   */
   job<T>(work: (job: Job) => Promise<T>): Promise<T> {
     return this.#jobs.run(this.#rule, work)
+  }
+
+  /** As job(), with a rest on a disk: there, jobs without a pause halve the rate of producers. */
+  async pacedJob(work: (job: Job) => Promise<void>): Promise<void> {
+    const workedMs = await this.job(async job => {
+      const begunAt = clock.monotonicMs()
+      await work(job)
+      return clock.monotonicMs() - begunAt
+    })
+    if (this.isHurried || !hasBucketOnDisk(this.#broker.store)) return
+    await this.#jobs.rest(REST_RATIO * workedMs)
   }
 }

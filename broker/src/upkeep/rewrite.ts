@@ -132,8 +132,9 @@ function loadedRuns(sources: readonly Source[]): Source[][] {
 }
 
 /**
- * An extent of one piece without its batches below the start; the same if it has none. The metastore
- * takes a new first offset only below the start, so the batch of the last deleted record stays.
+ * An extent of one piece without its batches below the start; the same if it has none. The
+ * metastore takes a new first offset only below the start, so the batch of the last deleted record
+ * stays.
  */
 function trimmed(extent: WrittenExtent, startOffset: number): WrittenExtent {
   if (startOffset <= extent.baseOffset) return extent

@@ -20,7 +20,9 @@ interface Due {
 
 export class Trimming {
   readonly #broker: UpkeepParts
-  /** By partition: the start that was last tried. An extent that cannot shrink is read only once. */
+  /**
+   * By partition: the start that was last tried. An extent that cannot shrink is read only once.
+   */
   readonly #tried = new Map<string, number>()
 
   constructor(broker: UpkeepParts) {
@@ -55,7 +57,7 @@ export class Trimming {
   }
 
   #rewrite(pass: Pass, due: readonly Due[]): Promise<void> {
-    return pass.job(async job => {
+    return pass.pacedJob(async job => {
       const partitions = due.map(({ partition }) => partition)
       const rewrite = await Rewrite.begin(this.#broker, pass, job, partitions)
       const add = async ({ partition, startOffset }: Due): Promise<void> => {

@@ -60,7 +60,9 @@ export class Upkeep {
     for (const one of this.#scheduled) await this.#runLogged(one)
   }
 
-  /** One pass of each rule by the broker's time, for a test that waits. @throws the first failure */
+  /**
+   * One pass of each rule by the broker's time, for a test that waits. @throws the first failure
+   */
   async catchUp(): Promise<void> {
     for (const one of this.#scheduled) {
       const failures = await this.#afterLastPass(one, true)
