@@ -8,8 +8,8 @@ import type { Case, Round } from '../../bench/measure.ts'
 import { BrokerProcess } from './broker-process.ts'
 import { compaction } from './compaction.ts'
 import { killed, stopped } from './failover.ts'
-import { EAGER_UPKEEP, LEVELLED, levelling } from './levelling.ts'
 import { BY_LOG, fastLatency, fastProduce } from './fast-topics.ts'
+import { EAGER_UPKEEP, LEVELLED, levelling } from './levelling.ts'
 import {
   LARGE,
   LONE_BATCHES,

@@ -257,7 +257,7 @@ export class PartitionLog implements ExtentOwner {
     return this.#pending
   }
 
-  /** Goes on with the pending batches of a log-acknowledged partition, right after the constructor. */
+  /** Takes up the pending batches of a log-acknowledged partition, right after the constructor. */
   resume(batches: readonly RecordBatch[], rows: ProducerRows): void {
     if (this.#context === undefined) throw new Error('the partition is log-acknowledged')
     for (const [id, row] of rows) {

@@ -1,4 +1,4 @@
-/** All batches of a broker's log-acknowledged partitions that no extent has yet, and their limits. */
+/** The batches of log-acknowledged partitions that no extent has yet, and their limits. */
 import { clock, sleep } from 'waymark/internal'
 import type { RecordBatch } from '../protocol/record-batch.ts'
 

@@ -16,8 +16,8 @@ export function withCacheSizes<T extends Caches>(options: T, shareBytes: number)
 }
 
 /**
- * As withCacheSizes(), and sizes the memtables. While the bucket is away they cannot be flushed, and
- * a shard whose five are full takes no write, not even of a group. So with up to three shards,
+ * As withCacheSizes(), and sizes the memtables. While the bucket is away they cannot be flushed,
+ * and a shard whose five are full takes no write, not even of a group. So with up to three shards,
  * three memtables have room for all unsettled batches.
  */
 export function withSizes<T extends MetastoreOptions>(

@@ -21,7 +21,7 @@ const DESCRIBING: ReadonlySet<number> = new Set(
   ].map(({ request }) => request.api),
 )
 
-/** Up to this size a request never waits, as a heartbeat must not. A connection has one at a time. */
+/** Up to this size a request never waits: a heartbeat must not. A connection has one at a time. */
 const SMALL_BYTES = 1024
 /** The objects and promises for a topic or partition of a request, while it is worked on. */
 const PRODUCE_ELEMENT_BYTES = 2048

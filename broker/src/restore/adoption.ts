@@ -94,7 +94,7 @@ async function fittingExtents(
   return extents.filter((_, i) => fits[i])
 }
 
-/** The rows of these batches' producers, as their commit in the source has written them, or would. */
+/** The rows of these batches' producers, as a commit of them in the source writes them. */
 export async function producerRowsOf(
   handle: Partition,
   batches: readonly RecordBatch[],
