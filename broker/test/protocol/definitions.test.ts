@@ -11,7 +11,7 @@ import { referenceData } from '../../../test/support/reference-data.ts'
 import { type Fields, NO_UUID } from '../../src/protocol/schema.ts'
 import { isIn, MESSAGES } from './contents.ts'
 
-const FILE = referenceData('kafka-messages/messages.json')
+const FILE = referenceData('kafka-messages/messages-4.json')
 const skip = existsSync(FILE) ? false : `${FILE} is absent`
 
 interface Definition {
@@ -19,6 +19,8 @@ interface Definition {
   readonly validVersions: string
   readonly flexibleVersions: string
   readonly fields: readonly DefinedField[]
+  /** Structs that several fields name as their type. */
+  readonly commonStructs?: readonly Pick<DefinedField, 'name' | 'fields'>[]
 }
 
 interface DefinedField {
@@ -55,6 +57,16 @@ function defaultOf({ type, default: given }: DefinedField): unknown {
   if (type === 'uuid') return NO_UUID
   if (type === 'string') return given ?? ''
   return type === 'bool' ? String(given) === 'true' : Number(given ?? 0)
+}
+
+/** The fields, with the common structs written out where they are named. */
+function expanded(fields: readonly DefinedField[], definition: Definition): DefinedField[] {
+  return fields.map(field => {
+    const type = field.type.replace('[]', '')
+    const common = definition.commonStructs?.find(({ name }) => name === type)
+    const inner = field.fields ?? common?.fields
+    return inner === undefined ? field : { ...field, fields: expanded(inner, definition) }
+  })
 }
 
 /** @param offered the versions of the message that the broker offers */
@@ -100,7 +112,7 @@ test('the schemas have the fields that Kafka defines, in all versions', { skip }
     assert.equal(isFlexible, includes(definition.flexibleVersions, version), label)
     const [from, to] = message.versions
     const offered = Array.from({ length: to - from + 1 }, (_, i) => from + i)
-    const expected = defined(definition.fields, version, offered)
+    const expected = defined(expanded(definition.fields, definition), version, offered)
     assert.deepEqual(written(message.fields, version, isFlexible), expected, label)
   }
 })
