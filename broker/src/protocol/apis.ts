@@ -2,6 +2,7 @@
 import * as cluster from './messages/cluster.ts'
 import * as data from './messages/data.ts'
 import * as groups from './messages/groups.ts'
+import * as tools from './messages/tools.ts'
 import * as topics from './messages/topics.ts'
 import type { Content } from './schema.ts'
 
@@ -56,6 +57,19 @@ export const APIS = {
   DescribeCluster: {
     request: cluster.describeClusterRequest,
     response: cluster.describeClusterResponse,
+  },
+  ElectLeaders: { request: tools.electLeadersRequest, response: tools.electLeadersResponse },
+  ListPartitionReassignments: {
+    request: tools.listPartitionReassignmentsRequest,
+    response: tools.listPartitionReassignmentsResponse,
+  },
+  DescribeClientQuotas: {
+    request: tools.describeClientQuotasRequest,
+    response: tools.describeClientQuotasResponse,
+  },
+  DescribeTopicPartitions: {
+    request: tools.describeTopicPartitionsRequest,
+    response: tools.describeTopicPartitionsResponse,
   },
 } as const
 

@@ -95,6 +95,12 @@ export const int64: Type<number> = plain(
   reader => reader.int64(),
   (writer, value) => writer.int64(value),
 )
+export const float64: Type<number> = plain(
+  'float64',
+  0,
+  reader => reader.float64(),
+  (writer, value) => writer.float64(value),
+)
 
 /** The uuid that stands for none. */
 export const NO_UUID = '00000000-0000-0000-0000-000000000000'
@@ -220,6 +226,17 @@ export function structs<F extends Fields>(fields: F): Type<StructOf<F>[]> {
   return { name: '[]', absent: [], fields, codec }
 }
 
+/** A struct has no length that could stand for null, so a byte before it tells. */
+function structOrNull<T>({ read, write }: Codec<T>): Codec<T | null> {
+  return {
+    read: reader => (reader.int8() < 0 ? null : read(reader)),
+    write(writer, value) {
+      writer.int8(value === null ? -1 : 1)
+      if (value !== null) write(writer, value)
+    },
+  }
+}
+
 /** Null is its default. @param from the first version that allows null; before, `absent` */
 export function nullable<T>(type: Type<T>, from = 0): Type<T | null> {
   const isShort = type.name === 'string'
@@ -229,6 +246,7 @@ export function nullable<T>(type: Type<T>, from = 0): Type<T | null> {
     nullableFrom: from,
     codec(version, isFlexible) {
       const { read, write } = type.codec(version, isFlexible)
+      if (type.name === '{}') return structOrNull({ read, write })
       return {
         read(reader) {
           const { at } = reader

@@ -63,6 +63,10 @@ export class WireReader {
     return this.bytes.readInt32BE(at) * TWO_32 + this.bytes.readUInt32BE(at + 4)
   }
 
+  float64(): number {
+    return this.bytes.readDoubleBE(this.skip(8))
+  }
+
   /** An unsigned varint of at most 32 bits. */
   varint(): number {
     let value = 0
@@ -155,6 +159,11 @@ export class WireWriter {
     }
     this.#bytes.writeInt32BE(Math.floor(value / TWO_32), at)
     this.#bytes.writeUInt32BE(value >>> 0, at + 4)
+  }
+
+  float64(value: number): void {
+    const at = this.#reserve(8)
+    this.#bytes.writeDoubleBE(value, at)
   }
 
   varint(value: number): void {

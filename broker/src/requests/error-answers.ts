@@ -5,6 +5,7 @@ import { ERROR } from '../protocol/errors.ts'
 import { complete, type Sketch } from '../protocol/sketch.ts'
 import { apiVersions } from './api-versions.ts'
 import type { BrokerContext } from './context.ts'
+import { NOT_ASKED } from './metadata.ts'
 import type { Request } from './serve.ts'
 
 /** A struct takes those of these fields that it has. */
@@ -121,6 +122,22 @@ const REFUSALS: { readonly [N in ApiName]: Refuse<N> } = {
   }),
   OffsetDelete: (_, failure) => failure,
   DescribeCluster: ({ endpointType }, failure) => ({ endpointType, controllerId: -1, ...failure }),
+  ElectLeaders: ({ topicPartitions }, failure) => ({
+    ...failure,
+    replicaElectionResults: (topicPartitions ?? []).map(({ topic, partitions }) => ({
+      topic,
+      partitionResult: partitions.map(partitionId => ({ partitionId, ...failure })),
+    })),
+  }),
+  ListPartitionReassignments: (_, failure) => failure,
+  DescribeClientQuotas: (_, failure) => failure,
+  DescribeTopicPartitions: ({ topics }, failure, _, broker) => ({
+    topics: (topics.length > 0 ? topics : broker.topics.all()).map(({ name }) => ({
+      name,
+      topicAuthorizedOperations: NOT_ASKED,
+      ...failure,
+    })),
+  }),
 }
 
 /** @returns undefined: the request asks for nothing that could have the code */

@@ -4,6 +4,7 @@ import { answerApiVersions } from './api-versions.ts'
 import { alterConfigs, describeConfigs, incrementalAlterConfigs } from './configs.ts'
 import type { Handler } from './context.ts'
 import { deleteRecords } from './delete-records.ts'
+import { electLeaders, listPartitionReassignments } from './elections.ts'
 import { fetch } from './fetch.ts'
 import {
   deleteGroups,
@@ -23,6 +24,8 @@ import { listOffsets, offsetForLeaderEpoch } from './offsets.ts'
 import { FETCH_VERSION_MIN, refuseOldFetch } from './old-fetch.ts'
 import { produce } from './produce.ts'
 import { initProducerId } from './producer-ids.ts'
+import { describeClientQuotas } from './quotas.ts'
+import { describeTopicPartitions } from './topic-pages.ts'
 import { createPartitions, createTopics, deleteTopics } from './topics.ts'
 
 export const HANDLERS: { readonly [N in ApiName]: Handler<N> } = {
@@ -54,4 +57,8 @@ export const HANDLERS: { readonly [N in ApiName]: Handler<N> } = {
   IncrementalAlterConfigs: incrementalAlterConfigs,
   OffsetDelete: offsetDelete,
   DescribeCluster: describeCluster,
+  ElectLeaders: electLeaders,
+  ListPartitionReassignments: listPartitionReassignments,
+  DescribeClientQuotas: describeClientQuotas,
+  DescribeTopicPartitions: describeTopicPartitions,
 }

@@ -12,9 +12,9 @@ import { refreshed } from './current-topics.ts'
 import { inSlices } from './in-slices.ts'
 
 /** One bit for each of Kafka's operations: there are no ACLs, so everybody may do everything. */
-const TOPIC_OPERATIONS = 0b1101_1111_1000
+export const TOPIC_OPERATIONS = 0b1101_1111_1000
 const CLUSTER_OPERATIONS = 0b1_1111_1010_0000
-const NOT_ASKED = -(2 ** 31)
+export const NOT_ASKED = -(2 ** 31)
 
 const ENDPOINT = { BROKERS: 1, CONTROLLERS: 2 } as const
 
@@ -32,7 +32,7 @@ function controllerOf({ topics, nodeId }: BrokerContext, brokers: BrokerAddress[
 // ---------------------------------------------------------------- Metadata
 
 /** The memory of a partition in an answer that is being built. */
-const PARTITION_BYTES = 200
+export const PARTITION_BYTES = 200
 
 type TopicAnswer = ResponseOf<'Metadata'>['topics'][number]
 type PartitionAnswer = TopicAnswer['partitions'][number]
@@ -121,13 +121,15 @@ async function find(
   }
 }
 
-function partitionsOf(
+/** The partitions of a topic from `from` on, without `to`. */
+export function partitionsOf(
   broker: BrokerContext,
   topic: Topic,
   brokers: readonly BrokerAddress[],
+  from = 0,
+  to: number = topic.partitions,
 ): PartitionAnswer[] {
   const { store } = broker
-  const { topicId, partitions } = topic
   const all = brokers.map(({ nodeId }) => nodeId)
   const hasEpochs = showsEpochs(broker, topic)
   const describe = (shard: number, partitionIndex: number): PartitionAnswer => {
@@ -144,13 +146,13 @@ function partitionsOf(
       offlineReplicas: [],
     }
   }
-  const shards = shardsOfTopic(topicId, partitions, store.shardCount)
-  if (topic.assignments !== undefined) return shards.map(describe)
+  const shards = shardsOfTopic(topic.topicId, to, store.shardCount, from)
+  if (topic.assignments !== undefined) return shards.map((shard, i) => describe(shard, from + i))
   // The partitions of a shard differ only in their numbers.
   const byShard: PartitionAnswer[] = []
-  return shards.map((shard, partitionIndex) => {
-    byShard[shard] ??= describe(shard, partitionIndex)
-    return { ...byShard[shard], partitionIndex }
+  return shards.map((shard, i) => {
+    byShard[shard] ??= describe(shard, from + i)
+    return { ...byShard[shard], partitionIndex: from + i }
   })
 }
 

@@ -69,6 +69,12 @@ export const SUBJECTS: { readonly [N in ApiName]: Subjects<RequestOf<N>> } = {
   IncrementalAlterConfigs: OF_RESOURCES,
   OffsetDelete: { ...OF_TOPICS, ...OF_GROUP },
   DescribeCluster: {},
+  ElectLeaders: {
+    topic: ({ topicPartitions }) => (topicPartitions ?? []).map(({ topic }) => ({ name: topic })),
+  },
+  ListPartitionReassignments: OF_TOPICS,
+  DescribeClientQuotas: {},
+  DescribeTopicPartitions: OF_TOPICS,
 }
 
 /** The properties by which faults tell requests apart. */

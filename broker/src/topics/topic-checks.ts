@@ -5,9 +5,13 @@ import { ERROR, KafkaError } from '../protocol/errors.ts'
 export const PARTITIONS_MAX = 100_000
 const NAME = /^[a-zA-Z0-9._-]{1,249}$/
 
+export function isTopicName(name: string): boolean {
+  return NAME.test(name) && name !== '.' && name !== '..'
+}
+
 /** @throws KafkaError INVALID_TOPIC_EXCEPTION */
 export function checkName(name: string): void {
-  if (NAME.test(name) && name !== '.' && name !== '..') return
+  if (isTopicName(name)) return
   const message =
     'the name of a topic has 1 to 249 characters of [a-zA-Z0-9._-], and is not . or ..'
   throw new KafkaError(ERROR.INVALID_TOPIC_EXCEPTION, message)

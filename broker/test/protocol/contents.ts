@@ -98,6 +98,7 @@ export function contentOf(
     if (name === 'int16') return fc.integer({ min: -32_768, max: 32_767 })
     if (name === 'int32') return fc.integer()
     if (name === 'int64') return fc.maxSafeInteger()
+    if (name === 'float64') return fc.double({ noNaN: true })
     if (name === 'uuid') return fc.uuid()
     if (name === 'string') return fc.string({ ...sizes, unit: 'binary' })
     if (name === 'bytes') return bytes(sizes.minLength)

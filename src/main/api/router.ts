@@ -107,12 +107,17 @@ export function copyOfPartition({ topicId, partition }: NamedPartition): TopicPa
   return { topicId: typeof topicId === 'string' ? topicId : formatUuid(topicId), partition }
 }
 
-/** The shard of each partition of a topic. Unlike the router it keeps nothing in memory. */
-export function shardsOfTopic(topicId: string, partitions: number, shards: number): number[] {
+/** The shard of each partition of a topic from `first` on. Unlike the router it keeps nothing. */
+export function shardsOfTopic(
+  topicId: string,
+  partitions: number,
+  shards: number,
+  first = 0,
+): number[] {
   const tp = new Uint8Array(TP_BYTES)
   tp.set(uuidBytes(topicId))
   const found: number[] = []
-  for (let partition = 0; partition < partitions; partition++) {
+  for (let partition = first; partition < partitions; partition++) {
     putU32be(tp, UUID_BYTES, partition)
     found.push(murmur2(tp) % shards)
   }

@@ -1,0 +1,96 @@
+/** DescribeTopicPartitions: topics as in Metadata, sorted by name and cut into pages. */
+import { brokersOf } from '../cluster/brokers.ts'
+import type { RequestOf, ResponseOf } from '../protocol/apis.ts'
+import { ERROR, type ErrorCode } from '../protocol/errors.ts'
+import { NO_UUID } from '../protocol/schema.ts'
+import { isTopicName } from '../topics/topic-checks.ts'
+import type { BrokerContext, Client } from './context.ts'
+import { refreshed } from './current-topics.ts'
+import { NOT_ASKED, PARTITION_BYTES, partitionsOf, TOPIC_OPERATIONS } from './metadata.ts'
+
+type Request = RequestOf<'DescribeTopicPartitions'>
+type Page = ResponseOf<'DescribeTopicPartitions'>
+type TopicAnswer = Page['topics'][number]
+
+/** As Kafka's `max.request.partition.size.limit`. */
+const PAGE_PARTITIONS_MAX = 2000
+const FIRST = { topicName: '', partitionIndex: 0 }
+/** In this answer a partition without a leader has no error, only the leader -1. */
+const ALWAYS = { errorCode: ERROR.NONE, eligibleLeaderReplicas: [], lastKnownElr: [] }
+
+/** @param mayDescribe is asked before the page is cut, or a cursor could name a hidden topic */
+export async function describeTopicPartitions(
+  broker: BrokerContext,
+  request: Request,
+  client: Client,
+  mayDescribe: (topic: string) => boolean = () => true,
+): Promise<Page> {
+  const named = request.topics.map(({ name }) => name)
+  const errorMessage = cursorFault(request)
+  if (errorMessage !== undefined) {
+    const errorCode = ERROR.INVALID_REQUEST
+    broker.refusals.add('DescribeTopicPartitions', client, { errorCode, errorMessage })
+    const topics = named.map(name => emptyTopic(name, errorCode, NOT_ASKED))
+    return { throttleTimeMs: 0, topics, nextCursor: null }
+  }
+  const limit = Math.max(1, Math.min(request.responsePartitionLimit, PAGE_PARTITIONS_MAX))
+  // All requests that share a refresh build their answers at once, so these count beforehand.
+  client.room?.keepAnswer(Math.max(client.room.answerBytes, limit * PARTITION_BYTES))
+  const isCurrent = await refreshed(broker)
+  const cursor = request.cursor ?? FIRST
+  const wanted = named.length > 0 ? [...new Set(named)] : broker.topics.all().map(one => one.name)
+  const left = wanted.filter(name => name >= cursor.topicName)
+  const page = pageOf(broker, left.filter(mayDescribe).sort(), cursor, limit, isCurrent)
+  for (const name of named.length > 0 ? left : []) {
+    if (mayDescribe(name)) continue
+    page.topics.push(emptyTopic(name, ERROR.TOPIC_AUTHORIZATION_FAILED, NOT_ASKED))
+  }
+  return page
+}
+
+function cursorFault({ topics, cursor }: Request): string | undefined {
+  if (cursor === null) return undefined
+  if (cursor.partitionIndex < 0) return `the cursor has the partition ${cursor.partitionIndex}`
+  if (topics.length === 0 || topics.some(({ name }) => name === cursor.topicName)) return undefined
+  return 'the topic of the cursor is not among those of the request'
+}
+
+/** @param isCurrent the copy of the registry has all that was there when the request came */
+function pageOf(
+  broker: BrokerContext,
+  names: readonly string[],
+  cursor: typeof FIRST,
+  limit: number,
+  isCurrent: boolean,
+): Page {
+  const brokers = brokersOf(broker)
+  const unknown = isCurrent ? ERROR.UNKNOWN_TOPIC_OR_PARTITION : ERROR.LEADER_NOT_AVAILABLE
+  const page: Page = { throttleTimeMs: 0, topics: [], nextCursor: null }
+  let room = limit
+  for (const name of names) {
+    if (room === 0) return { ...page, nextCursor: { topicName: name, partitionIndex: 0 } }
+    const topic = broker.topics.get(name)
+    if (topic === undefined) {
+      const errorCode = isTopicName(name) ? unknown : ERROR.INVALID_TOPIC_EXCEPTION
+      page.topics.push(emptyTopic(name, errorCode, TOPIC_OPERATIONS))
+      continue
+    }
+    const from = name === cursor.topicName ? cursor.partitionIndex : 0
+    const to = Math.min(topic.partitions, from + room)
+    const partitions = partitionsOf(broker, topic, brokers, from, to).map(partition => ({
+      ...partition,
+      ...ALWAYS,
+    }))
+    const found = { topicId: topic.topicId, partitions }
+    page.topics.push({ ...emptyTopic(name, ERROR.NONE, TOPIC_OPERATIONS), ...found })
+    const nextCursor = { topicName: name, partitionIndex: to }
+    if (to < topic.partitions) return { ...page, nextCursor }
+    room -= partitions.length
+  }
+  return page
+}
+
+function emptyTopic(name: string, errorCode: ErrorCode, operations: number): TopicAnswer {
+  const nothing = { topicId: NO_UUID, isInternal: false, partitions: [] }
+  return { errorCode, name, ...nothing, topicAuthorizedOperations: operations }
+}
