@@ -1,0 +1,225 @@
+/** The workloads of transactions: docs/benchmarks.md tells what each one measures. */
+import { crc32c } from '@node-rs/crc32'
+import { Answers } from '../../bench/answers.ts'
+import { Latencies } from '../../bench/latencies.ts'
+import type { Round } from '../../bench/measure.ts'
+import { batchBytesAt, lastOffsetAt } from '../src/protocol/record-batch.ts'
+import { batchBytes } from '../test/batches.ts'
+import { LARGE, SINGLE } from './load.ts'
+import { ownGenerator } from './own-generator.ts'
+import { ownBroker, type Running, type Subject } from './subjects.ts'
+import { type Protocol, TransactionalProducer } from './transactional-producer.ts'
+import { countMessages, type WireClient, withClient } from './wire-client.ts'
+import { check, fetchFrom } from './wire-records.ts'
+import type { BenchContext, Variant } from './workloads.ts'
+
+const PARTITIONS = Array.from({ length: 16 }, (_, partition) => partition)
+const TRANSACTION_MS = 100
+const IS_CONTROL = 0x20
+
+function batchOf(messages: number, messageBytes: number): Buffer {
+  const timestamps = new Array<number>(messages).fill(Date.now())
+  return batchBytes({ timestamps, value: Buffer.alloc(messageBytes, 'waymark ') })
+}
+
+function caseOn(
+  subject: Subject,
+  variant: string,
+  unit: string,
+  run: (broker: Running) => Promise<Round>,
+): Variant {
+  return {
+    ...(subject.store !== undefined && { store: subject.store }),
+    variant: `${variant}, ${subject.name}`,
+    unit,
+    async run() {
+      const broker = await subject.open()
+      try {
+        return await run(broker)
+      } finally {
+        await broker.close(true)
+      }
+    },
+  }
+}
+
+/** Repeats `work` for so long, and at least once. @returns the time that it took */
+async function repeatFor(durationMs: number, work: () => Promise<void>): Promise<number> {
+  const startedAt = performance.now()
+  do await work()
+  while (performance.now() < startedAt + durationMs)
+  return performance.now() - startedAt
+}
+
+/** Each producer commits one transaction of one record after the other, in a partition of its own. */
+export function smallTransactions(
+  context: BenchContext,
+  protocol: Protocol,
+  producers: number,
+): Variant[] {
+  const batch = batchOf(1, SINGLE.messageBytes)
+  const load = async (broker: Running, use: 'measured' | 'warm-up'): Promise<Round> => {
+    const topic = await broker.newTopic(use, producers)
+    const [latencies, answers] = [new Latencies(), new Answers()]
+    const produce = async (partition: number): Promise<number> => {
+      const id = `${topic}-${partition}`
+      using producer = await TransactionalProducer.open(broker.address, topic, protocol, id)
+      const elapsedMs = await repeatFor(context.isSmall ? 0 : 2000, async () => {
+        const beganAt = performance.now()
+        await producer.begin([partition])
+        await producer.send(partition, batch)
+        await producer.end(true)
+        latencies.record(performance.now() - beganAt)
+      })
+      // Apache Kafka writes a marker after its answer, and before it takes the next batch.
+      await producer.begin([partition])
+      await producer.send(partition, batch)
+      return elapsedMs
+    }
+    const elapsedMs = Math.max(...(await Promise.all(PARTITIONS.slice(0, producers).map(produce))))
+    const operations = latencies.elapsedMs.length
+    answers.expect(await countMessages(broker.address, topic), 2 * operations + producers)
+    return { operations, elapsedMs, answers, latencies }
+  }
+  const memory = producers === 1 ? 'memory (must: 100)' : 'memory'
+  return [
+    ownBroker(context, memory, { bucket: 'memory' }),
+    ownBroker(context, 'directory', { bucket: 'directory' }),
+    ...(context.kafka?.subjects().slice(0, 1) ?? []),
+  ].map(on =>
+    caseOn(on, `by ${producers}, ${protocol}`, 'transactions', async broker => {
+      await load(broker, 'warm-up')
+      return await load(broker, 'measured')
+    }),
+  )
+}
+
+/** One producer keeps a large batch in flight for each partition. */
+export function transactionProduce(context: BenchContext): Variant[] {
+  const batchMessages = context.isSmall ? 1 : LARGE.batchMessages / 4
+  const batch = batchOf(batchMessages, LARGE.messageBytes)
+  const load = async (broker: Running, topic: string, protocol: Protocol): Promise<Round> => {
+    using producer = await TransactionalProducer.open(broker.address, topic, protocol)
+    const durationMs = context.isSmall ? 0 : 1500
+    const isPlain = protocol === 'idempotent'
+    let [operations, markers] = [0, 0]
+    const fill = (partition: number): Promise<number> =>
+      repeatFor(isPlain ? durationMs : Math.min(durationMs, TRANSACTION_MS), async () => {
+        await producer.send(partition, batch)
+        operations += batchMessages
+      })
+    const elapsedMs = await repeatFor(durationMs, async () => {
+      await producer.begin(PARTITIONS)
+      await Promise.all(PARTITIONS.map(fill))
+      await producer.end(true)
+      if (!isPlain) markers += PARTITIONS.length
+    })
+    const answers = new Answers()
+    answers.expect(await countMessages(broker.address, topic), operations + markers)
+    return { operations, elapsedMs, answers }
+  }
+  return (['idempotent', 'KIP-890', 'older protocol'] as const).map(protocol => {
+    const isBaseline = protocol === 'idempotent'
+    const on = ownBroker(context, isBaseline ? 'memory' : 'memory (must: 0.8)', { bucket: 'memory' })
+    const variant = caseOn(on, `1 KiB, ${protocol}`, 'messages', async broker => {
+      await load(broker, await broker.newTopic('warm-up', PARTITIONS.length), protocol)
+      return await load(broker, await broker.newTopic('measured', PARTITIONS.length), protocol)
+    })
+    return { ...variant, operationBytes: LARGE.messageBytes, isBaseline }
+  })
+}
+
+/** Commits beside a steady flow of plain messages, whose latency is the measure. */
+export function transactionCommit(context: BenchContext): Variant[] {
+  const run = async (broker: Running): Promise<Round> => {
+    const { address } = broker
+    const flowing = await broker.newTopic('warm-up', PARTITIONS.length)
+    const topic = await broker.newTopic('measured', 1)
+    using producer = await TransactionalProducer.open(address, topic, 'KIP-890')
+    const [batch, latencies] = [batchOf(1, SINGLE.messageBytes), new Latencies()]
+    const durationMs = context.isSmall ? 0 : 10_000
+    const [plain, elapsedMs] = await Promise.all([
+      ownGenerator.produce({
+        ...{ ...SINGLE, address, topic: flowing, partitions: PARTITIONS.length },
+        ...{ inFlight: 10_000, perSecond: 1000, messages: Math.max(16, durationMs) },
+      }),
+      repeatFor(durationMs, async () => {
+        await producer.send(0, batch)
+        const sentAt = performance.now()
+        await producer.end(true)
+        latencies.record(performance.now() - sentAt)
+      }),
+    ])
+    const produces = new Latencies()
+    for (const ms of plain.latenciesMs) produces.record(ms)
+    const [commitUs, produceUs] = [latencies, produces].map(of => of.percentilesUs([0.5])[0])
+    const details = {
+      'ms p50 of a produce': produceUs / 1000,
+      'times as long (must: at most 2.5)': commitUs / produceUs,
+    }
+    const [operations, answers] = [latencies.elapsedMs.length, new Answers()]
+    answers.expect(await countMessages(address, topic), 2 * operations)
+    return { operations, elapsedMs, answers, latencies, details }
+  }
+  return [caseOn(ownBroker(context, 'S3', { bucket: 'far' }), 'of 1 message', 'commits', run)]
+}
+
+/** Reads the same log from the tail cache with both isolation levels, in turns. */
+export function committedReads(context: BenchContext): Variant[] {
+  const [transactions, batchMessages, turns] = context.isSmall ? [10, 1, 1] : [100, 128, 6]
+  const batch = batchOf(batchMessages, LARGE.messageBytes)
+  const run = async (broker: Running, aborted: number, must: number): Promise<Round> => {
+    const topic = await broker.newTopic('measured', PARTITIONS.length)
+    using producer = await TransactionalProducer.open(broker.address, topic, 'KIP-890')
+    for (let i = 0; i < transactions; i++) {
+      await Promise.all(PARTITIONS.map(partition => producer.send(partition, batch)))
+      await producer.end(i % 10 >= aborted)
+    }
+    const all = transactions * PARTITIONS.length * batchMessages
+    const messages = [all, (all * (10 - aborted)) / 10]
+    const [answers, timesMs] = [new Answers(), [0, 0]]
+    const end = transactions * (batchMessages + 1)
+    await withClient(broker.address, async client => {
+      // Turn 0 warms up.
+      for (let turn = 0; turn <= turns; turn++) {
+        for (const level of turn % 2 === 0 ? [0, 1] : [1, 0]) {
+          const startedAt = performance.now()
+          answers.expect(await readTo(client, topic, end, level), messages[level])
+          if (turn > 0) timesMs[level] += performance.now() - startedAt
+        }
+      }
+    })
+    const ratio = messages[1] / timesMs[1] / (messages[0] / timesMs[0])
+    const details = { [`of read_uncommitted (must: ${must})`]: ratio }
+    return { operations: turns * messages[1], elapsedMs: timesMs[1], answers, details }
+  }
+  const on = ownBroker(context, 'memory', { bucket: 'memory', cacheBytesMax: 1024 ** 3 })
+  return [
+    caseOn(on, '1 KiB, no aborts', 'messages', broker => run(broker, 0, 0.95)),
+    caseOn(on, '1 KiB, a tenth aborted', 'messages', broker => run(broker, 1, 0.7)),
+  ].map(variant => ({ ...variant, operationBytes: LARGE.messageBytes }))
+}
+
+/** Reads each partition up to `end`, and checks each checksum. @returns the number of messages */
+async function readTo(
+  client: WireClient,
+  topic: string,
+  end: number,
+  isolationLevel: number,
+): Promise<number> {
+  const offsets = PARTITIONS.map(() => 0)
+  let messages = 0
+  while (offsets.some(offset => offset < end)) {
+    for (const answer of await fetchFrom(client, topic, offsets, isolationLevel)) {
+      check(answer.errorCode)
+      const bytes = (answer.records[0] as Buffer | undefined) ?? Buffer.alloc(0)
+      for (let at = 0; at < bytes.length; at += batchBytesAt(bytes, at)) {
+        const batch = bytes.subarray(at, at + batchBytesAt(bytes, at))
+        if (crc32c(batch.subarray(21)) !== batch.readUInt32BE(17)) throw new Error('a bad checksum')
+        if ((batch.readInt16BE(21) & IS_CONTROL) === 0) messages += batch.readInt32BE(57)
+        offsets[answer.partitionIndex] = lastOffsetAt(batch, 0) + 1
+      }
+    }
+  }
+  return messages
+}
