@@ -27,6 +27,7 @@ const SLOW = [
   ...['../broker/test/page/browser', '../broker/test/page/figures'],
   '../broker/test/soak/soak',
   '../broker/test/clients/peers/',
+  '../broker/test/programs/',
   '../broker/test/replica/process',
   '../broker/test/testing/limits',
   '../broker/test/wide/clients',

@@ -1,5 +1,6 @@
 /** Produces and fetches batches with a WireClient. */
 import { crc32c } from '@node-rs/crc32'
+import type { ResponseOf } from '../src/protocol/apis.ts'
 import { ERROR } from '../src/protocol/errors.ts'
 import {
   BATCH_HEADER_BYTES,
@@ -49,6 +50,25 @@ export async function produceBatch(
   return responses[0].partitionResponses[0]
 }
 
+/** One fetch of all partitions. @param isolationLevel 1: read_committed */
+export async function fetchFrom(
+  client: WireClient,
+  topic: string,
+  offsets: readonly number[],
+  isolationLevel: number,
+): Promise<ResponseOf<'Fetch'>['responses'][number]['partitions']> {
+  const partitions = offsets.map((fetchOffset, partition) => ({
+    ...{ partition, fetchOffset, partitionMaxBytes: MIB },
+    ...{ currentLeaderEpoch: -1, lastFetchedEpoch: -1, logStartOffset: -1 },
+  }))
+  const { responses } = await client.call('Fetch', 11, {
+    ...{ replicaId: -1, maxWaitMs: 500, minBytes: 1, maxBytes: 50 * MIB, isolationLevel },
+    ...{ sessionId: 0, sessionEpoch: -1, forgottenTopicsData: [], rackId: '' },
+    topics: [{ topic, topicId: NO_UUID, partitions }],
+  })
+  return responses[0].partitions
+}
+
 /**
  * One fetch of all partitions. Checks the checksum and the offset of each batch.
  * @param offsets of the partitions; they are moved behind the batches
@@ -59,16 +79,8 @@ export async function fetchBatches(
   topic: string,
   offsets: number[],
 ): Promise<RecordBatch[][]> {
-  const partitions = offsets.map((fetchOffset, partition) => ({
-    ...{ partition, fetchOffset, partitionMaxBytes: MIB },
-    ...{ currentLeaderEpoch: -1, lastFetchedEpoch: -1, logStartOffset: -1 },
-  }))
-  const { responses } = await client.call('Fetch', 11, {
-    ...{ replicaId: -1, maxWaitMs: 500, minBytes: 1, maxBytes: 50 * MIB, isolationLevel: 0 },
-    ...{ sessionId: 0, sessionEpoch: -1, forgottenTopicsData: [], rackId: '' },
-    topics: [{ topic, topicId: NO_UUID, partitions }],
-  })
-  return responses[0].partitions.map(({ partitionIndex, errorCode, records }) => {
+  const answers = await fetchFrom(client, topic, offsets, 0)
+  return answers.map(({ partitionIndex, errorCode, records }) => {
     check(errorCode)
     const batches = batchesOf(records[0] as Buffer | undefined)
     for (const { baseOffset, recordCount } of batches) {

@@ -36,6 +36,12 @@ import {
   syncDisks,
 } from './subjects.ts'
 import { testCalls } from './test-calls.ts'
+import {
+  committedReads,
+  smallTransactions,
+  transactionCommit,
+  transactionProduce,
+} from './transactions.ts'
 import { wide, wideIdle, wideKilled } from './wide.ts'
 import { countMessages, createTopic } from './wire-client.ts'
 
@@ -111,7 +117,13 @@ export const WORKLOADS = {
   'lone-producer': context => [latency(context, onS3(context), 10, 1)],
   idempotent: context => [idempotent(context)],
   memory: context => [memory(context, 4), memory(context, 1000)],
+  txn: context => smallTransactions(context, 'KIP-890', 1),
+  'txn-older': context => smallTransactions(context, 'older protocol', 1),
+  'txn-many': context => smallTransactions(context, 'older protocol', 16),
   start: starts,
+  'txn-produce': transactionProduce,
+  'txn-commit': transactionCommit,
+  'txn-consume': committedReads,
   'test-calls': testCalls,
   idle: context => [idle(context)],
   'cluster-produce': context =>

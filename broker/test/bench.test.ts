@@ -27,6 +27,8 @@ const CASES = {
   producers: 3,
   ...{ 'fast-latency': 1, 'fast-produce': 1 },
   'test-calls': 6,
+  ...{ txn: 2, 'txn-older': 2, 'txn-many': 2 },
+  ...{ 'txn-produce': 3, 'txn-commit': 1, 'txn-consume': 2 },
   compaction: 1,
   ...{ 'cluster-produce': 2, killed: 1, stopped: 1, 'cluster-start': 2 },
   ...{ 'run-puts': 1, restore: 1, replica: 2 },

@@ -50,6 +50,10 @@ export class Child {
     return this.#process.pid
   }
 
+  write(text: string): void {
+    this.#process.stdin.write(text)
+  }
+
   signal(signal: NodeJS.Signals): void {
     this.#process.kill(signal)
   }

@@ -49,7 +49,8 @@ export interface Client {
   ): Promise<void>
 
   /**
-   * Reads all partitions of a topic until there are `count` messages.
+   * Reads all partitions of a topic until there are `count` messages, with read_committed if the
+   * client has it.
    * @param onReady called when a consumer that begins at the end knows where that is
    */
   consume(
@@ -68,6 +69,27 @@ export interface Client {
 
   /** Absent: the client has no calls for administration. */
   readonly admin?: Admin
+
+  /** Absent: the client has none. */
+  readonly transactions?: Transactions
+}
+
+/** `init` makes the producer, and its text is the transactional id. The text of `send` is a value. */
+export type Step = readonly [
+  producer: string,
+  action: 'init' | 'begin' | 'send' | 'commit' | 'abort',
+  text?: string,
+]
+
+export interface Transactions {
+  /** Takes one step after the other. @returns the first error as text; empty: there was none */
+  transact(broker: string, topic: string, steps: readonly Step[]): Promise<string>
+  /**
+   * Reads the only message of `from`. One transaction writes it to `to`, and commits its offset for
+   * a group that is named like `from`.
+   * @param commits false: the transaction is aborted
+   */
+  copy(broker: string, from: string, to: string, commits: boolean): Promise<void>
 }
 
 export interface Admin {

@@ -1,9 +1,8 @@
 /** The clients of npm and of Debian, and whether a client is there. */
 import { skipFor } from '../peers.ts'
 import { ALL_CODECS, type Client } from './client.ts'
-import { kafkajsClient } from './kafkajs-client.ts'
 import { kcatClient } from './kcat-client.ts'
-import { platformaticClient } from './platformatic-client.ts'
+import { KAFKAJS, PLATFORMATIC } from './node-transactions.ts'
 import { programClient } from './program-client.ts'
 import { isInstalled, pythonCommand } from './programs.ts'
 
@@ -13,7 +12,7 @@ const PYTHON = '/usr/bin/python3'
 const confluentClient = programClient(
   "Debian's confluent-kafka",
   pythonCommand(PYTHON, 'confluent_client.py'),
-  { codecs: ALL_CODECS, canBeIdempotent: true, canDeleteGroups: false },
+  { codecs: ALL_CODECS, canBeIdempotent: true, hasTransactions: true, canDeleteGroups: false },
 )
 const kafkaPythonClient = programClient(
   'kafka-python',
@@ -29,8 +28,8 @@ function fromDebian(client: Client, name: string, check: readonly string[]): Cli
 export const KCAT: Client = fromDebian(kcatClient, 'kcat', ['kcat', '-V'])
 
 export const CLIENTS: readonly Client[] = [
-  kafkajsClient,
-  platformaticClient,
+  KAFKAJS,
+  PLATFORMATIC,
   KCAT,
   fromDebian(confluentClient, 'python3-confluent-kafka', [PYTHON, '-c', 'import confluent_kafka']),
   fromDebian(kafkaPythonClient, 'python3-kafka', [PYTHON, '-c', 'import kafka']),

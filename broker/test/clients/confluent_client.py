@@ -11,6 +11,7 @@ from confluent_kafka import (
 from confluent_kafka.admin import AdminClient, ConfigResource, NewPartitions, NewTopic
 
 from calls import Membership, describe, encode, print_end, run
+from confluent_transactions import copy, transact  # run() finds them among the globals
 
 SECONDS_MAX = 30
 

@@ -1,12 +1,13 @@
 #!/usr/bin/env bash
 # Installs the Kafka clients that npm does not have, and Apache Kafka for its client and its tools.
-# They go to WAYMARK_PEERS (~/.cache/waymark-peers).
+# Kafka Streams and Kafka Connect come with them. All go to WAYMARK_PEERS (~/.cache/waymark-peers).
 # Needs a JDK 17 with Maven, Go, Python with pip, and Debian's apt-get with its package lists.
 # The parts are installed side by side, and again only when their sources have changed.
 set -euo pipefail
 cd "$(dirname "$0")/../../.."
 
 here=broker/test/clients
+programs=broker/test/programs
 home=$(realpath -m "${WAYMARK_PEERS:-$HOME/.cache/waymark-peers}")
 # Without optimisation, which would take longer than the tests do.
 go_build=(env CGO_ENABLED=0 go build -gcflags='all=-N -l -dwarf=false' -ldflags='-s -w')
@@ -15,6 +16,10 @@ go_build=(env CGO_ENABLED=0 go build -gcflags='all=-N -l -dwarf=false' -ldflags=
 
 install_java() {
   javac -J-XX:TieredStopAtLevel=1 -proc:none -cp "$home/kafka/libs/*" -d "$1" $here/java/*.java
+}
+
+install_programs() {
+  javac -J-XX:TieredStopAtLevel=1 -proc:none -cp "$home/programs/libs/*" -d "$1" $programs/*.java
 }
 
 install_go() {
@@ -31,7 +36,8 @@ install_old-sarama() {
   mv "$sources/github.com/Shopify" "$sources/github.com/IBM"
   mkdir "$sources/waymark"
   cp -r $here/go "$sources/waymark/clients"
-  GO111MODULE=off GOPATH=${sources%/src} "${go_build[@]}" -o "$1/sarama" waymark/clients/sarama
+  GO111MODULE=off GOPATH=${sources%/src} "${go_build[@]}" -tags old -o "$1/sarama" \
+    waymark/clients/sarama
   rm -r "$1"/*.deb "$1/unpacked"
 }
 
@@ -57,6 +63,8 @@ declare -A jobs
 {
   broker/test/kafka/install.sh
   part java $here/java/*.java broker/test/kafka/pom.xml
+  broker/test/kafka/install.sh $programs
+  part programs $programs/*.java $programs/pom.xml
 } &
 jobs[Java]=$!
 # One after the other: the second finds Go's own packages compiled.

@@ -22,14 +22,14 @@ import {
 const hasZstd = 'zstdCompressSync' in zlib
 const MODE = { beginning: 'earliest', end: 'latest' } as const
 
-interface Options {
+export interface Options {
   clientId: string
   bootstrapBrokers: string[]
   retries: number
   retryDelay: number
 }
 
-function optionsOf(broker: string): Options {
+export function optionsOf(broker: string): Options {
   return { clientId: 'test', bootstrapBrokers: [broker], retries: 100, retryDelay: 50 }
 }
 

@@ -10,6 +10,7 @@ import {
   type Codec,
   FETCH_WAIT_MS,
   GROUP_TIMES,
+  type Transactions,
   UNCOMPRESSED,
 } from './client.ts'
 
@@ -17,6 +18,8 @@ export interface Features {
   readonly codecs: readonly Codec[]
   readonly canBeIdempotent: boolean
   readonly canDeleteGroups: boolean
+  /** Default: false. */
+  readonly hasTransactions?: boolean
 }
 
 export function programClient(
@@ -38,11 +41,16 @@ export function programClient(
   if (features.canDeleteGroups) {
     admin.deleteGroup = (...args) => pool.call(['delete_group', ...args])
   }
+  const transactions: Transactions = {
+    transact: (...args) => pool.call(['transact', ...args]),
+    copy: (...args) => pool.call(['copy', ...args]),
+  }
   return {
     name,
     codecs: features.codecs,
     canBeIdempotent: features.canBeIdempotent,
     admin,
+    ...(features.hasTransactions && { transactions }),
     produce: (broker, topic, messages, { codecs = UNCOMPRESSED, isIdempotent = false } = {}) =>
       pool.call(['produce', broker, topic, messages, codecs, isIdempotent]),
     consume: (broker, topic, count, start = 'beginning', onReady) => {

@@ -60,9 +60,13 @@ export function kafkaVersion(): string {
 }
 
 /** The command line that runs a class from Kafka's jars. Only warnings and errors are logged. */
-export function javaCommand(mainClass: string, jvm: readonly string[] = QUICK_JVM): string[] {
+export function javaCommand(
+  mainClass: string,
+  jvm: readonly string[] = QUICK_JVM,
+  classPath: string = KAFKA_CLASS_PATH,
+): string[] {
   const logging = '-Dorg.slf4j.simpleLogger.defaultLogLevel=warn'
-  return ['java', ...jvm, logging, '-cp', KAFKA_CLASS_PATH, mainClass]
+  return ['java', ...jvm, logging, '-cp', classPath, mainClass]
 }
 
 export class ApacheKafka implements AsyncDisposable {

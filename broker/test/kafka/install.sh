@@ -1,10 +1,12 @@
 #!/usr/bin/env bash
 # Installs Apache Kafka from Maven Central: its broker, clients and tools, at the version in pom.xml.
 # Needs Java 17 and Maven. The jars go to kafka/libs in WAYMARK_PEERS (~/.cache/waymark-peers).
+# `install.sh FOLDER` installs the jars of the pom.xml in that folder, under the folder's name.
 set -euo pipefail
 
-pom=$(dirname "$0")/pom.xml
-home=${WAYMARK_PEERS:-$HOME/.cache/waymark-peers}/kafka
+folder=$(realpath "${1:-$(dirname "$0")}")
+pom=$folder/pom.xml
+home=${WAYMARK_PEERS:-$HOME/.cache/waymark-peers}/$(basename "$folder")
 
 cmp -s "$pom" "$home/pom.xml" && exit 0
 for program in java mvn; do

@@ -7,6 +7,7 @@ import { testLargestMessage, testManyPartitions } from './limits.ts'
 import { testLostAnswers } from './lost-answers.ts'
 import { type Pair, testMessages } from './messages.ts'
 import { testTopics } from './topics.ts'
+import { testTransactions } from './transactions.ts'
 
 /** @param pairs which client reads the messages of which */
 export function testClients(clients: readonly Client[], pairs: readonly Pair[]): void {
@@ -20,4 +21,5 @@ export function testClients(clients: readonly Client[], pairs: readonly Pair[]):
   testGroups(clients)
   testGaps(clients)
   testHoles(clients)
+  testTransactions(clients)
 }

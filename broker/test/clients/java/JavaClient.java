@@ -12,6 +12,7 @@ import java.util.*;
 import java.util.concurrent.ExecutionException;
 import java.util.concurrent.Future;
 import java.util.stream.Collectors;
+import java.util.stream.Stream;
 import org.apache.kafka.clients.admin.*;
 import org.apache.kafka.clients.consumer.*;
 import org.apache.kafka.clients.producer.*;
@@ -50,7 +51,8 @@ public class JavaClient {
   /** The call delete_topic is the method deleteTopic. */
   private static Object invoke(JsonNode call) throws Exception {
     String name = call.get(0).asText().replace("_", "");
-    Method method = Arrays.stream(JavaClient.class.getDeclaredMethods())
+    Method method = Stream.of(JavaClient.class, Transactions.class)
+        .flatMap(owner -> Arrays.stream(owner.getDeclaredMethods()))
         .filter(declared -> declared.getName().equalsIgnoreCase(name))
         .findAny()
         .orElseThrow();
@@ -88,8 +90,10 @@ public class JavaClient {
 
   static List<Received> consume(
       String broker, String topic, int count, JsonNode start, int fetchWaitMs) {
-    Map<String, Object> config =
-        Map.of("bootstrap.servers", broker, "fetch.max.wait.ms", fetchWaitMs);
+    Map<String, Object> config = Map.of(
+        "bootstrap.servers", broker,
+        "isolation.level", "read_committed",
+        "fetch.max.wait.ms", fetchWaitMs);
     try (var consumer = consumerOf(config)) {
       var places = consumer.partitionsFor(topic).stream()
           .map(info -> new TopicPartition(topic, info.partition()))

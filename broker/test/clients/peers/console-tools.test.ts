@@ -11,7 +11,10 @@ import { test } from 'node:test'
 import { Broker } from '../../../src/index.ts'
 import { javaCommand, whyNoKafka } from '../../kafka/apache-kafka.ts'
 import { skipFor } from '../../peers.ts'
+import { valuesOf } from '../../testing/support.ts'
+import { stepsOf } from '../checks/transactions.ts'
 import { kafkajsClient, produceEvenly, waitForCommits, withAdmin } from '../kafkajs-client.ts'
+import { KAFKAJS } from '../node-transactions.ts'
 import { runProgram } from '../programs.ts'
 
 const OPTIONS = { skip: skipFor(whyNoKafka()), timeout: 180_000 }
@@ -28,6 +31,7 @@ const CLASSES = {
   'log-dirs': 'org.apache.kafka.tools.LogDirsCommand',
   cluster: 'org.apache.kafka.tools.ClusterTool',
   'broker-api-versions': 'org.apache.kafka.tools.BrokerApiVersionsCommand',
+  transactions: 'org.apache.kafka.tools.TransactionsCommand',
   'producer-perf-test': 'org.apache.kafka.tools.ProducerPerformance',
   'consumer-perf-test': 'org.apache.kafka.tools.ConsumerPerformance',
 } as const
@@ -37,7 +41,10 @@ const { admin } = kafkajsClient
 function tool({ address }: Broker, line: string, input = ''): Promise<string> {
   const [name, ...args] = line.split(' ')
   const command = javaCommand(CLASSES[name as keyof typeof CLASSES])
-  return runProgram([...command, ...args, '--bootstrap-server', address], { input })
+  const server = ['--bootstrap-server', address]
+  // This tool takes its own options before its subcommand.
+  const words = name === 'transactions' ? [...server, ...args] : [...args, ...server]
+  return runProgram([...command, ...words], { input })
 }
 
 test('topics creates, enlarges, describes and deletes a topic', OPTIONS, async () => {
@@ -104,6 +111,25 @@ test('delete-records, get-offsets and log-dirs', OPTIONS, async t => {
   assert.equal(await tool(broker, 'get-offsets --time earliest'), 'orders:0:2\norders:1:0\n')
   assert.equal(await tool(broker, 'get-offsets --time latest'), 'orders:0:3\norders:1:2\n')
   assert.match(await tool(broker, 'log-dirs --describe'), /"partition":"orders-1","size":[1-9]/)
+})
+
+test('transactions lists, describes and ends an open transaction', OPTIONS, async () => {
+  await using broker = await Broker.start({ topics: { orders: { records: [{ value: 'a' }] } } })
+  const steps = stepsOf('a init till, a begin, a send open')
+  assert.equal(await KAFKAJS.transactions.transact(broker.address, 'orders', steps), '')
+  await broker.produce('orders', [{ value: 'b' }])
+
+  assert.match(await tool(broker, 'transactions list'), /^till\s+1\s+\d+\s+Ongoing\b/m)
+  const described = await tool(broker, 'transactions describe --transactional-id till')
+  assert.match(described, /^1\s+till\s+\d+\s+0\s+Ongoing\s.*\borders-0\s*$/m)
+  // The last column is the first offset of the open transaction.
+  const producers = 'transactions describe-producers --topic orders --partition 0'
+  assert.match(await tool(broker, producers), /^\d+\s+0\s.*\s1\s*$/m)
+  const hanging = 'transactions find-hanging --broker-id 1 --max-transaction-timeout 0'
+  assert.doesNotMatch(await tool(broker, hanging), /orders/)
+  assert.deepEqual(await valuesOf(broker, 'orders'), ['a'])
+  await tool(broker, 'transactions forceTerminateTransaction --transactionalId till')
+  assert.deepEqual(await valuesOf(broker, 'orders'), ['a', 'b'])
 })
 
 test('cluster and broker-api-versions', OPTIONS, async () => {

@@ -9,9 +9,22 @@ import { isInstalled, pythonCommand } from '../programs.ts'
 const HOME = join(PEERS, 'clients')
 /** It has the current confluent-kafka. */
 export const PEER_PYTHON: string = join(HOME, 'python/bin/python')
-const ALL_FEATURES: Features = { codecs: ALL_CODECS, canBeIdempotent: true, canDeleteGroups: true }
+const ALL_FEATURES: Features = {
+  codecs: ALL_CODECS,
+  canBeIdempotent: true,
+  canDeleteGroups: true,
+  hasTransactions: true,
+}
 
-/** @param part of install.sh, which keeps the checksums of the sources that it has installed */
+/**
+ * @param part of install.sh, which keeps the checksums of the sources that it has installed
+ * @returns undefined: the part is installed
+ */
+export function whyNoPart(name: string, part: string): string | undefined {
+  if (isInstalled(['sha256sum', '--check', join(HOME, part, 'sources')])) return undefined
+  return `${name} is missing or outdated: npm run dev -- clients:install`
+}
+
 function peerClient(
   name: string,
   part: string,
@@ -19,8 +32,8 @@ function peerClient(
   features: Features = ALL_FEATURES,
 ): Client {
   const client = programClient(name, command, features)
-  if (isInstalled(['sha256sum', '--check', join(HOME, part, 'sources')])) return client
-  return { ...client, whyMissing: `${name} is missing or outdated: npm run dev -- clients:install` }
+  const whyMissing = whyNoPart(name, part)
+  return whyMissing === undefined ? client : { ...client, whyMissing }
 }
 
 export const JAVA: Client = peerClient('Java', 'java', [

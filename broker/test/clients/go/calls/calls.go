@@ -41,6 +41,9 @@ type GroupState struct {
 
 // Serve carries out calls with the functions of their names, until there are no more.
 func Serve(functions map[string]any) {
+	for name, function := range transactions {
+		functions[name] = function
+	}
 	var input io.Reader = os.Stdin
 	if len(os.Args) > 1 {
 		input = strings.NewReader(os.Args[1])

@@ -78,7 +78,11 @@ func consume(broker, topic string, count int, start Start, fetchWaitMs int) []Re
 	if start.Offset == "end" {
 		PrintEnd()
 	}
-	client := connect(broker, kgo.ConsumePartitions(places), kgo.FetchMaxWait(Ms(fetchWaitMs)))
+	client := connect(broker,
+		kgo.ConsumePartitions(places),
+		kgo.FetchIsolationLevel(kgo.ReadCommitted()),
+		kgo.FetchMaxWait(Ms(fetchWaitMs)),
+	)
 	defer client.Close()
 	var received []Received
 	for len(received) < count {

@@ -1,5 +1,5 @@
 // Sarama. This program is built with a current version and with Debian's old one, so it uses only
-// calls that both have.
+// calls that both have. The tag `old` leaves transactions.go out.
 package main
 
 import (
@@ -91,6 +91,7 @@ func recordOf(topic string, message Message) *sarama.ProducerMessage {
 func consume(broker, topic string, count int, start Start, fetchWaitMs int) []Received {
 	config := newConfig()
 	config.Consumer.MaxWaitTime = Ms(fetchWaitMs)
+	config.Consumer.IsolationLevel = sarama.ReadCommitted
 	client := Must(sarama.NewClient([]string{broker}, config))
 	defer client.Close()
 	consumer := Must(sarama.NewConsumerFromClient(client))
