@@ -1,0 +1,95 @@
+/**
+ * The rows of transactions in a restored cluster. A commit has an effect only after the bucket has
+ * its row, and its row moves on only after the bucket has all effects. So the commits that are
+ * prepared here are the only ones that may be half done; all else that is open is aborted.
+ */
+import type { Metastore, PartitionRecords, TopicPartition } from 'waymark'
+import { clock, inParallel } from 'waymark/internal'
+import {
+  GROUP_ROWS,
+  GROUPS_PARTITIONS,
+  GROUPS_TOPIC_ID,
+  groupKey,
+  groupRow,
+} from '../groups/rows.ts'
+import { shardsOf } from '../topics/home.ts'
+import { ProducerIds } from '../topics/producer-ids.ts'
+import { newRow, placesOf } from '../transactions/changes.ts'
+import { laterOffsets } from '../transactions/holds.ts'
+import { writesOf } from '../transactions/ledger.ts'
+import {
+  groupRowsOf,
+  ID_KEY,
+  type Notice,
+  noticesOf,
+  STATE,
+  scanRows,
+  type TransactionRow,
+  transactionRow,
+  transactionRowsOf,
+} from '../transactions/rows.ts'
+
+const WRITES_AT_ONCE = 64
+const WAIT = { overload: 'wait' } as const
+const HOLD_KEYS = { gte: 'hold/', lt: 'hold0' } as const
+
+type PreparedCommit = Omit<Notice, 'topics' | 'groups'> & { partitions: TopicPartition[] }
+
+/** The marker and the partitions of each commit that may be half done. */
+export async function preparedCommits(store: Metastore): Promise<PreparedCommit[]> {
+  const commits: PreparedCommit[] = []
+  for (const shard of shardsOf(store)) {
+    for await (const [, row] of scanRows(store, shard, ID_KEY, transactionRow)) {
+      if (row.state !== STATE.PrepareCommit) continue
+      const { producerId, markerEpoch: producerEpoch, isCommit } = row.ended
+      const partitions = placesOf(row.topics)
+      commits.push({ producerId, producerEpoch, number: row.number, isCommit, partitions })
+    }
+  }
+  return commits
+}
+
+/**
+ * Stores the offsets of the prepared commits, and leaves no transaction, notice or hold. Each
+ * transactional id gets a new producer id, so every producer of the source is refused.
+ * Call it when the markers are written, and the source's producer ids are skipped.
+ */
+export async function resetTransactions(store: Metastore): Promise<void> {
+  const producerIds = new ProducerIds(store)
+  for (const shard of shardsOf(store)) {
+    const ids: [id: string, timeoutMs: number][] = []
+    for await (const [id, row] of scanRows(store, shard, ID_KEY, transactionRow)) {
+      if (row.state === STATE.PrepareCommit) await storeOffsets(store, row)
+      ids.push([id, row.timeoutMs])
+    }
+    await inParallel(ids, WRITES_AT_ONCE, async ([id, timeoutMs]) => {
+      const row = newRow(timeoutMs, { now: clock.wallMs(), spareId: await producerIds.take() })
+      await transactionRowsOf(store, shard).batch(writesOf(id, row), WAIT)
+    })
+    await deleteAll(noticesOf(store, shard), {})
+  }
+  await inParallel(Array.from({ length: GROUPS_PARTITIONS }), WRITES_AT_ONCE, (_, partition) =>
+    deleteAll(store.partition(GROUPS_TOPIC_ID, partition).records(GROUP_ROWS), HOLD_KEYS),
+  )
+}
+
+/** The bucket may lack the hold, and the group's own row. */
+async function storeOffsets(store: Metastore, { groups }: TransactionRow): Promise<void> {
+  for (const { groupId, offsets } of groups) {
+    const [rows, key] = [groupRowsOf(store, groupId), groupKey(groupId)]
+    const { operations } = await laterOffsets(rows, groupId, offsets)
+    if (operations.length === 0) continue
+    if ((await rows.get(key)) === undefined) {
+      const empty = { generation: 0, protocolType: '', protocol: null, leader: null, members: [] }
+      const value = groupRow.encode({ ...empty, idleSince: clock.wallMs() })
+      operations.push({ type: 'put', key, value })
+    }
+    await rows.batch(operations, WAIT)
+  }
+}
+
+async function deleteAll(rows: PartitionRecords, range: Partial<typeof HOLD_KEYS>): Promise<void> {
+  const keys: Uint8Array[] = []
+  for await (const { key } of rows.scan(range)) keys.push(key)
+  await inParallel(keys, WRITES_AT_ONCE, key => rows.delete(key, WAIT))
+}

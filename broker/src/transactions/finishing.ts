@@ -1,0 +1,99 @@
+/**
+ * Carries out the outcome of a prepared transaction, and makes its row complete.
+ *
+ * Invariants
+ *  1. A commit has no effect before the bucket has its row. A restore then finishes what has begun.
+ *  2. The row becomes complete only when every shard has applied its notice.
+ *  3. The work ends only with that, or with this broker as the coordinator. The next one finds the
+ *     row `due/`, and begins again.
+ */
+import { sleep } from 'waymark/internal'
+import { complete, isPrepared, isUnderWay } from './changes.ts'
+import type { Ledger } from './ledger.ts'
+import { deliver, noticesByShard } from './notices.ts'
+import { ship, type TransactionParts, termOf } from './parts.ts'
+import { ENDED_BY, shardOfTransaction, type TransactionRow } from './rows.ts'
+
+/** The pauses after failures double from the first time to the second. */
+const AGAIN_MS = 10
+const AGAIN_MS_MAX = 500
+/** A change of leaders causes fewer failures in a row than this. The log then gets one warning. */
+const FAILURES_LOGGED = 10
+
+export class Finishing {
+  /** Resolves when the transaction is complete, or this broker has given it up. */
+  readonly ended: Promise<void>
+  /** No restore can change the outcome any more, so the producer may be told. */
+  isCertain: boolean
+  isComplete = false
+  readonly #parts: TransactionParts
+  readonly #ledger: Ledger
+  readonly #id: string
+  readonly #row: TransactionRow
+  readonly #shard: number
+  #isGivenUp = false
+  #end: () => void = () => {}
+
+  constructor(parts: TransactionParts, ledger: Ledger, id: string, row: TransactionRow) {
+    this.#parts = parts
+    this.#ledger = ledger
+    this.#id = id
+    this.#row = row
+    this.#shard = shardOfTransaction(parts.store, id)
+    this.isCertain = !row.ended.isCommit
+    this.ended = new Promise(resolve => {
+      this.#end = resolve
+    })
+    void this.#persist()
+  }
+
+  giveUp(): void {
+    this.#isGivenUp = true
+    this.#end()
+  }
+
+  get #isWanted(): boolean {
+    return !this.#isGivenUp && termOf(this.#parts, this.#shard) !== undefined
+  }
+
+  readonly #expectWanted = (): void => {
+    if (!this.#isWanted) throw new Error('this broker is not the coordinator any more')
+  }
+
+  async #persist(): Promise<void> {
+    for (let failures = 0; !this.isComplete && this.#isWanted; ) {
+      try {
+        await this.#attempt()
+      } catch (err) {
+        const level = ++failures === FAILURES_LOGGED ? 'warn' : 'debug'
+        const details = { err, transactionalId: this.#id }
+        this.#parts.logger[level](details, 'a transaction is not finished yet; tries again')
+        await sleep(Math.min(AGAIN_MS * 2 ** (failures - 1), AGAIN_MS_MAX), { ref: false })
+      }
+    }
+    this.giveUp()
+  }
+
+  async #attempt(): Promise<void> {
+    const [parts, row] = [this.#parts, this.#row]
+    if (!this.isCertain) await ship(parts, this.#shard)
+    this.isCertain = true
+    this.#expectWanted()
+    // All end before the next attempt begins, or their waits would pile up.
+    const deliveries = await Promise.allSettled(
+      Array.from(noticesByShard(parts.store, row), ([shard, notice]) =>
+        deliver(parts, shard, notice, this.#expectWanted),
+      ),
+    )
+    for (const outcome of deliveries) if (outcome.status === 'rejected') throw outcome.reason
+    const { producerId, isCommit, by } = row.ended
+    let isFirst = false
+    await this.#ledger.change(this.#id, now => {
+      isFirst = now !== undefined && isPrepared(now) && isUnderWay(now, { ...row, producerId })
+      return now && isFirst ? complete(now) : now
+    })
+    this.isComplete = true
+    const outcome = isCommit ? 'commit' : by === ENDED_BY.TIMEOUT ? 'timeout' : 'abort'
+    if (isFirst) parts.counts.transactions[outcome]++
+  }
+}

@@ -1,0 +1,190 @@
+/**
+ * A group's offsets in a transaction. They wait in the transaction's row, so they reach the bucket
+ * with its outcome. Meanwhile a *hold* among the group's rows tells that they may change.
+ *
+ * Invariants
+ *  1. The hold is written before the offsets, and in the turn in which the member is checked. So
+ *     the partition's next owner finds it.
+ *  2. One write stores the offsets of a commit and deletes their hold. Without the hold nothing is
+ *     stored: it was done before, or the group was deleted.
+ *  3. The time of an offset is past those of the offsets and holds before it. So the later commit
+ *     wins, whichever transaction ends first.
+ */
+import type { PartitionRecords, RecordBatchOperation } from 'waymark'
+import { type CommittedOffset, notCoordinator } from '../groups/groups-partition.ts'
+import { GROUP_ID_BYTES_MAX, holdKey, holdKeys, offsetKey, offsetRow } from '../groups/rows.ts'
+import { ERROR, KafkaError } from '../protocol/errors.ts'
+import { addGroup, addOffsets, expectGroup, isUnderWay, withPlaces } from './changes.ts'
+import type { LateRequests } from './late-requests.ts'
+import type { Ledger } from './ledger.ts'
+import { compareAndWrite, type ReadRow, refuse, type TransactionParts } from './parts.ts'
+import {
+  groupRowsOf,
+  type HoldRow,
+  holdRow,
+  type Notice,
+  type PendingOffset,
+  type ProducerEpoch,
+  type TopicPartitions,
+} from './rows.ts'
+
+/** A TxnOffsetCommit. */
+export interface OffsetsRequest extends ProducerEpoch {
+  readonly transactionalId: string
+  readonly groupId: string
+  readonly generationId: number
+  readonly memberId: string
+  readonly groupInstanceId: string | null
+  readonly offsets: readonly CommittedOffset[]
+  /** By KIP-890 the request adds its group itself, and its epoch tells its transaction. */
+  readonly addsGroup: boolean
+  readonly connectedAt: number | undefined
+}
+
+interface Hold extends ReadRow {
+  readonly row: HoldRow
+}
+
+export class Holds {
+  readonly #parts: TransactionParts
+  readonly #ledger: Ledger
+  readonly #late: LateRequests
+
+  constructor(parts: TransactionParts, ledger: Ledger, late: LateRequests) {
+    this.#parts = parts
+    this.#ledger = ledger
+    this.#late = late
+  }
+
+  /** @throws KafkaError of the transaction or of the group; LateRequest */
+  async add(request: OffsetsRequest): Promise<void> {
+    const { store, groups, nodeId, now } = this.#parts
+    const { transactionalId, producerId, groupId, addsGroup } = request
+    checkGroupId(groupId)
+    if (groups.coordinatorOf(groupId) !== nodeId) throw notCoordinator()
+    const checkConnection = (): void =>
+      this.#late.checkOffsets(request, addsGroup ? undefined : request.connectedAt)
+    checkConnection()
+    const rows = groupRowsOf(store, groupId)
+    // Read before the transaction: a hold of a later one then makes the write below fail.
+    const [holds, stored] = await Promise.all([
+      holdsOf(rows, groupId),
+      storedOffsets(rows, groupId, request.offsets),
+    ]).catch(refuse)
+    const times = [...holds.map(({ row }) => row), ...stored]
+    const time = times.reduce((latest, one) => Math.max(latest, one.time + 1), now())
+    const offsets = request.offsets.map(offset => ({ ...offset, time }))
+    const { number } = await this.#ledger.change(transactionalId, found => {
+      const row = addsGroup
+        ? addGroup(found, request, groupId, now())
+        : expectGroup(found, request, groupId)
+      // Offsets that do not fit are refused before they get a hold.
+      addOffsets(row, { ...request, number: row.number }, groupId, offsets)
+      return row
+    })
+    const own = holds.find(({ row }) => row.producerId === producerId)
+    const topics = withPlaces(own?.row.number === number ? own.row.topics : [], offsets)
+    await this.#write(request, { transactionalId, producerId, number, time, topics }, own)
+    // After a refusal the hold stays, because an earlier request may rely on it.
+    await this.#ledger.change(transactionalId, row => {
+      checkConnection()
+      return addOffsets(row, { ...request, number }, groupId, offsets)
+    })
+  }
+
+  async #write(request: OffsetsRequest, row: HoldRow, before: Hold | undefined): Promise<void> {
+    const { store, groups } = this.#parts
+    const { groupId, generationId } = request
+    const [rows, key] = [groupRowsOf(store, groupId), holdKey(groupId, row.producerId)]
+    const put = { type: 'put', key, value: holdRow.encode(row) } as const
+    const member = { ...request, generationIdOrMemberEpoch: generationId }
+    await groups.commitInTransaction(member, async term => {
+      const read = { key, value: before?.value }
+      if (await compareAndWrite(rows, [read], [put], term).catch(refuse)) return
+      const message = 'another request of this producer has come in between'
+      throw new KafkaError(ERROR.COORDINATOR_LOAD_IN_PROGRESS, message)
+    })
+  }
+
+  /**
+   * The partitions whose offsets an unfinished transaction may change. Read the offsets afterwards.
+   * @throws KafkaError
+   */
+  async held(groupId: string): Promise<TopicPartitions[][]> {
+    const { store, groups, nodeId, leadership, topics } = this.#parts
+    if (leadership.isAlone && !topics.level.isRaised) return []
+    checkGroupId(groupId)
+    if (groups.coordinatorOf(groupId) !== nodeId) throw notCoordinator()
+    const rows = groupRowsOf(store, groupId)
+    const placesOf = async (hold: Hold): Promise<TopicPartitions[]> => {
+      const transaction = await this.#ledger.read(hold.row.transactionalId)
+      if (transaction !== undefined && isUnderWay(transaction, hold.row)) return hold.row.topics
+      // The transaction is over. If the hold has changed meanwhile, a later one has it: ask again.
+      if (await compareAndWrite(rows, [hold], [{ type: 'delete', key: hold.key }])) return []
+      return (await rows.get(hold.key)) === undefined ? [] : hold.row.topics
+    }
+    const holds = await holdsOf(rows, groupId).catch(refuse)
+    return await Promise.all(holds.map(placesOf)).catch(refuse)
+  }
+}
+
+/** @throws KafkaError INVALID_GROUP_ID */
+export function checkGroupId(groupId: string): void {
+  if (Buffer.byteLength(groupId) <= GROUP_ID_BYTES_MAX) return
+  throw new KafkaError(ERROR.INVALID_GROUP_ID, `a group id has at most ${GROUP_ID_BYTES_MAX} bytes`)
+}
+
+async function holdsOf(rows: PartitionRecords, groupId: string): Promise<Hold[]> {
+  const holds: Hold[] = []
+  for await (const { key, value } of rows.scan(holdKeys(groupId))) {
+    holds.push({ key, value, row: holdRow.decode(value) })
+  }
+  return holds
+}
+
+/** The rows of a group's offsets in these partitions. The time of a missing one is -1. */
+async function storedOffsets(
+  rows: PartitionRecords,
+  groupId: string,
+  places: readonly { topicId: string; partition: number }[],
+): Promise<(ReadRow & { time: number })[]> {
+  const keys = places.map(({ topicId, partition }) => offsetKey(groupId, topicId, partition))
+  return (await rows.getMany(keys)).map((value, i) => {
+    return { key: keys[i], value, time: value === undefined ? -1 : offsetRow.decode(value).time }
+  })
+}
+
+/** The operations that store those offsets that are later than the stored ones, and these rows. */
+export async function laterOffsets(
+  rows: PartitionRecords,
+  groupId: string,
+  offsets: readonly PendingOffset[],
+): Promise<{ read: ReadRow[]; operations: RecordBatchOperation[] }> {
+  const [read, operations]: [ReadRow[], RecordBatchOperation[]] = [[], []]
+  for (const [i, stored] of (await storedOffsets(rows, groupId, offsets)).entries()) {
+    if (stored.time >= offsets[i].time) continue
+    read.push(stored)
+    operations.push({ type: 'put', key: stored.key, value: offsetRow.encode(offsets[i]) })
+  }
+  return { read, operations }
+}
+
+/**
+ * Ends a transaction's hold on a group, and stores the offsets that the notice has for it.
+ * @param term in which this broker leads the group's shard @throws the errors of the metastore
+ */
+export async function release(
+  { store }: TransactionParts,
+  { producerId, number }: Notice,
+  { groupId, offsets }: Notice['groups'][number],
+  term: number,
+): Promise<void> {
+  const [rows, key] = [groupRowsOf(store, groupId), holdKey(groupId, producerId)]
+  for (;;) {
+    const value = await rows.get(key)
+    if (value === undefined || holdRow.decode(value).number !== number) return
+    const { read, operations } = await laterOffsets(rows, groupId, offsets)
+    operations.push({ type: 'delete', key })
+    if (await compareAndWrite(rows, [{ key, value }, ...read], operations, term)) return
+  }
+}

@@ -1,0 +1,116 @@
+/**
+ * Reads and changes the rows of transactional ids. Each write compares the row, so any broker may
+ * make it, and one that is no coordinator any more does no harm.
+ *
+ * Invariants
+ *  1. A change sees a row that was read linearizably after its call.
+ *  2. The row `due/` is written together with the row `id/`: each unfinished transaction has it.
+ */
+import type { Metastore, RecordBatchOperation } from 'waymark'
+import { ERROR, KafkaError } from '../protocol/errors.ts'
+import { deadlineOf, isUnfinished } from './changes.ts'
+import { CALL_MS, compareAndWrite, refuse } from './parts.ts'
+import {
+  DUE_KEY,
+  dueRow,
+  ID_KEY,
+  shardOfTransaction,
+  type TransactionRow,
+  transactionRow,
+  transactionRowsOf,
+} from './rows.ts'
+
+const ID_BYTES_MAX = 1024
+
+/** undefined: there is no row. */
+type Row = TransactionRow | undefined
+
+interface Waiting {
+  readonly change: (row: Row) => Row
+  readonly resolve: (row: Row) => void
+  readonly reject: (error: unknown) => void
+}
+
+export class Ledger {
+  readonly #store: Metastore
+  /** By transactional id, while its row is being read or written: the changes that come next. */
+  readonly #waiting = new Map<string, Waiting[]>()
+
+  constructor(store: Metastore) {
+    this.#store = store
+  }
+
+  read(transactionalId: string): Promise<Row> {
+    return this.change(transactionalId, row => row)
+  }
+
+  /**
+   * Changes that wait for one row share a read and a write: a request may add many partitions.
+   * @param change is called again if another broker was faster
+   * @returns its result, when that is stored
+   * @throws its error; KafkaError COORDINATOR_NOT_AVAILABLE, INVALID_REQUEST
+   */
+  change<T extends Row>(transactionalId: string, change: (row: Row) => T): Promise<T> {
+    return new Promise((resolve, reject) => {
+      checkId(transactionalId)
+      const waiting = { change, resolve: resolve as Waiting['resolve'], reject }
+      const line = this.#waiting.get(transactionalId)
+      if (line === undefined) void this.#work(transactionalId, [waiting])
+      else line.push(waiting)
+    })
+  }
+
+  /** Never rejects. */
+  async #work(id: string, line: Waiting[]): Promise<void> {
+    this.#waiting.set(id, line)
+    while (line.length > 0) {
+      const taken = line.splice(0)
+      try {
+        while (!(await this.#attempt(id, taken).catch(refuse)));
+      } catch (error) {
+        for (const { reject } of taken) reject(error)
+      }
+    }
+    this.#waiting.delete(id)
+  }
+
+  /** @returns false when another broker has changed the row meanwhile */
+  async #attempt(id: string, taken: readonly Waiting[]): Promise<boolean> {
+    const rows = transactionRowsOf(this.#store, shardOfTransaction(this.#store, id))
+    const key = ID_KEY + id
+    const value = await rows.get(key, { timeoutMs: CALL_MS })
+    const before = value && transactionRow.decode(value)
+    let row = before
+    const answers = taken.map(({ change, resolve, reject }) => {
+      try {
+        const next = change(row)
+        row = next
+        return () => resolve(next)
+      } catch (error) {
+        return () => reject(error)
+      }
+    })
+    if (row !== before && !(await compareAndWrite(rows, [{ key, value }], writesOf(id, row)))) {
+      return false
+    }
+    for (const answer of answers) answer()
+    return true
+  }
+}
+
+/** The operations that store a row and its deadline, or delete both. */
+export function writesOf(id: string, row: Row): RecordBatchOperation[] {
+  const [key, dueKey] = [ID_KEY + id, DUE_KEY + id]
+  const noDeadline = { type: 'delete', key: dueKey } as const
+  if (row === undefined) return [{ type: 'delete', key }, noDeadline]
+  const put = { type: 'put', key, value: transactionRow.encode(row) } as const
+  if (!isUnfinished(row)) return [put, noDeadline]
+  const value = dueRow.encode({ startedAt: row.startedAt, deadline: deadlineOf(row) })
+  return [put, { type: 'put', key: dueKey, value }]
+}
+
+/** @throws KafkaError INVALID_REQUEST */
+export function checkId(transactionalId: string): void {
+  if (transactionalId !== '' && Buffer.byteLength(transactionalId) <= ID_BYTES_MAX) return
+  throw new KafkaError(ERROR.INVALID_REQUEST, `a transactional id has 1 to ${ID_BYTES_MAX} bytes`)
+}

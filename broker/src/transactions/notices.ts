@@ -1,0 +1,172 @@
+/**
+ * Notices bring the outcome of a transaction to the shards that have its partitions and groups.
+ * A coordinator applies those for its own shards itself. Brokers never connect to each other, so
+ * for another shard it writes the notice into the shard's home, whose leader deletes it when done.
+ *
+ * Invariants
+ *  1. A notice may be applied twice, or late: markers and holds go by the transaction's number.
+ *  2. A notice leaves its row only when all its effects are in the bucket. No other one replaces it.
+ */
+import type { Metastore, TopicPartition } from 'waymark'
+import { sleep } from 'waymark/internal'
+import { producerKey } from '../log/producers.ts'
+import { placesOf, withPlaces } from './changes.ts'
+import { release } from './holds.ts'
+import { CALL_MS, compareAndWrite, ship, type TransactionParts, termOf } from './parts.ts'
+import { type Notice, noticeRow, noticesOf, shardOfGroup, type TransactionRow } from './rows.ts'
+
+/** The pauses between looks at a notice double up to this time. */
+const LOOK_MS_MAX = 50
+
+/** The notices of a prepared transaction, by shard. Those of an abort have no offsets. */
+export function noticesByShard(store: Metastore, row: TransactionRow): Map<number, Notice> {
+  const { producerId, markerEpoch: producerEpoch, isCommit } = row.ended
+  const shares = new Map<number, { places: TopicPartition[]; groups: Notice['groups'] }>()
+  const shareOf = (shard: number): { places: TopicPartition[]; groups: Notice['groups'] } => {
+    const share = shares.get(shard) ?? { places: [], groups: [] }
+    shares.set(shard, share)
+    return share
+  }
+  for (const place of placesOf(row.topics)) shareOf(store.shardOf(place)).places.push(place)
+  for (const { groupId, offsets } of row.groups) {
+    shareOf(shardOfGroup(store, groupId)).groups.push({ groupId, offsets: isCommit ? offsets : [] })
+  }
+  const outcome = { producerId, producerEpoch, number: row.number, isCommit }
+  return new Map(
+    Array.from(shares, ([shard, { places, groups }]) => {
+      return [shard, { ...outcome, topics: withPlaces([], places), groups }]
+    }),
+  )
+}
+
+/**
+ * Resolves when the shard has applied the notice.
+ * @param expectWanted throws if the caller has given up
+ */
+export async function deliver(
+  parts: TransactionParts,
+  shard: number,
+  notice: Notice,
+  expectWanted: () => void,
+): Promise<void> {
+  const term = termOf(parts, shard)
+  if (term !== undefined) return await apply(parts, shard, term, notice)
+  const rows = noticesOf(parts.store, shard)
+  // The key repeats, so that scans do not step over a deleted row for each past transaction.
+  const [key, value] = [producerKey(notice.producerId), noticeRow.encode(notice)]
+  let isPosted = false
+  for (let pauseMs = 1; ; pauseMs = Math.min(2 * pauseMs, LOOK_MS_MAX)) {
+    expectWanted()
+    if (isPosted) {
+      const now = await rows.get(key, { timeoutMs: CALL_MS })
+      if (now === undefined || Buffer.compare(now, value) !== 0) return
+    } else {
+      const absent = { key, value: undefined }
+      isPosted = await compareAndWrite(rows, [absent], [{ type: 'put', key, value }])
+    }
+    await sleep(pauseMs, { ref: false })
+  }
+}
+
+async function apply(
+  parts: TransactionParts,
+  shard: number,
+  term: number,
+  notice: Notice,
+): Promise<void> {
+  await Promise.all([appendMarkers(parts, notice), applyOffsets(parts, shard, term, notice)])
+}
+
+async function appendMarkers({ topics, logs }: TransactionParts, notice: Notice): Promise<void> {
+  // A topic that is still unknown afterwards was deleted, and needs no marker.
+  if (notice.topics.some(({ topicId }) => topics.byId(topicId) === undefined)) {
+    await topics.refresh()
+  }
+  const append = async ({ topicId, partition }: TopicPartition): Promise<void> => {
+    const topic = topics.byId(topicId)
+    if (topic === undefined) return
+    const log = logs.get(topicId, partition) ?? (await logs.open(topicId, partition))
+    await log.appendMarker(notice, topic.configs.isLogAcknowledged)
+  }
+  await Promise.all(placesOf(notice.topics).map(append))
+}
+
+async function applyOffsets(
+  parts: TransactionParts,
+  shard: number,
+  term: number,
+  notice: Notice,
+): Promise<void> {
+  await Promise.all(notice.groups.map(group => release(parts, notice, group, term)))
+  // Once the transaction is complete, its row does not have the offsets any more.
+  if (notice.groups.some(({ offsets }) => offsets.length > 0)) await ship(parts, shard)
+}
+
+/** Applies the notices that other brokers write for the shards that this one leads. */
+export class NoticeReader {
+  readonly #parts: TransactionParts
+  /** By shard. */
+  readonly #watches = new Map<number, AbortController>()
+  /** The notices that are being applied. */
+  readonly #busy = new Set<string>()
+  #isClosed = false
+
+  constructor(parts: TransactionParts) {
+    this.#parts = parts
+  }
+
+  /**
+   * Watches the shards that the broker leads now, and begins with the notices that they have. Call
+   * it regularly: it makes up for watches and notices that have failed.
+   */
+  async look(): Promise<void> {
+    const { store, leadership } = this.#parts
+    const shards = this.#isClosed ? [] : leadership.shards
+    for (const [shard, watch] of this.#watches) if (!shards.includes(shard)) watch.abort()
+    const scan = async (shard: number): Promise<void> => {
+      if (!this.#watches.has(shard)) void this.#watch(shard)
+      for await (const { value } of noticesOf(store, shard).scan()) void this.#take(shard, value)
+    }
+    await Promise.all(shards.map(scan))
+  }
+
+  close(): void {
+    this.#isClosed = true
+    for (const watch of this.#watches.values()) watch.abort()
+  }
+
+  /** Never rejects. */
+  async #watch(shard: number): Promise<void> {
+    const { store, logger } = this.#parts
+    const watch = new AbortController()
+    this.#watches.set(shard, watch)
+    try {
+      for await (const { value } of noticesOf(store, shard).watch({}, { signal: watch.signal })) {
+        if (value !== null) void this.#take(shard, value)
+      }
+    } catch (err) {
+      if (!watch.signal.aborted) logger.debug({ err, shard }, 'the watch of notices has ended')
+    }
+    this.#watches.delete(shard)
+  }
+
+  /** Never rejects. */
+  async #take(shard: number, value: Uint8Array): Promise<void> {
+    const parts = this.#parts
+    const name = `${shard} ${Buffer.from(value).toString('latin1')}`
+    const term = termOf(parts, shard)
+    if (this.#isClosed || term === undefined || this.#busy.has(name)) return
+    this.#busy.add(name)
+    try {
+      const notice = noticeRow.decode(value)
+      await apply(parts, shard, term, notice)
+      const key = producerKey(notice.producerId)
+      const rows = noticesOf(parts.store, shard)
+      await compareAndWrite(rows, [{ key, value }], [{ type: 'delete', key }], term)
+    } catch (err) {
+      // The notice stays. The next look takes it again.
+      parts.logger.debug({ err, shard }, 'a notice was not applied; tries again')
+    }
+    this.#busy.delete(name)
+  }
+}
