@@ -195,6 +195,7 @@ export class BrokerNode {
     // Answers to what was committed leave before their connections end.
     const answer = [
       () => this.#inTime(this.#settings.beforeClosing?.()),
+      () => broker.transactions.close(),
       () => this.#inTime(groups.close()),
       () => broker.source?.close(),
       () => this.#inTime(logs.close()),

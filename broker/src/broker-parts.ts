@@ -22,6 +22,7 @@ import type { Faults } from './testing/faults.ts'
 import type { RunningBroker } from './testing/test-brokers.ts'
 import { ProducerIds } from './topics/producer-ids.ts'
 import { TopicRegistry } from './topics/registry.ts'
+import { TransactionCoordinator } from './transactions/coordinator.ts'
 import { rulesOf } from './upkeep/rules.ts'
 import { Upkeep } from './upkeep/upkeep.ts'
 
@@ -42,7 +43,7 @@ export interface PartsSettings {
   readonly replica?: ReadReplica | undefined
 }
 
-/** The caller closes `logs`, `groups` and `upkeep`, in an order that depends on the cluster. */
+/** The caller closes `logs`, the coordinators and `upkeep`, in an order that suits the cluster. */
 export async function openParts(
   store: Metastore,
   { options, isRestorable, advertised, now, replica }: PartsSettings,
@@ -93,14 +94,24 @@ export async function openParts(
     bytesMax: options.memory.groupBytes,
     usedBytes: () => groups.memory.usedBytes,
   })
+  const producerIds = new ProducerIds(store)
+  const transactions = new TransactionCoordinator({
+    ...{ store, nodeId, leadership, topics, producerIds, logs, groups, counts, logger, now },
+    ...{ isRestorable, readOnlyReason: source?.readOnlyReason },
+    timeoutMsMax: options.transactionTimeoutMsMax,
+  })
   const broker: BrokerContext = {
     ...{ store, nodeId, clusterId, advertised, options, logger, leadership },
-    ...{ topics, producerIds: new ProducerIds(store), logs, groups, source },
+    ...{ topics, producerIds, logs, groups, transactions, source },
     refusals: new RefusalLog(logger),
     counts,
   }
   if (!leadership.isAlone) {
-    const timer = clock.setInterval(() => topics.poll(), POLL_MS).unref()
+    const poll = (): void => {
+      topics.poll()
+      transactions.wakeIfUsed()
+    }
+    const timer = clock.setInterval(poll, POLL_MS).unref()
     ends.add(() => clock.clear(timer))
   }
   // Retention is the matter of a replica's source.

@@ -106,6 +106,8 @@ export interface BrokerOptions {
   groupInitialDelayMs?: number
   /** The session timeouts that members may ask for. Default 6 000 to 1 800 000 ms. */
   groupSessionMs?: { min?: number; max?: number }
+  /** The longest timeout that producers may ask for their transactions. Default: one hour. */
+  transactionTimeoutMsMax?: number
   /**
    * In a cluster, start() waits so long for a majority of the members. Default 60 000 ms; the
    * command waits without end.
@@ -147,6 +149,7 @@ export interface CheckedOptions {
   readonly upkeep: { readonly intervalMs: number; readonly levelling: boolean | undefined }
   readonly groupInitialDelayMs: number
   readonly groupSessionMs: { readonly min: number; readonly max: number }
+  readonly transactionTimeoutMsMax: number
   readonly startTimeoutMs: number
   readonly closeTimeoutMs: number
   readonly http: object | undefined
@@ -158,6 +161,8 @@ const MIB = 1024 * 1024
 const PORT_MAX = 65_535
 /** Six hours. The longest period of upkeep has sixty intervals, and must fit a timer. */
 const UPKEEP_INTERVAL_MS_MAX = 21_600_000
+/** Six days. An idle group expires after seven, and must outlast a transaction with its offsets. */
+const TRANSACTION_MS_MAX = 518_400_000
 const PARTITIONS = withDefault(1, integer(1))
 const CACHE_BYTES = optional(integer(0))
 const PENDING_BYTES = optional(integer(1))
@@ -204,6 +209,7 @@ export function checkOptions(options: BrokerOptions): CheckedOptions {
     }),
     groupInitialDelayMs: withDefault(metastore === undefined ? 0 : 500, MS),
     groupSessionMs: object({ min: withDefault(6_000, MS), max: withDefault(1_800_000, MS) }),
+    transactionTimeoutMsMax: withDefault(3_600_000, integer(1, TRANSACTION_MS_MAX)),
     startTimeoutMs: withDefault(60_000, integer(1, TIMER_MS_MAX)),
     closeTimeoutMs: withDefault(10_000, integer(1, TIMER_MS_MAX)),
     http: optional(checkObject),

@@ -70,6 +70,8 @@ export class Counts {
   /** Puts and gets of objects with records, by their purpose. */
   readonly bucketRequests = { produce: 0, fetch: 0, upkeep: 0 }
   rebalances = 0
+  /** Transactions that this broker has finished, by their outcome. */
+  readonly transactions = { commit: 0, abort: 0, timeout: 0 }
   readonly upkeep: Readonly<
     Record<'retention' | 'gather' | 'merge' | 'repack' | 'compact', RuleCounts>
   > = {

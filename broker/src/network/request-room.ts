@@ -18,6 +18,7 @@ const DESCRIBING: ReadonlySet<number> = new Set(
   [
     ...[APIS.Metadata, APIS.OffsetFetch, APIS.DescribeGroups, APIS.ListGroups],
     ...[APIS.DescribeConfigs, APIS.DescribeLogDirs],
+    ...[APIS.DescribeTransactions, APIS.ListTransactions],
   ].map(({ request }) => request.api),
 )
 

@@ -4,6 +4,7 @@ import * as data from './messages/data.ts'
 import * as groups from './messages/groups.ts'
 import * as tools from './messages/tools.ts'
 import * as topics from './messages/topics.ts'
+import * as transactions from './messages/transactions.ts'
 import type { Content } from './schema.ts'
 
 export const APIS = {
@@ -70,6 +71,27 @@ export const APIS = {
   DescribeTopicPartitions: {
     request: tools.describeTopicPartitionsRequest,
     response: tools.describeTopicPartitionsResponse,
+  },
+  AddPartitionsToTxn: {
+    request: transactions.addPartitionsToTxnRequest,
+    response: transactions.addPartitionsToTxnResponse,
+  },
+  AddOffsetsToTxn: {
+    request: transactions.addOffsetsToTxnRequest,
+    response: transactions.addOffsetsToTxnResponse,
+  },
+  EndTxn: { request: transactions.endTxnRequest, response: transactions.endTxnResponse },
+  TxnOffsetCommit: {
+    request: transactions.txnOffsetCommitRequest,
+    response: transactions.txnOffsetCommitResponse,
+  },
+  DescribeTransactions: {
+    request: transactions.describeTransactionsRequest,
+    response: transactions.describeTransactionsResponse,
+  },
+  ListTransactions: {
+    request: transactions.listTransactionsRequest,
+    response: transactions.listTransactionsResponse,
   },
 } as const
 

@@ -295,6 +295,8 @@ export function struct<F extends Fields>(fields: F): Type<StructOf<F>> {
   }
 }
 
+export const ERROR_FIELDS: readonly string[] = ['errorCode', 'partitionErrorCode']
+
 /** Metrics count an answer by its first error, and so need no second walk through it. */
 const ERROR_CODE: Codec<number> = {
   read: reader => reader.int16(),
@@ -317,7 +319,7 @@ function structCodec<F extends Fields>(
       tag: type.tag,
       absent: type.absent,
       isThere,
-      codec: name === 'errorCode' ? ERROR_CODE : type.codec(version, isFlexible),
+      codec: ERROR_FIELDS.includes(name) ? ERROR_CODE : type.codec(version, isFlexible),
     }
   })
   const written = all.filter(({ isThere, tag }) => isThere && tag === undefined)

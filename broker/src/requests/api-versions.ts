@@ -8,6 +8,16 @@ import { FETCH_VERSION_MIN } from './old-fetch.ts'
 const SOFTWARE_FROM = 3
 const SOFTWARE = /^[a-z0-9]([a-z0-9.-]*[a-z0-9])?$/i
 
+/** Clients follow KIP-890 when `transaction.version` is 2. `group.version` 1 stands for KIP-848. */
+const LEVELS = Object.entries({ 'group.version': 1, 'transaction.version': 2 })
+const FEATURES = {
+  supportedFeatures: LEVELS.map(([name, at]) => ({ name, minVersion: at, maxVersion: at })),
+  finalizedFeaturesEpoch: 1,
+  finalizedFeatures: LEVELS.map(([name, at]) => {
+    return { name, minVersionLevel: at, maxVersionLevel: at }
+  }),
+}
+
 export const answerApiVersions: Handler<'ApiVersions'> = async (broker, request, client) => {
   const texts = [request.clientSoftwareName, request.clientSoftwareVersion]
   if (client.version < SOFTWARE_FROM || texts.every(text => SOFTWARE.test(text))) {
@@ -27,5 +37,5 @@ export function apiVersions(): ResponseOf<'ApiVersions'> {
     const minVersion = request === APIS.Fetch.request ? FETCH_VERSION_MIN : least
     return { apiKey: request.api, minVersion, maxVersion }
   })
-  return { errorCode: ERROR.NONE, apiKeys, throttleTimeMs: 0 }
+  return { errorCode: ERROR.NONE, apiKeys, throttleTimeMs: 0, ...FEATURES }
 }

@@ -10,6 +10,7 @@ import type { CheckedOptions } from '../options.ts'
 import type { ApiName, RequestOf, ResponseOf } from '../protocol/apis.ts'
 import type { ProducerIds } from '../topics/producer-ids.ts'
 import type { TopicRegistry } from '../topics/registry.ts'
+import type { TransactionCoordinator } from '../transactions/coordinator.ts'
 import type { RefusalLog } from './refusal-log.ts'
 
 export interface BrokerContext {
@@ -25,6 +26,7 @@ export interface BrokerContext {
   readonly producerIds: ProducerIds
   readonly logs: Logs
   readonly groups: GroupCoordinator
+  readonly transactions: TransactionCoordinator
   readonly logger: Logger
   readonly refusals: RefusalLog
   readonly counts: Counts

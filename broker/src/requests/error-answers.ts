@@ -2,6 +2,7 @@
 import { brokersOf } from '../cluster/brokers.ts'
 import { APIS, type ApiName, type RequestOf, type ResponseOf } from '../protocol/apis.ts'
 import { ERROR } from '../protocol/errors.ts'
+import { ERROR_FIELDS } from '../protocol/schema.ts'
 import { complete, type Sketch } from '../protocol/sketch.ts'
 import { apiVersions } from './api-versions.ts'
 import type { BrokerContext } from './context.ts'
@@ -138,6 +139,22 @@ const REFUSALS: { readonly [N in ApiName]: Refuse<N> } = {
       ...failure,
     })),
   }),
+  AddPartitionsToTxn: ({ v3AndBelowTopics }, { errorCode: partitionErrorCode }) => ({
+    resultsByTopicV3AndBelow: v3AndBelowTopics.map(({ name, partitions }) => ({
+      name,
+      resultsByPartition: partitions.map(partitionIndex => ({
+        partitionIndex,
+        partitionErrorCode,
+      })),
+    })),
+  }),
+  AddOffsetsToTxn: (_, failure) => failure,
+  EndTxn: (_, failure) => failure,
+  TxnOffsetCommit: ({ topics }, failure) => ({ topics: inEachPartition(topics, failure) }),
+  DescribeTransactions: ({ transactionalIds }, failure) => ({
+    transactionStates: transactionalIds.map(transactionalId => ({ transactionalId, ...failure })),
+  }),
+  ListTransactions: (_, failure) => failure,
 }
 
 /** @returns undefined: the request asks for nothing that could have the code */
@@ -153,7 +170,7 @@ export function errorAnswer(
 
 function hasCode(value: unknown): boolean {
   if (typeof value !== 'object' || value === null) return false
-  return 'errorCode' in value || Object.values(value).some(hasCode)
+  return ERROR_FIELDS.some(name => name in value) || Object.values(value).some(hasCode)
 }
 
 function inEachPartition<T extends Failure>(

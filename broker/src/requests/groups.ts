@@ -46,18 +46,16 @@ export const findCoordinator: Handler<'FindCoordinator'> = async (broker, reques
 }
 
 /**
- * @throws KafkaError COORDINATOR_NOT_AVAILABLE, INVALID_REQUEST; for transactions
+ * @throws KafkaError COORDINATOR_NOT_AVAILABLE, INVALID_REQUEST; for transactions on a read replica
  *   TRANSACTIONAL_ID_AUTHORIZATION_FAILED, because clients then stop asking
  */
 function coordinatorOf(broker: BrokerContext, key: string, keyType: number): BrokerAddress {
-  if (keyType === KEY_TYPE.TRANSACTION) {
-    const message = 'this broker has no transactions'
-    throw new KafkaError(ERROR.TRANSACTIONAL_ID_AUTHORIZATION_FAILED, message)
-  }
-  if (keyType !== KEY_TYPE.GROUP) {
+  const isTransaction = keyType === KEY_TYPE.TRANSACTION
+  if (isTransaction) broker.transactions.expectOffered()
+  else if (keyType !== KEY_TYPE.GROUP) {
     throw new KafkaError(ERROR.INVALID_REQUEST, `there are no coordinators of type ${keyType}`)
   }
-  const nodeId = broker.groups.coordinatorOf(key)
+  const nodeId = (isTransaction ? broker.transactions : broker.groups).coordinatorOf(key)
   const node = brokersOf(broker).find(other => other.nodeId === nodeId)
   if (node !== undefined) return node
   throw new KafkaError(ERROR.COORDINATOR_NOT_AVAILABLE, 'a coordinator is being elected')
@@ -106,7 +104,7 @@ export const leaveGroup: Handler<'LeaveGroup'> = async ({ groups, refusals }, re
 
 // ---------------------------------------------------------------- offsets
 
-type NewOffset = RequestOf<'OffsetCommit'>['topics'][number]['partitions'][number]
+type NewOffset = RequestOf<'TxnOffsetCommit'>['topics'][number]['partitions'][number]
 type WantedOffsets = RequestOf<'OffsetFetch'>['groups'][number]
 type GroupOffsets = ResponseOf<'OffsetFetch'>['groups'][number]
 
@@ -152,20 +150,20 @@ export const offsetCommit: Handler<'OffsetCommit'> = async (broker, request, cli
   }
 }
 
-function checkOffset(topic: Topic | undefined, offset: NewOffset): ErrorCode {
+export function checkOffset(topic: Topic | undefined, offset: NewOffset): ErrorCode {
   if (!hasPartition(topic, offset.partitionIndex)) return ERROR.UNKNOWN_TOPIC_OR_PARTITION
   const { length } = offset.committedMetadata ?? ''
   return length > METADATA_LENGTH_MAX ? ERROR.OFFSET_METADATA_TOO_LARGE : ERROR.NONE
 }
 
-function newOffset(topic: Topic, offset: NewOffset): CommittedOffset[] {
+export function newOffset(topic: Topic, offset: NewOffset): CommittedOffset[] {
   if (checkOffset(topic, offset) !== ERROR.NONE) return []
   const { partitionIndex: partition, committedOffset, committedLeaderEpoch: leaderEpoch } = offset
   const metadata = offset.committedMetadata ?? ''
   return [{ topicId: topic.topicId, partition, offset: committedOffset, leaderEpoch, metadata }]
 }
 
-function hasPartition(topic: Topic | undefined, partition: number): topic is Topic {
+export function hasPartition(topic: Topic | undefined, partition: number): topic is Topic {
   return topic !== undefined && partition >= 0 && partition < topic.partitions
 }
 

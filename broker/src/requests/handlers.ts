@@ -27,6 +27,14 @@ import { initProducerId } from './producer-ids.ts'
 import { describeClientQuotas } from './quotas.ts'
 import { describeTopicPartitions } from './topic-pages.ts'
 import { createPartitions, createTopics, deleteTopics } from './topics.ts'
+import {
+  addOffsetsToTxn,
+  addPartitionsToTxn,
+  describeTransactions,
+  endTxn,
+  listTransactions,
+  txnOffsetCommit,
+} from './transactions.ts'
 
 export const HANDLERS: { readonly [N in ApiName]: Handler<N> } = {
   Produce: produce,
@@ -61,4 +69,10 @@ export const HANDLERS: { readonly [N in ApiName]: Handler<N> } = {
   ListPartitionReassignments: listPartitionReassignments,
   DescribeClientQuotas: describeClientQuotas,
   DescribeTopicPartitions: describeTopicPartitions,
+  AddPartitionsToTxn: addPartitionsToTxn,
+  AddOffsetsToTxn: addOffsetsToTxn,
+  EndTxn: endTxn,
+  TxnOffsetCommit: txnOffsetCommit,
+  DescribeTransactions: describeTransactions,
+  ListTransactions: listTransactions,
 }

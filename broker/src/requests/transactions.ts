@@ -28,7 +28,7 @@ export async function outcomeOf(
   { refusals }: BrokerContext,
   api: ApiName,
   client: Client,
-  transactionalId: string,
+  transactionalId: string | null,
   work: () => Promise<unknown>,
 ): Promise<ErrorCode> {
   try {
@@ -39,7 +39,7 @@ export async function outcomeOf(
     const knowsFenced = client.version >= (FENCED_FROM[api] ?? Number.POSITIVE_INFINITY)
     const isRenamed = error.code === ERROR.PRODUCER_FENCED && !knowsFenced
     const errorCode = isRenamed ? ERROR.INVALID_PRODUCER_EPOCH : error.code
-    refusals.add(api, client, { errorCode, errorMessage: error.message }, transactionalId)
+    refusals.add(api, client, { errorCode, errorMessage: error.message }, transactionalId ?? '')
     return errorCode
   }
 }
@@ -182,7 +182,7 @@ export const listTransactions: Handler<'ListTransactions'> = async (broker, requ
   const { stateFilters, producerIdFilters, durationFilter } = request
   const [states, producerIds] = [new Set(stateFilters), new Set(producerIdFilters)]
   const found: ResponseOf<'ListTransactions'>['transactionStates'] = []
-  const errorCode = await outcomeOf(broker, 'ListTransactions', client, '', async () => {
+  const errorCode = await outcomeOf(broker, 'ListTransactions', client, null, async () => {
     for await (const [transactionalId, { producerId, state }, ageMs] of broker.transactions.list()) {
       const transactionState = STATE_NAMES[state]
       if (states.size > 0 && !states.has(transactionState)) continue

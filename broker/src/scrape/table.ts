@@ -90,6 +90,20 @@ export const METRICS: Readonly<Record<string, Definition>> = {
     ({ source }) => source && source.lagMs() / 1000,
   ),
 
+  transactions_total: byKey(
+    'Transactions that this broker has finished',
+    'outcome',
+    ({ counts }) => counts.transactions,
+  ),
+  open_transactions: single(
+    'Unfinished transactions that this broker coordinates',
+    ({ transactions }) => transactions.open.count,
+  ),
+  open_transaction_age_seconds: single(
+    'Age of the oldest unfinished transaction',
+    ({ transactions }) => transactions.open.oldestMs / 1000,
+  ),
+
   upkeep_read_bytes_total: byRule('Bytes of batches that upkeep has read', rule => rule.readBytes),
   upkeep_written_bytes_total: byRule(
     'Bytes of batches that upkeep has written',

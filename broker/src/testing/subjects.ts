@@ -75,6 +75,12 @@ export const SUBJECTS: { readonly [N in ApiName]: Subjects<RequestOf<N>> } = {
   ListPartitionReassignments: OF_TOPICS,
   DescribeClientQuotas: {},
   DescribeTopicPartitions: OF_TOPICS,
+  AddPartitionsToTxn: { topic: ({ v3AndBelowTopics }) => v3AndBelowTopics },
+  AddOffsetsToTxn: OF_GROUP,
+  EndTxn: {},
+  TxnOffsetCommit: { ...OF_TOPICS, ...OF_GROUP },
+  DescribeTransactions: {},
+  ListTransactions: {},
 }
 
 /** The properties by which faults tell requests apart. */

@@ -103,13 +103,16 @@ export abstract class TestCalls {
   }
 
   /**
-   * Moves the broker's clock ahead, and resolves when the records, groups and producers are gone
-   * that have expired by it. Sessions, fetch waits and the timestamps of records keep real time.
+   * Moves the broker's clock ahead, and resolves when the records, groups, producers and
+   * transactions are gone that have expired by it. Sessions, fetch waits and the timestamps of
+   * records keep real time.
    */
   advanceTime(ms: number): Promise<void> {
     const { calls, time } = this.#state
     return calls.run(async () => {
       time.aheadMs += integer(0, AHEAD_MS_MAX - time.aheadMs)(ms, 'ms')
+      // Compaction stops before open transactions, so those that are overdue end first.
+      await this.#brokers.atAllLeaders(({ broker }) => broker.transactions.catchUp())
       await this.#brokers.atAllLeaders(({ broker, upkeep }) =>
         Promise.all([upkeep?.catchUp(), broker.groups.deleteIdle()]),
       )

@@ -82,10 +82,10 @@ export class TransactionCoordinator {
   }
 
   /** Ends the requests that wait. The next coordinator finishes what is prepared. */
-  async close(): Promise<void> {
+  close(): void {
     this.#isClosed = true
     for (const finishing of this.#finishings.values()) finishing.giveUp()
-    await this.#sweeps?.close()
+    this.#sweeps?.close()
   }
 
   /** Resolves when the transactions and ids are gone that have expired by the broker's time. */

@@ -63,10 +63,11 @@ export class Sweeps {
     await this.#expire()
   }
 
-  close(): Promise<void> {
+  /** A sweep under way is not waited for: it may be asking a shard that has no leader. */
+  close(): void {
     this.#parts.store.off('leader', this.#wake)
     this.#notices?.close()
-    return this.#loop.close()
+    void this.#loop.close()
   }
 
   async #sweep(): Promise<void> {

@@ -27,8 +27,9 @@ export async function newContext(
     refusals: new RefusalLog(checked.logger),
     counts: new Counts(),
     producerIds: new ProducerIds(store),
-    // No request about topics needs it.
+    // No request about topics needs them.
     groups: undefined as unknown as GroupCoordinator,
+    transactions: undefined as unknown as BrokerContext['transactions'],
   }
 }
 

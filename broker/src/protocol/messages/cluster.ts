@@ -15,7 +15,7 @@ import {
 } from '../schema.ts'
 
 export const apiVersionsRequest = message(
-  { api: 18, versions: [0, 3], flexibleFrom: 3 },
+  { api: 18, versions: [0, 4], flexibleFrom: 3 },
   {
     clientSoftwareName: since(3, string),
     clientSoftwareVersion: since(3, string),
@@ -23,7 +23,7 @@ export const apiVersionsRequest = message(
 )
 
 export const apiVersionsResponse = message(
-  { api: 18, versions: [0, 3], flexibleFrom: 3 },
+  { api: 18, versions: [0, 4], flexibleFrom: 3 },
   {
     errorCode: int16,
     apiKeys: structs({
