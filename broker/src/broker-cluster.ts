@@ -3,7 +3,7 @@ import type { Metastore } from 'waymark'
 import { addressText, clock } from 'waymark/internal'
 import { BrokerNode } from './broker-node.ts'
 import { integer, invalid } from './checks.ts'
-import { brokersOf } from './cluster/brokers.ts'
+import { type Advertised, addressOfListener, brokersOf } from './cluster/brokers.ts'
 import { type BrokerClusterOptions, type ClusterPlan, planCluster } from './cluster-options.ts'
 import { Ends, endAll, waitUntil } from './ending.ts'
 import type { Lack } from './testing/call-runner.ts'
@@ -38,6 +38,8 @@ export class BrokerCluster extends TestCalls implements AsyncDisposable {
   readonly #endings = new Map<number, Promise<void>>()
   /** For each shard, the ids of the brokers that have a replica of it. */
   #voters: number[][] = []
+  /** In the order of the ids. */
+  #advertised: Advertised[] = []
   #closing: Promise<void> | undefined
 
   private constructor(plan: ClusterPlan, ends: Ends) {
@@ -75,7 +77,8 @@ export class BrokerCluster extends TestCalls implements AsyncDisposable {
       for (const id of ids) this.#begin(id)
       await this.#settled()
       const brokers = ids.map(id => this.#runningOf(id).broker)
-      this.addresses.push(...brokers.map(({ advertised }) => addressText(advertised)))
+      this.#advertised = brokers.map(({ advertised }) => advertised)
+      this.addresses.push(...this.#advertised.map(addressText))
       const statuses = await Promise.all(brokers.map(({ store }) => store.status()))
       this.#voters = shardsOf(brokers[0].store).map(shard =>
         ids.filter(id => statuses[id - 1].shards[shard].role !== 'none'),
@@ -86,6 +89,11 @@ export class BrokerCluster extends TestCalls implements AsyncDisposable {
   }
 
   // ---------------------------------------------------------------- which broker
+
+  /** As `addresses`, which are those of the first listener, of the listener with this name. */
+  addressesOf(listener: string): string[] {
+    return this.#advertised.map(advertised => addressOfListener(advertised, listener))
+  }
 
   /** The id of the broker that leads a partition. Waits while there is none. */
   leaderOf(topic: string, partition: number): Promise<number> {

@@ -1,6 +1,5 @@
 /** The life of one broker, from its start to its stop or its kill. */
 
-import { hostname } from 'node:os'
 import {
   type AdminOptions,
   Metastore,
@@ -9,12 +8,13 @@ import {
   serveAdmin,
 } from 'waymark'
 import { clock, serveWithFront } from 'waymark/internal'
-import { listen, openParts } from './broker-parts.ts'
+import { listenerOf, openParts } from './broker-parts.ts'
 import { register } from './cluster/brokers.ts'
 import { withMajority } from './cluster/majority.ts'
 import { Ends, endAll, flushAtEnd, shipAtEnd, waitUntil } from './ending.ts'
+import { Entrances } from './logins/entrances.ts'
 import { withCacheSizes } from './memory/store-sizes.ts'
-import { Listener } from './network/listener.ts'
+import type { Listener } from './network/listener.ts'
 import type { CheckedOptions } from './options.ts'
 import { bucketInMemory, temporaryDirectory, withBrokerDefaults } from './own-store.ts'
 import { kafkaFront } from './page/front.ts'
@@ -27,8 +27,6 @@ import type { RunningBroker } from './testing/test-brokers.ts'
 import type { TestState } from './testing/test-calls.ts'
 import { shardsOf } from './topics/home.ts'
 
-/** Addresses on which a server listens everywhere, and which clients cannot connect to. */
-const EVERYWHERE: ReadonlySet<string> = new Set(['0.0.0.0', '::'])
 const IN_MEMORY_INTERVAL_MS = 1000
 
 export interface NodeSettings {
@@ -53,6 +51,7 @@ export class BrokerNode {
   readonly #ends = new Ends()
   /** The metastore, if this broker has opened it. */
   #ownStore: Metastore | undefined
+  #entrances: Entrances | undefined
   #listener: Listener | undefined
   /** undefined until the parts are open. */
   #metrics: BrokerMetrics | undefined
@@ -76,8 +75,9 @@ export class BrokerNode {
 
   async #start(): Promise<RunningBroker> {
     const { options, isRestorable, state, beforeListening } = this.#settings
-    // A port that is taken is found before any file is written, or any member is joined.
-    if (options.listen.port !== 0) await Listener.expectFree(options.listen)
+    // A bad certificate or a taken port is found before any file is written, or any member joined.
+    this.#entrances = new Entrances(options.listeners)
+    await this.#entrances.expectFree()
     // So is a wrong source.
     const source = options.source && withCacheSizes(options.source, options.memory.metastoreBytes)
     const reader = source && (await openSourceReader(source, options.logger))
@@ -99,11 +99,9 @@ export class BrokerNode {
     const { broker } = running
     this.#metrics = new BrokerMetrics(broker)
     this.#ends.add(() => this.#metrics?.close())
-    this.#listener = await listen(broker, state.faults)
+    this.#listener = listenerOf(broker, state.faults)
     broker.counts.connections = () => this.#listener?.connections ?? 0
-    const { listen: own, advertise } = options
-    advertised.host = advertise?.host ?? (EVERYWHERE.has(own.host) ? hostname() : own.host)
-    advertised.port = advertise?.port ?? this.#listener.port
+    await this.#entrances.open(this.#listener, broker, state.faults)
     if (!broker.leadership.isAlone) await withMajority(store, options, () => register(broker))
     if (isRestorable) void warnOfRelatives(store, options.logger)
     this.#serving = broker
@@ -156,6 +154,12 @@ export class BrokerNode {
   async metrics(): Promise<string> {
     if (this.#metrics !== undefined && this.#ending === undefined) return await this.#metrics.text()
     throw new MetastoreError('CLOSED', 'the broker is closed')
+  }
+
+  /** As Entrances.reloadCertificates(). @throws MetastoreError CLOSED too */
+  reloadCertificates(replacements: unknown): void {
+    if (this.#ending !== undefined) throw new MetastoreError('CLOSED', 'the broker is closed')
+    this.#entrances?.reloadCertificates(replacements)
   }
 
   // ---------------------------------------------------------------- the end

@@ -17,7 +17,7 @@ import { Source } from './replica/source.ts'
 import type { BrokerContext } from './requests/context.ts'
 import { InCluster } from './requests/in-cluster.ts'
 import { RefusalLog } from './requests/refusal-log.ts'
-import { type Interceptor, serveRequest } from './requests/serve.ts'
+import { around, serveRequest } from './requests/serve.ts'
 import type { Faults } from './testing/faults.ts'
 import type { RunningBroker } from './testing/test-brokers.ts'
 import { ProducerIds } from './topics/producer-ids.ts'
@@ -30,6 +30,8 @@ import { Upkeep } from './upkeep/upkeep.ts'
 const POLL_MS = 250
 /** Spare buffers may take this part of memoryBytesMax, besides the shares. */
 const SPARE_SHARE = 3 / 32
+/** For so much of memoryBytesMax, one connection may be before its login. */
+const BYTES_FOR_A_STRANGER = 1024 * 1024
 
 export interface PartsSettings {
   readonly options: CheckedOptions
@@ -123,9 +125,9 @@ export async function openParts(
   }
 }
 
-/** @throws the error of the system when the port is taken */
-export function listen(broker: BrokerContext, faults: Faults): Promise<Listener> {
-  const { listen: own, connectionsMax, requestBytesMax, memoryBytesMax } = broker.options
+/** The result has no ports yet. */
+export function listenerOf(broker: BrokerContext, faults: Faults): Listener {
+  const { connectionsMax, requestBytesMax, memoryBytesMax } = broker.options
   const memory = clientMemoryOf(memoryBytesMax, broker.options.memory)
   for (const share of ['produce', 'requests', 'answers', 'descriptions'] as const) {
     const budget = memory[share]
@@ -137,8 +139,9 @@ export function listen(broker: BrokerContext, faults: Faults): Promise<Listener>
   limitSpares(memoryBytesMax * SPARE_SHARE)
   const inCluster = broker.leadership.isAlone ? undefined : new InCluster(broker)
   const asReplica = broker.source && readOnly(broker, broker.source)
-  return Listener.open({
-    ...{ ...own, connectionsMax, frameBytesMax: requestBytesMax, memory },
+  return new Listener({
+    ...{ connectionsMax, frameBytesMax: requestBytesMax, memory },
+    strangersMax: Math.floor(memoryBytesMax / BYTES_FOR_A_STRANGER),
     serve: (frame, connection, room) => {
       const outer = around(faults.interceptorOf(broker, connection), asReplica)
       const intercept = around(outer, inCluster?.interceptorOf(connection))
@@ -146,13 +149,4 @@ export function listen(broker: BrokerContext, faults: Faults): Promise<Listener>
     },
     onError: (error, client) => broker.refusals.addClosed(error, client?.remoteAddress),
   })
-}
-
-/** A request meets `outer` first. */
-function around(
-  outer: Interceptor | undefined,
-  inner: Interceptor | undefined,
-): Interceptor | undefined {
-  if (outer === undefined || inner === undefined) return outer ?? inner
-  return (request, work) => outer(request, () => inner(request, work))
 }

@@ -4,7 +4,9 @@ import { addressText } from 'waymark/internal'
 import { BrokerCluster } from './broker-cluster.ts'
 import { BrokerNode } from './broker-node.ts'
 import { checkObject } from './checks.ts'
+import { type Advertised, addressOfListener } from './cluster/brokers.ts'
 import type { BrokerClusterOptions } from './cluster-options.ts'
+import type { ListenerTlsOptions } from './logins/listener-options.ts'
 import { type BrokerOptions, checkOptions } from './options.ts'
 import type { BrokerSource } from './requests/context.ts'
 import type { BrokerRestoreReport } from './restore/report.ts'
@@ -14,13 +16,14 @@ import { TestCalls, TestState } from './testing/test-calls.ts'
 import { createMissingTopics, FirstBatches } from './testing/writing.ts'
 
 export class Broker extends TestCalls implements AsyncDisposable {
-  /** For the `brokers` or `bootstrap.servers` of a client: host and port, IPv6 in brackets. */
+  /** For the `bootstrap.servers` of a client: the first listener's host and port, IPv6 in []. */
   readonly address: string
   /** The metastore that has the broker's metadata. */
   readonly store: Metastore
   /** The cluster whose topics a read replica serves; undefined for other brokers. */
   readonly source: BrokerSource | undefined
   readonly #node: BrokerNode
+  readonly #advertised: Advertised
 
   private constructor(node: BrokerNode, running: RunningBroker, state: TestState) {
     super(state, new TestBrokers(state.calls, () => [running]))
@@ -28,6 +31,7 @@ export class Broker extends TestCalls implements AsyncDisposable {
     this.store = running.broker.store
     this.source = running.broker.source
     this.#node = node
+    this.#advertised = running.broker.advertised
   }
 
   /**
@@ -73,6 +77,20 @@ export class Broker extends TestCalls implements AsyncDisposable {
   /** The report of restore(), or of a start that has finished a restore; else undefined. */
   get restored(): BrokerRestoreReport | undefined {
     return this.#node.restored
+  }
+
+  /** As `address`, of the listener with this name. @throws MetastoreError INVALID_REQUEST */
+  addressOf(listener: string): string {
+    return addressOfListener(this.#advertised, listener)
+  }
+
+  /**
+   * Reads the files of keys and certificates again, for new connections. Open ones stay.
+   * @param tls replaces the option of that name, by the names of listeners
+   * @throws MetastoreError INVALID_REQUEST, and all listeners keep what they had; CLOSED
+   */
+  reloadCertificates(tls: Readonly<Record<string, ListenerTlsOptions>> = {}): void {
+    this.#node.reloadCertificates(tls)
   }
 
   /**

@@ -103,6 +103,7 @@ async function run(
   const stop = firstSignal()
   // A process waits for the other members without end: its supervisor decides when to give up.
   const starting = Broker.start({ startTimeoutMs: TIMER_MS_MAX, ...options })
+  if (options.listeners?.some(({ tls }) => tls !== undefined)) reloadAtSighup(starting, logger)
   const broker = await Promise.race([starting, stop])
   if (typeof broker === 'string') {
     // No need to close: it has answered no client, and a crash does not harm its files.
@@ -123,6 +124,18 @@ async function run(
     await broker.close()
   }
   logger.info({}, 'closed')
+}
+
+/** A signal during the start counts too: the files may have changed since they were read. */
+function reloadAtSighup(starting: Promise<Broker>, logger: Logger): void {
+  process.on('SIGHUP', () => {
+    starting
+      .then(broker => {
+        broker.reloadCertificates()
+        logger.info({}, 'the certificates were read again')
+      })
+      .catch(err => logger.error({ err }, 'the old certificates stay'))
+  })
 }
 
 /** SIGTERM or SIGINT. A second signal ends the process at once. */

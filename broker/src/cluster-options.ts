@@ -3,6 +3,7 @@ import { join } from 'node:path'
 import { type ClusterOptions, Metastore, type MetastoreOptions } from 'waymark'
 import { checkObject, integer, invalid, TIMER_MS_MAX, withDefault } from './checks.ts'
 import type { Ends } from './ending.ts'
+import type { ListenerOptions } from './logins/listener-options.ts'
 import { freePorts } from './network/free-ports.ts'
 import { type BrokerOptions, type CheckedOptions, checkOptions } from './options.ts'
 import { bucketInMemory, temporaryDirectory } from './own-store.ts'
@@ -15,13 +16,17 @@ const IN_MEMORY_INTERVAL_MS = 10_000
 
 /** The options of Broker.start(), but for those that must differ between the brokers. */
 export interface BrokerClusterOptions
-  extends Omit<BrokerOptions, 'metastore' | 'listen' | 'advertise' | 'http' | 'admin'> {
+  extends Omit<BrokerOptions, 'metastore' | 'listen' | 'advertise' | 'listeners' | 'http' | 'admin'> {
   /** How many, 1 to 15. Their ids count from 1. Default 3. */
   brokers?: number
   /** Default: 127.0.0.1. */
   listen?: { host?: string }
   /** Where clients reach the brokers, if that is not where they listen. */
   advertise?: { host: string }
+  /** Each broker has all of them, on free ports. */
+  listeners?: readonly (Omit<ListenerOptions, 'port' | 'advertise'> & {
+    advertise?: { host: string }
+  })[]
   /**
    * Options for the metastore of each broker. Default: a bucket in memory that is gone after
    * close(), one shard for each broker, and an election timeout of 300 ms.
@@ -54,11 +59,15 @@ export async function planCluster(options: BrokerClusterOptions, ends: Ends): Pr
   const { groupInitialDelayMs = 0 } = rest
   const metastore = { ...common, dataDir: await temporaryDirectory(ends) }
   const shared = checkOptions({ ...rest, groupInitialDelayMs, metastore })
-  const ports = await freePorts(2 * count)
-  const members = ports.slice(count).map((port, i) => ({ nodeId: i + 1, host: LOOPBACK, port }))
+  for (const [i, { port, advertise }] of shared.listeners.entries()) {
+    if (port !== 0) throw notForAll(`listeners[${i}].port`)
+    if (advertise?.port !== undefined) throw notForAll(`listeners[${i}].advertise.port`)
+  }
+  const ports = await freePorts((1 + shared.listeners.length) * count)
+  const members = ports.splice(0, count).map((port, i) => ({ nodeId: i + 1, host: LOOPBACK, port }))
   const each = members.map(({ nodeId, ...listen }, i) => ({
     ...shared,
-    listen: { host: shared.listen.host, port: ports[i] },
+    listeners: shared.listeners.map((one, j) => ({ ...one, port: ports[j * count + i] })),
     // A broker that is restarted without a majority waits for the others, however late they come.
     startTimeoutMs: TIMER_MS_MAX,
     metastore: {
@@ -90,7 +99,10 @@ function expectNoneOfOneBroker(options: Record<string, unknown>): void {
     'metastore.cluster.members': cluster.members,
   }
   for (const [name, value] of Object.entries(fields)) {
-    if (value === undefined) continue
-    throw invalid(`${name} cannot be the same for all brokers; to set it, start each by itself`)
+    if (value !== undefined) throw notForAll(name)
   }
+}
+
+function notForAll(name: string): Error {
+  return invalid(`${name} cannot be the same for all brokers; to set it, start each by itself`)
 }

@@ -2,6 +2,7 @@
 import { join } from 'node:path'
 import type { Logger, MetastoreOptions } from 'waymark'
 import { configReader } from 'waymark/internal'
+import { readCertificates } from './logins/certificates.ts'
 import { type BrokerOptions, checkOptions } from './options.ts'
 
 const PORT = 9092
@@ -27,7 +28,11 @@ export async function commandOptions(
   const located = (check: () => unknown, section?: string): unknown =>
     file === undefined ? check() : file.located(check, section)
   const options = (file?.broker() ?? {}) as BrokerOptions
-  located(() => checkOptions(options))
+  located(() => {
+    for (const [i, { tls }] of checkOptions(options).listeners.entries()) {
+      if (tls !== undefined) readCertificates(tls, `listeners[${i}].tls`)
+    }
+  })
 
   const named = (options.metastore ?? {}) as Partial<MetastoreOptions>
   const directory = pathFrom('.', flags.dataDir ?? BROKER_DATA, '--data-dir')
@@ -43,9 +48,17 @@ export async function commandOptions(
   }
   located(() => checkMetastoreOptions(metastore), 'metastore')
 
-  const listen = { ...options.listen, port: flags.port ?? options.listen?.port ?? PORT }
   // A temporary directory would stay behind after each crash.
   const hasRoom = metastore.dataDir === join(directory, 'metadata')
   if (options.source !== undefined && hasRoom) options.source.dataDir ??= join(directory, 'source')
-  return { ...options, listen, metastore: { ...metastore, logger }, logger }
+  return { ...options, ...portsOf(options, flags), metastore: { ...metastore, logger }, logger }
+}
+
+/** `--port` is that of the first listener. Those without a port count on from 9092. */
+function portsOf({ listen, listeners }: BrokerOptions, flags: Flags): BrokerOptions {
+  const withPort = <T extends { port?: number }>(place: T, i: number): T => ({
+    ...place,
+    port: (i === 0 ? flags.port : undefined) ?? place.port ?? PORT + i,
+  })
+  return listeners ? { listeners: listeners.map(withPort) } : { listen: withPort(listen ?? {}, 0) }
 }

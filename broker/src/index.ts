@@ -2,6 +2,11 @@
 export { Broker } from './broker.ts'
 export { BrokerCluster } from './broker-cluster.ts'
 export type { BrokerClusterOptions } from './cluster-options.ts'
+export type {
+  ListenerOptions,
+  ListenerTlsOptions,
+  SaslMechanism,
+} from './logins/listener-options.ts'
 export type { BrokerOptions } from './options.ts'
 export type { ApiName } from './protocol/apis.ts'
 export type { SourceOptions } from './replica/source-options.ts'

@@ -12,10 +12,16 @@ import {
   object,
   optional,
   TIMER_MS_MAX,
-  text,
   topicConfigs,
   withDefault,
 } from './checks.ts'
+import {
+  type CheckedListener,
+  checkListeners,
+  checkUsers,
+  expectLoginFor,
+  type ListenerOptions,
+} from './logins/listener-options.ts'
 import {
   defaultConnections,
   defaultRequestBytes,
@@ -49,6 +55,10 @@ export interface BrokerOptions {
   listen?: { host?: string; port?: number }
   /** Where clients reach this broker, if that is not where it listens. */
   advertise?: { host: string; port?: number }
+  /** Instead of `listen` and `advertise`: ports with or without TLS and logins (docs/security.md). */
+  listeners?: readonly ListenerOptions[]
+  /** The passwords of users, by their names. They stay in memory. Default: only stored users. */
+  users?: Readonly<Record<string, string>>
   /** Topics are created when clients ask for them. Default true; a read replica creates none. */
   autoCreateTopics?: boolean
   /** Partitions of topics whose creator does not say how many. Default 1. */
@@ -130,8 +140,9 @@ export interface BrokerOptions {
 export interface CheckedOptions {
   readonly metastore: BrokerOptions['metastore']
   readonly source: CheckedSource | undefined
-  readonly listen: { readonly host: string; readonly port: number }
-  readonly advertise: { readonly host: string; readonly port: number | undefined } | undefined
+  /** At least one. `listen` and `advertise` have become that one. */
+  readonly listeners: readonly CheckedListener[]
+  readonly users: ReadonlyMap<string, string>
   readonly autoCreateTopics: boolean
   readonly partitions: number
   readonly topicDefaults: ReadonlyMap<string, string>
@@ -158,7 +169,6 @@ export interface CheckedOptions {
 }
 
 const MIB = 1024 * 1024
-const PORT_MAX = 65_535
 /** Six hours. The longest period of upkeep has sixty intervals, and must fit a timer. */
 const UPKEEP_INTERVAL_MS_MAX = 21_600_000
 /** Six days. An idle group expires after seven, and must outlast a transaction with its offsets. */
@@ -181,14 +191,13 @@ export function checkOptions(options: BrokerOptions): CheckedOptions {
     readCacheBytesMax: CACHE_BYTES(options.readCacheBytesMax, 'readCacheBytesMax'),
     pendingBytesMax: PENDING_BYTES(options.pendingBytesMax, 'pendingBytesMax'),
   })
-  const checked = object<Omit<CheckedOptions, 'memory'>>({
+  const checked = object<Omit<CheckedOptions, 'memory'> & Record<'listen' | 'advertise', void>>({
     metastore: () => metastore,
     source: optional(checkSource),
-    listen: object({
-      host: withDefault('127.0.0.1', text),
-      port: withDefault(0, integer(0, PORT_MAX)),
-    }),
-    advertise: optional(object({ host: text, port: optional(integer(1, PORT_MAX)) })),
+    listen: () => {},
+    advertise: () => {},
+    listeners: () => checkListeners(options),
+    users: withDefault(new Map(), checkUsers),
     autoCreateTopics: withDefault(options.source === undefined, boolean),
     partitions: PARTITIONS,
     topicDefaults: withDefault(new Map(), checkTopicDefaults),
@@ -218,6 +227,7 @@ export function checkOptions(options: BrokerOptions): CheckedOptions {
   })(options, 'options')
   if (checked.source !== undefined) checkBesideSource(options, checked.source)
   checkFirstRecords(checked)
+  expectLoginFor(checked.users, checked.listeners)
   const { min, max } = checked.groupSessionMs
   if (min <= max) return { ...checked, memory }
   throw invalid(`groupSessionMs.min is ${min}, and groupSessionMs.max is only ${max}`)

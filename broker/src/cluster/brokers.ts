@@ -4,7 +4,13 @@
  */
 import { type Logger, type Metastore, MetastoreError } from 'waymark'
 import { addressText } from 'waymark/internal'
+import { invalid, show } from '../checks.ts'
+import { PLAIN_LISTENER } from '../network/identity.ts'
 import type { TopicRegistry } from '../topics/registry.ts'
+import type { NodeRow } from '../topics/rows.ts'
+
+/** Where clients reach a broker: by its first listener, and by each of them. */
+export type Advertised = Readonly<Omit<NodeRow, 'formatLevel'>>
 
 export interface BrokerAddress {
   readonly nodeId: number
@@ -17,22 +23,43 @@ interface Member {
   readonly store: Metastore
   readonly topics: TopicRegistry
   readonly nodeId: number
-  readonly advertised: { readonly host: string; readonly port: number }
+  readonly advertised: Advertised
   readonly logger: Logger
 }
 
-/** The brokers that clients can connect to, by their ids. This one is always among them. */
-export function brokersOf({ store, topics, nodeId: own, advertised }: Member): BrokerAddress[] {
+export function listenersOf({
+  listeners,
+  host,
+  port,
+}: Advertised): NonNullable<Advertised['listeners']> {
+  return listeners ?? [{ name: PLAIN_LISTENER, host, port }]
+}
+
+/** @throws MetastoreError INVALID_REQUEST when the broker has no such listener */
+export function addressOfListener(advertised: Advertised, listener: string): string {
+  const all = listenersOf(advertised)
+  const found = all.find(({ name }) => name === listener)
+  if (found !== undefined) return addressText(found)
+  const names = all.map(({ name }) => name).join(', ')
+  throw invalid(`there is no listener ${show(listener)}; there are ${names}`)
+}
+
+/**
+ * The brokers that clients can connect to, by their ids. This one is always among them.
+ * @param listener gives the addresses, and a broker without it is left out. Default: each one's first
+ */
+export function brokersOf(member: Member, listener?: string): BrokerAddress[] {
+  const { store, topics, nodeId: own, advertised } = member
   const members = store.members()
   const connected = members.filter(({ isConnected }) => isConnected)
   // Without a majority this broker may be the one that is cut off. Its clients would forget the
   // brokers that it leaves out, and could ask nobody else.
   const listed = 2 * connected.length > members.length ? connected : members
-  const others = listed.flatMap(({ nodeId }) => {
-    const row = nodeId === own ? undefined : topics.nodes.get(nodeId)
-    return row === undefined ? [] : [{ nodeId, host: row.host, port: row.port, rack: null }]
+  const all = [...new Set([own, ...listed.map(({ nodeId }) => nodeId)])].flatMap(nodeId => {
+    const row = nodeId === own ? advertised : topics.nodes.get(nodeId)
+    const address = row && listenersOf(row).find(({ name }) => name === (listener ?? name))
+    return address ? [{ nodeId, host: address.host, port: address.port, rack: null }] : []
   })
-  const all = [...others, { nodeId: own, host: advertised.host, port: advertised.port, rack: null }]
   return all.sort((a, b) => a.nodeId - b.nodeId)
 }
 
@@ -43,7 +70,9 @@ export function brokersOf({ store, topics, nodeId: own, advertised }: Member): B
  */
 export async function register(member: Member): Promise<void> {
   const { store, topics, nodeId, advertised, logger } = member
-  await topics.register(advertised, () => {
+  // The usual single listener needs no list.
+  const isPlain = listenersOf(advertised).every(({ name }) => name === PLAIN_LISTENER)
+  await topics.register(isPlain ? { ...advertised, listeners: undefined } : advertised, () => {
     const address = addressText(advertised)
     const twin = store.members().find(other => {
       const row = topics.nodes.get(other.nodeId)

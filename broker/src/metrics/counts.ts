@@ -2,6 +2,7 @@
  * The numbers that a broker keeps about its work. Its parts raise them directly, and only a scrape
  * turns them into metrics. docs/metrics.md explains each.
  */
+import type { LoginFailure } from '../network/stranger.ts'
 import type { ApiName } from '../protocol/apis.ts'
 import { Durations } from './durations.ts'
 
@@ -86,6 +87,14 @@ export class Counts {
   /** By the name of the share. The part that holds a share enters it. */
   readonly memory: Map<string, MemoryShare> = new Map()
   connections: () => number = () => 0
+  readonly failedLogins: Record<LoginFailure, number> = {
+    credentials: 0,
+    mechanism: 0,
+    protocol: 0,
+    tls: 0,
+    timeout: 0,
+    crowded: 0,
+  }
   readonly apis: Map<ApiName, ApiCounts> = new Map()
 
   readonly #hasTopic: (topicId: string) => boolean

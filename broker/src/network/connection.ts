@@ -11,14 +11,17 @@
  */
 
 import type { Socket } from 'node:net'
+import type { Writable } from 'node:stream'
 import { clock } from 'waymark/internal'
 import { APIS } from '../protocol/apis.ts'
 import { lease, release } from '../protocol/leased-memory.ts'
 import { ProtocolError } from '../protocol/wire.ts'
 import type { ClientMemory } from './client-memory.ts'
 import { readingInto } from './direct-socket.ts'
+import type { Identity } from './identity.ts'
 import type { MemoryBudget } from './memory-budget.ts'
 import { fullBudgetOf, RequestRoom } from './request-room.ts'
+import { slicedWriter } from './sliced-writer.ts'
 
 const PRODUCE = APIS.Produce.request.api
 
@@ -70,7 +73,13 @@ interface Request {
 
 export class Connection {
   readonly remoteAddress: string
+  readonly listener: string
+  readonly principal: string
+  /** By clock.monotonicMs(). */
+  readonly connectedAt: number = clock.monotonicMs()
   readonly #socket: Socket
+  /** Takes the answers: without TLS, the socket itself. */
+  readonly #out: Writable
   readonly #options: ConnectionOptions
   /** What has come after the last request that was begun. */
   #rest: Buffer = NOTHING
@@ -101,19 +110,22 @@ export class Connection {
   /** The chunks of answers that the socket has, and may not have sent yet. */
   #sentChunks: Uint8Array[] = []
 
-  /** @param accepted has not read yet */
-  constructor(accepted: Socket, options: ConnectionOptions) {
+  /** @param accepted is at the beginning of a request, and has nothing left to write */
+  constructor(accepted: Socket, { listener, principal }: Identity, options: ConnectionOptions) {
+    this.listener = listener
+    this.principal = principal
     this.#options = options
     const socket = readingInto(accepted, {
       room: () => this.#nextRoom(),
       onRead: (sizeBytes, room) => this.#onRead(sizeBytes, room),
     })
     this.#socket = socket
+    this.#out = 'encrypted' in socket ? slicedWriter(socket) : socket
     this.remoteAddress = socket.remoteAddress ?? ''
     socket.setNoDelay(true)
     socket.setTimeout(options.idleMs ?? IDLE_MS)
     socket.on('timeout', () => this.#onTimeout())
-    socket.on('drain', () => this.#send())
+    this.#out.on('drain', () => this.#send())
     // The client is gone, which is no failure of the broker. 'close' follows.
     socket.on('error', () => {})
     socket.on('close', () => this.#onClose())
@@ -121,7 +133,7 @@ export class Connection {
 
   /** Nothing can be sent any more. */
   get isClosed(): boolean {
-    return !this.#socket.writable
+    return !(this.#socket.writable && this.#out.writable)
   }
 
   /** Closes the connection at once. */
@@ -132,7 +144,7 @@ export class Connection {
   /** Sends the answers that are ready, and then closes when the client does. Reads nothing more. */
   end(): void {
     this.#send()
-    this.#socket.end()
+    this.#out.end()
     // What still comes is thrown away: closing with unread bytes would take the answers back.
     this.#socket.resume()
   }
@@ -166,7 +178,7 @@ export class Connection {
 
   /** The client has sent a part of a request, or has read a part of its answers. */
   get #isMidway(): boolean {
-    return this.#frame !== undefined || this.#socket.writableNeedDrain
+    return this.#frame !== undefined || this.#out.writableNeedDrain
   }
 
   /** Nothing was read or written for a while. A client that waits for an answer is not idle. */
@@ -321,7 +333,7 @@ export class Connection {
   /** Sends the answers that are next in order, until the client has to read first. */
   #send(): void {
     if (this.isClosed) return
-    const socket = this.#socket
+    const socket = this.#out
     let count = 0
     socket.cork()
     for (; !socket.writableNeedDrain; count++) {

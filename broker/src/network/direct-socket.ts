@@ -17,11 +17,13 @@ interface WithHandle {
   _handle?: { useUserBuffer?: unknown } | null
 }
 
-/** @param accepted has not read yet, and must not be used afterwards */
+/** @param accepted has nothing left to write, and must not be used afterwards */
 export function readingInto(accepted: Socket, receiver: Receiver): Socket {
   const { _handle: handle } = accepted as WithHandle
-  if (typeof handle?.useUserBuffer !== 'function') {
-    // Another runtime than Node, or a stream that is no socket.
+  // Node decrypts into memory of its own. Bytes that came behind a login must be read first.
+  const mustCopy = 'encrypted' in accepted || accepted.readableLength > 0
+  // Another runtime than Node has no such handle.
+  if (mustCopy || typeof handle?.useUserBuffer !== 'function') {
     return accepted.on('data', chunk => receiver.onRead(chunk.length, chunk)).resume()
   }
   ;(accepted as WithHandle)._handle = null

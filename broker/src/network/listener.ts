@@ -1,80 +1,144 @@
-/** Accepts the connections of clients, and ends them with the broker. */
+/** Accepts the connections of clients on all ports of a broker, and ends them with the broker. */
 
 import { once } from 'node:events'
-import { createServer, type Server } from 'node:net'
+import { type AddressInfo, createServer, type Server, type Socket } from 'node:net'
 import { clock, nextTurn } from 'waymark/internal'
 import { freeSpares } from '../protocol/leased-memory.ts'
+import { ProtocolError } from '../protocol/wire.ts'
 import { Connection, type ConnectionOptions } from './connection.ts'
+import { ANONYMOUS, type Identity } from './identity.ts'
+import { LoginError, Stranger } from './stranger.ts'
 
 /** Clients have so long to close their connections when the broker ends. */
 const CLOSE_MS = 500
+/** A client has so long for TLS and its login together. */
+const LOGIN_MS = 10_000
 
 export interface ListenerOptions extends Omit<ConnectionOptions, 'onClose' | 'onError'> {
+  /** With the strangers. A further connection replaces a stranger, or else is closed at once. */
+  readonly connectionsMax: number
+  readonly strangersMax: number
+  /** @param client undefined: no connection could be accepted */
+  onError(error: unknown, client: { readonly remoteAddress: string } | undefined): void
+}
+
+/** Finds out who the clients of a port are. */
+export interface Guard {
+  /** @throws LoginError, ProtocolError; anything when the connection has ended */
+  identify(stranger: Stranger): Promise<Identity>
+  onFailure(error: LoginError, client: string): void
+}
+
+export interface Port {
+  readonly name: string
   readonly host: string
   /** 0: any that is free. */
   readonly port: number
-  /** Further ones are closed at once. */
-  readonly connectionsMax: number
-  /** @param client undefined: no connection could be accepted */
-  onError(error: unknown, client: Connection | undefined): void
+  /** undefined: all clients are anonymous. */
+  readonly guard?: Guard | undefined
 }
 
 export class Listener {
-  readonly #server: Server
-  readonly #connections = new Set<Connection>()
-  readonly #closed: Promise<void>
+  readonly #options: ListenerOptions
+  readonly #servers: Server[] = []
+  readonly #closed: Promise<void>[] = []
+  readonly #connections = new Map<Connection, Identity>()
+  /** The oldest first. */
+  readonly #strangers = new Set<Stranger>()
   /** Set by close(). */
   #onLastClosed: (() => void) | undefined
 
-  private constructor(options: ListenerOptions) {
-    const onClose = (connection: Connection): void => {
-      this.#connections.delete(connection)
-      if (this.#connections.size === 0) this.#onLastClosed?.()
-    }
-    // The server does not count a socket whose handle has moved (direct-socket.ts).
-    this.#server = createServer({ pauseOnConnect: true }, socket => {
-      if (this.#connections.size >= options.connectionsMax) socket.destroy()
-      else this.#connections.add(new Connection(socket, { ...options, onClose }))
-    })
-    this.#closed = new Promise(resolve => this.#server.once('close', () => resolve()))
+  constructor(options: ListenerOptions) {
+    this.#options = options
   }
 
-  /** @throws the error of the system, for example EADDRINUSE */
-  static async open(options: ListenerOptions): Promise<Listener> {
-    const listener = new Listener(options)
-    const server = listener.#server
-    server.listen(options.port, options.host)
-    await once(server, 'listening')
+  /** @returns the port's number @throws the error of the system, for example EADDRINUSE */
+  async listen(port: Port): Promise<number> {
+    const server = createServer({ pauseOnConnect: true }, socket => this.#accept(socket, port))
+    await once(server.listen(port.port, port.host), 'listening')
     // For example when the process has no file descriptors left.
-    server.on('error', error => options.onError(error, undefined))
-    return listener
+    server.on('error', error => this.#options.onError(error, undefined))
+    this.#servers.push(server)
+    this.#closed.push(new Promise(resolve => server.once('close', () => resolve())))
+    return (server.address() as AddressInfo).port
   }
 
-  /** Binds the address for a moment. @throws as open() */
-  static async expectFree({ host, port }: Pick<ListenerOptions, 'host' | 'port'>): Promise<void> {
+  /** Binds the address for a moment. @throws as listen() */
+  static async expectFree({ host, port }: Pick<Port, 'host' | 'port'>): Promise<void> {
     const server = createServer(socket => socket.destroy())
     await once(server.listen(port, host), 'listening')
     await once(server.close(), 'close')
   }
 
+  /** A server does not count a socket whose handle has moved (direct-socket.ts). */
   get connections(): number {
-    return this.#connections.size
+    return this.#connections.size + this.#strangers.size
   }
 
-  get port(): number {
-    const address = this.#server.address()
-    return typeof address === 'object' && address !== null ? address.port : 0
+  #accept(socket: Socket, { name, guard }: Port): void {
+    const { connectionsMax, strangersMax } = this.#options
+    const isCrowded = guard !== undefined && this.#strangers.size >= strangersMax
+    if ((isCrowded || this.connections >= connectionsMax) && !this.#dropStranger()) {
+      guard?.onFailure(crowded(), socket.remoteAddress ?? '')
+      socket.destroy()
+    } else if (guard === undefined) this.#add(socket, { listener: name, principal: ANONYMOUS })
+    else void this.#admit(socket, guard)
   }
 
-  /** Accepts no more connections. */
+  /** Silent strangers must not lock others out. Those that are being served stay, so some finish. */
+  #dropStranger(): boolean {
+    for (const stranger of this.#strangers) {
+      if (stranger.isServed) continue
+      stranger.refuse(crowded())
+      return this.#strangers.delete(stranger)
+    }
+    return false
+  }
+
+  async #admit(socket: Socket, guard: Guard): Promise<void> {
+    const stranger: Stranger = new Stranger(socket, LOGIN_MS, error =>
+      guard.onFailure(error, stranger.remoteAddress),
+    )
+    this.#strangers.add(stranger)
+    try {
+      const identity = await guard.identify(stranger)
+      if (stranger.isClosed || identity.isRevoked?.()) stranger.close()
+      else this.#add(stranger.admit(), identity)
+    } catch (error) {
+      if (error instanceof LoginError) stranger.fail(error)
+      else if (error instanceof ProtocolError) stranger.fail(malformed())
+      else if (!stranger.isClosed) this.#options.onError(error, stranger)
+      stranger.close()
+    } finally {
+      this.#strangers.delete(stranger)
+    }
+  }
+
+  #add(socket: Socket, identity: Identity): void {
+    const onClose = (connection: Connection): void => {
+      this.#connections.delete(connection)
+      if (this.#connections.size === 0) this.#onLastClosed?.()
+    }
+    this.#connections.set(new Connection(socket, identity, { ...this.#options, onClose }), identity)
+  }
+
+  /** Closes the connections of users that were deleted. */
+  closeRevoked(): void {
+    for (const [connection, { isRevoked }] of this.#connections) {
+      if (isRevoked?.()) connection.close()
+    }
+  }
+
+  /** Accepts no more connections, and completes no more logins. */
   stop(): void {
-    this.#server.close()
+    for (const server of this.#servers) server.close()
+    for (const stranger of this.#strangers) stranger.close()
   }
 
   /** Ends all connections at once, without their answers. Call close() afterwards. */
   destroy(): void {
     this.stop()
-    for (const connection of this.#connections) connection.close()
+    for (const connection of this.#connections.keys()) connection.close()
   }
 
   /** Ends all connections, after the answers to requests that are done. */
@@ -82,17 +146,26 @@ export class Listener {
     this.stop()
     // A request that was done a moment ago has its answer after some promises.
     await nextTurn()
-    for (const connection of this.#connections) connection.end()
+    for (const connection of this.#connections.keys()) connection.end()
     const timer = clock.setTimeout(() => {
-      for (const connection of this.#connections) connection.close()
+      for (const connection of this.#connections.keys()) connection.close()
     }, CLOSE_MS)
     if (this.#connections.size > 0) {
       await new Promise<void>(resolve => {
         this.#onLastClosed = resolve
       })
     }
-    await this.#closed
+    await Promise.all(this.#closed)
     clock.clear(timer)
     freeSpares()
   }
+}
+
+function crowded(): LoginError {
+  return new LoginError('crowded', 'too many clients are connected, or have not logged in yet')
+}
+
+/** A ProtocolError quotes numbers of the frame, which may be a part of a password. */
+function malformed(): LoginError {
+  return new LoginError('protocol', 'a request before the login is malformed, or too new')
 }

@@ -3,6 +3,7 @@ import * as cluster from './messages/cluster.ts'
 import * as data from './messages/data.ts'
 import * as groups from './messages/groups.ts'
 import * as tools from './messages/tools.ts'
+import * as logins from './messages/logins.ts'
 import * as topics from './messages/topics.ts'
 import * as transactions from './messages/transactions.ts'
 import type { Content } from './schema.ts'
@@ -27,6 +28,10 @@ export const APIS = {
     response: groups.describeGroupsResponse,
   },
   ListGroups: { request: groups.listGroupsRequest, response: groups.listGroupsResponse },
+  SaslHandshake: {
+    request: logins.saslHandshakeRequest,
+    response: logins.saslHandshakeResponse,
+  },
   ApiVersions: { request: cluster.apiVersionsRequest, response: cluster.apiVersionsResponse },
   CreateTopics: { request: topics.createTopicsRequest, response: topics.createTopicsResponse },
   DeleteTopics: { request: topics.deleteTopicsRequest, response: topics.deleteTopicsResponse },
@@ -45,6 +50,10 @@ export const APIS = {
     request: cluster.describeLogDirsRequest,
     response: cluster.describeLogDirsResponse,
   },
+  SaslAuthenticate: {
+    request: logins.saslAuthenticateRequest,
+    response: logins.saslAuthenticateResponse,
+  },
   CreatePartitions: {
     request: topics.createPartitionsRequest,
     response: topics.createPartitionsResponse,
@@ -55,6 +64,14 @@ export const APIS = {
     response: topics.incrementalAlterConfigsResponse,
   },
   OffsetDelete: { request: groups.offsetDeleteRequest, response: groups.offsetDeleteResponse },
+  DescribeUserScramCredentials: {
+    request: logins.describeUserScramCredentialsRequest,
+    response: logins.describeUserScramCredentialsResponse,
+  },
+  AlterUserScramCredentials: {
+    request: logins.alterUserScramCredentialsRequest,
+    response: logins.alterUserScramCredentialsResponse,
+  },
   DescribeCluster: {
     request: cluster.describeClusterRequest,
     response: cluster.describeClusterResponse,

@@ -1,5 +1,6 @@
 /** DescribeConfigs, AlterConfigs and IncrementalAlterConfigs, for topics and brokers. */
 import { addressText } from 'waymark/internal'
+import { listenersOf } from '../cluster/brokers.ts'
 import type { RequestOf, ResponseOf } from '../protocol/apis.ts'
 import { ERROR, KafkaError } from '../protocol/errors.ts'
 import { BROKER_CONFIGS, type Setting, SOURCE } from '../topics/broker-configs.ts'
@@ -142,8 +143,9 @@ function entryOf(
 function optionsOf({ nodeId, advertised, options }: BrokerContext): ConfigEntry[] {
   const { BOOLEAN, INT, LIST } = CONFIG_TYPE
   const { groupSessionMs, groupInitialDelayMs } = options
+  const listeners = listenersOf(advertised).map(one => `${one.name}://${addressText(one)}`)
   const entries: [name: string, configType: number, value: unknown][] = [
-    ['advertised.listeners', LIST, `PLAINTEXT://${addressText(advertised)}`],
+    ['advertised.listeners', LIST, listeners.join(',')],
     ['auto.create.topics.enable', BOOLEAN, options.autoCreateTopics],
     ['broker.id', INT, nodeId],
     ['default.replication.factor', INT, 1],

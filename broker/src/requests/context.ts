@@ -1,5 +1,6 @@
 /** What the handlers of requests work with. */
 import type { Logger, Metastore, MetastoreError, ReadReplica } from 'waymark'
+import type { Advertised } from '../cluster/brokers.ts'
 import type { Leadership } from '../cluster/leadership.ts'
 import type { GroupCoordinator } from '../groups/coordinator.ts'
 import type { Logs } from '../log/logs.ts'
@@ -19,7 +20,7 @@ export interface BrokerContext {
   readonly nodeId: number
   readonly clusterId: string
   /** Where clients reach this broker. */
-  readonly advertised: { readonly host: string; readonly port: number }
+  readonly advertised: Advertised
   readonly options: CheckedOptions
   readonly leadership: Leadership
   readonly topics: TopicRegistry
@@ -66,6 +67,12 @@ export interface Client {
   readonly version: number
   readonly clientId: string
   readonly host: string
+  /** The name of the listener by which the client has come. */
+  readonly listener: string
+  /** Who the client has proved to be, as in `User:alice`; else `User:ANONYMOUS`. */
+  readonly principal: string
+  /** When its connection began to be served, by clock.monotonicMs(); undefined: it has none. */
+  readonly connectedAt?: number | undefined
   /** The connection is gone: the answer is not needed any more. */
   readonly isClosed: boolean
   /** The request's memory; undefined: it has not come over a connection, and has no limit. */

@@ -20,6 +20,7 @@ type Refuse<N extends ApiName> = (
   failure: Failure,
   version: number,
   broker: BrokerContext,
+  listener: string,
 ) => Sketch<ResponseOf<N>>
 
 interface NamedPartitions {
@@ -50,11 +51,11 @@ const REFUSALS: { readonly [N in ApiName]: Refuse<N> } = {
     })),
   }),
   ListOffsets: ({ topics }, failure) => ({ topics: inEachPartition(topics, failure) }),
-  Metadata: ({ topics }, failure, version, broker) => {
+  Metadata: ({ topics }, failure, version, broker, listener) => {
     const wantsAll = topics === null || (version === 0 && topics.length === 0)
     const wanted = wantsAll ? broker.topics.all() : topics
     return {
-      brokers: brokersOf(broker),
+      brokers: brokersOf(broker, listener),
       clusterId: broker.clusterId,
       controllerId: broker.topics.controller ?? broker.nodeId,
       topics: wanted.map(({ name, topicId }) => ({ name, topicId, ...failure })),
@@ -88,6 +89,16 @@ const REFUSALS: { readonly [N in ApiName]: Refuse<N> } = {
     groups: groups.map(groupId => ({ groupId, ...failure })),
   }),
   ListGroups: (_, failure) => failure,
+  SaslHandshake: (_, failure) => failure,
+  SaslAuthenticate: (_, failure) => failure,
+  DescribeUserScramCredentials: ({ users }, failure) => ({
+    ...failure,
+    results: (users ?? []).map(({ name }) => ({ user: name, ...failure })),
+  }),
+  AlterUserScramCredentials: ({ deletions, upsertions }, failure) => {
+    const users = new Set([...deletions, ...upsertions].map(({ name }) => name))
+    return { results: Array.from(users, user => ({ user, ...failure })) }
+  },
   ApiVersions: (_, failure) => ({ ...apiVersions(), ...failure }),
   CreateTopics: ({ topics }, failure) => ({
     topics: topics.map(({ name }) => ({ name, ...failure })),
@@ -163,7 +174,8 @@ export function errorAnswer(
   { name, content, client }: Request,
   failure: Failure,
 ): ResponseOf<ApiName> | undefined {
-  const sketch = (REFUSALS[name] as Refuse<ApiName>)(content, failure, client.version, broker)
+  const refuse = REFUSALS[name] as Refuse<ApiName>
+  const sketch = refuse(content, failure, client.version, broker, client.listener)
   if (!hasCode(sketch)) return undefined
   return complete<ResponseOf<ApiName>>(APIS[name].response.fields, sketch)
 }

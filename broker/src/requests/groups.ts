@@ -37,7 +37,7 @@ export const findCoordinator: Handler<'FindCoordinator'> = async (broker, reques
     keys.map(async key => {
       let node = { nodeId: -1, host: '', port: -1 }
       const outcome = await broker.refusals.attempt('FindCoordinator', client, key, async () => {
-        node = coordinatorOf(broker, key, request.keyType)
+        node = coordinatorOf(broker, key, request.keyType, client.listener)
       })
       return { key, ...node, ...outcome }
     }),
@@ -49,14 +49,19 @@ export const findCoordinator: Handler<'FindCoordinator'> = async (broker, reques
  * @throws KafkaError COORDINATOR_NOT_AVAILABLE, INVALID_REQUEST; for transactions on a read replica
  *   TRANSACTIONAL_ID_AUTHORIZATION_FAILED, because clients then stop asking
  */
-function coordinatorOf(broker: BrokerContext, key: string, keyType: number): BrokerAddress {
+function coordinatorOf(
+  broker: BrokerContext,
+  key: string,
+  keyType: number,
+  listener: string,
+): BrokerAddress {
   const isTransaction = keyType === KEY_TYPE.TRANSACTION
   if (isTransaction) broker.transactions.expectOffered()
   else if (keyType !== KEY_TYPE.GROUP) {
     throw new KafkaError(ERROR.INVALID_REQUEST, `there are no coordinators of type ${keyType}`)
   }
   const nodeId = (isTransaction ? broker.transactions : broker.groups).coordinatorOf(key)
-  const node = brokersOf(broker).find(other => other.nodeId === nodeId)
+  const node = brokersOf(broker, listener).find(other => other.nodeId === nodeId)
   if (node !== undefined) return node
   throw new KafkaError(ERROR.COORDINATOR_NOT_AVAILABLE, 'a coordinator is being elected')
 }

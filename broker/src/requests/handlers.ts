@@ -28,6 +28,12 @@ import { describeClientQuotas } from './quotas.ts'
 import { describeTopicPartitions } from './topic-pages.ts'
 import { createPartitions, createTopics, deleteTopics } from './topics.ts'
 import {
+  alterUserScramCredentials,
+  describeUserScramCredentials,
+  saslAuthenticate,
+  saslHandshake,
+} from './users.ts'
+import {
   addOffsetsToTxn,
   addPartitionsToTxn,
   describeTransactions,
@@ -51,6 +57,7 @@ export const HANDLERS: { readonly [N in ApiName]: Handler<N> } = {
   SyncGroup: syncGroup,
   DescribeGroups: describeGroups,
   ListGroups: listGroups,
+  SaslHandshake: saslHandshake,
   ApiVersions: answerApiVersions,
   CreateTopics: createTopics,
   DeleteTopics: deleteTopics,
@@ -60,10 +67,13 @@ export const HANDLERS: { readonly [N in ApiName]: Handler<N> } = {
   DescribeConfigs: describeConfigs,
   AlterConfigs: alterConfigs,
   DescribeLogDirs: describeLogDirs,
+  SaslAuthenticate: saslAuthenticate,
   CreatePartitions: createPartitions,
   DeleteGroups: deleteGroups,
   IncrementalAlterConfigs: incrementalAlterConfigs,
   OffsetDelete: offsetDelete,
+  DescribeUserScramCredentials: describeUserScramCredentials,
+  AlterUserScramCredentials: alterUserScramCredentials,
   DescribeCluster: describeCluster,
   ElectLeaders: electLeaders,
   ListPartitionReassignments: listPartitionReassignments,

@@ -96,7 +96,7 @@ export class InCluster {
     }
     const answer = (await work()) as ResponseOf<'Produce'> | undefined
     if (answer === undefined) return undefined
-    const leaders = new NewLeaders(broker)
+    const leaders = new NewLeaders(broker, client.listener)
     for (const { name, partitionResponses } of answer.responses) {
       for (const outcome of partitionResponses) {
         if (outcome.errorCode === ERROR.NONE) continue
@@ -117,7 +117,7 @@ export class InCluster {
     )
     const isCurrent = isKnown || (await refreshed(broker))
     const answer = (await work()) as ResponseOf<'Fetch'>
-    const leaders = new NewLeaders(broker)
+    const leaders = new NewLeaders(broker, client.listener)
     for (const response of answer.responses) {
       for (const outcome of response.partitions) {
         if (outcome.errorCode === ERROR.NONE) continue
@@ -172,11 +172,13 @@ function doubt(outcome: Outcome, instead: ErrorCode): void {
 /** The leaders that one answer names, so that its client need not ask for Metadata first. */
 class NewLeaders {
   readonly #broker: BrokerContext
+  readonly #listener: string
   #brokers: BrokerAddress[] | undefined
   readonly #named: BrokerAddress[] = []
 
-  constructor(broker: BrokerContext) {
+  constructor(broker: BrokerContext, listener: string) {
     this.#broker = broker
+    this.#listener = listener
   }
 
   nameIn(outcome: Outcome, topic: Topic | undefined, partition: number): void {
@@ -188,7 +190,7 @@ class NewLeaders {
     const leader = store.leaderOf(store.shardOf({ topicId: topic.topicId, partition }))
     // A broker that stops refuses batches before it has handed its shards over.
     if (leader === undefined || (isMoved && leader.nodeId === nodeId)) return
-    this.#brokers ??= brokersOf(this.#broker)
+    this.#brokers ??= brokersOf(this.#broker, this.#listener)
     const address = this.#brokers.find(other => other.nodeId === leader.nodeId)
     if (address === undefined) return
     outcome.currentLeader = { leaderId: leader.nodeId, leaderEpoch: leader.term }

@@ -46,7 +46,7 @@ export const metadata: Handler<'Metadata'> = async (broker, request, client) => 
   const count = known.reduce((sum, topic) => sum + (topic?.partitions ?? 1), 0)
   client.room?.keepAnswer(Math.max(client.room.answerBytes, count * PARTITION_BYTES))
   const isCurrent = await refreshed(broker)
-  const brokers = brokersOf(broker)
+  const brokers = brokersOf(broker, client.listener)
   const topicAuthorizedOperations = request.includeTopicAuthorizedOperations
     ? TOPIC_OPERATIONS
     : NOT_ASKED
@@ -170,10 +170,10 @@ export function showsEpochs(
 
 // ---------------------------------------------------------------- DescribeCluster
 
-export const describeCluster: Handler<'DescribeCluster'> = async (broker, request) => {
+export const describeCluster: Handler<'DescribeCluster'> = async (broker, request, client) => {
   const { endpointType } = request
   if (endpointType !== ENDPOINT.BROKERS) return refusedEndpoint(endpointType)
-  const brokers = brokersOf(broker)
+  const brokers = brokersOf(broker, client.listener)
   return {
     throttleTimeMs: 0,
     errorCode: ERROR.NONE,

@@ -4,6 +4,7 @@
  */
 import type { Logger } from 'waymark'
 import { clock } from 'waymark/internal'
+import type { LoginError } from '../network/stranger.ts'
 import type { ApiName } from '../protocol/apis.ts'
 import { ERROR, type ErrorCode, KafkaError } from '../protocol/errors.ts'
 
@@ -109,6 +110,12 @@ export class RefusalLog {
     const leftOut = this.#take(String((err as Error | undefined)?.name))
     if (leftOut === undefined) return
     this.#logger.warn({ err, client, leftOut }, 'a connection was closed')
+  }
+
+  addFailedLogin({ reason, message }: LoginError, listener: string, client: string): void {
+    const leftOut = this.#take(`login ${reason}`)
+    if (leftOut === undefined) return
+    this.#logger.warn({ listener, client, reason, err: { message }, leftOut }, 'a login has failed')
   }
 
   /** @returns the lines that were left out before this one; undefined: leave it out too */

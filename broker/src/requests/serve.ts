@@ -29,9 +29,8 @@ export interface Request {
   readonly client: Client
 }
 
-interface Origin {
+interface Origin extends Pick<Client, 'listener' | 'principal' | 'connectedAt' | 'isClosed'> {
   readonly remoteAddress: string
-  readonly isClosed: boolean
 }
 
 /** A class, because a literal with a getter gives each request a shape of its own in V8. */
@@ -55,6 +54,18 @@ class Sender implements Client {
     this.#connection = connection
   }
 
+  get listener(): string {
+    return this.#connection.listener
+  }
+
+  get principal(): string {
+    return this.#connection.principal
+  }
+
+  get connectedAt(): number | undefined {
+    return this.#connection.connectedAt
+  }
+
   get isClosed(): boolean {
     return this.#connection.isClosed
   }
@@ -65,6 +76,15 @@ export type Answering = Promise<ResponseOf<ApiName> | undefined>
 
 /** Stands between a request and its handler, which `work` calls. */
 export type Interceptor = (request: Request, work: () => Answering) => Answering
+
+/** A request meets `outer` first. */
+export function around(
+  outer: Interceptor | undefined,
+  inner: Interceptor | undefined,
+): Interceptor | undefined {
+  if (outer === undefined || inner === undefined) return outer ?? inner
+  return (request, work) => outer(request, () => inner(request, work))
+}
 
 /**
  * @returns the whole answer; undefined: the client wants none

@@ -44,6 +44,11 @@ export const METRICS: Readonly<Record<string, Definition>> = {
   },
   connections: single('Clients that are connected', ({ counts }) => counts.connections()),
   connections_max: single('The limit of connections', ({ options }) => options.connectionsMax),
+  failed_logins_total: byKey(
+    'Connections that were closed before their login or TLS handshake was complete',
+    'reason',
+    ({ counts }) => counts.failedLogins,
+  ),
 
   received_bytes_total: byTopic('Bytes of batches that producers have sent', 'bytesIn'),
   received_records_total: byTopic('Records that producers have sent', 'recordsIn'),

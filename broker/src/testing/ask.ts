@@ -1,4 +1,5 @@
 /** Sends the requests of the calls for tests straight to the handlers: no fault meets them. */
+import { NO_LOGIN } from '../network/identity.ts'
 import { APIS, type RequestOf, type ResponseOf } from '../protocol/apis.ts'
 import { ERROR, type ErrorCode, KafkaError } from '../protocol/errors.ts'
 import { complete, type Sketch } from '../protocol/sketch.ts'
@@ -14,7 +15,8 @@ export async function ask<N extends keyof typeof VERSIONS>(
   name: N,
   sketch: Sketch<RequestOf<N>>,
 ): Promise<ResponseOf<N>> {
-  const client: Client = { version: VERSIONS[name], clientId: 'test', host: '', isClosed: false }
+  const version = VERSIONS[name]
+  const client: Client = { ...NO_LOGIN, version, clientId: 'test', host: '', isClosed: false }
   const request = complete<RequestOf<N>>(APIS[name].request.fields, sketch)
   return (await (HANDLERS[name] as Handler<N>)(broker, request, client)) as ResponseOf<N>
 }

@@ -53,6 +53,10 @@ export const SUBJECTS: { readonly [N in ApiName]: Subjects<RequestOf<N>> } = {
   SyncGroup: OF_GROUP,
   DescribeGroups: { group: ({ groups }) => groups },
   ListGroups: {},
+  SaslHandshake: {},
+  SaslAuthenticate: {},
+  DescribeUserScramCredentials: {},
+  AlterUserScramCredentials: {},
   ApiVersions: {},
   CreateTopics: OF_TOPICS,
   DeleteTopics: {

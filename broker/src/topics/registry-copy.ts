@@ -2,6 +2,7 @@
 import { clock, unknownVersion } from 'waymark/internal'
 import { BrokerConfigs } from './broker-configs.ts'
 import { TopicConfigs } from './configs.ts'
+import { RowTables } from './row-table.ts'
 import {
   BROKER_KEY,
   brokerRow,
@@ -64,6 +65,7 @@ export class Copy {
   readonly nodes = new Map<number, NodeRow>()
   /** The keys of all rows. */
   readonly keys = new Set<string>()
+  readonly tables: RowTables = new RowTables()
   formatLevel = 1
   /** Called when a topic has left the copy. */
   onDeleted: (topicId: string) => void = () => {}
@@ -98,7 +100,7 @@ export class Copy {
       const { formatLevel } = levelRow.decode(value)
       if (formatLevel > FORMAT_LEVEL) throw unknownVersion('broker data', formatLevel, FORMAT_LEVEL)
       this.formatLevel = formatLevel
-    }
+    } else this.tables.apply({ key, value })
   }
 
   #noteDeleted(name: string, topicId: string): void {

@@ -21,6 +21,7 @@ import {
   type Topic,
 } from './registry-copy.ts'
 import { RegistryRows } from './registry-rows.ts'
+import type { RowTable, TableKind } from './row-table.ts'
 import {
   BROKER_KEY,
   brokerRow,
@@ -130,6 +131,11 @@ export class TopicRegistry {
   /** Where clients reach the brokers that have ever started in a cluster, by node id. */
   get nodes(): ReadonlyMap<number, NodeRow> {
     return this.#copy.nodes
+  }
+
+  /** Further rows, such as users. A read replica has its own, not those of its source. */
+  table<T>(kind: TableKind<T>): RowTable<T> {
+    return this.#copy.tables.of(kind, edit => this.#change(false, edit))
   }
 
   /** Sets what is called when a topic has left the copy, whichever broker has deleted it. */
@@ -291,8 +297,8 @@ export class TopicRegistry {
    * @param check is called with a current copy before the write, and may throw
    * @throws the errors of the metastore, as they are
    */
-  register({ host, port }: Omit<NodeRow, 'formatLevel'>, check: () => void): Promise<void> {
-    const value = nodeRow.encode({ host, port, formatLevel: FORMAT_LEVEL })
+  register(addresses: Omit<NodeRow, 'formatLevel'>, check: () => void): Promise<void> {
+    const value = nodeRow.encode({ ...addresses, formatLevel: FORMAT_LEVEL })
     return this.#rows.change(() => {
       const known = this.nodes.get(this.#nodeId)
       if (known !== undefined && Buffer.compare(nodeRow.encode(known), value) === 0) return []

@@ -9,6 +9,8 @@
  *   node/{node id}       FORMAT | where clients reach a broker of a cluster, and its format level
  *   change/ | u64        FORMAT | the keys that this version has changed
  *   level                FORMAT | the format level of the data; absent: 1
+ *
+ * Other rows belong to tables (row-table.ts).
  */
 import { unknownVersion } from 'waymark/internal'
 import {
@@ -94,7 +96,14 @@ export const topicRow: RowFormat<TopicRow> = rowFormat(struct(topicFields))
 
 export const brokerRow = rowFormat(struct({ configs }))
 
-const nodeFields = { host: string, port: int32, formatLevel: int16 }
+const nodeFields = {
+  /** The address of the first listener. */
+  host: string,
+  port: int32,
+  formatLevel: int16,
+  /** All listeners. Absent: there is only one, and its name is PLAINTEXT. */
+  listeners: tagged(0, structs({ name: string, host: string, port: int32 })),
+}
 export type NodeRow = StructOf<typeof nodeFields>
 export const nodeRow: RowFormat<NodeRow> = rowFormat(struct(nodeFields))
 

@@ -97,7 +97,7 @@ test('large requests of several clients arrive whole, in few buffers', async () 
     },
     { frameBytesMax: MIB, requestBytes: 1 },
   )
-  const peers = await Promise.all([0, 1, 2].map(() => Peer.connect(server.listener.port)))
+  const peers = await Promise.all([0, 1, 2].map(() => Peer.connect(server.port)))
   // There is room for one request, so the others wait with bytes that they have read.
   for (let i = 0; i < 90; i++) {
     peers[i % 3].socket.write(withSizes(Buffer.alloc(100_000 + i, i).fill(0, 0, 7)))

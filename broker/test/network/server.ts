@@ -14,6 +14,7 @@ export const LARGE: Buffer = withSizes(Buffer.alloc(16 * MIB))
 /** Ends with `await using`. */
 export interface Server extends AsyncDisposable {
   readonly listener: Listener
+  readonly port: number
   readonly memory: ClientMemory
   /** The budgets of Produce requests and of answers. */
   readonly requestMemory: MemoryBudget
@@ -43,16 +44,18 @@ export async function open(
 ): Promise<Server> {
   const errors: unknown[] = []
   const memory = memoryOf(requestBytes, answerBytes)
-  const listener = await Listener.open({
-    ...{ host: '127.0.0.1', port: 0, connectionsMax: 10, frameBytesMax: 1000, ...limits },
+  const listener = new Listener({
+    ...{ strangersMax: 10, connectionsMax: 10, frameBytesMax: 1000, ...limits },
     ...{ memory, serve },
     onError(error) {
       errors.push(error)
     },
   })
+  const port = await listener.listen({ name: 'test', host: '127.0.0.1', port: 0 })
   return {
+    port,
     ...{ listener, memory, requestMemory: memory.produce, answerMemory: memory.answers, errors },
-    connect: () => Peer.connect(listener.port),
+    connect: () => Peer.connect(port),
     [Symbol.asyncDispose]: () => listener.close(),
   }
 }

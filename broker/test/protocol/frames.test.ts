@@ -7,6 +7,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Counts } from '../../src/metrics/counts.ts'
+import { NO_LOGIN } from '../../src/network/identity.ts'
 import { APIS, type ApiName } from '../../src/protocol/apis.ts'
 import type { BrokerContext } from '../../src/requests/context.ts'
 import { RefusalLog } from '../../src/requests/refusal-log.ts'
@@ -14,7 +15,7 @@ import { serveRequest } from '../../src/requests/serve.ts'
 import { NO_LOGGER } from '../log/storage.ts'
 import { encode, messageOf } from './contents.ts'
 
-const CONNECTION = { remoteAddress: '127.0.0.1', isClosed: false }
+const CONNECTION = { ...NO_LOGIN, remoteAddress: '127.0.0.1', isClosed: false }
 const GROUPS = { heartbeat: async () => {} }
 
 function bytes(hex: string): Buffer {

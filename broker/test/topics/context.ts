@@ -3,6 +3,7 @@
 import { Leadership } from '../../src/cluster/leadership.ts'
 import type { GroupCoordinator } from '../../src/groups/coordinator.ts'
 import { Counts } from '../../src/metrics/counts.ts'
+import { NO_LOGIN } from '../../src/network/identity.ts'
 import { type BrokerOptions, checkOptions } from '../../src/options.ts'
 import type { ApiName, RequestOf, ResponseOf } from '../../src/protocol/apis.ts'
 import type { BrokerContext, Client, Handler } from '../../src/requests/context.ts'
@@ -40,7 +41,8 @@ export async function ask<N extends ApiName>(
   request: Partial<RequestOf<N>>,
   version = 100,
 ): Promise<ResponseOf<N>> {
-  const client: Client = { version, clientId: 'test', host: '127.0.0.1', isClosed: false }
+  const host = '127.0.0.1'
+  const client: Client = { ...NO_LOGIN, version, clientId: 'test', host, isClosed: false }
   const answer = await handler(broker, request as RequestOf<N>, client)
   if (answer === undefined) throw new Error('there is no answer')
   return answer

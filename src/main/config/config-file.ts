@@ -13,6 +13,7 @@ import { hasData } from '../options/directories.ts'
 import { readFields } from '../options/fields.ts'
 import { checkOptions, type MetastoreOptions } from '../options/options.ts'
 import { ConfigReader, type Json, type ReaderOptions } from './config-reader.ts'
+import { withLoginFiles } from './login-files.ts'
 import { allSettings, OF_ONE_NODE, type Settings } from './settings.ts'
 import { secretOf, textOf } from './text-files.ts'
 
@@ -130,7 +131,7 @@ export class ConfigFile {
       if (reader.has('metastore.cluster')) {
         metastore.cluster = this.#cluster('metastore.cluster', metastore.dataDir)
       }
-      return { ...fields, ...(admin && { admin }), ...(http && { http }) }
+      return { ...withLoginFiles(fields, reader), ...(admin && { admin }), ...(http && { http }) }
     })
   }
 

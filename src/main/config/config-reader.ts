@@ -28,6 +28,7 @@ export interface ReaderOptions {
 }
 
 const SCHEME = { dataDir: '', objectStore: 'file:' } as const
+const BROKER_SECTIONS = ['metastore', 'listen', 'listeners']
 const ROLES = ['dataDir', 'objectStore'] as const
 
 /** Fields are named with their sections: `cluster.listen.port`, `cluster.members[0]`. */
@@ -53,7 +54,7 @@ export class ConfigReader {
     this.document = document
     this.#isExact = isExact
     this.isBroker =
-      isBroker ?? (!this.has('dataDir') && (this.has('metastore') || this.has('listen')))
+      isBroker ?? (!this.has('dataDir') && BROKER_SECTIONS.some(name => this.has(name)))
     this.#origin = this.isBroker ? 'broker' : originOf(text, name => this.has(name))
     this.#isForNewCluster = isForNewCluster
     const warned = new Set<string>()
@@ -92,13 +93,18 @@ export class ConfigReader {
     return this.pick(names, name)
   }
 
-  /** The bytes of the file that a field names. */
-  file(given: unknown, name: string): Buffer {
+  /** The absolute path of the file that a field names. */
+  pathOf(given: unknown, name: string): string {
     const written = text('a path', true)(given, name)
     const others = this.#origin.startsWith('later') ? [] : [dirname(this.path), '.']
     const paths = [this.#base, ...others].map(base => pathFrom(base, written, name))
-    const advice = `check the path, which is relative to ${this.#base}`
-    return readBytes(paths.find(existsSync) ?? paths[0], name, advice)
+    return paths.find(existsSync) ?? paths[0]
+  }
+
+  /** The bytes of the file that a field names. */
+  file(given: unknown, name: string): Buffer {
+    const path = this.pathOf(given, name)
+    return readBytes(path, name, `check the path, which is relative to ${this.#base}`)
   }
 
   /**

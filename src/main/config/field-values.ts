@@ -9,8 +9,11 @@ import { bytesOf, hasTwoReadings, millisecondsOf, numberOf } from './quantities.
 import { withVariables } from './variables.ts'
 
 const SECRET = /(^|\.)(token|secret|accessKeyId|secretAccessKey|sessionToken|key|cert|ca)$/
+/** A broker's `users` has passwords under any names, or the files of passwords. */
+const PASSWORD = /^users\.(?!.+\.passwordFile$)/
 /** Digits in these stay text. */
 const TEXT = /(^|\.)(dataDir|objectStore|host|region|endpoint|clusterId|compression|durability)$/
+const LISTENER_NAME = /^listeners\[\d+\]\.name$/
 const FILE = /File$/
 const DURATION = /(Ms|Ms\.(min|max)|\.ms)$/
 const SIZE = /(Bytes(Max|Min)?|\.bytes)$/
@@ -34,9 +37,11 @@ export function valueOfField(leaf: Leaf, name: string, warn: Warn): unknown {
     throw invalidRequest(`${name} has no value; give it one, or remove it for the default`)
   }
   const isData = RECORD_DATA.test(name)
-  if (value === null || (typeof value === 'boolean' && !isData)) return value
-  if (FILE.test(name) && typeof value !== 'string' && !isData) return value
-  const isSecret = SECRET.test(name)
+  const isPassword = PASSWORD.test(name)
+  const isText = isData || isPassword
+  if (value === null || (typeof value === 'boolean' && !isText)) return value
+  if (FILE.test(name) && typeof value !== 'string' && !isText) return value
+  const isSecret = isPassword || SECRET.test(name)
   if (leaf.isFolded) {
     throw invalidRequest(`${name} goes on in the next line; correct its indentation, or use quotes`)
   }
@@ -44,7 +49,7 @@ export function valueOfField(leaf: Leaf, name: string, warn: Warn): unknown {
   if (slip !== undefined) throw invalidRequest(`${name} ${slip[1]}`)
   if (isData) return leaf.text
   const text = withVariables(leaf.text, name, isSecret, warn)
-  if (isSecret || TEXT.test(name) || FILE.test(name)) return text
+  if (isSecret || TEXT.test(name) || FILE.test(name) || LISTENER_NAME.test(name)) return text
   if (hasTwoReadings(text) && !PRICE.test(name)) {
     throw invalidRequest(
       `${name} has a "." or "," that may mark thousands or decimals; write it without`,

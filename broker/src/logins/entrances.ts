@@ -1,0 +1,89 @@
+/** The listeners of a broker's options: their ports, their certificates and their guards. */
+import { hostname } from 'node:os'
+import { addressText, isLoopback } from 'waymark/internal'
+import { checkObject, invalid } from '../checks.ts'
+import type { Advertised } from '../cluster/brokers.ts'
+import { withMajority } from '../cluster/majority.ts'
+import { Listener } from '../network/listener.ts'
+import type { BrokerContext } from '../requests/context.ts'
+import type { Faults } from '../testing/faults.ts'
+import { asksForCertificates } from './certificates.ts'
+import { CREDENTIALS } from './credentials.ts'
+import { ListenerGuard, type SaslParts } from './guard.ts'
+import { type CheckedListener, checkTls } from './listener-options.ts'
+import { PlainLogins } from './plain.ts'
+import { TlsFront } from './tls-front.ts'
+import { Users } from './users.ts'
+
+/** Addresses on which a server listens everywhere, and which clients cannot connect to. */
+const EVERYWHERE: ReadonlySet<string> = new Set(['0.0.0.0', '::'])
+
+export class Entrances {
+  readonly #listeners: readonly CheckedListener[]
+  /** By the name of the listener. */
+  readonly #fronts = new Map<string, TlsFront>()
+
+  /** @throws MetastoreError INVALID_REQUEST for certificates that cannot be used */
+  constructor(listeners: readonly CheckedListener[]) {
+    this.#listeners = listeners
+    for (const [i, { name, tls }] of listeners.entries()) {
+      if (tls !== undefined) this.#fronts.set(name, new TlsFront(tls, `listeners[${i}].tls`))
+    }
+  }
+
+  /** @throws the error of the system when a port is taken */
+  async expectFree(): Promise<void> {
+    for (const place of this.#listeners) if (place.port !== 0) await Listener.expectFree(place)
+  }
+
+  /**
+   * Opens the ports, and enters each into `broker.advertised` before it has a client.
+   * @throws the error of the system when a port is taken; as withMajority()
+   */
+  async open(listener: Listener, broker: BrokerContext, faults: Faults): Promise<void> {
+    const hasSasl = this.#listeners.some(({ sasl }) => sasl !== undefined)
+    const sasl = hasSasl ? await openSasl(listener, broker, faults) : undefined
+    const listeners: NonNullable<Advertised['listeners']> = []
+    for (const one of this.#listeners) {
+      const { name, host, advertise } = one
+      const front = this.#fronts.get(name)
+      const guard = (front ?? one.sasl) && new ListenerGuard(broker, one, front, sasl)
+      const port = await listener.listen({ name, host, port: one.port, guard })
+      const shownHost = advertise?.host ?? (EVERYWHERE.has(host) ? hostname() : host)
+      listeners.push({ name, host: shownHost, port: advertise?.port ?? port })
+      Object.assign(broker.advertised, { host: listeners[0].host, port: listeners[0].port })
+      Object.assign(broker.advertised, { listeners })
+      if (isLoopback(host) || one.sasl !== undefined || asksForCertificates(one.tls)) continue
+      broker.logger.warn(
+        { listener: name, address: addressText({ host, port }) },
+        'listens beyond loopback without a login: anybody who reaches the port is let in',
+      )
+    }
+  }
+
+  /**
+   * Reads the certificates of all listeners again. If one cannot be used, none is changed.
+   * @param replacements new `tls` options by the names of listeners
+   * @throws MetastoreError INVALID_REQUEST
+   */
+  reloadCertificates(replacements: unknown): void {
+    const given = new Map(Object.entries(checkObject(replacements, 'tls')))
+    for (const name of given.keys()) {
+      if (!this.#fronts.has(name)) throw invalid(`there is no listener ${name} with tls`)
+    }
+    const steps = Array.from(this.#fronts, ([name, front]) =>
+      front.prepareReload(given.has(name) ? checkTls(given.get(name), name) : undefined),
+    )
+    for (const step of steps) step()
+  }
+}
+
+async function openSasl(
+  listener: Listener,
+  { store, topics, options }: BrokerContext,
+  faults: Faults,
+): Promise<SaslParts> {
+  const users = await withMajority(store, options, () => Users.open(topics, options.users))
+  topics.table(CREDENTIALS).onChanged = () => listener.closeRevoked()
+  return { users, plain: new PlainLogins(users), faults }
+}

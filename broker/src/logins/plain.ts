@@ -1,0 +1,60 @@
+/**
+ * The mechanism PLAIN (RFC 4616): one token, `{acts as} 0 {user} 0 {password}`. The password is
+ * checked against the user's credential of SCRAM, which takes milliseconds of a thread.
+ */
+import { LoginError } from '../network/stranger.ts'
+import { credentialOf, SCRAMS, saltPassword } from './credentials.ts'
+import { type Credentials, expectKey, expectOwnName, type Step } from './exchange.ts'
+import { HASHES_MAX } from './users.ts'
+
+/** All listeners of a broker share one. */
+export class PlainLogins {
+  readonly #users: Credentials
+  #hashing = 0
+  /** A login leaves when its connection closes, so the limit of strangers bounds this queue. */
+  readonly #waiting = new Set<() => void>()
+
+  constructor(users: Credentials) {
+    this.#users = users
+  }
+
+  /** @param signal aborts when the connection closes @throws LoginError, AbortError */
+  async check(token: Buffer, signal: AbortSignal): Promise<Step> {
+    const parts = token.toString().split('\0', 4)
+    if (parts.length !== 3) throw new LoginError('protocol', 'a token is not that of PLAIN')
+    const [actsAs, user] = parts
+    expectOwnName(user, actsAs)
+    const password = token.subarray(token.lastIndexOf(0) + 1)
+    const users = this.#users
+    await this.#turn(signal)
+    try {
+      const scram = SCRAMS.find(one => users.find(one, user) !== undefined) ?? SCRAMS[0]
+      const credential = users.credentialOf(scram, user)
+      const salted = await saltPassword(scram, password, credential)
+      const { storedKey } = credentialOf(scram, salted, credential)
+      expectKey(users, { scram, user, credential }, storedKey)
+      return { reply: new Uint8Array(0), user }
+    } finally {
+      this.#hashing--
+      const [next] = this.#waiting
+      next?.()
+    }
+  }
+
+  #turn(signal: AbortSignal): Promise<void> {
+    return new Promise((resolve, reject) => {
+      signal.throwIfAborted()
+      const begin = (): void => {
+        this.#waiting.delete(begin)
+        this.#hashing++
+        resolve()
+      }
+      signal.addEventListener('abort', () => {
+        this.#waiting.delete(begin)
+        reject(signal.reason)
+      })
+      if (this.#hashing < HASHES_MAX) begin()
+      else this.#waiting.add(begin)
+    })
+  }
+}

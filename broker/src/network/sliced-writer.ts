@@ -1,0 +1,50 @@
+/**
+ * Passes answers to a TLS socket a slice at a time. Node encrypts a whole write at once, into a
+ * buffer that the connection keeps for its life. An answer of 50 MB would stop the thread, and hold
+ * memory that no budget counts.
+ */
+import type { Socket } from 'node:net'
+import { Writable } from 'node:stream'
+
+const SLICE_BYTES = 256 * 1024
+/** Smaller answers are copied, so that their leased memory is free when the write returns. */
+const COPIED_BYTES_MAX = 16 * 1024
+
+type Done = (error?: Error | null) => void
+
+export function slicedWriter(socket: Socket): Writable {
+  const writer = new Writable({
+    // A write that is too large to be copied is followed by 'drain', which frees its memory.
+    highWaterMark: COPIED_BYTES_MAX,
+    writev(writes, done) {
+      const chunks: Buffer[] = writes.map(({ chunk }) => chunk)
+      const sizeBytes = chunks.reduce((sum, { length }) => sum + length, 0)
+      if (sizeBytes >= COPIED_BYTES_MAX || socket.writableNeedDrain) {
+        writeSlices(socket, chunks.reverse(), done)
+        return
+      }
+      socket.write(Buffer.concat(chunks, sizeBytes))
+      done()
+    },
+    final: done => socket.end(done),
+  })
+  // The socket has failed, and its 'close' ends the connection.
+  return writer.on('error', () => socket.destroy())
+}
+
+/** @param left the chunks to write, the first one last */
+function writeSlices(socket: Socket, left: Buffer[], done: Done): void {
+  const goOn: Done = error => {
+    if (error || left.length === 0) done(error)
+    else writeSlices(socket, left, done)
+  }
+  socket.cork()
+  for (let roomBytes = SLICE_BYTES; roomBytes > 0 && left.length > 0; ) {
+    const chunk = left.pop() as Buffer
+    if (chunk.length > roomBytes) left.push(chunk.subarray(roomBytes))
+    const part = chunk.subarray(0, roomBytes)
+    roomBytes -= part.length
+    socket.write(part, roomBytes === 0 || left.length === 0 ? goOn : undefined)
+  }
+  socket.uncork()
+}

@@ -1,0 +1,128 @@
+/**
+ * A connection whose client has not proved yet who it is, by TLS or by a login.
+ *
+ * Invariants
+ *  1. It is closed when its time is over, whatever it does meanwhile.
+ *  2. It is read one frame at a time, into memory that no client with a login could wait for.
+ *  3. It is reported as failed at most once.
+ */
+import { once } from 'node:events'
+import type { Socket } from 'node:net'
+import { clock, type Timer } from 'waymark/internal'
+
+const FRAME_BYTES_MAX = 64 * 1024
+const SIZE_BYTES = 4
+
+/** The values of the label `reason` in docs/metrics.md. */
+export type LoginFailure = 'credentials' | 'mechanism' | 'protocol' | 'tls' | 'timeout' | 'crowded'
+
+/** The message is for the log. It never has a text that the client has sent. */
+export class LoginError extends Error {
+  override readonly name = 'LoginError'
+  readonly reason: LoginFailure
+
+  constructor(reason: LoginFailure, message: string) {
+    super(message)
+    this.reason = reason
+  }
+}
+
+export class Stranger {
+  readonly remoteAddress: string
+  /** The broker works on the last frame, so a delay is not the client's fault. */
+  isServed = false
+  #socket: Socket
+  readonly #ended = new AbortController()
+  readonly #deadline: Timer
+  #onFailure: ((error: LoginError) => void) | undefined
+
+  /** @param accepted has not read yet */
+  constructor(accepted: Socket, timeoutMs: number, onFailure: (error: LoginError) => void) {
+    this.remoteAddress = accepted.remoteAddress ?? ''
+    this.#socket = accepted.setNoDelay(true)
+    this.#onFailure = onFailure
+    this.#deadline = clock.setTimeout(() => {
+      this.refuse(new LoginError('timeout', `the client has not logged in within ${timeoutMs} ms`))
+    }, timeoutMs)
+    this.#watch(accepted)
+  }
+
+  #watch(socket: Socket): void {
+    // The client is gone. After a damaged record, a TLS socket would stay open.
+    socket.on('error', () => socket.destroy())
+    socket.once('close', () => this.#end())
+  }
+
+  #end(): void {
+    clock.clear(this.#deadline)
+    this.#ended.abort()
+  }
+
+  get socket(): Socket {
+    return this.#socket
+  }
+
+  /** Aborts when the connection is closed. */
+  get signal(): AbortSignal {
+    return this.#ended.signal
+  }
+
+  get isClosed(): boolean {
+    return !this.#socket.writable
+  }
+
+  /** From now on, frames go through this TLS socket around the accepted one. */
+  secure(socket: Socket): void {
+    this.#socket = socket
+    this.#watch(socket)
+  }
+
+  /** The next frame, without its size. @throws LoginError; AbortError when the connection ends */
+  async read(): Promise<Buffer> {
+    const size = (await this.#take(SIZE_BYTES)).readUInt32BE()
+    if (size <= FRAME_BYTES_MAX) return await this.#take(size)
+    throw new LoginError('protocol', `a frame before the login has over ${FRAME_BYTES_MAX} bytes`)
+  }
+
+  async #take(sizeBytes: number): Promise<Buffer> {
+    const socket = this.#socket
+    const bytes = Buffer.allocUnsafeSlow(sizeBytes)
+    for (let filled = 0; filled < sizeBytes; ) {
+      // Parts are copied as they come: a list of many tiny ones would take far more memory.
+      const part: Buffer | null = socket.read(
+        Math.min(sizeBytes - filled, socket.readableLength || 1),
+      )
+      if (part === null) await once(socket, 'readable', { signal: this.signal })
+      else filled += part.copy(bytes, filled)
+    }
+    return bytes
+  }
+
+  /** Resolves when the system has the bytes, or the connection is closed. */
+  write(chunks: readonly Uint8Array[]): Promise<unknown> {
+    return new Promise(resolve => this.#socket.write(Buffer.concat(chunks), resolve))
+  }
+
+  /** Reports a failure that the client is still to be told. */
+  fail(error: LoginError): void {
+    this.#onFailure?.(error)
+    this.#onFailure = undefined
+  }
+
+  /** Reports a failure, and closes the connection. */
+  refuse(error: LoginError): void {
+    this.fail(error)
+    this.close()
+  }
+
+  close(): void {
+    this.#socket.destroy()
+    this.#end()
+  }
+
+  /** Ends the time limit: the socket is a Connection's from now on. */
+  admit(): Socket {
+    clock.clear(this.#deadline)
+    return this.#socket
+  }
+}

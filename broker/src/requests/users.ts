@@ -1,0 +1,132 @@
+/** The requests about stored users, and those of SASL on a connection that needs no login. */
+import {
+  CREDENTIALS,
+  type Credential,
+  credentialOf,
+  ITERATIONS,
+  keyOf,
+  SCRAMS,
+  type Scram,
+  userOf,
+} from '../logins/credentials.ts'
+import { USER_NAME_BYTES_MAX } from '../logins/listener-options.ts'
+import type { RequestOf, ResponseOf } from '../protocol/apis.ts'
+import { ERROR, KafkaError } from '../protocol/errors.ts'
+import type { BrokerContext, Handler } from './context.ts'
+import { refreshed, whenShipped } from './current-topics.ts'
+import { inSlices } from './in-slices.ts'
+
+const CREDENTIALS_MAX = 100_000
+const SALT_BYTES_MAX = 1024
+
+/** Until a login is complete, logins/sasl-login.ts answers in place of these two. */
+export const saslHandshake: Handler<'SaslHandshake'> = async () => ({
+  errorCode: ERROR.ILLEGAL_SASL_STATE,
+  mechanisms: [],
+})
+
+export const saslAuthenticate: Handler<'SaslAuthenticate'> = async () => ({
+  errorCode: ERROR.ILLEGAL_SASL_STATE,
+  errorMessage: 'this connection is logged in already, or its listener has no SASL',
+  authBytes: new Uint8Array(0),
+  sessionLifetimeMs: 0,
+})
+
+type Description = ResponseOf<'DescribeUserScramCredentials'>['results'][number]
+
+export const describeUserScramCredentials: Handler<'DescribeUserScramCredentials'> = async (
+  broker,
+  { users },
+) => {
+  if (!(await refreshed(broker))) {
+    const errorMessage = 'the users cannot be read now'
+    return { throttleTimeMs: 0, errorCode: ERROR.REQUEST_TIMED_OUT, errorMessage, results: [] }
+  }
+  const { rows } = broker.topics.table(CREDENTIALS)
+  const all = (): { name: string }[] =>
+    Array.from(new Set(Array.from(rows.keys(), userOf)), name => ({ name }))
+  const results = byUser(users?.length ? users : all()).map(([user, asked]): Description => {
+    const refusal = (errorCode: number, errorMessage: string): Description => {
+      return { user, errorCode, errorMessage, credentialInfos: [] }
+    }
+    if (asked.length > 1) return refusal(ERROR.DUPLICATE_RESOURCE, 'the user is named twice')
+    const credentialInfos = SCRAMS.flatMap(scram => {
+      const row = rows.get(keyOf(scram, user))
+      return row === undefined ? [] : [{ mechanism: scram.type, iterations: row.iterations }]
+    })
+    if (credentialInfos.length === 0) return refusal(ERROR.RESOURCE_NOT_FOUND, NOT_STORED)
+    return { user, errorCode: ERROR.NONE, errorMessage: '', credentialInfos }
+  })
+  return { throttleTimeMs: 0, errorCode: ERROR.NONE, errorMessage: '', results }
+}
+
+const NOT_STORED = 'no such credential is stored'
+
+type Alterations = RequestOf<'AlterUserScramCredentials'>
+type Upsertion = Alterations['upsertions'][number]
+type Alteration = Alterations['deletions'][number] | Upsertion
+
+export const alterUserScramCredentials: Handler<'AlterUserScramCredentials'> = async (
+  broker,
+  { deletions, upsertions },
+  client,
+) => {
+  const asked = byUser<Alteration>([...deletions, ...upsertions])
+  const results = await inSlices(asked, async ([user, own]) => {
+    const api = 'AlterUserScramCredentials'
+    return { user, ...(await broker.refusals.attempt(api, client, user, () => alter(broker, own))) }
+  })
+  return { throttleTimeMs: 0, results: await whenShipped(broker, results, false) }
+}
+
+/** @param own all that the request has for one user @throws KafkaError */
+async function alter({ topics, options }: BrokerContext, own: Alteration[]): Promise<void> {
+  const [alteration] = own
+  const { name, mechanism } = alteration
+  if (name === '' || Buffer.byteLength(name) > USER_NAME_BYTES_MAX) {
+    throw unacceptable(`a user's name must have 1 to ${USER_NAME_BYTES_MAX} bytes`)
+  }
+  const scram = SCRAMS.find(({ type }) => type === mechanism)
+  if (scram === undefined) {
+    throw new KafkaError(ERROR.UNSUPPORTED_SASL_MECHANISM, `SCRAM has no mechanism ${mechanism}`)
+  }
+  const row = 'salt' in alteration ? checkedCredential(scram, alteration) : undefined
+  if (own.length > 1) {
+    throw new KafkaError(ERROR.DUPLICATE_RESOURCE, 'a request can change a user only once')
+  }
+  if (row !== undefined && options.users.has(name)) {
+    const message = "the broker's option users has this user, so a stored password would not count"
+    throw new KafkaError(ERROR.POLICY_VIOLATION, message)
+  }
+  const table = topics.table(CREDENTIALS)
+  const key = keyOf(scram, name)
+  await table.change(() => {
+    if (table.rows.has(key)) return [[key, row]]
+    if (row === undefined) throw new KafkaError(ERROR.RESOURCE_NOT_FOUND, NOT_STORED)
+    if (table.rows.size < CREDENTIALS_MAX) return [[key, row]]
+    throw new KafkaError(ERROR.POLICY_VIOLATION, `${CREDENTIALS_MAX} credentials are the limit`)
+  })
+}
+
+function checkedCredential(scram: Scram, upsertion: Upsertion): Credential {
+  const { iterations, salt, saltedPassword } = upsertion
+  const { least, most } = ITERATIONS
+  if (iterations < least || iterations > most) {
+    throw unacceptable(`the iterations must be from ${least} to ${most}, not ${iterations}`)
+  }
+  if (salt.length > SALT_BYTES_MAX) throw unacceptable(`the salt is over ${SALT_BYTES_MAX} bytes`)
+  if (saltedPassword.length === 0) throw unacceptable('the salted password is empty')
+  return credentialOf(scram, saltedPassword, upsertion)
+}
+
+function unacceptable(message: string): KafkaError {
+  return new KafkaError(ERROR.UNACCEPTABLE_CREDENTIAL, message)
+}
+
+function byUser<T extends { readonly name: string }>(items: readonly T[]): [string, T[]][] {
+  const users = new Map<string, T[]>()
+  for (const item of items) {
+    if (!users.get(item.name)?.push(item)) users.set(item.name, [item])
+  }
+  return [...users]
+}
