@@ -40,7 +40,8 @@ export async function describeTopicPartitions(
   const cursor = request.cursor ?? FIRST
   const wanted = named.length > 0 ? [...new Set(named)] : broker.topics.all().map(one => one.name)
   const left = wanted.filter(name => name >= cursor.topicName)
-  const page = pageOf(broker, left.filter(mayDescribe).sort(), cursor, limit, isCurrent)
+  const shown = left.filter(mayDescribe).sort()
+  const page = pageOf(broker, client.listener, shown, cursor, limit, isCurrent)
   for (const name of named.length > 0 ? left : []) {
     if (mayDescribe(name)) continue
     page.topics.push(emptyTopic(name, ERROR.TOPIC_AUTHORIZATION_FAILED, NOT_ASKED))
@@ -58,12 +59,13 @@ function cursorFault({ topics, cursor }: Request): string | undefined {
 /** @param isCurrent the copy of the registry has all that was there when the request came */
 function pageOf(
   broker: BrokerContext,
+  listener: string,
   names: readonly string[],
   cursor: typeof FIRST,
   limit: number,
   isCurrent: boolean,
 ): Page {
-  const brokers = brokersOf(broker)
+  const brokers = brokersOf(broker, listener)
   const unknown = isCurrent ? ERROR.UNKNOWN_TOPIC_OR_PARTITION : ERROR.LEADER_NOT_AVAILABLE
   const page: Page = { throttleTimeMs: 0, topics: [], nextCursor: null }
   let room = limit

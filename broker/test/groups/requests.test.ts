@@ -8,6 +8,7 @@ import { Metastore } from 'waymark'
 import { temporaryDirectory } from '../../../test/support/temporary-directory.ts'
 import { GroupCoordinator } from '../../src/groups/coordinator.ts'
 import { Counts } from '../../src/metrics/counts.ts'
+import { NO_LOGIN } from '../../src/network/identity.ts'
 import { APIS, type RequestOf, type ResponseOf } from '../../src/protocol/apis.ts'
 import { ERROR } from '../../src/protocol/errors.ts'
 import type { Message } from '../../src/protocol/schema.ts'
@@ -83,7 +84,7 @@ async function call<N extends GroupApi>(
   const absent = Object.entries(request.fields).map(([field, type]) => [field, type.absent])
   const whole = { ...Object.fromEntries(absent), ...content }
   const read = recode(request as unknown as Message<RequestOf<N>>, whole, version)
-  const client = { version, clientId: 'client', host: '127.0.0.1', isClosed: false }
+  const client = { ...NO_LOGIN, version, clientId: 'client', host: '127.0.0.1', isClosed: false }
   const answer = await (HANDLERS[name] as unknown as Handler<N>)(broker, read, client)
   return recode(response as unknown as Message<ResponseOf<N>>, answer as ResponseOf<N>, version)
 }

@@ -17,6 +17,7 @@ import {
 import { Leadership } from '../../src/cluster/leadership.ts'
 import { Logs, type LogsOptions } from '../../src/log/logs.ts'
 import { Counts } from '../../src/metrics/counts.ts'
+import { NO_LOGIN } from '../../src/network/identity.ts'
 import type { BrokerContext, Client } from '../../src/requests/context.ts'
 import { RefusalLog } from '../../src/requests/refusal-log.ts'
 import { TopicConfigs } from '../../src/topics/configs.ts'
@@ -157,5 +158,5 @@ export function newBroker(store: Metastore, logs: Logs, partitions: number): Bro
 }
 
 export function newClient(version: number): Client {
-  return { version, clientId: 'test', host: '127.0.0.1', isClosed: false }
+  return { ...NO_LOGIN, version, clientId: 'test', host: '127.0.0.1', isClosed: false }
 }
