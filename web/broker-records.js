@@ -104,6 +104,12 @@ function timeOf(timestamp) {
   return local.toISOString().replace('T', ' ').slice(0, -1)
 }
 
+/** Marks the records that a consumer with read_committed does not get. */
+function transactionBadges({ transaction }) {
+  if (transaction === 'aborted') return [badge('bad', 'aborted')]
+  return transaction === 'open' ? [badge('warn', 'uncommitted')] : []
+}
+
 function recordRow(record) {
   const { partition, offset, timestamp, key, value, compression } = record
   const summary = element(
@@ -113,7 +119,7 @@ function recordRow(record) {
     element('span', 'partition', String(partition)),
     element('span', 'offset', String(offset)),
     element('span', 'key', ...inline(key, PREVIEW_LENGTH)),
-    element('span', 'value', ...inline(value, PREVIEW_LENGTH)),
+    element('span', 'value', ...transactionBadges(record), ...inline(value, PREVIEW_LENGTH)),
     element('span', 'size', size(value?.sizeBytes ?? null)),
   )
   const row = element('details', '', summary)

@@ -18,12 +18,15 @@ import { ERROR, KafkaError } from '../protocol/errors.ts'
 import { BacklogReader } from './backlog-reader.ts'
 import { ExtentReader } from './extent-reader.ts'
 import { KnownProducers } from './known-producers.ts'
-import { PartitionLog, readProducers } from './partition-log.ts'
+import { localRow } from './local-rows.ts'
+import { PartitionLog } from './partition-log.ts'
+import { readProducers } from './partition-producers.ts'
 import type { PendingContext, PendingParts } from './pending-log.ts'
 import { readPending } from './pending-rows.ts'
 import { PieceCache } from './piece-cache.ts'
 import { type RunOptions, ShardLog } from './shard-log.ts'
 import { TailCache } from './tail-cache.ts'
+import { OPEN_KEY, TRANSACTION_ROWS } from './transaction-rows.ts'
 import { UploadRounds } from './upload-rounds.ts'
 import { Uploads } from './uploads.ts'
 
@@ -177,11 +180,12 @@ export class Logs {
     place.log?.drop(notLeading())
     try {
       const offsets = await offsetsOf(handle)
+      const openRow = await localRow(handle.records(TRANSACTION_ROWS), OPEN_KEY)
       const pending = await readPending(handle, offsets.nextOffset, place.log === undefined)
       const producers = pending && (await readProducers(handle, pending))
       place.log = new PartitionLog(
         handle,
-        offsets,
+        { ...offsets, openRow },
         shard,
         { cache: this.#cache, producers: this.#producers },
         place.log,

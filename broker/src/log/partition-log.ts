@@ -15,15 +15,27 @@
  *  4. A batch that was refused comes again before later ones of its producer are taken. So does one
  *     that may still be with the leader before.
  *  5. The partition becomes log-acknowledged, or ends being so, only while all of it is settled.
+ *  6. A transaction's batches and markers are answered when they are settled: a restore has them.
  */
 
-import { MetastoreError, type NewRecords, type Partition } from 'waymark'
+import type { NewRecords, Partition } from 'waymark'
 import { clock } from 'waymark/internal'
 import { ERROR, KafkaError } from '../protocol/errors.ts'
 import { hold } from '../protocol/leased-memory.ts'
 import type { RecordBatch } from '../protocol/record-batch.ts'
+import type { Aborts } from './aborts.ts'
+import {
+  type Admission,
+  type Admitted,
+  checkAdmission,
+  checkRoom,
+  continues,
+} from './admission.ts'
 import type { BatchWriter, ExtentOwner } from './batch-writer.ts'
 import type { KnownProducers } from './known-producers.ts'
+import { type Marker, markerBatch } from './markers.ts'
+import { PartitionProducers, type ProducerRows } from './partition-producers.ts'
+import { PartitionTransactions } from './partition-transactions.ts'
 import {
   enter,
   GAP_OFFSETS,
@@ -33,45 +45,15 @@ import {
   PendingLog,
 } from './pending-log.ts'
 import { ENTERING } from './pending-rows.ts'
-import {
-  applyBatch,
-  checkSequence,
-  committedUpTo,
-  decodeProducer,
-  isBefore,
-  type KnownBatch,
-  type Producer,
-  producerKey,
-  rowsAfter,
-  uncommitted,
-} from './producers.ts'
+import { applyBatch, checkMarker, checkSequence, type Producer } from './producers.ts'
 import { Tail, type TailCache } from './tail-cache.ts'
 
-/** The kind of the rows of producers. */
-export const PRODUCER_ROWS = 'producers'
-
-/** Some refused producers never come again. */
-const REFUSED_KEPT = 10_000
-
-/** An idempotent producer, twice. */
-interface ProducerStates {
-  /** With all batches that have their offsets. The next one is checked against this. */
-  readonly assigned: Producer
-  /** As its row is when the commit under way has succeeded. */
-  readonly settled: Producer
-}
-
-/** The rows of the idempotent producers of some batches, by producer id. */
-type ProducerRows = ReadonlyMap<number, Uint8Array | undefined>
-
-export async function readProducers(
-  handle: Partition,
-  batches: readonly RecordBatch[],
-): Promise<ProducerRows> {
-  const ids = [...new Set(batches.map(({ producerId }) => producerId))].filter(id => id >= 0)
-  if (ids.length === 0) return new Map()
-  const rows = await handle.records(PRODUCER_ROWS).getMany(ids.map(producerKey))
-  return new Map(ids.map((id, i) => [id, rows[i]]))
+/** A partition as the metastore has it. */
+interface Stored {
+  readonly startOffset: number
+  readonly nextOffset: number
+  /** The row of its open transactions, if it has had any. */
+  readonly openRow?: Uint8Array | undefined
 }
 
 export class PartitionLog implements ExtentOwner {
@@ -82,7 +64,6 @@ export class PartitionLog implements ExtentOwner {
   /** Set while the partition is log-acknowledged. It outlives the runs of its term. */
   #pending: PendingLog | undefined
   readonly #cache: TailCache
-  readonly #known: KnownProducers
   readonly #now: () => number
   start: number
   settled: number
@@ -90,12 +71,8 @@ export class PartitionLog implements ExtentOwner {
   end: number
   /** Why this state is not used any more. */
   dropped: KafkaError | undefined
-  readonly #producers = new Map<number, ProducerStates>()
-  /**
-   * Producers that have no row and have to send refused batches again, by their ids. All states of
-   * the partition share it.
-   */
-  readonly #refused: Map<number, Producer>
+  readonly #producers: PartitionProducers
+  readonly #transactions: PartitionTransactions
   /**
    * A batch waits for its producer's row, for room, or for the change of how it is acknowledged.
    * Later batches wait too, so that they keep their order. It never rejects.
@@ -113,7 +90,7 @@ export class PartitionLog implements ExtentOwner {
    */
   constructor(
     handle: Partition,
-    offsets: { startOffset: number; nextOffset: number },
+    stored: Stored,
     writer: BatchWriter,
     shared: { cache: TailCache; producers: KnownProducers },
     before?: PartitionLog,
@@ -121,16 +98,28 @@ export class PartitionLog implements ExtentOwner {
     context?: PendingContext,
   ) {
     this.handle = handle
-    this.start = offsets.startOffset
-    this.settled = offsets.nextOffset
-    this.committed = offsets.nextOffset
-    this.end = offsets.nextOffset
+    this.start = stored.startOffset
+    this.settled = stored.nextOffset
+    this.committed = stored.nextOffset
+    this.end = stored.nextOffset
     this.#writer = writer
     this.#context = context
     this.#cache = shared.cache
-    this.#known = shared.producers
     this.#now = now
-    this.#refused = before === undefined ? new Map() : before.#refused
+    this.#producers = new PartitionProducers(this, shared.producers, before && before.#producers)
+    this.#transactions = new PartitionTransactions(handle, stored.openRow)
+  }
+
+  get stable(): number {
+    return Math.max(this.start, this.#transactions.committed.stableBelow(this.committed))
+  }
+
+  get aborts(): Aborts {
+    return this.#transactions.aborts
+  }
+
+  get hasHadTransactions(): boolean {
+    return this.#transactions.committed.isUsed
   }
 
   /** Whether batches may be appended. */
@@ -143,12 +132,13 @@ export class PartitionLog implements ExtentOwner {
   /** Whether no batch is under way and no fetch waits, so that the state may be dropped. */
   get isIdle(): boolean {
     if (this.#waiting !== undefined || this.watchers.size > 0) return false
+    if (!this.#producers.queues.isEmpty) return false
     return this.dropped !== undefined || this.end === this.settled
   }
 
   /** Whether producers have to send refused batches again, which no row tells. */
   get hasRefused(): boolean {
-    return this.#refused.size > 0
+    return this.#producers.hasRefused
   }
 
   /** The leader epoch that new batches get. */
@@ -161,12 +151,14 @@ export class PartitionLog implements ExtentOwner {
    * offset when it is committed.
    * @param isLeaderNew earlier batches of its producer may still be with the leader before
    * @param isLogAcknowledged as its topic's config has it
+   * @param admission of a transactional batch, see appendToTransaction()
    * @throws KafkaError
    */
   async append(
     batch: RecordBatch,
     isLeaderNew = false,
     isLogAcknowledged = false,
+    admission?: Admission,
   ): Promise<number> {
     const { producerId } = batch
     let producer: Producer | undefined
@@ -180,7 +172,7 @@ export class PartitionLog implements ExtentOwner {
       }
       if (!this.isUsable) this.drop(this.#writer.dropped ?? notWritten(new Error('another term')))
       if (this.dropped !== undefined) {
-        if (producerId >= 0) this.#refuse(producerId, batch.producerEpoch, batch.baseSequence)
+        this.#producers.refuse(batch)
         throw this.dropped
       }
       if (isLogAcknowledged || this.#pending !== undefined) {
@@ -188,23 +180,76 @@ export class PartitionLog implements ExtentOwner {
         if (this.#waiting !== undefined) continue
       }
       if (producerId < 0) break
-      producer = this.#producers.get(producerId)?.assigned
+      producer = this.#producers.get(producerId)
       if (producer !== undefined) break
-      this.#readProducer(producerId)
+      this.#waiting = this.#producers.read(producerId)?.catch(error => this.#onUnreadable(error))
     }
-    if (isLeaderNew && producer?.batches.length === 0 && batch.baseSequence !== 0) {
+    const known = producer && this.#check(producer, batch, isLeaderNew, admission)
+    if (known === undefined) {
+      batch.assign(this.end, this.term)
+      this.end += batch.offsetCount
+      const committing = this.#pending?.write(batch) ?? this.#writer.write(this, batch)
+      this.#committing = committing
+      if (producer !== undefined) applyBatch(producer, batch, this.#now(), committing)
+      await committing
+    } else await known.committing
+    const { baseOffset } = known ?? batch
+    if (baseOffset >= this.settled && batch.isTransactional) await this.#settling(baseOffset)
+    return baseOffset
+  }
+
+  /** @returns the batch or marker that this one repeats @throws KafkaError */
+  #check(
+    producer: Producer,
+    batch: RecordBatch,
+    isLeaderNew: boolean,
+    admission: Admission,
+  ): ReturnType<typeof checkMarker> {
+    if (batch.isControl) return checkMarker(producer, batch)
+    const isUnknown = producer.batches.length === 0 && producer.transactions === undefined
+    if (isLeaderNew && isUnknown && batch.baseSequence !== 0) {
       const message = 'the leader is new, and has not seen the earlier batches of this producer'
       throw new KafkaError(ERROR.NOT_LEADER_OR_FOLLOWER, message)
     }
-    const known = producer && checkSequence(producer, batch)
-    if (known !== undefined) return await answerOf(known)
-    batch.assign(this.end, this.term)
-    this.end += batch.offsetCount
-    const committing = this.#pending?.write(batch) ?? this.#writer.write(this, batch)
-    this.#committing = committing
-    if (producer !== undefined) applyBatch(producer, batch, this.#now(), committing)
-    await committing
-    return batch.baseOffset
+    checkAdmission(producer, batch, admission)
+    return checkSequence(producer, batch)
+  }
+
+  async #settling(offset: number): Promise<void> {
+    await this.whenSettled(Math.min(offset + 1, this.end)).catch(({ message }: Error) => {
+      // The batch may be committed, so a definite error would be wrong.
+      if (offset >= this.settled) throw new KafkaError(ERROR.REQUEST_TIMED_OUT, message)
+    })
+  }
+
+  /**
+   * As append(), for a transactional batch. Only its own producer's later batches wait for `ask`.
+   * @param ask reads the transaction's row. It is called unless the transaction is open here
+   */
+  appendToTransaction(
+    batch: RecordBatch,
+    isLeaderNew: boolean,
+    isLogAcknowledged: boolean,
+    ask: () => Promise<Admitted>,
+  ): Promise<number> {
+    const { producerId } = batch
+    const { firstOffsets } = this.#transactions.committed
+    return this.#producers.queues.enter(
+      producerId,
+      () => {
+        if (continues(this.#producers.get(producerId), batch)) return undefined
+        return ask().then(admitted => checkRoom(firstOffsets.size, admitted))
+      },
+      admission => this.append(batch, isLeaderNew, isLogAcknowledged, admission),
+    )
+  }
+
+  /**
+   * Resolves when this marker is settled, or one of its producer with the same or a later number.
+   * @throws KafkaError
+   */
+  async appendMarker(marker: Marker, isLogAcknowledged = false): Promise<void> {
+    await this.append(markerBatch(marker, clock.wallMs()), false, isLogAcknowledged)
   }
 
   /** @returns undefined: the batch may be written now */
@@ -249,7 +294,7 @@ export class PartitionLog implements ExtentOwner {
         this.#commit(batches)
       },
       onSettled: (batches: readonly RecordBatch[]) => {
-        this.settled = batches[batches.length - 1].lastOffset + 1
+        this.#settle(batches)
         for (const batch of batches) this.#cache.count(this.tail, batch)
       },
     }
@@ -260,12 +305,7 @@ export class PartitionLog implements ExtentOwner {
   /** Takes up the pending batches of a log-acknowledged partition, right after the constructor. */
   resume(batches: readonly RecordBatch[], rows: ProducerRows): void {
     if (this.#context === undefined) throw new Error('the partition is log-acknowledged')
-    for (const [id, row] of rows) {
-      this.#refused.delete(id)
-      this.#producers.set(id, { assigned: decodeProducer(row), settled: decodeProducer(row) })
-    }
-    this.#known.note(this, this.#producers.size)
-    rowsAfter(batches, id => (this.#producers.get(id) as ProducerStates).assigned, this.#now())
+    this.#producers.resume(batches, rows, this.#now())
     this.end = (batches.at(-1)?.lastOffset ?? this.end - 1) + 1
     this.#beginPending(this.#context, this.end).resume(batches)
   }
@@ -286,76 +326,43 @@ export class PartitionLog implements ExtentOwner {
     return this.#pending?.written()
   }
 
-  /** The producer is in memory afterwards, or when #waiting has ended. */
-  #readProducer(id: number): void {
-    const rows = this.handle.records(PRODUCER_ROWS)
-    const key = producerKey(id)
-    const keep = (row: Uint8Array | undefined): void => {
-      if (this.dropped !== undefined) return
-      this.#known.makeRoom()
-      const settled = decodeProducer(row)
-      const refused = this.#refused.get(id)
-      this.#refused.delete(id)
-      // The last batch of a row tells which one is next.
-      const assigned = (settled.batches.length === 0 && refused) || decodeProducer(row)
-      this.#producers.set(id, { assigned, settled })
-      this.#known.note(this, this.#producers.size)
-    }
-    try {
-      keep(rows.getSync(key))
-    } catch (error) {
-      if (!(error instanceof MetastoreError)) throw error
-      // Only the bucket has the row.
-      this.#waiting = rows
-        .get(key)
-        .then(keep)
-        .catch(error => (this.#pending ? this.drop(notWritten(error)) : this.#writer.fail(error)))
-    }
+  /** The bucket has not given a producer's row. */
+  #onUnreadable(error: unknown): void {
+    if (this.#pending === undefined) this.#writer.fail(error)
+    else this.drop(notWritten(error))
   }
 
-  /** Their rows are read again when they come back, unless upkeep has removed them. */
   forgetIdleProducers(): void {
-    for (const [id, { assigned }] of this.#producers) {
-      const isSettled = uncommitted(assigned) === undefined && isBefore(assigned, this.settled)
-      if (isSettled) this.#producers.delete(id)
-    }
-    this.#known.note(this, this.#producers.size)
+    this.#producers.forgetIdleProducers()
   }
 
   /** A batch was refused before it came here: its producer's later ones must not overtake it. */
-  expectAgain({ producerId, producerEpoch, baseSequence }: RecordBatch): void {
-    if (producerId < 0 || this.#producers.has(producerId) || this.#waiting !== undefined) return
-    this.#refuse(producerId, producerEpoch, baseSequence)
+  expectAgain(batch: RecordBatch): void {
+    const isKnown = this.#producers.get(batch.producerId) !== undefined
+    if (!isKnown && this.#waiting === undefined) this.#producers.refuse(batch)
   }
 
-  /** The producer has to go on with this sequence, unless a refused one comes before it. */
-  #refuse(id: number, epoch: number, next: number): void {
-    if (this.#refused.has(id)) return
-    if (this.#refused.size >= REFUSED_KEPT) this.#refused.clear()
-    this.#refused.set(id, { epoch, batches: [], next })
-  }
-
-  /** The rows of these batches' producers. */
+  /** The rows of these batches' producers and transactions. */
   rowsWith(batches: readonly RecordBatch[]): NewRecords[] {
-    // A producer stays in memory while it has unsettled batches.
-    const stateOf = (id: number): Producer => (this.#producers.get(id) as ProducerStates).settled
-    const operations = rowsAfter(batches, stateOf, this.#now())
-    if (operations.length === 0) return []
-    return [{ topicPartition: this.handle, kind: PRODUCER_ROWS, operations }]
+    const rows = this.#producers.rowsWith(batches, this.#now())
+    return rows.length === 0 ? rows : [...rows, ...this.#transactions.rowsWith(batches)]
   }
 
   onCommitted(batches: readonly RecordBatch[]): void {
-    this.settled = batches[batches.length - 1].lastOffset + 1
+    this.#settle(batches)
     for (const batch of batches) this.#cache.add(this.tail, batch)
     this.#commit(batches)
   }
 
+  #settle(batches: readonly RecordBatch[]): void {
+    this.settled = batches[batches.length - 1].lastOffset + 1
+    this.#transactions.onSettled(batches)
+  }
+
   #commit(batches: readonly RecordBatch[]): void {
     this.committed = batches[batches.length - 1].lastOffset + 1
-    for (const batch of batches) {
-      const producer = this.#producers.get(batch.producerId)
-      if (producer !== undefined) committedUpTo(producer.assigned, this.committed)
-    }
+    this.#producers.onCommitted(batches, this.committed)
+    this.#transactions.onCommitted(batches)
     this.#tell()
   }
 
@@ -371,21 +378,11 @@ export class PartitionLog implements ExtentOwner {
     this.dropped = error
     this.#pending?.drop(error)
     this.tail.clear()
-    for (const [id, { assigned }] of this.#producers) {
-      const next = uncommitted(assigned)
-      if (next !== undefined) this.#refuse(id, assigned.epoch, next)
-    }
-    this.#producers.clear()
-    this.#known.note(this, 0)
+    this.#producers.drop()
     this.#tell()
   }
 
   #tell(): void {
     for (const watcher of this.watchers) watcher()
   }
-}
-
-async function answerOf({ committing, baseOffset }: KnownBatch): Promise<number> {
-  await committing
-  return baseOffset
 }

@@ -5,9 +5,10 @@
  *   end                                  u8 version | i64 offset after the last batch, or -1
  *   batch/ | u64 base offset | u16 part  at most 512 KiB of the batch
  */
-import { MetastoreError, type Partition, type RecordBatchOperation } from 'waymark'
+import type { Partition, RecordBatchOperation } from 'waymark'
 import { unknownVersion } from 'waymark/internal'
 import { batchBytesAt, putInt64, RecordBatch } from '../protocol/record-batch.ts'
+import { localRow } from './local-rows.ts'
 
 export const PENDING_ROWS = 'pending'
 export const END_KEY = 'end'
@@ -89,22 +90,12 @@ export async function readPending(
   nextOffset: number,
   isQuiet: boolean,
 ): Promise<RecordBatch[] | undefined> {
-  const row = await (isQuiet ? endInMemory(handle) : handle.records(PENDING_ROWS).get(END_KEY))
+  const rows = handle.records(PENDING_ROWS)
+  const row = await (isQuiet ? localRow(rows, END_KEY) : rows.get(END_KEY))
   const end = row === undefined ? ENTERING : decodeEnd(row)
   if (end === ENTERING) return undefined
   const batches = end > nextOffset ? await readBatches(handle, nextOffset) : []
   const found = (batches.at(-1)?.lastOffset ?? nextOffset - 1) + 1
   if (found === end) return batches
   throw new Error(`the pending rows of the partition end at ${found}, and should at ${end}`)
-}
-
-function endInMemory(handle: Partition): Uint8Array | undefined | Promise<Uint8Array | undefined> {
-  const rows = handle.records(PENDING_ROWS)
-  try {
-    return rows.getSync(END_KEY)
-  } catch (error) {
-    if (!(error instanceof MetastoreError)) throw error
-    // Only the bucket has the row.
-    return rows.get(END_KEY)
-  }
 }

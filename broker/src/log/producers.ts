@@ -5,14 +5,22 @@
  *
  * A row: u8 version | i16 epoch | u8 batches | (i32 first sequence | i32 last sequence |
  * i64 base offset | i64 time) each. Numbers are big-endian, times in milliseconds since the epoch.
+ * Version 2 is for producers with transactions. It goes on with: i64 first offset of the open one |
+ * i32 next sequence | i32 number of the last marker | i64 its offset | i64 its time.
  */
 import { unknownVersion } from 'waymark/internal'
 import { ERROR, KafkaError } from '../protocol/errors.ts'
-import { putInt64, type RecordBatch } from '../protocol/record-batch.ts'
+import { int64At, putInt64, type RecordBatch } from '../protocol/record-batch.ts'
+import { isLater, NO_NUMBER, numberOf } from './markers.ts'
 
-const ROW_VERSION = 1
+/** The kind of the rows of producers. */
+export const PRODUCER_ROWS = 'producers'
+
+const PLAIN_VERSION = 1
+const ROW_VERSION = 2
 const ROW_HEADER_BYTES = 4
 const ROW_BATCH_BYTES = 24
+const ROW_TRANSACTIONS_BYTES = 32
 /** So many committed batches of a producer are remembered. Clients have no more under way. */
 const BATCHES_KEPT = 5
 const SEQUENCES = 2 ** 31
@@ -28,13 +36,32 @@ export interface KnownBatch {
   committing: Promise<void> | undefined
 }
 
+/** A producer's transactions in one partition. */
+interface TransactionState {
+  /** The first offset of the open one; -1: none is open. */
+  openedAt: number
+  /** The first sequence after the last marker. */
+  nextSequence: number
+  /** The last marker's number, offset and time; -1: there has been none. */
+  markerNumber: number
+  markerOffset: number
+  markerTime: number
+}
+
 export interface Producer {
   /** -1: nothing is known of the producer. */
   epoch: number
-  /** In the order of their sequences. */
+  /** In the order of their sequences. A marker removes them. */
   batches: KnownBatch[]
   /** The first sequence that must come while there are no batches; undefined: any may. */
   next: number | undefined
+  /** Absent until its first transactional batch or marker. */
+  transactions?: TransactionState
+}
+
+const NO_TRANSACTIONS: Readonly<TransactionState> = {
+  ...{ openedAt: -1, nextSequence: 0 },
+  ...{ markerNumber: NO_NUMBER, markerOffset: -1, markerTime: -1 },
 }
 
 export function producerKey(producerId: number): Uint8Array {
@@ -51,10 +78,12 @@ export function producerKey(producerId: number): Uint8Array {
  */
 export function decodeProducer(row: Uint8Array | undefined): Producer {
   if (row === undefined) return { epoch: -1, batches: [], next: undefined }
-  if (row[0] !== ROW_VERSION) throw unknownVersion('producer row', row[0], ROW_VERSION)
+  const isPlain = row[0] === PLAIN_VERSION
+  if (!isPlain && row[0] !== ROW_VERSION) throw unknownVersion('producer row', row[0], ROW_VERSION)
   const bytes = Buffer.from(row.buffer, row.byteOffset, row.length)
   const batches: KnownBatch[] = []
-  for (let at = ROW_HEADER_BYTES; at < bytes.length; at += ROW_BATCH_BYTES) {
+  const end = bytes.length - (isPlain ? 0 : ROW_TRANSACTIONS_BYTES)
+  for (let at = ROW_HEADER_BYTES; at < end; at += ROW_BATCH_BYTES) {
     batches.push({
       firstSequence: bytes.readInt32BE(at),
       lastSequence: bytes.readInt32BE(at + 4),
@@ -63,12 +92,22 @@ export function decodeProducer(row: Uint8Array | undefined): Producer {
       committing: undefined,
     })
   }
-  return { epoch: bytes.readInt16BE(1), batches, next: undefined }
+  const producer: Producer = { epoch: bytes.readInt16BE(1), batches, next: undefined }
+  if (isPlain) return producer
+  producer.transactions = {
+    openedAt: int64At(bytes, end),
+    nextSequence: bytes.readInt32BE(end + 8),
+    markerNumber: bytes.readInt32BE(end + 12),
+    markerOffset: int64At(bytes, end + 16),
+    markerTime: int64At(bytes, end + 24),
+  }
+  return producer
 }
 
-export function encodeProducer({ epoch, batches }: Producer): Uint8Array {
-  const bytes = Buffer.allocUnsafe(ROW_HEADER_BYTES + batches.length * ROW_BATCH_BYTES)
-  bytes.writeUInt8(ROW_VERSION, 0)
+export function encodeProducer({ epoch, batches, transactions }: Producer): Uint8Array {
+  const end = ROW_HEADER_BYTES + batches.length * ROW_BATCH_BYTES
+  const bytes = Buffer.allocUnsafe(transactions ? end + ROW_TRANSACTIONS_BYTES : end)
+  bytes.writeUInt8(transactions ? ROW_VERSION : PLAIN_VERSION, 0)
   bytes.writeInt16BE(epoch, 1)
   bytes.writeUInt8(batches.length, 3)
   for (const [i, { firstSequence, lastSequence, baseOffset, time }] of batches.entries()) {
@@ -78,6 +117,12 @@ export function encodeProducer({ epoch, batches }: Producer): Uint8Array {
     putInt64(bytes, at + 8, baseOffset)
     putInt64(bytes, at + 16, time)
   }
+  if (transactions === undefined) return bytes
+  putInt64(bytes, end, transactions.openedAt)
+  bytes.writeInt32BE(transactions.nextSequence, end + 8)
+  bytes.writeInt32BE(transactions.markerNumber, end + 12)
+  putInt64(bytes, end + 16, transactions.markerOffset)
+  putInt64(bytes, end + 24, transactions.markerTime)
   return bytes
 }
 
@@ -106,15 +151,33 @@ export function checkSequence(producer: Producer, batch: RecordBatch): KnownBatc
     if (batch.isLogAppendTime) batch.setAppendTime(known.time)
     return known
   }
-  const last = batches.at(-1)
-  const next = last === undefined ? producer.next : (last.lastSequence + 1) % SEQUENCES
+  const next = nextSequenceOf(producer) ?? producer.next
   if (next !== undefined && baseSequence !== next) throw outOfOrder(baseSequence, next)
   return undefined
 }
 
+/** The sequence after the producer's last batch or marker; undefined: it has had neither. */
+function nextSequenceOf({ batches, transactions }: Producer): number | undefined {
+  const last = batches.at(-1)
+  return last === undefined ? transactions?.nextSequence : (last.lastSequence + 1) % SEQUENCES
+}
+
 /**
- * Remembers a batch whose offset was assigned; only its header is read. An epoch that begins
- * forgets the batches of the one before.
+ * Finds out whether a marker is new.
+ * @returns the producer's last marker, if it has this one's number or a later one
+ */
+export function checkMarker(
+  { transactions }: Producer,
+  marker: RecordBatch,
+): Pick<KnownBatch, 'baseOffset' | 'committing'> | undefined {
+  if (transactions === undefined) return undefined
+  if (isLater(numberOf(marker), transactions.markerNumber)) return undefined
+  return { baseOffset: transactions.markerOffset, committing: undefined }
+}
+
+/**
+ * Remembers a batch whose offset was assigned; only a marker is read beyond its header. An epoch
+ * that begins forgets the batches of the one before.
  * @param committing undefined: `producer` is the state of a row, which keeps only the last batches
  */
 export function applyBatch(
@@ -123,6 +186,10 @@ export function applyBatch(
   now: number,
   committing?: Promise<void>,
 ): void {
+  if (batch.isControl) {
+    applyMarker(producer, batch, now)
+    return
+  }
   const { baseSequence: firstSequence, baseOffset, producerEpoch } = batch
   if (producerEpoch !== producer.epoch) {
     producer.epoch = producerEpoch
@@ -132,6 +199,27 @@ export function applyBatch(
   const time = batch.isLogAppendTime ? batch.maxTimestamp : now
   batches.push({ firstSequence, lastSequence: lastSequenceOf(batch), baseOffset, time, committing })
   if (committing === undefined && batches.length > BATCHES_KEPT) batches.shift()
+  producer.next = undefined
+  if (!batch.isTransactional) return
+  producer.transactions ??= { ...NO_TRANSACTIONS }
+  if (producer.transactions.openedAt < 0) producer.transactions.openedAt = baseOffset
+}
+
+/**
+ * A marker ends the recognition of repeated batches. kafkajs takes the sequence of a failed batch
+ * for the next one, and must not hear that this is written when the aborted one is.
+ */
+function applyMarker(producer: Producer, marker: RecordBatch, now: number): void {
+  const isNewEpoch = marker.producerEpoch > producer.epoch
+  producer.transactions = {
+    openedAt: -1,
+    nextSequence: isNewEpoch ? 0 : (nextSequenceOf(producer) ?? 0),
+    markerNumber: numberOf(marker),
+    markerOffset: marker.baseOffset,
+    markerTime: now,
+  }
+  if (isNewEpoch) producer.epoch = marker.producerEpoch
+  producer.batches = []
   producer.next = undefined
 }
 
@@ -164,9 +252,14 @@ export function rowsAfter(
   })
 }
 
-/** Whether all batches of the producer begin below this offset. */
-export function isBefore({ batches }: Producer, offset: number): boolean {
-  return (batches.at(-1)?.baseOffset ?? -1) < offset
+/** Whether all batches and markers of the producer begin below this offset. */
+export function isBefore({ batches, transactions }: Producer, offset: number): boolean {
+  return (batches.at(-1)?.baseOffset ?? transactions?.markerOffset ?? -1) < offset
+}
+
+/** The time of the producer's last batch or marker. */
+export function lastTimeOf({ batches, transactions }: Producer): number {
+  return batches.at(-1)?.time ?? transactions?.markerTime ?? 0
 }
 
 /** The first sequence that is not committed; undefined: all are. */
@@ -191,7 +284,7 @@ function lastSequenceOf({ baseSequence, offsetCount }: RecordBatch): number {
   return (baseSequence + offsetCount - 1) % SEQUENCES
 }
 
-function outOfOrder(sequence: number, expected: number): KafkaError {
+export function outOfOrder(sequence: number, expected: number): KafkaError {
   const message = `a producer has sent sequence ${sequence}; the next one is ${expected}`
   return new KafkaError(ERROR.OUT_OF_ORDER_SEQUENCE_NUMBER, message)
 }

@@ -1,6 +1,7 @@
 /** A log that consumers read: a partition that this broker writes, or one of a source. */
 import type { Partition } from 'waymark'
 import type { KafkaError } from '../protocol/errors.ts'
+import type { Aborts } from './aborts.ts'
 import type { Tail } from './tail-cache.ts'
 
 /** Looks up the extents of a partition. `shard` is the one whose leader serves the partition. */
@@ -25,6 +26,10 @@ export interface ReadableLog {
   /** Consumers see the offsets from `start` to before `committed`. */
   readonly start: number
   readonly committed: number
+  /** The last stable offset: `read_committed` ends here. All transactions below it have ended. */
+  readonly stable: number
+  readonly aborts: Aborts
+  readonly hasHadTransactions: boolean
   /** Extents have the offsets below this one. Only the tail has those from here on. */
   readonly settled: number
   /** A fetch of a greater offset is out of range. Up to this one it waits. */

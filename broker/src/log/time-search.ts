@@ -6,7 +6,7 @@
  * headers of its batches had none. The time of such an undated extent is read from its records.
  */
 import { type Extent, type ExtentLocation, MetastoreError } from 'waymark'
-import { NO_TIMESTAMP } from '../protocol/record-batch.ts'
+import { NO_TIMESTAMP, type RecordBatch } from '../protocol/record-batch.ts'
 import type { ExtentReader } from './extent-reader.ts'
 import type { ReadableLog } from './readable-log.ts'
 import { type FoundRecord, findRecord, greatestTimestamp } from './records.ts'
@@ -46,7 +46,7 @@ export class TimeSearch {
 
   /** The first record that is not older than `time`. */
   async first(time: number): Promise<FoundRecord> {
-    const unsettled = unsettledOf(this.#log)
+    const unsettled = this.#unsettled()
     const dated = await this.#firstDated(time)
     const end = dated === NOTHING ? this.#log.settled : dated.offset
     for (const extent of await this.#undatedBefore(end, time)) {
@@ -63,13 +63,17 @@ export class TimeSearch {
 
   /** The first record that has the greatest timestamp. */
   async newest(): Promise<FoundRecord> {
-    const unsettled = unsettledOf(this.#log)
+    const unsettled = this.#unsettled()
     let found = await this.#newestSettled()
     for (const batch of unsettled) {
       const time = greatestTimestamp(batch)
       if (time > found.timestamp) found = findRecord(batch, time, this.#log.start) ?? found
     }
     return found
+  }
+
+  #unsettled(): RecordBatch[] {
+    return unsettledOf(this.#log).filter(({ isControl }) => !isControl)
   }
 
   async #newestSettled(): Promise<FoundRecord> {

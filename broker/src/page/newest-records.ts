@@ -10,6 +10,7 @@ import { orNothing } from '../log/time-search.ts'
 import { KafkaError } from '../protocol/errors.ts'
 import type { RecordBatch } from '../protocol/record-batch.ts'
 import type { BrokerContext } from '../requests/context.ts'
+import { type Outcome, outcomesIn } from './outcomes.ts'
 import { extentStore, inPortions, LOCAL } from './reads.ts'
 import { lastRecords, type ShownRecord } from './shown-records.ts'
 
@@ -28,9 +29,11 @@ export interface RecordSearch {
   readonly limit: number
 }
 
+type FoundRecord = ShownRecord & { readonly transaction: Outcome }
+
 export interface FoundRecords {
   /** The newest first: of one partition by offset, of several by time. */
-  readonly records: ShownRecord[]
+  readonly records: FoundRecord[]
   /** Of one partition: the `before` of the next older records; null: there are none. */
   readonly older: number | null
   /** Sentences about records that are left out. */
@@ -58,7 +61,7 @@ export class NewestRecords {
   readonly #deadline = clock.monotonicMs() + SEARCH_MS_MAX
   readonly #cursors: Cursor[] = []
   readonly #problems: string[] = []
-  #records: ShownRecord[] = []
+  #records: FoundRecord[] = []
   #bytes = 0
   #isCutShort = false
 
@@ -132,6 +135,8 @@ export class NewestRecords {
   }
 
   async #read(cursor: Cursor, extent: Extent): Promise<void> {
+    const place = { topicId: this.#search.topicId, partition: cursor.partition }
+    const outcomeOf = await outcomesIn(this.#store, place, extent)
     const bytes = await this.#get(cursor, extent)
     let runs = bytes === undefined ? [] : [{ bytes }]
     if (bytes !== undefined && !isWhole(bytes, extent)) {
@@ -141,7 +146,7 @@ export class NewestRecords {
     for (const batch of runs.flatMap(run => [...batchesOf(run.bytes)]).reverse()) {
       if (batch.lastOffset < cursor.from) break
       if (batch.baseOffset >= cursor.before || batch.isControl || batch.recordCount === 0) continue
-      this.#take(cursor, batch)
+      this.#take(cursor, batch, outcomeOf(batch))
       if (cursor.count === 0 || this.#mustStop()) return
       await nextTurn()
     }
@@ -175,8 +180,8 @@ export class NewestRecords {
     }
   }
 
-  #take(cursor: Cursor, batch: RecordBatch): void {
-    const records = this.#open(cursor, batch)
+  #take(cursor: Cursor, batch: RecordBatch, transaction: Outcome): void {
+    const records = this.#open(cursor, batch).map(record => ({ ...record, transaction }))
     cursor.count -= records.length
     cursor.before = cursor.count === 0 ? records[records.length - 1].offset : batch.baseOffset
     const all = [...this.#records, ...records]

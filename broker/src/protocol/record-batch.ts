@@ -38,7 +38,7 @@ export const NO_TIMESTAMP = -1
 
 const TWO_32 = 2 ** 32
 
-function int64At(bytes: Buffer, at: number): number {
+export function int64At(bytes: Buffer, at: number): number {
   return bytes.readInt32BE(at) * TWO_32 + bytes.readUInt32BE(at + 4)
 }
 
@@ -55,6 +55,16 @@ export function batchBytesAt(bytes: Buffer, at: number): number {
 /** The last offset of the batch that begins at `at`. */
 export function lastOffsetAt(bytes: Buffer, at: number): number {
   return int64At(bytes, at) + bytes.readInt32BE(at + LAST_DELTA_AT)
+}
+
+/** The leader epoch of the batch that begins at `at`. */
+export function leaderEpochAt(bytes: Buffer, at: number): number {
+  return bytes.readInt32BE(at + EPOCH_AT)
+}
+
+/** The producer id of the batch that begins at `at`. */
+export function producerIdAt(bytes: Buffer, at: number): number {
+  return int64At(bytes, at + PRODUCER_ID_AT)
 }
 
 /** The records in batches that follow each other. */
@@ -102,7 +112,12 @@ export class RecordBatch {
     return (this.bytes.readInt16BE(ATTRIBUTES_AT) & IS_LOG_APPEND_TIME) !== 0
   }
 
-  /** A marker, which clients skip. Only the gap of a restore has one. */
+  /** A batch of a transaction, or a marker. */
+  get isTransactional(): boolean {
+    return (this.bytes.readInt16BE(ATTRIBUTES_AT) & IS_TRANSACTIONAL) !== 0
+  }
+
+  /** A marker (log/markers.ts), which clients skip. */
   get isControl(): boolean {
     return (this.bytes.readInt16BE(ATTRIBUTES_AT) & IS_CONTROL) !== 0
   }
@@ -225,8 +240,8 @@ export function checkBatch(bytes: Buffer, sizeBytesMax: number): RecordBatch {
       `there is no compression codec ${codec}`,
     )
   }
-  if ((attributes & (IS_TRANSACTIONAL | IS_CONTROL)) !== 0) {
-    throw new KafkaError(ERROR.INVALID_RECORD, 'transactions are not offered')
+  if ((attributes & IS_CONTROL) !== 0) {
+    throw new KafkaError(ERROR.INVALID_RECORD, 'only the broker writes control batches')
   }
   const count = bytes.readInt32BE(COUNT_AT)
   if (count < 1 || bytes.readInt32BE(LAST_DELTA_AT) !== count - 1) {
@@ -236,6 +251,9 @@ export function checkBatch(bytes: Buffer, sizeBytesMax: number): RecordBatch {
   if (batch.producerId >= 0 && batch.baseSequence < 0) {
     const message = `the batch of an idempotent producer has the sequence ${batch.baseSequence}`
     throw new KafkaError(ERROR.INVALID_RECORD, message)
+  }
+  if (batch.isTransactional && batch.producerId < 0) {
+    throw new KafkaError(ERROR.INVALID_RECORD, 'the batch of a transaction has no producer id')
   }
   return batch
 }

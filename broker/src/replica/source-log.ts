@@ -1,8 +1,11 @@
 /** A partition of the source, as far as a refresh has found it in the bucket. */
 import type { ReadReplica, TopicPartition } from 'waymark'
+import { Aborts } from '../log/aborts.ts'
+import { type ReadableRows, rowsIn } from '../log/local-rows.ts'
 import type { LogHandle, ReadableLog } from '../log/readable-log.ts'
 import { Tail } from '../log/tail-cache.ts'
 import { orNothing } from '../log/time-search.ts'
+import { OPEN_KEY, OpenTransactions, TRANSACTION_ROWS } from '../log/transaction-rows.ts'
 import type { KafkaError } from '../protocol/errors.ts'
 
 export class SourceLog implements ReadableLog {
@@ -12,10 +15,14 @@ export class SourceLog implements ReadableLog {
   readonly tail: Tail = new Tail()
   start = 0
   committed = 0
+  stable = 0
+  readonly aborts: Aborts = new Aborts(() => this.#rows, -1)
+  hasHadTransactions = false
   /** A consumer may bring any offset along from the source, which is ahead. */
   readonly end: number = Number.POSITIVE_INFINITY
   dropped: KafkaError | undefined
   readonly watchers: Set<() => void> = new Set()
+  readonly #rows: ReadableRows
 
   /** @param shard of the replica's own metastore, which this broker leads in `term` */
   constructor(
@@ -26,6 +33,7 @@ export class SourceLog implements ReadableLog {
   ) {
     const route = replica.route(place)
     this.term = term
+    this.#rows = rowsIn(replica, place, TRANSACTION_ROWS)
     this.handle = {
       ...{ ...place, shard },
       getOffsets: (...call) => replica.getOffsets(route, ...call),
@@ -46,17 +54,25 @@ export class SourceLog implements ReadableLog {
   /** Reads the offsets again. @throws MetastoreError */
   async update(): Promise<void> {
     const offsets = await orNothing(this.handle.getOffsets())
-    if (offsets !== undefined) this.#moveTo(offsets.startOffset, offsets.nextOffset)
+    if (offsets === undefined) return
+    const { startOffset, nextOffset } = offsets
+    if (nextOffset <= this.committed) return this.#moveTo(startOffset, startOffset, startOffset)
+    // A refresh may come between the reads. This row is then the newer one, which does no harm.
+    const open = new OpenTransactions(await this.#rows.get(OPEN_KEY))
+    this.aborts.onStored(open.lastAbort)
+    this.hasHadTransactions ||= open.isUsed
+    this.#moveTo(startOffset, open.stableBelow(nextOffset), nextOffset)
   }
 
   onTruncated(offset: number): void {
-    this.#moveTo(offset, offset)
+    this.#moveTo(offset, offset, offset)
   }
 
   /** Reads may overtake each other, so the greater offsets count. */
-  #moveTo(start: number, committed: number): void {
-    if (start <= this.start && committed <= this.committed) return
+  #moveTo(start: number, stable: number, committed: number): void {
+    if (start <= this.start && stable <= this.stable && committed <= this.committed) return
     this.start = Math.max(this.start, start)
+    this.stable = Math.max(this.stable, stable, start)
     this.committed = Math.max(this.committed, committed)
     this.#tell()
   }

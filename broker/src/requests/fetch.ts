@@ -7,17 +7,28 @@ import { ExtentColumns } from 'waymark'
 import { clock } from 'waymark/internal'
 import type { Backlog } from '../log/backlog.ts'
 import type { Wish } from '../log/backlog-reader.ts'
+import { committedBatches } from '../log/committed-batches.ts'
 import { LogWatch } from '../log/log-watch.ts'
 import type { ReadableLog } from '../log/readable-log.ts'
 import { offsetAfter } from '../log/stored-batches.ts'
 import type { Counts } from '../metrics/counts.ts'
 import type { RequestRoom } from '../network/request-room.ts'
-import type { RequestOf, ResponseOf } from '../protocol/apis.ts'
-import { ERROR, type ErrorCode } from '../protocol/errors.ts'
+import type { RequestOf } from '../protocol/apis.ts'
+import { ERROR } from '../protocol/errors.ts'
 import { recordsIn } from '../protocol/record-batch.ts'
 import type { Topic } from '../topics/registry.ts'
 import type { BrokerContext, Client, Handler } from './context.ts'
-import { getForReading, openForReading, refusalOf } from './partitions.ts'
+import {
+  answerOf,
+  hasChanged,
+  hasRecords,
+  keep,
+  NO_RECORDS,
+  openLog,
+  type Reading,
+  readingOf,
+} from './fetch-reading.ts'
+import { READ_COMMITTED, refusalOf } from './partitions.ts'
 import type { Refusal } from './refusal-log.ts'
 
 /** From this version on, topics are named by their ids. */
@@ -33,7 +44,6 @@ const LOOKUPS_MAX = 65_536
 /** A fetch loads no more from the bucket, but for its first extent. */
 const LOAD_BYTES_MAX = 32 * 1024 * 1024
 const SPARE_ROWS = 256
-const NO_RECORDS: readonly Uint8Array[] = []
 const JUST_DELETED: Refusal = {
   errorCode: ERROR.OFFSET_OUT_OF_RANGE,
   errorMessage: 'the records were deleted a moment ago',
@@ -43,28 +53,6 @@ const JUST_DELETED: Refusal = {
 let spareColumns: ExtentColumns | undefined
 
 type Request = RequestOf<'Fetch'>
-type Answer = ResponseOf<'Fetch'>['responses'][number]['partitions'][number]
-
-/** A partition that a consumer has asked for, and what was found for it. */
-interface Reading {
-  readonly topic: Topic | undefined
-  /** Its place among the partitions of the request. */
-  readonly rank: number
-  readonly wanted: Request['topics'][number]['partitions'][number]
-  log: ReadableLog | undefined
-  /** The high watermark when the partition was read; 0 before that. */
-  committed: number
-  /** The cache has dropped the batch while it was being read: the bucket has it now. */
-  mustReadAgain: boolean
-  records: readonly Uint8Array[]
-  sizeBytes: number
-  /** Where the records were when they were asked for. */
-  from: keyof Counts['fetchedBytes']
-  /** The log has more: a limit of bytes, of GETs or of time has ended the reading. */
-  isCutShort: boolean
-  errorCode: ErrorCode
-  errorMessage: string | null
-}
 
 export const fetch: Handler<'Fetch'> = async (broker, request, client) => {
   const answer = { throttleTimeMs: 0, sessionId: 0, errorCode: ERROR.NONE, responses: [] }
@@ -74,10 +62,12 @@ export const fetch: Handler<'Fetch'> = async (broker, request, client) => {
     return { ...answer, errorCode: ERROR.FETCH_SESSION_ID_NOT_FOUND }
   }
   const hasIds = client.version >= TOPIC_IDS_FROM
+  const isCommitted = request.isolationLevel === READ_COMMITTED
   let rank = 0
   const topics = request.topics.map(({ topic, topicId, partitions }) => {
     const known = hasIds ? broker.topics.byId(topicId) : broker.topics.get(topic)
-    return { topic, topicId, readings: partitions.map(wanted => readingOf(known, wanted, rank++)) }
+    const readings = partitions.map(wanted => readingOf(known, wanted, rank++, isCommitted))
+    return { topic, topicId, readings }
   })
   const readings = topics.flatMap(topic => topic.readings)
   const unknown = hasIds ? ERROR.UNKNOWN_TOPIC_ID : ERROR.UNKNOWN_TOPIC_OR_PARTITION
@@ -170,32 +160,8 @@ async function confirmOutOfRange(
   await Promise.all(confirmations)
 }
 
-function readingOf(topic: Topic | undefined, wanted: Reading['wanted'], rank: number): Reading {
-  return {
-    topic,
-    rank,
-    wanted,
-    log: undefined,
-    committed: 0,
-    records: NO_RECORDS,
-    sizeBytes: 0,
-    from: 'tail',
-    isCutShort: false,
-    mustReadAgain: false,
-    errorCode: ERROR.NONE,
-    errorMessage: null,
-  }
-}
-
 function sizeOf(readings: readonly Reading[]): number {
   return readings.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0)
-}
-
-/** Whether reading a partition again may find something else. */
-function hasChanged({ log, committed, mustReadAgain, wanted, errorCode }: Reading): boolean {
-  if (errorCode !== ERROR.NONE) return false
-  if (mustReadAgain || log === undefined || log.dropped !== undefined) return true
-  return log.committed !== committed || wanted.fetchOffset < log.start
 }
 
 interface ReadLimits {
@@ -230,19 +196,20 @@ async function read(
   let keptBytes = sizeBytes
   for (const reading of changed) {
     if (!hasRecords(reading)) continue
-    const { log, wanted, committed } = reading
+    const { log, wanted, end, aborted } = reading
     const { fetchOffset, partitionMaxBytes } = wanted
     const isFirst = keptBytes === 0
     const limits = [Math.min(partitionMaxBytes, left), isFirst] as const
     const backlog = backlogs.get(reading)
     try {
       const records = backlog ? backlog.read(...limits) : log.tail.read(fetchOffset, ...limits)
-      keep(reading, records ?? [])
+      const found = records ?? NO_RECORDS
+      keep(reading, aborted ? committedBatches(found, fetchOffset, aborted) : found)
       reading.from = backlog ? (backlog.hasWaited ? 'bucket' : 'extent_cache') : 'tail'
       left -= reading.sizeBytes
       keptBytes += reading.sizeBytes
       const last = reading.records.at(-1) as Buffer | undefined
-      reading.isCutShort = last === undefined ? !isFirst : offsetAfter(last) < committed
+      reading.isCutShort = last === undefined ? !isFirst : offsetAfter(last) < end
       reading.mustReadAgain = records === undefined
     } catch (error) {
       Object.assign(reading, refusalOf(error))
@@ -252,47 +219,6 @@ async function read(
   if (backlogs.size > 0) {
     void (broker.source ?? broker.logs).backlogs.readAhead([...backlogs.values()])
   }
-}
-
-function hasRecords(reading: Reading): reading is Reading & { log: ReadableLog } {
-  const { log, wanted, committed, errorCode } = reading
-  return errorCode === ERROR.NONE && log !== undefined && wanted.fetchOffset < committed
-}
-
-function keep(reading: Reading, records: readonly Uint8Array[]): void {
-  reading.records = records
-  reading.sizeBytes = records.reduce((sum, { length }) => sum + length, 0)
-  reading.isCutShort = false
-  reading.mustReadAgain = false
-}
-
-/** @returns a promise only if the log is not in memory: a fetch may name thousands */
-function openLog(broker: BrokerContext, reading: Reading): Promise<void> | undefined {
-  const { topic, wanted } = reading
-  // Only in Fetch does Kafka take every negative epoch for none.
-  const epoch = Math.max(-1, wanted.currentLeaderEpoch)
-  try {
-    const log = getForReading(broker, topic, wanted.partition, epoch)
-    if (log === undefined) {
-      return openForReading(broker, topic, wanted.partition, epoch).then(
-        opened => useLog(reading, opened),
-        error => void Object.assign(reading, refusalOf(error, broker.source)),
-      )
-    }
-    useLog(reading, log)
-  } catch (error) {
-    Object.assign(reading, refusalOf(error, broker.source))
-  }
-  return undefined
-}
-
-function useLog(reading: Reading, log: ReadableLog): void {
-  const { fetchOffset } = reading.wanted
-  reading.log = log
-  reading.committed = log.committed
-  if (fetchOffset >= log.start && fetchOffset <= log.end) return
-  reading.errorCode = ERROR.OFFSET_OUT_OF_RANGE
-  reading.errorMessage = `there is no offset ${fetchOffset}`
 }
 
 /** Loads the extents of the partitions that are read behind their tails. */
@@ -339,9 +265,9 @@ async function loadBacklogs(
 }
 
 function isBehindTail(reading: Reading): reading is Reading & { log: ReadableLog } {
-  const { log, wanted, committed, errorCode } = reading
+  const { log, wanted, end, errorCode } = reading
   if (errorCode !== ERROR.NONE || log === undefined) return false
-  return wanted.fetchOffset < Math.min(committed, log.tail.baseOffset ?? log.settled)
+  return wanted.fetchOffset < Math.min(end, log.tail.baseOffset ?? log.settled)
 }
 
 function takeColumns(rows: number): ExtentColumns {
@@ -349,18 +275,4 @@ function takeColumns(rows: number): ExtentColumns {
   const columns = spareColumns ?? new ExtentColumns(SPARE_ROWS)
   spareColumns = undefined
   return columns
-}
-
-function answerOf({ wanted, log, records, errorCode }: Reading): Answer {
-  const served = errorCode === ERROR.NONE ? log : undefined
-  return {
-    partitionIndex: wanted.partition,
-    errorCode,
-    highWatermark: served?.committed ?? -1,
-    lastStableOffset: served?.committed ?? -1,
-    logStartOffset: served?.start ?? -1,
-    abortedTransactions: null,
-    preferredReadReplica: -1,
-    records: served === undefined ? NO_RECORDS : records,
-  }
 }

@@ -7,7 +7,7 @@ import { unsettledOf } from '../log/unsettled-reads.ts'
 import { ERROR, KafkaError } from '../protocol/errors.ts'
 import type { Topic } from '../topics/registry.ts'
 import type { BrokerContext, Handler } from './context.ts'
-import { openForReading, refusalOf } from './partitions.ts'
+import { openForReading, READ_COMMITTED, refusalOf } from './partitions.ts'
 import { Repeated } from './repeated.ts'
 
 /** What clients may ask for instead of a time. */
@@ -38,7 +38,8 @@ export const listOffsets: Handler<'ListOffsets'> = async (broker, request, clien
         repeated.check(place)
         checkTime(timestamp, client.version)
         const log = await openConfirmed(broker, topic, partitionIndex, currentLeaderEpoch)
-        const found = await find((broker.source ?? broker.logs).extents, log, timestamp)
+        const { extents } = broker.source ?? broker.logs
+        const found = await find(extents, log, timestamp, request.isolationLevel === READ_COMMITTED)
         const leaderEpoch = broker.source === undefined ? await epochAt(log, found.offset) : -1
         const oldStyleOffsets = client.version === 0 ? offsetsUpTo(log, found, maxNumOffsets) : []
         return { partitionIndex, errorCode: ERROR.NONE, ...found, leaderEpoch, oldStyleOffsets }
@@ -73,10 +74,18 @@ function checkTime(time: number, version: number): void {
   throw new KafkaError(ERROR.UNSUPPORTED_VERSION, message)
 }
 
-async function find(extents: ExtentReader, log: ReadableLog, time: number): Promise<FoundRecord> {
-  if (time >= 0) return await new TimeSearch(extents, log).first(time)
-  if (time === GREATEST_TIMESTAMP) return await new TimeSearch(extents, log).newest()
-  return { offset: time === LATEST ? log.committed : log.start, timestamp: -1 }
+/** @param isCommitted the log ends at its last stable offset */
+async function find(
+  extents: ExtentReader,
+  log: ReadableLog,
+  time: number,
+  isCommitted: boolean,
+): Promise<FoundRecord> {
+  if (time === LATEST) return { offset: isCommitted ? log.stable : log.committed, timestamp: -1 }
+  if (time < 0 && time !== GREATEST_TIMESTAMP) return { offset: log.start, timestamp: -1 }
+  const search = new TimeSearch(extents, log)
+  const found = await (time >= 0 ? search.first(time) : search.newest())
+  return isCommitted && found.offset >= log.stable ? NOTHING : found
 }
 
 /**

@@ -7,6 +7,9 @@ import type { Topic } from '../topics/registry.ts'
 import type { BrokerContext, ServedSource } from './context.ts'
 import type { Refusal } from './refusal-log.ts'
 
+/** The isolation level of consumers that see no open and no aborted transaction. */
+export const READ_COMMITTED = 1
+
 /**
  * The log of a partition that this broker leads.
  * @param epoch the leader epoch that the client knows; -1: none

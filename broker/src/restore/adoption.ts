@@ -6,8 +6,10 @@
 import { type Metastore, MetastoreError, type NewRecords, type Partition } from 'waymark'
 import { clock } from 'waymark/internal'
 import { offsetsOf } from '../log/logs.ts'
-import { PRODUCER_ROWS, readProducers } from '../log/partition-log.ts'
-import { decodeProducer, rowsAfter } from '../log/producers.ts'
+import { readProducers } from '../log/partition-producers.ts'
+import { PartitionTransactions } from '../log/partition-transactions.ts'
+import { decodeProducer, PRODUCER_ROWS, rowsAfter } from '../log/producers.ts'
+import { OPEN_KEY, TRANSACTION_ROWS } from '../log/transaction-rows.ts'
 import type { RecordBatch } from '../protocol/record-batch.ts'
 import type { BrokerRestoreReport } from './report.ts'
 import { type FoundExtent, type FoundObject, objectsOfRun } from './run-objects.ts'
@@ -100,8 +102,13 @@ export async function producerRowsOf(
   batches: readonly RecordBatch[],
 ): Promise<NewRecords[]> {
   const rows = await readProducers(handle, batches)
+  if (rows.size === 0) return []
   const operations = rowsAfter(batches, id => decodeProducer(rows.get(id)), clock.wallMs())
-  return rows.size === 0 ? [] : [{ topicPartition: handle, kind: PRODUCER_ROWS, operations }]
+  const openRow = await handle.records(TRANSACTION_ROWS).get(OPEN_KEY)
+  return [
+    { topicPartition: handle, kind: PRODUCER_ROWS, operations },
+    ...new PartitionTransactions(handle, openRow).rowsWith(batches),
+  ]
 }
 
 function handleOf(store: Metastore, { topicPartition }: FoundExtent): Partition {

@@ -38,6 +38,7 @@ export async function finishRestore(
   const report: BrokerRestoreReport = {
     ...{ sourceId, clusterId: store.clusterId, topics: topics.size },
     adopted: { objects: 0, records: 0, bytes: 0 },
+    transactions: { committed: 0, aborted: 0 },
     ...{ leftOut: [], damaged: [], gaps: [], relatives, advice: adviceOn(relatives) },
     ...(store.restoreReport && { metastore: store.restoreReport }),
   }

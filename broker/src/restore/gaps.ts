@@ -3,37 +3,15 @@
  * A gap is an extent with one batch, a control record at its last offset. Clients pass over it, and
  * so come to the end of the log.
  */
-import { crc32c } from '@node-rs/crc32'
 import type { Metastore, OffsetRange, Partition } from 'waymark'
 import { clock } from 'waymark/internal'
 import { offsetsOf } from '../log/logs.ts'
+import { MARKER_BYTES, markerAt } from '../log/markers.ts'
 import { encodeFooter, type ObjectExtent } from '../log/object-format.ts'
 import { GAP_OFFSETS } from '../log/pending-log.ts'
 import { whenRoom } from '../log/uploads.ts'
-import { RecordBatch } from '../protocol/record-batch.ts'
 
 const GAPS_AN_OBJECT = 1000
-const CRC_AT = 17
-
-/** A commit marker of no producer, without a time. */
-const MARKER = [
-  '0000000000000000 00000042 00000000 02 00000000', // offset, length, epoch, magic, CRC
-  '0030 00000000', // transactional and control; last offset delta
-  'ffffffffffffffff ffffffffffffffff', // first and max timestamp
-  'ffffffffffffffff ffff ffffffff 00000001', // producer id, epoch, sequence; one record
-  '20 00 00 00', // its length, attributes, timestamp delta, offset delta
-  '08 0000 0001', // key: version, commit
-  '0c 0000 00000000 00', // value: version, coordinator epoch; no headers
-]
-  .join('')
-  .replaceAll(' ', '')
-
-export function markerAt(offset: number, leaderEpoch: number): Buffer {
-  const bytes = Buffer.from(MARKER, 'hex')
-  new RecordBatch(bytes).assign(offset, leaderEpoch)
-  bytes.writeUInt32BE(crc32c(bytes.subarray(CRC_AT + 4)), CRC_AT)
-  return bytes
-}
 
 /**
  * Appends a gap to each of these partitions of one shard. Nothing else may write to them.
@@ -59,20 +37,19 @@ async function appendObject(
   term: number,
 ): Promise<ObjectExtent[]> {
   const offsets = await Promise.all(partitions.map(offsetsOf))
-  const markerBytes = MARKER.length / 2
   const extents = offsets.map(({ nextOffset }, i) => ({
     topicPartition: partitions[i],
     baseOffset: nextOffset,
     lastOffset: nextOffset + GAP_OFFSETS - 1,
     maxTimestamp: clock.wallMs(),
-    position: i * markerBytes,
-    sizeBytes: markerBytes,
+    position: i * MARKER_BYTES,
+    sizeBytes: MARKER_BYTES,
   }))
   const markers = extents.map(({ lastOffset }) => markerAt(lastOffset, term))
   const body = Buffer.concat([...markers, encodeFooter(extents)])
   const [objectId] = await partitions[0].preregisterObjects(1, { overload: 'wait' })
   await whenRoom(() => store.objects.put(objectId, body))
-  const footerPosition = markers.length * markerBytes
+  const footerPosition = markers.length * MARKER_BYTES
   const terms = extents.map(({ topicPartition, baseOffset }) => {
     return { topicPartition, terms: [{ term, startOffset: baseOffset }] }
   })

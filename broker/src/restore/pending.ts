@@ -50,7 +50,8 @@ function* partsOf(batches: readonly RecordBatch[]): Generator<RecordBatch[]> {
   }
 }
 
-async function appendExtent(
+/** Appends batches that have their offsets, with their rows. Nothing else may write to the log. */
+export async function appendExtent(
   store: Metastore,
   handle: Partition,
   batches: readonly RecordBatch[],

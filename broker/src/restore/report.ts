@@ -22,6 +22,8 @@ export interface BrokerRestoreReport {
   damaged: string[]
   /** Offsets that were skipped, because lost records may have had them. */
   gaps: PartitionRange[]
+  /** The markers that have ended open transactions, one for each of their partitions. */
+  transactions: { committed: number; aborted: number }
   /** Ids of the clusters in the bucket that share objects with the new one. */
   relatives: string[]
   /** A sentence with the commands that retire the relatives; null: there are none. */

@@ -12,7 +12,7 @@ const OBJECTS_AT_ONCE = 32
 
 export interface FoundExtent extends ObjectExtent {
   readonly terms: { term: number; startOffset: number }[]
-  /** The headers of the batches of idempotent producers. */
+  /** The headers of the batches of idempotent producers, and their whole markers. */
   readonly headers: readonly RecordBatch[]
 }
 
@@ -114,6 +114,7 @@ function checkExtent(object: Buffer, extent: ObjectExtent): FoundExtent {
   }
   const headers = [...batchesOf(bytes)]
     .filter(({ producerId }) => producerId >= 0)
-    .map(batch => new RecordBatch(Buffer.from(batch.bytes.subarray(0, BATCH_HEADER_BYTES))))
+    .map(({ bytes, isControl }) => (isControl ? bytes : bytes.subarray(0, BATCH_HEADER_BYTES)))
+    .map(header => new RecordBatch(Buffer.from(header)))
   return { ...extent, terms: termsOf(batchesOf(bytes)), headers }
 }

@@ -4,9 +4,11 @@
  */
 import { invalid } from '../checks.ts'
 import { TooLargeError } from '../compression/output.ts'
+import { batchesOf } from '../log/stored-batches.ts'
 import { ERROR, KafkaError } from '../protocol/errors.ts'
-import { batchBytesAt, RecordBatch } from '../protocol/record-batch.ts'
+import type { RecordBatch } from '../protocol/record-batch.ts'
 import type { BrokerContext } from '../requests/context.ts'
+import { openForReading } from '../requests/partitions.ts'
 import type { Topic } from '../topics/registry.ts'
 import { ask, expectNoError } from './ask.ts'
 import { decodeBatch } from './batches.ts'
@@ -19,6 +21,8 @@ import type { StoredRecord } from './types.ts'
 const RECORDS_MAX = 1_000_000
 const DATA_BYTES_MAX = 256 * 1024 * 1024
 const FETCH_BYTES = 8 * 1024 * 1024
+/** A look for the next record seldom needs more than one batch. */
+const PROBE_BYTES = 64 * 1024
 /** An error names at most so many topics or partitions. */
 const LISTED_MAX = 10
 const TIME = { LATEST: -1, EARLIEST: -2 } as const
@@ -105,20 +109,10 @@ export class TopicReader {
     const progress = this.#partitions.get(partition) ?? { records: [], next: this.#wanted.from }
     this.#partitions.set(partition, progress)
     progress.next = Math.max(progress.next, start)
+    const place = { leader, partition, name: this.#name }
     while (progress.next < end) {
-      const partitions = [{ partition, fetchOffset: progress.next, partitionMaxBytes: FETCH_BYTES }]
-      const { responses } = await ask(leader, 'Fetch', {
-        isolationLevel: this.#isolationLevel,
-        maxBytes: FETCH_BYTES,
-        topics: [{ topic: this.#name, partitions }],
-      })
-      const [answer] = responses[0].partitions
-      expectNoError(answer, `${this.#name}-${partition}`)
-      const bytes = Buffer.concat(answer.records)
-      // The next look asks again, so that this loop cannot spin.
-      if (bytes.length === 0) throw new KafkaError(ERROR.REQUEST_TIMED_OUT, 'a fetch was empty')
-      for (let at = 0; at < bytes.length; at += batchBytesAt(bytes, at)) {
-        const batch = new RecordBatch(bytes.subarray(at, at + batchBytesAt(bytes, at)))
+      const batches = await fetchFrom(place, progress.next, this.#isolationLevel, FETCH_BYTES)
+      for (const batch of batches) {
         if (!batch.isControl) this.#keep(batch, partition, progress)
         progress.next = Math.max(progress.next, batch.lastOffset + 1)
       }
@@ -148,6 +142,38 @@ export class TopicReader {
   }
 }
 
+/** The next batches of a partition, at least one. @throws KafkaError */
+async function fetchFrom(
+  { leader, name, partition }: Pick<Bounds, 'leader' | 'partition'> & { readonly name: string },
+  fetchOffset: number,
+  isolationLevel: number,
+  maxBytes: number,
+): Promise<Iterable<RecordBatch>> {
+  const partitions = [{ partition, fetchOffset, partitionMaxBytes: maxBytes }]
+  const request = { isolationLevel, maxBytes, topics: [{ topic: name, partitions }] }
+  const [answer] = (await ask(leader, 'Fetch', request)).responses[0].partitions
+  expectNoError(answer, `${name}-${partition}`)
+  const bytes = Buffer.concat(answer.records)
+  // The next look asks again, so that no loop can spin.
+  if (bytes.length === 0) throw new KafkaError(ERROR.REQUEST_TIMED_OUT, 'a fetch was empty')
+  return batchesOf(bytes)
+}
+
+/** Whether a partition has a record from `offset` on. Markers and aborted records are none. */
+async function hasRecordFrom(topic: Topic, bounds: Bounds, offset: number): Promise<boolean> {
+  const { leader, partition, start, end } = bounds
+  if (Math.max(offset, start) >= end) return false
+  if (!(await openForReading(leader, topic, partition, -1)).hasHadTransactions) return true
+  const place = { leader, partition, name: topic.name }
+  for (let next = Math.max(offset, start); next < end; ) {
+    for (const batch of await fetchFrom(place, next, ISOLATION.COMMITTED, PROBE_BYTES)) {
+      if (!batch.isControl) return true
+      next = batch.lastOffset + 1
+    }
+  }
+  return false
+}
+
 /** Looks whether a group has committed past the last record of each partition. */
 export async function lookAtGroup(
   brokers: TestBrokers,
@@ -162,12 +188,13 @@ export async function lookAtGroup(
   const answer = await ask(broker, 'OffsetFetch', { groupId, topics: [{ name, partitionIndexes }] })
   expectNoError(answer, `the group ${groupId}`)
   const bounds = await boundsOf(brokers, topic, partitionIndexes, ISOLATION.COMMITTED)
-  const behind = bounds.flatMap(({ partition, start, end }) => {
-    const { committedOffset } = answer.topics[0].partitions[partition]
-    if (start === end || committedOffset >= end) return []
+  const behind: string[] = []
+  for (const one of bounds) {
+    const { committedOffset } = answer.topics[0].partitions[one.partition]
+    if (!(await hasRecordFrom(topic, one, committedOffset))) continue
     const committed = committedOffset < 0 ? 'nothing' : committedOffset
-    return [`${committed} of ${end} in partition ${partition}`]
-  })
+    behind.push(`${committed} of ${one.end} in partition ${one.partition}`)
+  }
   if (behind.length === 0) return undefined
   const group = await broker.groups.describe(groupId)
   const state =

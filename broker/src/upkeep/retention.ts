@@ -1,17 +1,22 @@
 /**
  * The rule that removes what is too old: records by the configs of their topic, the rows of
- * producers that are gone, and the data of deleted topics. It moves no bytes, and so needs no job.
+ * producers that are gone and of aborts below the start, and the data of deleted topics. It moves no
+ * bytes, and so needs no job.
  */
 
 import { MetastoreError, type Partition } from 'waymark'
-import { type PartitionLog, PRODUCER_ROWS } from '../log/partition-log.ts'
-import { decodeProducer } from '../log/producers.ts'
+import type { PartitionLog } from '../log/partition-log.ts'
+import { decodeProducer, lastTimeOf, PRODUCER_ROWS, type Producer } from '../log/producers.ts'
 import { orNothing, TimeSearch } from '../log/time-search.ts'
+import { OPEN_KEY, TRANSACTION_ROWS } from '../log/transaction-rows.ts'
+import { removeAborts } from './aborted-rows.ts'
 import { type LedPartition, MINUTE_MS, scaled, type UpkeepParts } from './parts.ts'
 import type { Pass } from './pass.ts'
 import type { Rule } from './rule.ts'
 
 const PRODUCERS_PERIOD_MS = 60 * MINUTE_MS
+/** The row of a producer with transactions stays at least so long: it keeps a late marker out. */
+const TRANSACTIONS_KEPT_MS = 7 * 24 * 60 * MINUTE_MS
 /** Rows that one write deletes. */
 const DELETIONS_MAX = 500
 const PARTITIONS_AT_ONCE = 32
@@ -33,6 +38,12 @@ export class Retention implements Rule {
     if (topics.controller === nodeId) await pass.attempt(() => topics.removeDeleted())
     const isProducersTurn = pass.isHurried || this.#takesProducersTurn(pass.now)
     const silentSince = pass.brokerTime - Number(topics.configs.get('producer.id.expiration.ms'))
+    const endedSince = Math.min(silentSince, pass.brokerTime - TRANSACTIONS_KEPT_MS)
+    const isGone = (producer: Producer): boolean => {
+      const { transactions } = producer
+      if (transactions === undefined) return lastTimeOf(producer) < silentSince
+      return transactions.openedAt < 0 && lastTimeOf(producer) < endedSince
+    }
     // The lanes share this iterator, so each partition is taken once.
     const partitions = pass.partitions()
     const lane = async (): Promise<void> => {
@@ -41,8 +52,10 @@ export class Retention implements Rule {
           const handle = store.partition(led.topicId, led.partition)
           await this.#removeRecords(pass, led, handle)
           if (!isProducersTurn) return
-          await removeProducers(handle, led.term, silentSince)
+          await removeProducers(handle, led.term, isGone)
           logs.peek(led.topicId, led.partition)?.forgetIdleProducers()
+          if ((await handle.records(TRANSACTION_ROWS).get(OPEN_KEY)) === undefined) return
+          await removeAborts(this.#broker, led, (await handle.getOffsets()).startOffset)
         })
       }
     }
@@ -102,8 +115,11 @@ export async function deleteBefore(log: PartitionLog, offset: number): Promise<v
   log.onTruncated(offset)
 }
 
-/** Removes the rows of producers whose last batch is older than `time`. */
-async function removeProducers(partition: Partition, term: number, time: number): Promise<void> {
+async function removeProducers(
+  partition: Partition,
+  term: number,
+  isGone: (producer: Producer) => boolean,
+): Promise<void> {
   const rows = partition.records(PRODUCER_ROWS)
   let silent: { key: Uint8Array; value: Uint8Array }[] = []
   const remove = async (): Promise<void> => {
@@ -117,7 +133,7 @@ async function removeProducers(partition: Partition, term: number, time: number)
     silent = []
   }
   for await (const row of rows.scan()) {
-    if ((decodeProducer(row.value).batches.at(-1)?.time ?? 0) < time) silent.push(row)
+    if (isGone(decodeProducer(row.value))) silent.push(row)
     if (silent.length === DELETIONS_MAX) await remove()
   }
   if (silent.length > 0) await remove()

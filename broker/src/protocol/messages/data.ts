@@ -18,7 +18,7 @@ import {
 } from '../schema.ts'
 
 export const produceRequest = message(
-  { api: 0, versions: [0, 11], flexibleFrom: 9 },
+  { api: 0, versions: [0, 12], flexibleFrom: 9 },
   {
     transactionalId: since(3, nullable(string)),
     acks: int16,
@@ -34,7 +34,7 @@ export const produceRequest = message(
 )
 
 export const produceResponse = message(
-  { api: 0, versions: [0, 11], flexibleFrom: 9 },
+  { api: 0, versions: [0, 12], flexibleFrom: 9 },
   {
     responses: structs({
       name: string,

@@ -7,6 +7,7 @@
  */
 import { gzipSync } from 'node:zlib'
 import type { OffsetRange } from 'waymark'
+import { AbortedRange } from '../../log/aborted-range.ts'
 import { BATCH_HEADER_BYTES, NO_TIMESTAMP, RecordBatch } from '../../protocol/record-batch.ts'
 import { RecordReader } from '../../protocol/record-reader.ts'
 import {
@@ -43,6 +44,7 @@ export function clean(task: CleanTask): Cleaned {
 class Cleaning {
   readonly #task: CleanTask
   readonly #map: KeyMap
+  readonly #aborted: AbortedRange
   #tombstones: OffsetRange | undefined
   /** The bytes of batches that gzip has made too large for their place. */
   #addedBytes = 0
@@ -50,6 +52,7 @@ class Cleaning {
   constructor(task: CleanTask) {
     this.#task = task
     this.#map = new KeyMap(task.keys)
+    this.#aborted = new AbortedRange(task.extents[0].baseOffset, task.bound, task.aborts)
   }
 
   run(): Cleaned {
@@ -95,12 +98,13 @@ class Cleaning {
   }
 
   #choose({ batch, records }: OpenBatch): Kept {
-    const { baseOffset, isControl } = batch
+    const { baseOffset } = batch
+    const isVoid = batch.isControl || this.#aborted.has(batch.producerId, baseOffset)
     const kept: Kept = { spans: [], count: 0, lastDelta: 0, timestamp: NO_TIMESTAMP }
     const reader = new RecordReader(batch, records)
     for (let at = 0; reader.next(); at = reader.end) {
       const offset = baseOffset + reader.offsetDelta
-      if (!this.#stays(reader, offset, isControl)) continue
+      if (!this.#stays(reader, offset, isVoid)) continue
       if (!reader.hasValue && reader.hasKey) this.#noteTombstone(offset)
       if (kept.spans.at(-1) === at) kept.spans[kept.spans.length - 1] = reader.end
       else kept.spans.push(at, reader.end)
@@ -112,10 +116,11 @@ class Cleaning {
     return kept
   }
 
-  #stays(record: RecordReader, offset: number, isMarker: boolean): boolean {
+  /** @param isVoid the record is a marker, or was aborted */
+  #stays(record: RecordReader, offset: number, isVoid: boolean): boolean {
     const { bound, lastOffset, removable } = this.#task
     if (offset >= bound || offset === lastOffset) return true
-    if (isMarker) return false
+    if (isVoid) return false
     if (!record.hasKey) return true
     if (this.#map.get(record.key) > offset) return false
     return (

@@ -7,10 +7,16 @@
  *  2. Offsets count as clean only when every record that theirs replace is gone.
  *  3. A tombstone goes only when it has been clean for `delete.retention.ms`. With 2, no value is
  *     left that it deletes, wherever a compaction was interrupted.
+ *  4. The bound lies below all open transactions. An aborted record replaces none, and the row of
+ *     its abort goes only when the offsets up to the marker are clean.
  */
 import type { CleanedRange, CompactionUpdate, Extent, OffsetRange, Partition } from 'waymark'
 import { hasBucketOnDisk } from 'waymark/internal'
+import type { Abort } from '../../log/aborted-range.ts'
+import { readAborts } from '../../log/aborts.ts'
+import { TRANSACTION_ROWS } from '../../log/transaction-rows.ts'
 import { adopt, release } from '../../protocol/leased-memory.ts'
+import { removeAborts } from '../aborted-rows.ts'
 import type { Job } from '../job.ts'
 import { joinable, joinedRange } from '../joining.ts'
 import type { LedPartition, UpkeepParts } from '../parts.ts'
@@ -101,7 +107,8 @@ export class Compaction {
       const bound = this.#bound
       const listed = await this.#list(job, from, bound)
       const extents = await this.#load(job, listed)
-      const task = { kind: 'map', keys: this.#keys, extents, from, bound } as const
+      const aborts = await this.#abortsIn(listed, bound)
+      const task = { kind: 'map', keys: this.#keys, extents, from, bound, aborts } as const
       const { result, keys, memory } = await this.#parts.cleaner.run(task)
       free(memory)
       this.#keys = keys
@@ -128,7 +135,8 @@ export class Compaction {
     return this.#room.step(async job => {
       const listed = await this.#list(job, from, bound)
       const extents = await this.#load(job, listed)
-      const limits = { bound, lastOffset, removable, dirtyFrom }
+      const aborts = await this.#abortsIn(listed, bound)
+      const limits = { bound, lastOffset, removable, dirtyFrom, aborts }
       const task = { kind: 'clean', keys: this.#keys, extents, ...limits } as const
       const { result, keys, memory } = await this.#parts.cleaner.run(task)
       this.#keys = keys
@@ -163,6 +171,13 @@ export class Compaction {
       left -= sizeBytes
       return i === 0 || left >= 0
     })
+  }
+
+  async #abortsIn(extents: readonly Extent[], bound: number): Promise<readonly Abort[]> {
+    const [{ baseOffset }] = extents
+    if (this.#plan.lastAbort < baseOffset) return []
+    const end = Math.min(bound, extents[extents.length - 1].lastOffset + 1)
+    return (await readAborts(this.#partition.records(TRANSACTION_ROWS), baseOffset, end)).aborts
   }
 
   async #load(job: Job, extents: readonly Extent[]): Promise<LoadedExtent[]> {
@@ -221,7 +236,7 @@ export class Compaction {
 
   /** It needs no term: the epoch shows that no other leader has compacted meanwhile. */
   async #commit(): Promise<void> {
-    const { dirtyFrom, removable } = this.#plan
+    const { startOffset, dirtyFrom, removable, lastAbort } = this.#plan
     const end = this.#bound
     const { baseOffset, lastOffset } = this.#tombstones ?? { baseOffset: end, lastOffset: end - 1 }
     const cleaned = [
@@ -234,6 +249,7 @@ export class Compaction {
       const updates = [this.#update(cleaned, removable)]
       return this.#parts.broker.store.commitCompaction({ updates }, { overload: 'wait' })
     })
+    if (lastAbort >= 0) await removeAborts(this.#parts.broker, this.#led, startOffset, end)
   }
 
   #update(cleanedRanges: CleanedRange[], removedTombstoneRanges: OffsetRange[]): CompactionUpdate {

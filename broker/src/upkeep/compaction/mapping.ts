@@ -1,16 +1,18 @@
 /** The first half of a compaction: finds the newest record of each key. */
+import { AbortedRange } from '../../log/aborted-range.ts'
 import { RecordReader } from '../../protocol/record-reader.ts'
 import { ObstacleError, openBatches } from './checked-batches.ts'
 import { KeyMap } from './key-map.ts'
 import type { Mapped, MapTask } from './tasks.ts'
 
-export function mapKeys({ keys, extents, from, bound }: MapTask): Mapped {
+export function mapKeys({ keys, extents, from, bound, aborts }: MapTask): Mapped {
   const map = new KeyMap(keys)
+  const aborted = new AbortedRange(from, bound, aborts)
   try {
     for (const extent of extents) {
       for (const { batch, records } of openBatches(extent, bound)) {
-        if (batch.isControl) continue
         const { baseOffset } = batch
+        if (batch.isControl || aborted.has(batch.producerId, baseOffset)) continue
         for (const reader = new RecordReader(batch, records); reader.next(); ) {
           const offset = baseOffset + reader.offsetDelta
           if (offset < from || offset >= bound || !reader.hasKey) continue

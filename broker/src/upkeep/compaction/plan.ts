@@ -1,5 +1,6 @@
 /** Decides whether a partition is due for compaction, and how far that goes. */
 import type { CompactionInfo, Extent, OffsetRange, Partition } from 'waymark'
+import { OPEN_KEY, OpenTransactions, TRANSACTION_ROWS } from '../../log/transaction-rows.ts'
 import { writtenBy } from '../../log/uploads.ts'
 import type { TopicConfigs } from '../../topics/configs.ts'
 
@@ -29,6 +30,8 @@ export interface Plan {
   /** The keys from `dirtyFrom` to before `bound` are mapped. Equal: only tombstones are due. */
   readonly dirtyFrom: number
   readonly bound: number
+  /** The marker offset of the log's last aborted transaction; -1: there is none. */
+  readonly lastAbort: number
   /** The ranges whose tombstones have been kept long enough. */
   readonly removable: OffsetRange[]
 }
@@ -84,6 +87,9 @@ export async function planOf(
     partition.getOffsets(),
     partition.getSize(),
   ])
+  // Read after the offsets, so that the row knows all transactions below `nextOffset`.
+  const open = new OpenTransactions(await partition.records(TRANSACTION_ROWS).get(OPEN_KEY))
+  const stable = open.stableBelow(nextOffset)
   const lastOffset = nextOffset - 1
   // A tombstone at the last offset stays, so the metastore must go on tracking it.
   const removable = info.removableTombstoneRanges
@@ -91,12 +97,13 @@ export async function planOf(
     .filter(range => range.lastOffset >= Math.max(range.baseOffset, startOffset))
   // Each compaction goes on where the one before has ended, so one range is dirty.
   const dirtyFrom = Math.max(startOffset, info.dirtyRanges.at(0)?.baseOffset ?? nextOffset)
-  const dirty = { baseOffset: dirtyFrom, lastOffset }
-  const isWorthALook = dirtyFrom < nextOffset && mayDirtBeDue(info, policy)
+  const dirty = { baseOffset: dirtyFrom, lastOffset: stable - 1 }
+  const isWorthALook = dirtyFrom < stable && mayDirtBeDue(info, policy)
   const cleanBytes = sizeBytes * (1 - info.dirtyRatio)
   const bound = isWorthALook ? await boundOf(partition, dirty, cleanBytes, policy) : dirtyFrom
   if (bound === dirtyFrom && removable.length === 0) return undefined
-  return { epoch: info.epoch, sizeBytes, startOffset, lastOffset, dirtyFrom, bound, removable }
+  const offsets = { startOffset, lastOffset, dirtyFrom, bound, lastAbort: open.lastAbort }
+  return { epoch: info.epoch, sizeBytes, ...offsets, removable }
 }
 
 /** Where the dirty extents end that are old enough; where they begin, if they are not due. */

@@ -3,6 +3,7 @@
  * two tasks: the memory of a task is transferred to it, and comes back with the answer.
  */
 import type { OffsetRange } from 'waymark'
+import type { Abort } from '../../log/aborted-range.ts'
 
 export interface LoadedExtent extends OffsetRange {
   /** The time of records that have none: that of the extent. */
@@ -18,6 +19,8 @@ interface Work {
   readonly extents: readonly LoadedExtent[]
   /** Records from this offset on are neither mapped nor removed. */
   readonly bound: number
+  /** The aborted transactions that have batches below `bound` in these extents. */
+  readonly aborts: readonly Abort[]
 }
 
 /** Notes the offsets of the keys of all records from `from` on. */

@@ -1,0 +1,64 @@
+/** DescribeProducers: the idempotent producers of partitions, from their rows. */
+import { inParallel } from 'waymark/internal'
+import { rowsIn } from '../log/local-rows.ts'
+import { NO_NUMBER } from '../log/markers.ts'
+import { decodeProducer, lastTimeOf, PRODUCER_ROWS } from '../log/producers.ts'
+import type { ResponseOf } from '../protocol/apis.ts'
+import { ERROR, KafkaError } from '../protocol/errors.ts'
+import type { BrokerContext, Handler } from './context.ts'
+import { openForReading, refusalOf } from './partitions.ts'
+
+/** The limit of one answer. */
+const PRODUCERS_MAX = 100_000
+const PARTITIONS_AT_ONCE = 16
+
+type Answer = ResponseOf<'DescribeProducers'>['topics'][number]['partitions'][number]
+type ActiveProducer = Answer['activeProducers'][number]
+
+export const describeProducers: Handler<'DescribeProducers'> = async (broker, request, client) => {
+  const room = { producers: PRODUCERS_MAX }
+  const describe = async (name: string, partitionIndex: number): Promise<Answer> => {
+    try {
+      const activeProducers = await producersOf(broker, name, partitionIndex, room)
+      return { partitionIndex, errorCode: ERROR.NONE, errorMessage: null, activeProducers }
+    } catch (error) {
+      const refusal = refusalOf(error, broker.source)
+      broker.refusals.add('DescribeProducers', client, refusal, `${name}-${partitionIndex}`)
+      return { partitionIndex, ...refusal, activeProducers: [] }
+    }
+  }
+  const topics = await inParallel(request.topics, 1, async ({ name, partitionIndexes }) => ({
+    name,
+    partitions: await inParallel(partitionIndexes, PARTITIONS_AT_ONCE, i => describe(name, i)),
+  }))
+  return { throttleTimeMs: 0, topics }
+}
+
+/** @throws KafkaError, MetastoreError */
+async function producersOf(
+  broker: BrokerContext,
+  name: string,
+  partition: number,
+  room: { producers: number },
+): Promise<ActiveProducer[]> {
+  const { topicId } = (await openForReading(broker, broker.topics.get(name), partition, -1)).handle
+  const rows = rowsIn(broker.source?.store ?? broker.store, { topicId, partition }, PRODUCER_ROWS)
+  const producers: ActiveProducer[] = []
+  for await (const { key, value } of rows.scan()) {
+    if (--room.producers < 0) {
+      const message = `an answer has at most ${PRODUCERS_MAX} producers`
+      throw new KafkaError(ERROR.POLICY_VIOLATION, message)
+    }
+    const producer = decodeProducer(value)
+    const { epoch, batches, transactions } = producer
+    producers.push({
+      producerId: Number(Buffer.from(key).readBigUInt64BE()),
+      producerEpoch: epoch,
+      lastSequence: batches.at(-1)?.lastSequence ?? (transactions?.nextSequence ?? 0) - 1,
+      lastTimestamp: lastTimeOf(producer),
+      coordinatorEpoch: transactions?.markerNumber ?? NO_NUMBER,
+      currentTxnStartOffset: transactions?.openedAt ?? -1,
+    })
+  }
+  return producers
+}

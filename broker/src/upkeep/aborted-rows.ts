@@ -1,0 +1,28 @@
+/** Deletes the rows of aborted transactions whose batches are gone. */
+import { ABORT_KEYS, abortKey, TRANSACTION_ROWS } from '../log/transaction-rows.ts'
+import type { LedPartition, UpkeepParts } from './parts.ts'
+
+const DELETIONS_MAX = 1000
+
+/**
+ * @param startOffset of the partition, as the metastore has it
+ * @param cleanUpTo compaction has removed all aborted batches below this offset
+ * @throws MetastoreError
+ */
+export async function removeAborts(
+  { store, logs }: UpkeepParts,
+  { topicId, partition, term }: LedPartition,
+  startOffset: number,
+  cleanUpTo: number = startOffset,
+): Promise<void> {
+  // The tail must not keep deleted batches that no row tells about.
+  logs.peek(topicId, partition)?.onTruncated(startOffset)
+  const rows = store.partition(topicId, partition).records(TRANSACTION_ROWS)
+  const deletions: { type: 'delete'; key: Uint8Array }[] = []
+  const flush = (): Promise<void> =>
+    rows.batch(deletions.splice(0), { leaderTerm: term, overload: 'wait' })
+  for await (const { key } of rows.scan({ gte: ABORT_KEYS.gte, lt: abortKey(cleanUpTo) })) {
+    if (deletions.push({ type: 'delete', key: Buffer.from(key) }) === DELETIONS_MAX) await flush()
+  }
+  if (deletions.length > 0) await flush()
+}
