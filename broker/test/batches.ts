@@ -18,6 +18,7 @@ export interface NewBatch {
   producerId?: number
   producerEpoch?: number
   baseSequence?: number
+  isTransactional?: boolean
   /** The number of the codec, and what it does. */
   codec?: readonly [number, (records: Buffer) => Uint8Array]
 }
@@ -37,6 +38,7 @@ export function batchBytes({
   producerId = -1,
   producerEpoch = -1,
   baseSequence = -1,
+  isTransactional = false,
   codec: [codec, compress] = [0, records => records],
 }: NewBatch = {}): Buffer {
   const [first] = timestamps
@@ -50,7 +52,7 @@ export function batchBytes({
   const header = Buffer.alloc(61)
   header.writeInt32BE(49 + payload.length, 8)
   header.writeInt8(2, 16)
-  header.writeInt16BE(codec, 21)
+  header.writeInt16BE(isTransactional ? codec | 0x10 : codec, 21)
   header.writeInt32BE(count - 1, 23)
   header.writeBigInt64BE(BigInt(first), 27)
   header.writeBigInt64BE(BigInt(maxTimestamp), 35)

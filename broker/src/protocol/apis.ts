@@ -2,6 +2,7 @@
 import * as cluster from './messages/cluster.ts'
 import * as data from './messages/data.ts'
 import * as groups from './messages/groups.ts'
+import * as producers from './messages/producers.ts'
 import * as tools from './messages/tools.ts'
 import * as logins from './messages/logins.ts'
 import * as topics from './messages/topics.ts'
@@ -109,6 +110,10 @@ export const APIS = {
   ListTransactions: {
     request: transactions.listTransactionsRequest,
     response: transactions.listTransactionsResponse,
+  },
+  DescribeProducers: {
+    request: producers.describeProducersRequest,
+    response: producers.describeProducersResponse,
   },
 } as const
 

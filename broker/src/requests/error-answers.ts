@@ -134,6 +134,12 @@ const REFUSALS: { readonly [N in ApiName]: Refuse<N> } = {
   }),
   OffsetDelete: (_, failure) => failure,
   DescribeCluster: ({ endpointType }, failure) => ({ endpointType, controllerId: -1, ...failure }),
+  DescribeProducers: ({ topics }, failure) => ({
+    topics: topics.map(({ name, partitionIndexes }) => ({
+      name,
+      partitions: partitionIndexes.map(partitionIndex => ({ partitionIndex, ...failure })),
+    })),
+  }),
   ElectLeaders: ({ topicPartitions }, failure) => ({
     ...failure,
     replicaElectionResults: (topicPartitions ?? []).map(({ topic, partitions }) => ({

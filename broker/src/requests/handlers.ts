@@ -4,6 +4,7 @@ import { answerApiVersions } from './api-versions.ts'
 import { alterConfigs, describeConfigs, incrementalAlterConfigs } from './configs.ts'
 import type { Handler } from './context.ts'
 import { deleteRecords } from './delete-records.ts'
+import { describeProducers } from './describe-producers.ts'
 import { electLeaders, listPartitionReassignments } from './elections.ts'
 import { fetch } from './fetch.ts'
 import {
@@ -75,6 +76,7 @@ export const HANDLERS: { readonly [N in ApiName]: Handler<N> } = {
   DescribeUserScramCredentials: describeUserScramCredentials,
   AlterUserScramCredentials: alterUserScramCredentials,
   DescribeCluster: describeCluster,
+  DescribeProducers: describeProducers,
   ElectLeaders: electLeaders,
   ListPartitionReassignments: listPartitionReassignments,
   DescribeClientQuotas: describeClientQuotas,

@@ -60,6 +60,7 @@ export class InCluster {
       case 'ListOffsets':
       case 'OffsetForLeaderEpoch':
       case 'DeleteRecords':
+      case 'DescribeProducers':
         return this.#afterRefresh(work, ERROR.NOT_LEADER_OR_FOLLOWER)
       case 'OffsetCommit':
       case 'OffsetDelete':

@@ -96,7 +96,7 @@ async function fittingExtents(
   return extents.filter((_, i) => fits[i])
 }
 
-/** The rows of these batches' producers, as a commit of them in the source writes them. */
+/** The rows of these batches' producers and transactions, as a commit in the source writes them. */
 export async function producerRowsOf(
   handle: Partition,
   batches: readonly RecordBatch[],

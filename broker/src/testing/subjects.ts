@@ -73,6 +73,7 @@ export const SUBJECTS: { readonly [N in ApiName]: Subjects<RequestOf<N>> } = {
   IncrementalAlterConfigs: OF_RESOURCES,
   OffsetDelete: { ...OF_TOPICS, ...OF_GROUP },
   DescribeCluster: {},
+  DescribeProducers: OF_TOPICS,
   ElectLeaders: {
     topic: ({ topicPartitions }) => (topicPartitions ?? []).map(({ topic }) => ({ name: topic })),
   },

@@ -19,7 +19,8 @@ test('the row of a producer has these bytes', () => {
 })
 
 test('a producer row and an object of a later release are NEWER_FORMAT', () => {
-  assert.throws(() => decodeProducer(Buffer.from(`02${GOLDEN.slice(2)}`, 'hex')), NEWER)
+  const row = Buffer.from(`03${GOLDEN.slice(2)}`, 'hex')
+  assert.throws(() => decodeProducer(row), { ...NEWER, message: /version 3 is newer than 2/ })
   const footer = encodeFooter([])
   footer[footer.length - 1]++
   assert.throws(() => decodeFooter(footer), NEWER)
