@@ -3,6 +3,7 @@ import type { Metastore, ReadReplica } from 'waymark'
 import { clock, hasBucketOnDisk } from 'waymark/internal'
 import { Leadership } from './cluster/leadership.ts'
 import { withMajority } from './cluster/majority.ts'
+import { consumerSettingsOf } from './consumer-settings.ts'
 import type { Ends } from './ending.ts'
 import { FastTopics } from './fast-topics.ts'
 import { GroupCoordinator } from './groups/coordinator.ts'
@@ -90,6 +91,7 @@ export async function openParts(
   const groups = new GroupCoordinator(store, {
     ...{ nodeId, initialDelayMs, sessionMs, logger, now },
     groupBytes: options.memory.groupBytes,
+    consumers: consumerSettingsOf({ topics, options, source }),
     onRebalance: () => counts.rebalances++,
   })
   counts.memory.set('groups', {

@@ -116,6 +116,10 @@ export interface BrokerOptions {
   groupInitialDelayMs?: number
   /** The session timeouts that members may ask for. Default 6 000 to 1 800 000 ms. */
   groupSessionMs?: { min?: number; max?: number }
+  /** Members of the consumer protocol send a heartbeat so often. Default 3000 ms, in a test 100. */
+  consumerHeartbeatMs?: number
+  /** A member of the consumer protocol that is silent so long is removed. Default 45 000 ms. */
+  consumerSessionMs?: number
   /** The longest timeout that producers may ask for their transactions. Default: one hour. */
   transactionTimeoutMsMax?: number
   /**
@@ -160,6 +164,8 @@ export interface CheckedOptions {
   readonly upkeep: { readonly intervalMs: number; readonly levelling: boolean | undefined }
   readonly groupInitialDelayMs: number
   readonly groupSessionMs: { readonly min: number; readonly max: number }
+  readonly consumerHeartbeatMs: number
+  readonly consumerSessionMs: number
   readonly transactionTimeoutMsMax: number
   readonly startTimeoutMs: number
   readonly closeTimeoutMs: number
@@ -219,6 +225,8 @@ export function checkOptions(options: BrokerOptions): CheckedOptions {
     groupInitialDelayMs: withDefault(metastore === undefined ? 0 : 500, MS),
     groupSessionMs: object({ min: withDefault(6_000, MS), max: withDefault(1_800_000, MS) }),
     transactionTimeoutMsMax: withDefault(3_600_000, integer(1, TRANSACTION_MS_MAX)),
+    consumerHeartbeatMs: withDefault(metastore === undefined ? 100 : 3000, integer(1, TIMER_MS_MAX)),
+    consumerSessionMs: withDefault(45_000, integer(1, TIMER_MS_MAX)),
     startTimeoutMs: withDefault(60_000, integer(1, TIMER_MS_MAX)),
     closeTimeoutMs: withDefault(10_000, integer(1, TIMER_MS_MAX)),
     http: optional(checkObject),
@@ -227,6 +235,10 @@ export function checkOptions(options: BrokerOptions): CheckedOptions {
   })(options, 'options')
   if (checked.source !== undefined) checkBesideSource(options, checked.source)
   checkFirstRecords(checked)
+  const { consumerHeartbeatMs: heartbeatMs, consumerSessionMs: sessionMs } = checked
+  if (heartbeatMs >= sessionMs) {
+    throw invalid(`consumerHeartbeatMs is ${heartbeatMs}, and consumerSessionMs is only ${sessionMs}`)
+  }
   expectLoginFor(checked.users, checked.listeners)
   const { min, max } = checked.groupSessionMs
   if (min <= max) return { ...checked, memory }

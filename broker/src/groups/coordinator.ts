@@ -6,6 +6,7 @@
 import type { LeaderChange, Logger, Metastore, Partition } from 'waymark'
 import { clock, type Timer } from 'waymark/internal'
 import { ERROR, type ErrorCode, KafkaError } from '../protocol/errors.ts'
+import type { ConsumerHeartbeat } from '../protocol/messages/consumer-groups.ts'
 import type {
   HeartbeatRequest,
   JoinGroupRequest,
@@ -14,7 +15,15 @@ import type {
   SyncGroupRequest,
   SyncGroupResponse,
 } from '../protocol/messages/groups.ts'
-import type { Group } from './group.ts'
+import {
+  type AnyGroup,
+  checkTransactionalCommit,
+  descriptionOf,
+  type GroupDescription,
+} from './any-group.ts'
+import { ConsumerGroup, type HeartbeatAnswer } from './consumer/consumer-group.ts'
+import { EPOCH, type Sender } from './consumer/heartbeats.ts'
+import { Group } from './group.ts'
 import { GroupMemory } from './group-memory.ts'
 import {
   type CommittedOffset,
@@ -25,12 +34,20 @@ import {
   storedGroups,
   timeOf,
 } from './groups-partition.ts'
-import { bytesOf, type JoiningClient, type MemberName, noSuchGroup } from './members.ts'
+import {
+  bytesOf,
+  type Committer,
+  type JoiningClient,
+  type MemberName,
+  noSuchGroup,
+  unknownMember,
+} from './members.ts'
 import {
   GROUP_ID_BYTES_MAX,
   GROUPS_PARTITIONS,
   GROUPS_TOPIC_ID,
   type GroupRow,
+  memberCountOf,
   partitionOfGroup,
 } from './rows.ts'
 
@@ -39,18 +56,13 @@ const IDLE_GROUP_MS = 7 * 86_400_000
 const DELETE_INTERVAL_MS = 3_600_000
 /** Groups that nobody is in leave the memory. */
 const FORGET_INTERVAL_MS = 60_000
+const TO_CHANGE = 'stop all its members to change that'
 
 export interface CoordinatorOptions extends GroupSettings {
   readonly nodeId: number
   readonly logger: Logger
   /** The limit of the groups in memory. Default: none. */
   readonly groupBytes?: number
-}
-
-/** A group as DescribeGroups and ListGroups show it. */
-export interface GroupDescription {
-  readonly state: Group['state']
-  readonly row: GroupRow
 }
 
 /**
@@ -127,7 +139,7 @@ export class GroupCoordinator {
 
   async #use<T>(
     groupId: string,
-    act: (group: Group, partition: GroupsPartition) => T | Promise<T>,
+    act: (group: AnyGroup, partition: GroupsPartition) => T | Promise<T>,
   ): Promise<T> {
     if (Buffer.byteLength(groupId) > GROUP_ID_BYTES_MAX) {
       const message = `a group id has at most ${GROUP_ID_BYTES_MAX} bytes`
@@ -141,8 +153,14 @@ export class GroupCoordinator {
 
   /** @throws also the errors of Group.join() and GroupMemory.admit() */
   async join(request: JoinGroupRequest, client: JoiningClient): Promise<JoinGroupResponse> {
-    return await this.#use(notEmpty(request.groupId), group => {
+    return await this.#use(notEmpty(request.groupId), (found, partition) => {
+      if (found instanceof ConsumerGroup && found.state !== 'Empty') {
+        const message = `the group uses the consumer protocol; ${TO_CHANGE}`
+        throw new KafkaError(ERROR.INCONSISTENT_GROUP_PROTOCOL, message)
+      }
       this.memory.admit(bytesOf(request, client), request.memberId === '')
+      const isNew = found instanceof ConsumerGroup && request.memberId === ''
+      const group = isNew ? partition.toClassic(request.groupId, found) : classic(found, request)
       // Members that wait must not hold the room that the rest of their group needs to join.
       client.room?.giveRequestBack()
       return group.join(request, client)
@@ -154,34 +172,89 @@ export class GroupCoordinator {
     return await this.#use(notEmpty(request.groupId), group => {
       const sizeBytes = request.assignments.reduce((sum, one) => sum + one.assignment.length, 0)
       if (sizeBytes > 0) this.memory.admit(sizeBytes, false)
-      return group.sync(request)
+      return classic(group, request).sync(request)
     })
   }
 
   /** @throws also the errors of Group.heartbeat() */
   async heartbeat(request: HeartbeatRequest): Promise<void> {
-    await this.#use(notEmpty(request.groupId), group => group.heartbeat(request))
+    await this.#use(notEmpty(request.groupId), group => classic(group, request).heartbeat(request))
   }
 
   /** @returns for each member NONE, or an error code of Group.leave() */
   async leave(groupId: string, members: readonly MemberName[]): Promise<ErrorCode[]> {
-    return await this.#use(notEmpty(groupId), group => group.leave(members))
+    return await this.#use(notEmpty(groupId), group =>
+      group instanceof Group ? group.leave(members) : members.map(() => ERROR.UNKNOWN_MEMBER_ID),
+    )
+  }
+
+  /** @throws also GROUP_ID_NOT_FOUND, and the errors of ConsumerGroup.heartbeat() */
+  async consumerHeartbeat(request: ConsumerHeartbeat, sender: Sender): Promise<HeartbeatAnswer> {
+    const { groupId, memberId, memberEpoch } = request
+    return await this.#use(groupId, (group, partition) => {
+      if (group instanceof ConsumerGroup) return group.heartbeat(request, sender)
+      if (group.state !== 'Empty') {
+        throw noSuchGroup(`the group uses the classic protocol; ${TO_CHANGE}`)
+      }
+      // A restore may have lost the group. This error lets its members join again.
+      if (memberEpoch > EPOCH.JOIN) throw unknownMember(memberId)
+      if (memberEpoch < EPOCH.JOIN) throw noSuchGroup()
+      return partition.toConsumer(groupId, group).heartbeat(request, sender)
+    })
   }
 
   // ---------------------------------------------------------------- offsets
 
-  /** Commits all offsets or none. @throws also the errors of Group.checkCommit() */
-  async commit(request: OffsetCommitRequest, offsets: readonly CommittedOffset[]): Promise<void> {
+  /**
+   * Commits all offsets or none.
+   * @param version of the request @throws also the errors of the group's checkCommit()
+   */
+  async commit(
+    request: OffsetCommitRequest,
+    offsets: readonly CommittedOffset[],
+    version?: number,
+  ): Promise<void> {
     const { groupId } = request
     await this.#use(groupId, async (group, partition) => {
-      group.checkCommit(request)
+      group.checkCommit(request, offsets, version)
       await partition.commit(groupId, group, offsets)
     })
   }
 
-  /** The offsets that were committed. @param places undefined: of all partitions */
-  async offsets(groupId: string, places?: readonly OffsetPlace[]): Promise<CommittedOffset[]> {
-    return await this.#use(groupId, (_, partition) => partition.offsets(groupId, places))
+  /**
+   * Checks the sender of a transaction's offsets, and calls `write` before the group can change.
+   * @param write gets the term in which this broker is the coordinator
+   * @param places those of the offsets @throws also the errors of checkTransactionalCommit()
+   */
+  async commitInTransaction(
+    member: Committer & { readonly groupId: string },
+    write: (term: number) => Promise<void>,
+    places?: readonly OffsetPlace[],
+  ): Promise<void> {
+    const { groupId } = member
+    await this.#use(groupId, async (group, partition) => {
+      checkTransactionalCommit(group, member, places)
+      const isEmpty = group.state === 'Empty'
+      await Promise.all([write(partition.term), isEmpty && partition.commit(groupId, group, [])])
+    })
+  }
+
+  /**
+   * The offsets that were committed.
+   * @param places undefined: of all partitions
+   * @param member if one asks @throws also the errors of ConsumerGroup.checkFetch()
+   */
+  async offsets(
+    groupId: string,
+    places?: readonly OffsetPlace[],
+    member?: { readonly memberId: string; readonly memberEpoch: number },
+  ): Promise<CommittedOffset[]> {
+    return await this.#use(groupId, (group, partition) => {
+      if (member !== undefined && group instanceof ConsumerGroup) {
+        group.checkFetch(member.memberId, member.memberEpoch)
+      }
+      return partition.offsets(groupId, places)
+    })
   }
 
   async deleteOffsets(groupId: string, places: readonly OffsetPlace[]): Promise<void> {
@@ -192,10 +265,7 @@ export class GroupCoordinator {
 
   /** undefined: there is no such group. */
   async describe(groupId: string): Promise<GroupDescription | undefined> {
-    return await this.#use(groupId, group => {
-      if (!group.exists) return undefined
-      return { state: group.state, row: group.row() }
-    })
+    return await this.#use(groupId, descriptionOf)
   }
 
   /** The groups that this broker coordinates. */
@@ -220,8 +290,8 @@ export class GroupCoordinator {
     const groups = new Map<string, GroupDescription>()
     for (const partition of [...this.#partitions.values()]) {
       for (const groupId of only === undefined ? partition.groupIds : [only]) {
-        const group = await partition.peek(groupId)
-        if (group?.exists) groups.set(groupId, { state: group.state, row: group.row() })
+        const group = descriptionOf(await partition.peek(groupId))
+        if (group !== undefined) groups.set(groupId, group)
       }
     }
     return groups
@@ -241,9 +311,9 @@ export class GroupCoordinator {
   /** Deletes groups that were empty for 7 days, and their offsets. @param now ms since the epoch */
   async deleteIdle(now: number = timeOf(this.#options)): Promise<void> {
     const since = now - IDLE_GROUP_MS
-    await this.#forStored(async (groupId, { members, idleSince }) => {
+    await this.#forStored(async (groupId, row) => {
       // Members of a former coordinator may be gone: their sessions begin when the group is read.
-      if (members.length === 0 && idleSince > since) return
+      if (memberCountOf(row) === 0 && row.idleSince > since) return
       await this.#use(groupId, async (group, partition) => {
         if (group.isIdle && group.idleSince <= since) await partition.delete(groupId, group)
       })
@@ -268,6 +338,12 @@ export class GroupCoordinator {
       for await (const { groupId, row } of storedGroups(place)) await act(groupId, row)
     }
   }
+}
+
+/** A group of the consumer protocol has no classic members. @throws KafkaError */
+function classic(group: AnyGroup, { memberId }: { readonly memberId: string }): Group {
+  if (group instanceof Group) return group
+  throw unknownMember(memberId)
 }
 
 /** The group with the empty id can have offsets, but no members. @throws KafkaError */

@@ -4,7 +4,7 @@
  */
 import { clock } from 'waymark/internal'
 import { ERROR, KafkaError } from '../protocol/errors.ts'
-import type { Group } from './group.ts'
+import type { AnyGroup } from './any-group.ts'
 import { GROUP_BYTES } from './members.ts'
 
 /** New members may fill this much of the limit. The rest lets the known ones rebalance. */
@@ -16,7 +16,7 @@ const COUNT_MS = 100
 export class GroupMemory {
   readonly #bytesMax: number
   readonly #forgetIdle: () => void
-  readonly #groups = new Set<Group>()
+  readonly #groups = new Set<AnyGroup>()
   /** The bytes of the groups with members at the last count, and all that may have come since. */
   #countedBytes = 0
   #addedBytes = 0
@@ -35,7 +35,7 @@ export class GroupMemory {
   }
 
   /** A group was read, or is new. It is never refused: it may have members already. */
-  add(group: Group, groupId: string): void {
+  add(group: AnyGroup, groupId: string): void {
     const sizeBytes = group.sizeBytes + 2 * groupId.length
     this.#countIfDue(sizeBytes, NEW_MEMBERS_SHARE * this.#bytesMax)
     this.#groups.add(group)

@@ -21,11 +21,11 @@ import type {
   HeartbeatRequest,
   JoinGroupRequest,
   JoinGroupResponse,
-  OffsetCommitRequest,
   SyncGroupRequest,
   SyncGroupResponse,
 } from '../protocol/messages/groups.ts'
 import {
+  type Committer,
   fenced,
   type GroupEnvironment,
   hasProtocols,
@@ -240,7 +240,7 @@ export class Group {
    * @throws KafkaError UNKNOWN_MEMBER_ID, FENCED_INSTANCE_ID, ILLEGAL_GENERATION,
    *   REBALANCE_IN_PROGRESS, GROUP_ID_NOT_FOUND
    */
-  checkCommit(request: OffsetCommitRequest): void {
+  checkCommit(request: Committer): void {
     const { generationIdOrMemberEpoch: generation } = request
     if (generation < 0 && this.state === 'Empty') {
       this.idleSince = this.#env.now()

@@ -14,6 +14,11 @@ import {
 } from 'waymark'
 import { clock } from 'waymark/internal'
 import { ERROR, KafkaError } from '../protocol/errors.ts'
+import type { AnyGroup } from './any-group.ts'
+import { ConsumerGroup, type GroupTimes } from './consumer/consumer-group.ts'
+import { type Consumer, memberKey, memberRow, readMembers } from './consumer/member-rows.ts'
+import { loadPatterns } from './consumer/patterns.ts'
+import type { TopicSource } from './consumer/subscriptions.ts'
 import { Group } from './group.ts'
 import type { GroupMemory } from './group-memory.ts'
 import { type GroupEnvironment, noSuchGroup } from './members.ts'
@@ -24,6 +29,9 @@ import {
   groupKey,
   groupOfKey,
   groupRow,
+  holdKeys,
+  memberCountOf,
+  type OffsetPlace,
   type OffsetRow,
   offsetKey,
   offsetKeys,
@@ -35,10 +43,7 @@ import {
 const ROW_BYTES_MAX = 1024 * 1024
 const DELETES_PER_WRITE = 1000
 
-export interface OffsetPlace {
-  readonly topicId: string
-  readonly partition: number
-}
+export type { OffsetPlace }
 export type CommittedOffset = OffsetPlace & Omit<OffsetRow, 'time'>
 export type GroupSettings = Pick<
   GroupEnvironment,
@@ -46,6 +51,14 @@ export type GroupSettings = Pick<
 > & {
   /** The time by which groups expire; default: the real one. */
   readonly now?: () => number
+  readonly consumers: ConsumerSettings
+}
+
+/** The surroundings of groups of the consumer protocol. */
+export interface ConsumerSettings extends TopicSource {
+  timesOf(groupId: string): GroupTimes
+  /** Brings the topics up to date, if that can be done soon. Never rejects. */
+  refreshTopics(): Promise<void>
 }
 
 /** Calls also throw a KafkaError with NOT_COORDINATOR or COORDINATOR_NOT_AVAILABLE. */
@@ -55,7 +68,7 @@ export class GroupsPartition {
   readonly #rows: PartitionRecords
   readonly #settings: GroupSettings
   readonly #memory: GroupMemory | undefined
-  readonly #groups = new Map<string, Promise<Group>>()
+  readonly #groups = new Map<string, Promise<AnyGroup>>()
   #dropped: KafkaError | undefined
 
   constructor(partition: Partition, term: number, settings: GroupSettings, memory?: GroupMemory) {
@@ -77,7 +90,7 @@ export class GroupsPartition {
     this.#dropped ??= error
     const openings = [...this.#groups.values()]
     this.#groups.clear()
-    const drop = (opening: Promise<Group>): Promise<void> => {
+    const drop = (opening: Promise<AnyGroup>): Promise<void> => {
       return opening.then(
         group => group.drop(error),
         () => {},
@@ -89,16 +102,39 @@ export class GroupsPartition {
   // ---------------------------------------------------------------- groups
 
   /** Calls `act` with the group, which is read at first use. A new group is empty. */
-  async use<T>(groupId: string, act: (group: Group) => T | Promise<T>): Promise<T> {
+  async use<T>(groupId: string, act: (group: AnyGroup) => T | Promise<T>): Promise<T> {
     for (;;) {
       if (this.#dropped !== undefined) throw this.#dropped
       const group = await (this.#groups.get(groupId) ?? this.#open(groupId))
-      if (!group.isDropped) return await act(group)
+      if (group.isDropped) continue
+      // An empty group may be deleted or change its protocol, and must leave no member's row.
+      const isEmptying = group instanceof ConsumerGroup && group.state === 'Empty' && !group.isIdle
+      if (!isEmptying) return await act(group)
+      await group.stored()
     }
   }
 
+  /** Within use(): an empty group goes on with the classic protocol. It keeps its offsets. */
+  toClassic(groupId: string, group: AnyGroup): Group {
+    const row = group.exists ? { ...group.row(), generation: 0, protocol: null } : undefined
+    return this.#replace(groupId, group, this.#newClassic(groupId, row))
+  }
+
+  /** As toClassic(), for the consumer protocol. */
+  toConsumer(groupId: string, group: AnyGroup): ConsumerGroup {
+    const row = group.isStored ? group.row() : undefined
+    return this.#replace(groupId, group, this.#newConsumer(groupId, row))
+  }
+
+  #replace<G extends AnyGroup>(groupId: string, old: AnyGroup, group: G): G {
+    old.drop(noSuchGroup())
+    this.#groups.set(groupId, Promise.resolve(group))
+    this.#memory?.add(group, groupId)
+    return group
+  }
+
   /** @param ready reads the group after that */
-  #open(groupId: string, ready: Promise<unknown> = Promise.resolve()): Promise<Group> {
+  #open(groupId: string, ready: Promise<unknown> = Promise.resolve()): Promise<AnyGroup> {
     const opening = ready.then(() => this.#load(groupId))
     this.#groups.set(groupId, opening)
     opening.catch(() => {
@@ -107,30 +143,55 @@ export class GroupsPartition {
     return opening
   }
 
-  async #load(groupId: string): Promise<Group> {
-    const row = await this.#rows.get(groupKey(groupId)).catch(error => {
+  async #load(groupId: string): Promise<AnyGroup> {
+    const { row, members } = await this.#read(groupId).catch(error => {
       throw refusalOf(error)
     })
-    const group = new Group(
-      {
-        ...this.#settings,
-        now: () => timeOf(this.#settings),
-        uniqueId: randomUUID,
-        after(ms, callback) {
-          const timer = clock.setTimeout(callback, ms)
-          return () => clock.clear(timer)
-        },
-        save: async saved => {
-          await this.#write([putGroup(groupId, saved)])
-          group.isStored = true
-        },
-      },
-      row === undefined ? undefined : groupRow.decode(Buffer.from(row)),
-    )
+    if (members.some(({ pattern }) => pattern !== '')) await loadPatterns()
+    // The former coordinator may have assigned topics that this broker has not seen yet.
+    if (members.length > 0) await this.#settings.consumers.refreshTopics()
+    const group =
+      row?.consumer === undefined
+        ? this.#newClassic(groupId, row)
+        : this.#newConsumer(groupId, row, members)
     // drop() has not seen it.
     if (this.#dropped !== undefined) group.drop(this.#dropped)
     else this.#memory?.add(group, groupId)
     return group
+  }
+
+  async #read(groupId: string): Promise<{ row: GroupRow | undefined; members: Consumer[] }> {
+    const value = await this.#rows.get(groupKey(groupId))
+    const row = value && groupRow.decode(Buffer.from(value))
+    const hasMemberRows = row?.consumer !== undefined && memberCountOf(row) > 0
+    return { row, members: hasMemberRows ? await readMembers(this.#rows, groupId) : [] }
+  }
+
+  #newClassic(groupId: string, row: GroupRow | undefined): Group {
+    const save = async (saved: GroupRow): Promise<void> => {
+      await this.#write([putGroup(groupId, saved)])
+      group.isStored = true
+    }
+    const group = new Group({ ...environmentOf(this.#settings), uniqueId: randomUUID, save }, row)
+    return group
+  }
+
+  #newConsumer(groupId: string, row: GroupRow | undefined, members?: Consumer[]): ConsumerGroup {
+    const { consumers } = this.#settings
+    return new ConsumerGroup(
+      {
+        ...environmentOf(this.#settings),
+        ...consumers,
+        times: () => consumers.timesOf(groupId),
+        admit: (sizeBytes, isNewMember) => this.#memory?.admit(sizeBytes, isNewMember),
+        save: (saved, changed) => {
+          const rows = Array.from(changed, ([id, member]) => putMember(groupId, id, member))
+          return this.#write([putGroup(groupId, saved), ...rows])
+        },
+      },
+      row,
+      members,
+    )
   }
 
   /** The ids of groups that were used lately. They need not have rows. */
@@ -139,7 +200,7 @@ export class GroupsPartition {
   }
 
   /** The group if it is in memory. It neither reads a group, nor waits for one that is read. */
-  async peek(groupId: string): Promise<Group | undefined> {
+  async peek(groupId: string): Promise<AnyGroup | undefined> {
     // The call that reads the group gets its failure.
     return await Promise.race([this.#groups.get(groupId), undefined]).catch(() => undefined)
   }
@@ -158,8 +219,8 @@ export class GroupsPartition {
     }
   }
 
-  /** Deletes an empty group and its offsets. Calls that come meanwhile find a new group. */
-  async delete(groupId: string, group: Group): Promise<void> {
+  /** Deletes an empty group, its offsets and holds. Calls that come meanwhile find a new group. */
+  async delete(groupId: string, group: AnyGroup): Promise<void> {
     const deleting = this.#deleteRows(groupId)
     group.drop(noSuchGroup())
     void this.#open(groupId, deleting)
@@ -168,7 +229,7 @@ export class GroupsPartition {
 
   async #deleteRows(groupId: string): Promise<void> {
     for (;;) {
-      const keys = await this.#someOffsetKeys(groupId)
+      const keys = await this.#someKeys(groupId)
       const isLast = keys.length < DELETES_PER_WRITE
       // The row of the group goes last: until then the group can be deleted again.
       const operations = isLast ? [...keys, groupKey(groupId)] : keys
@@ -177,11 +238,13 @@ export class GroupsPartition {
     }
   }
 
-  async #someOffsetKeys(groupId: string): Promise<Uint8Array[]> {
+  async #someKeys(groupId: string): Promise<Uint8Array[]> {
     const keys: Uint8Array[] = []
-    const range = { ...offsetKeys(groupId), limit: DELETES_PER_WRITE }
     try {
-      for await (const { key } of this.#rows.scan(range)) keys.push(key)
+      for (const range of [holdKeys(groupId), offsetKeys(groupId)]) {
+        const rows = this.#rows.scan({ ...range, limit: DELETES_PER_WRITE })
+        for await (const { key } of rows) keys.push(key)
+      }
     } catch (error) {
       throw refusalOf(error)
     }
@@ -191,7 +254,7 @@ export class GroupsPartition {
   // ---------------------------------------------------------------- offsets
 
   /** Within use(), without waiting before: commits keep their order. */
-  async commit(groupId: string, group: Group, offsets: readonly CommittedOffset[]): Promise<void> {
+  async commit(groupId: string, group: AnyGroup, offsets: readonly CommittedOffset[]): Promise<void> {
     const time = timeOf(this.#settings)
     const operations = offsets.map(({ topicId, partition, ...offset }): RecordBatchOperation => {
       const key = offsetKey(groupId, topicId, partition)
@@ -271,6 +334,17 @@ export function timeOf({ now }: GroupSettings): number {
   return now?.() ?? clock.wallMs()
 }
 
+function environmentOf(settings: GroupSettings): Omit<GroupEnvironment, 'uniqueId' | 'save'> {
+  return {
+    ...settings,
+    now: () => timeOf(settings),
+    after(ms, callback) {
+      const timer = clock.setTimeout(callback, ms)
+      return () => clock.clear(timer)
+    },
+  }
+}
+
 export function notCoordinator(): KafkaError {
   return new KafkaError(ERROR.NOT_COORDINATOR, 'this broker is not the coordinator of the group')
 }
@@ -291,4 +365,10 @@ function putGroup(groupId: string, row: GroupRow): RecordBatchOperation {
     throw new KafkaError(ERROR.GROUP_MAX_SIZE_REACHED, message)
   }
   return { type: 'put', key: groupKey(groupId), value }
+}
+
+/** @param member undefined: it has left */
+function putMember(groupId: string, memberId: string, member?: Consumer): RecordBatchOperation {
+  const key = memberKey(groupId, memberId)
+  return member ? { type: 'put', key, value: memberRow.encode(member) } : { type: 'delete', key }
 }

@@ -12,12 +12,12 @@ import type {
 import type { GroupRow } from './rows.ts'
 
 /** Members, and ids that were given to clients that have not joined yet. */
-const MEMBERS_MAX = 1000
+export const MEMBERS_MAX = 1000
 /** A member id begins with so many characters of the client's id. */
 const CLIENT_ID_SHOWN = 200
 /** The memory of a group, a member and one of its protocols, besides their texts and bytes. */
 export const GROUP_BYTES = 2048
-const MEMBER_BYTES = 1024
+export const MEMBER_BYTES = 1024
 const PROTOCOL_BYTES = 256
 
 /** What a group needs from outside. */
@@ -72,6 +72,9 @@ export interface Member {
 }
 
 export type MemberName = Pick<Member, 'memberId' | 'groupInstanceId'>
+
+/** The sender of a commit. One that is no member has a negative generation. */
+export type Committer = MemberName & { readonly generationIdOrMemberEpoch: number }
 
 export class Members {
   readonly #env: GroupEnvironment
@@ -341,7 +344,7 @@ export function refusedJoin(errorCode: ErrorCode, memberId: string): JoinGroupRe
   }
 }
 
-export function fenced({ groupInstanceId }: Member): KafkaError {
+export function fenced({ groupInstanceId }: Pick<Member, 'groupInstanceId'>): KafkaError {
   const message = `another member has joined as ${groupInstanceId}`
   return new KafkaError(ERROR.FENCED_INSTANCE_ID, message)
 }
@@ -350,8 +353,8 @@ export function unknownMember(memberId: string): KafkaError {
   return new KafkaError(ERROR.UNKNOWN_MEMBER_ID, `the group has no member ${memberId}`)
 }
 
-export function noSuchGroup(): KafkaError {
-  return new KafkaError(ERROR.GROUP_ID_NOT_FOUND, 'there is no such group')
+export function noSuchGroup(message = 'there is no such group'): KafkaError {
+  return new KafkaError(ERROR.GROUP_ID_NOT_FOUND, message)
 }
 
 /** The client has to join again. */

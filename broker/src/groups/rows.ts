@@ -5,6 +5,7 @@
  *   key                                                       value
  *   group/{group id}                                          FORMAT | the group
  *   offset/ | u16 length | group id | topic id | u32 partition    FORMAT | a committed offset
+ *   hold/ | u16 length | group id | u64 producer id           FORMAT | an open transaction's hold
  */
 import {
   bytes,
@@ -15,6 +16,7 @@ import {
   string,
   struct,
   structs,
+  tagged,
 } from '../protocol/schema.ts'
 import { type RowFormat, rowFormat } from '../topics/rows.ts'
 
@@ -28,9 +30,14 @@ export const GROUP_ID_BYTES_MAX = 1024
 
 const GROUP_KEY = 'group/'
 const OFFSET_KEY = 'offset/'
+const HOLD_KEY = 'hold/'
+const PRODUCER_ID_BYTES = 8
 const UUID_BYTES = 16
 /** What follows the group id in the key of an offset. */
 const OFFSET_KEY_END_BYTES = UUID_BYTES + 4
+
+/** The protocol type of groups whose members consume topics. */
+export const CONSUMER = 'consumer'
 
 const groupFields = {
   /** 0: the group has never had members. */
@@ -52,9 +59,23 @@ const groupFields = {
     metadata: bytes,
     assignment: bytes,
   }),
+  /**
+   * Marks a group of the consumer protocol. Its generation is its epoch, its protocol is its
+   * assignor, and its members have rows of their own (consumer/member-rows.ts).
+   */
+  consumer: tagged(0, struct({ assignmentEpoch: int32, state: string, memberCount: int32 })),
 }
 export type GroupRow = StructOf<typeof groupFields>
 export const groupRow: RowFormat<GroupRow> = rowFormat(struct(groupFields))
+
+export function memberCountOf({ consumer, members }: GroupRow): number {
+  return consumer?.memberCount ?? members.length
+}
+
+export interface OffsetPlace {
+  readonly topicId: string
+  readonly partition: number
+}
 
 const offsetFields = {
   offset: int64,
@@ -87,12 +108,12 @@ export function offsetKey(groupId: string, topicId: string, partition: number): 
   const end = Buffer.alloc(OFFSET_KEY_END_BYTES)
   end.write(topicId.replaceAll('-', ''), 'hex')
   end.writeUInt32BE(partition, UUID_BYTES)
-  return Buffer.concat([offsetKeyStart(groupId), end])
+  return Buffer.concat([keyStart(OFFSET_KEY, groupId), end])
 }
 
 /** The keys of all offsets of a group. */
 export function offsetKeys(groupId: string): { gte: Buffer; lte: Buffer } {
-  const start = offsetKeyStart(groupId)
+  const start = keyStart(OFFSET_KEY, groupId)
   return { gte: start, lte: Buffer.concat([start, Buffer.alloc(OFFSET_KEY_END_BYTES, 0xff)]) }
 }
 
@@ -104,11 +125,24 @@ export function partitionOfOffsetKey(key: Uint8Array): { topicId: string; partit
   return { topicId, partition: end.readUInt32BE(UUID_BYTES) }
 }
 
-function offsetKeyStart(groupId: string): Buffer {
+export function holdKey(groupId: string, producerId: number): Buffer {
+  const end = Buffer.alloc(PRODUCER_ID_BYTES)
+  end.writeBigUInt64BE(BigInt(producerId))
+  return Buffer.concat([keyStart(HOLD_KEY, groupId), end])
+}
+
+/** The keys of all holds of a group. */
+export function holdKeys(groupId: string): { gte: Buffer; lte: Buffer } {
+  const start = keyStart(HOLD_KEY, groupId)
+  return { gte: start, lte: Buffer.concat([start, Buffer.alloc(PRODUCER_ID_BYTES, 0xff)]) }
+}
+
+/** The start of a group's keys with this prefix, which no other group's keys have. */
+export function keyStart(prefix: string, groupId: string): Buffer {
   const id = Buffer.from(groupId)
   const length = Buffer.alloc(2)
   length.writeUInt16BE(id.length)
-  return Buffer.concat([Buffer.from(OFFSET_KEY), length, id])
+  return Buffer.concat([Buffer.from(prefix), length, id])
 }
 
 const MURMUR_SEED = 0x9747b28c

@@ -1,4 +1,5 @@
 /** The page's data about groups. A figure that is not known is null. */
+import { readMembers } from '../groups/consumer/member-rows.ts'
 import {
   GROUP_ID_BYTES_MAX,
   GROUP_ROWS,
@@ -58,7 +59,7 @@ export async function groupAnswer(broker: BrokerContext, query: Query): Promise<
   const name = query.text('name')
   const group = await findGroup(broker, name)
   if (group === undefined) throw new Refusal(404, 'there is no such group')
-  const members = group.members()
+  const members = group.members(broker)
   const lags = new Lags(broker)
   const committed = await lags.ofGroup(name)
   const page = query.page(positionsOf(broker, committed, members))
@@ -87,7 +88,7 @@ async function findGroup(broker: BrokerContext, id: string): Promise<GroupView |
   if (live !== undefined) return liveGroup(live)
   const rows = broker.store.partition(GROUPS_TOPIC_ID, partitionOfGroup(id)).records(GROUP_ROWS)
   const row = await rows.get(groupKey(id), LOCAL)
-  return row && viewOfRow(broker, id, groupRow.decode(row))
+  return row && viewOfRow(broker, id, groupRow.decode(row), await readMembers(rows, id, LOCAL))
 }
 
 /** The greatest lag comes first. */

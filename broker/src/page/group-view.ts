@@ -1,10 +1,13 @@
 /**
- * A group as the page shows it, whatever its protocol. Only this file knows how the classic
- * protocol describes members and their partitions.
+ * A group as the page shows it, whatever its protocol. Only this file knows how the two
+ * protocols describe members and their partitions.
  */
-import type { GroupDescription } from '../groups/coordinator.ts'
-import type { GroupRow } from '../groups/rows.ts'
+import type { GroupDescription } from '../groups/any-group.ts'
+import type { Consumer } from '../groups/consumer/member-rows.ts'
+import { CONSUMER, type GroupRow, memberCountOf } from '../groups/rows.ts'
 import { ProtocolError, WireReader } from '../protocol/wire.ts'
+import { withNames } from '../requests/consumer-groups.ts'
+import type { BrokerContext } from '../requests/context.ts'
 
 export interface MemberView {
   readonly memberId: string
@@ -30,30 +33,48 @@ export interface GroupView {
   readonly assignor: string | null
   readonly memberCount: number
   /** A function, because lists of groups do not need to decode assignments. */
-  members(): MemberView[]
+  members(broker: BrokerContext): MemberView[]
 }
 
-export function liveGroup({ state, row }: GroupDescription): GroupView {
+export function liveGroup({ state, row, consumers }: GroupDescription): GroupView {
   return {
-    ...{ state, isStored: false, type: row.protocolType, assignor: row.protocol },
-    memberCount: row.members.length,
-    members: () =>
-      row.members.map(({ memberId, groupInstanceId, clientId, clientHost, assignment }) => ({
-        ...{ memberId, instanceId: groupInstanceId, clientId, host: clientHost },
-        assigned: row.protocolType === 'consumer' ? assignedIn(assignment) : null,
-      })),
+    ...{ state, isStored: false, assignor: row.protocol, memberCount: memberCountOf(row) },
+    type: row.consumer === undefined ? row.protocolType : 'consumer (KIP-848)',
+    members: broker => consumers?.map(one => viewOfConsumer(broker, one)) ?? classicMembers(row),
   }
 }
 
 /**
- * A row is written when a group becomes stable or empty.
+ * The row of a classic group is written when that becomes stable or empty.
  * @param isWatched another broker is the coordinator. Else no member has been heard since the row
  *   was written, and all may be gone.
+ * @param consumers the members, if they have rows of their own and are to be shown
  */
-export function storedGroup(row: GroupRow, isWatched: boolean): GroupView {
-  const withMembers = isWatched ? 'Stable' : 'Unknown'
-  const state = row.members.length === 0 ? 'Empty' : withMembers
-  return { ...liveGroup({ state: 'Empty', row }), state, isStored: true }
+export function storedGroup(
+  row: GroupRow,
+  isWatched: boolean,
+  consumers: readonly Consumer[] = [],
+): GroupView {
+  const withMembers = isWatched ? (row.consumer?.state ?? 'Stable') : 'Unknown'
+  const state = memberCountOf(row) === 0 ? 'Empty' : withMembers
+  const view = liveGroup({ state: 'Empty', row, ...(row.consumer && { consumers }) })
+  return { ...view, state, isStored: true }
+}
+
+function viewOfConsumer(broker: BrokerContext, member: Consumer): MemberView {
+  const { memberId, instanceId, clientId, host } = member
+  const assigned = withNames(broker, member.assigned).map(({ topicName, partitions }) => ({
+    topic: topicName,
+    partitions,
+  }))
+  return { memberId, instanceId, clientId, host, assigned }
+}
+
+function classicMembers({ members, protocolType }: GroupRow): MemberView[] {
+  return members.map(({ memberId, groupInstanceId, clientId, clientHost, assignment }) => ({
+    ...{ memberId, instanceId: groupInstanceId, clientId, host: clientHost },
+    assigned: protocolType === CONSUMER ? assignedIn(assignment) : null,
+  }))
 }
 
 /** i16 version | i32 count | (i16 length, topic, i32 count, i32 partitions) each | more */

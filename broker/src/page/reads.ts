@@ -4,6 +4,7 @@
  */
 import type { Metastore, ReadReplica } from 'waymark'
 import { nextTurn } from 'waymark/internal'
+import type { Consumer } from '../groups/consumer/member-rows.ts'
 import type { GroupRow } from '../groups/rows.ts'
 import { orNothing } from '../log/time-search.ts'
 import type { Lags, Offsets } from '../metrics/lag.ts'
@@ -47,8 +48,13 @@ export function leaderOf(
 }
 
 /** The view of a group that this broker does not have in memory. */
-export function viewOfRow({ groups, nodeId }: BrokerContext, id: string, row: GroupRow): GroupView {
-  return storedGroup(row, (groups.coordinatorOf(id) ?? nodeId) !== nodeId)
+export function viewOfRow(
+  { groups, nodeId }: BrokerContext,
+  id: string,
+  row: GroupRow,
+  consumers?: readonly Consumer[],
+): GroupView {
+  return storedGroup(row, (groups.coordinatorOf(id) ?? nodeId) !== nodeId, consumers)
 }
 
 /** Calls `read` for each item, in portions, until `isOver`. */

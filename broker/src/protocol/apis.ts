@@ -1,5 +1,6 @@
 /** The APIs that the broker offers, by their names in Kafka. */
 import * as cluster from './messages/cluster.ts'
+import * as consumers from './messages/consumer-groups.ts'
 import * as data from './messages/data.ts'
 import * as groups from './messages/groups.ts'
 import * as producers from './messages/producers.ts'
@@ -76,6 +77,14 @@ export const APIS = {
   DescribeCluster: {
     request: cluster.describeClusterRequest,
     response: cluster.describeClusterResponse,
+  },
+  ConsumerGroupHeartbeat: {
+    request: consumers.consumerGroupHeartbeatRequest,
+    response: consumers.consumerGroupHeartbeatResponse,
+  },
+  ConsumerGroupDescribe: {
+    request: consumers.consumerGroupDescribeRequest,
+    response: consumers.consumerGroupDescribeResponse,
   },
   ElectLeaders: { request: tools.electLeadersRequest, response: tools.electLeadersResponse },
   ListPartitionReassignments: {

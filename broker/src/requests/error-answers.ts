@@ -133,6 +133,10 @@ const REFUSALS: { readonly [N in ApiName]: Refuse<N> } = {
     responses: inEachResource(resources, failure),
   }),
   OffsetDelete: (_, failure) => failure,
+  ConsumerGroupHeartbeat: (_, failure) => failure,
+  ConsumerGroupDescribe: ({ groupIds }, failure) => ({
+    groups: groupIds.map(groupId => ({ groupId, ...failure })),
+  }),
   DescribeCluster: ({ endpointType }, failure) => ({ endpointType, controllerId: -1, ...failure }),
   DescribeProducers: ({ topics }, failure) => ({
     topics: topics.map(({ name, partitionIndexes }) => ({

@@ -1,8 +1,10 @@
-/** The requests about consumer groups: who coordinates them, their members, offsets and state. */
+/** The requests about consumer groups: who coordinates them, classic members, and offsets. */
 import { type BrokerAddress, brokersOf } from '../cluster/brokers.ts'
-import { type GroupDescription, notEmpty } from '../groups/coordinator.ts'
+import type { GroupDescription } from '../groups/any-group.ts'
+import { notEmpty } from '../groups/coordinator.ts'
 import type { CommittedOffset, OffsetPlace } from '../groups/groups-partition.ts'
 import { inconsistent, noSuchGroup, refusedJoin } from '../groups/members.ts'
+import { CONSUMER } from '../groups/rows.ts'
 import type { RequestOf, ResponseOf } from '../protocol/apis.ts'
 import { ERROR, type ErrorCode, KafkaError } from '../protocol/errors.ts'
 import { ProtocolError, WireReader } from '../protocol/wire.ts'
@@ -16,17 +18,13 @@ const METADATA_LENGTH_MAX = 4096
 const NOT_FOUND_FROM = 9
 /** From this version on, SyncGroup must name the group's protocol. */
 const PROTOCOL_FROM = 5
-/** One bit for each of Kafka's operations: READ, DELETE and DESCRIBE. */
-const GROUP_OPERATIONS = 0b1_0100_1000
-const NOT_ASKED = -(2 ** 31)
-/** The protocol type of groups whose members consume topics. */
-const CONSUMER = 'consumer'
 /** Java up to 3.8 repeats OffsetFetch after COORDINATOR_LOAD_IN_PROGRESS, but not after these. */
 const PASSING_FAILURES: ReadonlySet<ErrorCode> = new Set([
   ERROR.COORDINATOR_NOT_AVAILABLE,
   ERROR.REQUEST_TIMED_OUT,
 ])
 const NO_BYTES = Buffer.alloc(0)
+const NO_MEMBER = { memberId: null, memberEpoch: -1 }
 
 // ---------------------------------------------------------------- members
 
@@ -129,7 +127,7 @@ export const offsetCommit: Handler<'OffsetCommit'> = async (broker, request, cli
       )
     })
     // Unknown partitions alone do not make a group.
-    if (named.length > 0) await groups.commit(request, named.flat())
+    if (named.length > 0) await groups.commit(request, named.flat(), client.version)
   })
   const isTooNew = outcome.errorCode === ERROR.GROUP_ID_NOT_FOUND && client.version < NOT_FOUND_FROM
   const refusal = isTooNew ? ERROR.ILLEGAL_GENERATION : outcome.errorCode
@@ -175,7 +173,7 @@ export function hasPartition(topic: Topic | undefined, partition: number): topic
 /** Before version 8 a request is about one group, and the answer has the fields of that group. */
 export const offsetFetch: Handler<'OffsetFetch'> = async (broker, request, client) => {
   const { groupId, topics } = request
-  const wanted = client.version < 8 ? [{ groupId, topics }] : request.groups
+  const wanted = client.version < 8 ? [{ groupId, topics, ...NO_MEMBER }] : request.groups
   const groups = await Promise.all(wanted.map(group => fetchOffsets(broker, group, client)))
   return { throttleTimeMs: 0, ...groups[0], groups }
 }
@@ -183,7 +181,7 @@ export const offsetFetch: Handler<'OffsetFetch'> = async (broker, request, clien
 /** An offset that was never committed is -1. */
 async function fetchOffsets(
   { groups, topics, refusals }: BrokerContext,
-  { groupId, topics: wanted }: Pick<WantedOffsets, 'groupId' | 'topics'>,
+  { groupId, topics: wanted, memberId, memberEpoch }: WantedOffsets,
   client: Client,
 ): Promise<GroupOffsets> {
   let offsets: CommittedOffset[] = []
@@ -192,7 +190,9 @@ async function fetchOffsets(
     const places = wanted?.flatMap(({ name, partitionIndexes }) =>
       placesOf(topics.get(name), partitionIndexes),
     )
-    offsets = await groups.offsets(groupId, places)
+    const isMember = Boolean(memberId) || memberEpoch >= 0
+    const member = isMember ? { memberId: memberId ?? '', memberEpoch } : undefined
+    offsets = await groups.offsets(groupId, places, member)
     if (offsets.some(({ topicId }) => topics.byId(topicId) === undefined)) await topics.refresh()
   })
   const isPassing = PASSING_FAILURES.has(outcome.errorCode)
@@ -235,7 +235,7 @@ export const offsetDelete: Handler<'OffsetDelete'> = async (broker, request, cli
   const { errorCode } = await refusals.attempt('OffsetDelete', client, groupId, async () => {
     const group = await groups.describe(notEmpty(groupId))
     if (group === undefined) throw noSuchGroup()
-    isSubscribed = subscriptionsOf(group)
+    isSubscribed = subscriptionsOf(broker, group)
     const places = request.topics
       .filter(({ name }) => !isSubscribed(name))
       .flatMap(({ name, partitions }) =>
@@ -267,7 +267,16 @@ export const offsetDelete: Handler<'OffsetDelete'> = async (broker, request, cli
  * Whether a member of the group consumes a topic.
  * @throws KafkaError NON_EMPTY_GROUP when the members are no consumers
  */
-function subscriptionsOf({ row }: GroupDescription): (topic: string) => boolean {
+function subscriptionsOf(
+  { topics: known }: BrokerContext,
+  { row, consumers }: GroupDescription,
+): (topic: string) => boolean {
+  if (consumers !== undefined) {
+    // Each topic that a pattern matches is in some member's target.
+    const matched = consumers.flatMap(({ target }) => target.map(one => known.byId(one.topicId)?.name))
+    const names = new Set([...matched, ...consumers.flatMap(({ topicNames }) => topicNames)])
+    return topic => names.has(topic)
+  }
   if (row.members.length === 0) return () => false
   if (row.protocolType !== CONSUMER) {
     throw new KafkaError(ERROR.NON_EMPTY_GROUP, 'the group has members')
@@ -298,71 +307,4 @@ function subscribedTopics(metadata: Uint8Array): string[] | undefined {
     if (error instanceof ProtocolError) return undefined
     throw error
   }
-}
-
-// ---------------------------------------------------------------- groups
-
-export const describeGroups: Handler<'DescribeGroups'> = async (
-  { groups, refusals },
-  request,
-  client,
-) => {
-  const authorizedOperations = request.includeAuthorizedOperations ? GROUP_OPERATIONS : NOT_ASKED
-  const describe = async (
-    groupId: string,
-  ): Promise<ResponseOf<'DescribeGroups'>['groups'][number]> => {
-    let group: GroupDescription | undefined
-    const { errorCode } = await refusals.attempt('DescribeGroups', client, groupId, async () => {
-      group = await groups.describe(groupId)
-    })
-    const isStable = group?.state === 'Stable'
-    return {
-      ...{ errorCode, groupId, groupState: group?.state ?? 'Dead', authorizedOperations },
-      ...{ protocolType: group?.row.protocolType ?? '' },
-      protocolData: (isStable && group?.row.protocol) || '',
-      members: (group?.row.members ?? []).map(member => ({
-        ...member,
-        // Kafka shows an address as Java prints it.
-        clientHost: `/${member.clientHost}`,
-        // While the group changes, it has no protocol that the metadata could belong to.
-        memberMetadata: isStable ? member.metadata : NO_BYTES,
-        memberAssignment: member.assignment,
-      })),
-    }
-  }
-  return { throttleTimeMs: 0, groups: await Promise.all(request.groups.map(describe)) }
-}
-
-export const listGroups: Handler<'ListGroups'> = async ({ groups, refusals }, request, client) => {
-  const states = new Set(request.statesFilter.map(state => state.toLowerCase()))
-  const types = new Set(request.typesFilter.map(type => type.toLowerCase()))
-  let all = new Map<string, GroupDescription>()
-  const { errorCode } = await refusals.attempt('ListGroups', client, '', async () => {
-    all = await groups.list()
-  })
-  const groupType = 'classic'
-  const isWanted = types.size === 0 || types.has(groupType)
-  return {
-    throttleTimeMs: 0,
-    errorCode,
-    groups: [...(isWanted ? all : [])]
-      .filter(([, { state }]) => states.size === 0 || states.has(state.toLowerCase()))
-      .map(([groupId, { state, row }]) => ({
-        ...{ groupId, protocolType: row.protocolType, groupState: state, groupType },
-      })),
-  }
-}
-
-export const deleteGroups: Handler<'DeleteGroups'> = async (
-  { groups, refusals },
-  request,
-  client,
-) => {
-  const results = [...new Set(request.groupsNames)].map(async groupId => {
-    const { errorCode } = await refusals.attempt('DeleteGroups', client, groupId, () =>
-      groups.delete(groupId),
-    )
-    return { groupId, errorCode }
-  })
-  return { throttleTimeMs: 0, results: await Promise.all(results) }
 }

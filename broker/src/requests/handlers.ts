@@ -2,19 +2,18 @@
 import type { ApiName } from '../protocol/apis.ts'
 import { answerApiVersions } from './api-versions.ts'
 import { alterConfigs, describeConfigs, incrementalAlterConfigs } from './configs.ts'
+import { consumerGroupDescribe, consumerGroupHeartbeat } from './consumer-groups.ts'
 import type { Handler } from './context.ts'
 import { deleteRecords } from './delete-records.ts'
 import { describeProducers } from './describe-producers.ts'
 import { electLeaders, listPartitionReassignments } from './elections.ts'
 import { fetch } from './fetch.ts'
+import { deleteGroups, describeGroups, listGroups } from './group-admin.ts'
 import {
-  deleteGroups,
-  describeGroups,
   findCoordinator,
   heartbeat,
   joinGroup,
   leaveGroup,
-  listGroups,
   offsetCommit,
   offsetDelete,
   offsetFetch,
@@ -76,6 +75,8 @@ export const HANDLERS: { readonly [N in ApiName]: Handler<N> } = {
   DescribeUserScramCredentials: describeUserScramCredentials,
   AlterUserScramCredentials: alterUserScramCredentials,
   DescribeCluster: describeCluster,
+  ConsumerGroupHeartbeat: consumerGroupHeartbeat,
+  ConsumerGroupDescribe: consumerGroupDescribe,
   DescribeProducers: describeProducers,
   ElectLeaders: electLeaders,
   ListPartitionReassignments: listPartitionReassignments,

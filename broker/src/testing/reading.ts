@@ -2,6 +2,7 @@
  * Looks at the records of a topic, and at how far a group has read them. Each look tells what a
  * wait still lacks, in words for its error.
  */
+import { memberCountOf } from '../groups/rows.ts'
 import { invalid } from '../checks.ts'
 import { TooLargeError } from '../compression/output.ts'
 import { batchesOf } from '../log/stored-batches.ts'
@@ -200,7 +201,7 @@ export async function lookAtGroup(
   const state =
     group === undefined
       ? 'there is no such group'
-      : `it is ${group.state}, with ${group.row.members.length} members`
+      : `it is ${group.state}, with ${memberCountOf(group.row)} members`
   return `the group ${groupId} has committed ${listed(behind)} of ${name}; ${state}`
 }
 

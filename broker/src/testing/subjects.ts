@@ -73,6 +73,8 @@ export const SUBJECTS: { readonly [N in ApiName]: Subjects<RequestOf<N>> } = {
   IncrementalAlterConfigs: OF_RESOURCES,
   OffsetDelete: { ...OF_TOPICS, ...OF_GROUP },
   DescribeCluster: {},
+  ConsumerGroupHeartbeat: OF_GROUP,
+  ConsumerGroupDescribe: { group: ({ groupIds }) => groupIds },
   DescribeProducers: OF_TOPICS,
   ElectLeaders: {
     topic: ({ topicPartitions }) => (topicPartitions ?? []).map(({ topic }) => ({ name: topic })),

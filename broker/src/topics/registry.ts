@@ -69,6 +69,7 @@ export class TopicRegistry {
   readonly #copy: Copy
   /** The copy that tells topics and configs: on a read replica, that of its source. */
   #shown: Copy
+  #mirrors = 0
   readonly #rows: RegistryRows
   readonly #isRestorable: boolean
   /** The bucket has at least what the copy had at this revision. */
@@ -121,6 +122,12 @@ export class TopicRegistry {
   /** Shows the topics and configs of a read replica's source from now on. */
   mirror(copy: Copy): void {
     this.#shown = copy
+    this.#mirrors++
+  }
+
+  /** Grows whenever a row of the registry has changed, also one of a read replica's source. */
+  get revision(): number {
+    return this.#rows.revision + this.#mirrors
   }
 
   /** Whether clients may still know an earlier topic of this name. */

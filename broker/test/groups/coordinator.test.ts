@@ -10,6 +10,7 @@ import { type CommittedOffset, GroupsPartition } from '../../src/groups/groups-p
 import { GROUPS_TOPIC_ID } from '../../src/groups/rows.ts'
 import { ERROR, type ErrorCode, KafkaError } from '../../src/protocol/errors.ts'
 import type { JoinGroupResponse, OffsetCommitRequest } from '../../src/protocol/messages/groups.ts'
+import { fakeSettings } from './consumer/fake-topics.ts'
 import { joinRequest } from './fake-group.ts'
 
 const TOPIC_ID = randomUUID()
@@ -17,6 +18,7 @@ const DAY_MS = 86_400_000
 const OPTIONS = {
   ...{ nodeId: 1, initialDelayMs: 0, sessionMs: { min: 6000, max: 1_800_000 } },
   logger: { debug() {}, info() {}, warn() {}, error() {} },
+  consumers: fakeSettings(),
 }
 const CLIENT = { version: 3, clientId: 'client', host: '127.0.0.1' }
 

@@ -14,9 +14,11 @@ import { ERROR } from '../../src/protocol/errors.ts'
 import type { Message } from '../../src/protocol/schema.ts'
 import { WireReader, WireWriter } from '../../src/protocol/wire.ts'
 import type { BrokerContext, Handler } from '../../src/requests/context.ts'
+import * as admin from '../../src/requests/group-admin.ts'
 import * as handlers from '../../src/requests/groups.ts'
 import { RefusalLog } from '../../src/requests/refusal-log.ts'
 import { TopicRegistry } from '../../src/topics/registry.ts'
+import { fakeSettings } from './consumer/fake-topics.ts'
 import { protocols } from './fake-group.ts'
 
 const HANDLERS = {
@@ -24,8 +26,8 @@ const HANDLERS = {
   ...{ SyncGroup: handlers.syncGroup, Heartbeat: handlers.heartbeat },
   ...{ LeaveGroup: handlers.leaveGroup, OffsetCommit: handlers.offsetCommit },
   ...{ OffsetFetch: handlers.offsetFetch, OffsetDelete: handlers.offsetDelete },
-  ...{ DescribeGroups: handlers.describeGroups, ListGroups: handlers.listGroups },
-  DeleteGroups: handlers.deleteGroups,
+  ...{ DescribeGroups: admin.describeGroups, ListGroups: admin.listGroups },
+  DeleteGroups: admin.deleteGroups,
 }
 type GroupApi = keyof typeof HANDLERS
 
@@ -42,7 +44,10 @@ before(async () => {
   for (const name of ['topic', 'other']) await topics.create(name, settings)
   const logger = { debug() {}, info() {}, warn() {}, error() {} }
   const sessionMs = { min: 6000, max: 1_800_000 }
-  const groups = new GroupCoordinator(store, { nodeId: 1, initialDelayMs: 0, sessionMs, logger })
+  const groups = new GroupCoordinator(store, {
+    ...{ nodeId: 1, initialDelayMs: 0, sessionMs, logger },
+    consumers: fakeSettings(),
+  })
   const advertised = { host: 'broker.test', port: 9092 }
   const refusals = new RefusalLog(logger)
   broker = {

@@ -39,7 +39,7 @@ test('the rows have the bytes that docs/formats.md describes', () => {
   const group = { generation: 5, protocolType: 'consumer', protocol: 'range', leader: 'm-1' }
   checkRow(
     groupRow,
-    { ...group, idleSince: 1_700_000_000_000, members: [member] },
+    { ...group, idleSince: 1_700_000_000_000, members: [member], consumer: undefined },
     `01 00000005 09 636f6e73756d6572 06 72616e6765 04 6d2d31 0000018bcfe56800
      02 04 6d2d31 00 02 63 02 68 00001770 0000ea60 03 0102 02 03 00
      00`,
@@ -50,6 +50,7 @@ test('the rows have the bytes that docs/formats.md describes', () => {
       ...{ generation: 0, protocolType: '', protocol: null, leader: null },
       idleSince: 1,
       members: [],
+      consumer: undefined,
     },
     '01 00000000 01 00 00 0000000000000001 01 00',
   )

@@ -1,0 +1,28 @@
+/** Connects the groups of the consumer protocol with the other parts of their broker. */
+import { clock } from 'waymark/internal'
+import { waitUntil } from './ending.ts'
+import type { ConsumerSettings } from './groups/groups-partition.ts'
+import type { BrokerContext } from './requests/context.ts'
+
+/** A new coordinator waits at most so long for the newest topics. */
+const REFRESH_MS = 1000
+
+export function consumerSettingsOf({
+  topics,
+  options,
+  source,
+}: Pick<BrokerContext, 'topics' | 'options' | 'source'>): ConsumerSettings {
+  return {
+    topics,
+    mayDescribe: () => true,
+    timesOf: () => ({
+      sessionMs: options.consumerSessionMs,
+      heartbeatMs: options.consumerHeartbeatMs,
+    }),
+    async refreshTopics() {
+      // An old copy is safe: it only takes a new topic from its members until the next refresh.
+      const refreshing = (source ?? topics).refresh().catch(() => {})
+      await waitUntil(clock.monotonicMs() + REFRESH_MS, refreshing)
+    },
+  }
+}

@@ -1,0 +1,344 @@
+/**
+ * One group of the consumer protocol (KIP-848). The coordinator gives each member a target, and
+ * each heartbeat brings its member a step nearer to that. No member waits for the whole group.
+ *
+ * Invariants
+ *  1. A partition is assigned to, or being revoked from, at most one member (roster.ts).
+ *  2. A member gets a new epoch only when it has given up all that is outside its target.
+ *  3. A member hears of a change only when that is stored, together with all changes before it.
+ *     A heartbeat that changes nothing writes nothing.
+ *  4. Targets change only with the epoch of the assignment.
+ *  5. A heartbeat that the group refuses changes nothing.
+ *
+ * A group does no I/O: clock, timers, topics and storage are passed in.
+ */
+import { ERROR, KafkaError } from '../../protocol/errors.ts'
+import type { ConsumerHeartbeat } from '../../protocol/messages/consumer-groups.ts'
+import { type Committer, GROUP_BYTES, type GroupEnvironment } from '../members.ts'
+import { CONSUMER, type GroupRow, type OffsetPlace } from '../rows.ts'
+import { ASSIGNORS, DEFAULT_ASSIGNOR, electAssignor, type Subscriber } from './assignors.ts'
+import { Changes } from './changes.ts'
+import { afterHeartbeat, EPOCH, isComplete, NOBODY, type Sender } from './heartbeats.ts'
+import type { Consumer, Share } from './member-rows.ts'
+import { areEqual, countOf, PartitionMap } from './partition-map.ts'
+import { Roster } from './roster.ts'
+import { bytesOf, checkSize } from './sizes.ts'
+import { findTopics, type TopicSource, type TopicsSeen } from './subscriptions.ts'
+
+/** As in Kafka, whose first member therefore gets the epoch 2. */
+const FIRST_EPOCH = 1
+/** The longest interval of heartbeats while partitions move. */
+const QUICK_HEARTBEAT_MS = 200
+const RETRY_MS = 1000
+/** From this version on, OffsetCommit can answer STALE_MEMBER_EPOCH. */
+const COMMIT_VERSION_MIN = 9
+
+export interface GroupTimes {
+  readonly sessionMs: number
+  readonly heartbeatMs: number
+}
+
+export interface ConsumerEnvironment
+  extends TopicSource,
+    Pick<GroupEnvironment, 'now' | 'after' | 'onRebalance'> {
+  times(): GroupTimes
+  /** Makes room for a group that grows. @throws KafkaError */
+  admit(sizeBytes: number, isNewMember: boolean): void
+  /** Stores the group and these members in one write. A member that is undefined has left. */
+  save(row: GroupRow, members: ReadonlyMap<string, Consumer | undefined>): Promise<void>
+}
+
+export interface HeartbeatAnswer {
+  readonly memberId: string
+  readonly memberEpoch: number
+  readonly heartbeatIntervalMs: number
+  /** null: it has not changed. */
+  readonly assignment: { topicPartitions: Share[] } | null
+}
+
+export class ConsumerGroup {
+  /** When the last member left, or offsets were committed without one; ms since the epoch. */
+  idleSince: number
+  /** Whether there is a row of the group. Set by who stores it. */
+  isStored: boolean
+  /** Another broker, or another object, has taken this one's place. */
+  isDropped = false
+  readonly #env: ConsumerEnvironment
+  readonly #roster = new Roster()
+  readonly #changes = new Changes(memberIds => this.#save(memberIds))
+  /** The ids of members that are there and do not have their targets yet, and of those away. */
+  readonly #moving = new Set<string>()
+  readonly #away = new Set<string>()
+  /** By member id: the functions that stop the timers of sessions, and of revocations. */
+  readonly #sessions = new Map<string, () => void>()
+  readonly #revocations = new Map<string, () => void>()
+  #stopRetry: (() => void) | undefined
+  /** Rises when members, subscriptions or topics change. */
+  #epoch: number
+  /** The epoch for which the targets were made. */
+  #assignmentEpoch: number
+  #assignor: string
+  #seen: TopicsSeen | undefined
+  #dropped: KafkaError | undefined
+
+  /** @param row as it was stored last, by either protocol; undefined: the group is new */
+  constructor(env: ConsumerEnvironment, row?: GroupRow, members: readonly Consumer[] = []) {
+    this.#env = env
+    this.idleSince = row?.idleSince ?? env.now()
+    this.isStored = row !== undefined
+    this.#epoch = row?.consumer === undefined ? FIRST_EPOCH : row.generation
+    this.#assignmentEpoch = row?.consumer?.assignmentEpoch ?? FIRST_EPOCH
+    this.#assignor = (row?.consumer && row.protocol) ?? DEFAULT_ASSIGNOR
+    for (const member of members) {
+      this.#keep(member)
+      this.#startSession(member.memberId)
+    }
+  }
+
+  /** As ConsumerGroupDescribe and ListGroups name it. */
+  get state(): 'Empty' | 'Assigning' | 'Reconciling' | 'Stable' {
+    if (this.#roster.size === 0) return 'Empty'
+    if (this.#epoch > this.#assignmentEpoch) return 'Assigning'
+    return this.#moving.size + this.#away.size > 0 ? 'Reconciling' : 'Stable'
+  }
+
+  /** Nobody is in the group, and that is stored. */
+  get isIdle(): boolean {
+    return this.#roster.size === 0 && this.#changes.areStored
+  }
+
+  /** false: the group was only asked for. It has never had members or offsets. */
+  get exists(): boolean {
+    return !this.isIdle || this.isStored
+  }
+
+  get sizeBytes(): number {
+    const empty = GROUP_BYTES + (this.#seen?.sizeBytes ?? 0)
+    return this.members().reduce((sum, member) => sum + bytesOf(member), empty)
+  }
+
+  members(): Consumer[] {
+    return this.#roster.all()
+  }
+
+  /** The group as it is stored. Its members have rows of their own. */
+  row(): GroupRow {
+    const { state } = this
+    return {
+      ...{ generation: this.#epoch, protocolType: CONSUMER, protocol: this.#assignor },
+      ...{ leader: null, idleSince: this.idleSince, members: [] },
+      consumer: { assignmentEpoch: this.#assignmentEpoch, state, memberCount: this.#roster.size },
+    }
+  }
+
+  /** Resolves when all changes so far are stored. @throws the errors of save() */
+  async stored(): Promise<void> {
+    try {
+      await this.#changes.store()
+    } catch (error) {
+      // No member may be left whose heartbeat would try again.
+      this.#stopRetry?.()
+      if (!this.isDropped) this.#stopRetry = this.#env.after(RETRY_MS, () => this.#storeSoon())
+      throw error
+    }
+  }
+
+  /** Stops all timers. Heartbeats whose changes are not being written yet get the error. */
+  drop(error: KafkaError): void {
+    this.isDropped = true
+    this.#dropped = error
+    this.#stopRetry?.()
+    for (const stop of [...this.#sessions.values(), ...this.#revocations.values()]) stop()
+  }
+
+  // ---------------------------------------------------------------- calls of members
+
+  /**
+   * @param request has passed checkHeartbeat(), and has a member id
+   * @throws KafkaError UNKNOWN_MEMBER_ID, FENCED_MEMBER_EPOCH, FENCED_INSTANCE_ID,
+   *   UNRELEASED_INSTANCE_ID, GROUP_MAX_SIZE_REACHED, and the errors of admit() and save()
+   */
+  async heartbeat(request: ConsumerHeartbeat, sender: Sender): Promise<HeartbeatAnswer> {
+    const answer = request.memberEpoch < 0 ? this.#leave(request) : this.#stay(request, sender)
+    await this.stored()
+    return answer
+  }
+
+  /**
+   * A member may commit with an older epoch for partitions that it has had ever since. Anybody may
+   * commit without an epoch while the group is empty.
+   * @param places undefined: the epoch must be the present one
+   * @throws KafkaError UNKNOWN_MEMBER_ID, STALE_MEMBER_EPOCH, UNSUPPORTED_VERSION
+   */
+  checkCommit(
+    { memberId, generationIdOrMemberEpoch: epoch }: Committer,
+    places?: readonly OffsetPlace[],
+    version: number = COMMIT_VERSION_MIN,
+  ): void {
+    if (epoch < 0 && this.state === 'Empty') {
+      this.idleSince = this.#env.now()
+      return
+    }
+    const member = this.#roster.expect(memberId)
+    if (version < COMMIT_VERSION_MIN) {
+      const message = `members of this group commit with version ${COMMIT_VERSION_MIN} or later`
+      throw new KafkaError(ERROR.UNSUPPORTED_VERSION, message)
+    }
+    if (epoch === member.epoch) return
+    const held = new PartitionMap([...member.assigned, ...member.revoking])
+    const isOwn = ({ topicId, partition }: OffsetPlace): boolean =>
+      (held.get(topicId, partition) ?? Number.POSITIVE_INFINITY) <= epoch
+    if (epoch > member.epoch || !places?.every(isOwn)) throw stale(member, epoch)
+  }
+
+  /** Checks a member that asks for offsets. @throws KafkaError as checkCommit() */
+  checkFetch(memberId: string, epoch: number): void {
+    const member = this.#roster.expect(memberId)
+    if (epoch !== member.epoch) throw stale(member, epoch)
+  }
+
+  #stay(request: ConsumerHeartbeat, sender: Sender): HeartbeatAnswer {
+    const { memberId, memberEpoch, topicPartitions: owned } = request
+    const roster = this.#roster
+    const isJoin = memberEpoch === EPOCH.JOIN
+    const old = (isJoin ? roster.findJoining(request) : roster.expectCurrent(request)) ?? NOBODY
+    const sent = afterHeartbeat(old, request, sender)
+    const hasNews = this.#seen?.revision !== this.#env.topics.revision
+    if (sent !== old || hasNews || this.state === 'Assigning') this.#update(old, sent)
+    let member = roster.expect(memberId)
+    if (this.#moving.has(memberId)) {
+      const next = roster.advance(member, this.#assignmentEpoch, owned)
+      if (next !== member) member = this.#put({ ...next, previousEpoch: memberEpoch })
+    }
+    this.#startSession(memberId)
+    const { heartbeatMs } = this.#env.times()
+    const isTold = isComplete(request) || !areEqual(member.assigned, old.assigned)
+    return {
+      ...{ memberId, memberEpoch: member.epoch },
+      heartbeatIntervalMs:
+        this.#moving.size > 0 ? Math.min(heartbeatMs, QUICK_HEARTBEAT_MS) : heartbeatMs,
+      assignment: isTold ? { topicPartitions: member.assigned } : null,
+    }
+  }
+
+  #leave({ memberId, memberEpoch, instanceId }: ConsumerHeartbeat): HeartbeatAnswer {
+    const member = this.#roster.expect(memberId, instanceId)
+    if (memberEpoch === EPOCH.AWAY) this.#put({ ...member, epoch: EPOCH.AWAY, revoking: [] })
+    else this.#remove(member)
+    return { memberId, memberEpoch, heartbeatIntervalMs: 0, assignment: null }
+  }
+
+  // ---------------------------------------------------------------- targets
+
+  /** Puts `member` in the place of `old`, looks at the topics, and makes new targets if needed. */
+  #update(old: Consumer, member: Consumer): void {
+    const members = this.members().map(other => (other === old ? member : other))
+    if (old === NOBODY) members.push(member)
+    const growth = bytesOf(member) - (old === NOBODY ? 0 : bytesOf(old))
+    if (growth > 0) checkSize(members)
+    const { subscribers, seen } = findTopics(this.#env, members, this.#seen)
+    // A group that was read is never refused for the partitions that it had already.
+    const hadBytes = this.#seen?.sizeBytes ?? (this.state === 'Empty' ? 0 : seen.sizeBytes)
+    const addedBytes = growth + seen.sizeBytes - hadBytes
+    if (addedBytes > 0) this.#env.admit(addedBytes, old === NOBODY)
+
+    const isSeen = seen.fingerprint === this.#seen?.fingerprint
+    this.#seen = seen
+    if (old !== NOBODY && old.memberId !== member.memberId) this.#forget(old)
+    if (member !== old) this.#put(member)
+    else if (isSeen && this.state !== 'Assigning') return
+    const hasSubscribed = member.topicNames !== old.topicNames || member.pattern !== old.pattern
+    this.#assign(members, subscribers, hasSubscribed)
+  }
+
+  #assign(members: Consumer[], subscribers: Subscriber[], hasSubscribed: boolean): void {
+    const assignor = electAssignor(members)
+    const targets = ASSIGNORS.get(assignor)?.(subscribers) ?? []
+    const changed = members.flatMap((member, i) =>
+      areEqual(member.target, targets[i]) ? [] : [{ ...member, target: targets[i] }],
+    )
+    const isDue = this.#epoch > this.#assignmentEpoch
+    const differs = changed.length > 0 || assignor !== this.#assignor
+    if (hasSubscribed || (differs && !isDue)) this.#epoch++
+    else if (!isDue) return
+    this.#assignmentEpoch = this.#epoch
+    this.#assignor = assignor
+    this.#changes.add()
+    for (const member of changed) this.#put(member)
+    for (const { memberId, epoch } of members) if (epoch !== EPOCH.AWAY) this.#moving.add(memberId)
+    this.#env.onRebalance?.()
+  }
+
+  // ---------------------------------------------------------------- members
+
+  #put(member: Consumer): Consumer {
+    this.#keep(member)
+    this.#changes.add(member.memberId)
+    return member
+  }
+
+  #keep(member: Consumer): void {
+    const { memberId, epoch, assigned, revoking, target } = member
+    if (revoking !== this.#roster.get(memberId)?.revoking) {
+      const timeoutMs = revoking.length > 0 ? member.rebalanceTimeoutMs : undefined
+      this.#setTimer(this.#revocations, memberId, timeoutMs)
+    }
+    this.#roster.put(member)
+    this.#moving.delete(memberId)
+    this.#away.delete(memberId)
+    // In the epoch of the assignment, a member has nothing outside its target.
+    const hasTarget = epoch === this.#assignmentEpoch && countOf(assigned) === countOf(target)
+    if (!hasTarget) (epoch === EPOCH.AWAY ? this.#away : this.#moving).add(memberId)
+  }
+
+  #forget(member: Consumer): void {
+    const { memberId } = member
+    this.#roster.remove(member)
+    this.#moving.delete(memberId)
+    this.#away.delete(memberId)
+    this.#setTimer(this.#sessions, memberId, undefined)
+    this.#setTimer(this.#revocations, memberId, undefined)
+    this.#changes.add(memberId)
+  }
+
+  /** The next heartbeat of any member makes new targets: one for all that have left by then. */
+  #remove(member: Consumer): void {
+    this.#forget(member)
+    this.#epoch++
+    if (this.#roster.size > 0) return
+    this.idleSince = this.#env.now()
+    this.#seen = undefined
+  }
+
+  #startSession(memberId: string): void {
+    this.#setTimer(this.#sessions, memberId, this.#env.times().sessionMs)
+  }
+
+  /** @param ms until the member is removed; undefined: the timer is only stopped */
+  #setTimer(timers: Map<string, () => void>, memberId: string, ms: number | undefined): void {
+    timers.get(memberId)?.()
+    timers.delete(memberId)
+    if (ms === undefined) return
+    const expire = (): void => {
+      this.#remove(this.#roster.expect(memberId))
+      this.#storeSoon()
+    }
+    timers.set(memberId, this.#env.after(ms, expire))
+  }
+
+  #storeSoon(): void {
+    // stored() tries again, and heartbeats get the error meanwhile.
+    this.stored().catch(() => {})
+  }
+
+  async #save(memberIds: readonly string[]): Promise<void> {
+    if (this.#dropped !== undefined) throw this.#dropped
+    await this.#env.save(this.row(), new Map(memberIds.map(id => [id, this.#roster.get(id)])))
+    this.isStored = true
+  }
+}
+
+function stale(member: Consumer, epoch: number): KafkaError {
+  const message = `the member has the epoch ${member.epoch}, not ${epoch}`
+  return new KafkaError(ERROR.STALE_MEMBER_EPOCH, message)
+}

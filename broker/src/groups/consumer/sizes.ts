@@ -1,0 +1,31 @@
+/** The sizes of members of the consumer protocol, and the limits of their group. */
+import { ERROR, KafkaError } from '../../protocol/errors.ts'
+import { MEMBER_BYTES, MEMBERS_MAX } from '../members.ts'
+import type { Consumer } from './member-rows.ts'
+
+/** One write may have the rows of all members, and must fit into an entry of the log. */
+const NAMES_BYTES_MAX = 8 * 1024 * 1024
+/** About the memory of a string, besides its characters. */
+const STRING_BYTES = 32
+
+/** About the memory of a member, without its partitions. */
+export function bytesOf(member: Consumer): number {
+  const texts = [...Object.values(member).filter(one => typeof one === 'string'), ...member.topicNames]
+  return texts.reduce((sum, { length }) => sum + STRING_BYTES + length, MEMBER_BYTES)
+}
+
+/** The bytes that names take in a row, with their lengths. */
+export function bytesOfNames(names: readonly string[]): number {
+  return names.reduce((sum, name) => sum + 3 + Buffer.byteLength(name), 0)
+}
+
+/** @throws KafkaError GROUP_MAX_SIZE_REACHED */
+export function checkSize(members: readonly Consumer[]): void {
+  if (members.length > MEMBERS_MAX) throw tooLarge(`${MEMBERS_MAX} members`)
+  const namesBytes = members.reduce((sum, { topicNames }) => sum + bytesOfNames(topicNames), 0)
+  if (namesBytes > NAMES_BYTES_MAX) throw tooLarge(`${NAMES_BYTES_MAX} bytes of names of topics`)
+}
+
+function tooLarge(limit: string): KafkaError {
+  return new KafkaError(ERROR.GROUP_MAX_SIZE_REACHED, `a group has at most ${limit}`)
+}

@@ -1,0 +1,103 @@
+/** The requests of the consumer group protocol (KIP-848). */
+import { randomUUID } from 'node:crypto'
+import { MetastoreError } from 'waymark'
+import type { GroupDescription } from '../groups/any-group.ts'
+import type { HeartbeatAnswer } from '../groups/consumer/consumer-group.ts'
+import { checkHeartbeat, EPOCH } from '../groups/consumer/heartbeats.ts'
+import type { Share } from '../groups/consumer/member-rows.ts'
+import { loadPatterns, matcherOf } from '../groups/consumer/patterns.ts'
+import { notEmpty } from '../groups/coordinator.ts'
+import { noSuchGroup } from '../groups/members.ts'
+import type { ResponseOf } from '../protocol/apis.ts'
+import { ERROR, KafkaError } from '../protocol/errors.ts'
+import type { BrokerContext, Handler } from './context.ts'
+import { refreshed } from './current-topics.ts'
+import { groupOperations } from './group-admin.ts'
+
+/** The type of a member that uses the consumer protocol. */
+const MEMBER_TYPE = 1
+const NO_MEMBER = { memberId: null, memberEpoch: 0, heartbeatIntervalMs: 0, assignment: null }
+
+export const consumerGroupHeartbeat: Handler<'ConsumerGroupHeartbeat'> = async (
+  broker,
+  request,
+  client,
+) => {
+  const { groupId, memberId, memberEpoch, subscribedTopicRegex: pattern } = request
+  let answer: HeartbeatAnswer | undefined
+  const outcome = await broker.refusals.attempt('ConsumerGroupHeartbeat', client, groupId, async () => {
+    checkHeartbeat(request, client.version)
+    if (pattern && memberEpoch >= EPOCH.JOIN) {
+      await loadPatterns()
+      matcherOf(pattern)
+    }
+    // A topic that another broker has just created is assigned with the first answer.
+    if (memberEpoch === EPOCH.JOIN) await Promise.all([raiseLevel(broker), refreshed(broker)])
+    const named = memberId === '' ? { ...request, memberId: randomUUID() } : request
+    answer = await broker.groups.consumerHeartbeat(named, client)
+  })
+  return { throttleTimeMs: 0, ...outcome, ...(answer ?? NO_MEMBER) }
+}
+
+/**
+ * An earlier release would take the group for an empty one, and let other members into it.
+ * @throws KafkaError UNSUPPORTED_VERSION, COORDINATOR_NOT_AVAILABLE
+ */
+async function raiseLevel({ topics: { level } }: BrokerContext): Promise<void> {
+  const isRaised = await level.raise().catch(error => {
+    if (!(error instanceof MetastoreError)) throw error
+    throw new KafkaError(ERROR.COORDINATOR_NOT_AVAILABLE, error.message)
+  })
+  if (isRaised) return
+  const older = level.olderMembers.join(', ')
+  const message = `the consumer protocol needs an upgrade of these brokers first: ${older}`
+  throw new KafkaError(ERROR.UNSUPPORTED_VERSION, message)
+}
+
+type DescribedGroup = ResponseOf<'ConsumerGroupDescribe'>['groups'][number]
+
+/** A classic group is not found, so clients ask again with DescribeGroups. */
+export const consumerGroupDescribe: Handler<'ConsumerGroupDescribe'> = async (
+  broker,
+  request,
+  client,
+) => {
+  const describe = async (groupId: string): Promise<DescribedGroup> => {
+    let group: GroupDescription | undefined
+    const outcome = await broker.refusals.attempt('ConsumerGroupDescribe', client, groupId, async () => {
+      const found = await broker.groups.describe(notEmpty(groupId))
+      if (found === undefined) throw noSuchGroup()
+      if (found.consumers === undefined) throw noSuchGroup('the group uses the classic protocol')
+      group = found
+    })
+    const isAsked = request.includeAuthorizedOperations && group !== undefined
+    return {
+      ...{ ...outcome, groupId, authorizedOperations: groupOperations(isAsked) },
+      ...{ groupState: group?.state ?? '', assignorName: group?.row.protocol ?? '' },
+      groupEpoch: group?.row.generation ?? 0,
+      assignmentEpoch: group?.row.consumer?.assignmentEpoch ?? 0,
+      members: (group?.consumers ?? []).map(({ memberId, instanceId, rackId, ...member }) => ({
+        ...{ memberId, instanceId, rackId, memberEpoch: member.epoch, memberType: MEMBER_TYPE },
+        // Kafka shows an address as Java prints it.
+        ...{ clientId: member.clientId, clientHost: `/${member.host}` },
+        ...{ subscribedTopicNames: member.topicNames, subscribedTopicRegex: member.pattern },
+        assignment: { topicPartitions: withNames(broker, member.assigned) },
+        targetAssignment: { topicPartitions: withNames(broker, member.target) },
+      })),
+    }
+  }
+  // A large group that is named many times would make an answer without a limit.
+  const groups = await Promise.all([...new Set(request.groupIds)].map(describe))
+  return { throttleTimeMs: 0, groups }
+}
+
+/** Deleted topics are left out. */
+export function withNames(
+  { topics }: Pick<BrokerContext, 'topics'>,
+  shares: readonly Share[],
+): (Share & { topicName: string })[] {
+  return shares.flatMap(({ topicId, partitions }) => {
+    const topicName = topics.byId(topicId)?.name
+    return topicName === undefined ? [] : [{ topicId, topicName, partitions }]
+  })
+}
