@@ -3,16 +3,19 @@
  * only the wait for followers, as in Kafka, and there are none.
  */
 import { clock } from 'waymark/internal'
+import type { Admitted } from '../log/admission.ts'
 import type { PartitionLog } from '../log/partition-log.ts'
 import { RecordChecks, RecordsError } from '../log/record-checks.ts'
 import type { RequestOf, ResponseOf } from '../protocol/apis.ts'
 import { ERROR, type ErrorCode, KafkaError } from '../protocol/errors.ts'
-import { checkBatch, checkFraming } from '../protocol/record-batch.ts'
+import { checkBatch, checkFraming, type RecordBatch } from '../protocol/record-batch.ts'
 import type { BrokerContext, Client, Handler } from './context.ts'
 import type { Refusal } from './refusal-log.ts'
 
 /** Before this version, requests have the old message formats. */
 const VERSION_MIN = 3
+/** From this version on, each transaction has an epoch of its own (KIP-890). */
+const OWN_EPOCHS_FROM = 12
 /** None, the leader's, and those of all replicas. */
 const ACKS = [0, 1, -1]
 const NO_BYTES = Buffer.alloc(0)
@@ -31,12 +34,14 @@ type Outcome = ResponseOf<'Produce'>['responses'][number]['partitionResponses'][
 interface Sender {
   readonly client: Client
   readonly acks: number
+  readonly transactionalId: string | null
   readonly checks: RecordChecks
 }
 
-export const produce: Handler<'Produce'> = async (broker, { acks, topicData }, client) => {
+export const produce: Handler<'Produce'> = async (broker, request, client) => {
+  const { acks, topicData, transactionalId } = request
   const checks = new RecordChecks(broker.options.requestBytesMax, clock.wallMs())
-  const sender = { client, acks, checks }
+  const sender = { client, acks, transactionalId, checks }
   // All partitions begin at once: offsets are assigned in the order of the requests.
   const responses = await Promise.all(
     topicData.map(async ({ name, partitionData }) => ({
@@ -67,11 +72,13 @@ function checkVersion(version: number): void {
  * each of the thousands of batches under way.
  */
 async function append(
-  { topics, logs, counts, refusals }: BrokerContext,
-  { client, acks, checks }: Sender,
+  broker: BrokerContext,
+  sender: Sender,
   name: string,
   { index, records }: PartitionData,
 ): Promise<Outcome> {
+  const { topics, logs, counts, refusals } = broker
+  const { client, acks, checks } = sender
   let log: PartitionLog | undefined
   try {
     checkVersion(client.version)
@@ -92,7 +99,11 @@ async function append(
     const batch = checkBatch(bytes, configs.maxMessageBytes)
     checks.admit(batch, configs)
     const isLeaderNew = logs.isLeaderNew(log.handle.shard, createdAt)
-    const baseOffset = await log.append(batch, isLeaderNew, configs.isLogAcknowledged)
+    const { isLogAcknowledged } = configs
+    const ask = batch.isTransactional ? askerOf(broker, sender, log, batch) : undefined
+    const baseOffset = await (ask === undefined
+      ? log.append(batch, isLeaderNew, isLogAcknowledged)
+      : log.appendToTransaction(batch, isLeaderNew, isLogAcknowledged, ask))
     const traffic = counts.topic(topicId)
     traffic.bytesIn += bytes.length
     traffic.recordsIn += batch.recordCount
@@ -111,6 +122,27 @@ async function append(
     refusals.add('Produce', client, refusal, `${name}-${index}`)
     return refusal
   }
+}
+
+/**
+ * The call that asks the transaction's row whether a batch may enter its partition.
+ * @throws KafkaError TRANSACTIONAL_ID_AUTHORIZATION_FAILED
+ */
+function askerOf(
+  { transactions }: BrokerContext,
+  { transactionalId, client: { version } }: Sender,
+  { handle: { topicId, partition } }: PartitionLog,
+  { producerId, producerEpoch }: RecordBatch,
+): () => Promise<Admitted> {
+  if (transactionalId === null) {
+    const message = 'the batch of a transaction needs a request with a transactional id'
+    throw new KafkaError(ERROR.TRANSACTIONAL_ID_AUTHORIZATION_FAILED, message)
+  }
+  const entrant = { transactionalId, producerId, producerEpoch, topicId, partition, version }
+  return async () => ({
+    number: await transactions.admit(entrant),
+    hasOwnEpoch: version >= OWN_EPOCHS_FROM,
+  })
 }
 
 function refusalOf(index: number, error: KafkaError, logStartOffset: number): Outcome {
