@@ -1,25 +1,39 @@
 /**
  * The tests of librdkafka's suite that are run. A case is the number of a test, or `number:part`
- * for the parts of it that have this in their names. broker/docs/clients.md says which tests are
- * left out. Read a test before you add it: some connect to other ports and hosts, such as 0126.
+ * for the parts of it that have this in their names. With `@listener` at its end, it runs on that
+ * listener of the brokers in guarded.ts. broker/docs/clients.md says which tests are left out. Read
+ * a test before you add it: some connect to other ports and hosts, such as 0126.
  */
 
 const words = (text: string): string[] => text.trim().split(/\s+/)
 const parts = (test: string, names: string): string[] => words(names).map(name => `${test}:${name}`)
+const on = (listener: string, names: string[]): string[] => names.map(name => `${name}@${listener}`)
+
+export function parseCase(name: string): { test: string; part?: string; listener?: string } {
+  const [rest, listener] = name.split('@')
+  return {
+    test: rest.slice(0, 4),
+    ...(rest[4] === ':' && { part: rest.slice(5) }),
+    ...(listener !== undefined && { listener }),
+  }
+}
 
 /** These need a broker that creates no topics by itself. 0045 has tests for both kinds. */
 export const WITHOUT_AUTO_CREATE: readonly string[] = ['0045-noautocreate', '0107', '0111']
 
 /**
  * Nothing runs beside these. They measure time, but for 0033: if deleting its topics takes long,
- * its consumer asks for one of them again, and so creates it.
+ * its consumer asks for one of them again, and so creates it. DescribeCluster takes the rights
+ * on the cluster away for a while. 0055 is on the guarded brokers because their bucket is in memory.
  */
-export const ALONE: readonly string[] = ['0001', '0033', '0038', '0125', '0127']
+export const ALONE: readonly string[] = ['0001', '0033', '0038', '0125', '0127',
+  ...['0055@plaintext', '0081:DescribeCluster@sasl_ssl'],
+]
 
 export const CASES: readonly string[] = [
   // The longest begin first.
   ...[0, 1, 2].map(variation => `0113:subscription_variation: ${variation}`),
-  ...words('0077 0089 0076 0091 0026 0045 0094 0102'),
+  ...words('0098 0103 0077 0089 0076 0091 0026 0045 0094 0102'),
   // As a whole, this test takes ten minutes.
   ...parts(
     '0113',
@@ -31,29 +45,32 @@ export const CASES: readonly string[] = [
     0002 0003 0005 0007 0008 0011 0012 0013 0014 0015 0016 0017 0018 0019 0020 0021 0022 0029 0030
     0031 0034 0035 0036 0039 0040 0041 0042 0044 0048 0049 0050 0051 0052 0053 0054 0056 0057
     0059 0060 0061 0063 0064 0065 0067 0068 0069 0070 0073 0075 0082 0083 0084 0085 0086 0088 0090
-    0092 0093 0099 0109 0110 0112 0114 0118 0122 0123 0130 0132 0140`),
-  // The other parts need ACLs or logins.
+    0092 0093 0099 0109 0110 0112 0114 0118 0122 0123 0129 0130 0132 0137 0140`),
   ...parts(
     '0081',
     `CreateTopics DeleteTopics CreatePartitions DescribeTopics DescribeCluster AlterConfigs
     DescribeConfigs DeleteRecords ListOffsets ListConsumerGroups DescribeConsumerGroups DeleteGroups
     ListConsumerGroupOffsets AlterConsumerGroupOffsets DeleteConsumerGroupOffsets`,
   ),
-  // The other part needs transactions.
-  ...parts('0137', 'batch_with store_offset eof_position'),
+  ...on('plaintext', words('0109 0115 0119')),
+  ...on('plaintext', parts('0081', 'CreateAcls DescribeAcls DeleteAcls')),
+  ...on('ssl', words('0097 0012')),
+  // The other part of 0135 needs share groups.
+  ...on('sasl_ssl', words('0097 0012 0135:do_test:')),
+  ...on('sasl_ssl', parts('0081', 'DescribeTopics with_authorized_ops UserScramCredentials')),
   ...WITHOUT_AUTO_CREATE,
   ...ALONE,
 ]
 
 /** Tests choose their parts by the version of Kafka that they are told. */
-export function kafkaVersionFor(test: string): string {
+export function kafkaVersionFor(name: string): string {
   const others: Readonly<Record<string, string>> = {
     // Has no record formats before 0.11.
     '0052': '4.0.0',
-    // Has no transactions.
-    '0061': '0.10.2',
-    // Has no ACLs.
+    // Has no ACLs, like the brokers of this case.
     '0109': '2.0.0',
+    // Has configs of groups, and rights for them.
+    '0081:with_authorized_ops@sasl_ssl': '4.0.0',
   }
-  return others[test] ?? '3.8.0'
+  return others[name] ?? '3.8.0'
 }

@@ -3,9 +3,10 @@ import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { mkdir, open, readFile, symlink, writeFile } from 'node:fs/promises'
 import { delimiter, join } from 'node:path'
-import { javaCommand } from '../../kafka/apache-kafka.ts'
+import { javaCommand, KAFKA_CLASS_PATH, QUICK_JVM } from '../../kafka/apache-kafka.ts'
 import { PEERS } from '../../peers.ts'
-import { kafkaVersionFor, WITHOUT_AUTO_CREATE } from './cases.ts'
+import { kafkaVersionFor, parseCase, WITHOUT_AUTO_CREATE } from './cases.ts'
+import { settingsFor } from './guarded.ts'
 
 const HOME = join(PEERS, 'librdkafka')
 const CASE_MS_MAX = 20 * 60_000
@@ -20,16 +21,24 @@ export async function runCase(
   folder: string,
   signal: AbortSignal,
 ): Promise<string | undefined> {
-  const test = name.slice(0, 4)
-  const part = name[4] === ':' ? name.slice(5) : undefined
-  await writeFiles(folder, broker)
+  const { test, part, listener = 'plaintext' } = parseCase(name)
+  await writeTools(folder)
+  const settings = await settingsFor(listener, folder)
+  const config = [
+    `bootstrap.servers=${broker}`,
+    'test.timeout.multiplier=2',
+    'test.topic.random=true',
+    ...settings.config,
+  ]
+  await writeFile(join(folder, 'tests/test.conf'), `${config.join('\n')}\n`)
   const env = {
+    ...settings.env,
     PATH: process.env.PATH,
     LD_LIBRARY_PATH: [join(HOME, 'src'), join(HOME, 'src-cpp')].join(delimiter),
     TESTS: test,
     SUBTESTS: part,
     TEST_SCENARIO: WITHOUT_AUTO_CREATE.includes(name) ? 'noautocreate' : 'default',
-    TEST_KAFKA_VERSION: kafkaVersionFor(test),
+    TEST_KAFKA_VERSION: kafkaVersionFor(name),
     KAFKA_PATH: folder,
     BROKERS: broker,
   }
@@ -54,18 +63,23 @@ export async function runCase(
   return new RegExp(passed).test(output) ? undefined : 'it has skipped itself'
 }
 
-/** The config of the clients, and Kafka's tool for topics, which some tests call. */
-async function writeFiles(folder: string, broker: string): Promise<void> {
-  for (const name of ['tests', 'bin']) await mkdir(join(folder, name), { recursive: true })
-  // Test 0053 reads a schema from ../src.
-  await symlink(join(HOME, 'src'), join(folder, 'src'))
-  const config = [
-    `bootstrap.servers=${broker}`,
-    'test.timeout.multiplier=2',
-    'test.topic.random=true',
-  ]
-  await writeFile(join(folder, 'tests/test.conf'), `${config.join('\n')}\n`)
-  const tool = javaCommand('org.apache.kafka.tools.TopicCommand').map(word => `'${word}'`)
-  const script = `#!/bin/sh\nexec ${tool.join(' ')} "$@"\n`
-  await writeFile(join(folder, 'bin/kafka-topics.sh'), script, { mode: 0o755 })
+/** The files that tests read, and the programs for Java that they call. */
+async function writeTools(folder: string): Promise<void> {
+  for (const name of ['tests/java', 'bin']) await mkdir(join(folder, name), { recursive: true })
+  // Test 0053 reads a schema, and 0097 certificates.
+  for (const name of ['src', 'tests/fixtures']) await symlink(join(HOME, name), join(folder, name))
+  const quoted = (words: readonly string[]): string => words.map(word => `'${word}'`).join(' ')
+  const script = (name: string, command: readonly string[]): Promise<void> =>
+    writeFile(join(folder, name), `#!/bin/sh\nexec ${quoted(command)} "$@"\n`, { mode: 0o755 })
+  await script('bin/kafka-topics.sh', javaCommand('org.apache.kafka.tools.TopicCommand'))
+  await script('bin/kafka-acls.sh', javaCommand('org.apache.kafka.tools.AclCommand'))
+
+  // Test 0098 calls `make java`, and then run-class.sh with the name of its producer's class.
+  const producer = 'TransactionProducerCli'
+  const source = join(HOME, `tests/java/${producer}.java`)
+  const compile = quoted(['javac', '-proc:none', '-cp', KAFKA_CLASS_PATH, '-d', '.', source])
+  const rules = `java: ${producer}.class\n${producer}.class:\n\t${compile}\n`
+  await writeFile(join(folder, 'tests/Makefile'), rules)
+  const withClass = javaCommand(producer, QUICK_JVM, [KAFKA_CLASS_PATH, '.'].join(delimiter))
+  await script('tests/java/run-class.sh', withClass.slice(0, -1))
 }

@@ -8,7 +8,8 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { parseArgs } from 'node:util'
 import { Broker } from '../../../src/index.ts'
-import { ALONE, CASES, WITHOUT_AUTO_CREATE } from './cases.ts'
+import { ALONE, CASES, parseCase, WITHOUT_AUTO_CREATE } from './cases.ts'
+import { GUARDED } from './guarded.ts'
 import { runCase } from './run-case.ts'
 
 /** Most cases only wait. */
@@ -31,7 +32,7 @@ const { values, positionals } = parseArgs({
 })
 /** The number of a test stands for all its parts. */
 const casesOf = (name: string): string[] =>
-  CASES.filter(known => known === name || known.startsWith(`${name}:`))
+  CASES.filter(known => known === name || [':', '@'].some(sign => known.startsWith(name + sign)))
 const unknown = positionals.filter(name => casesOf(name).length === 0)
 if (unknown.length > 0) {
   refuse(`There is no case ${unknown.join(', ')}. These are the cases:\n${CASES.join(', ')}`)
@@ -80,6 +81,20 @@ async function startBrokers(autoCreateTopics: boolean): Promise<string> {
   return broker.address
 }
 
+/** @returns the addresses of a listener */
+async function startGuarded(): Promise<(listener: string) => string> {
+  const options = { ...GUARDED, partitions: PARTITIONS }
+  if (brokers > 1) {
+    const metastore = { cluster: { electionTimeoutMs: 1000 } }
+    const cluster = await Broker.startCluster({ ...options, brokers, metastore })
+    started.push(cluster)
+    return listener => cluster.addressesOf(listener).join(',')
+  }
+  const broker = await Broker.start(options)
+  started.push(broker)
+  return listener => broker.addressOf(listener)
+}
+
 async function report(name: string, address: string | undefined): Promise<void> {
   if (address === undefined) {
     counts.skipped++
@@ -98,9 +113,12 @@ async function report(name: string, address: string | undefined): Promise<void> 
 try {
   const creating = isOwn ? await startBrokers(true) : values.brokers
   const refusing = isOwn ? await startBrokers(false) : values['brokers-without-auto-create']
+  const guarded = isOwn ? await startGuarded() : undefined
   const runAll = async (queue: string[]): Promise<void> => {
     for (let name = queue.shift(); name !== undefined; name = queue.shift()) {
-      await report(name, WITHOUT_AUTO_CREATE.includes(name) ? refusing : creating)
+      const { listener } = parseCase(name)
+      const open = WITHOUT_AUTO_CREATE.includes(name) ? refusing : creating
+      await report(name, listener === undefined ? open : guarded?.(listener))
     }
   }
   const chosen = positionals.length > 0 ? [...new Set(positionals.flatMap(casesOf))] : CASES
