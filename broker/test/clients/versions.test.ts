@@ -7,6 +7,7 @@ import { PEER_CLIENTS } from './peers/peer-clients.ts'
 
 const HERE = 'broker/test/clients'
 const KAFKA = ['broker/test/kafka/pom.xml', '<kafka.version>'] as const
+const PROGRAMS = ['broker/test/programs/pom.xml', '<kafka.version>'] as const
 
 /** For each row of the table: the file that pins its version, and the text before the version. */
 const PINS: Readonly<Record<string, readonly [file: string, before: string]>> = {
@@ -14,6 +15,8 @@ const PINS: Readonly<Record<string, readonly [file: string, before: string]>> = 
   '@platformatic/kafka': ['broker/package.json', '"@platformatic/kafka": "'],
   Java: KAFKA,
   "Kafka's console tools": KAFKA,
+  'Kafka Streams': PROGRAMS,
+  'Kafka Connect': PROGRAMS,
   'franz-go': [`${HERE}/go/go.mod`, 'github.com/twmb/franz-go v'],
   Sarama: [`${HERE}/go/go.mod`, 'github.com/IBM/sarama v'],
   "Debian's Sarama": [`${HERE}/go/old-sarama.txt`, 'sarama-dev='],
