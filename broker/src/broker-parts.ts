@@ -1,6 +1,8 @@
 /** Makes the parts of a broker over an open metastore, and the way of a request through them. */
 import type { Metastore, ReadReplica } from 'waymark'
 import { clock, hasBucketOnDisk } from 'waymark/internal'
+import { ACLS } from './acls/acl.ts'
+import { Authorizer } from './acls/authorizer.ts'
 import { Leadership } from './cluster/leadership.ts'
 import { withMajority } from './cluster/majority.ts'
 import { consumerSettingsOf } from './consumer-settings.ts'
@@ -56,6 +58,7 @@ export async function openParts(
   const topics = await withMajority(store, options, async timeoutMs => {
     return await TopicRegistry.open(store, options.topicDefaults, { isRestorable, timeoutMs })
   })
+  const acls = options.acls && new Authorizer(topics.table(ACLS), options.acls)
   const counts = new Counts(topicId => topics.byId(topicId) !== undefined)
   const source =
     options.source &&
@@ -91,7 +94,7 @@ export async function openParts(
   const groups = new GroupCoordinator(store, {
     ...{ nodeId, initialDelayMs, sessionMs, logger, now },
     groupBytes: options.memory.groupBytes,
-    consumers: consumerSettingsOf({ topics, options, source }),
+    consumers: consumerSettingsOf({ topics, options, source, acls }),
     onRebalance: () => counts.rebalances++,
   })
   counts.memory.set('groups', {
@@ -106,7 +109,7 @@ export async function openParts(
   })
   const broker: BrokerContext = {
     ...{ store, nodeId, clusterId, advertised, options, logger, leadership },
-    ...{ topics, producerIds, logs, groups, transactions, source },
+    ...{ topics, producerIds, logs, groups, transactions, source, acls },
     refusals: new RefusalLog(logger),
     counts,
   }

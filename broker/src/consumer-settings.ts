@@ -1,5 +1,6 @@
 /** Connects the groups of the consumer protocol with the other parts of their broker. */
 import { clock } from 'waymark/internal'
+import { mayDescribe } from './acls/authorizer.ts'
 import { waitUntil } from './ending.ts'
 import type { ConsumerSettings } from './groups/groups-partition.ts'
 import type { BrokerContext } from './requests/context.ts'
@@ -11,10 +12,11 @@ export function consumerSettingsOf({
   topics,
   options,
   source,
-}: Pick<BrokerContext, 'topics' | 'options' | 'source'>): ConsumerSettings {
+  acls,
+}: Pick<BrokerContext, 'topics' | 'options' | 'source' | 'acls'>): ConsumerSettings {
   return {
     topics,
-    mayDescribe: () => true,
+    mayDescribe: (member, topic) => mayDescribe({ acls }, member, topic),
     timesOf: () => ({
       sessionMs: options.consumerSessionMs,
       heartbeatMs: options.consumerHeartbeatMs,

@@ -1,4 +1,5 @@
 /** The public API of `waymark-broker`: a Kafka broker that runs in your process. */
+export type { AclOptions } from './acls/options.ts'
 export { Broker } from './broker.ts'
 export { BrokerCluster } from './broker-cluster.ts'
 export type { BrokerClusterOptions } from './cluster-options.ts'

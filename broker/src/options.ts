@@ -2,6 +2,7 @@
 import type { AdminOptions, Logger, MetastoreOptions, StatusPageOptions } from 'waymark'
 import { Metastore } from 'waymark'
 import { hasBucketOnDisk } from 'waymark/internal'
+import { type AclOptions, type CheckedAcls, checkAcls } from './acls/options.ts'
 import {
   boolean,
   checkObject,
@@ -59,6 +60,8 @@ export interface BrokerOptions {
   listeners?: readonly ListenerOptions[]
   /** The passwords of users, by their names. They stay in memory. Default: only stored users. */
   users?: Readonly<Record<string, string>>
+  /** Clients may do only what ACLs allow them (docs/acls.md). Default: all may do everything. */
+  acls?: AclOptions
   /** Topics are created when clients ask for them. Default true; a read replica creates none. */
   autoCreateTopics?: boolean
   /** Partitions of topics whose creator does not say how many. Default 1. */
@@ -147,6 +150,7 @@ export interface CheckedOptions {
   /** At least one. `listen` and `advertise` have become that one. */
   readonly listeners: readonly CheckedListener[]
   readonly users: ReadonlyMap<string, string>
+  readonly acls: CheckedAcls | undefined
   readonly autoCreateTopics: boolean
   readonly partitions: number
   readonly topicDefaults: ReadonlyMap<string, string>
@@ -204,6 +208,7 @@ export function checkOptions(options: BrokerOptions): CheckedOptions {
     advertise: () => {},
     listeners: () => checkListeners(options),
     users: withDefault(new Map(), checkUsers),
+    acls: optional(checkAcls),
     autoCreateTopics: withDefault(options.source === undefined, boolean),
     partitions: PARTITIONS,
     topicDefaults: withDefault(new Map(), checkTopicDefaults),

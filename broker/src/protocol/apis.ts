@@ -1,4 +1,5 @@
 /** The APIs that the broker offers, by their names in Kafka. */
+import * as acls from './messages/acls.ts'
 import * as cluster from './messages/cluster.ts'
 import * as consumers from './messages/consumer-groups.ts'
 import * as data from './messages/data.ts'
@@ -43,6 +44,9 @@ export const APIS = {
     request: data.offsetForLeaderEpochRequest,
     response: data.offsetForLeaderEpochResponse,
   },
+  DescribeAcls: { request: acls.describeAclsRequest, response: acls.describeAclsResponse },
+  CreateAcls: { request: acls.createAclsRequest, response: acls.createAclsResponse },
+  DeleteAcls: { request: acls.deleteAclsRequest, response: acls.deleteAclsResponse },
   DescribeConfigs: {
     request: topics.describeConfigsRequest,
     response: topics.describeConfigsResponse,

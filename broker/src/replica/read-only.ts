@@ -1,4 +1,5 @@
 /** A read replica's steps before a request's handler, and its refusals of writes. */
+import { visibleTopic } from '../acls/authorizer.ts'
 import type { ApiName, RequestOf } from '../protocol/apis.ts'
 import { ERROR, type ErrorCode, KafkaError } from '../protocol/errors.ts'
 import type { BrokerContext, ServedSource } from '../requests/context.ts'
@@ -41,9 +42,9 @@ async function refuseWrite(
 }
 
 /** Whether a request about a group's offsets names a partition that this broker has not seen. */
-function namesUnknown({ topics }: BrokerContext, { name, content }: Request): boolean {
+function namesUnknown(broker: BrokerContext, { name, content, client }: Request): boolean {
   const isUnknown = (topic: string, partition: number): boolean =>
-    partition >= (topics.get(topic)?.partitions ?? 0)
+    partition >= (visibleTopic(broker, client, topic)?.partitions ?? 0)
   if (name === 'OffsetCommit') {
     return (content as RequestOf<'OffsetCommit'>).topics.some(topic =>
       topic.partitions.some(({ partitionIndex }) => isUnknown(topic.name, partitionIndex)),

@@ -1,5 +1,6 @@
 /** What the handlers of requests work with. */
 import type { Logger, Metastore, MetastoreError, ReadReplica } from 'waymark'
+import type { Authorizer } from '../acls/authorizer.ts'
 import type { Advertised } from '../cluster/brokers.ts'
 import type { Leadership } from '../cluster/leadership.ts'
 import type { GroupCoordinator } from '../groups/coordinator.ts'
@@ -31,6 +32,8 @@ export interface BrokerContext {
   readonly logger: Logger
   readonly refusals: RefusalLog
   readonly counts: Counts
+  /** Only with the option `acls`. Without it, every client may do everything. */
+  readonly acls?: Authorizer | undefined
   /** Only a read replica has it. Its `store` then has groups, and its `logs` stay empty. */
   readonly source?: ServedSource | undefined
 }

@@ -119,6 +119,9 @@ const REFUSALS: { readonly [N in ApiName]: Refuse<N> } = {
       partitions: partitions.map(({ partition }) => ({ partition, endOffset: -1, ...failure })),
     })),
   }),
+  DescribeAcls: (_, failure) => failure,
+  CreateAcls: ({ creations }, failure) => ({ results: creations.map(() => failure) }),
+  DeleteAcls: ({ filters }, failure) => ({ filterResults: filters.map(() => failure) }),
   DescribeConfigs: ({ resources }, failure) => ({ results: inEachResource(resources, failure) }),
   AlterConfigs: ({ resources }, failure) => ({ responses: inEachResource(resources, failure) }),
   // The first versions have error codes only for directories.

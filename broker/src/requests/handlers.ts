@@ -1,5 +1,6 @@
 /** The handler of each API. */
 import type { ApiName } from '../protocol/apis.ts'
+import { createAcls, deleteAcls, describeAcls } from './acls.ts'
 import { answerApiVersions } from './api-versions.ts'
 import { alterConfigs, describeConfigs, incrementalAlterConfigs } from './configs.ts'
 import { consumerGroupDescribe, consumerGroupHeartbeat } from './consumer-groups.ts'
@@ -64,6 +65,9 @@ export const HANDLERS: { readonly [N in ApiName]: Handler<N> } = {
   DeleteRecords: deleteRecords,
   InitProducerId: initProducerId,
   OffsetForLeaderEpoch: offsetForLeaderEpoch,
+  DescribeAcls: describeAcls,
+  CreateAcls: createAcls,
+  DeleteAcls: deleteAcls,
   DescribeConfigs: describeConfigs,
   AlterConfigs: alterConfigs,
   DescribeLogDirs: describeLogDirs,

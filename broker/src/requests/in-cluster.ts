@@ -9,6 +9,7 @@
  *     reads the registry first. If that fails, known topics work from the copy.
  *  3. The Produce requests of a connection reach their handler in the order in which they came.
  */
+import { visibleTopic } from '../acls/authorizer.ts'
 import { type BrokerAddress, brokersOf } from '../cluster/brokers.ts'
 import type { RequestOf, ResponseOf } from '../protocol/apis.ts'
 import { ERROR, type ErrorCode } from '../protocol/errors.ts'
@@ -79,9 +80,10 @@ export class InCluster {
   async #produce({ content, client }: Request, work: Work, connection: object): Answering {
     const broker = this.#broker
     const { topics } = broker
-    const isKnown = (content as RequestOf<'Produce'>).topicData.every(({ name, partitionData }) =>
-      partitionData.every(({ index }) => has(topics.get(name), index)),
-    )
+    const isKnown = (content as RequestOf<'Produce'>).topicData.every(({ name, partitionData }) => {
+      const topic = visibleTopic(broker, client, name)
+      return partitionData.every(({ index }) => has(topic, index))
+    })
     const before = this.#lines.get(connection)
     let isCurrent = true
     if (!isKnown || before !== undefined) {
@@ -112,7 +114,9 @@ export class InCluster {
   async #fetch({ content, client }: Request, work: Work): Answering {
     const broker = this.#broker
     const topicOf = ({ topic, topicId }: { topic: string; topicId: string }): Topic | undefined =>
-      client.version < FETCH_IDS_FROM ? broker.topics.get(topic) : broker.topics.byId(topicId)
+      client.version < FETCH_IDS_FROM
+        ? visibleTopic(broker, client, topic)
+        : broker.topics.byId(topicId)
     const isKnown = (content as RequestOf<'Fetch'>).topics.every(wanted =>
       wanted.partitions.every(({ partition }) => has(topicOf(wanted), partition)),
     )

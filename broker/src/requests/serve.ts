@@ -9,6 +9,7 @@
  * not know the broker's versions yet.
  */
 import { clock } from 'waymark/internal'
+import { guarded } from '../acls/rules.ts'
 import type { RequestRoom } from '../network/request-room.ts'
 import { APIS, type ApiName, type RequestOf, type ResponseOf } from '../protocol/apis.ts'
 import { ERROR, KafkaError } from '../protocol/errors.ts'
@@ -121,7 +122,8 @@ export function serveRequest(
   const content = request.read(reader, version)
   room?.onDecoded(reader.elementCount)
   const client = new Sender(version, clientId, connection, room)
-  const handler = HANDLERS[name] as Handler<ApiName>
+  const { acls } = broker
+  const handler = acls === undefined ? (HANDLERS[name] as Handler<ApiName>) : guarded(acls, name)
   const hasTags = isFlexible && name !== 'ApiVersions'
   const answering =
     intercept === undefined

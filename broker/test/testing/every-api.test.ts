@@ -41,7 +41,7 @@ const FIXED = {
 
 /** The answers of these APIs repeat the topics, partitions or groups that they refuse. */
 const NAMES_TOPIC =
-  /^(Produce|Fetch|ListOffsets|Metadata|OffsetCommit|OffsetForLeaderEpoch|Create.*|DeleteTopics|DeleteRecords|.*Configs)$/
+  /^(Produce|Fetch|ListOffsets|Metadata|OffsetCommit|OffsetForLeaderEpoch|Create(Topics|Partitions)|DeleteTopics|DeleteRecords|.*Configs)$/
 const NAMES_PARTITION =
   /^(Produce|Fetch|ListOffsets|OffsetCommit|OffsetForLeaderEpoch|DeleteRecords)$/
 const NAMES_GROUP = /^(DescribeGroups|DeleteGroups)$/

@@ -1,0 +1,109 @@
+/** Tells the rights of clients from the ACLs in the registry, and caches them until those change. */
+import type { BrokerContext } from '../requests/context.ts'
+import type { Topic } from '../topics/registry.ts'
+import type { Acl } from './acl.ts'
+import { EVERYBODY, OPERATION, RESOURCE } from './codes.ts'
+import { includesAddress } from './hosts.ts'
+import type { CheckedAcls } from './options.ts'
+import { Patterns } from './patterns.ts'
+import { type CacheRoom, Rights } from './rights.ts'
+
+/** The limit of cached clients and decisions. The cache begins anew when it is reached. */
+const CACHED_MAX = 20_000
+
+/** A client, as far as its rights depend on it. */
+interface Asker {
+  readonly principal: string
+  readonly host: string
+}
+
+interface StoredAcls {
+  readonly rows: ReadonlyMap<string, Acl>
+  /** Grows whenever the rows change. */
+  readonly revision: number
+}
+
+export class Authorizer {
+  readonly #stored: StoredAcls
+  readonly #options: CheckedAcls
+  /** The revision that the index and the cache belong to. */
+  #revision: number | undefined
+  /** Patterns by principal, host and type of resource. */
+  readonly #index = new Map<string, Map<string, Patterns[]>>()
+  /** The patterns of all ACLs by type of resource; only with the option allowIfNoAcls. */
+  #closing: Patterns[] | undefined
+  /** Rights by principal and address: the connections of a client share them. */
+  readonly #cache = new Map<string, Map<string, Rights>>()
+  #room: CacheRoom = { left: CACHED_MAX }
+
+  constructor(stored: StoredAcls, options: CheckedAcls) {
+    this.#stored = stored
+    this.#options = options
+  }
+
+  rightsOf({ principal, host }: Asker): Rights {
+    if (this.#revision !== this.#stored.revision) this.#readAcls()
+    else if (this.#room.left <= 0) this.#clearCache()
+    return this.#cache.get(principal)?.get(host) ?? this.#newRights(principal, host)
+  }
+
+  #newRights(principal: string, address: string): Rights {
+    const isIncluded = includesAddress(address)
+    const applying = [principal, EVERYBODY]
+      .flatMap(name => [...(this.#index.get(name) ?? [])])
+      .filter(([host]) => isIncluded(host))
+      .map(([, byType]) => byType)
+    const isSuperUser = this.#options.superUsers.includes(principal)
+    const rights = new Rights({ isSuperUser, applying, closing: this.#closing }, this.#room)
+    this.#cache.set(principal, (this.#cache.get(principal) ?? new Map()).set(address, rights))
+    this.#room.left--
+    return rights
+  }
+
+  #readAcls(): void {
+    this.#index.clear()
+    this.#closing = this.#options.allowIfNoAcls ? [] : undefined
+    for (const acl of this.#stored.rows.values()) {
+      const byHost = this.#index.get(acl.principal) ?? new Map<string, Patterns[]>()
+      const byType = byHost.get(acl.host) ?? []
+      this.#index.set(acl.principal, byHost.set(acl.host, byType))
+      addTo(byType, acl)
+      if (this.#closing !== undefined) addTo(this.#closing, acl)
+    }
+    this.#revision = this.#stored.revision
+    this.#clearCache()
+  }
+
+  #clearCache(): void {
+    this.#cache.clear()
+    // Requests under way still have their rights, which must not grow any further.
+    this.#room.left = 0
+    this.#room = { left: CACHED_MAX }
+  }
+}
+
+function addTo(byType: Patterns[], acl: Acl): void {
+  byType[acl.resourceType] ??= new Patterns()
+  byType[acl.resourceType].add(acl)
+}
+
+/** Without ACLs, everybody may describe every topic. */
+export function mayDescribe(
+  { acls }: Pick<BrokerContext, 'acls'>,
+  client: Asker,
+  topic: string,
+): boolean {
+  return acls?.rightsOf(client).may(OPERATION.DESCRIBE, RESOURCE.TOPIC, topic) ?? true
+}
+
+/**
+ * Steps that read the registry again for an unknown topic look topics up by this. A hidden topic
+ * then takes them as long as a missing one, and the time of an answer does not tell which it is.
+ */
+export function visibleTopic(
+  broker: BrokerContext,
+  client: Asker,
+  name: string,
+): Topic | undefined {
+  return mayDescribe(broker, client, name) ? broker.topics.get(name) : undefined
+}
