@@ -4,26 +4,25 @@
  */
 import { entryOf } from './collections.ts'
 import type { HistoryEvent } from './events.ts'
-import type { Finding, FindingKind, Report } from './findings.ts'
+import { type Finding, Findings } from './findings.ts'
 import { GroupCheck } from './group-check.ts'
 import { PartitionCheck } from './partition-check.ts'
-
-/** One defect has many effects. */
-const FINDINGS_OF_A_KIND_MAX = 20
 
 export interface TopicRules {
   /** Records with a key may be removed, as long as each key keeps its last value. */
   readonly isCompacted?: boolean
+  /** Some offsets have no record that a consumer gets, even without compaction. */
+  readonly hasHoles?: boolean
 }
 
 export class Checker {
-  readonly #isCompacted: boolean
+  readonly #rules: Required<TopicRules>
   readonly #partitions = new Map<number, PartitionCheck>()
   readonly #groups = new Map<string, GroupCheck>()
-  readonly #findings = new Map<FindingKind, Finding[]>()
+  readonly #findings = new Findings()
 
-  constructor({ isCompacted = false }: TopicRules = {}) {
-    this.#isCompacted = isCompacted
+  constructor({ isCompacted = false, hasHoles = isCompacted }: TopicRules = {}) {
+    this.#rules = { isCompacted, hasHoles }
   }
 
   add(event: HistoryEvent): void {
@@ -31,7 +30,7 @@ export class Checker {
     const records = entryOf(
       this.#partitions,
       partition,
-      () => new PartitionCheck(this.#reportOf(`partition ${partition}`), this.#isCompacted),
+      () => new PartitionCheck(this.#findings.reportOf(`partition ${partition}`), this.#rules),
     )
     if (event.type === 'send') records.addSend(event)
     else if (event.type === 'end') records.addEnd(event)
@@ -41,7 +40,7 @@ export class Checker {
       if (event.type === 'poll') records.addRead(event.client, event.records)
       const place = `group ${event.group}, partition ${partition}`
       const newGroup = (): GroupCheck =>
-        new GroupCheck(this.#reportOf(place), (from, end) => records.isCompactedAway(from, end))
+        new GroupCheck(this.#findings.reportOf(place), (from, end) => records.isHole(from, end))
       entryOf(this.#groups, place, newGroup).add(event)
     }
   }
@@ -49,15 +48,7 @@ export class Checker {
   /** Call it once, when every client has told all its operations. */
   finish(): Finding[] {
     for (const part of [...this.#partitions.values(), ...this.#groups.values()]) part.finish()
-    return [...this.#findings.values()].flat()
-  }
-
-  #reportOf(place: string): Report {
-    return (kind, message) => {
-      const found = entryOf(this.#findings, kind, () => [])
-      if (found.length < FINDINGS_OF_A_KIND_MAX)
-        found.push({ kind, message: `${place}: ${message}` })
-    }
+    return this.#findings.all
   }
 }
 

@@ -7,16 +7,13 @@
 import assert from 'node:assert/strict'
 import { after, before, type TestContext, test } from 'node:test'
 import { Broker } from '../../src/index.ts'
-import { batchesOf } from '../../src/log/stored-batches.ts'
-import type { ApiName } from '../../src/protocol/apis.ts'
 import { ERROR } from '../../src/protocol/errors.ts'
 import { RecordBatch } from '../../src/protocol/record-batch.ts'
-import type { Handler } from '../../src/requests/context.ts'
-import { HANDLERS } from '../../src/requests/handlers.ts'
 import { EAGER_COMPACTION } from '../chaos/workloads.ts'
 import { check } from './checker.ts'
 import type { HistoryEvent } from './events.ts'
 import type { FindingKind } from './findings.ts'
+import { type Answering, type Args, removeBatch, spoil } from './spoiling.ts'
 import { eventually, TopicClient } from './topic-client.ts'
 import {
   type NextKey,
@@ -71,24 +68,6 @@ async function play(topic: string, { patienceMs, hasKeys }: Script = {}): Promis
   return [...events, ...(await readLogs(client, patienceMs))]
 }
 
-type Args<N extends ApiName> = Parameters<Handler<N>>
-type Answering<N extends ApiName> = ReturnType<Handler<N>>
-
-/** Gives a handler a defect until the test ends. @param defect `call` counts from 1 */
-function spoil<N extends ApiName>(
-  t: TestContext,
-  api: N,
-  defect: (call: number, sound: () => Answering<N>, ...args: Args<N>) => Answering<N>,
-): void {
-  const handlers = HANDLERS as Record<N, unknown>
-  const sound = handlers[api] as Handler<N>
-  let calls = 0
-  handlers[api] = (...args: Args<N>) => defect(++calls, () => sound(...args), ...args)
-  t.after(() => {
-    handlers[api] = sound
-  })
-}
-
 /** Each round sends three batches: the last one is that of the producer that sends once. */
 const [FIRST_OF_ROUND_2, ONCE_IN_ROUND_2, LAST_BATCH] = [4, 6, 3 * ROUNDS]
 
@@ -125,19 +104,6 @@ function spoilFetch(t: TestContext, offsetOf: (asked: number) => number): void {
       Object.assign(wanted, { fetchOffset: offsetOf(wanted.fetchOffset) })
     }
     return sound()
-  })
-}
-
-/** Fetches get the log as a compaction would leave it that removes the batch at this offset. */
-function removeBatch(t: TestContext, removed: number): void {
-  spoil(t, 'Fetch', async (_, sound) => {
-    const answer = await sound()
-    const found = answer?.responses[0].partitions[0]
-    if (found === undefined) return answer
-    const batches = [...batchesOf(Buffer.concat(found.records))]
-    const kept = batches.filter(({ baseOffset }) => baseOffset !== removed)
-    Object.assign(found, { records: kept.map(({ bytes }) => bytes) })
-    return answer
   })
 }
 

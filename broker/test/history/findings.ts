@@ -1,4 +1,8 @@
-/** What the checker reports. */
+/** The breaches that the checker reports. */
+import { entryOf } from './collections.ts'
+
+/** One defect has many effects. */
+const FINDINGS_OF_A_KIND_MAX = 20
 
 export type FindingKind =
   /** A record that was acknowledged or read is not at its offset in the end. */
@@ -30,9 +34,47 @@ export type FindingKind =
   /** A group's offset is one that nobody has committed, or whose commit was refused. */
   | 'foreignOffset'
 
+export type TransactionFindingKind =
+  /** A read_committed consumer gets a record whose transaction is never committed. */
+  | 'abortedRead'
+  /** Such a consumer gets a record before its producer has asked for the commit. */
+  | 'earlyRead'
+  /** Transactions have read each other's records. */
+  | 'readCycle'
+  /** No record of a committed transaction is there in the end. */
+  | 'lostTransaction'
+  /** Only some of its records and offsets are. */
+  | 'tornTransaction'
+  /** After all deadlines a last stable offset stays behind, or a group's offset is not stable. */
+  | 'stuck'
+  /** A request of a fenced producer is accepted. */
+  | 'zombie'
+  /** Two committed transactions of a loop have the same input. */
+  | 'outputTwice'
+  /** A loop's offset is past an input that no committed transaction has. */
+  | 'outputMissing'
+
 export interface Finding {
-  readonly kind: FindingKind
+  readonly kind: FindingKind | TransactionFindingKind
   readonly message: string
 }
 
-export type Report = (kind: FindingKind, message: string) => void
+export type Report = (kind: Finding['kind'], message: string) => void
+
+/** Keeps the first findings of each kind. */
+export class Findings {
+  readonly #byKind = new Map<Finding['kind'], Finding[]>()
+
+  get all(): Finding[] {
+    return [...this.#byKind.values()].flat()
+  }
+
+  /** @param place begins each message */
+  reportOf(place: string): Report {
+    return (kind, message) => {
+      const found = entryOf(this.#byKind, kind, () => [])
+      if (found.length < FINDINGS_OF_A_KIND_MAX)
+        found.push({ kind, message: `${place}: ${message}` })
+    }
+  }
+}

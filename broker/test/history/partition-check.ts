@@ -7,6 +7,7 @@ import { checkKeys, type Placed } from './key-check.ts'
 export class PartitionCheck {
   readonly #report: Report
   readonly #isCompacted: boolean
+  readonly #hasHoles: boolean
   /** By their values. */
   readonly #sends = new Map<string, Send>()
   /** The value that was read first, by its offset. */
@@ -15,9 +16,10 @@ export class PartitionCheck {
   readonly #gaps: Gap[] = []
   #log: Log | undefined
 
-  constructor(report: Report, isCompacted: boolean) {
+  constructor(report: Report, rules: { isCompacted: boolean; hasHoles: boolean }) {
     this.#report = report
-    this.#isCompacted = isCompacted
+    this.#isCompacted = rules.isCompacted
+    this.#hasHoles = rules.hasHoles
   }
 
   addSend(send: Send): void {
@@ -49,8 +51,8 @@ export class PartitionCheck {
   }
 
   /** Compaction only removes: a record that is there in the end has been there for every reader. */
-  isCompactedAway(from: number, end: number): boolean {
-    if (!this.#isCompacted || this.#log === undefined || end > this.#log.endOffset) return false
+  isHole(from: number, end: number): boolean {
+    if (!this.#hasHoles || this.#log === undefined || end > this.#log.endOffset) return false
     return !this.#log.records.some(([offset]) => from <= offset && offset < end)
   }
 

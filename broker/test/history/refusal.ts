@@ -27,19 +27,21 @@ export class Refusal extends Error {
 
 /**
  * @param ask resolves with undefined if it gets no answer
+ * @param alsoFinal further codes that are a Refusal
  * @throws Refusal; Error for a code that no fault can explain; the reason of the signal
  */
 export async function insist<T extends { readonly errorCode: number }>(
   what: string,
   signal: AbortSignal,
   ask: () => Promise<T | undefined>,
+  alsoFinal: readonly number[] = [],
 ): Promise<T> {
   for (let isFirst = true; ; isFirst = false) {
     const answer = await ask()
     if (answer?.errorCode === ERROR.NONE) return answer
     const code = answer?.errorCode ?? ERROR.REQUEST_TIMED_OUT
     const message = `${what} has got the error ${code}`
-    if (FINAL.includes(code)) throw new Refusal(message, isFirst)
+    if ([...FINAL, ...alsoFinal].includes(code)) throw new Refusal(message, isFirst)
     if (!PASSING.includes(code)) throw new Error(message)
     await sleep(AGAIN_MS)
     signal.throwIfAborted()

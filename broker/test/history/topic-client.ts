@@ -3,18 +3,21 @@
  * again: undefined stands for no answer, and after any failure the broker is looked up anew.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { ResponseOf } from '../../src/protocol/apis.ts'
+import type { ApiName, RequestOf, ResponseOf } from '../../src/protocol/apis.ts'
 import { ERROR } from '../../src/protocol/errors.ts'
 import { NO_UUID } from '../../src/protocol/schema.ts'
 import { configure } from '../topic-calls.ts'
 import { Connections } from './connections.ts'
 import { PATIENCE_MS, Patience } from './patience.ts'
 
-const AGAIN_MS = 100
+export const AGAIN_MS = 100
 const FETCH_BYTES = 1024 * 1024
 const [LATEST, EARLIEST] = [-1, -2]
 
 type Produced = ResponseOf<'Produce'>['responses'][number]['partitionResponses'][number]
+/** A partition has a leader; a group and a transactional id have a coordinator. */
+type Subject = number | Coordinated
+type Coordinated = { readonly group: string } | { readonly transactionalId: string }
 type Fetched = ResponseOf<'Fetch'>['responses'][number]['partitions'][number]
 
 /** Tries until there is a result. @param what is waited for @throws Error when patience is over */
@@ -35,11 +38,13 @@ export class TopicClient implements Disposable {
   readonly partitions: number
   /** How often this client has seen a partition go to another broker. */
   leaderChanges = 0
+  /** committed: reads end at the last stable offset, and a group's offsets must be stable. */
+  isolation: 'committed' | 'uncommitted' = 'uncommitted'
   readonly #addresses: readonly string[]
   readonly #connections: Connections
   readonly #timeoutMs: number
-  /** Addresses by partition, and by group. */
-  readonly #inCharge = new Map<number | string, string>()
+  /** Addresses by their subjects, as JSON. */
+  readonly #inCharge = new Map<string, string>()
   readonly #newestLeaders = new Map<number, { leaderId: number; leaderEpoch: number }>()
   #turn = 0
 
@@ -54,6 +59,10 @@ export class TopicClient implements Disposable {
   /** The brokers take turns. */
   get #anyBroker(): string {
     return this.#addresses[this.#turn++ % this.#addresses.length]
+  }
+
+  get #isolationLevel(): number {
+    return this.isolation === 'committed' ? 1 : 0
   }
 
   // ---------------------------------------------------------------- the topic
@@ -101,7 +110,7 @@ export class TopicClient implements Disposable {
     for (const { partitionIndex, leaderId, leaderEpoch } of answer.topics[0].partitions) {
       const leader = answer.brokers.find(({ nodeId }) => nodeId === leaderId)
       if (leader === undefined) continue
-      this.#inCharge.set(partitionIndex, `${leader.host}:${leader.port}`)
+      this.#inCharge.set(`${partitionIndex}`, `${leader.host}:${leader.port}`)
       const newest = this.#newestLeaders.get(partitionIndex)
       if (newest !== undefined && newest.leaderEpoch >= leaderEpoch) continue
       if (newest !== undefined && newest.leaderId !== leaderId) this.leaderChanges++
@@ -110,30 +119,46 @@ export class TopicClient implements Disposable {
     return answer.topics[0].topicId
   }
 
-  async #findCoordinator(group: string): Promise<void> {
-    const request = { key: group, keyType: 0, coordinatorKeys: [] }
+  async #findCoordinator(subject: Coordinated): Promise<void> {
+    const [key, keyType] = 'group' in subject ? [subject.group, 0] : [subject.transactionalId, 1]
+    const request = { key, keyType, coordinatorKeys: [] }
     const answer = await this.#connections.ask(this.#anyBroker, 'FindCoordinator', 3, request)
-    if (answer?.errorCode === ERROR.NONE) this.#inCharge.set(group, `${answer.host}:${answer.port}`)
+    if (answer?.errorCode !== ERROR.NONE) return
+    this.#inCharge.set(JSON.stringify(subject), `${answer.host}:${answer.port}`)
   }
 
-  /** @param subject a partition or a group */
-  async #brokerOf(subject: number | string): Promise<string | undefined> {
-    if (!this.#inCharge.has(subject)) {
+  async #brokerOf(subject: Subject): Promise<string | undefined> {
+    const key = JSON.stringify(subject)
+    if (!this.#inCharge.has(key)) {
       await (typeof subject === 'number' ? this.#refresh() : this.#findCoordinator(subject))
     }
-    return this.#inCharge.get(subject)
+    return this.#inCharge.get(key)
   }
 
   /** @param at the address of the broker to ask, whoever is in charge */
   async #ask<T extends { errorCode: number }>(
-    subject: number | string,
+    subject: Subject,
     at: string | undefined,
     ask: (address: string) => Promise<T | undefined>,
   ): Promise<T | undefined> {
     const address = at ?? (await this.#brokerOf(subject))
     const answer = address === undefined ? undefined : await ask(address)
-    if (answer?.errorCode !== ERROR.NONE) this.#inCharge.delete(subject)
+    if (answer?.errorCode !== ERROR.NONE) this.#inCharge.delete(JSON.stringify(subject))
     return answer
+  }
+
+  /** @param pick finds the part of the answer that has the error code */
+  askCoordinator<N extends ApiName, T extends { errorCode: number }>(
+    subject: Coordinated,
+    api: N,
+    version: number,
+    request: RequestOf<N>,
+    pick: (answer: ResponseOf<N>) => T,
+  ): Promise<T | undefined> {
+    return this.#ask(subject, undefined, async address => {
+      const answer = await this.#connections.ask(address, api, version, request)
+      return answer === undefined ? undefined : pick(answer)
+    })
   }
 
   // ---------------------------------------------------------------- records
@@ -146,12 +171,16 @@ export class TopicClient implements Disposable {
   }
 
   /** Each batch has a request of its own, which does not wait for the answers before it. */
-  async produce(index: number, batches: readonly Buffer[]): Promise<(Produced | undefined)[]> {
+  async produce(
+    index: number,
+    batches: readonly Buffer[],
+    { transactionalId = null, version = 9 }: { transactionalId?: string | null; version?: number } = {},
+  ): Promise<(Produced | undefined)[]> {
     const leader = await this.#brokerOf(index)
     if (leader === undefined) return batches.map(() => undefined)
     const send = async (batch: Buffer): Promise<Produced | undefined> => {
-      const answer = await this.#connections.ask(leader, 'Produce', 9, {
-        ...{ transactionalId: null, acks: -1, timeoutMs: this.#timeoutMs },
+      const answer = await this.#connections.ask(leader, 'Produce', version, {
+        ...{ transactionalId, acks: -1, timeoutMs: this.#timeoutMs },
         topicData: [{ name: this.topic, partitionData: [{ index, records: [batch] }] }],
       })
       return answer?.responses[0].partitionResponses[0]
@@ -165,7 +194,8 @@ export class TopicClient implements Disposable {
     const partitions = [{ partition, fetchOffset, partitionMaxBytes: FETCH_BYTES, ...unset }]
     return this.#ask(partition, at, async address => {
       const answer = await this.#connections.ask(address, 'Fetch', 11, {
-        ...{ replicaId: -1, maxWaitMs: 0, minBytes: 0, maxBytes: FETCH_BYTES, isolationLevel: 0 },
+        ...{ replicaId: -1, maxWaitMs: 0, minBytes: 0, maxBytes: FETCH_BYTES },
+        isolationLevel: this.#isolationLevel,
         ...{ sessionId: 0, sessionEpoch: -1, forgottenTopicsData: [], rackId: '' },
         topics: [{ topic: this.topic, topicId: NO_UUID, partitions }],
       })
@@ -191,7 +221,7 @@ export class TopicClient implements Disposable {
     const wanted = { partitionIndex, currentLeaderEpoch: -1, timestamp, maxNumOffsets: 1 }
     const found = await this.#ask(partitionIndex, at, async address => {
       const answer = await this.#connections.ask(address, 'ListOffsets', 5, {
-        ...{ replicaId: -1, isolationLevel: 0 },
+        ...{ replicaId: -1, isolationLevel: this.#isolationLevel },
         topics: [{ name: this.topic, partitions: [wanted] }],
       })
       return answer?.topics[0].partitions[0]
@@ -205,7 +235,7 @@ export class TopicClient implements Disposable {
   async commit(groupId: string, partition: number, offset: number): Promise<number | undefined> {
     const unset = { committedLeaderEpoch: -1, commitTimestamp: -1, committedMetadata: null }
     const partitions = [{ partitionIndex: partition, committedOffset: offset, ...unset }]
-    const found = await this.#ask(groupId, undefined, async address => {
+    const found = await this.#ask({ group: groupId }, undefined, async address => {
       const answer = await this.#connections.ask(address, 'OffsetCommit', 7, {
         ...{ groupId, generationIdOrMemberEpoch: -1, memberId: '', groupInstanceId: null },
         ...{ retentionTimeMs: -1, topics: [{ name: this.topic, partitions }] },
@@ -217,9 +247,9 @@ export class TopicClient implements Disposable {
 
   async committed(groupId: string, partition: number, at?: string): Promise<number | undefined> {
     const topics = [{ name: this.topic, partitionIndexes: [partition] }]
-    const found = await this.#ask(groupId, at, async address => {
-      const request = { groupId, topics, groups: [], requireStable: false }
-      const answer = await this.#connections.ask(address, 'OffsetFetch', 5, request)
+    const found = await this.#ask({ group: groupId }, at, async address => {
+      const request = { groupId, topics, groups: [], requireStable: this.isolation === 'committed' }
+      const answer = await this.#connections.ask(address, 'OffsetFetch', 7, request)
       return answer?.errorCode === ERROR.NONE ? answer.topics[0].partitions[0] : undefined
     })
     return found?.errorCode === ERROR.NONE ? found.committedOffset : undefined

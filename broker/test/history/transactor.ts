@@ -1,6 +1,7 @@
 /** A transactional producer that sends the requests itself. After a Refusal it is of no more use. */
 import type { ApiName, RequestOf, ResponseOf } from '../../src/protocol/apis.ts'
-import { now } from './events.ts'
+import { ERROR } from '../../src/protocol/errors.ts'
+import { now, type ReadRecord } from './events.ts'
 import { insist, Refusal, unlessRefused } from './refusal.ts'
 import type { TopicClient } from './topic-client.ts'
 import {
@@ -15,7 +16,7 @@ import {
 import { batchOf, type Keyed, setProducer } from './wire-clients.ts'
 
 /** With KIP-890 each transaction has an epoch of its own, and writes add their partitions. */
-export const VERSIONS = {
+const VERSIONS = {
   old: { produce: 9, txnOffsetCommit: 3, endTxn: 3 },
   'KIP-890': { produce: 12, txnOffsetCommit: 5, endTxn: 5 },
 } as const
@@ -59,6 +60,8 @@ export class Transactor {
   readonly #sequences = new Map<string, number>()
   #identity: Identity
   #open: Open | undefined
+  /** It does not add its partitions, and may have lost count of its sequences. */
+  #isZombie = false
 
   constructor(settings: TransactorSettings, identity: Identity) {
     this.#settings = settings
@@ -107,16 +110,16 @@ export class Transactor {
     const { client, protocol, signal } = this.#settings
     const { transactionalId, producerId, producerEpoch } = this.#identity
     const [open, place] = [this.#transaction, { topic: to.topic, partition }]
-    if (protocol === 'old') await this.#addPartition(to.topic, partition)
+    if (protocol === 'old' && !this.#isZombie) await this.#addPartition(to.topic, partition)
     const drafts = keys.map(keyed => ({ name: `${open.name}.${++serial}`, keyed }))
     const { bytes, records } = batchOf(drafts)
     const sequence = this.#sequences.get(nameOf(place)) ?? 0
     this.#sequences.set(nameOf(place), sequence + records.length)
     setProducer(bytes, producerId, sequence, producerEpoch)
     const how = { transactionalId, version: VERSIONS[protocol].produce }
-    const { baseOffset } = await insist(`Produce of ${client}`, signal, async () => {
-      return (await to.produce(partition, [bytes], how))[0]
-    })
+    const produce = async () => (await to.produce(partition, [bytes], how))[0]
+    const alsoFinal = this.#isZombie ? [ERROR.OUT_OF_ORDER_SEQUENCE_NUMBER] : []
+    const { baseOffset } = await insist(`Produce of ${client}`, signal, produce, alsoFinal)
     open.writes.push(...records.map((one, i) => ({ ...place, ...one, offset: baseOffset + i })))
   }
 
@@ -132,9 +135,9 @@ export class Transactor {
     }))
   }
 
-  /** Notes values that the transaction has read. */
-  hasRead(values: readonly string[]): void {
-    this.#transaction.reads.push(...values)
+  /** Notes records that the transaction has read. */
+  hasRead(records: readonly ReadRecord[]): void {
+    this.#transaction.reads.push(...records.map(([, value]) => value))
   }
 
   /** @param offsets of one topic @param member default: none, as in a group that nobody joins */
@@ -190,6 +193,7 @@ export class Transactor {
   /** Writes and commits, though this producer was fenced. Both must be refused. */
   async haunt(to: TopicClient, partition: number): Promise<void> {
     const { client, onEvent } = this.#settings
+    this.#isZombie = true
     const attempt = async (request: string, work: () => Promise<void>): Promise<void> => {
       const start = now()
       const isAccepted = await unlessRefused(work())

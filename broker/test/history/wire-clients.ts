@@ -11,13 +11,12 @@ import type { StoredRecord } from '../../src/testing/types.ts'
 import { withChecksum } from '../batches.ts'
 import { type Log, now, type OnEvent, type Outcome, type ReadRecord, type Send } from './events.ts'
 import { PATIENCE_MS } from './patience.ts'
-import { eventually, type TopicClient } from './topic-client.ts'
+import { AGAIN_MS, eventually, type TopicClient } from './topic-client.ts'
 
-const AGAIN_MS = 100
 const RECORDS_A_BATCH = 2
 /** Places in the header of a batch. */
 const [ATTRIBUTES_AT, PRODUCER_ID_AT, EPOCH_AT, SEQUENCE_AT] = [21, 43, 51, 53]
-const IS_CONTROL = 0x20
+const [IS_TRANSACTIONAL, IS_CONTROL] = [0x10, 0x20]
 /** After any other error of Produce, nothing was written. */
 const UNSURE: readonly number[] = [ERROR.REQUEST_TIMED_OUT, ERROR.UNKNOWN_SERVER_ERROR]
 /** After any other error of OffsetCommit, the offset may have been written. */
@@ -30,8 +29,9 @@ const REFUSED_COMMITS: readonly number[] = [
 /** A tombstone has no value that could name it, so it has this header. */
 const NAME_HEADER = 'name'
 
-/** The next record's key, and whether it deletes that key. */
-export type NextKey = () => Required<Pick<Send, 'key' | 'isTombstone'>>
+/** A record's key, and whether it deletes that key. */
+export type Keyed = Required<Pick<Send, 'key' | 'isTombstone'>>
+export type NextKey = () => Keyed
 
 interface Batch {
   /** Of its first record, among all of the producer. */
@@ -101,23 +101,11 @@ export class WireProducer {
       name: `${this.#name} ${this.#sent++}`,
       keyed: this.#nextKey?.(),
     }))
-    const bytes = encodeBatch(
-      drafts.map(({ name, keyed }) => ({
-        key: keyed === undefined ? null : Buffer.from(keyed.key),
-        value: keyed?.isTombstone ? null : Buffer.from(name),
-        headers: keyed?.isTombstone ? [[Buffer.from(NAME_HEADER), Buffer.from(name)] as const] : [],
-        ...{ partition, timestamp: undefined },
-      })),
-      Date.now(),
-    )
+    const { bytes, records } = batchOf(drafts)
     if (this.#producerId !== undefined) {
       setProducer(bytes, this.#producerId, this.#sequences[partition])
       this.#sequences[partition] += RECORDS_A_BATCH
     }
-    const records = drafts.map(({ name, keyed }) => ({
-      value: textOf(name, keyed?.key ?? null, keyed?.isTombstone ?? false),
-      ...keyed,
-    }))
     return { sequence, records, bytes }
   }
 
@@ -131,10 +119,36 @@ export class WireProducer {
   }
 }
 
-/** Makes a batch one of an idempotent producer. */
-export function setProducer(batch: Buffer, producerId: number, baseSequence: number): void {
+/** A batch without a producer, and its records as the history names them. */
+export function batchOf(
+  drafts: readonly { name: string; keyed: Keyed | undefined }[],
+): Omit<Batch, 'sequence'> {
+  const bytes = encodeBatch(
+    drafts.map(({ name, keyed }) => ({
+      key: keyed === undefined ? null : Buffer.from(keyed.key),
+      value: keyed?.isTombstone ? null : Buffer.from(name),
+      headers: keyed?.isTombstone ? [[Buffer.from(NAME_HEADER), Buffer.from(name)] as const] : [],
+      ...{ partition: undefined, timestamp: undefined },
+    })),
+    Date.now(),
+  )
+  const records = drafts.map(({ name, keyed }) => ({
+    value: textOf(name, keyed?.key ?? null, keyed?.isTombstone ?? false),
+    ...keyed,
+  }))
+  return { records, bytes }
+}
+
+/** Makes a batch one of an idempotent producer. @param epoch makes it one of a transaction */
+export function setProducer(
+  batch: Buffer,
+  producerId: number,
+  baseSequence: number,
+  epoch?: number,
+): void {
+  if (epoch !== undefined) batch.writeInt16BE(IS_TRANSACTIONAL, ATTRIBUTES_AT)
   batch.writeBigInt64BE(BigInt(producerId), PRODUCER_ID_AT)
-  batch.writeInt16BE(0, EPOCH_AT)
+  batch.writeInt16BE(epoch ?? 0, EPOCH_AT)
   batch.writeInt32BE(baseSequence, SEQUENCE_AT)
   withChecksum(batch)
 }
@@ -158,15 +172,16 @@ export class WireConsumer {
     this.#positions = new Array(client.partitions).fill(0)
   }
 
-  async poll(partition: number): Promise<void> {
+  async poll(partition: number): Promise<readonly ReadRecord[]> {
     const [group, start] = [this.#group, now()]
     const answer = await this.#client.fetch(partition, this.#positions[partition])
     if (answer?.errorCode === ERROR.OFFSET_OUT_OF_RANGE) this.#positions[partition] = 0
-    if (answer?.errorCode !== ERROR.NONE) return
+    if (answer?.errorCode !== ERROR.NONE) return []
     const { records, next } = recordsFrom(this.#positions[partition], answer.records)
     this.#positions[partition] = next
-    if (records.length === 0) return
+    if (records.length === 0) return []
     this.#onEvent({ type: 'poll', client: 'wire', group, partition, records, start, end: now() })
+    return records
   }
 
   async commit(partition: number): Promise<void> {
@@ -261,7 +276,8 @@ export async function readSteadyLogs(client: TopicClient, patienceMs?: number): 
   })
 }
 
-function recordsFrom(
+/** The records of an answer to Fetch as the history names them. */
+export function recordsFrom(
   from: number,
   pieces: readonly Uint8Array[],
 ): { records: ReadRecord[]; next: number } {

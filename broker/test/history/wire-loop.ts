@@ -1,17 +1,29 @@
 /** The steps of a consume-transform-produce loop, for clients that send the requests themselves. */
 import { ERROR } from '../../src/protocol/errors.ts'
-import { now, type ReadRecord } from './events.ts'
+import { now, type OnEvent, type ReadRecord } from './events.ts'
 import type { TopicClient } from './topic-client.ts'
 import type { OnTransactionEvent, PlaceOffset } from './transaction-events.ts'
 import type { TransactionClients } from './transaction-topics.ts'
 import type { Membership, Transactor } from './transactor.ts'
-import { recordsFrom } from './wire-clients.ts'
+import { recordsFrom, WireConsumer } from './wire-clients.ts'
 
 export const SESSION_MS = 6_000
 /** Shorter than a TopicClient waits for an answer. */
 const REBALANCE_MS = 8_000
 /** Makes the keys of outputs unique, so that compaction hides no second output. */
 let outputs = 0
+
+/** A consumer of one topic that commits no offsets. */
+export function consumerOf(
+  client: TopicClient,
+  onEvent: OnTransactionEvent,
+  group: string,
+): WireConsumer {
+  const tell: OnEvent = event => {
+    if (event.type === 'poll') onEvent({ ...event, topic: client.topic })
+  }
+  return new WireConsumer(client, tell, group)
+}
 
 export class WireLoop {
   readonly group: string
@@ -35,7 +47,7 @@ export class WireLoop {
         const records = await this.#read(partition)
         const last = records.at(-1)
         if (last === undefined) return []
-        transactor.hasRead(records.map(([, value]) => value))
+        transactor.hasRead(records)
         const keys = () => records.map(() => ({ key: `output ${++outputs}`, isTombstone: false }))
         await Promise.all(targets.map(target => transactor.write(target, partition, keys())))
         return [{ topic: input.topic, partition, offset: last[0] + 1 }]
