@@ -25,7 +25,7 @@ public class Program {
 
   public record Settings(
       String name, List<String> brokers, String topic, int partitions, String group,
-      int sendIntervalMs, int commitIntervalMs, int memberLifeMs) {}
+      String groupProtocol, int sendIntervalMs, int commitIntervalMs, int memberLifeMs) {}
 
   private static Settings settings;
   private static volatile boolean isEnding;
@@ -95,16 +95,18 @@ public class Program {
 
   /** One life of a member. */
   private static void consume(String client) {
-    Map<String, Object> config = Map.of(
+    Map<String, Object> config = new HashMap<>(Map.of(
         "bootstrap.servers", settings.brokers(),
         "group.id", settings.group(),
+        "group.protocol", settings.groupProtocol(),
         "auto.offset.reset", "earliest",
         "enable.auto.commit", false,
-        "session.timeout.ms", 6_000,
-        "heartbeat.interval.ms", 1_000,
         "max.poll.interval.ms", 20_000,
         "request.timeout.ms", 10_000,
-        "fetch.max.wait.ms", 1_000);
+        "fetch.max.wait.ms", 1_000));
+    if (settings.groupProtocol().equals("classic")) {
+      config.putAll(Map.of("session.timeout.ms", 6_000, "heartbeat.interval.ms", 1_000));
+    }
     var text = new StringDeserializer();
     try (var consumer = new KafkaConsumer<>(config, text, text)) {
       consumer.subscribe(List.of(settings.topic()), new AssignmentTeller(client));

@@ -12,6 +12,9 @@ import { Dice } from '../../../test/support/dice.ts'
 import { Checker } from '../history/checker.ts'
 import type { HistoryEvent, OnEvent } from '../history/events.ts'
 import { eventually, TopicClient } from '../history/topic-client.ts'
+import { checkTransactions } from '../history/transaction-check.ts'
+import type { TransactionEvent } from '../history/transaction-events.ts'
+import { TransactionClients, type TransactionHistory } from '../history/transaction-topics.ts'
 import { readLogs, readSteadyLogs } from '../history/wire-clients.ts'
 import { DirectoryBucket, S3Bucket } from './buckets.ts'
 import { ChaosCluster } from './cluster.ts'
@@ -19,7 +22,8 @@ import { Counts } from './counts.ts'
 import { Journal } from './journal.ts'
 import { Nemesis } from './nemesis.ts'
 import type { Program } from './programs.ts'
-import { countLogAcknowledged, expectNoGarbage, expectUpkeep, validate } from './storage-checks.ts'
+import { countLogAcknowledged, expectNoGarbage, expectUpkeep, type StoredTopic, validate } from './storage-checks.ts'
+import type { TransactionWorkload } from './transaction-workload.ts'
 import { isCompacted, PARTITIONS, type TopicPlan, type Workload } from './workload.ts'
 import { Workloads } from './workloads.ts'
 
@@ -59,10 +63,10 @@ export async function runChaos(settings: ChaosSettings): Promise<ChaosResult> {
     await using cluster = await ChaosCluster.start({ directory, bucket, journal })
     const run = new Run({ cluster, journal, directory, counts }, settings)
     const legs = Math.ceil(durationMs / legMsMax)
-    for (let leg = 1; leg <= legs; leg++) await run.leg(`leg-${leg}`, durationMs / legs)
+    for (let leg = 1; leg <= legs; leg++) await run.leg(leg, durationMs / legs)
     counts.addAll(cluster.jobCounts)
-    counts.add('log-acknowledged partitions', await countLogAcknowledged(cluster, run.topicIds))
-    const objects = await expectNoGarbage(cluster, bucket.store, run.topicIds)
+    counts.add('log-acknowledged partitions', await countLogAcknowledged(cluster, run.topics))
+    const objects = await expectNoGarbage(cluster, bucket.store, run.topics)
     counts.add('objects in the collected bucket', objects)
     counts.add('calls of the bucket that were spoiled', bucket.spoiledCalls)
   } catch (error) {
@@ -83,6 +87,10 @@ async function openBucket(
   return await S3Bucket.open(freshLocation())
 }
 
+async function countRecords(client: TopicClient): Promise<number> {
+  return (await readLogs(client)).flatMap(({ records }) => records).length
+}
+
 interface RunParts {
   readonly cluster: ChaosCluster
   readonly journal: Journal
@@ -93,22 +101,25 @@ interface RunParts {
 class Run {
   readonly #parts: RunParts
   readonly #programs: readonly Program[]
+  readonly #seed: number
   readonly #dice: Dice
   /** The topics that exist, by their legs; the oldest first. */
-  readonly #legs: Pick<Workload, 'topic' | 'topicId'>[][] = []
+  readonly #legs: StoredTopic[][] = []
 
   constructor(parts: RunParts, { programs, seed }: ChaosSettings) {
     this.#parts = parts
     this.#programs = programs
+    this.#seed = seed
     this.#dice = new Dice(seed)
   }
 
-  get topicIds(): string[] {
-    return this.#legs.flat().map(({ topicId }) => topicId)
+  get topics(): StoredTopic[] {
+    return this.#legs.flat()
   }
 
   /** @throws after a problem */
-  async leg(prefix: string, durationMs: number): Promise<void> {
+  async leg(number: number, durationMs: number): Promise<void> {
+    const prefix = `leg-${number}`
     const { cluster, journal, directory, counts } = this.#parts
     const checkers = new Map<string, Checker>()
     const listenerOf = (topic: string, plan: TopicPlan): OnEvent => {
@@ -122,26 +133,31 @@ class Run {
     await using workloads = await Workloads.start({
       ...{ addresses: cluster.addresses, prefix, directory, journal, listenerOf },
       ...{ programs: { switched: this.#programs }, dice: this.#dice.fork() },
+      groupProtocol: (this.#seed + number) % 2 === 0 ? 'consumer' : 'classic',
     })
     await workloads.drain()
     journal.note(`${prefix}: all clients work`)
-    await this.#makeFaults(durationMs)
+    await this.#makeFaults(durationMs, workloads.transactions)
     await cluster.heal()
     journal.note(`${prefix}: the cluster is healthy`)
     await Promise.all([workloads.drain(), expectUpkeep(cluster)])
     await workloads.stop()
     counts.addAll(workloads.counts)
     journal.note(`${prefix}: all clients have caught up and ended`)
-    await Promise.all(
-      workloads.all.map(one => this.#check(one, checkers.get(one.topic) as Checker)),
-    )
-    this.#legs.push(workloads.all.map(({ topic, topicId }) => ({ topic, topicId })))
-    counts.add('extents validated', await validate(cluster, this.topicIds))
+    await Promise.all([
+      ...workloads.all.map(one => this.#check(one, checkers.get(one.topic) as Checker)),
+      this.#checkTransactions(workloads.transactions.history),
+    ])
+    this.#legs.push([
+      ...workloads.all.map(({ topic, topicId }) => ({ topic, topicId, partitions: PARTITIONS })),
+      ...workloads.transactions.topics,
+    ])
+    counts.add('extents validated', await validate(cluster, this.topics))
     journal.signal.throwIfAborted()
     journal.note(`${prefix}: no finding`)
   }
 
-  #note(topic: string, event: HistoryEvent): void {
+  #note(topic: string, event: HistoryEvent | TransactionEvent): void {
     appendFileSync(join(this.#parts.directory, `${topic}.jsonl`), `${JSON.stringify(event)}\n`)
   }
 
@@ -159,7 +175,24 @@ class Run {
     }
   }
 
-  async #makeFaults(durationMs: number): Promise<void> {
+  async #checkTransactions(history: TransactionHistory): Promise<void> {
+    const { cluster, journal, counts } = this.#parts
+    using clients = new TransactionClients(cluster.addresses, history)
+    const last = await clients.readLast(history.groups)
+    const { findings, inDoubt } = checkTransactions([...history.events, ...last], history.outputs)
+    for (const event of last) this.#note(history.input, event)
+    for (const { kind, message } of findings) journal.problem(`${kind}: ${message}`)
+    counts.add('commits in doubt, whole', inDoubt.whole)
+    counts.add('commits in doubt, absent', inDoubt.absent)
+    const committed = await countRecords(clients.input)
+    clients.input.isolation = 'uncommitted'
+    const aborted = (await countRecords(clients.input)) - committed
+    counts.add('aborted inputs left out', aborted)
+    if (aborted <= 0) journal.problem(`${history.input} has no aborted records`)
+  }
+
+  async #makeFaults(durationMs: number, transactions: TransactionWorkload): Promise<void> {
+    await using _ = transactions.disturb()
     const { cluster, journal, counts } = this.#parts
     const { signal } = journal
     const nemesis = new Nemesis(cluster, this.#dice.fork(), journal)

@@ -23,6 +23,13 @@ const MUST_HAPPEN = [
   'topics switched to bucket',
   'records removed by compaction',
   'kills within a job, \\w+',
+  ...['committed', 'aborted'].flatMap(outcome =>
+    ['old', 'KIP-890'].flatMap(protocol =>
+      ['producer', 'member'].map(role => `transactions ${outcome}, ${protocol} ${role}`),
+    ),
+  ),
+  ...['fenced', 'dead', 'paused'].map(fate => `transactions, ${fate}`),
+  'aborted inputs left out',
 ]
 
 const programs = PROGRAMS.filter(({ whyMissing }) => whyMissing === undefined)

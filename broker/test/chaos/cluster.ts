@@ -111,6 +111,7 @@ export class ChaosCluster implements AsyncDisposable {
       admin: { host: HOST, port: own.admin, token: TOKEN },
       autoCreateTopics: false,
       uploadIntervalMs: 250,
+      ...{ consumerHeartbeatMs: 1_000, consumerSessionMs: 6_000 },
       cacheBytesMax: 4 * KIB,
       upkeep: { intervalMs: this.#upkeepIntervalMs },
       metastore: {

@@ -1,36 +1,20 @@
 """librdkafka in a chaos run. programs.ts says what it does."""
 import itertools
-import json
 import os
 import random
 import sys
 import threading
-import time
 import traceback
 from functools import partial
 
 from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
+from telling import CLASSIC_SESSION, SETTINGS, log, now, tell
 
-SETTINGS = json.loads(sys.argv[1])
 NAME, TOPIC, GROUP = SETTINGS["name"], SETTINGS["topic"], SETTINGS["group"]
 # A producer waits while it has so many records under way.
 UNDER_WAY_MAX = 200
 
 ending = threading.Event()
-printing = threading.Lock()
-
-
-def now():
-    return time.monotonic() * 1000
-
-
-def log(what):
-    print(f"{now():.0f} {what}", file=sys.stderr, flush=True)
-
-
-def tell(kind, start, **fields):
-    with printing:
-        print(json.dumps({"type": kind, "start": start, "end": now(), **fields}), flush=True)
 
 
 def on_error(error):
@@ -117,8 +101,8 @@ def consume(client):
             "group.id": GROUP,
             "auto.offset.reset": "earliest",
             "enable.auto.commit": False,
-            "session.timeout.ms": 6000,
-            "heartbeat.interval.ms": 1000,
+            "group.protocol": SETTINGS["groupProtocol"],
+            **CLASSIC_SESSION,
             "max.poll.interval.ms": 20000,
             "fetch.wait.max.ms": 1000,
         }

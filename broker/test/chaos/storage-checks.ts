@@ -5,11 +5,16 @@ import { END_KEY, PENDING_ROWS } from '../../src/log/pending-rows.ts'
 import { eventually } from '../history/topic-client.ts'
 import { type ChaosCluster, SHARDS } from './cluster.ts'
 import { idleRules } from './upkeep-jobs.ts'
-import { PARTITIONS } from './workload.ts'
 
-function partitionsOf(topicIds: readonly string[]): TopicPartition[] {
-  return topicIds.flatMap(topicId =>
-    Array.from({ length: PARTITIONS }, (_, partition) => ({ topicId, partition })),
+export interface StoredTopic {
+  readonly topic: string
+  readonly topicId: string
+  readonly partitions: number
+}
+
+function partitionsOf(topics: readonly StoredTopic[]): TopicPartition[] {
+  return topics.flatMap(({ topicId, partitions }) =>
+    Array.from({ length: partitions }, (_, partition) => ({ topicId, partition })),
   )
 }
 
@@ -24,10 +29,10 @@ export async function expectUpkeep(cluster: ChaosCluster): Promise<void> {
 /** How many partitions of these topics have the row of a log-acknowledged one. */
 export async function countLogAcknowledged(
   cluster: ChaosCluster,
-  topicIds: readonly string[],
+  topics: readonly StoredTopic[],
 ): Promise<number> {
   let count = 0
-  for (const tp of partitionsOf(topicIds)) {
+  for (const tp of partitionsOf(topics)) {
     if ((await cluster.insist('get', { tp, kind: PENDING_ROWS, key: END_KEY })) !== null) count++
   }
   return count
@@ -36,10 +41,10 @@ export async function countLogAcknowledged(
 /** Also looks for each extent's object. @returns the number of extents @throws Error */
 export async function validate(
   cluster: ChaosCluster,
-  topicIds: readonly string[],
+  topics: readonly StoredTopic[],
 ): Promise<number> {
   let extents = 0
-  for (const tp of partitionsOf(topicIds)) {
+  for (const tp of partitionsOf(topics)) {
     const report = await cluster.insist('validate', { tp, checkStorage: true })
     if (report.anomalies.length > 0 || report.resumeAtOffset !== null) {
       throw new Error(`validate of ${JSON.stringify(tp)}: ${JSON.stringify(report)}`)
@@ -56,10 +61,10 @@ export async function validate(
 export async function expectNoGarbage(
   cluster: ChaosCluster,
   bucket: ObjectStore,
-  topicIds: readonly string[],
+  topics: readonly StoredTopic[],
 ): Promise<number> {
   await cluster.restartAtRest({ garbageDelayMs: 0, preregistrationTtlMs: 0 })
-  const used = await objectsOfExtents(cluster, topicIds)
+  const used = await objectsOfExtents(cluster, topics)
   let stored = new Set<string>()
   const unused = (): string[] => [...stored].filter(id => !used.has(id))
   await eventually(
@@ -78,10 +83,10 @@ export async function expectNoGarbage(
 
 async function objectsOfExtents(
   cluster: ChaosCluster,
-  topicIds: readonly string[],
+  topics: readonly StoredTopic[],
 ): Promise<Set<string>> {
   const ids = new Set<string>()
-  for (const tp of partitionsOf(topicIds)) {
+  for (const tp of partitionsOf(topics)) {
     for (let minOffset = 0; ; ) {
       const extents = await cluster.insist('extents', { tp, minOffset })
       if (extents.length === 0) break

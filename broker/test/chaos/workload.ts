@@ -1,15 +1,15 @@
 /** All clients of one topic: the wire clients in this process, and the programs beside it. */
 import { join } from 'node:path'
-import { setTimeout as sleep } from 'node:timers/promises'
 import type { Dice } from '../../../test/support/dice.ts'
 import { type HistoryEvent, now, type OnEvent } from '../history/events.ts'
 import { eventually, TopicClient } from '../history/topic-client.ts'
 import { type NextKey, WireConsumer, WireProbe, WireProducer } from '../history/wire-clients.ts'
-import { Child } from './child.ts'
 import type { Counts } from './counts.ts'
 import type { Journal } from './journal.ts'
-import type { Program, ProgramSettings } from './programs.ts'
+import { ProgramProcess } from './program-process.ts'
+import type { GroupProtocol, Program, ProgramSettings } from './programs.ts'
 import { Progress } from './progress.ts'
+import { Repeater } from './repeater.ts'
 
 export const PARTITIONS = 6
 /** A light load: the faults need operations under way, not many of them. */
@@ -21,6 +21,14 @@ const PROBE_TIMEOUT_MS = 1_500
 
 const SWITCH_INTERVAL_MS = 4_000
 export const ACKNOWLEDGE = 'waymark.acknowledge'
+
+/** Compaction is always due, and tombstones go soon. */
+export const EAGER_COMPACTION: Readonly<Record<string, string>> = {
+  'cleanup.policy': 'compact',
+  'min.cleanable.dirty.ratio': '0.01',
+  'segment.ms': '2000',
+  'delete.retention.ms': '3000',
+}
 
 export interface TopicPlan {
   /** switched: it changes between the two others under load. */
@@ -34,7 +42,7 @@ export function isCompacted({ configs }: TopicPlan): boolean {
 }
 
 /** A key is written a few times and then left alone, so that a mistake stays to be seen. */
-function passingKeys(dice: Dice): NextKey {
+export function passingKeys(dice: Dice): NextKey {
   let records = 0
   return () => ({ key: `key ${(records++ >> 5) + dice.below(3)}`, isTombstone: dice.chance(30) })
 }
@@ -44,6 +52,8 @@ export interface WorkloadSettings {
   readonly topic: string
   readonly plan: TopicPlan
   readonly programs: readonly Program[]
+  /** Java's members use it, and librdkafka's the other one. */
+  readonly groupProtocol: GroupProtocol
   /** Gets the logs of the programs. */
   readonly directory: string
   readonly journal: Journal
@@ -57,18 +67,17 @@ export class Workload implements AsyncDisposable {
   readonly plan: TopicPlan
   readonly #settings: WorkloadSettings
   readonly #progress: Progress
-  readonly #stopping = new AbortController()
+  readonly #repeater: Repeater
   /** The consumer's is the first. */
   readonly #clients: TopicClient[] = []
-  readonly #loops: Promise<void>[] = []
-  readonly #children: readonly Child[]
-  #isKilled = false
+  readonly #processes: readonly ProgramProcess<HistoryEvent>[]
 
   private constructor(settings: WorkloadSettings, topicId: string) {
     this.#settings = settings
     this.topic = settings.topic
     this.topicId = topicId
     this.plan = settings.plan
+    this.#repeater = new Repeater(settings.dice, settings.journal)
     const names = settings.programs.map(({ name }) => name)
     const producers = names.flatMap(name => [`${name} idempotent`, `${name} retrying`])
     const groups = ['wire', ...names].map(name => this.#groupOf(name))
@@ -78,7 +87,7 @@ export class Workload implements AsyncDisposable {
       groups,
     )
     this.#startWireClients(groups)
-    this.#children = settings.programs.map(program => this.#startProgram(program))
+    this.#processes = settings.programs.map(program => this.#startProgram(program))
   }
 
   /** Creates the topic. */
@@ -112,7 +121,7 @@ export class Workload implements AsyncDisposable {
       return client
     }
     const consumer = new WireConsumer(newClient(), this.#onEvent, this.#groupOf('wire'))
-    this.#repeat(POLL_INTERVAL_MS, async dice => {
+    this.#repeater.repeat(POLL_INTERVAL_MS, async dice => {
       const partition = dice.below(PARTITIONS)
       await consumer.poll(partition)
       if (dice.chance(25)) await consumer.commit(partition)
@@ -120,13 +129,13 @@ export class Workload implements AsyncDisposable {
     const nextKey = isCompacted(this.plan) ? passingKeys(this.#settings.dice.fork()) : undefined
     for (const mode of ['idempotent', 'once'] as const) {
       const producer = new WireProducer(newClient(), this.#onEvent, `wire ${mode}`, mode, nextKey)
-      this.#repeat(PACE.sendIntervalMs, dice =>
-        producer.step(dice.below(PARTITIONS), dice.whole(1, 3), this.#stopping.signal),
+      this.#repeater.repeat(PACE.sendIntervalMs, dice =>
+        producer.step(dice.below(PARTITIONS), dice.whole(1, 3), this.#repeater.signal),
       )
     }
     for (const address of addresses) {
       const probe = new WireProbe(newClient(PROBE_TIMEOUT_MS), this.#onEvent, address)
-      this.#repeat(PROBE_INTERVAL_MS, dice =>
+      this.#repeater.repeat(PROBE_INTERVAL_MS, dice =>
         probe.step(dice.below(PARTITIONS), dice.pick(groups), this.#progress.ends),
       )
     }
@@ -135,7 +144,7 @@ export class Workload implements AsyncDisposable {
 
   #startSwitching(client: TopicClient): void {
     let next = 'log'
-    this.#repeat(SWITCH_INTERVAL_MS, async () => {
+    this.#repeater.repeat(SWITCH_INTERVAL_MS, async () => {
       if (!(await client.configure(ACKNOWLEDGE, next))) return
       this.#settings.journal.note(`${this.topic} is switched to ${next}`)
       this.#progress.counts.add(`topics switched to ${next}`)
@@ -143,41 +152,16 @@ export class Workload implements AsyncDisposable {
     })
   }
 
-  #repeat(intervalMs: number, step: (dice: Dice) => Promise<void>): void {
-    const dice = this.#settings.dice.fork()
-    const loop = async (): Promise<void> => {
-      const { signal } = this.#stopping
-      while (!signal.aborted) {
-        await step(dice)
-        // The end of the workload cuts the wait short.
-        await sleep(intervalMs, undefined, { signal }).catch(() => {})
-      }
-    }
-    this.#loops.push(loop().catch(error => this.#settings.journal.problem(error)))
-  }
-
-  #startProgram({ name, command }: Program): Child {
-    const { addresses: brokers, topic, directory, journal } = this.#settings
+  #startProgram({ name, command }: Program): ProgramProcess<HistoryEvent> {
+    const { addresses: brokers, topic, directory, journal, groupProtocol: first } = this.#settings
     const group = this.#groupOf(name)
-    const own: ProgramSettings = { name, brokers, topic, partitions: PARTITIONS, group, ...PACE }
-    const startedAt = now()
-    const onLine = (line: string): void => {
-      try {
-        const event = JSON.parse(line) as HistoryEvent
-        if (event.start < startedAt || event.end > now()) throw new Error('its clock is another')
-        this.#onEvent(event)
-      } catch (error) {
-        // The last line of a killed program may be cut off.
-        if (!this.#isKilled) journal.problem(`${name} has printed ${line}: ${error}`)
-      }
+    const other = first === 'classic' ? 'consumer' : 'classic'
+    const settings: ProgramSettings = {
+      ...{ name, brokers, topic, partitions: PARTITIONS, group, ...PACE },
+      groupProtocol: name === 'Java' ? first : other,
     }
     const logFile = join(directory, `${group}.log`)
-    const child = new Child([...command, JSON.stringify(own)], { logFile, onLine })
-    void child.ended.then(status => {
-      if (this.#isKilled || (child.isEnding && status === 0)) return
-      journal.problem(`${name} has ended with ${status}: see ${logFile}`)
-    })
-    return child
+    return new ProgramProcess({ name, command, settings, logFile, journal, onEvent: this.#onEvent })
   }
 
   /**
@@ -198,16 +182,14 @@ export class Workload implements AsyncDisposable {
 
   /** Lets the clients finish, which needs a healthy cluster. Afterwards the history is whole. */
   async stop(): Promise<void> {
-    this.#stopping.abort()
-    await Promise.all([...this.#loops, ...this.#children.map(child => child.end('stdin'))])
+    await Promise.all([this.#repeater.stop(), ...this.#processes.map(one => one.stop())])
     for (const client of this.#clients) client[Symbol.dispose]()
   }
 
   /** Ends the clients at once. */
   async [Symbol.asyncDispose](): Promise<void> {
-    this.#isKilled = true
-    this.#stopping.abort()
+    const stopping = this.#repeater.stop()
     for (const client of this.#clients) client[Symbol.dispose]()
-    await Promise.all([...this.#loops, ...this.#children.map(child => child.end('SIGKILL'))])
+    await Promise.all([stopping, ...this.#processes.map(one => one.kill())])
   }
 }

@@ -1,15 +1,8 @@
-/** The workloads that run side by side: one topic of each kind. */
+/** The workloads that run side by side: one topic of each kind, and the transactions. */
 import { Counts } from './counts.ts'
 import type { Program } from './programs.ts'
-import { type TopicPlan, Workload, type WorkloadSettings } from './workload.ts'
-
-/** Compaction is always due, and tombstones go soon. */
-export const EAGER_COMPACTION: Readonly<Record<string, string>> = {
-  'cleanup.policy': 'compact',
-  'min.cleanable.dirty.ratio': '0.01',
-  'segment.ms': '2000',
-  'delete.retention.ms': '3000',
-}
+import { TransactionWorkload } from './transaction-workload.ts'
+import { EAGER_COMPACTION, type TopicPlan, Workload, type WorkloadSettings } from './workload.ts'
 
 const PLANS: Readonly<Record<string, TopicPlan>> = {
   bucket: { acknowledge: 'bucket', configs: {} },
@@ -32,11 +25,23 @@ export interface WorkloadsSettings
 
 export class Workloads implements AsyncDisposable {
   readonly all: Workload[] = []
+  readonly transactions: TransactionWorkload
+
+  private constructor(transactions: TransactionWorkload) {
+    this.transactions = transactions
+  }
+
+  get #parts(): (Workload | TransactionWorkload)[] {
+    return [...this.all, this.transactions]
+  }
 
   /** Creates the topics. */
   static async start(settings: WorkloadsSettings): Promise<Workloads> {
-    const workloads = new Workloads()
     const programsOf = new Map(Object.entries(settings.programs))
+    const programs = [...programsOf.values()].flat()
+    const workloads = new Workloads(
+      await TransactionWorkload.start({ ...settings, programs, dice: settings.dice.fork() }),
+    )
     try {
       for (const [kind, plan] of Object.entries(PLANS)) {
         const topic = `${settings.prefix}-${kind}`
@@ -53,19 +58,19 @@ export class Workloads implements AsyncDisposable {
 
   get counts(): Counts {
     const counts = new Counts()
-    for (const workload of this.all) counts.addAll(workload.counts)
+    for (const workload of this.#parts) counts.addAll(workload.counts)
     return counts
   }
 
   async drain(): Promise<void> {
-    await Promise.all(this.all.map(workload => workload.drain()))
+    await Promise.all(this.#parts.map(workload => workload.drain()))
   }
 
   async stop(): Promise<void> {
-    await Promise.all(this.all.map(workload => workload.stop()))
+    await Promise.all(this.#parts.map(workload => workload.stop()))
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
-    await Promise.all(this.all.map(workload => workload[Symbol.asyncDispose]()))
+    await Promise.all(this.#parts.map(workload => workload[Symbol.asyncDispose]()))
   }
 }

@@ -9,11 +9,19 @@ import { readLogs, readSteadyLogs } from './wire-clients.ts'
 /** Each of three shards gets one partition of a topic. */
 export const TRANSACTION_PARTITIONS = 3
 
-export interface TransactionTopics {
+interface TransactionTopics {
   /** Loops read it, so it keeps all its records. */
   readonly input: string
   /** These may be compacted. */
   readonly outputs: readonly string[]
+}
+
+export interface TransactionHistory extends TransactionTopics {
+  /** One of the outputs. */
+  readonly logAcknowledged: string
+  /** The groups of the loops. */
+  readonly groups: readonly string[]
+  readonly events: readonly TransactionEvent[]
 }
 
 export class TransactionClients implements Disposable {
@@ -33,16 +41,17 @@ export class TransactionClients implements Disposable {
 
   /**
    * Waits for the end of all transactions, and reads all topics and offsets. No producer may work.
-   * @param groups of the loops
-   * @param patienceMs all deadlines are over within this time
+   * @param groups those of the loops
+   * @param patienceMs a read that is stuck so long gives up
+   * @param deadlineMs all transactions must end within this time
    */
-  async readLast(groups: readonly string[], patienceMs = PATIENCE_MS): Promise<TransactionEvent[]> {
+  async readLast(groups: readonly string[], patienceMs = PATIENCE_MS, deadlineMs = patienceMs): Promise<TransactionEvent[]> {
     const [start, partitions] = [now(), [...new Array(TRANSACTION_PARTITIONS).keys()]]
     /** Gives up with the last result. */
     const insist = async <T>(ask: () => Promise<T>, isGood: (one: T) => boolean): Promise<T> => {
       for (; ; await sleep(AGAIN_MS)) {
         const result = await ask()
-        if (isGood(result) || now() > start + patienceMs) return result
+        if (isGood(result) || now() > start + deadlineMs) return result
       }
     }
     const lastStable = async (client: TopicClient, partition: number): Promise<TransactionEvent> => {

@@ -6,6 +6,7 @@
  *  2. No offset that a client has seen gets another record.
  *  3. A refused batch is absent, and a batch that is sent again is written once.
  *  4. Acknowledged changes of topics are there.
+ *  5. Transactions are whole or absent (restored-transactions.ts).
  *
  * A compacted topic keeps the last value of each key. A log-acknowledged topic may lose the records
  * in its gaps, unless they were acknowledged before the last shipments.
@@ -25,9 +26,11 @@ import { ACKNOWLEDGE } from '../chaos/workload.ts'
 import { check } from '../history/checker.ts'
 import { type Gap, type HistoryEvent, now, type Send, until } from '../history/events.ts'
 import { TopicClient } from '../history/topic-client.ts'
+import type { TransactionHistory } from '../history/transaction-topics.ts'
 import { readLogs, readSteadyLogs, WireProducer } from '../history/wire-clients.ts'
 import { describeTopics, type TopicState } from '../topic-calls.ts'
 import { type Change, NotedBucket } from './noted-bucket.ts'
+import { checkRestoredTransactions, type RestoredTransactions } from './restored-transactions.ts'
 import { shippedUntil } from './shipped.ts'
 import type { Shape, TopicHistory } from './topic-life.ts'
 
@@ -40,6 +43,8 @@ export interface Past {
   readonly clusterId: string
   readonly changes: readonly Change[]
   readonly topics: readonly TopicHistory[]
+  /** They have topics of their own, which existed at each moment. */
+  readonly transactions?: TransactionHistory | undefined
   /** When the cluster came out of a restore, which has brought all that it had to the bucket. */
   readonly restoredAt?: number
 }
@@ -53,6 +58,8 @@ export interface Verdict {
   readonly recognised: number
   /** Acknowledged records of partitions with gaps: those before the gaps, and those in them. */
   readonly risked: { readonly kept: number; readonly lost: number }
+  /** Commits whose producers had learnt no outcome. */
+  readonly inDoubt: RestoredTransactions['inDoubt']
   /** Of the restored cluster, until its disk was lost too. */
   readonly past: Past
 }
@@ -96,24 +103,32 @@ export async function checkRestore(
     })
     return new TopicCheck(topic, state, own)
   })
-  const wrongGaps = gaps.filter(gap => !topics.find(({ name }) => name === gap.topic)?.mayHaveGaps)
+  const wrongGaps = gaps
+    .filter(gap => !topics.find(({ name }) => name === gap.topic)?.mayHaveGaps)
+    .filter(gap => gap.topic !== past.transactions?.logAcknowledged)
   const sum = (countOf: (one: TopicCheck) => number): number =>
     checks.reduce((total, one) => total + countOf(one), 0)
-  await Promise.all(checks.map(one => one.run(broker.address)))
+  const [transactions] = await Promise.all([
+    past.transactions && checkRestoredTransactions(broker.address, past.transactions, time, STUCK_MS),
+    ...checks.map(one => one.run(broker.address)),
+  ])
   return {
     breaches: [
       ...checks.flatMap(({ breaches }) => [...breaches]),
+      ...(transactions?.breaches ?? []),
       ...wrongGaps.map(({ topic, partition }) => `gap: ${topic}, partition ${partition}`),
       ...((await inspect?.(broker)) ?? []),
     ],
     adopted: adopted.records,
     recognised: sum(({ recognised }) => recognised),
     risked: { kept: sum(({ risked }) => risked.kept), lost: sum(({ risked }) => risked.lost) },
+    inDoubt: transactions?.inDoubt ?? { whole: 0, absent: 0 },
     past: {
       clusterId,
       restoredAt,
       changes: [...bucket.changes],
       topics: checks.map(({ history }) => history),
+      transactions: transactions?.history,
     },
   }
 }

@@ -95,6 +95,7 @@ class RestoresRun {
     await using workloads = await Workloads.start({
       ...{ addresses: cluster.addresses, prefix: 'steady', directory, journal },
       ...{ programs: { bucket: this.#settings.programs }, dice: this.#dice.fork() },
+      groupProtocol: this.#settings.seed % 2 === 1 ? 'consumer' : 'classic',
       listenerOf(name, plan) {
         const events: HistoryEvent[] = []
         const shape = { partitions: PARTITIONS, configs: plan.configs }
@@ -107,21 +108,24 @@ class RestoresRun {
     await workloads.drain()
     const since = now()
     await this.#makeFaults(cluster, workloads)
-    await expectUpkeep(cluster)
+    await Promise.all([expectUpkeep(cluster), workloads.transactions.drain()])
     await workloads.stop()
     const lives = this.#lives.map(({ name, mayHaveGaps, changes, events, sent }) => {
       return { name, mayHaveGaps, changes, events, sent }
     })
     this.counts.addAll(cluster.jobCounts)
+    const { history: transactions, counts } = workloads.transactions
+    this.counts.addAll(counts)
     this.counts.add('changes of the bucket', changes.length)
     this.counts.add('changes of topics', lives.flatMap(life => life.changes).length)
-    const past = { clusterId: CLUSTER_ID, changes, topics: [...steady, ...lives] }
+    const past = { clusterId: CLUSTER_ID, changes, topics: [...steady, ...lives], transactions }
     return { past, since, jobEnds: cluster.nodes.flatMap(({ jobs }) => jobs.ends) }
   }
 
   async #makeFaults(cluster: ChaosCluster, workloads: Workloads): Promise<void> {
     const { journal } = this
     const { signal } = journal
+    await using _ = workloads.transactions.disturb()
     const nemesis = new Nemesis(cluster, this.#dice.fork(), journal)
     const lanes = Array.from({ length: LANES }, () =>
       this.#changeTopics(cluster.addresses).catch(error => journal.problem(error)),
@@ -171,13 +175,16 @@ class RestoresRun {
   }
 
   async #restore(name: string, past: Past, time?: number): Promise<Past> {
-    const { breaches, adopted, recognised, risked, past: restored } = await checkRestore(past, time)
+    const verdict = await checkRestore(past, time)
+    const { breaches, adopted, recognised, risked, inDoubt } = verdict
     this.journal.note(`${name}: ${adopted} records adopted`)
     if (breaches.length > 0) this.journal.problem([name, ...breaches].join('\n  '))
     this.counts.add(time === undefined ? 'records adopted again' : 'records adopted', adopted)
     this.counts.add('batches recognised', recognised)
     this.counts.add('records kept before gaps', risked.kept)
     this.counts.add('records lost in gaps', risked.lost)
-    return restored
+    this.counts.add('commits in doubt, whole', inDoubt.whole)
+    this.counts.add('commits in doubt, absent', inDoubt.absent)
+    return verdict.past
   }
 }

@@ -14,6 +14,9 @@ const MUST_HAPPEN = [
   'records adopted again',
   'batches recognised',
   'records kept before gaps',
+  'commits in doubt, whole',
+  'moments, a transaction was just committed',
+  'transactions aborted, old producer',
 ]
 
 test('a restore from any moment of a chaos run keeps its promises', {
