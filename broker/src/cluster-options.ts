@@ -5,7 +5,7 @@ import { checkObject, integer, invalid, TIMER_MS_MAX, withDefault } from './chec
 import type { Ends } from './ending.ts'
 import type { ListenerOptions } from './logins/listener-options.ts'
 import { freePorts } from './network/free-ports.ts'
-import { type BrokerOptions, type CheckedOptions, checkOptions } from './options.ts'
+import { type BrokerOptions, type CheckedOptions, checkOptions, TEST_HEARTBEAT_MS } from './options.ts'
 import { bucketInMemory, temporaryDirectory } from './own-store.ts'
 
 const BROKERS = withDefault(3, integer(1, 15))
@@ -56,9 +56,9 @@ export async function planCluster(options: BrokerClusterOptions, ends: Ends): Pr
   const bucket =
     objectStore === undefined ? bucketInMemory(ends, IN_MEMORY_INTERVAL_MS) : { objectStore }
   const common = { shards: count, workers: 1, durability: 'os' as const, ...bucket, ...settings }
-  const { groupInitialDelayMs = 0 } = rest
+  const { groupInitialDelayMs = 0, consumerHeartbeatMs = TEST_HEARTBEAT_MS } = rest
   const metastore = { ...common, dataDir: await temporaryDirectory(ends) }
-  const shared = checkOptions({ ...rest, groupInitialDelayMs, metastore })
+  const shared = checkOptions({ ...rest, groupInitialDelayMs, consumerHeartbeatMs, metastore })
   for (const [i, { port, advertise }] of shared.listeners.entries()) {
     if (port !== 0) throw notForAll(`listeners[${i}].port`)
     if (advertise?.port !== undefined) throw notForAll(`listeners[${i}].advertise.port`)

@@ -4,6 +4,7 @@ import { mayDescribe } from './acls/authorizer.ts'
 import { waitUntil } from './ending.ts'
 import type { ConsumerSettings } from './groups/groups-partition.ts'
 import type { BrokerContext } from './requests/context.ts'
+import { timesOf } from './topics/group-configs.ts'
 
 /** A new coordinator waits at most so long for the newest topics. */
 const REFRESH_MS = 1000
@@ -17,10 +18,7 @@ export function consumerSettingsOf({
   return {
     topics,
     mayDescribe: (member, topic) => mayDescribe({ acls }, member, topic),
-    timesOf: () => ({
-      sessionMs: options.consumerSessionMs,
-      heartbeatMs: options.consumerHeartbeatMs,
-    }),
+    timesOf: groupId => timesOf({ topics, options }, groupId),
     async refreshTopics() {
       // An old copy is safe: it only takes a new topic from its members until the next refresh.
       const refreshing = (source ?? topics).refresh().catch(() => {})

@@ -183,6 +183,9 @@ const MIB = 1024 * 1024
 const UPKEEP_INTERVAL_MS_MAX = 21_600_000
 /** Six days. An idle group expires after seven, and must outlast a transaction with its offsets. */
 const TRANSACTION_MS_MAX = 518_400_000
+/** A test's groups follow a change at once. */
+export const TEST_HEARTBEAT_MS = 100
+const SOME_MS = integer(1, TIMER_MS_MAX)
 const PARTITIONS = withDefault(1, integer(1))
 const CACHE_BYTES = optional(integer(0))
 const PENDING_BYTES = optional(integer(1))
@@ -230,8 +233,8 @@ export function checkOptions(options: BrokerOptions): CheckedOptions {
     groupInitialDelayMs: withDefault(metastore === undefined ? 0 : 500, MS),
     groupSessionMs: object({ min: withDefault(6_000, MS), max: withDefault(1_800_000, MS) }),
     transactionTimeoutMsMax: withDefault(3_600_000, integer(1, TRANSACTION_MS_MAX)),
-    consumerHeartbeatMs: withDefault(metastore === undefined ? 100 : 3000, integer(1, TIMER_MS_MAX)),
-    consumerSessionMs: withDefault(45_000, integer(1, TIMER_MS_MAX)),
+    consumerHeartbeatMs: withDefault(metastore === undefined ? TEST_HEARTBEAT_MS : 3000, SOME_MS),
+    consumerSessionMs: withDefault(45_000, SOME_MS),
     startTimeoutMs: withDefault(60_000, integer(1, TIMER_MS_MAX)),
     closeTimeoutMs: withDefault(10_000, integer(1, TIMER_MS_MAX)),
     http: optional(checkObject),

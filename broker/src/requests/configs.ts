@@ -1,6 +1,7 @@
-/** DescribeConfigs, AlterConfigs and IncrementalAlterConfigs, for topics and brokers. */
+/** DescribeConfigs, AlterConfigs and IncrementalAlterConfigs, for topics, brokers and groups. */
 import { addressText } from 'waymark/internal'
 import { listenersOf } from '../cluster/brokers.ts'
+import { GROUP_ID_BYTES_MAX } from '../groups/rows.ts'
 import type { RequestOf, ResponseOf } from '../protocol/apis.ts'
 import { ERROR, KafkaError } from '../protocol/errors.ts'
 import { BROKER_CONFIGS, type Setting, SOURCE } from '../topics/broker-configs.ts'
@@ -11,18 +12,19 @@ import {
   shownValue,
   TOPIC_CONFIGS,
 } from '../topics/configs.ts'
+import { configureGroup, GROUP_CONFIGS, groupSettings } from '../topics/group-configs.ts'
 import { type ConfigsChange, checkName, type Topic } from '../topics/registry.ts'
 import type { BrokerContext, Handler } from './context.ts'
 import { whenShipped } from './current-topics.ts'
 import { attempt } from './refusal-log.ts'
 import { Repeated } from './repeated.ts'
 
-const RESOURCE = { TOPIC: 2, BROKER: 4 } as const
+const RESOURCE = { TOPIC: 2, BROKER: 4, GROUP: 32 } as const
 const OPERATION = { SET: 0, DELETE: 1, APPEND: 2, SUBTRACT: 3 } as const
 
 interface Resource {
   readonly resourceType: number
-  /** Of a topic; the node id of a broker; '' for all brokers. */
+  /** The name of a topic or group; the node id of a broker; '' for all brokers. */
   readonly resourceName: string
 }
 
@@ -31,13 +33,17 @@ function keyOf({ resourceType, resourceName }: Resource): string {
 }
 
 /**
- * @throws KafkaError INVALID_REQUEST for what is no topic, not this broker, and not all brokers;
+ * @throws KafkaError INVALID_REQUEST for what is no topic or group, not this broker, and not all brokers;
  *   INVALID_TOPIC_EXCEPTION
  */
 function checkResource({ nodeId }: BrokerContext, { resourceType, resourceName }: Resource): void {
   if (resourceType === RESOURCE.TOPIC) {
     checkName(resourceName)
     return
+  }
+  if (resourceType === RESOURCE.GROUP) {
+    if (resourceName !== '' && Buffer.byteLength(resourceName) <= GROUP_ID_BYTES_MAX) return
+    throw new KafkaError(ERROR.INVALID_REQUEST, `a group id has 1 to ${GROUP_ID_BYTES_MAX} bytes`)
   }
   if (resourceType !== RESOURCE.BROKER) {
     throw new KafkaError(ERROR.INVALID_REQUEST, `resources of type ${resourceType} have no configs`)
@@ -102,6 +108,11 @@ function describe(broker: BrokerContext, { resourceType, resourceName }: Resourc
     if (topic !== undefined) return describeTopicConfigs(broker, topic)
     throw new KafkaError(ERROR.UNKNOWN_TOPIC_OR_PARTITION, `there is no topic ${resourceName}`)
   }
+  if (resourceType === RESOURCE.GROUP) {
+    return Array.from(GROUP_CONFIGS, ([name, { type }]) =>
+      entryOf(name, type, groupSettings(broker, resourceName, name)),
+    )
+  }
   const entries = [...BROKER_CONFIGS].map(([name, { type }]) => {
     const settings = topics.configs.settings(name)
     const isShown = ({ source }: Setting): boolean =>
@@ -149,6 +160,11 @@ function optionsOf({ nodeId, advertised, options }: BrokerContext): ConfigEntry[
     ['auto.create.topics.enable', BOOLEAN, options.autoCreateTopics],
     ['broker.id', INT, nodeId],
     ['default.replication.factor', INT, 1],
+    ['group.consumer.assignors', LIST, 'uniform,range'],
+    ['group.consumer.heartbeat.interval.ms', INT, options.consumerHeartbeatMs],
+    ['group.consumer.migration.policy', CONFIG_TYPE.STRING, 'disabled'],
+    ['group.consumer.session.timeout.ms', INT, options.consumerSessionMs],
+    ['group.coordinator.rebalance.protocols', LIST, 'classic,consumer'],
     ['group.initial.rebalance.delay.ms', INT, groupInitialDelayMs],
     ['group.max.session.timeout.ms', INT, groupSessionMs.max],
     ['group.min.session.timeout.ms', INT, groupSessionMs.min],
@@ -195,6 +211,8 @@ async function alter<R extends Resource & { readonly configs: { readonly name: s
       checkResource(broker, resource)
       if (resourceType === RESOURCE.TOPIC)
         await topics.configure(resourceName, change, validateOnly)
+      else if (resourceType === RESOURCE.GROUP)
+        await configureGroup(broker, resourceName, change, validateOnly)
       else await topics.configureBroker(resourceName, change, validateOnly)
     })
     responses.push({ ...outcome, resourceType, resourceName })
@@ -208,6 +226,7 @@ function definitionOf(
   { resourceType, resourceName }: Resource,
   name: string,
 ): ConfigDefinition | undefined {
+  if (resourceType === RESOURCE.GROUP) return GROUP_CONFIGS.get(name)
   const isTopic = resourceType === RESOURCE.TOPIC
   const definition = (isTopic ? TOPIC_CONFIGS : BROKER_CONFIGS).get(name)
   const level = isTopic ? SOURCE.TOPIC : resourceName === '' ? SOURCE.ALL_BROKERS : SOURCE.BROKER

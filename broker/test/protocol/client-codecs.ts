@@ -218,6 +218,15 @@ const PLATFORMATIC: ArgumentsOf = {
   DeleteGroups: ({ groupsNames }) => [groupsNames],
   IncrementalAlterConfigs: ({ resources, validateOnly }) => [resources, validateOnly],
   OffsetDelete: ({ groupId, topics }) => [groupId, topics],
+  ConsumerGroupHeartbeat: request => {
+    const { groupId, memberId, memberEpoch, instanceId, rackId, rebalanceTimeoutMs } = request
+    const member = [groupId, memberId, memberEpoch, instanceId, rackId, rebalanceTimeoutMs]
+    const topics = [request.subscribedTopicNames, request.subscribedTopicRegex]
+    return [...member, ...topics, request.serverAssignor, request.topicPartitions]
+  },
+  ConsumerGroupDescribe: ({ groupIds, includeAuthorizedOperations }) => {
+    return [groupIds, includeAuthorizedOperations]
+  },
   DescribeCluster: ({ includeClusterAuthorizedOperations, endpointType }) => {
     return [includeClusterAuthorizedOperations, endpointType]
   },

@@ -71,7 +71,7 @@ test('broker/README.md has the options of Broker.start()', () => {
   const without = ['metastore', 'advertise', 'logger', 'uploadIntervalMs', 'groupInitialDelayMs']
   // No topicDefaults means Kafka's, which broker/docs/configs.md lists.
   assert.equal(defaults.topicDefaults.size, 0)
-  expectDefaults(rows, defaults, [...without, 'topicDefaults', 'readCacheBytesMax'])
+  expectDefaults(rows, defaults, [...without, 'consumerHeartbeatMs', 'topicDefaults', 'readCacheBytesMax'])
   const [least, half, most] = [0, 100, 1024].map(
     mib => checkBroker({ cacheBytesMax: mib * 2 ** 20 }).readCacheBytesMax / 2 ** 20,
   )
@@ -84,6 +84,8 @@ test('broker/README.md has the options of Broker.start()', () => {
   assert.equal(rows.get('uploadIntervalMs'), `${interval}S3 ${s3.uploadIntervalMs}`)
   const delay = `memory ${defaults.groupInitialDelayMs}, else ${directory.groupInitialDelayMs}`
   assert.equal(rows.get('groupInitialDelayMs'), delay)
+  const heartbeat = `memory ${defaults.consumerHeartbeatMs}, else ${directory.consumerHeartbeatMs}`
+  assert.equal(rows.get('consumerHeartbeatMs'), heartbeat)
 })
 
 test('the config file in broker/README.md has options of the broker and the metastore', () => {
