@@ -13,6 +13,7 @@
  * A field that a version of the message lacks has its default when it is read, and is left out when
  * it is written. The codec of a version is composed when that version is used first.
  */
+import { readLength, refuseNull, writeLength } from './lengths.ts'
 import { ProtocolError, type WireReader, WireWriter } from './wire.ts'
 
 interface Codec<T> {
@@ -118,28 +119,6 @@ export const uuid: Type<string> = plain(
 )
 
 // ---------------------------------------------------------------- types with a length
-
-/** -1: null. */
-function readLength(reader: WireReader, isFlexible: boolean, isShort: boolean): number {
-  const length = isFlexible ? reader.varint() - 1 : isShort ? reader.int16() : reader.int32()
-  if (length < -1) throw new ProtocolError(`a length is ${length}`)
-  return length
-}
-
-function writeLength(
-  writer: WireWriter,
-  length: number,
-  isFlexible: boolean,
-  isShort: boolean,
-): void {
-  if (isFlexible) writer.varint(length + 1)
-  else if (isShort) writer.int16(length)
-  else writer.int32(length)
-}
-
-function refuseNull(name: string): never {
-  throw new ProtocolError(`a ${name} is null and must not be`)
-}
 
 export const string: Type<string> = {
   name: 'string',

@@ -42,6 +42,8 @@ export const STOCK_JVM = [
 export interface KafkaSettings {
   /** Lines of server.properties, besides those that a node on loopback needs. */
   readonly properties?: Readonly<Record<string, string | number | boolean>>
+  /** A single node also listens on this port, as SASL_PLAINTEXT. */
+  readonly loginPort?: number
   /** Default: QUICK_JVM. */
   readonly jvm?: readonly string[]
   /** Kafka's directory is made in this folder, and removed by close(). */
@@ -167,12 +169,15 @@ async function format(
   const isAlone = controllerPorts.length === 1
   const controller = `127.0.0.1:${controllerPorts[nodeId - 1]}`
   const voters = controllerPorts.map((port, i) => `${i + 1}@127.0.0.1:${port}`).join(',')
+  const { loginPort } = settings
+  const login = loginPort === undefined ? '' : `SASL_PLAINTEXT://127.0.0.1:${loginPort},`
+  const protocols = ['PLAINTEXT:PLAINTEXT', 'SASL_PLAINTEXT:SASL_PLAINTEXT', 'CONTROLLER:PLAINTEXT']
   const properties = {
     'process.roles': 'broker,controller',
     'node.id': nodeId,
-    listeners: `PLAINTEXT://127.0.0.1:${port},CONTROLLER://${controller}`,
+    listeners: `PLAINTEXT://127.0.0.1:${port},${login}CONTROLLER://${controller}`,
     'controller.listener.names': 'CONTROLLER',
-    'listener.security.protocol.map': 'PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT',
+    'listener.security.protocol.map': protocols.join(),
     'log.dirs': join(directory, 'logs'),
     ...(isAlone
       ? { 'controller.quorum.bootstrap.servers': controller, ...ONE_REPLICA }

@@ -5,7 +5,9 @@ import { isStruct } from './names.ts'
 /** The fields that tell what an item is about. */
 const KEYS = [
   ...['key', 'groupId', 'resourceType', 'resourceName', 'name', 'topic', 'memberId', 'apiKey'],
-  ...['index', 'partitionIndex', 'partition', 'batchIndex'],
+  ...['index', 'partitionIndex', 'partition', 'batchIndex', 'partitionId'],
+  ...['transactionalId', 'user', 'mechanism'],
+  ...['patternType', 'principal', 'operation', 'permissionType'],
 ]
 /** Lists whose order means something. They are compared as a whole. */
 const ORDERED = ['synonyms']
@@ -52,8 +54,10 @@ function isItems(value: unknown): value is Struct[] {
 function byKey(items: readonly Struct[]): Record<string, Struct> {
   const keyed: Record<string, Struct> = Object.create(null)
   for (const item of items) {
-    const parts = KEYS.map(field => item[field] ?? '').filter(part => part !== '')
-    let key = parts.join(' ') || String(item.topicId ?? '')
+    // The host of a rule tells it from others. That of a broker does not.
+    const fields = 'principal' in item ? [...KEYS, 'host'] : KEYS
+    const parts = fields.map(field => item[field] ?? '').filter(part => part !== '')
+    let key = parts.join(' ') || String(item.topicId ?? item.producerId ?? '')
     const before = keyed[key]?.partitions
     if (Array.isArray(before) && !('errorCode' in item)) {
       keyed[key] = { ...item, partitions: before.concat(item.partitions) }

@@ -8,6 +8,7 @@
  */
 import assert from 'node:assert/strict'
 import { after, before, describe, test } from 'node:test'
+import { freePorts } from '../../../test/support/free-ports.ts'
 import { Broker } from '../../src/index.ts'
 import { APIS, type ApiName } from '../../src/protocol/apis.ts'
 import { CODECS } from '../compressors.ts'
@@ -37,9 +38,10 @@ describe('beside Apache Kafka', { skip: skipFor(whyNoKafka()) }, () => {
     Run.play(brokers as Brokers, sequence, seed, judge)
 
   before(async () => {
-    kafka = await ApacheKafka.start({ properties: KAFKA_PROPERTIES })
+    const [loginPort] = await freePorts(1)
+    kafka = await ApacheKafka.start({ properties: KAFKA_PROPERTIES, loginPort })
     broker = await Broker.start(BROKER_OPTIONS)
-    brokers = await openBrokers(kafka.address, broker.address)
+    brokers = await openBrokers({ open: kafka.address, login: `127.0.0.1:${loginPort}` }, broker)
   }, TIMEOUT)
   after(async () => {
     brokers?.kafka[Symbol.dispose]()

@@ -5,8 +5,15 @@
  */
 import { createHash } from 'node:crypto'
 import { crc32c } from '@node-rs/crc32'
-import { BATCH_HEADER_BYTES, batchBytesAt, RecordBatch } from '../../src/protocol/record-batch.ts'
+import {
+  BATCH_HEADER_BYTES,
+  batchBytesAt,
+  producerIdAt,
+  putInt64,
+  RecordBatch,
+} from '../../src/protocol/record-batch.ts'
 import { NO_UUID } from '../../src/protocol/schema.ts'
+import { withChecksum } from '../batches.ts'
 
 /** The kind of id that a field has, in whatever message. */
 const IDS: Readonly<Record<string, string>> = {
@@ -14,12 +21,22 @@ const IDS: Readonly<Record<string, string>> = {
   memberId: 'member',
   leader: 'member',
   producerId: 'producer',
+  v3AndBelowProducerId: 'producer',
   clusterId: 'cluster',
   logDir: 'directory',
 }
+/** The name of a producer is this number plus its step, so that batches can carry it. */
+const PRODUCER_NAMES = 7e12
+const PRODUCER_ID_AT = 43
 const NO_IDS: readonly unknown[] = [null, '', -1, NO_UUID]
 const EPOCHS = ['leaderEpoch', 'currentLeaderEpoch', 'lastFetchedEpoch']
 const TIMES = ['timestamp', 'logAppendTimeMs']
+/** Two of these times may fall into one millisecond on one broker only, so they get no names. */
+const MOMENTS = ['transactionStartTimeMs', 'lastTimestamp']
+/** Lists of plain values whose order means nothing. */
+const SETS = ['partitions', 'subscribedTopicNames', 'mechanisms', 'unknownStateFilters']
+/** The nonce of all SCRAM logins. A broker adds its own to it. */
+export const CLIENT_NONCE = 'nonce-of-the-client'
 /** Texts for people. */
 export const MESSAGES: readonly string[] = ['errorMessage', 'batchIndexErrorMessage']
 /** Sequences give their records times that are further from the present. */
@@ -28,15 +45,15 @@ const PRESENT_MS = 20 * 60_000
 type Struct = Readonly<Record<string, unknown>>
 
 export class Names {
-  readonly #address: string
+  readonly #addresses: readonly string[]
   readonly #firstEpoch: number
   /** By kind and value. */
   readonly #names = new Map<string, unknown>()
   readonly #values = new Map<unknown, unknown>()
 
   /** @param firstEpoch the leader epoch of a new partition, whose name is 0 */
-  constructor(address: string, firstEpoch: number) {
-    this.#address = address
+  constructor(addresses: readonly string[], firstEpoch: number) {
+    this.#addresses = addresses
     this.#firstEpoch = firstEpoch
   }
 
@@ -44,11 +61,27 @@ export class Names {
   resolve<T>(request: T): T {
     return mapFields(request, (field, value) => {
       if (EPOCHS.includes(field) && Number(value) >= 0) return Number(value) + this.#firstEpoch
-      if (!(field in IDS)) return value
-      if (this.#values.has(value)) return this.#values.get(value)
-      this.#names.set(`${IDS[field]} ${value}`, value)
-      return value
+      if (field === 'records') return (value as Buffer[]).map(bytes => this.#resolveBatch(bytes))
+      if (field === 'producerIdFilters') {
+        return (value as number[]).map(name => this.#valueOf(IDS.producerId, name))
+      }
+      return field in IDS ? this.#valueOf(IDS[field], value) : value
     })
+  }
+
+  #valueOf(kind: string, name: unknown): unknown {
+    if (this.#values.has(name)) return this.#values.get(name)
+    this.#names.set(`${kind} ${name}`, name)
+    return name
+  }
+
+  #resolveBatch(bytes: Buffer): Buffer {
+    const name = bytes.length < BATCH_HEADER_BYTES ? -1 : producerIdAt(bytes, 0)
+    const id = this.#valueOf(IDS.producerId, name) as number
+    if (id === name) return bytes
+    const copy = Buffer.from(bytes)
+    putInt64(copy, PRODUCER_ID_AT, id)
+    return withChecksum(copy)
   }
 
   /** The answer with names, and without messages. */
@@ -57,12 +90,21 @@ export class Names {
       if (MESSAGES.includes(field)) return null
       if (EPOCHS.includes(field)) return this.#epoch(value as number)
       if (TIMES.includes(field)) return this.#time(value as number, step)
+      if (MOMENTS.includes(field)) return isPresent(value as number) ? 'the present' : value
+      if (SETS.includes(field) && !(value as unknown[]).some(isStruct)) {
+        return (value as unknown[]).toSorted()
+      }
+      if (field === 'authBytes') return tokenOf(value as Buffer)
       if (field in IDS) return this.#id(IDS[field], value, step, struct)
       if (field === 'records') return this.#batches(Buffer.concat(value as Buffer[]), step)
-      if (field === 'port' && this.#address.endsWith(`:${value}`)) return 'its port'
+      if (field === 'port') {
+        const listener = this.#addresses.findIndex(address => address.endsWith(`:${value}`))
+        return listener < 0 ? value : `its port ${listener}`
+      }
       // Clients take both for "none".
       if (field === 'abortedTransactions') return value ?? []
-      return typeof value === 'string' ? value.replace(this.#address, 'its address') : value
+      if (typeof value !== 'string') return value
+      return this.#addresses.reduce((text, own, i) => text.replace(own, `its address ${i}`), value)
     })
   }
 
@@ -71,8 +113,9 @@ export class Names {
     const known = this.#names.get(`${kind} ${value}`)
     if (known !== undefined) return known
     // An answer may show several new topics, in any order.
-    let name = `${kind} of ${kind === 'id' ? `${struct.name}, ` : ''}step ${step}`
-    while (this.#values.has(name)) name += "'"
+    const text = `${kind} of ${kind === 'id' ? `${struct.name}, ` : ''}step ${step}`
+    let name = kind === IDS.producerId ? PRODUCER_NAMES + step : text
+    while (this.#values.has(name)) name = typeof name === 'number' ? name + 1e6 : `${name}'`
     this.#names.set(`${kind} ${value}`, name)
     this.#values.set(name, value)
     return name
@@ -84,7 +127,7 @@ export class Names {
   }
 
   #time(time: number, step: number): unknown {
-    if (Math.abs(time - Date.now()) > PRESENT_MS) return time
+    if (!isPresent(time)) return time
     const name = this.#names.get(`time ${time}`) ?? `time of step ${step}`
     this.#names.set(`time ${time}`, name)
     return name
@@ -94,17 +137,39 @@ export class Names {
   #batches(bytes: Buffer, step: number): object {
     const { whole, cutBytes } = splitBatches(bytes)
     const batches = whole.map(batch => {
-      const { baseOffset, lastOffset, maxTimestamp } = new RecordBatch(batch)
-      const epoch = this.#epoch(batch.readInt32BE(12))
-      const isSound = batch.readUInt32BE(17) === crc32c(batch.subarray(21))
-      const others = Buffer.concat([batch.subarray(16, 17), batch.subarray(21, 35)])
-      const hash = createHash('sha1').update(others).update(batch.subarray(43)).digest('hex')
-      const content = `${batch.length} bytes ${isSound ? hash.slice(0, 12) : 'damaged'}`
-      const time = this.#time(maxTimestamp, step)
+      const header = new RecordBatch(batch)
+      const { baseOffset, lastOffset, maxTimestamp, isControl } = header
+      const epoch = this.#epoch(header.leaderEpoch)
+      const moment = isPresent(maxTimestamp) ? 'the present' : maxTimestamp
+      const time = isControl ? moment : this.#time(maxTimestamp, step)
+      const id = this.#id(IDS.producerId, header.producerId, step, {})
+      const content = `${contentOf(header)} of producer ${id} in epoch ${header.producerEpoch}`
       return `${baseOffset} to ${lastOffset}, epoch ${epoch}, at ${time}, ${content}`
     })
     return { batches, cutBytes }
   }
+}
+
+function isPresent(time: number): boolean {
+  return Math.abs(time - Date.now()) <= PRESENT_MS
+}
+
+/** The bytes of a batch but its ids and times. A marker's record ends with a field of the broker. */
+function contentOf({ bytes, isControl, payload }: RecordBatch): string {
+  if (bytes.readUInt32BE(17) !== crc32c(bytes.subarray(21))) return `${bytes.length} bytes damaged`
+  const parts = [bytes.subarray(16, 17), bytes.subarray(21, isControl ? 27 : 35)]
+  parts.push(bytes.subarray(PRODUCER_ID_AT + 8, isControl ? -5 : undefined))
+  const hash = createHash('sha1').update(Buffer.concat(parts)).digest('hex').slice(0, 12)
+  // The type of a marker is the last byte of its key.
+  const kind = isControl ? ` ${payload[8] === 0 ? 'abort' : 'commit'} marker` : ''
+  return `${bytes.length} bytes ${hash}${kind}`
+}
+
+/** A message of SCRAM without the broker's nonce, and with the length of its signature. */
+function tokenOf(bytes: Buffer): string {
+  return String(bytes)
+    .replace(new RegExp(`^r=${CLIENT_NONCE}[^,]+`), 'r=both nonces')
+    .replace(/^v=.*/, signature => `a signature of ${signature.length} characters`)
 }
 
 export function splitBatches(bytes: Buffer): { whole: Buffer[]; cutBytes: number } {

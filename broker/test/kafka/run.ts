@@ -3,18 +3,23 @@ import { randomBytes } from 'node:crypto'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { Dice } from '../../../test/support/dice.ts'
 import type { ApiName, ResponseOf } from '../../src/protocol/apis.ts'
-import { BARRIER, type Brokers, type Side } from './brokers.ts'
+import { type Addresses, BARRIER, type Brokers, type Side } from './brokers.ts'
 import { type Mismatch, mismatches } from './compare.ts'
 import { Names } from './names.ts'
-import type { Outcome, Request, Sent } from './wire.ts'
+import { type Outcome, type Request, type Sent, Wire } from './wire.ts'
 
 /** Kafka answers these before its broker obeys them. */
 const CHANGES_METADATA: readonly ApiName[] = [
   ...(['CreateTopics', 'DeleteTopics', 'CreatePartitions'] as const),
   ...(['AlterConfigs', 'IncrementalAlterConfigs'] as const),
+  ...(['CreateAcls', 'DeleteAcls', 'AlterUserScramCredentials'] as const),
 ]
 /** Brokers may answer these before the group's new state is stored and shown. */
-const CHANGES_GROUPS: readonly ApiName[] = ['JoinGroup', 'SyncGroup', 'LeaveGroup', 'OffsetCommit']
+const CHANGES_GROUPS: readonly ApiName[] = [
+  ...(['JoinGroup', 'SyncGroup', 'LeaveGroup', 'OffsetCommit'] as const),
+  'ConsumerGroupHeartbeat',
+]
+const ENDS_TRANSACTIONS: readonly ApiName[] = ['EndTxn', 'InitProducerId']
 const ANSWER_MS_MAX = 30_000
 /** When one broker has answered, the other has so many pauses and round trips to do the same. */
 const PATIENCE = { rounds: 40, pauseMs: 25 } as const
@@ -34,11 +39,19 @@ export interface Difference extends Mismatch {
   readonly step: Step
 }
 
+/** One connection to each broker, Kafka first. Requests must use it one after the other. */
+export type Line = readonly Wire[]
+
 export interface Sending {
   /** Default: those that both brokers serve, in turn. */
   readonly version?: number
-  /** The least version that can express the request. */
+  /** The least and the greatest version that can express the request. */
   readonly from?: number
+  readonly to?: number
+  /** Default: any connection without a login. */
+  readonly line?: Line
+  /** Fields of the request that follow from each broker's last answer on the line. */
+  readonly reply?: (last: Outcome) => object
   /** The request lacks its last byte. */
   readonly isCutOff?: boolean
 }
@@ -70,13 +83,14 @@ export class Run {
   /** The versions of each API that have not had their turn. */
   readonly #unused = new Map<ApiName, readonly number[]>()
   readonly #open = new Set<OpenCall>()
+  readonly #lines: Line[] = []
   #steps = 0
 
   private constructor(brokers: Brokers, seed: number, judge: Judge) {
     this.dice = new Dice(seed)
     this.#brokers = brokers
     this.#sides = [brokers.kafka, brokers.ours]
-    this.#names = this.#sides.map(({ address, firstEpoch }) => new Names(address, firstEpoch))
+    this.#names = this.#sides.map(side => new Names(Object.values(side.addresses), side.firstEpoch))
     this.#judge = judge
   }
 
@@ -91,6 +105,7 @@ export class Run {
     try {
       await sequence(run)
     } finally {
+      for (const wire of run.#lines.flat()) wire[Symbol.dispose]()
       await Promise.all(run.#sides.map(side => run.#clean(side)))
       await brokers.kafka.awaitMetadata()
     }
@@ -109,6 +124,13 @@ export class Run {
     return this.#prefix + name
   }
 
+  /** New connections, which end with the run. */
+  line(listener: keyof Addresses): Line {
+    const line = this.#sides.map(({ addresses }) => new Wire(addresses[listener]))
+    this.#lines.push(line)
+    return line
+  }
+
   /** @returns Kafka's answer, with names in place of ids; undefined: there is none */
   async ask<N extends ApiName>(
     api: N,
@@ -119,6 +141,10 @@ export class Run {
     await within(ANSWER_MS_MAX, Promise.all(open.sent.map(({ done }) => done)))
     const isTrial = 'validateOnly' in request && request.validateOnly
     if (CHANGES_METADATA.includes(api) && !isTrial) await this.#brokers.kafka.awaitMetadata()
+    const { transactionalId } = request as Request<'EndTxn'>
+    if (ENDS_TRANSACTIONS.includes(api) && transactionalId) {
+      await this.#brokers.kafka.awaitMarkers(transactionalId)
+    }
     if (CHANGES_GROUPS.includes(api) || this.#open.size > 1) await this.#catchUp()
     await this.#collect()
     if (open.call.isWaiting) throw new Error(`no broker answers step ${open.number}, ${api}`)
@@ -167,11 +193,12 @@ export class Run {
   }
 
   async #send<N extends ApiName>(api: N, request: Request<N>, sending: Sending): Promise<OpenCall> {
-    const version = sending.version ?? this.#nextVersion(api, sending.from ?? 0)
+    const version = sending.version ?? this.#nextVersion(api, sending)
     const sent = await Promise.all(
-      this.#sides.map((side, i) =>
-        side.send(api, version, this.#names[i].resolve(request), sending.isCutOff),
-      ),
+      (sending.line ?? this.#sides).map((wire, i) => {
+        const own = { ...this.#names[i].resolve(request), ...sending.reply?.(wire.last) }
+        return wire.send(api, version, own, sending.isCutOff)
+      }),
     )
     const call = { isWaiting: true, answer: undefined }
     const open = { number: ++this.#steps, api, version, request, call, sent }
@@ -183,11 +210,11 @@ export class Run {
     return this.#brokers.versions.get(api) ?? []
   }
 
-  #nextVersion(api: ApiName, from: number): number {
+  #nextVersion(api: ApiName, { from = 0, to = Infinity }: Sending): number {
     const all = this.#versionsOf(api)
     const unused = this.#unused.get(api) ?? all
-    const fitting = unused.filter(version => version >= from)
-    const version = this.dice.pick(fitting.length > 0 ? fitting : all.filter(one => one >= from))
+    const fits = (version: number): boolean => version >= from && version <= to
+    const version = this.dice.pick((unused.some(fits) ? unused : all).filter(fits))
     const left = unused.filter(other => other !== version)
     this.#unused.set(api, left.length > 0 ? left : all)
     return version

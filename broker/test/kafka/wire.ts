@@ -37,6 +37,8 @@ const PING = frameOf('ApiVersions', 0, {})
 
 export class Wire implements Disposable {
   readonly address: string
+  /** The outcome of the request that has ended last. */
+  last: Outcome = 'waiting'
   readonly #peers = new Set<Peer>()
   readonly #free: Peer[] = []
 
@@ -63,6 +65,7 @@ export class Wire implements Disposable {
     peer.send(frame, ...(isSilent ? [PING] : []))
     const onAnswer = (answer: Buffer): void => {
       sent.outcome = isSilent ? 'no answer' : answerOf(api, version, answer)
+      this.last = sent.outcome
       this.#free.push(peer)
     }
     const onClose = (): void => {

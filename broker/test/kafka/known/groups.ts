@@ -6,8 +6,6 @@ import { joinRequest, subscription } from '../sequences/groups.ts'
 import { codes, field, isSet, type Known, onlyWaits, stepOf } from './entry.ts'
 
 const { NONE } = ERROR
-/** Bits of authorizedOperations: READ, DELETE and DESCRIBE; DESCRIBE_CONFIGS and ALTER_CONFIGS. */
-const [ON_GROUPS, ON_CONFIGS] = [0b1_0100_1000, 0b1100_0000_0000]
 
 export const OF_GROUPS: readonly Known[] = [
   {
@@ -92,19 +90,6 @@ export const OF_GROUPS: readonly Known[] = [
       const groupId = run.name('group')
       await run.ask('JoinGroup', joinRequest(groupId, []))
       await run.ask('DescribeGroups', { groups: [groupId] })
-    },
-  },
-  {
-    apis: ['DescribeGroups'],
-    when: 'the authorized operations',
-    kafka: 'include DESCRIBE_CONFIGS and ALTER_CONFIGS',
-    ours: 'do not',
-    reason: 'Groups have no configs',
-    isCommon: true,
-    rule: field('authorizedOperations', ON_GROUPS | ON_CONFIGS, ON_GROUPS),
-    async example(run) {
-      const request = { groups: [run.name('group')], includeAuthorizedOperations: true }
-      await run.ask('DescribeGroups', request, { from: 3 })
     },
   },
   {

@@ -10,7 +10,6 @@ import { produceRequest } from '../sequences/records.ts'
 import { anyOf, codes, field, isSet, type Known } from './entry.ts'
 
 const { NONE, INVALID_RECORD, INVALID_TIMESTAMP, UNKNOWN_SERVER_ERROR } = ERROR
-const NO_TRANSACTIONS = ERROR.TRANSACTIONAL_ID_AUTHORIZATION_FAILED
 const PLAIN = { timestamps: [OLDEST] }
 const IDEMPOTENT = { ...PLAIN, producerId: 5, producerEpoch: 0, baseSequence: 0 }
 
@@ -37,26 +36,6 @@ const UNREADABLE: readonly Codec[] = [1, 2, 3, 4, 5].map(
 )
 
 export const OF_PRODUCING: readonly Known[] = [
-  {
-    apis: ['FindCoordinator', 'InitProducerId', 'Produce'],
-    when: 'a transactional id or batch',
-    kafka: 'serves transactions',
-    ours: 'TRANSACTIONAL_ID_AUTHORIZATION_FAILED; INVALID_RECORD for a batch',
-    reason: 'There are no transactions. These codes make clients fail at once',
-    rule: anyOf(codes(NONE, NO_TRANSACTIONS), codes(NO_TRANSACTIONS, INVALID_RECORD)),
-    async example(run) {
-      const key = run.name('transaction')
-      const find = { key, keyType: 1, coordinatorKeys: [key] }
-      const init = { transactionalId: key, transactionTimeoutMs: 1000 }
-      const isFinal = ({ errorCode }: { errorCode: number }): boolean =>
-        errorCode === NONE || errorCode === NO_TRANSACTIONS
-      await run.until('FindCoordinator', find, ({ coordinators }) => isFinal(coordinators[0]))
-      await run.until('InitProducerId', init, isFinal)
-      await run.ask('FindCoordinator', find, { from: 1 })
-      await run.ask('InitProducerId', init)
-      await sending([changed(IDEMPOTENT, bytes => bytes.writeInt8(0x10, 22))])(run)
-    },
-  },
   {
     apis: ['Produce'],
     when: 'a record more than an hour in the future',

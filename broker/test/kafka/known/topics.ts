@@ -6,7 +6,8 @@ import { createTopic, type NewTopic, newTopic, TIMEOUT_MS } from '../sequences/c
 import { anyOf, codes, field, isSet, type Known, stepOf } from './entry.ts'
 
 const { NONE } = ERROR
-const FEATURES = ['supportedFeatures', 'finalizedFeaturesEpoch', 'finalizedFeatures']
+/** The features that both brokers have, with their levels. */
+const LEVELS: Readonly<Record<string, number>> = { 'group.version': 1, 'transaction.version': 2 }
 const API_KEYS = Object.values(APIS).map(({ request }) => String(request.api))
 const INTERNAL_TOPICS = ['__consumer_offsets', '__transaction_state']
 
@@ -15,7 +16,12 @@ async function tryToCreate(run: Run, topic: NewTopic): Promise<void> {
 }
 
 function offersMore({ path, kafka, ours }: Difference): boolean {
-  if (path[0] !== 'apiKeys') return FEATURES.includes(path[0]) && ours === undefined
+  if (path[0] === 'finalizedFeaturesEpoch') return ours === 1
+  if (path[0]?.endsWith('Features')) {
+    if (path.length === 2) return ours === undefined && !(path[1] in LEVELS)
+    return path[2] === 'minVersion' && ours === LEVELS[path[1]]
+  }
+  if (path[0] !== 'apiKeys') return false
   if (path.length === 2) return ours === undefined && !API_KEYS.includes(path[1])
   return ['minVersion', 'maxVersion'].includes(path[2]) && Number(ours) < Number(kafka)
 }
@@ -24,13 +30,13 @@ export const OF_TOPICS: readonly Known[] = [
   {
     apis: ['ApiVersions'],
     when: 'always',
-    kafka: 'has more APIs, newer versions, and features',
-    ours: 'has older versions too',
+    kafka: 'has more APIs, newer versions, and more features',
+    ours: 'has older versions too, and each of its features at one level',
     reason: 'See the [limits](../README.md#limits). Clients choose by this answer',
     isCommon: true,
     rule: offersMore,
     async example(run) {
-      await run.ask('ApiVersions', { clientSoftwareName: 'a', clientSoftwareVersion: '1' })
+      await run.ask('ApiVersions', { clientSoftwareName: 'a', clientSoftwareVersion: '1' }, { from: 3 })
     },
   },
   {
@@ -64,7 +70,7 @@ export const OF_TOPICS: readonly Known[] = [
     },
   },
   {
-    apis: ['Metadata', 'DescribeLogDirs'],
+    apis: ['Metadata', 'DescribeTopicPartitions', 'DescribeLogDirs', 'ElectLeaders'],
     when: 'all topics',
     kafka: 'has `__consumer_offsets` and `__transaction_state`',
     ours: 'has no internal topics',
@@ -73,7 +79,9 @@ export const OF_TOPICS: readonly Known[] = [
     rule: anyOf(...INTERNAL_TOPICS.map(name => field(name, isSet, undefined))),
     async example(run) {
       await run.ask('Metadata', { topics: null })
+      await run.ask('DescribeTopicPartitions', { responsePartitionLimit: 2000 })
       await run.ask('DescribeLogDirs', { topics: null })
+      await run.ask('ElectLeaders', { timeoutMs: TIMEOUT_MS })
     },
   },
   {

@@ -20,7 +20,7 @@ export async function cluster(run: Run): Promise<void> {
     run.ask('FindCoordinator', {
       key: dice.pick(groups),
       coordinatorKeys: several(dice, groups),
-      keyType: dice.pick([0, 0, 0, 2, 9]),
+      keyType: dice.pick([0, 0, 0, 1, 1, 2, 9]),
     })
   const initProducerId = (): Promise<unknown> =>
     run.ask('InitProducerId', {

@@ -1,0 +1,63 @@
+/** The differences in groups of KIP-848. */
+import { ERROR } from '../../../src/protocol/errors.ts'
+import { HEARTBEAT_MS } from '../brokers.ts'
+import { createTopic } from '../sequences/common.ts'
+import { firstHeartbeat } from '../sequences/consumer-groups.ts'
+import { AT_ONCE, join } from '../sequences/group-scenes.ts'
+import { joinRequest, subscription } from '../sequences/groups.ts'
+import { anyOf, codes, field, type Known } from './entry.ts'
+
+const { NONE } = ERROR
+
+export const OF_CONSUMER_GROUPS: readonly Known[] = [
+  {
+    apis: ['ConsumerGroupHeartbeat'],
+    when: 'the group is not stable',
+    kafka: 'asks for the next heartbeat after the usual interval',
+    ours: 'after 200 ms',
+    reason: 'Partitions reach their new owners sooner',
+    isCommon: true,
+    rule: field('heartbeatIntervalMs', HEARTBEAT_MS, 200),
+    async example(run) {
+      const [groupId, { name }] = [run.name('group'), await createTopic(run, 'topic', 2)]
+      for (const memberId of ['a', 'b']) {
+        await run.ask('ConsumerGroupHeartbeat', firstHeartbeat(groupId, memberId, [name]))
+      }
+    },
+  },
+  {
+    apis: ['ConsumerGroupHeartbeat', 'JoinGroup'],
+    when: 'the members of the group use the other protocol',
+    kafka: 'lets both kinds share the group',
+    ours: 'GROUP_ID_NOT_FOUND; INCONSISTENT_GROUP_PROTOCOL',
+    reason: "As Kafka's `group.consumer.migration.policy=disabled`: stop all members first",
+    rule: anyOf(
+      codes(NONE, ERROR.GROUP_ID_NOT_FOUND),
+      codes(NONE, ERROR.INCONSISTENT_GROUP_PROTOCOL),
+    ),
+    async example(run) {
+      const { name } = await createTopic(run)
+      const [classic, modern] = [run.name('classic'), run.name('modern')]
+      const leader = await join(run, joinRequest(classic, ['range'], subscription(name)))
+      await run.ask('SyncGroup', leader, { to: 4 })
+      for (const groupId of [classic, modern]) {
+        await run.ask('ConsumerGroupHeartbeat', firstHeartbeat(groupId, 'a', [name]))
+      }
+      await run.ask('JoinGroup', joinRequest(modern, ['range'], subscription(name)), AT_ONCE)
+    },
+  },
+  {
+    apis: ['ConsumerGroupHeartbeat'],
+    when: 'a member brings a new pattern',
+    kafka: 'looks for its topics later, and assigns them in a further epoch',
+    ours: 'assigns them at once',
+    reason: 'The member need not wait for a second heartbeat',
+    rule: ({ path, kafka }) => path[0] === 'assignment' && path.length === 3 && kafka === undefined,
+    async example(run) {
+      await createTopic(run)
+      const request = firstHeartbeat(run.name('group'), 'a', [])
+      const subscribedTopicRegex = run.name('t.*')
+      await run.ask('ConsumerGroupHeartbeat', { ...request, subscribedTopicRegex }, { from: 1 })
+    },
+  },
+]
