@@ -23,7 +23,6 @@ export interface BrokerSettings
     | 'readCacheBytesMax'
     | 'groupInitialDelayMs'
     | 'upkeep'
-    | 'upkeep'
   > {
   /**
    * default: as Broker.start() without a metastore. far: a request takes as long as one of S3
@@ -84,6 +83,8 @@ export class BrokerProcess {
     const startedAt = performance.now()
     const child = fork(PROGRAM, [JSON.stringify({ ...settings, directory })], {
       execArgv: profiling,
+      // The benchmark's huge pages break a limit on memory (docs/memory.md).
+      ...(settings.memoryBytesMax && { env: { ...process.env, GLIBC_TUNABLES: undefined } }),
     })
     return new BrokerProcess(child, (await answerOf(child)) as string, directory, startedAt)
   }

@@ -8,7 +8,8 @@ import { clean } from './cleaning.ts'
 import { mapKeys } from './mapping.ts'
 import { type Answer, memoryOf, type Task } from './tasks.ts'
 
-const NICER_BY = 5
+/** More than the I/O threads, which upload the batches of producers. */
+const NICER_BY = 10
 const NICE_MAX = 19
 // Clients come first when processors are few. Only Linux has a priority for each thread.
 if (process.platform === 'linux') setPriority(Math.min(NICE_MAX, getPriority() + NICER_BY))
