@@ -32,6 +32,8 @@ const CLASSES = {
   cluster: 'org.apache.kafka.tools.ClusterTool',
   'broker-api-versions': 'org.apache.kafka.tools.BrokerApiVersionsCommand',
   transactions: 'org.apache.kafka.tools.TransactionsCommand',
+  'leader-election': 'org.apache.kafka.tools.LeaderElectionCommand',
+  'reassign-partitions': 'org.apache.kafka.tools.reassign.ReassignPartitionsCommand',
   'producer-perf-test': 'org.apache.kafka.tools.ProducerPerformance',
   'consumer-perf-test': 'org.apache.kafka.tools.ConsumerPerformance',
 } as const
@@ -137,6 +139,16 @@ test('cluster and broker-api-versions', OPTIONS, async () => {
   const { clusterId } = await withAdmin(broker.address, kafka => kafka.describeCluster())
   assert.equal(await tool(broker, 'cluster cluster-id'), `Cluster ID: ${clusterId}\n`)
   assert.match(await tool(broker, 'broker-api-versions'), /Fetch\(1\): 4 to (\d+) \[usable: \1\]/)
+})
+
+test('the tools for pages, elections, reassignments and quotas', OPTIONS, async () => {
+  await using broker = await Broker.start({ topics: { a: { partitions: 2500 }, b: {} } })
+  const described = await tool(broker, 'topics --describe')
+  assert.equal(described.match(/Partition: \d+\s+Leader: 1\b/g)?.length, 2501)
+  const election = 'leader-election --election-type preferred --topic b --partition 0'
+  assert.match(await tool(broker, election), /^Valid replica already elected for partitions b-0/)
+  assert.match(await tool(broker, 'reassign-partitions --list'), /^No partition reassignments/)
+  assert.equal(await tool(broker, 'configs --describe --entity-type clients'), '')
 })
 
 test('producer-perf-test and consumer-perf-test', OPTIONS, async () => {
