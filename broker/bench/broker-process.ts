@@ -15,6 +15,7 @@ export const NO_LEVELLING = 'BENCH_WITHOUT_LEVELLING'
 export interface BrokerSettings
   extends Pick<
     BrokerOptions,
+    | 'acls'
     | 'topicDefaults'
     | 'uploadIntervalMs'
     | 'objectBytesMax'

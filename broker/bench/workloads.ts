@@ -5,6 +5,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { Answers } from '../../bench/answers.ts'
 import { Latencies } from '../../bench/latencies.ts'
 import type { Case, Round } from '../../bench/measure.ts'
+import { acls } from './acls.ts'
 import { BrokerProcess } from './broker-process.ts'
 import { compaction } from './compaction.ts'
 import { killed, stopped } from './failover.ts'
@@ -155,6 +156,7 @@ export const WORKLOADS = {
   wide,
   'wide-killed': wideKilled,
   'wide-idle': wideIdle,
+  acls,
 } satisfies Record<string, (context: BenchContext) => Variant[]>
 
 function kafkas({ kafka }: BenchContext): Subject[] {

@@ -8,7 +8,9 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
+import { withClient } from '../../../bench/wire-client.ts'
 import { Broker } from '../../../src/index.ts'
+import { aclsOf } from '../../acls/support.ts'
 import { javaCommand, whyNoKafka } from '../../kafka/apache-kafka.ts'
 import { skipFor } from '../../peers.ts'
 import { valuesOf } from '../../testing/support.ts'
@@ -21,6 +23,7 @@ const OPTIONS = { skip: skipFor(whyNoKafka()), timeout: 180_000 }
 /** By the names of their scripts: kafka-topics.sh and so on. */
 const CLASSES = {
   topics: 'org.apache.kafka.tools.TopicCommand',
+  acls: 'org.apache.kafka.tools.AclCommand',
   configs: 'org.apache.kafka.tools.ConfigCommand',
   'console-producer': 'org.apache.kafka.tools.ConsoleProducer',
   'console-consumer': 'org.apache.kafka.tools.consumer.ConsoleConsumer',
@@ -132,6 +135,19 @@ test('transactions lists, describes and ends an open transaction', OPTIONS, asyn
   assert.deepEqual(await valuesOf(broker, 'orders'), ['a'])
   await tool(broker, 'transactions forceTerminateTransaction --transactionalId till')
   assert.deepEqual(await valuesOf(broker, 'orders'), ['a', 'b'])
+})
+
+test('acls adds, lists and removes the rights of a consumer', OPTIONS, async () => {
+  await using broker = await Broker.start({ acls: { superUsers: ['User:ANONYMOUS'] } })
+  const rights = '--allow-principal User:cook --consumer --topic order --group kitchen'
+  const acls = `acls ${rights} --resource-pattern-type prefixed --force`
+  await tool(broker, `${acls} --add`)
+  const listed = await tool(broker, 'acls --list --topic orders --resource-pattern-type match')
+  assert.match(listed, /resourceType=TOPIC, name=order, patternType=PREFIXED/)
+  assert.match(listed, /principal=User:cook, host=\*, operation=READ, permissionType=ALLOW/)
+  assert.doesNotMatch(listed, /kitchen/)
+  await tool(broker, `${acls} --remove`)
+  assert.deepEqual(await withClient(broker.address, aclsOf), [])
 })
 
 test('cluster and broker-api-versions', OPTIONS, async () => {

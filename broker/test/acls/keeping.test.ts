@@ -1,0 +1,92 @@
+/** Goal: ACLs reach every broker of a cluster, outlast a restore, and a replica has its own. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { until } from '../../bench/wire-client.ts'
+import { Broker } from '../../src/index.ts'
+import { ERROR } from '../../src/protocol/errors.ts'
+import { call, endOf, leaderAt, read, send, TIMEOUT } from '../cluster/calls.ts'
+import { Scene as Replicas, read as readReplica } from '../replica/scene.ts'
+import { Scene } from '../restore/scene.ts'
+import {
+  ADMINS,
+  ANY_ACL,
+  aclsOf,
+  allow,
+  ask,
+  codesIn,
+  create,
+  GUARDED,
+  Guarded,
+  logInAdmin,
+} from './support.ts'
+
+const REFUSED = ERROR.TOPIC_AUTHORIZATION_FAILED
+
+test('every broker of a cluster follows a change of the ACLs', TIMEOUT, async t => {
+  await using cluster = await Broker.startCluster({ ...GUARDED, topics: { orders: {} } })
+  const leader = await leaderAt(cluster, 'orders')
+  const other = cluster.addresses.findIndex(address => address !== leader)
+  const admin = await logInAdmin(cluster.addressesOf(ADMINS)[other])
+  t.after(() => admin.close())
+  const wanted = { topics: [{ name: 'orders' }] }
+  const topic = { name: 'orders', topicId: (await ask(admin, 'Metadata', wanted)).topics[0].topicId }
+  assert.equal((await send(leader, topic)).errorCode, REFUSED)
+  assert.equal((await read(leader, topic, 0)).errorCode, REFUSED)
+
+  // A broker reads the registry before it refuses records for a topic that the client cannot see.
+  assert.deepEqual(codesIn(await create(admin, [allow('WRITE', 'TOPIC', 'orders')])), [])
+  assert.deepEqual(await send(leader, topic), { errorCode: 0, baseOffset: 0 })
+  assert.equal((await endOf(leader, 'orders')).offset, 1)
+
+  // FindCoordinator never reads the registry, so only the broker's own polls can tell it.
+  const untilEach = async (errorCodes: number[]): Promise<void> => {
+    for (const address of cluster.addresses) {
+      await until(`${address} answers ${errorCodes}`, async () => {
+        const answer = await call(address, 'FindCoordinator', 3, { key: 'kitchen' })
+        return codesIn(answer).join() === errorCodes.join()
+      })
+    }
+  }
+  await create(admin, [allow('READ', 'GROUP', 'kitchen')])
+  await untilEach([])
+  await ask(admin, 'DeleteAcls', { filters: [ANY_ACL] })
+  await untilEach([ERROR.GROUP_AUTHORIZATION_FAILED])
+  assert.equal((await send(leader, topic)).errorCode, REFUSED)
+})
+
+test('a restore finds each acknowledged creation and deletion', TIMEOUT, async t => {
+  const scene = await Scene.of(t)
+  const broker = await scene.start(GUARDED)
+  const admin = await scene.keep(logInAdmin(broker.addressOf(ADMINS)))
+  const restoredAcls = async (): Promise<unknown> => {
+    const metastore = scene.metastore({ objectStore: await scene.bucket.copy() })
+    const from = { clusterId: broker.store.clusterId }
+    await using restored = await Guarded.on(await Broker.restore({ ...GUARDED, metastore, from }))
+    return await aclsOf(restored.admin)
+  }
+  const acls = [allow('READ', 'TOPIC', 'orders')]
+  await create(admin, acls)
+  assert.deepEqual(await restoredAcls(), acls)
+  await ask(admin, 'DeleteAcls', { filters: [ANY_ACL] })
+  assert.deepEqual(await restoredAcls(), [])
+})
+
+test("a read replica goes by its own ACLs, not by its source's", TIMEOUT, async () => {
+  await using scene = await Replicas.start()
+  await scene.source.broker.close()
+  const metastore = scene.metastore('source', scene.bucket)
+  const acls = { superUsers: ['User:ANONYMOUS'] }
+  scene.source = await scene.connect(Broker.start({ metastore, acls }))
+  await create(scene.source.client, [allow('READ', 'TOPIC', 'orders')])
+  const topic = await scene.topic('orders', 'tea')
+  const replica = await scene.startReplica({}, GUARDED)
+  await using guarded = await Guarded.on(replica.broker)
+  assert.equal(await readReplica(replica, topic, 0), REFUSED)
+  assert.deepEqual(await aclsOf(guarded.admin), [])
+
+  await guarded.grant(allow('ALL', 'TOPIC', '*'))
+  await scene.topic('bills')
+  await replica.refresh()
+  assert.deepEqual(await readReplica(replica, topic, 0), [0])
+  assert.deepEqual(await aclsOf(scene.source.client), [allow('READ', 'TOPIC', 'orders')])
+})
