@@ -22,6 +22,7 @@ const SLOW = [
   '../broker/test/fast/',
   '../broker/test/cluster/failures',
   ...['../broker/test/restore/restore', '../broker/test/restore/start'],
+  '../broker/test/markers/model',
   '../broker/test/memory-limit',
   '../broker/test/moments/',
   ...['../broker/test/page/browser', '../broker/test/page/figures'],

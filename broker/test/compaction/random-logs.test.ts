@@ -16,16 +16,17 @@ import { produce } from '../model/calls.ts'
 import { connect, DAY_MS } from '../testing/support.ts'
 import {
   compacted,
+  INTERRUPTIONS,
+  intercept,
   LEAST_MEMORY,
   ON_DEMAND,
   partitionOf,
   randomRecords,
+  tableOf,
   topicOf,
 } from './support.ts'
 
 const SEEDS = Number(process.env.WAYMARK_BROKER_RUNS ?? 2)
-const STEPS = ['put', 'compactObjects', 'commitCompaction'] as const
-const INTERRUPTIONS = STEPS.flatMap(step => [false, true].map(isAfter => ({ step, isAfter })))
 /** A few values are so long that a compaction has several steps. */
 const LONG_VALUE_BYTES = 300_000
 
@@ -34,16 +35,6 @@ interface Entry {
   readonly timestamp: number
   readonly key: string | null
   readonly value: string | null
-}
-
-/** What a consumer knows that has read these records. */
-function tableOf(entries: readonly Entry[]): Map<string | null, Entry> {
-  const table = new Map<string | null, Entry>()
-  for (const entry of entries) {
-    if (entry.value === null) table.delete(entry.key)
-    else table.set(entry.key, entry)
-  }
-  return table
 }
 
 class RandomLog {
@@ -86,22 +77,6 @@ class RandomLog {
     return entries
   }
 }
-
-/** Runs `around` instead of each write of compaction, until the result is called. */
-function intercept(
-  t: TestContext,
-  { store }: Broker,
-  around: (step: string, call: () => Promise<unknown>) => Promise<unknown>,
-): () => void {
-  for (const step of STEPS) {
-    const owner = (step === 'put' ? store.objects : store) as unknown as Calls
-    const original = owner[step].bind(owner)
-    t.mock.method(owner, step, (...call: unknown[]) => around(step, () => original(...call)))
-  }
-  return () => t.mock.reset()
-}
-
-type Calls = Record<string, (...call: unknown[]) => Promise<unknown>>
 
 for (let seed = 1; seed <= SEEDS; seed++) {
   test(`an interrupted compaction keeps the last value of each key, seed ${seed}`, async t => {

@@ -85,3 +85,34 @@ export function randomRecords(dice: Dice, timestamp: number): Required<RandomRec
 }
 
 type RandomRecords = Pick<NewBatch, 'keys' | 'values' | 'timestamps'>
+
+/** The last record of each key that is not deleted, as a consumer of these records has it. */
+export function tableOf<T extends { key: string | null; value: string | null }>(
+  entries: readonly T[],
+): Map<string | null, T> {
+  const table = new Map<string | null, T>()
+  for (const entry of entries) {
+    if (entry.value === null) table.delete(entry.key)
+    else table.set(entry.key, entry)
+  }
+  return table
+}
+
+const STEPS = ['put', 'compactObjects', 'commitCompaction'] as const
+export const INTERRUPTIONS = STEPS.flatMap(step => [false, true].map(isAfter => ({ step, isAfter })))
+
+/** Runs `around` instead of each write of compaction, until the result is called. */
+export function intercept(
+  t: TestContext,
+  { store }: Broker,
+  around: (step: string, call: () => Promise<unknown>) => Promise<unknown>,
+): () => void {
+  for (const step of STEPS) {
+    const owner = (step === 'put' ? store.objects : store) as unknown as Calls
+    const original = owner[step].bind(owner)
+    t.mock.method(owner, step, (...call: unknown[]) => around(step, () => original(...call)))
+  }
+  return () => t.mock.reset()
+}
+
+type Calls = Record<string, (...call: unknown[]) => Promise<unknown>>

@@ -1,0 +1,34 @@
+/**
+ * Goal: in a log-acknowledged topic a transaction's batches and markers are answered only when the
+ * bucket has them, and readers know its outcome before that.
+ * Method: a bucket that refuses records for a while.
+ */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { until, withClient } from '../../bench/wire-client.ts'
+import { endOf, TIMEOUT } from '../cluster/calls.ts'
+import { FastScene } from '../fast/scene.ts'
+import { placeAt, readCommitted, Writer } from './writer.ts'
+
+test('a transaction waits for the bucket, and its abort holds at once', TIMEOUT, async () => {
+  await using scene = await FastScene.start()
+  const { broker, bucket } = scene
+  const [first, second] = [await Writer.open(placeAt(broker)), await Writer.open(placeAt(broker))]
+  const untilEnd = (end: number): Promise<void> =>
+    until('the log has a batch', async () => (await endOf(broker.address, 'topic')).offset === end)
+  await first.send('aborted')
+  bucket.isAway = true
+  const aborting = first.end(false)
+  await untilEnd(2)
+  await scene.send('plain')
+  const sending = second.send('open').then(() => bucket.isAway)
+  await untilEnd(4)
+  const read = await withClient(broker.address, one => readCommitted(one, 'topic', 0, 10_000))
+  assert.deepEqual([read.entries.map(({ value }) => value), read.next], [['plain'], 3])
+  bucket.isAway = false
+  assert.equal(await sending, false)
+  await aborting
+  await second.end(true)
+  await scene.restart()
+  assert.deepEqual(await scene.contents(), ['2=plain', '3=open'])
+})
