@@ -183,8 +183,13 @@ test('Kafka Streams gives each result once under kills', OPTIONS, async t => {
     await node.start()
     await cluster.heal()
   }
-  // Only its time-out aborts this transaction. The other instance reads the state's changelog.
-  await survive('the loss of an instance', () => instances.killWithinTransaction('second'))
+  // This transaction is open when the brokers die, and only its time-out aborts it. The other
+  // instance takes the state from the changelog.
+  await survive('the loss of an instance and the kill of all brokers', async () => {
+    await instances.killWithinTransaction('second')
+    await Promise.all(cluster.nodes.map(node => node.kill()))
+    await Promise.all(cluster.nodes.map(node => node.start()))
+  })
 
   await flow[Symbol.asyncDispose]()
   const { sent } = flow
