@@ -125,6 +125,7 @@ class TransactionCheck {
     }
     return write =>
       this.#compacted.includes(write.topic) &&
+      write.key !== undefined &&
       (write.isTombstone === true || newest.get(keyOf(write)) !== write.offset)
   }
 

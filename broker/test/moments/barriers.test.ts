@@ -5,48 +5,20 @@
  */
 import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'
-import { describe, test } from 'node:test'
+import { test } from 'node:test'
 import { objectIdOf } from '../../../src/codec/bucket/bucket-layout.ts'
 import { Broker } from '../../src/index.ts'
 import { ERROR } from '../../src/protocol/errors.ts'
 import { eventually, TopicClient } from '../history/topic-client.ts'
-import { type Edit, mutantOf } from './mutants.ts'
+import { mutantOf } from './mutants.ts'
 import { NotedBucket } from './noted-bucket.ts'
 import { quietNode } from './restore-check.ts'
-import { Scene } from './scene.ts'
+import { scenario, TIMEOUT } from './scenario.ts'
+import type { Scene } from './scene.ts'
 import { FIRST_PARTITIONS, type TopicLife } from './topic-life.ts'
 
-const TIMEOUT = { timeout: 240_000 }
 /** More than the first row of a run names. */
 const MANY_OBJECTS = 260
-
-interface Barrier {
-  readonly name: string
-  readonly leftOut: Edit
-  readonly breach: RegExp
-}
-
-function scenario(
-  name: string,
-  play: (scene: Scene) => Promise<void>,
-  ...barriers: Barrier[]
-): void {
-  const breachesOf = async (kind: typeof Broker): Promise<string> => {
-    await using scene = new Scene(kind, kind !== Broker)
-    await play(scene)
-    return (await scene.breaches()).join('\n')
-  }
-  describe(name, () => {
-    test('the restore has no breach', TIMEOUT, async () => {
-      assert.equal(await breachesOf(Broker), '')
-    })
-    for (const { name, leftOut, breach } of barriers) {
-      test(`it has one unless ${name}`, TIMEOUT, async () => {
-        assert.match(await breachesOf(mutantOf(leftOut)), breach)
-      })
-    }
-  })
-}
 
 /** Starts the broker, and writes to both shards. */
 async function filledTopic(scene: Scene, kind = scene.Broker): Promise<TopicLife> {

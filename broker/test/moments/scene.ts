@@ -11,6 +11,7 @@ import type { Broker, BrokerOptions } from '../../src/index.ts'
 import { REGISTRY_PARTITION } from '../../src/topics/rows.ts'
 import { now } from '../history/events.ts'
 import { eventually } from '../history/topic-client.ts'
+import type { TransactionHistory } from '../history/transaction-topics.ts'
 import { describeTopics } from '../topic-calls.ts'
 import { NotedBucket } from './noted-bucket.ts'
 import { checkRestore, type Inspection, type Past, quietNode } from './restore-check.ts'
@@ -24,6 +25,7 @@ export class Scene implements AsyncDisposable {
   readonly Broker: typeof Broker
   /** Is also applied to each restored broker. */
   inspect: Inspection | undefined
+  transactions: TransactionHistory | undefined
   readonly #isMutant: boolean
   readonly #lives: TopicLife[] = []
   readonly #moments: { clusterId: string; time: number }[] = []
@@ -74,8 +76,13 @@ export class Scene implements AsyncDisposable {
   topic(name = 'topic'): TopicLife {
     const life = new TopicLife([this.broker.address], name)
     this.#lives.push(life)
-    this.#ends.push(() => life[Symbol.dispose]())
-    return life
+    return this.own(life)
+  }
+
+  /** Disposes of a client when the scene ends. */
+  own<T extends Disposable>(client: T): T {
+    this.#ends.push(() => client[Symbol.dispose]())
+    return client
   }
 
   /** The partition of a new topic that is not in the registry's shard. */
@@ -101,17 +108,37 @@ export class Scene implements AsyncDisposable {
    * @returns `reached`, which resolves when one is held, and the end of the holding
    */
   holdShipments(): { reached: Promise<unknown>; release: () => void } {
-    let [shard, release]: [string | undefined, () => void] = [undefined, () => {}]
+    let shard: string | undefined
+    const release = this.#holdPuts(key => {
+      const own = tailOfKey(key)?.shard
+      shard ??= own
+      return own !== undefined && own === shard
+    })
+    return { reached: eventually('a shipment', () => shard), release }
+  }
+
+  /**
+   * Lets so many objects of records pass, and holds back the further ones.
+   * @returns `reached`, which waits until those have arrived and one is held, and the end of the holding
+   */
+  holdUploads(passing: number): { reached: () => Promise<unknown>; release: () => void } {
+    const arrived = (): number => this.bucket.changes.filter(({ key }) => objectIdOf(key)).length
+    const end = arrived() + passing
+    let begun = 0
+    const release = this.#holdPuts(key => objectIdOf(key) !== undefined && ++begun > passing)
+    const reached = () => eventually('an upload', () => begun > passing && arrived() >= end)
+    return { reached, release }
+  }
+
+  /** @returns the end of the holding */
+  #holdPuts(isHeld: (key: string) => boolean): () => void {
+    let release = (): void => {}
     const released = new Promise<void>(resolve => {
       release = resolve
     })
     this.#ends.push(release)
-    this.bucket.beforePut = key => {
-      const own = tailOfKey(key)?.shard
-      shard ??= own
-      return own !== undefined && own === shard ? released : undefined
-    }
-    return { reached: eventually('a shipment', () => shard), release }
+    this.bucket.beforePut = key => (isHeld(key) ? released : undefined)
+    return release
   }
 
   /** Waits for something that only a mutant does. */
@@ -139,7 +166,8 @@ export class Scene implements AsyncDisposable {
   async breaches(): Promise<readonly string[]> {
     assert.ok(this.#moments.length > 0, 'a moment was marked')
     for (const { clusterId, time } of this.#moments) {
-      const past: Past = { clusterId, changes: this.bucket.changes, topics: this.#lives }
+      const { bucket, transactions } = this
+      const past: Past = { clusterId, changes: bucket.changes, topics: this.#lives, transactions }
       const { breaches } = await checkRestore(past, time, this.inspect)
       if (breaches.length > 0) return breaches
     }
