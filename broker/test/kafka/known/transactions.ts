@@ -65,6 +65,7 @@ export const OF_TRANSACTIONS: readonly Known[] = [
     kafka: 'aborts it, and answers CONCURRENT_TRANSACTIONS until that is done',
     ours: 'aborts it, and answers when that is done. The epoch rises once, not twice',
     reason: 'Clients save their back-off. All requests wait so for a transaction that is ending',
+    isCommon: true,
     rule: codes(ERROR.CONCURRENT_TRANSACTIONS, NONE),
     example: async run => (await begun(run)).producer.init(),
   },

@@ -24,7 +24,7 @@ export function transactions(isNew: boolean): Sequence {
       [12, step(producer => producer.write(dice.below(2)))],
       [4, step(producer => producer.commitOffset(dice.below(2), dice.below(100)))],
       [8, step(producer => producer.end(dice.chance(55)))],
-      [2, step(producer => initAgain(run, producer))],
+      [3, step(producer => initAgain(run, producer))],
       [3, step(producer => writeWrongly(run, producer))],
       [6, step(producer => askWrongly(run, producer, topic))],
       [5, () => onlooker.fetch()],
@@ -41,9 +41,13 @@ export function transactions(isNew: boolean): Sequence {
   }
 }
 
-/** The list of differences tells why no ongoing transaction is fenced. */
 async function initAgain(run: Run, producer: Transactor): Promise<void> {
   const { dice } = run
+  if (producer.isOngoing && dice.chance(60)) {
+    // A successor fences the transaction. After two requests, both brokers have the same epoch.
+    for (let i = 0; i < 2; i++) await producer.init()
+    return
+  }
   if (producer.isOngoing) await producer.end(dice.chance(50))
   const { producerId, producerEpoch } = producer.identity
   const own = { producerId, producerEpoch }
@@ -83,6 +87,7 @@ async function askWrongly(run: Run, producer: Transactor, { name }: Topic): Prom
     { transactionalId: run.name('unknown') },
     { producerId: 2 ** 40 },
     { producerEpoch: identity.producerEpoch + 2 },
+    ...(identity.producerEpoch < 2 ? [] : [{ producerEpoch: identity.producerEpoch - 2 }]),
   ])
   const unknown = dice.pick([
     { name, partitions: [0, 2] },

@@ -54,7 +54,9 @@ export class Transactor {
     const request = { transactionalId, transactionTimeoutMs: TRANSACTION_MS, ...more }
     const sending = { ...this.sending, from: 'producerId' in more ? 3 : 0 }
     const answer = await this.#run.ask('InitProducerId', request, sending)
-    if (answer?.errorCode === ERROR.NONE) this.#become(answer)
+    if (answer?.errorCode !== ERROR.NONE) return
+    this.#added.clear()
+    this.#become(answer)
   }
 
   #become({ producerId, producerEpoch }: Omit<Identity, 'transactionalId'>): void {
