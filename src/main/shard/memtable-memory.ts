@@ -22,7 +22,8 @@ export class MemtableMemory {
   /** @param bytesMax the size at which a memtable is flushed */
   constructor(io: IoRunner, bytesMax: number) {
     this.#io = io
-    this.sizeBytes = bytesMax + HEADROOM_BYTES
+    // A skip list views its whole buffer as words.
+    this.sizeBytes = 8 * Math.ceil(bytesMax / 8) + HEADROOM_BYTES
   }
 
   /** @returns zeroed memory */

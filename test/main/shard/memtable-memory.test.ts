@@ -59,6 +59,18 @@ test('shards with equal load flush their memtables one after the other', async (
   await rm(dataDir, { recursive: true })
 })
 
+test('the size of a memtable may be any number of bytes', async () => {
+  const dataDir = await temporaryDirectory()
+  const options = { dataDir, objectStore: 'memory:odd-memtables', durability: 'os' } as const
+  const store = await Metastore.open({ ...options, memtableBytesMax: MEMTABLE_BYTES + 1 })
+  const [tp] = oneOfEach()
+  for (let i = 0; i < 300; i++) await store.records('test').put(tp, `key ${i}`, VALUE)
+  await store.flush()
+  assert.equal((await store.records('test').get(tp, 'key 0'))?.length, VALUE.length)
+  await store.close()
+  await rm(dataDir, { recursive: true })
+})
+
 test('returned memory is used again when it was cleared', async () => {
   const cleared: IoTask[] = []
   const run = async (task: IoTask): Promise<null> => {
