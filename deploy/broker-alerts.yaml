@@ -59,6 +59,14 @@ groups:
           summary: "The read replica {{ $labels.instance }} is behind its source"
           description: Its consumers get no new records. Check its access to the source's bucket.
 
+      - alert: WaymarkBrokerTransactionOld
+        expr: waymark_broker_open_transaction_age_seconds > 900
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} has had a transaction open for {{ $value | humanizeDuration }}"
+          description: Consumers with read_committed wait for it. Find it with kafka-transactions.sh list, and check its producer and the bucket.
+
       - alert: WaymarkBrokerUpkeepBehind
         expr: waymark_broker_upkeep_wait_seconds > 3600
         for: 30m

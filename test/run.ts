@@ -20,6 +20,7 @@ const SLOW = [
   ...['store/cluster/slow-', 'store/threads/stalls', '../broker/test/ending'],
   '../broker/test/chaos/',
   '../broker/test/fast/',
+  '../broker/test/transactions/failures',
   '../broker/test/cluster/failures',
   ...['../broker/test/restore/restore', '../broker/test/restore/start'],
   '../broker/test/markers/model',

@@ -2,7 +2,7 @@
 import type { Metastore } from 'waymark'
 import { addressText, clock } from 'waymark/internal'
 import { BrokerNode } from './broker-node.ts'
-import { integer, invalid } from './checks.ts'
+import { integer, invalid, text } from './checks.ts'
 import { type Advertised, addressOfListener, brokersOf } from './cluster/brokers.ts'
 import { type BrokerClusterOptions, type ClusterPlan, planCluster } from './cluster-options.ts'
 import { Ends, endAll, waitUntil } from './ending.ts'
@@ -114,6 +114,15 @@ export class BrokerCluster extends TestCalls implements AsyncDisposable {
     return this.#state.calls.run(async () => {
       const id = groupId(group, 'group')
       return await this.#brokers.patiently(async () => this.#brokers.coordinatorOf(id).nodeId)
+    })
+  }
+
+  /** As coordinatorOf(), for the transactions of a producer. */
+  transactionCoordinatorOf(transactionalId: string): Promise<number> {
+    const brokers = this.#brokers
+    return this.#state.calls.run(async () => {
+      const id = text(transactionalId, 'transactionalId')
+      return await brokers.patiently(async () => brokers.transactionCoordinatorOf(id).nodeId)
     })
   }
 

@@ -114,11 +114,7 @@ export async function openParts(
     counts,
   }
   if (!leadership.isAlone) {
-    const poll = (): void => {
-      topics.poll()
-      transactions.wakeIfUsed()
-    }
-    const timer = clock.setInterval(poll, POLL_MS).unref()
+    const timer = clock.setInterval(() => topics.poll(), POLL_MS).unref()
     ends.add(() => clock.clear(timer))
   }
   // Retention is the matter of a replica's source.

@@ -9,6 +9,8 @@ import type { RequestOf, ResponseOf } from '../protocol/apis.ts'
 import { ERROR, type ErrorCode, KafkaError } from '../protocol/errors.ts'
 import { ProtocolError, WireReader } from '../protocol/wire.ts'
 import type { Topic } from '../topics/registry.ts'
+import { placesOf as allPlacesOf } from '../transactions/changes.ts'
+import { keyOf } from '../upkeep/parts.ts'
 import type { BrokerContext, Client, Handler } from './context.ts'
 
 const KEY_TYPE = { GROUP: 0, TRANSACTION: 1 } as const
@@ -174,17 +176,21 @@ export function hasPartition(topic: Topic | undefined, partition: number): topic
 export const offsetFetch: Handler<'OffsetFetch'> = async (broker, request, client) => {
   const { groupId, topics } = request
   const wanted = client.version < 8 ? [{ groupId, topics, ...NO_MEMBER }] : request.groups
-  const groups = await Promise.all(wanted.map(group => fetchOffsets(broker, group, client)))
+  const groups = await Promise.all(
+    wanted.map(group => fetchOffsets(broker, group, client, request.requireStable)),
+  )
   return { throttleTimeMs: 0, ...groups[0], groups }
 }
 
-/** An offset that was never committed is -1. */
+/** An offset is -1 if it was never committed, or if it must be stable and a transaction holds it. */
 async function fetchOffsets(
-  { groups, topics, refusals }: BrokerContext,
+  { groups, topics, transactions, refusals }: BrokerContext,
   { groupId, topics: wanted, memberId, memberEpoch }: WantedOffsets,
   client: Client,
+  requireStable: boolean,
 ): Promise<GroupOffsets> {
   let offsets: CommittedOffset[] = []
+  let held = new Set<string>()
   const outcome = await refusals.attempt('OffsetFetch', client, groupId, async () => {
     if (wanted?.some(({ name }) => topics.get(name) === undefined)) await topics.refresh()
     const places = wanted?.flatMap(({ name, partitionIndexes }) =>
@@ -192,6 +198,8 @@ async function fetchOffsets(
     )
     const isMember = Boolean(memberId) || memberEpoch >= 0
     const member = isMember ? { memberId: memberId ?? '', memberEpoch } : undefined
+    // Holds first: one write deletes a hold and stores its offsets.
+    if (requireStable) held = new Set(allPlacesOf(await transactions.held(groupId)).map(keyOf))
     offsets = await groups.offsets(groupId, places, member)
     if (offsets.some(({ topicId }) => topics.byId(topicId) === undefined)) await topics.refresh()
   })
@@ -211,11 +219,13 @@ async function fetchOffsets(
     topics: (wanted ?? all).map(({ name, partitionIndexes }) => ({
       name,
       partitions: partitionIndexes.map(partitionIndex => {
-        const found = byTopic.get(name)?.get(partitionIndex)
+        const place = { topicId: topics.get(name)?.topicId ?? '', partition: partitionIndex }
+        const isHeld = errorCode === ERROR.NONE && held.has(keyOf(place))
+        const found = isHeld ? undefined : byTopic.get(name)?.get(partitionIndex)
         return {
           ...{ partitionIndex, committedOffset: found?.offset ?? -1 },
           ...{ committedLeaderEpoch: found?.leaderEpoch ?? -1, metadata: found?.metadata ?? '' },
-          errorCode,
+          errorCode: isHeld ? ERROR.UNSTABLE_OFFSET_COMMIT : errorCode,
         }
       }),
     })),

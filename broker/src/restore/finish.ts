@@ -14,9 +14,11 @@ import { Copy, NO_TEXTS } from '../topics/registry-copy.ts'
 import { NODE_KEY, REGISTRY_ROWS } from '../topics/rows.ts'
 import { type AdoptionOptions, adoptRun } from './adoption.ts'
 import { appendGaps } from './gaps.ts'
+import { endOpenTransactions } from './markers.ts'
 import { readOwner, registryOf, writeOwner } from './owner.ts'
 import { deletePending, settlePending } from './pending.ts'
 import { adviceOn, type BrokerRestoreReport, type PartitionRange } from './report.ts'
+import { preparedCommits, resetTransactions } from './transactions.ts'
 
 const SHARDS_AT_ONCE = 4
 /** More than the source can have given out since its last shipment, or since any restore point. */
@@ -53,7 +55,9 @@ export async function finishRestore(
     skipOffsets(adoption, shard, areWhole[shard]),
   )
   report.gaps = gaps.flat()
+  await endOpenTransactions(adoption, await preparedCommits(store), areWhole)
   await skipProducerIds(store, PRODUCER_IDS_SKIPPED)
+  await resetTransactions(store, areWhole)
   // Clients must not be sent to the addresses of the source's brokers.
   const registry = registryOf(store)
   for (const nodeId of nodes.keys()) await registry.records(REGISTRY_ROWS).delete(NODE_KEY + nodeId)

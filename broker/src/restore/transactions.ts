@@ -3,7 +3,7 @@
  * its row, and its row moves on only after the bucket has all effects. So the commits that are
  * prepared here are the only ones that may be half done; all else that is open is aborted.
  */
-import type { Metastore, PartitionRecords, TopicPartition } from 'waymark'
+import type { Metastore, PartitionRecords } from 'waymark'
 import { clock, inParallel } from 'waymark/internal'
 import {
   GROUP_ROWS,
@@ -20,7 +20,6 @@ import { writesOf } from '../transactions/ledger.ts'
 import {
   groupRowsOf,
   ID_KEY,
-  type Notice,
   noticesOf,
   STATE,
   scanRows,
@@ -28,12 +27,11 @@ import {
   transactionRow,
   transactionRowsOf,
 } from '../transactions/rows.ts'
+import type { PreparedCommit } from './markers.ts'
 
 const WRITES_AT_ONCE = 64
 const WAIT = { overload: 'wait' } as const
 const HOLD_KEYS = { gte: 'hold/', lt: 'hold0' } as const
-
-type PreparedCommit = Omit<Notice, 'topics' | 'groups'> & { partitions: TopicPartition[] }
 
 /** The marker and the partitions of each commit that may be half done. */
 export async function preparedCommits(store: Metastore): Promise<PreparedCommit[]> {
@@ -53,13 +51,19 @@ export async function preparedCommits(store: Metastore): Promise<PreparedCommit[
  * Stores the offsets of the prepared commits, and leaves no transaction, notice or hold. Each
  * transactional id gets a new producer id, so every producer of the source is refused.
  * Call it when the markers are written, and the source's producer ids are skipped.
+ * @param areWhole by shard. A commit with records in one that is not keeps no offsets, so that its
+ *   input is read again
  */
-export async function resetTransactions(store: Metastore): Promise<void> {
+export async function resetTransactions(
+  store: Metastore,
+  areWhole: readonly boolean[],
+): Promise<void> {
   const producerIds = new ProducerIds(store)
   for (const shard of shardsOf(store)) {
     const ids: [id: string, timeoutMs: number][] = []
     for await (const [id, row] of scanRows(store, shard, ID_KEY, transactionRow)) {
-      if (row.state === STATE.PrepareCommit) await storeOffsets(store, row)
+      const isWhole = placesOf(row.topics).every(place => areWhole[store.shardOf(place)])
+      if (row.state === STATE.PrepareCommit && isWhole) await storeOffsets(store, row)
       ids.push([id, row.timeoutMs])
     }
     await inParallel(ids, WRITES_AT_ONCE, async ([id, timeoutMs]) => {

@@ -64,6 +64,13 @@ export class TestBrokers {
     return this.#find(leads, `coordinates the group ${groupId}`)
   }
 
+  /** @throws KafkaError LEADER_NOT_AVAILABLE */
+  transactionCoordinatorOf(id: string): BrokerContext {
+    const leads = ({ transactions, nodeId }: BrokerContext): boolean =>
+      transactions.coordinatorOf(id) === nodeId
+    return this.#find(leads, `coordinates the transactional id ${id}`)
+  }
+
   #find(fits: (broker: BrokerContext) => boolean, role: string): BrokerContext {
     const found = this.alone ?? this.#running().find(({ broker }) => fits(broker))?.broker
     if (found !== undefined) return found

@@ -13,6 +13,7 @@
  *  4. No request learns an epoch that InitProducerId has given to a successor.
  */
 import type { TopicPartition } from 'waymark'
+import { NUMBERS } from '../log/markers.ts'
 import { ERROR, type ErrorCode, KafkaError } from '../protocol/errors.ts'
 import {
   ENDED_BY,
@@ -25,7 +26,6 @@ import {
 
 /** The epoch after this one is only for markers; the producer gets a new id instead. */
 export const EPOCH_MAX = 32_766
-const NUMBERS = 2 ** 31
 /** The metastore takes 1 MiB in a row. The fields of a fixed size fit into the rest. */
 const EFFECT_BYTES_MAX = 1023 * 1024
 /** Upper bounds for the bytes of a list's element, besides its texts and partitions. */

@@ -3,7 +3,7 @@
  * its coordinator: producers talk to it, and it finishes their transactions and watches deadlines.
  * Leaders of partitions and coordinators of groups ask the id's row directly.
  *
- * Nothing runs or is read until the data has the format level of transactions.
+ * Nothing runs or is read until the registry tells that a producer has used a transactional id.
  */
 import type { TopicPartition } from 'waymark'
 import { clock } from 'waymark/internal'
@@ -34,8 +34,10 @@ import {
   type TopicPartitions,
   type TransactionRow,
   transactionRow,
+  USED,
+  USED_KEY,
 } from './rows.ts'
-import { NONE_OPEN, type OpenTransactions, Sweeps } from './sweeps.ts'
+import { NONE_OPEN, Sweeps } from './sweeps.ts'
 
 /** A request waits so long for a transaction to be finished, which saves its client a back-off. */
 const WAIT_MS = 5000
@@ -63,41 +65,50 @@ export class TransactionCoordinator {
   /** By producer id and number. */
   readonly #finishings = new Map<string, Finishing>()
   #sweeps: Sweeps | undefined
-  #isLevelShipped = false
+  #isAnnounced = false
   #isClosed = false
 
   constructor(parts: TransactionParts) {
     this.#parts = parts
     this.#ledger = new Ledger(parts.store)
     this.#holds = new Holds(parts, this.#ledger, this.#late)
-    this.wakeIfUsed()
+    parts.topics.table(USED).onChanged = () => this.#wakeIfUsed()
+    this.#wakeIfUsed()
   }
 
-  /** Begins the sweeps if there may be transactions. Call it when the registry may have changed. */
-  wakeIfUsed(): void {
-    const parts = this.#parts
-    if (this.#isClosed || !parts.topics.level.isRaised || parts.readOnlyReason) return
-    this.#sweeps ??= new Sweeps(parts, this.#ledger, (id, row) => void this.#finish(id, row))
-    this.#late.forgetAll(id => (this.coordinatorOf(id) ?? parts.nodeId) !== parts.nodeId)
+  get #isUsed(): boolean {
+    return this.#parts.topics.table(USED).rows.has(USED_KEY)
+  }
+
+  #wakeIfUsed(): void {
+    if (this.#sweeps !== undefined || this.#isClosed || !this.#isUsed) return
+    this.#sweeps = new Sweeps(this.#parts, this.#ledger, (id, row) => void this.#finish(id, row))
+    this.#parts.store.on('leader', this.#onLeader)
+  }
+
+  readonly #onLeader = (): void => {
+    const { nodeId } = this.#parts
+    this.#late.forgetAll(id => (this.coordinatorOf(id) ?? nodeId) !== nodeId)
+    this.#sweeps?.wake()
   }
 
   /** Ends the requests that wait. The next coordinator finishes what is prepared. */
   close(): void {
     this.#isClosed = true
+    this.#parts.store.off('leader', this.#onLeader)
     for (const finishing of this.#finishings.values()) finishing.giveUp()
     this.#sweeps?.close()
   }
 
   /** Resolves when the transactions and ids are gone that have expired by the broker's time. */
   async catchUp(): Promise<void> {
-    this.wakeIfUsed()
     await this.#sweeps?.catchUp()
     await Promise.all(Array.from(this.#finishings.values(), ({ ended }) => ended))
   }
 
   /** The unfinished transactions as of the last sweep, and the age of the oldest. */
   get open(): { count: number; oldestMs: number } {
-    const { count, oldestStart }: OpenTransactions = this.#sweeps?.open ?? NONE_OPEN
+    const { count, oldestStart } = this.#sweeps?.open ?? NONE_OPEN
     return { count, oldestMs: Math.max(0, this.#parts.now() - oldestStart) }
   }
 
@@ -136,7 +147,7 @@ export class TransactionCoordinator {
       const message = `the timeout of a transaction is ${limits}, not ${timeoutMs}`
       throw new KafkaError(ERROR.INVALID_TRANSACTION_TIMEOUT, message)
     }
-    await this.#raiseLevel()
+    if (!this.#isAnnounced) await this.#announce().catch(refuse)
     const spareId = await producerIds.take()
     const row = await this.#change(id, deadline, found =>
       initProducer(found, producer, timeoutMs, { now: now(), spareId }),
@@ -145,19 +156,17 @@ export class TransactionCoordinator {
     throw new Unfinished(row)
   }
 
-  async #raiseLevel(): Promise<void> {
-    if (this.#isLevelShipped) return
-    const { topics } = this.#parts
-    if (!(await topics.level.raise().catch(refuse))) {
+  /** Tells the other brokers, and a restore, that there are transactions from now on. */
+  async #announce(): Promise<void> {
+    const { topics, now } = this.#parts
+    if (!(await topics.level.raise())) {
       const older = topics.level.olderMembers.join(', ')
       const message = `transactions need this release on all brokers; these are older: ${older}`
       throw new KafkaError(ERROR.COORDINATOR_NOT_AVAILABLE, message)
     }
-    this.wakeIfUsed()
-    await topics.shipped().catch(({ message }: Error) => {
-      throw new KafkaError(ERROR.COORDINATOR_NOT_AVAILABLE, message)
-    })
-    this.#isLevelShipped = true
+    await topics.table(USED).change(() => (this.#isUsed ? [] : [[USED_KEY, { since: now() }]]))
+    await topics.shipped()
+    this.#isAnnounced = true
   }
 
   async addPartitions(sender: Sender, places: readonly TopicPartition[]): Promise<void> {
@@ -274,9 +283,11 @@ export class TransactionCoordinator {
     await this.#holds.add(request)
   }
 
-  /** For each unfinished transaction with offsets of the group: their partitions. */
-  held(groupId: string): Promise<TopicPartitions[][]> {
-    return this.#holds.held(groupId)
+  /** The partitions in which an unfinished transaction may change the group's offset. */
+  async held(groupId: string): Promise<TopicPartitions[]> {
+    // In a cluster, the copy of the registry may be older than a hold.
+    if (!this.#isUsed && this.#parts.leadership.isAlone) return []
+    return await this.#holds.held(groupId)
   }
 }
 

@@ -94,25 +94,25 @@ export class Holds {
 
   async #write(request: OffsetsRequest, row: HoldRow, before: Hold | undefined): Promise<void> {
     const { store, groups } = this.#parts
-    const { groupId, generationId } = request
+    const { groupId } = request
     const [rows, key] = [groupRowsOf(store, groupId), holdKey(groupId, row.producerId)]
     const put = { type: 'put', key, value: holdRow.encode(row) } as const
-    const member = { ...request, generationIdOrMemberEpoch: generationId }
-    await groups.commitInTransaction(member, async term => {
+    const write = async (term: number): Promise<void> => {
       const read = { key, value: before?.value }
       if (await compareAndWrite(rows, [read], [put], term).catch(refuse)) return
       const message = 'another request of this producer has come in between'
       throw new KafkaError(ERROR.COORDINATOR_LOAD_IN_PROGRESS, message)
-    })
+    }
+    const member = { ...request, generationIdOrMemberEpoch: request.generationId }
+    await groups.commitInTransaction(member, write, request.offsets)
   }
 
   /**
    * The partitions whose offsets an unfinished transaction may change. Read the offsets afterwards.
    * @throws KafkaError
    */
-  async held(groupId: string): Promise<TopicPartitions[][]> {
-    const { store, groups, nodeId, leadership, topics } = this.#parts
-    if (leadership.isAlone && !topics.level.isRaised) return []
+  async held(groupId: string): Promise<TopicPartitions[]> {
+    const { store, groups, nodeId } = this.#parts
     checkGroupId(groupId)
     if (groups.coordinatorOf(groupId) !== nodeId) throw notCoordinator()
     const rows = groupRowsOf(store, groupId)
@@ -124,7 +124,7 @@ export class Holds {
       return (await rows.get(hold.key)) === undefined ? [] : hold.row.topics
     }
     const holds = await holdsOf(rows, groupId).catch(refuse)
-    return await Promise.all(holds.map(placesOf)).catch(refuse)
+    return (await Promise.all(holds.map(placesOf)).catch(refuse)).flat()
   }
 }
 

@@ -79,6 +79,8 @@ export async function compareAndWrite(
 
 /** Clients ask again after a failure of the metastore, also if the fate of a write is unknown. */
 export function refuse(error: unknown): never {
-  if (!(error instanceof MetastoreError) || DEFECTS.includes(error.code)) throw error
-  throw new KafkaError(ERROR.COORDINATOR_NOT_AVAILABLE, error.message)
+  const isTimeout = error instanceof KafkaError && error.code === ERROR.REQUEST_TIMED_OUT
+  const isPassing = error instanceof MetastoreError && !DEFECTS.includes(error.code)
+  if (!(isTimeout || isPassing)) throw error
+  throw new KafkaError(ERROR.COORDINATOR_NOT_AVAILABLE, (error as Error).message)
 }

@@ -2,6 +2,7 @@
  * The rows of transactions, and where they are. docs/formats.md has the formats.
  *
  *   place             kind           key                      value
+ *   the registry      topics         used/transactions        since when any id has had a row
  *   a shard's home    transactions   id/{transactional id}    its producer and its transaction
  *                                    due/{transactional id}   the deadline, while one is unfinished
  *                     notices        u64 producer id          an outcome that the shard must apply
@@ -23,6 +24,7 @@ import {
   uuid,
 } from '../protocol/schema.ts'
 import { homeOf } from '../topics/home.ts'
+import type { TableKind } from '../topics/row-table.ts'
 import { type RowFormat, rowFormat } from '../topics/rows.ts'
 
 export const ID_KEY = 'id/'
@@ -101,6 +103,13 @@ const holdFields = {
 }
 export type HoldRow = StructOf<typeof holdFields>
 export const holdRow: RowFormat<HoldRow> = rowFormat(struct(holdFields))
+
+/** Brokers learn by this row of the registry that they must look for transactions. */
+export const USED: TableKind<{ since: number }> = {
+  prefix: 'used/',
+  format: rowFormat(struct({ since: int64 })),
+}
+export const USED_KEY = 'transactions'
 
 /** The shard whose home has the id's rows, and whose leader is its coordinator. */
 export function shardOfTransaction(store: Metastore, transactionalId: string): number {

@@ -17,7 +17,7 @@ const IDLE_ID_MS = 7 * 86_400_000
 const EXPIRY_INTERVAL_MS = 3_600_000
 
 /** The unfinished transactions that a broker coordinates. */
-export interface OpenTransactions {
+interface OpenTransactions {
   readonly count: number
   /** In milliseconds since 1970; Infinity without any. */
   readonly oldestStart: number
@@ -51,11 +51,13 @@ export class Sweeps {
       work: () => this.#sweep(),
       onFailure: err => parts.logger.debug({ err }, 'transactions were not looked at; tries again'),
     })
-    parts.store.on('leader', this.#wake)
-    this.#wake()
+    this.wake()
   }
 
-  readonly #wake = (): void => this.#loop.wake()
+  /** Sweeps now. Call it when leaders have changed. */
+  wake(): void {
+    this.#loop.wake()
+  }
 
   /** Resolves when a sweep that has begun after the call has ended, and idle ids are deleted. */
   async catchUp(): Promise<void> {
@@ -65,7 +67,6 @@ export class Sweeps {
 
   /** A sweep under way is not waited for: it may be asking a shard that has no leader. */
   close(): void {
-    this.#parts.store.off('leader', this.#wake)
     this.#notices?.close()
     void this.#loop.close()
   }

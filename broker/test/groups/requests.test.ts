@@ -56,6 +56,7 @@ before(async () => {
     advertised,
     topics,
     groups,
+    transactions: { expectOffered() {}, coordinatorOf: () => 1, held: async () => [] },
     logger,
     refusals,
     counts: new Counts(),
@@ -214,7 +215,7 @@ function newOffset(
   }
 }
 
-test('FindCoordinator names this broker, and no coordinator for transactions', async () => {
+test('FindCoordinator names this broker, and no coordinator of an unknown type', async () => {
   for (const version of VERSIONS.slice(0, 6)) {
     const names = { key: 'a', coordinatorKeys: ['a', 'b'] }
     const answer = await call('FindCoordinator', version, names)
@@ -224,9 +225,9 @@ test('FindCoordinator names this broker, and no coordinator for transactions', a
       assert.deepEqual([errorCode, nodeId, host, port], [ERROR.NONE, 1, 'broker.test', 9092])
     }
     if (version === 0) continue
-    const refused = await call('FindCoordinator', version, { ...names, keyType: 1 })
+    const refused = await call('FindCoordinator', version, { ...names, keyType: 9 })
     const [{ errorCode }] = version < 4 ? [refused] : refused.coordinators
-    assert.equal(errorCode, ERROR.TRANSACTIONAL_ID_AUTHORIZATION_FAILED)
+    assert.equal(errorCode, ERROR.INVALID_REQUEST)
   }
 })
 

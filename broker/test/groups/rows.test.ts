@@ -11,19 +11,9 @@ import {
   partitionOfGroup,
   partitionOfOffsetKey,
 } from '../../src/groups/rows.ts'
+import { checkRow } from '../golden-rows.ts'
 
 const TOPIC_ID = '00112233-4455-6677-8899-aabbccddeeff'
-
-/** Rows that earlier versions have written must stay readable. */
-function checkRow<T>(
-  format: { encode(content: T): Uint8Array; decode(row: Uint8Array): T },
-  content: T,
-  golden: string,
-): void {
-  const hex = golden.replaceAll(/\s/g, '')
-  assert.equal(Buffer.from(format.encode(content)).toString('hex'), hex)
-  assert.deepEqual(format.decode(Buffer.from(hex, 'hex')), content)
-}
 
 test('the rows have the bytes that docs/formats.md describes', () => {
   checkRow(

@@ -38,7 +38,7 @@ test('alerts, dashboard and docs name only metrics and labels that brokers have'
     return [name, namesOf(one.labels)]
   })
   assert.deepEqual(documented, real)
-  const fixed = ['step', 'cause', 'from', 'rule', 'share', 'purpose']
+  const fixed = ['step', 'cause', 'from', 'rule', 'share', 'purpose', 'outcome']
   for (const value of series.flatMap(({ labels }) => fixed.flatMap(name => labels[name] ?? []))) {
     assert.ok(docs.includes(`\`${value}\``), `the docs lack ${value}`)
   }
@@ -69,6 +69,7 @@ const CASES: Record<string, readonly (readonly [series: string, well: string, si
   ],
   FrequentRebalances: [['rebalances_total{', '0+1', '0+10']],
   ReplicaBehind: [['replica_lag_seconds{', '3+0', '3+60']],
+  TransactionOld: [['open_transaction_age_seconds{', '50+0', '0+60']],
   UpkeepBehind: [['upkeep_wait_seconds{rule="gather",', '90+0', '0+60']],
   UpkeepFails: [['upkeep_failures_total{rule="compact",', '9+0', '9+0.1']],
   CompactionStuck: [['uncompactable_partitions{', '0+0', '1+0']],

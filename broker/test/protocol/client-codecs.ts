@@ -42,6 +42,14 @@ function also(request: unknown, second: Readonly<Record<string, string>>): unkno
   })
 }
 
+/** The fields of AddPartitionsToTxn by their plain names. */
+function addedBy(request: RequestOf<'AddPartitionsToTxn'>): object {
+  return {
+    ...{ transactionalId: request.v3AndBelowTransactionalId, topics: request.v3AndBelowTopics },
+    ...{ producerId: request.v3AndBelowProducerId, producerEpoch: request.v3AndBelowProducerEpoch },
+  }
+}
+
 // ---------------------------------------------------------------- kafkajs
 
 interface KafkajsApi {
@@ -118,6 +126,10 @@ const KAFKAJS: ArgumentsOf = {
     return { topicPartitions, timeout: timeoutMs, validateOnly }
   },
   DeleteGroups: ({ groupsNames }) => groupsNames,
+  AddPartitionsToTxn: request => also(addedBy(request), PARTITION),
+  EndTxn: request => also(request, { committed: 'transactionResult' }),
+  TxnOffsetCommit: request =>
+    also(request, { ...PARTITION, committedOffset: 'offset', committedMetadata: 'metadata' }),
 }
 
 export const kafkajsCodecs: readonly ClientCodec[] = names.flatMap(api => {
@@ -218,6 +230,22 @@ const PLATFORMATIC: ArgumentsOf = {
   DeleteGroups: ({ groupsNames }) => [groupsNames],
   IncrementalAlterConfigs: ({ resources, validateOnly }) => [resources, validateOnly],
   OffsetDelete: ({ groupId, topics }) => [groupId, topics],
+  AddPartitionsToTxn: request => [[addedBy(request)]],
+  AddOffsetsToTxn: ({ transactionalId, producerId, producerEpoch, groupId }) => {
+    return [transactionalId, BigInt(producerId), producerEpoch, groupId]
+  },
+  EndTxn: ({ transactionalId, producerId, producerEpoch, committed }) => {
+    return [transactionalId, BigInt(producerId), producerEpoch, committed]
+  },
+  TxnOffsetCommit: request => {
+    const { transactionalId, groupId, producerId, producerEpoch, generationId } = request
+    const member = [generationId, request.memberId, request.groupInstanceId]
+    return [transactionalId, groupId, BigInt(producerId), producerEpoch, ...member, request.topics]
+  },
+  DescribeTransactions: ({ transactionalIds }) => [transactionalIds],
+  ListTransactions: ({ stateFilters, producerIdFilters, durationFilter }) => {
+    return [stateFilters, producerIdFilters.map(BigInt), BigInt(durationFilter)]
+  },
   ConsumerGroupHeartbeat: request => {
     const { groupId, memberId, memberEpoch, instanceId, rackId, rebalanceTimeoutMs } = request
     const member = [groupId, memberId, memberEpoch, instanceId, rackId, rebalanceTimeoutMs]

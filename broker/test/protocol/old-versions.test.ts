@@ -141,8 +141,8 @@ test('the reasons that answers have no room for are logged', async context => {
   await produce(session, 7, batchBytes({ count: 2 }))
   const partitions = [{ partitionIndex: 0, timestamp: -9 }]
   await call('ListOffsets', 1, { replicaId: -1, topics: [{ name: 't', partitions }] })
-  await call('InitProducerId', 0, { transactionalId: 'x', transactionTimeoutMs: 1 })
-  await call('FindCoordinator', 1, { key: 'x', keyType: 1 })
+  await call('InitProducerId', 0, { transactionalId: '', transactionTimeoutMs: 1 })
+  await call('FindCoordinator', 1, { key: 'x', keyType: 9 })
   const metadata = await call('Metadata', 4, { topics: [{ name: 'no/name' }] })
   assert.equal(metadata.topics[0].errorCode, ERROR.INVALID_TOPIC_EXCEPTION)
   const offset = { partitionIndex: 0, committedOffset: 1, committedMetadata: 'm'.repeat(4097) }
@@ -150,8 +150,8 @@ test('the reasons that answers have no room for are logged', async context => {
   assert.deepEqual(warnings, [
     'Produce: record 1 of the batch is missing: the count is 2',
     'ListOffsets: version 1 has no special timestamp -9',
-    'InitProducerId: this broker has no transactions',
-    'FindCoordinator: this broker has no transactions',
+    'InitProducerId: a transactional id has 1 to 1024 bytes',
+    'FindCoordinator: there are no coordinators of type 9',
     'Metadata: the name of a topic has 1 to 249 characters of [a-zA-Z0-9._-], and is not . or ..',
     'OffsetCommit: the metadata of an offset has at most 4096 characters',
   ])

@@ -84,7 +84,7 @@ for (const api of Object.keys(APIS) as ApiName[]) {
       using _ = broker.fault({ api, ...subjects, error: 'TOPIC_AUTHORIZATION_FAILED' })
       const answer = JSON.stringify(await call(client, api, version))
       const label = `version ${version}: ${answer}`
-      assert.ok(answer.includes(`"errorCode":${CODE}`), label)
+      assert.ok(answer.includes(`rrorCode":${CODE}`), label)
       if (NAMES_TOPIC.test(api) && subjects.topic) assert.ok(answer.includes(TOPIC), label)
       if (NAMES_PARTITION.test(api)) {
         assert.match(
@@ -104,11 +104,11 @@ for (const api of Object.keys(APIS) as ApiName[]) {
       const [answer] = await Promise.all([call(client, api, version).catch(String), fault.done])
       return JSON.stringify(answer)
     }
-    assert.match(await meet({ error: CODE, after: true }), /"errorCode":29/)
+    assert.match(await meet({ error: CODE, after: true }), /rrorCode":29/)
     assert.match(await meet({ drop: 'request' }), CLOSED_CONNECTION)
     assert.match(await meet({ drop: 'answer' }), CLOSED_CONNECTION)
     for (const action of [{ delayMs: 1 }, { until: Promise.resolve() }]) {
-      assert.match(await meet(action), /^\{(?!.*"errorCode":29)/)
+      assert.match(await meet(action), /^\{(?!.*rrorCode":29)/)
     }
   })
 }

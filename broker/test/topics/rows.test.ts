@@ -3,17 +3,11 @@ import { test } from 'node:test'
 import { producerIdRow } from '../../src/topics/producer-ids.ts'
 import {
   brokerRow,
-  type RowFormat,
   TOPIC_STATE,
   topicRow,
   versionRow,
 } from '../../src/topics/rows.ts'
-
-/** Stored rows look like this for ever: a later format needs another first byte. */
-function checkRow<T>(format: RowFormat<T>, content: T, hex: string): void {
-  assert.equal(Buffer.from(format.encode(content)).toString('hex'), hex.replaceAll(' ', ''))
-  assert.deepEqual(format.decode(Buffer.from(hex.replaceAll(' ', ''), 'hex')), content)
-}
+import { checkRow } from '../golden-rows.ts'
 
 test('the rows of the registry have the documented bytes', () => {
   checkRow(versionRow, { changes: 258 }, '01 0000000000000102 00')

@@ -5,12 +5,10 @@ import { leadersOf, until, WireClient } from '../../bench/wire-client.ts'
 import { APIS, type ApiName, type RequestOf, type ResponseOf } from '../../src/protocol/apis.ts'
 import { ERROR } from '../../src/protocol/errors.ts'
 import { complete, type Sketch } from '../../src/protocol/sketch.ts'
-import { batchBytes, withChecksum } from '../batches.ts'
+import { batchBytes } from '../batches.ts'
 import { call } from '../cluster/calls.ts'
 
 const [GROUP, TRANSACTION] = [0, 1]
-const ATTRIBUTES_AT = 21
-const IS_TRANSACTIONAL = 0x10
 /** Clients ask again after these. */
 const PASSING: readonly number[] = [
   ...[ERROR.NOT_LEADER_OR_FOLLOWER, ERROR.REQUEST_TIMED_OUT, ERROR.NOT_ENOUGH_REPLICAS],
@@ -109,10 +107,9 @@ export class WireProducer implements Disposable {
     const keyOf = (index: number): string => `${producerId} ${producerEpoch} ${name} ${index}`
     const sequences = partitions.map(index => this.#sequences.get(keyOf(index)) ?? 0)
     const partitionData = partitions.map((index, i) => {
-      const content = { timestamps: [Date.now()], value: Buffer.from(value) }
+      const content = { timestamps: [Date.now()], value: Buffer.from(value), isTransactional: true }
       const bytes = batchBytes({ ...content, producerId, producerEpoch, baseSequence: sequences[i] })
-      bytes.writeInt16BE(IS_TRANSACTIONAL, ATTRIBUTES_AT)
-      return { index, records: [withChecksum(bytes)] }
+      return { index, records: [bytes] }
     })
     const leader = (await leadersOf(this.address, name))[partitions[0]]
     if (leader === undefined) return ERROR.NOT_LEADER_OR_FOLLOWER

@@ -1,6 +1,6 @@
 /** Goal: the rows of transactions keep the bytes that docs/formats.md describes. */
 import { test } from 'node:test'
-import { dueRow, holdRow, noticeRow, transactionRow } from '../../src/transactions/rows.ts'
+import { dueRow, holdRow, noticeRow, transactionRow, USED } from '../../src/transactions/rows.ts'
 import { checkRow } from '../golden-rows.ts'
 
 const topicId = '00112233-4455-6677-8899-aabbccddeeff'
@@ -23,6 +23,7 @@ test('the rows of transactions have their bytes', () => {
     `01 0000000000000007 0002 0000000000000007 0001 00 0000ea60 02 00000005
      0000000000000010 0000000000000011 0000000000000007 0001 0002 01 00 00 ${TOPICS} ${GROUPS} 00`,
   )
+  checkRow(USED.format, { since: 16 }, '01 0000000000000010 00')
   checkRow(dueRow, { startedAt: 16, deadline: 32 }, '01 0000000000000010 0000000000000020 00')
   checkRow(
     noticeRow,
