@@ -78,9 +78,10 @@ async function apply(
 }
 
 async function appendMarkers({ topics, logs }: TransactionParts, notice: Notice): Promise<void> {
-  // A topic that is still unknown afterwards was deleted, and needs no marker.
   if (notice.topics.some(({ topicId }) => topics.byId(topicId) === undefined)) {
     await topics.refresh()
+    // A topic that is still unknown needs no marker, once no restore can undo its deletion.
+    await topics.shipped()
   }
   const append = async ({ topicId, partition }: TopicPartition): Promise<void> => {
     const topic = topics.byId(topicId)

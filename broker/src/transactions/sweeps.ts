@@ -4,7 +4,7 @@
  * so a new leader needs no other step.
  */
 import { clock, inParallel, Loop } from 'waymark/internal'
-import { isPrepared, isUnfinished, timeOut } from './changes.ts'
+import { EPOCH_MAX, isPrepared, isSame, isUnfinished, timeOut } from './changes.ts'
 import type { Ledger } from './ledger.ts'
 import { NoticeReader } from './notices.ts'
 import type { TransactionParts } from './parts.ts'
@@ -17,17 +17,17 @@ const IDLE_ID_MS = 7 * 86_400_000
 const EXPIRY_INTERVAL_MS = 3_600_000
 
 /** The unfinished transactions that a broker coordinates. */
-interface OpenTransactions {
+interface Census {
   readonly count: number
   /** In milliseconds since 1970; Infinity without any. */
   readonly oldestStart: number
 }
 
-export const NONE_OPEN: OpenTransactions = { count: 0, oldestStart: Number.POSITIVE_INFINITY }
+export const NONE_OPEN: Census = { count: 0, oldestStart: Number.POSITIVE_INFINITY }
 
 export class Sweeps {
   /** As of the last sweep. */
-  open: OpenTransactions = NONE_OPEN
+  open: Census = NONE_OPEN
   readonly #parts: TransactionParts
   readonly #ledger: Ledger
   readonly #finish: (id: string, row: TransactionRow) => void
@@ -78,22 +78,34 @@ export class Sweeps {
   }
 
   async #meetDeadlines(): Promise<void> {
-    const { store, leadership, producerIds, now } = this.#parts
+    const { store, leadership, now } = this.#parts
     let { count, oldestStart } = NONE_OPEN
-    const due: [id: string, isOngoing: boolean][] = []
+    const due: string[] = []
     for (const shard of leadership.shards) {
       for await (const [id, { startedAt, deadline }] of scanRows(store, shard, DUE_KEY, dueRow)) {
         count++
         oldestStart = Math.min(oldestStart, startedAt)
-        if (deadline <= now()) due.push([id, deadline > 0])
+        if (deadline <= now()) due.push(id)
       }
     }
     this.open = { count, oldestStart }
-    await inParallel(due, IDS_AT_ONCE, async ([id, isOngoing]) => {
-      const given = isOngoing && { spareId: await producerIds.take(), now: now() }
-      const row = await this.#ledger.change(id, row => (row && given ? timeOut(row, given) : row))
-      if (row !== undefined && isPrepared(row)) this.#finish(id, row)
-    })
+    // One id that fails must not keep the others from their deadlines.
+    const failures: unknown[] = []
+    await inParallel(due, IDS_AT_ONCE, id =>
+      this.#end(id).catch(error => void failures.push(error)),
+    )
+    if (failures.length > 0) throw failures[0]
+  }
+
+  async #end(id: string): Promise<void> {
+    const { producerIds, now } = this.#parts
+    const found = await this.#ledger.read(id)
+    if (found === undefined) return
+    const spareId = found.producerEpoch === EPOCH_MAX ? await producerIds.take() : -1
+    const row = await this.#ledger.change(id, row =>
+      row && isSame(row, found) ? timeOut(row, { now: now(), spareId }) : row,
+    )
+    if (row !== undefined && isPrepared(row)) this.#finish(id, row)
   }
 
   async #expire(): Promise<void> {
