@@ -64,6 +64,9 @@ export interface Client {
   /** The command of a process that joins a group. group-member.ts says what it prints. */
   memberCommand(broker: string, topic: string, group: string): readonly string[]
 
+  /** Absent: the client has only the classic protocol for groups. */
+  readonly consumerProtocol?: ConsumerProtocol
+
   /** 0: there is no such topic. */
   countPartitions(broker: string, topic: string): Promise<number>
 
@@ -90,6 +93,12 @@ export interface Transactions {
    * @param commits false: the transaction is aborted
    */
   copy(broker: string, from: string, to: string, commits: boolean): Promise<void>
+}
+
+/** The calls that differ for groups of KIP-848. */
+export interface ConsumerProtocol extends Pick<Client, 'memberCommand'> {
+  /** Absent: the client cannot describe such a group. */
+  readonly describeGroup?: Admin['describeGroup']
 }
 
 export interface Admin {

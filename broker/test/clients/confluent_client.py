@@ -88,6 +88,15 @@ def consume(broker, topic, count, start, fetch_wait_ms):
 
 
 def join(broker, topic, group, session_ms, heartbeat_ms, fetch_wait_ms):
+    times = {"session.timeout.ms": session_ms, "heartbeat.interval.ms": heartbeat_ms}
+    be_member(broker, topic, group, fetch_wait_ms, times)
+
+
+def join_consumer_group(broker, topic, group, fetch_wait_ms):
+    be_member(broker, topic, group, fetch_wait_ms, {"group.protocol": "consumer"})
+
+
+def be_member(broker, topic, group, fetch_wait_ms, protocol):
     membership = Membership()
     consumer = Consumer(
         {
@@ -95,12 +104,23 @@ def join(broker, topic, group, session_ms, heartbeat_ms, fetch_wait_ms):
             "group.id": group,
             "auto.offset.reset": "earliest",
             "enable.auto.commit": False,
-            "session.timeout.ms": session_ms,
-            "heartbeat.interval.ms": heartbeat_ms,
             "fetch.wait.max.ms": fetch_wait_ms,
+            **protocol,
         }
     )
-    consumer.subscribe([topic], on_assign=lambda _, places: membership.print_assigned(places))
+    # With the consumer protocol, the callbacks get only the partitions that move.
+    owned = {}
+
+    def add(_, places):
+        owned.update({place.partition: place for place in places})
+        membership.print_assigned(owned.values())
+
+    def remove(_, places):
+        for place in places:
+            owned.pop(place.partition, None)
+        membership.print_assigned(owned.values())
+
+    consumer.subscribe([topic], on_assign=add, on_revoke=remove)
     while membership.is_active:
         message = consumer.poll(0.1)
         if message is not None and message.error() is None:
@@ -155,6 +175,11 @@ def list_groups(broker):
 def describe_group(broker, group):
     [found] = connect(broker).list_groups(group, SECONDS_MAX)
     return {"state": found.state.lower(), "members": len(found.members)}
+
+
+def describe_consumer_group(broker, group):
+    found = administer(broker, lambda client: client.describe_consumer_groups([group]))
+    return {"state": found.state.name.lower(), "members": len(found.members)}
 
 
 def delete_group(broker, group):

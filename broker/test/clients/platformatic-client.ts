@@ -166,6 +166,9 @@ export const platformaticClient: Client = {
   },
 
   memberCommand: (...place) => [process.execPath, NODE_MEMBER, 'platformatic', ...place],
+  consumerProtocol: {
+    memberCommand: (...place) => [...platformaticClient.memberCommand(...place), 'consumer'],
+  },
 
   countPartitions: (broker, topic) =>
     withAdmin(broker, async kafka => {
@@ -192,23 +195,32 @@ export async function joinByPlatformatic(
   broker: string,
   topic: string,
   group: string,
+  protocol = 'classic',
 ): Promise<() => Promise<void>> {
+  const { session: sessionTimeout, heartbeat: heartbeatInterval } = GROUP_TIMES
   const consumer = new Consumer({
     ...optionsOf(broker),
     ...{ groupId: group, maxWaitTime: FETCH_WAIT_MS, autocommit: false },
-    sessionTimeout: GROUP_TIMES.session,
-    heartbeatInterval: GROUP_TIMES.heartbeat,
+    ...(protocol === 'classic'
+      ? { sessionTimeout, heartbeatInterval }
+      : { groupProtocol: 'consumer' as const }),
     rebalanceTimeout: GROUP_TIMES.rebalance,
   })
   const options = { mode: 'committed', fallbackMode: 'earliest' } as const
   const stream = await consumer.consume({ ...options, topics: [topic] })
   // After a rebalance this client still delivers the Fetch that was under way, also for partitions
   // that it has lost. So the member reports its new partitions only when that Fetch has ended.
-  stream.on('offsets', () => {
+  let reported: string | undefined
+  const report = (): void => {
     const partitions = (consumer.assignments ?? []).flatMap(assignment => assignment.partitions)
-    const names = partitions.map(partition => `${topic} [${partition}]`)
-    stream.once('fetch', () => console.log(`assigned: ${names.join(', ')}`))
-  })
+    const names = partitions.map(partition => `${topic} [${partition}]`).join(', ')
+    if (protocol !== 'classic' && names === reported) return
+    reported = names
+    stream.once('fetch', () => console.log(`assigned: ${names}`))
+  }
+  // With the consumer protocol, no event tells that partitions were taken away.
+  if (protocol === 'classic') stream.on('offsets', report)
+  else stream.on('fetch', report)
   const read = async (): Promise<void> => {
     for await (const { partition, offset, value, commit } of stream) {
       console.log(`${partition} ${offset} ${value}`)

@@ -8,6 +8,7 @@ import {
   type Admin,
   type Client,
   type Codec,
+  type ConsumerProtocol,
   FETCH_WAIT_MS,
   GROUP_TIMES,
   type Transactions,
@@ -20,6 +21,8 @@ export interface Features {
   readonly canDeleteGroups: boolean
   /** Default: false. */
   readonly hasTransactions?: boolean
+  /** Default: false. */
+  readonly hasConsumerProtocol?: boolean
 }
 
 export function programClient(
@@ -45,12 +48,19 @@ export function programClient(
     transact: (...args) => pool.call(['transact', ...args]),
     copy: (...args) => pool.call(['copy', ...args]),
   }
+  const consumerProtocol: ConsumerProtocol = {
+    memberCommand: (...place) => {
+      return [...command, JSON.stringify(['join_consumer_group', ...place, FETCH_WAIT_MS])]
+    },
+    describeGroup: (...args) => pool.call(['describe_consumer_group', ...args]),
+  }
   return {
     name,
     codecs: features.codecs,
     canBeIdempotent: features.canBeIdempotent,
     admin,
     ...(features.hasTransactions && { transactions }),
+    ...(features.hasConsumerProtocol && { consumerProtocol }),
     produce: (broker, topic, messages, { codecs = UNCOMPRESSED, isIdempotent = false } = {}) =>
       pool.call(['produce', broker, topic, messages, codecs, isIdempotent]),
     consume: (broker, topic, count, start = 'beginning', onReady) => {

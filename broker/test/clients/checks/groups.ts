@@ -7,7 +7,8 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { Broker } from '../../../src/index.ts'
-import type { Client } from '../client.ts'
+import { call } from '../../cluster/calls.ts'
+import { type Client, type ConsumerProtocol, GROUP_TIMES, type GroupState } from '../client.ts'
 import { skipOf } from '../clients.ts'
 import { GroupMember, type MemberEvent } from '../group-member.ts'
 import { kafkajsClient, produceEvenly, waitForCommits } from '../kafkajs-client.ts'
@@ -27,16 +28,47 @@ export function testGroups(clients: readonly Client[]): void {
       ),
     )
   })
+
+  test('groups of the consumer protocol', { timeout: 120_000, concurrency: true }, async t => {
+    // Some clients do not join again when a slow machine has let their session end.
+    await using broker = await Broker.start({ consumerSessionMs: 2 * GROUP_TIMES.session })
+    const able = clients.filter(({ consumerProtocol }) => consumerProtocol !== undefined)
+    await Promise.all(
+      able.map((client, i) =>
+        t.test(client.name, { skip: skipOf(client) }, () =>
+          checkGroup(broker.address, client, `group-${i}`, client.consumerProtocol),
+        ),
+      ),
+    )
+  })
 }
 
-/** @param group also the name of its topic */
-async function checkGroup(address: string, client: Client, group: string): Promise<void> {
+/** It fails for a classic group, to which some clients fall back without a word. */
+async function describeByWire(address: string, group: string): Promise<GroupState> {
+  const { groups } = await call(address, 'ConsumerGroupDescribe', 1, { groupIds: [group] })
+  assert.equal(groups[0].errorMessage, null)
+  return { state: groups[0].groupState.toLowerCase(), members: groups[0].members.length }
+}
+
+/** @param group also the name of its topic @param protocol default: the classic one */
+async function checkGroup(
+  address: string,
+  client: Client,
+  group: string,
+  protocol?: ConsumerProtocol,
+): Promise<void> {
   const { admin = kafkajsClient.admin } = client
+  const expectState = async (expected: GroupState): Promise<void> => {
+    const calls = protocol ? [describeByWire, protocol.describeGroup] : [admin.describeGroup]
+    for (const describe of calls.filter(one => one !== undefined)) {
+      assert.deepEqual(await describe(address, group), expected)
+    }
+  }
   await admin.createTopic(address, group, PARTITIONS)
   const events: MemberEvent[] = []
   const sent: string[] = []
   const join = (): GroupMember => {
-    return new GroupMember(client.memberCommand(address, group, group), events)
+    return new GroupMember((protocol ?? client).memberCommand(address, group, group), events)
   }
   const isReceived = ({ name }: MemberEvent): boolean => name === 'received'
   const produceAndWait = async (): Promise<void> => {
@@ -53,7 +85,7 @@ async function checkGroup(address: string, client: Client, group: string): Promi
   await using second = join()
   await Promise.all([first.has(2), second.has(2)])
   await produceAndWait()
-  assert.deepEqual(await admin.describeGroup(address, group), { state: 'stable', members: 2 })
+  await expectState({ state: 'stable', members: 2 })
   await second.leave()
   await first.has(4)
   await produceAndWait()
@@ -68,7 +100,7 @@ async function checkGroup(address: string, client: Client, group: string): Promi
   await produceAndWait()
 
   await first.leave()
-  assert.deepEqual(await admin.describeGroup(address, group), { state: 'empty', members: 0 })
+  await expectState({ state: 'empty', members: 0 })
   await using restarted = join()
   await produceAndWait()
   await restarted.leave()

@@ -140,15 +140,24 @@ public class JavaClient {
   /** Prints what group-member.ts reads, until SIGTERM. */
   static void join(
       String broker, String topic, String group, int sessionMs, int heartbeatMs, int fetchWaitMs) {
+    beMember(broker, topic, group, fetchWaitMs,
+        Map.of("session.timeout.ms", sessionMs, "heartbeat.interval.ms", heartbeatMs));
+  }
+
+  static void joinConsumerGroup(String broker, String topic, String group, int fetchWaitMs) {
+    beMember(broker, topic, group, fetchWaitMs, Map.of("group.protocol", "consumer"));
+  }
+
+  private static void beMember(
+      String broker, String topic, String group, int fetchWaitMs, Map<String, Object> protocol) {
     leaveOnSigterm(Thread.currentThread());
-    Map<String, Object> config = Map.of(
+    var config = new HashMap<String, Object>(protocol);
+    config.putAll(Map.of(
         "bootstrap.servers", broker,
         "group.id", group,
         "auto.offset.reset", "earliest",
         "enable.auto.commit", false,
-        "session.timeout.ms", sessionMs,
-        "heartbeat.interval.ms", heartbeatMs,
-        "fetch.max.wait.ms", fetchWaitMs);
+        "fetch.max.wait.ms", fetchWaitMs));
     try (var consumer = consumerOf(config)) {
       consumer.subscribe(List.of(topic), new AssignmentPrinter());
       while (isMember) {
@@ -172,13 +181,24 @@ public class JavaClient {
     }));
   }
 
+  /** With the consumer protocol, a listener gets only the partitions that move. */
   private static class AssignmentPrinter implements ConsumerRebalanceListener {
+    private final Set<TopicPartition> owned = new HashSet<>();
+
     @Override
-    public void onPartitionsRevoked(Collection<TopicPartition> places) {}
+    public void onPartitionsRevoked(Collection<TopicPartition> places) {
+      owned.removeAll(places);
+      print();
+    }
 
     @Override
     public void onPartitionsAssigned(Collection<TopicPartition> places) {
-      var texts = places.stream().map(place -> place.topic() + " [" + place.partition() + "]");
+      owned.addAll(places);
+      print();
+    }
+
+    private void print() {
+      var texts = owned.stream().map(place -> place.topic() + " [" + place.partition() + "]");
       OUT.println("assigned: " + String.join(", ", texts.toList()));
     }
   }
@@ -243,6 +263,10 @@ public class JavaClient {
       var found = admin.describeConsumerGroups(List.of(group)).all().get().get(group);
       return new GroupState(found.groupState().toString().toLowerCase(), found.members().size());
     }
+  }
+
+  static GroupState describeConsumerGroup(String broker, String group) throws Exception {
+    return describeGroup(broker, group);
   }
 
   static void deleteGroup(String broker, String group) throws Exception {

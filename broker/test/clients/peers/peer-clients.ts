@@ -14,6 +14,7 @@ const ALL_FEATURES: Features = {
   canBeIdempotent: true,
   canDeleteGroups: true,
   hasTransactions: true,
+  hasConsumerProtocol: true,
 }
 
 /**
@@ -44,7 +45,10 @@ export const JAVA: Client = peerClient('Java', 'java', [
   'JavaClient',
 ])
 export const FRANZ: Client = peerClient('franz-go', 'go', [join(HOME, 'go/franz')])
-export const SARAMA: Client = peerClient('Sarama', 'go', [join(HOME, 'go/sarama')])
+export const SARAMA: Client = peerClient('Sarama', 'go', [join(HOME, 'go/sarama')], {
+  ...ALL_FEATURES,
+  hasConsumerProtocol: false,
+})
 export const CONFLUENT: Client = peerClient(
   'confluent-kafka',
   'python',

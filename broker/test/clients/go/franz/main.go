@@ -37,6 +37,9 @@ func main() {
 		"list_groups":      listGroups,
 		"describe_group":   describeGroup,
 		"delete_group":     deleteGroup,
+
+		"join_consumer_group":     joinConsumerGroup,
+		"describe_consumer_group": describeConsumerGroup,
 	})
 }
 
@@ -132,6 +135,15 @@ func describe(record *kgo.Record) Received {
 }
 
 func join(broker, topic, group string, sessionMs, heartbeatMs, fetchWaitMs int) {
+	session, heartbeat := kgo.SessionTimeout(Ms(sessionMs)), kgo.HeartbeatInterval(Ms(heartbeatMs))
+	beMember(broker, topic, group, fetchWaitMs, session, heartbeat)
+}
+
+func joinConsumerGroup(broker, topic, group string, fetchWaitMs int) {
+	beMember(broker, topic, group, fetchWaitMs, kgo.ServerSideBalancer())
+}
+
+func beMember(broker, topic, group string, fetchWaitMs int, protocol ...kgo.Opt) {
 	membership := Membership()
 	// Rebalances are cooperative by default: the callbacks get only the partitions that move.
 	var owned []int32
@@ -145,18 +157,16 @@ func join(broker, topic, group string, sessionMs, heartbeatMs, fetchWaitMs int) 
 		})
 		PrintAssigned(topic, owned)
 	}
-	client := connect(broker,
+	client := connect(broker, append(protocol,
 		kgo.ConsumerGroup(group),
 		kgo.ConsumeTopics(topic),
-		kgo.SessionTimeout(Ms(sessionMs)),
-		kgo.HeartbeatInterval(Ms(heartbeatMs)),
 		kgo.FetchMaxWait(Ms(fetchWaitMs)),
 		kgo.DisableAutoCommit(),
 		kgo.BlockRebalanceOnPoll(),
 		kgo.OnPartitionsAssigned(add),
 		kgo.OnPartitionsRevoked(remove),
 		kgo.OnPartitionsLost(remove),
-	)
+	)...)
 	defer client.CloseAllowingRebalance()
 	for membership.Err() == nil {
 		for _, record := range client.PollFetches(membership).Records() {
@@ -220,6 +230,14 @@ func describeGroup(broker, group string) GroupState {
 	admin := connectAdmin(broker)
 	defer admin.Close()
 	found := Must(admin.DescribeGroups(forever, group))[group]
+	Check(found.Err)
+	return GroupState{State: strings.ToLower(found.State), Members: len(found.Members)}
+}
+
+func describeConsumerGroup(broker, group string) GroupState {
+	admin := connectAdmin(broker)
+	defer admin.Close()
+	found := Must(admin.DescribeConsumerGroups(forever, group))[group]
 	Check(found.Err)
 	return GroupState{State: strings.ToLower(found.State), Members: len(found.Members)}
 }
