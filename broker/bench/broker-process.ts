@@ -23,6 +23,7 @@ export interface BrokerSettings
     | 'cacheBytesMax'
     | 'readCacheBytesMax'
     | 'groupInitialDelayMs'
+    | 'consumerHeartbeatMs'
     | 'upkeep'
   > {
   /**

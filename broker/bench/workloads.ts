@@ -11,6 +11,7 @@ import { compaction } from './compaction.ts'
 import { killed, stopped } from './failover.ts'
 import { BY_LOG, fastLatency, fastProduce } from './fast-topics.ts'
 import { EAGER_UPKEEP, LEVELLED, levelling } from './levelling.ts'
+import { groups } from './groups.ts'
 import {
   LARGE,
   LONE_BATCHES,
@@ -152,6 +153,7 @@ export const WORKLOADS = {
   'fast-latency': fastLatency,
   'fast-produce': fastProduce,
   compaction,
+  groups,
   'memory-limit': memoryLimits,
   wide,
   'wide-killed': wideKilled,

@@ -7,9 +7,12 @@ import { type Setting, SOURCE } from './broker-configs.ts'
 import { type ConfigDefinition, checkConfigs, int } from './configs.ts'
 import type { ConfigsChange, TopicRegistry } from './registry.ts'
 import { configsOf } from './registry-copy.ts'
+import type { TableKind } from './row-table.ts'
 import { brokerRow } from './rows.ts'
 
-const TABLE = { prefix: 'group-configs/', format: brokerRow }
+type Row = ReturnType<typeof brokerRow.decode>
+
+export const GROUP_CONFIGS_TABLE: TableKind<Row> = { prefix: 'group-configs/', format: brokerRow }
 /** Every broker has these rows in memory. */
 const GROUPS_MAX = 10_000
 /** Kafka's number for a config that a group sets. */
@@ -52,7 +55,7 @@ export async function configureGroup(
   change: ConfigsChange,
   validateOnly: boolean,
 ): Promise<void> {
-  const table = parts.topics.table(TABLE)
+  const table = parts.topics.table(GROUP_CONFIGS_TABLE)
   await table.change(() => {
     const given = textsOf(parts, groupId)
     change(given)
@@ -67,7 +70,7 @@ export async function configureGroup(
 }
 
 function textsOf({ topics }: Parts, groupId: string): Map<string, string> {
-  const configs = topics.table(TABLE).rows.get(groupId)?.configs
+  const configs = topics.table(GROUP_CONFIGS_TABLE).rows.get(groupId)?.configs
   return new Map(configs?.map(({ name, value }) => [name, value]))
 }
 

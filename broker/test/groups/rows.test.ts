@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { memberKey, memberRow } from '../../src/groups/consumer/member-rows.ts'
 import {
   groupKey,
   groupOfKey,
@@ -11,6 +12,7 @@ import {
   partitionOfGroup,
   partitionOfOffsetKey,
 } from '../../src/groups/rows.ts'
+import { GROUP_CONFIGS_TABLE } from '../../src/topics/group-configs.ts'
 import { checkRow } from '../golden-rows.ts'
 
 const TOPIC_ID = '00112233-4455-6677-8899-aabbccddeeff'
@@ -44,6 +46,41 @@ test('the rows have the bytes that docs/formats.md describes', () => {
     },
     '01 00000000 01 00 00 0000000000000001 01 00',
   )
+})
+
+test('the rows of the consumer protocol have the bytes that docs/formats.md describes', () => {
+  checkRow(
+    groupRow,
+    {
+      ...{ generation: 5, protocolType: 'consumer', protocol: 'range', leader: null },
+      ...{ idleSince: 1, members: [] },
+      consumer: { assignmentEpoch: 4, state: 'Assigning', memberCount: 2 },
+    },
+    `01 00000005 09 636f6e73756d6572 06 72616e6765 00 0000000000000001 01
+     01 00 13 00000004 0a 41737369676e696e67 00000002 00`,
+  )
+  const id = TOPIC_ID.replaceAll('-', '')
+  checkRow(
+    memberRow,
+    {
+      ...{ epoch: 3, previousEpoch: 2, instanceId: 'i', rackId: null, clientId: 'c', host: 'h' },
+      ...{ principal: 'p', rebalanceTimeoutMs: 60_000, topicNames: ['t'], pattern: 'u+' },
+      ...{ assignor: null, target: [{ topicId: TOPIC_ID, partitions: [0, 7] }] },
+      assigned: [{ topicId: TOPIC_ID, partitions: [0], epochs: [2] }],
+      revoking: [{ topicId: TOPIC_ID, partitions: [1], epochs: [3] }],
+    },
+    `01 00000003 00000002 02 69 00 02 63 02 68 02 70 0000ea60 02 02 74 03 752b 00
+     02 ${id} 03 00000000 00000007 00
+     02 ${id} 02 00000000 02 00000002 00
+     02 ${id} 02 00000001 02 00000003 00
+     00`,
+  )
+  checkRow(
+    GROUP_CONFIGS_TABLE.format,
+    { configs: [{ name: 'n', value: 'v' }] },
+    '01 02 02 6e 02 76 00 00',
+  )
+  assert.equal(memberKey('g', 'm').toString('latin1'), 'member/\x00\x01gm')
 })
 
 test('the keys of offsets', () => {
