@@ -1,0 +1,38 @@
+import java.io.IOException;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.util.HashMap;
+import java.util.Map;
+
+/** The call log_in, which sets how further calls connect. It gets librdkafka's settings. */
+public class Logins {
+  private static final Map<String, Object> CONFIG = new HashMap<>();
+
+  static void logIn(Map<String, String> settings) throws IOException {
+    CONFIG.clear();
+    CONFIG.put("security.protocol", settings.get("security.protocol"));
+    if (settings.containsKey("ssl.ca.location")) {
+      CONFIG.put("ssl.truststore.type", "PEM");
+      CONFIG.put("ssl.truststore.location", settings.get("ssl.ca.location"));
+    }
+    if (settings.containsKey("ssl.key.location")) {
+      CONFIG.put("ssl.keystore.type", "PEM");
+      CONFIG.put("ssl.keystore.key", Files.readString(Path.of(settings.get("ssl.key.location"))));
+      CONFIG.put("ssl.keystore.certificate.chain",
+          Files.readString(Path.of(settings.get("ssl.certificate.location"))));
+    }
+    String mechanism = settings.get("sasl.mechanisms");
+    if (mechanism == null) return;
+    String module = mechanism.equals("PLAIN") ? "plain.PlainLoginModule" : "scram.ScramLoginModule";
+    CONFIG.put("sasl.mechanism", mechanism);
+    CONFIG.put("sasl.jaas.config",
+        "org.apache.kafka.common.security.%s required username=\"%s\" password=\"%s\";"
+            .formatted(module, settings.get("sasl.username"), settings.get("sasl.password")));
+  }
+
+  static Map<String, Object> withLogin(Map<String, Object> config) {
+    var all = new HashMap<>(config);
+    all.putAll(CONFIG);
+    return all;
+  }
+}

@@ -1,0 +1,5 @@
+/** Goal: the clients of install.sh log in. */
+import { testLogins } from '../checks/logins.ts'
+import { PEER_CLIENTS } from './peer-clients.ts'
+
+testLogins(PEER_CLIENTS)
