@@ -1,9 +1,18 @@
 # The config of each of three brokers, for waymark-broker.service. Set the hosts and the bucket.
 # /etc/waymark/environment has the two variables; broker/docs/deploy.md has the steps.
-listen: { host: 0.0.0.0, port: 9092 }
-# Clients connect to each broker by this name.
-advertise:
-  host: ${BROKER_HOST}
+listeners:
+  - host: 0.0.0.0
+    port: 9092
+    # Clients connect to each broker by this name. Its certificate must have it.
+    advertise:
+      host: ${BROKER_HOST}
+    tls: { keyFile: tls.key, certFile: tls.crt }
+    sasl: [SCRAM-SHA-512]
+# This user makes the others, and their ACLs, with Kafka's tools.
+users:
+  admin: { passwordFile: admin.password }
+acls:
+  superUsers: ["User:admin"]
 partitions: 3
 metastore:
   # The same on all brokers. Only a restored cluster needs one: a new one, from uuidgen.

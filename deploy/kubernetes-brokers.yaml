@@ -9,10 +9,19 @@ data:
   kafka-1: "2"
   kafka-2: "3"
   broker.yaml: |
-    listen: { host: 0.0.0.0, port: 9092 }
-    # Clients connect to each broker by this name, which resolves only inside Kubernetes.
-    advertise:
-      host: ${HOSTNAME}.kafka.${NAMESPACE}.svc
+    listeners:
+      - host: 0.0.0.0
+        port: 9092
+        # Clients connect to each broker by this name, which resolves only inside Kubernetes.
+        advertise:
+          host: ${HOSTNAME}.kafka.${NAMESPACE}.svc
+        tls: { keyFile: /run/waymark-tls/tls.key, certFile: /run/waymark-tls/tls.crt }
+        sasl: [SCRAM-SHA-512]
+    # This user makes the others, and their ACLs, with Kafka's tools.
+    users:
+      admin: { passwordFile: /run/waymark/admin-password }
+    acls:
+      superUsers: ["User:admin"]
     partitions: 3
     metastore:
       dataDir: /var/lib/waymark/data
@@ -134,6 +143,7 @@ spec:
             - { name: data, mountPath: /var/lib/waymark }
             - { name: config, mountPath: /etc/waymark }
             - { name: secrets, mountPath: /run/waymark }
+            - { name: tls, mountPath: /run/waymark-tls }
       initContainers:
         # Only after the loss of all volumes (broker/docs/deploy.md). No probe limits its time here.
         - name: restore
@@ -158,6 +168,8 @@ spec:
           configMap: { name: kafka }
         - name: secrets
           secret: { secretName: kafka }
+        - name: tls
+          secret: { secretName: kafka-tls }
   volumeClaimTemplates:
     - metadata:
         name: data

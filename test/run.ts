@@ -24,6 +24,8 @@ const SLOW = [
   '../broker/test/cluster/failures',
   ...['../broker/test/restore/restore', '../broker/test/restore/start'],
   '../broker/test/markers/model',
+  ...['../broker/test/logins/strangers', '../broker/test/logins/cluster'],
+  '../broker/test/clients/logins',
   '../broker/test/memory-limit',
   '../broker/test/moments/',
   ...['../broker/test/page/browser', '../broker/test/page/figures'],

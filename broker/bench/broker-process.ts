@@ -16,6 +16,8 @@ export interface BrokerSettings
   extends Pick<
     BrokerOptions,
     | 'acls'
+    | 'listeners'
+    | 'users'
     | 'topicDefaults'
     | 'uploadIntervalMs'
     | 'objectBytesMax'

@@ -28,7 +28,7 @@ async function measured(
   return result
 }
 
-function quantileMs({ latenciesMs }: LoadResult, share: number): number {
+export function quantileMs({ latenciesMs }: LoadResult, share: number): number {
   return latenciesMs.toSorted((a, b) => a - b)[Math.floor(share * (latenciesMs.length - 1))]
 }
 

@@ -1,4 +1,5 @@
 /** The interface of load generators: the load that they make, and the figures that they return. */
+import type { Login } from './login.ts'
 
 /** A generator that takes longer is ended. */
 export const LOAD_MS_MAX = 300_000
@@ -15,6 +16,8 @@ export const LONE_BATCHES = { objectBytesMax: 1 }
 export interface Topic {
   /** Host and port of a broker. Consumers of the bench's own generator ask no other. */
   readonly address: string
+  /** Absent: the address has neither TLS nor SASL. */
+  readonly login?: Login
   readonly topic: string
   /** All are used. */
   readonly partitions: number

@@ -15,6 +15,7 @@ import {
   type ProduceLoad,
   type Topic,
 } from './load.ts'
+import { rdkafkaSettingsOf } from './login.ts'
 
 const SOURCE = '/usr/share/doc/librdkafka-dev/examples/rdkafka_performance.c'
 const HEADERS = '/usr/include/librdkafka'
@@ -86,13 +87,14 @@ async function compile(folder: string): Promise<string> {
 
 async function measured(
   program: string,
-  { address, topic }: Topic,
+  { address, topic, login }: Topic,
   args: readonly string[],
   settings: Readonly<Record<string, unknown>>,
   summary: RegExp,
 ): Promise<LoadResult> {
   const common = ['-q', '-b', address, '-t', topic]
-  const given = Object.entries(settings).flatMap(([name, value]) => ['-X', `${name}=${value}`])
+  const all = { ...settings, ...rdkafkaSettingsOf(login) }
+  const given = Object.entries(all).flatMap(([name, value]) => ['-X', `${name}=${value}`])
   const output = await outputOf(program, [...common, ...args, ...given])
   const [, messages, elapsedMs] = summary.exec(output) ?? []
   if (messages === undefined) throw new Error(`rdkafka_performance: ${output}`)

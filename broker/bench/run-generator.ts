@@ -3,6 +3,7 @@ import { callAtRate, callInFlight } from '../../bench/in-flight.ts'
 import { Latencies } from '../../bench/latencies.ts'
 import { batchBytes } from '../test/batches.ts'
 import type { ConsumeLoad, LoadResult, ProduceLoad } from './load.ts'
+import { LOGINS } from './login.ts'
 import { leadersOf, WireClient, withClient } from './wire-client.ts'
 import { check, fetchBatches, newProducerId, produceBatch, withSequence } from './wire-records.ts'
 
@@ -55,6 +56,7 @@ async function consume(client: WireClient, load: ConsumeLoad): Promise<LoadResul
 }
 
 const load = JSON.parse(process.argv[2]) as ProduceLoad | ConsumeLoad
+if (load.login !== undefined) LOGINS.set(load.address, load.login)
 process.send?.(
   await ('messageBytes' in load
     ? produce(load)

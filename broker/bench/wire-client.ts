@@ -2,11 +2,13 @@
 import { once } from 'node:events'
 import { connect, type Socket } from 'node:net'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { connect as connectTls } from 'node:tls'
 import { addressText } from '../../src/main/net/options.ts'
 import { APIS, type ApiName, type RequestOf, type ResponseOf } from '../src/protocol/apis.ts'
 import { ERROR } from '../src/protocol/errors.ts'
 import { type Message, NO_UUID } from '../src/protocol/schema.ts'
 import { WireReader, WireWriter } from '../src/protocol/wire.ts'
+import { LOGINS, type Login, type Sasl, sendTokens, tlsOf } from './login.ts'
 
 /** Asks ListOffsets for the end of a partition. */
 export const END = { currentLeaderEpoch: -1, timestamp: -1, maxNumOffsets: 1 }
@@ -17,7 +19,7 @@ interface Waiting {
   fail(error: unknown): void
 }
 
-export class WireClient {
+export class WireClient implements Disposable {
   readonly #socket: Socket
   /** In the order of their requests, which is that of the answers. */
   readonly #waiting: Waiting[] = []
@@ -37,11 +39,32 @@ export class WireClient {
   }
 
   /** @param address host and port */
-  static async connect(address: string): Promise<WireClient> {
+  static async connect(
+    address: string,
+    login: Login | undefined = LOGINS.get(address),
+  ): Promise<WireClient> {
     const [, host, port] = /^\[?(.*?)\]?:(\d+)$/.exec(address) ?? []
-    const socket = connect({ host, port: Number(port), noDelay: true })
-    await once(socket, 'connect')
-    return new WireClient(socket)
+    const [place, tls] = [{ host, port: Number(port) }, tlsOf(login)]
+    const socket = tls ? connectTls({ ...place, ...tls }) : connect(place)
+    await once(socket.setNoDelay(true), tls ? 'secureConnect' : 'connect')
+    const client = new WireClient(socket)
+    try {
+      if (login?.sasl !== undefined) await client.#logIn(login.sasl)
+    } catch (error) {
+      client.close()
+      throw error
+    }
+    return client
+  }
+
+  async #logIn(sasl: Sasl): Promise<void> {
+    const { errorCode } = await this.call('SaslHandshake', 1, { mechanism: sasl.mechanism })
+    if (errorCode !== ERROR.NONE) throw new Error(`the handshake has got error ${errorCode}`)
+    await sendTokens(sasl, async authBytes => {
+      const answer = await this.call('SaslAuthenticate', 2, { authBytes })
+      if (answer.errorCode === ERROR.NONE) return answer.authBytes
+      throw new Error(`the login has got error ${answer.errorCode}: ${answer.errorMessage}`)
+    })
   }
 
   /** Any number of calls may be under way. */
@@ -78,6 +101,10 @@ export class WireClient {
 
   close(): void {
     this.#socket.destroy()
+  }
+
+  [Symbol.dispose](): void {
+    this.close()
   }
 
   #onData(chunk: Buffer): void {

@@ -23,6 +23,7 @@ import {
   SMALL,
   type Topic,
 } from './load.ts'
+import { besideLogins, tlsThroughput } from './logins.ts'
 import { memoryLimits } from './memory-limit.ts'
 import { ownGenerator } from './own-generator.ts'
 import { threeBrokers } from './process-cluster.ts'
@@ -154,6 +155,8 @@ export const WORKLOADS = {
   'fast-produce': fastProduce,
   compaction,
   groups,
+  tls: tlsThroughput,
+  logins: besideLogins,
   'memory-limit': memoryLimits,
   wide,
   'wide-killed': wideKilled,

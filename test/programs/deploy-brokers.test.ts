@@ -4,17 +4,32 @@
  * brokers by the addresses that they advertise.
  */
 import assert from 'node:assert/strict'
+import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
 import { parse } from 'yaml'
 import { Answers } from '../../bench/answers.ts'
+import { LOGINS } from '../../broker/bench/login.ts'
 import { SteadyProducer } from '../../broker/bench/steady-producer.ts'
 import { countMessages, createTopic, metadataOf, until } from '../../broker/bench/wire-client.ts'
 import { newProducerId } from '../../broker/bench/wire-records.ts'
+import { CERTIFICATES } from '../../broker/test/logins/certificates.ts'
+import { sasl } from '../../broker/test/logins/support.ts'
 import { Shell } from '../main/cli/shell.ts'
 import { Machines, named, Pods, readDeployed, unitOf } from './machines.ts'
 
 const ALL = [0, 1, 2]
 const KAFKA_PORT = 9092
+
+/** Puts a certificate into this folder of each machine, and lets all clients log in as admin. */
+function secure(machines: Machines, folder: string, password: string): void {
+  const { caFile, broker } = CERTIFICATES
+  const login = { caFile, sasl: sasl('SCRAM-SHA-512', 'admin', password) }
+  for (const machine of ALL) {
+    machines.write(machine, `${folder}/tls.key`, readFileSync(broker.keyFile, 'utf8'))
+    machines.write(machine, `${folder}/tls.crt`, readFileSync(broker.certFile, 'utf8'))
+    LOGINS.set(`127.0.0.1:${machines.port(machine, KAFKA_PORT)}`, login)
+  }
+}
 
 /** The ports of the brokers that one of them names, when there are three. */
 async function advertisedPorts(address: string): Promise<number[]> {
@@ -40,7 +55,9 @@ test('the systemd unit starts three brokers from one config, and knows their exi
     machines.write(machine, unit.EnvironmentFile, `NODE_ID=${machine + 1}\nBROKER_HOST=127.0.0.1\n`)
     machines.write(machine, '/etc/waymark/broker.yaml', config)
     machines.write(machine, '/etc/waymark/admin.token', 'an admin token of the tests')
+    machines.write(machine, '/etc/waymark/admin.password', 'a password\n')
   }
+  secure(machines, '/etc/waymark', 'a password')
   const refused = await shell.run(start(0))
   assert.equal(refused.code, Number(unit.RestartPreventExitStatus))
   assert.match(refused.err, /secretFile/)
@@ -57,6 +74,10 @@ test('the systemd unit starts three brokers from one config, and knows their exi
     await advertisedPorts(`127.0.0.1:${machines.port(0, KAFKA_PORT)}`),
     ALL.map(machine => machines.port(machine, KAFKA_PORT)),
   )
+  await shell.out(`MAINPID=$(cat 2.pid); ${unit.ExecReload}`)
+  await until('the certificates are read again', async () => {
+    return readFileSync(shell.path('2.log'), 'utf8').includes('read again')
+  })
   await Promise.all([last, shell.out('kill $(cat 2.pid)')])
 })
 
@@ -65,8 +86,10 @@ test('the pods of the StatefulSet serve, one is replaced, and all are restored',
   const machines = await Machines.open(shell)
   const pods = new Pods(machines, 'kubernetes-brokers.yaml', 'broker/docs/deploy.md')
   const { data, container, initContainer } = pods
-  const { listen, advertise, metastore } = parse(data['broker.yaml'])
-  assert.equal(named(container.ports, 'kafka').containerPort, listen.port)
+  const { listeners, metastore } = parse(data['broker.yaml'])
+  const [{ port, advertise }] = listeners
+  secure(machines, named(container.volumeMounts, 'tls').mountPath, 'admin-password'.repeat(3))
+  assert.equal(named(container.ports, 'kafka').containerPort, port)
   assert.equal(named(container.ports, 'members').containerPort, metastore.cluster.listen.port)
   assert.ok(metastore.dataDir.startsWith(named(container.volumeMounts, 'data').mountPath))
   for (const [variable] of advertise.host.matchAll(/(?<=\$\{)(?!HOSTNAME)\w+/g)) {

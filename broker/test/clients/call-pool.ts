@@ -5,6 +5,7 @@
 import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process'
 import type { Socket } from 'node:net'
 import { createInterface } from 'node:readline'
+import { LOGINS, type Login, rdkafkaSettingsOf } from '../../bench/login.ts'
 import { BOUNDED, END_OF_TOPIC } from './programs.ts'
 
 const RUNNING = new Set<ChildProcessWithoutNullStreams>()
@@ -26,6 +27,9 @@ export class CallPool {
    */
   async call<T>(call: readonly unknown[], onEnd?: () => void): Promise<T> {
     const chosen = this.#idle.pop() ?? new CallProcess(this.#command)
+    const login = LOGINS.get(call[1] as string)
+    if (login !== chosen.login) await chosen.call(['log_in', rdkafkaSettingsOf(login)])
+    chosen.login = login
     const answer = await chosen.call(call, onEnd)
     this.#idle.push(chosen)
     return JSON.parse(answer) as T
@@ -33,6 +37,8 @@ export class CallPool {
 }
 
 class CallProcess {
+  /** The call `log_in` has told the program to produce and consume in this way. */
+  login: Login | undefined
   readonly #child: ChildProcessWithoutNullStreams
   readonly #lines: AsyncIterator<string>
   readonly #closed: Promise<unknown>

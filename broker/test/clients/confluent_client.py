@@ -14,6 +14,12 @@ from calls import Membership, describe, encode, print_end, run
 from confluent_transactions import copy, transact  # run() finds them among the globals
 
 SECONDS_MAX = 30
+LOGIN = {}
+
+
+def log_in(settings):
+    LOGIN.clear()
+    LOGIN.update(settings)
 
 
 def produce(broker, topic, messages, codecs, is_idempotent):
@@ -23,6 +29,7 @@ def produce(broker, topic, messages, codecs, is_idempotent):
 
 def send(broker, topic, messages, codec, is_idempotent):
     config = {
+        **LOGIN,
         "bootstrap.servers": broker,
         "compression.codec": codec,
         # Else it waits for seconds when connections fail again and again.
@@ -54,6 +61,7 @@ def send(broker, topic, messages, codec, is_idempotent):
 def consume(broker, topic, count, start, fetch_wait_ms):
     consumer = Consumer(
         {
+            **LOGIN,
             "bootstrap.servers": broker,
             "group.id": "none",
             "enable.auto.commit": False,

@@ -11,6 +11,22 @@ from kafka.admin import ConfigResource, ConfigResourceType, NewPartitions, NewTo
 from calls import Membership, describe, encode, print_end, run
 
 SECONDS_MAX = 30
+# By the names that librdkafka has for them.
+SETTINGS = {
+    "security.protocol": "security_protocol",
+    "ssl.ca.location": "ssl_cafile",
+    "ssl.key.location": "ssl_keyfile",
+    "ssl.certificate.location": "ssl_certfile",
+    "sasl.mechanisms": "sasl_mechanism",
+    "sasl.username": "sasl_plain_username",
+    "sasl.password": "sasl_plain_password",
+}
+LOGIN = {}
+
+
+def log_in(settings):
+    LOGIN.clear()
+    LOGIN.update({SETTINGS[name]: value for name, value in settings.items()})
 
 
 def produce(broker, topic, messages, codecs, _):
@@ -20,7 +36,7 @@ def produce(broker, topic, messages, codecs, _):
 
 def send(broker, topic, messages, codec):
     compression_type = None if codec == "none" else codec
-    producer = KafkaProducer(bootstrap_servers=broker, compression_type=compression_type)
+    producer = KafkaProducer(bootstrap_servers=broker, compression_type=compression_type, **LOGIN)
     sent = [
         producer.send(
             topic,
@@ -37,7 +53,7 @@ def send(broker, topic, messages, codec):
 
 def consume(broker, topic, count, start, fetch_wait_ms):
     consumer = KafkaConsumer(
-        bootstrap_servers=broker, enable_auto_commit=False, fetch_max_wait_ms=fetch_wait_ms
+        bootstrap_servers=broker, enable_auto_commit=False, fetch_max_wait_ms=fetch_wait_ms, **LOGIN
     )
     places = [TopicPartition(topic, number) for number in consumer.partitions_for_topic(topic)]
     consumer.assign(places)

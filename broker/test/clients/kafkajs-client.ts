@@ -1,7 +1,8 @@
 /** kafkajs, which most users of Node have. */
 import { randomUUID } from 'node:crypto'
 import { setTimeout as sleep } from 'node:timers/promises'
-import kafkajs, { type Kafka, type Admin as KafkaAdmin } from 'kafkajs'
+import kafkajs, { type Kafka, type Admin as KafkaAdmin, type SASLOptions } from 'kafkajs'
+import { LOGINS, tlsOf } from '../../bench/login.ts'
 import {
   type Admin,
   type Client,
@@ -18,7 +19,12 @@ const CODEC = { none: CompressionTypes.None, gzip: CompressionTypes.GZIP } as co
 
 export function connect(broker: string): Kafka {
   const retry = { initialRetryTime: 50, maxRetryTime: 500, retries: 100 }
-  return new kafkajs.Kafka({ brokers: [broker], logLevel: logLevel.NOTHING, retry })
+  const login = LOGINS.get(broker)
+  const sasl = login?.sasl && { ...login.sasl, mechanism: login.sasl.mechanism.toLowerCase() }
+  return new kafkajs.Kafka({
+    ...{ brokers: [broker], logLevel: logLevel.NOTHING, retry, ssl: tlsOf(login) ?? false },
+    ...(sasl && { sasl: sasl as SASLOptions }),
+  })
 }
 
 export async function withAdmin<T>(

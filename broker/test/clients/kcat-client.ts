@@ -1,4 +1,5 @@
 /** kcat: librdkafka as a command. */
+import { LOGINS, rdkafkaSettingsOf } from '../../bench/login.ts'
 import {
   ALL_CODECS,
   type Client,
@@ -16,6 +17,10 @@ const KEY_END = '\t'
 /** The arguments for settings of librdkafka. */
 function withSettings(...settings: readonly string[]): string[] {
   return settings.flatMap(setting => ['-X', setting])
+}
+
+function loginTo(broker: string): string[] {
+  return Object.entries(rdkafkaSettingsOf(LOGINS.get(broker))).map(setting => setting.join('='))
 }
 
 /** What `kcat -J` prints for a message. */
@@ -38,6 +43,7 @@ export const kcatClient: Client = {
     const settings = withSettings(
       // Else it waits up to 10 s when connections fail again and again.
       'reconnect.backoff.max.ms=100',
+      ...loginTo(broker),
       ...(isIdempotent ? ['enable.idempotence=true', 'batch.num.messages=1'] : []),
     )
     // -E: it goes on after the loss of a connection.
@@ -61,7 +67,7 @@ export const kcatClient: Client = {
     const offset =
       typeof start === 'string' ? start : 'time' in start ? `s@${start.time}` : `${start.offset}`
     const place = ['-b', broker, '-t', topic, '-o', offset, '-c', String(count)]
-    const settings = withSettings(`fetch.wait.max.ms=${FETCH_WAIT_MS}`)
+    const settings = withSettings(`fetch.wait.max.ms=${FETCH_WAIT_MS}`, ...loginTo(broker))
     const command = ['kcat', '-C', '-J', ...place, ...settings]
     const output = await runProgram(command, { onEnd: onReady })
     return output.trimEnd().split('\n').map(parseMessage)

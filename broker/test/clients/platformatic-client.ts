@@ -8,6 +8,7 @@ import {
   Admin as KafkaAdmin,
   Producer,
 } from '@platformatic/kafka'
+import { LOGINS, tlsOf } from '../../bench/login.ts'
 import {
   type Admin,
   type Client,
@@ -30,7 +31,13 @@ export interface Options {
 }
 
 export function optionsOf(broker: string): Options {
-  return { clientId: 'test', bootstrapBrokers: [broker], retries: 100, retryDelay: 50 }
+  const login = LOGINS.get(broker)
+  const tls = tlsOf(login)
+  return {
+    ...{ clientId: 'test', bootstrapBrokers: [broker], retries: 100, retryDelay: 50 },
+    ...(tls && { tls }),
+    ...(login?.sasl && { sasl: { ...login.sasl } }),
+  }
 }
 
 async function withAdmin<T>(broker: string, use: (kafka: KafkaAdmin) => Promise<T>): Promise<T> {

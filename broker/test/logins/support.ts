@@ -24,6 +24,13 @@ export function sasl(
   return { mechanism, username, password }
 }
 
+export function logIn(
+  address: string,
+  { user, password, mechanism }: { user: string; password: string; mechanism?: SaslMechanism },
+): Promise<WireClient> {
+  return WireClient.connect(address, { sasl: sasl(mechanism, user, password) })
+}
+
 /** Resolves when the broker has served a request behind the login. */
 export async function expectServed(address: string, login: Login): Promise<void> {
   using client = await WireClient.connect(address, login)

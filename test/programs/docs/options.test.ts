@@ -71,7 +71,13 @@ test('broker/README.md has the options of Broker.start()', () => {
   const without = ['metastore', 'advertise', 'logger', 'uploadIntervalMs', 'groupInitialDelayMs']
   // No topicDefaults means Kafka's, which broker/docs/configs.md lists.
   assert.equal(defaults.topicDefaults.size, 0)
-  expectDefaults(rows, defaults, [...without, 'consumerHeartbeatMs', 'topicDefaults', 'readCacheBytesMax'])
+  // `listen` is the short form of the one listener that is the default.
+  const [{ host, port }] = defaults.listeners
+  assert.equal(defaults.users.size, 0)
+  expectDefaults(rows, { ...defaults, listen: { host, port } }, [
+    ...without,
+    ...['consumerHeartbeatMs', 'topicDefaults', 'readCacheBytesMax', 'listeners', 'users'],
+  ])
   const [least, half, most] = [0, 100, 1024].map(
     mib => checkBroker({ cacheBytesMax: mib * 2 ** 20 }).readCacheBytesMax / 2 ** 20,
   )
@@ -93,6 +99,6 @@ test('the config file in broker/README.md has options of the broker and the meta
   const config = JSON.parse(json) as BrokerOptions & {
     metastore: Parameters<typeof checkOptions>[0]
   }
-  assert.equal(checkBroker(config).listen.port, 9092)
+  assert.equal(checkBroker(config).listeners[0].port, 9092)
   checkOptions(config.metastore)
 })

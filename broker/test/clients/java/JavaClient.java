@@ -51,7 +51,7 @@ public class JavaClient {
   /** The call delete_topic is the method deleteTopic. */
   private static Object invoke(JsonNode call) throws Exception {
     String name = call.get(0).asText().replace("_", "");
-    Method method = Stream.of(JavaClient.class, Transactions.class)
+    Method method = Stream.of(JavaClient.class, Transactions.class, Logins.class)
         .flatMap(owner -> Arrays.stream(owner.getDeclaredMethods()))
         .filter(declared -> declared.getName().equalsIgnoreCase(name))
         .findAny()
@@ -69,7 +69,7 @@ public class JavaClient {
     var text = new StringSerializer();
     for (String codec : codecs) {
       Map<String, Object> config = Map.of("bootstrap.servers", broker, "compression.type", codec);
-      try (var producer = new KafkaProducer<>(config, text, text)) {
+      try (var producer = new KafkaProducer<>(Logins.withLogin(config), text, text)) {
         var answers = new ArrayList<Future<RecordMetadata>>();
         for (Message message : messages) {
           var record = new ProducerRecord<>(topic, message.key(), message.value());
@@ -85,7 +85,8 @@ public class JavaClient {
   }
 
   private static KafkaConsumer<String, String> consumerOf(Map<String, Object> config) {
-    return new KafkaConsumer<>(config, new StringDeserializer(), new StringDeserializer());
+    var text = new StringDeserializer();
+    return new KafkaConsumer<>(Logins.withLogin(config), text, text);
   }
 
   static List<Received> consume(

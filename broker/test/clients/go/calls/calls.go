@@ -44,6 +44,7 @@ func Serve(functions map[string]any) {
 	for name, function := range transactions {
 		functions[name] = function
 	}
+	functions["log_in"] = logIn
 	var input io.Reader = os.Stdin
 	if len(os.Args) > 1 {
 		input = strings.NewReader(os.Args[1])

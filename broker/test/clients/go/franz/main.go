@@ -46,7 +46,7 @@ func main() {
 func connect(broker string, options ...kgo.Opt) *kgo.Client {
 	// Else it waits for seconds after the loss of a connection.
 	soon := kgo.MetadataMinAge(Ms(50))
-	return Must(kgo.NewClient(append(options, kgo.SeedBrokers(broker), soon)...))
+	return Must(kgo.NewClient(append(withLogin(options), kgo.SeedBrokers(broker), soon)...))
 }
 
 // The producer is idempotent by default.

@@ -41,7 +41,7 @@ func newConfig() *sarama.Config {
 	config := sarama.NewConfig()
 	// Sarama chooses the versions of its requests by this.
 	config.Version = sarama.MaxVersion
-	return config
+	return withLogin(config)
 }
 
 func produce(broker, topic string, messages []Message, names []string, isIdempotent bool) {
