@@ -70,10 +70,19 @@ export async function sendTokens(
     await say(`\0${username}\0${password}`)
     return
   }
-  const hash = `sha${mechanism.slice(-3)}`
-  const hmac = (key: Buffer, text: string): Buffer => createHmac(hash, key).update(text).digest()
   const first = `n=${username.replaceAll('=', '=3D').replaceAll(',', '=2C')},r=${randomUUID()}`
-  const challenge = await say(`n,,${first}`)
+  const { token, expected } = answerChallenge(sasl, first, await say(`n,,${first}`))
+  if ((await say(token)) !== expected) throw new Error("the broker's proof is wrong")
+}
+
+/** The last token of SCRAM, and the broker's right reply. @param first without its header */
+export function answerChallenge(
+  sasl: Sasl,
+  first: string,
+  challenge: string,
+): { token: string; expected: string } {
+  const hash = `sha${sasl.mechanism.slice(-3)}`
+  const hmac = (key: Buffer, text: string): Buffer => createHmac(hash, key).update(text).digest()
   const [nonce, salt, iterations] = challenge.split(',').map(part => part.slice(2))
   const salted = saltedPassword(sasl, Buffer.from(salt, 'base64'), Number(iterations))
   const final = `c=biws,r=${nonce}`
@@ -82,5 +91,5 @@ export async function sendTokens(
   const signature = hmac(createHash(hash).update(key).digest(), signed)
   const proof = Buffer.from(key.map((byte, i) => byte ^ signature[i])).toString('base64')
   const expected = `v=${hmac(hmac(salted, 'Server Key'), signed).toString('base64')}`
-  if ((await say(`${final},p=${proof}`)) !== expected) throw new Error("the broker's proof is wrong")
+  return { token: `${final},p=${proof}`, expected }
 }

@@ -1,5 +1,6 @@
 /** SCRAM users are stored, described and deleted; clients log in rightly and wrongly. */
-import { createHash, createHmac, pbkdf2Sync } from 'node:crypto'
+import { answerChallenge, saltedPassword } from '../../../bench/login.ts'
+import type { SaslMechanism } from '../../../src/index.ts'
 import type { ResponseOf } from '../../../src/protocol/apis.ts'
 import { ALICE } from '../brokers.ts'
 import { CLIENT_NONCE } from '../names.ts'
@@ -8,22 +9,15 @@ import type { Outcome } from '../wire.ts'
 import { several, takeSteps } from './common.ts'
 
 /** By the number that a mechanism has in the requests about users. */
-const SCRAM: Readonly<Record<number, { name: string; hash: string; bytes: number }>> = {
-  1: { name: 'SCRAM-SHA-256', hash: 'sha256', bytes: 32 },
-  2: { name: 'SCRAM-SHA-512', hash: 'sha512', bytes: 64 },
-}
+const SCRAM: Readonly<Record<number, SaslMechanism>> = { 1: 'SCRAM-SHA-256', 2: 'SCRAM-SHA-512' }
 const SALT = Buffer.from('the salt of all users')
 const ITERATIONS = 4096
 export const PASSWORD = 'a stored password'
 
-function salted(mechanism: number, password: string): Buffer {
-  const { hash, bytes } = SCRAM[mechanism] ?? SCRAM[1]
-  return pbkdf2Sync(password, SALT, ITERATIONS, bytes, hash)
-}
-
 export function credentialOf(name: string, mechanism: number) {
-  const saltedPassword = salted(mechanism, PASSWORD)
-  return { name, mechanism, iterations: ITERATIONS, salt: SALT, saltedPassword }
+  const sasl = { mechanism: SCRAM[mechanism] ?? SCRAM[1], username: name, password: PASSWORD }
+  const salted = saltedPassword(sasl, SALT, ITERATIONS)
+  return { name, mechanism, iterations: ITERATIONS, salt: SALT, saltedPassword: salted }
 }
 
 /** A new connection to the listener with logins, which has chosen its mechanism. */
@@ -50,18 +44,13 @@ export async function logInByScram(
   mechanism: number,
   password = PASSWORD,
 ): Promise<Line> {
-  const { name, hash } = SCRAM[mechanism]
-  const line = await handshake(run, name)
+  const sasl = { mechanism: SCRAM[mechanism], username: user, password }
+  const line = await handshake(run, sasl.mechanism)
   const first = `n=${user},r=${CLIENT_NONCE}`
   await sendToken(run, line, `n,,${first}`)
-  const hmac = (key: Buffer, text: string): Buffer => createHmac(hash, key).update(text).digest()
   const reply = (last: Outcome): object => {
     const challenge = String((last as ResponseOf<'SaslAuthenticate'>).authBytes)
-    const final = `c=biws,${challenge.split(',')[0]}`
-    const key = hmac(salted(mechanism, password), 'Client Key')
-    const signature = hmac(createHash(hash).update(key).digest(), `${first},${challenge},${final}`)
-    const proof = Buffer.from(key.map((byte, i) => byte ^ signature[i]))
-    return { authBytes: Buffer.from(`${final},p=${proof.toString('base64')}`) }
+    return { authBytes: Buffer.from(answerChallenge(sasl, first, challenge).token) }
   }
   await run.ask('SaslAuthenticate', {}, { line, reply })
   return line
@@ -110,8 +99,8 @@ export async function logins(run: Run): Promise<void> {
     ['PLAIN', `${ALICE.name}\0${ALICE.name}\0${ALICE.password}`],
     ['PLAIN', `other\0${ALICE.name}\0${ALICE.password}`],
     ['PLAIN', 'no token'],
-    [SCRAM[1].name, 'no token'],
-    [SCRAM[2].name, `n,a=other,n=${user},r=${CLIENT_NONCE}`],
+    [SCRAM[1], 'no token'],
+    [SCRAM[2], `n,a=other,n=${user},r=${CLIENT_NONCE}`],
   ]
   for (const [mechanism, token] of tokens) {
     const line = await handshake(run, mechanism)
