@@ -22,6 +22,7 @@ const SLOW = [
   '../broker/test/fast/',
   '../broker/test/transactions/failures',
   '../broker/test/cluster/failures',
+  '../broker/test/groups/consumer/failures',
   ...['../broker/test/restore/restore', '../broker/test/restore/start'],
   '../broker/test/markers/model',
   ...['../broker/test/logins/strangers', '../broker/test/logins/cluster'],

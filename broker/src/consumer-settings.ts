@@ -19,6 +19,7 @@ export function consumerSettingsOf({
     topics,
     mayDescribe: (member, topic) => mayDescribe({ acls }, member, topic),
     timesOf: groupId => timesOf({ topics, options }, groupId),
+    warn: (group, err) => options.logger.warn({ group, err }, 'a group gets no new assignment'),
     async refreshTopics() {
       // An old copy is safe: it only takes a new topic from its members until the next refresh.
       const refreshing = (source ?? topics).refresh().catch(() => {})

@@ -57,6 +57,7 @@ export type GroupSettings = Pick<
 /** The surroundings of groups of the consumer protocol. */
 export interface ConsumerSettings extends TopicSource {
   timesOf(groupId: string): GroupTimes
+  warn(groupId: string, reason: KafkaError): void
   /** Brings the topics up to date, if that can be done soon. Never rejects. */
   refreshTopics(): Promise<void>
 }
@@ -183,6 +184,7 @@ export class GroupsPartition {
         ...environmentOf(this.#settings),
         ...consumers,
         times: () => consumers.timesOf(groupId),
+        onPostponed: reason => consumers.warn(groupId, reason),
         admit: (sizeBytes, isNewMember) => this.#memory?.admit(sizeBytes, isNewMember),
         save: (saved, changed) => {
           const rows = Array.from(changed, ([id, member]) => putMember(groupId, id, member))

@@ -17,7 +17,7 @@ const FETCH = APIS.Fetch.request.api
 const DESCRIBING: ReadonlySet<number> = new Set(
   [
     ...[APIS.Metadata, APIS.OffsetFetch, APIS.DescribeGroups, APIS.ListGroups],
-    ...[APIS.DescribeConfigs, APIS.DescribeLogDirs],
+    ...[APIS.DescribeConfigs, APIS.DescribeLogDirs, APIS.ConsumerGroupDescribe],
     ...[APIS.DescribeTransactions, APIS.ListTransactions],
   ].map(({ request }) => request.api),
 )

@@ -2,10 +2,10 @@
 import type { GroupDescription } from '../groups/any-group.ts'
 import type { ResponseOf } from '../protocol/apis.ts'
 import type { Handler } from './context.ts'
+import { NOT_ASKED } from './metadata.ts'
 
 /** One bit for each of Kafka's operations: READ, DELETE, DESCRIBE, and two for configs. */
 const GROUP_OPERATIONS = 0b1101_0100_1000
-const NOT_ASKED = -(2 ** 31)
 const NO_BYTES = Buffer.alloc(0)
 
 export function groupOperations(isAsked: boolean): number {

@@ -30,6 +30,8 @@ const FIRST_EPOCH = 1
 /** The longest interval of heartbeats while partitions move. */
 const QUICK_HEARTBEAT_MS = 200
 const RETRY_MS = 1000
+/** After so long a group tries again to take on topics for which it had no room. */
+const POSTPONED_MS = 10_000
 /** From this version on, OffsetCommit can answer STALE_MEMBER_EPOCH. */
 const COMMIT_VERSION_MIN = 9
 
@@ -44,6 +46,8 @@ export interface ConsumerEnvironment
   times(): GroupTimes
   /** Makes room for a group that grows. @throws KafkaError */
   admit(sizeBytes: number, isNewMember: boolean): void
+  /** The group has no room for its topics as they are now, and keeps its targets. */
+  onPostponed(reason: KafkaError): void
   /** Stores the group and these members in one write. A member that is undefined has left. */
   save(row: GroupRow, members: ReadonlyMap<string, Consumer | undefined>): Promise<void>
 }
@@ -79,6 +83,7 @@ export class ConsumerGroup {
   #assignmentEpoch: number
   #assignor: string
   #seen: TopicsSeen | undefined
+  #postponedUntil = Number.NEGATIVE_INFINITY
   #dropped: KafkaError | undefined
 
   /** @param row as it was stored last, by either protocol; undefined: the group is new */
@@ -204,7 +209,8 @@ export class ConsumerGroup {
     const old = (isJoin ? roster.findJoining(request) : roster.expectCurrent(request)) ?? NOBODY
     const sent = afterHeartbeat(old, request, sender)
     const hasNews = this.#seen?.revision !== this.#env.topics.revision
-    if (sent !== old || hasNews || this.state === 'Assigning') this.#update(old, sent)
+    if (sent !== old) this.#update(old, sent)
+    else if (hasNews || this.state === 'Assigning') this.#followTopics(old)
     let member = roster.expect(memberId)
     if (this.#moving.has(memberId)) {
       const next = roster.advance(member, this.#assignmentEpoch, owned)
@@ -229,6 +235,18 @@ export class ConsumerGroup {
   }
 
   // ---------------------------------------------------------------- targets
+
+  /** A member must not be refused because somebody else has made its topics too large. */
+  #followTopics(member: Consumer): void {
+    if (this.#env.now() < this.#postponedUntil) return
+    try {
+      this.#update(member, member)
+    } catch (error) {
+      if (!(error instanceof KafkaError)) throw error
+      this.#postponedUntil = this.#env.now() + POSTPONED_MS
+      this.#env.onPostponed(error)
+    }
+  }
 
   /** Puts `member` in the place of `old`, looks at the topics, and makes new targets if needed. */
   #update(old: Consumer, member: Consumer): void {

@@ -62,8 +62,11 @@ export const CASES: readonly string[] = [
   ...ALONE,
 ]
 
+/** With the consumer protocol these skip themselves. */
+export const CLASSIC_ONLY: readonly string[] = words('0084 0132 0081:DescribeConsumerGroups')
+
 /** Tests choose their parts by the version of Kafka that they are told. */
-export function kafkaVersionFor(name: string): string {
+export function kafkaVersionFor(name: string, isKafka: boolean): string {
   const others: Readonly<Record<string, string>> = {
     // Has no record formats before 0.11.
     '0052': '4.0.0',
@@ -71,6 +74,8 @@ export function kafkaVersionFor(name: string): string {
     '0109': '2.0.0',
     // Has configs of groups, and rights for them.
     '0081:with_authorized_ops@sasl_ssl': '4.0.0',
+    '0081:AlterConfigs': '4.0.0',
+    '0081:DescribeConfigs': '4.0.0',
   }
-  return others[name] ?? '3.8.0'
+  return others[name] ?? (isKafka ? '4.0.0' : '3.8.0')
 }

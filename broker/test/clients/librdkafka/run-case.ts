@@ -11,6 +11,13 @@ import { settingsFor } from './guarded.ts'
 const HOME = join(PEERS, 'librdkafka')
 const CASE_MS_MAX = 20 * 60_000
 
+export interface SuiteSettings {
+  readonly groupProtocol: string
+  /** The brokers are Apache Kafka's. */
+  readonly isKafka: boolean
+  readonly signal: AbortSignal
+}
+
 /**
  * @param folder for the case's log and other files
  * @returns why it has failed; undefined: it has passed
@@ -19,7 +26,7 @@ export async function runCase(
   name: string,
   broker: string,
   folder: string,
-  signal: AbortSignal,
+  { groupProtocol, isKafka, signal }: SuiteSettings,
 ): Promise<string | undefined> {
   const { test, part, listener = 'plaintext' } = parseCase(name)
   await writeTools(folder)
@@ -38,7 +45,8 @@ export async function runCase(
     TESTS: test,
     SUBTESTS: part,
     TEST_SCENARIO: WITHOUT_AUTO_CREATE.includes(name) ? 'noautocreate' : 'default',
-    TEST_KAFKA_VERSION: kafkaVersionFor(name),
+    TEST_KAFKA_VERSION: kafkaVersionFor(name, isKafka),
+    TEST_CONSUMER_GROUP_PROTOCOL: groupProtocol,
     KAFKA_PATH: folder,
     BROKERS: broker,
   }

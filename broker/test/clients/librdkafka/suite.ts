@@ -8,7 +8,8 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { parseArgs } from 'node:util'
 import { Broker } from '../../../src/index.ts'
-import { ALONE, CASES, parseCase, WITHOUT_AUTO_CREATE } from './cases.ts'
+import { ApacheKafka } from '../../kafka/apache-kafka.ts'
+import { ALONE, CASES, CLASSIC_ONLY, parseCase, WITHOUT_AUTO_CREATE } from './cases.ts'
 import { GUARDED } from './guarded.ts'
 import { runCase } from './run-case.ts'
 
@@ -26,6 +27,8 @@ const { values, positionals } = parseArgs({
     brokers: { type: 'string' },
     'brokers-without-auto-create': { type: 'string' },
     cluster: { type: 'string' },
+    'group-protocol': { type: 'string', default: 'classic' },
+    kafka: { type: 'boolean', default: false },
     jobs: { type: 'string', default: String(JOBS) },
   },
   allowPositionals: true,
@@ -39,6 +42,11 @@ if (unknown.length > 0) {
 }
 const isOwn = values.brokers === undefined && values['brokers-without-auto-create'] === undefined
 if (!isOwn && values.cluster !== undefined) refuse('--cluster starts brokers; give no addresses')
+const { 'group-protocol': groupProtocol, kafka: isKafka } = values
+if (!isOwn && isKafka) refuse('--kafka starts brokers; give no addresses')
+if (groupProtocol !== 'classic' && groupProtocol !== 'consumer') {
+  refuse(`--group-protocol must be classic or consumer, not '${groupProtocol}'`)
+}
 const jobs = countOf('--jobs', values.jobs, JOBS_MAX)
 const brokers = countOf('--cluster', values.cluster ?? '1', BROKERS_MAX)
 
@@ -63,6 +71,7 @@ const counts = { passed: 0, failed: 0, skipped: 0 }
 
 /** @returns their addresses */
 async function startBrokers(autoCreateTopics: boolean): Promise<string> {
+  if (isKafka) return await startKafka(autoCreateTopics)
   // Kafka's default: in a cluster, one member may need a second longer to reach the coordinator.
   const groupInitialDelayMs = brokers > 1 ? 3000 : 500
   const options = { autoCreateTopics, partitions: PARTITIONS, groupInitialDelayMs, upkeep }
@@ -79,6 +88,18 @@ async function startBrokers(autoCreateTopics: boolean): Promise<string> {
   const broker = await Broker.start({ ...options, metastore })
   started.push(broker)
   return broker.address
+}
+
+async function startKafka(autoCreateTopics: boolean): Promise<string> {
+  const properties = {
+    'auto.create.topics.enable': autoCreateTopics,
+    'num.partitions': PARTITIONS,
+    'log.cleaner.backoff.ms': upkeep.intervalMs,
+    'offsets.topic.replication.factor': 1,
+  }
+  const nodes = await ApacheKafka.startCluster(brokers, { properties })
+  started.push(...nodes)
+  return nodes.map(({ address }) => address).join(',')
 }
 
 /** @returns the addresses of a listener */
@@ -103,7 +124,8 @@ async function report(name: string, address: string | undefined): Promise<void> 
   }
   const startedAt = performance.now()
   const caseFolder = join(folder, name.replace(/\W+/g, '-'))
-  const failure = await runCase(name, address, caseFolder, interruption.signal)
+  const settings = { groupProtocol, isKafka, signal: interruption.signal }
+  const failure = await runCase(name, address, caseFolder, settings)
   const title = `${name} (${Math.round((performance.now() - startedAt) / 1000)} s)`
   counts[failure === undefined ? 'passed' : 'failed']++
   if (failure === undefined) console.log(`passed ${title}`)
@@ -113,7 +135,7 @@ async function report(name: string, address: string | undefined): Promise<void> 
 try {
   const creating = isOwn ? await startBrokers(true) : values.brokers
   const refusing = isOwn ? await startBrokers(false) : values['brokers-without-auto-create']
-  const guarded = isOwn ? await startGuarded() : undefined
+  const guarded = isOwn && !isKafka ? await startGuarded() : undefined
   const runAll = async (queue: string[]): Promise<void> => {
     for (let name = queue.shift(); name !== undefined; name = queue.shift()) {
       const { listener } = parseCase(name)
@@ -121,7 +143,8 @@ try {
       await report(name, listener === undefined ? open : guarded?.(listener))
     }
   }
-  const chosen = positionals.length > 0 ? [...new Set(positionals.flatMap(casesOf))] : CASES
+  const named = positionals.length > 0 ? [...new Set(positionals.flatMap(casesOf))] : CASES
+  const chosen = named.filter(name => groupProtocol === 'classic' || !CLASSIC_ONLY.includes(name))
   const together = chosen.filter(name => !ALONE.includes(name))
   await Promise.all(Array.from({ length: jobs }, () => runAll(together)))
   await runAll(chosen.filter(name => ALONE.includes(name)))

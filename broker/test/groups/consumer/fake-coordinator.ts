@@ -15,6 +15,7 @@ export class FakeCoordinator {
   readonly topics: FakeTopics
   group: ConsumerGroup
   writes = 0
+  readonly warnings: string[] = []
   /** Runs in place of each write. It may wait or throw, before or after it calls `write`. */
   aroundWrite: (write: () => void) => void | Promise<void> = write => write()
   #row: Uint8Array | undefined
@@ -58,6 +59,7 @@ export class FakeCoordinator {
         after: (ms, callback) => clock.after(ms, callback),
         times: () => TIMES,
         admit() {},
+        onPostponed: ({ message }) => this.warnings.push(message),
         save: async (row, members) =>
           await this.aroundWrite(() => {
             this.writes++

@@ -49,6 +49,7 @@ export function fakeSettings(topics: FakeTopics = new FakeTopics()): ConsumerSet
     topics,
     mayDescribe: ({ principal }, name) => topics.mayDescribe(principal, name),
     timesOf: () => TIMES,
+    warn() {},
     refreshTopics: async () => {},
   }
 }

@@ -255,6 +255,20 @@ test('a group that would be too large refuses the member, and stays as it is', a
   assert.equal(codes.indexOf(ERROR.GROUP_MAX_SIZE_REACHED), 34)
 })
 
+test('members keep their partitions when their topics outgrow the limit', async () => {
+  const fake = new FakeCoordinator()
+  const a = fake.member('a', { subscribedTopicNames: ['t', 'wide'] })
+  await a.beat()
+  fake.topics.set('wide', 60_000)
+  await settle(a)
+  assert.deepEqual([a.partitions.length, fake.warnings.length], [4, 1])
+  fake.topics.delete('wide')
+  fake.topics.set('t', 5)
+  await fake.clock.pass(10_000)
+  await a.beat()
+  assert.equal(a.partitions.length, 5)
+})
+
 test('a group has at most 1000 members', async () => {
   const fake = new FakeCoordinator()
   for (let i = 0; i < 1000; i++) await fake.member(`m${i}`, { subscribedTopicNames: [] }).beat()
