@@ -6,8 +6,8 @@ import type { BrokerOptions } from '../../../src/index.ts'
 import { CERTIFICATES } from '../../logins/certificates.ts'
 
 const [USER, PASSWORD] = ['tester', 'the password of the suite']
-const { ca, broker, client } = CERTIFICATES
-const tls = { keyFile: broker.key, certFile: broker.cert }
+const { caFile: ca, broker: tls, client } = CERTIFICATES
+const { certFile, keyFile } = client
 
 export const GUARDED: Pick<BrokerOptions, 'listeners' | 'users' | 'acls'> = {
   listeners: [
@@ -36,13 +36,13 @@ export async function settingsFor(listener: string, folder: string): Promise<Cli
     await promisify(execFile)('openssl', [...args, '-out', join(folder, name)])
     return join(folder, name)
   }
-  const bundle = ['-export', '-in', client.cert, '-inkey', client.key, '-certfile', ca]
+  const bundle = ['-export', '-in', certFile, '-inkey', keyFile, '-certfile', ca]
   return {
     config: [
       `security.protocol=${listener}`,
       `ssl.ca.location=${ca}`,
-      `ssl.certificate.location=${client.cert}`,
-      `ssl.key.location=${client.key}`,
+      `ssl.certificate.location=${certFile}`,
+      `ssl.key.location=${keyFile}`,
       `ssl.key.password=${PASSWORD}`,
       ...(listener === 'sasl_ssl'
         ? ['sasl.mechanism=SCRAM-SHA-512', `sasl.username=${USER}`, `sasl.password=${PASSWORD}`]
@@ -51,9 +51,9 @@ export async function settingsFor(listener: string, folder: string): Promise<Cli
     env: {
       SSL_client_auth: 'none',
       SSL_password: PASSWORD,
-      ...{ SSL_all_cas_pem: ca, SSL_pub_pem: client.cert, SSL_priv_pem: client.key },
+      ...{ SSL_all_cas_pem: ca, SSL_pub_pem: certFile, SSL_priv_pem: keyFile },
       SSL_ca_der: await openssl('ca.der', 'x509', '-in', ca, '-outform', 'DER'),
-      SSL_pub_der: await openssl('client.der', 'x509', '-in', client.cert, '-outform', 'DER'),
+      SSL_pub_der: await openssl('client.der', 'x509', '-in', certFile, '-outform', 'DER'),
       SSL_pkcs: await openssl('client.p12', 'pkcs12', ...bundle, '-passout', `pass:${PASSWORD}`),
     },
   }
