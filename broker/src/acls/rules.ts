@@ -9,6 +9,7 @@
  */
 import type { ApiName } from '../protocol/apis.ts'
 import type { Handler } from '../requests/context.ts'
+import { HANDLERS } from '../requests/handlers.ts'
 import { Access, type Rule, type RuleOf } from './access.ts'
 import type { Authorizer } from './authorizer.ts'
 import { OPERATION } from './codes.ts'
@@ -19,16 +20,14 @@ import * as transactions from './transaction-rules.ts'
 
 const { ALTER, ALTER_CONFIGS, DELETE, DESCRIBE, DESCRIBE_CONFIGS, READ, WRITE } = OPERATION
 
-/** The rule of an API that needs no right. */
-function open<Q, A>(access: Access<Q, A>): Promise<A> {
-  return access.handle()
-}
+/** The API needs no right. Connections without a login use it, and must not fill the cache. */
+const OPEN = null
 
 function onCluster(operation: number): <Q, A>(access: Access<Q, A>) => Promise<A> {
   return access => access.unless(access.cluster(operation))
 }
 
-const RULES: { readonly [N in ApiName]: RuleOf<N> } = {
+const RULES: { readonly [N in ApiName]: RuleOf<N> | typeof OPEN } = {
   Produce: records.produce,
   Fetch: records.fetch,
   ListOffsets: access =>
@@ -43,7 +42,7 @@ const RULES: { readonly [N in ApiName]: RuleOf<N> } = {
   SyncGroup: groups.asMember,
   DescribeGroups: groups.describeGroups,
   ListGroups: groups.listGroups,
-  ApiVersions: open,
+  ApiVersions: OPEN,
   CreateTopics: topics.createTopics,
   DeleteTopics: topics.deleteTopics,
   DeleteRecords: access =>
@@ -77,8 +76,8 @@ const RULES: { readonly [N in ApiName]: RuleOf<N> } = {
   ListPartitionReassignments: onCluster(DESCRIBE),
   DescribeClientQuotas: onCluster(DESCRIBE_CONFIGS),
   DescribeTopicPartitions: topics.topicPages,
-  SaslHandshake: open,
-  SaslAuthenticate: open,
+  SaslHandshake: OPEN,
+  SaslAuthenticate: OPEN,
   DescribeUserScramCredentials: onCluster(DESCRIBE),
   AlterUserScramCredentials: onCluster(ALTER),
   ConsumerGroupHeartbeat: groups.consumerHeartbeat,
@@ -96,7 +95,8 @@ const RULES: { readonly [N in ApiName]: RuleOf<N> } = {
 
 /** The handler of an API, inside its rule. */
 export function guarded(acls: Authorizer, api: ApiName): Handler<ApiName> {
-  const rule = RULES[api] as unknown as Rule<unknown, never>
+  const rule = RULES[api] as unknown as Rule<unknown, never> | typeof OPEN
+  if (rule === OPEN) return HANDLERS[api] as Handler<ApiName>
   return (broker, request, client) =>
     rule(new Access(broker, client, acls.rightsOf(client), api, request), request)
 }
