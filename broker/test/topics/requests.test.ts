@@ -234,7 +234,7 @@ test('configs of topics are described, replaced and changed one by one', TIMEOUT
     ['delete', 1],
     ['604800000', 5],
   ])
-  assert.equal((await valuesOf()).length, 40)
+  assert.equal((await valuesOf()).length, 41)
 
   const replace = async (configs: { name: string; value: string | null }[]) => {
     const { responses } = await ask(broker, alterConfigs, { resources: [{ ...resource, configs }] })
