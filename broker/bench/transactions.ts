@@ -120,7 +120,9 @@ export function transactionProduce(context: BenchContext): Variant[] {
   }
   return (['idempotent', 'KIP-890', 'older protocol'] as const).map(protocol => {
     const isBaseline = protocol === 'idempotent'
-    const on = ownBroker(context, isBaseline ? 'memory' : 'memory (must: 0.8)', { bucket: 'memory' })
+    const on = ownBroker(context, isBaseline ? 'memory' : 'memory (must: 0.8)', {
+      bucket: 'memory',
+    })
     const variant = caseOn(on, `1 KiB, ${protocol}`, 'messages', async broker => {
       await load(broker, await broker.newTopic('warm-up', PARTITIONS.length), protocol)
       return await load(broker, await broker.newTopic('measured', PARTITIONS.length), protocol)

@@ -26,7 +26,12 @@ export const WITHOUT_AUTO_CREATE: readonly string[] = ['0045-noautocreate', '010
  * its consumer asks for one of them again, and so creates it. DescribeCluster takes the rights
  * on the cluster away for a while. 0055 is on the guarded brokers because their bucket is in memory.
  */
-export const ALONE: readonly string[] = ['0001', '0033', '0038', '0125', '0127',
+export const ALONE: readonly string[] = [
+  '0001',
+  '0033',
+  '0038',
+  '0125',
+  '0127',
   ...['0055@plaintext', '0081:DescribeCluster@sasl_ssl'],
 ]
 
