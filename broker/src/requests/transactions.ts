@@ -183,7 +183,11 @@ export const listTransactions: Handler<'ListTransactions'> = async (broker, requ
   const [states, producerIds] = [new Set(stateFilters), new Set(producerIdFilters)]
   const found: ResponseOf<'ListTransactions'>['transactionStates'] = []
   const errorCode = await outcomeOf(broker, 'ListTransactions', client, null, async () => {
-    for await (const [transactionalId, { producerId, state }, ageMs] of broker.transactions.list()) {
+    for await (const [
+      transactionalId,
+      { producerId, state },
+      ageMs,
+    ] of broker.transactions.list()) {
       const transactionState = STATE_NAMES[state]
       if (states.size > 0 && !states.has(transactionState)) continue
       if (producerIds.size > 0 && !producerIds.has(producerId)) continue

@@ -72,7 +72,7 @@ export async function compareAndWrite(
   } catch (error) {
     // A conflict without a key is one of terms.
     const isConflict = error instanceof MetastoreError && error.code === 'CONFLICT'
-    if (isConflict && 'key' in (error.details ?? {})) return false
+    if (isConflict && 'key' in Object(error.details)) return false
     throw error
   }
 }

@@ -108,7 +108,12 @@ export class WireProducer implements Disposable {
     const sequences = partitions.map(index => this.#sequences.get(keyOf(index)) ?? 0)
     const partitionData = partitions.map((index, i) => {
       const content = { timestamps: [Date.now()], value: Buffer.from(value), isTransactional: true }
-      const bytes = batchBytes({ ...content, producerId, producerEpoch, baseSequence: sequences[i] })
+      const bytes = batchBytes({
+        ...content,
+        producerId,
+        producerEpoch,
+        baseSequence: sequences[i],
+      })
       return { index, records: [bytes] }
     })
     const leader = (await leadersOf(this.address, name))[partitions[0]]

@@ -39,7 +39,8 @@ test('a restore finishes commits, and aborts what is open', TIMEOUT, async t => 
   const [restored] = await scene.restore(source)
   const { address, store } = restored
   assert.deepEqual(await valuesOf(restored, 'topic'), ['done', 'decided', 'done', 'decided'])
-  for (const partition of [0, 1]) assert.deepEqual(await endsOf(address, 'topic', partition), [6, 6])
+  for (const partition of [0, 1])
+    assert.deepEqual(await endsOf(address, 'topic', partition), [6, 6])
   const left: unknown[] = []
   for (const shard of shardsOf(store)) {
     for await (const due of scanRows(store, shard, DUE_KEY, dueRow)) left.push(due)
