@@ -24,13 +24,7 @@ import { ERROR, KafkaError } from '../protocol/errors.ts'
 import { hold } from '../protocol/leased-memory.ts'
 import type { RecordBatch } from '../protocol/record-batch.ts'
 import type { Aborts } from './aborts.ts'
-import {
-  type Admission,
-  type Admitted,
-  checkAdmission,
-  checkRoom,
-  continues,
-} from './admission.ts'
+import { type Admission, type Admitted, checkAdmission, checkRoom, continues } from './admission.ts'
 import type { BatchWriter, ExtentOwner } from './batch-writer.ts'
 import type { KnownProducers } from './known-producers.ts'
 import { type Marker, markerBatch } from './markers.ts'
@@ -106,7 +100,8 @@ export class PartitionLog implements ExtentOwner {
     this.#context = context
     this.#cache = shared.cache
     this.#now = now
-    this.#producers = new PartitionProducers(this, shared.producers, before && before.#producers)
+    const former = before === undefined ? undefined : before.#producers
+    this.#producers = new PartitionProducers(this, shared.producers, former)
     this.#transactions = new PartitionTransactions(handle, stored.openRow)
   }
 

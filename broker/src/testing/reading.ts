@@ -2,9 +2,10 @@
  * Looks at the records of a topic, and at how far a group has read them. Each look tells what a
  * wait still lacks, in words for its error.
  */
-import { memberCountOf } from '../groups/rows.ts'
+
 import { invalid } from '../checks.ts'
 import { TooLargeError } from '../compression/output.ts'
+import { memberCountOf } from '../groups/rows.ts'
 import { batchesOf } from '../log/stored-batches.ts'
 import { ERROR, KafkaError } from '../protocol/errors.ts'
 import type { RecordBatch } from '../protocol/record-batch.ts'

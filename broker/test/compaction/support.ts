@@ -99,7 +99,9 @@ export function tableOf<T extends { key: string | null; value: string | null }>(
 }
 
 const STEPS = ['put', 'compactObjects', 'commitCompaction'] as const
-export const INTERRUPTIONS = STEPS.flatMap(step => [false, true].map(isAfter => ({ step, isAfter })))
+export const INTERRUPTIONS = STEPS.flatMap(step =>
+  [false, true].map(isAfter => ({ step, isAfter })),
+)
 
 /** Runs `around` instead of each write of compaction, until the result is called. */
 export function intercept(

@@ -19,7 +19,10 @@ function at(offset: number, batch: RecordBatch): RecordBatch {
 
 const batchOf = (producerId: number, baseSequence: number): RecordBatch =>
   newBatch({ producerId, producerEpoch: 2, baseSequence, isTransactional: true })
-const ABORT = at(18, markerBatch({ producerId: 5, producerEpoch: 2, number: 7, isCommit: false }, 9))
+const ABORT = at(
+  18,
+  markerBatch({ producerId: 5, producerEpoch: 2, number: 7, isCommit: false }, 9),
+)
 const BATCHES = [at(16, batchOf(5, 3)), at(17, batchOf(6, 0)), ABORT, at(19, batchOf(5, 4))]
 
 test('a marker has these bytes', () => {

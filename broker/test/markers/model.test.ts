@@ -132,25 +132,29 @@ for (let seed = 1; seed <= SEEDS; seed++) {
       await history.check()
     })
 
-    test(`through crashes and restores, acknowledged by the ${by}, seed ${seed}`, TIMEOUT, async () => {
-      await using scene = await FastScene.start({}, Broker, 2)
-      await scene.acknowledgeBy(by)
-      const place = { name: 'topic', leader: async () => scene.broker.address }
-      const history = new RandomHistory(place, new Dice(seed))
-      await history.play(30)
-      await scene.restart()
-      await history.check()
-      await history.play(30)
-      // The answer to a transaction's batch tells that the bucket has all batches before it too.
-      await history.writeInTransaction()
-      await scene.restore()
-      const aborted = await history.goOnAt(place)
-      assert.ok(aborted > 0)
-      assert.deepEqual(scene.broker.restored?.transactions, { committed: 0, aborted })
-      assert.ok((scene.broker.restored?.adopted.records ?? 0) > 0)
-      await history.check()
-      await history.play(15)
-      await history.check()
-    })
+    test(
+      `through crashes and restores, acknowledged by the ${by}, seed ${seed}`,
+      TIMEOUT,
+      async () => {
+        await using scene = await FastScene.start({}, Broker, 2)
+        await scene.acknowledgeBy(by)
+        const place = { name: 'topic', leader: async () => scene.broker.address }
+        const history = new RandomHistory(place, new Dice(seed))
+        await history.play(30)
+        await scene.restart()
+        await history.check()
+        await history.play(30)
+        // The answer to a transaction's batch tells that the bucket has all batches before it too.
+        await history.writeInTransaction()
+        await scene.restore()
+        const aborted = await history.goOnAt(place)
+        assert.ok(aborted > 0)
+        assert.deepEqual(scene.broker.restored?.transactions, { committed: 0, aborted })
+        assert.ok((scene.broker.restored?.adopted.records ?? 0) > 0)
+        await history.check()
+        await history.play(15)
+        await history.check()
+      },
+    )
   }
 }

@@ -45,7 +45,8 @@ export class RandomHistory {
 
   async play(steps: number): Promise<void> {
     const dice = this.#dice
-    while (this.#writers.size < WRITERS) this.#writers.set(await Writer.open(this.#place), undefined)
+    while (this.#writers.size < WRITERS)
+      this.#writers.set(await Writer.open(this.#place), undefined)
     for (let step = 0; step < steps; step++) {
       const writer = dice.pick([...this.#writers.keys()])
       if (this.#writers.get(writer) && dice.chance(45)) await this.#finish(writer)
