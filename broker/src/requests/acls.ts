@@ -76,7 +76,10 @@ export const deleteAcls: Handler<'DeleteAcls'> = async (broker, { filters }, cli
         checkCount(count, CHANGED_MAX, 'a request deletes')
         return own
       })
-      return Array.from(new Map(found.flat()).keys(), (key): [string, undefined] => [key, undefined])
+      return Array.from(new Map(found.flat()).keys(), (key): [string, undefined] => [
+        key,
+        undefined,
+      ])
     })
   })
   for (const check of checks) broker.refusals.add('DeleteAcls', client, check)

@@ -201,7 +201,11 @@ export const CASES: { readonly [N in ApiName]: readonly Case<N>[] } = {
   CreateTopics: [
     { needs: [['CREATE', 'fresh']], changes, request: creating },
     { needs: [['CREATE', 'cluster', 29]], changes, request: creating },
-    { needs: [['CREATE', 'topic']], code: 36, request: one => creating({ ...one, fresh: one.topic }) },
+    {
+      needs: [['CREATE', 'topic']],
+      code: 36,
+      request: one => creating({ ...one, fresh: one.topic }),
+    },
   ],
   DeleteTopics: [
     { needs: [['DELETE', 'topic']], changes, request: deleting },
@@ -323,7 +327,9 @@ export const CASES: { readonly [N in ApiName]: readonly Case<N>[] } = {
   AddOffsetsToTxn: [
     { needs: [TRANSACTION, ...MEMBER], steps: [initProducer], changes, request: names => names },
   ],
-  EndTxn: [{ needs: [TRANSACTION], steps: [initProducer, begin], changes, request: names => names }],
+  EndTxn: [
+    { needs: [TRANSACTION], steps: [initProducer, begin], changes, request: names => names },
+  ],
   TxnOffsetCommit: [
     {
       needs: [TRANSACTION, ...MEMBER, ['READ', 'topic']],

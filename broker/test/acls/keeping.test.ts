@@ -29,7 +29,10 @@ test('every broker of a cluster follows a change of the ACLs', TIMEOUT, async t 
   const admin = await logInAdmin(cluster.addressesOf(ADMINS)[other])
   t.after(() => admin.close())
   const wanted = { topics: [{ name: 'orders' }] }
-  const topic = { name: 'orders', topicId: (await ask(admin, 'Metadata', wanted)).topics[0].topicId }
+  const topic = {
+    name: 'orders',
+    topicId: (await ask(admin, 'Metadata', wanted)).topics[0].topicId,
+  }
   assert.equal((await send(leader, topic)).errorCode, REFUSED)
   assert.equal((await read(leader, topic, 0)).errorCode, REFUSED)
 

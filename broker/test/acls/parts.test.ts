@@ -181,7 +181,9 @@ test('AddPartitionsToTxn adds nothing if one of its topics is refused', async ()
   const v3AndBelowTopics = ['a', 'b', 'absent'].map(name => ({ name, partitions: [0] }))
   const answer = await ask(client, 'AddPartitionsToTxn', { ...adding(names), v3AndBelowTopics })
   assert.deepEqual(codesIn(answer), [55, REFUSED, 3])
-  const described = await ask(admin, 'DescribeTransactions', { transactionalIds: [transactionalId] })
+  const described = await ask(admin, 'DescribeTransactions', {
+    transactionalIds: [transactionalId],
+  })
   assert.equal(described.transactionStates[0].transactionState, 'Empty')
 })
 
@@ -189,7 +191,10 @@ test('a pattern gives a member only the topics that it may describe', async () =
   const member = allow('READ', 'GROUP', 'patterns')
   const joined = { groupId: 'patterns', memberId: 'member' }
   const targetsAfter = async (request: object): Promise<string[]> => {
-    assert.deepEqual(codesIn(await ask(client, 'ConsumerGroupHeartbeat', { ...joined, ...request })), [])
+    assert.deepEqual(
+      codesIn(await ask(client, 'ConsumerGroupHeartbeat', { ...joined, ...request })),
+      [],
+    )
     const { groups } = await ask(admin, 'ConsumerGroupDescribe', { groupIds: [joined.groupId] })
     memberEpoch = groups[0].members[0].memberEpoch
     return groups[0].members[0].targetAssignment.topicPartitions.map(one => one.topicName)

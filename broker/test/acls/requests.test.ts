@@ -27,7 +27,10 @@ test('the row of an ACL has the documented bytes and key', () => {
   const hex = '01 02 03 6162 04 07 557365723a63 02 2a 04 03 00'.replaceAll(' ', '')
   assert.equal(Buffer.from(ACLS.format.encode(acl)).toString('hex'), hex)
   assert.deepEqual(ACLS.format.decode(Buffer.from(hex, 'hex')), acl)
-  assert.equal(ACLS.prefix + keyOf(acl), 'acl/0523b40fb02a127feef95729ac7cdc7cc66c12cfa6b0b8e7fd2154ea541e2c01')
+  assert.equal(
+    ACLS.prefix + keyOf(acl),
+    'acl/0523b40fb02a127feef95729ac7cdc7cc66c12cfa6b0b8e7fd2154ea541e2c01',
+  )
 })
 
 test('filters find and delete by each of their fields', async () => {

@@ -64,7 +64,10 @@ export function joining({ groupId }: Names): RequestOf<'JoinGroup'> {
   return joinRequest({ groupId, sessionTimeoutMs: LONG_MS, rebalanceTimeoutMs: LONG_MS })
 }
 
-export function subscribing({ groupId, topic }: Names): Sketch<RequestOf<'ConsumerGroupHeartbeat'>> {
+export function subscribing({
+  groupId,
+  topic,
+}: Names): Sketch<RequestOf<'ConsumerGroupHeartbeat'>> {
   const member = { memberId: 'member', rebalanceTimeoutMs: LONG_MS, topicPartitions: [] }
   return { groupId, ...member, subscribedTopicNames: [topic] }
 }

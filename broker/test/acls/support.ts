@@ -2,7 +2,14 @@
 import assert from 'node:assert/strict'
 import { WireClient } from '../../bench/wire-client.ts'
 import type { Acl, AclFilter } from '../../src/acls/acl.ts'
-import { ANY, CLUSTER_NAME, OPERATION, PATTERN, PERMISSION, RESOURCE } from '../../src/acls/codes.ts'
+import {
+  ANY,
+  CLUSTER_NAME,
+  OPERATION,
+  PATTERN,
+  PERMISSION,
+  RESOURCE,
+} from '../../src/acls/codes.ts'
 import { Broker, type BrokerOptions } from '../../src/index.ts'
 import { ANONYMOUS } from '../../src/network/identity.ts'
 import { APIS, type ApiName, type RequestOf, type ResponseOf } from '../../src/protocol/apis.ts'
