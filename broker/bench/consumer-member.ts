@@ -48,7 +48,8 @@ export class ConsumerMember {
   async beat(fields: HeartbeatFields = {}): Promise<HeartbeatResponse> {
     const answer = await this.ask(fields)
     const { errorCode, memberEpoch, assignment } = answer
-    if (FENCED.includes(errorCode)) Object.assign(this.fields, { memberEpoch: 0, topicPartitions: [] })
+    if (FENCED.includes(errorCode))
+      Object.assign(this.fields, { memberEpoch: 0, topicPartitions: [] })
     if (errorCode !== ERROR.NONE) return answer
     const topicPartitions = assignment?.topicPartitions ?? this.owned
     Object.assign(this.fields, { memberEpoch, topicPartitions })

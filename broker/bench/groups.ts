@@ -31,7 +31,9 @@ async function rebalance({ directory, profiles, isSmall }: BenchContext): Promis
     await createTopic(broker.address, 't', (MEMBERS + 1) * SHARE)
     return await withClient(broker.address, client => {
       const send: ConsumerMember['send'] = beat => client.call('ConsumerGroupHeartbeat', 1, beat)
-      return measureJoin(Array.from({ length: MEMBERS + 1 }, (_, i) => new ConsumerMember(send, `m${i}`)))
+      return measureJoin(
+        Array.from({ length: MEMBERS + 1 }, (_, i) => new ConsumerMember(send, `m${i}`)),
+      )
     })
   } finally {
     await broker.close()

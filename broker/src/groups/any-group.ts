@@ -20,7 +20,9 @@ export interface GroupDescription {
 export function descriptionOf(group: AnyGroup | undefined): GroupDescription | undefined {
   if (!group?.exists) return undefined
   const description = { state: group.state, row: group.row() }
-  return group instanceof ConsumerGroup ? { ...description, consumers: group.members() } : description
+  return group instanceof ConsumerGroup
+    ? { ...description, consumers: group.members() }
+    : description
 }
 
 /** TxnOffsetCommit has ILLEGAL_GENERATION in place of these. */

@@ -25,17 +25,22 @@ export const consumerGroupHeartbeat: Handler<'ConsumerGroupHeartbeat'> = async (
 ) => {
   const { groupId, memberId, memberEpoch, subscribedTopicRegex: pattern } = request
   let answer: HeartbeatAnswer | undefined
-  const outcome = await broker.refusals.attempt('ConsumerGroupHeartbeat', client, groupId, async () => {
-    checkHeartbeat(request, client.version)
-    if (pattern && memberEpoch >= EPOCH.JOIN) {
-      await loadPatterns()
-      matcherOf(pattern)
-    }
-    // A topic that another broker has just created is assigned with the first answer.
-    if (memberEpoch === EPOCH.JOIN) await Promise.all([raiseLevel(broker), refreshed(broker)])
-    const named = memberId === '' ? { ...request, memberId: randomUUID() } : request
-    answer = await broker.groups.consumerHeartbeat(named, client)
-  })
+  const outcome = await broker.refusals.attempt(
+    'ConsumerGroupHeartbeat',
+    client,
+    groupId,
+    async () => {
+      checkHeartbeat(request, client.version)
+      if (pattern && memberEpoch >= EPOCH.JOIN) {
+        await loadPatterns()
+        matcherOf(pattern)
+      }
+      // A topic that another broker has just created is assigned with the first answer.
+      if (memberEpoch === EPOCH.JOIN) await Promise.all([raiseLevel(broker), refreshed(broker)])
+      const named = memberId === '' ? { ...request, memberId: randomUUID() } : request
+      answer = await broker.groups.consumerHeartbeat(named, client)
+    },
+  )
   return { throttleTimeMs: 0, ...outcome, ...(answer ?? NO_MEMBER) }
 }
 
@@ -64,12 +69,17 @@ export const consumerGroupDescribe: Handler<'ConsumerGroupDescribe'> = async (
 ) => {
   const describe = async (groupId: string): Promise<DescribedGroup> => {
     let group: GroupDescription | undefined
-    const outcome = await broker.refusals.attempt('ConsumerGroupDescribe', client, groupId, async () => {
-      const found = await broker.groups.describe(notEmpty(groupId))
-      if (found === undefined) throw noSuchGroup()
-      if (found.consumers === undefined) throw noSuchGroup('the group uses the classic protocol')
-      group = found
-    })
+    const outcome = await broker.refusals.attempt(
+      'ConsumerGroupDescribe',
+      client,
+      groupId,
+      async () => {
+        const found = await broker.groups.describe(notEmpty(groupId))
+        if (found === undefined) throw noSuchGroup()
+        if (found.consumers === undefined) throw noSuchGroup('the group uses the classic protocol')
+        group = found
+      },
+    )
     const isAsked = request.includeAuthorizedOperations && group !== undefined
     return {
       ...{ ...outcome, groupId, authorizedOperations: groupOperations(isAsked) },

@@ -87,7 +87,9 @@ export function afterHeartbeat(
     pattern: request.subscribedTopicRegex ?? member.pattern,
     assignor: request.serverAssignor ?? member.assignor,
   }
-  const isSame = Object.entries(fields).every(([name, value]) => Reflect.get(member, name) === value)
+  const isSame = Object.entries(fields).every(
+    ([name, value]) => Reflect.get(member, name) === value,
+  )
   return isSame ? member : { ...member, ...fields }
 }
 

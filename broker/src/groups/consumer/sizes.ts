@@ -10,7 +10,10 @@ const STRING_BYTES = 32
 
 /** About the memory of a member, without its partitions. */
 export function bytesOf(member: Consumer): number {
-  const texts = [...Object.values(member).filter(one => typeof one === 'string'), ...member.topicNames]
+  const texts = [
+    ...Object.values(member).filter(one => typeof one === 'string'),
+    ...member.topicNames,
+  ]
   return texts.reduce((sum, { length }) => sum + STRING_BYTES + length, MEMBER_BYTES)
 }
 

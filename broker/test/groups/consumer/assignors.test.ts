@@ -3,7 +3,11 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
 import { ASSIGNORS, type Subscriber } from '../../../src/groups/consumer/assignors.ts'
-import { countOf, forEachPartition, PartitionMap } from '../../../src/groups/consumer/partition-map.ts'
+import {
+  countOf,
+  forEachPartition,
+  PartitionMap,
+} from '../../../src/groups/consumer/partition-map.ts'
 
 const RUNS = { numRuns: Number(process.env.WAYMARK_PROPERTY_RUNS ?? 300) }
 
@@ -76,17 +80,35 @@ test('uniform moves as few partitions as it can among members with the same topi
     const total = before[0].topics.reduce((sum, { partitions }) => sum + partitions, 0)
     const counts = before.map(({ target }) => countOf(target)).sort((a, b) => b - a)
     const quotaOf = (rank: number): number => Math.ceil((total - rank) / before.length)
-    assert.equal(kept, counts.reduce((sum, count, i) => sum + Math.min(count, quotaOf(i)), 0))
+    assert.equal(
+      kept,
+      counts.reduce((sum, count, i) => sum + Math.min(count, quotaOf(i)), 0),
+    )
   })
   fc.assert(property, RUNS)
 })
 
 test('range cuts topics alike, and orders static members by their instance ids', () => {
   const topics = ['t', 'u'].map(topicId => ({ topicId, partitions: 7 }))
-  const ids = [['a', null], ['b', 'second'], ['c', 'first']] as const
-  const members = ids.map(([memberId, instanceId]) => ({ memberId, instanceId, topics, target: [] }))
+  const ids = [
+    ['a', null],
+    ['b', 'second'],
+    ['c', 'first'],
+  ] as const
+  const members = ids.map(([memberId, instanceId]) => ({
+    memberId,
+    instanceId,
+    topics,
+    target: [],
+  }))
   assert.deepEqual(
-    assign('range', members).map(({ target }) => target.map(({ partitions }) => partitions.join(''))),
-    [['56', '56'], ['34', '34'], ['012', '012']],
+    assign('range', members).map(({ target }) =>
+      target.map(({ partitions }) => partitions.join('')),
+    ),
+    [
+      ['56', '56'],
+      ['34', '34'],
+      ['012', '012'],
+    ],
   )
 })

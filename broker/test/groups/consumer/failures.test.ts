@@ -35,7 +35,10 @@ test('no member loses a partition when the coordinator is killed', TIMEOUT, asyn
   }
   await settle(...members)
   const before = stateOf(members)
-  assert.deepEqual(before, [[3, [0, 1]], [3, [2, 3]]])
+  assert.deepEqual(before, [
+    [3, [0, 1]],
+    [3, [2, 3]],
+  ])
   const elsewhere = await sendTo(cluster.addresses[id % 3])(members[0].fields)
   assert.equal(elsewhere.errorCode, ERROR.NOT_COORDINATOR)
 
@@ -68,7 +71,10 @@ test('after a restore, members go on or join again', TIMEOUT, async t => {
   const { NONE, FENCED_MEMBER_EPOCH, UNKNOWN_MEMBER_ID } = ERROR
   assert.deepEqual(codes, [NONE, FENCED_MEMBER_EPOCH, UNKNOWN_MEMBER_ID, UNKNOWN_MEMBER_ID])
   await settle(a, b, late)
-  assert.deepEqual([a, b, late].map(({ partitions }) => partitions.length), [2, 2, 4])
+  assert.deepEqual(
+    [a, b, late].map(({ partitions }) => partitions.length),
+    [2, 2, 4],
+  )
 })
 
 test('the page shows a stored group without loading it', TIMEOUT, async t => {
@@ -94,7 +100,10 @@ test("a read replica assigns its source's topics, also new ones", TIMEOUT, async
   await scene.topic('u', 'b')
   await refresh()
   await settle(...members)
-  assert.deepEqual(members.map(({ partitions }) => partitions), [[0], [0]])
+  assert.deepEqual(
+    members.map(({ partitions }) => partitions),
+    [[0], [0]],
+  )
 })
 
 test('the protocol is refused while a broker runs an earlier release', TIMEOUT, async () => {

@@ -84,9 +84,15 @@ test('an answer waits for its write, and changes that come meanwhile share the n
   fake.aroundWrite = write => new Promise<void>(resolve => held.push(resolve)).then(write)
   const members = ['a', 'b', 'c'].map(id => fake.member(id))
   const beats = members.map(member => member.beat())
-  for (const epochs of [[0, 0, 0], [2, 0, 0]]) {
+  for (const epochs of [
+    [0, 0, 0],
+    [2, 0, 0],
+  ]) {
     await setImmediate()
-    assert.deepEqual(members.map(({ epoch }) => epoch), epochs)
+    assert.deepEqual(
+      members.map(({ epoch }) => epoch),
+      epochs,
+    )
     held.shift()?.()
   }
   await Promise.all(beats)
@@ -159,9 +165,18 @@ test('an older epoch commits only partitions that the member has had since then'
   }
   assert.deepEqual([a.epoch, partitions], [4, [0, 1, 4]])
   for (const isTransactional of [false, true]) {
-    for (const [epoch, partition] of [[4, 4], [2, 0], [3, 1]]) check(epoch, partition, isTransactional)()
+    for (const [epoch, partition] of [
+      [4, 4],
+      [2, 0],
+      [3, 1],
+    ])
+      check(epoch, partition, isTransactional)()
     const code = isTransactional ? ERROR.ILLEGAL_GENERATION : ERROR.STALE_MEMBER_EPOCH
-    for (const [epoch, partition] of [[3, 4], [2, 2], [5, 0]]) {
+    for (const [epoch, partition] of [
+      [3, 4],
+      [2, 2],
+      [5, 0],
+    ]) {
       assert.throws(check(epoch, partition, isTransactional), { code })
     }
   }
@@ -211,7 +226,13 @@ test('the assignor that most members ask for is used', async () => {
     fake.member(`m${i}`, { serverAssignor, subscribedTopicNames: ['t', 'u'] }),
   )
   await settle(a, b)
-  assert.deepEqual([a.partitions, b.partitions], [[0, 1, 0, 1], [2, 2]])
+  assert.deepEqual(
+    [a.partitions, b.partitions],
+    [
+      [0, 1, 0, 1],
+      [2, 2],
+    ],
+  )
   assert.equal(fake.group.row().protocol, 'range')
   await c.beat()
   assert.equal(fake.group.row().protocol, 'uniform')

@@ -75,10 +75,16 @@ test('a pattern that would stop a RegExp is matched, also with a new topic', TIM
   await create(address, `${'x'.repeat(200)}y`)
   const fields = { subscribedTopicNames: null, subscribedTopicRegex: '(x+x+)+' }
   const members = await settled('pattern', fields)
-  assert.deepEqual(members.flatMap(({ owned }) => owned), [])
+  assert.deepEqual(
+    members.flatMap(({ owned }) => owned),
+    [],
+  )
   await create(address, 'xx', 2)
   await settle(...members)
-  assert.deepEqual(members.map(({ partitions }) => partitions), [[0], [1]])
+  assert.deepEqual(
+    members.map(({ partitions }) => partitions),
+    [[0], [1]],
+  )
 })
 
 test('each type of group is described by its own request, and listed', TIMEOUT, async () => {
@@ -105,9 +111,15 @@ test('the page shows the members with their partitions, and metrics the lag', TI
   const [a] = await settled('watched')
   assert.equal(await commitAs(address, a), ERROR.NONE)
   const group = await page.get('group', { name: 'watched' })
-  assert.deepEqual([group.state, group.type, group.assignor], ['Stable', 'consumer (KIP-848)', 'uniform'])
+  assert.deepEqual(
+    [group.state, group.type, group.assignor],
+    ['Stable', 'consumer (KIP-848)', 'uniform'],
+  )
   assert.deepEqual(columns(group.partitionPage, 'memberId').flat(), ['a', 'a', 'b', 'b'])
-  assert.deepEqual(columns(group.memberPage, 'memberId', 'partitions'), [['a', 2], ['b', 2]])
+  assert.deepEqual(columns(group.memberPage, 'memberId', 'partitions'), [
+    ['a', 2],
+    ['b', 2],
+  ])
   const metrics = await broker.metrics()
   assert.match(metrics, /group_lag\{[^}]*group="watched",topic="t"[^}]*\} 2$/m)
   assert.match(metrics, /rebalances_total(\{.*\})? [1-9]/)
@@ -120,7 +132,12 @@ test('commits and fetches of offsets go by the member epoch', TIMEOUT, async () 
   assert.equal(await commitAs(address, { fields, epoch: 2 }, 2), ERROR.STALE_MEMBER_EPOCH)
   assert.equal(await commitAs(address, a, 0, 8), ERROR.UNSUPPORTED_VERSION)
   const codes: number[] = []
-  for (const [memberId, memberEpoch] of [['a', 3], [null, -1], ['a', 2], ['c', 3]] as const) {
+  for (const [memberId, memberEpoch] of [
+    ['a', 3],
+    [null, -1],
+    ['a', 2],
+    ['c', 3],
+  ] as const) {
     const groups = [{ groupId: 'offsets', memberId, memberEpoch }]
     codes.push((await call(address, 'OffsetFetch', 9, { groups })).groups[0].errorCode)
   }
@@ -163,7 +180,10 @@ test('a group and its offsets are deleted only when nobody needs them', TIMEOUT,
   assert.equal(await remove(), ERROR.NON_EMPTY_GROUP)
   await leave(...members)
   assert.equal(await remove(), ERROR.NONE)
-  assert.deepEqual([await listed(groupId), await committed(address, groupId, 't')], [[], { offset: -1 }])
+  assert.deepEqual(
+    [await listed(groupId), await committed(address, groupId, 't')],
+    [[], { offset: -1 }],
+  )
 })
 
 test('the configs of a group set the times of its members', TIMEOUT, async () => {
@@ -172,12 +192,25 @@ test('the configs of a group set the times of its members', TIMEOUT, async () =>
     const resources = [{ ...resource, configs: [{ name: `consumer.${name}.ms`, value }] }]
     return (await call(address, 'IncrementalAlterConfigs', 1, { resources })).responses[0].errorCode
   }
-  for (const [name, value] of [['session.timeout', '50'], ['session.timeout', '1800001'], ['other', '1']]) {
+  for (const [name, value] of [
+    ['session.timeout', '50'],
+    ['session.timeout', '1800001'],
+    ['other', '1'],
+  ]) {
     assert.equal(await set(name, value), ERROR.INVALID_CONFIG)
   }
-  assert.deepEqual([await set('heartbeat.interval', '20'), await set('session.timeout', '50')], [0, 0])
+  assert.deepEqual(
+    [await set('heartbeat.interval', '20'), await set('session.timeout', '50')],
+    [0, 0],
+  )
   const { results } = await call(address, 'DescribeConfigs', 4, { resources: [resource] })
-  assert.deepEqual(results[0].configs.map(one => [one.value, one.configSource]), [['20', 8], ['50', 8]])
+  assert.deepEqual(
+    results[0].configs.map(one => [one.value, one.configSource]),
+    [
+      ['20', 8],
+      ['50', 8],
+    ],
+  )
 
   const [member] = twoMembers(address, { groupId: 'hasty' })
   assert.equal((await member.beat()).heartbeatIntervalMs, 20)
@@ -191,7 +224,10 @@ test('a group expires a week after its last member has left', TIMEOUT, async () 
   await commitAs(own.address, member)
   await own.advanceTime(8 * DAY_MS)
   await leave(member)
-  for (const [days, offset] of [[6, 1], [2, -1]]) {
+  for (const [days, offset] of [
+    [6, 1],
+    [2, -1],
+  ]) {
     await own.advanceTime(days * DAY_MS)
     assert.deepEqual(await committed(own.address, 'g', 't'), { offset })
   }
