@@ -256,7 +256,11 @@ export class GroupsPartition {
   // ---------------------------------------------------------------- offsets
 
   /** Within use(), without waiting before: commits keep their order. */
-  async commit(groupId: string, group: AnyGroup, offsets: readonly CommittedOffset[]): Promise<void> {
+  async commit(
+    groupId: string,
+    group: AnyGroup,
+    offsets: readonly CommittedOffset[],
+  ): Promise<void> {
     const time = timeOf(this.#settings)
     const operations = offsets.map(({ topicId, partition, ...offset }): RecordBatchOperation => {
       const key = offsetKey(groupId, topicId, partition)

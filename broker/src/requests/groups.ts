@@ -283,7 +283,9 @@ function subscriptionsOf(
 ): (topic: string) => boolean {
   if (consumers !== undefined) {
     // Each topic that a pattern matches is in some member's target.
-    const matched = consumers.flatMap(({ target }) => target.map(one => known.byId(one.topicId)?.name))
+    const matched = consumers.flatMap(({ target }) =>
+      target.map(one => known.byId(one.topicId)?.name),
+    )
     const names = new Set([...matched, ...consumers.flatMap(({ topicNames }) => topicNames)])
     return topic => names.has(topic)
   }

@@ -6,6 +6,7 @@ import { after, afterEach, before, beforeEach, describe, test } from 'node:test'
 import { Metastore, type MetastoreOptions } from 'waymark'
 import { temporaryDirectory } from '../../../test/support/temporary-directory.ts'
 import { GroupCoordinator } from '../../src/groups/coordinator.ts'
+import type { Group } from '../../src/groups/group.ts'
 import { type CommittedOffset, GroupsPartition } from '../../src/groups/groups-partition.ts'
 import { GROUPS_TOPIC_ID } from '../../src/groups/rows.ts'
 import { ERROR, type ErrorCode, KafkaError } from '../../src/protocol/errors.ts'
@@ -168,16 +169,16 @@ test('a group that leaves the memory goes on from its row', async () => {
   const partition = newPartition(1)
   const joinAndLeave = async (): Promise<number> => {
     const { memberId, generationId } = await partition.use('g', group =>
-      group.join(joinRequest(), CLIENT),
+      (group as Group).join(joinRequest(), CLIENT),
     )
-    await partition.use('g', group => group.leave([{ memberId, groupInstanceId: null }]))
+    await partition.use('g', group => (group as Group).leave([{ memberId, groupInstanceId: null }]))
     return generationId
   }
   assert.equal(await joinAndLeave(), 1)
   partition.forgetIdle()
   assert.equal(await partition.use('g', group => group.isStored), true)
   assert.equal(await joinAndLeave(), 3)
-  await partition.use('g', group => group.join(joinRequest(), CLIENT))
+  await partition.use('g', group => (group as Group).join(joinRequest(), CLIENT))
   partition.forgetIdle()
   assert.equal(await partition.use('g', group => group.state), 'CompletingRebalance')
   await partition.drop(new KafkaError(ERROR.NOT_COORDINATOR, 'the test ends'))
