@@ -22,9 +22,11 @@ export interface Login {
 export const LOGINS: Map<string, Login> = new Map()
 
 /** The options of tls.connect(); undefined: no TLS. */
-export function tlsOf({ caFile, keyFile, certFile }: Login = {}):
-  | { ca: Buffer; key?: Buffer; cert?: Buffer }
-  | undefined {
+export function tlsOf({
+  caFile,
+  keyFile,
+  certFile,
+}: Login = {}): { ca: Buffer; key?: Buffer; cert?: Buffer } | undefined {
   if (caFile === undefined) return undefined
   const own = keyFile && certFile && { key: readFileSync(keyFile), cert: readFileSync(certFile) }
   return { ca: readFileSync(caFile), ...own }

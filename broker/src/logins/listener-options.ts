@@ -81,7 +81,10 @@ interface Given {
 /** @returns at least one: `listen` and `advertise` are the short form of a single listener */
 export function checkListeners({ listen, advertise, listeners }: Given): CheckedListener[] {
   if (listeners === undefined) {
-    const place = { ...object(PLACE)(listen, 'listen'), advertise: ADVERTISE(advertise, 'advertise') }
+    const place = {
+      ...object(PLACE)(listen, 'listen'),
+      advertise: ADVERTISE(advertise, 'advertise'),
+    }
     return [{ name: PLAIN_LISTENER, ...place, tls: undefined, sasl: undefined }]
   }
   if (listen !== undefined || advertise !== undefined) {

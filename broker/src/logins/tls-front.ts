@@ -32,7 +32,7 @@ export class TlsFront {
       else handshake.resolve(socket)
     })
     this.#server.on('tlsClientError', (error: NodeJS.ErrnoException, socket) => {
-      const cause = socket.authorizationError ?? error.code
+      const cause: unknown = socket.authorizationError ?? error.code
       const { stranger } = this.#handshakeOf(socket) ?? {}
       // Probes of load balancers connect and go.
       if (cause !== 'ECONNRESET') stranger?.fail(new LoginError('tls', `TLS has failed: ${cause}`))

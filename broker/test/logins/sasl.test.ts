@@ -138,7 +138,10 @@ test('a fault of a test can refuse a login', async () => {
 
 test('the log tells the failures, and has no password, even one that was sent as a name', () => {
   const log = lines.join('\n')
-  assert.match(log, /a login has failed .*SASL_PLAINTEXT.*127\.0\.0\.1.*password of "alice" is wrong/)
+  assert.match(
+    log,
+    /a login has failed .*SASL_PLAINTEXT.*127\.0\.0\.1.*password of "alice" is wrong/,
+  )
   assert.match(log, /the user is unknown/)
   assert.doesNotMatch(log, /hörse|correct/)
 })

@@ -136,7 +136,8 @@ test('strangers have a limit, take nothing from the budgets, and lock nobody out
     else await peers[i - STRANGERS_MAX].closed()
   }
   const scrape = await untilConnections(STRANGERS_MAX + 1)
-  for (const share of ['produce', 'requests']) assert.equal(scrape.sum('memory_bytes', { share }), 0)
+  for (const share of ['produce', 'requests'])
+    assert.equal(scrape.sum('memory_bytes', { share }), 0)
   await expectServed(address, { sasl: sasl() })
   await expectOpen(client)
   assert.deepEqual(await failures(), { crowded: 11 })

@@ -102,7 +102,11 @@ export async function alter(
   return Object.fromEntries(results.map(({ user, errorCode }) => [user, errorCode]))
 }
 
-export async function storeUser(client: WireClient, user: Sasl, iterations?: number): Promise<void> {
+export async function storeUser(
+  client: WireClient,
+  user: Sasl,
+  iterations?: number,
+): Promise<void> {
   const upsertions = [upsertionOf(user, iterations)]
   assert.deepEqual(await alter(client, { upsertions }), { [user.username]: 0 })
 }

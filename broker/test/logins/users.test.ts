@@ -136,8 +136,8 @@ test('the rows have neither a password nor a salted one, and no user of the opti
     parts.push(Buffer.from(row.key), Buffer.from(row.value))
   }
   const rows = Buffer.concat(parts)
-  assert.ok(rows.includes(upsertion.salt))
-  for (const secret of [PASSWORD, upsertion.saltedPassword, 'alice']) {
+  assert.ok(rows.includes(Buffer.from(upsertion.salt)))
+  for (const secret of [PASSWORD, Buffer.from(upsertion.saltedPassword), 'alice']) {
     assert.ok(!rows.includes(secret))
   }
 })

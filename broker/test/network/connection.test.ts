@@ -8,6 +8,7 @@ import { Duplex } from 'node:stream'
 import { test } from 'node:test'
 import { setImmediate } from 'node:timers/promises'
 import { Connection } from '../../src/network/connection.ts'
+import { NO_LOGIN } from '../../src/network/identity.ts'
 import { ProtocolError } from '../../src/protocol/wire.ts'
 import { frameOf, withSizes } from './peer.ts'
 import { echo, FETCH, headOf, LARGE, METADATA, memoryOf, open, PRODUCE, until } from './server.ts'
@@ -43,7 +44,7 @@ test('requests arrive whole, wherever they are cut', TIMEOUT, async () => {
   const arrive = async (chunks: readonly Buffer[]): Promise<void> => {
     const served: Buffer[] = []
     const socket = new FakeSocket()
-    new Connection(socket as unknown as Socket, {
+    new Connection(socket as unknown as Socket, NO_LOGIN, {
       ...{ memory, frameBytesMax: 100 },
       serve(frame) {
         served.push(frame)
