@@ -22,7 +22,13 @@ import { Counts } from './counts.ts'
 import { Journal } from './journal.ts'
 import { Nemesis } from './nemesis.ts'
 import type { Program } from './programs.ts'
-import { countLogAcknowledged, expectNoGarbage, expectUpkeep, type StoredTopic, validate } from './storage-checks.ts'
+import {
+  countLogAcknowledged,
+  expectNoGarbage,
+  expectUpkeep,
+  type StoredTopic,
+  validate,
+} from './storage-checks.ts'
 import type { TransactionWorkload } from './transaction-workload.ts'
 import { isCompacted, PARTITIONS, type TopicPlan, type Workload } from './workload.ts'
 import { Workloads } from './workloads.ts'

@@ -174,7 +174,10 @@ export class TopicClient implements Disposable {
   async produce(
     index: number,
     batches: readonly Buffer[],
-    { transactionalId = null, version = 9 }: { transactionalId?: string | null; version?: number } = {},
+    {
+      transactionalId = null,
+      version = 9,
+    }: { transactionalId?: string | null; version?: number } = {},
   ): Promise<(Produced | undefined)[]> {
     const leader = await this.#brokerOf(index)
     if (leader === undefined) return batches.map(() => undefined)

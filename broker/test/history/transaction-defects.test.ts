@@ -99,7 +99,12 @@ function moveOffset(t: TestContext, by: number): void {
 }
 
 async function offsetsTaken({ topics }: Args<'TxnOffsetCommit'>[1]): Answering<'TxnOffsetCommit'> {
-  const [{ name, partitions: [{ partitionIndex }] }] = topics
+  const [
+    {
+      name,
+      partitions: [{ partitionIndex }],
+    },
+  ] = topics
   const partitions = [{ partitionIndex, errorCode: ERROR.NONE }]
   return { throttleTimeMs: 0, topics: [{ name, partitions }] }
 }

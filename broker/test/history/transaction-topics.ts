@@ -45,7 +45,11 @@ export class TransactionClients implements Disposable {
    * @param patienceMs a read that is stuck so long gives up
    * @param deadlineMs all transactions must end within this time
    */
-  async readLast(groups: readonly string[], patienceMs = PATIENCE_MS, deadlineMs = patienceMs): Promise<TransactionEvent[]> {
+  async readLast(
+    groups: readonly string[],
+    patienceMs = PATIENCE_MS,
+    deadlineMs = patienceMs,
+  ): Promise<TransactionEvent[]> {
     const [start, partitions] = [now(), [...new Array(TRANSACTION_PARTITIONS).keys()]]
     /** Gives up with the last result. */
     const insist = async <T>(ask: () => Promise<T>, isGood: (one: T) => boolean): Promise<T> => {
@@ -54,7 +58,10 @@ export class TransactionClients implements Disposable {
         if (isGood(result) || now() > start + deadlineMs) return result
       }
     }
-    const lastStable = async (client: TopicClient, partition: number): Promise<TransactionEvent> => {
+    const lastStable = async (
+      client: TopicClient,
+      partition: number,
+    ): Promise<TransactionEvent> => {
       const { topic } = client
       const fetch = () =>
         eventually(`a fetch of ${topic}`, async () => {

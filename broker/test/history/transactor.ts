@@ -73,7 +73,12 @@ export class Transactor {
     const unknown = { transactionalId, producerId: -1, producerEpoch: -1 }
     const transactor = new Transactor(settings, unknown)
     const request = { ...unknown, transactionTimeoutMs: settings.timeoutMs }
-    const { producerId, producerEpoch } = await transactor.#ask('InitProducerId', 4, request, itself)
+    const { producerId, producerEpoch } = await transactor.#ask(
+      'InitProducerId',
+      4,
+      request,
+      itself,
+    )
     transactor.#identity = { transactionalId, producerId, producerEpoch }
     return transactor
   }

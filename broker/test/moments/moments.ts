@@ -81,7 +81,10 @@ function candidatesOf(past: Past, jobEnds: readonly number[]): Record<string, nu
     'after a shipment within a commit': within(commits, isShipment),
     'after an upload within a commit': within(commits, isUpload),
     'a transaction was just committed': commits.map(({ end }) => momentAt(past, end)),
-    'within a commit with offsets': within(commits.filter(({ hasOffsets }) => hasOffsets), isPut),
+    'within a commit with offsets': within(
+      commits.filter(({ hasOffsets }) => hasOffsets),
+      isPut,
+    ),
     "before a new leader's first shipment": firstOfTerms,
     'a change of a topic was just answered': topicChanges.map(({ end }) => momentAt(past, end)),
     'after an upload': where(isUpload).map(i => i + 1),

@@ -109,7 +109,8 @@ export async function checkRestore(
   const sum = (countOf: (one: TopicCheck) => number): number =>
     checks.reduce((total, one) => total + countOf(one), 0)
   const [transactions] = await Promise.all([
-    past.transactions && checkRestoredTransactions(broker.address, past.transactions, time, STUCK_MS),
+    past.transactions &&
+      checkRestoredTransactions(broker.address, past.transactions, time, STUCK_MS),
     ...checks.map(one => one.run(broker.address)),
   ])
   return {
