@@ -31,7 +31,8 @@
     <dependency>
       <groupId>org.apache.kafka</groupId>
       <artifactId>connect-file</artifactId>
-      <version>${kafka.version}</version>
+      <!-- The newest release of these connectors that could be fetched. -->
+      <version>4.3.1</version>
     </dependency>
     <!-- Logs to stderr without a config file. -->
     <dependency>
