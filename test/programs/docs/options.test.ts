@@ -74,7 +74,9 @@ test('broker/README.md has the options of Broker.start()', () => {
   // `listen` is the short form of the one listener that is the default.
   const [{ host, port }] = defaults.listeners
   assert.equal(defaults.users.size, 0)
-  expectDefaults(rows, { ...defaults, listen: { host, port } }, [
+  // The default of `upkeep.levelling` depends on the bucket.
+  const upkeep = { intervalMs: defaults.upkeep.intervalMs }
+  expectDefaults(rows, { ...defaults, listen: { host, port }, upkeep }, [
     ...without,
     ...['consumerHeartbeatMs', 'topicDefaults', 'readCacheBytesMax', 'listeners', 'users'],
   ])
