@@ -4,6 +4,7 @@ import { batchesOf } from '../../src/log/stored-batches.ts'
 import type { ApiName } from '../../src/protocol/apis.ts'
 import type { Handler } from '../../src/requests/context.ts'
 import { HANDLERS } from '../../src/requests/handlers.ts'
+import { nameOf, type Place } from './transaction-events.ts'
 
 export type Args<N extends ApiName> = Parameters<Handler<N>>
 export type Answering<N extends ApiName> = ReturnType<Handler<N>>
@@ -24,12 +25,13 @@ export function spoil<N extends ApiName>(
 }
 
 /** Fetches get the log as a compaction would leave it that removes the batch at this offset. */
-export function removeBatch(t: TestContext, removed: number, topic?: string): void {
+export function removeBatch(t: TestContext, removed: number, only?: Place): void {
   spoil(t, 'Fetch', async (_, sound) => {
     const answer = await sound()
     const found = answer?.responses[0].partitions[0]
-    if (topic !== undefined && answer?.responses[0].topic !== topic) return answer
     if (found === undefined) return answer
+    const place = { topic: answer?.responses[0].topic ?? '', partition: found.partitionIndex }
+    if (only !== undefined && nameOf(only) !== nameOf(place)) return answer
     const batches = [...batchesOf(Buffer.concat(found.records))]
     const kept = batches.filter(({ baseOffset }) => baseOffset !== removed)
     Object.assign(found, { records: kept.map(({ bytes }) => bytes) })

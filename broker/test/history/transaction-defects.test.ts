@@ -135,8 +135,8 @@ const DEFECTS: readonly Defect[] = [
   },
   {
     kind: 'tornTransaction',
-    name: 'takes a transaction for aborted in one of its topics',
-    build: (t, name) => removeBatch(t, 0, `${name}-out`),
+    name: 'takes a transaction for aborted in one of its partitions',
+    build: (t, name) => removeBatch(t, 0, { topic: `${name}-out`, partition: 0 }),
     also: ['lost'],
   },
   {
@@ -167,7 +167,12 @@ const DEFECTS: readonly Defect[] = [
     also: ['abortedRead'],
   },
   { kind: 'outputTwice', name: 'tells an earlier offset', build: t => moveOffset(t, -1) },
-  { kind: 'outputMissing', name: 'tells a later offset', build: t => moveOffset(t, 2) },
+  {
+    kind: 'outputMissing',
+    name: 'tells a later offset',
+    build: t => moveOffset(t, 2),
+    also: ['skip'],
+  },
 ]
 
 for (const [i, { kind, name, build, also = [] }] of DEFECTS.entries()) {
