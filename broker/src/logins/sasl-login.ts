@@ -56,9 +56,9 @@ export class SaslLogin {
     const stranger = this.#stranger
     for (let count = 0; count < FRAMES_MAX; count++) {
       const frame = await stranger.read()
-      stranger.isServed = true
+      stranger.waitsSince = undefined
       const answer = await (this.#chosen?.isBare ? this.#bare(frame) : this.#request(frame))
-      stranger.isServed = false
+      stranger.waitsSince = clock.monotonicMs()
       if (answer !== undefined) await stranger.write(answer)
       if (this.#outcome instanceof LoginError) throw this.#outcome
       if (this.#outcome !== undefined) return this.#outcome
@@ -125,6 +125,8 @@ export class SaslLogin {
     } catch (error) {
       if (error instanceof LoginError) this.#fail(error)
       else if (!this.#stranger.isClosed) throw error
+      // A client that has failed must not keep its place while others need one.
+      this.#stranger.waitsSince = Number.NEGATIVE_INFINITY
       const { signal } = this.#stranger
       // The sleep fails when the connection has ended, and nobody waits for the answer then.
       await sleep(Math.max(0, failsAt - clock.monotonicMs()), { signal }).catch(() => {})

@@ -43,7 +43,6 @@ export class Listener {
   readonly #servers: Server[] = []
   readonly #closed: Promise<void>[] = []
   readonly #connections = new Map<Connection, Identity>()
-  /** The oldest first. */
   readonly #strangers = new Set<Stranger>()
   /** Set by close(). */
   #onLastClosed: (() => void) | undefined
@@ -87,12 +86,11 @@ export class Listener {
 
   /** Silent strangers must not lock others out. Those that are being served stay, so some finish. */
   #dropStranger(): boolean {
-    for (const stranger of this.#strangers) {
-      if (stranger.isServed) continue
-      stranger.refuse(crowded())
-      return this.#strangers.delete(stranger)
-    }
-    return false
+    const sinceOf = (one?: Stranger): number => one?.waitsSince ?? Number.POSITIVE_INFINITY
+    let slowest: Stranger | undefined
+    for (const one of this.#strangers) if (sinceOf(one) < sinceOf(slowest)) slowest = one
+    slowest?.refuse(crowded())
+    return slowest !== undefined && this.#strangers.delete(slowest)
   }
 
   async #admit(socket: Socket, guard: Guard): Promise<void> {

@@ -16,7 +16,7 @@ const SIZE_BYTES = 4
 /** The values of the label `reason` in docs/metrics.md. */
 export type LoginFailure = 'credentials' | 'mechanism' | 'protocol' | 'tls' | 'timeout' | 'crowded'
 
-/** The message is for the log. It never has a text that the client has sent. */
+/** The message is for the log. It quotes nothing but the name of a known user. */
 export class LoginError extends Error {
   override readonly name = 'LoginError'
   readonly reason: LoginFailure
@@ -29,8 +29,8 @@ export class LoginError extends Error {
 
 export class Stranger {
   readonly remoteAddress: string
-  /** The broker works on the last frame, so a delay is not the client's fault. */
-  isServed = false
+  /** Since when the broker waits for the client, by clock.monotonicMs(); undefined: it works. */
+  waitsSince: number | undefined = clock.monotonicMs()
   #socket: Socket
   readonly #ended = new AbortController()
   readonly #deadline: Timer

@@ -158,6 +158,18 @@ test('at connectionsMax a stranger makes room, and a client does not', async () 
   await expectOpen(client)
 })
 
+test('the stranger that has been silent longest makes room, not the oldest', async () => {
+  await using small = await Broker.start({ ...options, connectionsMax: 2 })
+  using oldest = await peerOf(small.address)
+  using silent = await peerOf(small.address)
+  await untilConnections(2, small)
+  await handshake(oldest, 'SCRAM-SHA-256', 0)
+  using _ = await peerOf(small.address)
+  await silent.closed()
+  oldest.send(Buffer.from('n,,n=alice,r=abc'))
+  assert.match(String(await oldest.read()), /^r=abc/)
+})
+
 test('close() ends the strangers', async () => {
   const ending = await Broker.start(options)
   const peers = await Promise.all([ending.address, ending.addressOf('SSL')].map(peerOf))
