@@ -91,7 +91,7 @@ export const consumerGroupDescribe: Handler<'ConsumerGroupDescribe'> = async (
         // Kafka shows an address as Java prints it.
         ...{ clientId: member.clientId, clientHost: `/${member.host}` },
         ...{ subscribedTopicNames: member.topicNames, subscribedTopicRegex: member.pattern },
-        assignment: { topicPartitions: withNames(broker, member.assigned) },
+        assignment: { topicPartitions: withNames(broker, heldBy(member)) },
         targetAssignment: { topicPartitions: withNames(broker, member.target) },
       })),
     }
@@ -99,6 +99,18 @@ export const consumerGroupDescribe: Handler<'ConsumerGroupDescribe'> = async (
   // A large group that is named many times would make an answer without a limit.
   const groups = await Promise.all([...new Set(request.groupIds)].map(describe))
   return { throttleTimeMs: 0, groups }
+}
+
+/** As in Kafka, a member is shown with a partition until it has given it up. */
+function heldBy({
+  assigned,
+  revoking,
+}: Record<'assigned' | 'revoking', readonly Share[]>): Share[] {
+  const held = new Map<string, number[]>()
+  for (const { topicId, partitions } of [...assigned, ...revoking]) {
+    held.set(topicId, (held.get(topicId) ?? []).concat(partitions))
+  }
+  return Array.from(held, ([topicId, partitions]) => ({ topicId, partitions }))
 }
 
 /** Deleted topics are left out. */

@@ -5,6 +5,7 @@ import { NO_NUMBER } from '../log/markers.ts'
 import { decodeProducer, lastTimeOf, PRODUCER_ROWS } from '../log/producers.ts'
 import type { ResponseOf } from '../protocol/apis.ts'
 import { ERROR, KafkaError } from '../protocol/errors.ts'
+import { checkName } from '../topics/topic-checks.ts'
 import type { BrokerContext, Handler } from './context.ts'
 import { openForReading, refusalOf } from './partitions.ts'
 
@@ -41,6 +42,7 @@ async function producersOf(
   partition: number,
   room: { producers: number },
 ): Promise<ActiveProducer[]> {
+  checkName(name)
   const { topicId } = (await openForReading(broker, broker.topics.get(name), partition, -1)).handle
   const rows = rowsIn(broker.source?.store ?? broker.store, { topicId, partition }, PRODUCER_ROWS)
   const producers: ActiveProducer[] = []

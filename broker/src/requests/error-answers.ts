@@ -93,7 +93,7 @@ const REFUSALS: { readonly [N in ApiName]: Refuse<N> } = {
   SaslAuthenticate: (_, failure) => failure,
   DescribeUserScramCredentials: ({ users }, failure) => ({
     ...failure,
-    results: (users ?? []).map(({ name }) => ({ user: name, ...failure })),
+    results: (users ?? []).map(() => failure),
   }),
   AlterUserScramCredentials: ({ deletions, upsertions }, failure) => {
     const users = new Set([...deletions, ...upsertions].map(({ name }) => name))

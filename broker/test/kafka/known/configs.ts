@@ -10,7 +10,7 @@ import { anyOf, codes, field, isSet, type Known, onlyWaits, type Rule, stepOf } 
 const { NONE, INVALID_CONFIG, INVALID_REQUEST } = ERROR
 const WITH_CONFIGS = ['DescribeConfigs', 'CreateTopics'] as const
 const THIS_BROKER = { resourceType: RESOURCE.BROKER, resourceName: '1' }
-const GROUP = 32
+const [LOGGERS, GROUP] = [8, 32]
 
 /** Configs of brokers. */
 const OURS_ONLY = [
@@ -25,8 +25,11 @@ const UNSET = [
 const OPTIONS = [
   ...['advertised.listeners', 'auto.create.topics.enable', 'default.replication.factor'],
   ...['group.max.session.timeout.ms', 'num.partitions', 'socket.request.max.bytes'],
+  'group.consumer.assignors',
 ]
 const OF_THE_PROCESS = ['num.io.threads', 'num.network.threads', 'metric.reporters']
+/** These have other values: see the differences in groups. */
+const OF_GROUPS = ['group.coordinator.rebalance.protocols', 'group.consumer.migration.policy']
 
 /** A rule for the differences within these configs. */
 function within(names: readonly string[], rule: Rule): Rule {
@@ -188,8 +191,8 @@ export const OF_CONFIGS: readonly Known[] = [
     reason: 'The two are started in different ways',
     isCommon: true,
     rule: anyOf(
-      within(OPTIONS, field('configSource', SOURCE.NOBODY, SOURCE.OPTIONS)),
-      within(OF_THE_PROCESS, field('value', isSet, isSet)),
+      within([...OPTIONS, ...OF_GROUPS], field('configSource', SOURCE.NOBODY, SOURCE.OPTIONS)),
+      within([...OF_THE_PROCESS, ...OF_GROUPS], field('value', isSet, isSet)),
       within(OF_THE_PROCESS, field('configSource', SOURCE.OPTIONS, SOURCE.NOBODY)),
     ),
     example: run => describeBroker(run, [...OPTIONS, ...OF_THE_PROCESS]),
@@ -233,11 +236,14 @@ export const OF_CONFIGS: readonly Known[] = [
     apis: ['DescribeConfigs'],
     when: 'groups, loggers and client metrics',
     kafka: 'has configs for them',
-    ours: 'INVALID_REQUEST',
-    reason: 'They belong to parts that this broker does not have',
-    rule: codes(NONE, INVALID_REQUEST),
+    ours: 'has [two for groups](groups.md#times), and INVALID_REQUEST for the other kinds',
+    reason: 'The rest belongs to parts that this broker does not have',
+    rule: anyOf(isMissing('ours'), codes(NONE, INVALID_REQUEST)),
     async example(run) {
-      const resources = [{ resourceType: GROUP, resourceName: run.name('group') }]
+      const resources = [
+        { resourceType: GROUP, resourceName: run.name('group') },
+        { resourceType: LOGGERS, resourceName: '1' },
+      ]
       await run.ask('DescribeConfigs', { resources })
     },
   },

@@ -10,7 +10,7 @@ import {
   PASSWORD,
   sendToken,
 } from '../sequences/logins.ts'
-import { codes, type Known } from './entry.ts'
+import { codes, field, isPositive, type Known, stepOf } from './entry.ts'
 
 const { NONE, SASL_AUTHENTICATION_FAILED } = ERROR
 
@@ -41,6 +41,25 @@ export const OF_SECURITY: readonly Known[] = [
     rule: codes(SASL_AUTHENTICATION_FAILED, NONE),
     async example(run) {
       await logInPlainly(run, { name: await storedUser(run), password: PASSWORD })
+    },
+  },
+  {
+    apis: ['AlterUserScramCredentials'],
+    when: 'a user comes twice, and has another fault',
+    kafka: 'names one fault',
+    ours: 'may name the other',
+    reason: 'Both refuse all changes of the user, and both codes are true',
+    isCommon: true,
+    rule: difference => {
+      const { deletions = [], upsertions = [] } =
+        stepOf<'AlterUserScramCredentials'>(difference).request
+      const own = [...deletions, ...upsertions].filter(({ name }) => name === difference.path[1])
+      return own.length > 1 && field('errorCode', isPositive, isPositive)(difference)
+    },
+    async example(run) {
+      const credential = credentialOf(run.name('user'), 1)
+      const request = { deletions: [credential], upsertions: [credential] }
+      await run.ask('AlterUserScramCredentials', request)
     },
   },
   {

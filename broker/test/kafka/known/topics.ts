@@ -15,9 +15,11 @@ async function tryToCreate(run: Run, topic: NewTopic): Promise<void> {
   await run.ask('CreateTopics', { topics: [topic], timeoutMs: TIMEOUT_MS, validateOnly: true })
 }
 
-function offersMore({ path, kafka, ours }: Difference): boolean {
+function offersMore({ path, kafka, ours, step }: Difference): boolean {
   if (path[0] === 'finalizedFeaturesEpoch') return ours === 1
   if (path[0]?.endsWith('Features')) {
+    // Before version 4, Kafka leaves out the features that begin at level 0.
+    if (kafka === undefined) return step.version < 4 && path[1] in LEVELS
     if (path.length === 2) return ours === undefined && !(path[1] in LEVELS)
     return path[2] === 'minVersion' && ours === LEVELS[path[1]]
   }
@@ -36,7 +38,11 @@ export const OF_TOPICS: readonly Known[] = [
     isCommon: true,
     rule: offersMore,
     async example(run) {
-      await run.ask('ApiVersions', { clientSoftwareName: 'a', clientSoftwareVersion: '1' }, { from: 3 })
+      await run.ask(
+        'ApiVersions',
+        { clientSoftwareName: 'a', clientSoftwareVersion: '1' },
+        { from: 3 },
+      )
     },
   },
   {

@@ -4,10 +4,11 @@ import { ERROR } from '../../../src/protocol/errors.ts'
 import { RecordBatch } from '../../../src/protocol/record-batch.ts'
 import { splitBatches } from '../names.ts'
 import type { Difference, Run } from '../run.ts'
+import { OLDEST } from '../sequences/batches.ts'
 import { createTopic, type Topic } from '../sequences/common.ts'
 import { fetchRequest } from '../sequences/records.ts'
 import { Transactor } from '../sequences/transactor.ts'
-import { codes, type Known, stepOf } from './entry.ts'
+import { anyOf, codes, field, isPositive, isSet, type Known, stepOf } from './entry.ts'
 
 const { NONE } = ERROR
 const LEFT_OUT = /\b(abort marker|of producer -1)\b/
@@ -83,6 +84,57 @@ export const OF_TRANSACTIONS: readonly Known[] = [
       await producer.end(true)
       await producer.write(0)
       await run.ask('EndTxn', { ...producer.identity, committed: true }, { line, to: 4 })
+    },
+  },
+  {
+    apis: ['Produce'],
+    when: 'a batch is refused for its epoch or its transaction',
+    kafka: 'tells the start of the partition, unless the coordinator has refused',
+    ours: 'tells it with INVALID_PRODUCER_EPOCH only',
+    reason: 'Clients read that field of a refusal only with UNKNOWN_PRODUCER_ID',
+    isCommon: true,
+    rule: difference => {
+      const { request, ours } = stepOf<'Produce'>(difference)
+      if (!request.transactionalId || difference.path.at(-1) !== 'logStartOffset') return false
+      const [{ errorCode }] = ours.responses[0].partitionResponses
+      if (errorCode === ERROR.INVALID_TXN_STATE) return difference.ours === -1
+      return errorCode === ERROR.INVALID_PRODUCER_EPOCH && difference.kafka === -1
+    },
+    async example(run) {
+      const { producer } = await begun(run)
+      await producer.send(0, { isTransactional: false })
+    },
+  },
+  {
+    apis: ['DescribeProducers'],
+    when: 'a producer of transactions',
+    kafka: "tells the timestamp of its last batch, and the coordinator's epoch",
+    ours: 'tells when that batch came, and the number of its last ended transaction',
+    reason: "A producer expires by the broker's clock. The number keeps late markers out",
+    isCommon: true,
+    rule: anyOf(
+      field('lastTimestamp', OLDEST, 'the present'),
+      field('coordinatorEpoch', 0, isPositive),
+    ),
+    async example(run) {
+      const { topic, producer } = await begun(run)
+      await producer.end(true)
+      await producer.write(0)
+      await run.ask('DescribeProducers', { topics: [{ name: topic.name, partitionIndexes: [0] }] })
+    },
+  },
+  {
+    apis: ['DescribeTransactions'],
+    when: 'the transaction has a group',
+    kafka: 'lists a partition of `__consumer_offsets`',
+    ours: 'lists only the partitions of topics',
+    reason: 'There are no internal topics',
+    isCommon: true,
+    rule: field('__consumer_offsets', isSet, undefined),
+    async example(run) {
+      const { producer } = await begun(run)
+      await producer.commitOffset(0, 1)
+      await run.ask('DescribeTransactions', { transactionalIds: [run.name('producer')] })
     },
   },
   {

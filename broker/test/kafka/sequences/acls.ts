@@ -63,7 +63,10 @@ export async function rules(run: Run): Promise<void> {
     ]
     const patternTypeFilter = dice.pick(Object.values(PATTERN))
     const chosen = parts.filter(() => dice.chance(30))
-    return chosen.reduce<object>((all, part) => ({ ...all, ...part }), { ...ANY_RULE, patternTypeFilter })
+    return chosen.reduce<object>((all, part) => ({ ...all, ...part }), {
+      ...ANY_RULE,
+      patternTypeFilter,
+    })
   }
   const some = <T>(countMax: number, itemOf: () => T): T[] =>
     Array.from({ length: dice.whole(1, countMax) }, itemOf)

@@ -127,7 +127,10 @@ class Group {
   async missAnswer(): Promise<void> {
     const consumer = this.#anyConsumer()
     await this.#run.ask('ConsumerGroupHeartbeat', this.#heartbeatOf(consumer))
-    await this.beat(consumer, { rebalanceTimeoutMs: 600_000, subscribedTopicNames: consumer.topics })
+    await this.beat(consumer, {
+      rebalanceTimeoutMs: 600_000,
+      subscribedTopicNames: consumer.topics,
+    })
   }
 
   subscribe(): Promise<void> {
@@ -210,7 +213,10 @@ class Group {
     const [run, groupId] = [this.#run, this.#groupId]
     const { dice } = run
     const topics = this.#topics.map(({ name }) => ({ name, partitions: [{}] }))
-    const filters = { statesFilter: dice.some(STATES), typesFilter: dice.some(['Consumer', 'classic']) }
+    const filters = {
+      statesFilter: dice.some(STATES),
+      typesFilter: dice.some(['Consumer', 'classic']),
+    }
     return dice.pick([
       () => run.ask('ListGroups', filters),
       () => run.ask('DescribeGroups', { groups: [groupId] }),

@@ -64,7 +64,9 @@ export async function users(run: Run): Promise<void> {
   const some = <T>(itemOf: () => T): T[] => Array.from({ length: dice.pick([0, 1, 1, 2]) }, itemOf)
   const alter = (): Promise<unknown> =>
     run.ask('AlterUserScramCredentials', {
-      deletions: dice.chance(60) ? [] : some(() => ({ name: anyName(), mechanism: anyMechanism() })),
+      deletions: dice.chance(60)
+        ? []
+        : some(() => ({ name: anyName(), mechanism: anyMechanism() })),
       upsertions: some(() => ({
         ...credentialOf(anyName(), anyMechanism()),
         iterations: dice.pick([4096, 4096, 8192, 16_384, 4095, 16_385]),

@@ -79,6 +79,7 @@ export async function records(run: Run): Promise<void> {
     [2, () => log.endOfEpoch()],
     [1, () => log.deleteRecords()],
     [1, () => log.describeSizes()],
+    [1, () => log.describeProducers()],
   ])
   for (const { topic, index, start } of known) {
     await run.ask('Fetch', fetchRequest(topic, { partition: index, fetchOffset: start }))
@@ -227,6 +228,14 @@ class Log {
         place.end = Math.max(place.end, lowWatermark)
       }
     }
+  }
+
+  describeProducers(): Promise<unknown> {
+    const topics = this.#byTopic(({ index }) => index).map(({ name, partitions }) => ({
+      name,
+      partitionIndexes: partitions,
+    }))
+    return this.#run.ask('DescribeProducers', { topics })
   }
 
   /** Asks for the sizes of partitions that have all their records. */

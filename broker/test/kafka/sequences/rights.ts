@@ -52,11 +52,16 @@ function anyRules(run: Run, type: number, name: string): ReturnType<typeof ruleO
   const { dice } = run
   const percent = dice.pick([10, 30, 70])
   const { ANY, ALL, ...single } = OPERATION
-  const operations = dice.chance(15) ? [ALL] : Object.values(single).filter(() => dice.chance(percent))
-  const wider = type === ON.CLUSTER ? [] : [
-    { resourceName: '*' },
-    { resourceName: run.name(''), resourcePatternType: PATTERN.PREFIXED },
-  ]
+  const operations = dice.chance(15)
+    ? [ALL]
+    : Object.values(single).filter(() => dice.chance(percent))
+  const wider =
+    type === ON.CLUSTER
+      ? []
+      : [
+          { resourceName: '*' },
+          { resourceName: run.name(''), resourcePatternType: PATTERN.PREFIXED },
+        ]
   const variants = [
     ...wider,
     ...[{ principal: 'User:*' }, { principal: 'User:bob' }],
@@ -97,14 +102,18 @@ function requestsOf(
     allowAutoTopicCreation: false,
   }
   const keyOf = (keyType: number, key: string) => ({ keyType, key, coordinatorKeys: [key] })
-  const offsetsOf = (topics: typeof named | null) => ({ groupId, topics, groups: [{ groupId, topics }] })
+  const offsetsOf = (topics: typeof named | null) => ({
+    groupId,
+    topics,
+    groups: [{ groupId, topics }],
+  })
   const ofBob = { ...ruleOn(ON.GROUP, 'other', OPERATION.READ), principal: 'User:bob' }
   const fromFirst = { topicName: run.name(''), partitionIndex: 0 }
   return {
     Produce: [{ acks: -1, timeoutMs, topicData }],
     Fetch: [{ maxBytes: 1_000_000, topics: each({ partitionMaxBytes: 1_000_000 }) }],
     ListOffsets: [{ replicaId: -1, topics: each({ timestamp: TIME.LATEST }) }],
-    OffsetForLeaderEpoch: [{ replicaId: -1, topics: each({}) }],
+    OffsetForLeaderEpoch: [{ replicaId: -1, topics: each({ leaderEpoch: 0 }) }],
     DescribeProducers: [{ topics: named }],
     DeleteRecords: [{ timeoutMs, topics: each({}) }],
     Metadata: [null, named].map(topics => ({ topics, ...operations })),
@@ -112,7 +121,9 @@ function requestsOf(
       { topics: named, responsePartitionLimit: 2000 },
       { cursor: fromFirst, responsePartitionLimit: 1 },
     ],
-    CreateTopics: [{ topics: topicNames.map(name => newTopic(name)), timeoutMs, validateOnly: true }],
+    CreateTopics: [
+      { topics: topicNames.map(name => newTopic(name)), timeoutMs, validateOnly: true },
+    ],
     CreatePartitions: [
       { topics: named.map(({ name }) => ({ name, count: 2 })), timeoutMs, validateOnly: true },
     ],

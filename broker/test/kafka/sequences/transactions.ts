@@ -52,7 +52,13 @@ async function initAgain(run: Run, producer: Transactor): Promise<void> {
   const { producerId, producerEpoch } = producer.identity
   const own = { producerId, producerEpoch }
   const variants = [
-    ...[{}, own, own, { ...own, producerEpoch: producerEpoch + 2 }, { ...own, producerId: 2 ** 40 }],
+    ...[
+      {},
+      own,
+      own,
+      { ...own, producerEpoch: producerEpoch + 2 },
+      { ...own, producerId: 2 ** 40 },
+    ],
     ...[{ transactionTimeoutMs: 0 }, { transactionTimeoutMs: 2 ** 30 }],
   ]
   const request = dice.pick(variants)
@@ -121,7 +127,10 @@ class Onlooker {
     const partition = dice.below(2)
     const fetchOffset = dice.whole(0, this.#ends[partition])
     const request = fetchRequest(this.#topic, { partition, fetchOffset })
-    const answer = await this.#run.ask('Fetch', { ...request, isolationLevel: dice.pick([0, 1, 1]) })
+    const answer = await this.#run.ask('Fetch', {
+      ...request,
+      isolationLevel: dice.pick([0, 1, 1]),
+    })
     const outcome = answer?.responses[0].partitions[0]
     if (outcome?.errorCode === ERROR.NONE) this.#ends[partition] = outcome.highWatermark
   }

@@ -65,7 +65,10 @@ export class Transactor {
   }
 
   #sendingOf(api: keyof typeof NEW_FROM): Sending {
-    return { ...this.sending, ...(this.isNew ? { from: NEW_FROM[api] } : { to: NEW_FROM[api] - 1 }) }
+    return {
+      ...this.sending,
+      ...(this.isNew ? { from: NEW_FROM[api] } : { to: NEW_FROM[api] - 1 }),
+    }
   }
 
   addPartitions(
