@@ -55,7 +55,9 @@ test('a restore finishes commits, and aborts what is open', TIMEOUT, async t => 
   assert.ok(groups.some(({ groupId }) => groupId === 'decided'))
   for (const producer of producers) {
     producer.address = address
-    assert.equal(await producer.send('topic', 'late'), ERROR.INVALID_PRODUCER_ID_MAPPING)
+    // The markers of the restore have raised the epochs of the other two.
+    const code = producer === done ? ERROR.INVALID_PRODUCER_ID_MAPPING : ERROR.INVALID_PRODUCER_EPOCH
+    assert.equal(await producer.send('topic', 'late'), code)
     assert.equal(await producer.end(true), ERROR.INVALID_PRODUCER_ID_MAPPING)
     assert.equal(await producer.init(true), ERROR.PRODUCER_FENCED)
   }
