@@ -70,7 +70,7 @@ async function checkOutcomes(broker: Broker, topic: string, client: Transactions
 async function checkFencing(broker: Broker, topic: string, client: Transactions): Promise<void> {
   const steps = stepsOf(`old init ${topic}, old begin, old send fenced,
     new init ${topic}, new begin, new send kept, new commit, old commit`)
-  assert.match(await client.transact(broker.address, topic, steps), /fenced|epoch/i)
+  assert.match(await client.transact(broker.address, topic, steps), /fence|epoch/i)
   assert.deepEqual(await valuesOf(broker, topic), ['kept'])
 }
 
