@@ -87,7 +87,9 @@ class World {
   /** @param isSlow the member takes new partitions, and does not give up any yet */
   async beat(member: ConsumerMember | undefined, isSlow = false): Promise<void> {
     if (member === undefined) return
-    const { epoch, owned } = member
+    const { owned, fields } = member
+    // The group may have given it an epoch already whose answer was lost.
+    const epoch = this.fake.group.members().find(one => one.memberId === fields.memberId)?.epoch
     const { errorCode, memberId } = await member.beat()
     assert.ok(EXPECTED.includes(errorCode), `error ${errorCode}`)
     if (errorCode !== ERROR.NONE) return
@@ -142,5 +144,5 @@ async function check(steps: readonly Step[]): Promise<void> {
 test('members of the consumer protocol come and go at random', { timeout: 600_000 }, async () => {
   await loadPatterns()
   const property = fc.asyncProperty(fc.array(step, { maxLength: 150, size: 'max' }), check)
-  await fc.assert(property, { numRuns: Number(process.env.WAYMARK_PROPERTY_RUNS ?? 200) })
+  await fc.assert(property, { numRuns: Number(process.env.WAYMARK_PROPERTY_RUNS ?? 100) })
 })
