@@ -209,9 +209,8 @@ export async function joinByPlatformatic(
     ...optionsOf(broker),
     ...{ groupId: group, maxWaitTime: FETCH_WAIT_MS, autocommit: false },
     ...(protocol === 'classic'
-      ? { sessionTimeout, heartbeatInterval }
+      ? { sessionTimeout, heartbeatInterval, rebalanceTimeout: GROUP_TIMES.rebalance }
       : { groupProtocol: 'consumer' as const }),
-    rebalanceTimeout: GROUP_TIMES.rebalance,
   })
   const options = { mode: 'committed', fallbackMode: 'earliest' } as const
   const stream = await consumer.consume({ ...options, topics: [topic] })
