@@ -13,7 +13,7 @@ type Fate = 'committed' | 'aborted' | 'fenced' | 'dead' | 'paused'
 
 /** Longer than a member's session, and shorter than the timeout of its transaction. */
 const PAUSE_MS = SESSION_MS + 1_500
-const MISHAP_PERCENT = 12
+const MISHAP_PERCENT = 6
 const ABORT_PERCENT = 20
 
 /** The work that an actor does within a transaction. */
@@ -77,7 +77,7 @@ export function memberRole(
 
 export class Actor {
   /** The fates that its transactions have yet to meet. */
-  readonly #due: Fate[] = ['committed', 'aborted']
+  readonly #due: Fate[] = ['committed']
   readonly #settings: TransactorSettings
   readonly #role: Role
   readonly #counts: Counts
@@ -102,9 +102,13 @@ export class Actor {
     return this.#due.length > 0
   }
 
-  /** Each mishap becomes due, and further ones happen until calm() is called. */
-  disturb(): void {
-    this.#due.push(...this.#role.mishaps)
+  /**
+   * An abort and one mishap become due, and further ones happen until calm() is called.
+   * @param turn chooses the mishap
+   */
+  disturb(turn: number): void {
+    const { mishaps } = this.#role
+    this.#due.push(mishaps[turn % mishaps.length], 'aborted')
     this.#isDisturbed = true
   }
 
@@ -125,7 +129,7 @@ export class Actor {
   }
 
   #draw(dice: Dice): Fate {
-    if (this.isBehind) return dice.pick(this.#due)
+    if (this.isBehind) return this.#due[0]
     if (this.#isDisturbed && dice.chance(MISHAP_PERCENT)) return dice.pick(this.#role.mishaps)
     return dice.chance(ABORT_PERCENT) ? 'aborted' : 'committed'
   }

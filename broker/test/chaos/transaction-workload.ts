@@ -146,7 +146,9 @@ export class TransactionWorkload implements AsyncDisposable {
   /** Kills and pauses clients until the result is disposed. */
   disturb(): AsyncDisposable {
     const { dice, journal } = this.#settings
-    for (const actor of this.#actors) actor.disturb()
+    // The two actors of a role begin with different mishaps.
+    const first = dice.below(2)
+    for (const [i, actor] of this.#actors.entries()) actor.disturb(first + (i >> 1))
     const repeater = new Repeater(dice, journal)
     let turn = 0
     if (this.#members.length > 0) {
@@ -163,7 +165,10 @@ export class TransactionWorkload implements AsyncDisposable {
   async #disturbMember(turn: number, dice: Dice, signal: AbortSignal): Promise<void> {
     await pause(dice.between(1_000, turn < 2 ? 5_000 : 30_000), signal)
     if (signal.aborted) return
-    const [member, isKill] = [dice.pick(this.#members), turn % 2 === 0]
+    const isKill = turn % 2 === 0
+    // The first member is Java's, which takes seconds to start again. It is killed less often.
+    const isSpared = isKill && (turn === 0 || dice.chance(50))
+    const member = isSpared ? this.#members[this.#members.length - 1] : dice.pick(this.#members)
     const how = isKill ? 'killed' : 'paused'
     this.#settings.journal.note(`the loop of ${member.program.name} is ${how}`)
     this.counts.add(`real members ${how}`)
