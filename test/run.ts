@@ -20,7 +20,7 @@ const SLOW = [
   ...['store/cluster/slow-', 'store/threads/stalls', '../broker/test/ending'],
   '../broker/test/chaos/',
   '../broker/test/fast/',
-  '../broker/test/transactions/failures',
+  ...['../broker/test/transactions/failures', '../broker/test/transactions/restore'],
   '../broker/test/cluster/failures',
   '../broker/test/groups/consumer/failures',
   ...['../broker/test/restore/restore', '../broker/test/restore/start'],

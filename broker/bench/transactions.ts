@@ -136,7 +136,8 @@ export function transactionCommit(context: BenchContext): Variant[] {
   const run = async (broker: Running): Promise<Round> => {
     const { address } = broker
     const flowing = await broker.newTopic('warm-up', PARTITIONS.length)
-    const topic = await broker.newTopic('measured', 1)
+    // With one partition a commit would not wait for its decision to reach the bucket.
+    const topic = await broker.newTopic('measured', 2)
     using producer = await TransactionalProducer.open(address, topic, 'KIP-890')
     const [batch, latencies] = [batchOf(1, SINGLE.messageBytes), new Latencies()]
     const durationMs = context.isSmall ? 0 : 10_000
@@ -146,7 +147,7 @@ export function transactionCommit(context: BenchContext): Variant[] {
         ...{ inFlight: 10_000, perSecond: 1000, messages: Math.max(16, durationMs) },
       }),
       repeatFor(durationMs, async () => {
-        await producer.send(0, batch)
+        await Promise.all([producer.send(0, batch), producer.send(1, batch)])
         const sentAt = performance.now()
         await producer.end(true)
         latencies.record(performance.now() - sentAt)
@@ -160,10 +161,10 @@ export function transactionCommit(context: BenchContext): Variant[] {
       'times as long (must: at most 2.5)': commitUs / produceUs,
     }
     const [operations, answers] = [latencies.elapsedMs.length, new Answers()]
-    answers.expect(await countMessages(address, topic), 2 * operations)
+    answers.expect(await countMessages(address, topic), 4 * operations)
     return { operations, elapsedMs, answers, latencies, details }
   }
-  return [caseOn(ownBroker(context, 'S3', { bucket: 'far' }), 'of 1 message', 'commits', run)]
+  return [caseOn(ownBroker(context, 'S3', { bucket: 'far' }), 'of 2 partitions', 'commits', run)]
 }
 
 /** Reads the same log from the tail cache with both isolation levels, in turns. */

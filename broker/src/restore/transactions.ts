@@ -1,7 +1,7 @@
 /**
- * The rows of transactions in a restored cluster. A commit has an effect only after the bucket has
- * its row, and its row moves on only after the bucket has all effects. So the commits that are
- * prepared here are the only ones that may be half done; all else that is open is aborted.
+ * The rows of transactions in a restored cluster. A commit with several effects has them only after
+ * the bucket has its row, and its row moves on only after the bucket has all effects. So only the
+ * commits that are prepared here may be half done; all else that is open is aborted.
  */
 import type { Metastore, PartitionRecords } from 'waymark'
 import { clock, inParallel } from 'waymark/internal'

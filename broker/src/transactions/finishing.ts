@@ -2,7 +2,8 @@
  * Carries out the outcome of a prepared transaction, and makes its row complete.
  *
  * Invariants
- *  1. A commit has no effect before the bucket has its row. A restore then finishes what has begun.
+ *  1. A commit with several effects has none before the bucket has its row. A restore then finishes
+ *     what has begun.
  *  2. The row becomes complete only when every shard has applied its notice.
  *  3. The work ends only with that, or with this broker as the coordinator. The next one finds the
  *     row `due/`, and begins again.
@@ -63,7 +64,7 @@ export class Finishing {
   async #persist(): Promise<void> {
     for (let failures = 0; !this.isComplete && this.#isWanted; ) {
       try {
-        await this.#attempt()
+        await this.#attempt(failures === 0)
       } catch (err) {
         const level = ++failures === FAILURES_LOGGED ? 'warn' : 'debug'
         const details = { err, transactionalId: this.#id }
@@ -74,10 +75,24 @@ export class Finishing {
     this.giveUp()
   }
 
-  async #attempt(): Promise<void> {
+  /**
+   * A commit whose only effect is one marker cannot be half done, and so can save a put. It does if
+   * this broker writes the marker: the answer would otherwise wait out another one's failure.
+   */
+  get #isOneMarker(): boolean {
+    const { topics, groups } = this.#row
+    if (groups.length > 0 || topics.length !== 1) return false
+    const [{ topicId, partitions }] = topics
+    const place = { topicId, partition: partitions[0] }
+    return partitions.length === 1 && this.#parts.leadership.termOf(place) !== undefined
+  }
+
+  async #attempt(isFirstAttempt: boolean): Promise<void> {
     const [parts, row] = [this.#parts, this.#row]
-    if (!this.isCertain) await ship(parts, this.#shard)
-    this.isCertain = true
+    if (!this.isCertain && !(isFirstAttempt && this.#isOneMarker)) {
+      await ship(parts, this.#shard)
+      this.isCertain = true
+    }
     this.#expectWanted()
     // All end before the next attempt begins, or their waits would pile up.
     const deliveries = await Promise.allSettled(
@@ -86,6 +101,7 @@ export class Finishing {
       ),
     )
     for (const outcome of deliveries) if (outcome.status === 'rejected') throw outcome.reason
+    this.isCertain = true
     const { producerId, isCommit, by } = row.ended
     let isFirst = false
     await this.#ledger.change(this.#id, now => {

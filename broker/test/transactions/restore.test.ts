@@ -56,7 +56,8 @@ test('a restore finishes commits, and aborts what is open', TIMEOUT, async t => 
   for (const producer of producers) {
     producer.address = address
     // The markers of the restore have raised the epochs of the other two.
-    const code = producer === done ? ERROR.INVALID_PRODUCER_ID_MAPPING : ERROR.INVALID_PRODUCER_EPOCH
+    const code =
+      producer === done ? ERROR.INVALID_PRODUCER_ID_MAPPING : ERROR.INVALID_PRODUCER_EPOCH
     assert.equal(await producer.send('topic', 'late'), code)
     assert.equal(await producer.end(true), ERROR.INVALID_PRODUCER_ID_MAPPING)
     assert.equal(await producer.init(true), ERROR.PRODUCER_FENCED)
@@ -66,3 +67,22 @@ test('a restore finishes commits, and aborts what is open', TIMEOUT, async t => 
   assert.equal(await open.end(true), ERROR.NONE)
   assert.equal((await valuesOf(restored, 'topic')).at(-1), 'anew')
 })
+
+test(
+  'a commit of one partition is answered with its marker, and ships nothing',
+  TIMEOUT,
+  async t => {
+    const scene = await Scene.of(t)
+    const source = await scene.start({ topics: { topic: {} } })
+    using producer = await WireProducer.start(source.address, undefined, NEW)
+    await producer.write('topic', 'kept')
+    scene.bucket.isHeld = key => !key.startsWith(OBJECTS)
+    assert.equal(await producer.end(true), ERROR.NONE)
+    await producer.write('topic', 'undecided')
+    scene.bucket.isHeld = key => key.startsWith(OBJECTS)
+    assert.equal(await producer.end(true), ERROR.COORDINATOR_NOT_AVAILABLE)
+    const [restored] = await scene.restore(source)
+    assert.deepEqual(await valuesOf(restored, 'topic'), ['kept'])
+    assert.deepEqual(await endsOf(restored.address, 'topic'), [4, 4])
+  },
+)
