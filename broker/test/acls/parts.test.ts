@@ -189,7 +189,8 @@ test('AddPartitionsToTxn adds nothing if one of its topics is refused', async ()
 
 test('a pattern gives a member only the topics that it may describe', async () => {
   const member = allow('READ', 'GROUP', 'patterns')
-  const joined = { groupId: 'patterns', memberId: 'member' }
+  const joined = { groupId: 'patterns', memberId: 'member', rebalanceTimeoutMs: LONG_MS }
+  let memberEpoch = 0
   const targetsAfter = async (request: object): Promise<string[]> => {
     assert.deepEqual(
       codesIn(await ask(client, 'ConsumerGroupHeartbeat', { ...joined, ...request })),
@@ -199,9 +200,8 @@ test('a pattern gives a member only the topics that it may describe', async () =
     memberEpoch = groups[0].members[0].memberEpoch
     return groups[0].members[0].targetAssignment.topicPartitions.map(one => one.topicName)
   }
-  let memberEpoch = 0
   await guarded.grant(member, allow('DESCRIBE', 'TOPIC', 'a'))
-  const first = { subscribedTopicRegex: '[abc]', rebalanceTimeoutMs: LONG_MS, topicPartitions: [] }
+  const first = { subscribedTopicRegex: '[abc]', topicPartitions: [] }
   assert.deepEqual(await targetsAfter(first), ['a'])
   await guarded.grant(member, allow('DESCRIBE', 'TOPIC', 'c'))
   await until('the target follows the ACLs', async () => {

@@ -1,13 +1,15 @@
 /** Goal: DescribeAcls, CreateAcls and DeleteAcls work as Kafka's, and bad input changes nothing. */
 import assert from 'node:assert/strict'
 import { after, beforeEach, test } from 'node:test'
-import kafkajs from 'kafkajs'
+import kafkajs, { type EachMessagePayload } from 'kafkajs'
 import { withClient } from '../../bench/wire-client.ts'
 import { ACLS, type Acl, type AclFilter, keyOf } from '../../src/acls/acl.ts'
 import { ANY, MATCH, OPERATION, PATTERN, PERMISSION, RESOURCE } from '../../src/acls/codes.ts'
 import { Broker } from '../../src/index.ts'
 import { ERROR } from '../../src/protocol/errors.ts'
 import { connect, withAdmin } from '../clients/kafkajs-client.ts'
+import { PATIENT } from '../cluster/calls.ts'
+import { valuesOf } from '../testing/support.ts'
 import { ANY_ACL, aclsOf, allow, ask, codesIn, create, Guarded } from './support.ts'
 
 const { INVALID_REQUEST } = ERROR
@@ -152,7 +154,7 @@ test("kafkajs's admin creates, describes and deletes an ACL, and its producer fe
     await sending.finally(() => producer.disconnect())
   }
   await withAdmin(broker.address, async kafka => {
-    await assert.rejects(send(), { type: 'TOPIC_AUTHORIZATION_FAILED' })
+    await assert.rejects(send(), /Topic authorization failed/)
     assert.equal(await kafka.createAcls({ acl: [acl] }), true)
     await send()
     const { resources } = await kafka.describeAcls(acl)
@@ -162,7 +164,39 @@ test("kafkajs's admin creates, describes and deletes an ACL, and its producer fe
     )
     const { filterResponses } = await kafka.deleteAcls({ filters: [acl] })
     assert.equal(filterResponses[0].matchingAcls.length, 1)
-    await assert.rejects(send(), { type: 'TOPIC_AUTHORIZATION_FAILED' })
+    await assert.rejects(send(), /Topic authorization failed/)
   })
   assert.equal((await broker.records('orders')).length, 1)
+})
+
+test('the documented rights are enough for kafkajs to consume and to produce in a transaction', async () => {
+  await using own = await Guarded.start({
+    topics: { orders: { records: [{ value: 'tea' }] }, bills: {} },
+  })
+  await own.grant(
+    allow('READ', 'TOPIC', 'orders'),
+    allow('READ', 'GROUP', 'kitchen'),
+    allow('WRITE', 'TOPIC', 'bills'),
+    allow('WRITE', 'TRANSACTIONAL_ID', 'cashier'),
+  )
+  const kafka = connect(own.broker.address)
+  const consumer = kafka.consumer({ groupId: 'kitchen', maxWaitTimeInMs: 100 })
+  const producer = kafka.producer({ transactionalId: 'cashier', maxInFlightRequests: 1 })
+  try {
+    await Promise.all([consumer.connect(), producer.connect()])
+    await consumer.subscribe({ topic: 'orders', fromBeginning: true })
+    const value = await new Promise<Buffer | null>((resolve, reject) => {
+      const eachMessage = async ({ message }: EachMessagePayload) => resolve(message.value)
+      consumer.run({ autoCommit: false, eachMessage }).catch(reject)
+    })
+    const transaction = await producer.transaction()
+    await transaction.send({ topic: 'bills', messages: [{ value }] })
+    const topics = [{ topic: 'orders', partitions: [{ partition: 0, offset: '1' }] }]
+    await transaction.sendOffsets({ consumerGroupId: 'kitchen', topics })
+    await transaction.commit()
+  } finally {
+    await Promise.all([consumer.disconnect(), producer.disconnect()])
+  }
+  await own.broker.consumed('kitchen', 'orders', PATIENT)
+  assert.deepEqual(await valuesOf(own.broker, 'bills'), ['tea'])
 })
