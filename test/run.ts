@@ -18,6 +18,7 @@ const SLOW = [
   ...['store/metastore-property', 'store/threads/histories', 'store/threads/terminations'],
   ...['store/cluster/closing', 'store/cluster/failover', 'store/cluster/order'],
   ...['store/cluster/slow-', 'store/threads/stalls', '../broker/test/ending'],
+  ...['../broker/test/acls/every-api', '../broker/test/acls/requests'],
   '../broker/test/chaos/',
   '../broker/test/fast/',
   ...['../broker/test/transactions/failures', '../broker/test/transactions/restore'],

@@ -28,7 +28,7 @@ async function createAcls(address: string): Promise<void> {
 
 /** The two brokers take short turns, so that the drift of the machine meets both alike. */
 export function acls(context: BenchContext): Variant[] {
-  const [turns, messages] = context.isSmall ? [1, 20] : [8, 8000]
+  const [turns, messages] = context.isSmall ? [1, 20] : [8, 3000]
   const turnMs = async ({ address }: Running, count = messages): Promise<number> => {
     const load = { ...SINGLE, address, topic: TOPIC, partitions: 1, messages: count }
     return (await ownGenerator.produce(load)).elapsedMs
