@@ -5,8 +5,9 @@
 import { getPriority, setPriority } from 'node:os'
 import { type MessagePort, parentPort } from 'node:worker_threads'
 import { clean } from './cleaning.ts'
+import { KeyMap } from './key-map.ts'
 import { mapKeys } from './mapping.ts'
-import { type Answer, memoryOf, type Task } from './tasks.ts'
+import { type Answer, memoryOf, type Order, type Task } from './tasks.ts'
 
 /** More than the I/O threads, which upload the batches of producers. */
 const NICER_BY = 10
@@ -15,9 +16,17 @@ const NICE_MAX = 19
 if (process.platform === 'linux') setPriority(Math.min(NICE_MAX, getPriority() + NICER_BY))
 
 const port = parentPort as MessagePort
-port.on('message', (task: Task | null) => {
-  if (task === null) return port.close()
-  const result = task.kind === 'map' ? mapKeys(task) : clean(task)
-  const answer: Answer = { result, keys: task.keys, memory: memoryOf(task) }
-  port.postMessage(answer, [answer.keys, ...answer.memory])
+const maps = new Map<number, KeyMap>()
+
+port.on('message', (order: Order) => {
+  if (order === null) port.close()
+  else if (order.kind === 'open') maps.set(order.mapId, new KeyMap(order))
+  else if (order.kind === 'forget') maps.delete(order.mapId)
+  else work(order, maps.get(order.mapId) as KeyMap)
 })
+
+function work(task: Task, map: KeyMap): void {
+  const result = task.kind === 'map' ? mapKeys(task, map) : clean(task, map)
+  const answer: Answer = { result, memory: memoryOf(task) }
+  port.postMessage(answer, answer.memory)
+}

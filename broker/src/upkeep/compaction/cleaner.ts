@@ -1,22 +1,76 @@
-/** The cleaner's thread as the main thread sees it: it starts with a task, and ends when idle. */
+/** The cleaner's thread as the main thread sees it: it starts with a map, and ends when idle. */
 import { Worker } from 'node:worker_threads'
 import { clock, type Timer, threadOptions } from 'waymark/internal'
-import { type Answer, memoryOf, type Task } from './tasks.ts'
+import type { MapSize } from './key-map.ts'
+import { type Answer, memoryOf, type Order, type Task } from './tasks.ts'
 
 /** The views and digests that the thread makes for a record do not outlive it. */
 const YOUNG_GENERATION_MB = 4
 
-interface Thread {
-  readonly worker: Worker
+/** A map of keys in the thread. It ends with that thread, so no task meets an emptied map. */
+export interface OpenMap {
+  /** Transfers the task's memory to the thread. @throws Error when the thread has ended */
+  run<T extends Task>(task: T): Promise<Answer<T>>
+  close(): void
+}
+
+class Thread {
+  readonly ended: Promise<void>
+  /** Why the thread takes no more tasks. */
+  failure: Error | undefined
+  readonly #worker: Worker
   /** The tasks under way. The thread answers them in their order. */
-  readonly waiting: { resolve(answer: Answer): void; reject(error: Error): void }[]
-  readonly ended: Promise<unknown>
+  readonly #waiting: { resolve(answer: Answer): void; reject(error: Error): void }[] = []
+
+  constructor() {
+    this.#worker = new Worker(new URL('./cleaner-thread.cjs', import.meta.url), {
+      ...threadOptions(),
+      name: 'waymark-cleaner',
+      resourceLimits: { maxYoungGenerationSizeMb: YOUNG_GENERATION_MB },
+    })
+    this.#worker.on('error', cause => this.#fail(cause.message, cause))
+    this.#worker.on('message', answer => this.#waiting.shift()?.resolve(answer))
+    this.ended = new Promise(resolve => {
+      this.#worker.once('exit', code => {
+        const failure = this.#fail(`exit code ${code}`)
+        for (const { reject } of this.#waiting.splice(0)) reject(failure)
+        resolve()
+      })
+    })
+  }
+
+  #fail(reason: string, cause?: Error): Error {
+    this.failure ??= new Error(`the thread of compaction has ended: ${reason}`, { cause })
+    return this.failure
+  }
+
+  tell(order: Order, memory: ArrayBuffer[] = []): void {
+    this.#worker.postMessage(order, memory)
+  }
+
+  run<T extends Task>(mapId: number, task: T): Promise<Answer<T>> {
+    return new Promise((resolve, reject) => {
+      if (this.failure !== undefined) return reject(this.failure)
+      this.tell({ ...task, mapId }, memoryOf(task))
+      this.#waiting.push({ resolve, reject })
+    })
+  }
+
+  /** Ends the thread, after the tasks under way. */
+  close(): Promise<void> {
+    this.#fail('it was closed')
+    // A thread that is terminated while it loads a module may leave a descriptor open.
+    this.tell(null)
+    return this.ended
+  }
 }
 
 export class Cleaner {
   readonly #idleMs: number
   #thread: Thread | undefined
   #timer: Timer | undefined
+  #lastMapId = 0
+  #openMaps = 0
   /** Resolves when all threads have ended that were told to. */
   #stopped: Promise<unknown> = Promise.resolve()
 
@@ -24,31 +78,32 @@ export class Cleaner {
     this.#idleMs = idleMs
   }
 
-  /** Starts the thread before its first task. */
+  /** Starts the thread before its first map. */
   start(): void {
-    this.#thread ??= this.#newThread()
+    this.#livingThread()
     this.#closeWhenIdle()
   }
 
-  /**
-   * Transfers the task's memory to the thread.
-   * @throws Error when the thread dies; the next task gets a new one
-   */
-  run<T extends Task>(task: T): Promise<Answer<T>> {
-    return new Promise((resolve, reject) => {
-      this.#thread ??= this.#newThread()
-      this.#thread.worker.postMessage(task, [task.keys, ...memoryOf(task)])
-      this.#thread.waiting.push({ resolve, reject })
-      clock.clear(this.#timer)
-    })
+  open(size: MapSize): OpenMap {
+    const thread = this.#livingThread()
+    const mapId = ++this.#lastMapId
+    this.#openMaps++
+    clock.clear(this.#timer)
+    thread.tell({ kind: 'open', mapId, ...size })
+    return {
+      run: task => thread.run(mapId, task),
+      close: () => {
+        thread.tell({ kind: 'forget', mapId })
+        this.#openMaps--
+        this.#closeWhenIdle()
+      },
+    }
   }
 
   /** Ends the thread, after the tasks under way. */
   async close(): Promise<void> {
     clock.clear(this.#timer)
-    // A thread that is terminated while it loads a module may leave a descriptor open.
-    this.#thread?.worker.postMessage(null)
-    const [before, ended] = [this.#stopped, this.#thread?.ended]
+    const [before, ended] = [this.#stopped, this.#thread?.close()]
     this.#thread = undefined
     this.#stopped = before.then(() => ended)
     await this.#stopped
@@ -56,30 +111,12 @@ export class Cleaner {
 
   #closeWhenIdle(): void {
     clock.clear(this.#timer)
-    if (this.#thread?.waiting.length !== 0) return
+    if (this.#thread === undefined || this.#openMaps > 0) return
     this.#timer = clock.setTimeout(() => void this.close(), this.#idleMs).unref()
   }
 
-  #newThread(): Thread {
-    const worker = new Worker(new URL('./cleaner-thread.cjs', import.meta.url), {
-      ...threadOptions(),
-      name: 'waymark-cleaner',
-      resourceLimits: { maxYoungGenerationSizeMb: YOUNG_GENERATION_MB },
-    })
-    const waiting: Thread['waiting'] = []
-    let cause: Error | undefined
-    worker.on('error', error => {
-      cause ??= error
-    })
-    worker.on('message', answer => {
-      waiting.shift()?.resolve(answer)
-      this.#closeWhenIdle()
-    })
-    worker.once('exit', code => {
-      if (this.#thread?.worker === worker) this.#thread = undefined
-      const message = `the thread of compaction has ended: ${cause?.message ?? `exit code ${code}`}`
-      for (const { reject } of waiting.splice(0)) reject(new Error(message, { cause }))
-    })
-    return { worker, waiting, ended: new Promise(resolve => worker.once('exit', resolve)) }
+  #livingThread(): Thread {
+    if (this.#thread === undefined || this.#thread.failure) this.#thread = new Thread()
+    return this.#thread
   }
 }

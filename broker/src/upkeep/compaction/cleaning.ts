@@ -17,7 +17,7 @@ import {
   type OpenBatch,
   openBatches,
 } from './checked-batches.ts'
-import { KeyMap } from './key-map.ts'
+import type { KeyMap } from './key-map.ts'
 import type { Cleaned, CleanedExtent, CleanTask, LoadedExtent } from './tasks.ts'
 
 /** The one codec that Node can write in all versions, and that every client reads. */
@@ -32,9 +32,9 @@ interface Kept {
   timestamp: number
 }
 
-export function clean(task: CleanTask): Cleaned {
+export function clean(task: CleanTask, map: KeyMap): Cleaned {
   try {
-    return new Cleaning(task).run()
+    return new Cleaning(task, map).run()
   } catch (error) {
     if (!(error instanceof ObstacleError)) throw error
     return { extents: [], obstacle: error.obstacle }
@@ -49,9 +49,9 @@ class Cleaning {
   /** The bytes of batches that gzip has made too large for their place. */
   #addedBytes = 0
 
-  constructor(task: CleanTask) {
+  constructor(task: CleanTask, map: KeyMap) {
     this.#task = task
-    this.#map = new KeyMap(task.keys)
+    this.#map = map
     this.#aborted = new AbortedRange(task.extents[0].baseOffset, task.bound, task.aborts)
   }
 

@@ -21,8 +21,7 @@ import type { Job } from '../job.ts'
 import { joinable, joinedRange } from '../joining.ts'
 import type { LedPartition, UpkeepParts } from '../parts.ts'
 import type { Pass } from '../pass.ts'
-import type { Cleaner } from './cleaner.ts'
-import { keyMapMemory } from './key-map.ts'
+import type { Cleaner, OpenMap } from './cleaner.ts'
 import { type Plan, timeOf } from './plan.ts'
 import type { CleanedExtent, LoadedExtent, Obstacle } from './tasks.ts'
 
@@ -67,8 +66,8 @@ export class Compaction {
   readonly #led: LedPartition
   readonly #partition: Partition
   readonly #plan: Plan
+  readonly #keys: OpenMap
   #epoch: number
-  #keys: ArrayBuffer
   /** The plan's, until a full map or an obstacle lowers it. */
   #bound: number
   #obstacle: Obstacle | undefined
@@ -83,7 +82,10 @@ export class Compaction {
     this.#plan = plan
     this.#epoch = plan.epoch
     this.#bound = plan.bound
-    this.#keys = keyMapMemory(plan.bound - plan.dirtyFrom, room.mapBytesMax)
+    this.#keys = parts.cleaner.open({
+      keys: plan.bound - plan.dirtyFrom,
+      sizeBytesMax: room.mapBytesMax,
+    })
   }
 
   /** @throws OvertakenError, MetastoreError; Error when the thread dies */
@@ -97,7 +99,7 @@ export class Compaction {
       if (await this.#cleanAll(ranges)) await this.#commit()
       return { isMapFull, obstacle: this.#obstacle }
     } finally {
-      free([this.#keys])
+      this.#keys.close()
     }
   }
 
@@ -108,10 +110,9 @@ export class Compaction {
       const listed = await this.#list(job, from, bound)
       const extents = await this.#load(job, listed)
       const aborts = await this.#abortsIn(listed, bound)
-      const task = { kind: 'map', keys: this.#keys, extents, from, bound, aborts } as const
-      const { result, keys, memory } = await this.#parts.cleaner.run(task)
+      const task = { kind: 'map', extents, from, bound, aborts } as const
+      const { result, memory } = await this.#keys.run(task)
       free(memory)
-      this.#keys = keys
       this.#bound = result.bound
       this.#obstacle = result.obstacle
       return listed[listed.length - 1].lastOffset + 1
@@ -137,9 +138,8 @@ export class Compaction {
       const extents = await this.#load(job, listed)
       const aborts = await this.#abortsIn(listed, bound)
       const limits = { bound, lastOffset, removable, dirtyFrom, aborts }
-      const task = { kind: 'clean', keys: this.#keys, extents, ...limits } as const
-      const { result, keys, memory } = await this.#parts.cleaner.run(task)
-      this.#keys = keys
+      const task = { kind: 'clean', extents, ...limits } as const
+      const { result, memory } = await this.#keys.run(task)
       if (result.obstacle === undefined) await this.#replace(job, listed, result.extents)
       // After a failure the garbage collector frees the memory: an upload may still need it.
       free(memory)
@@ -267,8 +267,6 @@ function transferable(bytes: Buffer): Uint8Array {
 /** Frees large buffers at once: the garbage collector would stop the main thread for them. */
 function free(memory: readonly ArrayBuffer[]): void {
   for (const buffer of memory) {
-    // A buffer has no bytes when it was lost with the thread.
-    if (buffer.byteLength === 0) continue
     const bytes = new Uint8Array(buffer)
     adopt(bytes)
     release(bytes)

@@ -1,36 +1,32 @@
 /**
- * The newest offset of each key: a hash table with open addressing, in one ArrayBuffer that is
- * transferred between threads. 128 bits of a key's SHA-256 stand for the key, so an entry has the
- * same size for all keys, and no producer can make two keys collide.
- *
- *   f64 number of keys | f64 offset + 1 of each slot, 0 if it is free | 4 i32 of each slot's digest
+ * The newest offset of each key: a hash table with open addressing. 128 bits of a key's SHA-256
+ * stand for the key, so an entry has the same size for all keys, and no producer can make two keys
+ * collide.
  */
 import { hash } from 'node:crypto'
 
 const DIGEST_WORDS = 4
-const HEAD_BYTES = 8
 const SLOT_BYTES = 8 + 4 * DIGEST_WORDS
 const LOAD_MAX = 3 / 4
 
-/** The memory of an empty map for so many keys, or for as many as fit into `sizeBytesMax`. */
-export function keyMapMemory(keys: number, sizeBytesMax: number): ArrayBuffer {
-  const slots = Math.min(keys / LOAD_MAX + 1, (sizeBytesMax - HEAD_BYTES) / SLOT_BYTES)
-  return new ArrayBuffer(HEAD_BYTES + SLOT_BYTES * Math.max(2, Math.floor(slots)))
+/** A map has room for `keys`, or for as many as fit into `sizeBytesMax`. */
+export interface MapSize {
+  readonly keys: number
+  readonly sizeBytesMax: number
 }
 
 export class KeyMap {
-  readonly #count: Float64Array
+  #count = 0
+  /** The offset + 1 of each slot, or 0 if the slot is free. */
   readonly #offsets: Float64Array
   readonly #digests: Int32Array
   /** The digest of the key that was looked up last. */
   readonly #digest = new Int32Array(DIGEST_WORDS)
 
-  /** @param memory from keyMapMemory() */
-  constructor(memory: ArrayBuffer) {
-    const slots = (memory.byteLength - HEAD_BYTES) / SLOT_BYTES
-    this.#count = new Float64Array(memory, 0, 1)
-    this.#offsets = new Float64Array(memory, HEAD_BYTES, slots)
-    this.#digests = new Int32Array(memory, HEAD_BYTES + 8 * slots)
+  constructor({ keys, sizeBytesMax }: MapSize) {
+    const slots = Math.max(2, Math.floor(Math.min(keys / LOAD_MAX + 1, sizeBytesMax / SLOT_BYTES)))
+    this.#offsets = new Float64Array(slots)
+    this.#digests = new Int32Array(slots * DIGEST_WORDS)
   }
 
   /** -1: the map does not have the key. */
@@ -42,8 +38,8 @@ export class KeyMap {
   set(key: Uint8Array, offset: number): boolean {
     const slot = this.#slotOf(key)
     if (this.#offsets[slot] === 0) {
-      if (this.#count[0] + 1 > this.#offsets.length * LOAD_MAX) return false
-      this.#count[0]++
+      if (this.#count + 1 > this.#offsets.length * LOAD_MAX) return false
+      this.#count++
       this.#digests.set(this.#digest, slot * DIGEST_WORDS)
     }
     this.#offsets[slot] = offset + 1

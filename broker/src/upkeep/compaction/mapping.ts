@@ -2,11 +2,10 @@
 import { AbortedRange } from '../../log/aborted-range.ts'
 import { RecordReader } from '../../protocol/record-reader.ts'
 import { ObstacleError, openBatches } from './checked-batches.ts'
-import { KeyMap } from './key-map.ts'
+import type { KeyMap } from './key-map.ts'
 import type { Mapped, MapTask } from './tasks.ts'
 
-export function mapKeys({ keys, extents, from, bound, aborts }: MapTask): Mapped {
-  const map = new KeyMap(keys)
+export function mapKeys({ extents, from, bound, aborts }: MapTask, map: KeyMap): Mapped {
   const aborted = new AbortedRange(from, bound, aborts)
   try {
     for (const extent of extents) {

@@ -1,9 +1,11 @@
 /**
- * The messages between the main thread and the cleaner's thread. The thread keeps nothing between
- * two tasks: the memory of a task is transferred to it, and comes back with the answer.
+ * The messages between the main thread and the cleaner's thread. The memory of a task's extents is
+ * transferred to the thread, and comes back with the answer. Maps of keys stay in the thread: each
+ * arrival of so large a buffer would start a full garbage collection on the main thread.
  */
 import type { OffsetRange } from 'waymark'
 import type { Abort } from '../../log/aborted-range.ts'
+import type { MapSize } from './key-map.ts'
 
 export interface LoadedExtent extends OffsetRange {
   /** The time of records that have none: that of the extent. */
@@ -13,8 +15,6 @@ export interface LoadedExtent extends OffsetRange {
 }
 
 interface Work {
-  /** The memory of a KeyMap. */
-  readonly keys: ArrayBuffer
   /** Neighbours, in the order of their offsets. */
   readonly extents: readonly LoadedExtent[]
   /** Records from this offset on are neither mapped nor removed. */
@@ -72,9 +72,13 @@ export interface Cleaned {
 export type Task = MapTask | CleanTask
 export type ResultOf<T extends Task> = T extends MapTask ? Mapped : Cleaned
 
+/** A message to the thread. Only tasks are answered; null ends the thread. */
+export type Order =
+  | ({ readonly mapId: number } & (Task | ({ kind: 'open' } & MapSize) | { kind: 'forget' }))
+  | null
+
 export interface Answer<T extends Task = Task> {
   readonly result: ResultOf<T>
-  readonly keys: ArrayBuffer
   /** The memory of the task's extents. Cleaned pieces are views on it. */
   readonly memory: ArrayBuffer[]
 }
