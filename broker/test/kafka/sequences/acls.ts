@@ -63,10 +63,7 @@ export async function rules(run: Run): Promise<void> {
     ]
     const patternTypeFilter = dice.pick(Object.values(PATTERN))
     const chosen = parts.filter(() => dice.chance(30))
-    return chosen.reduce<object>((all, part) => ({ ...all, ...part }), {
-      ...ANY_RULE,
-      patternTypeFilter,
-    })
+    return Object.assign({ ...ANY_RULE, patternTypeFilter }, ...chosen)
   }
   const some = <T>(countMax: number, itemOf: () => T): T[] =>
     Array.from({ length: dice.whole(1, countMax) }, itemOf)
