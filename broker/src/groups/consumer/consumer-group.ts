@@ -30,6 +30,8 @@ const FIRST_EPOCH = 1
 /** The longest interval of heartbeats while partitions move. */
 const QUICK_HEARTBEAT_MS = 200
 const RETRY_MS = 1000
+/** No registry has this revision, so the next heartbeat looks at the topics again. */
+const OUTDATED = -1
 /** After so long a group tries again to take on topics for which it had no room. */
 const POSTPONED_MS = 10_000
 /** From this version on, OffsetCommit can answer STALE_MEMBER_EPOCH. */
@@ -254,14 +256,17 @@ export class ConsumerGroup {
     if (old === NOBODY) members.push(member)
     const growth = bytesOf(member) - (old === NOBODY ? 0 : bytesOf(old))
     if (growth > 0) checkSize(members)
-    const { subscribers, seen } = findTopics(this.#env, members, this.#seen)
+    // As in Kafka, a member gets the topics that it names before those of its first pattern.
+    const isLater = member.topicNames.length > 0 && member.pattern !== '' && old.pattern === ''
+    const now = members.map(one => (one === member && isLater ? { ...one, pattern: '' } : one))
+    const { subscribers, seen } = findTopics(this.#env, now, this.#seen)
     // A group that was read is never refused for the partitions that it had already.
     const hadBytes = this.#seen?.sizeBytes ?? (this.state === 'Empty' ? 0 : seen.sizeBytes)
     const addedBytes = growth + seen.sizeBytes - hadBytes
     if (addedBytes > 0) this.#env.admit(addedBytes, old === NOBODY)
 
     const isSeen = seen.fingerprint === this.#seen?.fingerprint
-    this.#seen = seen
+    this.#seen = isLater ? { ...seen, revision: OUTDATED } : seen
     if (old !== NOBODY && old.memberId !== member.memberId) this.#forget(old)
     if (member !== old) this.#put(member)
     else if (isSeen && this.state !== 'Assigning') return

@@ -258,6 +258,15 @@ test('a pattern follows the topics, matches whole names, and obeys rights', asyn
   assert.deepEqual(await counts(), [2, 0])
 })
 
+test('named topics come with the first answer, and matched ones with the next', async () => {
+  await loadPatterns()
+  const member = new FakeCoordinator({ t: 1, u: 2 }).member('a', { subscribedTopicRegex: 'u' })
+  for (const count of [1, 3]) {
+    await member.beat()
+    assert.equal(member.partitions.length, count)
+  }
+})
+
 test('a group that would be too large refuses the member, and stays as it is', async () => {
   const fake = new FakeCoordinator({ t: 4, wide: 59_990 })
   const a = fake.member('a')
