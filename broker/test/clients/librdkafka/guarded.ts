@@ -12,7 +12,7 @@ const { certFile, keyFile } = client
 export const GUARDED: Pick<BrokerOptions, 'listeners' | 'users' | 'acls'> = {
   listeners: [
     { name: 'plaintext' },
-    { name: 'ssl', tls },
+    { name: 'ssl', tls: { ...tls, caFile: ca } },
     { name: 'sasl_ssl', tls, sasl: ['SCRAM-SHA-512'] },
   ],
   users: { [USER]: PASSWORD },
@@ -49,7 +49,6 @@ export async function settingsFor(listener: string, folder: string): Promise<Cli
         : []),
     ],
     env: {
-      SSL_client_auth: 'none',
       SSL_password: PASSWORD,
       ...{ SSL_all_cas_pem: ca, SSL_pub_pem: certFile, SSL_priv_pem: keyFile },
       SSL_ca_der: await openssl('ca.der', 'x509', '-in', ca, '-outform', 'DER'),
