@@ -59,7 +59,8 @@ export const CASES: readonly string[] = [
   ),
   ...on('plaintext', words('0109 0115 0119')),
   ...on('plaintext', parts('0081', 'CreateAcls DescribeAcls DeleteAcls')),
-  ...on('ssl', words('0097 0012')),
+  // Here 0097 would expect a TLS alert for an untrusted certificate, and Node only closes.
+  '0012@ssl',
   // The other part of 0135 needs share groups.
   ...on('sasl_ssl', words('0097 0012 0135:do_test:')),
   ...on('sasl_ssl', parts('0081', 'DescribeTopics with_authorized_ops UserScramCredentials')),
