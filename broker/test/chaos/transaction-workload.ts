@@ -33,7 +33,7 @@ export interface TransactionSettings {
   readonly addresses: readonly string[]
   /** The names of topics, groups and transactional ids begin with it. */
   readonly prefix: string
-  /** Those with a loop become the members of one group. */
+  /** The programs that have a loop become the members of one group. */
   readonly programs: readonly Program[]
   readonly groupProtocol: GroupProtocol
   /** Gets the history, and the logs of the programs. */

@@ -43,7 +43,7 @@ export type TransactionFindingKind =
   | 'readCycle'
   /** No record of a committed transaction is there in the end. */
   | 'lostTransaction'
-  /** Only some of its records and offsets are. */
+  /** A committed transaction lacks some of its records or offsets. */
   | 'tornTransaction'
   /** After all deadlines a last stable offset stays behind, or a group's offset is not stable. */
   | 'stuck'

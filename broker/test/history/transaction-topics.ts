@@ -12,12 +12,12 @@ export const TRANSACTION_PARTITIONS = 3
 interface TransactionTopics {
   /** Loops read it, so it keeps all its records. */
   readonly input: string
-  /** These may be compacted. */
+  /** The topics that loops write to. They may be compacted. */
   readonly outputs: readonly string[]
 }
 
 export interface TransactionHistory extends TransactionTopics {
-  /** One of the outputs. */
+  /** The output that the log acknowledges. */
   readonly logAcknowledged: string
   /** The groups of the loops. */
   readonly groups: readonly string[]

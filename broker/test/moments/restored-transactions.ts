@@ -15,7 +15,7 @@ import { WireLoop } from '../history/wire-loop.ts'
 
 export interface RestoredTransactions extends Pick<TransactionVerdict, 'inDoubt'> {
   readonly breaches: readonly string[]
-  /** With what this check has done and read. */
+  /** The history, with the writes and reads of this check. */
   readonly history: TransactionHistory
 }
 
