@@ -93,7 +93,9 @@ async function measured(
   summary: RegExp,
 ): Promise<LoadResult> {
   const common = ['-q', '-b', address, '-t', topic]
-  const all = { ...settings, ...rdkafkaSettingsOf(login) }
+  // With TLS librdkafka writes a request in parts, and Nagle's algorithm holds the last for 40 ms.
+  const secure = login && { ...rdkafkaSettingsOf(login), 'socket.nagle.disable': true }
+  const all = { ...settings, ...secure }
   const given = Object.entries(all).flatMap(([name, value]) => ['-X', `${name}=${value}`])
   const output = await outputOf(program, [...common, ...args, ...given])
   const [, messages, elapsedMs] = summary.exec(output) ?? []
