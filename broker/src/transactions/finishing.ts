@@ -83,6 +83,8 @@ export class Finishing {
     const { topics, groups } = this.#row
     if (groups.length > 0 || topics.length !== 1) return false
     const [{ topicId, partitions }] = topics
+    // In a log-acknowledged topic consumers see a marker before the bucket has it.
+    if (this.#parts.topics.byId(topicId)?.configs.isLogAcknowledged !== false) return false
     const place = { topicId, partition: partitions[0] }
     return partitions.length === 1 && this.#parts.leadership.termOf(place) !== undefined
   }

@@ -6,7 +6,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { until, withClient } from '../../bench/wire-client.ts'
-import { endOf, TIMEOUT } from '../cluster/calls.ts'
+import { endOf, PATIENT, TIMEOUT } from '../cluster/calls.ts'
 import { FastScene } from '../fast/scene.ts'
 import { placeAt, readCommitted, Writer } from './writer.ts'
 
@@ -31,4 +31,18 @@ test('a transaction waits for the bucket, and its abort holds at once', TIMEOUT,
   await second.end(true)
   await scene.restart()
   assert.deepEqual(await scene.contents(), ['2=plain', '3=open'])
+})
+
+test('a commit that consumers have seen outlasts the loss of its marker', TIMEOUT, async () => {
+  await using scene = await FastScene.start()
+  const { broker, bucket } = scene
+  const writer = await Writer.open(placeAt(broker))
+  await writer.send('seen')
+  bucket.isAway = true
+  const committing = writer.end(true)
+  await broker.records('topic', { ...PATIENT, count: 1 })
+  await scene.restore()
+  bucket.isAway = false
+  await committing
+  assert.deepEqual(await scene.contents(), ['0=seen'])
 })
