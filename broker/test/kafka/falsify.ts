@@ -1,6 +1,9 @@
 /** Builds differences into answers on purpose, to see that the test finds them. */
 import { isStruct, MESSAGES } from './names.ts'
 
+/** Greater numbers are times, in milliseconds since 1970. */
+const TIME_MIN = 1e12
+
 export interface Forgery {
   /** Without indexes: 'topics.partitions.offset'. */
   readonly field: string
@@ -30,7 +33,8 @@ export function* forgeries(value: unknown, field = ''): Generator<Forgery> {
 
 function falsified(value: unknown): unknown {
   if (typeof value === 'boolean') return !value
-  if (typeof value === 'number') return value + 1000
+  // A time must leave the present, whose moments all count as the same.
+  if (typeof value === 'number') return value + (value > TIME_MIN ? 10_000_000 : 1000)
   if (typeof value === 'string') return `${value}?`
   const bytes = Buffer.from(value as Uint8Array)
   if (bytes.length === 0) return Buffer.from('?')

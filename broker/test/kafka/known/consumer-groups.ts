@@ -26,6 +26,31 @@ export const OF_CONSUMER_GROUPS: readonly Known[] = [
     },
   },
   {
+    apis: ['ConsumerGroupHeartbeat'],
+    when: 'a member with an epoch, of a group that does not exist',
+    kafka: 'GROUP_ID_NOT_FOUND, at which clients give up',
+    ours: 'UNKNOWN_MEMBER_ID, at which they join again',
+    reason: 'A [restore](restore.md) may have lost the group',
+    isCommon: true,
+    rule: codes(ERROR.GROUP_ID_NOT_FOUND, ERROR.UNKNOWN_MEMBER_ID),
+    async example(run) {
+      const request = { groupId: run.name('group'), memberId: 'a', memberEpoch: 1 }
+      await run.ask('ConsumerGroupHeartbeat', request)
+    },
+  },
+  {
+    apis: ['ConsumerGroupHeartbeat'],
+    when: 'a static member repeats its first heartbeat',
+    kafka: 'UNRELEASED_INSTANCE_ID, at which clients give up',
+    ours: 'answers again, if the member id is the same',
+    reason: 'The first answer may have been lost',
+    rule: codes(ERROR.UNRELEASED_INSTANCE_ID, NONE),
+    async example(run) {
+      const request = { ...firstHeartbeat(run.name('group'), 'a', ['topic']), instanceId: 'static' }
+      for (let i = 0; i < 2; i++) await run.ask('ConsumerGroupHeartbeat', request)
+    },
+  },
+  {
     apis: ['ConsumerGroupHeartbeat', 'JoinGroup'],
     when: 'the members of the group use the other protocol',
     kafka: 'lets both kinds share the group',

@@ -4,7 +4,6 @@ import { ERROR } from '../../../src/protocol/errors.ts'
 import { RecordBatch } from '../../../src/protocol/record-batch.ts'
 import { splitBatches } from '../names.ts'
 import type { Difference, Run } from '../run.ts'
-import { OLDEST } from '../sequences/batches.ts'
 import { createTopic, type Topic } from '../sequences/common.ts'
 import { fetchRequest } from '../sequences/records.ts'
 import { Transactor } from '../sequences/transactor.ts'
@@ -106,14 +105,27 @@ export const OF_TRANSACTIONS: readonly Known[] = [
     },
   },
   {
+    apis: ['TxnOffsetCommit'],
+    when: 'another transactional id, after the first offset of a transaction',
+    kafka: 'takes the offset',
+    ours: 'INVALID_PRODUCER_ID_MAPPING',
+    reason: "The offset is stored with the transaction of that id, which is not the producer's",
+    rule: codes(NONE, ERROR.INVALID_PRODUCER_ID_MAPPING),
+    async example(run) {
+      const { producer } = await begun(run)
+      await producer.commitOffset(0, 1)
+      await producer.sendOffset(0, 2, { transactionalId: run.name('unknown') })
+    },
+  },
+  {
     apis: ['DescribeProducers'],
-    when: 'a producer of transactions',
-    kafka: "tells the timestamp of its last batch, and the coordinator's epoch",
+    when: 'always',
+    kafka: "tells the timestamp of a producer's last batch, and the coordinator's epoch",
     ours: 'tells when that batch came, and the number of its last ended transaction',
     reason: "A producer expires by the broker's clock. The number keeps late markers out",
     isCommon: true,
     rule: anyOf(
-      field('lastTimestamp', OLDEST, 'the present'),
+      field('lastTimestamp', Number.isInteger, 'the present'),
       field('coordinatorEpoch', 0, isPositive),
     ),
     async example(run) {

@@ -126,6 +126,8 @@ class Group {
   /** After a lost answer, a client sends all its fields. */
   async missAnswer(): Promise<void> {
     const consumer = this.#anyConsumer()
+    // The list of differences tells why a static member does not join twice.
+    if (consumer.instanceId !== null && consumer.memberEpoch === EPOCH.JOIN) return
     await this.#run.ask('ConsumerGroupHeartbeat', this.#heartbeatOf(consumer))
     await this.beat(consumer, {
       rebalanceTimeoutMs: 600_000,

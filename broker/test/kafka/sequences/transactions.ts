@@ -103,7 +103,8 @@ async function askWrongly(run: Run, producer: Transactor, { name }: Topic): Prom
     () => producer.addPartitions([{ name, partitions: [0, 1] }], wrong),
     () => producer.addPartitions([unknown]),
     () => run.ask('AddOffsetsToTxn', { ...identity, ...wrong, groupId: producer.groupId }),
-    () => producer.sendOffset(0, 1, wrong),
+    // Kafka checks the transactional id only with the first offset of a transaction.
+    () => producer.sendOffset(0, 1, producer.has('group') ? { producerId: 2 ** 40 } : wrong),
     () => producer.sendOffset(2, 1, wrong),
     () => producer.end(dice.chance(50), wrong),
   ])()

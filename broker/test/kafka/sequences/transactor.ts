@@ -45,8 +45,8 @@ export class Transactor {
     return this.#added.size > 0
   }
 
-  has(partition: number): boolean {
-    return this.#added.has(partition)
+  has(part: number | 'group'): boolean {
+    return this.#added.has(part)
   }
 
   async init(more: Request<'InitProducerId'> = {}): Promise<void> {
