@@ -68,7 +68,9 @@ class Worker extends JvmProgram {
     // The worker does not listen at first.
     const answer = await fetch(`${this.#url}${path}`, request).catch(() => undefined)
     const text = await answer?.text()
-    assert.notEqual(answer?.status, 400, text)
+    const isFinal =
+      answer?.status === 400 || (answer?.status === 500 && !/timed out/.test(`${text}`))
+    assert.ok(!isFinal, `${text} ${this.log}`)
     return answer?.ok ? JSON.parse(`${text}`) : undefined
   }
 

@@ -8,7 +8,8 @@
   <packaging>pom</packaging>
 
   <properties>
-    <kafka.version>4.4.0</kafka.version>
+    <!-- The connectors for files run only in Connect of their own version. -->
+    <kafka.version>4.3.1</kafka.version>
   </properties>
 
   <dependencies>
@@ -31,8 +32,7 @@
     <dependency>
       <groupId>org.apache.kafka</groupId>
       <artifactId>connect-file</artifactId>
-      <!-- The newest release of these connectors that could be fetched. -->
-      <version>4.3.1</version>
+      <version>${kafka.version}</version>
     </dependency>
     <!-- Logs to stderr without a config file. -->
     <dependency>
