@@ -5,7 +5,12 @@ import { checkObject, integer, invalid, TIMER_MS_MAX, withDefault } from './chec
 import type { Ends } from './ending.ts'
 import type { ListenerOptions } from './logins/listener-options.ts'
 import { freePorts } from './network/free-ports.ts'
-import { type BrokerOptions, type CheckedOptions, checkOptions, TEST_HEARTBEAT_MS } from './options.ts'
+import {
+  type BrokerOptions,
+  type CheckedOptions,
+  checkOptions,
+  TEST_HEARTBEAT_MS,
+} from './options.ts'
 import { bucketInMemory, temporaryDirectory } from './own-store.ts'
 
 const BROKERS = withDefault(3, integer(1, 15))
@@ -16,7 +21,10 @@ const IN_MEMORY_INTERVAL_MS = 10_000
 
 /** The options of Broker.start(), but for those that must differ between the brokers. */
 export interface BrokerClusterOptions
-  extends Omit<BrokerOptions, 'metastore' | 'listen' | 'advertise' | 'listeners' | 'http' | 'admin'> {
+  extends Omit<
+    BrokerOptions,
+    'metastore' | 'listen' | 'advertise' | 'listeners' | 'http' | 'admin'
+  > {
   /** How many, 1 to 15. Their ids count from 1. Default 3. */
   brokers?: number
   /** Default: 127.0.0.1. */

@@ -56,7 +56,7 @@ export interface BrokerOptions {
   listen?: { host?: string; port?: number }
   /** Where clients reach this broker, if that is not where it listens. */
   advertise?: { host: string; port?: number }
-  /** Instead of `listen` and `advertise`: ports with or without TLS and logins (docs/security.md). */
+  /** Instead of `listen` and `advertise`: ports that may have TLS and logins (docs/security.md). */
   listeners?: readonly ListenerOptions[]
   /** The passwords of users, by their names. They stay in memory. Default: only stored users. */
   users?: Readonly<Record<string, string>>
@@ -245,7 +245,8 @@ export function checkOptions(options: BrokerOptions): CheckedOptions {
   checkFirstRecords(checked)
   const { consumerHeartbeatMs: heartbeatMs, consumerSessionMs: sessionMs } = checked
   if (heartbeatMs >= sessionMs) {
-    throw invalid(`consumerHeartbeatMs is ${heartbeatMs}, and consumerSessionMs is only ${sessionMs}`)
+    const session = `consumerSessionMs is only ${sessionMs}`
+    throw invalid(`consumerHeartbeatMs is ${heartbeatMs}, and ${session}`)
   }
   expectLoginFor(checked.users, checked.listeners)
   const { min, max } = checked.groupSessionMs

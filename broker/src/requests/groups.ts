@@ -182,7 +182,7 @@ export const offsetFetch: Handler<'OffsetFetch'> = async (broker, request, clien
   return { throttleTimeMs: 0, ...groups[0], groups }
 }
 
-/** An offset is -1 if it was never committed, or if it must be stable and a transaction holds it. */
+/** An offset is -1 if it was never committed, or must be stable while a transaction holds it. */
 async function fetchOffsets(
   { groups, topics, transactions, refusals }: BrokerContext,
   { groupId, topics: wanted, memberId, memberEpoch }: WantedOffsets,

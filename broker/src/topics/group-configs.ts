@@ -48,7 +48,7 @@ export function groupSettings(parts: Parts, groupId: string, name: string): Sett
   return own === undefined ? [inherited] : [{ name, value: own, source: GROUP_SOURCE }, inherited]
 }
 
-/** @throws KafkaError INVALID_CONFIG, POLICY_VIOLATION, REQUEST_TIMED_OUT, and what `change` throws */
+/** @throws KafkaError INVALID_CONFIG, POLICY_VIOLATION, REQUEST_TIMED_OUT; as `change` does */
 export async function configureGroup(
   parts: Parts,
   groupId: string,

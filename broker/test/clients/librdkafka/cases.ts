@@ -69,7 +69,9 @@ export const CASES: readonly string[] = [
 ]
 
 /** With the consumer protocol these skip themselves. */
-export const CLASSIC_ONLY: readonly string[] = words('0084 0132 0081:DescribeConsumerGroups 0113:g_incremental')
+export const CLASSIC_ONLY: readonly string[] = words(
+  '0084 0132 0081:DescribeConsumerGroups 0113:g_incremental',
+)
 
 /** Tests choose their parts by the version of Kafka that they are told. */
 export function kafkaVersionFor(name: string, isKafka: boolean): string {
