@@ -1,4 +1,4 @@
-/** One request with the rights of its client: the steps from which the rules of the APIs are made. */
+/** One request with its client's rights: the steps from which the rules of the APIs are made. */
 import { APIS, type ApiName, type RequestOf, type ResponseOf } from '../protocol/apis.ts'
 import { ERROR, type ErrorCode } from '../protocol/errors.ts'
 import { complete } from '../protocol/sketch.ts'

@@ -1,4 +1,4 @@
-/** Tells the rights of clients from the ACLs in the registry, and caches them until those change. */
+/** Tells the rights of clients from the registry's ACLs, and caches them until those change. */
 import type { BrokerContext } from '../requests/context.ts'
 import type { Topic } from '../topics/registry.ts'
 import type { Acl } from './acl.ts'

@@ -71,7 +71,7 @@ test('filters find and delete by each of their fields', async () => {
   }
 })
 
-test('an invalid ACL or filter is refused with its reason, and the others are carried out', async () => {
+test('an invalid ACL or filter gets its reason, and the others are carried out', async () => {
   const good = allow('READ', 'TOPIC', 'orders')
   const cases: [Partial<Acl>, RegExp][] = [
     [{ resourceType: ANY }, /resource type 1/],
@@ -138,7 +138,7 @@ test('a wrong option is named', async () => {
   }
 })
 
-test("kafkajs's admin creates, describes and deletes an ACL, and its producer feels it", async () => {
+test("kafkajs's admin manages an ACL, and its producer feels it", async () => {
   const { AclResourceTypes, AclOperationTypes, AclPermissionTypes, ResourcePatternTypes } = kafkajs
   await guarded.grant(allow('ALTER', 'CLUSTER'))
   const acl = {
@@ -169,7 +169,7 @@ test("kafkajs's admin creates, describes and deletes an ACL, and its producer fe
   assert.equal((await broker.records('orders')).length, 1)
 })
 
-test('the documented rights are enough for kafkajs to consume and to produce in a transaction', async () => {
+test('with the documented rights, kafkajs consumes and makes a transaction', async () => {
   await using own = await Guarded.start({
     topics: { orders: { records: [{ value: 'tea' }] }, bills: {} },
   })

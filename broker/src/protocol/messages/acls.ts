@@ -1,4 +1,4 @@
-/** Messages about ACLs. Version 0 is not offered: it has no patterns, and Kafka 4 has dropped it. */
+/** Messages about ACLs. As in Kafka 4, version 0 is not offered: it has no patterns. */
 import { int8, int16, int32, message, nullable, string, structs } from '../schema.ts'
 
 const outcome = { errorCode: int16, errorMessage: nullable(string) }
