@@ -239,7 +239,7 @@ export class TransactionCoordinator {
     return await this.#ledger.read(transactionalId)
   }
 
-  /** The ids that this broker coordinates, each with its row and the age of its last transaction. */
+  /** The ids that this broker coordinates, with their rows and their last transactions' ages. */
   async *list(): AsyncGenerator<[transactionalId: string, row: TransactionRow, ageMs: number]> {
     const { store, leadership, now } = this.#parts
     try {

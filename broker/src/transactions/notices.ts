@@ -5,7 +5,7 @@
  *
  * Invariants
  *  1. A notice may be applied twice, or late: markers and holds go by the transaction's number.
- *  2. A notice leaves its row only when all its effects are in the bucket. No other one replaces it.
+ *  2. A notice leaves its row only when all its effects are in the bucket. No other replaces it.
  */
 import type { Metastore, TopicPartition } from 'waymark'
 import { sleep } from 'waymark/internal'

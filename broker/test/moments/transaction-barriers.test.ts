@@ -84,7 +84,8 @@ scenario(
     await producer.consume(loop.group, await loop.transform(producer, [0, 1]))
     await producer.end('committed')
     scene.mark()
-    await producer.write(input, 0, [undefined])
+    // A commit of one partition would not ship its row.
+    for (const partition of [0, 1]) await producer.write(input, partition, [undefined])
     await producer.end('committed')
     scene.mark()
   },

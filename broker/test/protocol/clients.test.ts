@@ -59,8 +59,8 @@ async function checkResponse(codec: ClientCodec): Promise<void> {
 }
 
 for (const [client, codecs, count] of [
-  ['kafkajs', kafkajsCodecs, 90],
-  ['@platformatic/kafka', platformaticCodecs, 57],
+  ['kafkajs', kafkajsCodecs, 106],
+  ['@platformatic/kafka', platformaticCodecs, 87],
 ] as const) {
   test(`${client} and the broker understand each other`, TIMEOUT, async () => {
     assert.equal(codecs.length, count)

@@ -43,10 +43,13 @@ async function produce({ call }: Session, version: number, bytes: Buffer): Promi
   return (await call('Produce', version, request)).responses[0].partitionResponses[0].errorCode
 }
 
-test('every API is offered from version 0, but for Fetch', async context => {
+test('every API is offered from version 0, but for Fetch and those of ACLs', async context => {
   const { apiKeys } = await (await open(context)).call('ApiVersions', 0, {})
   const later = apiKeys.filter(({ minVersion }) => minVersion > 0)
-  assert.deepEqual(later, [{ apiKey: APIS.Fetch.request.api, minVersion: 4, maxVersion: 16 }])
+  assert.deepEqual(later, [
+    { apiKey: APIS.Fetch.request.api, minVersion: 4, maxVersion: 16 },
+    ...[29, 30, 31].map(apiKey => ({ apiKey, minVersion: 1, maxVersion: 3 })),
+  ])
 })
 
 test('offsets are committed and fetched, up to the greatest int64', async context => {
