@@ -19,7 +19,7 @@ const RUNS = { numRuns: 10 }
 const BATCH = batchBytes({ value: Buffer.from('the value') })
 /** What clients take for a failure is left out, and what they skip. */
 const ANSWER: Fixed = {
-  ...{ errorCode: 0, batchIndexErrorMessage: null, records: [BATCH] },
+  ...{ errorCode: 0, partitionErrorCode: 0, batchIndexErrorMessage: null, records: [BATCH] },
   clusterAuthorizedOperations: -(2 ** 31),
 }
 /** Stands for fields that a version lacks, in the broker's codec or in the client's. */
