@@ -103,7 +103,11 @@ const admin: Required<Admin> = {
       const changed = { resourceType: ConfigResourceTypes.TOPIC, resourceName: topic, configs }
       await kafka.incrementalAlterConfigs({ resources: [changed] })
     }),
-  listGroups: broker => withAdmin(broker, async kafka => [...(await kafka.listGroups()).keys()]),
+  // By default it lists only classic groups.
+  listGroups: broker =>
+    withAdmin(broker, async kafka => [
+      ...(await kafka.listGroups({ types: ['classic', 'consumer'] })).keys(),
+    ]),
   describeGroup: (broker, group) =>
     withAdmin(broker, async kafka => {
       const found = (await kafka.describeGroups({ groups: [group] })).get(group)
