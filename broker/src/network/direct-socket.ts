@@ -14,17 +14,30 @@ export interface Receiver {
 
 /** Node's own code passes sockets on by these fields, but does not document them. */
 interface WithHandle {
-  _handle?: { useUserBuffer?: unknown } | null
+  _handle?: { useUserBuffer?(room: Buffer): void } | null
 }
+
+/** The names of the symbols under which a socket keeps the parts of its option `onread`. */
+const ONREAD_FIELDS = ['kBuffer', 'kBufferGen', 'kBufferCb']
 
 /** @param accepted has nothing left to write, and must not be used afterwards */
 export function readingInto(accepted: Socket, receiver: Receiver): Socket {
   const { _handle: handle } = accepted as WithHandle
-  // Node decrypts into memory of its own. Bytes that came behind a login must be read first.
-  const mustCopy = 'encrypted' in accepted || accepted.readableLength > 0
-  // Another runtime than Node has no such handle.
-  if (mustCopy || typeof handle?.useUserBuffer !== 'function') {
-    return accepted.on('data', chunk => receiver.onRead(chunk.length, chunk)).resume()
+  const copying = (): Socket =>
+    accepted.on('data', chunk => receiver.onRead(chunk.length, chunk)).resume()
+  // Bytes that came behind a login must be read first. Only Node has such a handle.
+  if (accepted.readableLength > 0 || handle?.useUserBuffer === undefined) return copying()
+  if ('encrypted' in accepted) {
+    // The handle of TLS cannot move, so its socket gets the option afterwards.
+    const symbols = Object.getOwnPropertySymbols(accepted)
+    const [room, nextRoom, onRead] = ONREAD_FIELDS.map(name =>
+      symbols.find(({ description }) => description === name),
+    )
+    if (!(room && nextRoom && onRead)) return copying()
+    const first = receiver.room()
+    Object.assign(accepted, { [room]: first, [nextRoom]: receiver.room, [onRead]: receiver.onRead })
+    handle.useUserBuffer(first)
+    return (accepted as Socket).resume()
   }
   ;(accepted as WithHandle)._handle = null
   accepted.destroy()

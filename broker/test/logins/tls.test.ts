@@ -6,14 +6,16 @@ import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 import { once } from 'node:events'
 import { copyFileSync, readFileSync, writeFileSync } from 'node:fs'
+import type { AddressInfo } from 'node:net'
 import { Duplex } from 'node:stream'
 import { after, test } from 'node:test'
-import { type ConnectionOptions, connect, type TLSSocket } from 'node:tls'
+import { type ConnectionOptions, connect, createServer, type TLSSocket } from 'node:tls'
 import { CLIENT_SUBJECT } from '../../bench/certificates.ts'
 import { type Login, tlsOf } from '../../bench/login.ts'
 import { WireClient } from '../../bench/wire-client.ts'
 import { fetchFrom, produceBatch } from '../../bench/wire-records.ts'
 import { Broker } from '../../src/index.ts'
+import { readingInto } from '../../src/network/direct-socket.ts'
 import { slicedWriter } from '../../src/network/sliced-writer.ts'
 import { batchBytes } from '../batches.ts'
 import { Scrape } from '../metrics/scrape.ts'
@@ -63,6 +65,25 @@ test('batches of all sizes arrive and come back whole, many at a time', async ()
   }
   await Promise.all(sizes.map((_, offset) => check(offset)))
   await Scrape.when(broker, scrape => scrape.sum('memory_bytes', { share: 'answers' }) === 0)
+})
+
+test('TLS decrypts straight into the memory that the broker names', async () => {
+  const server = createServer({ ...tlsOf({ caFile, ...CERTIFICATES.broker }) })
+  await once(server.listen(0, '127.0.0.1'), 'listening')
+  const client = dial(`:${(server.address() as AddressInfo).port}`, {})
+  const [accepted] = await once(server, 'secureConnection')
+  const [sent, received] = [randomBytes(100_000), Buffer.alloc(100_001)]
+  let filled = 0
+  const socket = readingInto(accepted, {
+    room: () => received.subarray(filled),
+    onRead(sizeBytes) {
+      filled += sizeBytes
+    },
+  })
+  client.end(sent).resume()
+  await once(socket, 'close')
+  await once(server.close(), 'close')
+  assert.ok(sent.equals(received.subarray(0, filled)))
 })
 
 test('a large answer reaches TLS in slices, each when the last is sent', async () => {
