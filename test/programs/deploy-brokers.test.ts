@@ -88,7 +88,9 @@ test('the pods of the StatefulSet serve, one is replaced, and all are restored',
   const { data, container, initContainer } = pods
   const { listeners, metastore } = parse(data['broker.yaml'])
   const [{ port, advertise }] = listeners
-  secure(machines, named(container.volumeMounts, 'tls').mountPath, 'admin-password'.repeat(3))
+  const mountTls = (): void =>
+    secure(machines, named(container.volumeMounts, 'tls').mountPath, 'admin-password'.repeat(3))
+  mountTls()
   assert.equal(named(container.ports, 'kafka').containerPort, port)
   assert.equal(named(container.ports, 'members').containerPort, metastore.cluster.listen.port)
   assert.ok(metastore.dataDir.startsWith(named(container.volumeMounts, 'data').mountPath))
@@ -103,6 +105,7 @@ test('the pods of the StatefulSet serve, one is replaced, and all are restored',
   await createTopic(address, 'orders', 3)
 
   await shell.out('kill -9 $(cat 2.pid); mv 2 lost')
+  mountTls()
   data['kafka-2'] = '4'
   await pods.start(2)
   await pods.exec(0, `waymark members add 4 127.0.0.1:${machines.port(2, 4100)} --replace 3`)
@@ -112,6 +115,7 @@ test('the pods of the StatefulSet serve, one is replaced, and all are restored',
   const [oldId] = /[0-9a-f-]{36}/.exec(await pods.exec(0, 'waymark status --wait 1m')) ?? []
 
   await shell.out('kill -9 $(cat [012].pid); mkdir gone; mv 0 1 2 gone')
+  mountTls()
   data['broker.yaml'] = data['broker.yaml'].replace(
     'metastore:\n',
     `$&  clusterId: ${crypto.randomUUID()}\n`,
