@@ -90,8 +90,9 @@ test('a partition without a leader is told, and no topic is called unknown', TIM
 
 test('a read replica pages through the topics of its source', TIMEOUT, async () => {
   await using scene = await Scene.start()
-  const { address } = (await scene.startReplica()).broker
   for (const name of ['b', 'a']) await create(scene.source.broker.address, name, 3)
+  await scene.ship()
+  const { address } = (await scene.startReplica()).broker
   const pages = await pagesOf(address, 2)
   assert.equal(pages.length, 3)
   await expectAsMetadata(address, pages)

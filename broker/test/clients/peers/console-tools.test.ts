@@ -60,7 +60,9 @@ test('topics creates, enlarges, describes and deletes a topic', OPTIONS, async (
   assert.match(described, /PartitionCount: 3\s+ReplicationFactor: 1\s.*\bretention\.ms=100000/)
   assert.match(described, /Partition: 2\s+Leader: 1\s+Replicas: 1\s+Isr: 1\b/)
   const id = /TopicId: (\S+)/.exec(described)?.[1]
-  assert.equal(await tool(broker, `topics --describe --topic-id=${id}`), described)
+  // For an id the tool sends Metadata, which has no eligible leader replicas.
+  const byId = await tool(broker, `topics --describe --topic-id=${id}`)
+  assert.equal(byId.replaceAll('N/A', ''), described)
   await tool(broker, 'topics --delete --topic orders')
   assert.equal(await kafkajsClient.countPartitions(broker.address, 'orders'), 0)
 })
