@@ -2,6 +2,7 @@
 import { createRequire } from 'node:module'
 import * as platformatic from '@platformatic/kafka'
 import { APIS, type ApiName, type RequestOf } from '../../src/protocol/apis.ts'
+import { withSizes } from '../network/peer.ts'
 import type { Fixed } from './contents.ts'
 
 export interface ClientCodec {
@@ -68,7 +69,18 @@ const PARTITION = { name: 'topic', partitionIndex: 'partition' }
 const TIMEOUT = { timeoutMs: 'timeout' }
 const RESOURCE = { resourceType: 'type', resourceName: 'name' }
 
+const ACL_FILTER = {
+  ...{ resourceTypeFilter: 'resourceType', resourceNameFilter: 'resourceName' },
+  ...{ patternTypeFilter: 'resourcePatternType', principalFilter: 'principal', hostFilter: 'host' },
+}
+
 const KAFKAJS: ArgumentsOf = {
+  // The client's tokens have their size in front.
+  SaslAuthenticate: ({ authBytes }) => ({ authBytes: withSizes(Buffer.from(authBytes)) }),
+  DescribeAcls: request => also(request, ACL_FILTER),
+  DeleteAcls: request => also(request, ACL_FILTER),
+  ListPartitionReassignments: request =>
+    also(request, { ...TIMEOUT, name: 'topic', partitionIndexes: 'partitions' }),
   Fetch: request =>
     also(request, {
       ...{ maxWaitMs: 'maxWaitTime', partitionMaxBytes: 'maxBytes' },
@@ -138,14 +150,20 @@ export const kafkajsCodecs: readonly ClientCodec[] = names.flatMap(api => {
   const argumentsOf = KAFKAJS[api] as ((request: unknown) => unknown) | undefined
   return versions.map((version): ClientCodec => {
     const protocol = known.protocol({ version })
+    // The client takes the tagged fields of a header for a part of the message.
+    const tags = Buffer.alloc(APIS[api].request.isFlexible(version) ? 1 : 0)
     return {
       ...{ api, version, fixed: {} },
       async encode(request) {
         const given = argumentsOf === undefined ? request : argumentsOf(request)
-        return (await protocol(given).request.encode()).buffer
+        return (await protocol(given).request.encode()).buffer.subarray(tags.length)
       },
-      // Some decoders are made from the request.
-      decode: bytes => protocol({ topics: [] }).response.decode(bytes),
+      async decode(bytes) {
+        // Some decoders are made from the request.
+        const answer = await protocol({ topics: [] }).response.decode(Buffer.concat([tags, bytes]))
+        if (api !== 'SaslAuthenticate') return answer
+        return { ...Object(answer), authBytes: Object(answer).authBytes.subarray(4) }
+      },
     }
   })
 })
@@ -173,6 +191,19 @@ function withBigInts(value: unknown): unknown {
 }
 
 const PLATFORMATIC: ArgumentsOf = {
+  SaslHandshake: ({ mechanism }) => [mechanism],
+  SaslAuthenticate: ({ authBytes }) => [authBytes],
+  DescribeUserScramCredentials: ({ users }) => [users],
+  AlterUserScramCredentials: ({ deletions, upsertions }) => [deletions, upsertions],
+  DescribeAcls: filter => [also(filter, ACL_FILTER)],
+  CreateAcls: ({ creations }) => [creations],
+  DeleteAcls: ({ filters }) => [also(filters, ACL_FILTER)],
+  ListPartitionReassignments: ({ timeoutMs, topics }) => [timeoutMs, topics],
+  DescribeClientQuotas: ({ components, strict }) => [components, strict],
+  DescribeTopicPartitions: ({ topics, responsePartitionLimit, cursor }) => {
+    return [topics, responsePartitionLimit, cursor]
+  },
+  DescribeProducers: ({ topics }) => [topics],
   Fetch: (request, version) => {
     const topics = request.topics.map(({ topic, topicId, partitions }) => {
       return { topicId: version < 13 ? topic : topicId, partitions }
@@ -270,7 +301,12 @@ const PLATFORMATIC_FIXED: { readonly [N in ApiName]?: Fixed } = {
 }
 
 /** The client never uses them: they write and read fields that these versions lack. */
-const BROKEN: readonly string[] = ['describeConfigsV2', 'metadataV11']
+const UNUSED: readonly string[] = ['describeConfigsV2', 'metadataV11']
+/** The first writes its tagged fields twice. The second reads a list of topics as one text. */
+const BROKEN: readonly string[] = [
+  ...['alterUserScramCredentialsV0', 'consumerGroupDescribeV0'],
+  ...UNUSED,
+]
 
 export const platformaticCodecs: readonly ClientCodec[] = Object.entries(platformatic)
   .filter(([name]) => /V\d+$/.test(name) && !BROKEN.includes(name))
