@@ -60,7 +60,7 @@ async function checkResponse(codec: ClientCodec): Promise<void> {
 
 for (const [client, codecs, count] of [
   ['kafkajs', kafkajsCodecs, 106],
-  ['@platformatic/kafka', platformaticCodecs, 87],
+  ['@platformatic/kafka', platformaticCodecs, 85],
 ] as const) {
   test(`${client} and the broker understand each other`, TIMEOUT, async () => {
     assert.equal(codecs.length, count)
