@@ -48,7 +48,10 @@ async function checkResponse(codec: ClientCodec): Promise<void> {
   const message = messageOf(codec.api, codec.version, 'response')
   // The old versions of Fetch are only refused.
   const fixed = codec.api === 'Fetch' && codec.version < 4 ? { ...ANSWER, records: [] } : ANSWER
-  const isRead = fc.asyncProperty(contentOf(message, fixed, true), async content => {
+  // kafkajs skips the message of this answer.
+  const skipped = codec.api === 'ListPartitionReassignments' && { errorMessage: null }
+  const contents = contentOf(message, { ...fixed, ...skipped }, true)
+  const isRead = fc.asyncProperty(contents, async content => {
     const found = new Set([...leavesOf(await codec.decode(encode(message, content))), ...DEFAULTS])
     const batch = BATCH.toString('latin1')
     const sent = leavesOf(content).map(leaf => (leaf === batch ? 'the value' : leaf))
