@@ -67,7 +67,10 @@ async function openPlatformatic(
   broker: string,
   transactionalId: string,
 ): Promise<Transactional<PlatformaticTransaction>> {
-  const producer = new Producer({ ...optionsOf(broker), idempotent: true, transactionalId })
+  // By default this client claims to be producer 0, and is fenced if the transactional id is in use.
+  const isNew = { producerId: -1n, producerEpoch: -1 }
+  const options = { ...optionsOf(broker), ...isNew, idempotent: true, transactionalId }
+  const producer = new Producer(options)
   return {
     async begin() {
       const own = await producer.beginTransaction()
