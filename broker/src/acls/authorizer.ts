@@ -1,6 +1,5 @@
 /** Tells the rights of clients from the registry's ACLs, and caches them until those change. */
-import type { BrokerContext } from '../requests/context.ts'
-import type { Topic } from '../topics/registry.ts'
+import type { Topic, TopicRegistry } from '../topics/registry.ts'
 import type { Acl } from './acl.ts'
 import { EVERYBODY, OPERATION, RESOURCE } from './codes.ts'
 import { includesAddress } from './hosts.ts'
@@ -15,6 +14,10 @@ const CACHED_MAX = 20_000
 interface Asker {
   readonly principal: string
   readonly host: string
+}
+
+interface Guarded {
+  readonly acls?: Authorizer | undefined
 }
 
 interface StoredAcls {
@@ -88,11 +91,7 @@ function addTo(byType: Patterns[], acl: Acl): void {
 }
 
 /** Without ACLs, everybody may describe every topic. */
-export function mayDescribe(
-  { acls }: Pick<BrokerContext, 'acls'>,
-  client: Asker,
-  topic: string,
-): boolean {
+export function mayDescribe({ acls }: Guarded, client: Asker, topic: string): boolean {
   return acls?.rightsOf(client).may(OPERATION.DESCRIBE, RESOURCE.TOPIC, topic) ?? true
 }
 
@@ -101,7 +100,7 @@ export function mayDescribe(
  * then takes them as long as a missing one, and the time of an answer does not tell which it is.
  */
 export function visibleTopic(
-  broker: BrokerContext,
+  broker: Guarded & { readonly topics: TopicRegistry },
   client: Asker,
   name: string,
 ): Topic | undefined {

@@ -46,7 +46,7 @@ export function addressOfListener(advertised: Advertised, listener: string): str
 
 /**
  * The brokers that clients can connect to, by their ids. This one is always among them.
- * @param listener gives the addresses, and a broker without it is left out. Default: each one's first
+ * @param listener gives the addresses, and a broker without it is left out. Default: the first
  */
 export function brokersOf(member: Member, listener?: string): BrokerAddress[] {
   const { store, topics, nodeId: own, advertised } = member

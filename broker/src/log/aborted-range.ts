@@ -23,7 +23,7 @@ export class AbortedRange {
     this.aborts = aborts
   }
 
-  /** Whether the batch of this producer at this offset was aborted, or is the marker of an abort. */
+  /** Whether this producer's batch at this offset was aborted, or is the marker of an abort. */
   has(producerId: number, offset: number): boolean {
     if (this.aborts.length === 0) return false
     this.#byProducer ??= byProducer(this.aborts)

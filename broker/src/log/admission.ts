@@ -1,8 +1,8 @@
 /**
  * Lets a producer's batch into a transaction of a partition.
  *
- * Invariant: a batch opens a transaction only if the transaction's row has listed the partition, and
- * the marker of that transaction has not come since. So each open transaction gets its marker.
+ * Invariant: a batch opens a transaction only if the transaction's row has listed the partition,
+ * and the marker of that transaction has not come since. So each open transaction gets its marker.
  */
 import { ERROR, KafkaError } from '../protocol/errors.ts'
 import type { RecordBatch } from '../protocol/record-batch.ts'

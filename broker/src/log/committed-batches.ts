@@ -1,7 +1,7 @@
 /**
  * Cuts the batches of an answer down to those that a `read_committed` consumer may see. The broker
- * leaves aborted batches out itself, because the filters of kafkajs and @platformatic/kafka let some
- * of them through.
+ * leaves aborted batches out itself, because the filters of kafkajs and @platformatic/kafka let
+ * some of them through.
  */
 import { hold, release } from '../protocol/leased-memory.ts'
 import {

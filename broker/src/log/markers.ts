@@ -1,7 +1,7 @@
 /**
- * Markers: the control batches that end a transaction in a partition. A marker has one record, whose
- * key tells the outcome. Its value has the transaction's number where Kafka has the coordinator's
- * epoch, which clients ignore.
+ * Markers: the control batches that end a transaction in a partition. A marker has one record,
+ * whose key tells the outcome. Its value has the transaction's number where Kafka has the
+ * coordinator's epoch, which clients ignore.
  */
 import { crc32c } from '@node-rs/crc32'
 import { BATCH_HEADER_BYTES, putInt64, RecordBatch } from '../protocol/record-batch.ts'

@@ -1,11 +1,12 @@
 /**
- * The rows that tell a partition's readers about transactions (docs/formats.md). They are a function
- * of the partition's batches, and are written together with its extents.
+ * The rows that tell a partition's readers about transactions (docs/formats.md). They are a
+ * function of the partition's batches, and are written together with its extents.
  *
  *   key                           value
  *   open                          u8 version | i64 offset of the last abort, or -1 |
  *                                 (i64 producer id | i64 first offset) for each open transaction
- *   aborted/ | u64 marker offset  u8 version | i64 producer id | i64 first offset | i64 stable offset
+ *   aborted/ | u64 marker offset  u8 version | i64 producer id | i64 first offset |
+ *                                 i64 stable offset
  */
 import type { RecordBatchOperation } from 'waymark'
 import { unknownVersion } from 'waymark/internal'
@@ -29,7 +30,10 @@ export class OpenTransactions {
   /** false: the partition has never had a transaction. */
   isUsed: boolean
 
-  /** @param row `open`, if the partition has it @throws NEWER_FORMAT for a row of a later release */
+  /**
+   * @param row `open`, if the partition has it
+   * @throws NEWER_FORMAT for a row of a later release
+   */
   constructor(row?: Uint8Array) {
     this.isUsed = row !== undefined
     if (row === undefined) return

@@ -25,7 +25,7 @@ export interface ListenerTlsOptions {
   /** The broker's certificate, followed by those of the authorities between it and the root. */
   cert?: string | Uint8Array
   certFile?: string
-  /** Clients need a certificate that one of these authorities has signed. Default: they need none. */
+  /** Clients need a certificate that one of these authorities has signed. Default: no. */
   ca?: string | Uint8Array
   caFile?: string
 }

@@ -84,7 +84,7 @@ export class Listener {
     else void this.#admit(socket, guard)
   }
 
-  /** Silent strangers must not lock others out. Those that are being served stay, so some finish. */
+  /** Silent strangers must not lock others out. Those being served stay, so some finish. */
   #dropStranger(): boolean {
     const sinceOf = (one?: Stranger): number => one?.waitsSince ?? Number.POSITIVE_INFINITY
     let slowest: Stranger | undefined

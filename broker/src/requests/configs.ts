@@ -33,8 +33,8 @@ function keyOf({ resourceType, resourceName }: Resource): string {
 }
 
 /**
- * @throws KafkaError INVALID_REQUEST for what is no topic or group, not this broker, and not all brokers;
- *   INVALID_TOPIC_EXCEPTION
+ * @throws KafkaError INVALID_REQUEST for what is no topic or group, not this broker, and not all
+ *   brokers; INVALID_TOPIC_EXCEPTION
  */
 function checkResource({ nodeId }: BrokerContext, { resourceType, resourceName }: Resource): void {
   if (resourceType === RESOURCE.TOPIC) {

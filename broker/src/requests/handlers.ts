@@ -29,12 +29,6 @@ import { describeClientQuotas } from './quotas.ts'
 import { describeTopicPartitions } from './topic-pages.ts'
 import { createPartitions, createTopics, deleteTopics } from './topics.ts'
 import {
-  alterUserScramCredentials,
-  describeUserScramCredentials,
-  saslAuthenticate,
-  saslHandshake,
-} from './users.ts'
-import {
   addOffsetsToTxn,
   addPartitionsToTxn,
   describeTransactions,
@@ -42,6 +36,12 @@ import {
   listTransactions,
   txnOffsetCommit,
 } from './transactions.ts'
+import {
+  alterUserScramCredentials,
+  describeUserScramCredentials,
+  saslAuthenticate,
+  saslHandshake,
+} from './users.ts'
 
 export const HANDLERS: { readonly [N in ApiName]: Handler<N> } = {
   Produce: produce,

@@ -9,7 +9,6 @@
  * not know the broker's versions yet.
  */
 import { clock } from 'waymark/internal'
-import { guarded } from '../acls/rules.ts'
 import type { RequestRoom } from '../network/request-room.ts'
 import { APIS, type ApiName, type RequestOf, type ResponseOf } from '../protocol/apis.ts'
 import { ERROR, KafkaError } from '../protocol/errors.ts'
@@ -18,6 +17,7 @@ import { ProtocolError, WireReader, WireWriter } from '../protocol/wire.ts'
 import { apiVersions } from './api-versions.ts'
 import type { BrokerContext, Client, Handler } from './context.ts'
 import { HANDLERS } from './handlers.ts'
+import { guarded } from './rules/rules.ts'
 
 const NAMES = new Map(
   Object.entries(APIS).map(([name, { request }]) => [request.api, name as ApiName]),

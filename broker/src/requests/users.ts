@@ -19,7 +19,7 @@ import { inSlices } from './in-slices.ts'
 const CREDENTIALS_MAX = 100_000
 const SALT_BYTES_MAX = 1024
 
-/** Until a login is complete, logins/sasl-login.ts answers in place of these two. */
+/** Until a login is complete, entrances/sasl-login.ts answers in place of these two. */
 export const saslHandshake: Handler<'SaslHandshake'> = async () => ({
   errorCode: ERROR.ILLEGAL_SASL_STATE,
   mechanisms: [],

@@ -27,8 +27,8 @@ interface Ending extends Pick<AdoptionOptions, 'store' | 'topics'> {
 
 /**
  * Commits the prepared transactions, and aborts all others. Call it after the gaps.
- * @param areWhole by shard. In a shard that lacks records, an open transaction may be an earlier one
- *   of its producer whose abort is lost, so nothing is committed there
+ * @param areWhole by shard. In a shard that lacks records, an open transaction may be an earlier
+ *   one of its producer whose abort is lost, so nothing is committed there
  */
 export async function endOpenTransactions(
   { store, topics, report }: Ending,

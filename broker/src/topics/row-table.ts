@@ -60,7 +60,7 @@ export class RowTable<T> {
   }
 }
 
-/** The rows that the registry itself does not read. A table decodes its own when it is first used. */
+/** The rows that the registry itself does not read. A table decodes its own at first use. */
 export class RowTables {
   readonly #values = new Map<string, Buffer>()
   readonly #tables = new Map<TableKind<unknown>, RowTable<unknown>>()

@@ -1,7 +1,7 @@
 /**
  * The rule that removes what is too old: records by the configs of their topic, the rows of
- * producers that are gone and of aborts below the start, and the data of deleted topics. It moves no
- * bytes, and so needs no job.
+ * producers that are gone and of aborts below the start, and the data of deleted topics. It moves
+ * no bytes, and so needs no job.
  */
 
 import { MetastoreError, type Partition } from 'waymark'

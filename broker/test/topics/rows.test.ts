@@ -1,12 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { producerIdRow } from '../../src/topics/producer-ids.ts'
-import {
-  brokerRow,
-  TOPIC_STATE,
-  topicRow,
-  versionRow,
-} from '../../src/topics/rows.ts'
+import { brokerRow, TOPIC_STATE, topicRow, versionRow } from '../../src/topics/rows.ts'
 import { checkRow } from '../golden-rows.ts'
 
 test('the rows of the registry have the documented bytes', () => {

@@ -1,8 +1,9 @@
 /** The rules of the APIs about transactions. */
-import { ERROR, type ErrorCode } from '../protocol/errors.ts'
-import { hasPartition } from '../requests/groups.ts'
+
+import { OPERATION, RESOURCE } from '../../acls/codes.ts'
+import { ERROR, type ErrorCode } from '../../protocol/errors.ts'
+import { hasPartition } from '../groups.ts'
 import type { RuleOf } from './access.ts'
-import { OPERATION, RESOURCE } from './codes.ts'
 
 const { DESCRIBE, READ, WRITE } = OPERATION
 const { TOPIC, TRANSACTIONAL_ID } = RESOURCE

@@ -1,17 +1,18 @@
 /** Makes the clients of one listener prove who they are: by TLS, then by SASL. */
+
+import { SCRAMS } from '../logins/credentials.ts'
+import type { CheckedListener, SaslMechanism } from '../logins/listener-options.ts'
+import type { PlainLogins } from '../logins/plain.ts'
+import { ScramExchange } from '../logins/scram.ts'
+import type { TlsFront } from '../logins/tls-front.ts'
+import type { Users } from '../logins/users.ts'
 import { ANONYMOUS, type Identity } from '../network/identity.ts'
 import type { Guard } from '../network/listener.ts'
 import { LoginError, type Stranger } from '../network/stranger.ts'
 import type { BrokerContext } from '../requests/context.ts'
 import { around, serveRequest } from '../requests/serve.ts'
 import type { Faults } from '../testing/faults.ts'
-import { SCRAMS } from './credentials.ts'
-import type { CheckedListener, SaslMechanism } from './listener-options.ts'
-import type { PlainLogins } from './plain.ts'
 import { SaslLogin } from './sasl-login.ts'
-import { ScramExchange } from './scram.ts'
-import type { TlsFront } from './tls-front.ts'
-import type { Users } from './users.ts'
 
 /** The parts that all listeners with SASL share. */
 export interface SaslParts {

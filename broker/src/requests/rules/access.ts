@@ -1,13 +1,14 @@
 /** One request with its client's rights: the steps from which the rules of the APIs are made. */
-import { APIS, type ApiName, type RequestOf, type ResponseOf } from '../protocol/apis.ts'
-import { ERROR, type ErrorCode } from '../protocol/errors.ts'
-import { complete } from '../protocol/sketch.ts'
-import type { BrokerContext, Client } from '../requests/context.ts'
-import { errorAnswer } from '../requests/error-answers.ts'
-import { HANDLERS } from '../requests/handlers.ts'
-import { NOT_ASKED } from '../requests/metadata.ts'
-import { CLUSTER_NAME, nameIn, OPERATION, RESOURCE } from './codes.ts'
-import type { Rights } from './rights.ts'
+
+import { CLUSTER_NAME, nameIn, OPERATION, RESOURCE } from '../../acls/codes.ts'
+import type { Rights } from '../../acls/rights.ts'
+import { APIS, type ApiName, type RequestOf, type ResponseOf } from '../../protocol/apis.ts'
+import { ERROR, type ErrorCode } from '../../protocol/errors.ts'
+import { complete } from '../../protocol/sketch.ts'
+import type { BrokerContext, Client } from '../context.ts'
+import { errorAnswer } from '../error-answers.ts'
+import { HANDLERS } from '../handlers.ts'
+import { NOT_ASKED } from '../metadata.ts'
 
 const REFUSED_WITH: Readonly<Record<number, ErrorCode>> = {
   [RESOURCE.TOPIC]: ERROR.TOPIC_AUTHORIZATION_FAILED,

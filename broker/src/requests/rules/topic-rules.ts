@@ -1,12 +1,13 @@
 /** The rules of the APIs that describe and change topics and configs. */
-import type { RequestOf, ResponseOf } from '../protocol/apis.ts'
-import { ERROR } from '../protocol/errors.ts'
-import { NO_UUID } from '../protocol/schema.ts'
-import { refreshed } from '../requests/current-topics.ts'
-import { NOT_ASKED } from '../requests/metadata.ts'
-import { describeTopicPartitions } from '../requests/topic-pages.ts'
+
+import { OPERATION, RESOURCE } from '../../acls/codes.ts'
+import type { RequestOf, ResponseOf } from '../../protocol/apis.ts'
+import { ERROR } from '../../protocol/errors.ts'
+import { NO_UUID } from '../../protocol/schema.ts'
+import { refreshed } from '../current-topics.ts'
+import { NOT_ASKED } from '../metadata.ts'
+import { describeTopicPartitions } from '../topic-pages.ts'
 import type { Access, Denial, RuleOf } from './access.ts'
-import { OPERATION, RESOURCE } from './codes.ts'
 import { UNKNOWN_ID } from './record-rules.ts'
 
 const { CREATE, DELETE, DESCRIBE, DESCRIBE_CONFIGS } = OPERATION

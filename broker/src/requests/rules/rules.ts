@@ -7,12 +7,13 @@
  *  2. A name is judged before it is looked up, so a refusal does not tell whether it exists.
  *  3. A request is judged by one state of the ACLs, that of its beginning.
  */
-import type { ApiName } from '../protocol/apis.ts'
-import type { Handler } from '../requests/context.ts'
-import { HANDLERS } from '../requests/handlers.ts'
+
+import type { Authorizer } from '../../acls/authorizer.ts'
+import { OPERATION } from '../../acls/codes.ts'
+import type { ApiName } from '../../protocol/apis.ts'
+import type { Handler } from '../context.ts'
+import { HANDLERS } from '../handlers.ts'
 import { Access, type Rule, type RuleOf } from './access.ts'
-import type { Authorizer } from './authorizer.ts'
-import { OPERATION } from './codes.ts'
 import * as groups from './group-rules.ts'
 import * as records from './record-rules.ts'
 import * as topics from './topic-rules.ts'

@@ -1,8 +1,9 @@
 /** The rules of the APIs about groups and their offsets. */
-import type { RequestOf, ResponseOf } from '../protocol/apis.ts'
-import { ERROR } from '../protocol/errors.ts'
+
+import { OPERATION, RESOURCE } from '../../acls/codes.ts'
+import type { RequestOf, ResponseOf } from '../../protocol/apis.ts'
+import { ERROR } from '../../protocol/errors.ts'
 import type { Access, Denial, RuleOf } from './access.ts'
-import { OPERATION, RESOURCE } from './codes.ts'
 
 const { DELETE, DESCRIBE, READ } = OPERATION
 const { GROUP, TOPIC } = RESOURCE

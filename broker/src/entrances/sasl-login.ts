@@ -7,13 +7,13 @@
  *  2. The first failure ends the login. Its answer and its time do not tell the cause.
  */
 import { clock, sleep } from 'waymark/internal'
+import type { Exchange } from '../logins/exchange.ts'
+import type { SaslMechanism } from '../logins/listener-options.ts'
 import { LoginError, type Stranger } from '../network/stranger.ts'
 import { APIS, type RequestOf, type ResponseOf } from '../protocol/apis.ts'
 import { ERROR } from '../protocol/errors.ts'
 import { WireWriter } from '../protocol/wire.ts'
 import type { Interceptor } from '../requests/serve.ts'
-import type { Exchange } from './exchange.ts'
-import type { SaslMechanism } from './listener-options.ts'
 
 /** A login takes at most five, with one ApiVersions that is too new. */
 const FRAMES_MAX = 8
