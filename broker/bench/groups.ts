@@ -10,7 +10,7 @@ import { check } from './wire-records.ts'
 import type { BenchContext, Variant } from './workloads.ts'
 
 const MEMBERS = 10
-/** Of each member, when there are eleven. */
+/** The partitions of each member, when there are eleven. */
 const SHARE = 10
 
 export function groups(context: BenchContext): Variant[] {

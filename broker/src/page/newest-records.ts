@@ -34,7 +34,7 @@ type FoundRecord = ShownRecord & { readonly transaction: Outcome }
 export interface FoundRecords {
   /** The newest first: of one partition by offset, of several by time. */
   readonly records: FoundRecord[]
-  /** Of one partition: the `before` of the next older records; null: there are none. */
+  /** The `before` of one partition's next older records; null: there are none. */
   readonly older: number | null
   /** Sentences about records that are left out. */
   readonly problems: string[]

@@ -2,7 +2,7 @@
 import { clock, unknownVersion } from 'waymark/internal'
 import { BrokerConfigs } from './broker-configs.ts'
 import { TopicConfigs } from './configs.ts'
-import { RowTables } from './row-table.ts'
+import { type RowChange, RowTables } from './row-table.ts'
 import {
   BROKER_KEY,
   brokerRow,
@@ -36,12 +36,6 @@ export interface Topic {
   readonly createdAt: number
   /** As clients have asked for. They only decide which replicas Metadata shows. */
   readonly assignments?: Assignments | undefined
-}
-
-export interface RowChange {
-  readonly key: string
-  /** undefined: the row is deleted. */
-  readonly value: Uint8Array | undefined
 }
 
 /** The broker that has a registry. */

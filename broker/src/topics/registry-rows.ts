@@ -12,7 +12,8 @@
  */
 import { randomUUID } from 'node:crypto'
 import { MetastoreError, type PartitionRecords, type RecordBatchOperation } from 'waymark'
-import type { Copy, RowChange } from './registry-copy.ts'
+import type { Copy } from './registry-copy.ts'
+import type { RowChange } from './row-table.ts'
 import { CHANGE_KEY, changeKey, changeRow, VERSION_KEY, versionRow } from './rows.ts'
 
 /** A copy that is further behind reads all rows. */

@@ -16,12 +16,11 @@ import {
   configsOf,
   NO_TEXTS,
   type Owner,
-  type RowChange,
   rowOf,
   type Topic,
 } from './registry-copy.ts'
 import { RegistryRows } from './registry-rows.ts'
-import type { RowTable, TableKind } from './row-table.ts'
+import type { RowChange, RowTable, TableKind } from './row-table.ts'
 import {
   BROKER_KEY,
   brokerRow,

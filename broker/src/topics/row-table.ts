@@ -2,8 +2,13 @@
  * Further rows of the registry, such as users. They share its version, its copy in memory and its
  * shipping. Brokers of earlier releases pass over them.
  */
-import type { RowChange } from './registry-copy.ts'
 import type { RowFormat } from './rows.ts'
+
+export interface RowChange {
+  readonly key: string
+  /** undefined: the row is deleted. */
+  readonly value: Uint8Array | undefined
+}
 
 export interface TableKind<T> {
   /** All keys of the table begin with this, and no other key does. */

@@ -43,7 +43,7 @@ function keysInPairs(): NextKey {
 }
 
 interface Script {
-  /** Of the last read. */
+  /** The timeout of the last read. */
   readonly patienceMs?: number | undefined
   readonly hasKeys?: boolean
 }

@@ -33,7 +33,7 @@ const LOG_ONE_OF = 3
 
 export interface RestoresSettings {
   readonly seed: number
-  /** Of the faults. They go on until a leader has changed and a broker was killed in a job. */
+  /** Faults go on so long, and until a leader has changed and a broker was killed in a job. */
   readonly durationMs: number
   readonly moments: number
   readonly programs: readonly Program[]

@@ -1,4 +1,4 @@
-/** What tests ask a whole broker about groups of the consumer protocol. */
+/** The requests that tests send to a whole broker about groups of the consumer protocol. */
 import { ConsumerMember, type HeartbeatFields } from '../../../bench/consumer-member.ts'
 import type { ResponseOf } from '../../../src/protocol/apis.ts'
 import { call } from '../../cluster/calls.ts'
