@@ -82,6 +82,13 @@ export interface Client {
   readonly room?: RequestRoom | undefined
 }
 
+/** A request as it was read from its frame. */
+export interface Request {
+  readonly name: ApiName
+  readonly content: RequestOf<ApiName>
+  readonly client: Client
+}
+
 /**
  * Answers one kind of request. undefined: the client wants no answer.
  * An error that it throws is a defect of the broker: it is logged, and closes the connection.

@@ -5,9 +5,8 @@ import { ERROR } from '../protocol/errors.ts'
 import { ERROR_FIELDS } from '../protocol/schema.ts'
 import { complete, type Sketch } from '../protocol/sketch.ts'
 import { apiVersions } from './api-versions.ts'
-import type { BrokerContext } from './context.ts'
+import type { BrokerContext, Request } from './context.ts'
 import { NOT_ASKED } from './metadata.ts'
-import type { Request } from './serve.ts'
 
 /** A struct takes those of these fields that it has. */
 interface Failure {

@@ -14,11 +14,11 @@ import { type BrokerAddress, brokersOf } from '../cluster/brokers.ts'
 import type { RequestOf, ResponseOf } from '../protocol/apis.ts'
 import { ERROR, type ErrorCode } from '../protocol/errors.ts'
 import type { Topic } from '../topics/registry.ts'
-import type { BrokerContext } from './context.ts'
+import type { BrokerContext, Request } from './context.ts'
 import { refreshed } from './current-topics.ts'
 import { errorAnswer } from './error-answers.ts'
 import { showsEpochs } from './metadata.ts'
-import type { Answering, Interceptor, Request } from './serve.ts'
+import type { Answering, Interceptor } from './serve.ts'
 
 /** The first versions whose answers can name a leader with its address. */
 const LEADERS_FROM = { Produce: 10, Fetch: 16 } as const

@@ -10,25 +10,18 @@
  */
 import { clock } from 'waymark/internal'
 import type { RequestRoom } from '../network/request-room.ts'
-import { APIS, type ApiName, type RequestOf, type ResponseOf } from '../protocol/apis.ts'
+import { APIS, type ApiName, type ResponseOf } from '../protocol/apis.ts'
 import { ERROR, KafkaError } from '../protocol/errors.ts'
 import type { Message } from '../protocol/schema.ts'
 import { ProtocolError, WireReader, WireWriter } from '../protocol/wire.ts'
 import { apiVersions } from './api-versions.ts'
-import type { BrokerContext, Client, Handler } from './context.ts'
+import type { BrokerContext, Client, Handler, Request } from './context.ts'
 import { HANDLERS } from './handlers.ts'
 import { guarded } from './rules/rules.ts'
 
 const NAMES = new Map(
   Object.entries(APIS).map(([name, { request }]) => [request.api, name as ApiName]),
 )
-
-/** A request as it was read from its frame. */
-export interface Request {
-  readonly name: ApiName
-  readonly content: RequestOf<ApiName>
-  readonly client: Client
-}
 
 interface Origin extends Pick<Client, 'listener' | 'principal' | 'connectedAt' | 'isClosed'> {
   readonly remoteAddress: string

@@ -9,9 +9,9 @@
  */
 import { invalid } from '../checks.ts'
 import type { ApiName, RequestOf, ResponseOf } from '../protocol/apis.ts'
-import type { BrokerContext } from '../requests/context.ts'
+import type { BrokerContext, Request } from '../requests/context.ts'
 import { errorAnswer } from '../requests/error-answers.ts'
-import type { Answering, Interceptor, Request } from '../requests/serve.ts'
+import type { Answering, Interceptor } from '../requests/serve.ts'
 import { ActiveFault } from './active-fault.ts'
 import type { CallRunner } from './call-runner.ts'
 import type { CheckedFault } from './fault-arguments.ts'

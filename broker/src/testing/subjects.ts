@@ -1,7 +1,7 @@
 /** The topics and groups that the requests of each API name. Faults choose requests by them. */
 import type { ApiName, RequestOf } from '../protocol/apis.ts'
 import { NO_UUID } from '../protocol/schema.ts'
-import type { Request } from '../requests/serve.ts'
+import type { Request } from '../requests/context.ts'
 import type { TopicRegistry } from '../topics/registry.ts'
 
 const TOPIC_RESOURCE = 2
