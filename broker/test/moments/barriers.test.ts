@@ -95,8 +95,8 @@ scenario(
   {
     name: 'that ends the whole run',
     leftOut: [
-      /this\.drop\(outcome, "upload"\)/,
-      'refuseSealed(this.#sealed.shift().extents, outcome)',
+      /this\.drop\((outcome\d*), "upload"\)/,
+      'refuseSealed(this.#sealed.shift().extents, $1)',
     ],
     breach: /^conflict/m,
   },

@@ -50,7 +50,7 @@ test(
   async () => {
     await using broker = await Broker.start({ requestBytesMax: 2000 })
     using peer = await Peer.connect(portOf(broker))
-    assert.equal(await askVersions(peer, 4), UNSUPPORTED_VERSION)
+    assert.equal(await askVersions(peer, 5), UNSUPPORTED_VERSION)
     assert.equal(await askVersions(peer, 2), 0)
     for (const frame of [
       frameOf(FETCH, -1),

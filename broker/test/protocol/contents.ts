@@ -79,7 +79,8 @@ export function contentOf(
   }
   const fieldOf = (name: string, type: Type<unknown>): Arbitrary<unknown> => {
     if (!isIn(type.versions, version)) return fc.constant(type.absent)
-    if (name in fixed) return fc.constant(fixed[name])
+    const fits = fixed[name] !== null || version >= (type.nullableFrom ?? Infinity)
+    if (name in fixed && fits) return fc.constant(fixed[name])
     if (type.tag === undefined) return nullableOf(type)
     return isFlexible && !isPlain
       ? fc.option(nullableOf(type), { nil: undefined })

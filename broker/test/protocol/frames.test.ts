@@ -50,17 +50,23 @@ test('headers have tagged fields in flexible versions only', async () => {
 test('the answer of ApiVersions never has tagged fields in its header', async () => {
   const count = Object.keys(APIS).length
   const answer = await ask('0012 0003 00000007 0001 63 00  02 61 02 31 00')
-  const [size, first, last] = [answer.subarray(0, 4), answer.subarray(4, 18), answer.subarray(-12)]
+  const [size, first] = [answer.subarray(0, 4), answer.subarray(4, 18)]
   assert.equal(size.readInt32BE(), answer.length - 4)
-  assert.deepEqual(first, bytes(`00000007  0000 ${(count + 1).toString(16)} 0000 0000 000b 00`))
-  assert.deepEqual(last, bytes('003c 0000 0001 00  00000000 00'))
+  assert.deepEqual(first, bytes(`00000007  0000 ${(count + 1).toString(16)} 0000 0000 000c 00`))
+  // After the APIs come the throttle time, and three tagged fields with the features.
+  const [group, transaction] = ['group', 'transaction'].map(name =>
+    Buffer.from(`${name}.version`).toString('hex'),
+  )
+  const both = `03  0e ${group} 0001 0001 00  14 ${transaction} 0002 0002 00`
+  const tagged = `03  00 2d ${both}  01 08 0000000000000001  02 2d ${both}`
+  assert.deepEqual(answer.subarray(11 + 7 * count), bytes(`00000000 ${tagged}`))
 })
 
 test('ApiVersions of an unknown version is refused in the form of version 0', async () => {
-  const answer = await ask('0012 0004 00000007 ffffffffffff')
+  const answer = await ask('0012 0005 00000007 ffffffffffff')
   const count = Object.keys(APIS).length
   assert.equal(answer.length, 4 + 4 + 2 + 4 + 6 * count)
-  const entries = `${count.toString(16).padStart(8, '0')} 0000 0000 000b`
+  const entries = `${count.toString(16).padStart(8, '0')} 0000 0000 000c`
   assert.deepEqual(answer.subarray(4, 20), bytes(`00000007  0023 ${entries}`))
 })
 
