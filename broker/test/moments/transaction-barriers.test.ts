@@ -10,7 +10,7 @@ import { ACKNOWLEDGE } from '../chaos/workload.ts'
 import { PATIENCE_MS } from '../history/patience.ts'
 import type { TopicClient } from '../history/topic-client.ts'
 import type { TransactionEvent } from '../history/transaction-events.ts'
-import { TransactionClients } from '../history/transaction-topics.ts'
+import { TRANSACTION_PARTITIONS, TransactionClients } from '../history/transaction-topics.ts'
 import { Transactor } from '../history/transactor.ts'
 import { WireLoop } from '../history/wire-loop.ts'
 import { scenario } from './scenario.ts'
@@ -18,6 +18,8 @@ import type { Scene } from './scene.ts'
 
 const ID = 'producer'
 const GROUPS = [...'abcdefghijklmnop']
+/** Only all partitions of a topic together are sure to lie in both shards. */
+const PARTITIONS = [...new Array(TRANSACTION_PARTITIONS).keys()]
 const SETTLE = /if \(baseOffset >= this\.settled && (batch\d*)\.isTransactional/
 
 interface Stage {
@@ -45,15 +47,17 @@ async function setStage(scene: Scene): Promise<Stage> {
   const [input, log] = clients.all
   await input.create()
   const topicId = await log.create({ [ACKNOWLEDGE]: 'log' })
-  const partition = store.shardOf({ topicId, partition: 0 }) === shard ? 1 : 0
+  const partition = PARTITIONS.findIndex(
+    one => store.shardOf({ topicId, partition: one }) !== shard,
+  )
   const signal = AbortSignal.timeout(PATIENCE_MS)
   const producer = await Transactor.start(
     { client: ID, protocol: 'old', timeoutMs: PATIENCE_MS, via: input, onEvent, signal },
     ID,
   )
   const writeToLog = (): Promise<void> => producer.write(log, partition, [undefined])
-  for (const one of [0, 1]) await producer.write(input, one, [undefined])
-  for (const one of [0, 1]) await producer.write(log, one, [undefined])
+  for (const one of PARTITIONS) await producer.write(input, one, [undefined])
+  for (const one of PARTITIONS) await producer.write(log, one, [undefined])
   await producer.end('committed')
   return { producer, loop: new WireLoop(clients, onEvent, group), input, shard, writeToLog }
 }
@@ -62,7 +66,7 @@ scenario(
   'only one marker of a commit has reached the bucket',
   async scene => {
     const { producer, input } = await setStage(scene)
-    for (const partition of [0, 1]) await producer.write(input, partition, [undefined])
+    for (const partition of PARTITIONS) await producer.write(input, partition, [undefined])
     const { reached, release } = scene.holdUploads(1)
     const ending = producer.end('committed')
     await reached()

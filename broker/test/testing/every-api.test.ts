@@ -45,8 +45,8 @@ const NAMES_TOPIC =
 const NAMES_PARTITION =
   /^(Produce|Fetch|ListOffsets|OffsetCommit|OffsetForLeaderEpoch|DeleteRecords)$/
 const NAMES_GROUP = /^(DescribeGroups|DeleteGroups)$/
-/** In these requests a `name` is that of a protocol. */
-const WITHOUT_TOPIC = 'JoinGroup'
+/** In these requests a `name` is that of a protocol or a user. */
+const WITHOUT_TOPIC = /^JoinGroup$|UserScramCredentials$/
 
 const broker = await Broker.start()
 after(() => broker.close())
@@ -71,7 +71,7 @@ function call(client: WireClient, api: ApiName, version: number): Promise<unknow
 function subjectsOf(api: ApiName, version: number): { topic?: string; group?: string } {
   const text = JSON.stringify(requestOf(api, version))
   return {
-    ...(text.includes(TOPIC) && api !== WITHOUT_TOPIC && { topic: TOPIC }),
+    ...(text.includes(TOPIC) && !WITHOUT_TOPIC.test(api) && { topic: TOPIC }),
     ...(text.includes(GROUP) && { group: GROUP }),
   }
 }

@@ -214,7 +214,9 @@ test('without faults nothing stands between a request and its handler', async ()
 })
 
 test('errors have the codes that a client has for their names', () => {
-  for (const [name, code] of Object.entries(KAFKA_ERRORS)) {
+  // The client's list ends before this error.
+  const { INVALID_REGULAR_EXPRESSION: _, ...known } = KAFKA_ERRORS
+  for (const [name, code] of Object.entries(known)) {
     assert.equal(code, protocolErrors[name]?.code, name)
   }
 })

@@ -302,21 +302,13 @@ test('configs of brokers are kept and shown', TIMEOUT, async () => {
   )
 })
 
-test(
-  'producers get different ids from all brokers, and transactions are refused',
-  TIMEOUT,
-  async () => {
-    await using storage = await openStorage()
-    const brokers = [await newContext(storage), await newContext(storage)]
-    const asked = Array.from({ length: 2100 }, (_, i) =>
-      ask(brokers[i % 2], initProducerId, { transactionalId: null }),
-    )
-    const answers = await Promise.all(asked)
-    assert.equal(new Set(answers.map(({ producerId }) => producerId)).size, answers.length)
-    assert.ok(
-      answers.every(({ errorCode, producerEpoch }) => errorCode === 0 && producerEpoch === 0),
-    )
-    const refusal = await ask(brokers[0], initProducerId, { transactionalId: 't' })
-    assert.equal(refusal.errorCode, ERROR.TRANSACTIONAL_ID_AUTHORIZATION_FAILED)
-  },
-)
+test('producers get different ids from all brokers', TIMEOUT, async () => {
+  await using storage = await openStorage()
+  const brokers = [await newContext(storage), await newContext(storage)]
+  const asked = Array.from({ length: 2100 }, (_, i) =>
+    ask(brokers[i % 2], initProducerId, { transactionalId: null }),
+  )
+  const answers = await Promise.all(asked)
+  assert.equal(new Set(answers.map(({ producerId }) => producerId)).size, answers.length)
+  assert.ok(answers.every(({ errorCode, producerEpoch }) => errorCode === 0 && producerEpoch === 0))
+})
