@@ -1,4 +1,5 @@
 """librdkafka as a member of a loop. programs.ts says what it does."""
+import faulthandler
 import itertools
 import random
 import sys
@@ -62,6 +63,8 @@ class Loop:
             self.producer.init_transactions(PATIENCE)
             self.consumer.subscribe([INPUT], on_assign=self.on_assign, on_revoke=self.on_revoke)
             while not ending.is_set():
+                # The log tells which call of a member that is stuck does not return.
+                faulthandler.dump_traceback_later(5 * PATIENCE)
                 self.poll()
                 while self.inputs:
                     self.transact()

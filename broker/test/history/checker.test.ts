@@ -148,6 +148,18 @@ test('a consumer of a compacted topic may pass over holes, but over no record', 
   assert.deepEqual(kindsIfCompacted(...KEYED, poll(9, [3]), left), ['skip'])
 })
 
+test('after a restore a consumer may have passed over a replaced record, but over no last one', () => {
+  const sends = ['a', 'b', 'a', 'c'].map((key, offset) => send(offset, { key }))
+  const kindsOf = (polled: number[], isRestored: boolean) =>
+    check([...sends, poll(9, polled), log(recordsAt([0, 1, 2, 3]))], {
+      isCompacted: true,
+      isRestored,
+    }).map(({ kind }) => kind)
+  assert.deepEqual(kindsOf([1, 2, 3], true), [])
+  assert.deepEqual(kindsOf([1, 2, 3], false), ['skip'])
+  assert.deepEqual(kindsOf([2, 3], true), ['skip'])
+})
+
 test('a restore may lose new records in its gap, and gives their offsets to no others', () => {
   const [seen, firstTwo] = [[...SENDS, poll(5, [0, 1, 2])], recordsAt([0, 1])]
   assert.deepEqual(kindsIn(...seen, gap(2, 2), log(firstTwo, 100)), [])

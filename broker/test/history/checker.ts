@@ -13,6 +13,8 @@ export interface TopicRules {
   readonly isCompacted?: boolean
   /** Some offsets have no record that a consumer gets, even without compaction. */
   readonly hasHoles?: boolean
+  /** The last read is of a restored broker, which may lack the last compactions. */
+  readonly isRestored?: boolean
 }
 
 export class Checker {
@@ -21,8 +23,12 @@ export class Checker {
   readonly #groups = new Map<string, GroupCheck>()
   readonly #findings = new Findings()
 
-  constructor({ isCompacted = false, hasHoles = isCompacted }: TopicRules = {}) {
-    this.#rules = { isCompacted, hasHoles }
+  constructor({
+    isCompacted = false,
+    hasHoles = isCompacted,
+    isRestored = false,
+  }: TopicRules = {}) {
+    this.#rules = { isCompacted, hasHoles, isRestored }
   }
 
   add(event: HistoryEvent): void {

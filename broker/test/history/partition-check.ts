@@ -8,6 +8,7 @@ export class PartitionCheck {
   readonly #report: Report
   readonly #isCompacted: boolean
   readonly #hasHoles: boolean
+  readonly #isRestored: boolean
   /** By their values. */
   readonly #sends = new Map<string, Send>()
   /** The value that was read first, by its offset. */
@@ -16,10 +17,11 @@ export class PartitionCheck {
   readonly #gaps: Gap[] = []
   #log: Log | undefined
 
-  constructor(report: Report, rules: { isCompacted: boolean; hasHoles: boolean }) {
+  constructor(report: Report, rules: Record<'isCompacted' | 'hasHoles' | 'isRestored', boolean>) {
     this.#report = report
     this.#isCompacted = rules.isCompacted
     this.#hasHoles = rules.hasHoles
+    this.#isRestored = rules.isRestored
   }
 
   addSend(send: Send): void {
@@ -53,7 +55,16 @@ export class PartitionCheck {
   /** Compaction only removes: a record that is there in the end has been there for every reader. */
   isHole(from: number, end: number): boolean {
     if (!this.#hasHoles || this.#log === undefined || end > this.#log.endOffset) return false
-    return !this.#log.records.some(([offset]) => from <= offset && offset < end)
+    const passed = this.#log.records.filter(([offset]) => from <= offset && offset < end)
+    return passed.every(record => this.#mayBeBack(record))
+  }
+
+  /** A restore may undo the last compactions: replaced records and tombstones are there again. */
+  #mayBeBack([offset, value]: ReadRecord): boolean {
+    const { key, isTombstone } = this.#sends.get(value) ?? {}
+    if (!this.#isRestored || !this.#isCompacted || key === undefined) return false
+    const replaces = (send: Send): boolean => send.key === key && (send.offset ?? -1) > offset
+    return isTombstone === true || [...this.#sends.values()].some(replaces)
   }
 
   #gapAt(offset: number): Gap | undefined {

@@ -28,14 +28,16 @@ export interface TransactionVerdict {
 export function checkTransactions(
   events: readonly TransactionEvent[],
   compacted: readonly string[],
+  isRestored = false,
 ): TransactionVerdict {
-  return new TransactionCheck(events, compacted).run()
+  return new TransactionCheck(events, compacted, isRestored).run()
 }
 
 class TransactionCheck {
   readonly #findings = new Findings()
   readonly #events: readonly TransactionEvent[]
   readonly #compacted: readonly string[]
+  readonly #isRestored: boolean
   readonly #outcomes = new Map<string, Ended['outcome']>()
   /** The transactions that may be committed, each client's in their order. */
   readonly #asked: CommitAsked[]
@@ -46,8 +48,13 @@ class TransactionCheck {
   readonly #logs = new Map<string, readonly ReadRecord[]>()
   readonly #lastOffsets: LastOffset[]
 
-  constructor(events: readonly TransactionEvent[], compacted: readonly string[]) {
+  constructor(
+    events: readonly TransactionEvent[],
+    compacted: readonly string[],
+    isRestored: boolean,
+  ) {
     this.#events = events
+    this.#isRestored = isRestored
     this.#compacted = compacted
     for (const event of events) {
       if (event.type === 'ended') this.#outcomes.set(event.transaction, event.outcome)
@@ -164,7 +171,8 @@ class TransactionCheck {
     const checkers = new Map<string, Checker>()
     const checkerOf = (topic: string): Checker =>
       entryOf(checkers, topic, () => {
-        return new Checker({ isCompacted: this.#compacted.includes(topic), hasHoles: true })
+        const isCompacted = this.#compacted.includes(topic)
+        return new Checker({ isCompacted, hasHoles: true, isRestored: this.#isRestored })
       })
     let sequence = 0
     for (const asked of this.#asked) {

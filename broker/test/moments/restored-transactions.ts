@@ -31,7 +31,7 @@ export async function checkRestoredTransactions(
   const check = async (): Promise<TransactionVerdict> => {
     // No deadline is waited for: the restore itself must have ended all transactions.
     const last = await clients.readLast(before.groups, stuckMs, 0)
-    const verdict = checkTransactions([...events, ...last], before.outputs)
+    const verdict = checkTransactions([...events, ...last], before.outputs, true)
     // The records that this broker has shown must outlast the next restore too.
     const group = `reader at ${now()}`
     for (const log of last.filter(event => event.type === 'log')) {
