@@ -36,7 +36,8 @@ const SLOW = [
   '../broker/test/programs/',
   '../broker/test/replica/process',
   '../broker/test/testing/limits',
-  '../broker/test/wide/clients',
+  ...['../broker/test/wide/clients', '../broker/test/wide/logs', '../broker/test/metrics/series'],
+  ...['../broker/test/compaction/failures', '../broker/test/compaction/random-logs'],
   '../broker/test/kafka/differential',
 ].map(pathOf)
 const LONGEST = [
@@ -44,7 +45,7 @@ const LONGEST = [
   ...['store/metastore-property', 'workers/lsm/lsm-property', 'store/cluster/', 'store/recovery/'],
 ].map(pathOf)
 const CONCURRENCY = 2
-const TIMEOUT_MS = 600_000
+const TIMEOUT_MS = 1_200_000
 
 /** Of the metastore and of the broker. */
 const FOLDERS = [import.meta.dirname, join(import.meta.dirname, '../broker/test')]

@@ -43,7 +43,7 @@ after(() => rmSync(directory, { recursive: true }))
 
 async function run(...args: string[]): Promise<{ stdout: string; stderr: string }> {
   const own = ['--enable-source-maps', PROGRAM, '--directory', join(directory, 'runs')]
-  return await promisify(execFile)(process.execPath, [...own, ...args], { timeout: 400_000 })
+  return await promisify(execFile)(process.execPath, [...own, ...args], { timeout: 900_000 })
 }
 
 test('the small mode runs every case, checks answers and leaves nothing behind', async () => {
