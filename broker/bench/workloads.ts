@@ -10,8 +10,8 @@ import { BrokerProcess } from './broker-process.ts'
 import { compaction } from './compaction.ts'
 import { killed, stopped } from './failover.ts'
 import { BY_LOG, fastLatency, fastProduce } from './fast-topics.ts'
-import { EAGER_UPKEEP, LEVELLED, levelling } from './levelling.ts'
 import { groups } from './groups.ts'
+import { EAGER_UPKEEP, LEVELLED, levelling } from './levelling.ts'
 import {
   LARGE,
   LONE_BATCHES,

@@ -78,7 +78,14 @@ test('broker/README.md has the options of Broker.start()', () => {
   const upkeep = { intervalMs: defaults.upkeep.intervalMs }
   expectDefaults(rows, { ...defaults, listen: { host, port }, upkeep }, [
     ...without,
-    ...['consumerHeartbeatMs', 'topicDefaults', 'readCacheBytesMax', 'listeners', 'users', 'memory'],
+    ...[
+      'consumerHeartbeatMs',
+      'topicDefaults',
+      'readCacheBytesMax',
+      'listeners',
+      'users',
+      'memory',
+    ],
   ])
   const [least, half, most] = [0, 100, 1024].map(
     mib => checkBroker({ cacheBytesMax: mib * 2 ** 20 }).readCacheBytesMax / 2 ** 20,
