@@ -1,4 +1,4 @@
-/** Who is at the other end of a connection, and by which listener it has come. */
+/** The identity of a connection's client: its principal, and the listener that it came by. */
 export interface Identity {
   /** The listener's name. */
   readonly listener: string

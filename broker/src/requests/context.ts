@@ -72,7 +72,7 @@ export interface Client {
   readonly host: string
   /** The name of the listener by which the client has come. */
   readonly listener: string
-  /** Who the client has proved to be, as in `User:alice`; else `User:ANONYMOUS`. */
+  /** The name from the login or certificate, as in `User:alice`; else `User:ANONYMOUS`. */
   readonly principal: string
   /** When its connection began to be served, by clock.monotonicMs(); undefined: it has none. */
   readonly connectedAt?: number | undefined
