@@ -223,17 +223,20 @@ export class GroupCoordinator {
 
   /**
    * Checks the sender of a transaction's offsets, and calls `write` before the group can change.
+   * @param time of the offsets; later commits get no earlier one
    * @param write gets the term in which this broker is the coordinator
    * @param places those of the offsets @throws also the errors of checkTransactionalCommit()
    */
   async commitInTransaction(
     member: Committer & { readonly groupId: string },
+    time: number,
     write: (term: number) => Promise<void>,
     places?: readonly OffsetPlace[],
   ): Promise<void> {
     const { groupId } = member
     await this.#use(groupId, async (group, partition) => {
       checkTransactionalCommit(group, member, places)
+      partition.onHold(time)
       const isEmpty = group.state === 'Empty'
       await Promise.all([write(partition.term), isEmpty && partition.commit(groupId, group, [])])
     })

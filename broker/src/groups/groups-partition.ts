@@ -30,6 +30,7 @@ import {
   groupOfKey,
   groupRow,
   holdKeys,
+  holdRow,
   memberCountOf,
   type OffsetPlace,
   type OffsetRow,
@@ -70,6 +71,8 @@ export class GroupsPartition {
   readonly #settings: GroupSettings
   readonly #memory: GroupMemory | undefined
   readonly #groups = new Map<string, Promise<AnyGroup>>()
+  /** The latest time of a transaction's offsets. Another broker's clock may have made it. */
+  #heldTime = Number.NEGATIVE_INFINITY
   #dropped: KafkaError | undefined
 
   constructor(partition: Partition, term: number, settings: GroupSettings, memory?: GroupMemory) {
@@ -164,6 +167,9 @@ export class GroupsPartition {
   async #read(groupId: string): Promise<{ row: GroupRow | undefined; members: Consumer[] }> {
     const value = await this.#rows.get(groupKey(groupId))
     const row = value && groupRow.decode(Buffer.from(value))
+    for await (const hold of row ? this.#rows.scan(holdKeys(groupId)) : []) {
+      this.onHold(holdRow.decode(hold.value).time)
+    }
     const hasMemberRows = row?.consumer !== undefined && memberCountOf(row) > 0
     return { row, members: hasMemberRows ? await readMembers(this.#rows, groupId) : [] }
   }
@@ -255,13 +261,18 @@ export class GroupsPartition {
 
   // ---------------------------------------------------------------- offsets
 
+  /** A transaction's offsets have this time. When it ends, they must not replace later commits. */
+  onHold(time: number): void {
+    this.#heldTime = Math.max(this.#heldTime, time)
+  }
+
   /** Within use(), without waiting before: commits keep their order. */
   async commit(
     groupId: string,
     group: AnyGroup,
     offsets: readonly CommittedOffset[],
   ): Promise<void> {
-    const time = timeOf(this.#settings)
+    const time = Math.max(timeOf(this.#settings), this.#heldTime)
     const operations = offsets.map(({ topicId, partition, ...offset }): RecordBatchOperation => {
       const key = offsetKey(groupId, topicId, partition)
       return { type: 'put', key, value: offsetRow.encode({ ...offset, time }) }

@@ -8,6 +8,7 @@
  *   hold/ | u16 length | group id | u64 producer id           FORMAT | an open transaction's hold
  */
 import {
+  array,
   bytes,
   int32,
   int64,
@@ -17,6 +18,7 @@ import {
   struct,
   structs,
   tagged,
+  uuid,
 } from '../protocol/schema.ts'
 import { type RowFormat, rowFormat } from '../topics/rows.ts'
 
@@ -87,6 +89,19 @@ const offsetFields = {
 }
 export type OffsetRow = StructOf<typeof offsetFields>
 export const offsetRow: RowFormat<OffsetRow> = rowFormat(struct(offsetFields))
+
+export const topicFields = { topicId: uuid, partitions: array(int32) }
+
+const holdFields = {
+  transactionalId: string,
+  producerId: int64,
+  number: int32,
+  /** The time of the transaction's newest offsets in this group. */
+  time: int64,
+  topics: structs(topicFields),
+}
+export type HoldRow = StructOf<typeof holdFields>
+export const holdRow: RowFormat<HoldRow> = rowFormat(struct(holdFields))
 
 /** The partition of GROUPS_TOPIC_ID that has the group's rows. */
 export function partitionOfGroup(groupId: string): number {

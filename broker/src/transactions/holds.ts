@@ -12,7 +12,15 @@
  */
 import type { PartitionRecords, RecordBatchOperation } from 'waymark'
 import { type CommittedOffset, notCoordinator } from '../groups/groups-partition.ts'
-import { GROUP_ID_BYTES_MAX, holdKey, holdKeys, offsetKey, offsetRow } from '../groups/rows.ts'
+import {
+  GROUP_ID_BYTES_MAX,
+  type HoldRow,
+  holdKey,
+  holdKeys,
+  holdRow,
+  offsetKey,
+  offsetRow,
+} from '../groups/rows.ts'
 import { ERROR, KafkaError } from '../protocol/errors.ts'
 import { addGroup, addOffsets, expectGroup, isUnderWay, withPlaces } from './changes.ts'
 import type { LateRequests } from './late-requests.ts'
@@ -20,8 +28,6 @@ import type { Ledger } from './ledger.ts'
 import { compareAndWrite, type ReadRow, refuse, type TransactionParts } from './parts.ts'
 import {
   groupRowsOf,
-  type HoldRow,
-  holdRow,
   type Notice,
   type PendingOffset,
   type ProducerEpoch,
@@ -104,7 +110,7 @@ export class Holds {
       throw new KafkaError(ERROR.COORDINATOR_LOAD_IN_PROGRESS, message)
     }
     const member = { ...request, generationIdOrMemberEpoch: request.generationId }
-    await groups.commitInTransaction(member, write, request.offsets)
+    await groups.commitInTransaction(member, row.time, write, request.offsets)
   }
 
   /**

@@ -9,9 +9,14 @@
  *   a group's         groups         hold/ group, producer    partitions whose offsets may change
  */
 import type { Metastore, PartitionRecords } from 'waymark'
-import { GROUP_ROWS, GROUPS_TOPIC_ID, murmur2, partitionOfGroup } from '../groups/rows.ts'
 import {
-  array,
+  GROUP_ROWS,
+  GROUPS_TOPIC_ID,
+  murmur2,
+  partitionOfGroup,
+  topicFields,
+} from '../groups/rows.ts'
+import {
   bool,
   int8,
   int16,
@@ -46,7 +51,6 @@ export const ENDED_BY = { PRODUCER: 0, TIMEOUT: 1, SUCCESSOR: 2 } as const
 const producerFields = { producerId: int64, producerEpoch: int16 }
 export type ProducerEpoch = StructOf<typeof producerFields>
 
-const topicFields = { topicId: uuid, partitions: array(int32) }
 export type TopicPartitions = StructOf<typeof topicFields>
 
 const offsetFields = {
@@ -92,17 +96,6 @@ export const dueRow: RowFormat<DueRow> = rowFormat(struct(dueFields))
 const noticeFields = { ...producerFields, number: int32, isCommit: bool, ...effectFields }
 export type Notice = StructOf<typeof noticeFields>
 export const noticeRow: RowFormat<Notice> = rowFormat(struct(noticeFields))
-
-const holdFields = {
-  transactionalId: string,
-  producerId: int64,
-  number: int32,
-  /** The time of the transaction's newest offsets in this group. */
-  time: int64,
-  topics: structs(topicFields),
-}
-export type HoldRow = StructOf<typeof holdFields>
-export const holdRow: RowFormat<HoldRow> = rowFormat(struct(holdFields))
 
 /** Brokers learn by this row of the registry that they must look for transactions. */
 export const USED: TableKind<{ since: number }> = {

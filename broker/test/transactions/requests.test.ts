@@ -268,7 +268,6 @@ test('the later offset wins, whichever transaction ends first', async () => {
   assert.equal(await first.end(true), NONE)
   assert.equal(await offsetOf(address, topic, topic), 2)
   await first.consume(topic, topic, 3)
-  await broker.advanceTime(10)
   assert.equal(await commit(address, topic, topic, 4), NONE)
   assert.equal(await first.end(true), NONE)
   assert.equal(await offsetOf(address, topic, topic), 4)

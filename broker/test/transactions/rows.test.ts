@@ -1,6 +1,7 @@
 /** Goal: the rows of transactions keep the bytes that docs/formats.md describes. */
 import { test } from 'node:test'
-import { dueRow, holdRow, noticeRow, transactionRow, USED } from '../../src/transactions/rows.ts'
+import { holdRow } from '../../src/groups/rows.ts'
+import { dueRow, noticeRow, transactionRow, USED } from '../../src/transactions/rows.ts'
 import { checkRow } from '../golden-rows.ts'
 
 const topicId = '00112233-4455-6677-8899-aabbccddeeff'

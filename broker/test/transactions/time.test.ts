@@ -4,6 +4,7 @@ import { test } from 'node:test'
 import { PartitionRecords } from 'waymark'
 import { Broker } from '../../src/index.ts'
 import { ERROR } from '../../src/protocol/errors.ts'
+import { commit } from '../cluster/calls.ts'
 import { Scrape } from '../metrics/scrape.ts'
 import { Scene } from '../restore/scene.ts'
 import { DAY_MS, valuesOf } from '../testing/support.ts'
@@ -41,6 +42,27 @@ test('an overdue transaction is aborted, and its producer may go on once it know
   const done = await Scrape.when(broker, scrape => scrape.sum('open_transactions') === 0)
   assert.deepEqual(done.by('outcome', 'transactions_total'), { commit: 1, abort: 1, timeout: 2 })
   assert.equal(done.sum('open_transaction_age_seconds'), 0)
+})
+
+test('a commit beats the offset of an earlier transaction, though the clock went back', async t => {
+  const scene = await Scene.of(t)
+  const metastore = scene.metastore()
+  const first = await scene.start({ metastore, topics })
+  await first.advanceTime(60_000)
+  using producer = await WireProducer.start(first.address)
+  await producer.consume('pending', 'topic', 1)
+  assert.equal(await commit(first.address, 'stored', 'topic', 1), ERROR.NONE)
+  await first.close()
+  const { address } = await scene.start({ metastore })
+  producer.address = address
+  assert.equal(await commit(address, 'pending', 'topic', 2), ERROR.NONE)
+  await producer.surely(() => producer.end(true))
+  assert.equal(await offsetOf(address, 'pending', 'topic'), 2)
+  // This transaction takes its time from the stored offset, which is ahead of the clock.
+  await producer.consume('stored', 'topic', 2)
+  assert.equal(await commit(address, 'stored', 'topic', 3), ERROR.NONE)
+  await producer.surely(() => producer.end(true))
+  assert.equal(await offsetOf(address, 'stored', 'topic'), 3)
 })
 
 test('a broker that starts again aborts what is overdue, without any request', async t => {
