@@ -189,7 +189,7 @@ const SOME_MS = integer(1, TIMER_MS_MAX)
 const PARTITIONS = withDefault(1, integer(1))
 const CACHE_BYTES = optional(integer(0))
 const PENDING_BYTES = optional(integer(1))
-const NO_LOGGER: Logger = { debug() {}, info() {}, warn() {}, error() {} }
+export const NO_LOGGER: Logger = { debug() {}, info() {}, warn() {}, error() {} }
 
 /**
  * Checks all options but the fields of `metastore`, `http` and `admin`, which Waymark checks.

@@ -11,6 +11,7 @@ import { PlainLogins } from '../logins/plain.ts'
 import { TlsFront } from '../logins/tls-front.ts'
 import { Users } from '../logins/users.ts'
 import { Listener } from '../network/listener.ts'
+import { NO_LOGGER } from '../options.ts'
 import type { BrokerContext } from '../requests/context.ts'
 import type { Faults } from '../testing/faults.ts'
 import { ListenerGuard, type SaslParts } from './guard.ts'
@@ -54,10 +55,7 @@ export class Entrances {
       Object.assign(broker.advertised, { host: listeners[0].host, port: listeners[0].port })
       Object.assign(broker.advertised, { listeners })
       if (isLoopback(host) || one.sasl !== undefined || asksForCertificates(one.tls)) continue
-      broker.logger.warn(
-        { listener: name, address: addressText({ host, port }) },
-        'listens beyond loopback without a login: anybody who reaches the port is let in',
-      )
+      warnOfOpenPort(broker, name, addressText({ host, port }))
     }
   }
 
@@ -76,6 +74,12 @@ export class Entrances {
     )
     for (const step of steps) step()
   }
+}
+
+function warnOfOpenPort({ logger }: BrokerContext, listener: string, address: string): void {
+  const message = 'listens beyond loopback without a login: anybody who reaches the port is let in'
+  if (logger !== NO_LOGGER) logger.warn({ listener, address }, message)
+  else process.emitWarning(`the broker at ${address} ${message}`, { code: 'WAYMARK_OPEN_PORT' })
 }
 
 async function openSasl(

@@ -70,6 +70,18 @@ test('a broker says which listeners are beyond loopback and have no login', asyn
   assert.throws(() => broker.addressOf('x'), /no listener "x"; there are local, encrypted, /)
 })
 
+test('without a logger, an open port is a warning of the process', async t => {
+  const { mock } = t.mock.method(process, 'emitWarning', () => {})
+  const host = '127.1'
+  await (await Broker.start()).close()
+  await (await Broker.start({ listen: { host }, logger: loggerOf([]) })).close()
+  assert.equal(mock.callCount(), 0)
+  await (await Broker.start({ listen: { host } })).close()
+  const [[message, options]] = mock.calls.map(call => call.arguments)
+  assert.match(String(message), /^the broker at 127\.1:\d+ listens beyond loopback without a login/)
+  assert.deepEqual(options, { code: 'WAYMARK_OPEN_PORT' })
+})
+
 test('passwords in a config stay text, and listeners get their ports', async () => {
   await using shell = await Shell.open()
   const config = shell.path('broker.yaml')
