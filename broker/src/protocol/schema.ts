@@ -115,7 +115,7 @@ export const uuid: Type<string> = plain(
     const parts = [hex.slice(0, 8), hex.slice(8, 12), hex.slice(12, 16), hex.slice(16, 20)]
     return `${parts.join('-')}-${hex.slice(20)}`
   },
-  (writer, value) => writer.raw(Buffer.from(value.replaceAll('-', ''), 'hex')),
+  (writer, value) => writer.uuid(value),
 )
 
 // ---------------------------------------------------------------- types with a length

@@ -177,6 +177,13 @@ export class WireWriter {
     this.#bytes[at] = left
   }
 
+  uuid(value: string): void {
+    const at = this.#reserve(16)
+    // The memory is not zeroed, so text that is no uuid must not leave a part of it as it is.
+    const written = this.#bytes.write(value.replaceAll('-', ''), at, 16, 'hex')
+    if (written < 16) throw new Error(`${JSON.stringify(value)} is no uuid`)
+  }
+
   text(value: string, length: number): void {
     const at = this.#reserve(length)
     this.#bytes.write(value, at, length, 'utf8')

@@ -92,12 +92,15 @@ function assignUniformly(members: readonly Subscriber[]): Share[][] {
   const slotsById = new Map<string, Slot[]>()
   const pools = new Map<string, Pool>()
   for (const [{ topicId, partitions: length }, subscribers] of subscribersOf(members)) {
-    const slots = Array.from({ length }, (_, partition) => ({ partition, owner: NOBODY }))
+    const slots: Slot[] = []
     slotsById.set(topicId, slots)
     const key = subscribers.length === members.length ? 'all' : subscribers.join()
     const pool = pools.get(key) ?? { subscribers, slots: [] }
     pools.set(key, pool)
-    for (const slot of slots) pool.slots.push(slot)
+    for (let partition = 0; partition < length; partition++) {
+      slots[partition] = { partition, owner: NOBODY }
+      pool.slots.push(slots[partition])
+    }
   }
   const counts = keepOwners(members, slotsById)
   // Partitions that few members can take are placed first.

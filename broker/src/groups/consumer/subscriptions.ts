@@ -72,10 +72,12 @@ export function findTopics(
 function topicsOf(source: TopicSource, member: Consumer, matches: Matches): NamedTopic[] {
   const names = new Set(member.topicNames)
   for (const [name, fits] of matches.get(member.pattern) ?? []) if (fits) names.add(name)
-  return [...names].flatMap(name => {
+  const topics: NamedTopic[] = []
+  for (const name of names) {
     const topic = source.topics.get(name)
-    return topic !== undefined && source.mayDescribe(member, name) ? [topic] : []
-  })
+    if (topic !== undefined && source.mayDescribe(member, name)) topics.push(topic)
+  }
+  return topics
 }
 
 function matchAll({ topics }: TopicSource, members: readonly Consumer[], known?: Matches): Matches {
