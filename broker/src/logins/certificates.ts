@@ -1,9 +1,12 @@
 /** Reads the certificates of a listener, and checks that they can serve. */
 import { createPrivateKey, X509Certificate } from 'node:crypto'
-import { createSecureContext, type SecureContextOptions } from 'node:tls'
+import nodeTls, { createSecureContext, type SecureContextOptions } from 'node:tls'
 import { readBytes } from 'waymark/internal'
 import { invalid } from '../checks.ts'
 import type { CheckedTls } from './listener-options.ts'
+
+/** Node prefers AES-128 only in TLS 1.2. It takes a sixth less time than AES-256. */
+const FASTEST_CIPHER = 'TLS_AES_128_GCM_SHA256'
 
 /**
  * @param name of the option
@@ -24,9 +27,17 @@ export function readCertificates(tls: CheckedTls, name: string): SecureContextOp
   }
   // Node takes any text for `ca`. For an empty one, it trusts all public authorities.
   const ca = asksForCertificates(tls) && read('ca', pem => new X509Certificate(pem))[0]
-  const options = { key, cert, ...(ca && { ca }), minVersion: 'TLSv1.2' as const }
+  const minVersion = 'TLSv1.2' as const
+  const options = { key, cert, ...(ca && { ca }), minVersion, ciphers: ciphers() }
   explained(`${name} cannot be used`, () => createSecureContext(options))
   return options
+}
+
+/** The process's list, which `--tls-cipher-list` sets, with the fastest first if it is there. */
+function ciphers(): string {
+  const all = nodeTls.DEFAULT_CIPHERS.split(':')
+  const others = all.filter(name => name !== FASTEST_CIPHER)
+  return (others.length < all.length ? [FASTEST_CIPHER, ...others] : all).join(':')
 }
 
 export function asksForCertificates(tls: CheckedTls | undefined): boolean {

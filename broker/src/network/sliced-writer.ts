@@ -6,7 +6,9 @@
 import type { Socket } from 'node:net'
 import { Writable } from 'node:stream'
 
-const SLICE_BYTES = 256 * 1024
+const SLICE_BYTES = 128 * 1024
+/** A copy of a smaller chunk costs less than a write of its own. */
+const ALONE_BYTES_MIN = 64 * 1024
 /** Smaller answers are copied, so that their leased memory is free when the write returns. */
 const COPIED_BYTES_MAX = 16 * 1024
 
@@ -34,17 +36,27 @@ export function slicedWriter(socket: Socket): Writable {
 
 /** @param left the chunks to write, the first one last */
 function writeSlices(socket: Socket, left: Buffer[], done: Done): void {
-  const goOn: Done = error => {
+  socket.write(takeSlice(left), error => {
     if (error || left.length === 0) done(error)
     else writeSlices(socket, left, done)
+  })
+}
+
+/** Joins small chunks. A large one goes alone, because Node copies a write of several chunks. */
+function takeSlice(left: Buffer[]): Buffer {
+  const first = left.pop() as Buffer
+  if (first.length > SLICE_BYTES) left.push(first.subarray(SLICE_BYTES))
+  if (!isSmall(first)) return first.subarray(0, SLICE_BYTES)
+  const parts = [first]
+  let sizeBytes = first.length
+  while (sizeBytes < ALONE_BYTES_MIN && isSmall(left.at(-1))) {
+    const part = left.pop() as Buffer
+    parts.push(part)
+    sizeBytes += part.length
   }
-  socket.cork()
-  for (let roomBytes = SLICE_BYTES; roomBytes > 0 && left.length > 0; ) {
-    const chunk = left.pop() as Buffer
-    if (chunk.length > roomBytes) left.push(chunk.subarray(roomBytes))
-    const part = chunk.subarray(0, roomBytes)
-    roomBytes -= part.length
-    socket.write(part, roomBytes === 0 || left.length === 0 ? goOn : undefined)
-  }
-  socket.uncork()
+  return Buffer.concat(parts, sizeBytes)
+}
+
+function isSmall(chunk: Buffer | undefined): boolean {
+  return chunk !== undefined && chunk.length < ALONE_BYTES_MIN
 }

@@ -12,6 +12,8 @@ import { clock, type Timer } from 'waymark/internal'
 
 const FRAME_BYTES_MAX = 64 * 1024
 const SIZE_BYTES = 4
+/** Without a reason, abort() makes an error with a stack for every connection that ends. */
+const ENDED = new DOMException('the connection has ended', 'AbortError')
 
 /** The values of the label `reason` in docs/metrics.md. */
 export type LoginFailure = 'credentials' | 'mechanism' | 'protocol' | 'tls' | 'timeout' | 'crowded'
@@ -55,7 +57,7 @@ export class Stranger {
 
   #end(): void {
     clock.clear(this.#deadline)
-    this.#ended.abort()
+    this.#ended.abort(ENDED)
   }
 
   get socket(): Socket {

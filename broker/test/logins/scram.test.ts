@@ -86,6 +86,30 @@ test('PLAIN hashes two passwords at a time, and none for a client that has gone'
   assert.equal(begun, 4)
 })
 
+test('PLAIN recognises a password that has passed, but only with its credential', async () => {
+  let current = credential
+  const plain = new PlainLogins({ find: () => current, credentialOf: () => current })
+  const { signal } = new AbortController()
+  const check = (password: string) => plain.check(Buffer.from(`\0user\0${password}`), signal)
+  // A hash needs another thread, so it cannot end before the event loop turns.
+  const isHashed = async (password: string) => {
+    let isDone = false
+    const checked = Promise.allSettled([check(password)]).then(() => (isDone = true))
+    for (let turn = 0; turn < 20; turn++) await Promise.resolve()
+    const wasDone = isDone
+    await checked
+    return !wasDone
+  }
+  for (const [password, expected] of Object.entries({ pencil: [true, false], pen: [true, true] })) {
+    assert.deepEqual([await isHashed(password), await isHashed(password)], expected)
+  }
+  assert.equal((await check('pencil')).user, 'user')
+  await assert.rejects(check('pen'), { reason: 'credentials' })
+  current = credentialOf(SHA_256, await saltPassword(SHA_256, 'pen', credential), credential)
+  await assert.rejects(check('pencil'), { reason: 'credentials' })
+  assert.equal((await check('pen')).user, 'user')
+})
+
 test('the rows have the documented keys and bytes', () => {
   const hex = (bytes: Uint8Array): string => Buffer.from(bytes).toString('hex')
   const [salt, storedKey, serverKey] = ['aa', 'bbbb', 'cc'].map(text => Buffer.from(text, 'hex'))

@@ -9,7 +9,7 @@ import { copyFileSync, readFileSync, writeFileSync } from 'node:fs'
 import type { AddressInfo } from 'node:net'
 import { Duplex } from 'node:stream'
 import { after, test } from 'node:test'
-import { type ConnectionOptions, connect, createServer, type TLSSocket } from 'node:tls'
+import nodeTls, { type ConnectionOptions, connect, createServer, type TLSSocket } from 'node:tls'
 import { CLIENT_SUBJECT } from '../../bench/certificates.ts'
 import { type Login, tlsOf } from '../../bench/login.ts'
 import { WireClient } from '../../bench/wire-client.ts'
@@ -91,17 +91,36 @@ test('a large answer reaches TLS in slices, each when the last is sent', async (
   const socket = new Duplex({
     writev(chunks, done) {
       writes.push(Buffer.concat(chunks.map(({ chunk }) => chunk)))
-      assert.ok(socket.writableLength <= 256 * 1024)
+      assert.ok(socket.writableLength <= 128 * 1024)
       setImmediate(done)
     },
   })
-  const chunks = [100, 1_000_000, 20, 300_000].map(size => randomBytes(size))
+  const chunks = [100, 200, 300_000, 20, 70_000].map(size => randomBytes(size))
   const writer = slicedWriter(socket as TLSSocket)
   writer.cork()
   for (const chunk of chunks) writer.write(chunk)
   await once(writer.end(), 'finish')
-  assert.equal(writes.length, 5)
+  const sizes = writes.map(({ length }) => length)
+  assert.deepEqual(sizes, [300, 131_072, 131_072, 37_876, 70_000])
   assert.ok(Buffer.concat(writes).equals(Buffer.concat(chunks)))
+})
+
+test('the broker prefers AES-128, takes other ciphers, and adds none to those of Node', async t => {
+  const cipherOf = async (address: string, options: ConnectionOptions = {}) => {
+    const socket = dial(address, options)
+    await once(socket, 'secureConnect')
+    const { name } = socket.getCipher()
+    socket.destroy()
+    return name
+  }
+  const [fast, strong] = ['TLS_AES_128_GCM_SHA256', 'TLS_AES_256_GCM_SHA384']
+  assert.equal(await cipherOf(broker.address), fast)
+  assert.equal(await cipherOf(broker.address, { ciphers: strong }), strong)
+  const { DEFAULT_CIPHERS } = nodeTls
+  t.after(() => Object.assign(nodeTls, { DEFAULT_CIPHERS }))
+  Object.assign(nodeTls, { DEFAULT_CIPHERS: strong })
+  await using strict = await Broker.start({ listeners: [{ tls: CERTIFICATES.broker }] })
+  assert.equal(await cipherOf(strict.address, { ciphers: `${fast}:${strong}` }), strong)
 })
 
 test('with ca, only a certificate of that authority is let in, also beside SASL', async () => {
