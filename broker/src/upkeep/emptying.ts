@@ -4,9 +4,10 @@
  * deleted, replaced or never committed, or belong to another shard that shares the bytes.
  */
 import type { ListedObject } from 'waymark'
+import { nextTurn } from 'waymark/internal'
 import { decodeFooter, FOOTER_EXTENT_BYTES, type ObjectExtent } from '../log/object-format.ts'
 import type { ObjectRange } from '../log/piece-cache.ts'
-import { type Job, jobsOf } from './job.ts'
+import { type Job, jobsOf, TURN_EXTENTS_MAX } from './job.ts'
 import { joinable } from './joining.ts'
 import { keyOf, type LedPartition, type UpkeepParts } from './parts.ts'
 import type { Pass } from './pass.ts'
@@ -15,8 +16,6 @@ import { isRewritten } from './rewritten-objects.ts'
 
 /** An object up to this size is read whole with its footer, which saves the second GET. */
 const WHOLE_BYTES_MAX = 64 * 1024
-/** Extents that one call looks up. The main thread does that, and clients wait meanwhile. */
-const LOOKUPS_MAX = 1000
 
 /** An extent that a footer names. */
 interface Named {
@@ -89,6 +88,7 @@ async function namedExtents(
       const { position, sizeBytes } = range
       const own = readFrom === 0 ? bytes.subarray(position, position + sizeBytes) : undefined
       named.push({ partition, source: { ...range, objectId, bytes: own }, isAsProduced })
+      if (named.length % TURN_EXTENTS_MAX === 0) await nextTurn()
     }
   }
   return named
@@ -106,8 +106,9 @@ function extentsOf(pass: Pass, objectId: string, bytes: Buffer): ObjectExtent[] 
 
 async function livingOf({ store }: UpkeepParts, named: readonly Named[]): Promise<Named[]> {
   const living: Named[] = []
-  for (let at = 0; at < named.length; at += LOOKUPS_MAX) {
-    const some = named.slice(at, at + LOOKUPS_MAX)
+  for (let at = 0; at < named.length; at += TURN_EXTENTS_MAX) {
+    if (at > 0) await nextTurn()
+    const some = named.slice(at, at + TURN_EXTENTS_MAX)
     const answers = await store.findByOffsets(
       some.map(({ partition, source }) => {
         return { topicPartition: partition, offset: source.baseOffset }

@@ -12,6 +12,8 @@ import { layOut, type WrittenExtent } from './rewritten-objects.ts'
 
 /** One write of the metastore replaces all extents of a job, and other writes wait for it. */
 export const JOB_EXTENTS_MAX = 20_000
+/** The main thread works on so many extents at a time. Clients wait meanwhile. */
+export const TURN_EXTENTS_MAX = 1000
 const GETS_AT_ONCE = 8
 const PUTS_AT_ONCE = 2
 /** The most ids that the metastore gives in one call. */

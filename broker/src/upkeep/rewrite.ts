@@ -9,9 +9,10 @@
  *  4. Only the replacement changes anything. Before it the job may end at any step.
  */
 import { type Extent, MetastoreError, type PartitionEpoch } from 'waymark'
+import { nextTurn } from 'waymark/internal'
 import { cutBatches, isWhole } from '../log/stored-batches.ts'
 import { RecordBatch } from '../protocol/record-batch.ts'
-import type { Job } from './job.ts'
+import { type Job, TURN_EXTENTS_MAX } from './job.ts'
 import { joinedRange } from './joining.ts'
 import type { LedPartition, UpkeepParts } from './parts.ts'
 import type { Pass } from './pass.ts'
@@ -102,7 +103,8 @@ export class Rewrite {
     const all = this.#groups.flatMap(({ sources }) => sources)
     const missing = all.filter(({ bytes, pieces }) => bytes === undefined && pieces === undefined)
     for (const [i, bytes] of (await this.#job.read(missing)).entries()) missing[i].bytes = bytes
-    for (const source of all) {
+    for (const [i, source] of all.entries()) {
+      if ((i + 1) % TURN_EXTENTS_MAX === 0) await nextTurn()
       const { bytes, objectId, baseOffset } = source
       if (bytes === undefined) continue
       if (isWhole(bytes, source)) source.pieces = [bytes]
