@@ -4,6 +4,7 @@
  *
  *   npm run compile && node .build/test/releases/make-stores.js 24842cc 0.1.0
  *
+ * Further arguments name the stores; the default is all that the release can write.
  * The commit is built in a temporary directory, with the packages of this checkout.
  */
 import { execFileSync, spawnSync } from 'node:child_process'
@@ -28,8 +29,8 @@ function build(commit: string, release: string): void {
   execFileSync('npm', ['run', 'build'], { cwd: release, stdio: 'inherit', timeout: TIMEOUT_MS })
 }
 
-const [commit, version] = process.argv.slice(2)
-if (version === undefined) throw new Error('usage: make-stores.js COMMIT VERSION')
+const [commit, version, ...chosen] = process.argv.slice(2)
+if (version === undefined) throw new Error('usage: make-stores.js COMMIT VERSION [STORE...]')
 const work = await temporaryDirectory()
 try {
   const release = join(work, 'release')
@@ -37,8 +38,9 @@ try {
   const names = ['closed', 'killed', 'bucket', 'cluster', 'level']
   if (version === '0.1.0') names.push('tables')
   if (existsSync(join(release, 'broker'))) names.push('broker', 'topics')
+  if (existsSync(join(release, 'broker/src/transactions'))) names.push('transactions')
   mkdirSync(join(STORES, version), { recursive: true })
-  for (const name of names) {
+  for (const name of chosen.length > 0 ? chosen : names) {
     const file = join(STORES, version, `${name}.json.br`)
     if (existsSync(file)) continue
     const directory = join(work, name)

@@ -44,6 +44,8 @@ export interface Facts {
   broker: BrokerFacts
   /** The same, with changed and deleted topics, and with all of it in the bucket too. */
   topics: { clusterId: string; writtenAt: number; answers: unknown }
+  /** The same, with transactions, of which one is open, and with users and ACLs. */
+  transactions: Facts['topics']
 }
 
 export interface BrokerFacts {

@@ -7,6 +7,7 @@
 import { cpSync, writeSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { OPTIONS, writeTransactions } from '../../broker/test/releases/transaction-workload.ts'
 import { writeTopics } from '../../broker/test/releases/workload.ts'
 import type { MetastoreOptions, RestorePoint } from '../../src/index.ts'
 import { freePorts } from '../support/free-ports.ts'
@@ -162,6 +163,15 @@ const WRITERS: { [Name in keyof Facts]: () => Promise<Facts[Name]> } = {
     const metastore = await open('node', { tailIntervalMs: 100 })
     const broker = await Broker.start({ metastore })
     const answers = await writeTopics(broker.address, () => metastore.flush())
+    await shipped(metastore)
+    return { clusterId: metastore.clusterId, writtenAt: Date.now(), answers }
+  },
+
+  async transactions() {
+    const { Broker } = (await load('broker/dist/index.js')) as typeof import('waymark-broker')
+    const metastore = await open('node', { tailIntervalMs: 100 })
+    const broker = await Broker.start({ ...OPTIONS, metastore })
+    const answers = await writeTransactions(broker, () => metastore.flush())
     await shipped(metastore)
     return { clusterId: metastore.clusterId, writtenAt: Date.now(), answers }
   },
