@@ -27,7 +27,7 @@ import { findTopics, type TopicSource, type TopicsSeen } from './subscriptions.t
 
 /** As in Kafka, whose first member therefore gets the epoch 2. */
 const FIRST_EPOCH = 1
-/** The longest interval of heartbeats while partitions move. */
+/** The longest interval of heartbeats for a member that does not have its target yet. */
 const QUICK_HEARTBEAT_MS = 200
 const RETRY_MS = 1000
 /** No registry has this revision, so the next heartbeat looks at the topics again. */
@@ -224,7 +224,7 @@ export class ConsumerGroup {
     return {
       ...{ memberId, memberEpoch: member.epoch },
       heartbeatIntervalMs:
-        this.#moving.size > 0 ? Math.min(heartbeatMs, QUICK_HEARTBEAT_MS) : heartbeatMs,
+        this.#moving.has(memberId) ? Math.min(heartbeatMs, QUICK_HEARTBEAT_MS) : heartbeatMs,
       assignment: isTold ? { topicPartitions: member.assigned } : null,
     }
   }

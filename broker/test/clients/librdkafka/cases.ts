@@ -68,9 +68,12 @@ export const CASES: readonly string[] = [
   ...ALONE,
 ]
 
-/** With the consumer protocol these skip themselves. */
+/**
+ * With the consumer protocol these skip themselves, but for 0045-noautocreate. That one expects all
+ * partitions to be revoked at each change, and so fails with Apache Kafka too.
+ */
 export const CLASSIC_ONLY: readonly string[] = words(
-  '0084 0132 0081:DescribeConsumerGroups 0113:g_incremental',
+  '0084 0132 0081:DescribeConsumerGroups 0113:g_incremental 0045-noautocreate',
 )
 
 /** Tests choose their parts by the version of Kafka that they are told. */

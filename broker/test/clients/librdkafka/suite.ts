@@ -21,6 +21,8 @@ const BROKERS_MAX = 15
 const PARTITIONS = 4
 /** Test 0077 waits 20 s for a compaction. */
 const upkeep = { intervalMs: 5000 }
+/** The default of production: 0113 expects that no heartbeat falls between two new topics. */
+const consumerHeartbeatMs = 3000
 
 const { values, positionals } = parseArgs({
   options: {
@@ -80,7 +82,7 @@ async function startBrokers(autoCreateTopics: boolean): Promise<string> {
   if (brokers > 1) {
     // The election timeout of production: the tests expect that leaders stay.
     const metastore = { objectStore, cluster: { electionTimeoutMs: 1000 } }
-    const cluster = await Broker.startCluster({ ...options, brokers, metastore })
+    const cluster = await Broker.startCluster({ ...options, consumerHeartbeatMs, brokers, metastore })
     started.push(cluster)
     return cluster.addresses.join(',')
   }

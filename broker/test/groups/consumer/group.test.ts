@@ -28,6 +28,16 @@ function failWrite(): never {
   throw new KafkaError(ERROR.COORDINATOR_NOT_AVAILABLE, 'no leader')
 }
 
+test('only members without their targets are asked for quick heartbeats', async () => {
+  const fake = new FakeCoordinator({ t: 4, u: 1 })
+  const [a, b] = [fake.member('a'), fake.member('b')]
+  const other = fake.member('other', { subscribedTopicNames: ['u'] })
+  await a.beat()
+  const intervalsMs = []
+  for (const one of [other, b, other, a]) intervalsMs.push((await one.beat()).heartbeatIntervalMs)
+  assert.deepEqual(intervalsMs, [TIMES.heartbeatMs, 200, TIMES.heartbeatMs, 200])
+})
+
 test('a partition moves only when its member has given it up', async () => {
   const fake = new FakeCoordinator()
   const [a, b] = [fake.member('a'), fake.member('b')]

@@ -12,7 +12,7 @@ const { NONE } = ERROR
 export const OF_CONSUMER_GROUPS: readonly Known[] = [
   {
     apis: ['ConsumerGroupHeartbeat'],
-    when: 'the group is not stable',
+    when: 'the member waits for a partition, or must give one up',
     kafka: 'asks for the next heartbeat after the usual interval',
     ours: 'after 200 ms',
     reason: 'Partitions reach their new owners sooner',
