@@ -1,5 +1,4 @@
-/** The requests about consumer groups: who coordinates them, classic members, and offsets. */
-import { type BrokerAddress, brokersOf } from '../cluster/brokers.ts'
+/** The requests about consumer groups: classic members, and offsets. */
 import type { GroupDescription } from '../groups/any-group.ts'
 import { notEmpty } from '../groups/coordinator.ts'
 import type { CommittedOffset, OffsetPlace } from '../groups/groups-partition.ts'
@@ -13,7 +12,6 @@ import { placesOf as allPlacesOf } from '../transactions/changes.ts'
 import { keyOf } from '../upkeep/parts.ts'
 import type { BrokerContext, Client, Handler } from './context.ts'
 
-const KEY_TYPE = { GROUP: 0, TRANSACTION: 1 } as const
 /** The limit of an offset's metadata, in UTF-16 code units, as Java counts. */
 const METADATA_LENGTH_MAX = 4096
 /** Before this version of OffsetCommit, clients do not expect GROUP_ID_NOT_FOUND. */
@@ -29,42 +27,6 @@ const NO_BYTES = Buffer.alloc(0)
 const NO_MEMBER = { memberId: null, memberEpoch: -1 }
 
 // ---------------------------------------------------------------- members
-
-/** Before version 4 a request is about one group, and the answer has the fields of that group. */
-export const findCoordinator: Handler<'FindCoordinator'> = async (broker, request, client) => {
-  const keys = client.version < 4 ? [request.key] : request.coordinatorKeys
-  const coordinators = await Promise.all(
-    keys.map(async key => {
-      let node = { nodeId: -1, host: '', port: -1 }
-      const outcome = await broker.refusals.attempt('FindCoordinator', client, key, async () => {
-        node = coordinatorOf(broker, key, request.keyType, client.listener)
-      })
-      return { key, ...node, ...outcome }
-    }),
-  )
-  return { throttleTimeMs: 0, ...coordinators[0], coordinators }
-}
-
-/**
- * @throws KafkaError COORDINATOR_NOT_AVAILABLE, INVALID_REQUEST; for transactions on a read replica
- *   TRANSACTIONAL_ID_AUTHORIZATION_FAILED, because clients then stop asking
- */
-function coordinatorOf(
-  broker: BrokerContext,
-  key: string,
-  keyType: number,
-  listener: string,
-): BrokerAddress {
-  const isTransaction = keyType === KEY_TYPE.TRANSACTION
-  if (isTransaction) broker.transactions.expectOffered()
-  else if (keyType !== KEY_TYPE.GROUP) {
-    throw new KafkaError(ERROR.INVALID_REQUEST, `there are no coordinators of type ${keyType}`)
-  }
-  const nodeId = (isTransaction ? broker.transactions : broker.groups).coordinatorOf(key)
-  const node = brokersOf(broker, listener).find(other => other.nodeId === nodeId)
-  if (node !== undefined) return node
-  throw new KafkaError(ERROR.COORDINATOR_NOT_AVAILABLE, 'a coordinator is being elected')
-}
 
 export const joinGroup: Handler<'JoinGroup'> = async ({ groups, refusals }, request, client) => {
   let answer: ResponseOf<'JoinGroup'> | undefined

@@ -9,9 +9,9 @@ import { deleteRecords } from './delete-records.ts'
 import { describeProducers } from './describe-producers.ts'
 import { electLeaders, listPartitionReassignments } from './elections.ts'
 import { fetch } from './fetch.ts'
+import { findCoordinator } from './find-coordinator.ts'
 import { deleteGroups, describeGroups, listGroups } from './group-admin.ts'
 import {
-  findCoordinator,
   heartbeat,
   joinGroup,
   leaveGroup,

@@ -14,6 +14,7 @@ import { ERROR } from '../../src/protocol/errors.ts'
 import type { Message } from '../../src/protocol/schema.ts'
 import { WireReader, WireWriter } from '../../src/protocol/wire.ts'
 import type { BrokerContext, Handler } from '../../src/requests/context.ts'
+import { findCoordinator } from '../../src/requests/find-coordinator.ts'
 import * as admin from '../../src/requests/group-admin.ts'
 import * as handlers from '../../src/requests/groups.ts'
 import { RefusalLog } from '../../src/requests/refusal-log.ts'
@@ -22,7 +23,7 @@ import { fakeSettings } from './consumer/fake-topics.ts'
 import { protocols } from './fake-group.ts'
 
 const HANDLERS = {
-  ...{ FindCoordinator: handlers.findCoordinator, JoinGroup: handlers.joinGroup },
+  ...{ FindCoordinator: findCoordinator, JoinGroup: handlers.joinGroup },
   ...{ SyncGroup: handlers.syncGroup, Heartbeat: handlers.heartbeat },
   ...{ LeaveGroup: handlers.leaveGroup, OffsetCommit: handlers.offsetCommit },
   ...{ OffsetFetch: handlers.offsetFetch, OffsetDelete: handlers.offsetDelete },

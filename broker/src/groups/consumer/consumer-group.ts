@@ -223,8 +223,9 @@ export class ConsumerGroup {
     const isTold = isComplete(request) || !areEqual(member.assigned, old.assigned)
     return {
       ...{ memberId, memberEpoch: member.epoch },
-      heartbeatIntervalMs:
-        this.#moving.has(memberId) ? Math.min(heartbeatMs, QUICK_HEARTBEAT_MS) : heartbeatMs,
+      heartbeatIntervalMs: this.#moving.has(memberId)
+        ? Math.min(heartbeatMs, QUICK_HEARTBEAT_MS)
+        : heartbeatMs,
       assignment: isTold ? { topicPartitions: member.assigned } : null,
     }
   }

@@ -82,7 +82,12 @@ async function startBrokers(autoCreateTopics: boolean): Promise<string> {
   if (brokers > 1) {
     // The election timeout of production: the tests expect that leaders stay.
     const metastore = { objectStore, cluster: { electionTimeoutMs: 1000 } }
-    const cluster = await Broker.startCluster({ ...options, consumerHeartbeatMs, brokers, metastore })
+    const cluster = await Broker.startCluster({
+      ...options,
+      consumerHeartbeatMs,
+      brokers,
+      metastore,
+    })
     started.push(cluster)
     return cluster.addresses.join(',')
   }

@@ -1,14 +1,18 @@
 /**
  * Goal: Java's client uses the protocol of KIP-890 with the broker, also when an answer gets lost.
+ * librdkafka's transaction outlives an election.
  * Method: faults count the requests that only the older protocol has, and drop an answer to EndTxn.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { Broker } from '../../../src/index.ts'
+import { shardOfGroup, shardOfTransaction } from '../../../src/transactions/rows.ts'
+import { hideLeader } from '../../cluster/hidden-leader.ts'
 import { connect, valuesOf } from '../../testing/support.ts'
 import { stepsOf } from '../checks/transactions.ts'
 import { skipOf } from '../clients.ts'
-import { JAVA } from './peer-clients.ts'
+import { CONFLUENT, JAVA } from './peer-clients.ts'
 
 const OPTIONS = { skip: skipOf(JAVA), timeout: 180_000 }
 
@@ -31,4 +35,28 @@ test('Java adds nothing to a transaction itself, and gets an epoch for each', OP
   const client = await connect(t, broker)
   const described = await client.call('DescribeTransactions', 0, { transactionalIds: ['id'] })
   assert.equal(described.transactionStates[0].producerEpoch, 3)
+})
+
+const WITH_LIBRDKAFKA = { skip: skipOf(CONFLUENT), timeout: 180_000 }
+
+test("librdkafka's offsets outlast the election of their group", WITH_LIBRDKAFKA, async () => {
+  // The client names its group after the first topic, and its transactional id after the second.
+  const [from, to] = ['from', 'to']
+  await using cluster = await Broker.startCluster({
+    topics: { [from]: { records: [{ value: 'copied' }] }, [to]: {} },
+  })
+  const stores = [1, 2, 3].map(id => cluster.storeOf(id))
+  const shard = shardOfGroup(stores[0], from)
+  assert.notEqual(shardOfTransaction(stores[0], to), shard)
+  const held = { until: new Promise(() => {}), timeoutMs: 120_000 }
+  using adding = cluster.fault({ api: 'AddOffsetsToTxn', ...held })
+  const copying = CONFLUENT.transactions?.copy(cluster.addresses[0], from, to, true)
+  await adding.reached
+  const hidden = stores.map(store => hideLeader(store, one => one === shard))
+  adding.end()
+  // The client's three requests for the coordinator take a third of a second.
+  await sleep(3000)
+  for (const one of hidden) one[Symbol.dispose]()
+  await copying
+  await cluster.consumed(from, from)
 })

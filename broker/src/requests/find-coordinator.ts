@@ -1,0 +1,62 @@
+/**
+ * FindCoordinator: names the broker of a group or of a transactional id.
+ *
+ * A group never gets COORDINATOR_NOT_AVAILABLE. After three such answers, librdkafka 2.16 asks no
+ * more, and its send_offsets_to_transaction() hangs beyond its timeout. So a broker that knows no
+ * coordinator names itself: the client's next request gets NOT_COORDINATOR, and it asks again.
+ */
+import { clock, sleep } from 'waymark/internal'
+import { type BrokerAddress, brokersOf } from '../cluster/brokers.ts'
+import { ERROR, KafkaError } from '../protocol/errors.ts'
+import type { BrokerContext, Client, Handler } from './context.ts'
+
+const KEY_TYPE = { GROUP: 0, TRANSACTION: 1 } as const
+/** A request waits so long for an election: some clients do not ask again after NOT_COORDINATOR. */
+const ELECTION_MS = 2000
+const LOOK_AGAIN_MS = 20
+const NO_BROKER = { nodeId: -1, host: '', port: -1 }
+
+/** Before version 4 a request is about one key, and the answer has the fields of that key. */
+export const findCoordinator: Handler<'FindCoordinator'> = async (broker, request, client) => {
+  const keys = client.version < 4 ? [request.key] : request.coordinatorKeys
+  const deadline = clock.monotonicMs() + ELECTION_MS
+  const coordinators = []
+  for (const key of keys) {
+    let node = NO_BROKER
+    const outcome = await broker.refusals.attempt('FindCoordinator', client, key, async () => {
+      node = await coordinatorOf(broker, client, { key, keyType: request.keyType }, deadline)
+    })
+    coordinators.push({ key, ...node, ...outcome })
+  }
+  return { throttleTimeMs: 0, ...coordinators[0], coordinators }
+}
+
+/**
+ * @throws KafkaError COORDINATOR_NOT_AVAILABLE, INVALID_REQUEST; for transactions on a read replica
+ *   TRANSACTIONAL_ID_AUTHORIZATION_FAILED, because clients then stop asking
+ */
+async function coordinatorOf(
+  broker: BrokerContext,
+  client: Client,
+  { key, keyType }: { readonly key: string; readonly keyType: number },
+  deadline: number,
+): Promise<BrokerAddress> {
+  const isTransaction = keyType === KEY_TYPE.TRANSACTION
+  if (isTransaction) broker.transactions.expectOffered()
+  else if (keyType !== KEY_TYPE.GROUP) {
+    throw new KafkaError(ERROR.INVALID_REQUEST, `there are no coordinators of type ${keyType}`)
+  }
+  const addressOf = (nodeId: number | undefined): BrokerAddress | undefined =>
+    brokersOf(broker, client.listener).find(other => other.nodeId === nodeId)
+  for (;;) {
+    const isLate = clock.monotonicMs() >= deadline
+    const leader = (isTransaction ? broker.transactions : broker.groups).coordinatorOf(key)
+    const node =
+      addressOf(leader) ?? (isLate && !isTransaction ? addressOf(broker.nodeId) : undefined)
+    if (node !== undefined) return node
+    if (!isLate) await sleep(LOOK_AGAIN_MS, { ref: false })
+    if (isLate || client.isClosed) {
+      throw new KafkaError(ERROR.COORDINATOR_NOT_AVAILABLE, 'a coordinator is being elected')
+    }
+  }
+}
