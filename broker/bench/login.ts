@@ -1,6 +1,7 @@
 /** How the clients of the tests and of the bench log in. It uses no code of the broker. */
 import { createHash, createHmac, pbkdf2Sync, randomUUID } from 'node:crypto'
 import { readFileSync } from 'node:fs'
+import { createSecureContext, type SecureContext } from 'node:tls'
 import type { SaslMechanism } from '../src/index.ts'
 
 export interface Sasl {
@@ -15,6 +16,8 @@ export interface Login {
   /** The client's own certificate. */
   readonly keyFile?: string
   readonly certFile?: string
+  /** The key exchange of the wire client. Default: as the machine's OpenSSL is set up. */
+  readonly ecdhCurve?: string
   readonly sasl?: Sasl
 }
 
@@ -30,6 +33,18 @@ export function tlsOf({
   if (caFile === undefined) return undefined
   const own = keyFile && certFile && { key: readFileSync(keyFile), cert: readFileSync(certFile) }
   return { ca: readFileSync(caFile), ...own }
+}
+
+/** As in real clients, all connections of a login share a context, which takes long to make. */
+const CONTEXTS = new WeakMap<Login, SecureContext>()
+
+/** undefined: no TLS. */
+export function contextOf(login: Login): SecureContext | undefined {
+  if (login.caFile === undefined) return undefined
+  const { ecdhCurve = 'auto' } = login
+  const context = CONTEXTS.get(login) ?? createSecureContext({ ...tlsOf(login), ecdhCurve })
+  CONTEXTS.set(login, context)
+  return context
 }
 
 export function rdkafkaSettingsOf({ sasl, ...files }: Login = {}): Record<string, string> {

@@ -1,30 +1,32 @@
 /** The workloads `tls` and `logins`: one broker with a plain listener and one with TLS. */
+import { type ChildProcess, fork } from 'node:child_process'
 import { mkdtemp, rm } from 'node:fs/promises'
 import { join } from 'node:path'
-import { setTimeout as sleep } from 'node:timers/promises'
+import { fileURLToPath } from 'node:url'
 import { Answers } from '../../bench/answers.ts'
 import type { Round } from '../../bench/measure.ts'
 import type { SaslMechanism } from '../src/index.ts'
 import { freePorts } from '../src/network/free-ports.ts'
-import { BrokerProcess, type BrokerSettings } from './broker-process.ts'
+import { answerOf, BrokerProcess, type BrokerSettings } from './broker-process.ts'
 import { makeCertificates } from './certificates.ts'
 import { quantileMs } from './fast-topics.ts'
+import { inTurns } from './in-turns.ts'
 import { LARGE, type LoadResult, SINGLE, type Topic } from './load.ts'
 import type { Login } from './login.ts'
 import { ownGenerator } from './own-generator.ts'
-import { countMessages, createTopic, WireClient } from './wire-client.ts'
+import { countMessages, createTopic } from './wire-client.ts'
 import type { BenchContext, Variant } from './workloads.ts'
 
 const PARTITIONS = 16
 const USER = { username: 'bench', password: 'the password of the bench' }
-const LOGINS_A_SECOND = 100
+const PROGRAM = fileURLToPath(new URL('./run-logins.js', import.meta.url))
 
 type Place = Omit<Topic, 'topic'>
 
 /** @param use gets the way by the plain listener, and that by the other */
 async function withListeners(
   { directory, profiles }: BenchContext,
-  settings: Pick<BrokerSettings, 'bucket' | 'cacheBytesMax'>,
+  settings: Pick<BrokerSettings, 'bucket' | 'cacheBytesMax' | 'upkeep'>,
   mechanism: SaslMechanism,
   use: (plain: Place, secure: Place & { login: Login }) => Promise<Round>,
 ): Promise<Round> {
@@ -63,20 +65,18 @@ export function tlsThroughput(context: BenchContext): Variant[] {
         await createTopic(plain.address, topic, PARTITIONS)
         await produce(secure)
         const load = name === 'produce' ? produce : consume
-        // Without, with, with, without: a broker that warms up or slows down favours neither.
-        const results: LoadResult[] = []
-        for (const place of [plain, secure, secure, plain]) results.push(await load(place))
+        const turns = isSmall ? 1 : 4
+        const results = await inTurns(turns, [() => load(plain), () => load(secure)])
         const answers = new Answers()
-        for (const result of results) answers.expect(result.messages, messages)
-        const written = name === 'produce' ? 1 + results.length : 1
+        for (const result of results.flat()) answers.expect(result.messages, messages)
+        const written = name === 'produce' ? 3 + 2 * turns : 1
         answers.expect(await countMessages(plain.address, topic), written * messages)
-        const plainMs = results[0].elapsedMs + results[3].elapsedMs
-        const elapsedMs = results[1].elapsedMs + results[2].elapsedMs
+        const [plainMs, elapsedMs] = results.map(side => joined(side).elapsedMs)
         const details = {
-          'MB/s without TLS': (2 * messages * LARGE.messageBytes) / plainMs / 1000,
+          'MB/s without TLS': (turns * messages * LARGE.messageBytes) / plainMs / 1000,
           'of that rate (must: 0.6)': plainMs / elapsedMs,
         }
-        return { operations: 2 * messages, elapsedMs, answers, details }
+        return { operations: turns * messages, elapsedMs, answers, details }
       })
     },
   })
@@ -84,25 +84,27 @@ export function tlsThroughput(context: BenchContext): Variant[] {
 }
 
 export function besideLogins(context: BenchContext): Variant[] {
-  const variantOf = (mechanism: SaslMechanism): Variant => ({
-    variant: `1000 a second, ${mechanism} with TLS`,
+  const [turns, messages] = context.isSmall ? [1, 16] : [2, 5000]
+  // A job of levelling would fall into one turn, and decide the p99 of that side.
+  const settings = { bucket: 'directory', upkeep: { levelling: false } } as const
+  const variantOf = (mechanism: SaslMechanism, curve: string): Variant => ({
+    variant: `1000 a second, ${mechanism}, ${curve}`,
     unit: 'messages',
     run: () =>
-      withListeners(context, { bucket: 'directory' }, mechanism, async (plain, secure) => {
+      withListeners(context, settings, mechanism, async (plain, secure) => {
         const topic = 'measured'
-        const paced = (count: number, perSecond = 1000): Promise<LoadResult> => {
-          const load = { ...SINGLE, ...plain, topic, inFlight: 10_000, perSecond }
-          return ownGenerator.produce({ ...load, messages: context.isSmall ? 16 : count })
-        }
+        // The client also names P-256, because the certificates have it.
+        const login = { ...secure.login, ecdhCurve: `${curve}:P-256` }
+        const load = { ...SINGLE, ...plain, topic, inFlight: 10_000, perSecond: 1000, messages }
+        const paced = (): Promise<LoadResult> => ownGenerator.produce(load)
+        using logins = new LoginLoad(secure.address, login)
+        const beside = (): Promise<LoadResult> => logins.beside(paced)
         await createTopic(plain.address, topic, PARTITIONS)
-        const [warmUp] = await whileLoggingIn(secure, paced(8000, 4000))
-        const quiet = await paced(4000)
-        const [busy, loginsASecond] = await whileLoggingIn(secure, paced(4000))
+        const [quiet, busy] = (await inTurns(turns, [paced, beside])).map(joined)
         const answers = new Answers()
-        const sent = warmUp.messages + quiet.messages + busy.messages
-        answers.expect(await countMessages(plain.address, topic), sent)
+        answers.expect(await countMessages(plain.address, topic), 2 * (1 + turns) * messages)
         const details = {
-          'logins a second': loginsASecond,
+          'logins a second': logins.loginsASecond,
           'ms p99 without': quantileMs(quiet, 0.99),
           'ms p99 with': quantileMs(busy, 0.99),
           'times the p99 (must: at most 2)': quantileMs(busy, 0.99) / quantileMs(quiet, 0.99),
@@ -110,23 +112,47 @@ export function besideLogins(context: BenchContext): Variant[] {
         return { operations: busy.messages, elapsedMs: busy.elapsedMs, answers, details }
       }),
   })
-  return [variantOf('SCRAM-SHA-512'), variantOf('PLAIN')]
+  return [
+    variantOf('SCRAM-SHA-512', 'X25519'),
+    variantOf('PLAIN', 'X25519'),
+    variantOf('SCRAM-SHA-512', 'P-384'),
+  ]
 }
 
-/** Each login is a new connection with a whole handshake. @returns the logins a second too */
-async function whileLoggingIn(
-  { address, login }: { address: string; login: Login },
-  load: Promise<LoadResult>,
-): Promise<[LoadResult, number]> {
-  const logins: Promise<void>[] = []
-  const startedAt = performance.now()
-  for (let result: LoadResult | undefined; ; ) {
-    if (result !== undefined) {
-      await Promise.all(logins)
-      return [result, (1000 * logins.length) / (performance.now() - startedAt)]
-    }
-    logins.push(WireClient.connect(address, login).then(client => client.close()))
-    const dueAt = startedAt + (1000 * logins.length) / LOGINS_A_SECOND
-    result = await Promise.race([load, sleep(Math.max(0, dueAt - performance.now()), undefined)])
+function joined(results: readonly LoadResult[]): LoadResult {
+  return {
+    messages: results.reduce((sum, { messages }) => sum + messages, 0),
+    elapsedMs: results.reduce((sum, { elapsedMs }) => sum + elapsedMs, 0),
+    latenciesMs: results.flatMap(({ latenciesMs }) => latenciesMs),
+  }
+}
+
+/** The process of run-logins.ts. */
+class LoginLoad implements Disposable {
+  /** The least of all turns. */
+  loginsASecond = Number.POSITIVE_INFINITY
+  readonly #child: ChildProcess
+  readonly #ready: Promise<unknown>
+
+  constructor(address: string, login: Login) {
+    this.#child = fork(PROGRAM, [JSON.stringify({ address, login })])
+    this.#ready = answerOf(this.#child)
+  }
+
+  async beside<T>(work: () => Promise<T>): Promise<T> {
+    await this.#ready
+    await this.#ask('begin')
+    const result = await work()
+    this.loginsASecond = Math.min(this.loginsASecond, (await this.#ask('end')) as number)
+    return result
+  }
+
+  #ask(message: string): Promise<unknown> {
+    this.#child.send(message)
+    return answerOf(this.#child)
+  }
+
+  [Symbol.dispose](): void {
+    this.#child.kill()
   }
 }

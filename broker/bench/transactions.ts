@@ -5,6 +5,7 @@ import { Latencies } from '../../bench/latencies.ts'
 import type { Round } from '../../bench/measure.ts'
 import { batchBytesAt, lastOffsetAt } from '../src/protocol/record-batch.ts'
 import { batchBytes } from '../test/batches.ts'
+import { inTurns } from './in-turns.ts'
 import { LARGE, SINGLE } from './load.ts'
 import { ownGenerator } from './own-generator.ts'
 import { ownBroker, type Running, type Subject } from './subjects.ts'
@@ -169,7 +170,7 @@ export function transactionCommit(context: BenchContext): Variant[] {
 
 /** Reads the same log from the tail cache with both isolation levels, in turns. */
 export function committedReads(context: BenchContext): Variant[] {
-  const [transactions, batchMessages, turns] = context.isSmall ? [10, 1, 1] : [100, 128, 6]
+  const [transactions, batchMessages, turns] = context.isSmall ? [10, 1, 1] : [100, 128, 15]
   const batch = batchOf(batchMessages, LARGE.messageBytes)
   const run = async (broker: Running, aborted: number, must: number): Promise<Round> => {
     const topic = await broker.newTopic('measured', PARTITIONS.length)
@@ -180,18 +181,18 @@ export function committedReads(context: BenchContext): Variant[] {
     }
     const all = transactions * PARTITIONS.length * batchMessages
     const messages = [all, (all * (10 - aborted)) / 10]
-    const [answers, timesMs] = [new Answers(), [0, 0]]
+    const answers = new Answers()
     const end = transactions * (batchMessages + 1)
-    await withClient(broker.address, async client => {
-      // Turn 0 warms up.
-      for (let turn = 0; turn <= turns; turn++) {
-        for (const level of turn % 2 === 0 ? [0, 1] : [1, 0]) {
-          const startedAt = performance.now()
-          answers.expect(await readTo(client, topic, end, level), messages[level])
-          if (turn > 0) timesMs[level] += performance.now() - startedAt
-        }
+    const turnsMs = await withClient(broker.address, client => {
+      const timeOf = async (level: number): Promise<number> => {
+        const startedAt = performance.now()
+        answers.expect(await readTo(client, topic, end, level), messages[level])
+        return performance.now() - startedAt
       }
+      return inTurns(turns, [() => timeOf(0), () => timeOf(1)])
     })
+    // Medians: one slow turn would hide a difference of a twentieth.
+    const timesMs = turnsMs.map(side => turns * side.sort((a, b) => a - b)[turns >> 1])
     const ratio = messages[1] / timesMs[1] / (messages[0] / timesMs[0])
     const details = { [`of read_uncommitted (must: ${must})`]: ratio }
     return { operations: turns * messages[1], elapsedMs: timesMs[1], answers, details }

@@ -8,7 +8,7 @@ import { APIS, type ApiName, type RequestOf, type ResponseOf } from '../src/prot
 import { ERROR } from '../src/protocol/errors.ts'
 import { type Message, NO_UUID } from '../src/protocol/schema.ts'
 import { WireReader, WireWriter } from '../src/protocol/wire.ts'
-import { LOGINS, type Login, type Sasl, sendTokens, tlsOf } from './login.ts'
+import { contextOf, LOGINS, type Login, type Sasl, sendTokens } from './login.ts'
 
 /** Asks ListOffsets for the end of a partition. */
 export const END = { currentLeaderEpoch: -1, timestamp: -1, maxNumOffsets: 1 }
@@ -44,9 +44,9 @@ export class WireClient implements Disposable {
     login: Login | undefined = LOGINS.get(address),
   ): Promise<WireClient> {
     const [, host, port] = /^\[?(.*?)\]?:(\d+)$/.exec(address) ?? []
-    const [place, tls] = [{ host, port: Number(port) }, tlsOf(login)]
-    const socket = tls ? connectTls({ ...place, ...tls }) : connect(place)
-    await once(socket.setNoDelay(true), tls ? 'secureConnect' : 'connect')
+    const [place, secureContext] = [{ host, port: Number(port) }, login && contextOf(login)]
+    const socket = secureContext ? connectTls({ ...place, secureContext }) : connect(place)
+    await once(socket.setNoDelay(true), secureContext ? 'secureConnect' : 'connect')
     const client = new WireClient(socket)
     try {
       if (login?.sasl !== undefined) await client.#logIn(login.sasl)
