@@ -30,7 +30,7 @@ const CASES = {
   ...{ txn: 2, 'txn-older': 2, 'txn-many': 2 },
   ...{ 'txn-produce': 3, 'txn-commit': 1, 'txn-consume': 2 },
   compaction: 1,
-  ...{ tls: 2, logins: 2 },
+  ...{ tls: 2, logins: 3 },
   groups: 3,
   acls: 1,
   ...{ 'cluster-produce': 2, killed: 1, stopped: 1, 'cluster-start': 2 },

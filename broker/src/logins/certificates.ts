@@ -5,7 +5,7 @@ import { readBytes } from 'waymark/internal'
 import { invalid } from '../checks.ts'
 import type { CheckedTls } from './listener-options.ts'
 
-/** Node prefers AES-128 only in TLS 1.2. It takes a sixth less time than AES-256. */
+/** Node prefers AES-128 only in TLS 1.2. It takes less CPU time than AES-256. */
 const FASTEST_CIPHER = 'TLS_AES_128_GCM_SHA256'
 
 /**

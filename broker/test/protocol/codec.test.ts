@@ -7,7 +7,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
 import type { ApiName } from '../../src/protocol/apis.ts'
-import { ProtocolError, WireReader } from '../../src/protocol/wire.ts'
+import { ProtocolError, WireReader, WireWriter } from '../../src/protocol/wire.ts'
 import { contentOf, decode, encode, labelOf, MESSAGES, messageOf } from './contents.ts'
 
 const TIMEOUT = { timeout: 120_000 }
@@ -20,6 +20,12 @@ function read(api: ApiName, version: number, hex: string): unknown {
 function refuses(api: ApiName, version: number, hex: string, message: RegExp): void {
   assert.throws(() => read(api, version, hex), { name: 'ProtocolError', message })
 }
+
+test('text that is no uuid is refused, so no old memory is sent in its place', () => {
+  for (const text of ['', '00112233', 'x0112233-4455-6677-8899-aabbccddeeff']) {
+    assert.throws(() => new WireWriter().uuid(text), /is no uuid$/)
+  }
+})
 
 test('all messages are read as they were written', TIMEOUT, () => {
   for (const message of MESSAGES) {
