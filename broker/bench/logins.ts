@@ -129,7 +129,7 @@ function joined(results: readonly LoadResult[]): LoadResult {
 
 /** The process of run-logins.ts. */
 class LoginLoad implements Disposable {
-  /** The least of all turns. */
+  /** The lowest rate of logins that any turn has reached. */
   loginsASecond = Number.POSITIVE_INFINITY
   readonly #child: ChildProcess
   readonly #ready: Promise<unknown>

@@ -191,7 +191,7 @@ export function committedReads(context: BenchContext): Variant[] {
       }
       return inTurns(turns, [() => timeOf(0), () => timeOf(1)])
     })
-    // Medians: one slow turn would hide a difference of a twentieth.
+    // The median turn counts: in a sum, one slow turn would hide a difference of a twentieth.
     const timesMs = turnsMs.map(side => turns * side.sort((a, b) => a - b)[turns >> 1])
     const ratio = messages[1] / timesMs[1] / (messages[0] / timesMs[0])
     const details = { [`of read_uncommitted (must: ${must})`]: ratio }

@@ -261,7 +261,7 @@ export class GroupsPartition {
 
   // ---------------------------------------------------------------- offsets
 
-  /** A transaction's offsets have this time. When it ends, they must not replace later commits. */
+  /** Notes the time of a transaction's offsets, so that later commits get no earlier time. */
   onHold(time: number): void {
     this.#heldTime = Math.max(this.#heldTime, time)
   }

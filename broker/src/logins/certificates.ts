@@ -5,7 +5,7 @@ import { readBytes } from 'waymark/internal'
 import { invalid } from '../checks.ts'
 import type { CheckedTls } from './listener-options.ts'
 
-/** Node prefers AES-128 only in TLS 1.2. It takes less CPU time than AES-256. */
+/** AES-128 takes less CPU time than AES-256, which Node prefers in TLS 1.3. */
 const FASTEST_CIPHER = 'TLS_AES_128_GCM_SHA256'
 
 /**
@@ -33,7 +33,7 @@ export function readCertificates(tls: CheckedTls, name: string): SecureContextOp
   return options
 }
 
-/** The process's list, which `--tls-cipher-list` sets, with the fastest first if it is there. */
+/** The ciphers that Node allows (`--tls-cipher-list`). The fastest of all moves to the front. */
 function ciphers(): string {
   const all = nodeTls.DEFAULT_CIPHERS.split(':')
   const others = all.filter(name => name !== FASTEST_CIPHER)

@@ -12,7 +12,7 @@ import { clock, type Timer } from 'waymark/internal'
 
 const FRAME_BYTES_MAX = 64 * 1024
 const SIZE_BYTES = 4
-/** Without a reason, abort() makes an error with a stack for every connection that ends. */
+/** All connections abort with this error: a new one for each would cost a stack trace. */
 const ENDED = new DOMException('the connection has ended', 'AbortError')
 
 /** The values of the label `reason` in docs/metrics.md. */

@@ -179,7 +179,7 @@ export class WireWriter {
 
   uuid(value: string): void {
     const at = this.#reserve(16)
-    // The memory is not zeroed, so text that is no uuid must not leave a part of it as it is.
+    // The buffer is not zeroed: after a short write, its old bytes would reach the client.
     const written = this.#bytes.write(value.replaceAll('-', ''), at, 16, 'hex')
     if (written < 16) throw new Error(`${JSON.stringify(value)} is no uuid`)
   }

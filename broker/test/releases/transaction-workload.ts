@@ -1,4 +1,4 @@
-/** What is written to a released broker for its kept store `transactions`, and how that is read. */
+/** Fills a released broker for the kept store `transactions`, which transactions.test.ts reads. */
 import assert from 'node:assert/strict'
 import { ConsumerMember, settle } from '../../bench/consumer-member.ts'
 import { withClient } from '../../bench/wire-client.ts'
