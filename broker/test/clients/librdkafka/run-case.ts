@@ -15,6 +15,8 @@ export interface SuiteSettings {
   readonly groupProtocol: string
   /** The brokers are Apache Kafka's. */
   readonly isKafka: boolean
+  /** The contexts of librdkafka's `debug`, such as `cgrp,protocol`. */
+  readonly debug: string | undefined
   readonly signal: AbortSignal
 }
 
@@ -26,7 +28,7 @@ export async function runCase(
   name: string,
   broker: string,
   folder: string,
-  { groupProtocol, isKafka, signal }: SuiteSettings,
+  { groupProtocol, isKafka, debug, signal }: SuiteSettings,
 ): Promise<string | undefined> {
   const { test, part, listener = 'plaintext' } = parseCase(name)
   await writeTools(folder)
@@ -35,6 +37,7 @@ export async function runCase(
     `bootstrap.servers=${broker}`,
     'test.timeout.multiplier=2',
     'test.topic.random=true',
+    ...(debug === undefined ? [] : [`debug=${debug}`]),
     ...settings.config,
   ]
   await writeFile(join(folder, 'tests/test.conf'), `${config.join('\n')}\n`)
@@ -60,7 +63,10 @@ export async function runCase(
     killSignal: 'SIGKILL',
     signal,
   })
-  const [code, killedBy] = await once(child, 'exit').finally(() => log.close())
+  const [code, killedBy] = await once(child, 'exit')
+    .catch(error => (signal.aborted ? [] : Promise.reject(error)))
+    .finally(() => log.close())
+  if (signal.aborted) return 'it was still running when the suite was stopped'
 
   const output = await readFile(join(folder, 'log'), 'latin1')
   if (code !== 0) {

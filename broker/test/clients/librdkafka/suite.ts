@@ -17,6 +17,7 @@ import { runCase } from './run-case.ts'
 const JOBS = 8
 const JOBS_MAX = 64
 const BROKERS_MAX = 15
+const REPEATS_MAX = 1000
 /** The tests expect so many in a topic that is created by asking for it. */
 const PARTITIONS = 4
 /** Test 0077 waits 20 s for a compaction. */
@@ -32,6 +33,8 @@ const { values, positionals } = parseArgs({
     'group-protocol': { type: 'string', default: 'classic' },
     kafka: { type: 'boolean', default: false },
     jobs: { type: 'string', default: String(JOBS) },
+    repeat: { type: 'string', default: '1' },
+    debug: { type: 'string' },
   },
   allowPositionals: true,
 })
@@ -50,6 +53,7 @@ if (groupProtocol !== 'classic' && groupProtocol !== 'consumer') {
   refuse(`--group-protocol must be classic or consumer, not '${groupProtocol}'`)
 }
 const jobs = countOf('--jobs', values.jobs, JOBS_MAX)
+const repeats = countOf('--repeat', values.repeat, REPEATS_MAX)
 const brokers = countOf('--cluster', values.cluster ?? '1', BROKERS_MAX)
 
 function refuse(message: string): never {
@@ -70,6 +74,8 @@ const folder = await mkdtemp(join(tmpdir(), 'librdkafka-suite-'))
 const data = join(folder, 'data')
 const started: { close(): Promise<void> }[] = []
 const counts = { passed: 0, failed: 0, skipped: 0 }
+let begun = 0
+let wasStopped = false
 
 /** @returns their addresses */
 async function startBrokers(autoCreateTopics: boolean): Promise<string> {
@@ -130,8 +136,8 @@ async function report(name: string, address: string | undefined): Promise<void> 
     return
   }
   const startedAt = performance.now()
-  const caseFolder = join(folder, name.replace(/\W+/g, '-'))
-  const settings = { groupProtocol, isKafka, signal: interruption.signal }
+  const caseFolder = join(folder, `${name.replace(/\W+/g, '-')}.${++begun}`)
+  const settings = { groupProtocol, isKafka, debug: values.debug, signal: interruption.signal }
   const failure = await runCase(name, address, caseFolder, settings)
   const title = `${name} (${Math.round((performance.now() - startedAt) / 1000)} s)`
   counts[failure === undefined ? 'passed' : 'failed']++
@@ -145,16 +151,20 @@ try {
   const guarded = isOwn && !isKafka ? await startGuarded() : undefined
   const runAll = async (queue: string[]): Promise<void> => {
     for (let name = queue.shift(); name !== undefined; name = queue.shift()) {
+      if (interruption.signal.aborted) return
       const { listener } = parseCase(name)
       const open = WITHOUT_AUTO_CREATE.includes(name) ? refusing : creating
       await report(name, listener === undefined ? open : guarded?.(listener))
     }
   }
   const named = positionals.length > 0 ? [...new Set(positionals.flatMap(casesOf))] : CASES
-  const chosen = named.filter(name => groupProtocol === 'classic' || !CLASSIC_ONLY.includes(name))
+  const chosen = named
+    .filter(name => groupProtocol === 'classic' || !CLASSIC_ONLY.includes(name))
+    .flatMap(name => Array<string>(repeats).fill(name))
   const together = chosen.filter(name => !ALONE.includes(name))
   await Promise.all(Array.from({ length: jobs }, () => runAll(together)))
   await runAll(chosen.filter(name => ALONE.includes(name)))
+  wasStopped = interruption.signal.aborted
 } finally {
   // After an error, other cases are still running.
   interruption.abort()
@@ -162,4 +172,5 @@ try {
   await rm(counts.failed > 0 ? data : folder, { recursive: true, force: true })
 }
 console.log(`${counts.passed} passed, ${counts.failed} failed, ${counts.skipped} skipped`)
-process.exitCode = counts.failed > 0 ? 1 : 0
+if (wasStopped) console.log('The suite was stopped before its end.')
+process.exitCode = counts.failed > 0 || wasStopped ? 1 : 0
