@@ -11,6 +11,7 @@ const LOSS_INTERVAL = 3
 export class LossyProxy implements AsyncDisposable {
   readonly #server: Server
   readonly #sockets = new Set<Socket>()
+  readonly #toBroker = new Set<Socket>()
   #answers = 0
   /** How many answers were lost. */
   losses = 0
@@ -30,8 +31,21 @@ export class LossyProxy implements AsyncDisposable {
     return (this.#server.address() as AddressInfo).port
   }
 
+  /** Holds back the answers on the connections that are open now. New connections work. */
+  stall(): Disposable {
+    const stalled = [...this.#toBroker]
+    for (const socket of stalled) socket.pause()
+    return {
+      [Symbol.dispose](): void {
+        for (const socket of stalled) socket.resume()
+      },
+    }
+  }
+
   #join(client: Socket, broker: Socket): void {
+    this.#toBroker.add(broker)
     const cut = (): void => {
+      this.#toBroker.delete(broker)
       for (const socket of [client, broker]) {
         socket.destroy()
         this.#sockets.delete(socket)

@@ -9,6 +9,7 @@
  *     A heartbeat that changes nothing writes nothing.
  *  4. Targets change only with the epoch of the assignment.
  *  5. A heartbeat that the group refuses changes nothing.
+ *  6. A member that lags behind its answers catches up before its next step (unreported.ts).
  *
  * A group does no I/O: clock, timers, topics and storage are passed in.
  */
@@ -24,6 +25,7 @@ import { areEqual, countOf, PartitionMap } from './partition-map.ts'
 import { Roster } from './roster.ts'
 import { bytesOf, checkSize } from './sizes.ts'
 import { findTopics, type TopicSource, type TopicsSeen } from './subscriptions.ts'
+import { Unreported } from './unreported.ts'
 
 /** As in Kafka, whose first member therefore gets the epoch 2. */
 const FIRST_EPOCH = 1
@@ -58,7 +60,7 @@ export interface HeartbeatAnswer {
   readonly memberId: string
   readonly memberEpoch: number
   readonly heartbeatIntervalMs: number
-  /** null: it has not changed. */
+  /** null: the member has reported this assignment. */
   readonly assignment: { topicPartitions: Share[] } | null
 }
 
@@ -75,6 +77,7 @@ export class ConsumerGroup {
   /** The ids of members that are there and do not have their targets yet, and of those away. */
   readonly #moving = new Set<string>()
   readonly #away = new Set<string>()
+  readonly #unreported = new Unreported()
   /** By member id: the functions that stop the timers of sessions, and of revocations. */
   readonly #sessions = new Map<string, () => void>()
   readonly #revocations = new Map<string, () => void>()
@@ -98,6 +101,7 @@ export class ConsumerGroup {
     this.#assignor = (row?.consumer && row.protocol) ?? DEFAULT_ASSIGNOR
     for (const member of members) {
       this.#keep(member)
+      this.#unreported.add(member.memberId, env.now())
       this.#startSession(member.memberId)
     }
   }
@@ -214,13 +218,19 @@ export class ConsumerGroup {
     if (sent !== old) this.#update(old, sent)
     else if (hasNews || this.state === 'Assigning') this.#followTopics(old)
     let member = roster.expect(memberId)
-    if (this.#moving.has(memberId)) {
+    const [unreported, now] = [this.#unreported, this.#env.now()]
+    if (isJoin) unreported.delete(memberId)
+    else unreported.noteReport(member, owned)
+    if (this.#moving.has(memberId) && !unreported.mustWait(member, now)) {
       const next = roster.advance(member, this.#assignmentEpoch, owned)
       if (next !== member) member = this.#put({ ...next, previousEpoch: memberEpoch })
     }
     this.#startSession(memberId)
     const { heartbeatMs } = this.#env.times()
-    const isTold = isComplete(request) || !areEqual(member.assigned, old.assigned)
+    const hasChanged = !areEqual(member.assigned, old.assigned)
+    if (hasChanged || isJoin) unreported.add(memberId, now)
+    unreported.noteReport(member, owned)
+    const isTold = isComplete(request) || hasChanged || unreported.has(memberId)
     return {
       ...{ memberId, memberEpoch: member.epoch },
       heartbeatIntervalMs: this.#moving.has(memberId)
@@ -320,6 +330,7 @@ export class ConsumerGroup {
     this.#roster.remove(member)
     this.#moving.delete(memberId)
     this.#away.delete(memberId)
+    this.#unreported.delete(memberId)
     this.#setTimer(this.#sessions, memberId, undefined)
     this.#setTimer(this.#revocations, memberId, undefined)
     this.#changes.add(memberId)

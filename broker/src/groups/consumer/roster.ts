@@ -79,6 +79,7 @@ export class Roster {
 
   /**
    * A member that has missed an answer may have the epoch before, if it owns no other's partition.
+   * One that names no partitions has those of its last report, which earned it the new epoch.
    * @throws KafkaError FENCED_MEMBER_EPOCH, and the errors of expect()
    */
   expectCurrent(request: ConsumerHeartbeat): Consumer {
@@ -86,9 +87,7 @@ export class Roster {
     const member = this.expect(request.memberId, request.instanceId)
     if (memberEpoch === member.epoch) return member
     const isPrevious = memberEpoch === member.previousEpoch && memberEpoch < member.epoch
-    if (isPrevious && owned !== null && new PartitionMap(member.assigned).hasAll(owned)) {
-      return member
-    }
+    if (isPrevious && new PartitionMap(member.assigned).hasAll(owned ?? [])) return member
     const message = `the member has the epoch ${member.epoch}, not ${memberEpoch}; join again`
     throw new KafkaError(ERROR.FENCED_MEMBER_EPOCH, message)
   }

@@ -3,6 +3,7 @@ import type { Client } from '../client.ts'
 import { testGaps } from './gaps.ts'
 import { testGroups } from './groups.ts'
 import { testHoles } from './holes.ts'
+import { testLateHeartbeats } from './late-heartbeats.ts'
 import { testLargestMessage, testManyPartitions } from './limits.ts'
 import { testLostAnswers } from './lost-answers.ts'
 import { type Pair, testMessages } from './messages.ts'
@@ -19,6 +20,7 @@ export function testClients(clients: readonly Client[], pairs: readonly Pair[]):
   testMessages(pairs)
   testManyPartitions(clients)
   testGroups(clients)
+  testLateHeartbeats(clients)
   testGaps(clients)
   testHoles(clients)
   testTransactions(clients)

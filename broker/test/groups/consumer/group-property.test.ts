@@ -1,6 +1,7 @@
 /**
  * Members come, go and die at random, answers and writes are lost, topics change, and the
- * coordinator moves. Whatever happens:
+ * coordinator moves. Like librdkafka, half of the members send only what has changed, also after a
+ * lost answer, and some report a new partition one heartbeat late. Whatever happens:
  *  - no two members that the group knows own a partition, by its rows or by their own account;
  *  - a member gets a new epoch only when it owns nothing outside its assignment;
  *  - each answer is in the rows when the member gets it;
@@ -8,8 +9,9 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { isDeepStrictEqual } from 'node:util'
 import fc from 'fast-check'
-import type { ConsumerMember } from '../../../bench/consumer-member.ts'
+import type { ConsumerMember, HeartbeatFields } from '../../../bench/consumer-member.ts'
 import type { Share } from '../../../src/groups/consumer/member-rows.ts'
 import { areEqual, PartitionMap } from '../../../src/groups/consumer/partition-map.ts'
 import { loadPatterns } from '../../../src/groups/consumer/patterns.ts'
@@ -22,12 +24,14 @@ const NAMES = ['t', 'u', 'v']
 const ACTIONS = [
   ...(['start', 'start', 'beat', 'beat', 'beat', 'beat', 'lose', 'dawdle', 'leave'] as const),
   ...(['die', 'subscribe', 'grow', 'delete', 'move', 'failBefore', 'failAfter', 'wait'] as const),
+  ...(['lag', 'lag'] as const),
 ]
 /** The errors that clients know what to do about. */
 const EXPECTED: readonly number[] = [
   ...[ERROR.NONE, ERROR.UNKNOWN_MEMBER_ID, ERROR.FENCED_MEMBER_EPOCH],
   ...[ERROR.COORDINATOR_NOT_AVAILABLE, ERROR.UNRELEASED_INSTANCE_ID],
 ]
+const OPTIONAL = ['subscribedTopicNames', 'subscribedTopicRegex', 'topicPartitions'] as const
 
 const step = fc.record({
   action: fc.constantFrom(...ACTIONS),
@@ -50,6 +54,10 @@ function assertDistinct(keys: readonly string[]): void {
 class World {
   readonly fake = new FakeCoordinator({ t: 3, u: 5 })
   readonly members = new Map<number, ConsumerMember>()
+  /** The terse members, with the fields of their last heartbeat that was answered. */
+  readonly #answered = new Map<ConsumerMember, HeartbeatFields>()
+  /** The members that take new partitions while their next heartbeat is under way, with its list. */
+  readonly #lagging = new Map<ConsumerMember, Share[]>()
   #starts = 0
 
   async do({ action, place, names, pattern, assignor }: Step): Promise<void> {
@@ -59,21 +67,48 @@ class World {
     const name = NAMES[place % NAMES.length]
     if (action === 'start' && member === undefined) {
       const fields = { instanceId: place % 2 ? `i${place}` : null, serverAssignor: assignor }
-      members.set(place, fake.member(`m${this.#starts++}`, { ...subscription, ...fields }))
+      const started = fake.member(`m${this.#starts++}`, { ...subscription, ...fields })
+      members.set(place, started)
+      if (this.#starts % 2) this.#answered.set(started, {})
     }
     if (action === 'start' || action === 'beat') await this.beat(members.get(place))
-    else if (action === 'lose') await member?.ask()
+    else if (action === 'lose') await member?.ask(this.#nextHeartbeat(member)[1])
     else if (action === 'dawdle') await this.beat(member, true)
+    else if (action === 'lag') await this.#lag(member)
     else if (action === 'subscribe') Object.assign(member?.fields ?? {}, subscription)
     else if (action === 'grow') fake.topics.set(name, (fake.topics.get(name)?.partitions ?? 0) + 2)
     else if (action === 'delete') fake.topics.delete(name)
     else if (action === 'move') fake.move()
-    else if (action === 'wait') await fake.clock.pass((place * TIMES.sessionMs) / 5)
+    else if (action === 'wait') await this.wait((place * TIMES.sessionMs) / 5)
     else if (action === 'failBefore' || action === 'failAfter') this.#failOnce(action)
     else {
       members.delete(place)
       if (action === 'leave') await member?.ask({ memberEpoch: place % 2 ? -2 : -1 })
     }
+  }
+
+  /** No member lags for longer than the group waits. */
+  async wait(ms: number): Promise<void> {
+    this.#lagging.clear()
+    await this.fake.clock.pass(ms)
+  }
+
+  async #lag(member: ConsumerMember | undefined): Promise<void> {
+    if (member === undefined) return
+    const { owned } = member
+    await this.beat(member)
+    if (new PartitionMap(member.owned).hasAll(owned)) this.#lagging.set(member, owned)
+  }
+
+  /** @returns the fields as the member means them, and as it sends them */
+  #nextHeartbeat(member: ConsumerMember): [HeartbeatFields, HeartbeatFields] {
+    const fields = { ...member.fields, topicPartitions: this.#lagging.get(member) ?? member.owned }
+    this.#lagging.delete(member)
+    const last = this.#answered.get(member)
+    if (last === undefined || member.epoch === 0) return [fields, fields]
+    const same = OPTIONAL.filter(name => isDeepStrictEqual(last[name], fields[name]))
+    const leftOut = Object.fromEntries(same.map(name => [name, null]))
+    return [fields, { ...fields, rebalanceTimeoutMs: -1, ...leftOut }]
   }
 
   #failOnce(when: 'failBefore' | 'failAfter'): void {
@@ -90,8 +125,10 @@ class World {
     const { owned, fields } = member
     // The group may have given it an epoch already whose answer was lost.
     const epoch = this.fake.group.members().find(one => one.memberId === fields.memberId)?.epoch
-    const { errorCode, memberId } = await member.beat()
+    const [meant, sent] = this.#nextHeartbeat(member)
+    const { errorCode, memberId } = await member.beat(sent)
     assert.ok(EXPECTED.includes(errorCode), `error ${errorCode}`)
+    if (this.#answered.has(member)) this.#answered.set(member, errorCode ? {} : meant)
     if (errorCode !== ERROR.NONE) return
     const stored = this.fake.stored().find(row => row.memberId === memberId)
     assert.ok(stored?.epoch === member.epoch && areEqual(stored.assigned, member.owned))
@@ -125,7 +162,7 @@ async function check(steps: readonly Step[]): Promise<void> {
   const alive = [...world.members.values()]
   // The sessions of the dead end in the first rounds.
   for (let round = 0; round < 10; round++) {
-    await fake.clock.pass(TIMES.sessionMs / 3)
+    await world.wait(TIMES.sessionMs / 3)
     for (const member of alive) await world.beat(member)
     world.check()
   }

@@ -5,6 +5,7 @@ import { setImmediate } from 'node:timers/promises'
 import { type ConsumerMember, REBALANCE_MS, settle } from '../../../bench/consumer-member.ts'
 import { checkTransactionalCommit } from '../../../src/groups/any-group.ts'
 import { loadPatterns } from '../../../src/groups/consumer/patterns.ts'
+import { REPORT_MS } from '../../../src/groups/consumer/unreported.ts'
 import { ERROR, KafkaError } from '../../../src/protocol/errors.ts'
 import { FakeCoordinator } from './fake-coordinator.ts'
 import { TIMES } from './fake-topics.ts'
@@ -43,6 +44,7 @@ test('a partition moves only when its member has given it up', async () => {
   const [a, b] = [fake.member('a'), fake.member('b')]
   assert.equal((await a.beat()).heartbeatIntervalMs, TIMES.heartbeatMs)
   assert.deepEqual([a.epoch, a.partitions, fake.group.state], [2, [0, 1, 2, 3], 'Stable'])
+  await a.beat()
 
   assert.equal((await b.beat()).heartbeatIntervalMs, 200)
   assert.deepEqual([b.epoch, b.partitions, fake.group.state], [3, [], 'Reconciling'])
@@ -154,12 +156,67 @@ test('the epoch before is accepted after lost answers, and any other is fenced',
     fake.topics.set('t', size)
     assert.equal(await codeOf(a.ask()), ERROR.NONE)
   }
-  const wrong = [{ memberEpoch: 2 }, { memberEpoch: 6 }, BRIEF, { topicPartitions: b.owned }]
+  const wrong = [{ memberEpoch: 2 }, { memberEpoch: 6 }, { topicPartitions: b.owned }]
   for (const fields of wrong) assert.equal(await codeOf(a.ask(fields)), ERROR.FENCED_MEMBER_EPOCH)
   await a.beat()
   assert.deepEqual([a.epoch, a.partitions.length], [5, 4])
   const rejoined = await a.ask({ memberEpoch: 0, topicPartitions: [] })
   assert.deepEqual([rejoined.memberEpoch, rejoined.assignment?.topicPartitions], [5, a.owned])
+})
+
+test('a member that says nothing new hears again what it has missed, until it reports', async () => {
+  const [fake, a, b] = await pair()
+  for (const isMoved of [false, true]) {
+    const size = a.partitions.length + 1
+    fake.topics.set('t', 2 * size)
+    await a.ask(BRIEF)
+    if (isMoved) fake.move()
+    assert.equal(await codeOf(a.beat(BRIEF)), ERROR.NONE)
+    assert.equal(a.partitions.length, size)
+    assert.notEqual((await a.beat(BRIEF)).assignment, null)
+    assert.equal((await a.beat({ ...BRIEF, topicPartitions: a.owned })).assignment, null)
+    assert.equal((await a.beat(BRIEF)).assignment, null)
+    await settle(b)
+  }
+
+  await fake.member('c').beat()
+  await b.ask(BRIEF)
+  await b.beat(BRIEF)
+  await a.ask(BRIEF)
+  await a.beat(BRIEF)
+  assert.deepEqual(
+    [a.partitions.length, b.partitions.length],
+    [3, 3],
+    'both have missed a revocation',
+  )
+})
+
+test('a partition that a member may still be taking goes to no other member', async () => {
+  const fake = new FakeCoordinator()
+  const [a, b] = [fake.member('a'), fake.member('b')]
+  await a.beat()
+  for (const notYet of [{ topicPartitions: [] }, BRIEF, { topicPartitions: [] }]) {
+    await b.beat()
+    await a.beat(notYet)
+    await b.beat()
+    assert.deepEqual([a.partitions, b.partitions], [[0, 1, 2, 3], []])
+  }
+  await settle(a, b)
+  assert.deepEqual(b.partitions, [2, 3])
+})
+
+test('a member that never reports its partitions holds them up only for a while', async () => {
+  const fake = new FakeCoordinator()
+  const [a, b] = [fake.member('a'), fake.member('b')]
+  for (const member of [a, b]) await member.beat()
+  const counts = []
+  for (const ms of [REPORT_MS - 1, 1]) {
+    await fake.clock.pass(ms)
+    await a.beat({ topicPartitions: [] })
+    await b.beat()
+    counts.push(b.partitions.length)
+  }
+  assert.deepEqual(counts, [0, 2])
 })
 
 test('an older epoch commits only partitions that the member has had since then', async () => {

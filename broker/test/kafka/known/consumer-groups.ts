@@ -5,9 +5,11 @@ import { createTopic } from '../sequences/common.ts'
 import { firstHeartbeat } from '../sequences/consumer-groups.ts'
 import { AT_ONCE, join } from '../sequences/group-scenes.ts'
 import { joinRequest, subscription } from '../sequences/groups.ts'
-import { anyOf, codes, field, type Known } from './entry.ts'
+import { anyOf, codes, field, isSet, type Known } from './entry.ts'
 
 const { NONE } = ERROR
+/** The second heartbeat of a group's first member, which has nothing new to say. */
+const BRIEF = { memberId: 'a', memberEpoch: 2, rebalanceTimeoutMs: -1, topicPartitions: null }
 
 export const OF_CONSUMER_GROUPS: readonly Known[] = [
   {
@@ -23,6 +25,49 @@ export const OF_CONSUMER_GROUPS: readonly Known[] = [
       for (const memberId of ['a', 'b']) {
         await run.ask('ConsumerGroupHeartbeat', firstHeartbeat(groupId, memberId, [name]))
       }
+    },
+  },
+  {
+    apis: ['ConsumerGroupHeartbeat'],
+    when: 'the member has not reported its assignment yet',
+    kafka: 'sends the assignment once',
+    ours: 'sends it with each answer',
+    reason: 'librdkafka drops a late answer, and would never read its new partitions',
+    rule: field('assignment', null, isSet),
+    async example(run) {
+      const [groupId, { name }] = [run.name('group'), await createTopic(run)]
+      await run.ask('ConsumerGroupHeartbeat', firstHeartbeat(groupId, 'a', [name]))
+      await run.ask('ConsumerGroupHeartbeat', { groupId, ...BRIEF })
+    },
+  },
+  {
+    apis: ['ConsumerGroupHeartbeat'],
+    when: 'a member must give up a partition that it has not reported yet',
+    kafka: 'takes the partition at once',
+    ours: 'waits up to 5 s for the report',
+    reason: 'The member may be about to take the partition, which two members would then read',
+    rule: ({ path }) => ['assignment', 'memberEpoch'].includes(String(path[0])),
+    async example(run) {
+      const [groupId, { name }] = [run.name('group'), await createTopic(run)]
+      await run.ask('ConsumerGroupHeartbeat', firstHeartbeat(groupId, 'a', [name]))
+      const fields = { subscribedTopicNames: [], topicPartitions: [] }
+      await run.ask('ConsumerGroupHeartbeat', { groupId, ...BRIEF, ...fields })
+    },
+  },
+  {
+    apis: ['ConsumerGroupHeartbeat'],
+    when: 'a member has missed an epoch, and names no partitions',
+    kafka: 'FENCED_MEMBER_EPOCH',
+    ours: 'answers with the new epoch',
+    reason: 'librdkafka would give up all its partitions for one late answer',
+    rule: codes(ERROR.FENCED_MEMBER_EPOCH, NONE),
+    async example(run) {
+      const [groupId, { name }] = [run.name('group'), await createTopic(run)]
+      const first = await run.ask('ConsumerGroupHeartbeat', firstHeartbeat(groupId, 'a', [name]))
+      const topicPartitions = first?.assignment?.topicPartitions ?? []
+      const fields = { subscribedTopicNames: [name, run.name('missing')], topicPartitions }
+      await run.ask('ConsumerGroupHeartbeat', { groupId, ...BRIEF, ...fields })
+      await run.ask('ConsumerGroupHeartbeat', { groupId, ...BRIEF })
     },
   },
   {
