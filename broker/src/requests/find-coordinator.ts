@@ -8,9 +8,9 @@
 import { clock, sleep } from 'waymark/internal'
 import { type BrokerAddress, brokersOf } from '../cluster/brokers.ts'
 import { ERROR, KafkaError } from '../protocol/errors.ts'
+import { KEY_TYPE } from '../protocol/messages/groups.ts'
 import type { BrokerContext, Client, Handler } from './context.ts'
 
-const KEY_TYPE = { GROUP: 0, TRANSACTION: 1 } as const
 /** A request waits so long for an election: some clients do not ask again after NOT_COORDINATOR. */
 const ELECTION_MS = 2000
 const LOOK_AGAIN_MS = 20

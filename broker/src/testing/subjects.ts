@@ -1,11 +1,11 @@
 /** The topics and groups that the requests of each API name. Faults choose requests by them. */
 import type { ApiName, RequestOf } from '../protocol/apis.ts'
+import { KEY_TYPE } from '../protocol/messages/groups.ts'
 import { NO_UUID } from '../protocol/schema.ts'
 import type { Request } from '../requests/context.ts'
 import type { TopicRegistry } from '../topics/registry.ts'
 
 const TOPIC_RESOURCE = 2
-const GROUP_KEY_TYPE = 0
 
 /** An id counts before the name. */
 interface NamedTopic {
@@ -45,7 +45,7 @@ export const SUBJECTS: { readonly [N in ApiName]: Subjects<RequestOf<N>> } = {
   },
   FindCoordinator: {
     group: ({ key, keyType, coordinatorKeys }) =>
-      keyType === GROUP_KEY_TYPE ? [key, ...coordinatorKeys] : [],
+      keyType === KEY_TYPE.GROUP ? [key, ...coordinatorKeys] : [],
   },
   JoinGroup: OF_GROUP,
   Heartbeat: OF_GROUP,

@@ -16,6 +16,9 @@ import {
   until,
 } from '../schema.ts'
 
+/** The kinds of keys in FindCoordinator. */
+export const KEY_TYPE = { GROUP: 0, TRANSACTION: 1 } as const
+
 export const findCoordinatorRequest = message(
   { api: 10, versions: [0, 5], flexibleFrom: 3 },
   {

@@ -3,12 +3,12 @@
 import { OPERATION, RESOURCE } from '../../acls/codes.ts'
 import type { RequestOf, ResponseOf } from '../../protocol/apis.ts'
 import { ERROR } from '../../protocol/errors.ts'
+import { KEY_TYPE } from '../../protocol/messages/groups.ts'
 import type { Access, Denial, RuleOf } from './access.ts'
 
 const { DELETE, DESCRIBE, READ } = OPERATION
 const { GROUP, TOPIC } = RESOURCE
 
-const KEY_TYPE = { GROUP: 0, TRANSACTION: 1 } as const
 /** From these versions on, a request has a list of keys or groups instead of one. */
 const LISTS_FROM = { FindCoordinator: 4, OffsetFetch: 8 } as const
 
