@@ -25,6 +25,7 @@ export const WITHOUT_AUTO_CREATE: readonly string[] = ['0045-noautocreate', '010
  * Nothing runs beside these. They measure time, but for 0033: if deleting its topics takes long,
  * its consumer asks for one of them again, and so creates it. DescribeCluster takes the rights
  * on the cluster away for a while. 0055 is on the guarded brokers because their bucket is in memory.
+ * 0097 and 0115 fail if the broker answers while the client's thread waits for a core.
  */
 export const ALONE: readonly string[] = [
   '0001',
@@ -32,6 +33,7 @@ export const ALONE: readonly string[] = [
   '0038',
   '0125',
   '0127',
+  ...['0097@sasl_ssl', '0115@plaintext'],
   ...['0055@plaintext', '0081:DescribeCluster@sasl_ssl'],
 ]
 
@@ -57,12 +59,12 @@ export const CASES: readonly string[] = [
     DescribeConfigs DeleteRecords ListOffsets ListConsumerGroups DescribeConsumerGroups DeleteGroups
     ListConsumerGroupOffsets AlterConsumerGroupOffsets DeleteConsumerGroupOffsets`,
   ),
-  ...on('plaintext', words('0109 0115 0119')),
+  ...on('plaintext', words('0109 0119')),
   ...on('plaintext', parts('0081', 'CreateAcls DescribeAcls DeleteAcls')),
   // Here 0097 would expect a TLS alert for an untrusted certificate, and Node only closes.
   '0012@ssl',
   // The other part of 0135 needs share groups.
-  ...on('sasl_ssl', words('0097 0012 0135:do_test:')),
+  ...on('sasl_ssl', words('0012 0135:do_test:')),
   ...on('sasl_ssl', parts('0081', 'DescribeTopics with_authorized_ops UserScramCredentials')),
   ...WITHOUT_AUTO_CREATE,
   ...ALONE,

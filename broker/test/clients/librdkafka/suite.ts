@@ -22,6 +22,8 @@ const REPEATS_MAX = 1000
 const PARTITIONS = 4
 /** Test 0077 waits 20 s for a compaction. */
 const upkeep = { intervalMs: 5000 }
+/** Retention runs as often, and would delete the messages of 0052: they are dated 1970. */
+const topicDefaults = { 'retention.ms': -1 }
 /** The default of production: 0113 expects that no heartbeat falls between two new topics. */
 const consumerHeartbeatMs = 3000
 
@@ -82,7 +84,13 @@ async function startBrokers(autoCreateTopics: boolean): Promise<string> {
   if (isKafka) return await startKafka(autoCreateTopics)
   // Kafka's default: in a cluster, one member may need a second longer to reach the coordinator.
   const groupInitialDelayMs = brokers > 1 ? 3000 : 500
-  const options = { autoCreateTopics, partitions: PARTITIONS, groupInitialDelayMs, upkeep }
+  const options = {
+    autoCreateTopics,
+    partitions: PARTITIONS,
+    groupInitialDelayMs,
+    upkeep,
+    topicDefaults,
+  }
   const home = join(data, String(started.length))
   const objectStore = `file:${join(home, 'bucket')}`
   if (brokers > 1) {
