@@ -265,3 +265,28 @@ test('a retention that is raised during a pass deletes nothing', TIMEOUT, async 
   assert.equal(topics.get(topic.name)?.configs.retentionMs, -1)
   assert.equal((await scene.log(topic)).start, 0)
 })
+
+test('gather lets clients in between its lookups of many extents', TIMEOUT, async () => {
+  await using scene = await Scene.open()
+  const topic = await scene.topic(100)
+  for (let object = 0; object < 25; object++) {
+    await scene.upload(...Array.from({ length: 100 }, (_, i): Upload => [topic, i, batchOf(10)]))
+  }
+  const lookups: [count: number, isNewTurn: boolean][] = []
+  let isNewTurn = true
+  const findByOffsets: Metastore['findByOffsets'] = async (queries, ...rest) => {
+    lookups.push([queries.length, isNewTurn])
+    const answers = await scene.store.findByOffsets(queries, ...rest)
+    isNewTurn = false
+    setImmediate(() => {
+      isNewTurn = true
+    })
+    return answers
+  }
+  await scene.apply('gather', { ...scene.broker, store: withCalls(scene.store, { findByOffsets }) })
+  assert.deepEqual(
+    lookups,
+    [1000, 1000, 500].map(count => [count, true]),
+  )
+  await scene.expectWhole(topic)
+})
