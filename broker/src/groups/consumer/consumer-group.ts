@@ -217,20 +217,15 @@ export class ConsumerGroup {
     const hasNews = this.#seen?.revision !== this.#env.topics.revision
     if (sent !== old) this.#update(old, sent)
     else if (hasNews || this.state === 'Assigning') this.#followTopics(old)
-    let member = roster.expect(memberId)
-    const [unreported, now] = [this.#unreported, this.#env.now()]
-    if (isJoin) unreported.delete(memberId)
-    else unreported.noteReport(member, owned)
-    if (this.#moving.has(memberId) && !unreported.mustWait(member, now)) {
-      const next = roster.advance(member, this.#assignmentEpoch, owned)
-      if (next !== member) member = this.#put({ ...next, previousEpoch: memberEpoch })
-    }
+    const member = this.#step(roster.expect(memberId), request)
     this.#startSession(memberId)
     const { heartbeatMs } = this.#env.times()
     const hasChanged = !areEqual(member.assigned, old.assigned)
-    if (hasChanged || isJoin) unreported.add(memberId, now)
-    unreported.noteReport(member, owned)
-    const isTold = isComplete(request) || hasChanged || unreported.has(memberId)
+    if (hasChanged || isJoin) {
+      this.#unreported.add(memberId, this.#env.now())
+      this.#unreported.noteReport(member, owned)
+    }
+    const isTold = isComplete(request) || hasChanged || this.#unreported.has(memberId)
     return {
       ...{ memberId, memberEpoch: member.epoch },
       heartbeatIntervalMs: this.#moving.has(memberId)
@@ -238,6 +233,19 @@ export class ConsumerGroup {
         : heartbeatMs,
       assignment: isTold ? { topicPartitions: member.assigned } : null,
     }
+  }
+
+  /** Brings the member nearer to its target, if it can go on. */
+  #step(member: Consumer, { memberEpoch, topicPartitions: owned }: ConsumerHeartbeat): Consumer {
+    const [{ memberId }, unreported] = [member, this.#unreported]
+    // A member that joins has dropped all that it was about to take.
+    if (memberEpoch === EPOCH.JOIN) unreported.delete(memberId)
+    else unreported.noteReport(member, owned)
+    if (!this.#moving.has(memberId) || unreported.defer(member, owned, this.#env.now()))
+      return member
+    const report = owned ?? unreported.deferredReport(memberId)
+    const next = this.#roster.advance(member, this.#assignmentEpoch, report)
+    return next === member ? member : this.#put({ ...next, previousEpoch: memberEpoch })
   }
 
   #leave({ memberId, memberEpoch, instanceId }: ConsumerHeartbeat): HeartbeatAnswer {

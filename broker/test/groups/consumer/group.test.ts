@@ -205,18 +205,30 @@ test('a partition that a member may still be taking goes to no other member', as
   assert.deepEqual(b.partitions, [2, 3])
 })
 
-test('a member that never reports its partitions holds them up only for a while', async () => {
+test('a member that reports once that it lacks its partitions holds them for a while', async () => {
   const fake = new FakeCoordinator()
   const [a, b] = [fake.member('a'), fake.member('b')]
   for (const member of [a, b]) await member.beat()
+  await a.beat({ ...BRIEF, topicPartitions: [] })
   const counts = []
   for (const ms of [REPORT_MS - 1, 1]) {
     await fake.clock.pass(ms)
-    await a.beat({ topicPartitions: [] })
+    await a.beat(BRIEF)
     await b.beat()
     counts.push(b.partitions.length)
   }
   assert.deepEqual(counts, [0, 2])
+})
+
+test('a member that gives up more than it was asked to makes nobody wait', async () => {
+  const [fake, a, b] = await pair()
+  const c = fake.member('c')
+  await c.beat()
+  for (const member of [a, b]) await member.beat()
+  const none = { ...BRIEF, subscribedTopicNames: [], topicPartitions: [] }
+  for (const member of [a, b]) await member.beat(none)
+  await c.beat()
+  assert.deepEqual(c.partitions, [0, 1, 2, 3])
 })
 
 test('an older epoch commits only partitions that the member has had since then', async () => {
