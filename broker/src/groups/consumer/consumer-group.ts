@@ -9,7 +9,7 @@
  *     A heartbeat that changes nothing writes nothing.
  *  4. Targets change only with the epoch of the assignment.
  *  5. A heartbeat that the group refuses changes nothing.
- *  6. A member that lags behind its answers catches up before its next step (unreported.ts).
+ *  6. A member loses no partition before it has reported its assignment, or REPORT_MS have passed.
  *
  * A group does no I/O: clock, timers, topics and storage are passed in.
  */
@@ -238,7 +238,7 @@ export class ConsumerGroup {
   /** Brings the member nearer to its target, if it can go on. */
   #step(member: Consumer, { memberEpoch, topicPartitions: owned }: ConsumerHeartbeat): Consumer {
     const [{ memberId }, unreported] = [member, this.#unreported]
-    // A member that joins has dropped all that it was about to take.
+    // A member that joins has no partitions, and is not about to take any.
     if (memberEpoch === EPOCH.JOIN) unreported.delete(memberId)
     else unreported.noteReport(member, owned)
     if (!this.#moving.has(memberId) || unreported.defer(member, owned, this.#env.now()))

@@ -97,7 +97,7 @@ function areSame(names: readonly string[], others: readonly string[]): boolean {
   return names.length === others.length && names.every((name, i) => name === others[i])
 }
 
-/** Clients send all fields when they join, and most of them after an answer was lost. */
+/** Clients send all fields when they join. Most clients also do so after a lost answer. */
 export function isComplete(request: ConsumerHeartbeat): boolean {
   const { rebalanceTimeoutMs, subscribedTopicNames, subscribedTopicRegex } = request
   return (

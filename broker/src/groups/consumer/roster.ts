@@ -79,7 +79,7 @@ export class Roster {
 
   /**
    * A member that has missed an answer may have the epoch before, if it owns no other's partition.
-   * One that names no partitions has those of its last report, which earned it the new epoch.
+   * A heartbeat without a list of partitions passes: the member's last report still holds.
    * @throws KafkaError FENCED_MEMBER_EPOCH, and the errors of expect()
    */
   expectCurrent(request: ConsumerHeartbeat): Consumer {

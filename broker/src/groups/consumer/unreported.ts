@@ -13,7 +13,7 @@ import { areEqual, forEachPartition, PartitionMap } from './partition-map.ts'
 
 /**
  * The longest wait for a report: a member cannot take a partition whose topic was deleted. Kafka's
- * members have about as long, for this is the default interval of their heartbeats.
+ * members have about as long: its default interval of heartbeats is 5 s.
  */
 export const REPORT_MS = 5000
 

@@ -40,7 +40,7 @@ async function check(protocol: ConsumerProtocol, signal: AbortSignal): Promise<v
   })
   await using first = new GroupMember(protocol.memberCommand(broker.address, 't', 'g'), [])
   await first.has(4)
-  // The member's report of its partitions passes first: it would repeat one that got no answer.
+  // The member must report before the stall: repeating a report would hide the fault.
   await sleep(2 * HEARTBEAT_MS)
 
   const second = new ConsumerMember(sendTo(`127.0.0.1:${port}`), 'second')

@@ -22,7 +22,7 @@ const REPEATS_MAX = 1000
 const PARTITIONS = 4
 /** Test 0077 waits 20 s for a compaction. */
 const upkeep = { intervalMs: 5000 }
-/** Retention runs as often, and would delete the messages of 0052: they are dated 1970. */
+/** Retention would delete the messages of test 0052: they are dated 1970. */
 const topicDefaults = { 'retention.ms': -1 }
 /** The default of production: 0113 expects that no heartbeat falls between two new topics. */
 const consumerHeartbeatMs = 3000

@@ -54,9 +54,9 @@ function assertDistinct(keys: readonly string[]): void {
 class World {
   readonly fake = new FakeCoordinator({ t: 3, u: 5 })
   readonly members = new Map<number, ConsumerMember>()
-  /** The terse members, with the fields of their last heartbeat that was answered. */
+  /** By member that sends only changes: the fields of its last heartbeat that was answered. */
   readonly #answered = new Map<ConsumerMember, HeartbeatFields>()
-  /** The members that take new partitions while their next heartbeat is under way, with its list. */
+  /** By member that reports late: the outdated partitions that its next heartbeat names. */
   readonly #lagging = new Map<ConsumerMember, Share[]>()
   #starts = 0
 
