@@ -1,86 +1,87 @@
 /**
- * `npm test`: runs the test files but for the SLOW ones, two at a time; `npm run test:all` runs
- * these too. The longest come first, so that no processor is idle at the end. `npm test -- FILE...`
- * runs the compiled files given, which may take as long as they like.
+ * `npm test`: runs the test files but for the slow ones, one for each core, and names those that
+ * took longest.
+ *
+ *   --all              the slow ones too
+ *   --store, --broker  only the tests of that package
+ *   <path or word>...  only the files that fit, which may take as long as they like
+ *   --name <pattern>   only the tests whose names match
  */
-import { readdirSync } from 'node:fs'
+import { availableParallelism } from 'node:os'
 import { join } from 'node:path'
+import { Readable } from 'node:stream'
 import { run } from 'node:test'
-import { spec } from 'node:test/reporters'
+import { spec, type TestEvent } from 'node:test/reporters'
 import { parseArgs } from 'node:util'
+import { FOLDERS, fitting, type TestFile, testFilesIn } from './choose.ts'
 
-/** Folders and files: simulations of whole nodes, whole programs, long loads and long waits. */
-const SLOW = [
-  ...['programs/', 'simulation/nodes/', 'main/cli/node-commands', 'main/cli/offline-commands'],
-  ...['main/cli/tuning/', 'releases/rolling-upgrade', 'releases/migration'],
-  ...['releases/releases', '../broker/test/held-memory'],
-  ...['releases/commands', '../broker/test/bench', '../broker/test/clients/crashes'],
-  ...['store/metastore-property', 'store/threads/histories', 'store/threads/terminations'],
-  ...['store/cluster/closing', 'store/cluster/failover', 'store/cluster/order'],
-  ...['store/cluster/slow-', 'store/threads/stalls', '../broker/test/ending'],
-  ...['../broker/test/acls/every-api', '../broker/test/acls/requests'],
-  '../broker/test/chaos/',
-  '../broker/test/fast/',
-  ...['../broker/test/transactions/failures', '../broker/test/transactions/restore'],
-  '../broker/test/cluster/failures',
-  '../broker/test/groups/consumer/failures',
-  ...['../broker/test/restore/restore', '../broker/test/restore/start'],
-  '../broker/test/markers/model',
-  ...['../broker/test/logins/strangers', '../broker/test/logins/cluster'],
-  '../broker/test/clients/logins',
-  '../broker/test/memory-limit',
-  '../broker/test/moments/',
-  ...['../broker/test/page/browser', '../broker/test/page/figures'],
-  '../broker/test/soak/soak',
-  '../broker/test/clients/peers/',
-  '../broker/test/programs/',
-  '../broker/test/replica/process',
-  '../broker/test/testing/limits',
-  ...['../broker/test/wide/clients', '../broker/test/wide/logs', '../broker/test/metrics/series'],
-  ...['../broker/test/compaction/failures', '../broker/test/compaction/random-logs'],
-  '../broker/test/kafka/differential',
-].map(pathOf)
-const LONGEST = [
-  ...['programs/bench.', 'simulation/nodes/', 'programs/examples/', 'store/tail-shipping'],
-  ...['store/metastore-property', 'workers/lsm/lsm-property', 'store/cluster/', 'store/recovery/'],
-].map(pathOf)
-const CONCURRENCY = 2
 const TIMEOUT_MS = 1_200_000
+/** A file may start several processes, each with some hundred MB. */
+const CONCURRENCY_MAX = 8
+const SLOWEST_SHOWN = 10
+const root = join(import.meta.dirname, '../..')
 
-/** Of the metastore and of the broker. */
-const FOLDERS = [import.meta.dirname, join(import.meta.dirname, '../broker/test')]
+const { values, positionals: words } = parseArgs({
+  options: {
+    all: { type: 'boolean' },
+    store: { type: 'boolean' },
+    broker: { type: 'boolean' },
+    name: { type: 'string' },
+  },
+  allowPositionals: true,
+})
 
-function pathOf(name: string): string {
-  return join(import.meta.dirname, name)
+function chosenFiles(): TestFile[] {
+  const packages = (['store', 'broker'] as const).filter(name => values[name])
+  const folders = packages.length > 0 ? packages.map(name => FOLDERS[name]) : Object.values(FOLDERS)
+  const files = testFilesIn(root, folders)
+  if (words.length > 0) return fitting(root, files, words)
+  if (values.all) return files
+  const quick = files.filter(({ isSlow }) => !isSlow)
+  const slow = files.length - quick.length
+  console.log(`Leaves out ${slow} slow files; npm run test:all runs them too.`)
+  return quick
 }
 
-function testFiles(isAll: boolean): string[] {
-  const files = FOLDERS.flatMap(folder => {
-    const names = readdirSync(folder, { recursive: true, encoding: 'utf8' })
-    return names.filter(name => name.endsWith('.test.js')).map(name => join(folder, name))
-  })
-  const among = (starts: string[]): string[] =>
-    starts.flatMap(start => files.filter(file => file.startsWith(start)))
-  const slow = among(SLOW)
-  const all = [...new Set([...among(LONGEST), ...slow, ...files.sort()])]
-  if (isAll) return all
-  console.log(`Leaves out ${slow.length} slow files; npm run test:all runs them too.`)
-  return all.filter(file => !slow.includes(file))
+/** Passes the events on, and puts the slowest files before the summary. */
+async function* withSlowest(events: AsyncIterable<TestEvent>): AsyncGenerator<TestEvent> {
+  const durations: [source: string, ms: number][] = []
+  for await (const event of events) {
+    if (event.type === 'test:fail') process.exitCode = 1
+    if (event.type === 'test:complete') {
+      const source = sourceOf.get(event.data.name)
+      if (source !== undefined) durations.push([source, event.data.details.duration_ms])
+    }
+    const isSummary = event.type === 'test:diagnostic' && /^tests \d+$/.test(event.data.message)
+    if (isSummary && durations.length > SLOWEST_SHOWN) {
+      durations.sort(([, a], [, b]) => b - a)
+      for (const [source, ms] of durations.slice(0, SLOWEST_SHOWN)) {
+        const message = `slowest: ${Math.round(ms / 1000)} s ${source}`
+        yield { ...event, data: { ...event.data, message } }
+      }
+    }
+    yield event
+  }
 }
 
 // glibc fills smaller blocks with zeros itself, up to 32 MiB after a while. A test with many small
 // memtables had 3 GB of memory by that, and has 0.3 GB.
 process.env.MALLOC_MMAP_THRESHOLD_ = '1048576'
 
-const { values, positionals: given } = parseArgs({
-  options: { all: { type: 'boolean', default: false } },
-  allowPositionals: true,
+/** By the compiled file. */
+const sourceOf = new Map<string, string>()
+try {
+  for (const { source } of chosenFiles()) {
+    sourceOf.set(join(root, '.build', source.replace(/ts$/, 'js')), source)
+  }
+} catch (error) {
+  console.error((error as Error).message)
+  process.exit(2)
+}
+const events = run({
+  files: [...sourceOf.keys()],
+  concurrency: Math.min(availableParallelism(), CONCURRENCY_MAX),
+  ...(words.length === 0 && { timeout: TIMEOUT_MS }),
+  ...(values.name !== undefined && { testNamePatterns: [values.name] }),
 })
-const chosen =
-  given.length > 0 ? { files: given } : { files: testFiles(values.all), timeout: TIMEOUT_MS }
-run({ ...chosen, concurrency: CONCURRENCY })
-  .on('test:fail', () => {
-    process.exitCode = 1
-  })
-  .compose(new spec())
-  .pipe(process.stdout)
+Readable.from(withSlowest(events)).compose(new spec()).pipe(process.stdout)

@@ -2,6 +2,7 @@
  * Goal: the bench keeps working, and counts only answers that are right. Method: the compiled
  * program runs in its small mode. Its figures are looked at for what was run and checked, never for
  * how fast it was.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'

@@ -1,6 +1,7 @@
 /**
  * Goal: after an orderly end the bucket has all that was acknowledged, and a bucket that does not
  * answer cannot prevent the end. Method: dataDir is deleted, and the broker restored from its bucket.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'

@@ -1,6 +1,7 @@
 /**
  * Goal: the limits bound what the process really holds, and what is deleted or closed is freed.
  * Method: brokers in this process. Memory is measured after a full garbage collection.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { rm } from 'node:fs/promises'

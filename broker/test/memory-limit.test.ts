@@ -2,6 +2,7 @@
  * Goal: memoryBytesMax holds for the whole process, and the work that fits still gets through.
  * Method: a broker process with the least limit gets loads of many times that size. The test looks
  * at the shares in its metrics, and at the greatest resident memory that the system has seen.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { rm } from 'node:fs/promises'

@@ -2,6 +2,7 @@
  * Goal: the benches keep working, and count only answers that are right. Method: the compiled
  * program runs in its small mode; its figures are looked at for what was run and checked, never
  * for how fast it was.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'

@@ -2,6 +2,7 @@
  * Goal: the scripts that docs and comments name can be run, and bundling changes no names: neither
  * those of classes, nor those of source files in stack traces.
  * Method: reads package.json and scripts/tasks.js; makes each bundled worker fail.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'

@@ -2,6 +2,7 @@
  * Goal: the files in deploy/ for a cluster of brokers fit the real commands and config.
  * Method: runs the commands of the unit and of the pods as processes (machines.ts), and reaches the
  * brokers by the addresses that they advertise.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'

@@ -2,6 +2,7 @@
  * Goal: the files in deploy/ fit the real command, config and metrics.
  * Method: runs the commands of the unit and of the pods as processes, with their paths moved into a
  * temporary directory; compares every query with the metrics of a cluster; promtool reads them.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { writeFileSync } from 'node:fs'

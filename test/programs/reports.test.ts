@@ -1,6 +1,7 @@
 /**
  * Goal: the bench report shows losses as it shows wins, and has a list of contents; the tune report
  * and the status page read well on a phone. Method: made-up figures, and a real Chromium.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { rm, writeFile } from 'node:fs/promises'

@@ -2,6 +2,7 @@
  * Goal: `clusters`, `inspect` and `dump` read data format 1 and change nothing; `restore` and
  * `migrate` take it, and the old copy is removed only when nothing needs it.
  * Method: the compiled command, on stores that version 0.1.0 wrote (stores.ts).
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { rm, writeFile } from 'node:fs/promises'

@@ -3,6 +3,7 @@
  * Method: one migration runs with the bucket on this thread. Before each call that changes a name in
  * the bucket or in dataDir, the files are saved: they are what a kill there leaves. Each saved state is
  * then put back, and must come to the same data.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { createHash } from 'node:crypto'

@@ -1,6 +1,7 @@
 /**
  * Goal: data of format 1 is migrated, restored and removed on S3.
  * Method: a store that version 0.1.0 wrote (stores.ts) is uploaded to a real server.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { readFile } from 'node:fs/promises'

@@ -2,6 +2,7 @@
  * Goal: the migration from data format 1 is loaded only for it, changes nothing when it refuses, and
  * gets along with damage, with its neighbours in the bucket, and with a source that still writes.
  * Method: stores that version 0.1.0 wrote (stores.ts), and their files before and after.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'

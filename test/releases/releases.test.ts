@@ -1,6 +1,7 @@
 /**
  * Goal: what any release has stored opens whole, and goes on working.
  * Method: stores that the released commits wrote (stores.ts) must give the answers that they gave.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { writeFile } from 'node:fs/promises'

@@ -3,6 +3,7 @@
  * release reads what the other one writes and sends.
  * Method: 0.2.0 is built from its commit. At every step each node leads a shard, and takes writes
  * and reads for all shards; the shards are flushed, compacted and collected.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'

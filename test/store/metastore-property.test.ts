@@ -5,6 +5,7 @@
  * Compares every answer, and at the end a complete set of
  * reads. Ids are sent in all their forms. Now and then every partition is validated. Runs with both
  * settings of `readPath`, and with caches of size 0; on the store itself and through attach().
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'

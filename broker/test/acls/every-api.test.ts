@@ -2,6 +2,7 @@
  * Goal: each API works with exactly its rights. With one of them missing it is refused in each
  * version, changes nothing, and does not tell whether a topic exists.
  * Method: the table in cases.ts. An admin compares the state before and after the requests.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'

@@ -1,4 +1,7 @@
-/** Goal: DescribeAcls, CreateAcls and DeleteAcls work as Kafka's, and bad input changes nothing. */
+/**
+ * Goal: DescribeAcls, CreateAcls and DeleteAcls work as Kafka's, and bad input changes nothing.
+ * @slow
+ */
 import assert from 'node:assert/strict'
 import { after, beforeEach, test } from 'node:test'
 import kafkajs, { type EachMessagePayload } from 'kafkajs'

@@ -2,6 +2,7 @@
  * Goal: three brokers keep their promises to real clients under faults, with either kind of bucket.
  * Method: half a minute of the chaos run on each, side by side. npm run dev -- chaos:broker has
  * longer runs.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'

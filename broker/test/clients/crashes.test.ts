@@ -1,6 +1,7 @@
 /**
  * Goal: nothing is lost, repeated or swapped when the broker or a member of a group is killed.
  * Method: the broker is a process of its own, with its data in a directory.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

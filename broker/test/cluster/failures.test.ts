@@ -1,6 +1,7 @@
 /**
  * Goal: a cluster keeps its promises when brokers are killed or stopped, leaders move, the bucket
  * fails or a majority is gone. Method: one cluster over a bucket that can hold its puts.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'

@@ -1,6 +1,7 @@
 /**
  * Goal: whatever comes between the steps of a compaction, the log stays right and compaction goes on.
  * Method: the failure is placed right before one of its calls to the metastore, bucket or thread.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'

@@ -4,6 +4,7 @@
  * Method: random batches of every codec, with tombstones, beside a plain list. The log is compared
  * with the list after each write of compaction. Each round ends one of its calls with an error,
  * before or after the call's effect, and most rounds let the tombstones grow old.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'

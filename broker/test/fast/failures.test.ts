@@ -3,6 +3,7 @@
  * topic, and no broker of the last release takes its offsets.
  * Method: the bucket refuses records, so that only the rows have them; then brokers end, and calls
  * of the metastore fail.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'

@@ -2,6 +2,7 @@
  * Goal: after the loss of all disks a log-acknowledged topic has what was shipped or uploaded, and
  * no offset that a client has seen gets another record.
  * Method: short scenarios end with a restore. Mutants without a barrier show what it prevents.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

@@ -2,6 +2,7 @@
  * Goal: a log-acknowledged topic answers without the bucket, within its bounds, and is otherwise a
  * topic like any other.
  * Method: one broker whose bucket refuses records on demand, so that batches stay unsettled.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

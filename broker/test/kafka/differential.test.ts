@@ -5,6 +5,7 @@
  * At the end both compact the same batches.
  *
  * WAYMARK_KAFKA_SEEDS is the number of seeds, and WAYMARK_KAFKA_SEED the first one.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { after, before, describe, test } from 'node:test'

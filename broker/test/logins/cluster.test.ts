@@ -2,6 +2,7 @@
  * Goal: in a cluster, a client is told only the addresses of its own listener, and all brokers agree
  * on the users.
  * Method: three brokers with a plain listener and a guarded one.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'

@@ -2,6 +2,7 @@
  * Goal: before its login a connection costs bounded memory and time, and learns nothing.
  * Method: raw connections that send too much, too little, or the wrong thing. One case waits for the
  * broker's real ten seconds.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'

@@ -3,6 +3,7 @@
  * other, wherever it begins, and every answer moves it on.
  * Method: random overlapping transactions beside a plain list, read from each offset with answers of
  * one batch: through restarts, failovers, upkeep, restores and a read replica.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

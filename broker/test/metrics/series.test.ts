@@ -1,4 +1,7 @@
-/** Goal: series are bounded, go with their topics and groups, and hold any name as text. */
+/**
+ * Goal: series are bounded, go with their topics and groups, and hold any name as text.
+ * @slow
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { WireClient } from '../../bench/wire-client.ts'

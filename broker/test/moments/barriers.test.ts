@@ -2,6 +2,7 @@
  * Goal: each barrier by which a restore loses nothing is needed, and a test notices its absence.
  * Method: a short scenario ends with the loss of the disk. The real broker must then be restored
  * without a breach, and a mutant without that barrier must show the breach that it prevents.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'

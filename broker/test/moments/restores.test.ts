@@ -2,6 +2,7 @@
  * Goal: whenever a cluster under faults loses all its disks, a restore keeps its promises.
  * Method: restores from moments of a short chaos run. npm run dev -- test:restores has a longer run,
  * with real clients and a hundred moments.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

@@ -1,6 +1,7 @@
 /**
  * Goal: a user finds brokers, topics, records and groups on the page, also on a phone, and whatever
  * clients have written stays text. Method: a real Chromium.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

@@ -1,6 +1,7 @@
 /**
  * Goal: the page's figures are true on a single broker, on each broker of a cluster and on a read
  * replica, and stay small with 10 000 partitions. Method: requests for the page's data.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

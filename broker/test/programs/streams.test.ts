@@ -4,6 +4,7 @@
  * Method: two instances of WordCount.java count a steady flow of words on three brokers. Each result
  * names its input, and has the count from the state store. After each kill the program must commit
  * newer words.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { mkdirSync } from 'node:fs'

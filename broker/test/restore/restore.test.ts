@@ -3,6 +3,7 @@
  * client has seen gets another record.
  * Method: a broker that ships nothing by the clock is brought into each of the situations that
  * docs/restore.md lists, and restored from its bucket as it is then.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { join } from 'node:path'

@@ -2,6 +2,7 @@
  * Goal: a broker that starts on what Metastore.restore() has made, or on a restore that broke off,
  * works and uses no offset twice. A wrong restore changes nothing.
  * Method: as in restore.test.ts.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'

@@ -2,6 +2,7 @@
  * Goal: under retention, compaction and deletions a broker loses nothing, and its bucket ends below
  * twice what is alive.
  * Method: 20 seconds of the soak. npm run dev -- soak:broker runs an hour, and judges trends too.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

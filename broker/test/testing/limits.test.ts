@@ -1,4 +1,7 @@
-/** Goal: the calls for tests work up to their limits, and say so beyond them. */
+/**
+ * Goal: the calls for tests work up to their limits, and say so beyond them.
+ * @slow
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { gzipSync } from 'node:zlib'

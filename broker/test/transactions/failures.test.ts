@@ -1,6 +1,7 @@
 /**
  * Goal: a transaction has one outcome, and ends, whichever broker or bucket fails at whichever step.
  * Method: three brokers. Their bucket holds puts back, which stops a commit at a known step.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { after, afterEach, test } from 'node:test'

@@ -1,6 +1,7 @@
 /**
  * Goal: after the loss of all disks, each commit that has begun to show is whole, with its offsets.
  * All other transactions are aborted, and their producers are refused.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

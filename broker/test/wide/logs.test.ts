@@ -2,6 +2,7 @@
  * Goal: the work for a partition does not grow with the number of the others, and an idle one costs
  * nothing and loses nothing when it leaves the memory. Method: logs over a metastore in memory,
  * whose calls, timers and states are counted.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { createHook } from 'node:async_hooks'

@@ -1,6 +1,7 @@
 /**
  * Goal: clusters, inspect, dump and load read what a stopped node has left, and find damage.
  * Method: the compiled command on a store with rows in tables, in the tail and only in the log.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { readFileSync, writeFileSync } from 'node:fs'

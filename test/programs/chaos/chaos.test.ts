@@ -2,6 +2,7 @@
  * Goal: what processes of a cluster have acknowledged holds under faults; npm run dev -- chaos has
  * more and longer runs. Method: a short run of three nodes, with some faults of each kind that
  * needs no root.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

@@ -2,6 +2,7 @@
  * Goal: a leader that was stopped, and does not know yet that it was deposed meanwhile, answers
  * nothing from its old state. Method: a process that is stopped and goes on, with a request waiting
  * for it.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'

@@ -2,6 +2,7 @@
  * Goal: a new operator gets from an empty directory to a restored cluster with the commands of
  * docs/operator-tour.md alone, and sees on the status page how a leader dies.
  * Method: runs the page's `bash` blocks. Each line of an `output` block must have been printed.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'

@@ -3,6 +3,7 @@
  * Method: each page has a directory with the package installed. Its commands run there in their
  * order, and then its program. What they print must be the `text` blocks behind them. Marks in the
  * pages tell what is left out (snippets.ts).
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'

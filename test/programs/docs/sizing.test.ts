@@ -3,6 +3,7 @@
  * its model for many cores follows from its inputs.
  * Method: measures them on a real store, and compares them with the page's tables; computes the
  * model anew.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'

@@ -1,4 +1,7 @@
-/** Goal: the pool's threads answer, and the example leaves nothing. Method: runs it as it is. */
+/**
+ * Goal: the pool's threads answer, and the example leaves nothing. Method: runs it as it is.
+ * @slow
+ */
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
 import { readdirSync } from 'node:fs'

@@ -2,6 +2,7 @@
  * Goal: the replay example tells right from wrong. Method: the compiled program is run on the
  * project's small trace as it is, in part, with wrong answers written into it, and interrupted; and
  * its search for acknowledged operations is shown a metastore that lacks one.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'

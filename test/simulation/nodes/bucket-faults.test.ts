@@ -4,6 +4,7 @@
  * a restore from the bucket alone has all that was acknowledged, and the garbage goes.
  * Method: whole nodes in virtual time (simulation.ts) under one kind of weather each; what the
  * bucket had in the end is restored by a real engine. Seeds: WAYMARK_BUCKET_FAULT_SEEDS.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'

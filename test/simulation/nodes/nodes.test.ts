@@ -3,6 +3,7 @@
  * happens to their disks, processes, workers, network and bucket; and in calm everything goes on.
  * Method: whole nodes of production code in virtual time, each cluster from a seed. A failure names
  * its seed; npm run dev -- sim --nodes --from SEED --count 1 shows all of it.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'

@@ -4,6 +4,7 @@
  * Method: readers at every node of the simulated clusters (watchers.ts), through storms of faults,
  * changes of leaders, voters and members, rebuilds and snapshots. In each calm their records are
  * compared with the replica's.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'

@@ -2,6 +2,7 @@
  * Goal: nodes open and close in bounded time, whether the others run or not, and leave nothing
  * open.
  * Method: parts of clusters of three, and a process that must end by itself.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { spawn } from 'node:child_process'

@@ -4,6 +4,7 @@
  * Method: at every node of a cluster, many appends at once, each to the offset after the one
  * before. An append that overtakes another gets correctedNextOffsets. Some are followed by a read
  * of the partition's next offset. Then more puts at once than a leader takes, which wait.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'

@@ -3,6 +3,7 @@
  * bounded memory, cause no election, and have everything in the end.
  * Method: the slow parts stop altogether, while more writes are acknowledged than all windows and
  * rings hold. Election timeouts are so long that a busy machine alone does not reach them.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

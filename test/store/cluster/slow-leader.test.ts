@@ -3,6 +3,7 @@
  * election. A refused write has done nothing, and an acknowledged one is there later.
  * Method: the leader's worker stops, or its bucket takes very long, while callers do not wait for
  * their answers. Election timeouts are so long that load alone does not reach them.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

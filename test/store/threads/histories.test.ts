@@ -3,6 +3,7 @@
  * compactions, small caches and lost leaderships.
  * Method: real threads record what they asked and were told, by one shared counter. The
  * linearizability checker judges all of it together. Single cases stop a cluster at one point.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

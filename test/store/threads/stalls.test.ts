@@ -2,6 +2,7 @@
  * Goal: a thread never reads memory that has other rows by now; and one that stalls holds up
  * nothing, and keeps a bounded amount of memory.
  * Method: real threads stop in Atomics.wait, between reads or in the middle of one.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

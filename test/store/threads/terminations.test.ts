@@ -4,6 +4,7 @@
  * Method: one thread after the other attaches, reads and writes at full speed, and is terminated,
  * beside flushes, compactions and a thread that goes on. Each notes its acknowledged writes in
  * shared memory. Values tell their key and number, so every read is checked.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

@@ -1,4 +1,7 @@
-/** Goal: the clients of install.sh pass the checks that all clients have to pass. */
+/**
+ * Goal: the clients of install.sh pass the checks that all clients have to pass.
+ * @slow
+ */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { test } from 'node:test'

@@ -2,6 +2,7 @@
  * Goal: Apache Kafka's console tools work with the broker.
  * Method: each runs as its script in Kafka's bin would run it. Some tools end with 0 after an
  * error, so each test checks the output, or asks kafkajs for the effect.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { mkdtemp, rm, writeFile } from 'node:fs/promises'

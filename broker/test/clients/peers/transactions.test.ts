@@ -2,6 +2,7 @@
  * Goal: Java's client uses the protocol of KIP-890 with the broker, also when an answer gets lost.
  * librdkafka's transaction outlives an election.
  * Method: faults count the requests that only the older protocol has, and drop an answer to EndTxn.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

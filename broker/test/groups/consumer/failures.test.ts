@@ -1,4 +1,7 @@
-/** Groups of the consumer protocol across a failover, a restore and an upgrade, and on a replica. */
+/**
+ * Groups of the consumer protocol across a failover, a restore and an upgrade, and on a replica.
+ * @slow
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type ConsumerMember, settle } from '../../../bench/consumer-member.ts'

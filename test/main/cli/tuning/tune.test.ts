@@ -1,6 +1,7 @@
 /**
  * Goal: tune finds the best settings and does not follow noise; bench and tune leave no files.
  * Method: the sweep over made-up machines whose best settings are known; tiny real trials.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { writeFileSync } from 'node:fs'

@@ -2,6 +2,7 @@
  * Goal: no mistake of an operator destroys data; npm run dev -- chaos:mistakes makes more of them.
  * Method: a short run with a cluster of one, and one with three, with some mistakes of the list
  * each.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

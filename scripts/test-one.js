@@ -1,0 +1,45 @@
+/**
+ * `npm run test:one -- <path or word>... [--name <pattern>] [--watch]` compiles what has changed,
+ * and runs the test files that fit (test/choose.ts). It neither lints nor checks types. With
+ * --watch it does so again after each change of a source, until Ctrl-C.
+ */
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { isDeepStrictEqual } from 'node:util'
+import { compileChanged, sourceStamps } from './compile-changed.js'
+
+const WATCH_INTERVAL_MS = 300
+
+const isWatching = process.argv.includes('--watch')
+const args = process.argv.slice(2).filter(arg => arg !== '--watch')
+let runner
+
+/** @returns the exit code */
+async function compileAndRun(stamps) {
+  try {
+    await compileChanged(stamps)
+  } catch (error) {
+    console.error(error.message)
+    return 1
+  }
+  const command = ['--enable-source-maps', '.build/test/run.js', ...args]
+  runner = spawn(process.execPath, command, { stdio: 'inherit' })
+  const [code] = await once(runner, 'exit')
+  return code ?? 1
+}
+
+if (args.length === 0) {
+  console.error('npm run test:one -- <path or word>... [--name <pattern>] [--watch]')
+  process.exit(2)
+}
+process.on('SIGTERM', () => {
+  runner?.kill()
+  process.exit(1)
+})
+do {
+  const stamps = sourceStamps()
+  process.exitCode = await compileAndRun(stamps)
+  if (isWatching) console.log('Waits for a change of a source. Ctrl-C ends it.')
+  while (isWatching && isDeepStrictEqual(sourceStamps(), stamps)) await sleep(WATCH_INTERVAL_MS)
+} while (isWatching)

@@ -1,0 +1,102 @@
+/**
+ * Goal: `npm run test:one` runs the files that a developer means, as they are now.
+ * Method: chooses among this checkout's tests; compiles a made-up project in a temporary folder.
+ */
+import assert from 'node:assert/strict'
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
+import {
+  cpSync,
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs'
+import { tmpdir } from 'node:os'
+import { dirname, join } from 'node:path'
+import { createInterface } from 'node:readline'
+import { type TestContext, test } from 'node:test'
+import { FOLDERS, fitting, testFilesIn } from '../choose.ts'
+
+const root = join(import.meta.dirname, '../../..')
+const files = testFilesIn(root, Object.values(FOLDERS))
+const chosen = (word: string) => fitting(root, files, [word]).map(({ source }) => source)
+
+test('a test is chosen by its source, its compiled file, the file that it tests, or a word', () => {
+  const rows = 'test/codec/rows.test.ts'
+  const compiled = '.build/test/codec/rows.test.js'
+  for (const word of [rows, `./${rows}`, join(root, rows), compiled, 'src/codec/rows.ts']) {
+    assert.deepEqual(chosen(word), [rows], word)
+  }
+  assert.deepEqual(chosen('broker/src/log/logs.ts'), ['broker/test/log/logs.test.ts'])
+  assert.deepEqual(chosen('tidy'), ['test/tidy.test.ts'])
+  assert.ok(chosen('test/programs').every(source => source.startsWith('test/programs/')))
+  assert.throws(() => chosen('no-such-thing'), /No test file fits no-such-thing/)
+})
+
+test('a file says itself that it is slow', () => {
+  const isSlow = (word: string) => fitting(root, files, [word])[0].isSlow
+  assert.deepEqual(['test/tidy', 'test/programs/build'].map(isSlow), [false, true])
+})
+
+/** A project with the real scripts and runner, and no sources to bundle. */
+function project(t: TestContext) {
+  const folder = mkdtempSync(join(tmpdir(), 'test-one-'))
+  t.after(() => rmSync(folder, { recursive: true, force: true }))
+  const write = (file: string, text: string) => {
+    mkdirSync(dirname(join(folder, file)), { recursive: true })
+    writeFileSync(join(folder, file), text)
+  }
+  const copied = ['scripts', 'package.json', 'broker/package.json', 'test/run.ts', 'test/choose.ts']
+  for (const path of copied) cpSync(join(root, path), join(folder, path), { recursive: true })
+  symlinkSync(join(root, 'node_modules'), join(folder, 'node_modules'))
+  write('tsconfig.test.json', '{ "include": ["test", "broker/test"] }')
+  write('broker/test/other.test.ts', "throw new Error('was not chosen')")
+  return { folder, write }
+}
+
+test('--watch runs a test again after each change, and outlasts bad syntax', async t => {
+  const { folder, write } = project(t)
+  write('test/value.ts', 'export const value: number = 1')
+  write(
+    'test/sum.test.ts',
+    `import { test } from 'node:test'
+    import { value } from './value.ts'
+    test('value is ' + value, () => {})`,
+  )
+  const { NODE_TEST_CONTEXT: _, ...env } = process.env
+  const child = spawn(process.execPath, ['scripts/test-one.js', 'sum', '--watch'], {
+    cwd: folder,
+    env,
+  })
+  const closed = once(child, 'close')
+  let errors = ''
+  child.stderr.on('data', text => {
+    errors += text
+  })
+  const lines = createInterface(child.stdout)[Symbol.asyncIterator]()
+  const nextRun = async () => {
+    let output = ''
+    for (let line = await lines.next(); !line.done; line = await lines.next()) {
+      if (line.value.startsWith('Waits for a change')) break
+      output += `${line.value}\n`
+    }
+    return output
+  }
+  try {
+    assert.match(await nextRun(), /value is 1[\s\S]*pass 1\n.*fail 0/)
+    write('test/value.ts', 'export const value: number = ')
+    assert.equal(await nextRun(), '')
+    rmSync(join(folder, 'broker/test/other.test.ts'))
+    await nextRun()
+    write('test/value.ts', 'export const value: number = 22')
+    assert.match(await nextRun(), /value is 22[\s\S]*pass 1\n.*fail 0/)
+    assert.match(errors, /value\.ts:1:\d+: ERROR/)
+    assert.equal(existsSync(join(folder, '.build/broker/test/other.test.js')), false)
+  } finally {
+    child.kill()
+    await closed
+  }
+})
