@@ -208,7 +208,8 @@ export class Members {
 
   newId(client: JoiningClient, groupInstanceId: string | null): string {
     const name = (groupInstanceId ?? client.clientId).slice(0, CLIENT_ID_SHOWN)
-    return `${name}-${this.#env.uniqueId()}`
+    // Half of a surrogate pair would come back from the client as another character.
+    return `${name.replace(/[\ud800-\udbff]$/, '')}-${this.#env.uniqueId()}`
   }
 
   /** An id with which the client has to join in time. @param onEnd is called if it does not */

@@ -14,7 +14,7 @@
  * it is written. The codec of a version is composed when that version is used first.
  */
 import { readLength, refuseNull, writeLength } from './lengths.ts'
-import { ProtocolError, type WireReader, WireWriter } from './wire.ts'
+import { ProtocolError, STRING_BYTES_MAX, type WireReader, type WireWriter } from './wire.ts'
 
 interface Codec<T> {
   read(reader: WireReader): T
@@ -126,12 +126,10 @@ export const string: Type<string> = {
   codec: (_, isFlexible) => ({
     read(reader) {
       const length = readLength(reader, isFlexible, true)
-      if (length < 0) return refuseNull('string')
-      const at = reader.skip(length)
-      return reader.bytes.toString('utf8', at, at + length)
+      return length < 0 ? refuseNull('string') : reader.text(length)
     },
     write(writer, value) {
-      const length = Buffer.byteLength(value)
+      const length = writer.lengthOf(value)
       writeLength(writer, length, isFlexible, true)
       writer.text(value, length)
     },
@@ -323,7 +321,7 @@ function structCodec<F extends Fields>(
     const given = tags.filter(({ name }) => value[name] !== undefined)
     writer.varint(given.length)
     for (const { name, tag = 0, codec } of given) {
-      const inner = new WireWriter()
+      const inner = writer.inner()
       codec.write(inner, value[name])
       writer.varint(tag)
       writer.varint(inner.length)
@@ -378,7 +376,10 @@ export function message<F extends Fields>(head: Head, fields: F): Message<Struct
     ...head,
     fields,
     isFlexible,
-    read: (reader, version) => codecOf(version).read(reader),
+    read(reader, version) {
+      reader.stringBytesMax = STRING_BYTES_MAX
+      return codecOf(version).read(reader)
+    },
     write: (writer, value, version) => codecOf(version).write(writer, value),
   }
 }

@@ -16,6 +16,10 @@ const INT64_MAX = 2n ** 63n - 1n
  * request must not take a hundred times its size.
  */
 const ELEMENTS_MAX = 1_000_000
+/** The limit of a string in a message, also in flexible versions. Rows may have longer ones. */
+export const STRING_BYTES_MAX = 32_767
+/** A byte that is no UTF-8 is read as U+FFFD, which has three. */
+const GROWTH_MAX = 3
 
 /** Reads one message. Bytes that it returns are views on the message. */
 export class WireReader {
@@ -25,6 +29,7 @@ export class WireReader {
   /** The elements of the arrays that were read, and their limit. */
   elementCount = 0
   elementsMax: number = ELEMENTS_MAX
+  stringBytesMax: number = Number.POSITIVE_INFINITY
 
   constructor(bytes: Buffer, at = 0, end: number = bytes.length) {
     this.bytes = bytes
@@ -87,6 +92,16 @@ export class WireReader {
     }
   }
 
+  /** @throws ProtocolError for a text that could not be sent back */
+  text(length: number): string {
+    const at = this.skip(length)
+    const max = this.stringBytesMax
+    if (length > max) throw new ProtocolError(`a string has ${length} bytes, more than ${max}`)
+    const text = this.bytes.toString('utf8', at, at + length)
+    if (GROWTH_MAX * length <= max || Buffer.byteLength(text) <= max) return text
+    throw new ProtocolError(`a string is no UTF-8, and would have more than ${max} bytes as such`)
+  }
+
   raw(length: number): Buffer {
     const at = this.skip(length)
     return this.bytes.subarray(at, at + length)
@@ -103,6 +118,7 @@ const CHUNK_BYTES_MAX = 64 * 1024
 export class WireWriter {
   /** The first error code in the message; 0: it has none. */
   errorCode = 0
+  readonly #stringBytesMax: number
   readonly #chunks: Uint8Array[] = []
   #bytes: Buffer = Buffer.allocUnsafe(CHUNK_BYTES)
   /** Where the part of #bytes begins that is not among the chunks yet. */
@@ -110,6 +126,19 @@ export class WireWriter {
   #at = 0
   /** Of all chunks. */
   #length = 0
+
+  /**
+   * @param stringBytesMax longer strings are cut. Answers need that: they quote requests, and have
+   *   strings that earlier releases have stored without a limit
+   */
+  constructor(stringBytesMax: number = Number.POSITIVE_INFINITY) {
+    this.#stringBytesMax = stringBytesMax
+  }
+
+  /** A writer with the same limit, for a part whose length comes before it. */
+  inner(): WireWriter {
+    return new WireWriter(this.#stringBytesMax)
+  }
 
   get length(): number {
     return this.#length + this.#at - this.#from
@@ -182,6 +211,13 @@ export class WireWriter {
     // The buffer is not zeroed: after a short write, its old bytes would reach the client.
     const written = this.#bytes.write(value.replaceAll('-', ''), at, 16, 'hex')
     if (written < 16) throw new Error(`${JSON.stringify(value)} is no uuid`)
+  }
+
+  /** The bytes of a text, or of those of its first characters that are within the limit. */
+  lengthOf(value: string): number {
+    const length = Buffer.byteLength(value)
+    if (length <= this.#stringBytesMax) return length
+    return Buffer.allocUnsafe(this.#stringBytesMax).write(value)
   }
 
   text(value: string, length: number): void {
