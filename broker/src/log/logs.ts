@@ -15,6 +15,7 @@ import {
 } from 'waymark'
 import { clock, type Timer } from 'waymark/internal'
 import { ERROR, KafkaError } from '../protocol/errors.ts'
+import { RefusedBatches } from '../refused-batches.ts'
 import { BacklogReader } from './backlog-reader.ts'
 import { ExtentReader } from './extent-reader.ts'
 import { KnownProducers } from './known-producers.ts'
@@ -68,6 +69,8 @@ interface Place {
 export class Logs {
   readonly extents: ExtentReader
   readonly backlogs: BacklogReader
+  /** Batches that later ones of their producers must not overtake. */
+  readonly refused: RefusedBatches = new RefusedBatches()
   readonly #pieces: PieceCache
   readonly #store: Metastore
   readonly #options: LogsOptions

@@ -144,14 +144,14 @@ export class PartitionLog implements ExtentOwner {
   /**
    * Appends a batch, or recognises one that its producer has sent before. Resolves with its base
    * offset when it is committed.
-   * @param isLeaderNew earlier batches of its producer may still be with the leader before
+   * @param mustBeginAtZero earlier batches of its producer were refused, or are with another leader
    * @param isLogAcknowledged as its topic's config has it
    * @param admission of a transactional batch, see appendToTransaction()
    * @throws KafkaError
    */
   async append(
     batch: RecordBatch,
-    isLeaderNew = false,
+    mustBeginAtZero = false,
     isLogAcknowledged = false,
     admission?: Admission,
   ): Promise<number> {
@@ -179,7 +179,7 @@ export class PartitionLog implements ExtentOwner {
       if (producer !== undefined) break
       this.#waiting = this.#producers.read(producerId)?.catch(error => this.#onUnreadable(error))
     }
-    const known = producer && this.#check(producer, batch, isLeaderNew, admission)
+    const known = producer && this.#check(producer, batch, mustBeginAtZero, admission)
     if (known === undefined) {
       batch.assign(this.end, this.term)
       this.end += batch.offsetCount
@@ -197,13 +197,13 @@ export class PartitionLog implements ExtentOwner {
   #check(
     producer: Producer,
     batch: RecordBatch,
-    isLeaderNew: boolean,
+    mustBeginAtZero: boolean,
     admission: Admission,
   ): ReturnType<typeof checkMarker> {
     if (batch.isControl) return checkMarker(producer, batch)
     const isUnknown = producer.batches.length === 0 && producer.transactions === undefined
-    if (isLeaderNew && isUnknown && batch.baseSequence !== 0) {
-      const message = 'the leader is new, and has not seen the earlier batches of this producer'
+    if (mustBeginAtZero && isUnknown && batch.baseSequence !== 0) {
+      const message = 'the partition has not seen the earlier batches of this producer'
       throw new KafkaError(ERROR.NOT_LEADER_OR_FOLLOWER, message)
     }
     checkAdmission(producer, batch, admission)
@@ -223,7 +223,7 @@ export class PartitionLog implements ExtentOwner {
    */
   appendToTransaction(
     batch: RecordBatch,
-    isLeaderNew: boolean,
+    mustBeginAtZero: boolean,
     isLogAcknowledged: boolean,
     ask: () => Promise<Admitted>,
   ): Promise<number> {
@@ -235,7 +235,7 @@ export class PartitionLog implements ExtentOwner {
         if (continues(this.#producers.get(producerId), batch)) return undefined
         return ask().then(admitted => checkRoom(firstOffsets.size, admitted))
       },
-      admission => this.append(batch, isLeaderNew, isLogAcknowledged, admission),
+      admission => this.append(batch, mustBeginAtZero, isLogAcknowledged, admission),
     )
   }
 

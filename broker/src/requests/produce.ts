@@ -9,6 +9,7 @@ import { RecordChecks, RecordsError } from '../log/record-checks.ts'
 import type { RequestOf, ResponseOf } from '../protocol/apis.ts'
 import { ERROR, type ErrorCode, KafkaError } from '../protocol/errors.ts'
 import { checkBatch, checkFraming, type RecordBatch } from '../protocol/record-batch.ts'
+import { isSentAgain } from '../refused-batches.ts'
 import type { BrokerContext, Client, Handler } from './context.ts'
 import type { Refusal } from './refusal-log.ts'
 
@@ -75,8 +76,9 @@ async function append(
   broker: BrokerContext,
   sender: Sender,
   name: string,
-  { index, records }: PartitionData,
+  data: PartitionData,
 ): Promise<Outcome> {
+  const { index, records } = data
   const { topics, logs, counts, refusals } = broker
   const { client, acks, checks } = sender
   let log: PartitionLog | undefined
@@ -98,12 +100,14 @@ async function append(
     log = logs.get(topicId, index) ?? (await logs.open(topicId, index))
     const batch = checkBatch(bytes, configs.maxMessageBytes)
     checks.admit(batch, configs)
-    const isLeaderNew = logs.isLeaderNew(log.handle.shard, createdAt)
+    const mustBeginAtZero =
+      logs.refused.holdsBack(client.principal, name, index, batch) ||
+      logs.isLeaderNew(log.handle.shard, createdAt)
     const { isLogAcknowledged } = configs
     const ask = batch.isTransactional ? askerOf(broker, sender, log, batch) : undefined
     const baseOffset = await (ask === undefined
-      ? log.append(batch, isLeaderNew, isLogAcknowledged)
-      : log.appendToTransaction(batch, isLeaderNew, isLogAcknowledged, ask))
+      ? log.append(batch, mustBeginAtZero, isLogAcknowledged)
+      : log.appendToTransaction(batch, mustBeginAtZero, isLogAcknowledged, ask))
     const traffic = counts.topic(topicId)
     traffic.bytesIn += bytes.length
     traffic.recordsIn += batch.recordCount
@@ -118,6 +122,7 @@ async function append(
     }
   } catch (error) {
     if (!(error instanceof KafkaError)) throw error
+    if (isSentAgain(error.code)) logs.refused.note(client.principal, name, data)
     const refusal = refusalOf(index, error, WITH_START.has(error.code) ? (log?.start ?? -1) : -1)
     refusals.add('Produce', client, refusal, `${name}-${index}`)
     return refusal
