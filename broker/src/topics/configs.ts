@@ -19,7 +19,7 @@ export interface ConfigDefinition {
   isValid(text: string): boolean
 }
 
-const VALUE_LENGTH_MAX = 32_767
+const VALUE_BYTES_MAX = 32_767
 const INT_MAX = 2n ** 31n - 1n
 const LONG_MAX = 2n ** 63n - 1n
 /** The greatest size of an array in Java. */
@@ -157,7 +157,7 @@ export function checkConfigs(
     if (definition === undefined) {
       throw new KafkaError(code, `${name.slice(0, 100)} is no config that can be set`)
     }
-    if (value.length > VALUE_LENGTH_MAX || !definition.isValid(value)) {
+    if (Buffer.byteLength(value) > VALUE_BYTES_MAX || !definition.isValid(value)) {
       const message = `${name} cannot be ${JSON.stringify(value.slice(0, 100))}`
       throw new KafkaError(code, message)
     }
