@@ -33,7 +33,7 @@ import {
   TOPIC_KEY,
   TOPIC_STATE,
 } from './rows.ts'
-import { checkName, checkPartitions, PARTITIONS_MAX } from './topic-checks.ts'
+import { checkName, checkNotReserved, checkPartitions, PARTITIONS_MAX } from './topic-checks.ts'
 import { newTopicId } from './topic-ids.ts'
 
 export { checkName, PARTITIONS_MAX, type Topic }
@@ -240,6 +240,7 @@ export class TopicRegistry {
     if (this.#copy.topics.has(name) || (this.#copy.deleting.has(name) && !validateOnly)) {
       throw new KafkaError(ERROR.TOPIC_ALREADY_EXISTS, `there is a topic ${name} already`)
     }
+    checkNotReserved(name)
     const { partitions, replicationFactor } = settings
     checkPartitions(partitions)
     if (replicationFactor < 1) {
