@@ -94,6 +94,9 @@ export async function openParts(
   const groups = new GroupCoordinator(store, {
     ...{ nodeId, initialDelayMs, sessionMs, logger, now },
     groupBytes: options.memory.groupBytes,
+    retentionMs: options.offsetsRetentionMs,
+    // A replica that was given a wrong source lacks topics that are not deleted.
+    registry: source ? undefined : topics,
     consumers: consumerSettingsOf({ topics, options, source, acls }),
     onRebalance: () => counts.rebalances++,
   })

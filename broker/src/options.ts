@@ -16,6 +16,7 @@ import {
   topicConfigs,
   withDefault,
 } from './checks.ts'
+import { RETENTION_MS } from './groups/expiry.ts'
 import {
   type CheckedListener,
   checkListeners,
@@ -123,6 +124,8 @@ export interface BrokerOptions {
   consumerHeartbeatMs?: number
   /** A member of the consumer protocol that is silent so long is removed. Default 45 000 ms. */
   consumerSessionMs?: number
+  /** Offsets that nobody uses are deleted after so long (docs/groups.md). Default: 7 days. */
+  offsetsRetentionMs?: number
   /** The longest timeout that producers may ask for their transactions. Default: one hour. */
   transactionTimeoutMsMax?: number
   /**
@@ -170,6 +173,7 @@ export interface CheckedOptions {
   readonly groupSessionMs: { readonly min: number; readonly max: number }
   readonly consumerHeartbeatMs: number
   readonly consumerSessionMs: number
+  readonly offsetsRetentionMs: number
   readonly transactionTimeoutMsMax: number
   readonly startTimeoutMs: number
   readonly closeTimeoutMs: number
@@ -181,8 +185,10 @@ export interface CheckedOptions {
 const MIB = 1024 * 1024
 /** Six hours. The longest period of upkeep has sixty intervals, and must fit a timer. */
 const UPKEEP_INTERVAL_MS_MAX = 21_600_000
-/** Six days. An idle group expires after seven, and must outlast a transaction with its offsets. */
+/** Six days. After seven, a transaction's hold no longer keeps offsets from expiring. */
 const TRANSACTION_MS_MAX = 518_400_000
+/** Kafka's `offsets.retention.minutes` is an int32. */
+const RETENTION_MS_MAX = (2 ** 31 - 1) * 60_000
 /** A test's groups follow a change at once. */
 export const TEST_HEARTBEAT_MS = 100
 const SOME_MS = integer(1, TIMER_MS_MAX)
@@ -232,6 +238,7 @@ export function checkOptions(options: BrokerOptions): CheckedOptions {
     }),
     groupInitialDelayMs: withDefault(metastore === undefined ? 0 : 500, MS),
     groupSessionMs: object({ min: withDefault(6_000, MS), max: withDefault(1_800_000, MS) }),
+    offsetsRetentionMs: withDefault(RETENTION_MS, integer(1000, RETENTION_MS_MAX)),
     transactionTimeoutMsMax: withDefault(3_600_000, integer(1, TRANSACTION_MS_MAX)),
     consumerHeartbeatMs: withDefault(metastore === undefined ? TEST_HEARTBEAT_MS : 3000, SOME_MS),
     consumerSessionMs: withDefault(45_000, SOME_MS),

@@ -4,7 +4,7 @@
  */
 
 import type { LeaderChange, Logger, Metastore, Partition } from 'waymark'
-import { clock, type Timer } from 'waymark/internal'
+import { clock, Loop, type Timer } from 'waymark/internal'
 import { ERROR, type ErrorCode, KafkaError } from '../protocol/errors.ts'
 import type { ConsumerHeartbeat } from '../protocol/messages/consumer-groups.ts'
 import type {
@@ -23,6 +23,7 @@ import {
 } from './any-group.ts'
 import { ConsumerGroup, type HeartbeatAnswer } from './consumer/consumer-group.ts'
 import { EPOCH, type Sender } from './consumer/heartbeats.ts'
+import { expire, expiryIntervalOf, RETENTION_MS } from './expiry.ts'
 import { Group } from './group.ts'
 import { GroupMemory } from './group-memory.ts'
 import {
@@ -31,7 +32,6 @@ import {
   GroupsPartition,
   notCoordinator,
   type OffsetPlace,
-  storedGroups,
   timeOf,
 } from './groups-partition.ts'
 import {
@@ -42,18 +42,12 @@ import {
   noSuchGroup,
   unknownMember,
 } from './members.ts'
-import {
-  GROUP_ID_BYTES_MAX,
-  GROUPS_PARTITIONS,
-  GROUPS_TOPIC_ID,
-  type GroupRow,
-  memberCountOf,
-  partitionOfGroup,
-} from './rows.ts'
+import { GROUP_ID_BYTES_MAX, GROUPS_PARTITIONS, GROUPS_TOPIC_ID, partitionOfGroup } from './rows.ts'
 
-/** A group that is empty for so long is deleted, with its offsets. */
-const IDLE_GROUP_MS = 7 * 86_400_000
-const DELETE_INTERVAL_MS = 3_600_000
+/** Between two looks for groups whose members have not come back after a change of leader. */
+const SESSIONS_INTERVAL_MS = 1000
+/** Offsets first expire after this part of an interval, because a broker may not run long. */
+const FIRST_EXPIRY_SHARE = 1 / 10
 /** Groups that nobody is in leave the memory. */
 const FORGET_INTERVAL_MS = 60_000
 const TO_CHANGE = 'stop all its members to change that'
@@ -63,6 +57,10 @@ export interface CoordinatorOptions extends GroupSettings {
   readonly logger: Logger
   /** The limit of the groups in memory. Default: none. */
   readonly groupBytes?: number
+  /** The retention of offsets. Default: 7 days. */
+  readonly retentionMs?: number
+  /** A topic that it lacks after a refresh is deleted. Default: offsets outlast their topics. */
+  readonly registry?: { refresh(): Promise<void>; byId(topicId: string): unknown } | undefined
 }
 
 /**
@@ -75,11 +73,11 @@ export class GroupCoordinator {
   readonly #options: CoordinatorOptions
   /** Where the rows of groups are, by partition number. */
   readonly #places: readonly Partition[]
-  /** Those that this broker leads and has used, by partition number. */
+  /** Those that this broker leads, by partition number. */
   readonly #partitions = new Map<number, GroupsPartition>()
-  readonly #timers: readonly Timer[]
+  readonly #forgetting: Timer
+  readonly #loops: readonly Loop[]
   #isClosed = false
-  #deleting: Promise<void> = Promise.resolve()
 
   constructor(store: Metastore, options: CoordinatorOptions) {
     this.#store = store
@@ -90,22 +88,36 @@ export class GroupCoordinator {
       store.partition(GROUPS_TOPIC_ID, i),
     )
     store.on('leader', this.#onLeader)
-    this.#timers = [
-      clock.setInterval(() => this.memory.count(), FORGET_INTERVAL_MS).unref(),
-      clock.setInterval(() => this.#deleteIdleInTurn(), DELETE_INTERVAL_MS).unref(),
-    ]
+    this.#led()
+    this.#forgetting = clock.setInterval(() => this.memory.count(), FORGET_INTERVAL_MS).unref()
+    const { logger, retentionMs = RETENTION_MS } = options
+    const sessions = new Loop({
+      intervalMs: SESSIONS_INTERVAL_MS,
+      work: () => this.#forLed(partition => partition.endSessions()),
+      onFailure: err => logger.debug({ err }, 'silent members are not removed; tries again'),
+    })
+    const intervalMs = expiryIntervalOf(retentionMs)
+    const expiry = new Loop({
+      intervalMs,
+      work: () => this.deleteIdle(),
+      onFailure: err => logger.warn({ err }, 'old offsets are not deleted; tries again'),
+    })
+    sessions.start()
+    expiry.start(FIRST_EXPIRY_SHARE * intervalMs)
+    this.#loops = [sessions, expiry]
   }
 
   /** Ends all waiting calls with NOT_COORDINATOR, and all timers. */
   async close(): Promise<void> {
     this.#isClosed = true
     this.#store.off('leader', this.#onLeader)
-    for (const timer of this.#timers) clock.clear(timer)
+    clock.clear(this.#forgetting)
+    // A run under way may wait for the bucket or a majority, and ends with its dropped partition.
+    for (const loop of this.#loops) void loop.close()
     const partitions = [...this.#partitions.values()]
     this.#partitions.clear()
     await Promise.all(partitions.map(partition => partition.drop(notCoordinator())))
     this.memory.clear()
-    await this.#deleting
   }
 
   // ---------------------------------------------------------------- which broker
@@ -135,6 +147,32 @@ export class GroupCoordinator {
       this.#partitions.delete(number)
       void partition.drop(notCoordinator())
     }
+    this.#led()
+  }
+
+  /** The partitions that this broker leads. Sessions begin in those that are new. */
+  #led(): GroupsPartition[] {
+    const { nodeId } = this.#options
+    if (this.#isClosed) return []
+    return this.#places.flatMap(({ shard }, number) =>
+      this.#store.leaderOf(shard)?.nodeId === nodeId ? [this.#partition(number)] : [],
+    )
+  }
+
+  /** One partition at a time. @throws the first failure, after all have had their turn */
+  async #forLed(
+    work: (partition: GroupsPartition) => Promise<void>,
+    partitions: readonly GroupsPartition[] = this.#led(),
+  ): Promise<void> {
+    const failures: unknown[] = []
+    for (const partition of partitions) {
+      if (partition.isDropped) continue
+      await work(partition).catch(error => {
+        // The next coordinator does the work of a partition that is dropped.
+        if (!partition.isDropped) failures.push(error)
+      })
+    }
+    if (failures.length > 0) throw failures[0]
   }
 
   async #use<T>(
@@ -207,7 +245,8 @@ export class GroupCoordinator {
 
   /**
    * Commits all offsets or none.
-   * @param version of the request @throws also the errors of the group's checkCommit()
+   * @param version of the request
+   * @throws also INVALID_COMMIT_OFFSET_SIZE, and the errors of the group's checkCommit()
    */
   async commit(
     request: OffsetCommitRequest,
@@ -217,7 +256,7 @@ export class GroupCoordinator {
     const { groupId } = request
     await this.#use(groupId, async (group, partition) => {
       group.checkCommit(request, offsets, version)
-      await partition.commit(groupId, group, offsets)
+      await partition.commit(groupId, group, offsets, request.retentionTimeMs)
     })
   }
 
@@ -261,7 +300,7 @@ export class GroupCoordinator {
   }
 
   async deleteOffsets(groupId: string, places: readonly OffsetPlace[]): Promise<void> {
-    await this.#use(groupId, (_, partition) => partition.deleteOffsets(groupId, places))
+    await this.#use(groupId, (_, partition) => partition.rows.deleteOffsets(groupId, places))
   }
 
   // ---------------------------------------------------------------- groups
@@ -274,9 +313,9 @@ export class GroupCoordinator {
   /** The groups that this broker coordinates. */
   async list(): Promise<Map<string, GroupDescription>> {
     const ids = new Set([...this.#partitions.values()].flatMap(({ groupIds }) => groupIds))
-    await this.#forStored(async groupId => {
-      ids.add(groupId)
-    })
+    for (const { rows } of this.#led()) {
+      for await (const { groupId } of rows.groups()) ids.add(groupId)
+    }
     const groups = new Map<string, GroupDescription>()
     for (const groupId of ids) {
       const group = await this.describe(groupId)
@@ -286,7 +325,7 @@ export class GroupCoordinator {
   }
 
   /**
-   * The groups that are in memory. Unlike list() it reads none, and so starts no member's session.
+   * The groups that are in memory. Unlike list() it reads none.
    * @param only the id of the one group that is wanted
    */
   async inMemory(only?: string): Promise<Map<string, GroupDescription>> {
@@ -311,35 +350,23 @@ export class GroupCoordinator {
     })
   }
 
-  /** Deletes groups that were empty for 7 days, and their offsets. @param now ms since the epoch */
+  /** Deletes expired offsets, and empty groups without any. @param now ms since the epoch */
   async deleteIdle(now: number = timeOf(this.#options)): Promise<void> {
-    const since = now - IDLE_GROUP_MS
-    await this.#forStored(async (groupId, row) => {
-      // Members of a former coordinator may be gone: their sessions begin when the group is read.
-      if (memberCountOf(row) === 0 && row.idleSince > since) return
-      await this.#use(groupId, async (group, partition) => {
-        if (group.isIdle && group.idleSince <= since) await partition.delete(groupId, group)
-      })
-    })
-  }
-
-  #deleteIdleInTurn(): void {
-    this.#deleting = this.#deleting
-      .then(() => this.deleteIdle())
-      .catch(error => {
-        if (!this.#isClosed) this.#options.logger.warn({ err: error }, 'old groups are not deleted')
-      })
+    const { retentionMs = RETENTION_MS, registry, consumers: source } = this.#options
+    const partitions = this.#led()
+    if (partitions.length === 0) return
+    // The copy then has the topics of all commits: of former coordinators, and of this one.
+    await (registry?.refresh() ?? source.refreshTopics())
+    const isDeleted = (topicId: string): boolean =>
+      registry !== undefined && registry.byId(topicId) === undefined
+    await this.#forLed(async partition => {
+      await partition.endSessions(true)
+      await expire(partition, { now, retentionMs, source, isDeleted })
+    }, partitions)
   }
 
   #forgetIdle(): void {
     for (const partition of this.#partitions.values()) partition.forgetIdle()
-  }
-
-  async #forStored(act: (groupId: string, row: GroupRow) => Promise<void>): Promise<void> {
-    for (const place of this.#places) {
-      if (this.#store.leaderOf(place.shard)?.nodeId !== this.#options.nodeId) continue
-      for await (const { groupId, row } of storedGroups(place)) await act(groupId, row)
-    }
   }
 }
 

@@ -24,6 +24,7 @@ import type {
   SyncGroupRequest,
   SyncGroupResponse,
 } from '../protocol/messages/groups.ts'
+import { afterCommit, type IdleTimes, idleTimesOf } from './idle-times.ts'
 import {
   type Committer,
   fenced,
@@ -54,12 +55,11 @@ export class Group {
   readonly #members: Members
   /** As DescribeGroups and ListGroups name it. */
   state: 'Empty' | 'PreparingRebalance' | 'CompletingRebalance' | 'Stable' = 'Empty'
-  /** When the last member left, or offsets were committed without one; ms since the epoch. */
-  idleSince: number
   /** Whether there is a row of the group. Set by who stores it. */
   isStored: boolean
   /** Another broker, or another Group, has taken its place. */
   isDropped = false
+  #idle: IdleTimes
   #generation: number
   #protocolType: string
   /** Null in an empty group, and until the first generation. */
@@ -75,7 +75,7 @@ export class Group {
   constructor(env: GroupEnvironment, row?: GroupRow) {
     this.#env = env
     this.#members = new Members(env, () => this.#rebalance())
-    this.idleSince = row?.idleSince ?? env.now()
+    this.#idle = idleTimesOf(row, env.now())
     this.isStored = row !== undefined
     this.#generation = row?.generation ?? 0
     this.#protocolType = row?.protocolType ?? ''
@@ -106,9 +106,14 @@ export class Group {
   row(): GroupRow {
     return {
       ...{ generation: this.#generation, protocolType: this.#protocolType },
-      ...{ protocol: this.#protocol, leader: this.#leader, idleSince: this.idleSince },
+      ...{ protocol: this.#protocol, leader: this.#leader, ...this.#idle },
       members: this.#members.all().map(member => storedMember(member, this.#protocol)),
     }
+  }
+
+  /** The members of a group that was just read have been silent for so long already. */
+  countSilence(silentMs: number): void {
+    if (this.#members.countSilence(silentMs)) this.#rebalance()
   }
 
   /** Stops all timers, and answers all waiting calls with the error. */
@@ -243,7 +248,7 @@ export class Group {
   checkCommit(request: Committer): void {
     const { generationIdOrMemberEpoch: generation } = request
     if (generation < 0 && this.state === 'Empty') {
-      this.idleSince = this.#env.now()
+      this.#idle = afterCommit(this.row(), this.#env.now())
       return
     }
     if (!this.exists) throw noSuchGroup()
@@ -333,7 +338,7 @@ export class Group {
     this.state = 'Empty'
     this.#protocol = null
     this.#leader = null
-    this.idleSince = this.#env.now()
+    this.#idle = { idleSince: this.#env.now() }
     // If this fails, the row still has the last members. The next coordinator finds them silent.
     this.#env.save(this.row()).catch(() => {})
   }

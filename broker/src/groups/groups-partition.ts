@@ -1,51 +1,32 @@
 /**
  * The groups of one partition, while this broker is their coordinator.
  *
- * Every write carries the term in which this broker leads the shard. So a former coordinator, which
- * may not know yet that it is replaced, cannot change a group behind the back of the new one.
+ * The sessions of stored members begin when this object is made. A group is read at its first use,
+ * and stays in memory while it has members. So the members of a group that is not in memory have
+ * been silent from the start, and their group need not be read before their sessions are over.
  */
 
 import { randomUUID } from 'node:crypto'
-import {
-  MetastoreError,
-  type Partition,
-  type PartitionRecords,
-  type RecordBatchOperation,
-} from 'waymark'
-import { clock } from 'waymark/internal'
+import type { Partition } from 'waymark'
+import { clock, inParallel } from 'waymark/internal'
 import { ERROR, KafkaError } from '../protocol/errors.ts'
 import type { AnyGroup } from './any-group.ts'
 import { ConsumerGroup, type GroupTimes } from './consumer/consumer-group.ts'
-import { type Consumer, memberKey, memberRow, readMembers } from './consumer/member-rows.ts'
+import type { Consumer } from './consumer/member-rows.ts'
 import { loadPatterns } from './consumer/patterns.ts'
 import type { TopicSource } from './consumer/subscriptions.ts'
 import { Group } from './group.ts'
 import type { GroupMemory } from './group-memory.ts'
 import { type GroupEnvironment, noSuchGroup } from './members.ts'
-import {
-  GROUP_KEYS,
-  GROUP_ROWS,
-  type GroupRow,
-  groupKey,
-  groupOfKey,
-  groupRow,
-  holdKeys,
-  holdRow,
-  memberCountOf,
-  type OffsetPlace,
-  type OffsetRow,
-  offsetKey,
-  offsetKeys,
-  offsetRow,
-  partitionOfOffsetKey,
-} from './rows.ts'
+import { type CommittedOffset, notCoordinator, PartitionRows } from './partition-rows.ts'
+import { type GroupRow, memberCountOf, type OffsetPlace } from './rows.ts'
 
-/** The metastore takes no larger values. */
-const ROW_BYTES_MAX = 1024 * 1024
-const DELETES_PER_WRITE = 1000
+/** Groups that are read at a time to remove their silent members. */
+const SILENT_AT_ONCE = 32
+/** The `retentionTimeMs` of a commit that leaves the retention to the broker. */
+const NO_RETENTION = -1
 
-export type { OffsetPlace }
-export type CommittedOffset = OffsetPlace & Omit<OffsetRow, 'time'>
+export { type CommittedOffset, notCoordinator, type OffsetPlace }
 export type GroupSettings = Pick<
   GroupEnvironment,
   'initialDelayMs' | 'sessionMs' | 'onRebalance'
@@ -67,18 +48,24 @@ export interface ConsumerSettings extends TopicSource {
 export class GroupsPartition {
   /** The Raft term in which this broker leads the shard of the partition. */
   readonly term: number
-  readonly #rows: PartitionRecords
+  readonly rows: PartitionRows
   readonly #settings: GroupSettings
   readonly #memory: GroupMemory | undefined
   readonly #groups = new Map<string, Promise<AnyGroup>>()
   /** The latest time of a transaction's offsets. Another broker's clock may have made it. */
   #heldTime = Number.NEGATIVE_INFINITY
+  /** By clock.monotonicMs(): since when the members of groups that are not in memory are silent. */
+  #silentSince = clock.monotonicMs()
+  /** The earliest time at which all sessions of such a group may be over. */
+  #sessionsEndAt = 0
+  /** The writes of classic groups that are under way. */
+  readonly #saves = new Set<Promise<void>>()
   #dropped: KafkaError | undefined
 
   constructor(partition: Partition, term: number, settings: GroupSettings, memory?: GroupMemory) {
     this.#memory = memory
     this.term = term
-    this.#rows = partition.records(GROUP_ROWS)
+    this.rows = new PartitionRows(partition, term, error => void this.drop(error))
     this.#settings = settings
   }
 
@@ -137,20 +124,29 @@ export class GroupsPartition {
     return group
   }
 
-  /** @param ready reads the group after that */
-  #open(groupId: string, ready: Promise<unknown> = Promise.resolve()): Promise<AnyGroup> {
-    const opening = ready.then(() => this.#load(groupId))
+  /**
+   * @param ready reads the group after that
+   * @param silentMs of its members. The time of the read does not count: one may be waiting for it
+   */
+  #open(
+    groupId: string,
+    ready: Promise<unknown> = Promise.resolve(),
+    silentMs: number = clock.monotonicMs() - this.#silentSince,
+  ): Promise<AnyGroup> {
+    const opening = ready.then(() => this.#load(groupId, silentMs))
     this.#groups.set(groupId, opening)
     opening.catch(() => {
       if (this.#groups.get(groupId) === opening) this.#groups.delete(groupId)
+      // Members that could not be heard were not silent.
+      this.#silentSince = clock.monotonicMs()
+      this.#sessionsEndAt = 0
     })
     return opening
   }
 
-  async #load(groupId: string): Promise<AnyGroup> {
-    const { row, members } = await this.#read(groupId).catch(error => {
-      throw refusalOf(error)
-    })
+  async #load(groupId: string, silentMs: number): Promise<AnyGroup> {
+    const { row, members, heldTime } = await this.rows.group(groupId)
+    this.onHold(heldTime)
     if (members.some(({ pattern }) => pattern !== '')) await loadPatterns()
     // The former coordinator may have assigned topics that this broker has not seen yet.
     if (members.length > 0) await this.#settings.consumers.refreshTopics()
@@ -158,25 +154,21 @@ export class GroupsPartition {
       row?.consumer === undefined
         ? this.#newClassic(groupId, row)
         : this.#newConsumer(groupId, row, members)
-    // drop() has not seen it.
-    if (this.#dropped !== undefined) group.drop(this.#dropped)
-    else this.#memory?.add(group, groupId)
-    return group
-  }
-
-  async #read(groupId: string): Promise<{ row: GroupRow | undefined; members: Consumer[] }> {
-    const value = await this.#rows.get(groupKey(groupId))
-    const row = value && groupRow.decode(Buffer.from(value))
-    for await (const hold of row ? this.#rows.scan(holdKeys(groupId)) : []) {
-      this.onHold(holdRow.decode(hold.value).time)
+    if (this.#dropped !== undefined) {
+      // drop() has not seen it.
+      group.drop(this.#dropped)
+      return group
     }
-    const hasMemberRows = row?.consumer !== undefined && memberCountOf(row) > 0
-    return { row, members: hasMemberRows ? await readMembers(this.#rows, groupId) : [] }
+    group.countSilence(silentMs)
+    this.#memory?.add(group, groupId)
+    return group
   }
 
   #newClassic(groupId: string, row: GroupRow | undefined): Group {
     const save = async (saved: GroupRow): Promise<void> => {
-      await this.#write([putGroup(groupId, saved)])
+      const saving = this.rows.save(groupId, saved)
+      this.#saves.add(saving)
+      await saving.finally(() => this.#saves.delete(saving))
       group.isStored = true
     }
     const group = new Group({ ...environmentOf(this.#settings), uniqueId: randomUUID, save }, row)
@@ -185,21 +177,60 @@ export class GroupsPartition {
 
   #newConsumer(groupId: string, row: GroupRow | undefined, members?: Consumer[]): ConsumerGroup {
     const { consumers } = this.#settings
-    return new ConsumerGroup(
+    const onFailure = (error: unknown): never => {
+      const isTooLarge = error instanceof KafkaError && error.code === ERROR.GROUP_MAX_SIZE_REACHED
+      if (isTooLarge && !group.isDropped) {
+        // These changes can never be stored, and nobody has heard of them: go on from the rows.
+        group.drop(error)
+        void this.#open(groupId, undefined, 0)
+      }
+      throw error
+    }
+    const group: ConsumerGroup = new ConsumerGroup(
       {
         ...environmentOf(this.#settings),
         ...consumers,
         times: () => consumers.timesOf(groupId),
         onPostponed: reason => consumers.warn(groupId, reason),
         admit: (sizeBytes, isNewMember) => this.#memory?.admit(sizeBytes, isNewMember),
-        save: (saved, changed) => {
-          const rows = Array.from(changed, ([id, member]) => putMember(groupId, id, member))
-          return this.#write([putGroup(groupId, saved), ...rows])
-        },
+        save: (saved, changed) => this.rows.save(groupId, saved, changed).catch(onFailure),
       },
       row,
       members,
     )
+    return group
+  }
+
+  /**
+   * Empties the groups that nobody has asked for while all their sessions have passed. They are
+   * idle as soon as they are read, and so leave the memory when it is needed.
+   * @param isForced also if the last call has found no further group with members
+   */
+  async endSessions(isForced = false): Promise<void> {
+    const now = clock.monotonicMs()
+    if (now < this.#sessionsEndAt && !isForced) return
+    const since = this.#silentSince
+    const due: string[] = []
+    const empty = async (): Promise<void> => {
+      await inParallel(due.splice(0), SILENT_AT_ONCE, groupId => this.use(groupId, () => {}))
+      // A group whose write fails is found again by a forced call.
+      await Promise.allSettled(this.#saves)
+    }
+    let next = Number.POSITIVE_INFINITY
+    for await (const { groupId, row } of this.rows.groups()) {
+      if (memberCountOf(row) === 0 || this.#groups.has(groupId)) continue
+      const endAt = since + this.#longestSessionMs(groupId, row)
+      if (endAt > now) next = Math.min(next, endAt)
+      else if (due.push(groupId) === SILENT_AT_ONCE) await empty()
+    }
+    await empty()
+    // Sessions may have a thousand lengths, and each call reads all groups: so pauses grow.
+    if (since === this.#silentSince) this.#sessionsEndAt = Math.max(next, now + (now - since) / 4)
+  }
+
+  #longestSessionMs(groupId: string, { consumer, members }: GroupRow): number {
+    if (consumer !== undefined) return this.#settings.consumers.timesOf(groupId).sessionMs
+    return Math.max(...members.map(({ sessionTimeoutMs }) => sessionTimeoutMs))
   }
 
   /** The ids of groups that were used lately. They need not have rows. */
@@ -229,34 +260,10 @@ export class GroupsPartition {
 
   /** Deletes an empty group, its offsets and holds. Calls that come meanwhile find a new group. */
   async delete(groupId: string, group: AnyGroup): Promise<void> {
-    const deleting = this.#deleteRows(groupId)
+    const deleting = this.rows.deleteGroup(groupId)
     group.drop(noSuchGroup())
     void this.#open(groupId, deleting)
     await deleting
-  }
-
-  async #deleteRows(groupId: string): Promise<void> {
-    for (;;) {
-      const keys = await this.#someKeys(groupId)
-      const isLast = keys.length < DELETES_PER_WRITE
-      // The row of the group goes last: until then the group can be deleted again.
-      const operations = isLast ? [...keys, groupKey(groupId)] : keys
-      await this.#write(operations.map(key => ({ type: 'delete', key })))
-      if (isLast) return
-    }
-  }
-
-  async #someKeys(groupId: string): Promise<Uint8Array[]> {
-    const keys: Uint8Array[] = []
-    try {
-      for (const range of [holdKeys(groupId), offsetKeys(groupId)]) {
-        const rows = this.#rows.scan({ ...range, limit: DELETES_PER_WRITE })
-        for await (const { key } of rows) keys.push(key)
-      }
-    } catch (error) {
-      throw refusalOf(error)
-    }
-    return keys
   }
 
   // ---------------------------------------------------------------- offsets
@@ -266,83 +273,28 @@ export class GroupsPartition {
     this.#heldTime = Math.max(this.#heldTime, time)
   }
 
-  /** Within use(), without waiting before: commits keep their order. */
+  /**
+   * Within use(), without waiting before: commits keep their order.
+   * @throws also the errors of PartitionRows.commit()
+   */
   async commit(
     groupId: string,
     group: AnyGroup,
     offsets: readonly CommittedOffset[],
+    retentionMs: number = NO_RETENTION,
   ): Promise<void> {
-    const time = Math.max(timeOf(this.#settings), this.#heldTime)
-    const operations = offsets.map(({ topicId, partition, ...offset }): RecordBatchOperation => {
-      const key = offsetKey(groupId, topicId, partition)
-      return { type: 'put', key, value: offsetRow.encode({ ...offset, time }) }
-    })
+    const now = timeOf(this.#settings)
+    const time = Math.max(now, this.#heldTime)
+    const times = retentionMs === NO_RETENTION ? { time } : { time, expiresAt: now + retentionMs }
     // Nobody else writes the row of a group that never has members.
     const isIdle = group.state === 'Empty'
-    if (isIdle) operations.push(putGroup(groupId, group.row()))
-    await this.#write(operations)
+    await this.rows.commit(groupId, offsets, times, isIdle ? group.row() : undefined)
     if (isIdle) group.isStored = true
   }
 
   /** Those of the places that have one. @param places undefined: all */
-  async offsets(groupId: string, places?: readonly OffsetPlace[]): Promise<CommittedOffset[]> {
-    const found: CommittedOffset[] = []
-    const add = (place: OffsetPlace, row: Uint8Array): void => {
-      const { offset, leaderEpoch, metadata } = offsetRow.decode(row)
-      found.push({ ...place, offset, leaderEpoch, metadata })
-    }
-    try {
-      if (places === undefined) {
-        const rows = this.#rows.scan(offsetKeys(groupId))
-        for await (const { key, value } of rows) add(partitionOfOffsetKey(key), value)
-      } else {
-        const keys = places.map(({ topicId, partition }) => offsetKey(groupId, topicId, partition))
-        for (const [i, row] of (await this.#rows.getMany(keys)).entries()) {
-          if (row !== undefined) add(places[i], row)
-        }
-      }
-    } catch (error) {
-      throw this.#refusalOf(error)
-    }
-    return found
-  }
-
-  async deleteOffsets(groupId: string, places: readonly OffsetPlace[]): Promise<void> {
-    await this.#write(
-      places.map(({ topicId, partition }) => ({
-        ...{ type: 'delete', key: offsetKey(groupId, topicId, partition) },
-      })),
-    )
-  }
-
-  // ---------------------------------------------------------------- writes
-
-  async #write(operations: RecordBatchOperation[]): Promise<void> {
-    try {
-      await this.#rows.batch(operations, { leaderTerm: this.term, overload: 'wait' })
-    } catch (error) {
-      throw this.#refusalOf(error)
-    }
-  }
-
-  #refusalOf(error: unknown): unknown {
-    const refusal = refusalOf(error)
-    if (refusal instanceof KafkaError && refusal.code === ERROR.NOT_COORDINATOR)
-      void this.drop(refusal)
-    return refusal
-  }
-}
-
-/** The groups that have rows, with the row as it is now. */
-export async function* storedGroups(
-  partition: Partition,
-): AsyncGenerator<{ groupId: string; row: GroupRow }> {
-  try {
-    for await (const { key, value } of partition.records(GROUP_ROWS).scan(GROUP_KEYS)) {
-      yield { groupId: groupOfKey(key), row: groupRow.decode(value) }
-    }
-  } catch (error) {
-    throw refusalOf(error)
+  offsets(groupId: string, places?: readonly OffsetPlace[]): Promise<CommittedOffset[]> {
+    return this.rows.offsets(groupId, places)
   }
 }
 
@@ -360,32 +312,4 @@ function environmentOf(settings: GroupSettings): Omit<GroupEnvironment, 'uniqueI
       return () => clock.clear(timer)
     },
   }
-}
-
-export function notCoordinator(): KafkaError {
-  return new KafkaError(ERROR.NOT_COORDINATOR, 'this broker is not the coordinator of the group')
-}
-
-/** What the metastore cannot do now, the client tries again. The other errors are defects. */
-function refusalOf(error: unknown): unknown {
-  if (!(error instanceof MetastoreError)) return error
-  if (error.code === 'CONFLICT') return notCoordinator()
-  if (['INVALID_REQUEST', 'CORRUPTION', 'NEWER_FORMAT'].includes(error.code)) return error
-  return new KafkaError(ERROR.COORDINATOR_NOT_AVAILABLE, error.message)
-}
-
-/** @throws KafkaError GROUP_MAX_SIZE_REACHED */
-function putGroup(groupId: string, row: GroupRow): RecordBatchOperation {
-  const value = groupRow.encode(row)
-  if (value.length > ROW_BYTES_MAX) {
-    const message = `the metadata and assignments of a group have at most ${ROW_BYTES_MAX} bytes`
-    throw new KafkaError(ERROR.GROUP_MAX_SIZE_REACHED, message)
-  }
-  return { type: 'put', key: groupKey(groupId), value }
-}
-
-/** @param member undefined: it has left */
-function putMember(groupId: string, memberId: string, member?: Consumer): RecordBatchOperation {
-  const key = memberKey(groupId, memberId)
-  return member ? { type: 'put', key, value: memberRow.encode(member) } : { type: 'delete', key }
 }

@@ -182,13 +182,23 @@ export class Members {
   }
 
   /** The session begins anew, unless a call of the member waits. */
-  startSession(member: Member): void {
+  startSession(member: Member, silentMs = 0): void {
     member.stopSession?.()
     if (member.joining !== undefined || member.syncing !== undefined) return
-    member.stopSession = this.#env.after(member.sessionTimeoutMs, () => {
+    member.stopSession = this.#env.after(member.sessionTimeoutMs - silentMs, () => {
       this.remove(member)
       this.#onSilent()
     })
+  }
+
+  /** Shortens all sessions. @returns whether that has ended any */
+  countSilence(silentMs: number): boolean {
+    const all = this.all()
+    for (const member of all) {
+      if (silentMs < member.sessionTimeoutMs) this.startSession(member, silentMs)
+      else this.remove(member)
+    }
+    return this.#byId.size < all.length
   }
 
   /** The longest time that a member may take to join again. */

@@ -66,6 +66,8 @@ const groupFields = {
    * assignor, and its members have rows of their own (consumer/member-rows.ts).
    */
   consumer: tagged(0, struct({ assignmentEpoch: int32, state: string, memberCount: int32 })),
+  /** When the last member left, if a commit has moved `idleSince` since. */
+  emptySince: tagged(1, int64),
 }
 export type GroupRow = StructOf<typeof groupFields>
 export const groupRow: RowFormat<GroupRow> = rowFormat(struct(groupFields))
@@ -86,6 +88,8 @@ const offsetFields = {
   metadata: string,
   /** Of the commit; ms since the epoch. */
   time: int64,
+  /** Set if the commit has asked for a retention of its own. */
+  expiresAt: tagged(0, int64),
 }
 export type OffsetRow = StructOf<typeof offsetFields>
 export const offsetRow: RowFormat<OffsetRow> = rowFormat(struct(offsetFields))

@@ -169,6 +169,7 @@ function optionsOf({ nodeId, advertised, options }: BrokerContext): ConfigEntry[
     ['group.max.session.timeout.ms', INT, groupSessionMs.max],
     ['group.min.session.timeout.ms', INT, groupSessionMs.min],
     ['num.partitions', INT, options.partitions],
+    ['offsets.retention.minutes', INT, Math.ceil(options.offsetsRetentionMs / 60_000)],
     ['socket.request.max.bytes', INT, options.requestBytesMax],
   ]
   return entries.map(([name, configType, value]) =>

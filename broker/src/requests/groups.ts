@@ -4,9 +4,9 @@ import { notEmpty } from '../groups/coordinator.ts'
 import type { CommittedOffset, OffsetPlace } from '../groups/groups-partition.ts'
 import { inconsistent, noSuchGroup, refusedJoin } from '../groups/members.ts'
 import { CONSUMER } from '../groups/rows.ts'
+import { subscribedNames } from '../groups/subscribed-topics.ts'
 import type { RequestOf, ResponseOf } from '../protocol/apis.ts'
 import { ERROR, type ErrorCode, KafkaError } from '../protocol/errors.ts'
-import { ProtocolError, WireReader } from '../protocol/wire.ts'
 import type { Topic } from '../topics/registry.ts'
 import { placesOf as allPlacesOf } from '../transactions/changes.ts'
 import { keyOf } from '../upkeep/parts.ts'
@@ -255,30 +255,6 @@ function subscriptionsOf(
   if (row.protocolType !== CONSUMER) {
     throw new KafkaError(ERROR.NON_EMPTY_GROUP, 'the group has members')
   }
-  const topics = new Set<string>()
-  for (const { metadata } of row.members) {
-    const subscribed = subscribedTopics(metadata)
-    if (subscribed === undefined) return () => true
-    for (const topic of subscribed) topics.add(topic)
-  }
-  return topic => topics.has(topic)
-}
-
-/**
- * The first fields of a consumer's metadata: i16 version | i32 count | (i16 length, topic) each.
- * @returns undefined when the bytes are something else
- */
-function subscribedTopics(metadata: Uint8Array): string[] | undefined {
-  const reader = new WireReader(Buffer.from(metadata))
-  const topics: string[] = []
-  try {
-    reader.int16()
-    for (let left = reader.int32(); left > 0; left--) {
-      topics.push(reader.raw(reader.int16()).toString())
-    }
-    return topics
-  } catch (error) {
-    if (error instanceof ProtocolError) return undefined
-    throw error
-  }
+  const names = subscribedNames(row)
+  return topic => names?.has(topic) ?? true
 }

@@ -16,12 +16,19 @@ import { GROUP_CONFIGS_TABLE } from '../../src/topics/group-configs.ts'
 import { checkRow } from '../golden-rows.ts'
 
 const TOPIC_ID = '00112233-4455-6677-8899-aabbccddeeff'
+const NO_TAGS = { consumer: undefined, emptySince: undefined }
 
 test('the rows have the bytes that docs/formats.md describes', () => {
+  const offset = { offset: 2 ** 40, leaderEpoch: -1, metadata: 'm', time: 1_700_000_000_000 }
   checkRow(
     offsetRow,
-    { offset: 2 ** 40, leaderEpoch: -1, metadata: 'm', time: 1_700_000_000_000 },
+    { ...offset, expiresAt: undefined },
     '01 0000010000000000 ffffffff 02 6d 0000018bcfe56800 00',
+  )
+  checkRow(
+    offsetRow,
+    { ...offset, expiresAt: 1_700_000_000_001 },
+    '01 0000010000000000 ffffffff 02 6d 0000018bcfe56800 01 00 08 0000018bcfe56801',
   )
   const member = {
     ...{ memberId: 'm-1', groupInstanceId: null, clientId: 'c', clientHost: 'h' },
@@ -31,7 +38,7 @@ test('the rows have the bytes that docs/formats.md describes', () => {
   const group = { generation: 5, protocolType: 'consumer', protocol: 'range', leader: 'm-1' }
   checkRow(
     groupRow,
-    { ...group, idleSince: 1_700_000_000_000, members: [member], consumer: undefined },
+    { ...group, idleSince: 1_700_000_000_000, members: [member], ...NO_TAGS },
     `01 00000005 09 636f6e73756d6572 06 72616e6765 04 6d2d31 0000018bcfe56800
      02 04 6d2d31 00 02 63 02 68 00001770 0000ea60 03 0102 02 03 00
      00`,
@@ -42,9 +49,22 @@ test('the rows have the bytes that docs/formats.md describes', () => {
       ...{ generation: 0, protocolType: '', protocol: null, leader: null },
       idleSince: 1,
       members: [],
-      consumer: undefined,
+      ...NO_TAGS,
     },
     '01 00000000 01 00 00 0000000000000001 01 00',
+  )
+  checkRow(
+    groupRow,
+    {
+      ...group,
+      protocol: null,
+      leader: null,
+      idleSince: 2,
+      members: [],
+      ...NO_TAGS,
+      emptySince: 1,
+    },
+    '01 00000005 09 636f6e73756d6572 00 00 0000000000000002 01 01 01 08 0000000000000001',
   )
 })
 
@@ -53,7 +73,7 @@ test('the rows of the consumer protocol have the bytes that docs/formats.md desc
     groupRow,
     {
       ...{ generation: 5, protocolType: 'consumer', protocol: 'range', leader: null },
-      ...{ idleSince: 1, members: [] },
+      ...{ idleSince: 1, members: [], emptySince: undefined },
       consumer: { assignmentEpoch: 4, state: 'Assigning', memberCount: 2 },
     },
     `01 00000005 09 636f6e73756d6572 06 72616e6765 00 0000000000000001 01

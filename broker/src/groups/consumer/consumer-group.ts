@@ -15,6 +15,7 @@
  */
 import { ERROR, KafkaError } from '../../protocol/errors.ts'
 import type { ConsumerHeartbeat } from '../../protocol/messages/consumer-groups.ts'
+import { afterCommit, type IdleTimes, idleTimesOf } from '../idle-times.ts'
 import { type Committer, GROUP_BYTES, type GroupEnvironment } from '../members.ts'
 import { CONSUMER, type GroupRow, type OffsetPlace } from '../rows.ts'
 import { ASSIGNORS, DEFAULT_ASSIGNOR, electAssignor, type Subscriber } from './assignors.ts'
@@ -65,8 +66,6 @@ export interface HeartbeatAnswer {
 }
 
 export class ConsumerGroup {
-  /** When the last member left, or offsets were committed without one; ms since the epoch. */
-  idleSince: number
   /** Whether there is a row of the group. Set by who stores it. */
   isStored: boolean
   /** Another broker, or another object, has taken this one's place. */
@@ -81,6 +80,7 @@ export class ConsumerGroup {
   /** By member id: the functions that stop the timers of sessions, and of revocations. */
   readonly #sessions = new Map<string, () => void>()
   readonly #revocations = new Map<string, () => void>()
+  #idle: IdleTimes
   #stopRetry: (() => void) | undefined
   /** Rises when members, subscriptions or topics change. */
   #epoch: number
@@ -94,7 +94,7 @@ export class ConsumerGroup {
   /** @param row as it was stored last, by either protocol; undefined: the group is new */
   constructor(env: ConsumerEnvironment, row?: GroupRow, members: readonly Consumer[] = []) {
     this.#env = env
-    this.idleSince = row?.idleSince ?? env.now()
+    this.#idle = idleTimesOf(row, env.now())
     this.isStored = row !== undefined
     this.#epoch = row?.consumer === undefined ? FIRST_EPOCH : row.generation
     this.#assignmentEpoch = row?.consumer?.assignmentEpoch ?? FIRST_EPOCH
@@ -137,7 +137,7 @@ export class ConsumerGroup {
     const { state } = this
     return {
       ...{ generation: this.#epoch, protocolType: CONSUMER, protocol: this.#assignor },
-      ...{ leader: null, idleSince: this.idleSince, members: [] },
+      ...{ leader: null, ...this.#idle, members: [] },
       consumer: { assignmentEpoch: this.#assignmentEpoch, state, memberCount: this.#roster.size },
     }
   }
@@ -152,6 +152,16 @@ export class ConsumerGroup {
       if (!this.isDropped) this.#stopRetry = this.#env.after(RETRY_MS, () => this.#storeSoon())
       throw error
     }
+  }
+
+  /** The members of a group that was just read have been silent for so long already. */
+  countSilence(silentMs: number): void {
+    const leftMs = this.#env.times().sessionMs - silentMs
+    for (const member of this.members()) {
+      if (leftMs > 0) this.#setTimer(this.#sessions, member.memberId, leftMs)
+      else this.#remove(member)
+    }
+    this.#storeSoon()
   }
 
   /** Stops all timers. Heartbeats whose changes are not being written yet get the error. */
@@ -187,7 +197,7 @@ export class ConsumerGroup {
     version: number = COMMIT_VERSION_MIN,
   ): void {
     if (epoch < 0 && this.state === 'Empty') {
-      this.idleSince = this.#env.now()
+      this.#idle = afterCommit(this.row(), this.#env.now())
       return
     }
     const member = this.#roster.expect(memberId)
@@ -349,7 +359,7 @@ export class ConsumerGroup {
     this.#forget(member)
     this.#epoch++
     if (this.#roster.size > 0) return
-    this.idleSince = this.#env.now()
+    this.#idle = { idleSince: this.#env.now() }
     this.#seen = undefined
   }
 

@@ -1,0 +1,166 @@
+/**
+ * Deletes the offsets that have expired (KIP-211), and the groups that have nothing left.
+ * docs/groups.md has the rules.
+ *
+ * Invariants
+ *  1. A row is deleted only if it is as it was read. So an offset that is committed meanwhile
+ *     stays, and so does a group that a commit, a transaction or a member has used meanwhile.
+ *  2. A group's row goes after all its other rows.
+ *  3. A group's holds are read before its offsets. A transaction stores its offsets before its hold
+ *     goes, so one of the two is seen.
+ *  4. No group is read into the memory for this.
+ */
+import { descriptionOf, type GroupDescription } from './any-group.ts'
+import type { TopicSource } from './consumer/subscriptions.ts'
+import type { GroupsPartition } from './groups-partition.ts'
+import { DELETES_PER_WRITE, type ReadRow, type StoredGroup } from './partition-rows.ts'
+import {
+  type GroupRow,
+  holdKeys,
+  holdRow,
+  memberCountOf,
+  offsetKeys,
+  offsetRow,
+  partitionOfOffsetKey,
+} from './rows.ts'
+import { subscribedIds } from './subscribed-topics.ts'
+
+const DAY_MS = 86_400_000
+/** As Kafka's `offsets.retention.minutes`. */
+export const RETENTION_MS: number = 7 * DAY_MS
+/** No transaction lasts so long, so an older hold is a leftover. */
+const HOLD_MS = 7 * DAY_MS
+/** The longest is Kafka's `offsets.retention.check.interval.ms`. */
+const INTERVAL_MS = { min: 1000, max: 600_000 } as const
+/** A write has the rows that it deletes, to compare them. */
+const BYTES_PER_WRITE = 1024 * 1024
+const ATTEMPTS = 3
+/** The leader has all that was acknowledged, and the scan of the groups confirms that it leads. */
+const LOCAL = { consistency: 'stale' } as const
+
+export interface ExpiryRules {
+  /** Milliseconds since 1970. */
+  readonly now: number
+  readonly retentionMs: number
+  readonly source: TopicSource
+  isDeleted(topicId: string): boolean
+}
+
+/** Between two looks at the offsets. */
+export function expiryIntervalOf(retentionMs: number): number {
+  return Math.min(Math.max(retentionMs / 10, INTERVAL_MS.min), INTERVAL_MS.max)
+}
+
+/** @throws the errors of PartitionRows */
+export async function expire(partition: GroupsPartition, rules: ExpiryRules): Promise<void> {
+  for (let attempt = 0; attempt < ATTEMPTS; attempt++) {
+    if (await deleteAll(partition, expiredRows(partition, rules))) return
+  }
+}
+
+/** @returns false: a row has changed. It and the later ones are left */
+async function deleteAll(
+  partition: GroupsPartition,
+  rows: AsyncIterable<ReadRow>,
+): Promise<boolean> {
+  const batch: ReadRow[] = []
+  let sizeBytes = 0
+  const write = async (): Promise<boolean> => {
+    sizeBytes = 0
+    try {
+      return await partition.rows.deleteUnchanged(batch.splice(0))
+    } finally {
+      // An empty group in memory would still count as stored.
+      partition.forgetIdle()
+    }
+  }
+  for await (const { key, value } of rows) {
+    // Views would keep whole pages of the scans in memory.
+    batch.push({ key: Buffer.from(key), value: Buffer.from(value) })
+    sizeBytes += key.length + value.length
+    const isFull = batch.length === DELETES_PER_WRITE || sizeBytes >= BYTES_PER_WRITE
+    if (isFull && !(await write())) return false
+  }
+  return batch.length === 0 || (await write())
+}
+
+async function* expiredRows(
+  partition: GroupsPartition,
+  rules: ExpiryRules,
+): AsyncGenerator<ReadRow> {
+  for await (const stored of partition.rows.groups()) {
+    if (partition.isDropped) return
+    yield* expiredOfGroup(partition, stored, rules)
+  }
+}
+
+async function* expiredOfGroup(
+  partition: GroupsPartition,
+  stored: StoredGroup,
+  { now, retentionMs, source, isDeleted }: ExpiryRules,
+): AsyncGenerator<ReadRow> {
+  const { groupId } = stored
+  const { held, leftovers } = await holdsOf(partition, groupId, now)
+  const group = await partition.peek(groupId)
+  const live = descriptionOf(group)
+  const row = live?.row ?? stored.row
+  const isEmpty = group?.isIdle ?? memberCountOf(row) === 0
+  const isInUse = isEmpty ? () => false : usedTopicsOf(source, live)
+  const keptFrom = isEmpty ? emptySinceOf(row) : Number.NEGATIVE_INFINITY
+  let isAnyLeft = held.size > 0
+  for await (const offset of partition.rows.scan(offsetKeys(groupId), LOCAL)) {
+    const { topicId, partition: number } = partitionOfOffsetKey(offset.key)
+    const { time, expiresAt = Math.max(time, keptFrom) + retentionMs } = offsetRow.decode(
+      offset.value,
+    )
+    const isOver = expiresAt <= now && !held.get(topicId)?.has(number) && !isInUse(topicId)
+    if (isOver || isDeleted(topicId)) yield offset
+    else isAnyLeft = true
+  }
+  // A transaction's hold and the group's row are two writes, which get an interval to arrive.
+  const isAtRest = row.idleSince + expiryIntervalOf(retentionMs) <= now
+  if (isEmpty && isAtRest && !isAnyLeft && memberCountOf(stored.row) === 0) {
+    yield* [...leftovers, stored]
+  }
+}
+
+/** @returns the partitions that open transactions hold, by topic id, and the other holds */
+async function holdsOf(
+  { rows }: GroupsPartition,
+  groupId: string,
+  now: number,
+): Promise<{ held: Map<string, Set<number>>; leftovers: ReadRow[] }> {
+  const held = new Map<string, Set<number>>()
+  const leftovers: ReadRow[] = []
+  for await (const hold of rows.scan(holdKeys(groupId), LOCAL)) {
+    const { time, topics } = holdRow.decode(hold.value)
+    if (time + HOLD_MS <= now) {
+      leftovers.push(hold)
+      continue
+    }
+    for (const { topicId, partitions } of topics) {
+      held.set(topicId, new Set([...(held.get(topicId) ?? []), ...partitions]))
+    }
+  }
+  return { held, leftovers }
+}
+
+/**
+ * The subscriptions are looked at only if an offset is old enough.
+ * @param group undefined: its members are not in memory, and may consume any topic
+ */
+function usedTopicsOf(
+  source: TopicSource,
+  group: GroupDescription | undefined,
+): (topicId: string) => boolean {
+  let found: { ids: Set<string> | undefined } | undefined
+  return topicId => {
+    found ??= { ids: group && subscribedIds(source, group) }
+    return found.ids?.has(topicId) ?? true
+  }
+}
+
+/** When the last member left. A group without a protocol type has never had one. */
+function emptySinceOf({ protocolType, emptySince, idleSince }: GroupRow): number {
+  return protocolType === '' ? Number.NEGATIVE_INFINITY : (emptySince ?? idleSince)
+}

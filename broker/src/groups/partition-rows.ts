@@ -1,0 +1,272 @@
+/**
+ * The rows of one partition of groups, as its coordinator reads and writes them.
+ *
+ * Every write carries the term in which this broker leads the shard. So a former coordinator, which
+ * may not know yet that it is replaced, cannot change a group behind the back of the new one.
+ */
+import {
+  MetastoreError,
+  type Partition,
+  type PartitionRecords,
+  type RecordBatchOperation,
+  type RecordRange,
+} from 'waymark'
+import { nextTurn } from 'waymark/internal'
+import { ERROR, KafkaError } from '../protocol/errors.ts'
+import { type Consumer, memberKey, memberRow, readMembers } from './consumer/member-rows.ts'
+import {
+  GROUP_KEYS,
+  GROUP_ROWS,
+  type GroupRow,
+  groupKey,
+  groupOfKey,
+  groupRow,
+  holdKeys,
+  holdRow,
+  memberCountOf,
+  type OffsetPlace,
+  type OffsetRow,
+  offsetKey,
+  offsetKeys,
+  offsetRow,
+  partitionOfOffsetKey,
+} from './rows.ts'
+
+/** The metastore takes no larger values. */
+const ROW_BYTES_MAX = 1024 * 1024
+/** No metastore takes a larger write. The size of its memtables sets the true limit. */
+const WRITE_BYTES_MAX = 32 * 1024 * 1024
+/** An offset's key and value have at least so many bytes besides the group id and the metadata. */
+const OFFSET_BYTES = 50
+/** So many of the longest keys fit into the least memtable. */
+export const DELETES_PER_WRITE = 1000
+/** Rows in memory come without a turn of the event loop, which clients need now and then. */
+const ROWS_A_TURN = 200
+
+export type CommittedOffset = OffsetPlace & Omit<OffsetRow, 'time' | 'expiresAt'>
+
+/** A row as it was read. */
+export interface ReadRow {
+  readonly key: Uint8Array
+  readonly value: Uint8Array
+}
+
+export interface StoredGroup extends ReadRow {
+  readonly groupId: string
+  readonly row: GroupRow
+}
+
+/** Calls also throw a KafkaError with NOT_COORDINATOR or COORDINATOR_NOT_AVAILABLE. */
+export class PartitionRows {
+  readonly #rows: PartitionRecords
+  readonly #term: number
+  readonly #onDeposed: (error: KafkaError) => void
+  #scanned = 0
+
+  /** @param onDeposed is called when a write finds that the term is over */
+  constructor(partition: Partition, term: number, onDeposed: (error: KafkaError) => void) {
+    this.#rows = partition.records(GROUP_ROWS)
+    this.#term = term
+    this.#onDeposed = onDeposed
+  }
+
+  // ---------------------------------------------------------------- reads
+
+  /** @returns also the latest time of a transaction's offsets in the group */
+  async group(
+    groupId: string,
+  ): Promise<{ row: GroupRow | undefined; members: Consumer[]; heldTime: number }> {
+    try {
+      const value = await this.#rows.get(groupKey(groupId))
+      const row = value && groupRow.decode(Buffer.from(value))
+      let heldTime = Number.NEGATIVE_INFINITY
+      for await (const hold of row ? this.#rows.scan(holdKeys(groupId)) : []) {
+        heldTime = Math.max(heldTime, holdRow.decode(hold.value).time)
+      }
+      const hasMemberRows = row?.consumer !== undefined && memberCountOf(row) > 0
+      return { row, members: hasMemberRows ? await readMembers(this.#rows, groupId) : [], heldTime }
+    } catch (error) {
+      throw refusalOf(error)
+    }
+  }
+
+  async *groups(): AsyncGenerator<StoredGroup> {
+    for await (const { key, value } of this.scan(GROUP_KEYS)) {
+      yield { key, value, groupId: groupOfKey(key), row: groupRow.decode(value) }
+    }
+  }
+
+  async *scan(range: RecordRange, options?: { consistency: 'stale' }): AsyncGenerator<ReadRow> {
+    try {
+      for await (const row of this.#rows.scan(range, options)) {
+        if (++this.#scanned % ROWS_A_TURN === 0) await nextTurn()
+        yield row
+      }
+    } catch (error) {
+      throw refusalOf(error)
+    }
+  }
+
+  /** Those of the places that have one. @param places undefined: all */
+  async offsets(groupId: string, places?: readonly OffsetPlace[]): Promise<CommittedOffset[]> {
+    const found: CommittedOffset[] = []
+    const add = (place: OffsetPlace, row: Uint8Array): void => {
+      const { offset, leaderEpoch, metadata } = offsetRow.decode(row)
+      found.push({ ...place, offset, leaderEpoch, metadata })
+    }
+    try {
+      if (places === undefined) {
+        const rows = this.#rows.scan(offsetKeys(groupId))
+        for await (const { key, value } of rows) add(partitionOfOffsetKey(key), value)
+      } else {
+        const keys = places.map(({ topicId, partition }) => offsetKey(groupId, topicId, partition))
+        for (const [i, row] of (await this.#rows.getMany(keys)).entries()) {
+          if (row !== undefined) add(places[i], row)
+        }
+      }
+    } catch (error) {
+      throw refusalOf(error)
+    }
+    return found
+  }
+
+  // ---------------------------------------------------------------- writes
+
+  /**
+   * One write for a group and the members that have changed. One that is undefined has left.
+   * @throws KafkaError GROUP_MAX_SIZE_REACHED
+   */
+  async save(
+    groupId: string,
+    row: GroupRow,
+    changed: ReadonlyMap<string, Consumer | undefined> = new Map(),
+  ): Promise<void> {
+    const members = Array.from(changed, ([id, member]) => putMember(groupId, id, member))
+    await this.#write([putGroup(groupId, row), ...members]).catch(error => {
+      if (!isTooLarge(error)) throw error
+      const message = `the members of the group do not fit into one write: ${error.message}`
+      throw new KafkaError(ERROR.GROUP_MAX_SIZE_REACHED, message)
+    })
+  }
+
+  /**
+   * One write for the offsets, and for the group's row if that is given.
+   * @throws KafkaError INVALID_COMMIT_OFFSET_SIZE
+   */
+  async commit(
+    groupId: string,
+    offsets: readonly CommittedOffset[],
+    times: Pick<OffsetRow, 'time' | 'expiresAt'>,
+    row?: GroupRow,
+  ): Promise<void> {
+    // Each key repeats the group id, so the write may be a hundred times as large as its request.
+    const eachBytes = OFFSET_BYTES + Buffer.byteLength(groupId)
+    const sizeBytes = offsets.reduce((sum, { metadata }) => sum + eachBytes + metadata.length, 0)
+    if (sizeBytes > WRITE_BYTES_MAX) throw tooManyOffsets(offsets.length, sizeBytes)
+    const operations = offsets.map(({ topicId, partition, ...offset }): RecordBatchOperation => {
+      const key = offsetKey(groupId, topicId, partition)
+      return { type: 'put', key, value: offsetRow.encode({ ...offset, ...times }) }
+    })
+    if (row !== undefined) operations.push(putGroup(groupId, row))
+    await this.#write(operations).catch(error => {
+      throw isTooLarge(error) ? tooManyOffsets(offsets.length, sizeBytes) : error
+    })
+  }
+
+  async deleteOffsets(groupId: string, places: readonly OffsetPlace[]): Promise<void> {
+    for (let at = 0; at < places.length; at += DELETES_PER_WRITE) {
+      const part = places.slice(at, at + DELETES_PER_WRITE)
+      const keys = part.map(({ topicId, partition }) => offsetKey(groupId, topicId, partition))
+      await this.#write(keys.map(deletionOf))
+    }
+  }
+
+  /** Deletes the row of an empty group, its offsets and its holds. */
+  async deleteGroup(groupId: string): Promise<void> {
+    for (;;) {
+      const keys: Uint8Array[] = []
+      for (const range of [holdKeys(groupId), offsetKeys(groupId)]) {
+        for await (const { key } of this.scan({ ...range, limit: DELETES_PER_WRITE })) {
+          keys.push(key)
+        }
+      }
+      const isLast = keys.length < DELETES_PER_WRITE
+      // The row of the group goes last: until then the group can be deleted again.
+      await this.#write((isLast ? [...keys, groupKey(groupId)] : keys).map(deletionOf))
+      if (isLast) return
+    }
+  }
+
+  /** @returns false: one of the rows has changed since it was read, and none is deleted */
+  async deleteUnchanged(rows: readonly ReadRow[]): Promise<boolean> {
+    const expect = rows.map(({ key, value }) => ({ key, value }))
+    const operations = rows.map(({ key }) => deletionOf(key))
+    try {
+      await this.#rows.batch(operations, { expect, leaderTerm: this.#term, overload: 'wait' })
+      return true
+    } catch (error) {
+      // A conflict without a key is one of terms.
+      const isConflict = error instanceof MetastoreError && error.code === 'CONFLICT'
+      if (isConflict && 'key' in Object(error.details)) return false
+      throw this.#refusalOf(error)
+    }
+  }
+
+  async #write(operations: RecordBatchOperation[]): Promise<void> {
+    try {
+      await this.#rows.batch(operations, { leaderTerm: this.#term, overload: 'wait' })
+    } catch (error) {
+      throw this.#refusalOf(error)
+    }
+  }
+
+  #refusalOf(error: unknown): unknown {
+    const refusal = refusalOf(error)
+    if (refusal instanceof KafkaError && refusal.code === ERROR.NOT_COORDINATOR) {
+      this.#onDeposed(refusal)
+    }
+    return refusal
+  }
+}
+
+export function notCoordinator(): KafkaError {
+  return new KafkaError(ERROR.NOT_COORDINATOR, 'this broker is not the coordinator of the group')
+}
+
+/** What the metastore cannot do now, the client tries again. The other errors are defects. */
+function refusalOf(error: unknown): unknown {
+  if (!(error instanceof MetastoreError)) return error
+  if (error.code === 'CONFLICT') return notCoordinator()
+  if (['INVALID_REQUEST', 'CORRUPTION', 'NEWER_FORMAT'].includes(error.code)) return error
+  return new KafkaError(ERROR.COORDINATOR_NOT_AVAILABLE, error.message)
+}
+
+/** The keys and values of these writes are valid, so only their size can be refused. */
+function isTooLarge(error: unknown): error is MetastoreError {
+  return error instanceof MetastoreError && error.code === 'INVALID_REQUEST'
+}
+
+function tooManyOffsets(count: number, sizeBytes: number): KafkaError {
+  const message = `${count} offsets of ${sizeBytes} bytes do not fit into one write; commit fewer`
+  return new KafkaError(ERROR.INVALID_COMMIT_OFFSET_SIZE, message)
+}
+
+function deletionOf(key: Uint8Array | string): RecordBatchOperation {
+  return { type: 'delete', key }
+}
+
+/** @throws KafkaError GROUP_MAX_SIZE_REACHED */
+function putGroup(groupId: string, row: GroupRow): RecordBatchOperation {
+  const value = groupRow.encode(row)
+  if (value.length > ROW_BYTES_MAX) {
+    const message = `the metadata and assignments of a group have at most ${ROW_BYTES_MAX} bytes`
+    throw new KafkaError(ERROR.GROUP_MAX_SIZE_REACHED, message)
+  }
+  return { type: 'put', key: groupKey(groupId), value }
+}
+
+/** @param member undefined: it has left */
+function putMember(groupId: string, memberId: string, member?: Consumer): RecordBatchOperation {
+  const key = memberKey(groupId, memberId)
+  return member ? { type: 'put', key, value: memberRow.encode(member) } : deletionOf(key)
+}
