@@ -106,6 +106,7 @@ function memtableOf(life: number, memtableId: number): MemtableMessage {
     generation: life,
     memtableId,
     memory: new SharedArrayBuffer(MEMTABLE_BYTES * 2),
+    sizeBytes: MEMTABLE_BYTES * 2,
   }
 }
 

@@ -3,6 +3,7 @@
  * clears one faster than the system gives new pages, and a buffer that is dropped takes memory
  * until every thread that has mapped it has collected its garbage.
  */
+import { largeSharedMemory } from '../../shared/threads/large-memory.ts'
 import type { IoRunner } from '../threads/io-pool.ts'
 
 /** Room above the size that starts a flush, for the batch that reaches it and a large one after. */
@@ -11,7 +12,7 @@ const HEADROOM_BYTES = 8 * 1024 * 1024
 const SPARE_MAX = 4
 
 export class MemtableMemory {
-  /** Size of each buffer. */
+  /** The part of each buffer that a memtable may fill. */
   readonly sizeBytes: number
   /** The buffers that were cleared for another memtable. */
   readonly cleared: WeakSet<SharedArrayBuffer> = new WeakSet()
@@ -28,7 +29,7 @@ export class MemtableMemory {
 
   /** @returns zeroed memory */
   take(): SharedArrayBuffer {
-    return this.#spare.pop() ?? new SharedArrayBuffer(this.sizeBytes)
+    return this.#spare.pop() ?? largeSharedMemory(this.sizeBytes)
   }
 
   /** Frees the cleared buffers. */

@@ -168,7 +168,7 @@ export class ShardMemtables {
     const id = this.#nextId++
     this.#map([{ id, memtable: new Memtable(memory), frozen: undefined }, ...this.#mapped])
     const [shard, generation] = [this.#shard, this.#generation]
-    this.#link.post({ shard, generation, memtableId: id, memory })
+    this.#link.post({ shard, generation, memtableId: id, memory, sizeBytes: this.bytesMax })
   }
 
   #map(mapped: readonly Mapped[]): void {

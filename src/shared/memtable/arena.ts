@@ -20,9 +20,15 @@ export class Arena {
   /**
    * @param usedWord the address of the number of words used
    * @param reservedWords words at the start that are not allocated
+   * @param sizeBytes of the memory's beginning that may be allocated
    */
-  constructor(memory: SharedArrayBuffer, usedWord: number, reservedWords: number) {
-    this.words = new Uint32Array(memory)
+  constructor(
+    memory: SharedArrayBuffer,
+    usedWord: number,
+    reservedWords: number,
+    sizeBytes: number = memory.byteLength,
+  ) {
+    this.words = new Uint32Array(memory, 0, sizeBytes / 4)
     this.atomics = new Int32Array(memory)
     this.bytes = new Uint8Array(memory)
     this.data = new DataView(memory)

@@ -37,7 +37,7 @@ const LIST_WORDS: number = LIST.lanes + LANES_WORDS
 const DIRECTORY = 4
 /** Prefixes have the least sequence, so every snapshot sees them. */
 const PREFIX_SEQUENCE = 1
-const RESERVED_WORDS: number = DIRECTORY + LIST_WORDS
+export const RESERVED_WORDS: number = DIRECTORY + LIST_WORDS
 
 /** Shorter lists are searched as fast without lanes. */
 const LANES_ROWS_MIN = 9
@@ -54,7 +54,7 @@ export function fitsEmptyMemtable(memoryBytes: number, rows: number, sizeBytes: 
 }
 
 /** The most words that rows can take: each may begin a new list. */
-function wordsFor(rows: number, sizeBytes: number): number {
+export function wordsFor(rows: number, sizeBytes: number): number {
   // A new list takes a second node in the directory; a new version of a key takes less, a jump.
   // The prefix, the key and the value are padded: two words, and twice the bytes, cover that.
   const perRow = 2 * nodeWords(0, 0) + LIST_WORDS + 2
@@ -79,10 +79,13 @@ export class Memtable {
   readonly #prefix = new SearchKey()
   readonly #otherKey = new SearchKey()
 
-  /** Zeroed memory is an empty memtable. */
-  constructor(memory: SharedArrayBuffer) {
+  /**
+   * Zeroed memory is an empty memtable.
+   * @param sizeBytes how much of the memory the writer may fill
+   */
+  constructor(memory: SharedArrayBuffer, sizeBytes?: number) {
     this.memory = memory
-    this.arena = new Arena(memory, WORD.used, RESERVED_WORDS)
+    this.arena = new Arena(memory, WORD.used, RESERVED_WORDS, sizeBytes)
     this.nodes = new RowNodes(this.arena)
     this.#lanes = new SkipList(this.nodes)
     this.#table = new KeyTable(this.nodes)

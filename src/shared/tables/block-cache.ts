@@ -28,6 +28,7 @@
 import { constants } from 'node:buffer'
 import { invalidRequest } from '../../codec/errors.ts'
 import { type BlockBytes, wholeBlock } from '../../codec/table/block-cursor.ts'
+import { largeSharedMemory } from '../threads/large-memory.ts'
 import { SEATS_MAX } from '../threads/shard-words.ts'
 import { FrameQueue } from './frame-queue.ts'
 import type { TableMemory } from './table-memory.ts'
@@ -156,7 +157,7 @@ export class BlockCache {
     }
     let count = Math.floor(Math.max(0, bytesMax - FIXED_BYTES) / (FRAME_BYTES + 5))
     if (count > 0 && framesOffset(count) + count * FRAME_BYTES > bytesMax) count--
-    const memory = new SharedArrayBuffer(framesOffset(count) + count * FRAME_BYTES)
+    const memory = largeSharedMemory(framesOffset(count) + count * FRAME_BYTES)
     new Int32Array(memory)[FRAMES] = count
     return memory
   }

@@ -98,6 +98,8 @@ export interface MemtableMessage {
   generation: number
   memtableId: number
   memory: SharedArrayBuffer
+  /** How much of the memory the memtable may fill. */
+  sizeBytes: number
 }
 
 /** A table's memory (tables/table-memory.ts). It comes before the manifest with the table. */

@@ -3,6 +3,7 @@
  * thread. (Lamport, "Specifying Concurrent Program Modules", 1983; in JavaScript, ringbuf.js.)
  *
  *   word  0    head: bytes consumed, modulo 2^32. The consumer stores it to free their space
+ *   word 16    bytes of the data; never changes
  *   word 32    tail: bytes produced, modulo 2^32. The producer stores it in publish(), which hands
  *              over all records pushed since the last time
  *   word 48    1 when the producer has found no room; the consumer clears it when it wakes that
@@ -21,7 +22,10 @@
  * is a SKIP word, and the record is at the start. Payloads longer than a quarter of the ring are
  * cut into fragments. The counters may overflow: only their difference, modulo 2^32, is used.
  */
+import { largeSharedMemory } from './large-memory.ts'
+
 const HEAD = 0
+const CAPACITY = 16
 /** In another cache line than the head, so that the two threads do not slow each other. */
 const TAIL = 32
 const WANTS_ROOM = 48
@@ -43,8 +47,9 @@ export const RECORDS_A_DRAIN = 1024
  * @param counter start value of both counters, a multiple of 8: tests begin before the overflow
  */
 export function createRing(capacityBytes: number, counter = 0): SharedArrayBuffer {
-  const memory = new SharedArrayBuffer(DATA_BYTE + capacityBytes)
+  const memory = largeSharedMemory(DATA_BYTE + capacityBytes)
   const words = new Int32Array(memory)
+  words[CAPACITY] = capacityBytes
   words[HEAD] = counter
   words[TAIL] = counter
   return memory
@@ -52,7 +57,7 @@ export function createRing(capacityBytes: number, counter = 0): SharedArrayBuffe
 
 /** Empties a ring that no thread uses any more. */
 export function resetRing(memory: SharedArrayBuffer): void {
-  new Int32Array(memory, 0, DATA_BYTE / 4).fill(0)
+  new Int32Array(memory, 0, DATA_BYTE / 4).fill(0, 0, CAPACITY).fill(0, CAPACITY + 1)
 }
 
 export class RingProducer {
@@ -72,9 +77,9 @@ export class RingProducer {
 
   constructor(memory: SharedArrayBuffer) {
     this.#control = new Int32Array(memory, 0, DATA_BYTE / 4)
-    this.#words = new Uint32Array(memory, DATA_BYTE)
-    this.#bytes = new Uint8Array(memory, DATA_BYTE)
-    this.#capacity = this.#bytes.length
+    this.#capacity = this.#control[CAPACITY]
+    this.#words = new Uint32Array(memory, DATA_BYTE, this.#capacity / 4)
+    this.#bytes = new Uint8Array(memory, DATA_BYTE, this.#capacity)
     this.#fragmentBytes = this.#capacity / 4
     this.#tail = Atomics.load(this.#control, TAIL) >>> 0
     this.#published = this.#tail
@@ -159,9 +164,9 @@ export class RingConsumer {
 
   constructor(memory: SharedArrayBuffer) {
     this.#control = new Int32Array(memory, 0, DATA_BYTE / 4)
-    this.#words = new Uint32Array(memory, DATA_BYTE)
-    this.#bytes = new Uint8Array(memory, DATA_BYTE)
-    this.#capacity = this.#bytes.length
+    this.#capacity = this.#control[CAPACITY]
+    this.#words = new Uint32Array(memory, DATA_BYTE, this.#capacity / 4)
+    this.#bytes = new Uint8Array(memory, DATA_BYTE, this.#capacity)
     this.#head = Atomics.load(this.#control, HEAD) >>> 0
     this.#toldHead = this.#head
   }
