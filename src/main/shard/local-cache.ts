@@ -3,7 +3,7 @@
  * through; others come by ranges as reads miss them. When the files exceed bytesMax, the least
  * recently used ones go: the bucket has the same bytes.
  */
-import { readdir, rm, stat } from 'node:fs/promises'
+import { open, readdir, rm, stat } from 'node:fs/promises'
 import { join, relative, sep } from 'node:path'
 import type { Logger } from '../base/logger.ts'
 
@@ -76,12 +76,27 @@ export class LocalCache {
     this.sizeBytes -= this.#files.get(name) ?? 0
     this.#files.delete(name)
     onEvicted(name)
-    const removal: Promise<void> = rm(join(directory, name), { force: true })
+    const removal: Promise<void> = removeFile(join(directory, name))
       .catch((err: unknown) => logger.warn({ err, file: name }, 'a cached table was not removed'))
       .then(() => {
         this.#removals.delete(removal)
       })
     this.#removals.add(removal)
+  }
+}
+
+/**
+ * Also empties the file: an idle attached thread may have it open, which would keep its bytes on the
+ * disk. A reader then finds the file too short, and takes that for a miss.
+ */
+async function removeFile(path: string): Promise<void> {
+  // The file may be gone already, or the process may lack a descriptor.
+  const file = await open(path, 'r+').catch(() => undefined)
+  try {
+    await rm(path, { force: true })
+    await file?.truncate(0)
+  } finally {
+    await file?.close()
   }
 }
 

@@ -126,7 +126,10 @@ export class Sharing implements Audience {
     if (this.isClosing) return new MetastoreError('CLOSED', `the ${this.#owner.kind} is closed`)
     const free = this.#freeSeats.pop()
     if (free !== undefined) return free
-    if (this.#seatCount === SEATS_MAX) return noSeat(`${SEATS_MAX} threads are attached already`)
+    if (this.#seatCount === SEATS_MAX) {
+      const advice = 'call attach() once in each thread, or close() each result'
+      return noSeat(`${SEATS_MAX} attachments are open already: ${advice}`)
+    }
     try {
       const seat = new Seat(this.#seatCount + 1, this.#owner.threads, this.#words)
       this.#words.seatsUsed = ++this.#seatCount

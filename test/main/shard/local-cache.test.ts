@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import { existsSync } from 'node:fs'
-import { mkdir, rm, writeFile } from 'node:fs/promises'
+import { mkdir, open, rm, writeFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import test, { after } from 'node:test'
 import { LocalCache } from '../../../src/main/shard/local-cache.ts'
@@ -86,6 +86,17 @@ test('ranges of one file add up; a removed file is reported once', async () => {
   assert.equal(fixture.cache.sizeBytes, 0)
   assert.deepEqual(fixture.evicted, ['1.sst'])
   assert.equal(existsSync(join(fixture.directory, '1.sst')), false)
+})
+
+test('a removed file leaves the disk, though an idle thread has it open', async () => {
+  const fixture = new Fixture(await newDirectory(), 100_000)
+  await fixture.put('1.sst', 50_000)
+  const held = await open(join(fixture.directory, '1.sst'))
+  fixture.cache.remove('1.sst')
+  await fixture.cache.close()
+  const { blocks } = await held.stat()
+  await held.close()
+  assert.equal(blocks, 0)
 })
 
 test('takes over existing files, removes half-written ones, and evicts down to its limit', async () => {
