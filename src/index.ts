@@ -3,7 +3,7 @@
 // biome-ignore-all assist/source/organizeImports: the order is for readers
 
 // The metadata store of a broker: writes, reads and administration; and the same for one partition
-export { Metastore } from './main/api/metastore.ts'
+export { type BucketKind, Metastore } from './main/api/metastore.ts'
 export { Partition } from './main/api/partition.ts'
 export type { MetastoreOptions } from './main/options/options.ts'
 export type { ClusterOptions } from './main/options/cluster-options.ts'

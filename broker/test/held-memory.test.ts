@@ -42,6 +42,7 @@ async function startOnDisk(t: TestContext, options: BrokerOptions): Promise<Brok
   const objectStore = new DirectoryObjectStore(join(directory, 'bucket'))
   await objectStore.makeRoot()
   const broker = await Broker.start({
+    uploadIntervalMs: 5,
     ...options,
     metastore: {
       dataDir: join(directory, 'data'),

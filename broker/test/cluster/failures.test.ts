@@ -33,7 +33,7 @@ let cluster: BrokerCluster
 let addresses: string[]
 
 before(async () => {
-  cluster = await Broker.startCluster({ metastore: { objectStore: bucket } })
+  cluster = await Broker.startCluster({ metastore: { objectStore: bucket }, uploadIntervalMs: 5 })
   addresses = cluster.addresses
 })
 after(() => cluster.close())

@@ -81,7 +81,7 @@ export class Scene {
   }
 
   start(options: BrokerOptions = {}): Promise<Broker> {
-    return this.keep(Broker.start({ metastore: this.metastore(), ...options }))
+    return this.keep(Broker.start({ metastore: this.metastore(), uploadIntervalMs: 5, ...options }))
   }
 
   connect({ address }: Broker): Promise<WireClient> {

@@ -38,6 +38,8 @@ import { AttachedMetastore, MetastoreCalls } from './metastore-calls.ts'
 const TTL_MS_MAX = 1000 * 366 * 86_400_000
 const NODE_ID = integer(1, 2 ** 31 - 1)
 
+export type BucketKind = 'memory' | 'directory' | 's3' | 'custom'
+
 type ShardOptions = { shard?: number } & CallOptions & OldShardOption
 
 /** By the store's `closed`, which is the same for a Proxy that a host has put around the store. */
@@ -102,6 +104,12 @@ export class Metastore extends MetastoreCalls {
     checkObject(options, 'options')
     const { from, ...own } = options
     return new Metastore(await Engine.open(checkOptions(own), checkRestoreFrom(from)))
+  }
+
+  /** What the option `objectStore` named; 'custom' is an ObjectStore of your own. */
+  get bucketKind(): BucketKind {
+    const { type } = this.#engine.options.objectStore
+    return type === 'object' ? 'custom' : type
   }
 
   /** The report of restore(); undefined after open(). */
