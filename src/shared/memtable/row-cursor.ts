@@ -7,6 +7,8 @@ import type { ByteWriter } from '../../codec/bytes.ts'
  */
 export interface RowCursor {
   readonly valid: boolean
+  /** The sequence of the row's version. Only when valid. */
+  readonly sequence: number
   /** To the first row with a key at or after `key`. */
   seek(key: Uint8Array): void
   /** To the last row with a key before `key`. */

@@ -94,9 +94,18 @@ export class TableHandle {
     return compareBytes(smallestKey, prefix) > 0 && !hasPrefix(smallestKey, prefix)
   }
 
+  #spans(prefix: Uint8Array): boolean {
+    return compareBytes(this.description.greatestKey, prefix) >= 0 && !this.isPast(prefix)
+  }
+
+  /** False: the table has no row with `prefix` from `sequence` on. Needs no memory. */
+  mayHaveChanged(prefix: Uint8Array, sequence: number): boolean {
+    return this.description.greatestSequence >= sequence && this.#spans(prefix)
+  }
+
   /** False: no key of the table begins with `prefix`. */
   mayHoldPrefix(prefix: Uint8Array): boolean {
-    if (compareBytes(this.description.greatestKey, prefix) < 0 || this.isPast(prefix)) return false
+    if (!this.#spans(prefix)) return false
     const filtered = filterPrefixBytes(prefix[0], prefix.length)
     return filtered === 0 || this.#open().prefixFilter.mayContain(prefix.subarray(0, filtered))
   }

@@ -41,6 +41,10 @@ export class TableRowCursor implements RowCursor {
     return this.#isValid
   }
 
+  get sequence(): number {
+    return this.#cursor.sequence
+  }
+
   seek(key: Uint8Array): void {
     // A move that throws leaves the cursor invalid, not at the old row.
     this.#isValid = false

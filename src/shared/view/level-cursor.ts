@@ -28,6 +28,10 @@ export class LevelCursor implements RowCursor {
     return this.#cursor?.valid === true
   }
 
+  get sequence(): number {
+    return this.#standing.sequence
+  }
+
   seek(key: Uint8Array): void {
     const table = findTable(this.#level, key)
     this.#open(table)?.seek(key)

@@ -85,6 +85,11 @@ export class MergedScan {
     return this.#sources[this.#current].isDelete()
   }
 
+  /** The sequence of the row's version. */
+  get sequence(): number {
+    return this.#sources[this.#current].sequence
+  }
+
   /** Good until the cursor moves. */
   key(): Uint8Array {
     return this.#sources[this.#current].key()

@@ -112,6 +112,17 @@ export class ShardView {
     return this.#scan(this.#memtablesWith(prefix), this.#tables.sourcesWith(prefix), bounds)
   }
 
+  /**
+   * As cursor(), without the tables whose rows are all older than `sequence`: these are not read.
+   * So only a row of that sequence or a later one is sure to be the newest version of its key.
+   */
+  changesFrom(prefix: Uint8Array, sequence: number): MergedScan {
+    const runs = this.#tables.runs
+      .map(run => run.filter(table => table.mayHaveChanged(prefix, sequence)))
+      .filter(run => run.length > 0)
+    return this.#scan(this.#memtablesWith(prefix), runs, new ScanBounds(prefix))
+  }
+
   /** The memtable with the records of a place, if no other source may have any. */
   onlyMemtableOf(place: RecordsPlace): Memtable | undefined {
     let only: Memtable | undefined

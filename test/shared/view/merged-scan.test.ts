@@ -29,6 +29,10 @@ class ArrayCursor implements RowCursor {
     return this.#at >= 0 && this.#at < this.#rows.length
   }
 
+  get sequence(): number {
+    return this.#rows[this.#at].sequence
+  }
+
   seek(key: Uint8Array): void {
     const at = this.#rows.findIndex(row => Buffer.compare(row.key, key) >= 0)
     this.#at = at < 0 ? this.#rows.length : at
