@@ -160,7 +160,12 @@ test('a bucket that does not answer is given up, and dataDir has everything', TI
   const metastore = { ...(await newPlace(t)), objectStore: bucket }
   const logged: string[] = []
   const logger = { ...NO_LOGGER, error: (_: object, message: string) => void logged.push(message) }
-  await using broker = await Broker.start({ metastore, logger, closeTimeoutMs: 100, uploadIntervalMs: 5 })
+  await using broker = await Broker.start({
+    metastore,
+    logger,
+    closeTimeoutMs: 100,
+    uploadIntervalMs: 5,
+  })
   const written = await write(broker.address)
 
   const client = await WireClient.connect(broker.address)

@@ -58,7 +58,11 @@ export class Members implements AsyncDisposable {
 
   /** The broker is closed with this object. */
   start(nodeId: number, options: BrokerOptions = {}): Promise<Broker> {
-    const starting = Broker.start({ metastore: this.metastoreOf(nodeId), uploadIntervalMs: 5, ...options })
+    const starting = Broker.start({
+      metastore: this.metastoreOf(nodeId),
+      uploadIntervalMs: 5,
+      ...options,
+    })
     this.#starts.push(starting)
     return starting
   }

@@ -118,7 +118,11 @@ test('a commit that fails after it was applied is not made again', TIMEOUT, asyn
 
 test('the successors of a killed and of a stopped leader have its batches', TIMEOUT, async () => {
   const objectStore = new RefusingBucket()
-  await using cluster = await Broker.startCluster({ brokers: 3, metastore: { objectStore }, uploadIntervalMs: 5 })
+  await using cluster = await Broker.startCluster({
+    brokers: 3,
+    metastore: { objectStore },
+    uploadIntervalMs: 5,
+  })
   const topic = await newTopic(cluster.addresses[0], 'topic')
   const sendAt = (sequence: number): Promise<{ baseOffset: number }> =>
     eventually('an acknowledgement', async () => {

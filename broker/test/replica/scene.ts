@@ -68,7 +68,9 @@ export class Scene implements AsyncDisposable {
   static async start(more: Partial<MetastoreOptions> = {}): Promise<Scene> {
     const scene = new Scene(await temporaryDirectory())
     const metastore = { ...scene.metastore('source', scene.bucket), shards: 2, ...more }
-    scene.source = await scene.connect(Broker.start({ metastore, groupInitialDelayMs: 0, uploadIntervalMs: 5 }))
+    scene.source = await scene.connect(
+      Broker.start({ metastore, groupInitialDelayMs: 0, uploadIntervalMs: 5 }),
+    )
     return scene
   }
 

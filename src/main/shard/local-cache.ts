@@ -86,8 +86,8 @@ export class LocalCache {
 }
 
 /**
- * Also empties the file: an idle attached thread may have it open, which would keep its bytes on the
- * disk. A reader then finds the file too short, and takes that for a miss.
+ * Also empties the file: an idle attached thread may have it open, which would keep its bytes on
+ * the disk. A reader then finds the file too short, and takes that for a miss.
  */
 async function removeFile(path: string): Promise<void> {
   // The file may be gone already, or the process may lack a descriptor.

@@ -230,7 +230,10 @@ test('255 threads may be attached, and a seat serves the next one', async () => 
   await using own = await openStore()
   const attach = () => Metastore.attach(own.store.share())
   const all = await Promise.all(Array.from({ length: 255 }, attach))
-  await assert.rejects(attach(), { code: 'OVERLOADED', message: /255 attachments .* once .* close/ })
+  await assert.rejects(attach(), {
+    code: 'OVERLOADED',
+    message: /255 attachments .* once .* close/,
+  })
   await all[7].records('k').put(TP, 'a', Buffer.from('1'))
   await all[7].close()
   await assert.rejects(all[7].records('k').get(TP, 'a'), { code: 'CLOSED' })
