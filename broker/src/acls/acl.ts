@@ -15,7 +15,7 @@ import {
   RESOURCE,
   WILDCARD,
 } from './codes.ts'
-import { rangeOf } from './hosts.ts'
+import { isReadable } from './hosts.ts'
 
 /** The limit of a name, a principal and a host. */
 const TEXT_BYTES_MAX = 1024
@@ -66,7 +66,7 @@ export function checkAcl(acl: Acl): void {
   if (!principal.includes(':')) {
     throw invalid(`a principal has a type and a name, as in User:alice; ${principal} does not`)
   }
-  if (host === '' || (host.includes('/') && rangeOf(host) === undefined)) {
+  if (!isReadable(host)) {
     throw invalid(`a host is *, an address or a range such as 10.0.0.0/8, not '${host}'`)
   }
 }
