@@ -80,7 +80,8 @@ export const alterUserScramCredentials: Handler<'AlterUserScramCredentials'> = a
 }
 
 /** @param own all that the request has for one user @throws KafkaError */
-async function alter({ topics, options }: BrokerContext, own: Alteration[]): Promise<void> {
+async function alter(broker: BrokerContext, own: Alteration[]): Promise<void> {
+  const { topics, options } = broker
   const [alteration] = own
   const { name, mechanism } = alteration
   if (name === '' || Buffer.byteLength(name) > USER_NAME_BYTES_MAX) {
@@ -106,6 +107,20 @@ async function alter({ topics, options }: BrokerContext, own: Alteration[]): Pro
     if (table.rows.size < CREDENTIALS_MAX) return [[key, row]]
     throw new KafkaError(ERROR.POLICY_VIOLATION, `${CREDENTIALS_MAX} credentials are the limit`)
   })
+  if (row !== undefined) warnOfPlain(broker, scram, name)
+}
+
+/** The rows do not tell which of a user's credentials is newer, so PLAIN goes by the first. */
+function warnOfPlain(
+  { topics, options, logger }: BrokerContext,
+  changed: Scram,
+  user: string,
+): void {
+  const [first] = SCRAMS
+  if (changed === first || !topics.table(CREDENTIALS).rows.has(keyOf(first, user))) return
+  if (!options.listeners.some(({ sasl }) => sasl?.includes('PLAIN'))) return
+  const advice = 'change or delete that credential too, unless it has the new password'
+  logger.warn({ user }, `PLAIN still takes the password of ${first.mechanism}: ${advice}`)
 }
 
 function checkedCredential(scram: Scram, upsertion: Upsertion): Credential {

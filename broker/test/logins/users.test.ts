@@ -17,6 +17,7 @@ import {
   expectOpen,
   expectServed,
   handshake,
+  loggerOf,
   MECHANISMS,
   PASSWORD,
   peerOf,
@@ -162,4 +163,17 @@ test('a read replica has listeners and users of its own', async t => {
   assert.equal(highWatermark, 1)
   const { brokers } = await client.call('Metadata', 1, { topics: null } as never)
   assert.equal(`${brokers[0].host}:${brokers[0].port}`, guarded)
+})
+
+test('the log warns when PLAIN keeps the old password of a user', async () => {
+  const lines: string[] = []
+  const listeners = [{}, { sasl: ['PLAIN'] as const }]
+  await using own = await Broker.start({ listeners, logger: loggerOf(lines) })
+  using client = await WireClient.connect(own.address)
+  const warnings = (): string[] => lines.filter(line => line.startsWith('PLAIN still takes'))
+  await storeUser(client, sasl('SCRAM-SHA-512', 'bob', 'old'))
+  await storeUser(client, sasl('SCRAM-SHA-256', 'bob', 'old'))
+  assert.deepEqual(warnings(), [])
+  await storeUser(client, sasl('SCRAM-SHA-512', 'bob', 'new'))
+  assert.match(warnings().join(), /password of SCRAM-SHA-256: change or delete .*user: 'bob'/)
 })
