@@ -97,3 +97,11 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} refuses connections ({{ $labels.incident }})"
           description: A stranger or a wrongly configured node connects. The node's log has its address.
+
+      - alert: WaymarkCertificateEnds
+        expr: waymark_certificate_expiry_timestamp_seconds - time() < 14 * 86400
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "A certificate in cluster.tls.{{ $labels.part }} of {{ $labels.instance }} ends within 14 days"
+          description: After its end, members cannot connect and the node does not start. Replace it, and restart the nodes one by one.

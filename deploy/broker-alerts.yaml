@@ -114,3 +114,11 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} will soon refuse clients"
           description: Look for clients that leak connections, or raise connectionsMax.
+
+      - alert: WaymarkBrokerCertificateEnds
+        expr: waymark_broker_certificate_expiry_timestamp_seconds - time() < 14 * 86400
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "A certificate in the {{ $labels.part }} of the listener {{ $labels.listener }} of {{ $labels.instance }} ends within 14 days"
+          description: After its end, clients cannot connect. Replace the file, and send the broker SIGHUP.

@@ -10,12 +10,19 @@ export { foundersOf, objectStatesOf, relativesOf, sourceOf } from './main/api/li
 export { hasBucketOnDisk } from './main/api/metastore.ts'
 export { shardsOfTopic } from './main/api/router.ts'
 export { Loop } from './main/base/loop.ts'
+export { printable } from './main/base/printable.ts'
 export { Queue } from './main/base/queue.ts'
 export { inParallel } from './main/base/slots.ts'
+export { hasSigned } from './main/certificates/authorities.ts'
+export { Certificates, type TlsPart, untimely } from './main/certificates/certificates.ts'
+export { type Element, elementsOf, fieldsOf, oidOf } from './main/certificates/der.ts'
+export { checkMemberCertificates } from './main/certificates/member-check.ts'
+export { pemText } from './main/certificates/pem.ts'
 export type { RestoreFlags } from './main/cli/broker-commands.ts'
 export { readBytes } from './main/config/text-files.ts'
 export { addressText, isLoopback } from './main/net/options.ts'
 export { promClient } from './main/node/metrics.ts'
+export { listenHost, reachableHost } from './main/options/hosts.ts'
 export { SHARDS_IF_NEW } from './main/options/options.ts'
 export { checkReplicaOptions } from './main/read-replica/replica-options.ts'
 export { threadOptions } from './main/threads/thread-options.ts'
@@ -32,3 +39,4 @@ export function bucketCommands(): Promise<typeof import('./main/cli/broker-comma
 export function configReader(): Promise<typeof import('./main/config/broker-config.ts')> {
   return import('./main/config/broker-config.ts')
 }
+export { checkFields } from './main/base/checks.ts'

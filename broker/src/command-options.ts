@@ -1,8 +1,10 @@
 /** The options of the command `waymark-broker`: its flags, then its config, then its defaults. */
 import { join } from 'node:path'
 import type { Logger, MetastoreOptions } from 'waymark'
-import { configReader } from 'waymark/internal'
-import { readCertificates } from './logins/certificates.ts'
+import { checkMemberCertificates, configReader } from 'waymark/internal'
+import { invalid } from './checks.ts'
+import { ListenerCertificates } from './logins/certificates.ts'
+import { advertisedHost } from './logins/listener-options.ts'
 import { type BrokerOptions, checkOptions } from './options.ts'
 
 const PORT = 9092
@@ -11,6 +13,7 @@ export interface Flags {
   readonly config?: string
   readonly port?: number
   readonly dataDir?: string
+  readonly check?: true
 }
 
 /** @throws MetastoreError INVALID_REQUEST naming the field and its line, or the file */
@@ -29,8 +32,15 @@ export async function commandOptions(
     file === undefined ? check() : file.located(check, section)
   const options = (file?.broker() ?? {}) as BrokerOptions
   located(() => {
-    for (const [i, { tls }] of checkOptions(options).listeners.entries()) {
-      if (tls !== undefined) readCertificates(tls, `listeners[${i}].tls`)
+    for (const [i, listener] of checkOptions(options).listeners.entries()) {
+      if (listener.tls === undefined) continue
+      const certificates = new ListenerCertificates(listener.tls, `listeners[${i}].tls`)
+      // A start only warns, since the other listeners can serve.
+      if (!flags.check) continue
+      for (const { isGrave, message } of certificates.flaws(advertisedHost(listener))) {
+        if (isGrave) throw invalid(message)
+        warn(message)
+      }
     }
   })
 
@@ -47,6 +57,11 @@ export async function commandOptions(
     metastore.dataDir = hasData(directory, 'dataDir') ? directory : join(directory, 'metadata')
   }
   located(() => checkMetastoreOptions(metastore), 'metastore')
+  await checkMemberCertificates(metastore.cluster?.tls, 'metastore.cluster.tls').catch(error =>
+    located(() => {
+      throw error
+    }),
+  )
 
   // A temporary directory would stay behind after each crash.
   const hasRoom = metastore.dataDir === join(directory, 'metadata')

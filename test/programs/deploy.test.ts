@@ -12,6 +12,7 @@ import { ERROR_CODES } from '../../src/index.ts'
 import { ConfigFile } from '../../src/main/cli/config.ts'
 import { Workload } from '../../src/main/cli/tuning/workload.ts'
 import { Shell, without } from '../main/cli/shell.ts'
+import { tlsOf } from '../main/net/members.ts'
 import { TestCluster } from '../store/cluster/test-cluster.ts'
 import { freeBasePort } from '../support/free-ports.ts'
 import { Monitoring } from '../support/prometheus-queries.ts'
@@ -55,7 +56,7 @@ test('the pods of the StatefulSet form a cluster, pass their probes, and one is 
 })
 
 test('alerts and dashboard use only metrics, labels and values that a node has', async () => {
-  await using cluster = await TestCluster.start(1)
+  await using cluster = await TestCluster.start(1, {}, { cluster: { tls: tlsOf('member') } })
   const store = cluster.node(1)
   await store.metrics()
   await new Workload(store, 5).fill(5)
@@ -89,6 +90,7 @@ test('Prometheus takes all queries; each alert fires for a sick node only', {
     ['waymark_calls_total{code="UNAVAILABLE",', '3+0', '3+3'],
     ['waymark_event_loop_delay_seconds{percentile="99",', '0.01+0', '0.3+0'],
     ['waymark_network_incidents_total{incident="secret",', '1+0', '1+5'],
+    ['waymark_certificate_expiry_timestamp_seconds{part="ca",', '1300000+0', '1200000+0'],
   ]
   const input_series = series.flatMap(([start, ...steps]) =>
     ['well', 'sick'].map((node, i) => ({

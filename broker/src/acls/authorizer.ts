@@ -1,8 +1,11 @@
 /** Tells the rights of clients from the registry's ACLs, and caches them until those change. */
+import { isIP } from 'node:net'
+import { mayMeanAnother } from '../logins/subject.ts'
+import { spellingsOf } from '../network/identity.ts'
 import type { Topic, TopicRegistry } from '../topics/registry.ts'
 import type { Acl } from './acl.ts'
 import { EVERYBODY, OPERATION, RESOURCE } from './codes.ts'
-import { includesAddress } from './hosts.ts'
+import { type HostTest, includesAddress } from './hosts.ts'
 import type { CheckedAcls } from './options.ts'
 import { Patterns } from './patterns.ts'
 import { type CacheRoom, Rights } from './rights.ts'
@@ -51,16 +54,28 @@ export class Authorizer {
   }
 
   #newRights(principal: string, address: string): Rights {
+    const [first, ...further] = spellingsOf(principal)
+    const own = [first, ...further.filter(name => !mayMeanAnother(name))]
+    const isSuperUser = own.some(name => this.#options.superUsers.includes(name))
+    // No ACL is looked at for a super user, who must be able to delete any.
+    const patternsOf = (names: readonly string[], isIncluded: HostTest): Patterns[][] =>
+      isSuperUser ? [] : this.#patternsOf([...names, EVERYBODY], isIncluded)
     const isIncluded = includesAddress(address)
-    const applying = [principal, EVERYBODY]
-      .flatMap(name => [...(this.#index.get(name) ?? [])])
-      .filter(([host]) => isIncluded(host))
-      .map(([, byType]) => byType)
-    const isSuperUser = this.#options.superUsers.includes(principal)
-    const rights = new Rights({ isSuperUser, applying, closing: this.#closing }, this.#room)
+    const applying = patternsOf(own, isIncluded)
+    // A client without an address may be at any host.
+    const denying = patternsOf([first, ...further], isIP(address) ? isIncluded : () => true)
+    const grounds = { isSuperUser, applying, denying, closing: this.#closing }
+    const rights = new Rights(grounds, this.#room)
     this.#cache.set(principal, (this.#cache.get(principal) ?? new Map()).set(address, rights))
     this.#room.left--
     return rights
+  }
+
+  #patternsOf(principals: readonly string[], isIncluded: HostTest): Patterns[][] {
+    return principals
+      .flatMap(name => [...(this.#index.get(name) ?? [])])
+      .filter(([host]) => isIncluded(host))
+      .map(([, byType]) => byType)
   }
 
   #readAcls(): void {

@@ -19,10 +19,16 @@ export const checkAcls: Check<CheckedAcls> = object<CheckedAcls>({
   allowIfNoAcls: withDefault(false, boolean),
 })
 
+/** As in Kafka's super.users. In a subject, a backslash precedes these signs. */
+const SEVERAL = /(?<!\\)[;,]\s*User:/
+
 function checkPrincipals(value: unknown, name: string): readonly string[] {
   if (!Array.isArray(value)) throw invalid(`${name} must be an array, not ${show(value)}`)
   return Array.from(value, (principal, i) => {
     const isUser = typeof principal === 'string' && /^User:./s.test(principal)
+    if (isUser && SEVERAL.test(principal)) {
+      throw invalid(`${name}[${i}] names several users; give each an element of the array`)
+    }
     if (isUser && principal !== EVERYBODY) return principal
     throw invalid(`${name}[${i}] must name one user, as "User:admin" does, not ${show(principal)}`)
   })

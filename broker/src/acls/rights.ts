@@ -16,6 +16,8 @@ interface Grounds {
   readonly isSuperUser: boolean
   /** The ACLs whose principal and host fit the client. */
   readonly applying: readonly PatternsByType[]
+  /** Those that may fit it, by an ambiguous spelling or an unknown host. Only denials count. */
+  readonly denying: readonly PatternsByType[]
   /** The ACLs of all principals, if a resource without any is open to all. */
   readonly closing: PatternsByType | undefined
 }
@@ -70,12 +72,14 @@ export class Rights {
   }
 
   #decide(type: number, verdictOf: (patterns: Patterns) => number): number {
-    const { isSuperUser, applying, closing } = this.#grounds
+    const { isSuperUser, applying, denying, closing } = this.#grounds
     const verdictIn = (byType: PatternsByType): number => {
       const patterns = byType[type]
       return patterns === undefined ? 0 : verdictOf(patterns)
     }
     if (isSuperUser || (closing !== undefined && verdictIn(closing) === 0)) return ALL_OPERATIONS
-    return allowedBy(applying.reduce((verdict, byType) => verdict | verdictIn(byType), 0))
+    const sumOf = (all: readonly PatternsByType[]): number =>
+      all.reduce((verdict, byType) => verdict | verdictIn(byType), 0)
+    return allowedBy(sumOf(applying) | (sumOf(denying) & ~ALL_OPERATIONS))
   }
 }

@@ -1,54 +1,108 @@
-/** Reads the certificates of a listener, and checks that they can serve. */
-import { createPrivateKey, X509Certificate } from 'node:crypto'
-import nodeTls, { createSecureContext, type SecureContextOptions } from 'node:tls'
-import { readBytes } from 'waymark/internal'
-import { invalid } from '../checks.ts'
+/** Reads the certificates of a listener, and tells why clients would refuse them. */
+import type { X509Certificate } from 'node:crypto'
+import { isIP } from 'node:net'
+import { domainToASCII } from 'node:url'
+import {
+  Certificates,
+  clock,
+  elementsOf,
+  fieldsOf,
+  hasSigned,
+  oidOf,
+  pemText,
+  readBytes,
+  type TlsPart,
+  untimely,
+} from 'waymark/internal'
 import type { CheckedTls } from './listener-options.ts'
 
-/** AES-128 takes less CPU time than AES-256, which Node prefers in TLS 1.3. */
-const FASTEST_CIPHER = 'TLS_AES_128_GCM_SHA256'
+const SERVER_AUTH = '1.3.6.1.5.5.7.3.1'
+const KEY_USAGE = '2.5.29.15'
+/** digitalSignature, keyEncipherment and keyAgreement: a server needs one of them. */
+const SERVER_USAGES = 0b1010_1000
+const CURVES = /^(prime256v1|secp384r1|secp521r1|brainpoolP(256|384|512)r1)$/
 
-/**
- * @param name of the option
- * @throws MetastoreError INVALID_REQUEST naming the part that is wrong
- */
-export function readCertificates(tls: CheckedTls, name: string): SecureContextOptions {
-  const read = <T>(part: 'key' | 'cert' | 'ca', parse: (pem: string) => T): [string, T] => {
-    const path = tls[`${part}File`]
-    const field = `${name}.${part}${path === undefined ? '' : 'File'}`
-    const pem = tls[part] ?? readBytes(path as string, field, 'check the path').toString()
-    const wanted = part === 'key' ? 'private key without a passphrase' : 'certificate'
-    return [pem, explained(`${field} has no ${wanted} in PEM form`, () => parse(pem))]
-  }
-  const [key, privateKey] = read('key', pem => createPrivateKey({ key: pem, passphrase: '' }))
-  const [cert, certificate] = read('cert', pem => new X509Certificate(pem))
-  if (!certificate.checkPrivateKey(privateKey)) {
-    throw invalid(`${name} has a key that does not belong to its certificate`)
-  }
-  // Node takes any text for `ca`. For an empty one, it trusts all public authorities.
-  const ca = asksForCertificates(tls) && read('ca', pem => new X509Certificate(pem))[0]
-  const minVersion = 'TLSv1.2' as const
-  const options = { key, cert, ...(ca && { ca }), minVersion, ciphers: ciphers() }
-  explained(`${name} cannot be used`, () => createSecureContext(options))
-  return options
+/** A reason why clients cannot connect, although the certificates can be read. */
+export interface Flaw {
+  readonly kind: 'time' | 'purpose' | 'key' | 'authorities' | 'chain' | 'host'
+  /** true: no client that checks certificates gets in. false: it depends on the client. */
+  readonly isGrave: boolean
+  readonly message: string
 }
 
-/** The ciphers that Node allows (`--tls-cipher-list`). The fastest of all moves to the front. */
-function ciphers(): string {
-  const all = nodeTls.DEFAULT_CIPHERS.split(':')
-  const others = all.filter(name => name !== FASTEST_CIPHER)
-  return (others.length < all.length ? [FASTEST_CIPHER, ...others] : all).join(':')
+export class ListenerCertificates extends Certificates {
+  readonly #fieldOf: (part: TlsPart) => string
+
+  /**
+   * @param name of the option
+   * @throws MetastoreError INVALID_REQUEST naming the part that is wrong
+   */
+  constructor(tls: CheckedTls, name: string) {
+    const fieldOf = (part: TlsPart): string =>
+      `${name}.${part}${tls[`${part}File`] === undefined ? '' : 'File'}`
+    const read = (part: TlsPart): string => {
+      const [path, field] = [tls[`${part}File`] as string, fieldOf(part)]
+      return tls[part] ?? pemText(readBytes(path, field, 'check the path'), field)
+    }
+    const [key, cert] = [read('key'), read('cert')]
+    super({ key, cert, ca: asksForCertificates(tls) ? read('ca') : undefined }, name, fieldOf)
+    this.#fieldOf = fieldOf
+  }
+
+  /** At this moment, the grave ones first. @param host the one that the listener advertises */
+  flaws(host: string): Flaw[] {
+    const [own, ...others] = this.chain
+    const now = clock.wallMs()
+    const flaws: Flaw[] = []
+    const add = (kind: Flaw['kind'], part: TlsPart, problem: string | false | undefined): void => {
+      const isGrave = kind !== 'chain' && kind !== 'host'
+      if (problem) flaws.push({ kind, isGrave, message: `${this.#fieldOf(part)} ${problem}` })
+    }
+    add('time', 'cert', untimely(own, now))
+    add('purpose', 'cert', !isForServers(own) && 'is not for servers: see its key usages')
+    add('key', 'key', !hasUsualKey(own) && 'is DSA, or of a curve that TLS does not offer')
+    const lapses = this.authorities.map(one => untimely(one, now))
+    const isClosed = lapses.length > 0 && !lapses.includes(undefined)
+    add('authorities', 'ca', isClosed && `has no valid authority: the first ${lapses[0]}`)
+    add('chain', 'cert', problemOfChain(own, others, now))
+    add('host', 'cert', !names(own, host) && `does not name the advertised host ${host}`)
+    return flaws
+  }
 }
 
 export function asksForCertificates(tls: CheckedTls | undefined): boolean {
   return (tls?.ca ?? tls?.caFile) !== undefined
 }
 
-/** OpenSSL's errors name neither the option nor any part of its text. */
-function explained<T>(problem: string, work: () => T): T {
-  try {
-    return work()
-  } catch (error) {
-    throw invalid(`${problem} (${(error as Error).message})`)
+function isForServers(own: X509Certificate): boolean {
+  // Node's keyUsage is the extended one.
+  if (own.keyUsage?.includes(SERVER_AUTH) === false) return false
+  const extensions = fieldsOf(own.raw).extensions.map(({ content }) => elementsOf(content))
+  const value = extensions.find(([type]) => oidOf(type) === KEY_USAGE)?.at(-1)
+  // The first byte of a BIT STRING counts its unused bits.
+  return value === undefined || (elementsOf(value.content)[0].content[1] & SERVER_USAGES) !== 0
+}
+
+function hasUsualKey({ publicKey }: X509Certificate): boolean {
+  const { asymmetricKeyType: type, asymmetricKeyDetails: details } = publicKey
+  return type === 'ec' ? CURVES.test(details?.namedCurve ?? '') : type !== 'dsa'
+}
+
+/** A client may have the right intermediate authorities itself. */
+function problemOfChain(
+  own: X509Certificate,
+  others: readonly X509Certificate[],
+  nowMs: number,
+): string | undefined {
+  if (others.length > 0 && ![own, ...others].some(other => hasSigned(other, own))) {
+    return 'has further certificates, of which none has signed the first'
   }
+  const when = others.map(other => untimely(other, nowMs)).find(Boolean)
+  return when && `has an intermediate authority that ${when}`
+}
+
+function names(own: X509Certificate, host: string): boolean {
+  const [address] = host.split('%')
+  if (isIP(address) !== 0) return own.checkIP(address) !== undefined
+  return own.checkHost(domainToASCII(host).replace(/\.$/, '') || host) !== undefined
 }

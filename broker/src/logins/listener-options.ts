@@ -1,5 +1,7 @@
 /** The options `listeners` and `users`: docs/security.md. No error shows a key or a password. */
-import { isLoopback } from 'waymark/internal'
+import { isIPv6 } from 'node:net'
+import { hostname } from 'node:os'
+import { isLoopback, listenHost, pemText, reachableHost } from 'waymark/internal'
 import {
   boolean,
   type Check,
@@ -33,7 +35,7 @@ export interface ListenerTlsOptions {
 export interface ListenerOptions {
   /**
    * The same on all brokers of a cluster. Default: PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL, by
-   * `tls` and `sasl`.
+   * `tls` and `sasl`. It cannot be another of these four.
    */
   name?: string
   /** Default: 127.0.0.1. */
@@ -65,9 +67,16 @@ export const USER_NAME_BYTES_MAX = 1024
 const USERS_MAX = 1000
 const LISTENERS_MAX = 16
 const PORT_MAX = 65_535
+/** In Kafka these names choose a listener's protocol, in capitals or not. */
+const PROTOCOL_NAME = /^(SASL_)?(PLAINTEXT|SSL)$/i
+/** Addresses on which a server listens everywhere, and which clients cannot connect to. */
+const EVERYWHERE: ReadonlySet<string> = new Set(['0.0.0.0', '::'])
 
-const PLACE = { host: withDefault('127.0.0.1', text), port: withDefault(0, integer(0, PORT_MAX)) }
-const ADVERTISE = optional(object({ host: text, port: optional(integer(1, PORT_MAX)) }))
+const PLACE = {
+  host: withDefault('127.0.0.1', listenHost),
+  port: withDefault(0, integer(0, PORT_MAX)),
+}
+const ADVERTISE = optional(object({ host: hostForClients, port: optional(integer(1, PORT_MAX)) }))
 const PEM = optional(pem)
 const PATH = optional(text)
 const TLS = object({ key: PEM, keyFile: PATH, cert: PEM, certFile: PATH, ca: PEM, caFile: PATH })
@@ -119,7 +128,22 @@ function checkListener(value: unknown, at: string): CheckedListener {
     throw invalid(`${at}.sasl has PLAIN, which sends passwords as they are; ${advice}`)
   }
   const protocol = `${sasl ? 'SASL_' : ''}${tls ? 'SSL' : PLAIN_LISTENER}`
+  if (name !== undefined && PROTOCOL_NAME.test(name) && name.toUpperCase() !== protocol) {
+    const advice = 'only the fields tls and sasl choose the protocol: set them, or change the name'
+    throw invalid(`${at}.name is ${name}, but the listener speaks ${protocol}; ${advice}`)
+  }
   return { name: name ?? protocol, ...listener }
+}
+
+/** Java's clients take an IPv6 address in brackets, and all clients take it without. */
+function hostForClients(value: unknown, name: string): string {
+  const inner = typeof value === 'string' ? /^\[(.*)\]$/.exec(value)?.[1] : undefined
+  return reachableHost(inner !== undefined && isIPv6(inner) ? inner : value, name)
+}
+
+/** The host that the clients of this listener are told. */
+export function advertisedHost({ host, advertise }: CheckedListener): string {
+  return advertise?.host ?? (EVERYWHERE.has(host) ? hostname() : host)
 }
 
 export function checkTls(value: unknown, name: string): CheckedTls {
@@ -133,7 +157,7 @@ export function checkTls(value: unknown, name: string): CheckedTls {
 }
 
 function pem(value: unknown, name: string): string {
-  const given = ArrayBuffer.isView(value) ? Buffer.from(value as Uint8Array).toString() : value
+  const given = ArrayBuffer.isView(value) ? pemText(value as Uint8Array, name) : value
   if (typeof given === 'string' && given.includes('-----BEGIN ')) return given
   throw invalid(`${name} must be PEM text; a path belongs into ${name}File`)
 }

@@ -2,6 +2,7 @@
  * The numbers that a broker keeps about its work. Its parts raise them directly, and only a scrape
  * turns them into metrics. docs/metrics.md explains each.
  */
+import type { Certificates } from 'waymark/internal'
 import type { LoginFailure } from '../network/stranger.ts'
 import type { ApiName } from '../protocol/apis.ts'
 import { Durations } from './durations.ts'
@@ -95,6 +96,8 @@ export class Counts {
     timeout: 0,
     crowded: 0,
   }
+  /** By the name of a listener with TLS. */
+  readonly certificateEnds: Map<string, () => Certificates['ends']> = new Map()
   readonly apis: Map<ApiName, ApiCounts> = new Map()
 
   readonly #hasTopic: (topicId: string) => boolean

@@ -2,7 +2,7 @@
 export interface Identity {
   /** The listener's name. */
   readonly listener: string
-  /** `User:` and the name of the login, or the subject of the client's certificate. */
+  /** `User:` and the name of the login or the certificate's subject; see principalOf(). */
   readonly principal: string
   /** Whether the user of the login has been deleted since. */
   isRevoked?(): boolean
@@ -12,3 +12,17 @@ export const ANONYMOUS = 'User:ANONYMOUS'
 /** The name of the listener that the options `listen` and `advertise` describe. */
 export const PLAIN_LISTENER = 'PLAINTEXT'
 export const NO_LOGIN: Identity = { listener: PLAIN_LISTENER, principal: ANONYMOUS }
+
+/**
+ * A principal with several spellings is their array in JSON. So it stays one text wherever it is
+ * compared or stored, and no login can have it: those begin with `User:`.
+ * @param spellings Kafka's first
+ */
+export function principalOf(spellings: readonly string[]): string {
+  return spellings.length === 1 ? spellings[0] : JSON.stringify(spellings)
+}
+
+/** @returns Kafka's first */
+export function spellingsOf(principal: string): string[] {
+  return principal.startsWith('[') ? (JSON.parse(principal) as string[]) : [principal]
+}

@@ -1,5 +1,5 @@
 /** All metrics of a broker, and where each gets its values. docs/metrics.md explains them. */
-import { clock } from 'waymark/internal'
+import { clock, printable } from 'waymark/internal'
 import type { RuleCounts, TopicCounts } from '../metrics/counts.ts'
 import type { Durations } from '../metrics/durations.ts'
 import { ERROR } from '../protocol/errors.ts'
@@ -49,6 +49,14 @@ export const METRICS: Readonly<Record<string, Definition>> = {
     'reason',
     ({ counts }) => counts.failedLogins,
   ),
+  certificate_expiry_timestamp_seconds: {
+    help: "When the first certificate in a listener's cert or ca ends",
+    labels: ['listener', 'part'],
+    read: ({ counts }) =>
+      [...counts.certificateEnds].flatMap(([listener, ends]) =>
+        ends().map(([part, seconds]): Sample => [seconds, listener, part]),
+      ),
+  },
 
   received_bytes_total: byTopic('Bytes of batches that producers have sent', 'bytesIn'),
   received_records_total: byTopic('Records that producers have sent', 'recordsIn'),
@@ -85,7 +93,7 @@ export const METRICS: Readonly<Record<string, Definition>> = {
       ...(groupLags?.named ?? [])
         // The survey may be older than a deletion.
         .filter(({ topic }) => topics.get(topic) !== undefined)
-        .map(({ group, topic, lag }): Sample => [lag, printable(group), topic]),
+        .map(({ group, topic, lag }): Sample => [lag, labelOf(group), topic]),
       [groupLags?.other, OTHER, OTHER],
     ],
   },
@@ -192,12 +200,9 @@ function byTopic(help: string, field: Exclude<keyof TopicCounts, 'hasLabel' | 'a
 }
 
 /**
- * Writes control characters as `\xNN`, because people read metrics in terminals. A backslash that
- * looks like such a code is written so too: two groups never get the same label.
+ * Escapes the characters that steer, because people read metrics in terminals. A backslash that
+ * looks like such an escape is escaped too: two groups never get the same label.
  */
-function printable(groupId: string): string {
-  return groupId.replace(
-    /\p{Cc}|\\(?=x[0-9a-f]{2})/gu,
-    found => `\\x${found.charCodeAt(0).toString(16).padStart(2, '0')}`,
-  )
+function labelOf(groupId: string): string {
+  return printable(groupId.replace(/\\(?=x[0-9a-f]{2}|u[0-9a-f]{4})/g, '\\x5c'))
 }

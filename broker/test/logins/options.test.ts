@@ -32,6 +32,15 @@ const WRONG: readonly [options: unknown, message: RegExp][] = [
   [{ listeners: [{ tls: { ...tls, ca: '' } }] }, /^listeners\[0\]\.tls\.ca must be PEM text/],
   [{ listeners: [{ tls: { key: 'secret' } }] }, /tls\.key must be PEM text; .* into \S+keyFile$/],
   [{ listeners: [{ tls: { ...tls, key: '-----BEGIN ' } }] }, /key and keyFile are both given/],
+  [{ listeners: [{ name: 'SASL_SSL' }] }, /name is SASL_SSL, but the listener speaks PLAINTEXT; /],
+  [{ listeners: [{ name: 'sasl_ssl', ...SCRAM }] }, /but the listener speaks SASL_PLAINTEXT; /],
+  [{ listeners: [{ name: 'PLAINTEXT', tls }] }, /but the listener speaks SSL; /],
+  [{ acls: { superUsers: ['User:a;User:b'] } }, /^acls\.superUsers\[0\] names several users/],
+  [{ acls: { superUsers: ['User:a', 'User:CN=b, User:c'] } }, /superUsers\[1\] names several/],
+  [{ listen: { host: 'localhost:9092' } }, /^listen\.host must be .* without a port/],
+  [{ advertise: { host: 'SSL://a:1' } }, /^advertise\.host must be .* without a protocol/],
+  [{ listeners: [{ host: ' a ' }] }, /^listeners\[0\]\.host must be .* without spaces/],
+  [{ listeners: [{ advertise: { host: '0.0.0.0' } }] }, /host must be a host that others can/],
   [{ users: { a: 'secret' } }, /^users are given, but no listener asks for a login/],
   [{ users: 'secret' }, /^users must be an object, not text$/],
   [{ users: { a: 1234 } }, /^users\.a must be a password: text that is not empty$/],
@@ -44,6 +53,14 @@ for (const [options, message] of WRONG) {
     assert.throws(check, { code: 'INVALID_REQUEST', message })
   })
 }
+
+test('taken: a true name of a protocol, an address in brackets, a subject with a semicolon', () => {
+  const { listeners } = checkOptions({
+    listeners: [{ name: 'ssl', tls, advertise: { host: '[::1]' } }],
+    acls: { superUsers: ['User:CN=a\\;User:b'] },
+  })
+  assert.deepEqual([listeners[0].name, listeners[0].advertise?.host], ['ssl', '::1'])
+})
 
 test('a cluster in this process refuses a port for all its brokers', async () => {
   const starting = Broker.startCluster({ listeners: [{}, { name: 'a', port: 1 } as object] })

@@ -9,9 +9,11 @@ import { test } from 'node:test'
 import { ROOT, Shell, without } from '../../../test/main/cli/shell.ts'
 import { Monitoring } from '../../../test/support/prometheus-queries.ts'
 import { namesOf, readPrometheusText } from '../../../test/support/prometheus-text.ts'
+import { Broker } from '../../src/index.ts'
 import { APIS } from '../../src/protocol/apis.ts'
 import { ERROR } from '../../src/protocol/errors.ts'
 import { commitOffset } from '../groups/calls.ts'
+import { CERTIFICATES } from '../logins/certificates.ts'
 import { Scene } from '../replica/scene.ts'
 import { PREFIX, Scrape } from './scrape.ts'
 
@@ -23,7 +25,8 @@ test('alerts, dashboard and docs name only metrics and labels that brokers have'
   await scene.topic('orders', 'a')
   await commitOffset(scene.source.client, 'group', 'orders', 0)
   const { broker: replica } = await scene.startReplica()
-  const texts = [await scene.source.broker.metrics(), await replica.metrics()]
+  await using secure = await Broker.start({ listeners: [{ tls: CERTIFICATES.broker }] })
+  const texts = await Promise.all([scene.source.broker, replica, secure].map(one => one.metrics()))
   const series = texts.flatMap(text => new Scrape(text).series)
   monitoring.expectKnown(series, { api: Object.keys(APIS), error: Object.keys(ERROR) })
 
@@ -86,6 +89,9 @@ const CASES: Record<string, readonly (readonly [series: string, well: string, si
   ConnectionsNearLimit: [
     ['connections{', '50+0', '95+0'],
     ['connections_max{', '100+0', '100+0'],
+  ],
+  CertificateEnds: [
+    ['certificate_expiry_timestamp_seconds{listener="SSL",part="cert",', '1300000+0', '1200000+0'],
   ],
 }
 

@@ -42,6 +42,8 @@ test('hostile names of groups stay text, each in a series of its own', async () 
     ['x"} 1\nown{a="', 'x\\"} 1\\\\x0aown{a=\\"'],
     ['\u001b[2J', '\\\\x1b[2J'],
     ['\\x1b[2J', '\\\\x5cx1b[2J'],
+    ['a\u2028\u202e\u2066', 'a\\\\u2028\\\\u202e\\\\u2066'],
+    ['a\\u2028', 'a\\\\x5cu2028'],
     ['ends with \\', 'ends with \\\\'],
     ...['__proto__', '(other)', '', '<b>é😀', '$&'].map(name => [name, name] as const),
   ])

@@ -13,7 +13,7 @@ import { invalidRequest, MetastoreError } from '../../codec/errors.ts'
 import { clock, sleep } from '../../shared/clock.ts'
 import { checkArray, checkNumber } from '../base/checks.ts'
 import type { Member } from '../net/options.ts'
-import { checkMember } from '../options/cluster-options.ts'
+import { checkStoredMember } from '../options/cluster-options.ts'
 import { notLeading } from '../shard/not-leading.ts'
 import type { ClusterContext } from './context.ts'
 import type { MemberLists } from './member-lists.ts'
@@ -33,7 +33,7 @@ export interface MemberChange {
 export function decodeChange(json: string): MemberChange {
   const { added, removed, replicationFactor } = (JSON.parse(json) ?? {}) as MemberChange
   return {
-    added: checkArray(added, 'added').map((member, i) => checkMember(member, `added[${i}]`)),
+    added: checkArray(added, 'added').map((member, i) => checkStoredMember(member, `added[${i}]`)),
     removed: checkArray(removed, 'removed').map((id, i) => checkNumber(id, `removed[${i}]`)),
     replicationFactor: checkNumber(replicationFactor, 'replicationFactor', undefined, 1),
   }

@@ -28,7 +28,7 @@ export interface TransportOptions {
   readonly listen: PeerAddress
   /** Mutual TLS with certificates. With neither `tls` nor `secret`, connections are plain TCP. */
   readonly tls?: TlsOptions | undefined
-  /** For TLS with a key that is derived from this text. Ignored if there is `tls`. */
+  /** For TLS with a key that is derived from this text. With `tls`, a member needs both. */
   readonly secret?: string | undefined
   readonly logger: Logger
   readonly limits?: Partial<TransportLimits>

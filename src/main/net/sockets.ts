@@ -14,6 +14,7 @@ import {
 } from 'node:tls'
 import { promisify } from 'node:util'
 import { invalidRequest } from '../../codec/errors.ts'
+import { Certificates } from '../certificates/certificates.ts'
 import type { Refused } from './handshake.ts'
 import type { PeerAddress, TlsOptions } from './options.ts'
 
@@ -54,17 +55,12 @@ interface Layer {
 // move between hosts.
 const CLIENT = { rejectUnauthorized: true, checkServerIdentity: () => undefined }
 
-/** @throws INVALID_REQUEST if the certificates cannot be read */
 function layerOf(client: ConnectionOptions, server: TlsServerOptions): Layer {
-  try {
-    return { client: { ...CLIENT, ...client, secureContext: createSecureContext(client) }, server }
-  } catch (error) {
-    throw invalidRequest(`tls: ${error instanceof Error ? error.message : String(error)}`)
-  }
+  return { client: { ...CLIENT, ...client, secureContext: createSecureContext(client) }, server }
 }
 
-function certificateLayer({ key, cert, ca }: TlsOptions): Layer {
-  const options = { key, cert, ca, minVersion: 'TLSv1.2' } as const
+function certificateLayer(tls: TlsOptions): Layer {
+  const { options } = new Certificates(tls, 'cluster.tls')
   return layerOf(options, { ...options, requestCert: true })
 }
 

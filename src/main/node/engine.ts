@@ -288,7 +288,8 @@ export class Engine extends Instance<NodeWorld> {
     this.expectOpen()
     const { calls, threads, clusterNode, disk, io } = this
     if (!(io instanceof IoPool)) throw new Error('nothing to measure')
-    const measured = { status: () => this.status(), calls, threads, clusterNode, disk, io }
+    const tls = this.#parts.options.cluster?.tls
+    const measured = { status: () => this.status(), calls, threads, clusterNode, disk, io, tls }
     this.#metrics ??= new Metrics(client, measured)
     return this.#metrics
   }

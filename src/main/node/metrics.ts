@@ -9,6 +9,7 @@ import { type IntervalHistogram, monitorEventLoopDelay } from 'node:perf_hooks'
 import type { Counter, Histogram, Registry } from 'prom-client'
 import type { MetastoreStatus } from '../../api.ts'
 import { clock } from '../../shared/clock.ts'
+import { Certificates } from '../certificates/certificates.ts'
 import { WriteTimer } from '../shard/write-timer.ts'
 import { busyTimes } from './busy-threads.ts'
 import { History } from './history.ts'
@@ -62,6 +63,7 @@ export class Metrics {
     this.#addThreads()
     this.#addShards()
     this.#addNetwork()
+    this.#addCertificates()
     this.#addCalls()
     this.#addSteps()
     this.#addBucket()
@@ -157,6 +159,15 @@ export class Metrics {
     const help = 'Connections between members that were refused or broken'
     this.#scraped('counter', 'waymark_network_incidents_total', help, ['incident'], () =>
       Object.entries(this.#status.network?.incidents ?? {}).map(([name, count]) => [count, name]),
+    )
+  }
+
+  #addCertificates(): void {
+    if (this.#node.tls === undefined) return
+    const { ends } = new Certificates(this.#node.tls, 'cluster.tls')
+    const help = 'When the first certificate in the cert or ca of cluster.tls ends'
+    this.#scraped('gauge', 'waymark_certificate_expiry_timestamp_seconds', help, ['part'], () =>
+      ends.map(([part, seconds]) => [seconds, part]),
     )
   }
 

@@ -3,6 +3,7 @@ import type { LevelStatus, MetastoreStatus, ShardStatus } from '../../api.ts'
 import type { ObservedCalls } from '../base/observed-calls.ts'
 import type { ClusterNode } from '../cluster/cluster-node.ts'
 import type { DiskLog } from '../log/disk-log.ts'
+import type { TlsOptions } from '../net/options.ts'
 import type { ShardThreads } from '../shard/shard-threads.ts'
 import type { IoPool } from '../threads/io-pool.ts'
 
@@ -14,6 +15,7 @@ export interface MeasuredNode {
   readonly clusterNode: ClusterNode
   readonly disk: DiskLog
   readonly io: IoPool
+  readonly tls: TlsOptions | undefined
 }
 
 /** By name. */

@@ -3,6 +3,7 @@
  * simulator of whole nodes has its own (test/simulation/nodes/sim-world.ts); it replaces clocks,
  * timers and random numbers in the whole process, so these are not here.
  */
+
 import type { ClusterFile } from '../../codec/bucket/cluster-file.ts'
 import type { MetastoreError } from '../../codec/errors.ts'
 import { isFormat1Error } from '../../codec/files/format-1.ts'
@@ -10,6 +11,7 @@ import { DataDir } from '../bootstrap/data-dir.ts'
 import { NodeClaim } from '../bootstrap/node-claim.ts'
 import { type OpenedCluster, openCluster } from '../bootstrap/open-cluster.ts'
 import type { RestoreRequest } from '../bootstrap/restore-request.ts'
+import { checkMemberCertificates } from '../certificates/member-check.ts'
 import type { ClusterNodeOptions } from '../cluster/cluster-node.ts'
 import type { Opener } from '../format-1/open.ts'
 import type { DiskLogOptions } from '../log/disk-log.ts'
@@ -79,6 +81,7 @@ export async function openNodeWorld(
   options: CheckedOptions,
   restore?: RestoreRequest,
 ): Promise<NodeWorld> {
+  await checkMemberCertificates(options.cluster?.tls)
   const world = await openWorld(options, { restore }, (dataDir, io) =>
     openCluster(options, dataDir, io, restore),
   )

@@ -7,6 +7,7 @@ import { show } from '../base/show.ts'
 import { presentListen } from '../compat/old-names.ts'
 import { isLoopback, type Member, type PeerAddress, type TlsOptions } from '../net/options.ts'
 import { type Check, each, integer, optional, readFields, text, withDefault } from './fields.ts'
+import { listenHost, reachableHost } from './hosts.ts'
 
 export interface ClusterOptions {
   /** The number of this node, 1 to 2^31 - 1. Never give it to another node. */
@@ -26,8 +27,8 @@ export interface ClusterOptions {
    */
   secret?: string
   /**
-   * Certificates instead of `secret`, as PEM texts. `ca` has signed those of all members. With both
-   * options, a member needs both.
+   * Certificates instead of `secret`, as PEM texts. An authority of `ca`, a root or not, has signed
+   * those of all members, for servers and for clients. With both options, a member needs both.
    */
   tls?: { key: string; cert: string; ca: string }
   /**
@@ -64,7 +65,7 @@ export interface CheckedCluster {
 }
 
 const MEMBERS_MAX = 15
-const HOST = text('a name or address')
+const MEMBER = { nodeId: integer(1, NODE_ID_MAX), host: reachableHost, port: integer(1, 65_535) }
 const PEM = text('a PEM text', true)
 
 const CLUSTER_OPTIONS = {
@@ -107,15 +108,20 @@ function checkMembers(value: unknown, name: string): Member[] {
 
 /** @throws INVALID_REQUEST naming the field */
 export function checkMember(value: unknown, name: string): Member {
-  const fields = { nodeId: integer(1, NODE_ID_MAX), host: HOST, port: integer(1, 65_535) }
-  return readFields(value, name, fields)
+  return readFields(value, name, MEMBER)
+}
+
+/** Earlier releases took any text for a host, and their changes of members may be under way. */
+export function checkStoredMember(value: unknown, name: string): Member {
+  return readFields(value, name, { ...MEMBER, host: text('a name or address') })
 }
 
 /** Port 0: the system chooses one. @throws INVALID_REQUEST naming the field */
 export function checkAddress(value: unknown, name: string): PeerAddress {
-  return readFields(value, name, { host: HOST, port: integer(0, 65_535) })
+  return readFields(value, name, { host: listenHost, port: integer(0, 65_535) })
 }
 
+/** Only the types: open() reads the texts, which a command that asks a node does not need. */
 function checkTls(value: unknown, name: string): TlsOptions {
   return readFields(value, name, { key: PEM, cert: PEM, ca: PEM })
 }

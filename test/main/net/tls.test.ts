@@ -118,6 +118,6 @@ test('a member without TLS and one with certificates refuse each other, and know
 test('certificates that cannot be read are INVALID_REQUEST', async () => {
   await assert.rejects(Member.start(1, { tls: { ...TLS, key: 'no key' } }), {
     code: 'INVALID_REQUEST',
-    message: /^tls: /,
+    message: /^cluster\.tls\.key has no private key/,
   })
 })

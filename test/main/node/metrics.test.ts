@@ -28,6 +28,7 @@ import { MetastoreReads } from '../../../src/main/api/metastore-reads.ts'
 import { freePorts } from '../../support/free-ports.ts'
 import { type Metric, namesOf, readPrometheusText } from '../../support/prometheus-text.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
+import { tlsOf } from '../net/members.ts'
 
 const ROOT = join(import.meta.dirname, '../../../..')
 const SHARDS = 4
@@ -98,7 +99,12 @@ test('docs/metrics.md has every metric with its type and labels, and no other', 
   // Answers of the worker, connections and a bucket: every metric with labels has a series.
   await using store = await open({
     readPath: 'worker',
-    cluster: { nodeId: 1, listen: address, members: [{ nodeId: 1, ...address }] },
+    cluster: {
+      nodeId: 1,
+      listen: address,
+      members: [{ nodeId: 1, ...address }],
+      tls: tlsOf('member'),
+    },
   })
   await store.metrics()
   const [tp] = onePerShard(store)

@@ -1,0 +1,71 @@
+/**
+ * Checks that a member with these certificates can meet another that has the same. It makes that
+ * handshake in memory, so OpenSSL judges all that it will judge between the members.
+ */
+import { Duplex, PassThrough } from 'node:stream'
+import { connect, createServer } from 'node:tls'
+import { invalidRequest } from '../../codec/errors.ts'
+import { clock } from '../../shared/clock.ts'
+import { hasSigned } from './authorities.ts'
+import { Certificates, oneLine, type PemTexts, untimely } from './certificates.ts'
+
+const UNKNOWN_SIGNER = /^UNABLE_TO_(GET_ISSUER|VERIFY_LEAF)|SELF_SIGNED|SIGNATURE_FAILURE/
+
+/**
+ * @param tls undefined: there is nothing to check
+ * @throws INVALID_REQUEST naming the part that is wrong
+ */
+export async function checkMemberCertificates(
+  tls: PemTexts | undefined,
+  name = 'cluster.tls',
+): Promise<void> {
+  if (tls === undefined) return
+  const certificates = new Certificates(tls, name)
+  const code = await failureOfHandshake(certificates)
+  if (code !== undefined) throw invalidRequest(`${causeOf(code, certificates, name)} (${code})`)
+}
+
+/** @returns the code of the first error on either side; undefined: each has accepted the other */
+function failureOfHandshake({ options }: Certificates): Promise<string | undefined> {
+  const [up, down] = [new PassThrough(), new PassThrough()]
+  const ends = [
+    Duplex.from({ readable: up, writable: down }),
+    Duplex.from({ readable: down, writable: up }),
+  ]
+  const server = createServer({ ...options, requestCert: true, rejectUnauthorized: false })
+  const client = connect({ ...options, socket: ends[0], checkServerIdentity: () => undefined })
+  return new Promise<string | undefined>(resolve => {
+    const fail = ({ code, message }: NodeJS.ErrnoException): void => resolve(code ?? message)
+    for (const stream of [client, ...ends]) stream.on('error', fail)
+    server.on('tlsClientError', fail).on('secureConnection', socket => {
+      socket.on('error', fail)
+      // The server is the last to finish in TLS 1.3, and the first in 1.2.
+      const finish = (): void =>
+        resolve(socket.authorized ? undefined : String(socket.authorizationError))
+      if (client.authorized) finish()
+      else client.once('secureConnect', finish)
+    })
+    server.emit('connection', ends[1])
+  }).finally(() => {
+    for (const stream of [client, ...ends]) stream.destroy()
+  })
+}
+
+function causeOf(code: string, { chain, authorities }: Certificates, name: string): string {
+  const signers = authorities.filter(one => chain.some(signed => hasSigned(one, signed)))
+  for (const one of [...chain, ...(code === 'CERT_HAS_EXPIRED' ? authorities : signers)]) {
+    const when = untimely(one, clock.wallMs())
+    const part = chain.includes(one) ? 'cert' : 'ca'
+    if (when !== undefined) return `${name}.${part} has ${oneLine(one.subject)}, which ${when}`
+  }
+  if (UNKNOWN_SIGNER.test(code)) {
+    const signer = oneLine(chain[chain.length - 1].issuer)
+    const advice = `add its signer ${signer} there, or the intermediate authorities to the cert`
+    return `${name}.cert is not signed by an authority of ${name}.ca; ${advice}`
+  }
+  if (code === 'INVALID_PURPOSE') {
+    const advice = 'it and its authorities must be good for both serverAuth and clientAuth'
+    return `${name}.cert cannot serve a member, which is a server and a client; ${advice}`
+  }
+  return `${name} cannot be used: a member with it refuses its own certificate`
+}
