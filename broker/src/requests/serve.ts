@@ -13,7 +13,7 @@ import type { RequestRoom } from '../network/request-room.ts'
 import { APIS, type ApiName, type ResponseOf } from '../protocol/apis.ts'
 import { ERROR, KafkaError } from '../protocol/errors.ts'
 import type { Message } from '../protocol/schema.ts'
-import { ProtocolError, WireReader, WireWriter } from '../protocol/wire.ts'
+import { ProtocolError, STRING_BYTES_MAX, WireReader, WireWriter } from '../protocol/wire.ts'
 import { apiVersions } from './api-versions.ts'
 import type { BrokerContext, Client, Handler, Request } from './context.ts'
 import { HANDLERS } from './handlers.ts'
@@ -150,7 +150,7 @@ function encode(
   correlationId: number,
   hasTags: boolean,
 ): WireWriter {
-  const writer = new WireWriter()
+  const writer = new WireWriter(STRING_BYTES_MAX)
   writer.int32(0)
   writer.int32(correlationId)
   if (hasTags) writer.varint(0)
