@@ -10,7 +10,8 @@ import { type CheckedListener, checkTls } from '../logins/listener-options.ts'
 import { PlainLogins } from '../logins/plain.ts'
 import { TlsFront } from '../logins/tls-front.ts'
 import { Users } from '../logins/users.ts'
-import { Listener } from '../network/listener.ts'
+import { expectFree } from '../network/free-ports.ts'
+import type { Listener } from '../network/listener.ts'
 import { NO_LOGGER } from '../options.ts'
 import type { BrokerContext } from '../requests/context.ts'
 import type { Faults } from '../testing/faults.ts'
@@ -34,7 +35,7 @@ export class Entrances {
 
   /** @throws the error of the system when a port is taken */
   async expectFree(): Promise<void> {
-    for (const place of this.#listeners) if (place.port !== 0) await Listener.expectFree(place)
+    for (const place of this.#listeners) if (place.port !== 0) await expectFree(place)
   }
 
   /**

@@ -5,6 +5,7 @@
  */
 import type { MemoryShares } from '../memory/shares.ts'
 import { MemoryBudget } from './memory-budget.ts'
+import { RequestBudget } from './request-budget.ts'
 
 /** A request of the greatest number of elements may take about a quarter of the memory. */
 const BYTES_AN_ELEMENT = 4096
@@ -12,9 +13,9 @@ const ELEMENTS_LEAST = 32_768
 
 export interface ClientMemory {
   /** Produce requests, until they are answered. */
-  readonly produce: MemoryBudget
+  readonly produce: RequestBudget
   /** Other requests that are not small, until they are answered. */
-  readonly requests: MemoryBudget
+  readonly requests: RequestBudget
   /** Answers, until clients have read them. Only fetches wait for it. */
   readonly answers: MemoryBudget
   /** The same for answers that describe topics, groups or configs. */
@@ -32,8 +33,8 @@ type Shares = Pick<
 
 export function clientMemoryOf(memoryBytesMax: number, shares: Shares): ClientMemory {
   return {
-    produce: new MemoryBudget(shares.produceBytes),
-    requests: new MemoryBudget(shares.requestBytes),
+    produce: new RequestBudget(shares.produceBytes),
+    requests: new RequestBudget(shares.requestBytes),
     answers: new MemoryBudget(shares.answerBytes),
     descriptions: new MemoryBudget(shares.descriptionBytes),
     // The read cache may be set to nothing, and fetches must still read side by side.

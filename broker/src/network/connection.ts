@@ -1,56 +1,36 @@
 /**
- * A client's connection: cuts what it sends into requests, and sends the answers.
+ * A client's connection: has its requests worked on in their order, and sends the answers.
  *
  * Invariants
- *  1. Answers leave in the order of the requests. Produce requests are worked on side by side,
- *     others one after the other, because their answers can be large.
+ *  1. Produce requests that follow each other are worked on side by side. Any other request begins
+ *     when all before it are done, and is done before the next begins. Answers leave in that order.
  *  2. After a frame that is no valid request the connection is closed, and nothing else happens.
- *  3. A request that has begun to arrive is read to its end. One for which there is no room is not
- *     begun: until there is, nothing more is read, and the client has to wait.
- *  4. A client that stalls while it holds memory is closed early if others wait for that memory.
+ *  3. While a request waits for its turn or for room, nothing more is read.
+ *  4. A whole request that was read is worked on, also if the client has gone since. Only close()
+ *     and end() drop requests.
+ *  5. A client that holds memory which others wait for keeps the least rate, or is closed.
  */
 
 import type { Socket } from 'node:net'
 import type { Writable } from 'node:stream'
 import { clock } from 'waymark/internal'
 import { APIS } from '../protocol/apis.ts'
-import { lease, release } from '../protocol/leased-memory.ts'
-import { ProtocolError } from '../protocol/wire.ts'
-import type { ClientMemory } from './client-memory.ts'
-import { readingInto } from './direct-socket.ts'
+import { release } from '../protocol/leased-memory.ts'
+import { readingInto, sentBytesOf } from './direct-socket.ts'
 import type { Identity } from './identity.ts'
-import type { MemoryBudget } from './memory-budget.ts'
-import { fullBudgetOf, RequestRoom } from './request-room.ts'
+import { Pace, type Paced, type Round } from './pace.ts'
+import { type ReaderLimits, RequestReader } from './request-reader.ts'
+import type { RequestRoom } from './request-room.ts'
 import { slicedWriter } from './sliced-writer.ts'
 
 const PRODUCE = APIS.Produce.request.api
 
-const FRAME_BYTES_MIN = 8
-const SIZE_BYTES = 4
-/** The size of a request and the number of its API. */
-const HEAD_BYTES = 6
 /** Requests of one connection that wait for their answers. */
 const REQUESTS_MAX = 4096
 /** A client that has so many bytes of answers to read gets no further request served. */
 const UNREAD_BYTES_MAX = 1024 * 1024
-const IDLE_MS = 10 * 60_000
-const STALLED_MS = 60_000
-/** After this share of that time, a stalled client has to make room for others. */
-const PATIENCE_SHARE = 1 / 12
-const NOTHING = Buffer.alloc(0)
-/** All connections read into this, unless they know that a large part of a request comes next. */
-const SHARED_ROOM = Buffer.allocUnsafeSlow(64 * 1024)
-/** A connection that has to wait keeps what it has read, so most reads are small. */
-const SMALL_ROOM = SHARED_ROOM.subarray(0, 4096)
-const OWN_ROOM_BYTES_MIN = 4096
 
-export interface ConnectionOptions {
-  readonly frameBytesMax: number
-  readonly memory: ClientMemory
-  /** A connection without a request is closed after so many milliseconds. Default: 10 minutes. */
-  readonly idleMs?: number
-  /** So is one whose client stops within a request or an answer. Default: 1 minute. */
-  readonly stalledMs?: number
+export interface ConnectionOptions extends ReaderLimits {
   /**
    * Works on a request. An error that it throws or rejects with goes to onError(), and closes the
    * connection.
@@ -62,7 +42,13 @@ export interface ConnectionOptions {
     room: RequestRoom,
   ): Promise<readonly Uint8Array[] | undefined>
   onError(error: unknown, connection: Connection): void
+  /** The socket is closed, and no request waits to begin. */
   onClose(connection: Connection): void
+}
+
+/** The facts that decide what a client may do. A socket forgets its address after a reset. */
+export interface Origin extends Identity {
+  readonly remoteAddress: string
 }
 
 interface Request {
@@ -71,7 +57,7 @@ interface Request {
   answer: readonly Uint8Array[] | undefined
 }
 
-export class Connection {
+export class Connection implements Paced {
   readonly remoteAddress: string
   readonly listener: string
   readonly principal: string
@@ -81,68 +67,83 @@ export class Connection {
   /** Takes the answers: without TLS, the socket itself. */
   readonly #out: Writable
   readonly #options: ConnectionOptions
-  /** What has come after the last request that was begun. */
-  #rest: Buffer = NOTHING
-  /** The request that is being read, and how many of its bytes are there. */
-  #frame: Buffer | undefined
-  #filled = 0
-  #frameRoom: RequestRoom | undefined
+  readonly #reader: RequestReader
   /** Those whose answers are not sent, in the order in which they came. */
   readonly #requests: Request[] = []
-  /** A request other than Produce is being worked on. */
-  #isOccupied = false
+  /** The number of requests that are being worked on, and whether they are Produce. */
+  #working = 0
+  #isProducing = false
   #isSendDue = false
   /** The bytes of the answers that the client has not read yet. */
   #unreadBytes = 0
   /** The unread answers that the socket has. */
   readonly #sent: RequestRoom[] = []
-  /** The budget for which the next request has waited last. */
-  #awaited: MemoryBudget | undefined
-  /** Set while the client stalls: the budgets of which it holds a part. */
-  #blocked: ReadonlySet<MemoryBudget> | undefined
-  readonly #goOn = (): void => this.#read()
-  readonly #close = (): void => this.close()
-
-  /** The part of #frame that the socket reads into. */
-  #room: Buffer | undefined
-  /** The last read has filled its room, so more has probably come. */
-  #hasMore = false
   /** The chunks of answers that the socket has, and may not have sent yet. */
   #sentChunks: Uint8Array[] = []
 
+  /** The client sends no more. */
+  #hasEnded = false
+  /** The broker begins no more requests. */
+  #isStopped = false
+  #isSocketClosed = false
+  #isOver = false
+
+  readonly #sending = new Pace()
+  readonly #reading = new Pace()
+  /** How long nothing has come or gone. */
+  #quietMs = 0
+
   /** @param accepted is at the beginning of a request, and has nothing left to write */
-  constructor(accepted: Socket, { listener, principal }: Identity, options: ConnectionOptions) {
-    this.listener = listener
-    this.principal = principal
+  constructor(accepted: Socket, origin: Origin, options: ConnectionOptions) {
+    this.remoteAddress = origin.remoteAddress
+    this.listener = origin.listener
+    this.principal = origin.principal
     this.#options = options
+    this.#reader = new RequestReader(options, {
+      mayBegin: api => this.#mayBegin(api),
+      serve: (frame, room) => this.#serve(frame, room),
+      goOn: () => this.#read(),
+    })
     const socket = readingInto(accepted, {
-      room: () => this.#nextRoom(),
+      room: () => this.#reader.nextRoom(),
       onRead: (sizeBytes, room) => this.#onRead(sizeBytes, room),
     })
     this.#socket = socket
     this.#out = 'encrypted' in socket ? slicedWriter(socket) : socket
-    this.remoteAddress = socket.remoteAddress ?? ''
+    socket.allowHalfOpen = true
     socket.setNoDelay(true)
-    socket.setTimeout(options.idleMs ?? IDLE_MS)
-    socket.on('timeout', () => this.#onTimeout())
     this.#out.on('drain', () => this.#send())
     // The client is gone, which is no failure of the broker. 'close' follows.
     socket.on('error', () => {})
-    socket.on('close', () => this.#onClose())
+    socket.on('end', () => this.#onEnd())
+    socket.on('close', () => this.#onSocketClosed())
   }
 
-  /** Nothing can be sent any more. */
+  /** The client has gone, or is going: a request should not wait for news any longer. */
   get isClosed(): boolean {
-    return !(this.#socket.writable && this.#out.writable)
+    return this.#hasEnded || !this.#canSend
   }
+
+  get #canSend(): boolean {
+    return this.#socket.writable && this.#out.writable
+  }
+
+  // ---------------------------------------------------------------- the end
 
   /** Closes the connection at once. */
   close(): void {
+    this.#isStopped = true
     this.#socket.destroy()
+    if (this.#isSocketClosed) this.#finish()
   }
 
   /** Sends the answers that are ready, and then closes when the client does. Reads nothing more. */
   end(): void {
+    this.#isStopped = true
+    if (this.#isSocketClosed) {
+      this.#finish()
+      return
+    }
     this.#send()
     this.#out.end()
     // What still comes is thrown away: closing with unread bytes would take the answers back.
@@ -154,20 +155,30 @@ export class Connection {
     this.close()
   }
 
-  #onClose(): void {
-    this.#awaited?.forget(this.#goOn)
-    this.#endStall()
-    if (this.#frame !== undefined) release(this.#frame)
-    this.#frameRoom?.onAnswered(0)
-    for (const room of this.#unread()) room.onRead()
+  #onEnd(): void {
+    this.#hasEnded = true
+    this.#quietMs = 0
+    this.#read()
+  }
+
+  #onSocketClosed(): void {
+    this.#isSocketClosed = true
+    const unread = this.#unread()
     // Requests that are still worked on hold this connection, and must not hold its buffers.
-    this.#frame = undefined
-    this.#frameRoom = undefined
     this.#sent.length = 0
-    this.#room = undefined
-    this.#rest = NOTHING
     this.#sentChunks = []
     this.#requests.length = 0
+    this.#unreadBytes = 0
+    for (const room of unread) room.onRead()
+    if (this.#isStopped) this.#finish()
+    else this.#read()
+  }
+
+  #finish(): void {
+    if (this.#isOver) return
+    this.#isOver = true
+    this.#isStopped = true
+    this.#reader.close()
     this.#options.onClose(this)
   }
 
@@ -176,125 +187,80 @@ export class Connection {
     return [...this.#sent, ...answered.map(({ room }) => room)]
   }
 
-  /** The client has sent a part of a request, or has read a part of its answers. */
-  get #isMidway(): boolean {
-    return this.#frame !== undefined || this.#out.writableNeedDrain
-  }
-
-  /** Nothing was read or written for a while. A client that waits for an answer is not idle. */
-  #onTimeout(): void {
-    if (this.isClosed || this.#blocked !== undefined) this.close()
-    else if (this.#isMidway) this.#beginStall()
-    else if (this.#requests.length === 0) this.close()
-  }
-
-  #beginStall(): void {
-    const blocked = new Set(this.#unread().map(({ answerBudget }) => answerBudget))
-    const { requestBudget } = this.#frameRoom ?? {}
-    if (requestBudget !== undefined) blocked.add(requestBudget)
-    this.#blocked = blocked
-    this.#socket.setTimeout((this.#options.stalledMs ?? STALLED_MS) * (1 - PATIENCE_SHARE))
-    for (const budget of blocked) budget.addStalled(this.#close)
-  }
-
-  #endStall(): void {
-    if (this.#blocked === undefined) return
-    for (const budget of this.#blocked) budget.forget(this.#close)
-    this.#blocked = undefined
+  checkPace(round: Round): boolean {
+    const reader = this.#reader
+    const unreadBytes = this.#out.writableNeedDrain ? this.#unreadBytes : 0
+    this.#sending.note(round, reader.owingBytes, reader.receivedBytes)
+    this.#reading.note(round, unreadBytes, unreadBytes === 0 ? 0 : sentBytesOf(this.#socket))
+    const mustYield =
+      (this.#sending.isBehind(round) && reader.isInTheWay) ||
+      (this.#reading.isBehind(round) && this.#unread().some(room => room.isInTheWay))
+    const isStalled = this.#sending.isStalled(round) || this.#reading.isStalled(round)
+    this.#quietMs = unreadBytes === 0 ? this.#quietMs + round.elapsedMs : 0
+    // A client that waits for an answer is not idle. One that has ended has probably gone.
+    const isIdle =
+      this.#hasEnded && !reader.isWaiting
+        ? this.#quietMs > round.leewayMs
+        : this.#quietMs > round.idleMs && this.#working === 0
+    if (mustYield || isStalled || isIdle) this.close()
+    return mustYield
   }
 
   // ---------------------------------------------------------------- requests
 
-  #nextRoom(): Buffer {
-    const frame = this.#frame
-    const isLarge = frame !== undefined && frame.length - this.#filled >= OWN_ROOM_BYTES_MIN
-    this.#room = isLarge && !this.isClosed ? frame.subarray(this.#filled) : undefined
-    if (this.#room !== undefined) return this.#room
-    const mayWait = this.#rest.length >= HEAD_BYTES || this.#options.memory.produce.isFull
-    return this.#hasMore && !mayWait ? SHARED_ROOM : SMALL_ROOM
-  }
-
   #onRead(sizeBytes: number, room: Buffer): void {
-    if (this.isClosed) return
-    this.#hasMore = sizeBytes === room.length && room !== this.#room
-    if (room === this.#room) this.#filled += sizeBytes
-    else {
-      const chunk = room.subarray(0, sizeBytes)
-      this.#rest = this.#rest.length === 0 ? chunk : Buffer.concat([this.#rest, chunk])
-    }
+    if (this.#isStopped) return
+    this.#quietMs = 0
+    this.#reader.add(sizeBytes, room)
     this.#read()
-    // The next read of any connection overwrites the shared room.
-    if (this.#rest.buffer === SHARED_ROOM.buffer) this.#rest = Buffer.from(this.#rest)
   }
 
-  /** Reads the requests that have come, as far as there is room for them. */
+  /** Begins the requests that have come, as far as they may. */
   #read(): void {
-    if (this.isClosed) return
+    if (this.#isStopped) return
     try {
-      while (this.#frame !== undefined || this.#begin()) {
-        const frame = this.#frame as Buffer
-        const taken = this.#rest.copy(frame, this.#filled)
-        // An empty view would keep the socket's chunk for as long as the client is idle.
-        this.#rest = taken === this.#rest.length ? NOTHING : this.#rest.subarray(taken)
-        this.#filled += taken
-        if (this.#filled < frame.length) break
-        this.#serve(frame, this.#frameRoom as RequestRoom)
-        this.#frame = undefined
-        this.#frameRoom = undefined
-      }
+      this.#reader.read()
     } catch (error) {
       this.#fail(error)
       return
     }
     const socket = this.#socket
-    const isWaiting = this.#frame === undefined && this.#rest.length >= HEAD_BYTES
-    if (isWaiting !== socket.isPaused()) {
+    const { isWaiting } = this.#reader
+    if (this.#isSocketClosed) {
+      if (!isWaiting) this.#finish()
+    } else if (this.#hasEnded) {
+      const isDone = !isWaiting && this.#requests.length === 0 && this.#sent.length === 0
+      if (isDone && this.#canSend) this.#out.end()
+    } else if (isWaiting !== socket.isPaused()) {
       if (isWaiting) socket.pause()
       else socket.resume()
     }
-    const { idleMs = IDLE_MS, stalledMs = STALLED_MS } = this.#options
-    const timeoutMs = this.#isMidway ? stalledMs * PATIENCE_SHARE : idleMs
-    this.#endStall()
-    if (socket.timeout !== timeoutMs) socket.setTimeout(timeoutMs)
   }
 
-  /** Begins the next request. @returns false: it has not come yet, or has to wait */
-  #begin(): boolean {
-    const rest = this.#rest
-    if (rest.length < SIZE_BYTES) return false
-    const size = rest.readInt32BE(0)
-    const { frameBytesMax, memory } = this.#options
-    if (size < FRAME_BYTES_MIN || size > frameBytesMax) {
-      const limits = `${FRAME_BYTES_MIN} to ${frameBytesMax}`
-      throw new ProtocolError(`a request has ${size} bytes, not ${limits}`)
-    }
-    if (rest.length < HEAD_BYTES) return false
-    const api = rest.readInt16BE(SIZE_BYTES)
-    if (this.#mustWait(api, size)) return false
-    this.#frameRoom = new RequestRoom(memory, api, size)
-    // A handler that keeps bytes beyond its answer holds or copies them.
-    this.#frame = lease(size)
-    this.#filled = 0
-    this.#rest = rest.subarray(SIZE_BYTES)
-    return true
-  }
-
-  /** Whether there is no room for a request of this API. If so, #read() is called when there is. */
-  #mustWait(api: number, sizeBytes: number): boolean {
-    if (this.#requests.length >= REQUESTS_MAX || this.#unreadBytes >= UNREAD_BYTES_MAX) return true
-    if (api !== PRODUCE && this.#isOccupied) return true
-    const full = fullBudgetOf(this.#options.memory, api, sizeBytes)
-    if (full !== this.#awaited) this.#awaited?.forget(this.#goOn)
-    this.#awaited = full
-    full?.whenFree(this.#goOn)
-    return full !== undefined
+  /** If not, #read() is called when that may have changed. */
+  #mayBegin(api: number): boolean {
+    if (this.#isStopped || this.#unreadBytes >= UNREAD_BYTES_MAX) return false
+    if (Math.max(this.#working, this.#requests.length) >= REQUESTS_MAX) return false
+    if (api === PRODUCE) return this.#working === 0 || this.#isProducing
+    // Other answers can be large, so none is made while the client is not reading.
+    return this.#working === 0 && this.#sent.length === 0
   }
 
   #serve(frame: Buffer, room: RequestRoom): void {
     const request: Request = { room, answer: undefined }
-    const answer = this.#options.serve(frame, this, room)
-    this.#isOccupied ||= !room.isProduce
-    this.#requests.push(request)
+    let answer: ReturnType<ConnectionOptions['serve']>
+    this.#working++
+    this.#isProducing = room.isProduce
+    this.#quietMs = 0
+    try {
+      answer = this.#options.serve(frame, this, room)
+    } catch (error) {
+      this.#isStopped = true
+      release(frame)
+      room.onAnswered(0)
+      throw error
+    }
+    if (!this.#isSocketClosed) this.#requests.push(request)
     answer.then(
       chunks => {
         release(frame)
@@ -312,11 +278,13 @@ export class Connection {
   #onAnswer(request: Request, answer: readonly Uint8Array[]): void {
     const { room } = request
     let sizeBytes = 0
-    if (!this.isClosed) for (const { length } of answer) sizeBytes += length
+    if (this.#canSend) for (const { length } of answer) sizeBytes += length
     room.onAnswered(sizeBytes)
-    if (!room.isProduce) this.#isOccupied = false
-    if (this.isClosed) {
+    this.#working--
+    this.#quietMs = 0
+    if (!this.#canSend) {
       room.onRead()
+      this.#read()
       return
     }
     request.answer = answer
@@ -332,7 +300,7 @@ export class Connection {
 
   /** Sends the answers that are next in order, until the client has to read first. */
   #send(): void {
-    if (this.isClosed) return
+    if (!this.#canSend) return
     const socket = this.#out
     let count = 0
     socket.cork()

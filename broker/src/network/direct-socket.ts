@@ -2,6 +2,9 @@
  * Lets an accepted socket read into memory that the broker names. Node would allocate a buffer for
  * every 64 KiB, which is most of the cost of a large request. Its option `onread` avoids that, but
  * a server cannot pass it on. So the connection's handle moves to a new socket that has the option.
+ *
+ * Node documents none of this. Where a name is missing, or direct-check.ts finds that its meaning
+ * has changed, the bytes are copied.
  */
 import { Socket, type SocketConstructorOpts } from 'node:net'
 
@@ -14,8 +17,18 @@ export interface Receiver {
 
 /** Node's own code passes sockets on by these fields, but does not document them. */
 interface WithHandle {
-  _handle?: { useUserBuffer?(room: Buffer): void } | null
+  _handle?: {
+    useUserBuffer?(room: Buffer): void
+    /** The bytes that it was given to write, and those of them that the system has not taken. */
+    bytesWritten?: number
+    writeQueueSize?: number
+  } | null
 }
+
+export type SocketKind = 'plain' | 'tls'
+
+/** Sockets of these kinds are read in the documented way. */
+export const COPIED_KINDS: Set<SocketKind> = new Set()
 
 /** The names of the symbols under which a socket keeps the parts of its option `onread`. */
 const ONREAD_FIELDS = ['kBuffer', 'kBufferGen', 'kBufferCb']
@@ -27,6 +40,7 @@ export function readingInto(accepted: Socket, receiver: Receiver): Socket {
     accepted.on('data', chunk => receiver.onRead(chunk.length, chunk)).resume()
   // Bytes that came behind a login must be read first. Only Node has such a handle.
   if (accepted.readableLength > 0 || handle?.useUserBuffer === undefined) return copying()
+  if (COPIED_KINDS.has('encrypted' in accepted ? 'tls' : 'plain')) return copying()
   if ('encrypted' in accepted) {
     // The handle of TLS cannot move, so its socket gets the option afterwards.
     const symbols = Object.getOwnPropertySymbols(accepted)
@@ -43,4 +57,11 @@ export function readingInto(accepted: Socket, receiver: Receiver): Socket {
   accepted.destroy()
   const onread = { buffer: receiver.room, callback: receiver.onRead }
   return new Socket({ handle, onread } as SocketConstructorOpts).resume()
+}
+
+/** Grows as the client reads. Node's documented figures move only when a whole write is done. */
+export function sentBytesOf(socket: Socket): number {
+  const doneBytes = socket.bytesWritten - socket.writableLength
+  const { bytesWritten = 0, writeQueueSize = bytesWritten } = (socket as WithHandle)._handle ?? {}
+  return Math.max(doneBytes, bytesWritten - writeQueueSize)
 }

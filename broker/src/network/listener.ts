@@ -5,8 +5,10 @@ import { type AddressInfo, createServer, type Server, type Socket } from 'node:n
 import { clock, nextTurn } from 'waymark/internal'
 import { freeSpares } from '../protocol/leased-memory.ts'
 import { ProtocolError } from '../protocol/wire.ts'
-import { Connection, type ConnectionOptions } from './connection.ts'
+import { Connection, type ConnectionOptions, type Origin } from './connection.ts'
+import { checkDirectReads } from './direct-check.ts'
 import { ANONYMOUS, type Identity } from './identity.ts'
+import { type PaceOptions, PaceWatch } from './pace.ts'
 import { LoginError, Stranger } from './stranger.ts'
 
 /** Clients have so long to close their connections when the broker ends. */
@@ -14,7 +16,9 @@ const CLOSE_MS = 500
 /** A client has so long for TLS and its login together. */
 const LOGIN_MS = 10_000
 
-export interface ListenerOptions extends Omit<ConnectionOptions, 'onClose' | 'onError'> {
+export interface ListenerOptions
+  extends Omit<ConnectionOptions, 'onClose' | 'onError'>,
+    PaceOptions {
   /** With the strangers. A further connection replaces a stranger, or else is closed at once. */
   readonly connectionsMax: number
   readonly strangersMax: number
@@ -44,15 +48,19 @@ export class Listener {
   readonly #closed: Promise<void>[] = []
   readonly #connections = new Map<Connection, Identity>()
   readonly #strangers = new Set<Stranger>()
+  readonly #paces: PaceWatch
   /** Set by close(). */
   #onLastClosed: (() => void) | undefined
 
   constructor(options: ListenerOptions) {
     this.#options = options
+    this.#paces = new PaceWatch(options, () => this.#connections.keys())
   }
 
   /** @returns the port's number @throws the error of the system, for example EADDRINUSE */
   async listen(port: Port): Promise<number> {
+    await checkDirectReads('plain')
+    if (port.guard !== undefined) await checkDirectReads('tls')
     const server = createServer({ pauseOnConnect: true }, socket => this.#accept(socket, port))
     await once(server.listen(port.port, port.host), 'listening')
     // For example when the process has no file descriptors left.
@@ -62,26 +70,25 @@ export class Listener {
     return (server.address() as AddressInfo).port
   }
 
-  /** Binds the address for a moment. @throws as listen() */
-  static async expectFree({ host, port }: Pick<Port, 'host' | 'port'>): Promise<void> {
-    const server = createServer(socket => socket.destroy())
-    await once(server.listen(port, host), 'listening')
-    await once(server.close(), 'close')
-  }
-
   /** A server does not count a socket whose handle has moved (direct-socket.ts). */
   get connections(): number {
     return this.#connections.size + this.#strangers.size
   }
 
   #accept(socket: Socket, { name, guard }: Port): void {
+    const { remoteAddress } = socket
+    // The client has reset the connection. Its bytes can still be read, but no ACL could deny it.
+    if (remoteAddress === undefined) {
+      socket.destroy()
+      return
+    }
     const { connectionsMax, strangersMax } = this.#options
     const isCrowded = guard !== undefined && this.#strangers.size >= strangersMax
     if ((isCrowded || this.connections >= connectionsMax) && !this.#dropStranger()) {
-      guard?.onFailure(crowded(), socket.remoteAddress ?? '')
+      guard?.onFailure(crowded(), remoteAddress)
       socket.destroy()
-    } else if (guard === undefined) this.#add(socket, { listener: name, principal: ANONYMOUS })
-    else void this.#admit(socket, guard)
+    } else if (guard !== undefined) void this.#admit(socket, remoteAddress, guard)
+    else this.#add(socket, { listener: name, principal: ANONYMOUS, remoteAddress })
   }
 
   /** Silent strangers must not lock others out. Those being served stay, so some finish. */
@@ -93,15 +100,15 @@ export class Listener {
     return slowest !== undefined && this.#strangers.delete(slowest)
   }
 
-  async #admit(socket: Socket, guard: Guard): Promise<void> {
-    const stranger: Stranger = new Stranger(socket, LOGIN_MS, error =>
-      guard.onFailure(error, stranger.remoteAddress),
+  async #admit(socket: Socket, remoteAddress: string, guard: Guard): Promise<void> {
+    const stranger = new Stranger(socket, remoteAddress, LOGIN_MS, error =>
+      guard.onFailure(error, remoteAddress),
     )
     this.#strangers.add(stranger)
     try {
       const identity = await guard.identify(stranger)
       if (stranger.isClosed || identity.isRevoked?.()) stranger.close()
-      else this.#add(stranger.admit(), identity)
+      else this.#add(stranger.admit(), { ...identity, remoteAddress })
     } catch (error) {
       if (error instanceof LoginError) stranger.fail(error)
       else if (error instanceof ProtocolError) stranger.fail(malformed())
@@ -112,12 +119,15 @@ export class Listener {
     }
   }
 
-  #add(socket: Socket, identity: Identity): void {
+  #add(socket: Socket, origin: Origin): void {
     const onClose = (connection: Connection): void => {
       this.#connections.delete(connection)
-      if (this.#connections.size === 0) this.#onLastClosed?.()
+      if (this.#connections.size > 0) return
+      this.#paces.stop()
+      this.#onLastClosed?.()
     }
-    this.#connections.set(new Connection(socket, identity, { ...this.#options, onClose }), identity)
+    this.#connections.set(new Connection(socket, origin, { ...this.#options, onClose }), origin)
+    this.#paces.start()
   }
 
   /** Closes the connections of users that were deleted. */

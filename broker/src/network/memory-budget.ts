@@ -1,10 +1,15 @@
+import { clock } from 'waymark/internal'
+
+/** A budget counts as scarce for so long after somebody has waited for it. */
+const SCARCE_MS = 1000
+
 /** Limits the bytes that are held for clients, over all connections. */
 export class MemoryBudget {
   readonly bytesMax: number
   #heldBytes = 0
   readonly #waiting = new Set<() => void>()
-  /** Closes the connections that hold memory and do not move. */
-  readonly #stalled = new Set<() => void>()
+  /** By clock.monotonicMs(); undefined: it is not scarce. */
+  #scarceUntil: number | undefined
 
   constructor(bytesMax: number) {
     this.bytesMax = bytesMax
@@ -22,6 +27,14 @@ export class MemoryBudget {
     return this.#waiting.size > 0
   }
 
+  /** Somebody has had to wait a moment ago. */
+  get isScarce(): boolean {
+    if (this.#scarceUntil !== undefined && clock.monotonicMs() > this.#scarceUntil) {
+      this.#scarceUntil = undefined
+    }
+    return this.#scarceUntil !== undefined
+  }
+
   get freeBytes(): number {
     return Math.max(0, this.bytesMax - this.#heldBytes)
   }
@@ -35,6 +48,7 @@ export class MemoryBudget {
     for (const goOn of this.#waiting) {
       if (this.isFull) return
       this.#waiting.delete(goOn)
+      this.#scarceUntil = clock.monotonicMs() + SCARCE_MS
       goOn()
     }
   }
@@ -42,7 +56,6 @@ export class MemoryBudget {
   /** Calls `goOn` once, when there is room again. Who has waited longest comes first. */
   whenFree(goOn: () => void): void {
     this.#waiting.add(goOn)
-    this.#closeStalled()
   }
 
   /** As whenFree(). Another caller may have taken the room when it resolves. */
@@ -50,20 +63,8 @@ export class MemoryBudget {
     return new Promise(resolve => this.whenFree(resolve))
   }
 
-  /** Calls `close` as soon as anybody has to wait for this budget. */
-  addStalled(close: () => void): void {
-    this.#stalled.add(close)
-    if (this.isAwaited) this.#closeStalled()
-  }
-
-  /** Takes back a function that was given to whenFree() or addStalled(). */
-  forget(callback: () => void): void {
-    this.#waiting.delete(callback)
-    this.#stalled.delete(callback)
-  }
-
-  #closeStalled(): void {
-    for (const close of this.#stalled) close()
-    this.#stalled.clear()
+  /** Takes back a function that was given to whenFree(). */
+  forget(goOn: () => void): void {
+    this.#waiting.delete(goOn)
   }
 }

@@ -1,5 +1,5 @@
 /**
- * The room that one request has in the budgets, from its first byte until its answer is read.
+ * The room that one request has in the budgets, from its last byte until its answer is read.
  *
  * Invariants
  *  1. A request waits while its budget is full, and then takes all that it needs. So a request or
@@ -10,6 +10,7 @@
 import { APIS } from '../protocol/apis.ts'
 import type { ClientMemory } from './client-memory.ts'
 import type { MemoryBudget } from './memory-budget.ts'
+import type { RequestBudget } from './request-budget.ts'
 
 const PRODUCE = APIS.Produce.request.api
 const FETCH = APIS.Fetch.request.api
@@ -44,11 +45,12 @@ export function fullBudgetOf(
   return memory.descriptions.isFull && DESCRIBING.has(api) ? memory.descriptions : undefined
 }
 
-function requestBudgetOf(
+/** undefined: the request is small. */
+export function requestBudgetOf(
   { produce, requests }: ClientMemory,
   api: number,
   sizeBytes: number,
-): MemoryBudget | undefined {
+): RequestBudget | undefined {
   return api === PRODUCE ? produce : sizeBytes > SMALL_BYTES ? requests : undefined
 }
 
@@ -80,6 +82,12 @@ export class RequestRoom {
     return this.#answerBytes
   }
 
+  /** Others wait for memory that this request or its answer holds. */
+  get isInTheWay(): boolean {
+    if (this.#requestBytes > 0 && this.requestBudget?.isAwaited) return true
+    return this.#answerBytes > 0 && this.answerBudget.isAwaited
+  }
+
   /** Counts what the request takes besides its frame. @param elements of all its arrays */
   onDecoded(elements: number): void {
     const sizeBytes = elements * (this.isProduce ? PRODUCE_ELEMENT_BYTES : ELEMENT_BYTES)
@@ -103,10 +111,13 @@ export class RequestRoom {
 
   /**
    * The bytes of records that a fetch may add now; it calls keepAnswer() before it awaits anything.
-   * It gets half of the free room, so that a few stalled consumers cannot take all.
+   * It gets half of the free room. The last quarter, and room that others have just waited for,
+   * goes in small parts, so that it takes many slow consumers to hold it.
    */
   get recordBytesMax(): number {
-    return Math.max(RECORD_BYTES_LEAST, Math.floor(this.answerBudget.freeBytes / 2))
+    const { freeBytes, bytesMax, isScarce } = this.answerBudget
+    const share = isScarce ? 0 : Math.min(freeBytes / 2, freeBytes - bytesMax / 4)
+    return Math.max(RECORD_BYTES_LEAST, Math.floor(share))
   }
 
   /** The answer has so many bytes now. */

@@ -39,8 +39,13 @@ export class Stranger {
   #onFailure: ((error: LoginError) => void) | undefined
 
   /** @param accepted has not read yet */
-  constructor(accepted: Socket, timeoutMs: number, onFailure: (error: LoginError) => void) {
-    this.remoteAddress = accepted.remoteAddress ?? ''
+  constructor(
+    accepted: Socket,
+    remoteAddress: string,
+    timeoutMs: number,
+    onFailure: (error: LoginError) => void,
+  ) {
+    this.remoteAddress = remoteAddress
     this.#socket = accepted.setNoDelay(true)
     this.#onFailure = onFailure
     this.#deadline = clock.setTimeout(() => {

@@ -44,15 +44,19 @@ test('requests arrive whole, wherever they are cut', TIMEOUT, async () => {
   const arrive = async (chunks: readonly Buffer[]): Promise<void> => {
     const served: Buffer[] = []
     const socket = new FakeSocket()
-    new Connection(socket as unknown as Socket, NO_LOGIN, {
-      ...{ memory, frameBytesMax: 100 },
-      serve(frame) {
-        served.push(frame)
-        return echo(frame)
+    new Connection(
+      socket as unknown as Socket,
+      { ...NO_LOGIN, remoteAddress: '::1' },
+      {
+        ...{ memory, frameBytesMax: 100 },
+        serve(frame) {
+          served.push(frame)
+          return echo(frame)
+        },
+        onError: error => assert.fail(error as Error),
+        onClose() {},
       },
-      onError: error => assert.fail(error as Error),
-      onClose() {},
-    })
+    )
     for (const chunk of chunks) socket.push(chunk)
     await until(() => socket.sent.length === frames.length)
     assert.deepEqual(served, frames)

@@ -121,15 +121,3 @@ test('descriptions wait while unread ones fill their memory', TIMEOUT, async () 
   await other.read()
   await until(() => held.heldBytes === 0)
 })
-
-test('a stalled client is closed early if another one waits for its memory', TIMEOUT, async () => {
-  // Without the other client, this one would stay beyond the timeout of the test.
-  await using server = await open(echo, { requestBytes: 500, stalledMs: 36_000 })
-  using stalled = await server.connect()
-  using other = await server.connect()
-  stalled.socket.write(withSizes(frameOf(PRODUCE, 1, 500)).subarray(0, 100))
-  await until(() => server.requestMemory.isFull)
-  other.send(frameOf(PRODUCE, 2))
-  assert.deepEqual(headOf(await other.read()), [PRODUCE, 2])
-  await stalled.closed()
-})
