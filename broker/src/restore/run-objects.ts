@@ -53,8 +53,8 @@ export async function* objectsOfRun(
 }
 
 /** A run commits in order: the last id that has extents tells of all before it. */
-async function countCommitted(
-  store: Metastore,
+export async function countCommitted(
+  store: Pick<Metastore, 'listObjects'>,
   shard: number,
   objectIds: readonly string[],
 ): Promise<number> {

@@ -12,6 +12,7 @@ import {
   groupKey,
   groupRow,
 } from '../groups/rows.ts'
+import { inWrites } from '../log/write-room.ts'
 import { shardsOf } from '../topics/home.ts'
 import { ProducerIds } from '../topics/producer-ids.ts'
 import { newRow, placesOf } from '../transactions/changes.ts'
@@ -83,12 +84,13 @@ async function storeOffsets(store: Metastore, { groups }: TransactionRow): Promi
     const [rows, key] = [groupRowsOf(store, groupId), groupKey(groupId)]
     const { operations } = await laterOffsets(rows, groupId, offsets)
     if (operations.length === 0) continue
+    // The group's row comes first: a second attempt finds no offsets left to store.
     if ((await rows.get(key)) === undefined) {
       const empty = { generation: 0, protocolType: '', protocol: null, leader: null, members: [] }
       const value = groupRow.encode({ ...empty, idleSince: clock.wallMs() })
-      operations.push({ type: 'put', key, value })
+      operations.unshift({ type: 'put', key, value })
     }
-    await rows.batch(operations, WAIT)
+    for (const part of inWrites(store, operations)) await rows.batch(part, WAIT)
   }
 }
 
