@@ -6,6 +6,7 @@
  *           blocks | u32 0 | [u32 checksum of the decoded bytes]
  *   block   u32 length, with the highest bit set if it is not compressed | bytes | [u32 checksum]
  */
+import type { Flaws } from './flaws.ts'
 import { DamageError, expectUpTo, Output } from './output.ts'
 import { xxh32 } from './xxhash.ts'
 
@@ -20,12 +21,30 @@ const HAS_BLOCK_CHECKSUMS = 0x10
 const HAS_LENGTH = 0x08
 const HAS_CHECKSUM = 0x04
 
-const IS_STORED = 0x8000_0000
+export const IS_STORED = 0x8000_0000
 /** A length in a token that is continued in further bytes. */
-const CONTINUED = 15
-const MATCH_MIN = 4
+export const CONTINUED = 15
+export const MATCH_MIN = 4
+/** A block with copies ends with so many literals, and no copy begins in so many last bytes. */
+export const LAST_LITERALS = 5
+export const LAST_BYTES = 12
+const LATE_COPY = 'a copy is too near the end of its block'
 
-export function decodeLz4(input: Buffer, sizeBytesMax: number): Buffer {
+/** The header of a frame with independent blocks. @param fields from the flags to the checksum */
+export function lz4Header(fields: Uint8Array): Buffer {
+  const header = Buffer.alloc(4 + fields.length + 1)
+  header.writeUInt32LE(MAGIC)
+  header.set(fields, 4)
+  header[4] |= FIXED | HAS_INDEPENDENT_BLOCKS
+  header[header.length - 1] = headerSum(header.subarray(4, -1))
+  return header
+}
+
+function headerSum(fields: Buffer): number {
+  return (xxh32(fields) >> 8) & 0xff
+}
+
+export function decodeLz4(input: Buffer, sizeBytesMax: number, flaws: Flaws): Buffer {
   expectUpTo(HEADER_BYTES_MIN, input.length)
   const flags = input[4]
   const sizeCode = input[5]
@@ -33,10 +52,13 @@ export function decodeLz4(input: Buffer, sizeBytesMax: number): Buffer {
   if (input.readUInt32LE(0) !== MAGIC || !isKnown) throw new DamageError('it is no frame of LZ4')
   const blockBytesMax = 1 << (8 + 2 * (sizeCode >> 4))
   let at = flags & HAS_LENGTH ? 14 : 6
-  if (input[at] !== ((xxh32(input.subarray(4, at)) >> 8) & 0xff)) {
+  const fields = input.subarray(4, at)
+  if (input[at++] !== headerSum(fields)) {
     throw new DamageError('the checksum of its header is wrong')
   }
-  at++
+  // Java reads no dependent blocks. Kafka refuses them, but `lz4js` writes nothing else.
+  const isDependent = (flags & HAS_INDEPENDENT_BLOCKS) === 0
+  if (isDependent) flaws.header = lz4Header(fields)
 
   const output = new Output(input, sizeBytesMax)
   for (;;) {
@@ -47,9 +69,16 @@ export function decodeLz4(input: Buffer, sizeBytesMax: number): Buffer {
     const count = word & ~IS_STORED
     const before = output.length
     expectUpTo(at + count, input.length)
-    if (flags & HAS_INDEPENDENT_BLOCKS) output.floor = before
+    if (!isDependent) output.floor = before
+    else if (before > 0) flaws.isUnusual = true
     if (word >= IS_STORED) output.literal(at, count)
-    else decodeBlock(input, at, at + count, output)
+    else {
+      const lastCopyAt = decodeBlock(input, at, at + count, output, flaws)
+      // Decoders notice this only at the end of their buffer, and `lz4js` disregards it.
+      if (lastCopyAt >= 0 && output.length - lastCopyAt < LAST_BYTES) flaws.isUnusual = true
+      if (!isDependent && lastCopyAt - before > blockBytesMax - LAST_BYTES) flaws.fault = LATE_COPY
+    }
+    if (output.length === before) flaws.fault = 'a block is empty'
     if (Math.max(count, output.length - before) > blockBytesMax) {
       throw new DamageError('a block is larger than its frame allows')
     }
@@ -62,6 +91,7 @@ export function decodeLz4(input: Buffer, sizeBytesMax: number): Buffer {
   if (at < input.length || (length !== 0 && length !== output.length)) {
     throw new DamageError('the frame is not as long as it says')
   }
+  if (flags & HAS_LENGTH && length === 0) flaws.isUnusual = true
   return output.view()
 }
 
@@ -72,9 +102,18 @@ function checkSum(input: Buffer, at: number, covered: Buffer): number {
   return at + 4
 }
 
-/** Each sequence is a token, literals and a copy. The last one has no copy. */
-function decodeBlock(input: Buffer, from: number, end: number, output: Output): void {
-  for (let at = from; ; ) {
+/**
+ * Each sequence is a token, literals and a copy. The last one has no copy.
+ * @returns where the last copy begins in the output; -1: there is none
+ */
+function decodeBlock(
+  input: Buffer,
+  from: number,
+  end: number,
+  output: Output,
+  flaws: Flaws,
+): number {
+  for (let at = from, copiedBytes = 0; ; ) {
     expectUpTo(at + 1, end)
     const token = input[at++]
     let count = token >> 4
@@ -85,7 +124,13 @@ function decodeBlock(input: Buffer, from: number, end: number, output: Output): 
     expectUpTo(at + count, end)
     if (count > 0) output.literal(at, count)
     at += count
-    if (at === end) return
+    if (at === end) {
+      // Go's decoder looks at the length of the copy that does not follow.
+      if ((token & CONTINUED) !== 0) flaws.isUnusual = true
+      if (copiedBytes === 0) return -1
+      if (count < LAST_LITERALS) flaws.fault = LATE_COPY
+      return output.length - count - copiedBytes
+    }
 
     expectUpTo(at + 2, end)
     const distance = input[at] | (input[at + 1] << 8)
@@ -95,6 +140,7 @@ function decodeBlock(input: Buffer, from: number, end: number, output: Output): 
       expectUpTo(at + 1, end)
       byte = input[at++]
     }
-    output.repeat(distance, count + MATCH_MIN)
+    copiedBytes = count + MATCH_MIN
+    output.repeat(distance, copiedBytes)
   }
 }

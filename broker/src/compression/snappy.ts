@@ -5,6 +5,7 @@
  *   framing   magic | i32 version | i32 oldest version | (i32 length, block) ...
  *   block     varint decoded length | elements, each with its kind in the low two bits of its tag
  */
+import type { Flaws } from './flaws.ts'
 import { DamageError, expectUpTo, Output } from './output.ts'
 
 const FRAMING_MAGIC = Buffer.from([0x82, ...Buffer.from('SNAPPY'), 0])
@@ -16,15 +17,18 @@ const COPY = 2
 /** The length of a longer literal follows its tag, in one to four bytes. */
 const SHORT_LITERAL_MAX = 60
 
-export function decodeSnappy(input: Buffer, sizeBytesMax: number): Buffer {
+export function decodeSnappy(input: Buffer, sizeBytesMax: number, flaws: Flaws): Buffer {
   const output = new Output(input, sizeBytesMax)
   if (!hasHeaderAt(input, 0)) {
     decodeBlock(input, 0, input.length, output)
     return output.view()
   }
   for (let at = 0; at < input.length; ) {
-    // Streams may be joined, each with its header.
     if (hasHeaderAt(input, at)) {
+      const version = input.readInt32BE(at + 8)
+      if (at === 0 && version < 1) flaws.fault = `its framing has the version ${version}`
+      // Only Java reads joined streams, and kafka-python knows the framing by its versions.
+      if (at > 0 || version !== 1 || input.readInt32BE(at + 12) !== 1) flaws.isUnusual = true
       at += FRAMING_HEADER_BYTES
       continue
     }

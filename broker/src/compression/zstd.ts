@@ -4,8 +4,10 @@
  */
 import { readFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
+import type { Flaws } from './flaws.ts'
 import { DamageError, TooLargeError } from './output.ts'
 import { Instance, Module } from './wasm.ts'
+import { findFlaws } from './zstd-frames.ts'
 
 interface Decoder {
   readonly memory: { readonly buffer: ArrayBuffer }
@@ -27,7 +29,13 @@ let spare: WeakRef<Decoder> | undefined
 /** The memory of the last call in that instance. It holds the result until the next call. */
 let held = 0
 
-export function decodeZstd(input: Buffer, sizeBytesMax: number): Buffer {
+export function decodeZstd(input: Buffer, sizeBytesMax: number, flaws: Flaws): Buffer {
+  const decoded = decodeAtOnce(input, sizeBytesMax)
+  findFlaws(input, decoded.length, flaws)
+  return decoded
+}
+
+function decodeAtOnce(input: Buffer, sizeBytesMax: number): Buffer {
   const decoder = spare?.deref() ?? newDecoder()
   // Frames need not tell their decoded length.
   for (let wanted = Math.max(FIRST_ROOM_BYTES, 8 * input.length); ; wanted *= 8) {

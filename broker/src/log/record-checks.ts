@@ -1,13 +1,18 @@
 /** Checks the records of the batches that producers send, as Kafka does before it appends. */
-import { decompress } from '../compression/decompress.ts'
+import { gzipSync } from 'node:zlib'
+import { CODEC, decompress } from '../compression/decompress.ts'
+import { Flaws } from '../compression/flaws.ts'
+import { encodeLz4 } from '../compression/lz4-encoder.ts'
 import { DamageError, TooLargeError } from '../compression/output.ts'
 import { ERROR, type ErrorCode, KafkaError } from '../protocol/errors.ts'
-import { NO_TIMESTAMP, type RecordBatch } from '../protocol/record-batch.ts'
+import { BATCH_HEADER_BYTES, NO_TIMESTAMP, RecordBatch } from '../protocol/record-batch.ts'
 import { RecordReader } from '../protocol/record-reader.ts'
 import type { TopicConfigs } from '../topics/configs.ts'
 
 /** Each batch may grow so many times by decompression, whatever the others of its request do. */
 const FREE_RATIO = 32
+/** A batch that is compressed again may have so many times `max.message.bytes`. */
+const GROWTH_MAX = 2
 /** Records that one answer names. */
 const CULPRITS_MAX = 10_000
 
@@ -33,6 +38,8 @@ export class RecordChecks {
   readonly #now: number
   /** The bytes that the batches may still decompress to, beyond their free ratio. */
   #spareBytes: number
+  /** The bytes that may still be compressed again as gzip, which is slow, or be added as LZ4. */
+  #rewritableBytes: number
   #culpritsLeft = CULPRITS_MAX
 
   /**
@@ -42,18 +49,22 @@ export class RecordChecks {
   constructor(sizeBytesMax: number, now: number) {
     this.#sizeBytesMax = sizeBytesMax
     this.#spareBytes = sizeBytesMax
+    this.#rewritableBytes = sizeBytesMax
     this.#now = now
   }
 
   /**
    * Checks all records, and makes the time in the batch's header true.
+   * @returns the batch to store: the same one, unless only some consumers could read it
    * @throws KafkaError INVALID_RECORD, INVALID_TIMESTAMP, MESSAGE_TOO_LARGE
    */
-  admit(batch: RecordBatch, configs: TopicConfigs): void {
+  admit(batch: RecordBatch, configs: TopicConfigs): RecordBatch {
     const { isCompacted, isLogAppendTime, pastMsMax, futureMsMax } = configs
     const oldest = isLogAppendTime ? Number.NEGATIVE_INFINITY : this.#now - pastMsMax
     const newest = isLogAppendTime ? Number.POSITIVE_INFINITY : this.#now + futureMsMax
-    const reader = new RecordReader(batch, this.#recordsOf(batch))
+    const flaws = new Flaws()
+    const records = this.#recordsOf(batch, flaws)
+    const reader = new RecordReader(batch, records)
     const recordBytesMax =
       batch.compression === 0 ? batch.bytes.length : configs.maxDecompressedBytes
     const culprits: Culprit[] = []
@@ -83,6 +94,31 @@ export class RecordChecks {
     }
     if (isLogAppendTime) batch.setAppendTime(this.#now)
     else batch.setCreateTime(greatest)
+    if (flaws.isUnusual) return this.#compressAgain(batch, records, configs.maxMessageBytes)
+    if (flaws.header === undefined) return batch
+    batch.payload.set(flaws.header)
+    return seal(batch, batch.compression)
+  }
+
+  /** LZ4 stays LZ4. The others become gzip, which every client reads. */
+  #compressAgain(batch: RecordBatch, records: Buffer, maxMessageBytes: number): RecordBatch {
+    const codec = batch.compression === CODEC.LZ4 ? CODEC.LZ4 : CODEC.GZIP
+    if (codec === CODEC.GZIP) this.#takeRewritable(records.length)
+    const payload = codec === CODEC.LZ4 ? encodeLz4(records) : gzipSync(records, { level: 1 })
+    const sizeBytes = BATCH_HEADER_BYTES + payload.length
+    if (sizeBytes > GROWTH_MAX * maxMessageBytes) {
+      throw tooLargeAgain(`${GROWTH_MAX} times max.message.bytes`)
+    }
+    if (codec === CODEC.LZ4) this.#takeRewritable(Math.max(0, sizeBytes - batch.bytes.length))
+    const bytes = Buffer.allocUnsafeSlow(sizeBytes)
+    batch.bytes.copy(bytes, 0, 0, BATCH_HEADER_BYTES)
+    bytes.set(payload, BATCH_HEADER_BYTES)
+    return seal(new RecordBatch(bytes), codec)
+  }
+
+  #takeRewritable(sizeBytes: number): void {
+    if (sizeBytes > this.#rewritableBytes) throw tooLargeAgain('what requestBytesMax leaves it')
+    this.#rewritableBytes -= sizeBytes
   }
 
   #blame(culprits: Culprit[], batchIndex: number, batchIndexErrorMessage: string): void {
@@ -91,14 +127,15 @@ export class RecordChecks {
     culprits.push({ batchIndex, batchIndexErrorMessage })
   }
 
-  #recordsOf(batch: RecordBatch): Buffer {
+  #recordsOf(batch: RecordBatch, flaws: Flaws): Buffer {
     const freeBytes = FREE_RATIO * batch.bytes.length
     const sizeBytesMax = Math.min(this.#sizeBytesMax, freeBytes + this.#spareBytes)
     // A decoder that fails may have done all the work that it was allowed.
     let usedBytes = sizeBytesMax
     try {
-      const records = decompress(batch.compression, batch.payload, sizeBytesMax)
+      const records = decompress(batch.compression, batch.payload, sizeBytesMax, flaws)
       usedBytes = records.length
+      if (flaws.fault !== undefined) throw new DamageError(flaws.fault)
       return records
     } catch (error) {
       if (error instanceof TooLargeError) {
@@ -113,6 +150,18 @@ export class RecordChecks {
       this.#spareBytes -= Math.max(0, usedBytes - freeBytes)
     }
   }
+}
+
+/** Makes the header true for another payload with the same records. */
+function seal(batch: RecordBatch, codec: number): RecordBatch {
+  const { recordCount: count, maxTimestamp: timestamp } = batch
+  batch.setRecords({ count, lastDelta: count - 1, codec, timestamp })
+  return batch
+}
+
+function tooLargeAgain(limit: string): KafkaError {
+  const cause = 'not all consumers can read the compression of the batch'
+  return new KafkaError(ERROR.MESSAGE_TOO_LARGE, `${cause}, and another one exceeds ${limit}`)
 }
 
 function tooLarge(sizeBytes: number, sizeBytesMax: number): KafkaError {

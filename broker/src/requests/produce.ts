@@ -10,6 +10,7 @@ import type { RequestOf, ResponseOf } from '../protocol/apis.ts'
 import { ERROR, type ErrorCode, KafkaError } from '../protocol/errors.ts'
 import { checkBatch, checkFraming, type RecordBatch } from '../protocol/record-batch.ts'
 import { isSentAgain } from '../refused-batches.ts'
+import { checkNotReserved } from '../topics/topic-checks.ts'
 import type { BrokerContext, Client, Handler } from './context.ts'
 import type { Refusal } from './refusal-log.ts'
 
@@ -85,6 +86,7 @@ async function append(
   try {
     checkVersion(client.version)
     const topic = topics.get(name)
+    if (topic === undefined) checkNotReserved(name)
     if (topic === undefined || index < 0 || index >= topic.partitions) {
       throw new KafkaError(
         ERROR.UNKNOWN_TOPIC_OR_PARTITION,
@@ -98,8 +100,7 @@ async function append(
     }
     const { topicId, configs, createdAt } = topic
     log = logs.get(topicId, index) ?? (await logs.open(topicId, index))
-    const batch = checkBatch(bytes, configs.maxMessageBytes)
-    checks.admit(batch, configs)
+    const batch = checks.admit(checkBatch(bytes, configs.maxMessageBytes), configs)
     const mustBeginAtZero =
       logs.refused.holdsBack(client.principal, name, index, batch) ||
       logs.isLeaderNew(log.handle.shard, createdAt)

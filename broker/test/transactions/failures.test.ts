@@ -18,7 +18,10 @@ import { endsOf, NEW, OLD, offsetOf, WireProducer } from './calls.ts'
 /** Broker 1 never fails. The others coordinate the transaction, and lead its partition and group. */
 const [COORDINATOR, LEADER] = [2, 3]
 const bucket = new HeldBucket()
-const cluster = await Broker.startCluster({ metastore: { objectStore: bucket } })
+const cluster = await Broker.startCluster({
+  metastore: { objectStore: bucket },
+  uploadIntervalMs: 5,
+})
 const [address] = cluster.addresses
 
 afterEach(() => {

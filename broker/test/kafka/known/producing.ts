@@ -1,11 +1,11 @@
 /** The differences in what producers are told. */
-import lz4 from 'lz4js'
 import { ERROR } from '../../../src/protocol/errors.ts'
 import { batchBytes } from '../../batches.ts'
 import { CODECS, type Codec } from '../../compressors.ts'
 import type { Run } from '../run.ts'
 import { changed, MINUTE_MS, OLDEST, withRecord } from '../sequences/batches.ts'
 import { type Configs, createTopic } from '../sequences/common.ts'
+import { sendingFrames } from '../sequences/frames.ts'
 import { produceRequest } from '../sequences/records.ts'
 import { anyOf, codes, field, isSet, type Known } from './entry.ts'
 
@@ -56,12 +56,21 @@ export const OF_PRODUCING: readonly Known[] = [
   },
   {
     apis: ['Produce'],
-    when: 'LZ4 with dependent blocks, as `lz4js` writes it',
+    when: 'LZ4 with dependent blocks, as `lz4js` writes it; zstd with a copy from beyond its window',
     kafka: 'UNKNOWN_SERVER_ERROR',
-    ours: 'takes it',
-    reason: "Programs that write it keep working. Java's consumers cannot read it",
+    ours: 'stores it in a form that all consumers read',
+    reason: 'Programs that write it keep working here. With Kafka they fail',
     rule: codes(UNKNOWN_SERVER_ERROR, NONE),
-    example: sending([batchBytes({ ...PLAIN, codec: [3, lz4.compress] })]),
+    example: sendingFrames(({ differs, fate }) => differs && fate === 'mended'),
+  },
+  {
+    apis: ['Produce'],
+    when: 'bytes behind LZ4 or framed snappy; LZ4 with a wrong length or checksum of all records',
+    kafka: 'takes it',
+    ours: 'INVALID_RECORD',
+    reason: "Only Java's decoders overlook that",
+    rule: codes(NONE, INVALID_RECORD),
+    example: sendingFrames(({ differs, fate }) => differs && fate === 'refused'),
   },
   {
     apis: ['Produce'],

@@ -4,6 +4,7 @@ import { rules } from './acls.ts'
 import { cluster } from './cluster.ts'
 import { brokerConfigs, configValues, topicConfigs } from './configs.ts'
 import { consumerGroups, protocolChange } from './consumer-groups.ts'
+import { sendingFrames } from './frames.ts'
 import { groupTimers, groupVotes } from './group-scenes.ts'
 import { groups } from './groups.ts'
 import { logins, users } from './logins.ts'
@@ -21,6 +22,7 @@ export const SEQUENCES: Readonly<Record<string, Sequence>> = {
   'config values': configValues,
   'broker configs': brokerConfigs,
   records,
+  'hand-made frames': sendingFrames(({ differs }) => !differs),
   'a waiting fetch': waitingFetch,
   offsets,
   groups,
