@@ -1,6 +1,7 @@
 /** One run of a rule over all that the broker leads: its time, its configs and its failures. */
 import { MetastoreError, type TopicPartition } from 'waymark'
 import { clock, hasBucketOnDisk } from 'waymark/internal'
+import { ERROR, KafkaError } from '../protocol/errors.ts'
 import type { Topic } from '../topics/registry.ts'
 import type { Job } from './job.ts'
 import type { JobQueue } from './job-queue.ts'
@@ -104,7 +105,7 @@ export class Pass implements PassTimes {
         // Another leader, retention or a deletion came in between. The next pass decides again.
         this.wasOvertaken = true
         this.#broker.logger.debug({ err: error, rule: this.#rule }, 'upkeep was overtaken')
-      } else if (!this.isOver) this.failures.push(error)
+      } else if (!this.isOver && !isOfDeletedTopic(error)) this.failures.push(error)
     }
   }
 
@@ -125,4 +126,10 @@ export class Pass implements PassTimes {
     if (this.isHurried || !hasBucketOnDisk(this.#broker.store)) return
     await this.#jobs.rest(REST_RATIO * workedMs)
   }
+}
+
+/** The topic was deleted while a rule worked on it, so nothing is left to do. */
+function isOfDeletedTopic(error: unknown): boolean {
+  if (error instanceof MetastoreError) return error.code === 'MISSING_PARTITION'
+  return error instanceof KafkaError && error.code === ERROR.UNKNOWN_TOPIC_OR_PARTITION
 }

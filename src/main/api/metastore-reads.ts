@@ -30,10 +30,11 @@ import {
 } from '../base/checks.ts'
 import { type ObservedCalls, observeCalls } from '../base/observed-calls.ts'
 import type { SteppedCalls } from '../base/stepped-calls.ts'
-import { within } from '../threads/call-limits.ts'
+import { type CallLimits, within } from '../threads/call-limits.ts'
 import { limitsOf } from './call-options.ts'
 import type { ExtentColumns } from './extent-columns.ts'
 import { iterated } from './iterated.ts'
+import { LogWalks, PAGE_EXTENTS } from './log-walks.ts'
 import { listObjects } from './object-list.ts'
 import { OffsetBatches, type OffsetQuery } from './offset-batches.ts'
 import { type Consistency, checkReadOptions, READ_FIELDS } from './read-options.ts'
@@ -219,7 +220,7 @@ export abstract class MetastoreReads implements AsyncDisposable {
    */
   async getOffsetForBytes(tp: TopicPartition, bytes: number, o?: ReadOptions): Promise<number> {
     checkNumber(bytes, 'bytes')
-    return this.#readAt(tp, o, 'getOffsetForBytes', ({ tp }) => ({ tp, bytes }))
+    return this.#walkAt(tp, o, (walks, tp) => walks.offsetForBytes({ tp, bytes }))
   }
 
   /** @throws MISSING_PARTITION; OUT_OF_RANGE past nextOffset or before the first term */
@@ -247,6 +248,9 @@ export abstract class MetastoreReads implements AsyncDisposable {
       limit: checkNumber(q.limit ?? LIST_LIMIT, 'limit', Number.MAX_SAFE_INTEGER, 1),
       reverse: checkBoolean(q.reverse ?? false, 'reverse'),
       includeObject: checkBoolean(q.includeObject ?? false, 'includeObject'),
+    }
+    if (args.limit > PAGE_EXTENTS) {
+      return this.#walkAt(tp, o, (walks, tp) => walks.extents({ tp, ...args }))
     }
     return this.#readAt(tp, o, 'listExtents', ({ tp }) => ({ tp, ...args }))
   }
@@ -294,31 +298,42 @@ export abstract class MetastoreReads implements AsyncDisposable {
 
   /**
    * For Kafka's log compaction, which the broker does: the dirty ranges and removable tombstones of
-   * each partition.
+   * each partition. With `minOffset`, only dirty offsets from there on count for the ratio and the
+   * timestamp.
    */
   async getCompactionInfo(
-    specs: { topicPartition: TopicPartition; tombstoneRemovalBound: number }[],
+    specs: { topicPartition: TopicPartition; tombstoneRemovalBound: number; minOffset?: number }[],
     o?: ReadOptions,
   ): Promise<(CompactionInfo | MetastoreError)[]> {
-    const routed = this.#routeEach(specs, ({ tp }, { tombstoneRemovalBound }, field) => {
+    const routed = this.#routeEach(specs, ({ tp }, spec, field) => {
+      const { tombstoneRemovalBound, minOffset = 0 } = spec
       checkNumber(tombstoneRemovalBound, `${field}.tombstoneRemovalBound`)
-      return { tp, tombstoneRemovalBound }
+      checkNumber(minOffset, `${field}.minOffset`)
+      return { tp, tombstoneRemovalBound, minOffset }
     })
-    return this.#queries.readEach('getCompactionInfo', routed, o)
+    return this.#queries.askEach(routed, o, (shard, queries, limits) =>
+      this.#walksOf(shard, o, limits).compactionInfos(queries),
+    )
   }
 
-  /** Runs of small neighbouring extents, which the broker may merge into larger ones. */
+  /**
+   * Runs of small neighbouring extents, which the broker may merge into larger ones. With
+   * `minOffset`, extents that end before it are left out.
+   */
   async getLevelingInfo(
-    specs: { topicPartition: TopicPartition; minExtentBytes: number; maxRangeBytes?: number }[],
+    specs: { topicPartition: TopicPartition; minExtentBytes: number; maxRangeBytes?: number; minOffset?: number }[],
     o?: ReadOptions,
   ): Promise<(LevelingInfo | MetastoreError)[]> {
     const routed = this.#routeEach(specs, ({ tp }, spec, field) => {
-      const { minExtentBytes, maxRangeBytes = Number.MAX_SAFE_INTEGER } = spec
+      const { minExtentBytes, maxRangeBytes = Number.MAX_SAFE_INTEGER, minOffset = 0 } = spec
       checkNumber(minExtentBytes, `${field}.minExtentBytes`)
       checkNumber(maxRangeBytes, `${field}.maxRangeBytes`)
-      return { tp, minExtentBytes, maxRangeBytes }
+      checkNumber(minOffset, `${field}.minOffset`)
+      return { tp, minExtentBytes, maxRangeBytes, minOffset }
     })
-    return this.#queries.readEach('getLevelingInfo', routed, o)
+    return this.#queries.askEach(routed, o, (shard, queries, limits) =>
+      this.#walksOf(shard, o, limits).levelingInfos(queries),
+    )
   }
 
   /**
@@ -369,6 +384,21 @@ export abstract class MetastoreReads implements AsyncDisposable {
     const shard = this.#shards[partition.shard]
     const answer = shard.read(name, args(partition), undefined, options?.consistency, limits)
     return within(limits, answer)
+  }
+
+  #walkAt<T>(
+    topicPartition: TopicPartition,
+    options: ReadOptions | undefined,
+    walk: (walks: LogWalks, tp: Uint8Array) => Promise<T>,
+  ): Promise<T> {
+    const { shard, tp } = this.router.route(topicPartition, 'topicPartition')
+    const limits = checkReadOptions(options, READ_FIELDS, this.#consistencies)
+    this.#engine.expectOpen()
+    return within(limits, walk(this.#walksOf(this.#shards[shard], options, limits), tp))
+  }
+
+  #walksOf(shard: ApiShard, o: ReadOptions | undefined, limits: CallLimits | undefined): LogWalks {
+    return new LogWalks(shard, this.#engine.steps, o?.consistency, limits)
   }
 
   /** @param check checks the other fields of an element, and returns the arguments of its read */

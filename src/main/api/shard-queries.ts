@@ -1,11 +1,11 @@
 /** Reads with a query for each of many partitions, which may be in any shards. */
 import type { ReadOptions } from '../../api.ts'
 import type { ArgumentsOf, ResultOf } from '../../shared/reads/index.ts'
-import { within } from '../threads/call-limits.ts'
+import { type CallLimits, within } from '../threads/call-limits.ts'
 import { type Consistency, checkReadOptions, READ_FIELDS } from './read-options.ts'
 import type { ApiShard } from './router.ts'
 
-type ListRead = 'findByOffsets' | 'getCompactionInfo' | 'getLevelingInfo'
+type ListRead = 'findByOffsets'
 
 export interface ShardQuery<N extends ListRead> {
   shard: number
@@ -34,11 +34,22 @@ export class ShardQueries {
   }
 
   /** One read per shard for all its queries. Results are in the order of the queries. */
-  async readEach<N extends ListRead>(
+  readEach<N extends ListRead>(
     name: N,
     queries: readonly ShardQuery<N>[],
     options: ReadOptions | undefined,
   ): Promise<ResultOf<N>[number][]> {
+    return this.askEach(queries, options, (shard, args, limits) =>
+      shard.read(name, args as ArgumentsOf<N>, undefined, options?.consistency, limits),
+    )
+  }
+
+  /** As readEach(). @param ask answers all queries of one shard */
+  async askEach<Query, Result>(
+    queries: readonly { shard: number; args: Query }[],
+    options: ReadOptions | undefined,
+    ask: (shard: ApiShard, args: Query[], limits: CallLimits | undefined) => Promise<Result[]>,
+  ): Promise<Result[]> {
     const limits = checkReadOptions(options, READ_FIELDS, this.#consistencies)
     const shards = this.openShards()
     const byShard = new Map<number, number[]>()
@@ -47,11 +58,10 @@ export class ShardQueries {
       if (positions === undefined) byShard.set(shard, [i])
       else positions.push(i)
     }
-    const results: ResultOf<N>[number][] = new Array(queries.length)
+    const results: Result[] = new Array(queries.length)
     const reads = [...byShard].map(async ([shard, positions]) => {
-      const args = positions.map(position => queries[position].args) as ArgumentsOf<N>
-      const from = shards[shard]
-      const answers = await from.read(name, args, undefined, options?.consistency, limits)
+      const args = positions.map(position => queries[position].args)
+      const answers = await ask(shards[shard], args, limits)
       for (const [i, position] of positions.entries()) results[position] = answers[i]
     })
     await within(limits, Promise.all(reads))

@@ -7,7 +7,6 @@ import type { ByteReader, ByteWriter } from '../../codec/bytes.ts'
 import { newerFormat } from '../../codec/errors.ts'
 import { putAnswer, putErrorAnswer } from '../threads/messages.ts'
 import type { ShardView } from '../view/shard-view.ts'
-import { getCompactionInfo, getLevelingInfo } from './cleaning-reads.ts'
 import {
   findByOffset,
   findByOffsets,
@@ -15,6 +14,7 @@ import {
   getOffsetForBytes,
   listExtents,
 } from './extent-reads.ts'
+import { walkBytes, walkDirt, walkSmallRuns } from './log-walks.ts'
 import { getObjectStates, scanCollectable, scanObjects } from './object-reads.ts'
 import {
   getEndOffsetForTerm,
@@ -27,6 +27,7 @@ import {
 import type { Read } from './read.ts'
 import { getRecord, getRecords, scanRecords } from './record-reads.ts'
 import { validatePage } from './validation-reads.ts'
+import { getCompactionInfo, getLevelingInfo } from './whole-walks.ts'
 
 /** Every read that a request can name. */
 class Reads {
@@ -50,6 +51,9 @@ class Reads {
   readonly validatePage: typeof validatePage = validatePage
   readonly scanPartitions: typeof scanPartitions = scanPartitions
   readonly scanObjects: typeof scanObjects = scanObjects
+  readonly walkDirt: typeof walkDirt = walkDirt
+  readonly walkSmallRuns: typeof walkSmallRuns = walkSmallRuns
+  readonly walkBytes: typeof walkBytes = walkBytes
 }
 
 export type ReadName = keyof Reads
@@ -80,6 +84,9 @@ export const READ_NUMBER: Readonly<Record<ReadName, number>> = {
   validatePage: 17,
   scanPartitions: 18,
   scanObjects: 19,
+  walkDirt: 20,
+  walkSmallRuns: 21,
+  walkBytes: 22,
 }
 
 const BY_NUMBER: Read<unknown, unknown>[] = []
