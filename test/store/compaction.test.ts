@@ -5,7 +5,9 @@
  * Method: stores with small memtables over a bucket that refuses the puts that the test names.
  */
 import assert from 'node:assert/strict'
-import { rm } from 'node:fs/promises'
+import { statSync } from 'node:fs'
+import { readdir, rm } from 'node:fs/promises'
+import { join } from 'node:path'
 import { test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { decodeManifest } from '../../src/codec/bucket/manifest.ts'
@@ -260,4 +262,25 @@ test('a log past its bytes is cut by flushing the partition that holds it', asyn
       return shards.every(({ flushedSequence }) => flushedSequence > 0)
     })
   })
+})
+
+test('the tables of a job under way take no more than half of the local cache', async () => {
+  const bucket = new Bucket()
+  const dataDir = await temporaryDirectory()
+  const options = { cacheBytesMax: 500_000, compression: 'none', dataDir } as const
+  await withStore(bucket, options, async store => {
+    for (let part = 0; part < 3; part++) {
+      const value = Buffer.alloc(200_000)
+      await store.records('r').put(TP, `key ${part}`, value)
+      await store.flush()
+    }
+    bucket.refusesCompactions = true
+    await assert.rejects(store.compact(), { code: 'CONFLICT' })
+    const names = await readdir(join(dataDir, 'cache'), { recursive: true })
+    const files = names.filter(name => name.endsWith('.sst'))
+    const sizes = files.map(name => statSync(join(dataDir, 'cache', name)).blocks * 512)
+    assert.ok(sizes.reduce((sum, size) => sum + size, 0) <= 750_000, String(sizes))
+    assert.ok((await store.status()).storage.cacheBytes <= 500_000)
+  })
+  await rm(dataDir, { recursive: true })
 })

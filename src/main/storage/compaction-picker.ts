@@ -43,6 +43,8 @@ export interface CompactionJob {
   below: KeyRange[]
   /** The level's new cursor. */
   cursor: Uint8Array
+  /** Ascending. No new table has keys both up to one of these and after it. */
+  cuts?: Uint8Array[]
 }
 
 /**
@@ -88,11 +90,18 @@ function jobForDeletes(state: LevelState, table: TableDescription): CompactionJo
   const cursor = compactionCursors[level] ?? EMPTY
   const range = rangeOf([table])
   if (level > 0 && !tables.some(other => other.level > level && overlaps(other, range))) {
-    const inputs = [table]
-    return { level, outputLevel: level, inputs, isMove: false, isPaced: true, below: [], cursor }
+    return jobInPlace(state, [table])
   }
   const sources = level === 0 ? tablesOf(tables, 0) : [table]
   return { ...jobOf(tables, sources, level, level + 1), isPaced: true, cursor }
+}
+
+/** Writes neighbouring tables anew in their level. The round of its keys goes on where it was. */
+export function jobInPlace(state: LevelState, inputs: TableDescription[]): CompactionJob {
+  const [{ level }] = inputs
+  const below = rangesBelow(state.tables, level, inputs)
+  const cursor = state.compactionCursors[level] ?? EMPTY
+  return { level, outputLevel: level, inputs, isMove: false, isPaced: true, below, cursor }
 }
 
 /**
@@ -142,7 +151,7 @@ function scoreOf(tables: readonly TableDescription[], level: number): number {
   return sizeBytes / (L1_BYTES * LEVEL_GROWTH ** (level - 1))
 }
 
-function tablesOf(tables: readonly TableDescription[], level: number): TableDescription[] {
+export function tablesOf(tables: readonly TableDescription[], level: number): TableDescription[] {
   return tables.filter(table => table.level === level)
 }
 
@@ -154,7 +163,8 @@ function nextTable({ tables, compactionCursors }: LevelState, level: number): Ta
   return own.find(table => compareBytes(table.smallestKey, cursor) > 0) ?? own[0]
 }
 
-function jobOf(
+/** Merges `sources` with the tables that they overlap in the output level. */
+export function jobOf(
   tables: readonly TableDescription[],
   sources: TableDescription[],
   level: number,
@@ -163,13 +173,21 @@ function jobOf(
   const range = rangeOf(sources)
   const overlapped = tablesOf(tables, outputLevel).filter(table => overlaps(table, range))
   const inputs = [...sources, ...overlapped]
-  const whole = rangeOf(inputs)
-  const below = tables
-    .filter(table => table.level > outputLevel && overlaps(table, whole))
-    .map(({ smallestKey, greatestKey }) => ({ smallest: smallestKey, greatest: greatestKey }))
+  const below = rangesBelow(tables, outputLevel, inputs)
   const isMove = overlapped.length === 0 && areDisjoint(sources)
   const isPaced = level === 0 && sources.length <= L0_PACED_TABLES_MAX
   return { level, outputLevel, inputs, isMove, isPaced, below, cursor: range.greatest }
+}
+
+function rangesBelow(
+  tables: readonly TableDescription[],
+  level: number,
+  inputs: readonly TableDescription[],
+): KeyRange[] {
+  const whole = rangeOf(inputs)
+  return tables
+    .filter(table => table.level > level && overlaps(table, whole))
+    .map(({ smallestKey, greatestKey }) => ({ smallest: smallestKey, greatest: greatestKey }))
 }
 
 function rangeOf(tables: readonly TableDescription[]): KeyRange {

@@ -6,8 +6,10 @@ import type { BuiltTable, TableNaming } from '../../shared/bucket/io-tasks.ts'
 import { clock, type Timer } from '../../shared/clock.ts'
 import { COMPACTIONS } from '../base/channels.ts'
 import { Loop } from '../base/loop.ts'
+import { Slots } from '../base/slots.ts'
 import type { LocalShard } from '../shard/local-shard.ts'
-import { type CompactionJob, pickCompaction, pickFullCompaction } from './compaction-picker.ts'
+import { type CompactionJob, pickCompaction } from './compaction-picker.ts'
+import { FullCompaction } from './full-compaction.ts'
 import type { ManifestCommitter } from './manifest-committer.ts'
 import type { StorageContext } from './storage-context.ts'
 
@@ -16,14 +18,19 @@ const OUTPUTS_PER_INPUT = 32
 const TABLE_IDS_MARGIN = 16
 /** While a job waits for the end of a snapshot, the compactor looks again after this time. */
 const SNAPSHOT_LOOK_MS = 1000
+/** The local cache counts a job's tables only at its commit: they take at most this share of it. */
+const CACHE_SHARE = 1 / 2
 
 export class Compactor {
   readonly #context: StorageContext
   readonly #shard: LocalShard
   readonly #committer: ManifestCommitter
   readonly #loop: Loop
-  /** Whether the next job merges all tables. */
-  #isFull = false
+  readonly #calls = new Slots(1)
+  /** The call of compact() that is under way. */
+  #full: FullCompaction | undefined
+  /** Its jobs take turns with those that are due, so that level 0 does not fill meanwhile. */
+  #isFullsTurn = false
   #snapshotTimer: Timer | undefined
 
   constructor(context: StorageContext, shard: LocalShard, committer: ManifestCommitter) {
@@ -47,8 +54,17 @@ export class Compactor {
 
   /** Merges all tables into the deepest level. @throws the error of the attempt */
   compact(): Promise<void> {
-    this.#isFull = true
-    return this.#loop.next()
+    return this.#calls.run(async () => {
+      const { manifest } = this.#shard
+      this.#full = manifest === null ? undefined : new FullCompaction(manifest)
+      this.#isFullsTurn = true
+      try {
+        do await this.#loop.next()
+        while (this.#full !== undefined)
+      } finally {
+        this.#full = undefined
+      }
+    })
   }
 
   /** @param reason for callers of compact() that still wait */
@@ -59,28 +75,37 @@ export class Compactor {
 
   /** @returns whether there may be more to compact */
   async #compact(): Promise<boolean> {
-    const isFull = this.#isFull
-    this.#isFull = false
     clock.clear(this.#snapshotTimer)
-    if (this.#pick(isFull) === undefined) {
+    const isDue = this.#pick(undefined) !== undefined
+    const full = this.#isFullsTurn || !isDue ? this.#full : undefined
+    if (full === undefined && !isDue) {
       this.#waitForSnapshots()
       return false
+    }
+    if (full !== undefined && this.#pick(full) === undefined) {
+      this.#full = undefined
+      return true
     }
     await this.#context.slots.compactions.run(async release => {
       // Pick again: the job takes the tables that were flushed during the wait too. So shards that
       // were due at the same time are due at different times from now on.
-      const job = this.#pick(isFull)
-      if (job !== undefined) await this.#carryOut(job, release)
+      const job = this.#pick(full)
+      if (job === undefined) return
+      await this.#carryOut(job, release)
+      full?.done(job)
+      // A job that is due could join the pieces of a table again.
+      this.#isFullsTurn = full === undefined || job.cuts !== undefined
     })
     await this.#committer.announce()
+    if (full !== undefined && this.#pick(full) === undefined) this.#full = undefined
     return true
   }
 
-  #pick(isFull: boolean): CompactionJob | undefined {
+  #pick(full: FullCompaction | undefined): CompactionJob | undefined {
     this.#shard.expectAlive()
     const { manifest } = this.#shard
     if (manifest === null) return undefined
-    if (isFull) return pickFullCompaction(manifest)
+    if (full !== undefined) return full.pick(manifest)
     return pickCompaction(manifest, this.#shard.snapshots.sequences().at(0))
   }
 
@@ -94,9 +119,9 @@ export class Compactor {
   /** @param release frees the slot: other shards must not wait for this shard's Raft group */
   async #carryOut(job: CompactionJob, release: () => void): Promise<void> {
     const { clusterId, counts } = this.#context
-    const { inputs, outputLevel } = job
+    const { inputs, outputLevel, cuts = [] } = job
     const message = { clusterId, shard: this.#shard.number, tables: inputs.length, outputLevel }
-    const tableIds = inputs.length * OUTPUTS_PER_INPUT + TABLE_IDS_MARGIN
+    const tableIds = inputs.length * OUTPUTS_PER_INPUT + cuts.length + TABLE_IDS_MARGIN
     const buildAndCommit = (): Promise<number> =>
       this.#committer.buildAndCommit(tableIds, async naming => {
         const tables = job.isMove ? [] : await this.#merge(job, naming)
@@ -108,16 +133,17 @@ export class Compactor {
   }
 
   async #merge(
-    { inputs, outputLevel, below, isPaced }: CompactionJob,
+    { inputs, outputLevel, below, isPaced, cuts = [] }: CompactionJob,
     naming: TableNaming,
   ): Promise<BuiltTable[]> {
-    const { io, cacheDirectory, counts } = this.#context
+    const { io, cacheDirectory, counts, options } = this.#context
     // Tables have committed rows only: a later snapshot sees the newest version of each key.
     const snapshots = this.#shard.snapshots.sequences()
     counts.compactionsUnderWay++
     try {
-      const task = { inputs, outputLevel, below, isPaced, snapshots, cacheDirectory }
-      return await io.run({ type: 'compactTables', ...task, ...naming })
+      const task = { inputs, outputLevel, below, isPaced, cuts, snapshots, cacheDirectory }
+      const cachedBytesMax = options.cacheBytesMax * CACHE_SHARE
+      return await io.run({ type: 'compactTables', ...task, ...naming, cachedBytesMax })
     } finally {
       counts.compactionsUnderWay--
     }

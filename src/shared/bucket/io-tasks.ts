@@ -61,6 +61,10 @@ interface IoTasks extends ObjectTasks {
       below: KeyRange[]
       /** Pauses for longer than it works. */
       isPaced?: boolean
+      /** Ascending. No new table has keys both up to one of these and after it. */
+      cuts?: Uint8Array[]
+      /** New tables beyond so many bytes are not written to the local cache. */
+      cachedBytesMax?: number
     },
   ): BuiltTable[]
   /** Fills the beginning of a memtable's memory with zeros. */

@@ -18,6 +18,8 @@ export interface CompactionInput extends TableNaming {
   /** Key ranges of deeper tables. A delete outside of all of them hides nothing and is dropped. */
   below: readonly KeyRange[]
   snapshots: readonly number[]
+  /** Ascending. No new table has keys both up to one of these and after it. */
+  cuts?: readonly Uint8Array[]
 }
 
 /**
@@ -58,6 +60,8 @@ function runsOf(inputs: readonly TableDescription[]): TableDescription[][] {
 class Merge {
   readonly #streams: readonly TableStream[]
   readonly #below: readonly KeyRange[]
+  /** Those that no key has passed yet, descending. */
+  readonly #cuts: Uint8Array[]
   readonly #filter: VersionFilter
   readonly #store: (table: FinishedTable) => Promise<void>
   readonly #breathe: () => Promise<void> | undefined
@@ -78,6 +82,7 @@ class Merge {
   ) {
     this.#streams = streams
     this.#below = [...job.below].sort((a, b) => compareBytes(a.greatest, b.greatest))
+    this.#cuts = job.cuts?.toReversed() ?? []
     this.#filter = new VersionFilter(job.snapshots)
     this.#store = store
     this.#breathe = breathe
@@ -95,7 +100,7 @@ class Merge {
       const { row, block } = source.stream
       if (!this.#isSameKey(row)) {
         this.#beginKey(row)
-        if (this.#output.isFull) await this.#output.finish(this.#store)
+        if (this.#passesCut() || this.#output.isFull) await this.#output.finish(this.#store)
       }
       this.#pass(row, block)
       if (!row.next()) {
@@ -112,6 +117,16 @@ class Merge {
     if (!this.#filter.keeps(row.sequence, row.isDelete && this.#isBottom())) return
     const { keyView, keyLength, sequence, isDelete, valueStart, valueLength } = row
     this.#output.add(keyView, keyLength, sequence, isDelete, block, valueStart, valueLength)
+  }
+
+  /** Whether a cut lies between the key before and the present one. */
+  #passesCut(): boolean {
+    const cuts = this.#cuts
+    const { length } = cuts
+    if (length === 0) return false
+    const key = new Uint8Array(this.#key.buffer, 0, this.#keyLength)
+    while (cuts.length > 0 && compareBytes(cuts[cuts.length - 1], key) < 0) cuts.pop()
+    return cuts.length < length
   }
 
   #isSameKey({ keyView, keyLength }: BlockCursor): boolean {

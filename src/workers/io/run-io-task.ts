@@ -48,7 +48,8 @@ export async function runIoTask(task: IoTask, context: IoTaskContext): Promise<u
     case 'compactTables': {
       const fetching = fetchContext(task, context)
       const breathe = breather(task.isPaced ? PACED_PAUSE_MS : 0)
-      return build(fetching, store => compactTables(fetching, task, store, breathe))
+      const { cachedBytesMax } = task
+      return build(fetching, store => compactTables(fetching, task, store, breathe), cachedBytesMax)
     }
     case 'clearMemory':
       new Uint8Array(task.memory, 0, task.usedBytes).fill(0)
@@ -99,10 +100,13 @@ export async function runIoTask(task: IoTask, context: IoTaskContext): Promise<u
 async function build(
   context: FetchContext,
   work: (store: (table: FinishedTable) => Promise<void>) => Promise<void>,
+  cachedBytesMax: number = Number.POSITIVE_INFINITY,
 ): Promise<BuiltTable[]> {
   const built: BuiltTable[] = []
+  let sizeBytes = 0
   await work(async table => {
-    built.push(await storeTable(context, table))
+    sizeBytes += table.bytes.length
+    built.push(await storeTable(context, table, sizeBytes <= cachedBytesMax))
   })
   return built
 }
@@ -129,13 +133,14 @@ function fetchContext(
 export async function storeTable(
   { bucket, cache, deadlineMs }: FetchContext,
   { description, bytes }: FinishedTable,
+  mayCache = true,
 ): Promise<BuiltTable> {
   const key = tableKey(description)
   // Before the cache: if another writer has the name, the cache file may be that writer's table.
   if ((await putOnce(bucket, key, bytes, { deadlineMs })) === 'exists') {
     throw conflict(`${key} is already in the bucket: another writer?`)
   }
-  const isCached = await cache.write(key, bytes)
+  const isCached = mayCache && (await cache.write(key, bytes))
   const read = (offset: number, length: number): Uint8Array =>
     bytes.subarray(offset, offset + length)
   const { memory } = TableMemory.open({ sizeBytes: bytes.length, read }, key)

@@ -21,6 +21,7 @@ import {
   pickCompaction,
   pickFullCompaction,
 } from '../../../src/main/storage/compaction-picker.ts'
+import { FullCompaction } from '../../../src/main/storage/full-compaction.ts'
 
 const SHARD = '00000000-0000-4000-8000-000000000000'
 const MIB = 1024 * 1024
@@ -80,6 +81,8 @@ class Model {
       })
       for (let at = 0; at < kept.length; ) {
         let end = Math.min(at + this.#tableRows, kept.length)
+        const cut = job.cuts?.find(key => compareBytes(keyOf(kept[at].key), key) <= 0)
+        while (cut !== undefined && compareBytes(keyOf(kept[end - 1].key), cut) > 0) end--
         while (end < kept.length && kept[end].key === kept[end - 1].key) end++
         outputs.push(this.#tableOf(kept.slice(at, end), job.outputLevel))
         at = end
@@ -327,6 +330,46 @@ describe('the compaction picker', () => {
       { numRuns: 100 },
     )
   })
+})
+
+test('compact() goes in jobs of a few tables, beside flushes and other jobs', () => {
+  let cuts = 0
+  const flushes = fc.array(flushArbitrary, { minLength: 1, maxLength: 40, size: 'max' })
+  const run = (before: Omit<Row, 'sequence'>[][], during: typeof before): void => {
+    const model = new Model(20, 3)
+    for (const [i, rows] of before.entries()) {
+      model.flush(rows)
+      if (i % 5 !== 4) settle(model, 0)
+    }
+    const lastSequence = before.flat().length
+    const newest = new Map(before.flat().map(({ key, isDelete }) => [key, isDelete]))
+    const full = new FullCompaction({ ...model.state, lastSequence })
+    for (let jobs = 0, job = full.pick(model.state); job; job = full.pick(model.state)) {
+      const deep = job.inputs.filter(({ level }) => level > 1)
+      assert.ok(deep.length <= 4 || bytesOf(model.state, 2) <= 240 * MIB, `${deep.length} tables`)
+      assert.ok(++jobs < 1000 && !job.isPaced)
+      model.execute(job, 0)
+      full.done(job)
+      model.verify()
+      if (job.cuts !== undefined) cuts++
+      else if (during.length > 0) {
+        const rows = during[jobs % during.length]
+        model.flush(rows)
+        for (const { key, isDelete } of rows) newest.set(key, isDelete)
+        const due = pickCompaction(model.state)
+        if (due !== undefined) model.execute(due, 0)
+      }
+    }
+    for (const [key, isDelete] of newest) {
+      assert.equal(model.find(key, Number.POSITIVE_INFINITY)?.isDelete ?? true, isDelete)
+    }
+    const { tables } = model.state
+    const old = tables.filter(({ smallestSequence }) => smallestSequence <= lastSequence)
+    if (during.length === 0) assert.equal(pickFullCompaction(model.state), undefined)
+    else assert.ok(old.every(({ level }) => level >= (old.at(-1)?.level ?? 0) - 1))
+  }
+  fc.assert(fc.property(flushes, fc.oneof(fc.constant([]), flushes), run), { numRuns: 60 })
+  assert.ok(cuts > 0)
 })
 
 let lastId = 0

@@ -31,7 +31,7 @@ test('a job is picked again when it gets its slot', async () => {
     return []
   }
   const compactions = new Slots(1)
-  const context = { slots: { compactions }, counts: {}, io: { run } }
+  const context = { slots: { compactions }, counts: {}, options: {}, io: { run } }
   const committer = {
     buildAndCommit: (_: number, build: (naming: object) => unknown) => build({}),
     announce: () => {},
