@@ -4,6 +4,7 @@ import { join } from 'node:path'
 import { mock } from 'node:test'
 import { pathToFileURL } from 'node:url'
 import { ByteWriter, toHex } from '../../src/codec/bytes.ts'
+import { newerFormat } from '../../src/codec/errors.ts'
 import type * as Api from '../../src/index.ts'
 import type { Commit } from '../../src/main/shard/commit.ts'
 import type * as Reads from '../../src/main/shard/reads.ts'
@@ -12,6 +13,7 @@ import type * as ReadCodec from '../../src/shared/reads/index.ts'
 import { appending } from './appending.ts'
 
 const TP = { topicId: '00112233-4455-4677-8899-aabbccddeeff', partition: 5 }
+const LAST_READ = 19
 const REQUEST_ID = '99999999-9999-4999-8999-999999999999'
 
 /**
@@ -48,6 +50,9 @@ export async function conversation(build: string, directory: string): Promise<st
   async function readNoted(this: Reads.ShardReads, ...args: Parameters<typeof read>) {
     const out = new ByteWriter()
     putRead(out, args[0], args[1])
+    // As a member of 0.3.0 does: then the call asks in the older way.
+    const [found] = out.view()
+    if (found > LAST_READ) throw newerFormat({ format: 'read', found, supported: LAST_READ })
     lines.push(`read ${toHex(out.view())} ${toHex(await this.readEncoded(out.view()))}`)
     return await read.apply(this, args)
   }

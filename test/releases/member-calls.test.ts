@@ -19,7 +19,14 @@ import { ENTRY_KIND } from '../../src/main/log/replicated-log.ts'
 import { Engine } from '../../src/main/node/engine.ts'
 import { checkOptions } from '../../src/main/options/options.ts'
 import { Call } from '../../src/main/threads/calls.ts'
-import { putRead, putResult, READ_NUMBER } from '../../src/shared/reads/index.ts'
+import {
+  type ArgumentsOf,
+  putRead,
+  putResult,
+  READ_NUMBER,
+  type ReadName,
+  type ResultOf,
+} from '../../src/shared/reads/index.ts'
 import { putErrorAnswer } from '../../src/shared/threads/messages.ts'
 import { WRITE_KIND, WRITE_OPTION } from '../../src/shared/writes/write-kinds.ts'
 import { ReplicaFixture } from '../main/replication/replica-fixture.ts'
@@ -74,6 +81,43 @@ test('what 0.3.0 has added keeps its numbers and bytes', () => {
   assert.equal(toHex(out.view()), `1301${toHex(id)}`)
   putResult(out.reset(), 'scanObjects', { objects: [object], next: undefined })
   assert.equal(toHex(out.view()), `01${toHex(id)}01020304050600`)
+})
+
+test('the reads in pages keep their numbers and bytes', () => {
+  expectNumbers(READ_NUMBER, 20, 'walkDirt walkSmallRuns walkBytes')
+  const tp = new Uint8Array(20).fill(0xab)
+  const hexOf = <N extends ReadName>(name: N, args: ArgumentsOf<N>, result: ResultOf<N>) => {
+    const out = new ByteWriter()
+    putRead(out, name, args)
+    putResult(out, name, result)
+    return toHex(out.view()).replace(toHex(tp), ' tp ')
+  }
+  const ranges = [{ baseOffset: 3, lastOffset: 4 }]
+  const dirt = {
+    dirtyRanges: ranges,
+    removableTombstoneRanges: [],
+    earliestDirtyTimestamp: 5,
+    epoch: 6,
+    startOffset: 7,
+    logBytes: 8,
+    dirtyBytes: 9,
+    resume: undefined,
+  }
+  assert.equal(
+    hexOf('walkDirt', [{ tp, tombstoneRemovalBound: 1, minOffset: 2, resume: ranges }], [dirt]),
+    '1401 tp 01020101030401000103040001050607080900',
+  )
+  const open = { ...ranges[0], sizeBytes: 5, extentCount: 6 }
+  const runs = { ranges: [open], epoch: 7, resume: { offset: 8, endOffset: 9, open } }
+  assert.equal(
+    hexOf('walkSmallRuns', [{ tp, minExtentBytes: 1, maxRangeBytes: 2, minOffset: 3 }], [runs]),
+    '1501 tp 0102030001000103040506070108090103040506',
+  )
+  const resume = { isForward: true, offset: 2, bytesLeft: 3, epoch: 4 }
+  assert.equal(
+    hexOf('walkBytes', [{ tp, bytes: 1, resume }], [{ offset: 5, resume: undefined }]),
+    '1601 tp 01010102030401000500',
+  )
 })
 
 test('records with a term have a kind that older leaders refuse: they would ignore the term', async () => {

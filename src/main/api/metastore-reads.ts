@@ -321,7 +321,12 @@ export abstract class MetastoreReads implements AsyncDisposable {
    * `minOffset`, extents that end before it are left out.
    */
   async getLevelingInfo(
-    specs: { topicPartition: TopicPartition; minExtentBytes: number; maxRangeBytes?: number; minOffset?: number }[],
+    specs: {
+      topicPartition: TopicPartition
+      minExtentBytes: number
+      maxRangeBytes?: number
+      minOffset?: number
+    }[],
     o?: ReadOptions,
   ): Promise<(LevelingInfo | MetastoreError)[]> {
     const routed = this.#routeEach(specs, ({ tp }, spec, field) => {

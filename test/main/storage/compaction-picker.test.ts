@@ -368,7 +368,17 @@ test('compact() goes in jobs of a few tables, beside flushes and other jobs', ()
     if (during.length === 0) assert.equal(pickFullCompaction(model.state), undefined)
     else assert.ok(old.every(({ level }) => level >= (old.at(-1)?.level ?? 0) - 1))
   }
-  fc.assert(fc.property(flushes, fc.oneof(fc.constant([]), flushes), run), { numRuns: 60 })
+  fc.assert(
+    fc.property(
+      flushes,
+      fc.oneof(
+        flushes.map(all => all.slice(0, 0)),
+        flushes,
+      ),
+      run,
+    ),
+    { numRuns: 60 },
+  )
   assert.ok(cuts > 0)
 })
 

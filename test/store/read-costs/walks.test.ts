@@ -7,11 +7,7 @@ import { test } from 'node:test'
 import { newerFormat } from '../../../src/codec/errors.ts'
 import { LogWalks } from '../../../src/main/api/log-walks.ts'
 import { SteppedCalls } from '../../../src/main/base/stepped-calls.ts'
-import {
-  type ArgumentsOf,
-  READ_NUMBER,
-  type ReadName,
-} from '../../../src/shared/reads/index.ts'
+import { type ArgumentsOf, READ_NUMBER, type ReadName } from '../../../src/shared/reads/index.ts'
 import { compactObjectsPart } from '../../../src/shared/writes/parts.ts'
 import { WRITE_KIND } from '../../../src/shared/writes/write-kinds.ts'
 import { CountedShard } from './counted-shard.ts'
@@ -22,7 +18,10 @@ class Log extends CountedShard {
   /** Called once, after the next page. */
   between: (() => void) | undefined
   lastRead = Number.POSITIVE_INFINITY
-  readonly walks = new LogWalks({ read: (name, args) => this.#page(name, args) }, new SteppedCalls())
+  readonly walks = new LogWalks(
+    { read: (name, args) => this.#page(name, args) },
+    new SteppedCalls(),
+  )
   readonly runs = { tp: this.tp, minExtentBytes: 101, maxRangeBytes: 700, minOffset: 0 }
   readonly dirt = { tp: this.tp, tombstoneRemovalBound: 0, minOffset: 0 }
   readonly all = {

@@ -442,11 +442,19 @@ describe('a bucket that fails', () => {
 
 test('no new table reaches over a cut', async () => {
   const versions = Array.from({ length: 10 }, (_, i) => {
-    return { key: Uint8Array.of(0x20, 2 * i), sequence: 1, isDelete: false, value: Uint8Array.of(2) }
+    return {
+      key: Uint8Array.of(0x20, 2 * i),
+      sequence: 1,
+      isDelete: false,
+      value: Uint8Array.of(2),
+    }
   })
   const file = fileOf(versions, 1, 100)
   const cuts = [[0x10], [0x20, 4], [0x20, 7], [0x20, 7, 1], [0x21]].map(key => Uint8Array.from(key))
-  const outputs = await compact(contextOf(await bucketOf([file])), jobOf([file.description], { cuts }))
+  const outputs = await compact(
+    contextOf(await bucketOf([file])),
+    jobOf([file.description], { cuts }),
+  )
   assert.deepEqual(
     outputs.map(({ description }) => description.rows),
     [3, 1, 6],
