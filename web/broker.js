@@ -47,7 +47,7 @@ async function viewOrRefusal(makeView, fields, cluster) {
   try {
     return { nodes: await makeView(fields, cluster), isRefused: false }
   } catch (error) {
-    if (error.status !== 400 && error.status !== 404) throw error
+    if (![400, 403, 404].includes(error.status)) throw error
     return { nodes: [emptyCard(sentence(error.message))], isRefused: true }
   }
 }

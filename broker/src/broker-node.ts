@@ -13,6 +13,7 @@ import { register } from './cluster/brokers.ts'
 import { withMajority } from './cluster/majority.ts'
 import { Ends, endAll, flushAtEnd, shipAtEnd, waitUntil } from './ending.ts'
 import { Entrances } from './entrances/entrances.ts'
+import { shownByHttp, warnOfHttpPort, warnOfMembersPort } from './entrances/side-ports.ts'
 import { withCacheSizes } from './memory/store-sizes.ts'
 import type { Listener } from './network/listener.ts'
 import type { CheckedOptions } from './options.ts'
@@ -83,6 +84,7 @@ export class BrokerNode {
     const reader = source && (await openSourceReader(source, options.logger))
     this.#ends.add(() => reader?.close())
     const store = await this.#openStore()
+    warnOfMembersPort(options, this.#entrances.authorities)
     await this.#serveOperators(store)
     if (isRestorable) this.restored = await prepareData(store, options)
     const advertised = { host: '', port: 0 }
@@ -125,15 +127,21 @@ export class BrokerNode {
   }
 
   async #serveOperators(store: Metastore): Promise<void> {
-    const { http, admin } = this.#settings.options
+    const { options } = this.#settings
+    const { http, admin } = options
     if (http !== undefined) {
       const given: StatusPageOptions = http
       const isReady = async (): Promise<boolean> =>
         this.#isReady(store) && ((await given.isReady?.()) ?? true)
-      const metrics = besideUsers(() => this.#metrics?.text() ?? '', given.metrics)
-      const front = kafkaFront(() => (this.#ending === undefined ? this.#serving : undefined))
+      const shown = shownByHttp(options)
+      const metrics = besideUsers(() => this.#metrics?.text(shown.names) ?? '', given.metrics)
+      const front = kafkaFront(
+        () => (this.#ending === undefined ? this.#serving : undefined),
+        shown,
+      )
       const page = await serveWithFront(store, { ...given, metrics, isReady }, front)
       this.#ends.add(() => page.close())
+      warnOfHttpPort(options)
     }
     if (admin !== undefined) {
       const port = await serveAdmin(store, admin as AdminOptions)
@@ -160,6 +168,7 @@ export class BrokerNode {
   reloadCertificates(replacements: unknown): void {
     if (this.#ending !== undefined) throw new MetastoreError('CLOSED', 'the broker is closed')
     this.#entrances?.reloadCertificates(replacements)
+    warnOfMembersPort(this.#settings.options, this.#entrances?.authorities ?? [])
   }
 
   // ---------------------------------------------------------------- the end

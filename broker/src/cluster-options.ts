@@ -1,8 +1,10 @@
 /** The options of a cluster in this process, and the options that each of its brokers gets. */
+import { randomBytes } from 'node:crypto'
 import { join } from 'node:path'
 import { type ClusterOptions, Metastore, type MetastoreOptions } from 'waymark'
 import { checkObject, integer, invalid, TIMER_MS_MAX, withDefault } from './checks.ts'
 import type { Ends } from './ending.ts'
+import { isGuarded } from './entrances/side-ports.ts'
 import type { ListenerOptions } from './logins/listener-options.ts'
 import { freePorts } from './network/free-ports.ts'
 import {
@@ -73,6 +75,9 @@ export async function planCluster(options: BrokerClusterOptions, ends: Ends): Pr
   }
   const ports = await freePorts((1 + shared.listeners.length) * count)
   const members = ports.splice(0, count).map((port, i) => ({ nodeId: i + 1, host: LOOPBACK, port }))
+  // Other programs of this machine must not get around the logins by the members' ports.
+  const secret =
+    cluster?.secret ?? (isGuarded(shared) ? randomBytes(32).toString('hex') : undefined)
   const each = members.map(({ nodeId, ...listen }, i) => ({
     ...shared,
     listeners: shared.listeners.map((one, j) => ({ ...one, port: ports[j * count + i] })),
@@ -81,7 +86,14 @@ export async function planCluster(options: BrokerClusterOptions, ends: Ends): Pr
     metastore: {
       ...metastore,
       dataDir: join(metastore.dataDir, String(nodeId)),
-      cluster: { electionTimeoutMs: ELECTION_TIMEOUT_MS, ...cluster, nodeId, listen, members },
+      cluster: {
+        electionTimeoutMs: ELECTION_TIMEOUT_MS,
+        ...cluster,
+        ...(secret !== undefined && { secret }),
+        nodeId,
+        listen,
+        members,
+      },
     },
   }))
   return { shared, each, isRestorable: objectStore !== undefined }

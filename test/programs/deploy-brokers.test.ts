@@ -56,6 +56,7 @@ test('the systemd unit starts three brokers from one config, and knows their exi
     machines.write(machine, unit.EnvironmentFile, `NODE_ID=${machine + 1}\nBROKER_HOST=127.0.0.1\n`)
     machines.write(machine, '/etc/waymark/broker.yaml', config)
     machines.write(machine, '/etc/waymark/admin.token', 'an admin token of the tests')
+    machines.write(machine, '/etc/waymark/http.token', 'an HTTP token of the tests')
     machines.write(machine, '/etc/waymark/admin.password', 'a password\n')
   }
   secure(machines, '/etc/waymark', 'a password')

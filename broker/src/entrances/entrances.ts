@@ -1,12 +1,12 @@
 /** The listeners of a broker's options: their ports, their certificates and their guards. */
-import { hostname } from 'node:os'
+import type { X509Certificate } from 'node:crypto'
 import { addressText, isLoopback } from 'waymark/internal'
 import { checkObject, invalid } from '../checks.ts'
 import type { Advertised } from '../cluster/brokers.ts'
 import { withMajority } from '../cluster/majority.ts'
 import { asksForCertificates } from '../logins/certificates.ts'
 import { CREDENTIALS } from '../logins/credentials.ts'
-import { type CheckedListener, checkTls } from '../logins/listener-options.ts'
+import { advertisedHost, type CheckedListener, checkTls } from '../logins/listener-options.ts'
 import { PlainLogins } from '../logins/plain.ts'
 import { TlsFront } from '../logins/tls-front.ts'
 import { Users } from '../logins/users.ts'
@@ -16,9 +16,6 @@ import { NO_LOGGER } from '../options.ts'
 import type { BrokerContext } from '../requests/context.ts'
 import type { Faults } from '../testing/faults.ts'
 import { ListenerGuard, type SaslParts } from './guard.ts'
-
-/** Addresses on which a server listens everywhere, and which clients cannot connect to. */
-const EVERYWHERE: ReadonlySet<string> = new Set(['0.0.0.0', '::'])
 
 export class Entrances {
   readonly #listeners: readonly CheckedListener[]
@@ -31,6 +28,11 @@ export class Entrances {
     for (const [i, { name, tls }] of listeners.entries()) {
       if (tls !== undefined) this.#fronts.set(name, new TlsFront(tls, `listeners[${i}].tls`))
     }
+  }
+
+  /** The authorities that sign the certificates of clients, of all listeners. */
+  get authorities(): X509Certificate[] {
+    return [...this.#fronts.values()].flatMap(({ certificates }) => certificates.authorities)
   }
 
   /** @throws the error of the system when a port is taken */
@@ -51,8 +53,7 @@ export class Entrances {
       const front = this.#fronts.get(name)
       const guard = (front ?? one.sasl) && new ListenerGuard(broker, one, front, sasl)
       const port = await listener.listen({ name, host, port: one.port, guard })
-      const shownHost = advertise?.host ?? (EVERYWHERE.has(host) ? hostname() : host)
-      listeners.push({ name, host: shownHost, port: advertise?.port ?? port })
+      listeners.push({ name, host: advertisedHost(one), port: advertise?.port ?? port })
       Object.assign(broker.advertised, { host: listeners[0].host, port: listeners[0].port })
       Object.assign(broker.advertised, { listeners })
       if (isLoopback(host) || one.sasl !== undefined || asksForCertificates(one.tls)) continue

@@ -8,6 +8,9 @@ import { type GroupLags, type ObjectUse, surveyGroups, surveyObjects } from './s
 import { METRICS, type Sample } from './table.ts'
 
 const PREFIX = 'waymark_broker_'
+const NAMING_LABELS: ReadonlySet<string> = new Set(['topic', 'group'])
+/** As in table.ts, for the topics and groups without a label of their own. */
+const OTHER = '(other)'
 
 /** A line of the text, as prom-client takes it. */
 interface Series {
@@ -47,14 +50,16 @@ export class BrokerMetrics {
     return this.#surveys
   }
 
-  async text(): Promise<string> {
+  /** @param hasNames false: all topics and groups are added up under one label */
+  async text(hasNames = true): Promise<string> {
     const registry = new (promClient().Registry)()
     const { groups, objects } = this.#currentSurveys()
     const [groupLags, objectUse] = await Promise.all([groups.result(), objects.result()])
     const scraped = { ...this.#broker, groupLags, objectUse }
     for (const [ending, { help, labels: labelNames = [], read }] of Object.entries(METRICS)) {
       const name = PREFIX + ending
-      const values = read(scraped).flatMap(sample => seriesOf(name, labelNames, sample))
+      const samples = hasNames ? read(scraped) : withoutNames(labelNames, read(scraped))
+      const values = samples.flatMap(sample => seriesOf(name, labelNames, sample))
       const metric = { name, help, labelNames, type: typeOf(name), values }
       // The library's own Histogram cannot take buckets that are counted already.
       registry.registerMetric({ ...metric, get: () => metric } as never)
@@ -76,6 +81,16 @@ export function besideUsers(
   // serveStatusPage() refuses such a value, and names the option.
   if (typeof users !== 'function') return users
   return async () => (await brokers()) + (await users())
+}
+
+function withoutNames(
+  labelNames: readonly string[],
+  samples: readonly Sample[],
+): readonly Sample[] {
+  if (!labelNames.some(label => NAMING_LABELS.has(label))) return samples
+  const values = samples.map(([value]) => value).filter(value => typeof value === 'number')
+  if (values.length === 0) return []
+  return [[values.reduce((sum, value) => sum + value), ...labelNames.map(() => OTHER)]]
 }
 
 function typeOf(name: string): string {

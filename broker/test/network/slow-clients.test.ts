@@ -1,6 +1,7 @@
 /**
  * Goal: slow clients hold up nobody for long, and get through while nobody waits for their memory.
  * Method: raw frames. A test that must not rely on closing slow clients has a patience of an hour.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

@@ -14,7 +14,8 @@ import { show } from '../base/show.ts'
 import type { IncomingRequest } from '../net/context.ts'
 import type { TransportLimits } from '../net/options.ts'
 import { Transport } from '../net/transport.ts'
-import { integer, readFields, text, withDefault } from '../options/fields.ts'
+import { integer, readFields, withDefault } from '../options/fields.ts'
+import { listenHost } from '../options/hosts.ts'
 import { AdminCalls } from './admin-calls.ts'
 
 const TOKEN_LENGTH_MIN = 16
@@ -51,7 +52,7 @@ export async function serveAdmin(store: Metastore, options: AdminOptions): Promi
 
 export function checkAdminOptions(options: unknown, name: string): Required<AdminOptions> {
   return readFields(options, name, {
-    host: withDefault('127.0.0.1', text('a name or address')),
+    host: withDefault('127.0.0.1', listenHost),
     port: withDefault(4200, integer(0, 65_535)),
     token: checkToken,
   })

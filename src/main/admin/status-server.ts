@@ -23,7 +23,8 @@ import { statusWithOldNames } from '../compat/old-names.ts'
 import { addressText, isLoopback } from '../net/options.ts'
 import type { Engine } from '../node/engine.ts'
 import type { Overview } from '../node/overview.ts'
-import { type Fields, integer, optional, readFields, text, withDefault } from '../options/fields.ts'
+import { type Fields, integer, optional, readFields, withDefault } from '../options/fields.ts'
+import { listenHost } from '../options/hosts.ts'
 import { checkToken } from './admin-port.ts'
 import { statusPage } from './pages.ts'
 
@@ -105,7 +106,7 @@ const IDLE_MS = 10_000
 const OVERVIEW_MS = 500
 const S3_PRICES = { write: 5, read: 0.4 }
 const FIELDS: Fields<CheckedStatusOptions> = {
-  host: withDefault('127.0.0.1', text('a name or address')),
+  host: withDefault('127.0.0.1', listenHost),
   port: withDefault(4300, integer(0, 65_535)),
   token: optional(checkToken),
   insecure: withDefault(false, checkBoolean),
