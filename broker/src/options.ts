@@ -1,7 +1,6 @@
 /** The options of a broker, their checks and defaults. */
-import type { AdminOptions, Logger, MetastoreOptions, StatusPageOptions } from 'waymark'
+import type { AdminOptions, BucketKind, Logger, MetastoreOptions, StatusPageOptions } from 'waymark'
 import { Metastore } from 'waymark'
-import { hasBucketOnDisk } from 'waymark/internal'
 import { type AclOptions, type CheckedAcls, checkAcls } from './acls/options.ts'
 import {
   boolean,
@@ -79,7 +78,8 @@ export interface BrokerOptions {
   topics?: Readonly<Record<string, TopicOptions>>
   /**
    * Milliseconds between two uploads of a shard. Longer is cheaper; a write takes that much longer.
-   * Default: 0 with a bucket in memory, 1 with a directory, 250 with S3.
+   * Default: 0 with a bucket in memory, 1 with a directory, 250 with S3 or an object store of
+   * your own.
    */
   uploadIntervalMs?: number
   /** An object is uploaded at once when it has so many bytes. Default 8 MiB. */
@@ -183,6 +183,8 @@ export interface CheckedOptions {
 }
 
 const MIB = 1024 * 1024
+/** A bucket in memory costs nothing for each upload, and S3 some 5 dollars for a million. */
+const UPLOAD_INTERVALS_MS = { memory: 0, directory: 1, s3: 250, custom: 250 } as const
 /** Six hours. The longest period of upkeep has sixty intervals, and must fit a timer. */
 const UPKEEP_INTERVAL_MS_MAX = 21_600_000
 /** Six days. After seven, a transaction's hold no longer keeps offsets from expiring. */
@@ -224,7 +226,7 @@ export function checkOptions(options: BrokerOptions): CheckedOptions {
     topics: optional((value, name) =>
       checkTopics(value, name, PARTITIONS(options.partitions, 'partitions')),
     ),
-    uploadIntervalMs: withDefault(intervalOf(metastore), MS),
+    uploadIntervalMs: withDefault(UPLOAD_INTERVALS_MS[bucketKindOf(metastore)], MS),
     objectBytesMax: withDefault(8 * MIB, integer(1)),
     memoryBytesMax: () => memoryBytesMax,
     cacheBytesMax: () => memory.tailCacheBytes,
@@ -270,13 +272,12 @@ function checkFirstRecords({ metastore, topics }: Omit<CheckedOptions, 'memory'>
   throw invalid(`topics.${filled.name}.records: one broker of several cannot write them; ${advice}`)
 }
 
-/** A bucket in memory costs nothing for each upload, and S3 some 5 dollars for a million. */
-function intervalOf(metastore: BrokerOptions['metastore']): number {
-  if (metastore === undefined) return 0
-  if (metastore instanceof Metastore) return hasBucketOnDisk(metastore) ? 1 : 5
+function bucketKindOf(metastore: BrokerOptions['metastore']): BucketKind {
+  if (metastore === undefined) return 'memory'
+  if (metastore instanceof Metastore) return metastore.bucketKind
   const store = metastore.objectStore
-  if (typeof store !== 'string') return 5
-  return store.startsWith('s3:') ? 250 : store.startsWith('memory:') ? 0 : 1
+  if (typeof store !== 'string') return 'custom'
+  return store.startsWith('s3:') ? 's3' : store.startsWith('memory:') ? 'memory' : 'directory'
 }
 
 function checkTopicDefaults(value: unknown, name: string): ReadonlyMap<string, string> {

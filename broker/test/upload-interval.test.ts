@@ -1,0 +1,31 @@
+/** The default of uploadIntervalMs follows the bucket, whoever opens the metastore. */
+import assert from 'node:assert/strict'
+import { randomUUID } from 'node:crypto'
+import { rm } from 'node:fs/promises'
+import { test } from 'node:test'
+import { Metastore, type MetastoreOptions } from 'waymark'
+import { temporaryDirectory } from '../../test/support/temporary-directory.ts'
+import { checkOptions } from '../src/options.ts'
+import { Bucket } from './log/storage.ts'
+
+const BUCKETS: [string, number, (directory: string) => MetastoreOptions['objectStore']][] = [
+  ['in memory', 0, () => `memory:${randomUUID()}`],
+  ['in a directory', 1, directory => `file:${directory}/bucket`],
+  ['of your own', 250, () => new Bucket()],
+]
+
+for (const [kind, expected, bucketIn] of BUCKETS) {
+  test(`a bucket ${kind} has ${expected} ms`, async t => {
+    const directory = await temporaryDirectory()
+    t.after(() => rm(directory, { recursive: true }))
+    const options = { dataDir: `${directory}/data`, objectStore: bucketIn(directory), shards: 1 }
+    await using store = await Metastore.open(options)
+    const intervals = [options, store].map(one => checkOptions({ metastore: one }).uploadIntervalMs)
+    assert.deepEqual(intervals, [expected, expected])
+  })
+}
+
+test('S3 has 250 ms', () => {
+  const metastore = { dataDir: 'data', objectStore: 's3://bucket/prefix' }
+  assert.equal(checkOptions({ metastore }).uploadIntervalMs, 250)
+})
