@@ -8,9 +8,10 @@
  *  2. A group's row goes after all its other rows.
  *  3. A group's holds are read before its offsets. A transaction stores its offsets before its hold
  *     goes, so one of the two is seen.
- *  4. No group is read into the memory for this.
+ *  4. No group is kept in memory for this.
  */
-import { descriptionOf, type GroupDescription } from './any-group.ts'
+import { descriptionOf } from './any-group.ts'
+import { loadPatterns } from './consumer/patterns.ts'
 import type { TopicSource } from './consumer/subscriptions.ts'
 import type { GroupsPartition } from './groups-partition.ts'
 import { DELETES_PER_WRITE, type ReadRow, type StoredGroup } from './partition-rows.ts'
@@ -102,10 +103,14 @@ async function* expiredOfGroup(
   const { groupId } = stored
   const { held, leftovers } = await holdsOf(partition, groupId, now)
   const group = await partition.peek(groupId)
-  const live = descriptionOf(group)
-  const row = live?.row ?? stored.row
+  const row = descriptionOf(group)?.row ?? stored.row
   const isEmpty = group?.isIdle ?? memberCountOf(row) === 0
-  const isInUse = isEmpty ? () => false : usedTopicsOf(source, live)
+  let used: Promise<Set<string> | undefined> | undefined
+  /** The subscriptions are looked at only if an offset is old enough. */
+  const isInUse = async (topicId: string): Promise<boolean> => {
+    used ??= usedTopicsOf(partition, groupId, source)
+    return (await used)?.has(topicId) ?? true
+  }
   const keptFrom = isEmpty ? emptySinceOf(row) : Number.NEGATIVE_INFINITY
   let isAnyLeft = held.size > 0
   for await (const offset of partition.rows.scan(offsetKeys(groupId), LOCAL)) {
@@ -113,8 +118,8 @@ async function* expiredOfGroup(
     const { time, expiresAt = Math.max(time, keptFrom) + retentionMs } = offsetRow.decode(
       offset.value,
     )
-    const isOver = expiresAt <= now && !held.get(topicId)?.has(number) && !isInUse(topicId)
-    if (isOver || isDeleted(topicId)) yield offset
+    const isOver = expiresAt <= now && !held.get(topicId)?.has(number)
+    if (isDeleted(topicId) || (isOver && (isEmpty || !(await isInUse(topicId))))) yield offset
     else isAnyLeft = true
   }
   // A transaction's hold and the group's row are two writes, which get an interval to arrive.
@@ -145,19 +150,22 @@ async function holdsOf(
   return { held, leftovers }
 }
 
-/**
- * The subscriptions are looked at only if an offset is old enough.
- * @param group undefined: its members are not in memory, and may consume any topic
- */
-function usedTopicsOf(
+/** The ids of the topics of a group with members. undefined: it may consume any. */
+async function usedTopicsOf(
+  partition: GroupsPartition,
+  groupId: string,
   source: TopicSource,
-  group: GroupDescription | undefined,
-): (topicId: string) => boolean {
-  let found: { ids: Set<string> | undefined } | undefined
-  return topicId => {
-    found ??= { ids: group && subscribedIds(source, group) }
-    return found.ids?.has(topicId) ?? true
-  }
+): Promise<Set<string> | undefined> {
+  const live = descriptionOf(await partition.peek(groupId))
+  if (live !== undefined) return live.state === 'Empty' ? undefined : subscribedIds(source, live)
+  const { row, members } = await partition.rows.group(groupId)
+  if (row === undefined || memberCountOf(row) === 0) return undefined
+  if (members.some(({ pattern }) => pattern !== '')) await loadPatterns()
+  return subscribedIds(source, {
+    state: 'Stable',
+    row,
+    ...(row.consumer && { consumers: members }),
+  })
 }
 
 /** When the last member left. A group without a protocol type has never had one. */

@@ -51,6 +51,16 @@ for (const [protocol, join] of Object.entries(JOINS)) {
     await pass(scene, 4)
     assert.equal(await scene.groups.describe('g'), undefined)
   })
+
+  test(`${protocol}: a group that was not read after a restart goes by its rows`, async t => {
+    const scene = await Scene.open(t)
+    await scene.commit('g', ['t-0', 'u-0'])
+    await join(scene)
+    await scene.restart()
+    await pass(scene, 8)
+    assert.equal(scene.groups.memory.usedBytes, 0)
+    assert.deepEqual(await scene.offsets('g'), ['t-0'])
+  })
 }
 
 test('without members, offsets expire one by one, also by a retention of their own', async t => {
@@ -72,10 +82,8 @@ test('without members, offsets expire one by one, also by a retention of their o
 test('while subscriptions are not known, only the offsets of deleted topics go', async t => {
   const scene = await Scene.open(t)
   scene.topics.set('gone', 1)
-  const ids = ['connect', 'unreadable', 'unread']
+  const ids = ['connect', 'unreadable']
   for (const id of ids) await scene.commit(id, ['u-0', 'gone-0'])
-  await scene.joinClassic('unread')
-  await scene.restart()
   await scene.joinClassic('connect', { protocolType: 'connect' })
   await scene.joinClassic('unreadable', { protocols: [{ name: 'r', metadata: Buffer.of(1) }] })
   scene.topics.delete('gone')
