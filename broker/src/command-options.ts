@@ -57,11 +57,13 @@ export async function commandOptions(
     metastore.dataDir = hasData(directory, 'dataDir') ? directory : join(directory, 'metadata')
   }
   located(() => checkMetastoreOptions(metastore), 'metastore')
-  await checkMemberCertificates(metastore.cluster?.tls, 'metastore.cluster.tls').catch(error =>
-    located(() => {
-      throw error
-    }),
-  )
+  if (flags.check) {
+    await checkMemberCertificates(metastore.cluster?.tls, 'metastore.cluster.tls').catch(error =>
+      located(() => {
+        throw error
+      }),
+    )
+  }
 
   // A temporary directory would stay behind after each crash.
   const hasRoom = metastore.dataDir === join(directory, 'metadata')

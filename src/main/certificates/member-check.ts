@@ -5,28 +5,36 @@
 import { Duplex, PassThrough } from 'node:stream'
 import { connect, createServer } from 'node:tls'
 import { invalidRequest } from '../../codec/errors.ts'
-import { clock } from '../../shared/clock.ts'
+import { clock, nextTurn } from '../../shared/clock.ts'
 import { hasSigned } from './authorities.ts'
 import { Certificates, oneLine, type PemTexts, untimely } from './certificates.ts'
 
 const UNKNOWN_SIGNER = /^UNABLE_TO_(GET_ISSUER|VERIFY_LEAF)|SELF_SIGNED|SIGNATURE_FAILURE/
+/** The handshake takes a few turns of the event loop, unless the host has faked its timers. */
+const TURNS_MAX = 1000
 
 /**
  * @param tls undefined: there is nothing to check
+ * @param warn makes a foreign signer no error: members whose `ca` has only the others' can meet
  * @throws INVALID_REQUEST naming the part that is wrong
  */
 export async function checkMemberCertificates(
   tls: PemTexts | undefined,
   name = 'cluster.tls',
+  warn?: (message: string) => void,
 ): Promise<void> {
   if (tls === undefined) return
   const certificates = new Certificates(tls, name)
   const code = await failureOfHandshake(certificates)
-  if (code !== undefined) throw invalidRequest(`${causeOf(code, certificates, name)} (${code})`)
+  if (code === undefined) return
+  const lapse = lapseOf(code, certificates, name)
+  const message = `${lapse ?? causeOf(code, certificates, name)} (${code})`
+  if (warn !== undefined && lapse === undefined && UNKNOWN_SIGNER.test(code)) warn(message)
+  else throw invalidRequest(message)
 }
 
-/** @returns the code of the first error on either side; undefined: each has accepted the other */
-function failureOfHandshake({ options }: Certificates): Promise<string | undefined> {
+/** @returns the code of the first error on either side; undefined: there is none */
+async function failureOfHandshake({ options }: Certificates): Promise<string | undefined> {
   const [up, down] = [new PassThrough(), new PassThrough()]
   const ends = [
     Duplex.from({ readable: up, writable: down }),
@@ -34,30 +42,40 @@ function failureOfHandshake({ options }: Certificates): Promise<string | undefin
   ]
   const server = createServer({ ...options, requestCert: true, rejectUnauthorized: false })
   const client = connect({ ...options, socket: ends[0], checkServerIdentity: () => undefined })
-  return new Promise<string | undefined>(resolve => {
-    const fail = ({ code, message }: NodeJS.ErrnoException): void => resolve(code ?? message)
-    for (const stream of [client, ...ends]) stream.on('error', fail)
-    server.on('tlsClientError', fail).on('secureConnection', socket => {
-      socket.on('error', fail)
-      // The server is the last to finish in TLS 1.3, and the first in 1.2.
-      const finish = (): void =>
-        resolve(socket.authorized ? undefined : String(socket.authorizationError))
-      if (client.authorized) finish()
-      else client.once('secureConnect', finish)
-    })
-    server.emit('connection', ends[1])
-  }).finally(() => {
-    for (const stream of [client, ...ends]) stream.destroy()
+  const failures: string[] = []
+  const fail = ({ code, message }: NodeJS.ErrnoException): unknown => failures.push(code ?? message)
+  let isAccepted = false
+  for (const stream of [client, ...ends]) stream.on('error', fail)
+  server.on('tlsClientError', fail).on('secureConnection', socket => {
+    socket.on('error', fail)
+    if (socket.authorized) isAccepted = true
+    else failures.push(String(socket.authorizationError))
   })
+  server.emit('connection', ends[1])
+  for (let turn = 0; turn < TURNS_MAX; turn++) {
+    if (failures.length > 0 || (isAccepted && client.authorized)) break
+    await nextTurn()
+  }
+  for (const stream of [client, ...ends]) stream.destroy()
+  return failures.at(0)
 }
 
-function causeOf(code: string, { chain, authorities }: Certificates, name: string): string {
+/** Names the certificate whose time is the cause, if there is one. */
+function lapseOf(
+  code: string,
+  { chain, authorities }: Certificates,
+  name: string,
+): string | undefined {
   const signers = authorities.filter(one => chain.some(signed => hasSigned(one, signed)))
   for (const one of [...chain, ...(code === 'CERT_HAS_EXPIRED' ? authorities : signers)]) {
     const when = untimely(one, clock.wallMs())
     const part = chain.includes(one) ? 'cert' : 'ca'
     if (when !== undefined) return `${name}.${part} has ${oneLine(one.subject)}, which ${when}`
   }
+  return undefined
+}
+
+function causeOf(code: string, { chain }: Certificates, name: string): string {
   if (UNKNOWN_SIGNER.test(code)) {
     const signer = oneLine(chain[chain.length - 1].issuer)
     const advice = `add its signer ${signer} there, or the intermediate authorities to the cert`

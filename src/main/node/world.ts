@@ -81,7 +81,9 @@ export async function openNodeWorld(
   options: CheckedOptions,
   restore?: RestoreRequest,
 ): Promise<NodeWorld> {
-  await checkMemberCertificates(options.cluster?.tls)
+  await checkMemberCertificates(options.cluster?.tls, 'cluster.tls', message =>
+    options.logger.warn({}, message),
+  )
   const world = await openWorld(options, { restore }, (dataDir, io) =>
     openCluster(options, dataDir, io, restore),
   )

@@ -3,9 +3,11 @@
  * Method: certificates that are wrong in one way each; files as editors save them; real members.
  */
 import assert from 'node:assert/strict'
+import { execFile } from 'node:child_process'
 import { X509Certificate } from 'node:crypto'
 import { readdir, rm } from 'node:fs/promises'
 import { after, afterEach, test } from 'node:test'
+import { promisify } from 'node:util'
 import { Metastore } from '../../../src/index.ts'
 import { checkMemberCertificates } from '../../../src/main/certificates/member-check.ts'
 import { pemText } from '../../../src/main/certificates/pem.ts'
@@ -113,6 +115,29 @@ test('taken: one self-signed certificate for all members, and an ended authority
   await assert.doesNotReject(checkMemberCertificates({ key, cert, ca: cert }))
   const ca = authority('old', { days: [-9, -1] }).cert + root.cert
   await assert.doesNotReject(checkMemberCertificates({ ...good, ca }))
+})
+
+test('a start only warns of a foreign signer, since the other members may trust it', async () => {
+  const warnings: string[] = []
+  const start = (tls: TlsOptions): Promise<void> =>
+    checkMemberCertificates(tls, 'tls', message => warnings.push(message))
+  const { key, cert } = issue('one')
+  await start({ key, cert, ca: issue('two').cert })
+  assert.match(warnings.join(), /^tls\.cert is not signed by an authority of tls\.ca/)
+  await assert.rejects(start(tlsBy(root, { days: [-9, -1] })), /ended on/)
+})
+
+test('the check ends in a host that has faked its timers before TLS was loaded', async () => {
+  const module = new URL('../../../src/main/certificates/member-check.js', import.meta.url)
+  const script = `
+    const { mock } = await import('node:test')
+    mock.timers.enable()
+    const { checkMemberCertificates } = await import(${JSON.stringify(module)})
+    await checkMemberCertificates(${JSON.stringify(good)})
+    console.log('ended')`
+  const args = ['--input-type=module', '--eval', script]
+  const { stdout } = await promisify(execFile)(process.execPath, args, { timeout: 60_000 })
+  assert.equal(stdout, 'ended\n')
 })
 
 test('DER is named as that', () => {
