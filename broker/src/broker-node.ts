@@ -93,6 +93,7 @@ export class BrokerNode {
       isRestorable,
       advertised,
       now: state.time.now,
+      movedMs: () => state.time.aheadMs,
       replica: reader?.replica,
     }
     const running = await openParts(store, settings, this.#ends)
