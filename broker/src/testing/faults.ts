@@ -9,13 +9,12 @@
  */
 import { invalid } from '../checks.ts'
 import type { ApiName, RequestOf, ResponseOf } from '../protocol/apis.ts'
-import type { BrokerContext, Request } from '../requests/context.ts'
+import type { BrokerContext, Client, Request } from '../requests/context.ts'
 import { errorAnswer } from '../requests/error-answers.ts'
 import type { Answering, Interceptor } from '../requests/serve.ts'
 import { ActiveFault } from './active-fault.ts'
 import type { CallRunner } from './call-runner.ts'
 import type { CheckedFault } from './fault-arguments.ts'
-import { expectBatchesAgain } from './refused-batches.ts'
 import { traitsOf } from './subjects.ts'
 import type { Fault } from './types.ts'
 
@@ -103,7 +102,7 @@ export class Faults {
     const { broker, request, work, connection } = turn
     const produce = request.name === 'Produce' ? (request.content as RequestOf<'Produce'>) : null
     if (isAfterWork) await work()
-    else if (produce !== null) await expectBatchesAgain(broker, produce)
+    else if (produce !== null) noteRefused(broker, request.client, produce)
     if (produce?.acks !== 0) return answer
     // Like Kafka, tell a producer that wants no answer by closing its connection.
     connection.close()
@@ -121,6 +120,13 @@ export class Faults {
     const answering = isDropped ? undefined : work()
     for (const goOn of line) goOn(isDropped)
     return await answering
+  }
+}
+
+/** The producers' later batches must not overtake these. */
+function noteRefused({ logs }: BrokerContext, client: Client, request: RequestOf<'Produce'>): void {
+  for (const { name, partitionData } of request.topicData) {
+    for (const data of partitionData) logs.refused.note(client.principal, name, data)
   }
 }
 

@@ -47,7 +47,7 @@ test('the batch behind the refused first one of a producer does not overtake it'
     return (await Promise.all(sent)).map(({ errorCode }) => errorCode)
   }
   broker.fault({ error: 'NOT_LEADER_OR_FOLLOWER' })
-  assert.deepEqual(await sendBoth(), [6, 45])
+  assert.deepEqual(await sendBoth(), [6, 6])
   assert.deepEqual(await sendBoth(), [0, 0])
   assert.deepEqual(await valuesOf(broker, 'a'), ['0', '1'])
 })

@@ -20,10 +20,15 @@ export const UNKNOWN_ID: Denial = {
 export const produce: RuleOf<'Produce'> = (access, request) => {
   const { transactionalId: id, acks } = request
   const isTransactional = id !== null && hasTransactionalBatch(request)
-  const answering = access.unless(
-    isTransactional ? access.transactionalId(WRITE, id) : undefined,
-    () => access.inParts('topicData', 'responses', ({ name }) => access.topic(WRITE, name)),
-  )
+  const ofAll = isTransactional ? access.transactionalId(WRITE, id) : undefined
+  const answering = access.inParts('topicData', 'responses', ({ name, partitionData }) => {
+    const denial = ofAll ?? access.topic(WRITE, name)
+    if (denial === undefined) return undefined
+    // The right may be there for the producer's next batch.
+    const { broker, client } = access
+    for (const data of partitionData) broker.logs.refused.note(client.principal, name, data)
+    return denial
+  })
   return acks === 0 ? answering.then(closeIfRefused) : answering
 }
 
