@@ -18,7 +18,9 @@ export class SourceLog implements ReadableLog {
   stable = 0
   readonly aborts: Aborts = new Aborts(() => this.#rows, -1)
   hasHadTransactions = false
-  /** A consumer may bring any offset along from the source, which is ahead. */
+  /** The source had uploaded the offsets below this one when a consumer last asked for them. */
+  uploaded = 0
+  /** A consumer may bring an offset along from the source, which is ahead: see positions.ts. */
   readonly end: number = Number.POSITIVE_INFINITY
   dropped: KafkaError | undefined
   readonly watchers: Set<() => void> = new Set()
@@ -49,6 +51,11 @@ export class SourceLog implements ReadableLog {
   /** A replica knows only extents. */
   get settled(): number {
     return this.committed
+  }
+
+  /** The source has at least the offsets below this one. */
+  get reach(): number {
+    return Math.max(this.committed, this.uploaded)
   }
 
   /** Reads the offsets again. @throws MetastoreError */

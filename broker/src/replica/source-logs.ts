@@ -59,6 +59,11 @@ export class SourceLogs {
     return served.log
   }
 
+  /** SourceLog.reach, without opening the log; 0 if it is not open. */
+  reachOf(topicId: string, partition: number): number {
+    return this.#served.get(`${topicId}/${partition}`)?.log.reach ?? 0
+  }
+
   #begin(key: string, topicId: string, partition: number): Served {
     const { replica, store, nodeId } = this.#parts
     const shard = store.shardOf({ topicId, partition })

@@ -3,7 +3,7 @@
  *
  * Invariants
  *  1. Only what the source has committed and shipped is served. A restore of it keeps all of that.
- *  2. An offset beyond the end of a partition is not out of range (source-log.ts).
+ *  2. An offset that the source may have is not out of range (positions.ts).
  *  3. The ends of partitions never go back, also when leadership moves (source-logs.ts).
  */
 
@@ -19,6 +19,7 @@ import type { ServedSource } from '../requests/context.ts'
 import type { TopicRegistry } from '../topics/registry.ts'
 import { Copy, type Owner } from '../topics/registry-copy.ts'
 import { REGISTRY_PARTITION, REGISTRY_ROWS, VERSION_KEY, versionRow } from '../topics/rows.ts'
+import { Positions } from './positions.ts'
 import { SourceLogs } from './source-logs.ts'
 import { aboutSource } from './source-options.ts'
 
@@ -37,6 +38,7 @@ export class Source implements ServedSource {
   readonly store: ReadReplica
   readonly extents: ExtentReader
   readonly backlogs: BacklogReader
+  readonly positions: Positions
   readonly readOnlyReason: string
   readonly #parts: SourceParts
   readonly #pieces: PieceCache
@@ -57,7 +59,9 @@ export class Source implements ServedSource {
     )
     this.extents = new ExtentReader(this.#pieces, logger)
     this.backlogs = new BacklogReader(this.#pieces, this.extents)
-    this.#logs = new SourceLogs({ ...parts, refresh: () => this.refresh() })
+    const refresh = (): Promise<void> => this.refresh()
+    this.#logs = new SourceLogs({ ...parts, refresh })
+    this.positions = new Positions({ replica, logs: this.#logs, logger, refresh })
     this.#refreshing = new Loop({
       work: () => this.#refresh(),
       intervalMs: parts.refreshIntervalMs,

@@ -11,7 +11,7 @@ import type { RequestRoom } from '../network/request-room.ts'
 import type { CheckedOptions } from '../options.ts'
 import type { ApiName, RequestOf, ResponseOf } from '../protocol/apis.ts'
 import type { ProducerIds } from '../topics/producer-ids.ts'
-import type { TopicRegistry } from '../topics/registry.ts'
+import type { Topic, TopicRegistry } from '../topics/registry.ts'
 import type { TransactionCoordinator } from '../transactions/coordinator.ts'
 import type { RefusalLog } from './refusal-log.ts'
 
@@ -52,10 +52,30 @@ export interface BrokerSource {
   readonly closed: Promise<MetastoreError | undefined>
 }
 
+/** One partition of a fetch. */
+export interface Position {
+  readonly topic: Topic | undefined
+  readonly wanted: { readonly partition: number; readonly fetchOffset: number }
+  /** undefined: it was not read. */
+  readonly log: ReadableLog | undefined
+  readonly records: readonly Uint8Array[]
+  errorCode: number
+  errorMessage: string | null
+}
+
+/** A read replica's steps around the reading of a fetch. */
+export interface PositionChecks {
+  /** Before it: gives OFFSET_OUT_OF_RANGE to the positions that the source does not have. */
+  judge(client: Client, positions: readonly Position[]): Promise<void>
+  /** After it: remembers where the client will go on. */
+  noteStops(client: Client, positions: readonly Position[]): void
+}
+
 /** The source of a read replica, as its handlers need it. */
 export interface ServedSource extends BrokerSource, Pick<Logs, 'extents' | 'backlogs'> {
   /** The source's metadata. */
   readonly store: ReadReplica
+  readonly positions: PositionChecks
   /** The error message for a client that tries to write. */
   readonly readOnlyReason: string
   /** @throws KafkaError NOT_LEADER_OR_FOLLOWER; MetastoreError when the bucket cannot be read */

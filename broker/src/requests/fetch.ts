@@ -73,7 +73,10 @@ export const fetch: Handler<'Fetch'> = async (broker, request, client) => {
   const unknown = hasIds ? ERROR.UNKNOWN_TOPIC_ID : ERROR.UNKNOWN_TOPIC_OR_PARTITION
   for (const reading of readings) if (reading.topic === undefined) reading.errorCode = unknown
 
+  const positions = broker.source?.positions
+  if (positions !== undefined) await positions.judge(client, readings)
   await readUntilEnough(broker, readings, request, client)
+  positions?.noteStops(client, readings)
   if (readings.some(isOutOfRange)) await confirmOutOfRange(broker, readings)
   for (const reading of readings) {
     if (reading.sizeBytes > 0) count(broker.counts, reading)
@@ -121,7 +124,7 @@ async function readUntilEnough(
       const isEnough = sizeBytes >= Math.min(request.minBytes, maxBytes)
       const mustGoOn = sizeBytes === 0 && changed.some(one => one.mustReadAgain)
       // A fetch that has waited once makes room for the requests that wait for its memory.
-      const mustYield = watch !== undefined && client.room?.requestBudget?.isAwaited
+      const mustYield = watch !== undefined && client.room?.isInTheWay
       if (!mustGoOn && (isEnough || isFinal || waitMs <= 0 || client.isClosed || mustYield)) return
       watch ??= new LogWatch()
       for (const reading of changed) {

@@ -3,11 +3,19 @@ import type { Metastore, Partition } from 'waymark'
 import { REGISTRY_PARTITION } from './rows.ts'
 
 /** The lowest partition of the registry's topic id that belongs to the shard. */
-export function homeOf(store: Metastore, shard: number): Partition {
+export function homePlaceOf(
+  store: Pick<Metastore, 'shardCount' | 'route'>,
+  shard: number,
+): { topicId: string; partition: number } {
   if (!(shard >= 0 && shard < store.shardCount)) throw new RangeError(`there is no shard ${shard}`)
   const { topicId } = REGISTRY_PARTITION
   let partition = 0
-  while (store.shardOf({ topicId, partition }) !== shard) partition++
+  while (store.route({ topicId, partition }).shard !== shard) partition++
+  return { topicId, partition }
+}
+
+export function homeOf(store: Metastore, shard: number): Partition {
+  const { topicId, partition } = homePlaceOf(store, shard)
   return store.partition(topicId, partition)
 }
 

@@ -1,0 +1,152 @@
+/**
+ * Tells which positions of consumers are out of range. A position beyond the replica's end may come
+ * from the source, which is ahead, or from an earlier topic of the same name.
+ *
+ * Invariants
+ *  1. A position beyond the end is out of range only if the bucket, read after the fetch came, has
+ *     no record before it that the source can have acknowledged. In doubt the fetch waits.
+ *  2. A connection that goes on in a new topic where it has stopped in the old one is out of range
+ *     once. The source would have told it so before the new topic grew beyond that offset.
+ */
+import type { Logger, ReadReplica } from 'waymark'
+import { clock } from 'waymark/internal'
+import { waitUntil } from '../ending.ts'
+import { offsetAfter } from '../log/stored-batches.ts'
+import { ERROR, KafkaError } from '../protocol/errors.ts'
+import type { Client, Position, PositionChecks } from '../requests/context.ts'
+import type { Topic } from '../topics/registry.ts'
+import type { SourceLogs } from './source-logs.ts'
+import { UploadedEnds } from './uploaded-ends.ts'
+
+/** A slow bucket holds up the other partitions of a fetch for so long. */
+const LOOK_MS = 5000
+/** A source uploads the acknowledged records of a log-acknowledged topic within this time. */
+const SETTLE_MS = 5000
+/** After a look has failed, there is none for so long: each fetch would repeat it. */
+const PAUSE_MS = 2000
+/** The limits of the two tables. A full one is emptied, and the next fetches fill it again. */
+const STOPS_MAX = 50_000
+const DOUBTS_MAX = 10_000
+
+/** Where a connection has stopped in a partition. Its client may have dropped the last answer. */
+interface Stop {
+  topicId: string
+  asked: number
+  next: number
+}
+
+/** A position was beyond all uploads of a log-acknowledged partition. */
+interface Doubt {
+  /** The time for the next look, by clock.monotonicMs(). */
+  readonly dueAt: number
+  readonly reach: number
+}
+
+interface PositionsParts {
+  readonly replica: ReadReplica
+  readonly logs: SourceLogs
+  readonly logger: Logger
+  /** Resolves after a refresh that began after the call. */
+  readonly refresh: () => Promise<void>
+}
+
+export class Positions implements PositionChecks {
+  readonly #parts: PositionsParts
+  readonly #uploads: UploadedEnds
+  /** By connection, topic name and partition. */
+  readonly #stops = new Map<string, Stop>()
+  /** By topic id, partition and offset. */
+  readonly #doubts = new Map<string, Doubt>()
+  #pausedUntil = 0
+
+  constructor(parts: PositionsParts) {
+    this.#parts = parts
+    this.#uploads = new UploadedEnds(parts.replica)
+  }
+
+  async judge(client: Client, positions: readonly Position[]): Promise<void> {
+    const looks: Promise<void>[] = []
+    const beyond: Position[] = []
+    for (const position of positions) {
+      const { topic, wanted } = position
+      if (topic === undefined || wanted.fetchOffset <= 0) continue
+      if (wanted.partition < 0 || wanted.partition >= topic.partitions) continue
+      if (this.#isOfEarlierTopic(client, topic, wanted)) refuse(position, 'the topic was made again')
+      else if (wanted.fetchOffset > this.#parts.logs.reachOf(topic.topicId, wanted.partition)) {
+        const look = this.#isBeyondSource(topic, wanted).then(
+          isBeyond => void (isBeyond && beyond.push(position)),
+          error => this.#onUnknown(error),
+        )
+        looks.push(look)
+      }
+    }
+    if (looks.length > 0) {
+      await waitUntil(clock.monotonicMs() + LOOK_MS, Promise.all(looks).then(ignore))
+    }
+    for (const position of beyond) refuse(position, 'the source ends before it')
+  }
+
+  noteStops(client: Client, positions: readonly Position[]): void {
+    for (const { topic, wanted, log, records } of positions) {
+      if (topic === undefined || log === undefined) continue
+      const key = stopKey(client, topic, wanted.partition)
+      const last = records.at(-1) as Buffer | undefined
+      const asked = wanted.fetchOffset
+      if (this.#stops.size >= STOPS_MAX) this.#stops.clear()
+      this.#stops.set(key, {
+        topicId: topic.topicId,
+        asked,
+        next: last ? offsetAfter(last) : asked,
+      })
+    }
+  }
+
+  #isOfEarlierTopic(client: Client, topic: Topic, wanted: Position['wanted']): boolean {
+    const key = stopKey(client, topic, wanted.partition)
+    const stop = this.#stops.get(key)
+    if (stop === undefined || stop.topicId === topic.topicId) return false
+    this.#stops.delete(key)
+    return wanted.fetchOffset === stop.asked || wanted.fetchOffset === stop.next
+  }
+
+  async #isBeyondSource({ topicId, configs }: Topic, wanted: Position['wanted']): Promise<boolean> {
+    const { partition, fetchOffset } = wanted
+    const key = `${topicId}/${partition}/${fetchOffset}`
+    const doubt = this.#doubts.get(key)
+    if (clock.monotonicMs() < Math.max(this.#pausedUntil, doubt?.dueAt ?? 0)) return false
+    const log = await this.#parts.logs.open(topicId, partition)
+    if (fetchOffset > log.reach) await this.#parts.refresh()
+    if (fetchOffset > log.reach) {
+      const uploaded = await this.#uploads.of({ topicId, partition })
+      log.uploaded = Math.max(log.uploaded, uploaded)
+      await log.update()
+    }
+    this.#doubts.delete(key)
+    const { reach, committed, dropped } = log
+    if (dropped !== undefined || fetchOffset <= reach) return false
+    if (!configs.isLogAcknowledged) return true
+    // A source that has stopped in the middle of its writes neither uploads nor ships.
+    if (doubt !== undefined && (reach > doubt.reach || reach === committed)) return true
+    if (this.#doubts.size >= DOUBTS_MAX) this.#doubts.clear()
+    this.#doubts.set(key, { dueAt: clock.monotonicMs() + SETTLE_MS, reach })
+    return false
+  }
+
+  /** The fetch goes on, and meets by itself what concerns its client. The next one looks again. */
+  #onUnknown(err: unknown): void {
+    if (err instanceof KafkaError) return
+    this.#pausedUntil = clock.monotonicMs() + PAUSE_MS
+    this.#parts.logger.debug({ err }, 'cannot tell whether an offset is beyond the source')
+  }
+}
+
+function ignore(): void {}
+
+function stopKey({ host, connectedAt }: Client, { name }: Topic, partition: number): string {
+  return `${connectedAt} ${host} ${name} ${partition}`
+}
+
+function refuse(position: Position, reason: string): void {
+  position.errorCode = ERROR.OFFSET_OUT_OF_RANGE
+  position.errorMessage = `there is no offset ${position.wanted.fetchOffset}: ${reason}`
+}

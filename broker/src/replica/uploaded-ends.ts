@@ -1,0 +1,108 @@
+/**
+ * How far the partitions of the source reach beyond the commits that it has shipped. A record is
+ * uploaded before it is acknowledged, under an id that the bucket knows by then (log/run-ids.ts).
+ * So the footers of a few objects tell what no refresh does.
+ */
+import { MetastoreError, type ReadReplica, type TopicPartition } from 'waymark'
+import { replicaObjectStatesOf } from 'waymark/internal'
+import { decodeFooter } from '../log/object-format.ts'
+import { RUN_KEY, RUN_ROWS, runRow } from '../log/run-ids.ts'
+import { countCommitted } from '../restore/run-objects.ts'
+import { homePlaceOf } from '../topics/home.ts'
+
+/** Objects that are read side by side, each of them whole. */
+const OBJECTS_AT_ONCE = 4
+
+/** By topic id and partition: the offset after its last record. */
+type Ends = ReadonlyMap<string, number>
+
+/** The uploads of one shard of the source. */
+class ShardUploads {
+  readonly #replica: ReadReplica
+  readonly #shard: number
+  /** By object id: those that were not committed at the last look. Objects never change. */
+  #known = new Map<string, Ends>()
+  #running: Promise<unknown> = Promise.resolve()
+  /** The look that has not begun yet. */
+  #due: Promise<Ends[]> | undefined
+
+  constructor(replica: ReadReplica, shard: number) {
+    this.#replica = replica
+    this.#shard = shard
+  }
+
+  /** The objects without a shipped commit, by a look that begins after the call. */
+  look(): Promise<Ends[]> {
+    if (this.#due === undefined) {
+      this.#due = this.#running.then(() => {
+        this.#due = undefined
+        return this.#read()
+      })
+      // The callers get the error; the next look goes on.
+      this.#running = this.#due.catch(() => {})
+    }
+    return this.#due
+  }
+
+  async #read(): Promise<Ends[]> {
+    const [replica, shard] = [this.#replica, this.#shard]
+    const row = await replica.records(RUN_ROWS).get(homePlaceOf(replica, shard), RUN_KEY)
+    if (row === undefined) return []
+    const { objectIds } = runRow.decode(row)
+    const found = new Map<string, Ends>()
+    let at = await countCommitted(replica, shard, objectIds)
+    for (let isOver = false; !isOver && at < objectIds.length; at += OBJECTS_AT_ONCE) {
+      const ids = objectIds.slice(at, at + OBJECTS_AT_ONCE)
+      const states = await replicaObjectStatesOf(replica, shard, ids)
+      // The others were committed and have been deleted, or have expired.
+      const open = ids.filter((_, i) => states[i] === 'used')
+      const read = await Promise.all(open.map(id => this.#known.get(id) ?? this.#endsIn(id)))
+      for (const [i, ends] of read.entries()) {
+        // A run commits in order, so nothing behind a missing object was acknowledged.
+        if (ends === undefined) isOver = true
+        else found.set(open[i], ends)
+      }
+    }
+    this.#known = found
+    return [...found.values()]
+  }
+
+  /** undefined: there is no such object. */
+  async #endsIn(objectId: string): Promise<Ends | undefined> {
+    try {
+      const { buffer, byteOffset, length } = await this.#replica.objects.get(objectId)
+      const extents = decodeFooter(Buffer.from(buffer, byteOffset, length))
+      return new Map(extents.map(one => [keyOf(one.topicPartition), one.lastOffset + 1]))
+    } catch (error) {
+      if (error instanceof MetastoreError && error.code === 'OUT_OF_RANGE') return undefined
+      throw error
+    }
+  }
+}
+
+export class UploadedEnds {
+  readonly #replica: ReadReplica
+  readonly #shards: ShardUploads[] = []
+
+  constructor(replica: ReadReplica) {
+    this.#replica = replica
+  }
+
+  /**
+   * Call it after a refresh, and read the committed end after it. The greater of the two covers all
+   * that the source had uploaded and acknowledged when the refresh began.
+   * @returns 0: the partition has no upload without a shipped commit
+   * @throws MetastoreError when the bucket cannot be read; Error for a damaged object
+   */
+  async of(place: TopicPartition): Promise<number> {
+    const { shard } = this.#replica.route(place)
+    this.#shards[shard] ??= new ShardUploads(this.#replica, shard)
+    const key = keyOf(place)
+    const objects = await this.#shards[shard].look()
+    return objects.reduce((end, ends) => Math.max(end, ends.get(key) ?? 0), 0)
+  }
+}
+
+function keyOf({ topicId, partition }: TopicPartition): string {
+  return `${topicId}/${partition}`
+}

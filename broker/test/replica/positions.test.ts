@@ -1,0 +1,84 @@
+/** Goal: a position beyond a replica's end waits if the source has it, and else is out of range. */
+import assert from 'node:assert/strict'
+import { after, before, test } from 'node:test'
+import { clock } from 'waymark/internal'
+import { WireClient } from '../../bench/wire-client.ts'
+import { ERROR } from '../../src/protocol/errors.ts'
+import { call } from '../cluster/calls.ts'
+import { deleteTopic, type Topic } from '../model/calls.ts'
+import { type Replica, read, Scene } from './scene.ts'
+
+const { OFFSET_OUT_OF_RANGE } = ERROR
+
+let scene: Scene
+let replica: Replica
+before(async () => {
+  scene = await Scene.start()
+  replica = await scene.startReplica()
+})
+after(() => scene[Symbol.asyncDispose]())
+
+async function makeAgain(old: Topic, ...values: string[]): Promise<Topic> {
+  await deleteTopic(scene.source.client, old)
+  const topic = await scene.topic(old.name, ...values)
+  await replica.refresh()
+  return topic
+}
+
+test('the end of the source counts, also before it has shipped its commits', async () => {
+  const topic = await scene.topic('lag', 'a')
+  await replica.refresh()
+  assert.equal(await read(replica, topic, 2), OFFSET_OUT_OF_RANGE)
+  await scene.write(topic, ...'bcdefghijk')
+  assert.deepEqual(await read(replica, topic, 11), [])
+  assert.equal(await read(replica, topic, 12), OFFSET_OUT_OF_RANGE)
+  assert.deepEqual(await read(replica, topic, 2), [])
+  await scene.write(topic, 'l', 'm')
+  await scene.ship()
+  // The replica looks at the bucket by itself.
+  assert.deepEqual(await read(replica, topic, 12), [12])
+})
+
+test('a position in an earlier topic is out of range, also for a new replica', async () => {
+  const topic = await makeAgain(await scene.topic('again', ...'abcde'), 'f')
+  await scene.source.broker.store.collectGarbage()
+  await scene.write(topic, 'g')
+  for (const one of [replica, await scene.startReplica()]) {
+    assert.equal(await read(one, topic, 5), OFFSET_OUT_OF_RANGE)
+    assert.deepEqual(await read(one, topic, 2), [])
+  }
+})
+
+test('a consumer of the earlier topic is sent back, though the new one has its offset', async () => {
+  const old = await scene.topic('longer', 'a')
+  await replica.refresh()
+  assert.deepEqual(await read(replica, old, 0), [0])
+  const topic = await makeAgain(old, 'b', 'c')
+  using client = await WireClient.connect(replica.broker.address)
+  assert.deepEqual(await read({ client }, topic, 1), [1])
+  assert.equal(await read(replica, topic, 1), OFFSET_OUT_OF_RANGE)
+  assert.deepEqual(await read(replica, topic, 1), [1])
+})
+
+test('a log-acknowledged topic has time to upload what it has acknowledged', async t => {
+  const topic = await scene.topic('fast', 'a')
+  await scene.write(topic, 'b')
+  const configs = [{ name: 'waymark.acknowledge', value: 'log' }]
+  const resources = [{ resourceType: 2, resourceName: 'fast', configs }]
+  await call(scene.source.broker.address, 'AlterConfigs', 2, { resources })
+  await scene.ship()
+  await replica.refresh()
+  assert.deepEqual(await read(replica, topic, 9), [])
+  assert.deepEqual(await read(replica, topic, 9), [])
+  const { monotonicMs } = clock
+  t.mock.method(clock, 'monotonicMs', () => monotonicMs() + 5000)
+  assert.equal(await read(replica, topic, 9), OFFSET_OUT_OF_RANGE)
+})
+
+test('while the bucket fails, a position beyond the end waits', async () => {
+  const topic = await scene.topic('failing', 'a')
+  const own = await scene.startReplica()
+  assert.deepEqual(await read(own, topic, 0), [0])
+  scene.view.isFailing = true
+  assert.deepEqual(await read(own, topic, 9), [])
+})
