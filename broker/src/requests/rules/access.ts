@@ -2,6 +2,7 @@
 
 import { CLUSTER_NAME, nameIn, OPERATION, RESOURCE } from '../../acls/codes.ts'
 import type { Rights } from '../../acls/rights.ts'
+import { spellingsOf } from '../../network/identity.ts'
 import { APIS, type ApiName, type RequestOf, type ResponseOf } from '../../protocol/apis.ts'
 import { ERROR, type ErrorCode } from '../../protocol/errors.ts'
 import { complete } from '../../protocol/sketch.ts'
@@ -69,7 +70,7 @@ export class Access<Q, A> {
     const { client } = this
     const errorCode = REFUSED_WITH[type]
     const lack = `lacks ${nameIn(OPERATION, operation)} on the ${nameIn(RESOURCE, type)}`
-    const logged = { errorCode, errorMessage: `${client.principal} ${lack}` }
+    const logged = { errorCode, errorMessage: `${spellingsOf(client.principal)[0]} ${lack}` }
     this.broker.refusals.add(this.#api, client, logged, name)
     // Only the log has the name: the client may have sent a topic's id.
     return { errorCode, errorMessage: `the client ${lack}` }
