@@ -23,8 +23,10 @@ import type { Answering, Interceptor } from './serve.ts'
 /** The first versions whose answers can name a leader with its address. */
 const LEADERS_FROM = { Produce: 10, Fetch: 16 } as const
 const FETCH_IDS_FROM = 13
-/** Outlasts an election: the batch behind a refused first one of a producer could overtake it. */
+/** Outlasts an election. */
 const PRODUCE_REFRESH_MS = 5000
+/** Outlasts a busy registry, whose refusal franz-go passes to its program. That waits for 10 s. */
+const OFFSETS_REFRESH_MS = 7000
 
 interface Outcome {
   errorCode: number
@@ -149,14 +151,18 @@ export class InCluster {
   async #offsetFetch(request: Request, work: Work): Answering {
     const isCurrent = await refreshed(this.#broker)
     const answer = (await work()) as ResponseOf<'OffsetFetch'>
-    if (isCurrent) return answer
-    const lacksOffset = answer.groups
-      .filter(({ errorCode }) => errorCode === ERROR.NONE)
-      .flatMap(({ topics }) => topics)
-      .some(({ partitions }) => partitions.some(({ committedOffset }) => committedOffset < 0))
+    if (isCurrent || !lacksOffset(answer)) return answer
+    if (await refreshed(this.#broker, OFFSETS_REFRESH_MS)) return await work()
     const failure = { errorCode: ERROR.COORDINATOR_LOAD_IN_PROGRESS, errorMessage: NOT_CURRENT }
-    return lacksOffset ? errorAnswer(this.#broker, request, failure) : answer
+    return errorAnswer(this.#broker, request, failure)
   }
+}
+
+function lacksOffset({ groups }: ResponseOf<'OffsetFetch'>): boolean {
+  return groups
+    .filter(({ errorCode }) => errorCode === ERROR.NONE)
+    .flatMap(({ topics }) => topics)
+    .some(({ partitions }) => partitions.some(({ committedOffset }) => committedOffset < 0))
 }
 
 const NOT_CURRENT = 'the topics cannot be read now'
