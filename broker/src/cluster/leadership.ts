@@ -3,7 +3,7 @@
  * while another has long taken over, so it confirms its term before an answer that depends on it.
  */
 import { type Metastore, MetastoreError, type TopicPartition } from 'waymark'
-import { nextTurn } from 'waymark/internal'
+import { nextTurn, usualLeadersOf } from 'waymark/internal'
 import type { ReadableLog } from '../log/readable-log.ts'
 import { orNothing } from '../log/time-search.ts'
 import { ERROR, KafkaError } from '../protocol/errors.ts'
@@ -16,6 +16,8 @@ const CONFIRM_MS = 3000
 export class Leadership {
   /** This node is the whole cluster, and no other can join it: nobody else ever leads or writes. */
   readonly isAlone: boolean
+  /** The member that leads a shard while all are well. */
+  readonly usualLeaderOf: (shard: number) => number
   readonly #store: Metastore
   readonly #nodeId: number
   /** Confirmations that have not begun yet, by shard and term. */
@@ -23,6 +25,7 @@ export class Leadership {
 
   constructor(store: Metastore, nodeId: number) {
     this.isAlone = isAlone(store)
+    this.usualLeaderOf = usualLeadersOf(store)
     this.#store = store
     this.#nodeId = nodeId
   }

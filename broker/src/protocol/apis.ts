@@ -91,6 +91,10 @@ export const APIS = {
     response: consumers.consumerGroupDescribeResponse,
   },
   ElectLeaders: { request: tools.electLeadersRequest, response: tools.electLeadersResponse },
+  AlterPartitionReassignments: {
+    request: tools.alterPartitionReassignmentsRequest,
+    response: tools.alterPartitionReassignmentsResponse,
+  },
   ListPartitionReassignments: {
     request: tools.listPartitionReassignmentsRequest,
     response: tools.listPartitionReassignmentsResponse,

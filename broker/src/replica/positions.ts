@@ -71,7 +71,8 @@ export class Positions implements PositionChecks {
       const { topic, wanted } = position
       if (topic === undefined || wanted.fetchOffset <= 0) continue
       if (wanted.partition < 0 || wanted.partition >= topic.partitions) continue
-      if (this.#isOfEarlierTopic(client, topic, wanted)) refuse(position, 'the topic was made again')
+      if (this.#isOfEarlierTopic(client, topic, wanted))
+        refuse(position, 'the topic was made again')
       else if (wanted.fetchOffset > this.#parts.logs.reachOf(topic.topicId, wanted.partition)) {
         const look = this.#isBeyondSource(topic, wanted).then(
           isBeyond => void (isBeyond && beyond.push(position)),

@@ -15,6 +15,7 @@ const WRITES: ReadonlySet<ApiName> = new Set<ApiName>([
   'CreateTopics',
   'DeleteTopics',
   'CreatePartitions',
+  'AlterPartitionReassignments',
   'DeleteRecords',
   'AlterConfigs',
   'IncrementalAlterConfigs',

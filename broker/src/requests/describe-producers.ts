@@ -1,4 +1,4 @@
-/** DescribeProducers: the idempotent producers of partitions, from their rows. */
+/** DescribeProducers: the producers of partitions, from their rows. Tools ask any replica. */
 import { inParallel } from 'waymark/internal'
 import { rowsIn } from '../log/local-rows.ts'
 import { NO_NUMBER } from '../log/markers.ts'
@@ -7,7 +7,7 @@ import type { ResponseOf } from '../protocol/apis.ts'
 import { ERROR, KafkaError } from '../protocol/errors.ts'
 import { checkName } from '../topics/topic-checks.ts'
 import type { BrokerContext, Handler } from './context.ts'
-import { openForReading, refusalOf } from './partitions.ts'
+import { idOf, refusalOf } from './partitions.ts'
 
 /** The limit of one answer. */
 const PRODUCERS_MAX = 100_000
@@ -43,7 +43,7 @@ async function producersOf(
   room: { producers: number },
 ): Promise<ActiveProducer[]> {
   checkName(name)
-  const { topicId } = (await openForReading(broker, broker.topics.get(name), partition, -1)).handle
+  const topicId = idOf(broker, broker.topics.get(name), partition)
   const rows = rowsIn(broker.source?.store ?? broker.store, { topicId, partition }, PRODUCER_ROWS)
   const producers: ActiveProducer[] = []
   for await (const { key, value } of rows.scan()) {

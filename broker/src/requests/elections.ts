@@ -1,7 +1,4 @@
-/**
- * ElectLeaders and ListPartitionReassignments. The metastore elects the leaders of its shards by
- * itself, and no partition has replicas to move: both requests only tell how things stand.
- */
+/** ElectLeaders. The metastore elects leaders by itself, so it only tells how things stand. */
 import { shardsOfTopic } from 'waymark/internal'
 import type { ResponseOf } from '../protocol/apis.ts'
 import { ERROR } from '../protocol/errors.ts'
@@ -61,10 +58,3 @@ function leaderless({ store }: BrokerContext, topic: Topic, outcome: Refusal): T
   )
   return { topic: topic.name, partitionResult }
 }
-
-export const listPartitionReassignments: Handler<'ListPartitionReassignments'> = async () => ({
-  throttleTimeMs: 0,
-  errorCode: ERROR.NONE,
-  errorMessage: null,
-  topics: [],
-})

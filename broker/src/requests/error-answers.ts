@@ -153,6 +153,10 @@ const REFUSALS: { readonly [N in ApiName]: Refuse<N> } = {
       partitionResult: partitions.map(partitionId => ({ partitionId, ...failure })),
     })),
   }),
+  AlterPartitionReassignments: ({ topics }, failure) => ({
+    ...failure,
+    responses: inEachPartition(topics, failure),
+  }),
   ListPartitionReassignments: (_, failure) => failure,
   DescribeClientQuotas: (_, failure) => failure,
   DescribeTopicPartitions: ({ topics }, failure, _, broker) => ({

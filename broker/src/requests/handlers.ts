@@ -7,7 +7,7 @@ import { consumerGroupDescribe, consumerGroupHeartbeat } from './consumer-groups
 import type { Handler } from './context.ts'
 import { deleteRecords } from './delete-records.ts'
 import { describeProducers } from './describe-producers.ts'
-import { electLeaders, listPartitionReassignments } from './elections.ts'
+import { electLeaders } from './elections.ts'
 import { fetch } from './fetch.ts'
 import { findCoordinator } from './find-coordinator.ts'
 import { deleteGroups, describeGroups, listGroups } from './group-admin.ts'
@@ -20,12 +20,14 @@ import {
   offsetFetch,
   syncGroup,
 } from './groups.ts'
-import { describeCluster, describeLogDirs, metadata } from './metadata.ts'
+import { describeLogDirs } from './log-dirs.ts'
+import { describeCluster, metadata } from './metadata.ts'
 import { listOffsets, offsetForLeaderEpoch } from './offsets.ts'
 import { FETCH_VERSION_MIN, refuseOldFetch } from './old-fetch.ts'
 import { produce } from './produce.ts'
 import { initProducerId } from './producer-ids.ts'
 import { describeClientQuotas } from './quotas.ts'
+import { alterPartitionReassignments, listPartitionReassignments } from './reassignments.ts'
 import { describeTopicPartitions } from './topic-pages.ts'
 import { createPartitions, createTopics, deleteTopics } from './topics.ts'
 import {
@@ -83,6 +85,7 @@ export const HANDLERS: { readonly [N in ApiName]: Handler<N> } = {
   ConsumerGroupDescribe: consumerGroupDescribe,
   DescribeProducers: describeProducers,
   ElectLeaders: electLeaders,
+  AlterPartitionReassignments: alterPartitionReassignments,
   ListPartitionReassignments: listPartitionReassignments,
   DescribeClientQuotas: describeClientQuotas,
   DescribeTopicPartitions: describeTopicPartitions,

@@ -1,11 +1,10 @@
-/** Metadata, DescribeCluster and DescribeLogDirs: who leads which partition, and its size. */
-import { type Metastore, MetastoreError, type TopicPartition } from 'waymark'
+/** Metadata and DescribeCluster: the brokers, and who leads which partition. */
 import { shardsOfTopic } from 'waymark/internal'
 import { type BrokerAddress, brokersOf } from '../cluster/brokers.ts'
+import { Replicas } from '../cluster/replicas.ts'
 import type { RequestOf, ResponseOf } from '../protocol/apis.ts'
 import { ERROR, type ErrorCode, KafkaError } from '../protocol/errors.ts'
 import { NO_UUID } from '../protocol/schema.ts'
-import { replicasOf } from '../topics/assignments.ts'
 import { checkName, type Topic } from '../topics/registry.ts'
 import type { BrokerContext, Handler } from './context.ts'
 import { refreshed } from './current-topics.ts'
@@ -47,12 +46,13 @@ export const metadata: Handler<'Metadata'> = async (broker, request, client) => 
   client.room?.keepAnswer(Math.max(client.room.answerBytes, count * PARTITION_BYTES))
   const isCurrent = await refreshed(broker)
   const brokers = brokersOf(broker, client.listener)
+  const view = viewOf(broker, brokers)
   const topicAuthorizedOperations = request.includeTopicAuthorizedOperations
     ? TOPIC_OPERATIONS
     : NOT_ASKED
   const describe = (topic: Topic): TopicAnswer => {
     const { name, topicId } = topic
-    const partitions = partitionsOf(broker, topic, brokers)
+    const partitions = partitionsOf(broker, topic, view)
     const none = { errorCode: ERROR.NONE, isInternal: false, topicAuthorizedOperations }
     return { ...none, name, topicId, partitions }
   }
@@ -121,29 +121,44 @@ async function find(
   }
 }
 
+/** The brokers, as all topics of one answer show them. */
+interface BrokersView {
+  readonly replicas: Replicas
+  /** The ids of the brokers that the answer has. */
+  readonly listed: readonly number[]
+  /** Those that are up. A broker without a majority also lists the ones that it does not reach. */
+  readonly online: readonly number[]
+}
+
+export function viewOf(broker: BrokerContext, brokers: readonly BrokerAddress[]): BrokersView {
+  const listed = brokers.map(({ nodeId }) => nodeId)
+  const connected = broker.store.members().filter(({ isConnected }) => isConnected)
+  const online = connected.map(({ nodeId }) => nodeId).filter(id => listed.includes(id))
+  return { replicas: new Replicas(broker), listed, online }
+}
+
 /** The partitions of a topic from `from` on, without `to`. */
 export function partitionsOf(
   broker: BrokerContext,
   topic: Topic,
-  brokers: readonly BrokerAddress[],
+  { replicas, listed, online }: BrokersView,
   from = 0,
   to: number = topic.partitions,
 ): PartitionAnswer[] {
   const { store } = broker
-  const all = brokers.map(({ nodeId }) => nodeId)
   const hasEpochs = showsEpochs(broker, topic)
   const describe = (shard: number, partitionIndex: number): PartitionAnswer => {
     const leader = store.leaderOf(shard)
-    const isKnown = leader !== undefined && all.includes(leader.nodeId)
-    const replicas = replicasOf(topic, partitionIndex, isKnown ? leader.nodeId : undefined, all)
+    const isKnown = leader !== undefined && listed.includes(leader.nodeId)
+    const replicaNodes = replicas.of(topic, partitionIndex, shard)
     return {
       errorCode: isKnown ? ERROR.NONE : ERROR.LEADER_NOT_AVAILABLE,
       partitionIndex,
       leaderId: isKnown ? leader.nodeId : -1,
       leaderEpoch: isKnown && hasEpochs ? leader.term : -1,
-      replicaNodes: replicas,
-      isrNodes: replicas,
-      offlineReplicas: [],
+      replicaNodes,
+      isrNodes: replicaNodes.filter(id => online.includes(id)),
+      offlineReplicas: replicaNodes.filter(id => !online.includes(id)),
     }
   }
   const shards = shardsOfTopic(topic.topicId, to, store.shardCount, from)
@@ -199,48 +214,5 @@ function refusedEndpoint(type: number): ResponseOf<'DescribeCluster'> {
     controllerId: -1,
     brokers: [],
     clusterAuthorizedOperations: NOT_ASKED,
-  }
-}
-
-// ---------------------------------------------------------------- DescribeLogDirs
-
-/** The bucket is shown as one directory, which has the partitions that this broker leads. */
-const LOG_DIR = 'bucket'
-
-export const describeLogDirs: Handler<'DescribeLogDirs'> = async (
-  { topics, logs, store, source },
-  request,
-) => {
-  const asked =
-    request.topics === null
-      ? undefined
-      : new Map(request.topics.map(({ topic, partitions }) => [topic, new Set(partitions)]))
-  const found = []
-  for (const { name, topicId, partitions: count } of topics.all()) {
-    if (asked !== undefined && !asked.has(name)) continue
-    const wanted = Array.from({ length: count }, (_, partition) => partition).filter(
-      partition => asked?.get(name)?.has(partition) !== false && logs.leads(topicId, partition),
-    )
-    const partitions = await inSlices(wanted, async partition => {
-      const partitionSize = await sizeOf(source?.store ?? store, { topicId, partition })
-      return { partitionIndex: partition, partitionSize, offsetLag: 0, isFutureKey: false }
-    })
-    if (partitions.length > 0) found.push({ name, partitions })
-  }
-  const unknown = { totalBytes: -1, usableBytes: -1 }
-  const result = { errorCode: ERROR.NONE, logDir: LOG_DIR, topics: found, ...unknown }
-  return { throttleTimeMs: 0, errorCode: ERROR.NONE, results: [result] }
-}
-
-/** -1: the metastore does not tell now. */
-async function sizeOf(
-  store: Pick<Metastore, 'getSize'>,
-  partition: TopicPartition,
-): Promise<number> {
-  try {
-    return (await store.getSize(partition)).sizeBytes
-  } catch (error) {
-    if (!(error instanceof MetastoreError)) throw error
-    return error.code === 'MISSING_PARTITION' ? 0 : -1
   }
 }

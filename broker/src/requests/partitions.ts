@@ -60,7 +60,11 @@ export function openForReading(
 }
 
 /** @throws KafkaError UNKNOWN_TOPIC_OR_PARTITION */
-function idOf({ topics }: BrokerContext, topic: Topic | undefined, partition: number): string {
+export function idOf(
+  { topics }: BrokerContext,
+  topic: Topic | undefined,
+  partition: number,
+): string {
   // The topic of a waiting fetch may have been deleted.
   const isKnown = topic !== undefined && topics.byId(topic.topicId) !== undefined
   if (isKnown && partition >= 0 && partition < topic.partitions) return topic.topicId

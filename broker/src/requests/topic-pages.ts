@@ -6,7 +6,7 @@ import { NO_UUID } from '../protocol/schema.ts'
 import { isTopicName } from '../topics/topic-checks.ts'
 import type { BrokerContext, Client } from './context.ts'
 import { refreshed } from './current-topics.ts'
-import { NOT_ASKED, PARTITION_BYTES, partitionsOf, TOPIC_OPERATIONS } from './metadata.ts'
+import { NOT_ASKED, PARTITION_BYTES, partitionsOf, TOPIC_OPERATIONS, viewOf } from './metadata.ts'
 
 type Request = RequestOf<'DescribeTopicPartitions'>
 type Page = ResponseOf<'DescribeTopicPartitions'>
@@ -65,7 +65,7 @@ function pageOf(
   limit: number,
   isCurrent: boolean,
 ): Page {
-  const brokers = brokersOf(broker, listener)
+  const view = viewOf(broker, brokersOf(broker, listener))
   const unknown = isCurrent ? ERROR.UNKNOWN_TOPIC_OR_PARTITION : ERROR.LEADER_NOT_AVAILABLE
   const page: Page = { throttleTimeMs: 0, topics: [], nextCursor: null }
   let room = limit
@@ -79,7 +79,7 @@ function pageOf(
     }
     const from = name === cursor.topicName ? cursor.partitionIndex : 0
     const to = Math.min(topic.partitions, from + room)
-    const partitions = partitionsOf(broker, topic, brokers, from, to).map(partition => ({
+    const partitions = partitionsOf(broker, topic, view, from, to).map(partition => ({
       ...partition,
       ...ALWAYS,
     }))

@@ -1,5 +1,5 @@
 /** CreateTopics, DeleteTopics and CreatePartitions. Any broker takes them. */
-import { brokersOf } from '../cluster/brokers.ts'
+import { Replicas } from '../cluster/replicas.ts'
 import type { RequestOf, ResponseOf } from '../protocol/apis.ts'
 import { ERROR, KafkaError } from '../protocol/errors.ts'
 import { NO_UUID } from '../protocol/schema.ts'
@@ -65,7 +65,7 @@ function settingsOf(broker: BrokerContext, wanted: NewTopic): TopicSettings {
     const message = 'the assignments must have the partitions from 0 on, each once'
     throw new KafkaError(ERROR.INVALID_REPLICA_ASSIGNMENT, message)
   }
-  const replicas = checkAssignments(broker, assignments)
+  const replicas = checkAssignments(new Replicas(broker), assignments)
   const inOrder = assignments.toSorted((a, b) => a.partitionIndex - b.partitionIndex)
   return {
     ...{ partitions: assignments.length, replicationFactor: replicas, configs },
@@ -74,15 +74,14 @@ function settingsOf(broker: BrokerContext, wanted: NewTopic): TopicSettings {
 }
 
 /**
+ * @param shown ids that the topic has as replicas already
  * @returns the number of brokers that each partition has
  * @throws KafkaError INVALID_REPLICA_ASSIGNMENT
  */
-function checkAssignments(broker: BrokerContext, assignments: Assignments): number {
-  const known = new Set(brokersOf(broker).map(({ nodeId }) => nodeId))
+function checkAssignments(replicas: Replicas, assignments: Assignments, shown?: number[]): number {
   const count = assignments[0]?.brokerIds.length ?? 0
   for (const { brokerIds } of assignments) {
-    const isValid = brokerIds.length === count && count > 0 && new Set(brokerIds).size === count
-    if (isValid && brokerIds.every(id => known.has(id))) continue
+    if (brokerIds.length === count && replicas.canAssign(brokerIds, shown)) continue
     const message = 'each partition must be assigned to the same number of different known brokers'
     throw new KafkaError(ERROR.INVALID_REPLICA_ASSIGNMENT, message)
   }
@@ -98,8 +97,8 @@ export const createPartitions: Handler<'CreatePartitions'> = async (broker, requ
     const { name, count, assignments } = wanted
     const result = await attempt(async () => {
       repeated.check(wanted)
-      const added = count - (broker.topics.get(name)?.partitions ?? count)
-      if (assignments !== null && added > 0) checkAdded(broker, assignments, added)
+      const topic = broker.topics.get(name)
+      if (topic !== undefined && assignments !== null) checkAdded(broker, topic, assignments, count)
       const assigned = assignments?.map(({ brokerIds }) => brokerIds)
       await broker.topics.grow(name, count, validateOnly, assigned)
     })
@@ -109,8 +108,17 @@ export const createPartitions: Handler<'CreatePartitions'> = async (broker, requ
 }
 
 /** @throws KafkaError INVALID_REPLICA_ASSIGNMENT */
-function checkAdded(broker: BrokerContext, assignments: Assignments, added: number): void {
-  checkAssignments(broker, assignments)
+function checkAdded(
+  broker: BrokerContext,
+  topic: Topic,
+  assignments: Assignments,
+  count: number,
+): void {
+  const added = count - topic.partitions
+  if (added <= 0) return
+  const replicas = new Replicas(broker)
+  const shard = broker.store.shardOf({ topicId: topic.topicId, partition: 0 })
+  checkAssignments(replicas, assignments, replicas.of(topic, 0, shard))
   if (assignments.length === added) return
   const message = `there are ${assignments.length} assignments for ${added} new partitions`
   throw new KafkaError(ERROR.INVALID_REPLICA_ASSIGNMENT, message)

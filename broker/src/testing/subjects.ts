@@ -82,6 +82,7 @@ export const SUBJECTS: { readonly [N in ApiName]: Subjects<RequestOf<N>> } = {
   ElectLeaders: {
     topic: ({ topicPartitions }) => (topicPartitions ?? []).map(({ topic }) => ({ name: topic })),
   },
+  AlterPartitionReassignments: OF_TOPICS,
   ListPartitionReassignments: OF_TOPICS,
   DescribeClientQuotas: {},
   DescribeTopicPartitions: OF_TOPICS,

@@ -1,4 +1,5 @@
 /** The brokers that clients assign to partitions. Metadata shows them; they choose no leader. */
+import { ERROR, KafkaError } from '../protocol/errors.ts'
 import type { Assignments, Topic } from './registry-copy.ts'
 
 /** Assignments beyond so many replicas of a topic are not kept: its row must stay small. */
@@ -13,21 +14,33 @@ export function withAssignments(
   if (added === undefined) return topic
   const before = Array.from({ length: first }, (_, i) => topic.assignments?.[i] ?? [])
   const assignments = [...before, ...added]
-  return assignments.flat().length > ASSIGNED_MAX ? topic : { ...topic, assignments }
+  return fits(assignments) ? { ...topic, assignments } : topic
 }
 
 /**
- * The data is in the bucket, so any broker can be named as a replica. The assigned ones come first,
- * and the leader is always among them.
+ * The topic after a reassignment. When all partitions have the same number of replicas, that is its
+ * factor. Of too many replicas only their number is kept.
+ * @param lists the new replicas, by partition
+ * @throws KafkaError POLICY_VIOLATION when not even the numbers can be kept
  */
-export function replicasOf(
-  { assignments, replicationFactor }: Topic,
-  partition: number,
-  leader: number | undefined,
-  all: readonly number[],
-): number[] {
-  const assigned = assignments?.[partition]?.filter(nodeId => all.includes(nodeId)) ?? []
-  const first = assigned.slice(0, replicationFactor)
-  if (leader !== undefined && !first.includes(leader)) first.unshift(leader)
-  return [...first, ...all.filter(nodeId => !first.includes(nodeId))].slice(0, replicationFactor)
+export function reassigned(topic: Topic, lists: ReadonlyMap<number, number[]>): Topic {
+  const all = Array.from(
+    { length: topic.partitions },
+    (_, i) => lists.get(i) ?? topic.assignments?.[i] ?? [],
+  )
+  const counts = new Set(all.map(({ length }) => length || topic.replicationFactor))
+  const [replicationFactor] = counts.size === 1 ? counts : [topic.replicationFactor]
+  const kept = fits(all) ? all : all.map(ids => (ids.length === replicationFactor ? [] : ids))
+  if (!fits(kept)) {
+    const message =
+      `at most ${ASSIGNED_MAX} replicas may be in partitions that differ from their topic's ` +
+      'factor: change all partitions in one request'
+    throw new KafkaError(ERROR.POLICY_VIOLATION, message)
+  }
+  const end = kept.findLastIndex(ids => ids.length > 0) + 1
+  return { ...topic, replicationFactor, assignments: end === 0 ? undefined : kept.slice(0, end) }
+}
+
+function fits(assignments: Assignments): boolean {
+  return assignments.reduce((sum, { length }) => sum + length, 0) <= ASSIGNED_MAX
 }

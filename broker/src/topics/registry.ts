@@ -5,7 +5,7 @@
 import { type Metastore, MetastoreError } from 'waymark'
 import { clock } from 'waymark/internal'
 import { ERROR, KafkaError } from '../protocol/errors.ts'
-import { withAssignments } from './assignments.ts'
+import { reassigned, withAssignments } from './assignments.ts'
 import { BROKER_CONFIGS, type BrokerConfigs } from './broker-configs.ts'
 import { checkConfigs, TOPIC_CONFIGS } from './configs.ts'
 import { FormatLevel } from './format-level.ts'
@@ -269,6 +269,18 @@ export class TopicRegistry {
         throw new KafkaError(ERROR.INVALID_PARTITIONS, message)
       }
       return withAssignments({ ...topic, partitions }, topic.partitions, added)
+    })
+  }
+
+  /**
+   * @param listsOf gives new replicas by partition. It may be called several times
+   * @throws KafkaError UNKNOWN_TOPIC_OR_PARTITION, POLICY_VIOLATION
+   */
+  async reassign(name: string, listsOf: (topic: Topic) => Map<number, number[]>): Promise<void> {
+    await this.#change(false, () => {
+      const topic = this.#expect(name)
+      const lists = listsOf(topic)
+      return lists.size === 0 ? [] : rowOf(reassigned(topic, lists), TOPIC_STATE.ALIVE)
     })
   }
 

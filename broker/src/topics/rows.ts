@@ -88,7 +88,7 @@ const topicFields = {
   configs,
   /** Milliseconds since 1970. Topics of earlier releases lack it. */
   createdAt: tagged(0, int64),
-  /** By partition: the brokers that a client has assigned to it. */
+  /** By partition: the brokers that a client has assigned to it. They may end early. */
   assignments: tagged(1, array(array(int32))),
 }
 export type TopicRow = StructOf<typeof topicFields>

@@ -315,6 +315,14 @@ export const CASES: { readonly [N in ApiName]: readonly Case<N>[] } = {
       request: ({ topic }) => ({ topicPartitions: [{ topic, partitions: [0] }] }),
     },
   ],
+  AlterPartitionReassignments: [
+    {
+      needs: [['ALTER', 'cluster']],
+      request: ({ topic: name }) => ({
+        topics: [{ name, partitions: [{ partitionIndex: 0, replicas: [1] }] }],
+      }),
+    },
+  ],
   ListPartitionReassignments: [{ needs: [['DESCRIBE', 'cluster']], request: () => ({}) }],
   DescribeClientQuotas: [{ needs: [['DESCRIBE_CONFIGS', 'cluster']], request: () => ({}) }],
   DescribeTopicPartitions: [

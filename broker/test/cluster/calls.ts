@@ -1,5 +1,6 @@
 /** What the tests of clusters ask one of the brokers, each over a connection of its own. */
-import { withClient } from '../../bench/wire-client.ts'
+import assert from 'node:assert/strict'
+import { until, withClient } from '../../bench/wire-client.ts'
 import type { BrokerCluster } from '../../src/index.ts'
 import { APIS, type ApiName, type RequestOf, type ResponseOf } from '../../src/protocol/apis.ts'
 import { complete, type Sketch } from '../../src/protocol/sketch.ts'
@@ -23,6 +24,40 @@ export function call<N extends ApiName>(
 
 export function create(address: string, name: string, partitions = 1): Promise<Topic> {
   return withClient(address, client => createTopic(client, name, partitions))
+}
+
+export async function createWith(
+  address: string,
+  name: string,
+  numPartitions: number,
+  replicationFactor: number,
+): Promise<Topic> {
+  const topics = [{ name, numPartitions, replicationFactor }]
+  const [{ errorCode, topicId }] = (await call(address, 'CreateTopics', 7, { topics })).topics
+  assert.equal(errorCode, 0)
+  return { name, topicId }
+}
+
+export async function partitionsAt(
+  address: string,
+  name: string,
+): Promise<ResponseOf<'Metadata'>['topics'][number]['partitions']> {
+  return (await call(address, 'Metadata', 9, { topics: [{ name }] })).topics[0].partitions
+}
+
+/** @param lists by partition; undefined: it is left out @returns the error codes */
+export async function reassign(
+  address: string,
+  name: string,
+  lists: readonly (number[] | null | undefined)[],
+  allowReplicationFactorChange = true,
+): Promise<number[]> {
+  const partitions = lists.flatMap((replicas, partitionIndex) =>
+    replicas === undefined ? [] : [{ partitionIndex, replicas }],
+  )
+  const request = { allowReplicationFactorChange, topics: [{ name, partitions }] }
+  const { responses } = await call(address, 'AlterPartitionReassignments', 1, request)
+  return responses[0].partitions.map(({ errorCode }) => errorCode)
 }
 
 export async function leaderAt(cluster: BrokerCluster, name: string, index = 0): Promise<string> {
@@ -86,6 +121,10 @@ export async function committed(
 /** The ids of the brokers that one of them lists. */
 export async function listedBy(address: string): Promise<number[]> {
   return (await call(address, 'Metadata', 9, { topics: [] })).brokers.map(({ nodeId }) => nodeId)
+}
+
+export async function whenListed(address: string, ids: readonly number[]): Promise<void> {
+  await until(`the brokers are ${ids}`, async () => `${await listedBy(address)}` === `${ids}`)
 }
 
 /** The name of a group that has this coordinator. */

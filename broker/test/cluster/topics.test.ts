@@ -1,13 +1,13 @@
 /** What clients such as librdkafka expect of topics when there are several brokers. */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
+import { sleep } from 'waymark/internal'
 import { Broker, type BrokerCluster } from '../../src/index.ts'
-import type { ResponseOf } from '../../src/protocol/apis.ts'
 import { Copy } from '../../src/topics/registry-copy.ts'
 import { RegistryRows } from '../../src/topics/registry-rows.ts'
 import { brokerRow, REGISTRY_PARTITION, topicRow } from '../../src/topics/rows.ts'
 import { withCalls } from '../log/storage.ts'
-import { call, create, TIMEOUT } from './calls.ts'
+import { call, committed, create, partitionsAt, TIMEOUT } from './calls.ts'
 
 let cluster: BrokerCluster
 before(async () => {
@@ -16,12 +16,9 @@ before(async () => {
 })
 after(() => cluster.close())
 
-type Partitions = ResponseOf<'Metadata'>['topics'][number]['partitions']
-
 /** As the last broker tells them, which has not made the changes. */
-async function partitionsOf(name: string): Promise<Partitions> {
-  const answer = await call(cluster.addresses[2], 'Metadata', 9, { topics: [{ name }] })
-  return answer.topics[0].partitions
+function partitionsOf(name: string): ReturnType<typeof partitionsAt> {
+  return partitionsAt(cluster.addresses[2], name)
 }
 
 async function createAssigned(name: string, lists: readonly number[][]): Promise<void> {
@@ -45,11 +42,22 @@ test('Metadata shows the replicas that were assigned, in their order', TIMEOUT, 
   assert.deepEqual(shown, lists)
 })
 
-test('the leader is among the replicas, whatever was assigned', TIMEOUT, async () => {
+test('assigned replicas do not choose the leader', TIMEOUT, async () => {
   await createAssigned('elsewhere', [[1], [1], [1]])
   const partitions = await partitionsOf('elsewhere')
   assert.ok(partitions.some(({ leaderId }) => leaderId > 1))
-  for (const { leaderId, replicaNodes } of partitions) assert.deepEqual(replicaNodes, [leaderId])
+  for (const { replicaNodes } of partitions) assert.deepEqual(replicaNodes, [1])
+})
+
+test('OffsetFetch waits for a registry that is only slow', TIMEOUT, async t => {
+  await create(cluster.addresses[0], 'busy')
+  const address = cluster.addresses[(await cluster.coordinatorOf('new')) - 1]
+  const { refresh } = RegistryRows.prototype
+  t.mock.method(RegistryRows.prototype, 'refresh', async function (this: RegistryRows) {
+    await sleep(1100)
+    await refresh.call(this)
+  })
+  assert.deepEqual(await committed(address, 'new', 'busy'), { offset: -1 })
 })
 
 test('assignments have the documented bytes', () => {

@@ -79,6 +79,8 @@ const KAFKAJS: ArgumentsOf = {
   SaslAuthenticate: ({ authBytes }) => ({ authBytes: withSizes(Buffer.from(authBytes)) }),
   DescribeAcls: request => also(request, ACL_FILTER),
   DeleteAcls: request => also(request, ACL_FILTER),
+  AlterPartitionReassignments: request =>
+    also(request, { ...TIMEOUT, ...PARTITION, partitions: 'partitionAssignment' }),
   ListPartitionReassignments: request =>
     also(request, { ...TIMEOUT, name: 'topic', partitionIndexes: 'partitions' }),
   Fetch: request =>
@@ -198,6 +200,9 @@ const PLATFORMATIC: ArgumentsOf = {
   DescribeAcls: filter => [also(filter, ACL_FILTER)],
   CreateAcls: ({ creations }) => [creations],
   DeleteAcls: ({ filters }) => [also(filters, ACL_FILTER)],
+  AlterPartitionReassignments: ({ timeoutMs, allowReplicationFactorChange, topics }) => {
+    return [timeoutMs, allowReplicationFactorChange, topics]
+  },
   ListPartitionReassignments: ({ timeoutMs, topics }) => [timeoutMs, topics],
   DescribeClientQuotas: ({ components, strict }) => [components, strict],
   DescribeTopicPartitions: ({ topics, responsePartitionLimit, cursor }) => {

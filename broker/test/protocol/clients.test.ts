@@ -48,8 +48,8 @@ async function checkResponse(codec: ClientCodec): Promise<void> {
   const message = messageOf(codec.api, codec.version, 'response')
   // The old versions of Fetch are only refused.
   const fixed = codec.api === 'Fetch' && codec.version < 4 ? { ...ANSWER, records: [] } : ANSWER
-  // kafkajs skips the message of this answer.
-  const skipped = codec.api === 'ListPartitionReassignments' && { errorMessage: null }
+  // kafkajs skips the messages of these answers.
+  const skipped = codec.api.endsWith('PartitionReassignments') && { errorMessage: null }
   const contents = contentOf(message, { ...fixed, ...skipped }, true)
   const isRead = fc.asyncProperty(contents, async content => {
     const found = new Set([...leavesOf(await codec.decode(encode(message, content))), ...DEFAULTS])
@@ -62,16 +62,19 @@ async function checkResponse(codec: ClientCodec): Promise<void> {
 }
 
 for (const [client, codecs, count] of [
-  ['kafkajs', kafkajsCodecs, 106],
-  ['@platformatic/kafka', platformaticCodecs, 85],
+  ['kafkajs', kafkajsCodecs, 107],
+  ['@platformatic/kafka', platformaticCodecs, 87],
 ] as const) {
   test(`${client} and the broker understand each other`, TIMEOUT, async () => {
     assert.equal(codecs.length, count)
     for (const codec of codecs) {
       // Record batches cannot have random contents: see below.
       if (codec.api !== 'Produce') await checkRequest(codec)
-      // @platformatic/kafka reads two fields in the wrong order.
-      if (codec.api !== 'OffsetForLeaderEpoch') await checkResponse(codec)
+      // @platformatic/kafka swaps two fields of the first, and lacks one of the second.
+      const isMisread =
+        codec.api === 'OffsetForLeaderEpoch' ||
+        (codec.api === 'AlterPartitionReassignments' && codec.version === 1)
+      if (!isMisread) await checkResponse(codec)
     }
   })
 }

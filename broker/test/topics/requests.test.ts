@@ -9,7 +9,8 @@ import {
   incrementalAlterConfigs,
 } from '../../src/requests/configs.ts'
 import type { BrokerContext } from '../../src/requests/context.ts'
-import { describeCluster, describeLogDirs, metadata } from '../../src/requests/metadata.ts'
+import { describeLogDirs } from '../../src/requests/log-dirs.ts'
+import { describeCluster, metadata } from '../../src/requests/metadata.ts'
 import { initProducerId } from '../../src/requests/producer-ids.ts'
 import { createPartitions, createTopics, deleteTopics } from '../../src/requests/topics.ts'
 import { newBatch } from '../batches.ts'

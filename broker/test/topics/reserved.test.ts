@@ -28,6 +28,8 @@ test('no request and no call creates a topic with a reserved name', async () => 
       const answer = await call(address, 'CreateTopics', 7, { topics, validateOnly })
       assert.equal(answer.topics[0].errorCode, ERROR.INVALID_TOPIC_EXCEPTION)
     }
+    const { errorCode } = await send(address, { name, topicId: '' })
+    assert.equal(errorCode, ERROR.INVALID_TOPIC_EXCEPTION)
     await assert.rejects(broker.produce(name, [{ value: 'tea' }]), REFUSED)
   }
   assert.deepEqual((await call(address, 'Metadata', 9, { topics: null })).topics, [])

@@ -36,6 +36,32 @@ export const electLeadersResponse = message(electLeaders, {
   }),
 })
 
+const alterPartitionReassignments = { api: 45, versions: [0, 1], flexibleFrom: 0 } as const
+
+export const alterPartitionReassignmentsRequest = message(alterPartitionReassignments, {
+  timeoutMs: int32,
+  allowReplicationFactorChange: since(1, bool, true),
+  topics: structs({
+    name: string,
+    partitions: structs({ partitionIndex: int32, replicas: nullable(array(int32)) }),
+  }),
+})
+
+export const alterPartitionReassignmentsResponse = message(alterPartitionReassignments, {
+  throttleTimeMs: int32,
+  allowReplicationFactorChange: since(1, bool, true),
+  errorCode: int16,
+  errorMessage: nullable(string),
+  responses: structs({
+    name: string,
+    partitions: structs({
+      partitionIndex: int32,
+      errorCode: int16,
+      errorMessage: nullable(string),
+    }),
+  }),
+})
+
 const listPartitionReassignments = { api: 46, versions: [0, 0], flexibleFrom: 0 } as const
 
 export const listPartitionReassignmentsRequest = message(listPartitionReassignments, {

@@ -74,6 +74,7 @@ const RULES: { readonly [N in ApiName]: RuleOf<N> | typeof OPEN } = {
     return { ...answer, clusterAuthorizedOperations }
   },
   ElectLeaders: onCluster(ALTER),
+  AlterPartitionReassignments: onCluster(ALTER),
   ListPartitionReassignments: onCluster(DESCRIBE),
   DescribeClientQuotas: onCluster(DESCRIBE_CONFIGS),
   DescribeTopicPartitions: topics.topicPages,

@@ -44,7 +44,7 @@ const CLASSES = {
 const { admin } = kafkajsClient
 
 /** @param line the tool's name and its arguments, which have no spaces @returns its stdout */
-function tool({ address }: Broker, line: string, input = ''): Promise<string> {
+function tool({ address }: Pick<Broker, 'address'>, line: string, input = ''): Promise<string> {
   const [name, ...args] = line.split(' ')
   const command = javaCommand(CLASSES[name as keyof typeof CLASSES])
   const server = ['--bootstrap-server', address]
@@ -168,6 +168,23 @@ test('the tools for pages, elections, reassignments and quotas', OPTIONS, async 
   assert.match(await tool(broker, election), /^Valid replica already elected for partitions b-0/)
   assert.match(await tool(broker, 'reassign-partitions --list'), /^No partition reassignments/)
   assert.equal(await tool(broker, 'configs --describe --entity-type clients'), '')
+})
+
+test('reassign-partitions changes replicas; find-hanging asks a replica', OPTIONS, async t => {
+  const metastore = { cluster: { electionTimeoutMs: 5000 } }
+  await using cluster = await Broker.startCluster({ brokers: 2, metastore, topics: { a: {} } })
+  await cluster.produce('a', [{ value: 'tea' }])
+  const other = 3 - (await cluster.leaderOf('a', 0))
+  const folder = await mkdtemp(join(tmpdir(), 'reassignment-'))
+  t.after(() => rm(folder, { recursive: true }))
+  const file = join(folder, 'plan.json')
+  const partitions = [{ topic: 'a', partition: 0, replicas: [other, 3 - other] }]
+  await writeFile(file, JSON.stringify({ version: 1, partitions }))
+  const broker = { address: cluster.addresses[0] }
+  const plan = `reassign-partitions --reassignment-json-file ${file}`
+  assert.match(await tool(broker, `${plan} --execute`), /Successfully started/)
+  assert.match(await tool(broker, `${plan} --verify`), /partition a-0 is completed/)
+  assert.match(await tool(broker, `transactions find-hanging --broker-id ${other}`), /^Topic\s/)
 })
 
 test('producer-perf-test and consumer-perf-test', OPTIONS, async () => {

@@ -158,6 +158,15 @@ export const OF_TOPICS: readonly Known[] = [
   },
   {
     apis: ['CreateTopics'],
+    when: 'the name of an internal topic that does not exist yet',
+    kafka: 'creates the topic',
+    ours: 'INVALID_TOPIC_EXCEPTION',
+    reason: 'It would stay empty, and mislead the tools that read it',
+    rule: codes(NONE, ERROR.INVALID_TOPIC_EXCEPTION),
+    example: run => tryToCreate(run, newTopic('__share_group_state')),
+  },
+  {
+    apis: ['CreateTopics'],
     when: 'more than 10 000 partitions',
     kafka: 'POLICY_VIOLATION',
     ours: 'takes up to 100 000',

@@ -161,6 +161,9 @@ function requestsOf(
     DescribeCluster: [operations],
     DescribeLogDirs: [{ topics: each(0) }],
     ElectLeaders: [{ topicPartitions: each(0), timeoutMs }],
+    AlterPartitionReassignments: [
+      { topics: topicNames.map(name => ({ name, partitions: [{ replicas: [1] }] })), timeoutMs },
+    ],
     ListPartitionReassignments: [{ timeoutMs }],
     DescribeClientQuotas: [{}],
     CreateAcls: [{ creations: [ofBob] }],

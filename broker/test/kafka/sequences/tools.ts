@@ -21,6 +21,17 @@ export async function tools(run: Run): Promise<void> {
       topicPartitions: orAll(),
       timeoutMs: TIMEOUT_MS,
     })
+  const reassign = (): Promise<unknown> => {
+    const topics = [...new Set(several(dice, names))].map(name => ({
+      name,
+      partitions: [...new Set(several(dice, [0, 0, 1, 4, -1]))].map(partitionIndex => ({
+        partitionIndex,
+        replicas: dice.pick([[1], [1], [1], [], [2], [1, 2], [1, 1], [-1], null]),
+      })),
+    }))
+    const request = { topics, timeoutMs: TIMEOUT_MS, allowReplicationFactorChange: dice.chance(50) }
+    return run.ask('AlterPartitionReassignments', request)
+  }
   const describeQuotas = (): Promise<unknown> => {
     const components = Array.from({ length: dice.below(3) }, () => {
       const matchType = dice.pick([0, 0, 1, 1, 2, 2, 3])
@@ -49,6 +60,7 @@ export async function tools(run: Run): Promise<void> {
   }
   await takeSteps(run, 50, [
     [3, elect],
+    [3, reassign],
     [1, () => run.ask('ListPartitionReassignments', { topics: orAll(), timeoutMs: TIMEOUT_MS })],
     [4, describeQuotas],
     [4, readPages],
