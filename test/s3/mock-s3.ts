@@ -7,7 +7,7 @@ import {
   type IncomingMessage,
   type ServerResponse,
 } from 'node:http'
-import type { AddressInfo } from 'node:net'
+import type { AddressInfo, Socket } from 'node:net'
 import type { S3Location, S3Options } from '../../src/shared/bucket/s3-options.ts'
 
 // The SDK must find nothing of the machine that runs the tests.
@@ -54,6 +54,8 @@ export interface Quirks {
   matches?(given: string, bareEtag: string): boolean
   listsByAge?: boolean
   omitsLength?: boolean
+  /** After such an answer the next request on its connection meets a reset. */
+  closesAfter?(status: number): boolean
   /** Is awaited for each chunk of a body, in either direction. */
   link?(bytes: number): Promise<unknown> | undefined
 }
@@ -76,6 +78,7 @@ export class MockS3 {
   readonly uploads: Map<string, { begun: MockCall; parts: Buffer[] }> = new Map()
   readonly calls: MockCall[] = []
   connections = 0
+  readonly #givenUp = new WeakSet<Socket>()
   readonly #server = createServer((request, response) => {
     this.#serve(request, response).catch(() => response.destroy())
   })
@@ -114,7 +117,8 @@ export class MockS3 {
   }
 
   async #serve(request: IncomingMessage, response: ServerResponse): Promise<void> {
-    const { method = '', headers } = request
+    const { method = '', headers, socket } = request
+    if (this.#givenUp.has(socket)) return void socket.resetAndDestroy()
     const { pathname, searchParams: query } = new URL(request.url ?? '', 'http://127.0.0.1')
     for (const name of this.quirks.ignores ?? []) {
       delete headers[name]
@@ -130,6 +134,7 @@ export class MockS3 {
     const call = { operation, key, query, headers, body: Buffer.concat(chunks) }
     this.calls.push(call)
     const answer = (await this.quirks.answer?.(call)) ?? this.perform(call)
+    if (this.quirks.closesAfter?.(answer.status)) this.#givenUp.add(socket)
     const body = Buffer.from(answer.body ?? '')
     const length = this.quirks.omitsLength ? {} : { 'content-length': body.length }
     response.writeHead(answer.status, { ...length, ...answer.headers })

@@ -3,6 +3,7 @@ import { createHash } from 'node:crypto'
 import type { S3Client } from '@aws-sdk/client-s3'
 import type { S3Options } from '../../s3-options.ts'
 import { isAboutCredentials } from './s3-errors.ts'
+import { droppingDoubtfulConnections } from './s3-reuse.ts'
 import { endingStalls } from './s3-stalls.ts'
 
 export interface S3Connection {
@@ -46,7 +47,8 @@ export async function connectS3(options: S3Options, timeouts: S3Timeouts): Promi
     requestHandler: { connectionTimeout: timeouts.connectMs, httpAgent: AGENT, httpsAgent: AGENT },
   }
   const client = new sdk.S3Client(config)
-  client.config.requestHandler = endingStalls(client.config.requestHandler, timeouts.requestMs)
+  const handler = endingStalls(client.config.requestHandler, timeouts.requestMs)
+  client.config.requestHandler = droppingDoubtfulConnections(handler)
   addMd5ToDeletes(client)
   if (credentials === undefined) renewRefusedCredentials(client)
   return { sdk, Upload, client }
