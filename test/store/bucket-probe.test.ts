@@ -80,6 +80,46 @@ for (const [service, quirks, missing] of wrongAnswers) {
   })
 }
 
+/** Checks a condition when a put arrives, and writes when two puts of the key have passed it. */
+function writingLate(mock: MockS3, condition: string): NonNullable<Quirks['answer']> {
+  const passed = new Map<string, () => void>()
+  return async call => {
+    const { key, headers } = call
+    const present = mock.objects.get(key)?.headers.etag
+    const isMet = headers[condition] === (present ?? '*')
+    if (!isMet || !/-race\d$/.test(key)) return undefined
+    passed.get(key)?.()
+    if (!passed.has(key)) await new Promise<void>(resolve => passed.set(key, resolve))
+    return mock.perform({ ...call, headers: {} })
+  }
+}
+
+const races = { 'if-none-match': 'racingIfNoneMatch', 'if-match': 'racingIfMatch' }
+for (const [condition, need] of Object.entries(races)) {
+  test(`a service that lets several racing puts with ${condition} win is refused`, async t => {
+    const mock = await listen(t)
+    mock.quirks.answer = writingLate(mock, condition)
+    await assert.rejects(probeBucket(storeOf(t, mock), 'me', FAST), {
+      code: 'INVALID_REQUEST',
+      message: /only one of several racing puts/,
+      details: { missing: [need] },
+    })
+    assert.equal(mock.objects.size, 0)
+  })
+}
+
+test('a racing put that the service turns away has lost, and is not sent again', async t => {
+  const mock = await listen(t, {
+    answer: ({ key, operation }) =>
+      operation === 'put' && /-race\d$/.test(key) && mock.objects.has(key)
+        ? failure(429, 'TooManyRequests')
+        : undefined,
+  })
+  await probeBucket(storeOf(t, mock), 'me', FAST)
+  assert.equal(mock.count('put'), 5 + 24)
+  assert.equal(mock.objects.size, 0)
+})
+
 const refusals: [what: string, answer: Quirks['answer'], message: RegExp][] = [
   [
     'StartAfter',

@@ -14,6 +14,8 @@ const NEED = {
   ifNoneMatch: 'keep an existing object on a put with If-None-Match',
   ifMatch: 'replace an object on a put with the right If-Match',
   wrongMatch: 'keep an object on a put with a wrong If-Match',
+  racingIfNoneMatch: 'let only one of several racing puts with If-None-Match succeed',
+  racingIfMatch: 'let only one of several racing puts with If-Match succeed',
   range: 'read a range of an object',
   list: 'list keys in ascending order, from a given key on (StartAfter)',
   delete: 'delete objects',
@@ -27,13 +29,17 @@ const ABANDONED_MS = 3_600_000
 /** After a failure the bucket may be away: open() does not wait long to clear up. */
 const CLEAR_UP_MS = 2_000
 
+/** So many keys are raced for at a time, each by so many puts. One race often shows nothing. */
+const RACES = 3
+const RACERS = 4
+
 /** Of different sizes, because a store may make its versions of time and size. */
 const [FIRST, SECOND, UNWANTED] = ['first', 'the second', 'not to be stored'].map(text =>
   new TextEncoder().encode(text),
 )
 
 /**
- * Tries everything on two scratch objects, and deletes them. Their keys are random, so that any
+ * Tries everything on a few scratch objects, and deletes them. Their keys are random, so that any
  * number of nodes can do this at a time.
  * @param owner the same for all probes of a dataDir: each deletes what a crash of the last has left
  * @throws as Trial
@@ -46,7 +52,8 @@ export async function probeBucket(
   const trial = new Trial(bucket, options)
   const ours = `${PROBE_PREFIX}${owner}-`
   const prefix = `${ours}${randomUUID()}-`
-  const keys = [`${prefix}a`, `${prefix}b`]
+  const raced = Array.from({ length: RACES }, (_, i) => `${prefix}race${i}`)
+  const keys = [`${prefix}a`, `${prefix}b`, ...raced]
   // A bucket that refuses to delete must not get objects that would stay.
   await trial.delete([keys[0]])
   let now: number
@@ -69,7 +76,8 @@ export async function probeBucket(
 }
 
 /** @returns the time by the bucket's clock */
-async function tryAll(trial: Trial, prefix: string, [a, b]: readonly string[]): Promise<number> {
+async function tryAll(trial: Trial, prefix: string, keys: readonly string[]): Promise<number> {
+  const [a, b, ...raced] = keys
   // The answers of puts that should succeed prove nothing: a retry meets its own first attempt.
   // In this order, a listing by age is not ascending.
   for (const key of [b, a]) await trial.put('put', key, FIRST, { ifNoneMatch: true })
@@ -82,9 +90,24 @@ async function tryAll(trial: Trial, prefix: string, [a, b]: readonly string[]): 
     tryReplacing(trial, a, first.version),
     tryListing(trial, prefix, [a, b]),
   ]
+  const races = raced.map(key => tryRacing(trial, key))
   // After a failure, no put may still be under way when the objects are deleted.
-  await Promise.allSettled(tries)
+  await Promise.allSettled([...tries, ...races])
   await Promise.all(tries)
+  const winners = await Promise.all(races)
+  // A condition that is ignored loses every race too, which tells nothing new.
+  if (trial.has('ifNoneMatch')) {
+    trial.expect(
+      'racingIfNoneMatch',
+      winners.every(({ created }) => created <= 1),
+    )
+  }
+  if (trial.has('wrongMatch')) {
+    trial.expect(
+      'racingIfMatch',
+      winners.every(({ replaced }) => replaced <= 1),
+    )
+  }
   return first.modifiedAt
 }
 
@@ -99,9 +122,30 @@ async function tryReplacing(trial: Trial, key: string, ifMatch: string): Promise
   trial.expect('wrongMatch', answer === 'changed')
 }
 
+/** Races to create an object, and then to replace it. @returns how many puts have won each race */
+async function tryRacing(
+  trial: Trial,
+  key: string,
+): Promise<{ created: number; replaced: number }> {
+  // All sizes differ, so that each winner changes the version.
+  const race = async (condition: PutOptions, leastBytes: number): Promise<number> => {
+    const bodies = Array.from({ length: RACERS }, (_, i) => new Uint8Array(leastBytes + i))
+    const wins = await Promise.all(bodies.map(body => trial.wins(key, body, condition)))
+    return wins.filter(Boolean).length
+  }
+  const created = await race({ ifNoneMatch: true }, 1)
+  const found = await trial.call('put', (bucket, signal) => bucket.head(key, { signal }))
+  const replaced = found === null ? 0 : await race({ ifMatch: found.version }, 1 + RACERS)
+  return { created, replaced }
+}
+
 async function tryListing(trial: Trial, prefix: string, [a, b]: readonly string[]): Promise<void> {
   const keysAfter = async (after?: string): Promise<string> =>
-    (await trial.list(prefix, after)).map(({ key }) => key).join()
+    (await trial.list(prefix, after))
+      .map(({ key }) => key)
+      // The objects of the races may be there already.
+      .filter(key => !key.startsWith(`${prefix}race`))
+      .join()
   trial.expect('list', (await keysAfter()) === [a, b].join() && (await keysAfter(a)) === b)
 }
 
@@ -169,6 +213,14 @@ class Trial {
     return this.call(need, (bucket, signal) => bucket.put(key, body, { ...condition, signal }))
   }
 
+  /** One attempt: a repeated put would come too late for its race. */
+  async wins(key: string, body: Uint8Array, condition: PutOptions): Promise<boolean> {
+    const put = (signal: AbortSignal) => this.#bucket.put(key, body, { ...condition, signal })
+    // Services turn racers away with 409 or 429. A lasting failure shows in the other tries.
+    const answer = await withRetry({ ...this.#options, attemptsMax: 1 }, put).catch(() => 'lost')
+    return answer === 'created'
+  }
+
   delete(keys: readonly string[]): Promise<void> {
     return this.call('delete', (bucket, signal) => bucket.delete(keys, { signal }))
   }
@@ -191,6 +243,11 @@ class Trial {
   expect(need: Need, isMet: boolean): boolean {
     if (!isMet) this.#missing.push(need)
     return isMet
+  }
+
+  /** Whether the bucket has met this need so far. */
+  has(need: Need): boolean {
+    return !this.#missing.includes(need)
   }
 
   /** The error for a lack after which the trial cannot go on. */
