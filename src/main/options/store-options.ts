@@ -4,10 +4,12 @@ import { checkKey } from '../../shared/bucket/object-rules.ts'
 import type { ObjectStore } from '../../shared/bucket/object-store.ts'
 import type { S3Options } from '../../shared/bucket/s3-options.ts'
 import type { StoreLocation } from '../../shared/bucket/stores/store-location.ts'
-import { checkBoolean } from '../base/checks.ts'
+import { checkBoolean, checkObject } from '../base/checks.ts'
 import { show } from '../base/show.ts'
 import { bucketDirectory, hasData, type Warn } from './directories.ts'
 import { type Fields, optional, readFields, text } from './fields.ts'
+
+type Credentials = NonNullable<S3Options['credentials']>
 
 const STORE_METHODS = ['put', 'get', 'head', 'list', 'delete'] as const
 const BUCKET_NAME = /^[A-Za-z0-9][A-Za-z0-9._-]{1,253}[A-Za-z0-9]$/
@@ -15,20 +17,39 @@ const BUCKET_NAME = /^[A-Za-z0-9][A-Za-z0-9._-]{1,253}[A-Za-z0-9]$/
 const PREFIX_BYTES_MAX = 512
 
 const SECRET = text('a text that is not empty', true)
-const CREDENTIALS: Fields<NonNullable<S3Options['credentials']>> = {
+const CREDENTIALS: Fields<Credentials> = {
   accessKeyId: SECRET,
   secretAccessKey: SECRET,
-  sessionToken: optional(SECRET),
+  // The SDK takes an empty token for none.
+  sessionToken: (given, name) => (given === '' ? undefined : optional(SECRET)(given, name)),
 }
+/** The other fields of the SDK's type of credentials. */
+const UNUSED_CREDENTIALS = ['expiration', 'accountId', 'credentialScope']
 const S3_OPTIONS: Fields<S3Options> = {
   endpoint: optional(checkEndpoint),
   region: optional(text('a text that is not empty')),
   forcePathStyle: optional(checkBoolean),
-  credentials: optional((given, name) => readFields(given, name, CREDENTIALS)),
+  credentials: optional(checkCredentials),
 }
 
 export function checkS3Options(s3: unknown, name: string): S3Options {
   return readFields(s3, name, S3_OPTIONS)
+}
+
+/** An unknown field is a slip in an object that a person has typed, but not in a library's. */
+function checkCredentials(given: unknown, name: string): Credentials {
+  if (typeof given === 'function') {
+    throw invalidRequest(
+      `${name} is a function, which other threads cannot call; pass its result, or leave it out ` +
+        'so that the AWS SDK finds and renews the credentials',
+    )
+  }
+  checkObject(given, name)
+  const fields = given as object
+  const isInstance = (fields.constructor?.name ?? 'Object') !== 'Object'
+  const isOfLibrary = '$source' in fields || isInstance
+  const ignored = isOfLibrary ? Object.keys(fields) : UNUSED_CREDENTIALS
+  return readFields(given, name, CREDENTIALS, new Set(ignored))
 }
 
 /**

@@ -8,7 +8,10 @@ export interface S3Options {
   region?: string
   /** Put the bucket's name into the URL's path, not into its host. Default false. */
   forcePathStyle?: boolean
-  /** Never logged, and never part of an error. */
+  /**
+   * Never logged, and never part of an error. An object of the AWS SDK may be given: its other
+   * fields are ignored, so it is not renewed when it expires.
+   */
   credentials?: {
     accessKeyId: string
     secretAccessKey: string
