@@ -4,7 +4,6 @@
  * The exit code tells whatever started it (systemd, Kubernetes) whether to start it again.
  */
 import { createRequire } from 'node:module'
-import { hostname } from 'node:os'
 import { Command, InvalidArgumentError, Option } from 'commander'
 import { type Logger, MetastoreError } from 'waymark'
 import { configReader, type RestoreFlags } from 'waymark/internal'
@@ -15,8 +14,6 @@ import type { BrokerOptions } from './options.ts'
 import { restoreCommand, retireCommand } from './restore/commands.ts'
 
 const EXIT_CODE = { ended: 0, failed: 1, wrongUse: 2 } as const
-/** The levels of pino. */
-const LEVEL = { debug: 20, info: 30, warn: 40, error: 50 } as const
 
 /** Both packages have this file and the same version, but only `waymark` is always installed. */
 const { version } = createRequire(import.meta.url)('waymark/package.json') as { version: string }
@@ -45,6 +42,8 @@ program
   .description('give up a related cluster for good, so that deleted records leave the bucket')
   .argument('<clusterId>', 'the cluster that is gone')
   .action((clusterId: string) => execute(options => retireCommand(options, clusterId)))
+// Only a result that cannot be written is a failure: print() sees to that.
+for (const output of [process.stdout, process.stderr]) output.on('error', () => {})
 void program.parseAsync()
 
 function parsePort(text: string): number {
@@ -63,21 +62,21 @@ function parseDirectory(text: string): string {
  */
 async function execute(task?: (options: BrokerOptions) => Promise<string>): Promise<void> {
   const flags = program.opts<Flags & { check?: true }>()
-  const { printable } = await configReader()
+  const { exitAfterLog, printable, printableJson, streamLogger } = await configReader()
   const tell = (message: string): void => {
     process.stderr.write(`waymark-broker: ${printable(message)}\n`)
   }
   const isServing = task === undefined && !flags.check
-  const least = isServing && flags.config !== undefined ? LEVEL.debug : LEVEL.warn
-  const logger = jsonLinesLogger(least, isServing ? process.stdout : process.stderr)
+  const least = isServing && flags.config !== undefined ? 'debug' : 'warn'
+  const logger = streamLogger(isServing ? process.stdout : process.stderr, { least, hasStacks: true })
   const warn = (message: string): void =>
     isServing ? logger.warn({}, message) : tell(`warning: ${message}`)
   try {
     const options = await commandOptions(flags, logger, warn)
     if (flags.check) await print(`${printable(flags.config ?? 'The default')} is valid.`)
-    else if (task !== undefined) await print(await task(options))
+    else if (task !== undefined) await print(printableJson(await task(options)))
     else await run(options, flags.config, logger)
-    process.exit(EXIT_CODE.ended)
+    exitAfterLog(EXIT_CODE.ended)
   } catch (error) {
     const isWrongUse = error instanceof MetastoreError && error.code === 'INVALID_REQUEST'
     // Programs read the log, and people the sentence. A wrong config needs no stack trace.
@@ -86,13 +85,18 @@ async function execute(task?: (options: BrokerOptions) => Promise<string>): Prom
       logger.error({ err: error }, 'ended by a failure')
     }
     tell(error instanceof Error ? error.message : String(error))
-    process.exit(isWrongUse ? EXIT_CODE.wrongUse : EXIT_CODE.failed)
+    exitAfterLog(isWrongUse ? EXIT_CODE.wrongUse : EXIT_CODE.failed)
   }
 }
 
-/** Resolves when a pipe has taken all of the text. */
-function print(text: string): Promise<unknown> {
-  return new Promise(resolve => process.stdout.write(`${text}\n`, resolve))
+/** Resolves when a pipe has taken all of the text, or its reader has seen enough. */
+async function print(text: string): Promise<void> {
+  const error = await new Promise<NodeJS.ErrnoException | null | undefined>(resolve =>
+    process.stdout.write(`${text}\n`, resolve),
+  )
+  if (error && error.code !== 'EPIPE') {
+    throw new Error(`the work is done, but its result cannot be printed: ${error.message}`)
+  }
 }
 
 async function run(
@@ -143,27 +147,4 @@ function firstSignal(): Promise<string> {
   return new Promise(resolve => {
     for (const signal of ['SIGTERM', 'SIGINT']) process.once(signal, resolve)
   })
-}
-
-/** Writes each message as a line of JSON, in the format of pino. */
-function jsonLinesLogger(least: number, output: NodeJS.WriteStream): Logger {
-  const fields = { pid: process.pid, hostname: hostname() }
-  const at =
-    (level: number) =>
-    (details: object, msg: string): void => {
-      if (level < least) return
-      const line = { level, time: Date.now(), ...fields, ...details, msg }
-      output.write(`${JSON.stringify(line, plain)}\n`)
-    }
-  const { debug, info, warn, error } = LEVEL
-  return { debug: at(debug), info: at(info), warn: at(warn), error: at(error) }
-}
-
-/** Errors and BigInts as values that JSON can have. */
-function plain(_: string, value: unknown): unknown {
-  if (typeof value === 'bigint') return String(value)
-  if (!(value instanceof Error)) return value
-  const { code } = value as NodeJS.ErrnoException
-  const { name: type, message, stack, cause } = value
-  return { type, code, message, stack, cause }
 }

@@ -1,27 +1,65 @@
-/** The log of `waymark serve`: lines of JSON in the format of pino, or lines for a terminal. */
+/** The log of both commands: lines of JSON in the format of pino, or lines for a terminal. */
 import { hostname } from 'node:os'
+import type { Writable } from 'node:stream'
+import { clock } from '../../shared/clock.ts'
 import type { Logger } from '../base/logger.ts'
-import { printableJson } from '../base/printable.ts'
+import { printable, printableJson } from '../base/printable.ts'
 
 /** The numbers of pino. */
 export const LOG_LEVELS = { debug: 20, info: 30, warn: 40, error: 50 } as const
 export type LogLevel = keyof typeof LOG_LEVELS
 
+export interface LogFormat {
+  /** Default: debug. */
+  readonly least?: LogLevel
+  /** Default: true. */
+  readonly isJson?: boolean
+  /** Whether errors have their stack traces; default: at the level debug. */
+  readonly hasStacks?: boolean
+}
+
+/** So much of the log may wait for its reader. */
+const WAITING_BYTES_MAX = 4 * 1024 * 1024
+/** How long a service that has ended waits for that reader. */
+const LAST_LINES_MS = 2_000
+
 /**
- * Errors have their stack traces only at the level debug.
- * @param write gets each line with its newline
+ * A log that never ends the service, nor fills its memory: lines are lost while the stream fails,
+ * and dropped while its reader is far behind.
  */
-export function linesLogger(
-  write: (line: string) => void,
-  least: LogLevel = 'debug',
-  isJson = true,
-): Logger {
+export function streamLogger(stream: Writable, format: LogFormat): Logger {
+  let dropped = 0
+  // There is no other place to report it. Node opens stdout and stderr again for the next line.
+  stream.on('error', () => {})
+  stream.on('drain', () => {
+    const lines = dropped
+    dropped = 0
+    if (lines === 0) return
+    logger.error({ lines }, 'lines of the log were dropped, because its reader was behind')
+  })
+  const logger = linesLogger(line => {
+    if (stream.writableLength < WAITING_BYTES_MAX) stream.write(Buffer.from(line))
+    else dropped++
+  }, format)
+  return logger
+}
+
+/** Ends a service when its output is written, or when the reader has had its time. */
+export function exitAfterLog(code: number): void {
+  const exit = (): void => process.exit(code)
+  clock.setTimeout(exit, LAST_LINES_MS)
+  process.stdout.write('', () => process.stderr.write('', exit))
+}
+
+/** @param write gets each line with its newline */
+export function linesLogger(write: (line: string) => void, format: LogFormat = {}): Logger {
+  const { least = 'debug', isJson = true, hasStacks = least === 'debug' } = format
   const fields = { pid: process.pid, hostname: hostname() }
   const plain = (_: string, value: unknown): unknown => {
     if (typeof value === 'bigint') return String(value)
     if (!(value instanceof Error)) return value
     const { name: type, code, message, stack, cause } = value as NodeJS.ErrnoException
-    return { type, code, message, cause, ...(least === 'debug' && { stack }) }
+    return { type, code, message, cause, ...(hasStacks && { stack }) }
   }
   const lineOf = (level: LogLevel, details: object, msg: string): string => {
     if (isJson) {
@@ -31,7 +69,8 @@ export function linesLogger(
     const pairs = Object.entries(details).map(
       ([name, value]) => ` ${name}=${JSON.stringify(value, plain)}`,
     )
-    return `${new Date().toTimeString().slice(0, 8)} ${level.padEnd(5)} ${msg}${pairs.join('')}`
+    const time = new Date().toTimeString().slice(0, 8)
+    return `${time} ${level.padEnd(5)} ${printable(msg)}${pairs.join('')}`
   }
   const at =
     (level: LogLevel) =>

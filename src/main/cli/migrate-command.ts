@@ -4,7 +4,7 @@ import { invalidRequest } from '../../codec/errors.ts'
 import { checkUuid } from '../base/checks.ts'
 import { plural } from '../base/units.ts'
 import { type BucketFlags, bucketCommand, bucketOptions, withBucket } from './connect.ts'
-import { linesLogger } from './logger.ts'
+import { streamLogger } from './logger.ts'
 import { print, withProgress } from './output.ts'
 
 interface MigrateFlags extends BucketFlags {
@@ -25,7 +25,7 @@ export function addMigrateCommand(program: Command): void {
 
 async function migrate(flags: MigrateFlags): Promise<void> {
   const options = bucketOptions(flags)
-  const logger = linesLogger(line => process.stderr.write(line), 'warn', flags.json === true)
+  const logger = streamLogger(process.stderr, { least: 'warn', isJson: flags.json === true })
   const format1 = await import('../format-1/bucket.ts')
   await withBucket(options, async io => {
     if (flags.removeOld) {

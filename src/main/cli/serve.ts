@@ -13,7 +13,7 @@ import { keepingAwake } from '../threads/worker-thread.ts'
 import { type ConfigFlags, configCommand } from './arguments.ts'
 import { ConfigFile, type ServeConfig } from './config.ts'
 import { EXIT_CODE, reportFailure } from './failures.ts'
-import { LOG_LEVELS, type LogLevel, linesLogger } from './logger.ts'
+import { exitAfterLog, LOG_LEVELS, type LogLevel, streamLogger } from './logger.ts'
 import { print, warn } from './output.ts'
 
 export function addServeCommand(program: Command): void {
@@ -29,20 +29,22 @@ export function addServeCommand(program: Command): void {
 
 async function serve(flags: ConfigFlags & { check?: true; logLevel: LogLevel }): Promise<void> {
   const isJson = flags.json === true || !process.stdout.isTTY
-  const logger = linesLogger(line => process.stdout.write(line), flags.logLevel, isJson)
+  // A command ends when its result cannot be written, but a node must not end for its log.
+  if (!flags.check) process.stdout.removeAllListeners('error')
+  const logger = streamLogger(process.stdout, { least: flags.logLevel, isJson })
   const file = new ConfigFile(flags.config, {
     warn: flags.check ? warn : message => logger.warn({}, message),
   })
   const config = file.all()
   if (flags.check) return print(flags, { isValid: true }, `${file.path} is valid.`)
-  // A node must not end because the reader of its log has.
-  process.stdout.removeAllListeners('error').on('error', () => {})
   try {
     await run(config, logger, file.has(HEALTH))
+    exitAfterLog(0)
   } catch (error) {
     if (isJson) logger.error({ err: error }, 'ended by a failure')
     const isWrongUse = reportFailure(error, flags.json === true) === EXIT_CODE.wrongUse
     process.exitCode = isWrongUse ? EXIT_CODE.wrongUse : EXIT_CODE.failed
+    exitAfterLog(process.exitCode)
   }
 }
 

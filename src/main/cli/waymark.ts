@@ -74,4 +74,6 @@ process.stdout.on('error', (error: NodeJS.ErrnoException) => {
   if (error.code !== 'EPIPE') fail(error)
   process.exit()
 })
+// A message that cannot be written must not change the exit code.
+process.stderr.on('error', () => {})
 void program.parseAsync().catch(fail).then(exit)

@@ -1,6 +1,7 @@
-/** What the command `waymark-broker` needs to read and check its config and flags. */
+/** What the command `waymark-broker` needs to read its config and flags, and to write its log. */
 
-export { printable } from '../base/printable.ts'
+export { printable, printableJson } from '../base/printable.ts'
+export { exitAfterLog, streamLogger } from '../cli/logger.ts'
 export { hasData } from '../options/directories.ts'
 export { checkOptions as checkMetastoreOptions } from '../options/options.ts'
 export { BROKER_DATA, ConfigFile } from './config-file.ts'
