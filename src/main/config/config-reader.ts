@@ -11,7 +11,7 @@ import { baseOfPaths, literalPaths, type Origin, originOf } from '../compat/comm
 import { type Role, unlessDataIsIn, type Warn } from '../options/directories.ts'
 import { text } from '../options/fields.ts'
 import { faultAt, type Leaf, parseConfig, type Section, type Tree } from './config-tree.ts'
-import { valueOfField } from './field-values.ts'
+import { fieldName, valueOfField } from './field-values.ts'
 import { directoryFrom, pathFrom } from './paths.ts'
 import { decode, readBytes } from './text-files.ts'
 
@@ -138,19 +138,15 @@ export class ConfigReader {
   }
 
   #find(name: string): Tree | undefined {
-    let tree: Tree | undefined = this.#root
-    for (const step of name.replace(/\[(\d+)\]/g, '.$1').split('.')) {
-      if (tree === undefined || 'text' in tree) return undefined
-      tree = 'fields' in tree ? tree.fields.get(step) : tree.items[Number(step)]
-    }
-    return tree
+    const [top] = name.split(/[.[]/, 1)
+    return treeAt(this.#root.fields.get(top), name.slice(top.length))
   }
 
   #valueOf(tree: Tree, name: string): unknown {
     if ('items' in tree) return tree.items.map((item, i) => this.#valueOf(item, `${name}[${i}]`))
     if ('fields' in tree) {
       return Object.fromEntries(
-        [...tree.fields].map(([field, one]) => [field, this.#valueOf(one, `${name}.${field}`)]),
+        [...tree.fields].map(([field, one]) => [field, this.#valueOf(one, fieldName(name, field))]),
       )
     }
     try {
@@ -234,4 +230,19 @@ export class ConfigReader {
       return { written: leaf.text }
     }
   }
+}
+
+/** @param path below the tree, as `.shop.orders.records[0]`: a name that is data may have dots itself */
+function treeAt(tree: Tree | undefined, path: string): Tree | undefined {
+  if (path === '' || tree === undefined) return tree
+  if ('text' in tree) return undefined
+  if ('items' in tree) {
+    const [step, index] = /^\[(\d+)\]/.exec(path) ?? []
+    return step === undefined ? undefined : treeAt(tree.items[Number(index)], path.slice(step.length))
+  }
+  for (const [name, field] of tree.fields) {
+    const found = path.startsWith(`.${name}`) && treeAt(field, path.slice(name.length + 1))
+    if (found) return found
+  }
+  return undefined
 }

@@ -51,12 +51,25 @@ const CAUSES: Readonly<Partial<Record<ErrorCode, string>>> = {
   RESOURCE_EXHAUSTION: `it is nested more than ${DEPTH_MAX} levels deep`,
 }
 
-/** What may be behind any error of the parser, by the text of its line. */
-const HINTS: readonly (readonly [RegExp, string])[] = [
+type Hint = readonly [RegExp, string]
+
+/** The name of a field. Messages show no other name: it may have swallowed a secret. */
+const FIELD_NAME = /^([\w.$-]{1,100}|<<)$/
+/** The places of maps whose names the user chooses. `*` is such a name, and lists do not count. */
+const HEADERS = '.topics.*.records.headers'
+const DATA_MAPS: readonly string[] = ['.users', '.topics', HEADERS]
+
+/** Slips that YAML may take for a part of a name. */
+const SLIPS: readonly Hint[] = [
   [/^```/, 'remove the ``` of Markdown'],
   [/^ *(\/\/|\/\*|;)/, 'a comment in YAML begins with #'],
   [/[^\S \t]|[\u200b\ufeff]/, 'it has a no-break space or an invisible character'],
   [/[“”„‘’]/, 'it has typographic quotes, and needs plain ones'],
+]
+
+/** What may be behind any error of the parser, by the text of its line. */
+const HINTS: readonly Hint[] = [
+  ...SLIPS,
   [/\$\{/, 'quote its variables'],
   [/^ *[\w.]+ *=/, 'write "name: value", without "="'],
   [/^ *\w+:[^\s:]/, 'a colon needs a space after it'],
@@ -92,7 +105,7 @@ export function parseConfig(saved: string, path: string): { root: Section; docum
   if (second !== undefined) {
     throw faultAt(path, lineAt(second.range[0]), 'a second document begins; remove the "---"')
   }
-  const root = new TreeBuilder(path, lineAt).build(document.contents as ParsedNode, 0)
+  const root = new TreeBuilder(path, lineAt).build(document.contents as ParsedNode, '', 0)
   if ('fields' in root) return { root, document }
   const is = 'items' in root ? 'an array' : 'a text; write lines of "name: value"'
   throw faultAt(path, root.line, `the config must be an object, not ${is}`)
@@ -118,8 +131,8 @@ function syntaxFault(path: string, text: string, line: number, { code }: YAMLErr
   })
 }
 
-function hintFor(text: string): string | undefined {
-  return HINTS.find(([pattern]) => pattern.test(text))?.[1]
+function hintFor(text: string, hints: readonly Hint[] = HINTS): string | undefined {
+  return hints.find(([pattern]) => pattern.test(text))?.[1]
 }
 
 /** Expands aliases and merges (`<<`), and counts what they add. */
@@ -139,8 +152,11 @@ class TreeBuilder {
     this.#lineAt = lineAt
   }
 
-  /** @param line of the field's name, if the node is the value of a field */
-  build(node: ParsedNode, depth: number, line: number = this.#lineAt(node.range[0])): Tree {
+  /**
+   * @param place the names above the node, as in DATA_MAPS
+   * @param line of the field's name, if the node is the value of a field
+   */
+  build(node: ParsedNode, place: string, depth: number, line: number = this.#lineAt(node.range[0])): Tree {
     if (depth > DEPTH_MAX) throw this.#fault(line, `${CAUSES.RESOURCE_EXHAUSTION}; flatten it`)
     if (isAlias(node)) return { ...this.#aliased(node.source, line), line }
     if (
@@ -153,9 +169,9 @@ class TreeBuilder {
     if (node.anchor !== undefined) this.#anchors.set(node.anchor, anchored)
     const [values, characters] = [this.#values, this.#characters]
     this.#count(1, isScalar(node) ? node.source.length : 0, line)
-    if (isMap(node)) anchored.tree = { line, fields: this.#fields(node, depth) }
+    if (isMap(node)) anchored.tree = { line, fields: this.#fields(node, place, depth) }
     else if (isSeq(node)) {
-      anchored.tree = { line, items: node.items.map(item => this.build(item, depth + 1)) }
+      anchored.tree = { line, items: node.items.map(item => this.build(item, place, depth + 1)) }
     } else {
       const isQuoted = node.type !== 'PLAIN'
       const isFolded = !isQuoted && this.#lineAt(node.range[0]) !== this.#lineAt(node.range[1])
@@ -184,19 +200,26 @@ class TreeBuilder {
     throw this.#fault(line, `with its aliases expanded it has more than ${limit}; shorten it`)
   }
 
-  #fields(map: YAMLMap.Parsed, depth: number): Map<string, Tree> {
+  #fields(map: YAMLMap.Parsed, place: string, depth: number): Map<string, Tree> {
+    const isData = DATA_MAPS.includes(place)
     const fields = new Map<string, Tree>()
     const merged: Tree[] = []
     for (const { key, value } of map.items) {
       const line = this.#lineAt((key ?? map).range[0])
-      const name = this.#nameOf(key, line)
+      const name = this.#nameOf(key, place, line)
       if (value === null) throw this.#fault(line, 'a name has no ": " and value; check the commas')
-      const tree = this.build(value, depth + 1, line)
+      const isMerge = name === '<<' && !(isData && isScalar(value))
+      const below = isMerge ? place : `${place}.${isData ? '*' : name}`
+      const tree = this.build(value, below, depth + 1, line)
+      const shown = FIELD_NAME.test(name) ? name : 'a name'
+      if (shown !== name && 'text' in tree && tree.text === '' && !tree.isQuoted) {
+        throw this.#fault(line, 'a name has no value; write "name: value"')
+      }
       const first = fields.get(name)
       if (first !== undefined) {
-        throw this.#fault(line, `${name} is given twice, first in line ${first.line}; remove one`)
+        throw this.#fault(line, `${shown} is given twice, first in line ${first.line}; remove one`)
       }
-      if (name === '<<') merged.push(...('items' in tree ? tree.items : [tree]))
+      if (isMerge) merged.push(...('items' in tree ? tree.items : [tree]))
       else fields.set(name, tree)
     }
     for (const tree of merged) {
@@ -206,14 +229,22 @@ class TreeBuilder {
     return fields
   }
 
-  /** Messages show names, so a name that may have swallowed a secret ends here. */
-  #nameOf(key: ParsedNode | null, line: number): string {
+  #nameOf(key: ParsedNode | null, place: string, line: number): string {
     if (!isScalar(key)) {
       throw this.#fault(line, `a name is no text, as in a template's {{ }}; fill it in`)
     }
-    if (/^([\w.$-]{1,100}|<<)$/.test(key.source)) return key.source
-    const hint = hintFor(key.source) ?? 'a name has at most 100 letters and digits, and no spaces'
-    throw this.#fault(line, `this is no name of a field; ${hint}`)
+    const name = key.source
+    if (FIELD_NAME.test(name)) return name
+    if (!DATA_MAPS.includes(place)) {
+      const hint = hintFor(name) ?? 'a name has at most 100 letters and digits, and no spaces'
+      throw this.#fault(line, `this is no name of a field; ${hint}`)
+    }
+    if (place !== HEADERS && name.includes('${')) {
+      throw this.#fault(line, 'variables are not replaced in a name; write the name itself')
+    }
+    const slip = key.type === 'PLAIN' ? hintFor(name, SLIPS) : undefined
+    if (slip === undefined) return name
+    throw this.#fault(line, `a name seems wrong: ${slip}; if it is meant, put it in quotes`)
   }
 
   #fault(line: number, message: string): Error {

@@ -10,7 +10,7 @@ import { withVariables } from './variables.ts'
 
 const SECRET = /(^|\.)(token|secret|accessKeyId|secretAccessKey|sessionToken|key|cert|ca)$/
 /** A broker's `users` has passwords under any names, or the files of passwords. */
-const PASSWORD = /^users\.(?!.+\.passwordFile$)/
+const PASSWORD = /^users\.(?!.+\.passwordFile$)/s
 /** Digits in these stay text. */
 const TEXT = /(^|\.)(dataDir|objectStore|host|region|endpoint|clusterId|compression|durability)$/
 const LISTENER_NAME = /^listeners\[\d+\]\.name$/
@@ -26,6 +26,12 @@ const SLIPS: readonly (readonly [RegExp, string])[] = [
   [/^[“”„‘’].*[“”‘’]$/s, 'has typographic quotes; use plain ones'],
   [/\s(\/\/|\/\*|;)/, 'seems to have a comment; begin it with " #", or quote the value'],
 ]
+
+/** The name of a field of a section. A user's own name must not pass for the field of a file. */
+export function fieldName(section: string, field: string): string {
+  const isMisleading = section === 'users' && field.endsWith('.passwordFile')
+  return `${section}.${isMisleading ? JSON.stringify(field) : field}`
+}
 
 /**
  * @param name with the names of its sections, as in `cluster.listen.port`
