@@ -26,6 +26,7 @@ import {
 import { parseSegmentName } from '../../codec/log/segment-header.ts'
 import { makeDirectories, syncDirectory, writeDurably } from '../../shared/files/durable-file.ts'
 import { type FileLock, SOCKETS_SUFFIX, tryLockFile } from '../../shared/files/file-lock.ts'
+import { expectSyncs } from '../../shared/files/syncs.ts'
 
 const CLUSTER_FILE = 'cluster.json'
 const INTENT_FILE = 'cluster.json.creating'
@@ -60,13 +61,14 @@ export class DataDir {
 
   /**
    * Creates the directory when it is missing. Only its owner can read it.
-   * @throws INVALID_REQUEST on a system that is neither Linux nor macOS; CONFLICT when another
-   *   process or instance has it open
+   * @throws INVALID_REQUEST on a system that is neither Linux nor macOS, or where Node forbids
+   *   syncs; CONFLICT when another process or instance has it open
    */
   static async open(dataDir: string): Promise<DataDir> {
     if (!SYSTEMS.includes(process.platform)) {
       throw invalidRequest(`Waymark runs on Linux and macOS, not on ${process.platform}`)
     }
+    await expectSyncs()
     const path = resolve(dataDir)
     await makeDirectories(path, 0o700)
     const lock = await tryLockFile(join(path, 'LOCK'), 0o600)

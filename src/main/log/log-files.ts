@@ -5,7 +5,9 @@
  */
 import fs from 'node:fs'
 import path from 'node:path'
+import { callbackify } from 'node:util'
 import { makeDirectories, syncDirectory } from '../../shared/files/durable-file.ts'
+import { HAS_PERMISSION_MODEL } from '../../shared/files/syncs.ts'
 
 /** Called once, never before the call that takes it has returned. */
 export type Done = (error: Error | null) => void
@@ -80,7 +82,7 @@ async function openLogFile(file: string, syncsWrites: boolean): Promise<LogFile>
     sizeBytes: size,
     syncsWrites,
     write: (bytes, length, position, done) => writeAll(fd, bytes, 0, length, position, done),
-    sync: done => fs.fdatasync(fd, done),
+    sync: HAS_PERMISSION_MODEL ? callbackify(() => handle.datasync()) : done => fs.fdatasync(fd, done),
     read: (into, position) => readAll(handle, into, position),
     readSync: (into, position) => readAllSync(fd, into, position),
     close: () => handle.close(),
