@@ -1,12 +1,11 @@
 /** `waymark clusters`, `inspect` and `dump` for data format 1. They change none of it. */
 import { rmSync } from 'node:fs'
-import { mkdtemp } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
 import { basename, join } from 'node:path'
 import type { RestorePoint } from '../../../api.ts'
 import { checkpointPrefix } from '../../../codec/bucket/bucket-layout.ts'
 import type { ClusterFile } from '../../../codec/bucket/cluster-file.ts'
 import { encodeTail, TAIL_OBJECT_BYTES_MAX } from '../../../codec/bucket/tail.ts'
+import { makeTemporaryDirectory } from '../../../shared/files/temporary-directory.ts'
 import { getU32 } from '../../../codec/bytes.ts'
 import { isCorruption } from '../../../codec/errors.ts'
 import { format1Key, parseFormat1 } from '../../../codec/files/format-1.ts'
@@ -173,7 +172,7 @@ export async function withDumpState(
   signal: AbortSignal,
   use: (io: IoRunner, state: ClusterState) => Promise<void>,
 ): Promise<void> {
-  const root = await mkdtemp(join(tmpdir(), 'waymark-dump-'))
+  const root = await makeTemporaryDirectory('waymark-dump-')
   // The command exits at once when the reader of its output has gone.
   const remove = (): void => rmSync(root, { recursive: true, force: true })
   process.once('exit', remove)

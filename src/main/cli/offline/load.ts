@@ -8,9 +8,9 @@
  *    the broker's objects that the other one needs (docs/storage.md, "Relatives").
  *  - The terms of the new shards are greater than those in the dump.
  */
-import { mkdtemp, rm, writeFile } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
+import { rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
+import { makeTemporaryDirectory, unusableTemporaryFolder } from '../../../shared/files/temporary-directory.ts'
 import { tableKey } from '../../../codec/bucket/bucket-layout.ts'
 import type { ClusterFile } from '../../../codec/bucket/cluster-file.ts'
 import type { Manifest, TableDescription } from '../../../codec/bucket/manifest.ts'
@@ -76,8 +76,11 @@ export async function loadDump(
     if ((await clusterIdsIn(io)).some(id => id === options.clusterId)) {
       throw conflict(`the bucket has cluster ${options.clusterId}; give the config a new clusterId`)
     }
-    scratch = await mkdtemp(join(tmpdir(), 'waymark-load-'))
-    const dump = await sortDump(lines, scratch, sortBytes)
+    scratch = await makeTemporaryDirectory('waymark-load-')
+    const dump = await sortDump(lines, scratch, sortBytes).catch((error: NodeJS.ErrnoException) => {
+      // The sort writes nowhere else.
+      throw error.syscall?.startsWith('write') ? unusableTemporaryFolder(error) : error
+    })
     const { length } = dump.shards
     if (options.shards !== undefined && options.shards !== length) {
       throw invalidRequest(`the dump has ${length} shards; remove "shards" from the config`)
