@@ -68,7 +68,10 @@ async function execute(task?: (options: BrokerOptions) => Promise<string>): Prom
   }
   const isServing = task === undefined && !flags.check
   const least = isServing && flags.config !== undefined ? 'debug' : 'warn'
-  const logger = streamLogger(isServing ? process.stdout : process.stderr, { least, hasStacks: true })
+  const logger = streamLogger(isServing ? process.stdout : process.stderr, {
+    least,
+    hasStacks: true,
+  })
   const warn = (message: string): void =>
     isServing ? logger.warn({}, message) : tell(`warning: ${message}`)
   try {

@@ -9,7 +9,7 @@ import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { afterEach, before, beforeEach, describe, test } from 'node:test'
 import { Metastore, type MetastoreOptions } from '../../src/index.ts'
-import { linesLogger } from '../../src/main/cli/logger.ts'
+import { linesLogger } from '../../src/main/base/lines-logger.ts'
 import { FaultProxy } from '../s3/fault-proxy.ts'
 import {
   freshLocation,

@@ -2,9 +2,9 @@
 import { type Command, Option } from 'commander'
 import { invalidRequest } from '../../codec/errors.ts'
 import { checkUuid } from '../base/checks.ts'
+import { streamLogger } from '../base/lines-logger.ts'
 import { plural } from '../base/units.ts'
 import { type BucketFlags, bucketCommand, bucketOptions, withBucket } from './connect.ts'
-import { streamLogger } from './logger.ts'
 import { print, withProgress } from './output.ts'
 
 interface MigrateFlags extends BucketFlags {

@@ -232,13 +232,15 @@ export class ConfigReader {
   }
 }
 
-/** @param path below the tree, as `.shop.orders.records[0]`: a name that is data may have dots itself */
+/** @param path below the tree, as `.shop.orders.records[0]`: a name may have dots itself */
 function treeAt(tree: Tree | undefined, path: string): Tree | undefined {
   if (path === '' || tree === undefined) return tree
   if ('text' in tree) return undefined
   if ('items' in tree) {
     const [step, index] = /^\[(\d+)\]/.exec(path) ?? []
-    return step === undefined ? undefined : treeAt(tree.items[Number(index)], path.slice(step.length))
+    return step === undefined
+      ? undefined
+      : treeAt(tree.items[Number(index)], path.slice(step.length))
   }
   for (const [name, field] of tree.fields) {
     const found = path.startsWith(`.${name}`) && treeAt(field, path.slice(name.length + 1))

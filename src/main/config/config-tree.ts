@@ -156,7 +156,12 @@ class TreeBuilder {
    * @param place the names above the node, as in DATA_MAPS
    * @param line of the field's name, if the node is the value of a field
    */
-  build(node: ParsedNode, place: string, depth: number, line: number = this.#lineAt(node.range[0])): Tree {
+  build(
+    node: ParsedNode,
+    place: string,
+    depth: number,
+    line: number = this.#lineAt(node.range[0]),
+  ): Tree {
     if (depth > DEPTH_MAX) throw this.#fault(line, `${CAUSES.RESOURCE_EXHAUSTION}; flatten it`)
     if (isAlias(node)) return { ...this.#aliased(node.source, line), line }
     if (

@@ -82,7 +82,9 @@ async function openLogFile(file: string, syncsWrites: boolean): Promise<LogFile>
     sizeBytes: size,
     syncsWrites,
     write: (bytes, length, position, done) => writeAll(fd, bytes, 0, length, position, done),
-    sync: HAS_PERMISSION_MODEL ? callbackify(() => handle.datasync()) : done => fs.fdatasync(fd, done),
+    sync: HAS_PERMISSION_MODEL
+      ? callbackify(() => handle.datasync())
+      : done => fs.fdatasync(fd, done),
     read: (into, position) => readAll(handle, into, position),
     readSync: (into, position) => readAllSync(fd, into, position),
     close: () => handle.close(),

@@ -68,7 +68,9 @@ class BlockingFile implements OpenFile {
 
 /** These block the calling thread, and no signal or time limit can end them. */
 export const BLOCKING_CALLS: FileCalls = {
-  open: HAS_PERMISSION_MODEL ? open : async (path, flags) => new BlockingFile(openSync(path, flags)),
+  open: HAS_PERMISSION_MODEL
+    ? open
+    : async (path, flags) => new BlockingFile(openSync(path, flags)),
   link: async (from, to) => linkSync(from, to),
   rename: async (from, to) => renameSync(from, to),
   unlink: async path => unlinkSync(path),

@@ -30,7 +30,8 @@ function config(text: string): ConfigFile {
 const mapOf = (value: unknown): object => Object.fromEntries(NAMES.map(name => [name, value]))
 
 test('users, topics and headers have any names, in YAML and in JSON', () => {
-  const records = [{ headers: { ...mapOf('$1'), '': 'yes', '${A}': '5s' } }]
+  const variable = `\${A}`
+  const records = [{ headers: { ...mapOf('$1'), '': 'yes', [variable]: '5s' } }]
   const given = { users: mapOf('pa$word 12'), topics: { ['t'.repeat(249)]: { records } } }
   for (const text of [JSON.stringify(given), stringify(given)]) {
     assert.deepEqual(config(text).broker(), given)
@@ -53,11 +54,12 @@ test('a slip in a name is refused with its line, and without its text', () => {
     ['alice:\u00a0hunter2: x', /no-break space/],
     ['“hunter2”: x', /typographic quotes/],
     ['// hunter2: x', /a comment/],
-    ['"${hunter2}": x', /variables are not replaced/],
+    [`"\${hunter2}": x`, /variables are not replaced/],
   ] as const) {
     assert.throws(
       () => config(`users:\n  ${users}`).broker(),
-      ({ message }: Error) => /line 2/.test(message) && cause.test(message) && !/hunter/.test(message),
+      ({ message }: Error) =>
+        /line 2/.test(message) && cause.test(message) && !/hunter/.test(message),
       users,
     )
   }

@@ -13,7 +13,7 @@ import { text } from 'node:stream/consumers'
 import { test } from 'node:test'
 import { setTimeout as sleep, setImmediate as turn } from 'node:timers/promises'
 import { Kafka, logLevel } from 'kafkajs'
-import { linesLogger, streamLogger } from '../../../src/main/cli/logger.ts'
+import { linesLogger, streamLogger } from '../../../src/main/base/lines-logger.ts'
 import { freePorts } from '../../support/free-ports.ts'
 import { Shell } from './shell.ts'
 
@@ -120,7 +120,10 @@ for (const command of ['waymark', 'waymark-broker']) {
     await using shell = await Shell.open()
     const store = '{ dataDir: data, objectStore: "memory:log", shards: 1 }'
     const isBroker = command === 'waymark-broker'
-    writeFileSync(shell.path('c'), isBroker ? `{ listen: { port: 0 }, metastore: ${store} }` : store)
+    writeFileSync(
+      shell.path('c'),
+      isBroker ? `{ listen: { port: 0 }, metastore: ${store} }` : store,
+    )
     await shell.out(`
       mkfifo log; exec 3<>log; dd if=/dev/zero of=log oflag=nonblock bs=1 2>/dev/null || :
       ${isBroker ? command : 'waymark serve'} -c c >log &

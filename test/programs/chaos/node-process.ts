@@ -6,7 +6,7 @@ import { createHash } from 'node:crypto'
 import { appendFileSync } from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { type Extent, type Logger, Metastore, MetastoreError } from '../../../src/index.ts'
-import { linesLogger } from '../../../src/main/cli/logger.ts'
+import { linesLogger } from '../../../src/main/base/lines-logger.ts'
 import { DirectoryObjectStore } from '../../../src/shared/bucket/stores/directory-object-store.ts'
 import { FaultyObjectStore } from './faulty-object-store.ts'
 import type {

@@ -10,12 +10,15 @@
  */
 import { rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { makeTemporaryDirectory, unusableTemporaryFolder } from '../../../shared/files/temporary-directory.ts'
 import { tableKey } from '../../../codec/bucket/bucket-layout.ts'
 import type { ClusterFile } from '../../../codec/bucket/cluster-file.ts'
 import type { Manifest, TableDescription } from '../../../codec/bucket/manifest.ts'
 import { conflict, invalidRequest, isNewerFormat, MetastoreError } from '../../../codec/errors.ts'
 import type { TableNaming } from '../../../shared/bucket/io-tasks.ts'
+import {
+  makeTemporaryDirectory,
+  unusableTemporaryFolder,
+} from '../../../shared/files/temporary-directory.ts'
 import { type FinishedTable, TableOutput } from '../../../shared/tables/table-output.ts'
 import { beginCluster } from '../../bootstrap/create-cluster.ts'
 import { DataDir } from '../../bootstrap/data-dir.ts'

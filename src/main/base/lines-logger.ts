@@ -2,8 +2,8 @@
 import { hostname } from 'node:os'
 import type { Writable } from 'node:stream'
 import { clock } from '../../shared/clock.ts'
-import type { Logger } from '../base/logger.ts'
-import { printable, printableJson } from '../base/printable.ts'
+import type { Logger } from './logger.ts'
+import { printable, printableJson } from './printable.ts'
 
 /** The numbers of pino. */
 export const LOG_LEVELS = { debug: 20, info: 30, warn: 40, error: 50 } as const
@@ -63,13 +63,13 @@ export function linesLogger(write: (line: string) => void, format: LogFormat = {
   }
   const lineOf = (level: LogLevel, details: object, msg: string): string => {
     if (isJson) {
-      const line = { level: LOG_LEVELS[level], time: Date.now(), ...fields, ...details, msg }
+      const line = { level: LOG_LEVELS[level], time: clock.wallMs(), ...fields, ...details, msg }
       return JSON.stringify(line, plain)
     }
     const pairs = Object.entries(details).map(
       ([name, value]) => ` ${name}=${JSON.stringify(value, plain)}`,
     )
-    const time = new Date().toTimeString().slice(0, 8)
+    const time = new Date(clock.wallMs()).toTimeString().slice(0, 8)
     return `${time} ${level.padEnd(5)} ${printable(msg)}${pairs.join('')}`
   }
   const at =
