@@ -137,7 +137,8 @@ function setUpText({ workload: { mix, callers, partitions, extents }, durationMs
   const data = `${plural(extents, 'extent')} in ${plural(partitions, 'partition')}`
   const load = `${mixText(mix)} by ${plural(callers, 'caller')} for ${durationText(durationMs)}`
   const node = 'One node at full load, without replication, with a directory as its bucket'
-  return `Waymark ${VERSION} on ${machineText()}.\n${node}.\n${load}, on ${data}.`
+  const wait = callers > 1 ? '\nLatencies include the wait behind the other callers.' : ''
+  return `Waymark ${VERSION} on ${machineText()}.\n${node}.\n${load}, on ${data}.${wait}`
 }
 
 /** One trial for each combination of the lists. */
@@ -168,7 +169,7 @@ function trialParagraphs(result: TrialResult): string[] {
   const totals = properties({
     callsPerSecond: countText(result.callsPerSecond),
     cpuTimePerCall: durationText(result.cpuUs / 1000),
-    onCallingThreads: durationText(callers / 1000),
+    ...(result.threads > 0 && { onCallingThreads: durationText(callers / 1000) }),
     onTheMainThread: durationText(main / 1000),
     onWorkers: durationText(workers / 1000),
     onOtherThreads: durationText(rest / 1000),

@@ -8,11 +8,18 @@ const BUSY = 'The machine was busy: trials waited for cores that other programs 
 const SHORT =
   'The trial did not fill its memtables. So its memory is estimated, and its rate has the cost ' +
   'of flushes but not of all compactions: raise --time.'
+const LINE_COLUMNS = 100
 const RATES = { median: 'callsPerSecond', slowest: 'slowest', 'fastest round': 'fastest' } as const
 
 export function settingsText({ threads, settings }: TrialResult): string {
   const fields = Object.entries({ threads, ...settings })
-  return `Settings: ${fields.map(field => `${field[0]} ${valueText(...field)}`).join(', ')}.`
+  const lines = ['Settings:']
+  for (const [i, [name, value]] of fields.entries()) {
+    const text = ` ${name} ${valueText(name, value)}${i < fields.length - 1 ? ',' : '.'}`
+    if (`${lines.at(-1)}${text}`.length > LINE_COLUMNS) lines.push(' ')
+    lines[lines.length - 1] += text
+  }
+  return lines.join('\n')
 }
 
 export function warnings(result: TrialResult, others: readonly TrialResult[] = []): string {
@@ -50,14 +57,18 @@ export function gainText({ before, after }: Sweep): string {
   return `${(after.callsPerSecond / before.callsPerSecond).toFixed(2)} times as fast as before`
 }
 
-export function scalingText({ after }: Sweep): string {
+export function scalingText({ before, after, curves }: Sweep): string {
   const { cpuUs, mainCpuUs, threads } = after
   const most = countText(rateLimit(after, Number.POSITIVE_INFINITY))
-  return (
+  const cost =
     `A call takes ${durationText(cpuUs / 1000)} of CPU time, ${durationText(mainCpuUs / 1000)} ` +
-    `of it on the main thread.\nSo the main thread allows at most ${most} calls per second, ` +
+    'of it on the main thread.'
+  if (before.noise || after.noise) return cost
+  const hasTriedThreads = threads > 0 || curves.some(({ name }) => name === 'threads')
+  return (
+    `${cost}\nSo the main thread allows at most ${most} calls per second, ` +
     `and more than ${plural(Math.ceil(cpuUs / mainCpuUs), 'core')} do not help this mix` +
-    (threads > 0 ? '.' : ', unless other threads make the calls: try --threads.')
+    (hasTriedThreads ? '.' : ', unless other threads make the calls: try --threads.')
   )
 }
 

@@ -9,7 +9,12 @@ import { test } from 'node:test'
 import { pathToFileURL } from 'node:url'
 import { Metastore } from '../../../../src/index.ts'
 import { type Sweep, TUNED, type Tuned } from '../../../../src/main/cli/tuning/sweep.ts'
-import { configLines, gainText, sweepPage } from '../../../../src/main/cli/tuning/sweep-report.ts'
+import {
+  configLines,
+  gainText,
+  scalingText,
+  sweepPage,
+} from '../../../../src/main/cli/tuning/sweep-report.ts'
 import type { TrialResult } from '../../../../src/main/cli/tuning/trial.ts'
 import { mixOfMetrics, Workload } from '../../../../src/main/cli/tuning/workload.ts'
 import {
@@ -148,7 +153,10 @@ test("bench takes a broker's config without its secrets, and prints what it meas
   )
   const out = await shell.out(`waymark bench ${TINY} -c broker`)
   assert.match(out, /^Waymark \d+\.\d+\.\d+ on .*\nSettings: threads 0, shards 1, durability os, /s)
-  assert.match(out, /on calling threads .*on the main thread .*on workers .*on other threads /s)
+  assert.match(out, /cpu time per call .*\non the main thread .*\non workers .*\non other threads /)
+  assert.match(out, /Latencies include the wait behind the other callers/)
+  const [settings] = /^Settings: .*?\.$/ms.exec(out) ?? assert.fail(out)
+  for (const line of settings.split('\n')) assert.ok(line.length <= 100, line)
   assert.match(out, /estimated memory .*did not fill its memtables/s)
   writeFileSync(shell.path('wrong'), 'shards: 2\nworkers: 0')
   await shell.fails('waymark bench -c wrong', 2, /2.*workers must be/)
@@ -173,6 +181,14 @@ test('tune tries the values of a list, beginning with the first', async () => {
   assert.deepEqual([before.threads, before.settings.shards], [1, 3])
 })
 
+test('tune advises --threads only if it has not tried them, and nothing after noise', async () => {
+  const text = async (changes: object): Promise<string> =>
+    scalingText(await sweepOf(() => ({}), changes))
+  assert.match(await text({ names: ['workers'] }), /4 cores do not help.*try --threads\.$/)
+  assert.match(await text({ names: ['threads'] }), /4 cores do not help this mix\.$/)
+  assert.match(await text({ rounds: 1 }), /^A call takes .* on the main thread\.$/)
+})
+
 test('tune shows progress, and ends with settings, reasons and a page', async t => {
   await using shell = await Shell.open()
   const { out, err } = await shell.run(`waymark tune ${TINY} --rounds 1 --only readPath`)
@@ -181,7 +197,7 @@ test('tune shows progress, and ends with settings, reasons and a page', async t 
     out,
     /SETTING +USE +WHY\nreadPath +auto +no advice: one round.*\nSettings: threads 0, /s,
   )
-  assert.doesNotMatch(out, /For your config/)
+  assert.doesNotMatch(out, /For your config|cores? do not help/)
   assert.match(await shell.out('cat waymark-tune.html'), /Waymark \d+\.\d+.*durability fsync/s)
   await t.test('the page has the curves', { skip: withoutBrowser }, () =>
     withPage(pathToFileURL(shell.path('waymark-tune.html')).href, {}, async page => {
