@@ -5,7 +5,7 @@
  *
  * Node takes a millisecond to load a module, in each thread anew, and a shard worker has 80.
  */
-import { join, resolve } from 'node:path'
+import { join, relative, resolve } from 'node:path'
 import { build } from 'esbuild'
 
 const common = {
@@ -37,7 +37,18 @@ const workerApart = {
   },
 }
 
-await build({ ...common, entryPoints: ['shard-worker.ts', 'io-worker.ts'] })
+/** Only a thread that uses S3 loads the AWS SDK, from the file that the main thread uses too. */
+const sdkApart = {
+  name: 'SDK apart',
+  setup({ onResolve }) {
+    onResolve({ filter: /\/aws-sdk\.ts$/ }, ({ path, resolveDir }) => ({
+      path: relative(common.absWorkingDir, join(resolveDir, path)).replace(/ts$/, 'js'),
+      external: true,
+    }))
+  },
+}
+
+await build({ ...common, entryPoints: ['shard-worker.ts', 'io-worker.ts'], plugins: [sdkApart] })
 await build({
   ...common,
   entryPoints: ['shard-thread.cts', 'io-thread.cts'],

@@ -1,7 +1,7 @@
 /**
  * Brings .build up to date in a second or two, for `npm run test:one`. esbuild strips the types of
  * the files that have changed, and a package with such a file is bundled again, so the tests run
- * the same bundles as after `npm run compile`.
+ * the same bundles as after `npm run compile`. Only the AWS SDK is loaded from node_modules.
  */
 import { execFileSync } from 'node:child_process'
 import { existsSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'

@@ -1,8 +1,8 @@
 /**
  * Goal: each way to install in docs/getting-started.md works, outside the checkout.
- * Method: commits a copy of this checkout, installs from it with npm, and runs the programs of the
- * READMEs and both commands. It needs the npm registry and takes minutes, so `npm test` leaves it
- * out: `npm run dev -- test:install`.
+ * Method: commits a copy of this checkout, installs from it with npm and pnpm, and runs the programs
+ * of the READMEs and both commands. The projects have no lock file, so they get what the registry
+ * has today. That takes minutes, so `npm test` leaves it out: `npm run dev -- test:install`.
  */
 import assert from 'node:assert/strict'
 import { execFile, spawn } from 'node:child_process'
@@ -14,13 +14,15 @@ import { createInterface } from 'node:readline'
 import { after, before, test } from 'node:test'
 import { promisify } from 'node:util'
 import { Kafka, logLevel } from 'kafkajs'
+import { MockS3 } from '../s3/mock-s3.ts'
 import { temporaryDirectory } from '../support/temporary-directory.ts'
 import { brokenLinksIn } from './docs/links.ts'
 import { programOf, snippetsOf } from './docs/snippets.ts'
 
 const TIMEOUT_MS = 600_000
 const NOT_SOURCE = /^(node_modules|dist|coverage|broker-data|\.git|\.build.*|\.replay)$/
-const QUIET = ['--no-audit', '--no-fund', '--prefer-offline']
+const QUIET = ['--no-audit', '--no-fund']
+const PNPM = 'pnpm@10.34.10'
 
 const root = join(import.meta.dirname, '../../..')
 const manifestOf = (folder: string) =>
@@ -54,17 +56,35 @@ before(async () => {
   await run(checkout, 'git', 'init')
   await run(checkout, 'git', 'add', '.')
   await run(checkout, 'git', ...author, 'commit', '--quiet', '--no-gpg-sign', '--message', 'copy')
-  await run(checkout, 'npm', 'ci', ...QUIET)
+  await run(checkout, 'npm', 'ci', '--prefer-offline', ...QUIET)
+  await run(directory, 'npm', 'install', '--prefix', 'tools', ...QUIET, PNPM)
 })
 after(() => rm(directory, { recursive: true }))
 
-/** @returns the folder of a new project that has these packages and kafkajs */
-async function project(name: string, ...packages: string[]): Promise<string> {
+async function emptyProject(name: string): Promise<string> {
   const folder = join(directory, name)
   await mkdir(folder)
   await writeFile(join(folder, 'package.json'), '{ "private": true }')
-  await run(folder, 'npm', 'install', ...QUIET, ...packages, kafkajs)
   return folder
+}
+
+/** @returns the folder of a new project that has these packages and kafkajs */
+async function project(name: string, ...packages: string[]): Promise<string> {
+  const folder = await emptyProject(name)
+  await run(folder, 'npm', 'install', '--engine-strict', ...QUIET, ...packages, kafkajs)
+  return folder
+}
+
+function pnpmAdd(cwd: string, ...packages: string[]): Promise<string> {
+  const pnpm = join(directory, 'tools/node_modules/.bin/pnpm')
+  const store = `--store-dir=${join(directory, 'pnpm-store')}`
+  return run(cwd, pnpm, 'add', store, ...packages, kafkajs)
+}
+
+/** The names of the packages in npm's lock file, once for each copy. */
+function lockedIn(folder: string): string[] {
+  const { packages } = JSON.parse(readFileSync(join(folder, 'package-lock.json'), 'utf8'))
+  return Object.keys(packages).map(path => path.replace(/.*node_modules\//, ''))
 }
 
 /** Runs the program of a README, with the broker imported from `brokerName`. */
@@ -107,9 +127,23 @@ async function assertBrokerServes(cwd: string, command: string, ...args: string[
   }
 }
 
+async function assertS3Works(cwd: string): Promise<void> {
+  const mock = await MockS3.listen()
+  const options = { dataDir: 'on-s3', objectStore: 's3://bucket', s3: mock.options, shards: 1 }
+  const program = `import { Metastore } from 'waymark'
+    await (await Metastore.open(${JSON.stringify(options)})).close()`
+  try {
+    await run(cwd, process.execPath, '--input-type=module', '--eval', program)
+    assert.ok([...mock.objects.keys()].some(key => key.endsWith('/cluster.json')))
+  } finally {
+    await mock.close()
+  }
+}
+
 async function assertAllWorks(folder: string): Promise<void> {
   await assertReadmeRuns(folder, 'README.md', 'waymark/broker')
   await assertReadmeRuns(folder, 'broker/README.md', 'waymark/broker')
+  await assertS3Works(folder)
   await assertBrokerServes(folder, 'npx', '--no', '--', 'waymark-broker')
   await run(folder, 'npx', '--no', '--', 'waymark', 'init')
   await run(folder, 'npx', '--no', '--', 'waymark', 'serve', '--check')
@@ -131,8 +165,24 @@ test('from tarballs', options, async t => {
   await run(checkout, 'npm', 'pack', '--workspace', 'waymark-broker')
   assert.equal(await run(checkout, 'git', 'diff', '--name-only'), '')
 
-  await t.test('waymark alone', async () => {
-    await assertAllWorks(await project('alone', tarballOf('waymark')))
+  await t.test('the commands of the checkout still start, after these builds', async () => {
+    for (const command of ['waymark', 'waymark-broker']) {
+      assert.ok((await run(checkout, 'npx', '--no', '--', command, '--version')).includes(version))
+    }
+  })
+
+  await t.test('waymark alone, which brings no package twice and none of AWS', async () => {
+    const folder = await project('alone', tarballOf('waymark'))
+    await assertAllWorks(folder)
+    const unwanted = (name: string, i: number, all: string[]): boolean =>
+      /^@(aws|smithy)/.test(name) || all.indexOf(name) < i
+    assert.deepEqual(lockedIn(folder).filter(unwanted), [])
+  })
+
+  await t.test('with pnpm', async () => {
+    const folder = await emptyProject('pnpm')
+    await pnpmAdd(folder, tarballOf('waymark'))
+    await assertAllWorks(folder)
   })
 
   await t.test('with waymark-broker, which has the same command', async () => {
@@ -151,6 +201,24 @@ test('from tarballs', options, async t => {
     assert.ok((await run(directory, join(prefix, 'bin/waymark'), '--version')).includes(version))
     await assertBrokerServes(directory, join(prefix, 'bin/waymark-broker'))
   })
+})
+
+test("a checkout without its lock file gets one copy of the AWS SDK's core", options, async () => {
+  const folder = await emptyProject('unlocked')
+  for (const manifest of ['package.json', 'broker/package.json']) {
+    await cp(join(root, manifest), join(folder, manifest))
+  }
+  await run(folder, 'npm', 'install', '--package-lock-only', '--ignore-scripts', ...QUIET)
+  assert.equal(lockedIn(folder).filter(name => name === '@smithy/core').length, 1)
+})
+
+test('from a git URL with pnpm, once its advice is followed', options, async () => {
+  const [folder, url] = [await emptyProject('git-pnpm'), `git+file://${checkout}`]
+  const refusal = await pnpmAdd(folder, url).then(assert.fail, ({ stdout }) => stdout)
+  const [advice] = /^onlyBuiltDependencies:\n.*/m.exec(refusal) ?? assert.fail(refusal)
+  await writeFile(join(folder, 'pnpm-workspace.yaml'), advice)
+  await pnpmAdd(folder, url)
+  await assertAllWorks(folder)
 })
 
 test('from a git URL', options, async () => {

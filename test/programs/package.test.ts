@@ -7,7 +7,7 @@ import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
 import { randomUUID } from 'node:crypto'
 import { existsSync } from 'node:fs'
-import { cp, mkdir, mkdtemp, readFile, rm, symlink, writeFile } from 'node:fs/promises'
+import { cp, mkdir, mkdtemp, readFile, rename, rm, symlink, writeFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { after, before, test } from 'node:test'
 import { promisify } from 'node:util'
@@ -19,10 +19,11 @@ const run = promisify(execFile)
 const tp = { topicId: '0b8a1c9e-52a1-4d0c-9a3e-2f6f0a4f7c11', partition: 0 }
 
 const root = join(import.meta.dirname, '../../..')
+const AWS_SDK = 'node_modules/waymark/dist/shared/bucket/stores/s3/aws-sdk'
 const tsc = join(root, 'node_modules/.bin/tsc')
 
 let directory: string
-/** A folder with the packed package and what it depends on, at first without the AWS SDK. */
+/** A folder with the packed package and what it depends on. */
 let app: string
 before(async () => {
   directory = await temporaryDirectory()
@@ -44,6 +45,7 @@ async function installPacked(): Promise<string> {
   await run(tsc, ['-p', join(root, 'tsconfig.build.json'), '--outDir', dist])
   await run(process.execPath, [join(root, 'scripts/bundle-threads.js'), dist])
   await run(process.execPath, [join(root, 'scripts/bundle-modules.js'), join(root, 'src'), dist])
+  await run(process.execPath, [join(root, 'scripts/bundle-aws-sdk.js'), dist])
   const folder = await mkdtemp(join(directory, 'app-'))
   const pack = ['pack', '--ignore-scripts', '--silent', '--pack-destination', folder]
   const { stdout: archive } = await run('npm', pack, { cwd: packed })
@@ -51,14 +53,8 @@ async function installPacked(): Promise<string> {
   await mkdir(join(modules, 'waymark'), { recursive: true })
   const unpack = ['-xzf', archive.trim(), '--strip-components', '1', '-C', 'node_modules/waymark']
   await run('tar', unpack, { cwd: folder })
-  await link(folder, [...(await dependencies()).filter(name => !isOfSdk(name)), '@types'])
+  await link(folder, [...Object.keys(manifest.dependencies), '@types'])
   return folder
-}
-
-const isOfSdk = (name: string): boolean => /^@(aws-sdk|smithy)\//.test(name)
-
-async function dependencies(): Promise<string[]> {
-  return Object.keys(JSON.parse(await readFile(join(root, 'package.json'), 'utf8')).dependencies)
 }
 
 async function link(folder: string, packages: readonly string[]): Promise<void> {
@@ -142,7 +138,7 @@ test('under the permission model the error says what has to be allowed', async (
   ]
   const arguments_ = [...allowed, '--input-type=module', '--eval', script]
   const { stdout } = await run(process.execPath, arguments_, { cwd: app, timeout: TIMEOUT_MS })
-  assert.match(stdout, /^INVALID_REQUEST .*--allow-addons/)
+  assert.match(stdout, major < 24 ? /^INVALID_REQUEST .*--allow-addons/ : /forbids fsync/)
 })
 
 test('on Windows open() is refused, and writes nothing', async () => {
@@ -158,7 +154,7 @@ test('on Windows open() is refused, and writes nothing', async () => {
   assert.ok(!existsSync(dataDir))
 })
 
-test('the packed package loads the AWS SDK for S3 only, and its dependencies are enough', async t => {
+test('the packed package has the AWS SDK in it, and loads it for S3 only', async t => {
   const storeIn = async (options: object): Promise<string> => {
     const program = `
       import { Metastore } from 'waymark'
@@ -170,12 +166,24 @@ test('the packed package loads the AWS SDK for S3 only, and its dependencies are
     const arguments_ = ['--input-type=module', '--eval', program]
     return (await run(process.execPath, arguments_, { cwd: app, timeout: TIMEOUT_MS })).stdout
   }
+  const sdk = join(app, `${AWS_SDK}.cjs`)
+  await rename(sdk, `${sdk}.away`)
   assert.equal(await storeIn({ dataDir: 'data', objectStore: 'file:bucket' }), 'stored\n')
-  await link(app, (await dependencies()).filter(isOfSdk))
+  await rename(`${sdk}.away`, sdk)
   const mock = await MockS3.listen()
   t.after(() => mock.close())
   const s3 = mock.options
   assert.equal(await storeIn({ dataDir: 'other', objectStore: 's3://bucket', s3 }), 'stored\n')
+})
+
+test('that SDK runs on Node 20, has each of its parts once, and comes with their licences', async () => {
+  const notices = await readFile(join(app, `${AWS_SDK}.licenses.txt`), 'utf8')
+  const parts = [...notices.matchAll(/^=== (\S+) .*, Node (.*)/gm)]
+  const names = parts.map(([, name]) => name)
+  assert.ok(names.includes('@aws-sdk/client-s3') && names.includes('@smithy/core'))
+  assert.deepEqual(names, [...new Set(names)])
+  for (const [line, , range] of parts) assert.ok(Number(/\d+/.exec(range) ?? 0) <= 20, line)
+  assert.match(notices, /Apache License/)
 })
 
 test('the first program in the README runs, and compiles under the strictest options', async () => {

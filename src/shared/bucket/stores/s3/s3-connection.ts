@@ -26,10 +26,7 @@ const AGENT = { maxSockets: 128 }
 export async function connectS3(options: S3Options, timeouts: S3Timeouts): Promise<S3Connection> {
   // The SDK would warn in each thread that its later versions need a newer Node.
   process.env.AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED ??= 'true'
-  const [sdk, { Upload }] = await Promise.all([
-    import('@aws-sdk/client-s3'),
-    import('@aws-sdk/lib-storage'),
-  ])
+  const { sdk, Upload } = await import('./aws-sdk.ts')
   const { endpoint, forcePathStyle = false, credentials } = options
   const region = options.region ?? (endpoint === undefined ? undefined : await regionOfEndpoint())
   const config = {
@@ -56,7 +53,7 @@ export async function connectS3(options: S3Options, timeouts: S3Timeouts): Promi
 
 /** As the SDK finds a region, but without asking EC2: its region says nothing about an endpoint. */
 async function regionOfEndpoint(): Promise<string> {
-  const { loadConfig, NODE_REGION_CONFIG_FILE_OPTIONS } = await import('@smithy/core/config')
+  const { loadConfig, NODE_REGION_CONFIG_FILE_OPTIONS } = await import('./aws-sdk.ts')
   const find = loadConfig(
     {
       environmentVariableSelector: env => env.AWS_REGION || env.AWS_DEFAULT_REGION || undefined,
