@@ -76,20 +76,37 @@ export class ApacheKafka implements AsyncDisposable {
   /** By performance.now(): when the broker's process was started, after its disk was formatted. */
   readonly startedAt: number = performance.now()
   readonly #directory: string
-  readonly #child: ChildProcess
-  readonly #exited: Promise<unknown>
+  readonly #command: readonly string[]
+  #child: ChildProcess
+  #exited: Promise<unknown>
   #output = ''
 
-  private constructor(address: string, directory: string, [java, ...args]: readonly string[]) {
+  private constructor(address: string, directory: string, command: readonly string[]) {
     this.address = address
     this.#directory = directory
-    const bounded = { timeout: LIFE_MS_MAX, killSignal: 'SIGKILL' } as const
-    this.#child = spawn(java, args, { ...bounded, stdio: ['ignore', 'ignore', 'pipe'] })
-    this.#child.stderr?.on('data', chunk => {
-      this.#output = (this.#output + chunk).slice(-OUTPUT_KEPT)
-    })
+    this.#command = command
+    this.#child = this.#spawn()
     this.#exited = once(this.#child, 'exit')
     process.once('exit', this.#kill)
+  }
+
+  #spawn(): ChildProcess {
+    const [java, ...args] = this.#command
+    const bounded = { timeout: LIFE_MS_MAX, killSignal: 'SIGKILL' } as const
+    const child = spawn(java, args, { ...bounded, stdio: ['ignore', 'ignore', 'pipe'] })
+    child.stderr.on('data', chunk => {
+      this.#output = (this.#output + chunk).slice(-OUTPUT_KEPT)
+    })
+    return child
+  }
+
+  /** Stops a single node in order, and starts it on the same disk and port. @throws as start() */
+  async restart(): Promise<void> {
+    this.#child.kill('SIGTERM')
+    await this.#exited
+    this.#child = this.#spawn()
+    this.#exited = once(this.#child, 'exit')
+    await this.#waitUntilReady(Number(this.address.split(':')[1]), 1)
   }
 
   /** Resolves when Kafka names itself as a broker. @throws Error with its output */
@@ -132,9 +149,9 @@ export class ApacheKafka implements AsyncDisposable {
   }
 
   async #waitUntilReady(port: number, brokers: number): Promise<void> {
+    const deadline = performance.now() + START_MS_MAX
     while (!(await listens(port)) || (await metadataOf(this.address)).brokers.length < brokers) {
-      const isLate = performance.now() > this.startedAt + START_MS_MAX
-      if (this.#child.exitCode !== null || isLate) {
+      if (this.#child.exitCode !== null || performance.now() > deadline) {
         throw new Error(`Apache Kafka has not started: ${this.#output}`)
       }
       await sleep(20)

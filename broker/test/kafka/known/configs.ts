@@ -25,7 +25,7 @@ const UNSET = [
 const OPTIONS = [
   ...['advertised.listeners', 'auto.create.topics.enable', 'default.replication.factor'],
   ...['group.max.session.timeout.ms', 'num.partitions', 'socket.request.max.bytes'],
-  'group.consumer.assignors',
+  ...['group.consumer.assignors', 'offsets.retention.minutes'],
 ]
 const OF_THE_PROCESS = ['num.io.threads', 'num.network.threads', 'metric.reporters']
 /** These have other values: see the differences in groups. */
