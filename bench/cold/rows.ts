@@ -43,7 +43,7 @@ export class Rows {
     // Only a partition's first append writes its row and its term.
     const begun = first === 0 ? partitions : []
     for (const partition of begun) {
-      this.key = this.#keys.partition(this.#tp(partition))
+      this.key = this.#keys.partition(tpOf(this.#formula, partition))
       encodePartition(this.value, {
         startOffset: 0,
         nextOffset: OFFSETS,
@@ -61,7 +61,7 @@ export class Rows {
       }
     }
     for (const partition of begun) {
-      this.key = this.#keys.term(this.#tp(partition), TERM)
+      this.key = this.#keys.term(tpOf(this.#formula, partition), TERM)
       encodeTerm(this.value, { startOffset: 0 })
       yield 0
     }
@@ -76,7 +76,7 @@ export class Rows {
 
   /** @returns a function that makes the partition's extent of a round the current row */
   #extentsOf(partition: number): (round: number) => void {
-    const tp = this.#tp(partition)
+    const tp = tpOf(this.#formula, partition)
     const group = this.#formula.groupOf(partition)
     const first = this.#formula.extent(partition, 0)
     const row = { ...first, objectId: this.#objectId, logBytes: 0, logExtents: 0 }
@@ -108,11 +108,12 @@ export class Rows {
       dropped: [],
     })
   }
+}
 
-  #tp(partition: number): Uint8Array {
-    const tp = new Uint8Array(TP_BYTES)
-    tp.set(uuidBytes(this.#formula.topicId))
-    putU32be(tp, UUID_BYTES, partition)
-    return tp
-  }
+/** A partition as keys have it. */
+export function tpOf({ topicId }: Formula, partition: number): Uint8Array {
+  const tp = new Uint8Array(TP_BYTES)
+  tp.set(uuidBytes(topicId))
+  putU32be(tp, UUID_BYTES, partition)
+  return tp
 }

@@ -56,8 +56,8 @@ export async function writeStore(folder: string, shape: Shape, build: Build): Pr
       parent: pointer,
       lastSequence: sequenceOf(parent, roundsOf(shape)),
       nextTableId: parent.nextTableId + tables.length,
-      // The seed's tables are the oldest of level 0. They share no key with the others.
-      tables: [...tables, ...parent.tables].sort((a, b) => a.level - b.level),
+      // The seed's keys, of records, follow all others. In level 0 it would hasten a compaction.
+      tables: [...tables, ...parent.tables.map(one => ({ ...one, level: shape.runs[0].level }))],
     }
     await bucket.put(manifestKey(manifest), encodeManifest(manifest))
     await bucket.put(committedKey(shard), encodeCommitted(manifest))
@@ -85,6 +85,7 @@ async function seed(folder: string, shape: Shape, build: Build): Promise<Written
       await records.put({ topicId, partition: partitions[0] }, 'seed', Buffer.of(1))
     }
     await store.flush()
+    await store.compact()
     return { clusterId: store.clusterId, topicId }
   } finally {
     await store.close()

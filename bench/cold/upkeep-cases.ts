@@ -1,0 +1,175 @@
+/** The cases of work in the background: what it costs, and how it delays commits. */
+import assert from 'node:assert/strict'
+import { randomUUID } from 'node:crypto'
+import type { Broker } from 'waymark/broker'
+import { callAtRate } from '../in-flight.ts'
+import { Latencies } from '../latencies.ts'
+import { Formula, OFFSETS, timeOf } from './formula.ts'
+import { MB } from './limits.ts'
+import { LOOKUPS_AT_ONCE } from './read-cases.ts'
+import { commit, type Figures, type Node, PATIENT, randomLookups, type Scene } from './scene.ts'
+import { RETENTION_MS, TOPIC } from './write-store.ts'
+
+/** Rounds that are appended and dropped between two collections, or two passes of upkeep. */
+const CHANGED_ROUNDS = 4
+/** Retention cuts so long after a round's time: past all its extents, and well before the next. */
+const MARGIN_MS = 1000
+const WARM_PARTITIONS = 64
+const COMMITS_PER_SECOND = 50
+const SHIPMENTS_PER_SECOND = 4
+
+/** The second collection of a tenure, after changes that are the same at any size. */
+export async function collection(scene: Scene): Promise<Figures> {
+  const { formula, rounds } = scene.large
+  const root = await scene.newBucket()
+  await using node = await scene.restore(root)
+  const { store } = node
+  await scene.large.removeSource(root)
+  const first = await workOf(scene, node, () => store.collectGarbage(PATIENT))
+  for (const { partitions } of formula.groups) {
+    for (let i = 0; i < CHANGED_ROUNDS; i++) await commit(store, formula, partitions, rounds + i)
+    for (const one of partitions) {
+      await store.setStartOffset(formula.tp(one), CHANGED_ROUNDS * OFFSETS, PATIENT)
+    }
+  }
+  await store.flush()
+  const second = await workOf(scene, node, async () => {
+    const { objects } = await store.collectGarbage(PATIENT)
+    assert.equal(objects, CHANGED_ROUNDS * formula.groups.length)
+  })
+  return { ...second, firstRequests: first.requests, firstBlocks: first.blocks }
+}
+
+/** The second pass of all rules of a broker's upkeep, after changes that are the same at any size. */
+export async function upkeep(scene: Scene): Promise<Figures> {
+  const { formula } = scene
+  await using node = await scene.restore()
+  await using broker = await scene.startBroker(node)
+  const passes = new Passes(broker)
+  const first = await workOf(scene, node, () => passes.drop(1))
+  const value = Buffer.alloc(100)
+  const records = Array.from({ length: formula.partitions }, (_, partition) => ({
+    partition,
+    value,
+  }))
+  for (let i = 0; i < CHANGED_ROUNDS; i++) await broker.produce(TOPIC, records)
+  const second = await workOf(scene, node, () => passes.drop(CHANGED_ROUNDS))
+  for (const { partition } of records) {
+    const { startOffset } = await node.store.getOffsets(formula.tp(partition), PATIENT)
+    assert.equal(startOffset, passes.firstRound * OFFSETS)
+  }
+  return { ...second, firstRequests: first.requests, firstBlocks: first.blocks }
+}
+
+/** Warm commits and shipTail(): alone, then beside cold lookups and a broker's upkeep. */
+export async function beside(scene: Scene): Promise<Figures> {
+  const { large, isSmall } = scene
+  const node = await scene.restore()
+  const passes = new Passes(await scene.startBroker(node))
+  const warm = new WarmLoad(node, isSmall ? 0.5 : 20)
+  await warm.begin()
+  await scene.settle(node)
+  node.bucket.isSlow = true
+  const alone = await warm.run()
+  const done = { lookups: 0, upkeepPasses: 0 }
+  // Retention stays in the first half of the rounds, and lookups in the second.
+  const half = Math.floor(large.rounds / 2)
+  const lookUp = async (): Promise<void> => {
+    for (let seed = 1; ; seed++) {
+      const lookups = randomLookups(large, isSmall ? 50 : LOOKUPS_AT_ONCE, seed, half)
+      await Promise.all(lookups.map(one => scene.find(node.store, one).then(() => done.lookups++)))
+      // Lookups that the caches answer never let the event loop turn.
+      await new Promise(setImmediate)
+    }
+  }
+  const keepUp = async (): Promise<void> => {
+    for (; ; done.upkeepPasses++) await passes.drop(passes.firstRound < half / 2 ? 1 : 0)
+  }
+  // Both end with the process: a pass of upkeep may take longer than anybody would wait.
+  const others = Promise.all([lookUp(), keepUp()]).then(() => assert.fail('they never end'))
+  const loaded = await Promise.race([warm.run(), others])
+  return {
+    commitAloneMs: alone.commitMs,
+    commitBesideMs: loaded.commitMs,
+    tailAloneMs: alone.tailMs,
+    tailBesideMs: loaded.tailMs,
+    ...done,
+  }
+}
+
+/** Blocks stand for rows: a store tells only the blocks that its reads have entered. */
+async function workOf(scene: Scene, node: Node, work: () => Promise<unknown>): Promise<Figures> {
+  const blocks = async (): Promise<number> => {
+    const { blockHits, blockMisses } = (await node.store.status()).storage
+    return blockHits + blockMisses
+  }
+  await scene.settle(node)
+  const before = await blocks()
+  const { requests, gets, bytes } = await node.bucket.costOf(work)
+  return { requests, blocks: (await blocks()) - before, gets, MB: bytes / MB }
+}
+
+/** Runs a broker's upkeep, with its clock where retention drops the oldest rounds. */
+class Passes {
+  /** The oldest round that the last pass has kept. */
+  firstRound = 0
+  readonly #broker: Broker
+  #aheadMs = 0
+
+  constructor(broker: Broker) {
+    this.#broker = broker
+  }
+
+  /** One pass of each rule. It drops more rounds if the pass before has taken over a minute. */
+  async drop(rounds: number): Promise<void> {
+    const cutoff = Date.now() + this.#aheadMs - RETENTION_MS
+    this.firstRound += rounds
+    while (timeOf(this.firstRound - 1) + MARGIN_MS < cutoff && rounds > 0) this.firstRound++
+    const ms = Math.max(0, timeOf(this.firstRound - 1) + MARGIN_MS - cutoff)
+    this.#aheadMs += ms
+    await this.#broker.advanceTime(ms)
+  }
+}
+
+/** Commits to a topic of their own, and shipments, at rates that do not wait for answers. */
+class WarmLoad {
+  readonly #node: Node
+  readonly #seconds: number
+  readonly #formula = new Formula(randomUUID(), WARM_PARTITIONS, 1, 1)
+  /** By partition: a commit waits for the one before. */
+  readonly #last: Promise<void>[] = []
+  #commits = 0
+
+  constructor(node: Node, seconds: number) {
+    this.#node = node
+    this.#seconds = seconds
+  }
+
+  /** A partition's first commit is not warm. */
+  async begin(): Promise<void> {
+    for (let i = 0; i < WARM_PARTITIONS; i++) await this.#commit()
+  }
+
+  /** @returns the p99 of both */
+  async run(): Promise<{ commitMs: number; tailMs: number }> {
+    const p99 = async (rate: number, call: () => Promise<void>): Promise<number> => {
+      const latencies = new Latencies()
+      const count = Math.ceil(rate * this.#seconds)
+      await callAtRate(count, rate, count, latencies, call)
+      return latencies.percentilesUs([0.99])[0] / 1000
+    }
+    const [commitMs, tailMs] = await Promise.all([
+      p99(COMMITS_PER_SECOND, () => this.#commit()),
+      p99(SHIPMENTS_PER_SECOND, () => this.#node.store.shipTail(PATIENT)),
+    ])
+    return { commitMs, tailMs }
+  }
+
+  #commit(): Promise<void> {
+    const partition = this.#commits % WARM_PARTITIONS
+    const round = Math.floor(this.#commits++ / WARM_PARTITIONS)
+    const next = (): Promise<void> => commit(this.#node.store, this.#formula, [partition], round)
+    this.#last[partition] = this.#last[partition]?.then(next) ?? next()
+    return this.#last[partition]
+  }
+}
