@@ -9,6 +9,7 @@
  *   shard/{shard}/manifest/{epoch}-{version}
  *   shard/{shard}/committed
  *   shard/{shard}/origin.json
+ *   shard/{shard}/unused.json
  *   shard/{shard}/table/{epoch}-{id}.sst
  *   shard/{shard}/tail/{epoch}-{first}-{last}
  *   shard/{shard}/lease/{readerId}.json
@@ -65,6 +66,11 @@ export function committedKey(shard: string): string {
 /** The key of the list of a restored shard's ancestors (origin-file.ts). */
 export function originKey(shard: string): string {
   return `shard/${shard}/origin.json`
+}
+
+/** The key of the mark of garbage collection (unused-file.ts). */
+export function unusedKey(shard: string): string {
+  return `shard/${shard}/unused.json`
 }
 
 /** All objects of a shard have this prefix. */

@@ -13,6 +13,7 @@ import {
   manifestKey,
   originKey,
   tailKey,
+  unusedKey,
 } from './bucket-layout.ts'
 import { type CheckpointFile, decodeCheckpoint } from './checkpoint-file.ts'
 import { type ClusterFile, decodeCluster } from './cluster-file.ts'
@@ -21,6 +22,7 @@ import { decodeLease, type LeaseFile } from './lease-file.ts'
 import { decodeManifest, MANIFEST_BYTES_MAX, type Manifest, type ManifestName } from './manifest.ts'
 import { decodeOrigin, type OriginFile } from './origin-file.ts'
 import { decodeTail, TAIL_OBJECT_BYTES_MAX, type Tail } from './tail.ts'
+import { decodeUnused, type UnusedFile } from './unused-file.ts'
 
 export interface ObjectKind<T> {
   readonly bytesMax: number
@@ -53,6 +55,11 @@ export const ORIGIN_OBJECT: ObjectKind<OriginFile> = {
   bytesMax: JSON_FILE_BYTES_MAX,
   decode: decodeOrigin,
   keyOf: ({ shard }) => originKey(shard),
+}
+export const UNUSED_OBJECT: ObjectKind<UnusedFile> = {
+  bytesMax: JSON_FILE_BYTES_MAX,
+  decode: decodeUnused,
+  keyOf: ({ shard }) => unusedKey(shard),
 }
 export const MANIFEST_OBJECT: ObjectKind<Manifest> = {
   bytesMax: MANIFEST_BYTES_MAX,

@@ -22,22 +22,28 @@ export class Flusher {
   readonly #shard: LocalShard
   readonly #committer: ManifestCommitter
   readonly #onFlushed: () => void
+  readonly #onFlushing: (() => void) | undefined
   readonly #loop: Loop
   readonly #queue: FrozenMemtable[] = []
   /** When the last flush was committed, or this flusher began, by the monotonic clock. */
   lastFlushAt: number
 
-  /** @param onFlushed called after each committed flush: there may be something to compact */
+  /**
+   * @param onFlushed called after each committed flush: there may be something to compact
+   * @param onFlushing called before each attempt, when reads see all rows of the memtable
+   */
   constructor(
     context: StorageContext,
     shard: LocalShard,
     committer: ManifestCommitter,
     onFlushed: () => void,
+    onFlushing?: () => void,
   ) {
     this.#context = context
     this.#shard = shard
     this.#committer = committer
     this.#onFlushed = onFlushed
+    this.#onFlushing = onFlushing
     this.lastFlushAt = clock.monotonicMs()
     this.#loop = new Loop({
       work: () => this.#flushOldest(),
@@ -103,6 +109,7 @@ export class Flusher {
     const frozen = this.#queue.at(0)
     if (frozen !== undefined) {
       await this.#committer.tenure.inEffect(frozen.index)
+      this.#onFlushing?.()
       const { clusterId, counts } = this.#context
       const message = { clusterId, shard: this.#shard.number, lastSequence: frozen.lastSequence }
       const sizeBytes = await FLUSHES.tracePromise(() => this.#flush(frozen), message)

@@ -1,28 +1,34 @@
 /**
  * Collects the garbage of one shard while this node leads it (docs/storage.md). Each round has two
  * parts. An I/O task deletes the shard's own tables, manifests and the like (workers/io/garbage/).
- * Then the rows of callers' objects are scanned: a preregistration that is too old expires, by a
- * write; an object that is garbage is deleted from the bucket first, and then its row.
+ * Then the rows of callers' unused objects are read: a preregistration that is too old expires, by
+ * a write; an object that is garbage is deleted from the bucket first, and then its row.
+ *
+ * Invariant: each unused object is in the watch (object-watch.ts), or in what is left of the scan,
+ * or its row is newer than the watch's sequence. A scan gives back all that it does not delete.
  */
 
 import { objectKey } from '../../codec/bucket/bucket-layout.ts'
-import { formatUuid } from '../../codec/uuid.ts'
+import { uuidBytes } from '../../codec/uuid.ts'
 import type { CollectedGarbage } from '../../shared/bucket/garbage-tasks.ts'
 import { clock } from '../../shared/clock.ts'
-import type { CollectableObjects } from '../../shared/reads/object-reads.ts'
+import { type CollectableObject, SCAN_ROWS_MAX } from '../../shared/reads/object-reads.ts'
 import { encodeWrite } from '../../shared/writes/parts.ts'
 import { OBJECT_IDS_MAX, WRITE_KIND, type WriteKind } from '../../shared/writes/write-kinds.ts'
 import { Slots } from '../base/slots.ts'
 import type { LocalShard } from '../shard/local-shard.ts'
+import { type IdRange, IdRanges } from './id-ranges.ts'
 import type { ManifestCommitter } from './manifest-committer.ts'
+import { ObjectWatch, readObjects } from './object-watch.ts'
 import type { StorageContext } from './storage-context.ts'
+import { UnusedMark } from './unused-mark.ts'
 
 /**
  * A round that takes longer ends with isDone false: a caller on another node waits only so long.
  */
 const ROUND_MS = 3_000
-/** A page has 250 rows, and one request to S3 deletes up to 1000 objects. */
-const PAGES_PER_DELETE = 4
+/** With so much garbage, one more page still fits into one write, and one request to S3. */
+const GATHERED_MAX = OBJECT_IDS_MAX - SCAN_ROWS_MAX
 
 /** The result of a round: how much was deleted. */
 export interface ShardGarbage
@@ -35,19 +41,21 @@ export interface ShardGarbage
   isDone: boolean
 }
 
-/** A scan of all object rows of a shard, in id order, over one round or several. */
+/** A scan of the unused objects of a shard, in id order, over one round or several. */
 interface Scan {
   /** See #state(), and the committer's next table id, when the scan began. */
   readonly state: string
   readonly tableId: number
-  /** The last id that was scanned. */
-  after?: Uint8Array | undefined
+  readonly sequence: number
+  /** The ids that are still to be read; undefined until the watch has reached `sequence`. */
+  left?: readonly IdRange[]
   /** When the oldest preregistration was made that has not expired. */
   oldestMadeAt: number | null
 }
 
 interface Round {
   readonly isDryRun: boolean
+  readonly watch: ObjectWatch
   /** An object is garbage if its row at this sequence says so. */
   readonly objectsUpTo: number
   /** Preregistrations made until then expire. */
@@ -60,6 +68,9 @@ export class GarbageCollector {
   readonly #shard: LocalShard
   readonly #committer: ManifestCommitter
   readonly #turns = new Slots(1)
+  readonly #mark: UnusedMark
+  /** From the first round on. */
+  #watch: ObjectWatch | undefined
   /** The state that the last complete scan began with. */
   #seen: string | undefined
   #seenTableId = 0
@@ -73,6 +84,11 @@ export class GarbageCollector {
     this.#context = context
     this.#shard = shard
     this.#committer = committer
+    this.#mark = new UnusedMark(context, shard)
+  }
+
+  get watch(): ObjectWatch | undefined {
+    return this.#watch
   }
 
   /** Whether a round may find something that the last complete one did not. */
@@ -101,7 +117,8 @@ export class GarbageCollector {
     // Readers follow the bucket's pointer: it must name the newest manifest before old ones go.
     await this.#committer.announce()
     const { tableId } = this.#committer.nextNames
-    const begun: Scan = { state: this.#state(), tableId, oldestMadeAt: null }
+    const sequence = this.#shard.visibleSequence
+    const begun: Scan = { state: this.#state(), tableId, sequence, oldestMadeAt: null }
     const scan = isDryRun ? begun : (this.#scan ?? begun)
     await claim.check()
     // If there is a newer leader, this node's state is too old to tell what is garbage.
@@ -113,12 +130,27 @@ export class GarbageCollector {
     const rows = { objects: 0, expiredPreregistrations: 0, bytes: sizeBytes, isDone: false }
     const report = { ...found, ...rows }
     const madeBy = Math.max(0, clock.wallMs() - options.preregistrationTtlMs)
-    await this.#collectObjects(scan, { isDryRun, objectsUpTo, madeBy, report })
-    if (!isDryRun) {
-      this.#scan = report.isDone ? undefined : scan
-      if (report.isDone) this.#completed(scan, nextDueAt)
+    this.#watch ??= new ObjectWatch(this.#shard, 'unused', await this.#mark.read())
+    const watch = this.#watch
+    if (!isDryRun) this.#scan = scan
+    try {
+      await this.#collectObjects(scan, { isDryRun, watch, objectsUpTo, madeBy, report })
+    } catch (error) {
+      // The next round begins a new scan, so that it also finds what comes until then.
+      if (!isDryRun) this.#giveUp(scan, watch)
+      throw error
+    }
+    if (!isDryRun && report.isDone) {
+      this.#scan = undefined
+      await this.#mark.update(watch)
+      this.#completed(scan, nextDueAt)
     }
     return report
+  }
+
+  #giveUp({ left = [] }: Scan, watch: ObjectWatch): void {
+    watch.ids.addAll(left)
+    this.#scan = undefined
   }
 
   /** Once, and for one shard: the refusal is the same for all of them. */
@@ -157,57 +189,72 @@ export class GarbageCollector {
   }
 
   async #collectObjects(scan: Scan, round: Round): Promise<void> {
-    const { isDryRun, madeBy, report } = round
+    const { isDryRun, watch, report } = round
     const endsAt = clock.monotonicMs() + ROUND_MS
     // A dry run is always complete: the next one would begin at the first row again.
-    const goesOn = (): boolean => !report.isDone && (isDryRun || clock.monotonicMs() < endsAt)
-    do {
+    const goesOn = (): boolean => isDryRun || clock.monotonicMs() < endsAt
+    if (scan.left === undefined) {
+      if (!(await watch.reach(scan.sequence, goesOn))) return
+      scan.left = isDryRun
+        ? new IdRanges([...watch.ids.list(), ...(this.#scan?.left ?? [])]).list()
+        : watch.take()
+    }
+    let { left } = scan
+    while (left.length > 0) {
       // Each deletion waits for the bucket and for a commit, so it takes the garbage of several
       // pages. Page by page, collection could not keep up with 4000 commits a second.
-      const garbage: CollectableObjects['garbage'] = []
-      let { after } = scan
-      let pages = 0
+      const garbage: CollectableObject[] = []
       do {
-        const found = await this.#shard.reads.read('scanCollectable', { after, madeBy })
-        await this.#expire(found.expired, round)
-        garbage.push(...found.garbage)
-        scan.oldestMadeAt = least(scan.oldestMadeAt, found.oldestMadeAt)
-        after = found.next
-        report.isDone = after === undefined
-      } while (++pages < PAGES_PER_DELETE && goesOn())
+        const page = await readObjects(this.#shard, left, 'unused')
+        await this.#expire(
+          page.objects.filter(one => one.isPreregistered),
+          scan,
+          round,
+        )
+        garbage.push(...page.objects.filter(one => !one.isPreregistered))
+        left = page.left
+      } while (left.length > 0 && garbage.length <= GATHERED_MAX && goesOn())
       await this.#deleteGarbage(garbage, round)
-      scan.after = after
-    } while (goesOn())
+      scan.left = left
+      if (!goesOn()) break
+    }
+    report.isDone = left.length === 0
   }
 
-  async #expire(ids: readonly Uint8Array[], { isDryRun, madeBy, report }: Round): Promise<void> {
-    for (const some of chunks(ids)) {
-      report.expiredPreregistrations += isDryRun
-        ? some.length
-        : await this.#write(WRITE_KIND.expireObjects, some, madeBy)
+  /** Expires the preregistrations that are old enough. */
+  async #expire(all: readonly CollectableObject[], scan: Scan, round: Round): Promise<void> {
+    const { isDryRun, watch, madeBy, report } = round
+    for (const { objectId, updatedAt } of all) {
+      if (!isDryRun) watch.ids.add(objectId)
+      if (updatedAt > madeBy) scan.oldestMadeAt = least(scan.oldestMadeAt, updatedAt)
     }
+    const expired = all.filter(({ updatedAt }) => updatedAt <= madeBy)
+    if (expired.length === 0) return
+    report.expiredPreregistrations += isDryRun
+      ? expired.length
+      : await this.#write(WRITE_KIND.expireObjects, idsOf(expired), madeBy)
   }
 
   /** Deletes objects that were garbage at `objectsUpTo` already: no reader uses an older state. */
   async #deleteGarbage(
-    garbage: CollectableObjects['garbage'],
-    { isDryRun, objectsUpTo, report }: Round,
+    garbage: readonly CollectableObject[],
+    { isDryRun, watch, objectsUpTo, report }: Round,
   ): Promise<void> {
-    for (const some of chunks(garbage)) {
-      const ids = some.map(({ id }) => id)
-      const states = await this.#shard.reads.readUnchanged('getObjectStates', ids, objectsUpTo)
-      const old = some.filter((_, i) => states[i] === 'garbage')
-      if (old.length === 0) continue
-      if (!isDryRun) {
-        this.#committer.tenure.expectTaking()
-        const keys = old.map(({ id }) => objectKey(formatUuid(id)))
-        await this.#context.io.run({ type: 'deleteObjects', keys })
-        const oldIds = old.map(({ id }) => id)
-        await this.#write(WRITE_KIND.forgetObjects, oldIds)
-      }
-      report.objects += old.length
-      report.bytes += old.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0)
+    if (garbage.length === 0) return
+    const { reads } = this.#shard
+    const states = await reads.readUnchanged('getObjectStates', idsOf(garbage), objectsUpTo)
+    for (const [i, { objectId }] of garbage.entries()) {
+      if (!isDryRun && states[i] !== 'garbage') watch.ids.add(objectId)
     }
+    const old = garbage.filter((_, i) => states[i] === 'garbage')
+    if (old.length > 0 && !isDryRun) {
+      this.#committer.tenure.expectTaking()
+      const keys = old.map(({ objectId }) => objectKey(objectId))
+      await this.#context.io.run({ type: 'deleteObjects', keys })
+      await this.#write(WRITE_KIND.forgetObjects, idsOf(old))
+    }
+    report.objects += old.length
+    report.bytes += old.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0)
   }
 
   /** @returns how many rows were changed */
@@ -222,8 +269,8 @@ export class GarbageCollector {
   }
 }
 
-function* chunks<T>(all: readonly T[]): Generator<T[]> {
-  for (let at = 0; at < all.length; at += OBJECT_IDS_MAX) yield all.slice(at, at + OBJECT_IDS_MAX)
+function idsOf(objects: readonly CollectableObject[]): Uint8Array[] {
+  return objects.map(({ objectId }) => uuidBytes(objectId))
 }
 
 function least(a: number | null, b: number | null): number | null {

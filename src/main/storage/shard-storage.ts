@@ -12,7 +12,9 @@ import type { Announced } from './checkpoints.ts'
 import { Compactor } from './compactor.ts'
 import { Flusher } from './flusher.ts'
 import { GarbageCollector } from './garbage-collector.ts'
+import type { IdRange } from './id-ranges.ts'
 import { ManifestCommitter, type NextNames } from './manifest-committer.ts'
+import { ObjectWatch } from './object-watch.ts'
 import type { StorageContext } from './storage-context.ts'
 import { TailShipper } from './tail-shipper.ts'
 
@@ -20,6 +22,15 @@ import { TailShipper } from './tail-shipper.ts'
 const TAIL_RETRY_MS_MAX = 30_000
 /** How long ship() waits after a failed shipment, so that its callers' retries do not spin. */
 const SHIP_RETRY_MS = 100
+
+export interface ObjectChanges {
+  /** They have the objects that were found, and perhaps others. */
+  readonly ids: readonly IdRange[]
+  /** All changes up to here were seen. */
+  readonly sequence: number
+  /** How many rows of objects have changed. */
+  readonly rowCount: number
+}
 
 export class ShardStorage {
   readonly committer: ManifestCommitter
@@ -34,6 +45,8 @@ export class ShardStorage {
   readonly #shipping: Loop
   /** The run of #shipping that is under way. */
   #shipment: Promise<void> | undefined
+  /** The watch of partlyUsedSince(), and the sequence after which it has all changes. */
+  #partlyUsed: { readonly watch: ObjectWatch; since: number | undefined } | undefined
 
   /** @param names see ManifestCommitter */
   constructor(
@@ -48,7 +61,13 @@ export class ShardStorage {
     const { number } = shard
     this.committer = new ManifestCommitter(context, shard, tenure, names)
     this.compactor = new Compactor(context, shard, this.committer)
-    this.flusher = new Flusher(context, shard, this.committer, () => this.compactor.wake())
+    this.flusher = new Flusher(
+      context,
+      shard,
+      this.committer,
+      () => this.compactor.wake(),
+      () => this.#watchMemtables(),
+    )
     this.collector = new GarbageCollector(context, shard, this.committer)
     this.#collecting = new Loop({
       work: () => this.#collectGarbage(),
@@ -101,6 +120,45 @@ export class ShardStorage {
       if (this.#shipping.isPausing) await sleep(SHIP_RETRY_MS)
       // The shipment under way may reach far enough. If not, all who waited share the next one.
       await (this.#shipment ?? this.#shipping.run())
+    }
+  }
+
+  /**
+   * The objects that have become partly used, or less used, after a sequence. For one caller, who
+   * passes the sequence of its last answer: other sequences make it read tables.
+   * @param since undefined: the answer has all ids
+   * @returns undefined when `goesOn` has said no, or the tenure takes no more writes
+   */
+  async partlyUsedSince(
+    since: number | undefined,
+    goesOn: () => boolean,
+  ): Promise<ObjectChanges | undefined> {
+    const shard = this.#shard
+    if (this.#partlyUsed === undefined || this.#partlyUsed.since !== since) {
+      const isKnown = since !== undefined && since <= shard.visibleSequence
+      const from = isKnown ? { sequence: since, ids: [] } : undefined
+      this.#partlyUsed = { watch: new ObjectWatch(shard, 'partly used', from), since }
+    }
+    const known = this.#partlyUsed
+    const { watch } = known
+    const isLed = (): boolean => this.committer.tenure.takesWrites && goesOn()
+    if (!(await watch.reach(shard.visibleSequence, isLed))) return undefined
+    const { sequence, rowCount } = watch
+    watch.rowCount = 0
+    known.since = sequence
+    return { ids: watch.take(), sequence, rowCount }
+  }
+
+  /** Reads new rows before a compaction mixes them with old ones, which would be read too. */
+  #watchMemtables(): void {
+    const { number: shard, visibleSequence } = this.#shard
+    for (const watch of [this.collector.watch, this.#partlyUsed?.watch]) {
+      watch
+        ?.reach(visibleSequence, () => this.committer.tenure.takesWrites)
+        .catch((err: unknown) => {
+          const message = 'changed objects were not read, which will be tried again'
+          this.#context.options.logger.debug({ shard, err }, message)
+        })
     }
   }
 

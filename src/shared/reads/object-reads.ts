@@ -1,71 +1,116 @@
 /** Reads of the object rows, for garbage collection and listObjects(). */
 import type { ListedObject } from '../../api.ts'
+import { compareBytes } from '../../codec/bytes.ts'
 import { keyId, ROW_TYPE } from '../../codec/keys.ts'
 import { decodeObject, OBJECT_STATE, type ObjectRow } from '../../codec/rows.ts'
 import {
   bytes,
   count,
+  flag,
   list,
-  nullable,
   optional,
   ownBlob,
   type Shape,
   struct,
   uuid,
 } from '../../codec/shape.ts'
-import { formatUuid, UUID_BYTES } from '../../codec/uuid.ts'
-import type { ShardView } from '../view/shard-view.ts'
+import { formatUuid, UUID_BYTES, uuidBytes } from '../../codec/uuid.ts'
 import { type Read, readKeys } from './read.ts'
 
 /** One scan reads so many rows or deletes: the other calls of the worker wait. */
-const SCAN_ROWS_MAX = 250
+export const SCAN_ROWS_MAX = 250
 
 /** No extent refers to the object, and none can in future. */
 export function isGarbage({ state, liveExtents }: ObjectRow): boolean {
   return state !== OBJECT_STATE.preregistered && liveExtents === 0
 }
 
+/** Unused: it has no extents. Partly used: it has some, and other bytes before its footer. */
+export type ObjectUse = 'unused' | 'partly used'
+
 interface CollectableScan {
-  /** The id after which the scan begins; undefined: at the first object. */
-  after: Uint8Array | undefined
-  /** Preregistrations of this time or earlier have expired. */
-  madeBy: number
+  /** Ids, ascending. */
+  ranges: { first: string; last: string }[]
+  /** Finds the partly used objects, else the unused ones. */
+  isInUse: boolean
+  /** Older rows are left out, and so are the tables that have no newer one. */
+  fromSequence: number
+}
+
+export interface CollectableObject extends ListedObject {
+  isPreregistered: boolean
 }
 
 export interface CollectableObjects {
-  /** Ids of expired preregistrations, ascending. */
-  expired: Uint8Array[]
   /** Ascending. */
-  garbage: { id: Uint8Array; sizeBytes: number }[]
-  /** The time of the oldest other preregistration; null when there is none. */
-  oldestMadeAt: number | null
-  /** The `after` of the next scan; undefined at the end. */
-  next: Uint8Array | undefined
+  objects: CollectableObject[]
+  /** How many rows were new enough, of whatever use. */
+  rowCount: number
+  /** The id at which the next scan begins; undefined at the end of the ranges. */
+  next: string | undefined
 }
 
 const id: Shape<Uint8Array> = bytes(UUID_BYTES)
+const listed = {
+  objectId: uuid,
+  sizeBytes: count,
+  footerPosition: count,
+  dataBytes: count,
+  usedBytes: count,
+  extentCount: count,
+  updatedAt: count,
+}
 
+/** A node asks only its own replica for this. */
 export const scanCollectable: Read<CollectableScan, CollectableObjects> = {
-  args: struct({ after: optional(id), madeBy: count }),
-  result: struct({
-    expired: list(ownBlob),
-    garbage: list(struct({ id: ownBlob, sizeBytes: count })),
-    oldestMadeAt: nullable(count),
-    next: optional(ownBlob),
+  args: struct({
+    ranges: list(struct({ first: uuid, last: uuid })),
+    isInUse: flag,
+    fromSequence: count,
   }),
-  run(view, { after, madeBy }) {
-    const expired: Uint8Array[] = []
-    const garbage: CollectableObjects['garbage'] = []
-    let oldestMadeAt: number | null = null
-    const next = scanRows(view, after, (key, row) => {
-      if (isGarbage(row)) garbage.push({ id: keyId(key).slice(), sizeBytes: row.sizeBytes })
-      else if (row.state === OBJECT_STATE.preregistered) {
-        if (row.updatedAt <= madeBy) expired.push(keyId(key).slice())
-        else oldestMadeAt = Math.min(oldestMadeAt ?? row.updatedAt, row.updatedAt)
+  result: struct({
+    objects: list(struct<CollectableObject>({ ...listed, isPreregistered: flag })),
+    rowCount: count,
+    next: optional(uuid),
+  }),
+  run(view, { ranges, isInUse, fromSequence }) {
+    const found: CollectableObjects = { objects: [], rowCount: 0, next: undefined }
+    const scan = view.changesFrom(Uint8Array.of(ROW_TYPE.object), fromSequence)
+    scan.showsDeletes = true
+    let rows = 0
+    for (const { first, last } of ranges) {
+      const firstKey = readKeys.object(uuidBytes(first)).slice()
+      const lastKey = readKeys.object(uuidBytes(last)).slice()
+      if (!scan.valid || compareBytes(scan.key(), firstKey) < 0) scan.seek(firstKey)
+      for (; scan.valid && compareBytes(scan.key(), lastKey) <= 0; scan.next()) {
+        const key = scan.key()
+        if (rows++ === SCAN_ROWS_MAX) return { ...found, next: formatUuid(keyId(key)) }
+        if (scan.isDelete() || scan.sequence < fromSequence) continue
+        found.rowCount++
+        const row = decodeObject(key, scan.value())
+        if (isInUse ? !isPartlyUsed(row) : row.liveExtents > 0) continue
+        const isPreregistered = row.state === OBJECT_STATE.preregistered
+        found.objects.push({ ...listedOf(key, row), isPreregistered })
       }
-    })
-    return { expired, garbage, oldestMadeAt, next }
+    }
+    return found
   },
+}
+
+function isPartlyUsed(row: ObjectRow): boolean {
+  return row.liveExtents > 0 && row.totalDataBytes - row.removedDataBytes < row.footerPosition
+}
+
+function listedOf(key: Uint8Array, row: ObjectRow): ListedObject {
+  return {
+    objectId: formatUuid(keyId(key)),
+    sizeBytes: row.sizeBytes,
+    footerPosition: row.footerPosition,
+    dataBytes: row.totalDataBytes,
+    usedBytes: row.totalDataBytes - row.removedDataBytes,
+    extentCount: row.liveExtents,
+    updatedAt: row.updatedAt,
+  }
 }
 
 interface ObjectsInUse {
@@ -78,61 +123,25 @@ interface ObjectsInUse {
 /** The objects that have extents, after an id or from the first on. */
 export const scanObjects: Read<Uint8Array | undefined, ObjectsInUse> = {
   args: optional(id),
-  result: struct({
-    objects: list(
-      struct<ListedObject>({
-        objectId: uuid,
-        sizeBytes: count,
-        footerPosition: count,
-        dataBytes: count,
-        usedBytes: count,
-        extentCount: count,
-        updatedAt: count,
-      }),
-    ),
-    next: optional(ownBlob),
-  }),
+  result: struct({ objects: list(struct<ListedObject>(listed)), next: optional(ownBlob) }),
   run(view, after) {
     const objects: ListedObject[] = []
-    const next = scanRows(view, after, (key, row) => {
-      if (row.liveExtents === 0) return
-      objects.push({
-        objectId: formatUuid(keyId(key)),
-        sizeBytes: row.sizeBytes,
-        footerPosition: row.footerPosition,
-        dataBytes: row.totalDataBytes,
-        usedBytes: row.totalDataBytes - row.removedDataBytes,
-        extentCount: row.liveExtents,
-        updatedAt: row.updatedAt,
-      })
-    })
-    return { objects, next }
+    const scan = view.cursor(Uint8Array.of(ROW_TYPE.object))
+    scan.showsDeletes = true
+    if (after === undefined) scan.seekFirst()
+    else {
+      const key = readKeys.object(after)
+      scan.seek(key)
+      if (scan.valid && Buffer.compare(scan.key(), key) === 0) scan.next()
+    }
+    for (let rows = 1; scan.valid; rows++, scan.next()) {
+      const key = scan.key()
+      const row = scan.isDelete() ? undefined : decodeObject(key, scan.value())
+      if (row !== undefined && row.liveExtents > 0) objects.push(listedOf(key, row))
+      if (rows === SCAN_ROWS_MAX) return { objects, next: keyId(key).slice() }
+    }
+    return { objects, next: undefined }
   },
-}
-
-/**
- * Visits the next rows of objects after an id. A key is good during its visit.
- * @returns the id to go on after; undefined at the end
- */
-function scanRows(
-  view: ShardView,
-  after: Uint8Array | undefined,
-  visit: (key: Uint8Array, row: ObjectRow) => void,
-): Uint8Array | undefined {
-  const scan = view.cursor(Uint8Array.of(ROW_TYPE.object))
-  scan.showsDeletes = true
-  if (after === undefined) scan.seekFirst()
-  else {
-    const key = readKeys.object(after)
-    scan.seek(key)
-    if (scan.valid && Buffer.compare(scan.key(), key) === 0) scan.next()
-  }
-  for (let rows = 1; scan.valid; rows++, scan.next()) {
-    const key = scan.key()
-    if (!scan.isDelete()) visit(key, decodeObject(key, scan.value()))
-    if (rows === SCAN_ROWS_MAX) return keyId(key).slice()
-  }
-  return undefined
 }
 
 type CollectableState = 'unknown' | 'used' | 'garbage'

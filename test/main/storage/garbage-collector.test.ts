@@ -10,14 +10,26 @@ import { ByteReader } from '../../../src/codec/bytes.ts'
 import { notLeading } from '../../../src/main/shard/not-leading.ts'
 import { GarbageCollector } from '../../../src/main/storage/garbage-collector.ts'
 import { clock } from '../../../src/shared/clock.ts'
-import type { CollectableObjects } from '../../../src/shared/reads/object-reads.ts'
+import type {
+  CollectableObject,
+  CollectableObjects,
+} from '../../../src/shared/reads/object-reads.ts'
 import { WRITE_KIND } from '../../../src/shared/writes/write-kinds.ts'
 import { SHARD_UUID } from '../replication/fake-shard.ts'
 import { tenureOf } from '../shard/tenures.ts'
 
-const ID = new Uint8Array(16).fill(7)
+const ID = '07070707-0707-4707-8707-070707070707'
+const FIRST_ID = '00000000-0000-0000-0000-000000000000'
 const TTL_MS = 500
 const DELAY_MS = 1000
+
+function unused(updatedAt: number, isPreregistered: boolean): CollectableObject {
+  const sizes = { sizeBytes: 9, footerPosition: 0, dataBytes: 0, usedBytes: 0, extentCount: 0 }
+  return { objectId: ID, ...sizes, updatedAt, isPreregistered }
+}
+
+const GARBAGE = unused(1, false)
+const EXPIRED = unused(1, true)
 
 class Fixture {
   now = 10_000
@@ -29,7 +41,8 @@ class Fixture {
   found: Partial<CollectableObjects> = {}
   /** What the bucket and the shard were asked for, in order. */
   readonly asked: string[] = []
-  readonly scannedAfter: (Uint8Array | undefined)[] = []
+  /** The first id of each page, but for those of changed rows. */
+  readonly scannedFrom: string[] = []
   /** Called before the answer to what was asked. */
   before: (asked: string) => void = () => {}
   readonly collector: GarbageCollector
@@ -49,10 +62,10 @@ class Fixture {
         return fixture.visibleSequence
       },
       reads: {
-        read: async (name: string, { after }: { after: Uint8Array | undefined }) => {
+        read: async (name: string, args: { ranges: { first: string }[]; fromSequence: number }) => {
           ask(name)
-          this.scannedAfter.push(after)
-          return { expired: [], garbage: [], oldestMadeAt: null, next: undefined, ...this.found }
+          if (args.fromSequence === 0) this.scannedFrom.push(args.ranges[0].first)
+          return { objects: [], rowCount: 0, next: undefined, ...this.found }
         },
         readUnchanged: async (name: string, ids: unknown[], sequence: number) => {
           ask(`${name} at ${sequence}`)
@@ -97,7 +110,7 @@ class Fixture {
 
 test('the object goes before its row, and its row as of a flushed state', async () => {
   const fixture = new Fixture()
-  fixture.found = { expired: [ID], garbage: [{ id: ID, sizeBytes: 9 }] }
+  fixture.found = { objects: [EXPIRED, GARBAGE] }
   const { objects, bytes, expiredPreregistrations } = await fixture.collector.collect(false)
   assert.deepEqual([objects, bytes, expiredPreregistrations], [1, 9, 1])
   assert.deepEqual(fixture.asked, [
@@ -108,7 +121,7 @@ test('the object goes before its row, and its row as of a flushed state', async 
 
 test('a dry run writes and deletes nothing', async () => {
   const fixture = new Fixture()
-  fixture.found = { expired: [ID], garbage: [{ id: ID, sizeBytes: 9 }] }
+  fixture.found = { objects: [EXPIRED, GARBAGE] }
   assert.equal((await fixture.collector.collect(true)).objects, 1)
   const asked = ['collectGarbage', 'scanCollectable', 'getObjectStates at 3']
   assert.deepEqual(fixture.asked, asked)
@@ -118,7 +131,7 @@ test('a dry run writes and deletes nothing', async () => {
 test('a leader that is deposed in between deletes nothing more', async () => {
   for (const moment of ['scanCollectable', 'getObjectStates at 3', 'deleteObjects']) {
     const fixture = new Fixture()
-    fixture.found = { garbage: [{ id: ID, sizeBytes: 9 }] }
+    fixture.found = { objects: [GARBAGE] }
     fixture.before = asked => {
       if (asked === moment) fixture.tenure.end(notLeading(0))
     }
@@ -132,21 +145,20 @@ test('a leader that is deposed in between deletes nothing more', async () => {
 test('a pass that takes long goes on in the next round, where it was', async () => {
   const fixture = new Fixture()
   const { collector } = fixture
-  fixture.found = { next: ID, oldestMadeAt: 9000 }
+  fixture.found = { next: ID }
   fixture.before = asked => {
     if (asked === 'scanCollectable') fixture.now += 2_000
   }
   assert.equal((await collector.collect(false)).isDone, false)
   assert.ok(collector.isDue)
   fixture.visibleSequence++
-  fixture.found = { oldestMadeAt: 20_000 }
+  fixture.found = { objects: [unused(20_000, true)] }
   assert.equal((await collector.collect(false)).isDone, true)
-  assert.deepEqual(fixture.scannedAfter, [undefined, ID, ID])
+  assert.deepEqual(fixture.scannedFrom, [FIRST_ID, ID, ID])
   // It has not seen what was written in between.
   assert.ok(collector.isDue)
-  fixture.now = 9000
   await collector.collect(false)
-  assert.deepEqual(fixture.scannedAfter, [undefined, ID, ID, undefined])
+  assert.deepEqual(fixture.scannedFrom, [FIRST_ID, ID, ID, ID])
 })
 
 test('a round is due when something has changed or has become old enough', async () => {
@@ -166,7 +178,8 @@ test('a round is due when something has changed or has become old enough', async
   fixture.nextDueAt = fixture.now + 300
   await expectDueAt(fixture.nextDueAt)
   fixture.nextDueAt = null
-  fixture.found = { oldestMadeAt: fixture.now - 10 }
+  fixture.found = { objects: [unused(fixture.now - 10, true)] }
+  fixture.visibleSequence++
   await expectDueAt(fixture.now - 10 + TTL_MS)
   fixture.found = {}
   await expectDueAt(undefined)
@@ -181,17 +194,17 @@ test('a round is due when something has changed or has become old enough', async
 
 test('the garbage of four pages is deleted together, and scanned again after a failure', async () => {
   const fixture = new Fixture()
-  fixture.found = { next: ID, garbage: [{ id: ID, sizeBytes: 9 }] }
+  fixture.found = { next: ID, objects: Array(250).fill(GARBAGE) }
   fixture.before = asked => {
     if (asked === 'forgetObjects') fixture.now += 5_000
   }
-  assert.equal((await fixture.collector.collect(false)).objects, 4)
+  assert.equal((await fixture.collector.collect(false)).objects, 1000)
   assert.equal(fixture.asked.filter(asked => asked === 'deleteObjects').length, 1)
-  fixture.found.next = new Uint8Array(16).fill(8)
+  fixture.found.next = ID.replaceAll('7', '8')
   fixture.before = asked => assert.notEqual(asked, 'deleteObjects', 'the bucket is away')
   for (const scans of [4, 8]) {
     await assert.rejects(fixture.collector.collect(false), /the bucket is away/)
-    assert.equal(fixture.scannedAfter[scans], ID)
+    assert.equal(fixture.scannedFrom[scans], ID)
   }
 })
 

@@ -5,7 +5,8 @@
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
 import { ByteReader, ByteWriter } from '../../../src/codec/bytes.ts'
-import { UUID_BYTES } from '../../../src/codec/uuid.ts'
+import { formatUuid, UUID_BYTES } from '../../../src/codec/uuid.ts'
+import { ALL_IDS } from '../../../src/main/storage/id-ranges.ts'
 import { encodeWrite } from '../../../src/shared/writes/parts.ts'
 import { WRITE_KIND } from '../../../src/shared/writes/write-kinds.ts'
 import { REMOVED_TOPIC_MS } from '../../../src/workers/writes/write-context.ts'
@@ -60,15 +61,16 @@ for (const home of ['a memtable', 'a table'] as const) {
         shard.write(WRITE_KIND.expireObjects, out => out.varint(1).raw(gone))
         shard.write(WRITE_KIND.forgetObjects, out => out.raw(gone))
         shard.settle()
-        const expired: Uint8Array[] = []
-        let after: Uint8Array | undefined
+        const unused: string[] = []
+        let [[first, last]] = ALL_IDS
         const page = dearestStep(shard, () => {
-          const found = shard.read('scanCollectable', { after, madeBy: 1 })
-          expired.push(...found.expired)
-          after = found.next
-          return after === undefined
+          const query = { ranges: [{ first, last }], isInUse: false, fromSequence: 0 }
+          const { objects, next } = shard.read('scanCollectable', query)
+          unused.push(...objects.map(({ objectId }) => objectId))
+          first = next ?? last
+          return next === undefined
         })
-        assert.deepEqual(expired, [ids.raw(UUID_BYTES)])
+        assert.deepEqual(unused, [formatUuid(ids.raw(UUID_BYTES))])
         return { page }
       })
     })
