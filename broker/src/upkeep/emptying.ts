@@ -27,7 +27,7 @@ interface Named {
 
 /** Cuts a list of objects into the parts that one call of emptyObjects() can take. */
 export function emptyingJobs(objects: readonly ListedObject[], pass: Pass): ListedObject[][] {
-  return jobsOf(objects, pass.jobBytesMax, ({ sizeBytes, footerPosition, usedBytes }) => {
+  return jobsOf(objects, pass, ({ sizeBytes, footerPosition, usedBytes }) => {
     const footerBytes = sizeBytes - footerPosition
     return {
       sizeBytes: sizeBytes <= WHOLE_BYTES_MAX ? sizeBytes : usedBytes + footerBytes,

@@ -5,8 +5,11 @@
  */
 import type { ListedObject } from 'waymark'
 import { clock } from 'waymark/internal'
+import { IDS_KEPT_MS } from '../log/run-ids.ts'
 import { writtenBy } from '../log/uploads.ts'
+import { homeOf } from '../topics/home.ts'
 import { emptyingJobs, emptyObjects } from './emptying.ts'
+import { MARKED_ROWS_MIN, readMark, writeMark } from './marks.ts'
 import { SMALL_EXTENT_BYTES } from './merge.ts'
 import { MINUTE_MS, scaled, type UpkeepParts } from './parts.ts'
 import type { Pass } from './pass.ts'
@@ -21,15 +24,25 @@ const OBJECTS_MAX = 50_000
 /** An object is committed within this time after its upload has begun, or never. */
 const COMMIT_MS_MAX = 10 * MINUTE_MS
 
+interface GatherMark {
+  /** No object up to this id needs the rule: producers commit in the order of their ids. */
+  after: string | undefined
+}
+
+/** How far the rule has got in a shard, in one term. */
+interface Progress extends GatherMark {
+  readonly term: number
+  /** Objects that it has listed since its mark was written, and the id in that mark. */
+  unmarkedRows: number
+  marked: string | undefined
+}
+
 export class Gather implements Rule {
   readonly name = 'gather'
   readonly periodMs: number
   readonly #broker: UpkeepParts
-  /**
-   * By shard: no object up to this id needs the rule. It only spares the rule the whole list at
-   * each look. Producers' objects are committed in the order of their ids.
-   */
-  readonly #doneUpTo = new Map<number, string>()
+  /** By shard. */
+  readonly #progress = new Map<number, Progress>()
 
   constructor(broker: UpkeepParts) {
     const { options } = broker
@@ -45,26 +58,54 @@ export class Gather implements Rule {
   }
 
   async #gather(pass: Pass, shard: number): Promise<void> {
-    const { small, seenUpTo } = await this.#look(pass, shard)
+    const { store } = this.#broker
+    const progress = await this.#progressOf(shard)
+    if (progress === undefined) return
+    await this.#rewriteNew(pass, shard, progress)
+    const { after, marked, unmarkedRows } = progress
+    if (after === marked || unmarkedRows < MARKED_ROWS_MIN) return
+    await writeMark<GatherMark>(store, homeOf(store, shard), this.name, { after })
+    progress.marked = after
+    progress.unmarkedRows = 0
+  }
+
+  /** undefined: the shard has no leader any more. */
+  async #progressOf(shard: number): Promise<Progress | undefined> {
+    const { store } = this.#broker
+    const term = store.leaderOf(shard)?.term
+    if (term === undefined) return undefined
+    const known = this.#progress.get(shard)
+    if (known?.term === term) return known
+    const marked = (await readMark<GatherMark>(homeOf(store, shard), this.name))?.after
+    // After a clock was set back, new objects have ids below the mark.
+    const isPast = marked !== undefined && writtenBy(marked) - IDS_KEPT_MS <= clock.wallMs()
+    const progress = { term, after: isPast ? marked : undefined, marked, unmarkedRows: 0 }
+    this.#progress.set(shard, progress)
+    return progress
+  }
+
+  async #rewriteNew(pass: Pass, shard: number, progress: Progress): Promise<void> {
+    const { small, seenUpTo } = await this.#look(pass, shard, progress)
     const jobs = emptyingJobs(small, pass)
     for (const objects of jobs) {
       // The last job is not full. After a clock was set back, its objects are from the future.
       const ageMs = Math.abs(pass.now - objects[0].updatedAt)
       if (objects === jobs.at(-1) && ageMs < this.#broker.options.upkeep.intervalMs) return
       if (objects.length > 1) await emptyObjects(this.#broker, pass, shard, objects)
-      this.#doneUpTo.set(shard, objects[objects.length - 1].objectId)
+      progress.after = objects[objects.length - 1].objectId
     }
-    if (seenUpTo !== undefined) this.#doneUpTo.set(shard, seenUpTo)
+    progress.after = seenUpTo ?? progress.after
   }
 
   /** The new objects with small extents, and the id up to which no further one can come. */
   async #look(
     pass: Pass,
     shard: number,
+    progress: Progress,
   ): Promise<{ small: ListedObject[]; seenUpTo: string | undefined }> {
     const small: ListedObject[] = []
     let seenUpTo: string | undefined
-    let after = this.#doneUpTo.get(shard)
+    let { after } = progress
     const closedBefore = clock.wallMs() - COMMIT_MS_MAX
     for (let isEnd = false; !isEnd && small.length < OBJECTS_MAX && !pass.isOver; ) {
       // A look that asks no other node lets an idle cluster rest. The job checks what it finds.
@@ -76,7 +117,9 @@ export class Gather implements Rule {
         // A run takes its ids in advance, so its next objects come before upkeep's last ones.
         if (isNew || writtenBy(after) < closedBefore) seenUpTo = after
         if (isNew && object.usedBytes < object.extentCount * SMALL_EXTENT_BYTES) small.push(object)
+        if (small.length === 0) progress.after = seenUpTo ?? progress.after
       }
+      progress.unmarkedRows += page.objects.length
       isEnd = page.endOfStream
     }
     return { small, seenUpTo }

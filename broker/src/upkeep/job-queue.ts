@@ -1,14 +1,19 @@
 /** Runs the jobs of all rules one at a time, in the order in which they come. */
 import { MetastoreError } from 'waymark'
-import { sleep } from 'waymark/internal'
+import { roomForRows, roomOfWrite, sleep } from 'waymark/internal'
 import { Job } from './job.ts'
 import type { RuleName, UpkeepParts } from './parts.ts'
 
 const JOB_BYTES_MAX = 32 * 1024 * 1024
+/** One write of the metastore replaces all extents of a job, and other writes wait for it. */
+const JOB_EXTENTS_MAX = 20_000
+/** In that write: the rows of an extent, of its old object, and of its new one or its partition. */
+const EXTENT_ROOM = roomForRows(3, 256)
 
 export class JobQueue {
   /** The bytes of extents that one job takes. */
   readonly jobBytesMax: number
+  readonly jobExtentsMax: number
   readonly #closing = new AbortController()
   readonly #broker: UpkeepParts
   #current: Job | undefined
@@ -20,6 +25,8 @@ export class JobQueue {
     const { upkeepBytes: bytesMax } = broker.options.memory
     // Besides its extents, a job has the gaps between them, and the copies for its uploads.
     this.jobBytesMax = Math.min(JOB_BYTES_MAX, Math.floor(bytesMax / 4))
+    const fitting = Math.floor(roomOfWrite(broker.store) / EXTENT_ROOM)
+    this.jobExtentsMax = Math.min(JOB_EXTENTS_MAX, fitting)
     broker.counts.memory.set('upkeep', { bytesMax, usedBytes: () => this.#current?.heldBytes ?? 0 })
   }
 

@@ -10,8 +10,6 @@ import { adopt, release } from '../protocol/leased-memory.ts'
 import type { RuleName, UpkeepParts } from './parts.ts'
 import { layOut, type WrittenExtent } from './rewritten-objects.ts'
 
-/** One write of the metastore replaces all extents of a job, and other writes wait for it. */
-export const JOB_EXTENTS_MAX = 20_000
 /** The main thread works on so many extents at a time. Clients wait meanwhile. */
 export const TURN_EXTENTS_MAX = 1000
 const GETS_AT_ONCE = 8
@@ -141,7 +139,7 @@ interface Weight {
 /** Cuts a list into the parts that jobs can take. A part has at least one item. */
 export function jobsOf<T>(
   items: readonly T[],
-  bytesMax: number,
+  { jobBytesMax, jobExtentsMax }: { jobBytesMax: number; jobExtentsMax: number },
   weigh: (item: T) => Weight,
 ): T[][] {
   const jobs: T[][] = []
@@ -150,7 +148,7 @@ export function jobsOf<T>(
     const { sizeBytes, extentCount } = weigh(item)
     bytes += sizeBytes
     extents += extentCount
-    if (jobs.length === 0 || bytes > bytesMax || extents > JOB_EXTENTS_MAX) {
+    if (jobs.length === 0 || bytes > jobBytesMax || extents > jobExtentsMax) {
       jobs.push([])
       bytes = sizeBytes
       extents = extentCount

@@ -26,16 +26,10 @@ type Joined = Omit<ExtentRange, 'position'>
 export function joinable<T extends Joined>(
   extents: readonly T[],
   configs: TopicConfigs,
-  { upkeep }: Pick<CheckedOptions, 'upkeep'>,
+  options: Pick<CheckedOptions, 'upkeep'>,
   isClean = false,
 ): T[][] {
-  const bytesMax = Math.min(EXTENT_BYTES_MAX, shareOf(configs.retentionBytes))
-  const spanMs = Math.min(
-    isClean ? Number.POSITIVE_INFINITY : dirtySpanMs(configs),
-    shareOf(configs.retentionMs),
-  )
-  // Retention looks once in each interval, so a shorter window would free nothing sooner.
-  const windowMs = Math.max(spanMs, upkeep.intervalMs)
+  const { bytesMax, windowMs } = limitsOfJoining(configs, options, isClean)
   const groups: T[][] = []
   let [nextOffset, bytes, time] = [-1, 0, 0]
   const fits = ({ sizeBytes, maxTimestamp }: T): boolean => {
@@ -56,6 +50,21 @@ export function joinable<T extends Joined>(
     nextOffset = isGap ? -1 : extent.lastOffset + 1
   }
   return groups
+}
+
+/** The most bytes of a joined extent, and the length of the windows. */
+export function limitsOfJoining(
+  configs: TopicConfigs,
+  { upkeep }: Pick<CheckedOptions, 'upkeep'>,
+  isClean = false,
+): { bytesMax: number; windowMs: number } {
+  const bytesMax = Math.min(EXTENT_BYTES_MAX, shareOf(configs.retentionBytes))
+  const spanMs = Math.min(
+    isClean ? Number.POSITIVE_INFINITY : dirtySpanMs(configs),
+    shareOf(configs.retentionMs),
+  )
+  // Retention looks once in each interval, so a shorter window would free nothing sooner.
+  return { bytesMax, windowMs: Math.max(spanMs, upkeep.intervalMs) }
 }
 
 /** The offsets and the time of a group that has become one extent. */

@@ -1,14 +1,16 @@
 /**
  * The rule that joins the small extents of each partition, in three sizes: a byte is rewritten
- * about once for each. It also cuts deleted records off the first extent of a log.
+ * about once for each. A pass begins where the last one has left a log level (levelled.ts). It also
+ * cuts deleted records off the first extent of a log.
  */
 import type { LevelingInfo } from 'waymark'
 import { orNothing } from '../log/time-search.ts'
-import { JOB_EXTENTS_MAX, jobsOf } from './job.ts'
+import { jobsOf } from './job.ts'
 import { joinable } from './joining.ts'
+import { Levelled } from './levelled.ts'
 import { type LedPartition, MINUTE_MS, scaled, type UpkeepParts } from './parts.ts'
 import type { Pass } from './pass.ts'
-import { Rewrite, unlessGone } from './rewrite.ts'
+import { epochsOf, Rewrite, unlessGone } from './rewrite.ts'
 import type { Rule } from './rule.ts'
 import { Trimming } from './trimming.ts'
 
@@ -22,7 +24,7 @@ const RANGE_BYTES_MAX = 1024 * KIB
 const PARTITIONS_AT_ONCE = 256
 
 type Range = LevelingInfo['ranges'][number] & {
-  readonly partition: LedPartition
+  readonly log: Levelled
   /** Its place among the ranges of its partition. */
   readonly nth: number
 }
@@ -51,39 +53,47 @@ export class Merge implements Rule {
 
   /** @param partitions of one shard */
   async #level(pass: Pass, partitions: readonly LedPartition[]): Promise<void> {
-    const written = await this.#trimming.trim(pass, partitions)
+    const logs = await this.#levelledOf(await this.#trimming.trim(pass, partitions))
     for (const minExtentBytes of SIZES) {
-      const specs = written.map(topicPartition => {
-        return { topicPartition, minExtentBytes, maxRangeBytes: RANGE_BYTES_MAX }
+      const specs = logs.map(({ partition: topicPartition, from: minOffset }) => {
+        return { topicPartition, minExtentBytes, maxRangeBytes: RANGE_BYTES_MAX, minOffset }
       })
       const ranges = (await this.#broker.store.getLevelingInfo(specs)).flatMap((info, i) =>
-        (unlessGone(info)?.ranges ?? []).map((one, nth) => ({
-          ...one,
-          partition: written[i],
-          nth,
-        })),
+        (unlessGone(info)?.ranges ?? []).map((one, nth) => ({ ...one, log: logs[i], nth })),
       )
       // The nth ranges of neighbouring partitions lie in the same objects, and so share GETs.
       ranges.sort((a, b) => a.nth - b.nth)
-      for (const some of jobsOf(ranges, pass.jobBytesMax, range => range)) {
+      for (const some of jobsOf(ranges, pass, range => range)) {
         await this.#join(pass, some, minExtentBytes)
       }
     }
+    await Promise.all(logs.map(log => log.write(this.#broker.store)))
+  }
+
+  async #levelledOf(partitions: readonly LedPartition[]): Promise<Levelled[]> {
+    const epochs = await epochsOf(this.#broker, partitions)
+    return await Promise.all(
+      [...epochs].map(([one, epoch]) => Levelled.read(this.#broker, one, epoch, RANGE_BYTES_MAX)),
+    )
   }
 
   #join(pass: Pass, ranges: readonly Range[], sizeBytes: number): Promise<void> {
     const { store, options } = this.#broker
     return pass.pacedJob(async job => {
-      const partitions = [...new Set(ranges.map(({ partition }) => partition))]
+      const partitions = [...new Set(ranges.map(({ log }) => log.partition))]
       const rewrite = await Rewrite.begin(this.#broker, pass, job, partitions)
-      const add = async ({ partition, baseOffset, lastOffset }: Range): Promise<void> => {
-        const query = { minOffset: baseOffset, maxOffset: lastOffset, limit: JOB_EXTENTS_MAX }
+      const add = async ({ log, baseOffset, lastOffset }: Range): Promise<void> => {
+        const { partition } = log
+        const query = { minOffset: baseOffset, maxOffset: lastOffset, limit: pass.jobExtentsMax }
         const { extents = [] } = (await orNothing(store.listExtents(partition, query))) ?? {}
         const groups = joinable(extents, partition.configs, options)
         // The part after the last cut may still grow, and would be rewritten in every pass.
         const lastBytes = groups.at(-1)?.reduce((sum, extent) => sum + extent.sizeBytes, 0) ?? 0
         if (groups.length > 1 && lastBytes < sizeBytes) groups.pop()
-        for (const group of groups) if (group.length > 1) rewrite.add(partition, group)
+        for (const group of groups.filter(({ length }) => length > 1)) {
+          rewrite.add(partition, group)
+          log.rewrites(baseOffset)
+        }
       }
       for (let at = 0; at < ranges.length; at += PARTITIONS_AT_ONCE) {
         await Promise.all(ranges.slice(at, at + PARTITIONS_AT_ONCE).map(add))

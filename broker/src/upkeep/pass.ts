@@ -28,6 +28,7 @@ export class Pass implements PassTimes {
   /** A test has moved the broker's time, and waits for this pass. */
   readonly isHurried: boolean
   readonly jobBytesMax: number
+  readonly jobExtentsMax: number
   readonly failures: unknown[] = []
   /** A write was refused, so work may be left although nothing has failed. */
   wasOvertaken = false
@@ -41,6 +42,7 @@ export class Pass implements PassTimes {
     this.brokerTime = times.brokerTime
     this.isHurried = times.isHurried
     this.jobBytesMax = jobs.jobBytesMax
+    this.jobExtentsMax = jobs.jobExtentsMax
     this.#broker = broker
     this.#jobs = jobs
     this.#rule = rule

@@ -52,13 +52,7 @@ export class Rewrite {
     job: Job,
     partitions: readonly LedPartition[],
   ): Promise<Rewrite> {
-    const specs = partitions.map(topicPartition => ({ topicPartition, minExtentBytes: 0 }))
-    const epochs = new Map<LedPartition, number>()
-    for (const [i, answer] of (await broker.store.getLevelingInfo(specs)).entries()) {
-      const info = unlessGone(answer)
-      if (info !== undefined) epochs.set(partitions[i], info.epoch)
-    }
-    return new Rewrite(broker, pass, job, epochs)
+    return new Rewrite(broker, pass, job, await epochsOf(broker, partitions))
   }
 
   /**
@@ -114,6 +108,20 @@ export class Rewrite {
       }
     }
   }
+}
+
+/** Partitions that the metastore does not have are left out. */
+export async function epochsOf(
+  { store }: UpkeepParts,
+  partitions: readonly LedPartition[],
+): Promise<Map<LedPartition, number>> {
+  const specs = partitions.map(topicPartition => ({ topicPartition, minExtentBytes: 0 }))
+  const epochs = new Map<LedPartition, number>()
+  for (const [i, answer] of (await store.getLevelingInfo(specs)).entries()) {
+    const info = unlessGone(answer)
+    if (info !== undefined) epochs.set(partitions[i], info.epoch)
+  }
+  return epochs
 }
 
 /** One answer of a call about many partitions. undefined: there is no such partition or offset. */

@@ -38,7 +38,7 @@ export class Trimming {
       partitions.map((partition, i) => this.#dueIn(partition, offsets[i]?.startOffset ?? 0)),
     )
     const due = found.filter(one => one !== undefined)
-    for (const some of jobsOf(due, pass.jobBytesMax, one => ({ ...one, extentCount: 1 }))) {
+    for (const some of jobsOf(due, pass, one => ({ ...one, extentCount: 1 }))) {
       await this.#rewrite(pass, some)
       if (this.#tried.size > TRIED_MAX) this.#tried.clear()
       for (const { partition, startOffset } of some) this.#tried.set(keyOf(partition), startOffset)

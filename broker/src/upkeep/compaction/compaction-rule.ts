@@ -1,6 +1,7 @@
 /** The rule that compacts: finds the partitions that are due, and takes the dirtiest first. */
 import { type CompactionInfo, MetastoreError } from 'waymark'
 import { clock } from 'waymark/internal'
+import { orNothing } from '../../log/time-search.ts'
 import { KafkaError } from '../../protocol/errors.ts'
 import { keyOf, type LedPartition, MINUTE_MS, scaled, type UpkeepParts } from '../parts.ts'
 import type { Pass } from '../pass.ts'
@@ -13,6 +14,7 @@ import {
   OvertakenError,
   type Room,
 } from './compaction.ts'
+import { KnownDirt } from './known-dirt.ts'
 import { mayBeDue, type Plan, type Policy, planOf, policyOf } from './plan.ts'
 import type { Obstacle } from './tasks.ts'
 
@@ -24,9 +26,12 @@ const IDLE_THREAD_MS = 2000
 const ASKED_MAX = 256
 const SIDE_BY_SIDE = 32
 
-interface Candidate {
+interface Asked {
   readonly led: LedPartition
   readonly policy: Policy
+}
+
+interface Candidate extends Asked {
   readonly info: CompactionInfo
 }
 
@@ -48,6 +53,8 @@ export class CompactionRule implements Rule {
   readonly #cleaner = new Cleaner(IDLE_THREAD_MS)
   /** By topic id and partition. Each pass keeps only those of partitions that are still due. */
   readonly #pauses = new Map<string, Pause>()
+  /** Likewise, for the partitions that are still compacted here, and have dirty records. */
+  readonly #known = new Map<string, KnownDirt>()
 
   constructor(broker: UpkeepParts) {
     this.#broker = broker
@@ -58,6 +65,9 @@ export class CompactionRule implements Rule {
     const startedAt = clock.monotonicMs()
     const now = (): number => Math.floor(pass.now + clock.monotonicMs() - startedAt)
     const compacted = [...pass.partitions()].filter(({ configs }) => configs.isCompacted)
+    const own = new Set(compacted.map(keyOf))
+    for (const key of this.#known.keys())
+      if (pass.isHurried || !own.has(key)) this.#known.delete(key)
     const candidates = await this.#candidatesOf(compacted, pass)
     const wanted = new Set(candidates.map(({ led }) => keyOf(led)))
     for (const key of this.#pauses.keys()) if (!wanted.has(key)) this.#pauses.delete(key)
@@ -82,7 +92,8 @@ export class CompactionRule implements Rule {
     const { store, topics, options } = this.#broker
     const due: Due[] = []
     const find = async ({ led, info, policy }: Candidate): Promise<void> => {
-      const plan = await planOf(store.partition(led.topicId, led.partition), info, policy)
+      const partition = store.partition(led.topicId, led.partition)
+      const plan = await planOf(partition, info, policy, this.#known.get(keyOf(led)))
       if (plan === undefined) this.#pauses.delete(keyOf(led))
       // Brokers of the level below take holes for damage.
       else if (await topics.level.raise()) due.push({ led, plan })
@@ -104,25 +115,57 @@ export class CompactionRule implements Rule {
 
   /** The partitions that may be due, the dirtiest first. */
   async #candidatesOf(partitions: readonly LedPartition[], pass: Pass): Promise<Candidate[]> {
-    const { store, options } = this.#broker
+    const { options } = this.#broker
     const candidates: Candidate[] = []
     for (let at = 0; at < partitions.length; at += ASKED_MAX) {
       const asked = partitions.slice(at, at + ASKED_MAX).map(led => {
         return { led, policy: policyOf(led.configs, pass, scaled(options, RIPE_MS_MAX)) }
       })
-      const infos = await store.getCompactionInfo(
-        asked.map(({ led, policy }) => ({
-          topicPartition: led,
-          tombstoneRemovalBound: Math.max(0, Math.floor(pass.now - policy.tombstoneMs)),
-        })),
-      )
-      for (const [i, info] of infos.entries()) {
-        // The one error of an item is MISSING_PARTITION: nothing was written to it.
-        if (info instanceof MetastoreError || !mayBeDue(info, asked[i].policy)) continue
-        candidates.push({ ...asked[i], info })
-      }
+      const changed = await this.#look(asked, candidates)
+      if (changed.length > 0) await this.#look(changed, candidates)
     }
     return candidates.sort((a, b) => b.info.dirtyRatio - a.info.dirtyRatio)
+  }
+
+  /**
+   * @param candidates gets those that may be due
+   * @returns those that have changed too much for what was known of them, which is forgotten
+   */
+  async #look(asked: readonly Asked[], candidates: Candidate[]): Promise<Asked[]> {
+    const { store } = this.#broker
+    const infos = await store.getCompactionInfo(
+      asked.map(({ led, policy }) => ({
+        topicPartition: led,
+        tombstoneRemovalBound: Math.max(0, Math.floor(policy.now - policy.tombstoneMs)),
+        minOffset: this.#known.get(keyOf(led))?.seenUpTo ?? 0,
+      })),
+    )
+    const changed: Asked[] = []
+    const judge = async (one: Asked, i: number): Promise<void> => {
+      const answer = infos[i]
+      // The one error of an item is MISSING_PARTITION: nothing was written to it.
+      if (answer instanceof MetastoreError) return
+      const info = await this.#completed(one.led, answer)
+      if (info === undefined) changed.push(one)
+      else if (mayBeDue(info, one.policy)) candidates.push({ ...one, info })
+    }
+    await Promise.all(asked.map(judge))
+    return changed
+  }
+
+  /** Adds what was known to an answer, and notes it. undefined: ask again. */
+  async #completed(led: LedPartition, answer: CompactionInfo): Promise<CompactionInfo | undefined> {
+    const key = keyOf(led)
+    const known = this.#known.get(key)
+    if (known === undefined && answer.dirtyRanges.length === 0) return answer
+    const { sizeBytes = 0 } = (await orNothing(this.#broker.store.getSize(led))) ?? {}
+    if (known === undefined) {
+      this.#known.set(key, new KnownDirt(answer, sizeBytes))
+      return answer
+    }
+    const info = known.complete(answer, sizeBytes)
+    if (info === undefined) this.#known.delete(key)
+    return info
   }
 
   /** For a test that waits, it goes on until the map has had all keys. Never rejects. */

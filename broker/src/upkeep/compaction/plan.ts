@@ -3,9 +3,12 @@ import type { CompactionInfo, Extent, OffsetRange, Partition } from 'waymark'
 import { OPEN_KEY, OpenTransactions, TRANSACTION_ROWS } from '../../log/transaction-rows.ts'
 import { writtenBy } from '../../log/uploads.ts'
 import type { TopicConfigs } from '../../topics/configs.ts'
+import type { KnownDirt, Ripe } from './known-dirt.ts'
 
 /** Fewer dirty bytes wait until they are old: each compaction reads the whole log. */
 const DIRTY_BYTES_MIN = 1024 * 1024
+/** Often the first extent is too young already. */
+const RIPE_PAGE_EXTENTS = 250
 
 /** The configs of a topic that compaction obeys, and the time by which it judges records. */
 export interface Policy {
@@ -82,6 +85,7 @@ export async function planOf(
   partition: Partition,
   info: CompactionInfo,
   policy: Policy,
+  known?: KnownDirt,
 ): Promise<Plan | undefined> {
   const [{ startOffset, nextOffset }, { sizeBytes }] = await Promise.all([
     partition.getOffsets(),
@@ -100,30 +104,40 @@ export async function planOf(
   const dirty = { baseOffset: dirtyFrom, lastOffset: stable - 1 }
   const isWorthALook = dirtyFrom < stable && mayDirtBeDue(info, policy)
   const cleanBytes = sizeBytes * (1 - info.dirtyRatio)
-  const bound = isWorthALook ? await boundOf(partition, dirty, cleanBytes, policy) : dirtyFrom
+  const isDue = ({ sizeBytes, oldest }: Ripe): boolean =>
+    // Records that are too young do not count, or a long lag would make a log due at every look.
+    isDirtDue({ sizeBytes, ratio: sizeBytes / (sizeBytes + cleanBytes), oldest }, policy)
+  let bound = dirtyFrom
+  if (isWorthALook) {
+    const before = known?.ripe
+    let ripe = await ripeIn(partition, dirty, policy, before)
+    // The looks before may have had another lag, so their sum decides only against a compaction.
+    if (before !== undefined && isDue(ripe)) ripe = await ripeIn(partition, dirty, policy)
+    if (known !== undefined) known.ripe = ripe
+    if (isDue(ripe)) bound = ripe.bound
+  }
   if (bound === dirtyFrom && removable.length === 0) return undefined
   const offsets = { startOffset, lastOffset, dirtyFrom, bound, lastAbort: open.lastAbort }
   return { epoch: info.epoch, sizeBytes, ...offsets, removable }
 }
 
-/** Where the dirty extents end that are old enough; where they begin, if they are not due. */
-async function boundOf(
+/** The first extents of a dirty range that are old enough. @param before it goes on from there */
+async function ripeIn(
   partition: Partition,
   { baseOffset, lastOffset }: OffsetRange,
-  cleanBytes: number,
   policy: Policy,
-): Promise<number> {
-  let [bound, sizeBytes, oldest] = [baseOffset, 0, Number.POSITIVE_INFINITY]
-  for await (const extent of partition.extents({ minOffset: baseOffset, maxOffset: lastOffset })) {
+  before: Ripe = { bound: baseOffset, sizeBytes: 0, oldest: Number.POSITIVE_INFINITY },
+): Promise<Ripe> {
+  const ripe = { ...before }
+  const query = { minOffset: ripe.bound, maxOffset: lastOffset, limit: RIPE_PAGE_EXTENTS }
+  for await (const extent of partition.extents(query)) {
     // Without a lag, records from the future are compacted too.
     if (policy.lagMsMin > 0 && timeOf(extent) > policy.now - policy.lagMsMin) break
-    bound = Math.min(extent.lastOffset, lastOffset) + 1
-    sizeBytes += extent.sizeBytes
-    oldest = Math.min(oldest, timeOf(extent))
+    ripe.bound = Math.min(extent.lastOffset, lastOffset) + 1
+    ripe.sizeBytes += extent.sizeBytes
+    ripe.oldest = Math.min(ripe.oldest, timeOf(extent))
   }
-  // Records that are too young do not count, or a long lag would make a log due at every look.
-  const ratio = sizeBytes / (sizeBytes + cleanBytes)
-  return isDirtDue({ sizeBytes, ratio, oldest }, policy) ? bound : baseOffset
+  return ripe
 }
 
 /** An undated extent (log/time-search.ts) counts as of its upload. */

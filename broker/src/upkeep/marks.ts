@@ -1,0 +1,34 @@
+/**
+ * The rows in which rules note how far they have got (docs/formats.md): a version byte, then JSON.
+ * A mark only saves work. One that is missing or cannot be used makes its rule begin at the start.
+ */
+import type { Metastore, Partition } from 'waymark'
+import { roomOfWrite } from 'waymark/internal'
+import { roomOfRow } from '../log/write-room.ts'
+import type { RuleName } from './parts.ts'
+
+const MARK_ROWS = 'upkeep'
+/** A rule writes its mark of a shard when that saves the next leader so many rows. */
+export const MARKED_ROWS_MIN = 1000
+const VERSION = 1
+
+/** From this node's replica: an older mark is as right as the newest. */
+export async function readMark<T>(
+  partition: Partition,
+  rule: RuleName,
+): Promise<Partial<T> | undefined> {
+  const value = await partition.records(MARK_ROWS).get(rule, { consistency: 'stale' })
+  return value?.[0] === VERSION ? JSON.parse(Buffer.from(value).toString('utf8', 1)) : undefined
+}
+
+/** A mark that is too large for the store's memtables is not written. */
+export async function writeMark<T>(
+  store: Metastore,
+  partition: Partition,
+  rule: RuleName,
+  mark: T,
+): Promise<void> {
+  const value = Buffer.concat([Uint8Array.of(VERSION), Buffer.from(JSON.stringify(mark))])
+  if (roomOfRow(rule.length + value.length) > roomOfWrite(store)) return
+  await partition.records(MARK_ROWS).put(rule, value, { overload: 'wait' })
+}
