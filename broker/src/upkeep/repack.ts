@@ -1,6 +1,14 @@
-/** The rule that frees objects which are mostly dead, by moving their living extents elsewhere. */
+/**
+ * The rule that frees objects which are mostly dead, by moving their living extents elsewhere. It
+ * reads only the objects that have changed, and those that wait for their time.
+ *
+ * Invariant: each object with dead bytes is in `soon` or `later`, or has changed after `sequence`.
+ */
 import type { ListedObject } from 'waymark'
+import { clock, type IdRange, IdRanges, partlyUsedIn, partlyUsedSince } from 'waymark/internal'
+import { homeOf } from '../topics/home.ts'
 import { emptyingJobs, emptyObjects } from './emptying.ts'
+import { MARKED_ROWS_MIN, readMark, writeMark } from './marks.ts'
 import { MINUTE_MS, scaled, type UpkeepParts } from './parts.ts'
 import type { Pass } from './pass.ts'
 import { batchBytesOf } from './rewritten-objects.ts'
@@ -12,13 +20,43 @@ const IN_MEMORY_PERIOD_MS = 10_000
 const QUIET_MS = 10 * MINUTE_MS
 /** After this time, deleted records leave the bucket however few they are. */
 const LONG_QUIET_MS = 7 * 24 * 60 * MINUTE_MS
-const PAGE_OBJECTS = 10_000
+/** The objects that wait so long are read again at most once in this time. */
+const LONG_PERIOD_MS = 6 * 60 * MINUTE_MS
+const DUE_OBJECTS_MAX = 10_000
+
+interface RepackMark {
+  /** Sequences mean nothing in another cluster, which may have loaded this row. */
+  readonly clusterId: string
+  readonly sequence: number | undefined
+  readonly soon: readonly IdRange[]
+  readonly later: readonly IdRange[]
+  readonly laterAt: number
+}
+
+/** How far the rule has got in a shard, in one term. */
+interface Progress {
+  readonly term: number
+  sequence: number | undefined
+  /** Objects for the next pass. */
+  soon: IdRanges
+  /** Objects that are mostly alive, and when the first of them is due. */
+  later: IdRanges
+  laterAt: number
+  /** When `later` was last read, by the monotonic clock. */
+  laterReadAt: number
+  /** Rows that were read since the mark was written. */
+  unmarkedRows: number
+}
+
+const NEVER = Number.MAX_SAFE_INTEGER
 
 export class Repack implements Rule {
   readonly name = 'repack'
   readonly periodMs: number
   readonly #broker: UpkeepParts
   readonly #quietMs: number
+  /** By shard. */
+  readonly #progress = new Map<number, Progress>()
 
   /** @param isInMemory dead bytes take the memory of the process, so they go within seconds */
   constructor(broker: UpkeepParts, isInMemory: boolean) {
@@ -34,27 +72,89 @@ export class Repack implements Rule {
   }
 
   async #repack(pass: Pass, shard: number): Promise<void> {
+    const { store, options } = this.#broker
+    const progress = await this.#progressOf(shard)
+    if (progress === undefined) return
+    const changes = await partlyUsedSince(store, shard, progress.sequence, () => !pass.isOver)
+    if (changes === undefined) return
+    progress.soon.addAll(changes.ids)
+    progress.sequence = changes.sequence
+    progress.unmarkedRows += changes.rowCount
+    const restedMs = clock.monotonicMs() - progress.laterReadAt
+    const hasRested = pass.isHurried || restedMs >= scaled(options, LONG_PERIOD_MS)
+    if (hasRested && pass.now >= progress.laterAt) {
+      progress.soon.addAll(progress.later.list())
+      progress.later = new IdRanges()
+      progress.laterAt = NEVER
+      progress.laterReadAt = clock.monotonicMs()
+    }
+    await this.#emptyDue(pass, shard, progress)
+    if (progress.unmarkedRows < MARKED_ROWS_MIN || pass.isOver) return
+    await writeMark<RepackMark>(store, homeOf(store, shard), this.name, {
+      clusterId: store.clusterId,
+      sequence: progress.sequence,
+      soon: progress.soon.list(),
+      later: progress.later.list(),
+      laterAt: progress.laterAt,
+    })
+    progress.unmarkedRows = 0
+  }
+
+  /** undefined: the shard has no leader any more. */
+  async #progressOf(shard: number): Promise<Progress | undefined> {
     const { store } = this.#broker
-    for (let query = {}; !pass.isOver; ) {
-      const { objects, endOfStream } = await store.listObjects(
-        shard,
-        { ...query, limit: PAGE_OBJECTS },
-        { consistency: 'stale' },
-      )
-      const due = objects.filter(object => this.#isDue(object, pass.now))
-      for (const some of emptyingJobs(due, pass)) {
-        await emptyObjects(this.#broker, pass, shard, some)
+    const term = store.leaderOf(shard)?.term
+    if (term === undefined) return undefined
+    const known = this.#progress.get(shard)
+    if (known?.term === term) return known
+    const stored = await readMark<RepackMark>(homeOf(store, shard), this.name)
+    const mark = stored?.clusterId === store.clusterId ? stored : undefined
+    const progress = {
+      term,
+      sequence: mark?.sequence,
+      soon: new IdRanges(mark?.soon),
+      later: new IdRanges(mark?.later),
+      laterAt: mark?.laterAt ?? NEVER,
+      laterReadAt: Number.NEGATIVE_INFINITY,
+      unmarkedRows: 0,
+    }
+    this.#progress.set(shard, progress)
+    return progress
+  }
+
+  /** Reads the objects of `soon`. Those that are due stay there, until a pass finds them empty. */
+  async #emptyDue(pass: Pass, shard: number, progress: Progress): Promise<void> {
+    let left: readonly IdRange[] = progress.soon.list()
+    progress.soon = new IdRanges()
+    const due: ListedObject[] = []
+    try {
+      while (left.length > 0 && !pass.isOver) {
+        const page = await partlyUsedIn(this.#broker.store, shard, left)
+        due.push(...page.objects.filter(object => this.#sort(object, pass.now, progress)))
+        progress.unmarkedRows += page.rowCount
+        left = page.left
+        if (left.length > 0 && due.length < DUE_OBJECTS_MAX) continue
+        for (const some of emptyingJobs(due.splice(0), pass)) {
+          await emptyObjects(this.#broker, pass, shard, some)
+        }
       }
-      if (endOfStream) return
-      query = { after: objects[objects.length - 1].objectId }
+    } finally {
+      progress.soon.addAll(left)
     }
   }
 
-  #isDue(object: ListedObject, now: number): boolean {
-    const { usedBytes, updatedAt } = object
+  /** Notes when to look at an object again. @returns whether it is due */
+  #sort(object: ListedObject, now: number, progress: Progress): boolean {
+    const { objectId, usedBytes, updatedAt } = object
     const batchBytes = batchBytesOf(object)
-    const quietMs = Math.max(0, now - updatedAt)
-    if (2 * usedBytes < batchBytes) return quietMs >= this.#quietMs
-    return usedBytes < batchBytes && quietMs >= scaled(this.#broker.options, LONG_QUIET_MS)
+    if (usedBytes >= batchBytes) return false
+    const longDueAt = updatedAt + scaled(this.#broker.options, LONG_QUIET_MS)
+    if (2 * usedBytes < batchBytes || now >= longDueAt) {
+      progress.soon.add(objectId)
+      return Math.max(0, now - updatedAt) >= this.#quietMs
+    }
+    progress.later.add(objectId)
+    progress.laterAt = Math.min(progress.laterAt, longDueAt)
+    return false
   }
 }
