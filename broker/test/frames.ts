@@ -116,7 +116,7 @@ const SNAPPY = framesOf('snappy', 2, [
   ],
   ['joined streams', 'mended', inHalves(framedSnappy)],
   ['versions in the wrong byte order', 'mended', withBytes(framedSnappy, 8, '0100000001000000')],
-  ['version 0', 'refused', withBytes(framedSnappy, 8, '00000000')],
+  ['version 0', 'mended', withBytes(framedSnappy, 8, '00000000')],
   ['a wrong length', 'refused', withBytes(snappy.compress, 0, '70')],
   ['bytes behind a block', 'refused', records => joined(snappy.compress(records), '0000')],
   ['bytes behind a stream', 'refused', records => joined(framedSnappy(records), '00'), DIFFERS],

@@ -25,10 +25,9 @@ export function decodeSnappy(input: Buffer, sizeBytesMax: number, flaws: Flaws):
   }
   for (let at = 0; at < input.length; ) {
     if (hasHeaderAt(input, at)) {
-      const version = input.readInt32BE(at + 8)
-      if (at === 0 && version < 1) flaws.fault = `its framing has the version ${version}`
+      const isUsual = input.readInt32BE(at + 8) === 1 && input.readInt32BE(at + 12) === 1
       // Only Java reads joined streams, and kafka-python knows the framing by its versions.
-      if (at > 0 || version !== 1 || input.readInt32BE(at + 12) !== 1) flaws.isUnusual = true
+      if (at > 0 || !isUsual) flaws.isUnusual = true
       at += FRAMING_HEADER_BYTES
       continue
     }
