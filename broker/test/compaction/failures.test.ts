@@ -108,19 +108,15 @@ test('damage in the clean part keeps later tombstones from growing old', async t
   assert.equal(await textOf(broker), '0:b=damaged 1:b 2:c=1')
 })
 
-test('a batch of more than 32 MiB ends the compaction before it', async t => {
+test('a batch that Produce has taken is compacted, however far it decompresses', async t => {
   const { broker, problems, client, topic } = await start(t)
   await write(broker, 'a=1 a=2')
-  const huge = { keys: ['huge'], value: Buffer.alloc(33 * 1024 ** 2), codec: CODECS.gzip }
+  const huge = { keys: ['a'], value: Buffer.alloc(33 * 1024 ** 2), codec: CODECS.zstd }
   await produce(client, 9, [{ topic, partition: 0, bytes: batchBytes(huge) }])
   await write(broker, 'a=3 a=4')
   await broker.advanceTime(0)
-  const records = await broker.records('topic', { timeoutMs: 60_000 })
-  assert.deepEqual(
-    records.map(({ offset }) => offset),
-    [1, 2, 3, 4],
-  )
-  assert.match(problems.join(), /over 33554432 bytes, decompressed/)
+  assert.deepEqual(problems, [])
+  assert.equal(await textOf(broker), '4:a=4')
 })
 
 test('when the thread dies, the failure is logged and the partition waits', async t => {

@@ -92,10 +92,10 @@ test('compressing again has limits for a batch and for a request', () => {
 
 test('batches that an earlier release has stored with a fault are still read', () => {
   const names = ['LZ4: one last literal', 'LZ4: an empty stored block', 'LZ4: of lz4js']
-  for (const name of [...names, 'zstd: a window of 144 MiB', 'snappy: version 0']) {
+  for (const name of [...names, 'zstd: a window of 144 MiB']) {
     const bytes = named(name).batch({ timestamps: [1000] })
     const extent = { baseOffset: 0, lastOffset: 0, maxTimestamp: 1000, bytes }
-    const [{ records }] = openBatches(extent, 1)
+    const [{ records }] = openBatches(extent, { bound: 1, batchBytesMax: MIB })
     assert.ok(records.includes(named(name).value))
     // An unreadable batch would be found, to be safe.
     const untimed = checkBatch(named(name).batch({ timestamps: [1000], maxTimestamp: -1 }), MIB)

@@ -5,9 +5,7 @@ import { isWhole } from '../../log/stored-batches.ts'
 import { KafkaError } from '../../protocol/errors.ts'
 import { BATCH_HEADER_BYTES, batchBytesAt, RecordBatch } from '../../protocol/record-batch.ts'
 import { RecordReader } from '../../protocol/record-reader.ts'
-import type { LoadedExtent, Obstacle } from './tasks.ts'
-
-export const DECOMPRESSED_BYTES_MAX: number = 32 * 1024 * 1024
+import type { LoadedExtent, Obstacle, Work } from './tasks.ts'
 
 export class ObstacleError extends Error {
   readonly obstacle: Obstacle
@@ -33,14 +31,17 @@ export function bufferOf({ buffer, byteOffset, length }: Uint8Array): Buffer {
  * and those before it.
  * @throws ObstacleError
  */
-export function* openBatches(extent: LoadedExtent, bound: number): Generator<OpenBatch> {
+export function* openBatches(
+  extent: LoadedExtent,
+  { bound, batchBytesMax }: Pick<Work, 'bound' | 'batchBytesMax'>,
+): Generator<OpenBatch> {
   const bytes = bufferOf(extent.bytes)
   for (let at = 0, offset = extent.baseOffset; at < bytes.length && offset < bound; ) {
     const end = bytes.length - at < BATCH_HEADER_BYTES ? at : at + batchBytesAt(bytes, at)
     const batch = new RecordBatch(bytes.subarray(at, end))
     const rest = { baseOffset: offset, lastOffset: extent.lastOffset }
     if (end <= at || !isWhole(batch.bytes, rest)) throw new ObstacleError(offset, 'it is damaged')
-    const records = recordsOf(batch, offset)
+    const records = recordsOf(batch, offset, batchBytesMax)
     at = end
     offset = batch.lastOffset + 1
     yield { batch, records }
@@ -48,14 +49,17 @@ export function* openBatches(extent: LoadedExtent, bound: number): Generator<Ope
 }
 
 /** All records are checked first: a key in a batch that consumers cannot read replaces no value. */
-function recordsOf(batch: RecordBatch, offset: number): Buffer {
+function recordsOf(batch: RecordBatch, offset: number, sizeBytesMax: number): Buffer {
   try {
-    const records = decompress(batch.compression, batch.payload, DECOMPRESSED_BYTES_MAX)
+    const records = decompress(batch.compression, batch.payload, sizeBytesMax)
     for (const reader = new RecordReader(batch, records); reader.next(); );
     return records
   } catch (error) {
     if (error instanceof TooLargeError) {
-      throw new ObstacleError(offset, `it has over ${DECOMPRESSED_BYTES_MAX} bytes, decompressed`)
+      throw new ObstacleError(
+        offset,
+        `it has over ${sizeBytesMax} bytes, decompressed: raise requestBytesMax`,
+      )
     }
     if (!(error instanceof DamageError || error instanceof KafkaError)) throw error
     throw new ObstacleError(offset, `it cannot be decoded: ${error.message}`)

@@ -5,23 +5,23 @@
  * its base offset, leader epoch and producer. It ends with its last record, so that each batch of
  * an answer has a record for the consumer: kafkajs passes other offsets one fetch at a time.
  */
-import { gzipSync } from 'node:zlib'
+import zlib, { gzipSync } from 'node:zlib'
 import type { OffsetRange } from 'waymark'
+import { CODEC } from '../../compression/decompress.ts'
+import { encodeLz4 } from '../../compression/lz4-encoder.ts'
 import { AbortedRange } from '../../log/aborted-range.ts'
 import { BATCH_HEADER_BYTES, NO_TIMESTAMP, RecordBatch } from '../../protocol/record-batch.ts'
 import { RecordReader } from '../../protocol/record-reader.ts'
-import {
-  bufferOf,
-  DECOMPRESSED_BYTES_MAX,
-  ObstacleError,
-  type OpenBatch,
-  openBatches,
-} from './checked-batches.ts'
+import { bufferOf, ObstacleError, type OpenBatch, openBatches } from './checked-batches.ts'
 import type { KeyMap } from './key-map.ts'
 import type { Cleaned, CleanedExtent, CleanTask, LoadedExtent } from './tasks.ts'
 
-/** The one codec that Node can write in all versions, and that every client reads. */
-const GZIP = 1
+/** A task takes no further extent when gzip has added so many bytes. */
+const ADDED_BYTES = 8 * 1024 * 1024
+
+const GZIP_WINDOW_BYTES = 32 * 1024
+/** Node has it from 22.15 on. */
+const { zstdCompressSync } = zlib as { zstdCompressSync?: (input: Buffer) => Buffer }
 
 /** The records of a batch that stay. */
 interface Kept {
@@ -56,7 +56,10 @@ class Cleaning {
   }
 
   run(): Cleaned {
-    const extents = this.#task.extents.map(extent => this.#cleanExtent(extent))
+    const extents: CleanedExtent[] = []
+    for (const extent of this.#task.extents) {
+      if (this.#addedBytes < ADDED_BYTES) extents.push(this.#cleanExtent(extent))
+    }
     return { extents, tombstones: this.#tombstones }
   }
 
@@ -74,11 +77,13 @@ class Cleaning {
       }
       pieces.push(bytes.subarray(pieceAt, written), batches)
       pieceAt = written
+      // One batch always passes, however much it grows.
+      if (this.#addedBytes > this.#task.batchBytesMax) {
+        throw new ObstacleError(extent.baseOffset, 'its extent grows too much as gzip')
+      }
       this.#addedBytes += batches.length
-      if (this.#addedBytes <= DECOMPRESSED_BYTES_MAX) return
-      throw new ObstacleError(extent.baseOffset, 'its extent grows too much as gzip')
     }
-    for (const open of openBatches(extent, this.#task.bound)) {
+    for (const open of openBatches(extent, this.#task)) {
       const { batch } = open
       read += batch.bytes.length
       const kept = this.#choose(open)
@@ -143,11 +148,28 @@ function thin({ batch, records }: OpenBatch, kept: Kept): Buffer {
   for (let i = 0; i < spans.length; i += 2) {
     length += records.copy(records, length, spans[i], spans[i + 1])
   }
-  const isCompressed = batch.compression !== 0
-  const header = batch.bytes.subarray(0, BATCH_HEADER_BYTES)
-  const bytes = isCompressed
-    ? Buffer.concat([header, gzipSync(records.subarray(0, length))])
-    : batch.bytes.subarray(0, BATCH_HEADER_BYTES + length)
-  new RecordBatch(bytes).setRecords({ ...kept, codec: isCompressed ? GZIP : 0 })
+  let codec: number = CODEC.NONE
+  let bytes = batch.bytes.subarray(0, BATCH_HEADER_BYTES + length)
+  if (batch.compression !== CODEC.NONE) {
+    const packed = compress(records.subarray(0, length), batch)
+    codec = packed.codec
+    bytes = Buffer.concat([batch.bytes.subarray(0, BATCH_HEADER_BYTES), packed.payload])
+  }
+  new RecordBatch(bytes).setRecords({ ...kept, codec })
   return bytes
+}
+
+/**
+ * gzip is the one codec that Node can write in all versions, and that every client reads. But it
+ * finds no repetition beyond 32 KiB. A batch that would more than double keeps its codec if it can.
+ */
+function compress(records: Buffer, before: RecordBatch): { codec: number; payload: Buffer } {
+  const payload = gzipSync(records)
+  const codec = before.compression
+  if (payload.length > 2 * Math.max(before.bytes.length, GZIP_WINDOW_BYTES)) {
+    if (codec === CODEC.LZ4) return { codec, payload: encodeLz4(records) }
+    if (codec === CODEC.ZSTD && zstdCompressSync)
+      return { codec, payload: zstdCompressSync(records) }
+  }
+  return { codec: CODEC.GZIP, payload }
 }

@@ -11,7 +11,7 @@
  *     its abort goes only when the offsets up to the marker are clean.
  */
 import type { CleanedRange, CompactionUpdate, Extent, OffsetRange, Partition } from 'waymark'
-import { hasBucketOnDisk } from 'waymark/internal'
+import { hasBucketOnDisk, roomForRows, roomOfWrite } from 'waymark/internal'
 import type { Abort } from '../../log/aborted-range.ts'
 import { readAborts } from '../../log/aborts.ts'
 import { TRANSACTION_ROWS } from '../../log/transaction-rows.ts'
@@ -27,6 +27,10 @@ import type { CleanedExtent, LoadedExtent, Obstacle } from './tasks.ts'
 
 /** A step reads at most so many extents. */
 const STEP_EXTENTS_MAX = 2000
+/** The room (log/write-room.ts) for the rows of an extent, its replacement and their objects. */
+const EXTENT_ROOM = roomForRows(4, 350)
+/** The greatest default of requestBytesMax, under which the batches may have been taken. */
+const BATCH_BYTES = 100 * 1024 * 1024
 /** On a disk, the uploads of producers wait behind the reads and writes of a step. */
 const DISK_STEP_BYTES_MAX = 2 * 1024 * 1024
 /** A smaller extent that loses nothing is written all the same, to join those around it. */
@@ -67,6 +71,8 @@ export class Compaction {
   readonly #partition: Partition
   readonly #plan: Plan
   readonly #keys: OpenMap
+  /** Compaction reads every batch that Produce takes. */
+  readonly #batchBytesMax: number
   #epoch: number
   /** The plan's, until a full map or an obstacle lowers it. */
   #bound: number
@@ -80,6 +86,7 @@ export class Compaction {
     this.#led = led
     this.#partition = parts.broker.store.partition(led.topicId, led.partition)
     this.#plan = plan
+    this.#batchBytesMax = Math.max(BATCH_BYTES, parts.broker.options.requestBytesMax)
     this.#epoch = plan.epoch
     this.#bound = plan.bound
     this.#keys = parts.cleaner.open({
@@ -110,7 +117,14 @@ export class Compaction {
       const listed = await this.#list(job, from, bound)
       const extents = await this.#load(job, listed)
       const aborts = await this.#abortsIn(listed, bound)
-      const task = { kind: 'map', extents, from, bound, aborts } as const
+      const task = {
+        kind: 'map',
+        extents,
+        from,
+        bound,
+        aborts,
+        batchBytesMax: this.#batchBytesMax,
+      } as const
       const { result, memory } = await this.#keys.run(task)
       free(memory)
       this.#bound = result.bound
@@ -138,7 +152,12 @@ export class Compaction {
       const extents = await this.#load(job, listed)
       const aborts = await this.#abortsIn(listed, bound)
       const limits = { bound, lastOffset, removable, dirtyFrom, aborts }
-      const task = { kind: 'clean', extents, ...limits } as const
+      const task = {
+        kind: 'clean',
+        extents,
+        batchBytesMax: this.#batchBytesMax,
+        ...limits,
+      } as const
       const { result, memory } = await this.#keys.run(task)
       if (result.obstacle === undefined) await this.#replace(job, listed, result.extents)
       // After a failure the garbage collector frees the memory: an upload may still need it.
@@ -148,7 +167,7 @@ export class Compaction {
         return undefined
       }
       this.#noteTombstones(result.tombstones)
-      return listed[listed.length - 1].lastOffset + 1
+      return listed[result.extents.length - 1].lastOffset + 1
     })
   }
 
@@ -161,7 +180,12 @@ export class Compaction {
 
   /** The extents of a step, at least one. Only within a job does levelling leave them alone. */
   async #list(job: Job, from: number, bound: number): Promise<Extent[]> {
-    const query = { minOffset: from, maxOffset: bound - 1, limit: STEP_EXTENTS_MAX }
+    const fitting = Math.floor(roomOfWrite(this.#parts.broker.store) / EXTENT_ROOM)
+    const query = {
+      minOffset: from,
+      maxOffset: bound - 1,
+      limit: Math.min(STEP_EXTENTS_MAX, fitting),
+    }
     const { extents } = await this.#partition.listExtents(query)
     if (extents.length === 0 || this.#parts.pass.isOver) throw new OvertakenError()
     // Upkeep's memory also holds the map, a decompressed batch and the copies for the upload.

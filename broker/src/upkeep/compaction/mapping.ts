@@ -5,11 +5,12 @@ import { ObstacleError, openBatches } from './checked-batches.ts'
 import type { KeyMap } from './key-map.ts'
 import type { Mapped, MapTask } from './tasks.ts'
 
-export function mapKeys({ extents, from, bound, aborts }: MapTask, map: KeyMap): Mapped {
+export function mapKeys(task: MapTask, map: KeyMap): Mapped {
+  const { extents, from, bound, aborts } = task
   const aborted = new AbortedRange(from, bound, aborts)
   try {
     for (const extent of extents) {
-      for (const { batch, records } of openBatches(extent, bound)) {
+      for (const { batch, records } of openBatches(extent, task)) {
         const { baseOffset } = batch
         if (batch.isControl || aborted.has(batch.producerId, baseOffset)) continue
         for (const reader = new RecordReader(batch, records); reader.next(); ) {

@@ -14,11 +14,13 @@ export interface LoadedExtent extends OffsetRange {
   readonly bytes: Uint8Array
 }
 
-interface Work {
+export interface Work {
   /** Neighbours, in the order of their offsets. */
   readonly extents: readonly LoadedExtent[]
   /** Records from this offset on are neither mapped nor removed. */
   readonly bound: number
+  /** The most bytes of a batch's records, decompressed. */
+  readonly batchBytesMax: number
   /** The aborted transactions that have batches below `bound` in these extents. */
   readonly aborts: readonly Abort[]
 }
@@ -62,7 +64,7 @@ export interface CleanedExtent {
 }
 
 export interface Cleaned {
-  /** One for each extent of the task; none after an obstacle. */
+  /** One for each extent of the task, until they have grown much; none after an obstacle. */
   readonly extents: CleanedExtent[]
   /** From the first to the last tombstone that has stayed, of those from `dirtyFrom` on. */
   readonly tombstones?: OffsetRange | undefined
