@@ -1,6 +1,6 @@
 /** Makes the parts of a broker over an open metastore, and the way of a request through them. */
 import type { Metastore, ReadReplica } from 'waymark'
-import { clock, hasBucketOnDisk } from 'waymark/internal'
+import { clock, hasBucketOnDisk, roomOfWrite } from 'waymark/internal'
 import { ACLS } from './acls/acl.ts'
 import { Authorizer } from './acls/authorizer.ts'
 import { Leadership } from './cluster/leadership.ts'
@@ -44,6 +44,8 @@ export interface PartsSettings {
   readonly advertised: BrokerContext['advertised']
   /** The time by which producers and groups expire. */
   readonly now: () => number
+  /** How far a test has moved that time. */
+  readonly movedMs: () => number
   /** The metadata of `options.source`. */
   readonly replica?: ReadReplica | undefined
 }
@@ -51,7 +53,7 @@ export interface PartsSettings {
 /** The caller closes `logs`, the coordinators and `upkeep`, in an order that suits the cluster. */
 export async function openParts(
   store: Metastore,
-  { options, isRestorable, advertised, now, replica }: PartsSettings,
+  { options, isRestorable, advertised, now, movedMs, replica }: PartsSettings,
   ends: Ends,
 ): Promise<RunningBroker> {
   const { nodeId, clusterId } = await store.status()
@@ -84,6 +86,7 @@ export async function openParts(
     isBucketOnDisk,
     isRestorable,
     topicsShipped,
+    topicIds: () => topics.refresh().then(() => topics.all().map(({ topicId }) => topicId)),
     fast,
     // The logs of a replica stay empty: its source has the cache to report.
     counts: source ? undefined : counts,
@@ -109,6 +112,8 @@ export async function openParts(
     ...{ store, nodeId, leadership, topics, producerIds, logs, groups, counts, logger, now },
     ...{ isRestorable, readOnlyReason: source?.readOnlyReason },
     timeoutMsMax: options.transactionTimeoutMsMax,
+    writeRoom: roomOfWrite(store),
+    movedMs,
   })
   const broker: BrokerContext = {
     ...{ store, nodeId, clusterId, advertised, options, logger, leadership },

@@ -6,6 +6,8 @@ import type { RecordBatch } from '../protocol/record-batch.ts'
 /** Takes batches whose offsets are assigned. */
 export interface BatchWriter {
   readonly term: number
+  /** The room (write-room.ts) of one write to its shard. */
+  readonly writeRoom: number
   /** Why it takes no further batches. */
   readonly dropped: KafkaError | undefined
   /** Resolves when an extent has the batch. Not after the writer was dropped. @throws KafkaError */
@@ -26,6 +28,8 @@ export interface ExtentOwner {
   readonly dropped: KafkaError | undefined
   /** The rows to write together with the extents of these batches, which are the next ones. */
   rowsWith(batches: readonly RecordBatch[]): NewRecords[]
+  /** At least the room (write-room.ts) by which one more batch makes these rows grow. */
+  roomFor(batch: RecordBatch, beginsExtent: boolean): number
   /** The metastore has accepted the extent of these batches, which are the next ones. */
   onCommitted(batches: readonly RecordBatch[]): void
   drop(error: KafkaError): void

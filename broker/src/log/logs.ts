@@ -16,10 +16,12 @@ import {
 import { clock, type Timer } from 'waymark/internal'
 import { ERROR, KafkaError } from '../protocol/errors.ts'
 import { RefusedBatches } from '../refused-batches.ts'
+import { shardsOf } from '../topics/home.ts'
 import { BacklogReader } from './backlog-reader.ts'
 import { ExtentReader } from './extent-reader.ts'
 import { KnownProducers } from './known-producers.ts'
 import { localRow } from './local-rows.ts'
+import { NewLeaders } from './new-leaders.ts'
 import { PartitionLog } from './partition-log.ts'
 import { readProducers } from './partition-producers.ts'
 import type { PendingContext, PendingParts } from './pending-log.ts'
@@ -31,8 +33,6 @@ import { OPEN_KEY, TRANSACTION_ROWS } from './transaction-rows.ts'
 import { UploadRounds } from './upload-rounds.ts'
 import { Uploads } from './uploads.ts'
 
-/** For so long after a change of leaders, a batch may still be with the one before. */
-const NEW_LEADER_MS = 60_000
 const IDLE_MS = 600_000
 
 export interface LogsOptions extends RunOptions {
@@ -48,6 +48,8 @@ export interface LogsOptions extends RunOptions {
   /** The limit of the states of idempotent producers. Default: none. */
   readonly memory?: { readonly producerBytes: number }
   readonly logger: Logger
+  /** Reads the ids of all topics, linearizably. */
+  readonly topicIds?: () => Promise<Iterable<string>>
   /** The time by which producers expire; default: the real one. */
   readonly now?: () => number
   /** An unused partition leaves the memory after one to two of these times. Default 10 minutes. */
@@ -83,8 +85,7 @@ export class Logs {
   readonly #shards = new Map<number, ShardLog>()
   /** By topic id and partition number. */
   readonly #topics = new Map<string, Map<number, Place>>()
-  /** By shard: when it got its present leader. Empty for a single broker. */
-  readonly #ledSince = new Map<number, { wallMs: number; monotonicMs: number }>()
+  readonly #newLeaders: NewLeaders
   readonly #idleTimer: Timer
   #isClosed = false
 
@@ -102,24 +103,22 @@ export class Logs {
     this.extents = new ExtentReader(this.#pieces, options.logger)
     this.backlogs = new BacklogReader(this.#pieces, this.extents)
     if (options.isBucketOnDisk) this.#diskRounds = new UploadRounds(options.uploadIntervalMs, true)
-    for (let shard = 0; shard < store.shardCount; shard++) this.#noteNewLeader(shard)
+    this.#newLeaders = new NewLeaders(options)
+    this.#noteNewLeader(shardsOf(store))
     store.on('leader', this.#onLeader)
     this.#idleTimer = clock.setInterval(() => this.forgetIdle(), options.idleMs ?? IDLE_MS).unref()
   }
 
-  #noteNewLeader(shard: number): void {
-    if (this.#store.members().length === 1) return
-    this.#ledSince.set(shard, { wallMs: clock.wallMs(), monotonicMs: clock.monotonicMs() })
+  #noteNewLeader(shards: readonly number[]): void {
+    if (this.#store.members().length > 1) this.#newLeaders.note(shards)
   }
 
   /**
    * Whether producers may still have batches with the broker that led a shard before.
-   * @param createdAt of the topic: a newer one than this leadership has had no other leader
+   * @param topicId a newer topic than this leadership has had no other leader
    */
-  isLeaderNew(shard: number, createdAt = 0): boolean {
-    const since = this.#ledSince.get(shard)
-    if (since === undefined || createdAt > since.wallMs) return false
-    return clock.monotonicMs() - since.monotonicMs < NEW_LEADER_MS
+  isLeaderNew(shard: number, topicId?: string): boolean {
+    return this.#newLeaders.isNew(shard, topicId)
   }
 
   /** Whether this broker leads a partition, as far as it knows. */
@@ -233,7 +232,7 @@ export class Logs {
   }
 
   readonly #onLeader = ({ shard, nodeId, term }: LeaderChange): void => {
-    if (nodeId === this.#options.nodeId) this.#noteNewLeader(shard)
+    if (nodeId === this.#options.nodeId) this.#noteNewLeader([shard])
     const led = this.#shards.get(shard)
     if (led === undefined || (nodeId === this.#options.nodeId && term === led.term)) return
     this.#shards.delete(shard)

@@ -26,15 +26,16 @@ import type { RecordBatch } from '../protocol/record-batch.ts'
 import type { Aborts } from './aborts.ts'
 import { type Admission, type Admitted, checkAdmission, checkRoom, continues } from './admission.ts'
 import type { BatchWriter, ExtentOwner } from './batch-writer.ts'
+import { OPEN_ROOM, producerRoomOf } from './commit-room.ts'
 import type { KnownProducers } from './known-producers.ts'
 import { type Marker, markerBatch } from './markers.ts'
 import { PartitionProducers, type ProducerRows } from './partition-producers.ts'
 import { PartitionTransactions } from './partition-transactions.ts'
 import {
   enter,
+  fitsPendingRows,
   GAP_OFFSETS,
   notWritten,
-  PENDING_BATCH_BYTES_MAX,
   type PendingContext,
   PendingLog,
 } from './pending-log.ts'
@@ -183,6 +184,7 @@ export class PartitionLog implements ExtentOwner {
     if (known === undefined) {
       batch.assign(this.end, this.term)
       this.end += batch.offsetCount
+      this.#transactions.onAssigned(batch)
       const committing = this.#pending?.write(batch) ?? this.#writer.write(this, batch)
       this.#committing = committing
       if (producer !== undefined) applyBatch(producer, batch, this.#now(), committing)
@@ -233,7 +235,9 @@ export class PartitionLog implements ExtentOwner {
       producerId,
       () => {
         if (continues(this.#producers.get(producerId), batch)) return undefined
-        return ask().then(admitted => checkRoom(firstOffsets.size, admitted))
+        return ask().then(admitted =>
+          checkRoom(firstOffsets.size, this.#writer.writeRoom, admitted),
+        )
       },
       admission => this.append(batch, mustBeginAtZero, isLogAcknowledged, admission),
     )
@@ -253,7 +257,7 @@ export class PartitionLog implements ExtentOwner {
     if (context === undefined) return undefined
     const { parts } = context
     const fail = (cause: unknown): void => this.drop(notWritten(cause))
-    if (!isLogAcknowledged || batch.bytes.length > PENDING_BATCH_BYTES_MAX) {
+    if (!isLogAcknowledged || !fitsPendingRows(batch, this.#writer.writeRoom)) {
       return pending && this.#leave(pending, context).catch(fail)
     }
     if (pending === undefined)
@@ -279,6 +283,8 @@ export class PartitionLog implements ExtentOwner {
     const host = {
       handle: this.handle,
       term: this.term,
+      writeRoom: this.#writer.writeRoom,
+      roomFor: (batch: RecordBatch, beginsExtent: boolean) => this.roomFor(batch, beginsExtent),
       rowsWith: (batches: readonly RecordBatch[]) => this.rowsWith(batches),
       drop: (error: KafkaError) => this.drop(error),
       onCommitted: (batches: readonly RecordBatch[]) => {
@@ -301,6 +307,7 @@ export class PartitionLog implements ExtentOwner {
   resume(batches: readonly RecordBatch[], rows: ProducerRows): void {
     if (this.#context === undefined) throw new Error('the partition is log-acknowledged')
     this.#producers.resume(batches, rows, this.#now())
+    for (const batch of batches) this.#transactions.onAssigned(batch)
     this.end = (batches.at(-1)?.lastOffset ?? this.end - 1) + 1
     this.#beginPending(this.#context, this.end).resume(batches)
   }
@@ -331,16 +338,14 @@ export class PartitionLog implements ExtentOwner {
     this.#producers.forgetIdleProducers()
   }
 
-  /** A batch was refused before it came here: its producer's later ones must not overtake it. */
-  expectAgain(batch: RecordBatch): void {
-    const isKnown = this.#producers.get(batch.producerId) !== undefined
-    if (!isKnown && this.#waiting === undefined) this.#producers.refuse(batch)
-  }
-
   /** The rows of these batches' producers and transactions. */
   rowsWith(batches: readonly RecordBatch[]): NewRecords[] {
     const rows = this.#producers.rowsWith(batches, this.#now())
     return rows.length === 0 ? rows : [...rows, ...this.#transactions.rowsWith(batches)]
+  }
+
+  roomFor(batch: RecordBatch, beginsExtent: boolean): number {
+    return producerRoomOf(batch) + (beginsExtent ? OPEN_ROOM * this.#transactions.openMax : 0)
   }
 
   onCommitted(batches: readonly RecordBatch[]): void {

@@ -11,6 +11,8 @@ export class PartitionTransactions {
   /** After the settled batches, as the row `open` has them. */
   readonly #settled: OpenTransactions
   readonly #handle: Partition
+  /** The transactional batches that have their offsets, and are not settled. */
+  #unsettled = 0
 
   /** @param row `open`, if the partition has it */
   constructor(handle: Partition, row: Uint8Array | undefined) {
@@ -18,6 +20,15 @@ export class PartitionTransactions {
     this.committed = new OpenTransactions(row)
     this.#settled = new OpenTransactions(row)
     this.aborts = new Aborts(() => handle.records(TRANSACTION_ROWS), this.committed.lastAbort)
+  }
+
+  /** The row `open` has no more transactions than this, up to the last batch with an offset. */
+  get openMax(): number {
+    return this.#settled.firstOffsets.size + this.#unsettled
+  }
+
+  onAssigned(batch: RecordBatch): void {
+    if (batch.isTransactional) this.#unsettled++
   }
 
   /** The rows to write together with the extents of the next batches that are not settled. */
@@ -35,7 +46,11 @@ export class PartitionTransactions {
   }
 
   onSettled(batches: readonly RecordBatch[]): void {
-    for (const batch of batches) this.#settled.apply(batch)
+    for (const batch of batches) {
+      if (!batch.isTransactional) continue
+      this.#settled.apply(batch)
+      this.#unsettled--
+    }
     this.aborts.onSettled(batches[batches.length - 1].lastOffset + 1)
   }
 }

@@ -15,7 +15,15 @@ import { ERROR, KafkaError } from '../protocol/errors.ts'
 import { release } from '../protocol/leased-memory.ts'
 import type { RecordBatch } from '../protocol/record-batch.ts'
 import type { BatchWriter, ExtentOwner } from './batch-writer.ts'
-import { batchRows, END_KEY, ENTERING, encodeEnd, PENDING_ROWS } from './pending-rows.ts'
+import {
+  batchRoomOf,
+  batchRows,
+  END_KEY,
+  END_ROOM,
+  ENTERING,
+  encodeEnd,
+  PENDING_ROWS,
+} from './pending-rows.ts'
 import { Settler } from './settler.ts'
 import { keptBatch } from './tail-cache.ts'
 import type { Unsettled } from './unsettled.ts'
@@ -23,7 +31,7 @@ import type { Unsettled } from './unsettled.ts'
 /** The length of a restore's gap. No partition takes so many records between two restore points. */
 export const GAP_OFFSETS: number = 2 ** 40
 /** A larger batch is acknowledged by the bucket: its rows would hold up the whole shard. */
-export const PENDING_BATCH_BYTES_MAX: number = 4 * 1024 * 1024
+const PENDING_BATCH_BYTES_MAX = 4 * 1024 * 1024
 /** A write takes no further batches when it has so many bytes. */
 const WRITE_BYTES = 1024 * 1024
 
@@ -48,8 +56,9 @@ export interface PendingContext {
 }
 
 /** The state of the partition (partition-log.ts). */
-interface Host extends Pick<ExtentOwner, 'handle' | 'rowsWith' | 'drop'> {
+interface Host extends Pick<ExtentOwner, 'handle' | 'rowsWith' | 'roomFor' | 'drop'> {
   readonly term: number
+  readonly writeRoom: number
   /** The rows of these batches are on the disks. They keep their memory until they are settled. */
   onCommitted(batches: readonly RecordBatch[]): void
   onSettled(batches: readonly RecordBatch[]): void
@@ -59,12 +68,19 @@ interface Host extends Pick<ExtentOwner, 'handle' | 'rowsWith' | 'drop'> {
 class Write {
   readonly batches: RecordBatch[] = []
   sizeBytes = 0
+  room = END_ROOM
   commit: () => void = () => {}
   refuse: (error: KafkaError) => void = () => {}
   readonly committing: Promise<void> = new Promise((resolve, reject) => {
     this.commit = resolve
     this.refuse = reject
   })
+}
+
+/** false: the bucket must acknowledge the batch. @param writeRoom of one write (write-room.ts) */
+export function fitsPendingRows(batch: RecordBatch, writeRoom: number): boolean {
+  if (batch.bytes.length > PENDING_BATCH_BYTES_MAX) return false
+  return END_ROOM + batchRoomOf('put', batch) <= writeRoom
 }
 
 /**
@@ -109,6 +125,7 @@ export class PendingLog {
     this.#settler = new Settler({
       handle: host.handle,
       rowsWith: host.rowsWith,
+      roomFor: host.roomFor,
       run: context.run,
       pause: () => context.parts.unsettled.pause(),
       onSettled: batches => this.#onSettled(batches),
@@ -125,7 +142,10 @@ export class PendingLog {
 
   /** Resolves when the batch is committed. Not after drop(). @throws KafkaError */
   write(batch: RecordBatch): Promise<void> {
-    if ((this.#open?.sizeBytes ?? 0) >= WRITE_BYTES) this.#writeOpen()
+    const [open, room] = [this.#open, batchRoomOf('put', batch)]
+    if (open && (open.sizeBytes >= WRITE_BYTES || open.room + room > this.#host.writeRoom)) {
+      this.#writeOpen()
+    }
     if (this.#open === undefined) {
       this.#open = new Write()
       // Batches that come in the same turn share a write.
@@ -136,6 +156,7 @@ export class PendingLog {
     this.#parts.unsettled.addWriting(kept.bytes.length)
     this.#open.batches.push(kept)
     this.#open.sizeBytes += kept.bytes.length
+    this.#open.room += room
     return this.#open.committing
   }
 

@@ -6,9 +6,10 @@
  *   batch/ | u64 base offset | u16 part  at most 512 KiB of the batch
  */
 import type { Partition, RecordBatchOperation } from 'waymark'
-import { unknownVersion } from 'waymark/internal'
+import { roomForRows, unknownVersion } from 'waymark/internal'
 import { batchBytesAt, putInt64, RecordBatch } from '../protocol/record-batch.ts'
 import { localRow } from './local-rows.ts'
+import { roomOfRow } from './write-room.ts'
 
 export const PENDING_ROWS = 'pending'
 export const END_KEY = 'end'
@@ -21,6 +22,8 @@ const VERSION = 1
 const PART_BYTES = 512 * 1024
 const OFFSET_AT = BATCH_KEYS.gte.length
 const PART_AT = OFFSET_AT + 8
+const KEY_ROOM = roomOfRow(PART_AT + 2)
+export const END_ROOM: number = roomOfRow(END_KEY.length + 9)
 
 export function encodeEnd(end: number): Buffer {
   const row = Buffer.allocUnsafe(9)
@@ -57,6 +60,11 @@ export function batchRows(
     }
   }
   return operations
+}
+
+/** The room (write-room.ts) of the operations that batchRows() has for one batch. */
+export function batchRoomOf(type: 'put' | 'delete', { bytes: { length } }: RecordBatch): number {
+  return Math.ceil(length / PART_BYTES) * KEY_ROOM + (type === 'put' ? roomForRows(0, length) : 0)
 }
 
 /** The whole batches that follow `nextOffset` without a hole, each in memory of its own. */

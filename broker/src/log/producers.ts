@@ -23,6 +23,8 @@ const ROW_BATCH_BYTES = 24
 const ROW_TRANSACTIONS_BYTES = 32
 /** So many committed batches of a producer are remembered. Clients have no more under way. */
 const BATCHES_KEPT = 5
+export const PRODUCER_ROW_BYTES_MAX: number =
+  ROW_HEADER_BYTES + BATCHES_KEPT * ROW_BATCH_BYTES + ROW_TRANSACTIONS_BYTES
 const SEQUENCES = 2 ** 31
 
 /** A batch that a producer has sent. */

@@ -9,10 +9,11 @@
 import { ERROR, type KafkaError } from '../protocol/errors.ts'
 import type { RecordBatch } from '../protocol/record-batch.ts'
 import type { BatchWriter, ExtentOwner } from './batch-writer.ts'
-import { batchRows, PENDING_ROWS } from './pending-rows.ts'
+import { TERM_ROOM } from './commit-room.ts'
+import { batchRoomOf, batchRows, PENDING_ROWS } from './pending-rows.ts'
 import { orNothing } from './time-search.ts'
 
-interface SettlerParts extends Pick<ExtentOwner, 'handle' | 'rowsWith'> {
+interface SettlerParts extends Pick<ExtentOwner, 'handle' | 'rowsWith' | 'roomFor'> {
   /** The shard's run, a new one if the last has failed. @throws KafkaError in another term */
   run(): BatchWriter
   /** Resolves when it is time for the next attempt. */
@@ -47,7 +48,7 @@ export class Settler {
   }
 
   #begin(): void {
-    const { handle, rowsWith } = this.#parts
+    const { handle, rowsWith, roomFor } = this.#parts
     try {
       const attempt: Attempt = {
         run: this.#parts.run(),
@@ -57,6 +58,9 @@ export class Settler {
           ...rowsWith(batches),
           { topicPartition: handle, kind: PENDING_ROWS, operations: batchRows('delete', batches) },
         ],
+        // Batches that earlier leaders have left may each have another leader epoch.
+        roomFor: (batch, beginsExtent) =>
+          roomFor(batch, beginsExtent) + batchRoomOf('delete', batch) + TERM_ROOM,
         onCommitted: ({ length }) => this.#settle(length),
         drop: error => {
           if (attempt.dropped !== undefined) return

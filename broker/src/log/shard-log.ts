@@ -13,17 +13,19 @@
  *     of the next leader.
  *  5. Each extent has one outcome: committed, or refused with a KafkaError. For a sealed one that
  *     is REQUEST_TIMED_OUT, "it may be written", because a restore may adopt its object.
+ *  6. The rows of a commit fit one write. An object is full before they would not.
  *
  * Log-acknowledged batches come here when their producers have their answers (settler.ts).
  */
 
 import { randomUUID } from 'node:crypto'
 import type { AddObjectsResult, Metastore, NewObject, TopicPartition } from 'waymark'
-import { clock } from 'waymark/internal'
+import { clock, roomOfWrite } from 'waymark/internal'
 import { Counts } from '../metrics/counts.ts'
 import { ERROR, KafkaError } from '../protocol/errors.ts'
 import type { RecordBatch } from '../protocol/record-batch.ts'
 import { type BatchWriter, type ExtentOwner, termsOf } from './batch-writer.ts'
+import { EXTENT_ROOM, OBJECT_ROOM } from './commit-room.ts'
 import { Extent, ObjectBody } from './object-body.ts'
 import { persistently, type Run, RunIds, type Ticket } from './run-ids.ts'
 import type { Seal, UploadRounds } from './upload-rounds.ts'
@@ -47,6 +49,10 @@ interface OpenObject {
   readonly extents: Map<ExtentOwner, Extent>
   readonly begunAt: number
   sizeBytes: number
+  /** For the rows of its commit (write-room.ts). */
+  room: number
+  /** It takes no further batch. */
+  isFull: boolean
 }
 
 interface SealedObject {
@@ -54,6 +60,7 @@ interface SealedObject {
   readonly extents: readonly Extent[]
   readonly footerPosition: number
   readonly sizeBytes: number
+  readonly room: number
   /** Resolves with the id, or with why the upload has failed. */
   readonly uploaded: Promise<string | KafkaError>
   /** Set when the upload has succeeded. */
@@ -64,6 +71,7 @@ export class ShardLog implements BatchWriter, Run {
   readonly shard: number
   readonly term: number
   readonly isRestorable: boolean
+  readonly writeRoom: number
   dropped: KafkaError | undefined
   readonly #store: Metastore
   readonly #ids: RunIds
@@ -88,7 +96,8 @@ export class ShardLog implements BatchWriter, Run {
     this.term = term
     this.isRestorable = options.isRestorable ?? false
     this.#store = store
-    this.#ids = new RunIds(store, this)
+    this.writeRoom = roomOfWrite(store)
+    this.#ids = new RunIds(store, this, this.writeRoom)
     this.#uploads = uploads
     this.#rounds = rounds
     this.#options = options
@@ -97,17 +106,24 @@ export class ShardLog implements BatchWriter, Run {
 
   write(log: ExtentOwner, batch: RecordBatch): Promise<void> {
     let object = this.#open.at(-1)
-    if (object === undefined || this.#isFull(object)) {
-      object = { extents: new Map(), begunAt: clock.monotonicMs(), sizeBytes: 0 }
+    let extent = object?.extents.get(log)
+    let room = extent === undefined ? roomOfFirst(log, batch) : log.roomFor(batch, false)
+    if (object === undefined || object.isFull || object.room + room > this.writeRoom) {
+      if (object !== undefined) object.isFull = true
+      const begunAt = clock.monotonicMs()
+      object = { extents: new Map(), begunAt, sizeBytes: 0, room: OBJECT_ROOM, isFull: false }
       this.#open.push(object)
+      extent = undefined
+      room = roomOfFirst(log, batch)
     }
-    let extent = object.extents.get(log)
     if (extent === undefined) {
       extent = new Extent(log, batch.baseOffset)
       object.extents.set(log, extent)
     }
     extent.add(batch)
+    object.room += room
     object.sizeBytes += batch.bytes.length
+    object.isFull = object.sizeBytes >= this.#options.objectBytesMax
     this.#sealSoon()
     return extent.committing
   }
@@ -117,15 +133,11 @@ export class ShardLog implements BatchWriter, Run {
     await persistently(this, () => this.#store.shipTail({ shard: this.shard }))
   }
 
-  #isFull({ sizeBytes }: OpenObject): boolean {
-    return sizeBytes >= this.#options.objectBytesMax
-  }
-
   // ---------------------------------------------------------------- sealing
 
   /** Seals full objects now, and the last one in the next round. */
   #sealSoon(): void {
-    while (this.#canUpload && this.#isFull(this.#open[0])) {
+    while (this.#canUpload && this.#open[0].isFull) {
       this.#sealNow()
       this.#rounds.restart(this.#seal)
     }
@@ -147,7 +159,7 @@ export class ShardLog implements BatchWriter, Run {
       else extent.refuse(log.dropped)
     }
     if (extents.length === 0) return undefined
-    return { extents, upload: body => this.#upload(extents, body) }
+    return { extents, upload: body => this.#upload(extents, object.room, body) }
   }
 
   /** Uploads the first open object outside of a round. */
@@ -156,7 +168,7 @@ export class ShardLog implements BatchWriter, Run {
     void sealed?.upload(new ObjectBody(sealed.extents))
   }
 
-  #upload(extents: readonly Extent[], body: ObjectBody): Promise<void> {
+  #upload(extents: readonly Extent[], room: number, body: ObjectBody): Promise<void> {
     const { footerPosition, sizeBytes, pieces } = body
     const begunAt = clock.monotonicMs()
     this.#counts.bucketRequests.produce++
@@ -167,6 +179,7 @@ export class ShardLog implements BatchWriter, Run {
       extents,
       footerPosition,
       sizeBytes,
+      room,
       uploaded,
       objectId: undefined,
     }
@@ -196,7 +209,11 @@ export class ShardLog implements BatchWriter, Run {
   /** Commits the first sealed objects. Until the bucket knows them, drop() can refuse them. */
   async #commitUploaded(): Promise<void> {
     const objects = this.#sealed.slice(0, COMMIT_OBJECTS_MAX)
-    const waiting = objects.findIndex(({ objectId }) => objectId === undefined)
+    let roomLeft = this.writeRoom
+    const waiting = objects.findIndex(({ objectId, room }, i) => {
+      roomLeft -= room
+      return objectId === undefined || (i > 0 && roomLeft < 0)
+    })
     if (waiting !== -1) objects.length = waiting
     const { ticket } = objects[objects.length - 1]
     const { steps } = this.#counts
@@ -291,6 +308,11 @@ export class ShardLog implements BatchWriter, Run {
     }
     this.drop(new KafkaError(ERROR.NOT_LEADER_OR_FOLLOWER, 'the broker is closing'), 'close')
   }
+}
+
+/** For a batch that begins an extent. */
+function roomOfFirst(log: ExtentOwner, batch: RecordBatch): number {
+  return EXTENT_ROOM + log.roomFor(batch, true)
 }
 
 function beginsPartition({ extents }: SealedObject): boolean {

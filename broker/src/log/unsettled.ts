@@ -4,7 +4,6 @@ import type { RecordBatch } from '../protocol/record-batch.ts'
 
 /** The memory that a batch takes besides its bytes. */
 const BATCH_BYTES = 500
-/** One commit may have to delete the rows of all batches. */
 const BATCHES_MAX = 100_000
 /** Rows on their way to the disks. More would only delay all other writes of their shards. */
 const WRITING_BYTES_MAX = 8 * 1024 * 1024

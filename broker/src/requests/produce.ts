@@ -98,12 +98,12 @@ async function append(
     if (!ACKS.includes(acks)) {
       throw new KafkaError(ERROR.INVALID_REQUIRED_ACKS, `acks must be 0, 1 or -1, not ${acks}`)
     }
-    const { topicId, configs, createdAt } = topic
+    const { topicId, configs } = topic
     log = logs.get(topicId, index) ?? (await logs.open(topicId, index))
     const batch = checks.admit(checkBatch(bytes, configs.maxMessageBytes), configs)
     const mustBeginAtZero =
       logs.refused.holdsBack(client.principal, name, index, batch) ||
-      logs.isLeaderNew(log.handle.shard, createdAt)
+      logs.isLeaderNew(log.handle.shard, topicId)
     const { isLogAcknowledged } = configs
     const ask = batch.isTransactional ? askerOf(broker, sender, log, batch) : undefined
     const baseOffset = await (ask === undefined

@@ -3,19 +3,26 @@
  * last shipment. The objects of one run cannot contradict each other (log/shard-log.ts), so each
  * extent that continues its partition is right.
  */
-import { type Metastore, MetastoreError, type NewRecords, type Partition } from 'waymark'
-import { clock } from 'waymark/internal'
+import { type Metastore, MetastoreError, type Partition } from 'waymark'
+import { inParallel, roomOfWrite } from 'waymark/internal'
+import { EXTENT_ROOM, OBJECT_ROOM, TERM_ROOM } from '../log/commit-room.ts'
 import { offsetsOf } from '../log/logs.ts'
-import { readProducers } from '../log/partition-producers.ts'
-import { PartitionTransactions } from '../log/partition-transactions.ts'
-import { decodeProducer, PRODUCER_ROWS, rowsAfter } from '../log/producers.ts'
-import { OPEN_KEY, TRANSACTION_ROWS } from '../log/transaction-rows.ts'
-import type { RecordBatch } from '../protocol/record-batch.ts'
+import { batchesOf, isWhole as isIntact } from '../log/stored-batches.ts'
+import { whenRoom } from '../log/uploads.ts'
+import { roomOf } from '../log/write-room.ts'
+import { appendBatches, producerRowsOf } from './appending.ts'
 import type { BrokerRestoreReport } from './report.ts'
 import { type FoundExtent, type FoundObject, objectsOfRun } from './run-objects.ts'
 
+const PARTITIONS_AT_ONCE = 32
+
 /** The topics that exist, by their ids. */
 export type LiveTopics = ReadonlyMap<string, { readonly name: string; readonly partitions: number }>
+
+interface FittingExtent extends FoundExtent {
+  /** Of its partition. It lies within the extent if an attempt has ended during copy(). */
+  readonly nextOffset: number
+}
 
 export interface AdoptionOptions {
   readonly store: Metastore
@@ -58,11 +65,18 @@ async function adopt(options: AdoptionOptions, object: FoundObject): Promise<boo
   const terms = extents.map(({ topicPartition, terms }) => ({ topicPartition, terms }))
   const rows = extents.map(extent => producerRowsOf(handleOf(store, extent), extent.headers))
   const records = (await Promise.all(rows)).flat()
+  let room = OBJECT_ROOM
+  for (const { terms } of extents) room += EXTENT_ROOM + (terms.length - 1) * TERM_ROOM
+  for (const { operations } of records)
+    for (const operation of operations) room += roomOf(operation)
+  const isBegun = extents.some(({ baseOffset, nextOffset }) => baseOffset < nextOffset)
   try {
-    await store.addObjects(
-      { objects: [{ ...object, extents }], terms, records },
-      { skipRefused: true, onMisaligned: 'reject', overload: 'wait' },
-    )
+    if (isBegun || room > roomOfWrite(store)) await copy(store, object, extents)
+    else
+      await store.addObjects(
+        { objects: [{ ...object, extents }], terms, records },
+        { skipRefused: true, onMisaligned: 'reject', overload: 'wait' },
+      )
   } catch (error) {
     if (options.isLate && error instanceof MetastoreError && error.code === 'CONFLICT') return false
     throw error
@@ -75,40 +89,44 @@ async function adopt(options: AdoptionOptions, object: FoundObject): Promise<boo
   return true
 }
 
-/** The extents that begin where their partition ends. Reports those that begin later. */
+/**
+ * An object is committed in one write. If its rows are too many for that, because its source had
+ * larger memtables or was an earlier release, its batches go into new objects.
+ */
+async function copy(
+  store: Metastore,
+  { objectId }: FoundObject,
+  extents: readonly FittingExtent[],
+): Promise<void> {
+  const { buffer, byteOffset } = await whenRoom(() => store.objects.get(objectId))
+  await inParallel(extents, PARTITIONS_AT_ONCE, async extent => {
+    const bytes = Buffer.from(buffer, byteOffset + extent.position, extent.sizeBytes)
+    const handle = handleOf(store, extent)
+    if (!isIntact(bytes, extent)) throw damaged(objectId, 'a record batch is damaged', handle.shard)
+    const left = [...batchesOf(bytes)].filter(({ baseOffset }) => baseOffset >= extent.nextOffset)
+    await appendBatches(store, handle, left)
+  })
+}
+
+/** The extents that continue their partition. Reports those that begin later. */
 async function fittingExtents(
   { store, topics, report }: AdoptionOptions,
   { objectId, extents }: FoundObject,
-): Promise<FoundExtent[]> {
-  const fits = await Promise.all(
+): Promise<FittingExtent[]> {
+  const fitting = await Promise.all(
     extents.map(async extent => {
       const { topicPartition, baseOffset, lastOffset } = extent
       const { topicId, partition } = topicPartition
       const topic = topics.get(topicId)
-      if (topic === undefined || partition >= topic.partitions) return false
+      if (topic === undefined || partition >= topic.partitions) return []
       const { nextOffset } = await offsetsOf(handleOf(store, extent))
       if (baseOffset > nextOffset) {
         report.leftOut.push({ topic: topic.name, partition, baseOffset, lastOffset, objectId })
       }
-      return baseOffset === nextOffset
+      return baseOffset <= nextOffset && nextOffset <= lastOffset ? [{ ...extent, nextOffset }] : []
     }),
   )
-  return extents.filter((_, i) => fits[i])
-}
-
-/** The rows of these batches' producers and transactions, as a commit in the source writes them. */
-export async function producerRowsOf(
-  handle: Partition,
-  batches: readonly RecordBatch[],
-): Promise<NewRecords[]> {
-  const rows = await readProducers(handle, batches)
-  if (rows.size === 0) return []
-  const operations = rowsAfter(batches, id => decodeProducer(rows.get(id)), clock.wallMs())
-  const openRow = await handle.records(TRANSACTION_ROWS).get(OPEN_KEY)
-  return [
-    { topicPartition: handle, kind: PRODUCER_ROWS, operations },
-    ...new PartitionTransactions(handle, openRow).rowsWith(batches),
-  ]
+  return fitting.flat()
 }
 
 function handleOf(store: Metastore, { topicPartition }: FoundExtent): Partition {

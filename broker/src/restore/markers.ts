@@ -9,7 +9,7 @@ import { isLater, type Marker, markerBatch, NO_NUMBER, NUMBERS } from '../log/ma
 import { decodeProducer, PRODUCER_ROWS, producerKey } from '../log/producers.ts'
 import { OPEN_KEY, OpenTransactions, TRANSACTION_ROWS } from '../log/transaction-rows.ts'
 import type { AdoptionOptions } from './adoption.ts'
-import { appendExtent } from './pending.ts'
+import { appendBatches } from './appending.ts'
 import type { BrokerRestoreReport } from './report.ts'
 
 const PARTITIONS_AT_ONCE = 32
@@ -48,7 +48,7 @@ export async function endOpenTransactions(
     for (const [i, batch] of batches.entries()) {
       batch.assign(nextOffset + i, shards[handle.shard].term)
     }
-    await appendExtent(store, handle, batches)
+    await appendBatches(store, handle, batches)
     for (const { isCommit } of markers) report.transactions[isCommit ? 'committed' : 'aborted']++
   })
 }

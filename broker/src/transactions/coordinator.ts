@@ -37,7 +37,7 @@ import {
   USED,
   USED_KEY,
 } from './rows.ts'
-import { NONE_OPEN, Sweeps } from './sweeps.ts'
+import { type Census, NONE_OPEN, Sweeps } from './sweeps.ts'
 
 /** A request waits so long for a transaction to be finished, which saves its client a back-off. */
 const WAIT_MS = 5000
@@ -107,9 +107,8 @@ export class TransactionCoordinator {
   }
 
   /** The unfinished transactions as of the last sweep, and the age of the oldest. */
-  get open(): { count: number; oldestMs: number } {
-    const { count, oldestStart } = this.#sweeps?.open ?? NONE_OPEN
-    return { count, oldestMs: Math.max(0, this.#parts.now() - oldestStart) }
+  get open(): Census {
+    return this.#sweeps?.open ?? NONE_OPEN
   }
 
   // ---------------------------------------------------------------- which broker
@@ -170,12 +169,14 @@ export class TransactionCoordinator {
   }
 
   async addPartitions(sender: Sender, places: readonly TopicPartition[]): Promise<void> {
-    await this.#add(sender, row => addPartitions(row, sender, places, this.#parts.now()))
+    const { now, writeRoom } = this.#parts
+    await this.#add(sender, row => addPartitions(row, sender, places, now(), writeRoom))
   }
 
   async addGroup(sender: Sender, groupId: string): Promise<void> {
     checkGroupId(groupId)
-    await this.#add(sender, row => addGroup(row, sender, groupId, this.#parts.now()))
+    const { now, writeRoom } = this.#parts
+    await this.#add(sender, row => addGroup(row, sender, groupId, now(), writeRoom))
   }
 
   async #add({ transactionalId: id, connectedAt }: Sender, change: Change): Promise<void> {
@@ -228,7 +229,10 @@ export class TransactionCoordinator {
     const finishing = new Finishing(this.#parts, this.#ledger, id, row)
     this.#late.forget(id, row)
     this.#finishings.set(key, finishing)
-    void finishing.ended.then(() => this.#finishings.delete(key))
+    void finishing.ended.then(() => {
+      this.#finishings.delete(key)
+      if (finishing.isComplete) this.#sweeps?.forget(id)
+    })
     if (this.#isClosed) finishing.giveUp()
     return finishing
   }
@@ -267,7 +271,7 @@ export class TransactionCoordinator {
     try {
       const row = await this.#ledger.change(transactionalId, found =>
         version >= PRODUCE_FROM.adding
-          ? addPartitions(found, batch, [batch], this.#parts.now())
+          ? addPartitions(found, batch, [batch], this.#parts.now(), this.#parts.writeRoom)
           : expectPartition(found, batch, batch),
       )
       return row.number

@@ -6,7 +6,9 @@
  *  1. The hold is written before the offsets, and in the turn in which the member is checked. So
  *     the partition's next owner finds it.
  *  2. One write stores the offsets of a commit and deletes their hold. Without the hold nothing is
- *     stored: it was done before, or the group was deleted.
+ *     stored: it was done before, or the group was deleted. Offsets that would not fit that write
+ *     are refused. If an earlier release or a larger broker has taken them, they are stored in
+ *     several writes, and the hold goes with the last.
  *  3. The time of an offset is past those of the offsets and holds before it. So the later commit
  *     wins, whichever transaction ends first.
  */
@@ -21,6 +23,7 @@ import {
   offsetKey,
   offsetRow,
 } from '../groups/rows.ts'
+import { inParts, roomOfRow } from '../log/write-room.ts'
 import { ERROR, KafkaError } from '../protocol/errors.ts'
 import { addGroup, addOffsets, expectGroup, isUnderWay, withPlaces } from './changes.ts'
 import type { LateRequests } from './late-requests.ts'
@@ -32,7 +35,11 @@ import {
   type PendingOffset,
   type ProducerEpoch,
   type TopicPartitions,
+  type TransactionRow,
 } from './rows.ts'
+
+/** The length of metadata takes up to so many bytes more than that of none. */
+const METADATA_LENGTH_BYTES = 2
 
 /** A TxnOffsetCommit. */
 export interface OffsetsRequest extends ProducerEpoch {
@@ -64,7 +71,7 @@ export class Holds {
 
   /** @throws KafkaError of the transaction or of the group; LateRequest */
   async add(request: OffsetsRequest): Promise<void> {
-    const { store, groups, nodeId, now } = this.#parts
+    const { store, groups, nodeId, now, writeRoom } = this.#parts
     const { transactionalId, producerId, groupId, addsGroup } = request
     checkGroupId(groupId)
     if (groups.coordinatorOf(groupId) !== nodeId) throw notCoordinator()
@@ -80,12 +87,17 @@ export class Holds {
     const times = [...holds.map(({ row }) => row), ...stored]
     const time = times.reduce((latest, one) => Math.max(latest, one.time + 1), now())
     const offsets = request.offsets.map(offset => ({ ...offset, time }))
+    const withOffsets = (found: TransactionRow | undefined, number: number): TransactionRow => {
+      const row = addOffsets(found, { ...request, number }, groupId, offsets, writeRoom)
+      checkOneWrite(row, groupId, writeRoom)
+      return row
+    }
     const { number } = await this.#ledger.change(transactionalId, found => {
       const row = addsGroup
-        ? addGroup(found, request, groupId, now())
+        ? addGroup(found, request, groupId, now(), writeRoom)
         : expectGroup(found, request, groupId)
       // Offsets that do not fit are refused before they get a hold.
-      addOffsets(row, { ...request, number: row.number }, groupId, offsets)
+      withOffsets(row, row.number)
       return row
     })
     const own = holds.find(({ row }) => row.producerId === producerId)
@@ -94,7 +106,7 @@ export class Holds {
     // After a refusal the hold stays, because an earlier request may rely on it.
     await this.#ledger.change(transactionalId, row => {
       checkConnection()
-      return addOffsets(row, { ...request, number }, groupId, offsets)
+      return withOffsets(row, number)
     })
   }
 
@@ -140,6 +152,33 @@ export function checkGroupId(groupId: string): void {
   throw new KafkaError(ERROR.INVALID_GROUP_ID, `a group id has at most ${GROUP_ID_BYTES_MAX} bytes`)
 }
 
+/** @throws KafkaError INVALID_COMMIT_OFFSET_SIZE if one write cannot store the group's offsets */
+function checkOneWrite(row: TransactionRow, groupId: string, writeRoom: number): void {
+  const offsets = row.groups.find(group => group.groupId === groupId)?.offsets ?? []
+  if (partsOf(groupId, offsets, writeRoom).length <= 1) return
+  const what = `the ${offsets.length} offsets that a transaction has for a group`
+  const remedy = 'raise memoryBytesMax, or metastore.memtableBytesMax'
+  throw new KafkaError(ERROR.INVALID_COMMIT_OFFSET_SIZE, `${what} fit no memtable: ${remedy}`)
+}
+
+/** The offsets in parts that each fit one write, together with the deletion of their hold. */
+function partsOf(
+  groupId: string,
+  offsets: readonly PendingOffset[],
+  writeRoom: number,
+): PendingOffset[][] {
+  if (offsets.length === 0) return []
+  const [first] = offsets
+  const blankBytes =
+    offsetKey(groupId, first.topicId, first.partition).length +
+    offsetRow.encode({ ...first, metadata: '' }).length +
+    METADATA_LENGTH_BYTES
+  const room = writeRoom - roomOfRow(holdKey(groupId, 0).length)
+  return inParts(offsets, room, ({ metadata }) =>
+    roomOfRow(blankBytes + Buffer.byteLength(metadata)),
+  )
+}
+
 async function holdsOf(rows: PartitionRecords, groupId: string): Promise<Hold[]> {
   const holds: Hold[] = []
   for await (const { key, value } of rows.scan(holdKeys(groupId))) {
@@ -180,17 +219,23 @@ export async function laterOffsets(
  * @param term in which this broker leads the group's shard @throws the errors of the metastore
  */
 export async function release(
-  { store }: TransactionParts,
+  { store, writeRoom }: TransactionParts,
   { producerId, number }: Notice,
   { groupId, offsets }: Notice['groups'][number],
   term: number,
 ): Promise<void> {
   const [rows, key] = [groupRowsOf(store, groupId), holdKey(groupId, producerId)]
+  const parts = partsOf(groupId, offsets, writeRoom)
   for (;;) {
     const value = await rows.get(key)
     if (value === undefined || holdRow.decode(value).number !== number) return
-    const { read, operations } = await laterOffsets(rows, groupId, offsets)
-    operations.push({ type: 'delete', key })
-    if (await compareAndWrite(rows, [{ key, value }, ...read], operations, term)) return
+    const { read, operations } = await laterOffsets(rows, groupId, parts[0] ?? [])
+    const isLast = parts.length <= 1
+    if (isLast) operations.push({ type: 'delete', key })
+    const compared = [{ key, value }, ...read]
+    if (operations.length > 0 && !(await compareAndWrite(rows, compared, operations, term)))
+      continue
+    if (isLast) return
+    parts.shift()
   }
 }

@@ -105,7 +105,11 @@ export function writesOf(id: string, row: Row): RecordBatchOperation[] {
   if (row === undefined) return [{ type: 'delete', key }, noDeadline]
   const put = { type: 'put', key, value: transactionRow.encode(row) } as const
   if (!isUnfinished(row)) return [put, noDeadline]
-  const value = dueRow.encode({ startedAt: row.startedAt, deadline: deadlineOf(row) })
+  const value = dueRow.encode({
+    startedAt: row.startedAt,
+    deadline: deadlineOf(row),
+    ageMs: undefined,
+  })
   return [put, { type: 'put', key: dueKey, value }]
 }
 

@@ -29,12 +29,16 @@ export interface TransactionParts {
   readonly counts: Counts
   readonly logger: Logger
   readonly timeoutMsMax: number
+  /** The room of one write (log/write-room.ts). */
+  readonly writeRoom: number
   /** false: the bucket ends with the broker, so nothing is shipped. */
   readonly isRestorable: boolean
   /** Set on a read replica: why it has no transactions. */
   readonly readOnlyReason: string | undefined
   /** The broker's time in milliseconds since 1970, which a test may have moved. */
   now(): number
+  /** How far it was moved. */
+  movedMs(): number
 }
 
 /** The term in which this broker leads a shard, as far as it knows; undefined: it does not. */

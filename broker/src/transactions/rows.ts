@@ -26,6 +26,7 @@ import {
   string,
   struct,
   structs,
+  tagged,
   uuid,
 } from '../protocol/schema.ts'
 import { homeOf } from '../topics/home.ts'
@@ -88,7 +89,12 @@ export type TransactionRow = StructOf<typeof transactionFields>
 export const transactionRow: RowFormat<TransactionRow> = rowFormat(struct(transactionFields))
 
 /** The deadline of a transaction that has an outcome is 0: it is due at once. */
-const dueFields = { startedAt: int64, deadline: int64 }
+const dueFields = {
+  startedAt: int64,
+  deadline: int64,
+  /** For so long coordinators have seen the transaction, at least (stopwatches.ts). */
+  ageMs: tagged(0, int64),
+}
 export type DueRow = StructOf<typeof dueFields>
 export const dueRow: RowFormat<DueRow> = rowFormat(struct(dueFields))
 

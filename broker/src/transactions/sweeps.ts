@@ -1,14 +1,24 @@
 /**
  * The regular look at the shards that the broker leads, by which no transaction hangs: it aborts
- * those that are overdue, and takes up prepared ones and notices. It keeps nothing between looks,
- * so a new leader needs no other step.
+ * those that are overdue, and takes up prepared ones and notices. It keeps only their ages between
+ * looks, so a new leader needs no other step.
  */
 import { clock, inParallel, Loop } from 'waymark/internal'
-import { EPOCH_MAX, isPrepared, isSame, isUnfinished, timeOut } from './changes.ts'
+import { deadlineOf, EPOCH_MAX, isPrepared, isSame, isUnfinished, timeOut } from './changes.ts'
 import type { Ledger } from './ledger.ts'
 import { NoticeReader } from './notices.ts'
-import type { TransactionParts } from './parts.ts'
-import { DUE_KEY, dueRow, ID_KEY, scanRows, type TransactionRow, transactionRow } from './rows.ts'
+import { compareAndWrite, type TransactionParts } from './parts.ts'
+import {
+  DUE_KEY,
+  type DueRow,
+  dueRow,
+  ID_KEY,
+  scanRows,
+  type TransactionRow,
+  transactionRow,
+  transactionRowsOf,
+} from './rows.ts'
+import { Stopwatches } from './stopwatches.ts'
 
 const SWEEP_MS = 1000
 const IDS_AT_ONCE = 64
@@ -17,13 +27,13 @@ const IDLE_ID_MS = 7 * 86_400_000
 const EXPIRY_INTERVAL_MS = 3_600_000
 
 /** The unfinished transactions that a broker coordinates. */
-interface Census {
+export interface Census {
   readonly count: number
-  /** In milliseconds since 1970; Infinity without any. */
-  readonly oldestStart: number
+  /** The age of the oldest; 0 without any. */
+  readonly oldestMs: number
 }
 
-export const NONE_OPEN: Census = { count: 0, oldestStart: Number.POSITIVE_INFINITY }
+export const NONE_OPEN: Census = { count: 0, oldestMs: 0 }
 
 export class Sweeps {
   /** As of the last sweep. */
@@ -34,6 +44,7 @@ export class Sweeps {
   /** A single broker writes no notices. */
   readonly #notices: NoticeReader | undefined
   readonly #loop: Loop
+  readonly #stopwatches: Stopwatches
   #expiredAt = clock.monotonicMs()
 
   /** @param finish gets each prepared transaction that a sweep finds or makes */
@@ -45,6 +56,7 @@ export class Sweeps {
     this.#parts = parts
     this.#ledger = ledger
     this.#finish = finish
+    this.#stopwatches = new Stopwatches(parts.movedMs)
     this.#notices = parts.leadership.isAlone ? undefined : new NoticeReader(parts)
     this.#loop = new Loop({
       intervalMs: SWEEP_MS,
@@ -57,6 +69,11 @@ export class Sweeps {
   /** Sweeps now. Call it when leaders have changed. */
   wake(): void {
     this.#loop.wake()
+  }
+
+  /** The id's transaction is complete. */
+  forget(id: string): void {
+    this.#stopwatches.forget(id)
   }
 
   /** Resolves when a sweep that has begun after the call has ended, and idle ids are deleted. */
@@ -78,32 +95,44 @@ export class Sweeps {
   }
 
   async #meetDeadlines(): Promise<void> {
-    const { store, leadership, now } = this.#parts
-    let { count, oldestStart } = NONE_OPEN
-    const due: string[] = []
+    const { store, leadership } = this.#parts
+    let { count, oldestMs } = NONE_OPEN
+    const steps: (() => Promise<void>)[] = []
+    this.#stopwatches.beginSweep()
     for (const shard of leadership.shards) {
-      for await (const [id, { startedAt, deadline }] of scanRows(store, shard, DUE_KEY, dueRow)) {
+      for await (const [id, due] of scanRows(store, shard, DUE_KEY, dueRow)) {
+        const { ageMs, mustBeStored } = this.#stopwatches.read(id, due)
         count++
-        oldestStart = Math.min(oldestStart, startedAt)
-        if (deadline <= now()) due.push(id)
+        oldestMs = Math.max(oldestMs, ageMs)
+        if (ageMs >= due.deadline - due.startedAt) steps.push(() => this.#end(id, due))
+        else if (mustBeStored) steps.push(() => this.#storeAge(shard, id, due, ageMs))
       }
     }
-    this.open = { count, oldestStart }
+    this.#stopwatches.endSweep()
+    this.open = { count, oldestMs }
     // One id that fails must not keep the others from their deadlines.
     const failures: unknown[] = []
-    await inParallel(due, IDS_AT_ONCE, id =>
-      this.#end(id).catch(error => void failures.push(error)),
-    )
+    await inParallel(steps, IDS_AT_ONCE, step => step().catch(error => void failures.push(error)))
     if (failures.length > 0) throw failures[0]
   }
 
-  async #end(id: string): Promise<void> {
+  /** Does nothing if the row has changed meanwhile: the next sweep sees that. */
+  async #storeAge(shard: number, id: string, due: DueRow, ageMs: number): Promise<void> {
+    const [rows, key] = [transactionRowsOf(this.#parts.store, shard), DUE_KEY + id]
+    const put = { type: 'put', key, value: dueRow.encode({ ...due, ageMs }) } as const
+    await compareAndWrite(rows, [{ key, value: dueRow.encode(due) }], [put])
+  }
+
+  async #end(id: string, { startedAt, deadline }: DueRow): Promise<void> {
     const { producerIds, now } = this.#parts
     const found = await this.#ledger.read(id)
     if (found === undefined) return
     const spareId = found.producerEpoch === EPOCH_MAX ? await producerIds.take() : -1
+    // The transaction may have ended since the sweep has read it, and the next one begun.
+    const isOverdue = (row: TransactionRow): boolean =>
+      isSame(row, found) && row.startedAt === startedAt && deadlineOf(row) === deadline
     const row = await this.#ledger.change(id, row =>
-      row && isSame(row, found) ? timeOut(row, { now: now(), spareId }) : row,
+      row && isOverdue(row) ? timeOut(row, { now: now(), spareId }) : row,
     )
     if (row !== undefined && isPrepared(row)) this.#finish(id, row)
   }

@@ -155,13 +155,13 @@ test("a producer's row has only committed batches, also when its epoch changes",
 test('for a minute, a new leader lets no unknown producer begin in the middle', async t => {
   await using storage = await openStorage()
   const [member] = storage.store.members()
-  const before = clock.wallMs()
-  const logs = storage.newLogs({}, { members: () => [member, { ...member, nodeId: 2 }] })
+  const topicIds = async (): Promise<string[]> => ['old']
+  const logs = storage.newLogs({ topicIds }, { members: () => [member, { ...member, nodeId: 2 }] })
   const sendAt = (producerId: number, baseSequence: number) =>
     send(logs, newBatch({ producerId, producerEpoch: 0, baseSequence }))
   assert.deepEqual(await sendAt(5, 1), { code: ERROR.NOT_LEADER_OR_FOLLOWER })
   assert.deepEqual([await sendAt(5, 0), await sendAt(5, 1)], [0, 1])
-  const byAge = [before, clock.wallMs() + 1].map(createdAt => logs.isLeaderNew(0, createdAt))
+  const byAge = ['old', 'created since'].map(topicId => logs.isLeaderNew(0, topicId))
   assert.deepEqual(byAge, [true, false])
   const { monotonicMs } = clock
   t.mock.method(clock, 'monotonicMs', () => monotonicMs.call(clock) + 60_000)

@@ -12,6 +12,7 @@ import {
   addOffsets,
   addPartitions,
   complete,
+  deadlineOf,
   EPOCH_MAX,
   endTransaction,
   type Given,
@@ -97,7 +98,7 @@ class World {
 
   wait(ms: number): void {
     this.#now += ms
-    this.#become(timeOut(this.row, this.given))
+    if (this.#now >= deadlineOf(this.row)) this.#become(timeOut(this.row, this.given))
   }
 
   finish(pick: number): void {
@@ -178,7 +179,8 @@ class World {
       const key = `${next.ended.producerId} ${next.number}`
       assert.equal(outcomes.get(key) ?? next.ended.isCommit, next.ended.isCommit, 'one outcome')
       outcomes.set(key, next.ended.isCommit)
-      assert.deepEqual([next.topics, next.groups], [row.topics, row.groups])
+      const groups = row.groups.map(one => (next.ended.isCommit ? one : { ...one, offsets: [] }))
+      assert.deepEqual([next.topics, next.groups], [row.topics, groups])
       const isRaised = !isSame(next, next.ended)
       assert.equal(next.ended.markerEpoch, next.ended.producerEpoch + Number(isRaised))
     }

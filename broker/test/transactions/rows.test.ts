@@ -25,7 +25,9 @@ test('the rows of transactions have their bytes', () => {
      0000000000000010 0000000000000011 0000000000000007 0001 0002 01 00 00 ${TOPICS} ${GROUPS} 00`,
   )
   checkRow(USED.format, { since: 16 }, '01 0000000000000010 00')
-  checkRow(dueRow, { startedAt: 16, deadline: 32 }, '01 0000000000000010 0000000000000020 00')
+  const [due, dueBytes] = [{ startedAt: 16, deadline: 32 }, '01 0000000000000010 0000000000000020']
+  checkRow(dueRow, { ...due, ageMs: undefined }, `${dueBytes} 00`)
+  checkRow(dueRow, { ...due, ageMs: 5 }, `${dueBytes} 01 00 08 0000000000000005`)
   checkRow(
     noticeRow,
     { producerId: 7, producerEpoch: 2, number: 5, isCommit: true, topics, groups },

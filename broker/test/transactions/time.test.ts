@@ -2,8 +2,12 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { PartitionRecords } from 'waymark'
+import { clock } from 'waymark/internal'
 import { Broker } from '../../src/index.ts'
 import { ERROR } from '../../src/protocol/errors.ts'
+import { addGroup } from '../../src/transactions/changes.ts'
+import { Ledger } from '../../src/transactions/ledger.ts'
+import type { TransactionRow } from '../../src/transactions/rows.ts'
 import { commit } from '../cluster/calls.ts'
 import { Scrape } from '../metrics/scrape.ts'
 import { Scene } from '../restore/scene.ts'
@@ -78,6 +82,41 @@ test('a broker that starts again aborts what is overdue, without any request', a
   producer.address = second.address
   await producer.reaches('CompleteAbort')
   assert.deepEqual(await endsOf(second.address, 'topic'), [1, 1])
+})
+
+for (const [name, skewMs] of [
+  ['behind', -DAY_MS],
+  ['ahead', DAY_MS],
+] as const) {
+  test(`a transaction keeps its timeout if it begins by a clock that is ${name}`, async () => {
+    await using broker = await Broker.start({ topics })
+    using producer = await WireProducer.start(broker.address, undefined, NEW)
+    // As the leader of a partition does, on another machine.
+    const begin = (row: TransactionRow | undefined): TransactionRow =>
+      addGroup(row, producer, 'group', clock.wallMs() + skewMs)
+    await new Ledger(broker.store).change(producer.transactionalId, begin)
+    await broker.advanceTime(producer.timeoutMs / 2)
+    assert.equal((await producer.describe()).transactionState, 'Ongoing')
+    await broker.advanceTime(producer.timeoutMs / 2)
+    assert.equal((await producer.describe()).transactionState, 'CompleteAbort')
+  })
+}
+
+test('each coordinator goes on with the age that the one before has seen', async t => {
+  const scene = await Scene.of(t)
+  const metastore = scene.metastore()
+  let broker = await scene.start({ metastore, topics })
+  using producer = await WireProducer.start(broker.address)
+  await producer.add('topic')
+  const states: string[] = []
+  for (let life = 0; life < 3; life++) {
+    if (life > 0) broker = await scene.start({ metastore })
+    producer.address = broker.address
+    await broker.advanceTime(0.4 * producer.timeoutMs)
+    states.push((await producer.describe()).transactionState)
+    await broker.close()
+  }
+  assert.deepEqual(states, ['Ongoing', 'Ongoing', 'CompleteAbort'])
 })
 
 test('retention may pass an open transaction, which still ends', async () => {

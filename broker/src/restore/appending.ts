@@ -1,0 +1,67 @@
+/** Appends batches to a partition of a restored cluster. Nothing else may write to its log. */
+import type { Metastore, NewRecords, Partition } from 'waymark'
+import { clock, roomForRows, roomOfWrite } from 'waymark/internal'
+import { termsOf } from '../log/batch-writer.ts'
+import { EXTENT_ROOM, OBJECT_ROOM, producerRoomOf, TERM_ROOM } from '../log/commit-room.ts'
+import { Extent, ObjectBody } from '../log/object-body.ts'
+import { readProducers } from '../log/partition-producers.ts'
+import { PartitionTransactions } from '../log/partition-transactions.ts'
+import { decodeProducer, PRODUCER_ROWS, rowsAfter } from '../log/producers.ts'
+import { OPEN_KEY, TRANSACTION_ROWS } from '../log/transaction-rows.ts'
+import { whenRoom } from '../log/uploads.ts'
+import { inParts } from '../log/write-room.ts'
+import type { RecordBatch } from '../protocol/record-batch.ts'
+
+const OBJECT_BYTES = 8 * 1024 * 1024
+
+/** The batches have their offsets. They become as many objects as their bytes and rows need. */
+export async function appendBatches(
+  store: Metastore,
+  handle: Partition,
+  batches: readonly RecordBatch[],
+): Promise<void> {
+  for (let left = batches; left.length > 0; ) {
+    const openRow = await handle.records(TRANSACTION_ROWS).get(OPEN_KEY)
+    const room =
+      roomOfWrite(store) - OBJECT_ROOM - EXTENT_ROOM - roomForRows(0, openRow?.length ?? 0)
+    const [fitting] = inParts(left, room, batch => TERM_ROOM + producerRoomOf(batch))
+    const [part] = inParts(fitting, OBJECT_BYTES, ({ bytes }) => bytes.length)
+    await appendExtent(store, handle, part)
+    left = left.slice(part.length)
+  }
+}
+
+async function appendExtent(
+  store: Metastore,
+  handle: Partition,
+  batches: readonly RecordBatch[],
+): Promise<void> {
+  const extent = new Extent({ handle }, batches[0].baseOffset)
+  for (const batch of batches) extent.add(batch)
+  const { pieces, footerPosition, sizeBytes } = new ObjectBody([extent])
+  const [objectId] = await handle.preregisterObjects(1, { overload: 'wait' })
+  await whenRoom(() => store.objects.put(objectId, pieces))
+  await store.addObjects(
+    {
+      objects: [{ objectId, footerPosition, sizeBytes, extents: [extent] }],
+      terms: [{ topicPartition: handle, terms: termsOf(batches) }],
+      records: await producerRowsOf(handle, batches),
+    },
+    { skipRefused: true, onMisaligned: 'reject', overload: 'wait' },
+  )
+}
+
+/** The rows of these batches' producers and transactions, as a commit in the source writes them. */
+export async function producerRowsOf(
+  handle: Partition,
+  batches: readonly RecordBatch[],
+): Promise<NewRecords[]> {
+  const rows = await readProducers(handle, batches)
+  if (rows.size === 0) return []
+  const operations = rowsAfter(batches, id => decodeProducer(rows.get(id)), clock.wallMs())
+  const openRow = await handle.records(TRANSACTION_ROWS).get(OPEN_KEY)
+  return [
+    { topicPartition: handle, kind: PRODUCER_ROWS, operations },
+    ...new PartitionTransactions(handle, openRow).rowsWith(batches),
+  ]
+}

@@ -1,0 +1,168 @@
+/**
+ * Goal: what a broker has taken fits the writes that follow it, however small its memtables are.
+ * Method: the least memtables, which take a few hundred rows.
+ * @slow
+ */
+import assert from 'node:assert/strict'
+import { type TestContext, test } from 'node:test'
+import { until } from '../../bench/wire-client.ts'
+import type { Broker } from '../../src/index.ts'
+import { ERROR } from '../../src/protocol/errors.ts'
+import { addOffsets } from '../../src/transactions/changes.ts'
+import { Ledger } from '../../src/transactions/ledger.ts'
+import { batchBytes, type NewBatch } from '../batches.ts'
+import { call, TIMEOUT } from '../cluster/calls.ts'
+import { Scrape } from '../metrics/scrape.ts'
+import { OBJECTS, Scene } from '../restore/scene.ts'
+import { valuesOf } from '../testing/support.ts'
+import { endsOf, NEW, offsetOf, WireProducer } from './calls.ts'
+
+const SMALL = { shards: 1, memtableBytesMax: 65_536 }
+const PARTITIONS = 300
+const ALL = Array.from({ length: PARTITIONS }, (_, partition) => partition)
+const GROUP = 'g'.repeat(300)
+
+async function start(t: TestContext, configs = {}, sizes = SMALL): Promise<[Broker, Scene]> {
+  const scene = await Scene.of(t)
+  const topics = { topic: { partitions: PARTITIONS, configs } }
+  return [await scene.start({ metastore: scene.metastore(sizes), topics }), scene]
+}
+
+/** Sends the batches in one request. @returns their error codes, each once */
+async function sendAll(
+  broker: Broker,
+  batches: [partition: number, NewBatch][],
+): Promise<number[]> {
+  const partitionData = batches.map(([index, batch]) => {
+    return { index, records: [batchBytes({ timestamps: [Date.now()], ...batch })] }
+  })
+  const request = { acks: -1, topicData: [{ name: 'topic', partitionData }] }
+  const { responses } = await call(broker.address, 'Produce', 9, request)
+  return [...new Set(responses[0].partitionResponses.map(({ errorCode }) => errorCode))]
+}
+
+function ofManyProducers(): [partition: number, NewBatch][] {
+  return Array.from({ length: 600 }, (_, producerId) => [
+    0,
+    { producerId, producerEpoch: 0, baseSequence: 0 },
+  ])
+}
+
+async function endedRuns(broker: Broker): Promise<number> {
+  return (await Scrape.of(broker)).sum('ended_runs_total')
+}
+
+async function committedOf({ address }: Broker): Promise<number[]> {
+  const topics = [{ name: 'topic', partitionIndexes: ALL }]
+  const answer = await call(address, 'OffsetFetch', 7, { groupId: GROUP, topics })
+  return answer.topics[0].partitions.map(({ committedOffset }) => committedOffset)
+}
+
+for (const acknowledge of ['bucket', 'log']) {
+  const configs = { 'waymark.acknowledge': acknowledge }
+
+  test(`${acknowledge}: a commit writes the markers of many partitions`, TIMEOUT, async t => {
+    const [broker] = await start(t, configs)
+    using producer = await WireProducer.start(broker.address)
+    await producer.addEach('topic', ALL)
+    assert.equal(await producer.send('topic', 'value', ...ALL), ERROR.NONE)
+    assert.equal(await producer.end(true), ERROR.NONE)
+    await producer.reaches('CompleteCommit')
+    assert.deepEqual(await endsOf(broker.address, 'topic', PARTITIONS - 1), [2, 2])
+    assert.equal((await valuesOf(broker, 'topic')).length, PARTITIONS)
+    assert.equal(await endedRuns(broker), 0)
+  })
+
+  test(
+    `${acknowledge}: a partition takes many batches at once, and large ones`,
+    TIMEOUT,
+    async t => {
+      const [broker] = await start(t, configs)
+      assert.deepEqual(await sendAll(broker, ofManyProducers()), [ERROR.NONE])
+      const large = [20_000, 20_000, 100_000].map(length => Buffer.alloc(length))
+      assert.deepEqual(
+        await sendAll(
+          broker,
+          large.map(value => [0, { value }]),
+        ),
+        [ERROR.NONE],
+      )
+      assert.deepEqual(await endsOf(broker.address, 'topic'), [603, 603])
+      assert.equal(await endedRuns(broker), 0)
+    },
+  )
+}
+
+test(
+  'offsets that one write could not store are refused, and the others stored',
+  TIMEOUT,
+  async t => {
+    const [broker] = await start(t)
+    using producer = await WireProducer.start(broker.address, undefined, NEW)
+    const send = (partitionIndex: number): Promise<number> =>
+      producer.offset(GROUP, 'topic', [{ partitionIndex, committedOffset: 7 }])
+    let [taken, code] = [0, await send(0)]
+    while (code === ERROR.NONE && ++taken < PARTITIONS) code = await send(taken)
+    assert.equal(code, ERROR.INVALID_COMMIT_OFFSET_SIZE)
+    assert.ok(taken > 60, `${taken}`)
+    // The transaction's own row has the same limit.
+    const heavy = ALL.slice(0, 8).map(partitionIndex => {
+      return { partitionIndex, committedMetadata: 'm'.repeat(3500) }
+    })
+    assert.equal(await producer.offset('other', 'topic', heavy), ERROR.INVALID_COMMIT_OFFSET_SIZE)
+    assert.equal(await producer.end(true), ERROR.NONE)
+    await producer.reaches('CompleteCommit')
+    assert.deepEqual(
+      await committedOf(broker),
+      ALL.map(partition => (partition < taken ? 7 : -1)),
+    )
+  },
+)
+
+/** An ongoing transaction with an offset in each partition, as release 0.3.0 took them. */
+async function overfull(broker: Broker): Promise<WireProducer> {
+  const producer = await WireProducer.start(broker.address, undefined, NEW)
+  await producer.consume(GROUP, 'topic', 7)
+  await new Ledger(broker.store).change(producer.transactionalId, row => {
+    assert.ok(row !== undefined)
+    const offsets = ALL.map(partition => ({ ...row.groups[0].offsets[0], partition }))
+    return addOffsets(row, row, GROUP, offsets)
+  })
+  return producer
+}
+
+test('a commit with too many offsets, which an earlier release took, ends', TIMEOUT, async t => {
+  const [broker] = await start(t)
+  using producer = await overfull(broker)
+  assert.equal(await producer.end(true), ERROR.NONE)
+  await producer.reaches('CompleteCommit')
+  assert.equal(await offsetOf(broker.address, GROUP, 'topic'), 7)
+  assert.deepEqual(await committedOf(broker), Array(PARTITIONS).fill(7))
+})
+
+test('a restore finishes such a commit', TIMEOUT, async t => {
+  const [broker, scene] = await start(t)
+  using producer = await overfull(broker)
+  await producer.write('topic', 'value')
+  const { begun } = scene.bucket
+  const before = begun.length
+  const hasMarker = (): boolean => begun.slice(before).some(key => key.startsWith(OBJECTS))
+  scene.bucket.isHeld = hasMarker
+  // The source ends with the test, maybe before it answers.
+  producer.end(true).catch(() => {})
+  await until('the marker is uploaded', async () => hasMarker())
+  const [restored] = await scene.restore(broker, SMALL)
+  assert.deepEqual(await committedOf(restored), Array(PARTITIONS).fill(7))
+})
+
+test('a restore adopts an object whose rows are too many for one write', TIMEOUT, async t => {
+  const [broker, scene] = await start(t, {}, { ...SMALL, memtableBytesMax: 2 ** 24 })
+  await broker.produce('topic', [{ value: 'first', partition: 0 }])
+  const batches = ofManyProducers()
+  assert.deepEqual(await sendAll(broker, batches), [ERROR.NONE])
+  const [restored, { adopted }] = await scene.restore(broker, SMALL)
+  assert.ok(adopted.records >= batches.length)
+  // The producers are known: their batches are not appended again.
+  assert.deepEqual(await sendAll(restored, batches), [ERROR.NONE])
+  assert.deepEqual(await endsOf(restored.address, 'topic'), [601, 601])
+})
