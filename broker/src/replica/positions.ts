@@ -71,9 +71,9 @@ export class Positions implements PositionChecks {
       const { topic, wanted } = position
       if (topic === undefined || wanted.fetchOffset <= 0) continue
       if (wanted.partition < 0 || wanted.partition >= topic.partitions) continue
-      if (this.#isOfEarlierTopic(client, topic, wanted))
+      if (this.#isOfEarlierTopic(client, topic, wanted)) {
         refuse(position, 'the topic was made again')
-      else if (wanted.fetchOffset > this.#parts.logs.reachOf(topic.topicId, wanted.partition)) {
+      } else if (wanted.fetchOffset > this.#parts.logs.reachOf(topic.topicId, wanted.partition)) {
         const look = this.#isBeyondSource(topic, wanted).then(
           isBeyond => void (isBeyond && beyond.push(position)),
           error => this.#onUnknown(error),
@@ -88,17 +88,16 @@ export class Positions implements PositionChecks {
   }
 
   noteStops(client: Client, positions: readonly Position[]): void {
+    // The calls for tests have no connection.
+    if (client.connectedAt === undefined) return
     for (const { topic, wanted, log, records } of positions) {
       if (topic === undefined || log === undefined) continue
       const key = stopKey(client, topic, wanted.partition)
       const last = records.at(-1) as Buffer | undefined
       const asked = wanted.fetchOffset
+      const next = last === undefined ? asked : offsetAfter(last)
       if (this.#stops.size >= STOPS_MAX) this.#stops.clear()
-      this.#stops.set(key, {
-        topicId: topic.topicId,
-        asked,
-        next: last ? offsetAfter(last) : asked,
-      })
+      this.#stops.set(key, { topicId: topic.topicId, asked, next })
     }
   }
 

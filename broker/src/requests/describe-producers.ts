@@ -44,7 +44,12 @@ async function producersOf(
 ): Promise<ActiveProducer[]> {
   checkName(name)
   const topicId = idOf(broker, broker.topics.get(name), partition)
-  const rows = rowsIn(broker.source?.store ?? broker.store, { topicId, partition }, PRODUCER_ROWS)
+  const { store, source } = broker
+  // The read would wait for an election, and hold up the other partitions.
+  if (source === undefined && store.leaderOf(store.shardOf({ topicId, partition })) === undefined) {
+    throw new KafkaError(ERROR.NOT_LEADER_OR_FOLLOWER, 'the partition has no leader now')
+  }
+  const rows = rowsIn(source?.store ?? store, { topicId, partition }, PRODUCER_ROWS)
   const producers: ActiveProducer[] = []
   for await (const { key, value } of rows.scan()) {
     if (--room.producers < 0) {

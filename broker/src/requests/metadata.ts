@@ -162,10 +162,10 @@ export function partitionsOf(
     }
   }
   const shards = shardsOfTopic(topic.topicId, to, store.shardCount, from)
-  if (topic.assignments !== undefined) return shards.map((shard, i) => describe(shard, from + i))
-  // The partitions of a shard differ only in their numbers.
+  // Without an assignment, the partitions of a shard differ only in their numbers.
   const byShard: PartitionAnswer[] = []
   return shards.map((shard, i) => {
+    if (topic.assignments?.[from + i]?.length) return describe(shard, from + i)
     byShard[shard] ??= describe(shard, from + i)
     return { ...byShard[shard], partitionIndex: from + i }
   })

@@ -12,7 +12,7 @@ import type { ResponseOf } from '../../src/protocol/apis.ts'
 import { ERROR } from '../../src/protocol/errors.ts'
 import { withAdmin } from '../clients/kafkajs-client.ts'
 import { Scene } from '../replica/scene.ts'
-import { call, create, TIMEOUT } from './calls.ts'
+import { call, create, createWith, TIMEOUT } from './calls.ts'
 
 type Page = ResponseOf<'DescribeTopicPartitions'>
 
@@ -69,7 +69,7 @@ test('10 000 partitions come in pages of 2000, from each broker', TIMEOUT, async
 test('a partition without a leader is told, and no topic is called unknown', TIMEOUT, async () => {
   await using cluster = await Broker.startCluster({ brokers: 2 })
   const [address] = cluster.addresses
-  await create(address, 'orders')
+  await createWith(address, 'orders', 1, 2)
   await cluster.kill(2)
   await until('the partition has no leader', async () => {
     return (await pagesOf(address, 1))[0].topics[0].partitions[0].leaderId === -1
@@ -86,6 +86,12 @@ test('a partition without a leader is told, and no topic is called unknown', TIM
   const [{ errorCode }] = all.replicaElectionResults[0].partitionResult
   assert.equal(errorCode, ERROR.PREFERRED_LEADER_NOT_AVAILABLE)
   assert.equal(unknown.topics[0].errorCode, ERROR.LEADER_NOT_AVAILABLE)
+  const [producers, dirs] = await Promise.all([
+    call(address, 'DescribeProducers', 0, { topics: [{ name: 'orders', partitionIndexes: [0] }] }),
+    call(address, 'DescribeLogDirs', 4, { topics: null }),
+  ])
+  assert.match(`${producers.topics[0].partitions[0].errorMessage}`, /has no leader/)
+  assert.equal(dirs.results[0].topics[0].partitions[0].partitionSize, -1)
 })
 
 test('a read replica pages through the topics of its source', TIMEOUT, async () => {
