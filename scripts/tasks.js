@@ -150,6 +150,18 @@ export const TASKS = {
     program: 'bench/soak/soak.js',
     env: { MALLOC_ARENA_MAX: '2', MALLOC_MMAP_THRESHOLD_: '1048576' },
   },
+  'bench:cold': {
+    about: 'count what a store far larger than its caches costs',
+    program: 'bench/cold/cold.js',
+  },
+  'bench:endurance': {
+    about: 'three members on one shard of a billion extents, whose leader is killed',
+    program: 'bench/cold/endurance.js',
+  },
+  'bench:upkeep': {
+    about: "measure a broker's producers through its upkeep, on a large store",
+    program: 'broker/bench/large-store.js',
+  },
 
   // Records that tests compare with
   surface: {
