@@ -21,8 +21,8 @@ import { joinAlone } from './groups/calls.ts'
 const MIB = 1024 * 1024
 const memoryBytesMax = 64 * MIB
 const TIMEOUT = { timeout: 180_000 }
-/** A budget may be overdrawn by one request or answer, which has 1 MB here. */
-const OVERDRAWN_BYTES = 1.1 * MIB
+/** A budget may be overdrawn by a whole request and by an unfinished one, of 1 MB each here. */
+const OVERDRAWN_BYTES = 2.1 * MIB
 
 /** @returns a function that runs a load, and checks the limits afterwards */
 async function start(

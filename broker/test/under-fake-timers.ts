@@ -30,7 +30,9 @@ console.log('produced')
 
 const atEnd = [{ topic, partition: 0, offset: 2 }]
 assert.deepEqual((await fetch(client, 11, atEnd, { maxWaitMs: 10 }))[0].records, [])
-const [[woken]] = await Promise.all([fetch(client, 11, atEnd, { maxWaitMs: 1_000_000 }), send()])
+// A Produce behind the fetch on its connection would wait for it.
+const consumer = await WireClient.connect(broker.address)
+const [[woken]] = await Promise.all([fetch(consumer, 11, atEnd, { maxWaitMs: 1_000_000 }), send()])
 assert.equal(woken.highWatermark, 3)
 console.log('fetched')
 
