@@ -1,7 +1,7 @@
 /** The options of the command `waymark-broker`: its flags, then its config, then its defaults. */
 import { join } from 'node:path'
 import type { Logger, MetastoreOptions } from 'waymark'
-import { checkMemberCertificates, configReader } from 'waymark/internal'
+import { configReader } from 'waymark/internal'
 import { invalid } from './checks.ts'
 import { ListenerCertificates } from './logins/certificates.ts'
 import { advertisedHost } from './logins/listener-options.ts'
@@ -57,13 +57,7 @@ export async function commandOptions(
     metastore.dataDir = hasData(directory, 'dataDir') ? directory : join(directory, 'metadata')
   }
   located(() => checkMetastoreOptions(metastore), 'metastore')
-  if (flags.check) {
-    await checkMemberCertificates(metastore.cluster?.tls, 'metastore.cluster.tls').catch(error =>
-      located(() => {
-        throw error
-      }),
-    )
-  }
+  if (flags.check) await file?.checkCertificates(metastore.cluster?.tls, 'metastore.cluster.tls')
 
   // A temporary directory would stay behind after each crash.
   const hasRoom = metastore.dataDir === join(directory, 'metadata')

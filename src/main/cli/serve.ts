@@ -36,7 +36,10 @@ async function serve(flags: ConfigFlags & { check?: true; logLevel: LogLevel }):
     warn: flags.check ? warn : message => logger.warn({}, message),
   })
   const config = file.all()
-  if (flags.check) return print(flags, { isValid: true }, `${file.path} is valid.`)
+  if (flags.check) {
+    await file.checkCertificates(config.options.cluster?.tls, 'cluster.tls')
+    return print(flags, { isValid: true }, `${file.path} is valid.`)
+  }
   try {
     await run(config, logger, file.has(HEALTH))
     exitAfterLog(0)

@@ -3,19 +3,23 @@
  * `admin` and `http`. A command reads only the part that it needs, so `waymark status` works
  * without access to the cluster's secret.
  */
+
 import type { Document } from 'yaml'
 import { invalidRequest } from '../../codec/errors.ts'
 import { type AdminOptions, checkAdminOptions } from '../admin/admin-port.ts'
 import { type CheckedStatusOptions, checkStatusOptions } from '../admin/status-server.ts'
+import { checkMemberCertificates } from '../certificates/member-check.ts'
+import { pemText } from '../certificates/pem.ts'
 import { HEALTH, httpOfHealth } from '../compat/command-line.ts'
 import { presentOptions } from '../compat/old-names.ts'
+import type { TlsOptions } from '../net/options.ts'
 import { hasData } from '../options/directories.ts'
 import { readFields } from '../options/fields.ts'
 import { checkOptions, type MetastoreOptions } from '../options/options.ts'
 import { ConfigReader, type Json, type ReaderOptions } from './config-reader.ts'
 import { withLoginFiles } from './login-files.ts'
 import { allSettings, OF_ONE_NODE, type Settings } from './settings.ts'
-import { secretOf, textOf } from './text-files.ts'
+import { secretOf } from './text-files.ts'
 
 export const DEFAULT_CONFIG = 'waymark.yaml'
 /** The directory of a broker whose config names none. It begins at the working directory. */
@@ -135,6 +139,17 @@ export class ConfigFile {
     })
   }
 
+  /** For `--check`. @throws INVALID_REQUEST with the line, if no member could connect with them */
+  async checkCertificates(tls: TlsOptions | undefined, name: string): Promise<void> {
+    try {
+      await checkMemberCertificates(tls, name)
+    } catch (error) {
+      this.located(() => {
+        throw error
+      })
+    }
+  }
+
   #http(): CheckedStatusOptions | undefined {
     return this.located(() => {
       const [http, health] = [this.#withToken('http'), this.#withToken(HEALTH)]
@@ -157,7 +172,7 @@ export class ConfigFile {
     const hasTexts = this.#reader.isBroker && this.has(`${name}.tls.key`)
     if (cluster?.tls === undefined || hasTexts) return cluster
     const file = (path: unknown, field: string): string =>
-      textOf(this.#reader.file(path, field), field)
+      pemText(this.#reader.file(path, field), field)
     const files = { keyFile: file, certFile: file, caFile: file }
     const pem = readFields(cluster.tls, `${name}.tls`, files)
     return { ...cluster, tls: { key: pem.keyFile, cert: pem.certFile, ca: pem.caFile } }
