@@ -44,3 +44,4 @@ export function configReader(): Promise<typeof import('./main/config/broker-conf
   return import('./main/config/broker-config.ts')
 }
 export { checkFields } from './main/base/checks.ts'
+export { makeTemporaryDirectory } from './shared/files/temporary-directory.ts'

@@ -1,10 +1,8 @@
 /** The options of a metastore that a broker opens itself. */
 import { randomUUID } from 'node:crypto'
-import { mkdtemp, rm } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
+import { rm } from 'node:fs/promises'
 import type { MetastoreOptions } from 'waymark'
-import { dropMemoryObjectStore, SHARDS_IF_NEW } from 'waymark/internal'
+import { dropMemoryObjectStore, makeTemporaryDirectory, SHARDS_IF_NEW } from 'waymark/internal'
 import type { Ends } from './ending.ts'
 import type { MemoryShares } from './memory/shares.ts'
 import { withSizes } from './memory/store-sizes.ts'
@@ -26,7 +24,7 @@ export function withBrokerDefaults(
 
 /** A directory that is removed with `ends`. */
 export async function temporaryDirectory(ends: Ends): Promise<string> {
-  const directory = await mkdtemp(join(tmpdir(), 'broker-'))
+  const directory = await makeTemporaryDirectory('broker-')
   ends.add(() => rm(directory, { recursive: true, force: true }))
   return directory
 }

@@ -1,9 +1,9 @@
 /** Opens the metadata of a source, and looks after the directory that has its cached tables. */
 import { existsSync } from 'node:fs'
-import { mkdtemp, rm } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
+import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { type Logger, MetastoreError, ReadReplica } from 'waymark'
+import { makeTemporaryDirectory } from 'waymark/internal'
 import { TIMER_MS_MAX } from '../checks.ts'
 import { aboutSource, type SourceOptions } from './source-options.ts'
 
@@ -32,7 +32,7 @@ export async function openSourceReader(
 type Open = (dataDir: string) => Promise<ReadReplica>
 
 async function openInTemporary(open: Open): Promise<SourceReader> {
-  const dataDir = await mkdtemp(join(tmpdir(), 'broker-source-'))
+  const dataDir = await makeTemporaryDirectory('broker-source-')
   try {
     const replica = await open(dataDir)
     return { replica, close: () => replica.close().finally(() => remove(dataDir)) }

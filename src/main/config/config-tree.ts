@@ -53,7 +53,7 @@ const CAUSES: Readonly<Partial<Record<ErrorCode, string>>> = {
 
 type Hint = readonly [RegExp, string]
 
-/** The name of a field. Messages show no other name: it may have swallowed a secret. */
+/** The name of a field. A syntax error shows no other name: it may have swallowed a secret. */
 const FIELD_NAME = /^([\w.$-]{1,100}|<<)$/
 /** The places of maps whose names the user chooses. `*` is such a name, and lists do not count. */
 const HEADERS = '.topics.*.records.headers'
