@@ -12,6 +12,7 @@ export { type IdRange, IdRanges, partlyUsedIn, partlyUsedSince } from './main/ap
 export { shardsOfTopic } from './main/api/router.ts'
 export { usualLeadersOf } from './main/api/usual-leader.ts'
 export { roomForRows, roomOfWrite } from './main/api/write-room.ts'
+export { checkFields } from './main/base/checks.ts'
 export { Loop } from './main/base/loop.ts'
 export { printable } from './main/base/printable.ts'
 export { Queue } from './main/base/queue.ts'
@@ -19,7 +20,6 @@ export { inParallel } from './main/base/slots.ts'
 export { hasSigned } from './main/certificates/authorities.ts'
 export { Certificates, type TlsPart, untimely } from './main/certificates/certificates.ts'
 export { type Element, elementsOf, fieldsOf, oidOf } from './main/certificates/der.ts'
-export { checkMemberCertificates } from './main/certificates/member-check.ts'
 export { pemText } from './main/certificates/pem.ts'
 export type { RestoreFlags } from './main/cli/broker-commands.ts'
 export { readBytes } from './main/config/text-files.ts'
@@ -32,6 +32,7 @@ export { checkReplicaOptions } from './main/read-replica/replica-options.ts'
 export { threadOptions } from './main/threads/thread-options.ts'
 export { dropMemoryObjectStore } from './shared/bucket/stores/memory-object-store.ts'
 export { clock, microtask, nextTurn, sleep, type Timer } from './shared/clock.ts'
+export { makeTemporaryDirectory } from './shared/files/temporary-directory.ts'
 export { SpareBuffers } from './shared/spare-buffers.ts'
 
 /** Loaded on demand: only the broker's command needs them. */
@@ -43,5 +44,3 @@ export function bucketCommands(): Promise<typeof import('./main/cli/broker-comma
 export function configReader(): Promise<typeof import('./main/config/broker-config.ts')> {
   return import('./main/config/broker-config.ts')
 }
-export { checkFields } from './main/base/checks.ts'
-export { makeTemporaryDirectory } from './shared/files/temporary-directory.ts'
