@@ -38,9 +38,8 @@ function pagesIn(folder: string): string[] {
 async function install(directory: string): Promise<void> {
   const modules = join(directory, 'node_modules')
   await mkdir(join(modules, '@opentelemetry'), { recursive: true })
-  for (const name of ['waymark', 'waymark-broker']) {
-    await symlink(join(build, 'node_modules', name), join(modules, name))
-  }
+  // As after the README's install, there is no package waymark-broker.
+  await symlink(join(build, 'node_modules/waymark'), join(modules, 'waymark'))
   for (const name of ['kafkajs', '@opentelemetry/api']) {
     await symlink(join(root, 'node_modules', name), join(modules, name))
   }
