@@ -159,12 +159,12 @@ async function turn(
   const child = adopt(fork(PROGRAM, [JSON.stringify(settings)]))
   try {
     const address = (await answerOf(child)) as string
-    using producers = await Producers.connect(address, large)
-    // The oldest round has just become too old.
+    // Before the first pass of retention begins: the oldest round has just become too old.
     const retentionMs = `${Date.now() - timeOf(0) - 1000}`
     check(
       await withClient(address, client => configure(client, TOPIC, 'retention.ms', retentionMs)),
     )
+    using producers = await Producers.connect(address, large)
     const latencies = new Latencies()
     const messages = Math.ceil(seconds * rate)
     await callAtRate(messages, rate, messages, latencies, i => producers.send(i))
