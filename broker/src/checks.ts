@@ -1,6 +1,7 @@
 /** Checks of what a program passes to the broker: its options, and the arguments of its calls. */
 import { types } from 'node:util'
 import { MetastoreError } from 'waymark'
+import { checkFields } from 'waymark/internal'
 import { checkConfigs, TOPIC_CONFIGS } from './topics/configs.ts'
 
 /** Returns the value that is to be used. @throws MetastoreError INVALID_REQUEST naming the field */
@@ -13,12 +14,10 @@ export const MS: Check<number> = integer(0, TIMER_MS_MAX)
 /** An absent object is one without fields. */
 export function object<T>(checks: { readonly [K in keyof T]: Check<T[K]> }): Check<T> {
   const fields = Object.keys(checks) as (keyof T & string)[]
+  const known = new Set(fields)
   return (value, name) => {
     const given: Record<string, unknown> = value === undefined ? {} : checkObject(value, name)
-    for (const field of Object.keys(given)) {
-      if (Object.hasOwn(checks, field) || given[field] === undefined) continue
-      throw invalid(`unknown field ${field} in ${name}; there are ${fields.join(', ')}`)
-    }
+    checkFields(given, name, known)
     const prefix = name === 'options' ? '' : `${name}.`
     const checked = {} as T
     for (const field of fields) checked[field] = checks[field](given[field], prefix + field)

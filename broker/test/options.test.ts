@@ -9,11 +9,12 @@ import { type BrokerOptions, checkOptions } from '../src/options.ts'
 const WRONG: readonly [options: unknown, message: RegExp][] = [
   [null, /^options must be an object, not null$/],
   [[], /^options must be an object, not an array$/],
+  [{ partitons: 1 }, /^unknown field partitons in options; did you mean partitions\?$/],
   [{ prot: 1 }, /^unknown field prot in options; there are metastore, source, listen, advertise, /],
   [{ metastore: 'secret' }, /^metastore must be an object, not text$/],
   [{ metastore: null }, /^metastore must be an object, not null$/],
   [{ listen: 'secret' }, /^listen must be an object, not text$/],
-  [{ listen: { hots: 'secret' } }, /^unknown field hots in listen; there are host, port$/],
+  [{ listen: { hots: 'secret' } }, /^unknown field hots in listen; did you mean host\?$/],
   [{ listen: { host: '' } }, /^listen\.host must be a name or address, not ""$/],
   [{ listen: { port: 65_536 } }, /^listen\.port must be an integer from 0 to 65535, not 65536$/],
   [{ listen: { port: '9092' } }, /^listen\.port must be an integer .*, not "9092"$/],
