@@ -1,24 +1,25 @@
 /**
- * Requests that wait for a part of a table that is neither in memory nor in the local cache. Such a
- * request is parked, main is asked to fetch the part, and the worker goes on with other requests.
- * When the part has come, the request is run again from its beginning.
+ * Requests that wait: for parts of tables that are neither in memory nor in the local cache
+ * (cold/fetches.ts), or for an earlier write that does (cold/call-order.ts). The worker goes on
+ * with other requests. When all its parts have come, a request is run again.
  *
  * Invariants
- *  1. A request keeps all parts that were fetched for it until it is answered. So each run gets
+ *  1. A request keeps the parts that were fetched for it as long as it uses them. So each run gets
  *     further than the one before, whatever the caches drop.
- *  2. No part is fetched twice at the same time: all requests that need it wait for one fetch.
- *  3. A parked read holds up no other request. A parked write holds back the later requests of its
- *     shard, so that calls take effect in the order in which they were made.
+ *  2. A parked read has its view, and holds up no other request.
+ *  3. Every request ends once: it is answered, given back or refused.
  */
-
+import type { ByteReader } from '../codec/bytes.ts'
+import { MetastoreError } from '../codec/errors.ts'
 import type { Carried } from '../shared/tables/carried.ts'
-import type { ColdRead, TableHandle } from '../shared/tables/table-handle.ts'
+import type { ColdRead } from '../shared/tables/cold-read.ts'
+import { REQUEST } from '../shared/threads/messages.ts'
 import type { ShardView } from '../shared/view/shard-view.ts'
 import type { AttachedCaller } from './attached-callers.ts'
-
-/** The first miss of a request fetches this much of a table, each further one twice as much. */
-const FETCH_BYTES_MIN = 64 * 1024
-const FETCH_BYTES_MAX = 1024 * 1024
+import { CallOrder, type Turn } from './cold/call-order.ts'
+import { type Fetch, Fetches, URGENCY, type Urgency, type Waiter } from './cold/fetches.ts'
+import { type Footprint, footprintOfRead, footprintOfWrite } from './cold/footprints.ts'
+import type { Shard } from './lsm/shard.ts'
 
 /** The head of a request (threads/messages.ts). */
 export interface Request {
@@ -39,97 +40,162 @@ export interface ParkedRequest extends Request {
   readonly bytes: Uint8Array
   /** The state that a read has begun with. */
   view: ShardView | undefined
-  readonly carried: Carried
-  /** Misses of blocks so far. */
-  misses: number
+  /** From its first miss on. */
+  waiter: Waiter<ParkedRequest> | undefined
+  /** While it has a place in its shard's order. */
+  turn: Turn<ParkedRequest> | undefined
+  /** The caller waits no more. */
+  isCancelled: boolean
 }
 
-/** A fetch of bytes of a table's file, or of the table's memory when `length` is 0. */
-export interface Fetch {
-  readonly id: number
-  readonly table: TableHandle
-  readonly offset: number
-  readonly length: number
-  readonly isDamaged: boolean
-  readonly waiting: ParkedRequest[]
+/** What the worker's loop does for the requests. */
+export interface RequestRunner {
+  shardOf(shard: number): Shard
+  /** Runs it, and calls park() if it misses a part. @returns whether it has ended */
+  runAgain(request: ParkedRequest, carried: Carried | undefined): boolean
+  refuse(request: Request, error: MetastoreError): void
+  sendFetch(fetch: Fetch<ParkedRequest>): void
 }
 
 export class ParkedRequests {
-  readonly #send: (fetch: Fetch, shard: number) => void
-  readonly #fetches = new Map<number, Fetch>()
-  #lastId = 0
+  readonly #runner: RequestRunner
+  readonly #fetches: Fetches<ParkedRequest>
+  /** By shard, while one of its writes is parked. */
+  readonly #orders = new Map<number, CallOrder<ParkedRequest>>()
+  /** The reads that a caller waits for, by caller and number. */
+  readonly #reads = new Map<AttachedCaller | undefined, Map<number, ParkedRequest>>()
+  /** By shard: how many parked requests have a view. */
+  readonly #views: number[] = []
 
-  /** @param send asks main for a fetch */
-  constructor(send: (fetch: Fetch, shard: number) => void) {
-    this.#send = send
+  /** @param fetchesMax so many fetches may be under way */
+  constructor(runner: RequestRunner, fetchesMax: number) {
+    this.#runner = runner
+    this.#fetches = new Fetches(fetch => runner.sendFetch(fetch), fetchesMax)
   }
 
-  get count(): number {
-    let count = 0
-    for (const { waiting } of this.#fetches.values()) count += waiting.length
-    return count
+  /** Whether a parked read may still use the memtables that the shard has had so far. */
+  hasViews(shard: number): boolean {
+    return this.#views[shard] > 0
   }
 
-  /** Parks a request until the part that it missed has come. */
-  park(request: ParkedRequest, cold: ColdRead): void {
-    const wanted = partOf(request, cold)
-    const known = this.#underWay(cold, wanted)
-    if (known !== undefined) {
-      known.waiting.push(request)
-      return
+  /** Keeps a new request if it has to wait for an earlier one. @returns whether it does */
+  holdsBack(request: Request, reader: ByteReader): boolean {
+    if (this.#orders.size === 0) return false
+    const order = this.#orders.get(request.shard)
+    const isCall = request.kind === REQUEST.read || request.kind === REQUEST.write
+    if (order === undefined || !isCall) return false
+    const bytes = reader.bytes.subarray(reader.position, reader.end)
+    const footprint = this.#footprintOf(request, bytes, order)
+    if (!footprint.keys.some(key => order.isHeld(key))) return false
+    const copy = this.copyOf(request, reader)
+    copy.turn = order.enter(copy, footprint)
+    return true
+  }
+
+  /** Copies a request that has to wait out of the ring. */
+  copyOf(request: Request, reader: ByteReader): ParkedRequest {
+    const { kind, shard, call, caller, gate } = request
+    const copy: ParkedRequest = {
+      kind,
+      shard,
+      call,
+      caller,
+      gate,
+      generation: this.#runner.shardOf(shard).generation,
+      bytes: reader.bytes.slice(reader.position, reader.end),
+      view: undefined,
+      waiter: undefined,
+      turn: undefined,
+      isCancelled: false,
     }
-    const fetch = { id: ++this.#lastId, table: cold.table, ...wanted, waiting: [request] }
-    this.#fetches.set(fetch.id, fetch)
-    this.#send(fetch, request.shard)
-  }
-
-  /** Ends a fetch with its result. @returns the requests to run again, in order */
-  arrived(id: number, memory: SharedArrayBuffer): ParkedRequest[] {
-    const { table, offset, length, waiting } = this.#take(id)
-    const name = table.name
-    for (const { carried } of waiting) {
-      if (length === 0) carried.addMemory(name, memory)
-      else carried.addPart({ name, offset, bytes: new Uint8Array(memory) })
+    if (kind === REQUEST.read && call !== 0) {
+      const reads = this.#reads.get(caller) ?? new Map()
+      this.#reads.set(caller, reads.set(call, copy))
     }
-    if (length === 0) table.memory ??= waiting[0].carried.memoryOf(name)
-    return waiting
+    return copy
   }
 
-  /** Ends a fetch that failed. @returns the requests to refuse */
-  failed(id: number): ParkedRequest[] {
-    return this.#take(id).waiting
-  }
-
-  #take(id: number): Fetch {
-    const fetch = this.#fetches.get(id)
-    if (fetch === undefined) throw new Error(`fetch ${id} is not under way`)
-    this.#fetches.delete(id)
-    return fetch
-  }
-
-  #underWay(cold: ColdRead, { offset, length }: Part): Fetch | undefined {
-    for (const fetch of this.#fetches.values()) {
-      if (fetch.table !== cold.table || fetch.isDamaged !== cold.isDamaged) continue
-      if (length === 0 ? fetch.length === 0 : coversStart(fetch, offset)) return fetch
+  /** Parks a request until the parts that it has missed have come. @param view of a read */
+  park(request: ParkedRequest, view: ShardView | undefined, misses: readonly ColdRead[]): void {
+    const { kind, shard, bytes } = request
+    if (view !== undefined && request.view === undefined) {
+      request.view = view
+      this.#views[shard] = (this.#views[shard] ?? 0) + 1
     }
-    return undefined
+    if (kind === REQUEST.write && request.turn === undefined) {
+      const order = this.#orders.get(shard) ?? new CallOrder()
+      this.#orders.set(shard, order)
+      request.turn = order.enter(request, this.#footprintOf(request, bytes, order))
+    }
+    request.waiter ??= this.#fetches.waiterOf(request, urgencyOf(request))
+    this.#fetches.want(request.waiter, shard, misses)
+    if (view?.partial !== undefined) request.waiter.carried.dropUnused()
+    this.#fetches.goOn()
+  }
+
+  /** A fetch has ended, with its result or with an error. */
+  onFetched(id: number, result: Uint8Array | SharedArrayBuffer | MetastoreError): void {
+    const fetches = this.#fetches
+    const isFailure = result instanceof MetastoreError
+    const ready = isFailure ? fetches.failed(id, result) : fetches.arrived(id, result)
+    this.#runAll(ready.map(({ request }) => request))
+  }
+
+  /** The caller of a read waits no more: nothing more is fetched for it. */
+  cancel(caller: AttachedCaller | undefined, call: number): void {
+    const request = this.#reads.get(caller)?.get(call)
+    if (request === undefined) return
+    request.isCancelled = true
+    // A read that is held back keeps its place until its turn comes.
+    if (request.turn === undefined) this.#runAll([request])
+  }
+
+  /** Runs requests whose wait is over, and then those that have waited for them. */
+  #runAll(requests: ParkedRequest[]): void {
+    for (const request of requests) {
+      const { waiter, isCancelled } = request
+      const failure = isCancelled ? cancelled() : waiter?.failure
+      if (failure !== undefined) this.#runner.refuse(request, failure)
+      const hasEnded = failure !== undefined || this.#runner.runAgain(request, waiter?.carried)
+      if (hasEnded) this.#end(request)
+      if (hasEnded || request.kind !== REQUEST.write) {
+        for (const next of this.#giveUpTurn(request)) requests.push(next)
+      }
+    }
+    this.#fetches.goOn()
+  }
+
+  #end({ kind, shard, caller, call, view, waiter }: ParkedRequest): void {
+    if (waiter !== undefined) this.#fetches.leave(waiter)
+    if (view !== undefined) this.#views[shard]--
+    const reads = kind === REQUEST.read ? this.#reads.get(caller) : undefined
+    if (reads?.delete(call) && reads.size === 0) this.#reads.delete(caller)
+  }
+
+  /** @returns the requests that may run now */
+  #giveUpTurn(request: ParkedRequest): ParkedRequest[] {
+    const order = this.#orders.get(request.shard)
+    if (request.turn === undefined || order === undefined) return []
+    const next = order.leave(request.turn)
+    request.turn = undefined
+    if (order.isEmpty) this.#orders.delete(request.shard)
+    return next
+  }
+
+  #footprintOf({ kind, shard }: Request, bytes: Uint8Array, order: CallOrder<unknown>): Footprint {
+    const of = kind === REQUEST.write ? footprintOfWrite : footprintOfRead
+    return of(bytes, {
+      isBeforeEnd: (tp, offset) => this.#runner.shardOf(shard).isBeforeEnd(tp, offset),
+      isHeld: key => order.isHeld(key),
+    })
   }
 }
 
-type Part = Pick<Fetch, 'offset' | 'length' | 'isDamaged'>
-
-/** Whether a fetch brings the block that begins at `offset`. */
-function coversStart(fetch: Fetch, offset: number): boolean {
-  return fetch.offset <= offset && offset < fetch.offset + fetch.length
+function urgencyOf({ kind, call }: Request): Urgency {
+  if (kind === REQUEST.write) return URGENCY.write
+  return kind === REQUEST.read && call !== 0 ? URGENCY.read : URGENCY.background
 }
 
-function partOf(request: ParkedRequest, { table, block, isDamaged }: ColdRead): Part {
-  const memory = table.memory ?? request.carried.memoryOf(table.name)
-  if (block < 0 || memory === undefined) return { offset: 0, length: 0, isDamaged }
-  const offset = memory.blockOffset(block)
-  if (isDamaged) return { offset, length: memory.storedBytes(block), isDamaged }
-  const wanted = Math.min(FETCH_BYTES_MAX, FETCH_BYTES_MIN * 2 ** request.misses++)
-  let end = block + 1
-  while (end < memory.blockCount && memory.blockOffset(end) - offset < wanted) end++
-  return { offset, length: memory.blockOffset(end) - offset, isDamaged }
+function cancelled(): MetastoreError {
+  return new MetastoreError('UNAVAILABLE', 'the call has ended')
 }

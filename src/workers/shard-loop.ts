@@ -12,12 +12,12 @@ import { uuidBytes } from '../codec/uuid.ts'
 import { clock } from '../shared/clock.ts'
 import { answerRead } from '../shared/reads/index.ts'
 import { BlockCache } from '../shared/tables/block-cache.ts'
-import { Carried } from '../shared/tables/carried.ts'
+import type { Carried } from '../shared/tables/carried.ts'
+import { ColdRead, misses } from '../shared/tables/cold-read.ts'
 import { TableFiles } from '../shared/tables/table-files.ts'
-import { ColdRead } from '../shared/tables/table-handle.ts'
 import {
   beginRecord,
-  getError,
+  getAnswer,
   putErrorAnswer,
   REQUEST,
   RESPONSE,
@@ -26,11 +26,18 @@ import { RingConsumer } from '../shared/threads/ring.ts'
 import type { ShardWorkerData } from '../shared/threads/worker-data.ts'
 import type { ShardView } from '../shared/view/shard-view.ts'
 import { type AttachedCaller, AttachedCallers } from './attached-callers.ts'
+import type { Fetch } from './cold/fetches.ts'
+import { rehearse } from './cold/rehearsal.ts'
 import { FlushSpacing } from './flush-spacing.ts'
 import { Shard } from './lsm/shard.ts'
 import { TableRegistry } from './lsm/table-registry.ts'
 import { MainResponses } from './main-responses.ts'
-import { type Fetch, type ParkedRequest, ParkedRequests, type Request } from './parked-requests.ts'
+import {
+  type ParkedRequest,
+  ParkedRequests,
+  type Request,
+  type RequestRunner,
+} from './parked-requests.ts'
 import { PostedMemory } from './posted-memory.ts'
 
 /** Main's requests in a round. Their responses are published after it: main goes on meanwhile. */
@@ -57,9 +64,7 @@ export class ShardLoop {
   readonly #spacing: FlushSpacing
   readonly #files: TableFiles
   readonly #tables: TableRegistry
-  readonly #parked = new ParkedRequests((fetch, shard) => this.#sendFetch(fetch, shard))
-  /** By shard whose write is parked: the requests after that write, in order. */
-  readonly #heldBack = new Map<number, ParkedRequest[]>()
+  readonly #parked: ParkedRequests
   readonly #out = new ByteWriter(65_536)
   readonly #answer = new ByteWriter(4096)
   /** Whether main has told the worker to stop. */
@@ -73,6 +78,13 @@ export class ShardLoop {
     this.#files = new TableFiles(data.cacheDirectory, new BlockCache(data.blockCache))
     this.#tables = new TableRegistry(this.#files)
     this.#posted = new PostedMemory(data.port, this.#tables, this.#callers)
+    const runner: RequestRunner = {
+      shardOf: shard => this.#shardOf(shard),
+      runAgain: (request, carried) => this.#runAgain(request, carried),
+      refuse: (request, error) => this.#refuse(request, error),
+      sendFetch: fetch => this.#sendFetch(fetch),
+    }
+    this.#parked = new ParkedRequests(runner, data.fetchesMax)
     for (const { shard, uuid } of data.shards) {
       const active = this.#posted.takeMemtable(shard, 0)
       if (active === undefined) throw new Error(`shard ${shard} has no memtable`)
@@ -136,6 +148,9 @@ export class ShardLoop {
       case REQUEST.fetched:
         this.#onFetched(reader)
         return
+      case REQUEST.cancel:
+        this.#parked.cancel(caller, reader.varint())
+        return
       case REQUEST.forget:
         this.#forget(reader)
         return
@@ -144,10 +159,7 @@ export class ShardLoop {
         return
     }
     const request = { kind, shard, call, caller, gate: caller === undefined ? 0 : reader.varint() }
-    const heldBack = this.#heldBack.get(shard)
-    if (heldBack !== undefined && (kind === REQUEST.read || kind === REQUEST.write)) {
-      heldBack.push(this.#copyOf(request, reader))
-    } else this.#run(request, reader, undefined)
+    if (!this.#parked.holdsBack(request, reader)) this.#run(request, reader)
   }
 
   /**
@@ -155,7 +167,7 @@ export class ShardLoop {
    * @param parked the copy of the request, if it was parked or held back before
    * @returns whether it was answered
    */
-  #run(request: Request, reader: ByteReader, parked: ParkedRequest | undefined): boolean {
+  #run(request: Request, reader: ByteReader, parked?: ParkedRequest, carried?: Carried): boolean {
     const { kind, gate, shard: number } = request
     if (gate !== 0 && gate !== this.#callers.wordsOf(number).gate) {
       this.#giveBack(request)
@@ -163,7 +175,8 @@ export class ShardLoop {
     }
     const shard = this.#shardOf(number)
     const start = reader.position
-    this.#files.beginRequest(parked?.carried)
+    this.#files.beginRequest(carried)
+    misses.begin()
     let view = parked?.view
     try {
       if (kind === REQUEST.read) {
@@ -175,27 +188,15 @@ export class ShardLoop {
     } catch (error) {
       if (error instanceof ColdRead) {
         reader.position = start
-        if (parked === undefined && this.#hasOpened(error)) {
-          return this.#run(request, reader, undefined)
-        }
-        const copy = parked ?? this.#copyOf(request, reader)
-        copy.view = view
-        if (kind === REQUEST.write && !this.#heldBack.has(number)) this.#heldBack.set(number, [])
-        this.#parked.park(copy, error)
+        this.#parked.park(parked ?? this.#parked.copyOf(request, reader), view, misses.with(error))
         return false
       }
       this.#fail(request, error)
     } finally {
+      misses.end()
       view?.release()
     }
     return true
-  }
-
-  /** Whether main has opened the missing table meanwhile, for a read of its own. */
-  #hasOpened({ table, block, isDamaged }: ColdRead): boolean {
-    if (block >= 0 || isDamaged || table.memory !== undefined) return false
-    this.#posted.receive()
-    return table.memory !== undefined
   }
 
   #read(view: ShardView, request: Request, reader: ByteReader): void {
@@ -244,6 +245,9 @@ export class ShardLoop {
       case REQUEST.apply:
         this.#apply(shard, request.shard, reader)
         return
+      case REQUEST.rehearse:
+        this.#rehearse(shard.view(), request, reader)
+        return
       case REQUEST.freeze:
         shard.freeze()
         break
@@ -266,12 +270,22 @@ export class ShardLoop {
         this.#posted.receive()
         shard.install(decodeManifest(reader.raw(reader.remaining).slice(), 'manifest entry'))
         // Parked reads still use the memtables that were flushed: main must not reuse them yet.
-        result = this.#parked.count > 0 ? 1 : 0
+        result = this.#parked.hasViews(request.shard) ? 1 : 0
         break
       default:
         throw corruption(`unknown request ${request.kind}`)
     }
     this.#beginAnswer(RESPONSE.done, request, result ?? shard.sequence)
+    this.#respond(request)
+  }
+
+  #rehearse(view: ShardView, request: Request, reader: ByteReader): void {
+    try {
+      // Its answer tells no row, so it need not wait for a commit.
+      rehearse(view, reader, this.#beginAnswer(RESPONSE.answer, request, 0))
+    } finally {
+      view.release()
+    }
     this.#respond(request)
   }
 
@@ -336,7 +350,7 @@ export class ShardLoop {
 
   // -------------------------------------------------------------- parked requests
 
-  #sendFetch({ id, table, offset, length, isDamaged }: Fetch, shard: number): void {
+  #sendFetch({ id, shard, table, offset, length, isDamaged }: Fetch<ParkedRequest>): void {
     beginRecord(this.#out, RESPONSE.fetch, shard, 0)
       .varint(id)
       .u8(isDamaged ? 1 : 0)
@@ -348,21 +362,12 @@ export class ShardLoop {
 
   #onFetched(reader: ByteReader): void {
     const id = reader.varint()
-    if (reader.u8() === 0) {
-      reader.u8()
-      const error = getError(reader)
-      for (const request of this.#parked.failed(id)) {
-        this.#refuse(request, error)
-        this.#goOn(request)
-      }
-      return
-    }
-    for (const request of this.#parked.arrived(id, this.#posted.takeFetched(id))) {
-      if (this.#runAgain(request)) this.#goOn(request)
-    }
+    const result = getAnswer(reader, of => of.raw(of.remaining))
+    const isMemory = result instanceof Uint8Array && result.length === 0
+    this.#parked.onFetched(id, isMemory ? this.#posted.takeFetched(id) : result)
   }
 
-  #runAgain(request: ParkedRequest): boolean {
+  #runAgain(request: ParkedRequest, carried: Carried | undefined): boolean {
     const { kind, shard, caller, bytes, generation } = request
     const isMainsWrite = kind === REQUEST.write && caller === undefined
     if (isMainsWrite && generation !== this.#shardOf(shard).generation) {
@@ -370,23 +375,6 @@ export class ShardLoop {
       this.#refuse(request, new MetastoreError('UNAVAILABLE', message))
       return true
     }
-    return this.#run(request, new ByteReader(bytes, 'request'), request)
-  }
-
-  /** After a parked write has ended: runs the requests behind it, up to the next parked write. */
-  #goOn({ kind, shard }: ParkedRequest): void {
-    const heldBack = this.#heldBack.get(shard)
-    if (kind !== REQUEST.write || heldBack === undefined) return
-    for (let next = heldBack.shift(); next !== undefined; next = heldBack.shift()) {
-      if (!this.#runAgain(next) && next.kind === REQUEST.write) return
-    }
-    this.#heldBack.delete(shard)
-  }
-
-  /** Copies a request that has to wait out of the ring. */
-  #copyOf(request: Request, reader: ByteReader): ParkedRequest {
-    const bytes = reader.bytes.slice(reader.position, reader.end)
-    const { generation } = this.#shardOf(request.shard)
-    return { ...request, generation, bytes, view: undefined, carried: new Carried(), misses: 0 }
+    return this.#run(request, new ByteReader(bytes, 'request'), request, carried)
   }
 }

@@ -136,9 +136,9 @@ function withRecordByte(record: 'header' | 'entry', at: number, byte: number) {
 
 describe('cluster.json', () => {
   const changes: [(text: string) => string, object][] = [
-    [text => text.replace('"version":1', '"version":1,"dataFormat":3'), newer(3, 2)],
+    [text => text.replace('"dataFormat":3', '"dataFormat":4'), newer(4, 3)],
     [text => text.replace('"version":1', '"version":2'), newer(2, 1)],
-    [() => '{"dataFormat": 14, and no JSON any more', newer(14, 2)],
+    [() => '{"dataFormat": 14, and no JSON any more', newer(14, 3)],
   ]
 
   test('is refused before its checksum is checked, and before any file is written', async () => {
@@ -193,7 +193,7 @@ test('a partial restore and a read replica leave nothing out', async () => {
     [/committed$/, nextJson, newer(2, 1)],
     [/manifest.\d+-\d+$/, nextObject, newer(3, 2)],
     [/tail.\d+-\d+-\d+$/, nextObject, newer(2, 1)],
-    [/^bucket.*\.sst$/, nextTable, newer(6, 5)],
+    [/^bucket.*\.sst$/, nextTable, newer(7, 6)],
   ]
   for (const [pattern, change, refusal] of changes) {
     const undo = await stored.change(pattern, change)

@@ -75,7 +75,10 @@ test('the next format waits for every member and read replica, then keeps this r
   const metrics = await cluster.node(1).metrics()
   assert.match(metrics, /^waymark_build_info\{version="99\.0\.0"\} 1$/m)
   assert.match(metrics, new RegExp(`^waymark_data_format ${NEXT}$`, 'm'))
-  const refusal = { code: 'NEWER_FORMAT', message: /data format 3 is newer than 2/ }
+  const refusal = {
+    code: 'NEWER_FORMAT',
+    message: new RegExp(`data format ${NEXT} is newer than ${DATA_FORMAT_MAX}`),
+  }
   const files = (): Promise<unknown> =>
     Promise.all(['node-3', 'bucket/cluster'].map(name => filesIn(join(cluster.directory, name))))
   const before = await files()

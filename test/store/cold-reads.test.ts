@@ -183,7 +183,7 @@ test('a parked read blocks neither reads nor writes, and sees what was there whe
   assert.equal(Buffer.compare((await cold) ?? new Uint8Array(0), bytesOf(7)), 0)
 })
 
-test('a parked write holds back its own shard in order, and other shards not at all', async () => {
+test('a parked write holds back its own partition in order, and other shards not at all', async () => {
   const options = { shards: 2, workers: 1, readPath: 'worker' as const }
   await using fixture = await Fixture.open(options)
   const { store, bucket } = fixture

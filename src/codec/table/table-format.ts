@@ -2,7 +2,14 @@
  * Constants of the table format that its writer and its reader share (docs/formats.md). They
  * describe bytes on disk: whoever changes one raises the version.
  */
-export const TABLE_VERSION = 5
+export const TABLE_VERSION = 6
+/** Has its index in one piece. It is written while a member may be of data format 2. */
+export const TABLE_VERSION_OLDEST = 5
+export type TableVersion = typeof TABLE_VERSION | typeof TABLE_VERSION_OLDEST
+
+export function tableVersionOf(dataFormat: number): TableVersion {
+  return dataFormat >= 3 ? TABLE_VERSION : TABLE_VERSION_OLDEST
+}
 
 /** The last bytes of every table: 'WMSORTED'. */
 export const TABLE_MAGIC: Uint8Array = Uint8Array.of(87, 77, 83, 79, 82, 84, 69, 68)

@@ -1,6 +1,6 @@
 /**
- * Decodes the parts of a table (docs/formats.md): index, filters and timestamp bounds all at
- * once, blocks one by one. Does no I/O itself: the bytes come from a TableSource.
+ * Decodes the parts of a table (docs/formats.md): index, filters and timestamp bounds all at once
+ * or only their top, and blocks one by one. Does no I/O itself: the bytes come from a TableSource.
  */
 import { ByteReader, equalBytes, getU32 } from '../bytes.ts'
 import { verified } from '../checksum.ts'
@@ -12,15 +12,21 @@ import {
   unknownVersion,
 } from '../errors.ts'
 import { lz4Decompress } from '../lz4.ts'
+import { wholeBlock } from './block-cursor.ts'
 import { BloomFilter } from './bloom-filter.ts'
+import { ExtentStarts } from './extent-starts.ts'
+import { IndexPage } from './index-page.ts'
 import {
   BLOCK_COMPRESSION,
+  BLOCK_TRAILER_BYTES,
   FOOTER_BYTES,
   TABLE_BYTES_MAX,
   TABLE_MAGIC,
   TABLE_VERSION,
+  TABLE_VERSION_OLDEST,
 } from './table-format.ts'
-import { TableIndex } from './table-index.ts'
+import { TableIndex, TableIndexBuilder } from './table-index.ts'
+import { decodePageLayout, type PageLayout } from './table-top.ts'
 import { decodeTimestampBounds } from './timestamp-bounds.ts'
 
 /** Where the bytes of a table come from. Errors that it throws pass through unchanged. */
@@ -30,20 +36,36 @@ export interface TableSource {
   read(offset: number, length: number): Uint8Array
 }
 
-/** All of a table but its blocks. */
+/** All of a table but its blocks; or, with `pages`, only its top. */
 export interface TableParts {
+  /** Of the blocks; with `pages`, of the pages. */
   readonly index: TableIndex
-  readonly keyFilter: BloomFilter
-  readonly prefixFilter: BloomFilter
-  /** Two numbers for each block: its least and its greatest timestamp. */
+  /** Two numbers for each entry of the index: its least and its greatest timestamp. */
   readonly timestamps: Float64Array
+  /** It says nothing about extents. Undefined with `pages`. */
+  readonly keyFilter: BloomFilter | undefined
+  readonly prefixFilter: BloomFilter
+  readonly extentStarts: ExtentStarts
+  readonly pages?: PageLayout
 }
 
 /** In the footer, behind the sizes of the four sections. */
 const VERSION_AT = 16
 
-/** @throws CORRUPTION naming the file and the offset of the damaged part; NEWER_FORMAT */
+/**
+ * Reads only ranges that reach to the end of the file.
+ * @throws CORRUPTION naming the file and the offset of the damaged part; NEWER_FORMAT
+ */
 export function readTable(source: TableSource, file: string): TableParts {
+  const top = readTop(source, file)
+  if (top.pages === undefined) return top
+  const { pages } = top
+  const bytes = readExactly(source, file, pages.dataBytes)
+  return located({ file, offset: pages.dataBytes }, () => joinPages(top, pages, bytes, file))
+}
+
+/** As readTable(), but leaves out the pages and the key filter, if the table's version can. */
+export function readTop(source: TableSource, file: string): TableParts {
   const { sizeBytes } = source
   if (!(sizeBytes >= FOOTER_BYTES && sizeBytes <= TABLE_BYTES_MAX)) {
     throw corruption(`${file}: a table cannot have ${sizeBytes} bytes`, { file, offset: 0 })
@@ -68,7 +90,7 @@ export function sectionsOffset(end: Uint8Array, fileBytes: number, file: string)
     }
     // A greater version may be damage: decodeEnd() judges it, after the checksum.
     const version = getU32(footer, VERSION_AT)
-    if (version < TABLE_VERSION) throw unknownVersion('table', version, TABLE_VERSION)
+    if (version < TABLE_VERSION_OLDEST) throw unknownVersion('table', version, TABLE_VERSION)
     let sectionsBytes = 0
     for (let at = 0; at < VERSION_AT; at += 4) sectionsBytes += getU32(footer, at)
     if (sectionsBytes > footerOffset) throw corruption(`sections of ${sectionsBytes} bytes`)
@@ -79,21 +101,64 @@ export function sectionsOffset(end: Uint8Array, fileBytes: number, file: string)
 /** @param end sections and footer, which begin at `offset` in the file */
 function decodeEnd(end: Uint8Array, offset: number): TableParts {
   const version = getU32(end, end.length - FOOTER_BYTES + VERSION_AT)
-  const unknown = version === TABLE_VERSION ? '' : `, whose version ${version} is not known,`
+  const isKnown = version === TABLE_VERSION || version === TABLE_VERSION_OLDEST
+  const unknown = isKnown ? '' : `, whose version ${version} is not known,`
   const bytes = verified(end.subarray(0, -TABLE_MAGIC.length), `the end of the table${unknown}`)
-  if (version !== TABLE_VERSION) throw unknownVersion('table', version, TABLE_VERSION)
+  if (!isKnown) throw unknownVersion('table', version, TABLE_VERSION)
   const sections = new ByteReader(bytes, 'the sections')
   const sizes = new ByteReader(bytes, 'the footer', end.length - FOOTER_BYTES)
-  const index = TableIndex.decode(sections.raw(sizes.u32()))
-  if (index.dataBytes !== offset) {
-    throw corruption(`the index ends at ${index.dataBytes}, the blocks end at ${offset}`)
+  const section = (): Uint8Array => sections.raw(sizes.u32())
+  const index = TableIndex.decode(section())
+  if (version === TABLE_VERSION) {
+    const pages = decodePageLayout(section(), index, offset)
+    const prefixFilter = new BloomFilter(section().slice())
+    const extentStarts = new ExtentStarts(section().slice())
+    const { timestamps } = pages
+    return { index, timestamps, keyFilter: undefined, prefixFilter, extentStarts, pages }
   }
+  expectEnd(index, offset)
   return {
     index,
-    keyFilter: new BloomFilter(sections.raw(sizes.u32()).slice()),
-    prefixFilter: new BloomFilter(sections.raw(sizes.u32()).slice()),
-    timestamps: decodeTimestampBounds(sections.raw(sizes.u32()), index.blockCount),
+    keyFilter: new BloomFilter(section().slice()),
+    prefixFilter: new BloomFilter(section().slice()),
+    timestamps: decodeTimestampBounds(section(), index.blockCount),
+    extentStarts: new ExtentStarts(new Uint8Array(0)),
   }
+}
+
+function expectEnd({ dataBytes }: TableIndex, blocksEnd: number): void {
+  if (dataBytes === blocksEnd) return
+  throw corruption(`the index ends at ${dataBytes}, the blocks end at ${blocksEnd}`)
+}
+
+/** The parts of a whole table. @param bytes the file behind its blocks */
+function joinPages(
+  { index: pages, prefixFilter, extentStarts }: TableParts,
+  { dataBytes, keyFilterBytes, firstBlocks }: PageLayout,
+  bytes: Uint8Array,
+  file: string,
+): TableParts {
+  const decode = (at: number, storedBytes: number): Uint8Array => {
+    const place = { file, offset: dataBytes + at }
+    const stored = bytes.subarray(at, at + storedBytes)
+    return decodeStoredBlock(stored, storedBytes - BLOCK_TRAILER_BYTES, place)
+  }
+  const entries = new TableIndexBuilder()
+  const timestamps = new Float64Array(2 * firstBlocks[pages.blockCount])
+  for (let number = 0; number < pages.blockCount; number++) {
+    const page = new IndexPage(wholeBlock(decode(pages.offset(number), pages.storedBytes(number))))
+    page.expectBlocks(firstBlocks[number], firstBlocks[number + 1])
+    for (let block = page.first; block < page.end; block++) {
+      const { storedBytes, rawBytes } = page.placeOf(block)
+      entries.add(page.separator(block), storedBytes >>> 0, rawBytes)
+      timestamps[2 * block] = page.leastTimestamp(block)
+      timestamps[2 * block + 1] = page.greatestTimestamp(block)
+    }
+  }
+  const index = TableIndex.decode(entries.finish())
+  expectEnd(index, dataBytes)
+  const keyFilter = new BloomFilter(decode(pages.dataBytes, keyFilterBytes))
+  return { index, timestamps, keyFilter, prefixFilter, extentStarts }
 }
 
 /** The bytes of a file from `offset` to its end. */

@@ -24,6 +24,8 @@ export class LaneCall extends Call {
   sequence = 0
   /** Whether the worker has made rows of it. */
   hasRows = false
+  /** Whether it is a write that the worker has answered without rows. */
+  isUnchanged = false
   /** Why an earlier attempt may have been applied. */
   doubt: MetastoreError | undefined
 }

@@ -7,10 +7,12 @@
  *    room there, be refused, or go on to the node that leads.
  *
  * Invariants
- *  1. Calls take effect in the order in which they were made. So the route changes only when no
- *     call is under way on the other one. A read that waits for the bucket is waited for briefly.
+ *  1. Calls take effect as if in the order in which they were made. So the route changes only when
+ *     no call is under way on the other one. A read that waits for the bucket is waited for
+ *     briefly.
  *  2. A call that was returned, or whose rows were never proposed, goes to the owner before all
- *     later ones. If a later write may have been applied by then, it fails instead.
+ *     later ones. Only calls that do not depend on it have passed it (workers/cold/call-order.ts).
+ *     But a write that the worker has answered without rows fails, if a later one may be applied.
  *  3. A write is acknowledged only if its sequence became visible in the generation that gave it.
  *  4. A write whose caller has given it up (call-limits.ts) is not sent any more.
  */
@@ -119,6 +121,7 @@ export class Lane {
     if (!call.isWrite) out.varint(call.snapshot === undefined ? 0 : call.snapshot + 1)
     out.raw(call.bytes)
     link.send(call)
+    if (!call.isWrite) call.limits?.whenEnded(() => link.cancel(shard, call))
     return true
   }
 
@@ -146,7 +149,7 @@ export class Lane {
       if (this.#route !== 0 && !this.#mayChangeRoute()) return
       this.#route = 0
       for (const call of this.#returned.splice(0).sort((a, b) => a.number - b.number)) {
-        const isTooLate = call.isWrite && call.doubt === undefined && call.number < this.#newestDone
+        const isTooLate = call.isUnchanged && call.number < this.#newestDone
         call.needsOwner = true
         if (isTooLate || call.isGivenUp) this.#settle(call, notConfirmed(this.#options.shard))
         else this.#send(call)
@@ -194,6 +197,7 @@ export class Lane {
     call.generation = reader.varint()
     call.outcome = getAnswer(reader, call.decode)
     call.hasRows = kind === RESPONSE.proposal
+    call.isUnchanged = call.isWrite && !call.hasRows
     if (call.hasRows || !call.isWrite || this.#options.isAlone) this.#answered.push(call)
     else void this.#confirm(call)
   }
@@ -229,14 +233,14 @@ export class Lane {
   }
 
   #acknowledge(call: LaneCall): void {
-    if (call.hasRows) this.#newestDone = call.number
+    if (call.hasRows) this.#newestDone = Math.max(this.#newestDone, call.number)
     this.#arrived(call)
     this.#settle(call, call.outcome)
   }
 
   /** The write was proposed, and its leader is gone. */
   #doubt(call: LaneCall): void {
-    this.#newestDone = call.number
+    this.#newestDone = Math.max(this.#newestDone, call.number)
     call.doubt = indeterminate(this.#options.rows.unavailable('this node does not lead any more'))
     if (call.isRepeatable) this.#return(call)
     else {

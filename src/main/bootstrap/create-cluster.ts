@@ -5,6 +5,7 @@ import { clusterKey } from '../../codec/bucket/bucket-layout.ts'
 import { type ClusterFile, encodeCluster, HASHING } from '../../codec/bucket/cluster-file.ts'
 import { conflict } from '../../codec/errors.ts'
 import { SOLO_NODE_ID } from '../../codec/files/node-file.ts'
+import { DATA_FORMAT_MAX } from '../../codec/versions.ts'
 import { storeName } from '../../shared/bucket/stores/store-location.ts'
 import { clock } from '../../shared/clock.ts'
 import { type CheckedOptions, SHARDS_DEFAULT } from '../options/options.ts'
@@ -25,6 +26,7 @@ export function newCluster(
     hashing: HASHING,
     shards: Array.from({ length: shards }, () => randomUUID()),
     createdAt: clock.wallMs(),
+    dataFormat: DATA_FORMAT_MAX,
   }
 }
 

@@ -55,9 +55,7 @@ export async function restoreCluster(
     throw invalidRequest(`shards is ${options.shards}; cluster ${sourceId} has ${shards.length}`)
   }
   await probeBucket(io, options)
-  // The new cluster names the source's tables, and so has their format.
-  const { dataFormat } = source.cluster
-  const wanted = { ...descendantCluster(options, shards.length), ...(dataFormat && { dataFormat }) }
+  const wanted = descendantCluster(options, shards.length)
   const { found, cluster, groups } = await retrying(io, async () => {
     const found = await findStates(source, request)
     const cluster = await beginCluster(dataDir, io, wanted)

@@ -6,7 +6,13 @@ import { RowBatchReader } from '../../codec/row-batch.ts'
 import { BlockCursor, wholeBlock } from '../../codec/table/block-cursor.ts'
 import { FOOTER_BYTES } from '../../codec/table/table-format.ts'
 import type { TableIndex } from '../../codec/table/table-index.ts'
-import { decodeStoredBlock, readTable, sectionsOffset } from '../../codec/table/table-reader.ts'
+import {
+  decodeStoredBlock,
+  readTable,
+  readTop,
+  sectionsOffset,
+  type TableSource,
+} from '../../codec/table/table-reader.ts'
 import type { IoRunner } from '../threads/io-pool.ts'
 
 /** A table is read in pieces of this size. */
@@ -78,9 +84,13 @@ export async function* tableRows(file: StoredFile): AsyncGenerator<Row> {
 async function readIndex({ name, sizeBytes, read }: StoredFile): Promise<TableIndex> {
   if (sizeBytes < FOOTER_BYTES) throw corruption(`${name} is too short for a table`, { file: name })
   const start = sectionsOffset(await read(sizeBytes - FOOTER_BYTES, FOOTER_BYTES), sizeBytes, name)
-  const end = await read(start, sizeBytes - start)
-  // readTable() asks only for ranges that reach to the end of the file.
-  return readTable({ sizeBytes, read: offset => end.subarray(offset - start) }, name).index
+  // The readers ask only for ranges that reach to the end of the file.
+  const endFrom = async (from: number): Promise<TableSource> => {
+    const end = await read(from, sizeBytes - from)
+    return { sizeBytes, read: offset => end.subarray(offset - from) }
+  }
+  const { index, pages } = readTop(await endFrom(start), name)
+  return pages === undefined ? index : readTable(await endFrom(pages.dataBytes), name).index
 }
 
 /** The rows of batches, in the order in which they were written. @throws CORRUPTION */

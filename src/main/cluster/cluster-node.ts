@@ -44,7 +44,7 @@ export interface ClusterNodeOptions {
   readonly clusterFile: ClusterFile
   readonly dataDir: Pick<DataDir, 'path' | 'cacheDirectory'>
   readonly disk: DiskLog
-  readonly storage: Pick<StorageOptions, 'io' | 'tables' | 'claim'>
+  readonly storage: Pick<StorageOptions, 'io' | 'tables' | 'claim' | 'dataFormat'>
   /** Replaces sockets and members.json in a simulation. */
   readonly world?: {
     readonly listen: (handlers: TransportHandlers) => PeerTransport

@@ -78,7 +78,7 @@ export class ClusterShard {
     limits?.expectGoing()
     const members = this.#members
     return members === undefined || sequence !== undefined
-      ? this.local.reads.read(name, args, sequence)
+      ? this.local.reads.read(name, args, sequence, limits)
       : this.#readInCluster(members, name, args, consistency, limits)
   }
 
@@ -93,7 +93,7 @@ export class ClusterShard {
     const isHere = isStale
       ? members.hasReplica(this.number)
       : consistency === 'linearizable' && (await members.reads.isConfirmedHere(this.number))
-    if (isHere) return this.local.reads.read(name, args)
+    if (isHere) return this.local.reads.read(name, args, undefined, limits)
     const encode = (): Uint8Array => {
       const out = new ByteWriter(256).u8(CONSISTENCIES.indexOf(consistency))
       putRead(out, name, args)
@@ -108,7 +108,7 @@ export class ClusterShard {
       async () => {
         const { returned } = client
         if (consistency === 'linearizable') await members.reads.confirmed(this.number)
-        const read = this.local.reads.read(name, args)
+        const read = this.local.reads.read(name, args, undefined, limits)
         await read.catch(() => {})
         // If a write came back, this node has lost leadership, and the read may lack that write.
         if (client.returned !== returned) throw notLeading(this.number)

@@ -8,6 +8,7 @@ import { isCorruption, MetastoreError } from '../../codec/errors.ts'
 import { format1Key } from '../../codec/files/format-1.ts'
 import { xxh64 } from '../../codec/hash.ts'
 import { ROW_TYPE } from '../../codec/keys.ts'
+import { TABLE_VERSION_OLDEST } from '../../codec/table/table-format.ts'
 import { TableOutput } from '../../shared/tables/table-output.ts'
 import { namesBelow, readManifest } from '../bootstrap/restore-source.ts'
 import { bucketFile } from '../bootstrap/stored-rows.ts'
@@ -75,7 +76,14 @@ export class TableCopies {
     const old = await openOld(from, table)
     const sizes = await findObjects(from, old, table, companions)
     const { shard, epoch, id, level, sizeBytes } = table
-    const naming = { shard, epoch, firstTableId: id, lastTableId: id, compression: 'lz4' } as const
+    const naming = {
+      shard,
+      epoch,
+      firstTableId: id,
+      lastTableId: id,
+      compression: 'lz4',
+      tableVersion: TABLE_VERSION_OLDEST,
+    } as const
     const output = new TableOutput(naming, level, GROWTH * sizeBytes)
     let keyView: DataView | undefined
     for await (const rows of old.blocks()) {

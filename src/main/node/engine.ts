@@ -32,6 +32,7 @@ interface EngineParts extends InstanceParts<NodeWorld> {
   readonly claim: Pick<NodeClaim, 'settle' | 'release'>
   readonly disk: DiskLog
   readonly clusterNode: ClusterNode
+  readonly dataFormat: DataFormat
   /** When open() began to recover, by the monotonic clock. */
   readonly begunAt: number
 }
@@ -82,16 +83,23 @@ export class Engine extends Instance<NodeWorld> {
     onAbort(() => disk.close())
     const { shards, tables } = threads
     await tables.cache.load()
-    const storage = { io, tables, claim }
+    const dataFormat = new DataFormat({
+      io,
+      cluster: clusterFile,
+      dataDir: dataDir.path,
+      members: () => clusterNode.memberStatus().map(({ nodeId }) => nodeId),
+      logger,
+    })
+    const storage = { io, tables, claim, dataFormat: () => dataFormat.current }
     const node = { nodeOptions: options, clusterFile, shards, disk, dataDir, storage, onFailure }
-    const clusterNode = await ClusterNode.open({ ...node, ...world.network })
-    return new Engine({ ...parts, claim, disk, clusterNode, begunAt })
+    const clusterNode: ClusterNode = await ClusterNode.open({ ...node, ...world.network })
+    return new Engine({ ...parts, claim, disk, clusterNode, dataFormat, begunAt })
   }
 
   private constructor(parts: EngineParts) {
     super('metastore', parts)
     const { clusterNode, options } = parts
-    const { io, cluster, dataDir } = parts.world
+    const { io, cluster } = parts.world
     this.#parts = parts
     this.disk = parts.disk
     this.clusterNode = clusterNode
@@ -99,13 +107,7 @@ export class Engine extends Instance<NodeWorld> {
     this.shards = this.threads.shards
     const waits = options.overload === 'wait'
     this.clusterShards = this.shards.map(one => new ClusterShard(one, clusterNode.members, waits))
-    this.dataFormat = new DataFormat({
-      io,
-      cluster,
-      dataDir: dataDir.path,
-      members: () => clusterNode.memberStatus().map(({ nodeId }) => nodeId),
-      logger: options.logger,
-    })
+    this.dataFormat = parts.dataFormat
     this.checkpoints = new Checkpoints({
       io,
       cluster,

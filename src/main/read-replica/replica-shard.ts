@@ -30,14 +30,14 @@ export class ReplicaShard implements ApiShard {
   ): Promise<ResultOf<N>> {
     limits?.expectGoing()
     try {
-      return await this.local.reads.read(name, args, sequence)
+      return await this.local.reads.read(name, args, sequence, limits)
     } catch (error) {
       if (!isAboutTable(error)) throw error
     }
     // When it fails, the second read says what is missing.
     await this.#refresh().catch(() => {})
     limits?.expectGoing()
-    return await this.local.reads.read(name, args, sequence)
+    return await this.local.reads.read(name, args, sequence, limits)
   }
 
   findExtent(place: ExtentsPlace, offset: number): ExtentLocation | undefined {

@@ -119,6 +119,10 @@ export class Replica implements GroupOwner, ShardOwner {
     return this.node.isAlone(number) ? undefined : this.node.readIndex(number)
   }
 
+  get hasPeers(): boolean {
+    return !this.node.isAlone(this.#shard.number)
+  }
+
   onLostRows(): void {
     this.#rebuild('this node does not lead any more')
   }

@@ -10,10 +10,10 @@ import {
   BlockCacheReader,
   type BlockCacheStats,
 } from '../../shared/tables/block-cache.ts'
+import { ColdRead } from '../../shared/tables/cold-read.ts'
 import type { TableFiles } from '../../shared/tables/table-files.ts'
 import {
   type BlockSource,
-  ColdRead,
   forgetLastLookup,
   type TableHandle,
 } from '../../shared/tables/table-handle.ts'
@@ -104,7 +104,8 @@ export class CachedBlocks implements BlockSource {
       this.hasReadFiles = true
       return this.#files.block(table, memory, number)
     }
-    this.#missed = { memory, number }
+    // The place of a block in a paged table is known only during a read.
+    if (!memory.isPaged) this.#missed = { memory, number }
     throw new ColdRead(table, number, false)
   }
 

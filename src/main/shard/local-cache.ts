@@ -10,12 +10,26 @@ import type { Logger } from '../base/logger.ts'
 /** Unit of `stat().blocks`. A file with holes takes less than its size. */
 const STAT_BLOCK_BYTES = 512
 const TABLE_SUFFIX = '.sst'
+/** A range takes whole pages of the disk. */
+const PAGE_BYTES = 4096
+/**
+ * Files that serve commits leave last, as long as they take no more than this part of the cache.
+ */
+const FAVOURED_SHARE: number = 3 / 4
+
+interface CachedFile {
+  sizeBytes: number
+  /** A bit for each page that a range has filled. */
+  pages?: Uint8Array
+}
 
 export interface LocalCacheOptions {
   directory: string
   bytesMax: number
   /** Whether a file was read since the last call for it. */
   takeUsed: (name: string) => boolean
+  /** Whether commits may need the file. */
+  isFavoured?: (name: string) => boolean
   /** A file is removed: threads that have it open should close it. */
   onEvicted: (name: string) => void
   logger: Logger
@@ -23,8 +37,8 @@ export interface LocalCacheOptions {
 
 export class LocalCache {
   readonly #options: LocalCacheOptions
-  /** Bytes on the disk, by name. */
-  readonly #files = new Map<string, number>()
+  /** By name. */
+  readonly #files = new Map<string, CachedFile>()
   readonly #clock: Clock<string>
   /** Removals under way; close() waits for them. */
   readonly #removals = new Set<Promise<void>>()
@@ -47,16 +61,46 @@ export class LocalCache {
 
   /** `sizeBytes` more of a file are on the disk. */
   added(name: string, sizeBytes: number): void {
-    const known = this.#files.get(name)
-    if (known === undefined) this.#clock.add(name)
-    this.#files.set(name, (known ?? 0) + sizeBytes)
+    this.#fileOf(name).sizeBytes += sizeBytes
     this.sizeBytes += sizeBytes
     while (this.sizeBytes > this.#options.bytesMax) {
-      const evicted = this.#clock.evict(name)
-      if (evicted === undefined) return
+      // A file that is too large by itself goes too.
+      const evicted = this.#clock.evict(name, this.#firstToGo()) ?? name
+      this.#clock.remove(evicted)
       this.evictions++
       this.#drop(evicted)
     }
+  }
+
+  /**
+   * A range of a file of `fileBytes` is on the disk. Pages that it had before do not count again.
+   */
+  addedRange(name: string, fileBytes: number, offset: number, length: number): void {
+    const file = this.#fileOf(name)
+    file.pages ??= new Uint8Array(Math.ceil(fileBytes / PAGE_BYTES / 8))
+    let newPages = 0
+    for (let page = Math.floor(offset / PAGE_BYTES); page * PAGE_BYTES < offset + length; page++) {
+      const bit = 1 << (page & 7)
+      if ((file.pages[page >>> 3] & bit) === 0) newPages++
+      file.pages[page >>> 3] |= bit
+    }
+    this.added(name, Math.max(0, Math.min(newPages * PAGE_BYTES, fileBytes - file.sizeBytes)))
+  }
+
+  #fileOf(name: string): CachedFile {
+    const file = this.#files.get(name) ?? { sizeBytes: 0 }
+    if (!this.#files.has(name)) this.#clock.add(name)
+    this.#files.set(name, file)
+    return file
+  }
+
+  #firstToGo(): ((name: string) => boolean) | undefined {
+    const { isFavoured, bytesMax } = this.#options
+    if (isFavoured === undefined) return undefined
+    let favouredBytes = 0
+    for (const [name, file] of this.#files) if (isFavoured(name)) favouredBytes += file.sizeBytes
+    const areTooMany = favouredBytes > bytesMax * FAVOURED_SHARE
+    return name => isFavoured(name) === areTooMany
   }
 
   /** No installed manifest names the table any more. */
@@ -73,7 +117,7 @@ export class LocalCache {
 
   #drop(name: string): void {
     const { directory, logger, onEvicted } = this.#options
-    this.sizeBytes -= this.#files.get(name) ?? 0
+    this.sizeBytes -= this.#files.get(name)?.sizeBytes ?? 0
     this.#files.delete(name)
     onEvicted(name)
     const removal: Promise<void> = removeFile(join(directory, name))
@@ -129,15 +173,22 @@ export class Clock<T> {
     this.#items = this.#items.filter(other => other !== item)
   }
 
-  /** Takes out the item that is to go; undefined when `newest`, which stays, is the only one. */
-  evict(newest: T): T | undefined {
-    if (this.#items.length < 2) return undefined
-    for (let passed = 0; ; passed++) {
-      const item = this.#items.shift() as T
-      // After a full round everything was used; then the first one goes.
-      const isSpared = passed <= this.#items.length && this.#takeUsed(item)
-      if (item !== newest && !isSpared) return item
-      this.#items.push(item)
-    }
+  /**
+   * Takes out the item that is to go; undefined when `newest`, which stays, is the only one.
+   * @param goesFirst other items stay while there is such a one
+   */
+  evict(newest: T, goesFirst?: (item: T) => boolean): T | undefined {
+    const others = this.#items.filter(item => item !== newest)
+    const first = goesFirst === undefined ? [] : others.filter(goesFirst)
+    const candidates = first.length > 0 ? first : others
+    // When all were used, the first one goes.
+    const at = Math.max(
+      0,
+      candidates.findIndex(item => !this.#takeUsed(item)),
+    )
+    const passed = new Set(candidates.slice(0, at + 1))
+    const evicted = candidates.at(at)
+    this.#items = [...this.#items.filter(item => !passed.has(item)), ...candidates.slice(0, at)]
+    return evicted
   }
 }

@@ -16,6 +16,8 @@ import type { ByteReader, ByteWriter } from '../../codec/bytes.ts'
 import { MetastoreError } from '../../codec/errors.ts'
 import { REQUEST } from '../../shared/threads/messages.ts'
 import { OpenTables } from '../../shared/view/open-tables.ts'
+import type { Logger } from '../base/logger.ts'
+import type { CallLimits } from '../threads/call-limits.ts'
 import { Call } from '../threads/calls.ts'
 import type { WorkerLink } from '../threads/worker-link.ts'
 import { Acknowledgements } from './acknowledgements.ts'
@@ -28,6 +30,7 @@ import { Progress } from './progress.ts'
 import { ShardReads } from './reads.ts'
 import type { ReadCounts, ReadsHere, ShardRows } from './reads-here.ts'
 import { RecordWatches } from './record-watches.ts'
+import { Rehearsal } from './rehearsal.ts'
 import type { ShardSharing } from './shard-sharing.ts'
 import type { ShardOwner, ShardState } from './shard-state.ts'
 import { type LiveSnapshot, lostSnapshot, SnapshotRegistry } from './snapshot-registry.ts'
@@ -48,6 +51,7 @@ export interface LocalShardOptions {
   readCounts: ReadCounts
   /** Shared by all shards; see Commit. */
   due: Set<Commit>
+  logger: Logger
 }
 
 export class LocalShard implements ShardState, ShardRows {
@@ -83,6 +87,7 @@ export class LocalShard implements ShardState, ShardRows {
   #rebuilt: () => void = nothing
   readonly #tables: TableStore
   readonly #blocks: CachedBlocks
+  readonly #rehearsal: Rehearsal
 
   constructor(options: LocalShardOptions) {
     const { number, link, blocks } = options
@@ -95,6 +100,7 @@ export class LocalShard implements ShardState, ShardRows {
     this.commit = new Commit(this, options.due)
     this.reads = new ShardReads(this, blocks, options.readsHere, options.readCounts)
     this.here = this.reads.here
+    this.#rehearsal = new Rehearsal(this, options.logger)
   }
 
   /** Before the first write. A read replica's shard has no owner. */
@@ -151,11 +157,15 @@ export class LocalShard implements ShardState, ShardRows {
     return isEmpty && underWay.count === 0 && !this.batches.hasUncommitted && isQuiet
   }
 
-  /** Sends the worker a request that is no write. Resolves with its answer. */
+  /**
+   * Sends the worker a request that is no write. Resolves with its answer.
+   * @param limits of a read: when they end it, the worker fetches nothing more for it
+   */
   request<T>(
     kind: number,
     encode: (out: ByteWriter) => void,
     decode: (reader: ByteReader) => T,
+    limits?: CallLimits,
   ): Promise<T> {
     return new Promise((resolve, reject) => {
       this.expectAlive()
@@ -163,6 +173,7 @@ export class LocalShard implements ShardState, ShardRows {
       call.generation = this.generation
       encode(this.link.begin(kind, this.number, call))
       this.link.send(call)
+      limits?.whenEnded(() => this.link.cancel(this.number, call))
     })
   }
 
@@ -207,6 +218,7 @@ export class LocalShard implements ShardState, ShardRows {
     this.progress.fail(error)
     this.watches.end(error)
     this.memtables.close()
+    this.#rehearsal.close()
     this.#endRebuilding()
     // Waiting writes now find the failure, and are rejected.
     this.tenure?.waiting.goOn()
@@ -339,6 +351,7 @@ export class LocalShard implements ShardState, ShardRows {
     this.makeVisible(manifest.lastSequence)
     // Files go after the new view is out: an attached thread that misses one then tries again.
     if (before !== null) this.#tables.removeGone(before, manifest)
+    if (!isOwn && this.#owner?.hasPeers) this.#rehearsal.plan()
     this.#pace()
   }
 

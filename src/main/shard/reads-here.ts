@@ -22,8 +22,9 @@ import {
   type ResultOf,
   runRead,
 } from '../../shared/reads/index.ts'
+import { ColdRead } from '../../shared/tables/cold-read.ts'
 import { FOUND, NOT_HERE, OffsetLookup, UNCLEAR } from '../../shared/tables/offset-lookup.ts'
-import { ColdRead, type TableHandle } from '../../shared/tables/table-handle.ts'
+import type { TableHandle } from '../../shared/tables/table-handle.ts'
 import {
   extentInMemtables,
   extentInTables,
@@ -38,7 +39,7 @@ import type { WritesUnderWay } from './writes-under-way.ts'
 /** Reads of many rows by callers that are in no hurry: never on this thread. */
 const IN_BACKGROUND: ReadonlySet<ReadName> = new Set([
   ...(['scanCollectable', 'getObjectStates', 'validatePage', 'scanPartitions'] as const),
-  'scanObjects',
+  ...(['scanObjects', 'walkDirt', 'walkSmallRuns'] as const),
 ])
 /** Reads of a row or two: for those, blocks that the cache lacks are read from local files. */
 const LOOKUPS: ReadonlySet<ReadName> = new Set(['findByOffset', 'getRecord'])

@@ -14,6 +14,7 @@ import {
   type ResultOf,
 } from '../../shared/reads/index.ts'
 import { getAnswer, REQUEST } from '../../shared/threads/messages.ts'
+import type { CallLimits } from '../threads/call-limits.ts'
 import type { Call } from '../threads/calls.ts'
 import type { CachedBlocks } from './cached-blocks.ts'
 import { notLeading } from './not-leading.ts'
@@ -50,6 +51,7 @@ export class ShardReads {
     name: N,
     args: ArgumentsOf<N>,
     sequence?: number,
+    limits?: CallLimits,
   ): Promise<ResultOf<N>> {
     const shard = this.#shard
     let hasWaited = sequence !== undefined
@@ -74,9 +76,10 @@ export class ShardReads {
         continue
       }
       shard.expectSnapshot(sequence)
+      limits?.expectGoing()
       const { generation } = shard
       try {
-        return await this.#readOnWorker(name, args, sequence)
+        return await this.#readOnWorker(name, args, sequence, limits)
       } catch (error) {
         // The worker has begun anew meanwhile: its answer is void.
         if (generation === shard.generation || shard.failure !== undefined) throw error
@@ -110,11 +113,13 @@ export class ShardReads {
     name: N,
     args: ArgumentsOf<N>,
     sequence: number | undefined,
+    limits?: CallLimits,
   ): Promise<ResultOf<N>> {
     return this.#sendToWorker(
       sequence,
       out => putRead(out, name, args),
       reader => decodeRead(name, reader),
+      limits,
     )
   }
 
@@ -130,6 +135,7 @@ export class ShardReads {
     sequence: number | undefined,
     encode: (out: ByteWriter) => void,
     decode: (reader: ByteReader) => T,
+    limits?: CallLimits,
   ): Promise<T> {
     const { snapshots } = this.#shard
     // The request may wait behind others: until it is answered a snapshot keeps what it is to see.
@@ -140,7 +146,7 @@ export class ShardReads {
     try {
       this.#shard.link.admit()
       const ask = (out: ByteWriter): void => encode(out.varint(at === undefined ? 0 : at + 1))
-      const result = await this.#shard.request(REQUEST.read, ask, decode)
+      const result = await this.#shard.request(REQUEST.read, ask, decode, limits)
       this.here.counts.worker++
       onWorkerRead?.((clock.monotonicMs() - askedAt) / 1000)
       return result

@@ -2,6 +2,7 @@
 import type { ByteReader, ByteWriter } from '../../codec/bytes.ts'
 import type { MetastoreError } from '../../codec/errors.ts'
 import type { OpenTables } from '../../shared/view/open-tables.ts'
+import type { CallLimits } from '../threads/call-limits.ts'
 import type { WorkerLink } from '../threads/worker-link.ts'
 import type { Acknowledgements } from './acknowledgements.ts'
 import type { ShardBatches } from './batches.ts'
@@ -24,6 +25,8 @@ export interface ShardOwner {
    * lead.
    */
   confirmLeading(): Promise<number> | undefined
+  /** Whether the shard's group has other members. */
+  readonly hasPeers: boolean
   /** The worker has rows that will never be committed. */
   onLostRows(): void
   /** Committed row batches that reads on this node do not see yet, oldest first. */
@@ -51,5 +54,10 @@ export interface ShardState {
   expectSnapshot(sequence: number | undefined): void
   unavailable(why: string): MetastoreError
   makeVisible(sequence: number): void
-  request<T>(kind: number, put: (out: ByteWriter) => void, get: (of: ByteReader) => T): Promise<T>
+  request<T>(
+    kind: number,
+    put: (out: ByteWriter) => void,
+    get: (of: ByteReader) => T,
+    limits?: CallLimits,
+  ): Promise<T>
 }

@@ -12,7 +12,7 @@ import { TableFiles } from '../../shared/tables/table-files.ts'
 import { Doorbell } from '../../shared/threads/doorbell.ts'
 import { getError, RESPONSE } from '../../shared/threads/messages.ts'
 import type { CheckedOptions } from '../options/options.ts'
-import type { IoRunner } from '../threads/io-pool.ts'
+import { type IoRunner, tasksAtOnce } from '../threads/io-pool.ts'
 import { WorkerLink } from '../threads/worker-link.ts'
 import { type StartWorker, startWorkerThread } from '../threads/worker-thread.ts'
 import { CachedBlocks } from './cached-blocks.ts'
@@ -84,9 +84,10 @@ export class ShardThreads {
       const files = new TableFiles(cacheDirectory)
       return new CachedBlocks(new BlockCacheReader(cache), files, this.tables)
     })
+    const fetchesMax = tasksAtOnce(options.options.objectStore, options.options.ioThreads.max)
     this.#links = caches.map((blockCache, worker) => {
       const shards = numbered.filter(({ shard }) => shard % workers === worker)
-      const sizes = { memtableBytesMax, cacheDirectory, blockCache }
+      const sizes = { memtableBytesMax, cacheDirectory, blockCache, fetchesMax }
       return new WorkerLink({ worker, shards, doorbells, ...sizes })
     })
     const memtableMemory = new MemtableMemory(io, memtableBytesMax)
@@ -100,6 +101,7 @@ export class ShardThreads {
           readsHere: readPath === 'auto',
           readCounts: this.readCounts,
           due: this.#due,
+          logger: options.options.logger,
         }),
     )
     for (const link of this.#links) link.start(startWorker, options.onFailure)

@@ -3,6 +3,9 @@
  * threads share, and their files in the local cache, each within a budget. When a worker's read
  * misses a part of a table, a task of the I/O pool fetches it.
  *
+ * Tables are opened whole while all of them fit into the budget. Otherwise they are opened paged,
+ * but for those whose key filters commits need (tables/table-forms.ts).
+ *
  * Invariants
  *  1. A table's memory is posted to its worker before any record that needs it: the install of a
  *     manifest that names the table, or the answer to a fetch.
@@ -11,12 +14,13 @@
  */
 import { tableKey } from '../../codec/bucket/bucket-layout.ts'
 import { getTable, type Manifest, type TableDescription } from '../../codec/bucket/manifest.ts'
-import type { ByteReader } from '../../codec/bytes.ts'
+import type { ByteReader, ByteWriter } from '../../codec/bytes.ts'
 import { MetastoreError } from '../../codec/errors.ts'
 import type { BuiltTable } from '../../shared/bucket/io-tasks.ts'
+import { needsKeyFilter, servesCommits, wholeBytesOf } from '../../shared/tables/table-forms.ts'
 import { type BlockSource, TableHandle } from '../../shared/tables/table-handle.ts'
 import { TableMemory } from '../../shared/tables/table-memory.ts'
-import { putErrorAnswer, REQUEST } from '../../shared/threads/messages.ts'
+import { putAnswer, putErrorAnswer, REQUEST } from '../../shared/threads/messages.ts'
 import { OpenTables } from '../../shared/view/open-tables.ts'
 import type { Logger } from '../base/logger.ts'
 import type { CheckedOptions } from '../options/options.ts'
@@ -24,6 +28,9 @@ import type { IoRunner } from '../threads/io-pool.ts'
 import type { WorkerLink } from '../threads/worker-link.ts'
 import { Clock, LocalCache } from './local-cache.ts'
 import type { ShardSharing } from './shard-sharing.ts'
+
+/** When not all tables fit, whole ones may take this part of the memory. */
+const WHOLE_SHARE: number = 3 / 4
 
 /** The shard that has a table, and the link to its worker. */
 export interface TableOwner {
@@ -48,6 +55,10 @@ export class TableStore {
   readonly #clock = new Clock<Entry>(({ handle }) => handle.memory?.takeUsed() ?? false)
   /** The memory of tables that were written and that no installed manifest names yet, by name. */
   readonly #fresh = new Map<string, TableMemory>()
+  /** About what all tables would take if they were whole. */
+  #wantedBytes = 0
+  /** The part of memoryBytes that whole tables have. */
+  #wholeBytes = 0
   memoryBytes = 0
   /** Bytes that reads have fetched from the bucket. */
   fetchedBytes = 0
@@ -72,6 +83,10 @@ export class TableStore {
       directory: cacheDirectory,
       bytesMax: options.cacheBytesMax,
       takeUsed: name => this.#entries.get(name)?.handle.memory?.takeFileUsed() ?? false,
+      isFavoured: name => {
+        const table = this.#entries.get(name)?.handle.description
+        return table === undefined ? this.#fresh.has(name) : servesCommits(table)
+      },
       onEvicted: name => {
         onEvicted(name)
         const entry = this.#entries.get(name)
@@ -91,6 +106,7 @@ export class TableStore {
   #handleOf(owner: TableOwner, table: TableDescription, blocks: BlockSource): TableHandle {
     const name = tableKey(table)
     const entry = this.#entries.get(name) ?? { owner, handle: new TableHandle(table, blocks) }
+    if (!this.#entries.has(name)) this.#wantedBytes += wholeBytesOf(table)
     this.#entries.set(name, entry)
     const fresh = this.#fresh.get(name)
     if (fresh !== undefined) this.#setMemory(entry, fresh)
@@ -135,7 +151,10 @@ export class TableStore {
     for (const name of before.tables.map(tableKey)) {
       const entry = this.#entries.get(name)
       if (kept.has(name)) continue
-      if (entry !== undefined) this.#dropMemory(entry)
+      if (entry !== undefined) {
+        this.#dropMemory(entry)
+        this.#wantedBytes -= wholeBytesOf(entry.handle.description)
+      }
       this.#entries.delete(name)
       this.cache.remove(name)
     }
@@ -147,12 +166,28 @@ export class TableStore {
     this.#clock.add(entry)
     this.sharing?.(entry.owner.number).viewChanged()
     this.memoryBytes += memory.sizeBytes
+    if (!memory.isPaged) this.#wholeBytes += memory.sizeBytes
     while (this.memoryBytes > this.#memoryBytesMax) {
-      const evicted = this.#clock.evict(entry)
+      const evicted = this.#clock.evict(entry, this.#firstToGo())
       if (evicted === undefined) return
       this.#dropMemory(evicted)
       forget(evicted.owner, evicted.handle.name, true)
     }
+  }
+
+  /** A whole memory that comes back paged frees the most, and is missed the least. */
+  #firstToGo(): (entry: Entry) => boolean {
+    const isWhole = ({ handle }: Entry): boolean => handle.memory?.isPaged === false
+    const isSpare = (one: Entry): boolean => isWhole(one) && !needsKeyFilter(one.handle.description)
+    for (const entry of this.#entries.values()) if (isSpare(entry)) return isSpare
+    const areTooMany = this.#wholeBytes > this.#memoryBytesMax * WHOLE_SHARE
+    return entry => isWhole(entry) === areTooMany
+  }
+
+  #opensPaged(table: TableDescription): boolean {
+    if (this.#wantedBytes <= this.#memoryBytesMax) return false
+    const fits = this.#wholeBytes + wholeBytesOf(table) <= this.#memoryBytesMax * WHOLE_SHARE
+    return !(fits && needsKeyFilter(table))
   }
 
   /** Frees the memory of all tables. Nothing is read afterwards. */
@@ -165,6 +200,7 @@ export class TableStore {
     const { handle } = entry
     if (handle.memory === undefined) return
     this.memoryBytes -= handle.memory.sizeBytes
+    if (!handle.memory.isPaged) this.#wholeBytes -= handle.memory.sizeBytes
     handle.memory = undefined
     this.#clock.remove(entry)
     this.sharing?.(entry.owner.number).viewChanged()
@@ -185,51 +221,51 @@ export class TableStore {
         'a cached table is damaged; fetched again',
       )
     }
-    const answer = (isFetched: 0 | 1, error?: unknown): void => {
-      const out = owner.link.begin(REQUEST.fetched, owner.number, undefined)
-      out.varint(fetch).u8(isFetched)
-      if (isFetched === 0) putErrorAnswer(out, asMetastoreError(error))
+    const answer = (put: (out: ByteWriter) => void): void => {
+      put(owner.link.begin(REQUEST.fetched, owner.number, undefined).varint(fetch))
       owner.link.send(undefined)
     }
-    void (length === 0 ? this.#open(table, isDamaged) : this.#fetch(table, offset, length)).then(
-      memory => {
-        owner.link.post({ fetch, memory })
-        answer(1)
+    void (length === 0 ? this.#open(table) : this.#fetch(table, offset, length)).then(
+      result => {
+        const isBytes = result instanceof Uint8Array
+        if (!isBytes) owner.link.post({ fetch, memory: result })
+        answer(out => putAnswer(out, () => isBytes && out.raw(result)))
       },
-      error => answer(0, error),
+      error => answer(out => putErrorAnswer(out, asMetastoreError(error))),
     )
   }
 
-  async #open(table: TableDescription, isDamaged: boolean): Promise<SharedArrayBuffer> {
-    const cacheDirectory = this.#cacheDirectory
+  async #open(table: TableDescription): Promise<SharedArrayBuffer> {
     const name = tableKey(table)
     const known = this.#entries.get(name)?.handle.memory
     // All threads must share one memory: it says where the block cache has the table's blocks.
-    if (known !== undefined && !isDamaged) return known.memory
-    const opened = await this.#io.run({ type: 'openTable', table, cacheDirectory })
+    if (known !== undefined) return known.memory
+    const [cacheDirectory, isPaged] = [this.#cacheDirectory, this.#opensPaged(table)]
+    const opened = await this.#io.run({ type: 'openTable', table, cacheDirectory, isPaged })
+    const { memory, fetchedBytes, cachedBytes } = opened
+    this.fetchedBytes += fetchedBytes
+    if (cachedBytes > 0) this.#cached(table, table.sizeBytes - cachedBytes, cachedBytes)
     const entry = this.#entries.get(name)
-    const meanwhile = entry?.handle.memory
-    if (meanwhile !== undefined && !isDamaged) return meanwhile.memory
-    if (opened.fetchedBytes > 0) this.#cached(name, opened.fetchedBytes)
     // If no installed manifest names the table any more, only the worker keeps its memory.
-    if (entry !== undefined) this.#setMemory(entry, new TableMemory(opened.memory, name))
-    return opened.memory
+    if (entry === undefined) return memory
+    if (entry.handle.memory !== undefined) return entry.handle.memory.memory
+    this.#setMemory(entry, new TableMemory(memory, name))
+    return memory
   }
 
-  async #fetch(
-    table: TableDescription,
-    offset: number,
-    length: number,
-  ): Promise<SharedArrayBuffer> {
+  async #fetch(table: TableDescription, offset: number, length: number): Promise<Uint8Array> {
     const cacheDirectory = this.#cacheDirectory
     const bytes = await this.#io.run({ type: 'fetchBlocks', table, offset, length, cacheDirectory })
-    this.#cached(tableKey(table), length)
+    this.fetchedBytes += length
+    this.#cached(table, offset, length)
     return bytes
   }
 
-  #cached(name: string, sizeBytes: number): void {
-    this.fetchedBytes += sizeBytes
-    this.cache.added(name, sizeBytes)
+  #cached(table: TableDescription, offset: number, length: number): void {
+    const name = tableKey(table)
+    this.cache.addedRange(name, table.sizeBytes, offset, length)
+    // A read that began before a compaction may still fetch from the tables that it replaced.
+    if (!this.#entries.has(name) && !this.#fresh.has(name)) this.cache.remove(name)
   }
 }
 

@@ -26,6 +26,7 @@ import {
   manifestName,
 } from '../../codec/bucket/manifest.ts'
 import { conflict, MetastoreError } from '../../codec/errors.ts'
+import { tableVersionOf } from '../../codec/table/table-format.ts'
 import type { BuiltTable, TableNaming } from '../../shared/bucket/io-tasks.ts'
 import { clock } from '../../shared/clock.ts'
 import { ENTRY_KIND } from '../log/replicated-log.ts'
@@ -142,6 +143,7 @@ export class ManifestCommitter {
         firstTableId,
         lastTableId: this.#nextTableId - 1,
         compression: options.compression,
+        tableVersion: tableVersionOf(this.#context.dataFormat()),
       })
       await this.#inTurn(() => this.#commit(edit))
       return edit.tables.reduce((sum, { description }) => sum + description.sizeBytes, 0)

@@ -14,6 +14,8 @@ export interface StorageContext {
   readonly tables: TableStore
   /** Proves that the bucket is still this node's: check it before the log relies on the bucket. */
   readonly claim: Pick<NodeClaim, 'check'>
+  /** The newest data format that all members and read replicas can read. */
+  readonly dataFormat: () => number
   readonly clusterId: string
   readonly options: CheckedOptions
   readonly cacheDirectory: string

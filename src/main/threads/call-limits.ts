@@ -46,6 +46,8 @@ export class CallLimits {
   readonly #writes: Call[] = []
   /** Whether the call does something on the cluster besides writes, such as a flush. */
   #isOperation = false
+  /** Tell the workers that the call's reads have ended. */
+  #onEnd: (() => void)[] | undefined
   #timer: Timer | undefined
   #reject: (reason: unknown) => void = () => {}
   #isOver = false
@@ -95,6 +97,14 @@ export class CallLimits {
     const isSent = this.#isOperation || this.#writes.some(write => write.isSent)
     for (const write of this.#writes) write.isGivenUp = true
     this.#reject(isSent ? indeterminate(reason) : reason)
+    for (const onEnd of this.#onEnd?.splice(0) ?? []) onEnd()
+  }
+
+  /** `onEnd` is called if the call ends before its answer. */
+  whenEnded(onEnd: () => void): void {
+    if (this.#signal === undefined && this.timeoutMs === undefined) return
+    this.#onEnd ??= []
+    this.#onEnd.push(onEnd)
   }
 
   /** A step of the call begins. @throws why the call has ended */

@@ -8,6 +8,8 @@ export class Call {
   /** Makes the result from the bytes of the answer. */
   readonly decode: (reader: ByteReader) => unknown
   readonly isWrite: boolean
+  /** Its number on its link while the worker has not answered; else 0. */
+  numberOnLink = 0
   /** Bytes of the request, which count against the limit of what is under way. */
   requestBytes = 0
   /** The generation of the shard when it was sent (local-shard.ts). */
@@ -50,9 +52,9 @@ export class Calls {
 
   add(call: Call): number {
     this.count++
-    const number = this.#free.pop()
-    if (number === undefined) return this.#calls.push(call) - 1
+    const number = this.#free.pop() ?? this.#calls.length
     this.#calls[number] = call
+    call.numberOnLink = number
     return number
   }
 
@@ -61,6 +63,7 @@ export class Calls {
     const call = this.#calls[number]
     if (call === undefined) throw new Error(`call ${number} is not under way`)
     this.#calls[number] = undefined
+    call.numberOnLink = 0
     this.#free.push(number)
     this.count--
     return call

@@ -1,7 +1,8 @@
 /**
  * Main's side of the I/O pool: piscina threads that encode tables and talk to the bucket. The first
  * tasks start them. A thread has many tasks at a time, since most wait for the network; but tasks
- * that make tables are no more than threads.
+ * that make tables are no more than threads. Fetches for cold reads have places of their own, as
+ * many as all other tasks: so neither waits behind the other.
  */
 
 import { setMaxListeners } from 'node:events'
@@ -21,6 +22,7 @@ import { serveObjectStore } from '../../shared/bucket/stores/serve-object-store.
 import type { StoreLocation } from '../../shared/bucket/stores/store-location.ts'
 import { clock } from '../../shared/clock.ts'
 import { Slots } from '../base/slots.ts'
+import { isFetch } from './io-thread.ts'
 import { IoThreads } from './io-threads.ts'
 
 const TASK_DEADLINE_MS = 30_000
@@ -56,6 +58,7 @@ export class IoPool {
   readonly #location: StoreLocation
   /** For tasks that make tables: each takes a processor, and memory for its tables. */
   readonly #tableSlots: Slots
+  readonly #fetchSlots: Slots
   readonly #closing = new AbortController()
   /** Set by metrics(). */
   observer: IoObserver | undefined
@@ -71,6 +74,7 @@ export class IoPool {
     // Every task on small objects listens; Node warns from eleven on.
     setMaxListeners(0, this.#closing.signal)
     this.#threads = new IoThreads(threads, tasksAtOnce(location, 1))
+    this.#fetchSlots = new Slots(tasksAtOnce(location, threads.max))
     this.#tableSlots = new Slots(threads.max)
   }
 
@@ -85,6 +89,7 @@ export class IoPool {
         const options = { deadlineMs: TASK_DEADLINE_MS, signal }
         return (await runObjectTask(task, this.#store, options)) as IoResults[T['type']]
       }
+      if (isFetch(task)) return await this.#fetchSlots.run(() => this.#runOnThread(task))
       const makesTables = task.type === 'flushTables' || task.type === 'compactTables'
       if (!makesTables) return await this.#runOnThread(task)
       return await this.#tableSlots.run(() => this.#runOnThread(task))

@@ -30,6 +30,11 @@ function isLight(task: IoTask): boolean {
   return LIGHT_TASKS.has(task.type)
 }
 
+/** Whether a parked request of a worker waits for the task. */
+export function isFetch({ type }: IoTask): boolean {
+  return type === 'fetchBlocks' || type === 'openTable'
+}
+
 export interface IoThreadEvents {
   /** It has loaded its modules, and takes tasks. */
   onReady(): void
@@ -47,8 +52,9 @@ export class IoThread {
   #heavyTasks = 0
   #isOver = false
   isReady = false
-  /** Tasks that it has not answered. */
+  /** Tasks that it has not answered, and the fetches among them. */
   tasks = 0
+  #fetches = 0
 
   /** @throws when the system has no thread left */
   constructor(tasksMax: number, events: IoThreadEvents) {
@@ -61,7 +67,8 @@ export class IoThread {
       idleTimeout: Infinity,
       workerData: this.#stopWords,
       resourceLimits: { maxYoungGenerationSizeMb: YOUNG_GENERATION_MB },
-      concurrentTasksPerWorker: tasksMax,
+      // The pool counts its fetches by itself.
+      concurrentTasksPerWorker: Number.MAX_SAFE_INTEGER,
       recordTiming: false,
       // Tasks wait for ports and files: the thread's event loop has to run between them.
       atomics: 'disabled',
@@ -91,20 +98,28 @@ export class IoThread {
     })
   }
 
+  /** The tasks that count against `tasksMax`. */
+  get otherTasks(): number {
+    return this.tasks - this.#fetches
+  }
+
   /** Whether it has room for the task, and another thread would gain nothing. */
   isFreeFor(task: IoTask): boolean {
     return this.tasks < this.#tasksMax && (this.#heavyTasks === 0 || isLight(task))
   }
 
-  /** Only while it is ready, and has fewer than `tasksMax` tasks. */
+  /** Only while it is ready, and has room for the task. */
   async run(request: IoRequest, transferList: Transferable[]): Promise<IoAnswer> {
     const heavy = isLight(request.task) ? 0 : 1
+    const fetches = isFetch(request.task) ? 1 : 0
     this.tasks++
+    this.#fetches += fetches
     this.#heavyTasks += heavy
     try {
       return await this.#piscina.run(request, { transferList })
     } finally {
       this.tasks--
+      this.#fetches -= fetches
       this.#heavyTasks -= heavy
     }
   }

@@ -14,7 +14,7 @@ import type { IoAnswer, IoRequest } from '../../shared/bucket/io-tasks.ts'
 import { clock, type Timer } from '../../shared/clock.ts'
 import { isShortage } from '../../shared/shortage.ts'
 import { backoffMs } from '../base/backoff.ts'
-import { IoThread } from './io-thread.ts'
+import { IoThread, isFetch } from './io-thread.ts'
 
 /** How long a thread beyond the minimum waits for a task: loading the S3 client again is slow. */
 const IDLE_MS = 10_000
@@ -61,7 +61,10 @@ export class IoThreads {
   /** @throws UNAVAILABLE when no thread starts, or the task's thread fails */
   run(request: IoRequest, transferList: Transferable[]): Promise<IoAnswer> {
     return new Promise((resolve, reject) => {
-      this.#waiting.push({ request, transferList, since: clock.monotonicMs(), resolve, reject })
+      const waiting = { request, transferList, since: clock.monotonicMs(), resolve, reject }
+      // A fetch has its place already, so it waits only for a thread to start.
+      if (isFetch(request.task)) this.#waiting.unshift(waiting)
+      else this.#waiting.push(waiting)
       this.#advance()
     })
   }
@@ -79,17 +82,19 @@ export class IoThreads {
     if (this.#isClosed) return
     const { min, max } = this.#limits
     while (this.#waiting.length > 0) {
+      const { task } = this.#waiting[0].request
       let least: IoThread | undefined
       let starting = 0
       for (const thread of this.#serving) {
+        const hasRoom = isFetch(task) || thread.otherTasks < this.#tasksMax
         if (!thread.isReady) starting++
-        else if (least === undefined || thread.tasks < least.tasks) least = thread
+        else if (hasRoom && (least === undefined || thread.tasks < least.tasks)) least = thread
       }
       const isSurplus = this.#waiting.length > starting
-      const isFree = least?.isFreeFor(this.#waiting[0].request.task) === true
+      const isFree = least?.isFreeFor(task) === true
       const wanted = isSurplus && !isFree ? max : min
       if (this.#serving.size < wanted && this.#pause === undefined) this.#start()
-      else if (least === undefined || least.tasks >= this.#tasksMax) return
+      else if (least === undefined) return
       else if (isFree || isSurplus) void this.#give(least, this.#waiting.shift() as Waiting)
       else return
     }

@@ -7,7 +7,7 @@ import { ByteWriter } from '../../codec/bytes.ts'
 import type { MetastoreError } from '../../codec/errors.ts'
 import { microtask } from '../../shared/clock.ts'
 import type { Doorbell } from '../../shared/threads/doorbell.ts'
-import { beginRecord } from '../../shared/threads/messages.ts'
+import { beginRecord, REQUEST } from '../../shared/threads/messages.ts'
 import {
   createRing,
   type RecordHandler,
@@ -86,6 +86,13 @@ export class RingLink {
     this.#isPublishPending = true
     // After everything that this turn's microtasks still send.
     microtask(() => this.publish())
+  }
+
+  /** The caller of a read waits no more. The worker answers it, and fetches nothing more for it. */
+  cancel(shard: number, { numberOnLink }: Call): void {
+    if (numberOnLink === 0) return
+    this.begin(REQUEST.cancel, shard, undefined).varint(numberOnLink)
+    this.send(undefined)
   }
 
   /** Hands responses to `handler`. @returns how many there were */

@@ -2,10 +2,12 @@
  * The tasks of the I/O pool. Each is declared as a function: its parameter goes to an I/O thread as
  * `{ type: 'name', ...parameter }`, and its result comes back. Both are copied by structured clone.
  */
+
 import type { MessagePort } from 'node:worker_threads'
 import type { ManifestName, TableDescription } from '../../codec/bucket/manifest.ts'
 import type { Tail, TailName } from '../../codec/bucket/tail.ts'
 import type { ErrorCode } from '../../codec/errors.ts'
+import type { TableVersion } from '../../codec/table/table-format.ts'
 import type {
   CollectedGarbage,
   GarbageCollection,
@@ -70,14 +72,18 @@ interface IoTasks extends ObjectTasks {
   /** Fills the beginning of a memtable's memory with zeros. */
   clearMemory(task: { memory: SharedArrayBuffer; usedBytes: number }): null
   /** Reads all of a table but its blocks, from the local cache or the bucket. */
-  openTable(task: { table: TableDescription; cacheDirectory: string }): OpenedTable
+  openTable(task: {
+    table: TableDescription
+    cacheDirectory: string
+    isPaged: boolean
+  }): OpenedTable
   /** Reads a range of a table's blocks from the bucket, and adds it to the local cache. */
   fetchBlocks(task: {
     table: TableDescription
     offset: number
     length: number
     cacheDirectory: string
-  }): SharedArrayBuffer
+  }): Uint8Array
   /**
    * Puts committed row batches as a tail object, if it is not there already, and gives its size.
    * null: the object before it is gone from the bucket, and nothing was put.
@@ -116,6 +122,8 @@ export interface TableNaming {
   firstTableId: number
   lastTableId: number
   compression: 'lz4' | 'none'
+  /** Default: the newest. */
+  tableVersion?: TableVersion
 }
 
 interface TableJob extends TableNaming {
@@ -203,6 +211,8 @@ export interface OpenedTable {
   memory: SharedArrayBuffer
   /** Bytes that came from the bucket. */
   fetchedBytes: number
+  /** So many bytes at the end of the file were written to the local cache. */
+  cachedBytes: number
 }
 
 /** How an I/O thread reaches the bucket. */

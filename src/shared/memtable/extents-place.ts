@@ -1,12 +1,15 @@
 /** A topic partition, and where one thread found its extents last. */
 import { KeyBuilder, TP_BYTES } from '../../codec/keys.ts'
 import type { Shape } from '../../codec/shape.ts'
+import type { ExtentStart } from '../../codec/table/extent-starts.ts'
 import { ListPlace } from './list-place.ts'
 
 const keys = new KeyBuilder()
 
 /** A lookup asks a table of each level, and all of level 0. */
 const TABLES_MAX = 16
+/** The numbers that a place keeps about a table. */
+const NUMBERS = 5
 
 export class ExtentsPlace extends ListPlace {
   /** As in keys: topic UUID and partition, 20 bytes. Do not change it. */
@@ -16,7 +19,10 @@ export class ExtentsPlace extends ListPlace {
   /** Its blocks that may have extents of the partition; none when first > last. */
   firstBlock = 0
   lastBlock = 0
-  /** The same three numbers of the tables that were asked before, once there is a second one. */
+  /** Its ExtentStart of the partition; -1 and 0 when it has none. */
+  firstPut = -1
+  deletedBefore = 0
+  /** The same numbers of the tables that were asked before, once there is a second one. */
   #tables: number[] | undefined
 
   constructor(tp: Uint8Array) {
@@ -25,26 +31,32 @@ export class ExtentsPlace extends ListPlace {
   }
 
   /** Changes to a table that recall() does not know. */
-  setBlocks(table: number, firstBlock: number, lastBlock: number): void {
-    if (this.table !== 0) {
-      this.#tables ??= [this.table, this.firstBlock, this.lastBlock]
-      if (this.#tables.length === 3 * TABLES_MAX) this.#tables.splice(0, 3)
-      this.#tables.push(table, firstBlock, lastBlock)
-    }
+  setBlocks(table: number, firstBlock: number, lastBlock: number, start?: ExtentStart): void {
+    if (this.table !== 0) this.#tables ??= this.#numbers()
     this.table = table
     this.firstBlock = firstBlock
     this.lastBlock = lastBlock
+    this.firstPut = start?.firstPut ?? -1
+    this.deletedBefore = start?.deletedBefore ?? 0
+    if (this.#tables?.length === NUMBERS * TABLES_MAX) this.#tables.splice(0, NUMBERS)
+    this.#tables?.push(...this.#numbers())
+  }
+
+  #numbers(): number[] {
+    return [this.table, this.firstBlock, this.lastBlock, this.firstPut, this.deletedBefore]
   }
 
   /** Changes to a table that was asked before. @returns false when its blocks are not known */
   recall(table: number): boolean {
     const tables = this.#tables
     if (tables === undefined) return false
-    for (let at = tables.length - 3; at >= 0; at -= 3) {
+    for (let at = tables.length - NUMBERS; at >= 0; at -= NUMBERS) {
       if (tables[at] !== table) continue
       this.table = table
       this.firstBlock = tables[at + 1]
       this.lastBlock = tables[at + 2]
+      this.firstPut = tables[at + 3]
+      this.deletedBefore = tables[at + 4]
       return true
     }
     return false

@@ -4,6 +4,7 @@ import { expectRowVersion } from '../../codec/rows.ts'
 import { blob, count, flag, list, optional, ownBlob, struct } from '../../codec/shape.ts'
 import { copyOfPart } from '../../codec/slabs.ts'
 import { type RecordsPlace, recordsPlace } from '../memtable/records-place.ts'
+import { misses, sideBySide } from '../tables/cold-read.ts'
 import type { MergedScan } from '../view/merged-scan.ts'
 import type { ShardView } from '../view/shard-view.ts'
 import type { Read } from './read.ts'
@@ -32,18 +33,29 @@ interface RecordsArguments {
 }
 
 /** Values of the first keys, as many as fit; undefined for a missing key. */
+/** After a miss, the blocks of so many keys are fetched side by side. */
+const KEYS_AHEAD = 256
+
 export const getRecords: Read<RecordsArguments, (Uint8Array | undefined)[]> = {
   args: struct({ place: recordsPlace, keys: list(blob), values: flag, bytesMax: count }),
   result: list(optional(ownBlob)),
   run(view, { place, keys, values, bytesMax }) {
-    const found: (Uint8Array | undefined)[] = []
-    let sizeBytes = 0
-    for (const key of keys) {
-      if (sizeBytes > bytesMax) break
-      const value = view.record(place, key)
-      found.push(value === undefined || values ? value : NO_BYTES)
-      sizeBytes += values ? (value?.length ?? 0) + 1 : 1
+    // A read that was parked goes on where it was.
+    view.partial ??= []
+    const found = view.partial as (Uint8Array | undefined)[]
+    const bytesOf = (value: Uint8Array | undefined): number => (value?.length ?? 0) + 1
+    let sizeBytes = found.reduce((sum, value) => sum + bytesOf(value), 0)
+    try {
+      while (found.length < keys.length && sizeBytes <= bytesMax) {
+        const value = view.record(place, keys[found.length])
+        found.push(value === undefined || values ? value : NO_BYTES)
+        sizeBytes += bytesOf(found.at(-1))
+      }
+    } catch (error) {
+      const next = keys.slice(found.length + 1, found.length + KEYS_AHEAD)
+      sideBySide(next, key => view.record(place, key), misses.note(error))
     }
+    view.partial = undefined
     return found
   },
 }

@@ -52,8 +52,8 @@ const FIXED_BYTES: number = (HEADER_WORDS + HOLDS_WORDS) * 4
 const USES_MAX = 3
 /** Share of the frames that new blocks may take. */
 const SMALL_SHARE = 0.1
-/** More than a table has blocks. */
-const BLOCKS_MAX = 2 ** 21
+/** More than a table has blocks and pages. */
+const BLOCKS_MAX = 2 ** 22
 
 export interface BlockCacheStats {
   frames: number
@@ -184,7 +184,7 @@ export class BlockCache {
     return this.#free.length > 0 || this.#fresh < this.#frames.count
   }
 
-  /** Blocks that the request before has used may be evicted. */
+  /** Releases the blocks of the last request, so that they can be evicted. */
   beginRequest(): void {
     this.#request++
     this.#pinned = 0
@@ -228,7 +228,7 @@ export class BlockCache {
 
   /** Frees the frames of a table that is not read any more. */
   forget(table: TableMemory): void {
-    for (let block = 0; block < table.blockCount; block++) {
+    for (let block = 0; block < table.slots.length; block++) {
       const frame = table.slots[block] - 1
       if (frame < 0) continue
       Atomics.store(table.slots, block, 0)

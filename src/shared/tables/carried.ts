@@ -1,65 +1,93 @@
 /**
- * The parts of tables that were fetched for one parked request. The request keeps them until it is
- * answered, so that it finds them even if the caches have dropped them.
+ * The parts of tables that were fetched for one parked request. The request keeps them until it has
+ * no more use for them, so that it finds them even if the caches have dropped them.
  */
-import { TableMemory } from './table-memory.ts'
-
-/** Beyond this, a request drops the oldest bytes: they are in the local cache. */
-const PART_BYTES_MAX = 64 * 1024 * 1024
+import type { TableMemory } from './table-memory.ts'
 
 /**
  * How often one request fetches a block whose checksum is wrong. A bit may flip on the way from the
  * bucket, but hardly twice in the same block: after the second time the object itself is damaged.
  */
 const FETCHES_MAX = 2
+/** More than a table has blocks and pages. */
+const BLOCKS_MAX = 2 ** 22
 
-/** A range of a table's file. */
-interface FilePart {
-  name: string
-  offset: number
-  bytes: Uint8Array
+/** Names a block among those of all tables of this thread. @param block -1: the table's memory */
+export function blockId(table: { readonly number: number }, block: number): number {
+  return table.number * BLOCKS_MAX + block + 1
+}
+
+/** A block as it is stored, which several requests may carry. */
+export interface FetchedBlock {
+  readonly id: number
+  readonly bytes: Uint8Array
+  holders: number
+}
+
+/** The bytes that all requests of a worker carry. */
+export interface CarriedTotal {
+  sizeBytes: number
 }
 
 export class Carried {
+  readonly #total: CarriedTotal
   readonly #memories = new Map<string, TableMemory>()
-  /** Newest first. */
-  #parts: FilePart[] = []
-  #partBytes = 0
-  /** How often a block was fetched with a wrong checksum, by file and offset. */
-  readonly #failures = new Map<string, number>()
+  readonly #blocks = new Map<number, FetchedBlock>()
+  /** The ids of the blocks that the present run has used. */
+  readonly #used = new Set<number>()
+  /** How often a block was fetched with a wrong checksum, by its id. */
+  readonly #failures = new Map<number, number>()
 
-  addMemory(name: string, memory: SharedArrayBuffer): void {
-    this.#memories.set(name, new TableMemory(memory, name))
+  constructor(total: CarriedTotal = { sizeBytes: 0 }) {
+    this.#total = total
+  }
+
+  addMemory(memory: TableMemory): void {
+    this.#memories.set(memory.name, memory)
   }
 
   memoryOf(name: string): TableMemory | undefined {
     return this.#memories.get(name)
   }
 
-  addPart(part: FilePart): void {
-    this.#parts.unshift(part)
-    this.#partBytes += part.bytes.length
-    while (this.#partBytes > PART_BYTES_MAX && this.#parts.length > 1) {
-      this.#partBytes -= this.#parts.pop()?.bytes.length ?? 0
-    }
+  addBlock(block: FetchedBlock): void {
+    this.#drop(block.id)
+    this.#blocks.set(block.id, block)
+    if (block.holders++ === 0) this.#total.sizeBytes += block.bytes.length
+  }
+
+  /** The stored bytes of a block, if they were fetched. The block is kept for the next run. */
+  use(id: number): Uint8Array | undefined {
+    const block = this.#blocks.get(id)
+    if (block !== undefined) this.#used.add(id)
+    return block?.bytes
+  }
+
+  /**
+   * After a run of a read that goes on where it was: drops the blocks that the run has not used.
+   */
+  dropUnused(): void {
+    for (const id of this.#blocks.keys()) if (!this.#used.has(id)) this.#drop(id)
+    this.#used.clear()
+  }
+
+  /** The request has ended. */
+  dropAll(): void {
+    for (const id of this.#blocks.keys()) this.#drop(id)
   }
 
   /** Notes that a fetched block is damaged. @returns whether to fetch it again */
-  distrust(name: string, offset: number): boolean {
-    const place = `${name} ${offset}`
-    const failures = (this.#failures.get(place) ?? 0) + 1
-    this.#failures.set(place, failures)
+  distrust(id: number): boolean {
+    const failures = (this.#failures.get(id) ?? 0) + 1
+    this.#failures.set(id, failures)
+    if (failures < FETCHES_MAX) this.#drop(id)
     return failures < FETCHES_MAX
   }
 
-  /** Bytes [offset, offset + length) of a table's file, if all were fetched. A view. */
-  bytesOf(name: string, offset: number, length: number): Uint8Array | undefined {
-    for (const part of this.#parts) {
-      const from = offset - part.offset
-      if (part.name === name && from >= 0 && from + length <= part.bytes.length) {
-        return part.bytes.subarray(from, from + length)
-      }
-    }
-    return undefined
+  #drop(id: number): void {
+    const block = this.#blocks.get(id)
+    if (block === undefined) return
+    this.#blocks.delete(id)
+    if (--block.holders === 0) this.#total.sizeBytes -= block.bytes.length
   }
 }

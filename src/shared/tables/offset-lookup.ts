@@ -35,6 +35,8 @@ export class OffsetLookup implements ExtentBytes {
   /** The block of the table `near` that should have the extent; undefined when no block may. */
   block: BlockBytes | undefined = undefined
   blockNumber = 0
+  /** Whether that table has extents at or before the offset: then it mostly has the answer. */
+  isLikely = false
 
   /** The extent, when it is FOUND. */
   bytes: Uint8Array = NO_BYTES

@@ -8,12 +8,15 @@ import { closeSync, openSync, read, readSync } from 'node:fs'
 import { join } from 'node:path'
 import { isCorruption } from '../../codec/errors.ts'
 import { type BlockBytes, wholeBlock } from '../../codec/table/block-cursor.ts'
+import type { BlockPlace } from '../../codec/table/index-page.ts'
 import { BLOCK_TRAILER_BYTES } from '../../codec/table/table-format.ts'
 import { decodeStoredBlock } from '../../codec/table/table-reader.ts'
 import type { BlockCache } from './block-cache.ts'
-import type { Carried } from './carried.ts'
-import { type BlockSource, ColdRead, type TableHandle } from './table-handle.ts'
-import { TableMemory } from './table-memory.ts'
+import { blockId, type Carried } from './carried.ts'
+import { ColdRead } from './cold-read.ts'
+import { readMemory } from './table-forms.ts'
+import type { BlockSource, TableHandle } from './table-handle.ts'
+import type { TableMemory } from './table-memory.ts'
 
 /** When more are open, the one that was opened first is closed. */
 const FILES_OPEN_MAX = 256
@@ -56,32 +59,37 @@ export class TableFiles implements BlockSource {
       if (bytes === undefined) throw new ColdRead(table, -1, false)
       return bytes
     }
-    try {
-      return TableMemory.open({ sizeBytes, read }, table.name)
-    } catch (error) {
-      throw isCorruption(error) ? new ColdRead(table, -1, true) : error
+    // The file has all pages only if the table was written here, or was whole once.
+    for (const isPaged of [false, true]) {
+      try {
+        return readMemory({ sizeBytes, read }, table.description, table.name, isPaged)
+      } catch (error) {
+        if (!isCorruption(error)) throw error
+      }
     }
+    throw new ColdRead(table, -1, true)
   }
 
   block(table: TableHandle, memory: TableMemory, number: number): BlockBytes {
+    const carried = this.#carried?.use(blockId(table, number))
     const cached = this.#cache?.get(memory, number)
     if (cached !== undefined) return cached
-    const offset = memory.blockOffset(number)
-    const carried = this.#carried?.bytesOf(table.name, offset, memory.storedBytes(number))
-    const stored = carried ?? this.#fromFile(memory, number)
-    if (stored === undefined) throw new ColdRead(table, number, false)
+    const place = table.indexOf(memory).placeOf(number)
+    const stored = carried ?? this.#fromFile(table.name, place)
+    if (stored === undefined) throw new ColdRead(table, number, false, place)
     if (carried === undefined) memory.markFileUsed()
     try {
-      const bytes = decode(memory, number, stored)
+      const bytes = decode(table.name, number, place, stored)
       return this.#cache?.put(memory, number, bytes) ?? wholeBlock(bytes)
     } catch (error) {
-      const mayFetch = carried === undefined || this.#carried?.distrust(table.name, offset)
-      throw isCorruption(error) && mayFetch ? new ColdRead(table, number, true) : error
+      if (!isCorruption(error)) throw error
+      const mayFetch = carried === undefined || this.#carried?.distrust(blockId(table, number))
+      throw mayFetch ? new ColdRead(table, number, true, place) : error
     }
   }
 
   /**
-   * Puts a block into the cache.
+   * Puts a block of a whole memory into the cache.
    * @param isReplacement its rows were in the cache before, in a table that is gone: so it takes
    * the room of such blocks, and evicts no other
    * @returns false when there is no such room, or the local file does not have the block
@@ -90,11 +98,12 @@ export class TableFiles implements BlockSource {
     const cache = this.#cache
     if (cache === undefined || (isReplacement && !cache.hasRoom)) return false
     if (memory.slots[number] !== 0) return true
-    const stored = this.#fromFile(memory, number)
+    const place = memory.placeOf(number)
+    const stored = this.#fromFile(memory.name, place)
     if (stored === undefined) return false
     cache.beginRequest()
     try {
-      const bytes = decode(memory, number, stored)
+      const bytes = decode(memory.name, number, place, stored)
       cache.put(memory, number, bytes, isReplacement)
       // Main was reading, and the frame has to wait for it: mostly there is another one by now.
       if (memory.slots[number] === 0) cache.put(memory, number, bytes, isReplacement)
@@ -108,14 +117,16 @@ export class TableFiles implements BlockSource {
   /**
    * Has the system read a block of the local file, so that block() finds it in the page cache and
    * does not wait for the disk.
+   * @param memory a whole one
    * @returns whether the file has the block; undefined when there is no file
    */
   touch(memory: TableMemory, number: number): Promise<boolean> | undefined {
     const file = this.#fileOf(memory.name)
     if (file === undefined) return undefined
-    const bytes = new Uint8Array(memory.storedBytes(number))
+    const { offset, storedBytes } = memory.placeOf(number)
+    const bytes = new Uint8Array(storedBytes)
     return new Promise(resolve => {
-      read(file, bytes, 0, bytes.length, memory.blockOffset(number), (error, count) =>
+      read(file, bytes, 0, bytes.length, offset, (error, count) =>
         resolve(error === null && count === bytes.length),
       )
     })
@@ -140,8 +151,8 @@ export class TableFiles implements BlockSource {
   }
 
   /** A block as it is stored; undefined when the local file does not have it. */
-  #fromFile(memory: TableMemory, number: number): Uint8Array | undefined {
-    const stored = this.#read(memory.name, memory.blockOffset(number), memory.storedBytes(number))
+  #fromFile(name: string, { offset, storedBytes }: BlockPlace): Uint8Array | undefined {
+    const stored = this.#read(name, offset, storedBytes)
     return stored === undefined || isHole(stored) ? undefined : stored
   }
 
@@ -192,7 +203,6 @@ function isHole(stored: Uint8Array): boolean {
   return true
 }
 
-function decode(memory: TableMemory, number: number, stored: Uint8Array): Uint8Array {
-  const place = { file: memory.name, block: number, offset: memory.blockOffset(number) }
-  return decodeStoredBlock(stored, memory.rawBytes(number), place)
+function decode(file: string, block: number, place: BlockPlace, stored: Uint8Array): Uint8Array {
+  return decodeStoredBlock(stored, place.rawBytes, { file, block, offset: place.offset })
 }

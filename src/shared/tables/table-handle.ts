@@ -5,7 +5,14 @@
 import { tableKey } from '../../codec/bucket/bucket-layout.ts'
 import type { TableDescription } from '../../codec/bucket/manifest.ts'
 import { compareBytes, compareKeys, scratchCopyOf } from '../../codec/bytes.ts'
-import { filterPrefixBytes, hasPrefix, KeyBuilder, TP_BYTES } from '../../codec/keys.ts'
+import {
+  filterPrefixBytes,
+  getU64be,
+  hasPrefix,
+  isExtentKey,
+  KeyBuilder,
+  TP_BYTES,
+} from '../../codec/keys.ts'
 import { type BlockBytes, BlockCursor } from '../../codec/table/block-cursor.ts'
 import {
   baseOffsetAt,
@@ -18,7 +25,8 @@ import { blockOfVersion, TableCursor } from '../../codec/table/table-cursor.ts'
 import type { ExtentsPlace } from '../memtable/extents-place.ts'
 import { ScanBounds } from '../memtable/scan-bounds.ts'
 import { NOT_HERE, type OffsetLookup, type Outcome, UNCLEAR } from './offset-lookup.ts'
-import type { TableMemory } from './table-memory.ts'
+import { PagedIndex } from './paged-index.ts'
+import type { BlockIndex, TableMemory } from './table-memory.ts'
 import { TableRowCursor } from './table-row-cursor.ts'
 
 /** Where a thread finds tables: CachedBlocks on main, TableFiles on a worker. */
@@ -29,28 +37,12 @@ export interface BlockSource {
   block(table: TableHandle, memory: TableMemory, number: number): BlockBytes
 }
 
-/**
- * Thrown when a read needs a part of a table that is not here. The read may be run again when the
- * part was fetched. No Error: its stack trace would cost more than the rest of the read.
- */
-export class ColdRead {
-  readonly table: TableHandle
-  /** -1: the table's memory. */
-  readonly block: number
-  /** The part is in the local file or was fetched, and its checksum is wrong. */
-  readonly isDamaged: boolean
-
-  constructor(table: TableHandle, block: number, isDamaged: boolean) {
-    this.table = table
-    this.block = block
-    this.isDamaged = isDamaged
-  }
-}
-
 let lastNumber = 0
 /** Scratch of the thread; lookups never nest. */
 const keys = new KeyBuilder()
 const cursor = new BlockCursor()
+/** An extent's key with a zero behind it: the next possible key. */
+const keyBehind = new Uint8Array(1 + TP_BYTES + 8 + 1)
 
 /** The last lookup of this thread keeps the whole cache that its block is in, until this call. */
 export function forgetLastLookup(): void {
@@ -88,6 +80,12 @@ export class TableHandle {
     this.#idle = []
   }
 
+  /** @param memory the table's, or one that it has had */
+  indexOf(memory: TableMemory): BlockIndex {
+    if (!memory.isPaged) return memory
+    return new PagedIndex(memory, number => this.#blocks.block(this, memory, number))
+  }
+
   /** Whether all keys of the table are after those that begin with `prefix`. */
   isPast(prefix: Uint8Array): boolean {
     const { smallestKey } = this.description
@@ -118,12 +116,13 @@ export class TableHandle {
     if (!this.#isInRange(key)) return undefined
     const memory = this.#open()
     // Worth it even when the block is in the cache: a missing key takes a third of the time.
-    if (!memory.keyFilter.mayContain(key)) return undefined
-    const block = memory.findBlock(key)
+    if (!mayContain(memory, key)) return undefined
+    const index = this.indexOf(memory)
+    const block = index.findBlock(key)
     if (block === memory.blockCount) return undefined
     if (this.#cursorIn(memory, block).seekVersion(key, sequence)) return cursor
     // When the versions of a key go on in the next block, the key separates the two blocks.
-    if (!memory.index.isSeparator(block, key)) return undefined
+    if (!index.isSeparator(block, key)) return undefined
     return this.#findAfter(memory, block, key, sequence)
   }
 
@@ -134,11 +133,12 @@ export class TableHandle {
     key: Uint8Array,
     sequence: number,
   ): BlockCursor | undefined {
+    const index = this.indexOf(memory)
     const open = (block: number): BlockCursor => this.#cursorIn(memory, block)
-    const near = blockOfVersion(memory, first, key, sequence, open)
+    const near = blockOfVersion(index, first, key, sequence, open)
     for (let block = near; block < memory.blockCount; block++) {
       if (open(block).seekVersion(key, sequence)) return cursor
-      if (!memory.index.isSeparator(block, key)) break
+      if (!index.isSeparator(block, key)) break
     }
     return undefined
   }
@@ -159,12 +159,29 @@ export class TableHandle {
 
   /** Gives a lookup the block where findExtent() begins. @throws ColdRead */
   aim(lookup: OffsetLookup): void {
-    const { place } = lookup
+    const { place, offset } = lookup
+    lookup.block = undefined
+    lookup.isLikely = false
     const memory = this.#open()
     this.#locate(place, memory)
-    const number = place.blockFor(lookup.offset, memory.separatorOffsets)
+    if (offset < place.firstPut) {
+      lookup.meetDelete(place.deletedBefore - 1)
+      return
+    }
+    if (place.firstBlock > place.lastBlock) return
+    lookup.isLikely = place.firstPut >= 0
+    const number = memory.isPaged
+      ? this.#pagedBlockFor(memory, lookup)
+      : place.blockFor(offset, memory.separatorOffsets)
+    if (number > place.firstBlock + 1 && !memory.isPaged) lookup.isLikely = true
     lookup.blockNumber = number
-    lookup.block = number > place.lastBlock ? undefined : this.#blocks.block(this, memory, number)
+    lookup.block = this.#blocks.block(this, memory, number)
+  }
+
+  /** As ExtentsPlace.blockFor(). */
+  #pagedBlockFor(memory: TableMemory, { place, offset }: OffsetLookup): number {
+    keyBehind.set(keys.extent(place.tp, offset))
+    return Math.min(this.indexOf(memory).findBlock(keyBehind), place.lastBlock)
   }
 
   /** Looks for the extent that holds an offset, after aim() (extent-lookup.ts). @throws ColdRead */
@@ -186,10 +203,12 @@ export class TableHandle {
     const memory = this.#open()
     this.#locate(place, memory)
     const key = keys.extent(place.tp, lookup.offset + 1)
+    const index = this.indexOf(memory)
     let block = lookup.blockNumber
     cursor.reset(aimed, this.name, block)
     while (!cursor.seekLT(key)) {
       if (--block < place.firstBlock) return NOT_HERE
+      if (compareBytes(index.separator(block), keys.extentPrefix(place.tp)) <= 0) return NOT_HERE
       this.#cursorIn(memory, block)
     }
     const baseOffset = cursor.numberBehind(key, 1 + TP_BYTES)
@@ -197,27 +216,33 @@ export class TableHandle {
     // A newer version may be at the end of the block before: then the key separates the two.
     const isNewest =
       cursor.isFirstVersion ||
-      (cursor.isFirstRow &&
-        (block === 0 || cursor.compareKey(memory.index.separator(block - 1)) !== 0))
+      (cursor.isFirstRow && (block === 0 || cursor.compareKey(index.separator(block - 1)) !== 0))
     if (!isNewest || cursor.sequence > sequence) return UNCLEAR
     if (cursor.isDelete) return lookup.meetDelete(baseOffset)
     return lookup.meetExtent(baseOffset, cursor.bytes, cursor.valueStart)
   }
 
-  /** Tells the place which blocks may have extents of its partition. */
+  /** Tells the place which blocks may have extents of its partition, and where these begin. */
   #locate(place: ExtentsPlace, memory: TableMemory): void {
-    if (place.table !== this.number && !place.recall(this.number)) this.#findBlocks(place, memory)
+    // A place that has met one form of the memory must not take its blocks for the other's.
+    const table = memory.isPaged ? -this.number : this.number
+    if (place.table !== table && !place.recall(table)) this.#findBlocks(place, memory, table)
   }
 
-  #findBlocks(place: ExtentsPlace, memory: TableMemory): void {
+  #findBlocks(place: ExtentsPlace, memory: TableMemory, table: number): void {
     const prefix = keys.extentPrefix(place.tp)
-    const first = this.mayHoldPrefix(prefix) ? memory.findBlock(prefix) : memory.blockCount
-    if (first === memory.blockCount) {
-      place.setBlocks(this.number, 0, -1)
+    if (!this.mayHoldPrefix(prefix)) {
+      place.setBlocks(table, 0, -1)
       return
     }
-    const last = memory.findBlock(keys.extent(place.tp, Number.MAX_SAFE_INTEGER))
-    place.setBlocks(this.number, first, Math.min(last, memory.blockCount - 1))
+    const start = memory.extentStarts.of(place.tp)
+    const lastOfAll = memory.blockCount - 1
+    // To learn more of a paged table would cost two pages.
+    if (memory.isPaged) place.setBlocks(table, 0, lastOfAll, start)
+    else {
+      const last = memory.findBlock(keys.extent(place.tp, Number.MAX_SAFE_INTEGER))
+      place.setBlocks(table, memory.findBlock(prefix), Math.min(last, lastOfAll), start)
+    }
   }
 
   /** A cursor to be given back: its buffers serve the next one. */
@@ -233,10 +258,10 @@ export class TableHandle {
     if (cursor.memory === this.#memory) this.#idle.push(cursor)
   }
 
-  /** A new cursor over all versions of all rows, and the memory that says which blocks to read. */
-  versions(): { cursor: TableCursor; memory: TableMemory } {
+  /** A new cursor over all versions of all rows, and the index that says which blocks to read. */
+  versions(): { cursor: TableCursor; index: BlockIndex } {
     const memory = this.#open()
-    return { cursor: this.#newCursor(memory), memory }
+    return { cursor: this.#newCursor(memory), index: this.indexOf(memory) }
   }
 
   #open(): TableMemory {
@@ -246,6 +271,19 @@ export class TableHandle {
   }
 
   #newCursor(memory: TableMemory): TableCursor {
-    return new TableCursor(memory, number => this.#blocks.block(this, memory, number))
+    return new TableCursor(this.indexOf(memory), number => this.#blocks.block(this, memory, number))
   }
+}
+
+/** False: the table does not have the key, not even as a delete. */
+function mayContain(memory: TableMemory, key: Uint8Array): boolean {
+  if (isExtentKey(key[0], key.length)) {
+    if (!memory.prefixFilter.mayContain(key.subarray(0, 1 + TP_BYTES))) return false
+    const start = memory.extentStarts.of(key.subarray(1, 1 + TP_BYTES))
+    const offset = getU64be(key, 1 + TP_BYTES)
+    return start === undefined || offset >= start.firstPut || offset < start.deletedBefore
+  }
+  if (memory.keyFilter !== undefined) return memory.keyFilter.mayContain(key)
+  const filtered = filterPrefixBytes(key[0], key.length)
+  return filtered === 0 || memory.prefixFilter.mayContain(key.subarray(0, filtered))
 }

@@ -99,6 +99,7 @@ export class TableOutput {
   #newBuilder(): TableBuilder {
     return new TableBuilder({
       compression: this.#naming.compression,
+      version: this.#naming.tableVersion,
       prefixLength: filterPrefixBytes,
       timestampOf: timestampAt,
       expectedBytes: this.#expectedBytes,

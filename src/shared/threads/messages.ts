@@ -14,8 +14,10 @@
  *   install   a committed manifest: read its tables, and drop the memtables that they cover
  *   term      varint term: this node is about to take writes in that Raft term
  *   ids       this node leads: read the ids of recent requests, to delete the old ones
- *   fetched   varint fetch | u8 1, or u8 0 and an answer with an error: a fetch has ended. Its
- *             bytes were posted before
+ *   rehearse  a partition's key: read the heads of a page of partitions (workers/cold/rehearsal.ts)
+ *   fetched   varint fetch | an answer with the bytes of a range: a fetch has ended. A table's
+ *             memory has no bytes here: it was posted before
+ *   cancel    varint call: the caller of that read waits no more. It is answered all the same
  *   sync      answer when all requests before were carried out
  *   reset     varint generation: begin anew, without rows, tables and parked requests, and with the
  *             memtables that were posted for this generation
@@ -39,9 +41,9 @@
  *   joined    varint gate | varint generation | zeros up to JOINED_ALIGNMENT | row batch: propose
  *             these writes of attached threads
  *
- * An attached thread has two such rings for each worker. It sends `read` and `write`, each with a
- * varint gate (shard-words.ts) before its arguments. A read with call 0 and gate 0 only warms the
- * block cache. The thread gets:
+ * An attached thread has two such rings for each worker. It sends `cancel`; and `read` and
+ * `write`, each with a varint gate (shard-words.ts) before its arguments. A read with call 0 and
+ * gate 0 only warms the block cache. The thread gets:
  *
  *   answer    varint sequence | varint generation | answer: of a read, or nothing has changed
  *   proposal  the same, of a write whose rows go to main
@@ -67,6 +69,8 @@ export const REQUEST = {
   reset: 12,
   term: 13,
   detach: 14,
+  cancel: 15,
+  rehearse: 16,
 } as const
 
 export const RESPONSE = {
@@ -110,7 +114,7 @@ export interface TableMessage {
   isFlushed: boolean
 }
 
-/** The result of a fetch: a table's memory, or bytes of its file. */
+/** The result of a fetch of a table's memory. */
 export interface FetchedMessage {
   fetch: number
   memory: SharedArrayBuffer

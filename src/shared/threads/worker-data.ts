@@ -12,6 +12,8 @@ export interface ShardWorkerData {
   port: MessagePort
   shards: { shard: number; uuid: string }[]
   memtableBytesMax: number
+  /** So many fetches of the worker may be under way. */
+  fetchesMax: number
   cacheDirectory: string
   /** Written by this worker, read by main as well (tables/block-cache.ts). */
   blockCache: SharedArrayBuffer

@@ -10,14 +10,18 @@
  *    extent 12 finds the delete of 9 there, and then extent 12 in a table.
  *  - UNCLEAR: a key with several versions, or a row above the sequence, needs a merging scan.
  *
+ * After a miss in a table that may well not have the extent, a worker asks the older ones too, so
+ * that their blocks are fetched side by side.
+ *
  * A lookup spends most of its time waiting for memory. So a batch asks a source in three passes:
  * where each row should be, a load from each of these places, and then the rows. The processor
  * waits for all loads of the second pass at once.
  */
-import { KeyBuilder } from '../../codec/keys.ts'
+import { hasPrefix, KeyBuilder } from '../../codec/keys.ts'
 import { touchExtent } from '../../codec/table/extent-block.ts'
 import type { Memtable } from '../memtable/memtable.ts'
 import { SearchKey } from '../memtable/row-nodes.ts'
+import { type ColdRead, misses } from '../tables/cold-read.ts'
 import {
   FOUND,
   NOT_HERE,
@@ -59,13 +63,20 @@ export function extentInTables(
   lookup: OffsetLookup,
   sequence: number,
 ): Outcome {
-  for (const run of runs) {
-    aimInRun(run, lookup)
-    if (lookup.block !== undefined) touched[0] = touchExtent(lookup.block, lookup.offset)
-    const outcome = extentInRun(run, lookup, sequence)
-    if (outcome !== NOT_HERE) return outcome
+  let cold: ColdRead | undefined
+  let outcome: Outcome = NOT_HERE
+  for (let at = 0; at < runs.length && outcome === NOT_HERE; at++) {
+    try {
+      aimInRun(runs[at], lookup)
+      if (lookup.block !== undefined) touched[0] = touchExtent(lookup.block, lookup.offset)
+      outcome = extentInRun(runs[at], lookup, sequence)
+    } catch (error) {
+      cold = misses.note(error, cold)
+      if (lookup.isLikely) break
+    }
   }
-  return NOT_HERE
+  if (cold !== undefined) throw cold
+  return outcome
 }
 
 /** Asks a memtable for lookups that the newer sources did not have, and sets their outcomes. */
@@ -105,6 +116,9 @@ function extentInRun(run: readonly TableHandle[], lookup: OffsetLookup, sequence
   const outcome = run[near].findExtent(lookup, sequence)
   if (outcome !== NOT_HERE || near === 0) return outcome
   // The extent's key has its base offset, so it may be the last key of the table before.
+  if (!hasPrefix(run[near - 1].description.greatestKey, keys.extentPrefix(lookup.place.tp))) {
+    return NOT_HERE
+  }
   run[near - 1].aim(lookup)
   return run[near - 1].findExtent(lookup, sequence)
 }

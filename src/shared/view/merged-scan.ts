@@ -8,6 +8,7 @@ import { prefixEnd } from '../../codec/keys.ts'
 import type { RowCursor } from '../memtable/row-cursor.ts'
 import { rowVisits } from '../memtable/row-visits.ts'
 import type { ScanBounds } from '../memtable/scan-bounds.ts'
+import { type ColdRead, misses } from '../tables/cold-read.ts'
 
 export class MergedScan {
   readonly bounds: ScanBounds
@@ -29,7 +30,7 @@ export class MergedScan {
   }
 
   seekFirst(): void {
-    this.#seekInside(this.bounds.lower ?? this.bounds.prefix)
+    this.#seekAll(this.bounds.lower ?? this.bounds.prefix, true)
   }
 
   seekLast(): void {
@@ -42,22 +43,27 @@ export class MergedScan {
   /** To the first row with a key at or after `key`. */
   seek(key: Uint8Array): void {
     if (this.bounds.isBelow(key)) this.seekFirst()
-    else this.#seekInside(key)
-  }
-
-  #seekInside(from: Uint8Array): void {
-    this.#current = -1
-    for (const source of this.#sources) source.seek(from)
-    this.#forward = true
-    this.#settle()
+    else this.#seekAll(key, true)
   }
 
   /** To the last row with a key before `key`. */
   seekBefore(key: Uint8Array): void {
-    const to = this.bounds.isAbove(key) ? (this.#end() ?? key) : key
+    this.#seekAll(this.bounds.isAbove(key) ? (this.#end() ?? key) : key, false)
+  }
+
+  #seekAll(key: Uint8Array, forward: boolean): void {
     this.#current = -1
-    for (const source of this.#sources) source.seekBefore(to)
-    this.#forward = false
+    let cold: ColdRead | undefined
+    for (const source of this.#sources) {
+      try {
+        if (forward) source.seek(key)
+        else source.seekBefore(key)
+      } catch (error) {
+        cold = misses.note(error, cold)
+      }
+    }
+    if (cold !== undefined) throw cold
+    this.#forward = forward
     this.#settle()
   }
 

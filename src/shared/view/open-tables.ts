@@ -5,6 +5,7 @@
 import type { TableDescription } from '../../codec/bucket/manifest.ts'
 import { compareBytes } from '../../codec/bytes.ts'
 import type { RecordsPlace } from '../memtable/records-place.ts'
+import { type ColdRead, misses } from '../tables/cold-read.ts'
 import type { TableHandle } from '../tables/table-handle.ts'
 
 /** A table, or a level in which several tables have keys with a prefix. */
@@ -50,11 +51,17 @@ export class OpenTables {
   /** Where keys with `prefix` may be, newest first. @throws ColdRead */
   sourcesWith(prefix: Uint8Array): readonly TableSource[] {
     const sources: TableSource[] = []
+    let cold: ColdRead | undefined
     for (const run of this.runs) {
       const first = run.length === 1 ? 0 : findTable(run, prefix)
-      if (first + 1 < run.length && !run[first + 1].isPast(prefix)) sources.push(run)
-      else if (first < run.length && run[first].mayHoldPrefix(prefix)) sources.push(run[first])
+      try {
+        if (first + 1 < run.length && !run[first + 1].isPast(prefix)) sources.push(run)
+        else if (first < run.length && run[first].mayHoldPrefix(prefix)) sources.push(run[first])
+      } catch (error) {
+        cold = misses.note(error, cold)
+      }
     }
+    if (cold !== undefined) throw cold
     return sources
   }
 

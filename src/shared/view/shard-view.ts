@@ -15,10 +15,12 @@ import type { RecordsPlace } from '../memtable/records-place.ts'
 import type { RowCursor } from '../memtable/row-cursor.ts'
 import { SearchKey } from '../memtable/row-nodes.ts'
 import { ScanBounds } from '../memtable/scan-bounds.ts'
+import { type ColdRead, misses } from '../tables/cold-read.ts'
 import { FOUND, OffsetLookup } from '../tables/offset-lookup.ts'
 import { TableHandle } from '../tables/table-handle.ts'
 import type { TableRowCursor } from '../tables/table-row-cursor.ts'
 import { extentInMemtables, extentInTables } from './extent-lookup.ts'
+import { type AppendSearch, LastAppend, NEEDS_MERGE } from './last-append.ts'
 import { LevelCursor } from './level-cursor.ts'
 import { MergedScan } from './merged-scan.ts'
 import { findTable, OpenTables, type TableSource } from './open-tables.ts'
@@ -35,6 +37,8 @@ const search = new SearchKey()
 
 export class ShardView {
   readonly sequence: number
+  /** The results that a read of many has so far. A parked read keeps its view, and so these. */
+  partial: unknown[] | undefined
   readonly #memtables: readonly Memtable[]
   readonly #tables: OpenTables
   /** Undefined until a scan borrows a cursor: lookups need no array. */
@@ -54,6 +58,19 @@ export class ShardView {
     }
     const row = this.#findInTables(key)
     return row === undefined || row.isDelete ? undefined : row.value()
+  }
+
+  /** As get(), with the sequence of the row. */
+  version(key: Uint8Array): { value: Uint8Array; sequence: number } | undefined {
+    for (const memtable of this.#memtables) {
+      const node = memtable.find(key, this.sequence, search)
+      if (node === 0) continue
+      if (memtable.nodes.isDelete(node)) return undefined
+      return { value: memtable.value(node), sequence: memtable.nodes.sequenceOf(node) }
+    }
+    const row = this.#findInTables(key)
+    if (row === undefined || row.isDelete) return undefined
+    return { value: row.value(), sequence: row.sequence }
   }
 
   /** A copy of a record's value, or undefined. */
@@ -76,17 +93,37 @@ export class ShardView {
   }
 
   #findInTables(key: Uint8Array): BlockCursor | undefined {
-    const { level0, levels } = this.#tables
-    for (const table of level0) {
-      const row = table.find(key, this.sequence)
-      if (row !== undefined) return row
+    let cold: ColdRead | undefined
+    let row: BlockCursor | undefined
+    for (const run of this.#tables.runs) {
+      const table = run[run.length === 1 ? 0 : findTable(run, key)]
+      try {
+        row = table?.find(key, this.sequence)
+      } catch (error) {
+        cold = misses.note(error, cold)
+        // The table's filter has let the key pass: older tables will hardly be needed.
+        if (table.memory?.keyFilter !== undefined) break
+      }
+      if (row !== undefined) break
     }
-    for (const level of levels) {
-      const at = level.length === 1 ? 0 : findTable(level, key)
-      const row = level[at]?.find(key, this.sequence)
-      if (row !== undefined) return row
+    if (cold !== undefined) throw cold
+    return row
+  }
+
+  /** A cursor that stands on the last row of a search (last-append.ts), if there is one. */
+  lastAppend(query: AppendSearch): Pick<RowCursor, 'key' | 'value'> | undefined {
+    const { prefix, lower, upper } = query
+    const bounds = new ScanBounds(prefix, lower)
+    const last = new LastAppend(query)
+    const ask = (one: Memtable): boolean => last.ask(new MemtableCursor(one, this.sequence, bounds))
+    // Each memtable has only sequences above those of all older sources.
+    if (!this.#memtablesWith(prefix).some(ask)) {
+      last.askTables(this.#tables.runs, table => this.#borrow(table, bounds))
     }
-    return undefined
+    if (last.found !== NEEDS_MERGE) return last.found
+    const scan = this.cursor(prefix, lower)
+    scan.seekBefore(upper)
+    return scan.valid ? scan : undefined
   }
 
   /**

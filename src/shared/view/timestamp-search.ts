@@ -5,9 +5,10 @@
  * source that has the newest version gives the key as well.
  */
 import { compareBytes } from '../../codec/bytes.ts'
-import { hasPrefix } from '../../codec/keys.ts'
+import { hasPrefix, prefixEnd } from '../../codec/keys.ts'
 import type { MemtableCursor } from '../memtable/memtable-cursor.ts'
 import { rowVisits } from '../memtable/row-visits.ts'
+import { sideBySide } from '../tables/cold-read.ts'
 import type { TableHandle } from '../tables/table-handle.ts'
 import { findTable } from './open-tables.ts'
 
@@ -35,7 +36,8 @@ export function firstReaching(
   sources: readonly Iterator<Uint8Array, undefined>[],
   get: (key: Uint8Array) => Uint8Array | undefined,
 ): FoundRow | undefined {
-  const keys = sources.map(source => source.next().value)
+  const keys: (Uint8Array | undefined)[] = []
+  sideBySide(sources, source => keys.push(source.next().value))
   for (;;) {
     let least: Uint8Array | undefined
     for (const key of keys) {
@@ -74,13 +76,15 @@ export function* keysInLevel(
   level: readonly TableHandle[],
 ): Generator<Uint8Array, undefined> {
   const { prefix, from, timestamp } = search
+  // No row type is 0xff, so the prefix has an end.
+  const end = prefixEnd(prefix) as Uint8Array
   for (let table = findTable(level, from); table < level.length; table++) {
     if (level[table].isPast(prefix)) return
     if (!level[table].mayHoldPrefix(prefix)) continue
-    const { cursor, memory } = level[table].versions()
-    const first = memory.findBlock(from)
-    for (let block = first; block < memory.blockCount; block++) {
-      if (memory.bounds[block * 2 + 1] < timestamp) continue
+    const { cursor, index } = level[table].versions()
+    const first = index.findBlock(from)
+    const reaching = (block: number): number => index.firstReaching(block, timestamp, end)
+    for (let block = reaching(first); block < index.blockCount; block = reaching(block + 1)) {
       // The seek may end in the next block, whose bounds are looked at first.
       let isInside =
         block === first

@@ -4,8 +4,17 @@
  * error.
  */
 import { randomUUID } from 'node:crypto'
-import { constants, openSync, readSync } from 'node:fs'
-import { mkdir, open, rename, rm, writeFile } from 'node:fs/promises'
+import {
+  closeSync,
+  constants,
+  fstatSync,
+  ftruncateSync,
+  mkdirSync,
+  openSync,
+  readSync,
+  writeSync,
+} from 'node:fs'
+import { mkdir, rename, rm, writeFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 
 export type TableCache = Pick<CacheFiles, 'write' | 'writeRange'>
@@ -42,22 +51,21 @@ export class CacheFiles {
     offset: number,
     bytes: Uint8Array,
   ): Promise<boolean> {
+    // Synchronous: the page cache takes it at once, and the log's syncs need libuv's threads.
     const path = join(this.#directory, key)
+    let file: number | undefined
     try {
-      await mkdir(dirname(path), { recursive: true, mode: 0o700 })
-      const file = await open(path, constants.O_RDWR | constants.O_CREAT, 0o600)
-      try {
-        if ((await file.stat()).size !== sizeBytes) await file.truncate(sizeBytes)
-        let done = 0
-        while (done < bytes.length) {
-          done += (await file.write(bytes, done, bytes.length - done, offset + done)).bytesWritten
-        }
-        return true
-      } finally {
-        await file.close()
+      mkdirSync(dirname(path), { recursive: true, mode: 0o700 })
+      file = openSync(path, constants.O_RDWR | constants.O_CREAT, 0o600)
+      if (fstatSync(file).size !== sizeBytes) ftruncateSync(file, sizeBytes)
+      for (let done = 0; done < bytes.length; ) {
+        done += writeSync(file, bytes, done, bytes.length - done, offset + done)
       }
+      return true
     } catch {
       return false
+    } finally {
+      if (file !== undefined) closeSync(file)
     }
   }
 }

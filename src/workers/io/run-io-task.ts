@@ -11,7 +11,7 @@ import type { ObjectStore } from '../../shared/bucket/object-store.ts'
 import { runObjectTask } from '../../shared/bucket/object-tasks.ts'
 import { clock, nextTurn, sleep } from '../../shared/clock.ts'
 import { Memtable } from '../../shared/memtable/memtable.ts'
-import { TableMemory } from '../../shared/tables/table-memory.ts'
+import { readMemory } from '../../shared/tables/table-forms.ts'
 import type { FinishedTable } from '../../shared/tables/table-output.ts'
 import { BucketAccess } from './bucket-access.ts'
 import type { TableCache } from './cache-files.ts'
@@ -88,7 +88,7 @@ export async function runIoTask(task: IoTask, context: IoTaskContext): Promise<u
     case 'readTail':
       return readObject(access, TAIL_OBJECT, task.key)
     case 'openTable':
-      return openTable(fetchContext(task, context), task.table)
+      return openTable(fetchContext(task, context), task.table, task.isPaged)
     case 'fetchBlocks': {
       const fetching = fetchContext(task, context)
       return fetchBlocks(fetching, task.table, task.offset, task.length)
@@ -143,6 +143,6 @@ export async function storeTable(
   const isCached = mayCache && (await cache.write(key, bytes))
   const read = (offset: number, length: number): Uint8Array =>
     bytes.subarray(offset, offset + length)
-  const { memory } = TableMemory.open({ sizeBytes: bytes.length, read }, key)
+  const { memory } = readMemory({ sizeBytes: bytes.length, read }, description, key, false)
   return { description, memory, cachedBytes: isCached ? bytes.length : 0 }
 }

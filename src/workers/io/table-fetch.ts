@@ -9,15 +9,17 @@ import { join } from 'node:path'
 import { tableKey } from '../../codec/bucket/bucket-layout.ts'
 import type { TableDescription } from '../../codec/bucket/manifest.ts'
 import { corruption, isCorruption } from '../../codec/errors.ts'
-import { sectionsOffset } from '../../codec/table/table-reader.ts'
 import type { OpenedTable } from '../../shared/bucket/io-tasks.ts'
 import type { ObjectStore } from '../../shared/bucket/object-store.ts'
 import { withRetry } from '../../shared/bucket/retry.ts'
-import { TableMemory } from '../../shared/tables/table-memory.ts'
+import { readMemory, wholeBytesOf } from '../../shared/tables/table-forms.ts'
+import type { TableMemory } from '../../shared/tables/table-memory.ts'
 import { openCached, readFully, type TableCache } from './cache-files.ts'
 
-/** The first guess at the size of all sections behind the blocks: enough for tables of 10 MiB. */
-const SECTIONS_BYTES = 512 * 1024
+/** The first guess at the size of a table's top: enough for 300 partitions. */
+const TOP_BYTES = 16 * 1024
+/** A smaller table comes as a whole with its memory. */
+const SMALL_TABLE_BYTES = 128 * 1024
 
 /** A get without an answer is repeated after this time, before the reader gives up. */
 const ATTEMPT_MS = 10_000
@@ -30,57 +32,75 @@ export interface FetchContext {
   deadlineMs: number
 }
 
-/** @throws CORRUPTION when the object is missing or damaged; UNAVAILABLE when the bucket fails */
+/**
+ * Makes a table's memory, and writes what it has fetched for that into the local cache.
+ * @throws CORRUPTION when the object is missing or damaged; UNAVAILABLE when the bucket fails
+ */
 export async function openTable(
   context: FetchContext,
   table: TableDescription,
+  isPaged = false,
 ): Promise<OpenedTable> {
-  const name = tableKey(table)
-  const local = openLocal(join(context.cacheDirectory, name), table, name)
-  if (local !== undefined) return { memory: local, fetchedBytes: 0 }
-  const { sections, memory } = await openRemote(context, table, name).catch((error: unknown) => {
-    if (!isCorruption(error)) throw error
-    // It may have been damaged on its way: a second failure means that the object is.
-    return openRemote(context, table, name)
-  })
-  await context.cache.writeRange(name, table.sizeBytes, sections.offset, sections.bytes)
-  return { memory, fetchedBytes: sections.bytes.length }
+  const { memory, fetchedBytes, used } = await readMemoryOf(context, table, isPaged)
+  if (used.length > 0) {
+    const { sizeBytes } = table
+    await context.cache.writeRange(tableKey(table), sizeBytes, sizeBytes - used.length, used)
+  }
+  return { memory: memory.memory, fetchedBytes, cachedBytes: used.length }
 }
 
-/** Bytes [offset, offset + length) of the file, in shared memory. */
+interface ReadMemory {
+  memory: TableMemory
+  fetchedBytes: number
+  /** The end of the file, as far as it was fetched and has no part of a block. */
+  used: Uint8Array
+}
+
+/** As openTable(), but leaves the local cache as it is. */
+export async function readMemoryOf(
+  context: FetchContext,
+  table: TableDescription,
+  isPaged: boolean,
+): Promise<ReadMemory> {
+  const memory = readLocal(join(context.cacheDirectory, tableKey(table)), table, isPaged)
+  if (memory !== undefined) return { memory, fetchedBytes: 0, used: new Uint8Array(0) }
+  return await readRemote(context, table, isPaged).catch((error: unknown) => {
+    if (!isCorruption(error)) throw error
+    // It may have been damaged on its way: a second failure means that the object is.
+    return readRemote(context, table, isPaged)
+  })
+}
+
+/** Bytes [offset, offset + length) of the file, in memory of their own. */
 export async function fetchBlocks(
   context: FetchContext,
   table: TableDescription,
   offset: number,
   length: number,
-): Promise<SharedArrayBuffer> {
+): Promise<Uint8Array> {
   const name = tableKey(table)
   const bytes = await getRange(context, name, offset, length)
   await context.cache.writeRange(name, table.sizeBytes, offset, bytes)
-  const memory = new SharedArrayBuffer(bytes.length)
-  new Uint8Array(memory).set(bytes)
-  return memory
+  // A message takes the whole buffer of a view along.
+  return bytes.buffer.byteLength === length ? bytes : new Uint8Array(bytes)
 }
 
 /** Undefined when the file is missing, has holes there, or is damaged. */
-function openLocal(
+function readLocal(
   path: string,
   table: TableDescription,
-  name: string,
-): SharedArrayBuffer | undefined {
+  isPaged: boolean,
+): TableMemory | undefined {
   const file = openCached(path)
   if (file === undefined) return undefined
   try {
     if (fstatSync(file).size !== table.sizeBytes) return undefined
-    const source = {
-      sizeBytes: table.sizeBytes,
-      // A file that is too short gives fewer bytes, which the table's own checks find out.
-      read: (offset: number, length: number) => {
-        const bytes = new Uint8Array(length)
-        return bytes.subarray(0, readFully(file, bytes, offset))
-      },
+    // A file that is too short gives fewer bytes, which the table's own checks find out.
+    const read = (offset: number, length: number): Uint8Array => {
+      const bytes = new Uint8Array(length)
+      return bytes.subarray(0, readFully(file, bytes, offset))
     }
-    return TableMemory.open(source, name).memory
+    return readMemory({ sizeBytes: table.sizeBytes, read }, table, tableKey(table), isPaged)
   } catch (error) {
     if (isCorruption(error)) return undefined
     throw error
@@ -89,39 +109,44 @@ function openLocal(
   }
 }
 
-async function openRemote(
+/** The reader wants the file from this offset on. */
+class Wanted {
+  readonly offset: number
+
+  constructor(offset: number) {
+    this.offset = offset
+  }
+}
+
+/** Gets the end of the file by a guess, and more of it if the reader asks for more. */
+async function readRemote(
   context: FetchContext,
   table: TableDescription,
-  name: string,
-): Promise<{ sections: Sections; memory: SharedArrayBuffer }> {
-  const sections = await fetchSections(context, table, name)
-  const read = (offset: number, length: number): Uint8Array =>
-    sections.bytes.subarray(offset - sections.offset, offset - sections.offset + length)
-  const { memory } = TableMemory.open({ sizeBytes: table.sizeBytes, read }, name)
-  return { sections, memory }
-}
-
-/** The end of a table file, behind its blocks. */
-interface Sections {
-  offset: number
-  bytes: Uint8Array
-}
-
-/** Gets the last SECTIONS_BYTES first, and the rest if the footer says that more is needed. */
-async function fetchSections(
-  context: FetchContext,
-  { sizeBytes }: TableDescription,
-  name: string,
-): Promise<Sections> {
-  const guessed = Math.max(0, sizeBytes - SECTIONS_BYTES)
-  const bytes = await getRange(context, name, guessed, sizeBytes - guessed)
-  const from = sectionsOffset(bytes, sizeBytes, name)
-  if (from >= guessed) return { offset: guessed, bytes }
-  const before = await getRange(context, name, from, guessed - from)
-  const whole = new Uint8Array(before.length + bytes.length)
-  whole.set(before)
-  whole.set(bytes, before.length)
-  return { offset: from, bytes: whole }
+  isPaged: boolean,
+): Promise<ReadMemory> {
+  const [name, { sizeBytes }] = [tableKey(table), table]
+  const isSmall = sizeBytes <= SMALL_TABLE_BYTES
+  let from = isSmall ? 0 : sizeBytes - (isPaged ? TOP_BYTES : wholeBytesOf(table))
+  let usedFrom = isSmall ? 0 : sizeBytes
+  let end = await getRange(context, name, from, sizeBytes - from)
+  const read = (offset: number, length: number): Uint8Array => {
+    if (offset < from) throw new Wanted(offset)
+    usedFrom = Math.min(usedFrom, offset)
+    return end.subarray(offset - from, offset - from + length)
+  }
+  for (;;) {
+    try {
+      const memory = readMemory({ sizeBytes, read }, table, name, isPaged)
+      return { memory, fetchedBytes: end.length, used: end.subarray(usedFrom - from) }
+    } catch (error) {
+      if (!(error instanceof Wanted)) throw error
+      const more = await getRange(context, name, error.offset, from - error.offset)
+      const joined = new Uint8Array(more.length + end.length)
+      joined.set(more)
+      joined.set(end, more.length)
+      ;[from, end] = [error.offset, joined]
+    }
+  }
 }
 
 /** Bytes [offset, offset + length) of an object. @throws CORRUPTION when the object is shorter */

@@ -11,9 +11,9 @@ import type { TableDescription } from '../../codec/bucket/manifest.ts'
 import { isCorruption } from '../../codec/errors.ts'
 import { BlockCursor, wholeBlock } from '../../codec/table/block-cursor.ts'
 import { decodeStoredBlock } from '../../codec/table/table-reader.ts'
-import { TableMemory } from '../../shared/tables/table-memory.ts'
+import type { TableMemory } from '../../shared/tables/table-memory.ts'
 import { openCached, readFully } from './cache-files.ts'
-import { type FetchContext, getRange, openTable } from './table-fetch.ts'
+import { type FetchContext, getRange, readMemoryOf } from './table-fetch.ts'
 
 const PIECE_BYTES = 1024 * 1024
 /** For a block that fails its check: a fetched one may have been damaged on its way. */
@@ -76,7 +76,7 @@ async function* blocksOf(
 ): AsyncGenerator<Block, undefined> {
   for (const table of tables) {
     const name = tableKey(table)
-    const memory = new TableMemory((await openTable(context, table)).memory, name)
+    const { memory } = await readMemoryOf(context, table, false)
     const pieces = new Pieces(context, memory, openCached(join(context.cacheDirectory, name)))
     try {
       const first = from === undefined ? 0 : memory.findBlock(from)
@@ -107,7 +107,7 @@ class Pieces {
   }
 
   async block(number: number): Promise<Uint8Array> {
-    const end = this.#memory.blockOffset(number + 1)
+    const end = this.#memory.index.offset(number + 1)
     if (end > this.#offset + this.#bytes.length && !this.#read(number)) await this.#fetch(number)
     for (let fetches = 0; ; fetches++) {
       try {
@@ -124,20 +124,20 @@ class Pieces {
   }
 
   #decode(number: number): Uint8Array {
-    const offset = this.#memory.blockOffset(number)
+    const offset = this.#memory.index.offset(number)
     const at = offset - this.#offset
-    const stored = this.#bytes.subarray(at, at + this.#memory.storedBytes(number))
+    const stored = this.#bytes.subarray(at, at + this.#memory.index.storedBytes(number))
     const place = { file: this.#memory.name, block: number, offset }
-    return decodeStoredBlock(stored, this.#memory.rawBytes(number), place)
+    return decodeStoredBlock(stored, this.#memory.index.rawBytes(number), place)
   }
 
   /** Length of the piece that begins with a block. */
   #lengthFrom(number: number): number {
     const memory = this.#memory
-    const offset = memory.blockOffset(number)
+    const offset = memory.index.offset(number)
     let end = number + 1
-    while (end < memory.blockCount && memory.blockOffset(end + 1) - offset <= PIECE_BYTES) end++
-    return memory.blockOffset(end) - offset
+    while (end < memory.blockCount && memory.index.offset(end + 1) - offset <= PIECE_BYTES) end++
+    return memory.index.offset(end) - offset
   }
 
   /** @returns false when the file does not have the piece: the bucket has the same bytes */
@@ -146,7 +146,7 @@ class Pieces {
     const length = this.#lengthFrom(number)
     if (this.#room.length < length) this.#room = new Uint8Array(Math.max(length, PIECE_BYTES))
     const bytes = this.#room.subarray(0, length)
-    const offset = this.#memory.blockOffset(number)
+    const offset = this.#memory.index.offset(number)
     try {
       if (readFully(this.#file, bytes, offset) < length) return false
     } catch {
@@ -158,7 +158,7 @@ class Pieces {
   }
 
   async #fetch(number: number): Promise<void> {
-    const offset = this.#memory.blockOffset(number)
+    const offset = this.#memory.index.offset(number)
     const length = this.#lengthFrom(number)
     this.#bytes = await getRange(this.#context, this.#memory.name, offset, length)
     this.#offset = offset

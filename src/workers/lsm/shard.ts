@@ -141,6 +141,15 @@ export class Shard {
     return batch
   }
 
+  /** Whether the partition has extents, and its next offset is above `offset`. False if unknown. */
+  isBeforeEnd(tp: Uint8Array, offset: number): boolean {
+    const heads = this.#heads
+    // Drops what a write that was not accepted has left.
+    heads.begin()
+    const head = heads.find(tp)
+    return head >= 0 && heads.extentCount(head) > 0 && offset < heads.nextOffset(head)
+  }
+
   /** Bytes in the active memtable; 0 when its rows come from another node or from the log. */
   get writtenBytes(): number {
     return this.#isWritten ? this.#active.memtable.usedBytes : 0

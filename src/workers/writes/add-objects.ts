@@ -21,9 +21,11 @@ import {
 } from '../../codec/rows.ts'
 import { formatUuid, UUID_BYTES } from '../../codec/uuid.ts'
 import { describeTp, findPartition } from '../../shared/reads/read.ts'
+import { misses, sideBySide } from '../../shared/tables/cold-read.ts'
+import type { ShardView } from '../../shared/view/shard-view.ts'
 import { readAdded } from '../../shared/writes/dropped-extents.ts'
 import { WRITE_OPTION } from '../../shared/writes/write-kinds.ts'
-import { expectCountableObject, newObject, usableObject } from './object-changes.ts'
+import { expectCountableObject, findObject, newObject, usableObject } from './object-changes.ts'
 import { ContentHash, hashRecords, type RecordsHash } from './object-content.ts'
 import {
   expectCountable,
@@ -77,6 +79,63 @@ const extentRow: ExtentRow = {
  * @throws CONFLICT when the request does not allow that
  */
 export function addObjects(context: WriteContext, reader: ByteReader, out: ByteWriter): void {
+  const start = reader.position
+  try {
+    add(context, reader, out)
+  } catch (error) {
+    // The rows of all objects and partitions are fetched side by side.
+    const cold = misses.note(error)
+    reader.position = start
+    const { view, heads, options } = context
+    const { objects, partitions } = namedInAdd(reader, options)
+    const unknown = partitions.filter(one => heads.find(one) < 0)
+    const steps = [
+      ...objects.map(id => () => findObject(view, id)),
+      ...unknown.map(one => () => touchHead(view, one)),
+    ]
+    sideBySide(steps, step => step(), cold)
+  }
+}
+
+/** The ids of the objects and the partitions in the arguments of addObjects; views. */
+export function namedInAdd(
+  reader: ByteReader,
+  options: number,
+): { objects: Uint8Array[]; partitions: Uint8Array[] } {
+  const skip = (varints: number): void => {
+    for (let left = varints; left > 0; left--) reader.varint()
+  }
+  const list = (bytes: number, skipRest: () => void): Uint8Array[] =>
+    Array.from({ length: reader.varint() }, () => {
+      const name = reader.raw(bytes)
+      skipRest()
+      return name
+    })
+  if ((options & WRITE_OPTION.records) !== 0) {
+    list(TP_BYTES, () => {
+      skip(1)
+      reader.blob()
+    })
+  }
+  const objects = list(UUID_BYTES, () => skip(3))
+  const partitions = list(TP_BYTES, () => {
+    // Its terms, then its extents.
+    skip(2 * reader.varint())
+    skip(5 * reader.varint())
+  })
+  return { objects, partitions }
+}
+
+/** Reads all that the first append to a partition reads. @throws ColdRead */
+export function touchHead(view: ShardView, tp: Uint8Array): void {
+  const steps = [
+    () => view.get(keys.removedTopic(tp.subarray(0, UUID_BYTES))),
+    () => findPartition(view, tp) !== undefined && lastTermOf(view, tp),
+  ]
+  sideBySide(steps, step => step())
+}
+
+function add(context: WriteContext, reader: ByteReader, out: ByteWriter): void {
   const hasRecords = (context.options & WRITE_OPTION.records) !== 0
   const records = hasRecords ? readRecords(reader) : NO_RECORDS
   const objects: AddedObject[] = []
@@ -244,7 +303,7 @@ function loadHead({ heads, view }: WriteContext, tp: Uint8Array): number {
 }
 
 /** Only for a partition with a row: all terms of a removed one are deletes. */
-function lastTermOf(view: WriteContext['view'], tp: Uint8Array): number {
+function lastTermOf(view: ShardView, tp: Uint8Array): number {
   const terms = view.cursor(keys.termPrefix(tp))
   terms.seekLast()
   return terms.valid ? keyNumber(terms.key()) : -1

@@ -3,6 +3,7 @@ import { conflict, invalidRequest } from '../../codec/errors.ts'
 import { decodeObject, encodeObject, OBJECT_STATE, type ObjectRow } from '../../codec/rows.ts'
 import { formatUuid } from '../../codec/uuid.ts'
 import { objectOf } from '../../shared/reads/read.ts'
+import { type ColdRead, misses } from '../../shared/tables/cold-read.ts'
 import type { ShardView } from '../../shared/view/shard-view.ts'
 import { keys, scratch, type WriteContext } from './write-context.ts'
 
@@ -30,6 +31,8 @@ export function newObject(
 export class ObjectChanges {
   readonly #context: WriteContext
   readonly #changed = new Map<string, { id: Uint8Array; row: ObjectRow }>()
+  /** The row of an object is not here. The write goes on to find its other misses. */
+  #cold: ColdRead | undefined
 
   constructor(context: WriteContext) {
     this.#context = context
@@ -52,7 +55,12 @@ export class ObjectChanges {
     const text = idText(id)
     let change = this.#changed.get(text)
     if (change === undefined) {
-      change = { id: id.slice(), row: objectOf(this.#context.view, id) }
+      try {
+        change = { id: id.slice(), row: objectOf(this.#context.view, id) }
+      } catch (error) {
+        this.#cold = misses.note(error, this.#cold)
+        return
+      }
       this.#changed.set(text, change)
     }
     change.row.removedDataBytes += sizeBytes
@@ -60,8 +68,9 @@ export class ObjectChanges {
     change.row.updatedAt = this.#context.now
   }
 
-  /** Appends the changed rows to the batch. */
+  /** Appends the changed rows to the batch. @throws ColdRead when one of them was not here */
   write(): void {
+    if (this.#cold !== undefined) throw this.#cold
     for (const { id, row } of this.#changed.values()) {
       this.#context.rows.put(keys.object(id), encodeObject(scratch, row))
     }

@@ -2,9 +2,8 @@
  * The head of each partition, which an append needs: next offset, size, number of extents and last
  * term, in one cache line. This is a cache: a missing entry is read from the rows again.
  *
- * Invariant: an entry agrees with the rows of all accepted writes. An append changes entries before
- * its batch is accepted; if it is not accepted, the next begin() drops them. All other writes to a
- * partition drop its entry.
+ * Invariant: an entry agrees with the rows of all accepted writes. A write changes entries before
+ * its batch is accepted; if it is not accepted, the next begin() drops them.
  */
 import { getU32be, TP_BYTES } from '../../codec/keys.ts'
 
@@ -99,12 +98,6 @@ export class PartitionHeads {
     numbers[at + NUMBER.extentCount] = extentCount
     numbers[at + NUMBER.lastTerm] = lastTerm
     this.#changed[this.#changedCount++] = entry
-  }
-
-  /** Call it when a write that is not an append changes the partition. */
-  forget(tp: Uint8Array): void {
-    const entry = this.find(tp)
-    if (entry >= 0) this.#words[entry * ENTRY_WORDS + IS_USED] = 0
   }
 
   /** Forgets all partitions. */

@@ -46,7 +46,11 @@ export function expectCountable(tp: Uint8Array, sizeBytes: number): void {
 /** @throws CONFLICT when the partition's extents are too many bytes to count */
 export function putPartition(context: WriteContext, tp: Uint8Array, row: PartitionRow): void {
   expectCountable(tp, row.sizeBytes)
-  context.heads.forget(tp)
+  // The next append then reads no row. No such write changes the last term.
+  const { heads } = context
+  const head = heads.find(tp)
+  if (head >= 0)
+    heads.set(head, row.nextOffset, row.sizeBytes, row.extentCount, heads.lastTerm(head))
   context.rows.put(keys.partition(tp), encodePartition(scratch, row))
 }
 

@@ -1,5 +1,5 @@
 /**
- * Goal: the bytes of version 5 never change. Method: a small table as hex in golden-table.ts. A
+ * Goal: the bytes of versions 5 and 6 never change. Method: a small table as hex in golden-table.ts. A
  * compressed table is only read, because another version of LZ4 may compress differently.
  *
  * To change the format on purpose, raise the version (docs/development.md), and take the new bytes
@@ -10,14 +10,32 @@ import { test } from 'node:test'
 import { toHex } from '../../../src/codec/bytes.ts'
 import { wholeBlock } from '../../../src/codec/table/block-cursor.ts'
 import { TableCursor } from '../../../src/codec/table/table-cursor.ts'
-import { GOLDEN_LZ4, GOLDEN_PLAIN, GOLDEN_ROWS } from './golden-table.ts'
+import {
+  GOLDEN_EXTENTS,
+  GOLDEN_LZ4,
+  GOLDEN_PAGED,
+  GOLDEN_PLAIN,
+  GOLDEN_ROWS,
+} from './golden-table.ts'
 import { build, open, textAt, textOf } from './table-rows.ts'
 
 const BLOCK_BYTES = 200
 
 test('a table of version 5 is written as it always was', () => {
-  const { bytes } = build(GOLDEN_ROWS, { compression: 'none', blockBytes: BLOCK_BYTES })
+  const { bytes } = build(GOLDEN_ROWS, { compression: 'none', blockBytes: BLOCK_BYTES, version: 5 })
   assert.equal(toHex(bytes), GOLDEN_PLAIN)
+})
+
+test('a table of version 6 is written and read as it always was', () => {
+  const { bytes } = build(GOLDEN_EXTENTS, { compression: 'none', blockBytes: BLOCK_BYTES })
+  assert.equal(toHex(bytes), GOLDEN_PAGED)
+  const reader = open(Uint8Array.from(Buffer.from(GOLDEN_PAGED, 'hex')))
+  const cursor = new TableCursor(reader, i => wholeBlock(reader.readBlock(i)))
+  const rows: string[] = []
+  for (cursor.seekFirst(); cursor.valid; cursor.next()) rows.push(textAt(cursor))
+  assert.deepEqual(rows, GOLDEN_EXTENTS.map(textOf))
+  const start = reader.parts.extentStarts.of(new Uint8Array(20).fill(7))
+  assert.deepEqual(start, { deletedBefore: 11, firstPut: 20 })
 })
 
 for (const [name, hex] of [

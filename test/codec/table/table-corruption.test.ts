@@ -49,10 +49,14 @@ function readAll(bytes: Uint8Array): string[] {
   return rows
 }
 
-for (const compression of ['lz4', 'none'] as const) {
-  const { bytes } = build(ROWS, { compression, blockBytes: 300 })
+for (const [compression, version] of [
+  ['lz4', 5],
+  ['lz4', 6],
+  ['none', 6],
+] as const) {
+  const { bytes } = build(ROWS, { compression, version, blockBytes: 300 })
 
-  test(`every flip of a byte of a table (${compression}) is CORRUPTION`, () => {
+  test(`every flip of a byte of a table (${compression}, ${version}) is CORRUPTION`, () => {
     assert.deepEqual(readAll(bytes), TEXTS)
     for (let at = 0; at < bytes.length; at++) {
       for (const flip of [0x01, 0x80, 0xff]) {
@@ -66,7 +70,7 @@ for (const compression of ['lz4', 'none'] as const) {
     }
   })
 
-  test(`every truncation and every extension of a table (${compression}) is CORRUPTION`, () => {
+  test(`every truncation and every extension of a table (${compression}, ${version}) is CORRUPTION`, () => {
     for (let length = 0; length < bytes.length; length++) {
       assert.ok(
         isCorrupt(() => open(bytes.subarray(0, length))),
@@ -88,8 +92,7 @@ test('a damaged block is named with its file and offset, and the others can be r
   const reader = open(bytes)
   const damaged = bytes.slice()
   const last = reader.blockCount - 1
-  // The last byte before the sections belongs to the last block.
-  const blocksEnd = sectionsOffset(bytes, bytes.length, 'f')
+  const blocksEnd = reader.parts.index.dataBytes
   damaged[blocksEnd - 1] ^= 1
   const other = open(damaged)
   for (let i = 0; i < last; i++) assert.deepEqual(other.readBlock(i), reader.readBlock(i))
@@ -145,7 +148,11 @@ function sealed(bytes: Uint8Array, sectionsStart: number): Uint8Array {
 }
 
 test('no damage to sections and footer under a right checksum escapes CORRUPTION', () => {
-  const { bytes } = build(ROWS, { blockBytes: 300 })
+  for (const version of [5, 6] as const)
+    damageSections(build(ROWS, { blockBytes: 300, version }).bytes)
+})
+
+function damageSections(bytes: Uint8Array): void {
   const start = sectionsOffset(bytes, bytes.length, 'f')
   const versionAt = bytes.length - FOOTER_BYTES + 16
   let corruptCount = 0
@@ -169,7 +176,7 @@ test('no damage to sections and footer under a right checksum escapes CORRUPTION
     { numRuns: 3000 },
   )
   assert.ok(corruptCount > 1000, `only ${corruptCount}`)
-})
+}
 
 test('a byte between the blocks and the sections is CORRUPTION', () => {
   const { bytes } = build(ROWS, { blockBytes: 300 })
@@ -180,8 +187,8 @@ test('a byte between the blocks and the sections is CORRUPTION', () => {
 
 test('a greater version under a wrong checksum is damage, and is named', () => {
   const bytes = build(ROWS).bytes.slice()
-  putU32(bytes, bytes.length - FOOTER_BYTES + 16, 6)
-  assert.throws(() => open(bytes), { code: 'CORRUPTION', message: /version 6 is not known/ })
+  putU32(bytes, bytes.length - FOOTER_BYTES + 16, 7)
+  assert.throws(() => open(bytes), { code: 'CORRUPTION', message: /version 7 is not known/ })
 })
 
 test('an index that claims four billion blocks is refused without allocating for them', () => {
@@ -196,7 +203,7 @@ test('an index that claims four billion blocks is refused without allocating for
 
 test('compressed bytes that declare another size than the index are refused', () => {
   const rows = [{ key: NOTHING, sequence: 1, isDelete: false, value: new Uint8Array(2000) }]
-  const bytes = build(rows).bytes.slice()
+  const bytes = build(rows, { version: 5 }).bytes.slice()
   const start = sectionsOffset(bytes, bytes.length, 'f')
   // The raw size of the only block.
   putU32(bytes, start + 16, getU32(bytes, start + 16) + 1)

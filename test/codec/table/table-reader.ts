@@ -37,7 +37,7 @@ export class TableReader {
   }
 
   mayContainKey(key: Uint8Array): boolean {
-    return this.parts.keyFilter.mayContain(key)
+    return this.parts.keyFilter?.mayContain(key) ?? true
   }
 
   mayContainPrefix(prefix: Uint8Array): boolean {

@@ -7,6 +7,7 @@ import { ByteReader, ByteWriter } from '../../../src/codec/bytes.ts'
 import type { MetastoreError } from '../../../src/codec/errors.ts'
 import { RowBatchBuilder } from '../../../src/codec/row-batch.ts'
 import { uuidBytes } from '../../../src/codec/uuid.ts'
+import { SILENT } from '../../../src/main/base/logger.ts'
 import type { CachedBlocks } from '../../../src/main/shard/cached-blocks.ts'
 import { Commit } from '../../../src/main/shard/commit.ts'
 import { LocalShard } from '../../../src/main/shard/local-shard.ts'
@@ -105,6 +106,7 @@ export class FakeShard {
       blocks: { touchMissed: () => undefined } as CachedBlocks,
       readCounts: new ReadCounts(),
       due: this.#due,
+      logger: SILENT,
     })
     worker.posted.length = 0
   }

@@ -3,9 +3,11 @@
  * again when there is room; the error tells the caller when to try again.
  * Method: a shard with a log of the test's own and a link that only notes what was sent.
  */
+
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { ByteReader, ByteWriter } from '../../../src/codec/bytes.ts'
+import { SILENT } from '../../../src/main/base/logger.ts'
 import type { CachedBlocks } from '../../../src/main/shard/cached-blocks.ts'
 import { LocalShard } from '../../../src/main/shard/local-shard.ts'
 import { MemtableMemory } from '../../../src/main/shard/memtable-memory.ts'
@@ -50,10 +52,12 @@ class Fixture {
       blocks: { touchMissed: () => undefined } as CachedBlocks,
       readCounts: new ReadCounts(),
       due: new Set(),
+      logger: SILENT,
     })
     this.shard.attach({
       node: this.log as ShardOwner['node'],
       confirmLeading: () => undefined,
+      hasPeers: false,
       onLostRows: () => {},
       unseenBatches: () => [],
     })

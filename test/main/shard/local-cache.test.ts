@@ -34,6 +34,7 @@ class Fixture {
       directory,
       bytesMax,
       takeUsed: name => this.used.delete(name),
+      isFavoured: name => name.startsWith('commits/'),
       onEvicted: name => this.evicted.push(name),
       logger: SILENT,
     })
@@ -61,17 +62,34 @@ test('when the cache is full, the unused file is removed, also from disk', async
   assert.equal(existsSync(join(fixture.directory, 'a/3.sst')), true)
 })
 
-test('when all files were used, one is removed, but never the newest', async () => {
+test('when all files were used, one is removed, the newest last', async () => {
   const fixture = new Fixture(await newDirectory(), 100)
   await fixture.put('1.sst', 60)
   fixture.used.add('1.sst')
   fixture.used.add('2.sst')
   await fixture.put('2.sst', 60)
   assert.deepEqual(fixture.evicted, ['1.sst'])
-  // One that is larger than the whole cache stays until the next one comes.
+  // One that is larger than the whole cache goes too.
   await fixture.put('3.sst', 200)
-  assert.deepEqual(fixture.evicted, ['1.sst', '2.sst'])
-  assert.equal(fixture.cache.sizeBytes, 200)
+  assert.deepEqual(fixture.evicted, ['1.sst', '2.sst', '3.sst'])
+  assert.equal(fixture.cache.sizeBytes, 0)
+  await fixture.cache.close()
+})
+
+test('ranges that overlap count once, by the pages that they touch', async () => {
+  const { cache, evicted } = new Fixture(await newDirectory(), 5 * 4096)
+  for (let i = 0; i < 100; i++) cache.addedRange('1.sst', 1e6, 4000 + i, 9000)
+  assert.deepEqual([cache.sizeBytes, evicted], [4 * 4096, []])
+})
+
+test('files that commits need stay while others come and go, up to their share', async () => {
+  const fixture = new Fixture(await newDirectory(), 100)
+  await fixture.put('commits/1.sst', 30)
+  for (let i = 0; i < 5; i++) await fixture.put(`${i}.sst`, 30)
+  assert.deepEqual(fixture.evicted, ['0.sst', '1.sst', '2.sst'])
+  await fixture.put('commits/2.sst', 30)
+  await fixture.put('commits/3.sst', 30)
+  assert.deepEqual(fixture.evicted.slice(3), ['3.sst', 'commits/1.sst'])
   await fixture.cache.close()
 })
 

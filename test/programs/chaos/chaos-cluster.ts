@@ -211,6 +211,10 @@ function nodeOptions(
     ioThreads: { min: 1, max: 1 },
     flushIntervalMs: 3_000,
     memtableBytesMax: 128 * KIB,
+    // Most reads of tables are cold.
+    cacheBytesMax: 64 * KIB,
+    blockCacheBytesMax: 64 * KIB,
+    tableMemoryBytesMax: 4 * KIB,
     logBytesMax: 512 * KIB,
     garbageDelayMs: 20_000,
     cluster: {

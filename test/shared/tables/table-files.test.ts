@@ -39,9 +39,13 @@ test('the main thread reads a block from the file while the worker puts it into 
   // Frame 4 of the worker's cache has the block.
   Atomics.store(memory.slots, 1, 5)
   assert.equal(await files.touch(memory, 1), true)
-  const block = files.block({ name: 'table' } as TableHandle, memory, 1)
-  const stored = source.read(memory.blockOffset(1), memory.storedBytes(1))
-  const expected = decodeStoredBlock(stored, memory.rawBytes(1), { file: 'table', offset: 0 })
+  const block = files.block(
+    { name: 'table', indexOf: () => memory } as unknown as TableHandle,
+    memory,
+    1,
+  )
+  const stored = source.read(memory.index.offset(1), memory.index.storedBytes(1))
+  const expected = decodeStoredBlock(stored, memory.index.rawBytes(1), { file: 'table', offset: 0 })
   assert.deepEqual(block.bytes.subarray(block.start, block.end), expected)
   files.close()
   assert.equal(await new TableFiles(join(directory, 'none')).touch(memory, 1), undefined)

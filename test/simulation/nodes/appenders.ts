@@ -28,6 +28,8 @@ const REMOVALS_PERCENT = 2
 const REPEATED_PERCENT = 30
 const REPEATED_AFTER_MS = 3000
 const KIND = 'appended'
+/** The first digits of the ids of these callers' topics. */
+const TOPICS_BEGIN = numberedUuid(9, 0, 0).slice(0, 8)
 /** Where the caller's key begins in the key of a record's row. */
 const RECORD_KEY_AT: number = 1 + 20 + 1 + KIND.length
 
@@ -91,6 +93,7 @@ export class Appenders {
     for (const [name, text] of values) {
       const [key, value] = [Buffer.from(name, 'hex'), Buffer.from(text, 'hex')]
       const partition = toHex(keyTopicPartition(key))
+      if (!partition.startsWith(TOPICS_BEGIN)) continue
       if (key[0] === ROW_TYPE.extent) {
         extents.set(`${partition} ${keyNumber(key)}`, formatUuid(decodeExtent(key, value).objectId))
       } else if (key[0] === ROW_TYPE.record && key.includes(KIND)) {
@@ -134,7 +137,7 @@ export class Appenders {
     const newestTerm = this.#newestTerm(shard)
     this.#calls.call(
       name,
-      store => store.addObjects(requestOf(append), append.options),
+      store => store.addObjects(appendOf(append), append.options),
       (outcome, wasInDoubt) => {
         if (outcome instanceof MetastoreError) this.#onError(append, outcome, wasInDoubt)
         else {
@@ -164,7 +167,7 @@ export class Appenders {
     queue.after(dice.between(0, REPEATED_AFTER_MS), () => {
       this.#calls.call(
         `${name} again`,
-        store => store.addObjects(requestOf(append), append.options),
+        store => store.addObjects(appendOf(append), append.options),
         again => {
           // An object without extents may have been collected meanwhile.
           const isGone = again instanceof MetastoreError && /not preregistered/.test(again.message)
@@ -258,7 +261,10 @@ export class Appenders {
   }
 }
 
-function requestOf({ objectId, parts }: Append): Parameters<Metastore['addObjects']>[0] {
+export function appendOf({
+  objectId,
+  parts,
+}: Omit<Append, 'options'>): Parameters<Metastore['addObjects']>[0] {
   const extents = parts.map(({ tp: topicPartition, baseOffset, lastOffset }) => ({
     ...{ topicPartition, baseOffset, lastOffset },
     ...{ maxTimestamp: 1, position: 0, sizeBytes: 1 },

@@ -16,7 +16,7 @@ const SHOWN_LINES = 60
 /** What a seed comes to, at least, on average. */
 const LEAST: Readonly<Partial<NodeOutcome>> = {
   ...{ leaderships: 3, manifests: 10, cuts: 10, writes: 50, reads: 50 },
-  ...{ appended: 10, dropped: 2, conflicts: 1, counted: 5 },
+  ...{ appended: 10, dropped: 2, conflicts: 1, counted: 5, scripted: 10 },
   ...{ bursts: 5, repeats: 5, collected: 5, changes: 0.3, tails: 1, beats: 50, shipments: 1 },
 }
 

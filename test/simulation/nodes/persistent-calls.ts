@@ -79,6 +79,6 @@ export class PersistentCalls {
 }
 
 /** The API of a node. Its constructor is private, because open() makes the engine. */
-function metastoreOf(engine: Engine): Metastore {
+export function metastoreOf(engine: Engine): Metastore {
   return Reflect.construct(Metastore, [engine]) as Metastore
 }

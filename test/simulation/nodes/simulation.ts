@@ -5,6 +5,7 @@
  */
 import assert from 'node:assert/strict'
 import type { ClusterFile } from '../../../src/codec/bucket/cluster-file.ts'
+import { DATA_FORMAT_MAX } from '../../../src/codec/versions.ts'
 import { Dice } from '../../support/dice.ts'
 import { assertLinearizable } from '../../support/linearizability/checker.ts'
 import { keyValue } from '../../support/linearizability/key-value.ts'
@@ -23,6 +24,7 @@ import { Nemesis } from './nemesis.ts'
 import { Operators } from './operators.ts'
 import type { Packet, Wire } from './peers.ts'
 import { Registrants } from './registrants.ts'
+import { Scripts } from './scripts.ts'
 import { drawSettings, type NodeSettings } from './settings.ts'
 import { SimNode } from './sim-node.ts'
 import { VirtualTime } from './virtual-time.ts'
@@ -55,6 +57,8 @@ export interface NodeOutcome {
   readonly requests: number
   readonly repeats: number
   readonly bursts: number
+  /** Writes of scripts whose answers were compared. */
+  readonly scripted: number
   readonly appended: number
   readonly dropped: number
   readonly conflicts: number
@@ -139,6 +143,7 @@ class NodeSimulation {
   readonly #clients: Clients
   readonly #registrants: Registrants
   readonly #bursts: Bursts
+  readonly #scripts: Scripts
   readonly #appenders: Appenders
   readonly #counters: Counters
   readonly #operators: Operators
@@ -207,6 +212,7 @@ class NodeSimulation {
     const registrants = this.#registrants
     this.#appenders = new Appenders({ ...world, registrants, dice: dice.fork() })
     this.#counters = new Counters({ ...world, dice: dice.fork() })
+    this.#scripts = new Scripts({ ...world, registrants, dice: dice.fork() })
     this.#calm = new Calm({
       ...{ ...world, operators, clients: this.#clients, registrants },
       writers: [this.#appenders, this.#counters],
@@ -238,6 +244,7 @@ class NodeSimulation {
         requests,
         repeats,
         bursts: this.#bursts.checked,
+        scripted: this.#scripts.checked,
         ...{ appended, dropped, conflicts, counted: this.#counters.counted },
         collected,
         tails,
@@ -282,6 +289,7 @@ class NodeSimulation {
     this.#clients.goOn()
     this.#registrants.goOn()
     this.#bursts.goOn()
+    this.#scripts.goOn()
     this.#appenders.goOn()
     this.#counters.goOn()
   }
@@ -290,6 +298,7 @@ class NodeSimulation {
     this.#clients.pause()
     this.#registrants.pause()
     this.#bursts.pause()
+    this.#scripts.pause()
     this.#appenders.pause()
     this.#counters.pause()
   }
@@ -436,6 +445,7 @@ function clusterOf({ shards, nodes }: NodeSettings): ClusterFile {
     hashing: 'murmur2',
     shards: Array.from({ length: shards }, (_, shard) => uuid(shard + 1)),
     createdAt: CREATED_AT,
+    dataFormat: DATA_FORMAT_MAX,
     founders: Array.from({ length: nodes }, (_, i) => i + 1),
   }
 }

@@ -25,9 +25,10 @@ import { MemoryObjectStore } from '../../../src/shared/bucket/stores/memory-obje
 import { Memtable } from '../../../src/shared/memtable/memtable.ts'
 import { RecordsPlace } from '../../../src/shared/memtable/records-place.ts'
 import { BlockCache } from '../../../src/shared/tables/block-cache.ts'
-import { Carried } from '../../../src/shared/tables/carried.ts'
+import { blockId, Carried } from '../../../src/shared/tables/carried.ts'
+import { ColdRead } from '../../../src/shared/tables/cold-read.ts'
 import { TableFiles } from '../../../src/shared/tables/table-files.ts'
-import { ColdRead } from '../../../src/shared/tables/table-handle.ts'
+import { TableMemory } from '../../../src/shared/tables/table-memory.ts'
 import { type FinishedTable, TableOutput } from '../../../src/shared/tables/table-output.ts'
 import type { ShardView } from '../../../src/shared/view/shard-view.ts'
 import { encodeWrite } from '../../../src/shared/writes/parts.ts'
@@ -312,21 +313,19 @@ export class LsmHarness {
     throw assert.fail('a request gets no further')
   }
 
-  async #bring({ table, block, isDamaged }: ColdRead, carried: Carried): Promise<void> {
+  async #bring({ table, block, isDamaged, place }: ColdRead, carried: Carried): Promise<void> {
     this.fetches++
     if (isDamaged) this.damagedReads++
     const { description, name } = table
-    const memory = table.memory ?? carried.memoryOf(name)
-    if (block < 0 || memory === undefined) {
-      const opened = await openTable(this.#context, description)
-      carried.addMemory(name, opened.memory)
-      table.memory ??= carried.memoryOf(name)
+    if (place === undefined) {
+      // Both forms of memory, in turn.
+      const opened = await openTable(this.#context, description, this.fetches % 2 === 0)
+      table.memory ??= new TableMemory(opened.memory, name)
+      carried.addMemory(table.memory)
       return
     }
-    const offset = memory.blockOffset(block)
-    const length = memory.storedBytes(block)
-    const bytes = new Uint8Array(await fetchBlocks(this.#context, description, offset, length))
-    carried.addPart({ name, offset, bytes })
+    const bytes = await fetchBlocks(this.#context, description, place.offset, place.storedBytes)
+    carried.addBlock({ id: blockId(table, block), bytes, holders: 0 })
   }
 
   // -------------------------------------------------------------- what main does

@@ -1,0 +1,53 @@
+/** What a table's description tells about its memory, and about how much commits need it. */
+import type { TableDescription } from '../../codec/bucket/manifest.ts'
+import { ROW_TYPE } from '../../codec/keys.ts'
+import { readTable, readTop, type TableSource } from '../../codec/table/table-reader.ts'
+import { TableMemory } from './table-memory.ts'
+
+/** The index has 69 bytes for a block of 8 KiB, which may be compressed; a filter 10 bits a key. */
+const INDEX_SHARE: number = 1 / 100
+const FILTER_BYTES_A_KEY = 1.25
+/** The header, and the filter and starts of some hundred partitions. */
+const FIXED_BYTES = 16 * 1024
+
+function hasOnlyExtents({ smallestKey, greatestKey }: TableDescription): boolean {
+  return smallestKey[0] === ROW_TYPE.extent && greatestKey[0] === ROW_TYPE.extent
+}
+
+function mayHave({ smallestKey, greatestKey }: TableDescription, type: number): boolean {
+  return smallestKey[0] <= type && type <= greatestKey[0]
+}
+
+/** About the size of the table's whole memory, and of the file behind its blocks. */
+export function wholeBytesOf(table: TableDescription): number {
+  const filterBytes = hasOnlyExtents(table) ? 0 : table.rows * FILTER_BYTES_A_KEY
+  return Math.ceil(
+    Math.min(table.sizeBytes, FIXED_BYTES + table.sizeBytes * INDEX_SHARE + filterBytes),
+  )
+}
+
+/**
+ * Whether commits ask the table for keys that it mostly lacks: ids of new objects and of requests.
+ * Without its key filter, each such question would read a block.
+ */
+export function needsKeyFilter(table: TableDescription): boolean {
+  return table.level === 0 || mayHave(table, ROW_TYPE.request)
+}
+
+/** Whether the first commit of a partition may read the table, unless the partition was idle. */
+export function servesCommits(table: TableDescription): boolean {
+  const { partition, term, removedTopic, request } = ROW_TYPE
+  return table.level <= 1 || [partition, term, removedTopic, request].some(of => mayHave(table, of))
+}
+
+/** @param isPaged a table of version 5 is whole all the same @throws CORRUPTION; NEWER_FORMAT */
+export function readMemory(
+  source: TableSource,
+  table: TableDescription,
+  name: string,
+  isPaged: boolean,
+): TableMemory {
+  const parts = isPaged ? readTop(source, name) : readTable(source, name)
+  // In version 5 the key filter has the extents too, and is three quarters of the memory.
+  return TableMemory.of(hasOnlyExtents(table) ? { ...parts, keyFilter: undefined } : parts, name)
+}

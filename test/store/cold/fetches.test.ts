@@ -1,0 +1,151 @@
+/**
+ * Goal: a cold request fetches little and side by side, whatever the size of the store, and within
+ * the limits of memory and disk. Method: counts of gets and bytes, at one size and at ten times that.
+ * @slow
+ */
+import assert from 'node:assert/strict'
+import { join } from 'node:path'
+import { before, describe, test } from 'node:test'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { OFFSETS } from '../../../bench/cold/formula.ts'
+import { diskBytes } from '../../../bench/cold/limits.ts'
+import { Lockstep } from '../../../bench/cold/lockstep.ts'
+import { levelled } from '../../../bench/cold/shapes.ts'
+import { Dice } from '../../support/dice.ts'
+import { type Bucket, Source } from './scene.ts'
+
+const PARTITIONS = 40
+const ALL = Array.from({ length: PARTITIONS }, (_, partition) => partition)
+const KIB = 1024
+
+async function roundTrips(bucket: Bucket, work: () => Promise<unknown>): Promise<number> {
+  const lockstep = new Lockstep()
+  bucket.delay = () => lockstep.join(Promise.resolve())
+  await work()
+  return lockstep.roundTrips
+}
+
+for (const rounds of [2500, 25_000]) {
+  describe(`${PARTITIONS * rounds} extents`, () => {
+    // No whole index fits.
+    const caches = { blockCacheBytesMax: 256 * KIB, tableMemoryBytesMax: 4 * rounds }
+    let source: Source
+    before(async () => {
+      const shape = { partitions: PARTITIONS, runs: levelled(rounds, rounds / 100) }
+      source = await Source.write({ ...shape, tableBytesMax: 200 * rounds })
+    })
+    const queriesOf = (count: number, dice = new Dice(1)) =>
+      Array.from({ length: count }, () => [dice.below(PARTITIONS), dice.below(rounds)] as const)
+
+    test('a lookup fetches a page and a block, and no block of a newer level', async () => {
+      await using scene = await source.restore(caches)
+      const { gets, bytes } = await scene.bucket.cost(async () => {
+        for (const query of queriesOf(100)) await scene.lookUp(...query)
+      })
+      assert.ok(gets <= 200 && bytes <= 100 * 32 * KIB, `${gets} gets of ${bytes} bytes`)
+      const { storage } = await scene.store.status()
+      assert.ok(storage.tableMemoryBytes <= caches.tableMemoryBytesMax)
+    })
+
+    test('findByOffsets fetches side by side, and no more than single calls', async () => {
+      await using single = await source.restore(caches)
+      await using batch = await source.restore(caches)
+      const queries = queriesOf(50)
+      await Promise.all(queries.map(query => single.lookUp(...query)))
+      const trips = await roundTrips(batch.bucket, async () => {
+        const { store, formula } = batch
+        const found = await store.findByOffsets(
+          queries.map(([one, round]) => ({
+            topicPartition: formula.tp(one),
+            offset: round * OFFSETS,
+          })),
+        )
+        for (const [i, query] of queries.entries()) formula.expect(found[i], ...query)
+      })
+      assert.ok(trips <= 8, `${trips} round trips`)
+      const ratio = batch.bucket.bytes / single.bucket.bytes
+      assert.ok(ratio <= 1.2, `${ratio} times the bytes`)
+    })
+
+    test('a partition costs backward what it costs forward', async () => {
+      const [forward, backward] = await Promise.all(
+        [false, true].map(async reverse => {
+          await using scene = await source.restore(caches)
+          let count = 0
+          const cost = await scene.bucket.cost(async () => {
+            for await (const _ of scene.store.extents(scene.formula.tp(20), { reverse })) count++
+          })
+          assert.equal(count, rounds)
+          return cost
+        }),
+      )
+      const costs = JSON.stringify({ forward, backward })
+      assert.ok(backward.gets <= 1.5 * forward.gets && forward.gets < 45, costs)
+      assert.ok(backward.bytes <= 1.5 * forward.bytes, costs)
+    })
+
+    test('the first commits of a node with an empty cache fetch side by side', async () => {
+      await using scene = await source.restore(caches)
+      const { bucket, commit } = scene
+      const trips = await roundTrips(bucket, () =>
+        Promise.all(ALL.map(one => commit([one], rounds))),
+      )
+      assert.ok(trips <= 10, `${trips} round trips`)
+    })
+
+    test('one commit of all partitions, and the retention of many objects, do so too', async () => {
+      await using scene = await source.restore(caches)
+      const { store, bucket, formula, commit } = scene
+      const trips = [
+        await roundTrips(bucket, () => commit(ALL, rounds)),
+        await roundTrips(bucket, () => store.setStartOffset(formula.tp(3), 900 * OFFSETS)),
+      ]
+      assert.ok(Math.max(...trips) <= 12, `${trips} round trips`)
+      assert.equal((await bucket.cost(() => commit(ALL, rounds + 1))).gets, 0)
+    })
+
+    test('many lookups end though the caches keep nothing, and the disk keeps its limit', async () => {
+      const cacheBytesMax = 200 * KIB
+      await using scene = await source.restore({ ...caches, cacheBytesMax, blockCacheBytesMax: 0 })
+      const { store, formula, bucket, dataDir } = scene
+      const queries = queriesOf(1000)
+      const found = await store.findByOffsets(
+        queries.map(([one, round]) => ({
+          topicPartition: formula.tp(one),
+          offset: round * OFFSETS,
+        })),
+      )
+      for (const [i, query] of queries.entries()) formula.expect(found[i], ...query)
+      assert.ok(bucket.gets <= 2 * queries.length, `${bucket.gets} gets`)
+      await store.close()
+      assert.ok(diskBytes(join(dataDir, 'cache')) <= cacheBytesMax)
+    })
+
+    test('calls that have ended fetch nothing more, and a tail passes those that wait', async () => {
+      await using scene = await source.restore({ ...caches, tailIntervalMs: 600_000 })
+      const { store, formula, bucket, commit, lookUp } = scene
+      await commit([0], rounds)
+      for (const query of queriesOf(30, new Dice(2))) await lookUp(...query)
+      const release = bucket.hold()
+      const abort = new AbortController()
+      const lookups = queriesOf(500).map(([one, round]) =>
+        store
+          .findByOffset(formula.tp(one), round * OFFSETS, { signal: abort.signal })
+          .catch(() => {}),
+      )
+      while (bucket.waiting < 4) await sleep(1)
+      await commit([0], rounds + 1)
+      await store.shipTail()
+      await store.flush()
+      abort.abort()
+      await Promise.all(lookups)
+      // The worker has heard of the ends when it answers this.
+      await commit([0], rounds + 2)
+      const { fetches } = (await store.status()).storage
+      release()
+      while (bucket.waiting > 0) await sleep(1)
+      await commit([0], rounds + 3)
+      assert.equal((await store.status()).storage.fetches, fetches)
+    })
+  })
+}

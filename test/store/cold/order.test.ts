@@ -1,0 +1,160 @@
+/**
+ * Goal: a write that waits for the bucket holds up only what depends on it, and all calls answer as
+ * if they took effect in their order. Method: a bucket that holds its gets; and random calls, made
+ * one after the other on a warm store and all at once on a cold one.
+ * @slow
+ */
+import assert from 'node:assert/strict'
+import { before, test } from 'node:test'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { EXTENT_BYTES, OFFSETS } from '../../../bench/cold/formula.ts'
+import { levelled } from '../../../bench/cold/shapes.ts'
+import { type AttachedMetastore, Metastore, type MetastoreError } from '../../../src/index.ts'
+import { Dice } from '../../support/dice.ts'
+import { Source } from './scene.ts'
+
+const PARTITIONS = 5
+const ROUNDS = 3000
+const SEEDS = Number(process.env.WAYMARK_PROPERTY_RUNS ?? 6)
+const CALLS = 150
+
+let source: Source
+before(async () => {
+  const runs = levelled(ROUNDS, 100)
+  source = await Source.write({
+    partitions: PARTITIONS,
+    runs,
+    perObject: 3,
+    tableBytesMax: 100_000,
+  })
+})
+
+test('cold retention holds up neither other partitions nor the appends of its own', async () => {
+  await using scene = await source.restore()
+  const { store, bucket, formula, commit } = scene
+  await commit([0, 1], ROUNDS)
+  const release = bucket.hold()
+  const ended: string[] = []
+  const noted = <T>(name: string, call: Promise<T>) => call.finally(() => ended.push(name))
+  const trim = noted('trim', store.setStartOffset(formula.tp(0), 500 * OFFSETS))
+  const lookup = noted('lookup', store.findByOffset(formula.tp(0), 0))
+  await commit([0, 1], ROUNDS + 1)
+  await store.records('notes').put(formula.tp(0), 'key', Uint8Array.of(1))
+  assert.equal((await store.getOffsets(formula.tp(1))).nextOffset, (ROUNDS + 2) * OFFSETS)
+  assert.deepEqual(ended, [])
+  release()
+  await trim
+  formula.expect(await lookup, 0, 500)
+  await commit([0], ROUNDS + 2)
+  const size = { extentCount: ROUNDS + 3 - 500, sizeBytes: (ROUNDS + 3 - 500) * EXTENT_BYTES }
+  assert.deepEqual(await store.getSize(formula.tp(0)), size)
+})
+
+test('a write whose fetch fails is refused, and the calls behind it go on', async () => {
+  await using scene = await source.restore()
+  const { store, bucket, formula, commit } = scene
+  await commit([0], ROUNDS)
+  const release = bucket.hold()
+  const trim = store.setStartOffset(formula.tp(0), (ROUNDS + 1) * OFFSETS)
+  const behind = commit([0], ROUNDS + 1)
+  while (bucket.waiting === 0) await sleep(1)
+  const { objects } = await bucket.list('shard/')
+  await bucket.delete(objects.map(({ key }) => key).filter(key => key.endsWith('.sst')))
+  release()
+  await assert.rejects(trim, { code: 'CORRUPTION' })
+  await behind
+})
+
+type Store = Metastore | AttachedMetastore
+type Call = (store: Store, objectId: string) => Promise<unknown>
+
+/** Calls whose answers depend on their order. */
+function callsOf(dice: Dice): Call[] {
+  const { formula } = source.large
+  const ends = Array.from({ length: PARTITIONS }, () => ROUNDS)
+  const starts = ends.map(() => 0)
+  return Array.from({ length: CALLS }, (_, i): Call => {
+    const partition = dice.below(PARTITIONS)
+    const tp = formula.tp(partition)
+    const round = dice.chance(50)
+      ? ends[partition] - dice.below(3)
+      : starts[partition] + dice.below(9)
+    const offset = round * OFFSETS
+    const kind = dice.below(100)
+    if (kind < 25) {
+      const end = ends[partition]
+      const together = ends.flatMap((one, other) =>
+        one === end && other >= partition ? [other] : [],
+      )
+      const some = together.slice(0, 1 + dice.below(2))
+      for (const one of some) ends[one]++
+      return (store, id) => store.addObjects(formula.commit(some, end, id))
+    }
+    if (kind < 40) {
+      // One step is atomic; a longer truncation has other calls between its steps.
+      const to = Math.min(round, starts[partition] + 900)
+      const past = dice.chance(10) ? ends[partition] + 1 : to
+      if (past === to) starts[partition] = Math.max(starts[partition], to)
+      return store => store.setStartOffset(tp, past * OFFSETS)
+    }
+    if (kind < 50) {
+      const joined = {
+        topicPartition: tp,
+        baseOffset: offset,
+        lastOffset: offset + 2 * OFFSETS - 1,
+      }
+      const extents = [{ ...joined, maxTimestamp: i, position: 0, sizeBytes: 10 }]
+      return (store, objectId) => {
+        const objects = [{ objectId, footerPosition: 10, sizeBytes: 20, extents }]
+        return store.replaceObjects({ objects, expectedEpochs: [{ topicPartition: tp, epoch: 0 }] })
+      }
+    }
+    if (kind < 60) return store => store.records('notes').put(tp, 'key', Uint8Array.of(i))
+    if (kind < 66) return store => store.records('notes').get(tp, 'key')
+    if (kind < 74) return store => store.getOffsets(tp)
+    if (kind < 80) return store => store.getSize(tp)
+    if (kind < 88) {
+      const range = { minOffset: Math.max(0, offset - 150), maxOffset: offset + 150 }
+      return store => store.listExtents(tp, range)
+    }
+    const other = { topicPartition: formula.tp(dice.below(PARTITIONS)), offset }
+    return store => store.findByOffsets([{ topicPartition: tp, offset }, other])
+  })
+}
+
+async function answersOf(seed: number, how: 'in turn' | 'at once' | 'at once, attached') {
+  const dice = new Dice(seed)
+  const calls = callsOf(dice)
+  const small = { cacheBytesMax: 0, blockCacheBytesMax: 0, tableMemoryBytesMax: seed % 2 ? 0 : 1e6 }
+  await using scene = await source.restore({ readPath: 'worker', ...(how !== 'in turn' && small) })
+  const { bucket, formula, commit } = scene
+  const ids = await scene.store.preregisterObjects(formula.tp(0), CALLS)
+  // These fail, and leave the heads of some partitions known.
+  for (let one = 0; one < seed % PARTITIONS; one++) await commit([one], 0).catch(() => {})
+  const store =
+    how === 'at once, attached' ? await Metastore.attach(scene.store.share()) : scene.store
+  if (how !== 'in turn') bucket.delay = () => sleep(dice.below(4))
+  const answers: Promise<unknown>[] = []
+  for (const [i, call] of calls.entries()) {
+    answers.push(call(store, ids[i]).catch(({ code }: MetastoreError) => code))
+    if (how === 'in turn') await answers[i]
+    else if (dice.chance(15)) await sleep(2)
+  }
+  await Promise.all(answers)
+  for (let one = 0; one < PARTITIONS; one++) {
+    answers.push(store.getOffsets(formula.tp(one)), store.getSize(formula.tp(one)))
+  }
+  const texts = (await Promise.all(answers)).map(answer => JSON.stringify(answer) ?? 'done')
+  if (store !== scene.store) await store.close()
+  // The store chooses the ids of objects.
+  return texts.map(text =>
+    text.replace(/[\da-f-]{36}/g, id => (ids.includes(id) ? `${ids.indexOf(id)}` : id)),
+  )
+}
+
+test('calls that are made at once on a cold store answer as in turn on a warm one', async () => {
+  for (let seed = 1; seed <= SEEDS; seed++) {
+    const how = seed % 3 === 0 ? 'at once, attached' : 'at once'
+    assert.deepEqual(await answersOf(seed, how), await answersOf(seed, 'in turn'), `seed ${seed}`)
+  }
+})
