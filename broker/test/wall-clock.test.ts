@@ -18,7 +18,7 @@ for (const [what, wallMs, monotonicMs] of [
     let stocks = 0
     const preregisterObjects = async (count: number) => Array(count).fill(`stock ${++stocks}`)
     const home = { shard: 0, preregisterObjects }
-    const store = { shardCount: 1, shardOf: () => 0, partition: () => home }
+    const store = { shardCount: 1, route: () => ({ shard: 0 }), partition: () => home }
     const run = { shard: 0, term: 1, isRestorable: false, dropped: undefined, fail: assert.ifError }
     const ids = new RunIds(store as unknown as Metastore, run)
     const put = () => ids.take().id

@@ -129,19 +129,22 @@ test(
       assert.equal(isAnswered, false)
       return { waiting }
     }
+    // A partition's first batch needs its shard's run, which fails while the bucket is away.
+    assert.equal(await scene.send('first'), 0)
+    await whenSettled(scene.handle)
     bucket.isAway = true
     for (let i = 0; i < 5; i++) assert.equal(await scene.send(large, {}, other), i)
     const first = await overfill()
     await withClient(scene.broker.address, client => remove(client, other.name))
-    assert.equal(await first.waiting, 0)
+    assert.equal(await first.waiting, 1)
     const handle = scene.broker.store.partition(other.topicId, 0)
     await eventually('the removal', async () => !(await hasPendingBatches(handle)))
 
-    for (let i = 1; i <= 5; i++) assert.equal(await scene.send(large), i)
+    for (let i = 2; i <= 6; i++) assert.equal(await scene.send(large), i)
     const second = await overfill()
     bucket.isAway = false
-    assert.equal(await second.waiting, 6)
-    assert.equal(await whenSettled(scene.handle), 7)
+    assert.equal(await second.waiting, 7)
+    assert.equal(await whenSettled(scene.handle), 8)
   },
 )
 
