@@ -6,14 +6,11 @@
  */
 import { ERROR, KafkaError } from '../protocol/errors.ts'
 import type { RecordBatch } from '../protocol/record-batch.ts'
-import { OPEN_ROOM } from './commit-room.ts'
 import { isLater, NO_NUMBER } from './markers.ts'
 import { outOfOrder, type Producer } from './producers.ts'
 
 /** The row `open` has them all, and is written whole. */
 const OPEN_TRANSACTIONS_MAX = 10_000
-/** That row may take this part of a write. Transactions that are being opened come on top. */
-const OPEN_SHARE = 1 / 3
 
 /** The transaction's row lists the partition. */
 export interface Admitted {
@@ -65,13 +62,10 @@ export function checkAdmission(producer: Producer, batch: RecordBatch, admission
   }
 }
 
-/**
- * @param open the number of the partition's open transactions
- * @param writeRoom of one write (write-room.ts) @throws KafkaError
- */
-export function checkRoom(open: number, writeRoom: number, admitted: Admitted): Admitted {
-  if (open < Math.min(OPEN_TRANSACTIONS_MAX, (OPEN_SHARE * writeRoom) / OPEN_ROOM)) return admitted
-  const message = `the partition has ${open} open transactions already`
+/** @param open the number of the partition's open transactions @throws KafkaError */
+export function checkRoom(open: number, admitted: Admitted): Admitted {
+  if (open < OPEN_TRANSACTIONS_MAX) return admitted
+  const message = `the partition has ${OPEN_TRANSACTIONS_MAX} open transactions already`
   throw new KafkaError(ERROR.NOT_ENOUGH_REPLICAS, message)
 }
 

@@ -33,9 +33,9 @@ import { PartitionProducers, type ProducerRows } from './partition-producers.ts'
 import { PartitionTransactions } from './partition-transactions.ts'
 import {
   enter,
-  fitsPendingRows,
   GAP_OFFSETS,
   notWritten,
+  PENDING_BATCH_BYTES_MAX,
   type PendingContext,
   PendingLog,
 } from './pending-log.ts'
@@ -235,9 +235,7 @@ export class PartitionLog implements ExtentOwner {
       producerId,
       () => {
         if (continues(this.#producers.get(producerId), batch)) return undefined
-        return ask().then(admitted =>
-          checkRoom(firstOffsets.size, this.#writer.writeRoom, admitted),
-        )
+        return ask().then(admitted => checkRoom(firstOffsets.size, admitted))
       },
       admission => this.append(batch, mustBeginAtZero, isLogAcknowledged, admission),
     )
@@ -257,7 +255,7 @@ export class PartitionLog implements ExtentOwner {
     if (context === undefined) return undefined
     const { parts } = context
     const fail = (cause: unknown): void => this.drop(notWritten(cause))
-    if (!isLogAcknowledged || !fitsPendingRows(batch, this.#writer.writeRoom)) {
+    if (!isLogAcknowledged || batch.bytes.length > PENDING_BATCH_BYTES_MAX) {
       return pending && this.#leave(pending, context).catch(fail)
     }
     if (pending === undefined)

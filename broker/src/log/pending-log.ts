@@ -31,7 +31,7 @@ import type { Unsettled } from './unsettled.ts'
 /** The length of a restore's gap. No partition takes so many records between two restore points. */
 export const GAP_OFFSETS: number = 2 ** 40
 /** A larger batch is acknowledged by the bucket: its rows would hold up the whole shard. */
-const PENDING_BATCH_BYTES_MAX = 4 * 1024 * 1024
+export const PENDING_BATCH_BYTES_MAX: number = 4 * 1024 * 1024
 /** A write takes no further batches when it has so many bytes. */
 const WRITE_BYTES = 1024 * 1024
 
@@ -75,12 +75,6 @@ class Write {
     this.commit = resolve
     this.refuse = reject
   })
-}
-
-/** false: the bucket must acknowledge the batch. @param writeRoom of one write (write-room.ts) */
-export function fitsPendingRows(batch: RecordBatch, writeRoom: number): boolean {
-  if (batch.bytes.length > PENDING_BATCH_BYTES_MAX) return false
-  return END_ROOM + batchRoomOf('put', batch) <= writeRoom
 }
 
 /**

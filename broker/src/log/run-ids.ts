@@ -8,7 +8,7 @@
  *  3. A run that has ended writes no row: that would replace the row of its successor.
  */
 import { type Metastore, MetastoreError, type Partition } from 'waymark'
-import { clock, roomForRows, sleep } from 'waymark/internal'
+import { clock, sleep } from 'waymark/internal'
 import { array, struct, uuid } from '../protocol/schema.ts'
 import { homeOf } from '../topics/home.ts'
 import { type RowFormat, rowFormat } from '../topics/rows.ts'
@@ -31,7 +31,6 @@ export const IDS_KEPT_MS: number = 30 * 60_000
 /** Each block costs a shipment, and the ids that a run leaves are rows until they expire. */
 const BLOCK_IDS_MIN = 256
 const BLOCK_IDS_MAX = 2048
-const ID_ROOM = roomForRows(1, 48)
 /** A block that is half used within this time is followed by a larger one. */
 const BUSY_MS = 10_000
 /** After this time of failures the run ends, and its producers are told to send again. */
@@ -70,15 +69,12 @@ export class RunIds {
   readonly #store: Metastore
   readonly #run: Run
   readonly #home: Partition
-  readonly #writeRoom: number
   /** From the block of the last committed object on. */
   readonly #blocks: Block[] = []
   /** Ids are taken from the first of these. */
   #stock: Block[] = []
 
-  /** @param writeRoom the rows of a block's ids are one write (write-room.ts) */
-  constructor(store: Metastore, run: Run, writeRoom: number = Number.POSITIVE_INFINITY) {
-    this.#writeRoom = writeRoom
+  constructor(store: Metastore, run: Run) {
     this.#store = store
     this.#run = run
     this.#home = homeOf(store, run.shard)
@@ -93,8 +89,7 @@ export class RunIds {
     const [block] = this.#stock
     const index = block.taken++
     if (block.taken === block.count / 2) {
-      const mayGrow = ageMsOf(block) < BUSY_MS && 2 * block.count * ID_ROOM <= this.#writeRoom
-      const count = mayGrow ? 2 * block.count : block.count
+      const count = ageMsOf(block) < BUSY_MS ? 2 * block.count : block.count
       this.#stock.push(this.#newBlock(Math.min(count, BLOCK_IDS_MAX)))
     }
     if (block.taken === block.count) this.#stock.shift()

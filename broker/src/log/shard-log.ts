@@ -97,7 +97,7 @@ export class ShardLog implements BatchWriter, Run {
     this.isRestorable = options.isRestorable ?? false
     this.#store = store
     this.writeRoom = roomOfWrite(store)
-    this.#ids = new RunIds(store, this, this.writeRoom)
+    this.#ids = new RunIds(store, this)
     this.#uploads = uploads
     this.#rounds = rounds
     this.#options = options

@@ -1,6 +1,7 @@
 /**
  * One write to a shard must fit into an empty memtable, or it fails each time it is tried. So code
  * that writes any number of rows adds up their *room*, and splits the write or refuses its cause.
+ * Every store has room for 8 MiB.
  */
 import type { Metastore, RecordBatchOperation } from 'waymark'
 import { roomForRows, roomOfWrite } from 'waymark/internal'

@@ -104,7 +104,7 @@ async function skipOffsets(
   if (skipped.length === 0) return []
   const { term } = (await store.status()).shards[shard]
   const gaps = await appendGaps(store, skipped, term)
-  await deletePending(store, pending)
+  await deletePending(pending)
   return skipped.map((handle, i) => {
     return { topic: names.get(handle) ?? '', partition: handle.partition, ...gaps[i] }
   })

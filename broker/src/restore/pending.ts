@@ -6,7 +6,6 @@ import type { Metastore, Partition } from 'waymark'
 import { inParallel } from 'waymark/internal'
 import { offsetsOf } from '../log/logs.ts'
 import { BATCH_KEYS, END_KEY, PENDING_ROWS, readBatches } from '../log/pending-rows.ts'
-import { inWrites } from '../log/write-room.ts'
 import { appendBatches } from './appending.ts'
 import type { BrokerRestoreReport } from './report.ts'
 
@@ -36,17 +35,11 @@ export async function settlePending(
 }
 
 /** Call it when the partitions have their gaps. The row `end` goes last, for a second attempt. */
-export async function deletePending(
-  store: Metastore,
-  partitions: readonly Partition[],
-): Promise<void> {
+export async function deletePending(partitions: readonly Partition[]): Promise<void> {
   await inParallel(partitions, PARTITIONS_AT_ONCE, async handle => {
     const rows = handle.records(PENDING_ROWS)
     const deletions: { type: 'delete'; key: Uint8Array | string }[] = []
-    const flush = async (): Promise<void> => {
-      for (const part of inWrites(store, deletions.splice(0)))
-        await rows.batch(part, { overload: 'wait' })
-    }
+    const flush = (): Promise<void> => rows.batch(deletions.splice(0), { overload: 'wait' })
     for await (const { key } of rows.scan(BATCH_KEYS)) {
       if (deletions.push({ type: 'delete', key: Buffer.from(key) }) === DELETIONS_MAX) await flush()
     }

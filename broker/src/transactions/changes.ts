@@ -13,9 +13,7 @@
  *  4. No request learns an epoch that InitProducerId has given to a successor.
  */
 import type { TopicPartition } from 'waymark'
-import { roomForRows } from 'waymark/internal'
 import { NUMBERS } from '../log/markers.ts'
-import { roomOfRow } from '../log/write-room.ts'
 import { ERROR, type ErrorCode, KafkaError } from '../protocol/errors.ts'
 import {
   ENDED_BY,
@@ -30,8 +28,6 @@ import {
 export const EPOCH_MAX = 32_766
 /** The metastore takes 1 MiB in a row. The fields of a fixed size fit into the rest. */
 const EFFECT_BYTES_MAX = 1023 * 1024
-/** The two rows of the longest id, without these. */
-const ID_ROOM = 2 * roomOfRow(1100)
 /** Upper bounds for the bytes of a list's element, besides its texts and partitions. */
 const LIST_BYTES = 24
 const OFFSET_BYTES = 44
@@ -155,11 +151,10 @@ export function addPartitions(
   producer: ProducerEpoch,
   places: readonly TopicPartition[],
   now: number,
-  writeRoom?: number,
 ): TransactionRow {
   const row = begun(found, producer, now)
   const topics = withPlaces(row.topics, places)
-  return topics === row.topics ? row : limited({ ...row, topics }, ERROR.INVALID_REQUEST, writeRoom)
+  return topics === row.topics ? row : limited({ ...row, topics }, ERROR.INVALID_REQUEST)
 }
 
 export function addGroup(
@@ -167,12 +162,11 @@ export function addGroup(
   producer: ProducerEpoch,
   groupId: string,
   now: number,
-  writeRoom?: number,
 ): TransactionRow {
   const row = begun(found, producer, now)
   if (row.groups.some(group => group.groupId === groupId)) return row
   const groups = [...row.groups, { groupId, offsets: [] }]
-  return limited({ ...row, groups }, ERROR.INVALID_REQUEST, writeRoom)
+  return limited({ ...row, groups }, ERROR.INVALID_REQUEST)
 }
 
 /** The offsets replace those that the transaction has with an earlier time. */
@@ -181,7 +175,6 @@ export function addOffsets(
   producer: ProducerEpoch & { readonly number: number },
   groupId: string,
   offsets: readonly PendingOffset[],
-  writeRoom?: number,
 ): TransactionRow {
   const row = expectGroup(found, producer, groupId)
   if (row.number !== producer.number) throw invalidState('the transaction has ended meanwhile')
@@ -191,7 +184,7 @@ export function addOffsets(
     const newest = new Map(all.map(one => [`${one.topicId}/${one.partition}`, one]))
     return { groupId, offsets: [...newest.values()] }
   })
-  return limited({ ...row, groups }, ERROR.INVALID_COMMIT_OFFSET_SIZE, writeRoom)
+  return limited({ ...row, groups }, ERROR.INVALID_COMMIT_OFFSET_SIZE)
 }
 
 /** Changes nothing. Only an ongoing transaction lists partitions or groups here. */
@@ -244,22 +237,15 @@ export function withPlaces(
   return Array.from(lists, ([topicId, partitions]) => ({ topicId, partitions }))
 }
 
-/** @param writeRoom the row must fit into one write (log/write-room.ts) */
-function limited(
-  row: TransactionRow,
-  code: ErrorCode,
-  writeRoom = Number.POSITIVE_INFINITY,
-): TransactionRow {
-  const fittingBytes = Math.floor((writeRoom - ID_ROOM) / roomForRows(0, 1))
-  const sizeBytesMax = Math.min(EFFECT_BYTES_MAX, fittingBytes)
+function limited(row: TransactionRow, code: ErrorCode): TransactionRow {
   let sizeBytes = 0
   for (const { partitions } of row.topics) sizeBytes += LIST_BYTES + 4 * partitions.length
   for (const { groupId, offsets } of row.groups) {
     sizeBytes += LIST_BYTES + Buffer.byteLength(groupId)
     for (const { metadata } of offsets) sizeBytes += OFFSET_BYTES + Buffer.byteLength(metadata)
   }
-  if (sizeBytes <= sizeBytesMax) return row
-  const limit = `at most ${sizeBytesMax} bytes`
+  if (sizeBytes <= EFFECT_BYTES_MAX) return row
+  const limit = `at most ${EFFECT_BYTES_MAX} bytes`
   throw new KafkaError(code, `the partitions, groups and offsets of a transaction have ${limit}`)
 }
 
@@ -326,8 +312,6 @@ function prepare(
     ...(raisesEpoch ? withNextEpoch(row, given) : row),
     state: isCommit ? STATE.PrepareCommit : STATE.PrepareAbort,
     changedAt: given.now,
-    // An abort needs no offsets. Without them it also fits a smaller memtable than the last one.
-    groups: isCommit ? row.groups : row.groups.map(({ groupId }) => ({ groupId, offsets: [] })),
     ended: { producerId, producerEpoch, markerEpoch, isCommit, by },
   }
 }

@@ -169,14 +169,12 @@ export class TransactionCoordinator {
   }
 
   async addPartitions(sender: Sender, places: readonly TopicPartition[]): Promise<void> {
-    const { now, writeRoom } = this.#parts
-    await this.#add(sender, row => addPartitions(row, sender, places, now(), writeRoom))
+    await this.#add(sender, row => addPartitions(row, sender, places, this.#parts.now()))
   }
 
   async addGroup(sender: Sender, groupId: string): Promise<void> {
     checkGroupId(groupId)
-    const { now, writeRoom } = this.#parts
-    await this.#add(sender, row => addGroup(row, sender, groupId, now(), writeRoom))
+    await this.#add(sender, row => addGroup(row, sender, groupId, this.#parts.now()))
   }
 
   async #add({ transactionalId: id, connectedAt }: Sender, change: Change): Promise<void> {
@@ -271,7 +269,7 @@ export class TransactionCoordinator {
     try {
       const row = await this.#ledger.change(transactionalId, found =>
         version >= PRODUCE_FROM.adding
-          ? addPartitions(found, batch, [batch], this.#parts.now(), this.#parts.writeRoom)
+          ? addPartitions(found, batch, [batch], this.#parts.now())
           : expectPartition(found, batch, batch),
       )
       return row.number

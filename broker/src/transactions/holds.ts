@@ -88,13 +88,13 @@ export class Holds {
     const time = times.reduce((latest, one) => Math.max(latest, one.time + 1), now())
     const offsets = request.offsets.map(offset => ({ ...offset, time }))
     const withOffsets = (found: TransactionRow | undefined, number: number): TransactionRow => {
-      const row = addOffsets(found, { ...request, number }, groupId, offsets, writeRoom)
+      const row = addOffsets(found, { ...request, number }, groupId, offsets)
       checkOneWrite(row, groupId, writeRoom)
       return row
     }
     const { number } = await this.#ledger.change(transactionalId, found => {
       const row = addsGroup
-        ? addGroup(found, request, groupId, now(), writeRoom)
+        ? addGroup(found, request, groupId, now())
         : expectGroup(found, request, groupId)
       // Offsets that do not fit are refused before they get a hold.
       withOffsets(row, row.number)

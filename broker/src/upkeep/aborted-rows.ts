@@ -1,6 +1,5 @@
 /** Deletes the rows of aborted transactions whose batches are gone. */
 import { ABORT_KEYS, abortKey, TRANSACTION_ROWS } from '../log/transaction-rows.ts'
-import { inWrites } from '../log/write-room.ts'
 import type { LedPartition, UpkeepParts } from './parts.ts'
 
 const DELETIONS_MAX = 1000
@@ -20,11 +19,8 @@ export async function removeAborts(
   logs.peek(topicId, partition)?.onTruncated(startOffset)
   const rows = store.partition(topicId, partition).records(TRANSACTION_ROWS)
   const deletions: { type: 'delete'; key: Uint8Array }[] = []
-  const flush = async (): Promise<void> => {
-    for (const part of inWrites(store, deletions.splice(0))) {
-      await rows.batch(part, { leaderTerm: term, overload: 'wait' })
-    }
-  }
+  const flush = (): Promise<void> =>
+    rows.batch(deletions.splice(0), { leaderTerm: term, overload: 'wait' })
   for await (const { key } of rows.scan({ gte: ABORT_KEYS.gte, lt: abortKey(cleanUpTo) })) {
     if (deletions.push({ type: 'delete', key: Buffer.from(key) }) === DELETIONS_MAX) await flush()
   }

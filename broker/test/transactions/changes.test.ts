@@ -179,8 +179,7 @@ class World {
       const key = `${next.ended.producerId} ${next.number}`
       assert.equal(outcomes.get(key) ?? next.ended.isCommit, next.ended.isCommit, 'one outcome')
       outcomes.set(key, next.ended.isCommit)
-      const groups = row.groups.map(one => (next.ended.isCommit ? one : { ...one, offsets: [] }))
-      assert.deepEqual([next.topics, next.groups], [row.topics, groups])
+      assert.deepEqual([next.topics, next.groups], [row.topics, row.groups])
       const isRaised = !isSame(next, next.ended)
       assert.equal(next.ended.markerEpoch, next.ended.producerEpoch + Number(isRaised))
     }

@@ -1,6 +1,6 @@
 /**
  * Goal: what a broker has taken fits the writes that follow it, however small its memtables are.
- * Method: the least memtables, which take a few hundred rows.
+ * Method: the least memtables, and just more rows than one write takes.
  * @slow
  */
 import assert from 'node:assert/strict'
@@ -14,13 +14,12 @@ import { batchBytes, type NewBatch } from '../batches.ts'
 import { call, TIMEOUT } from '../cluster/calls.ts'
 import { Scrape } from '../metrics/scrape.ts'
 import { OBJECTS, Scene } from '../restore/scene.ts'
-import { valuesOf } from '../testing/support.ts'
 import { endsOf, NEW, offsetOf, WireProducer } from './calls.ts'
 
 const SMALL = { shards: 1, memtableBytesMax: 65_536 }
-const PARTITIONS = 300
+const PARTITIONS = 4000
 const ALL = Array.from({ length: PARTITIONS }, (_, partition) => partition)
-const GROUP = 'g'.repeat(300)
+const GROUP = 'g'.repeat(1000)
 
 async function start(t: TestContext, configs = {}, sizes = SMALL): Promise<[Broker, Scene]> {
   const scene = await Scene.of(t)
@@ -42,7 +41,7 @@ async function sendAll(
 }
 
 function ofManyProducers(): [partition: number, NewBatch][] {
-  return Array.from({ length: 600 }, (_, producerId) => [
+  return Array.from({ length: 42_000 }, (_, producerId) => [
     0,
     { producerId, producerEpoch: 0, baseSequence: 0 },
   ])
@@ -58,40 +57,40 @@ async function committedOf({ address }: Broker): Promise<number[]> {
   return answer.topics[0].partitions.map(({ committedOffset }) => committedOffset)
 }
 
-for (const acknowledge of ['bucket', 'log']) {
-  const configs = { 'waymark.acknowledge': acknowledge }
-
-  test(`${acknowledge}: a commit writes the markers of many partitions`, TIMEOUT, async t => {
-    const [broker] = await start(t, configs)
+test(
+  'a transaction ends with the markers of more partitions than one write takes',
+  TIMEOUT,
+  async t => {
+    const scene = await Scene.of(t)
+    const names = ['a', 'b', 'c']
+    const topics = Object.fromEntries(names.map(name => [name, { partitions: PARTITIONS }]))
+    // The markers gather for one upload.
+    const broker = await scene.start({
+      metastore: scene.metastore(SMALL),
+      topics,
+      uploadIntervalMs: 500,
+    })
     using producer = await WireProducer.start(broker.address)
-    await producer.addEach('topic', ALL)
-    assert.equal(await producer.send('topic', 'value', ...ALL), ERROR.NONE)
-    assert.equal(await producer.end(true), ERROR.NONE)
+    for (const name of names) await producer.addEach(name, ALL)
+    await producer.surely(() => producer.end(true))
     await producer.reaches('CompleteCommit')
-    assert.deepEqual(await endsOf(broker.address, 'topic', PARTITIONS - 1), [2, 2])
-    assert.equal((await valuesOf(broker, 'topic')).length, PARTITIONS)
+    assert.deepEqual(await endsOf(broker.address, 'c', PARTITIONS - 1), [1, 1])
     assert.equal(await endedRuns(broker), 0)
-  })
+  },
+)
 
-  test(
-    `${acknowledge}: a partition takes many batches at once, and large ones`,
-    TIMEOUT,
-    async t => {
-      const [broker] = await start(t, configs)
-      assert.deepEqual(await sendAll(broker, ofManyProducers()), [ERROR.NONE])
-      const large = [20_000, 20_000, 100_000].map(length => Buffer.alloc(length))
-      assert.deepEqual(
-        await sendAll(
-          broker,
-          large.map(value => [0, { value }]),
-        ),
-        [ERROR.NONE],
-      )
-      assert.deepEqual(await endsOf(broker.address, 'topic'), [603, 603])
-      assert.equal(await endedRuns(broker), 0)
-    },
+test('a log-acknowledged topic takes its largest batch right behind another', TIMEOUT, async t => {
+  const [broker] = await start(t, { 'waymark.acknowledge': 'log', 'max.message.bytes': 2 ** 23 })
+  const values = [900_000, 4_190_000].map(length => Buffer.alloc(length))
+  assert.deepEqual(
+    await sendAll(
+      broker,
+      values.map(value => [0, { value }]),
+    ),
+    [ERROR.NONE],
   )
-}
+  assert.deepEqual(await endsOf(broker.address, 'topic'), [2, 2])
+})
 
 test(
   'offsets that one write could not store are refused, and the others stored',
@@ -99,17 +98,11 @@ test(
   async t => {
     const [broker] = await start(t)
     using producer = await WireProducer.start(broker.address, undefined, NEW)
-    const send = (partitionIndex: number): Promise<number> =>
-      producer.offset(GROUP, 'topic', [{ partitionIndex, committedOffset: 7 }])
-    let [taken, code] = [0, await send(0)]
-    while (code === ERROR.NONE && ++taken < PARTITIONS) code = await send(taken)
+    const offsets = ALL.map(partitionIndex => ({ partitionIndex, committedOffset: 7 }))
+    const taken = 3700
+    assert.equal(await producer.offset(GROUP, 'topic', offsets.slice(0, taken)), ERROR.NONE)
+    const code = await producer.offset(GROUP, 'topic', offsets.slice(taken))
     assert.equal(code, ERROR.INVALID_COMMIT_OFFSET_SIZE)
-    assert.ok(taken > 60, `${taken}`)
-    // The transaction's own row has the same limit.
-    const heavy = ALL.slice(0, 8).map(partitionIndex => {
-      return { partitionIndex, committedMetadata: 'm'.repeat(3500) }
-    })
-    assert.equal(await producer.offset('other', 'topic', heavy), ERROR.INVALID_COMMIT_OFFSET_SIZE)
     assert.equal(await producer.end(true), ERROR.NONE)
     await producer.reaches('CompleteCommit')
     assert.deepEqual(
@@ -156,13 +149,13 @@ test('a restore finishes such a commit', TIMEOUT, async t => {
 })
 
 test('a restore adopts an object whose rows are too many for one write', TIMEOUT, async t => {
-  const [broker, scene] = await start(t, {}, { ...SMALL, memtableBytesMax: 2 ** 24 })
+  const [broker, scene] = await start(t, {}, { ...SMALL, memtableBytesMax: 2 ** 26 })
   await broker.produce('topic', [{ value: 'first', partition: 0 }])
   const batches = ofManyProducers()
   assert.deepEqual(await sendAll(broker, batches), [ERROR.NONE])
   const [restored, { adopted }] = await scene.restore(broker, SMALL)
   assert.ok(adopted.records >= batches.length)
   // The producers are known: their batches are not appended again.
-  assert.deepEqual(await sendAll(restored, batches), [ERROR.NONE])
-  assert.deepEqual(await endsOf(restored.address, 'topic'), [601, 601])
+  assert.deepEqual(await sendAll(restored, [batches[0], batches[41_999]]), [ERROR.NONE])
+  assert.deepEqual(await endsOf(restored.address, 'topic'), [42_001, 42_001])
 })

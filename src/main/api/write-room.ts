@@ -3,11 +3,14 @@ import { LOG_PAYLOAD_BYTES_MAX } from '../../codec/log/log-format.ts'
 import { RESERVED_WORDS, wordsFor } from '../../shared/memtable/memtable.ts'
 import { engineOf, type Metastore } from './metastore.ts'
 
+/** A memtable's buffer has so much more than `memtableBytesMax` (shard/memtable-memory.ts). */
+const HEADROOM_BYTES = 8 * 1024 * 1024
+
 /** The room that the rows of one write may take. A larger write fails with INVALID_REQUEST. */
 export function roomOfWrite(store: Metastore): number {
-  const { memtableBytesMax } = engineOf(store).options
+  const sizeBytes = engineOf(store).options.memtableBytesMax + HEADROOM_BYTES
   // Rows take less than their room in the log, but there they have a header.
-  return Math.min(memtableBytesMax - 4 * (RESERVED_WORDS + 1), 2 * LOG_PAYLOAD_BYTES_MAX - 1024)
+  return Math.min(sizeBytes - 4 * (RESERVED_WORDS + 1), 2 * LOG_PAYLOAD_BYTES_MAX - 1024)
 }
 
 /** The room that rows take. It adds up. @param sizeBytes of their whole keys and their values */

@@ -11,7 +11,7 @@
  *     its abort goes only when the offsets up to the marker are clean.
  */
 import type { CleanedRange, CompactionUpdate, Extent, OffsetRange, Partition } from 'waymark'
-import { hasBucketOnDisk, roomForRows, roomOfWrite } from 'waymark/internal'
+import { hasBucketOnDisk } from 'waymark/internal'
 import type { Abort } from '../../log/aborted-range.ts'
 import { readAborts } from '../../log/aborts.ts'
 import { TRANSACTION_ROWS } from '../../log/transaction-rows.ts'
@@ -27,8 +27,6 @@ import type { CleanedExtent, LoadedExtent, Obstacle } from './tasks.ts'
 
 /** A step reads at most so many extents. */
 const STEP_EXTENTS_MAX = 2000
-/** The room (log/write-room.ts) for the rows of an extent, its replacement and their objects. */
-const EXTENT_ROOM = roomForRows(4, 350)
 /** The greatest default of requestBytesMax, under which the batches may have been taken. */
 const BATCH_BYTES = 100 * 1024 * 1024
 /** On a disk, the uploads of producers wait behind the reads and writes of a step. */
@@ -180,11 +178,10 @@ export class Compaction {
 
   /** The extents of a step, at least one. Only within a job does levelling leave them alone. */
   async #list(job: Job, from: number, bound: number): Promise<Extent[]> {
-    const fitting = Math.floor(roomOfWrite(this.#parts.broker.store) / EXTENT_ROOM)
     const query = {
       minOffset: from,
       maxOffset: bound - 1,
-      limit: Math.min(STEP_EXTENTS_MAX, fitting),
+      limit: STEP_EXTENTS_MAX,
     }
     const { extents } = await this.#partition.listExtents(query)
     if (extents.length === 0 || this.#parts.pass.isOver) throw new OvertakenError()
