@@ -110,8 +110,9 @@ export class MemoryLoads {
       this.#count(Math.min(8000, 0.9 * this.#connectionsMax), 64 * KIB, 2),
       async clients => {
         for (const [i, client] of clients.entries()) client.stall(begun[i % 2])
-        await this.#untilFull('produce', clients.length * 30 * KIB)
-        await this.#untilFull('requests', clients.length * 30 * KIB)
+        // Unfinished requests cannot fill a share.
+        await this.#untilFull('produce', clients.length * 30 * KIB, 1 / 4)
+        await this.#untilFull('requests', clients.length * 30 * KIB, 1 / 4)
       },
     )
   }
@@ -165,10 +166,10 @@ export class MemoryLoads {
   }
 
   /** @param sentBytes a small load fills a share only so far */
-  #untilFull(share: string, sentBytes: number): Promise<void> {
+  #untilFull(share: string, sentBytes: number, part = 1): Promise<void> {
     return until(`the memory for ${share} is full`, async () => {
       const { usedBytes, bytesMax } = (await this.#shares())[share]
-      return usedBytes >= Math.min(bytesMax, sentBytes)
+      return usedBytes >= Math.min(part * bytesMax, sentBytes)
     })
   }
 
