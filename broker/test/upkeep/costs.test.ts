@@ -175,11 +175,15 @@ test('the extents of a job fit into one write, however small the memtables are',
   await append({ store }, topic, 0, jobExtentsMax)
   const topicPartition = { topicId: topic.topicId, partition: 0 }
   const { extents } = await store.listExtents(topicPartition, { limit: jobExtentsMax })
-  const ids = await store.preregisterObjects(topicPartition, jobExtentsMax)
+  const ids: string[] = []
+  while (ids.length < jobExtentsMax) {
+    ids.push(...(await store.preregisterObjects(topicPartition, 1000)))
+  }
   const objects = extents.map(({ objectId: _, ...extent }, i) => {
     const sizes = { footerPosition: EXTENT_BYTES, sizeBytes: EXTENT_BYTES + 64 }
     return { objectId: ids[i], ...sizes, extents: [{ ...extent, topicPartition }] }
   })
   await store.replaceObjects({ objects, expectedEpochs: [{ topicPartition, epoch: 0 }] })
-  assert.equal((await store.findByOffset(topicPartition, jobExtentsMax - 1)).objectId, ids.at(-1))
+  const last = jobExtentsMax - 1
+  assert.equal((await store.findByOffset(topicPartition, last)).objectId, ids[last])
 })
