@@ -1,7 +1,8 @@
 /**
- * Goal: a cluster of 0.2.0 is upgraded node by node while clients write, and loses nothing. Each
- * release reads what the other one writes and sends.
- * Method: 0.2.0 is built from its commit. At every step each node leads a shard, and takes writes
+ * Goal: a cluster of 0.3.0 is upgraded node by node while clients write, and loses nothing. Each
+ * release reads what the other one writes and sends. The data format rises when the last older
+ * reader has gone, and then keeps that release out.
+ * Method: 0.3.0 is built from its commit. At every step each node leads a shard, and takes writes
  * and reads for all shards; the shards are flushed, compacted and collected.
  * @slow
  */
@@ -9,13 +10,13 @@ import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'
 import { test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { VERSION } from '../../src/codec/versions.ts'
+import { DATA_FORMAT_MAX, VERSION } from '../../src/codec/versions.ts'
 import type { Metastore, MetastoreError, ReadReplica } from '../../src/index.ts'
 import { appending } from './appending.ts'
 import { MixedCluster, NODE_IDS, until } from './mixed-cluster.ts'
 import { releaseOf, thisRelease } from './release-builds.ts'
 
-const COMMIT = '437f0bd'
+const COMMIT = 'f50167c0'
 const TOPIC_ID = '00112233-4455-4677-8899-aabbccddeeff'
 /** Enough to have some in every shard. */
 const PARTITIONS = 12
@@ -83,7 +84,7 @@ async function repeated<T>(call: () => Promise<T>): Promise<T> {
   }
 }
 
-test('0.2.0 is upgraded node by node under load, and a node can go back', async t => {
+test('0.3.0 is upgraded node by node under load, and a node can go back', async t => {
   const [old, present] = [await releaseOf(COMMIT), await thisRelease()]
   if (old === undefined) return t.skip(`the checkout has no git history with commit ${COMMIT}`)
   await using cluster = await MixedCluster.start([old, old, old], {
@@ -116,7 +117,7 @@ test('0.2.0 is upgraded node by node under load, and a node can go back', async 
     await work()
     await cluster.run(1, present)
     await work()
-    assert.deepEqual(await versions(), [VERSION, '0.2.0', '0.2.0'])
+    assert.deepEqual(await versions(), [VERSION, '0.3.0', '0.3.0'])
     await cluster.run(2, present)
     await work()
     await cluster.run(2, old)
@@ -141,9 +142,21 @@ test('0.2.0 is upgraded node by node under load, and a node can go back', async 
   for (const store of [...cluster.nodes.values(), ...replicas, ...restored]) {
     await Promise.all(clients.map(client => repeated(() => client.check(store))))
   }
+
+  await replicas[0].close()
+  await until('the format is raised', async () => {
+    return (await cluster.node(1).status()).dataFormat === DATA_FORMAT_MAX
+  })
+  // Tables of both versions lie side by side.
+  await Promise.all(clients.map(client => client.append()))
+  await repeated(() => cluster.node(1).flush())
+  await replicas[1].refresh()
+  await Promise.all(clients.map(client => repeated(() => client.check(replicas[1]))))
+  const refusal = { code: 'NEWER_FORMAT', message: /data format 3 is newer than 2/ }
+  await assert.rejects(cluster.readReplica(old), refusal)
 })
 
-test('nodes of 0.2.0 join a cluster that this release has created', async t => {
+test('nodes of 0.3.0 join a cluster that this release has created', async t => {
   const [old, present] = [await releaseOf(COMMIT), await thisRelease()]
   if (old === undefined) return t.skip(`the checkout has no git history with commit ${COMMIT}`)
   await using cluster = await MixedCluster.start([present, old, old])

@@ -26,7 +26,6 @@ export function newCluster(
     hashing: HASHING,
     shards: Array.from({ length: shards }, () => randomUUID()),
     createdAt: clock.wallMs(),
-    dataFormat: DATA_FORMAT_MAX,
   }
 }
 
@@ -39,7 +38,9 @@ export async function createCluster(
   const { clusterId, shards = options.shardsIfNew, objectStore } = options
   if (clusterId === undefined) await expectOnlyCluster(dataDir, io, storeName(objectStore))
   await probeBucket(io, options)
-  const cluster = await beginCluster(dataDir, io, newCluster(clusterId, shards))
+  // No member of an older release can join it, so it begins with the newest format.
+  const wanted = { ...newCluster(clusterId, shards), dataFormat: DATA_FORMAT_MAX }
+  const cluster = await beginCluster(dataDir, io, wanted)
   await putCluster(dataDir, io, cluster)
   await writeNewLog([], dataDir, options)
   await dataDir.finishCreation(SOLO_NODE_ID)

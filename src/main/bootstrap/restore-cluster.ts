@@ -7,6 +7,8 @@
  * cluster.json, which is written last.
  */
 
+import { dataFormatOf } from '../../codec/bucket/cluster-file.ts'
+import { DATA_FORMAT_MAX } from '../../codec/versions.ts'
 import type { RestoreReport } from '../../api.ts'
 import { committedKey, manifestKey, originKey, tailKey } from '../../codec/bucket/bucket-layout.ts'
 import { ORIGIN_OBJECT } from '../../codec/bucket/bucket-objects.ts'
@@ -55,7 +57,9 @@ export async function restoreCluster(
     throw invalidRequest(`shards is ${options.shards}; cluster ${sourceId} has ${shards.length}`)
   }
   await probeBucket(io, options)
-  const wanted = descendantCluster(options, shards.length)
+  // The new cluster names the source's tables, and so has their format.
+  const dataFormat = dataFormatOf(source.cluster)
+  const wanted = { ...descendantCluster(options, shards.length), dataFormat }
   const { found, cluster, groups } = await retrying(io, async () => {
     const found = await findStates(source, request)
     const cluster = await beginCluster(dataDir, io, wanted)
@@ -82,7 +86,8 @@ export function descendantCluster(
   { clusterId, cluster }: CheckedOptions,
   shards: number,
 ): ClusterFile {
-  return { ...newCluster(clusterId, shards), ...(cluster && { founders: [cluster.nodeId] }) }
+  const founders = cluster && { founders: [cluster.nodeId] }
+  return { ...newCluster(clusterId, shards), dataFormat: DATA_FORMAT_MAX, ...founders }
 }
 
 /**
