@@ -1,10 +1,8 @@
 /** The limit of one write to a shard, for the broker. The package does not export this. */
 import { LOG_PAYLOAD_BYTES_MAX } from '../../codec/log/log-format.ts'
 import { RESERVED_WORDS, wordsFor } from '../../shared/memtable/memtable.ts'
+import { HEADROOM_BYTES } from '../shard/memtable-memory.ts'
 import { engineOf, type Metastore } from './metastore.ts'
-
-/** A memtable's buffer has so much more than `memtableBytesMax` (shard/memtable-memory.ts). */
-const HEADROOM_BYTES = 8 * 1024 * 1024
 
 /** The room that the rows of one write may take. A larger write fails with INVALID_REQUEST. */
 export function roomOfWrite(store: Metastore): number {

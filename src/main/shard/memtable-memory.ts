@@ -7,7 +7,7 @@ import { largeSharedMemory } from '../../shared/threads/large-memory.ts'
 import type { IoRunner } from '../threads/io-pool.ts'
 
 /** Room above the size that starts a flush, for the batch that reaches it and a large one after. */
-const HEADROOM_BYTES = 8 * 1024 * 1024
+export const HEADROOM_BYTES: number = 8 * 1024 * 1024
 /** Cleared buffers that are kept. More come back only when many shards flush at once. */
 const SPARE_MAX = 4
 
