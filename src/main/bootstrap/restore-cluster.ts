@@ -7,16 +7,16 @@
  * cluster.json, which is written last.
  */
 
-import { dataFormatOf } from '../../codec/bucket/cluster-file.ts'
-import { DATA_FORMAT_MAX } from '../../codec/versions.ts'
 import type { RestoreReport } from '../../api.ts'
 import { committedKey, manifestKey, originKey, tailKey } from '../../codec/bucket/bucket-layout.ts'
 import { ORIGIN_OBJECT } from '../../codec/bucket/bucket-objects.ts'
 import type { ClusterFile } from '../../codec/bucket/cluster-file.ts'
+import { dataFormatOf } from '../../codec/bucket/cluster-file.ts'
 import { encodeManifest, type Manifest } from '../../codec/bucket/manifest.ts'
 import { encodeOrigin, type ShardSource } from '../../codec/bucket/origin-file.ts'
 import { conflict, invalidRequest, MetastoreError } from '../../codec/errors.ts'
 import { SOLO_NODE_ID } from '../../codec/files/node-file.ts'
+import { DATA_FORMAT_MAX } from '../../codec/versions.ts'
 import { readObject } from '../../shared/bucket/bucket-reads.ts'
 import { inParallel } from '../base/slots.ts'
 import { withDomain } from '../compat/old-names.ts'
