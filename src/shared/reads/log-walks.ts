@@ -12,7 +12,6 @@ import { type MetastoreError, outOfRange } from '../../codec/errors.ts'
 import type { PartitionRow } from '../../codec/rows.ts'
 import { count, flag, list, nullable, optional, type Shape, struct } from '../../codec/shape.ts'
 import { rowVisits } from '../memtable/row-visits.ts'
-import { sideBySide } from '../tables/cold-read.ts'
 import { clipBelow, mergeAdjacent, subtractRanges } from '../view/offset-ranges.ts'
 import type { ShardView } from '../view/shard-view.ts'
 import { cleaningOf } from './cleaning-reads.ts'
@@ -38,9 +37,10 @@ function walk<Query, Part>(
       const endsAt = rowVisits.count + PAGE_ROWS
       const isOver = (): boolean => rowVisits.count >= endsAt
       const parts: (Part | MetastoreError)[] = []
-      sideBySide(queries, one => {
-        if (!isOver()) parts.push(attempt(() => step(view, one, isOver)))
-      })
+      for (const one of queries) {
+        parts.push(attempt(() => step(view, one, isOver)))
+        if (isOver()) break
+      }
       return parts
     },
   }
