@@ -74,7 +74,7 @@ spec:
             matchLabels: { app: waymark }
       containers:
         - name: waymark
-          image: &image my-registry/waymark:0.3.0
+          image: &image my-registry/waymark:0.4.0
           command:
             - sh
             - -c

@@ -275,7 +275,7 @@ export interface MemberStatus {
 }
 
 export interface MetastoreStatus {
-  /** The release of Waymark that this node runs, for example `0.3.0`. */
+  /** The release of Waymark that this node runs, for example `0.4.0`. */
   version: string
   /** The data format that this node writes. Older releases may not read a newer one. */
   dataFormat: number
