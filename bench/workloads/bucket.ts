@@ -194,7 +194,8 @@ class BucketRates {
         return this.#calls(count, answers, async i => {
           const offset = offsets[i]
           const task = { table: this.#table, offset, length, cacheDirectory }
-          const words = new Uint32Array(await this.#io.run({ type: 'fetchBlocks', ...task }))
+          const { buffer } = await this.#io.run({ type: 'fetchBlocks', ...task })
+          const words = new Uint32Array(buffer)
           answers.expect(words[0], this.#words[offset / 4])
           answers.expect(words[words.length - 1], this.#words[offset / 4 + words.length - 1])
         })

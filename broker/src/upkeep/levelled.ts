@@ -18,8 +18,9 @@ interface MergeMark {
 
 export class Levelled {
   readonly partition: LedPartition
-  /** The pass begins here. */
-  readonly from: number
+  /** The pass looks from here on. */
+  from: number
+  readonly #marked: number
   readonly #handle: Partition
   readonly #under: string
   #upTo: number
@@ -27,6 +28,7 @@ export class Levelled {
   private constructor(partition: LedPartition, handle: Partition, mark: MergeMark, upTo: number) {
     this.partition = partition
     this.from = mark.offset
+    this.#marked = mark.offset
     this.#handle = handle
     this.#under = mark.under
     this.#upTo = upTo
@@ -53,6 +55,14 @@ export class Levelled {
     return new Levelled(partition, handle, { offset, under }, upTo)
   }
 
+  /**
+   * The rest of the pass looks for smaller extents, and so finds none before the first run of this
+   * look, or else before the open end of the log.
+   */
+  skipTo(firstRun: number | undefined): void {
+    this.from = Math.max(this.from, Math.min(firstRun ?? this.#upTo, this.#upTo))
+  }
+
   /** Extents from this offset on are rewritten. They may be joined further in the next pass. */
   rewrites(offset: number): void {
     this.#upTo = Math.min(this.#upTo, offset)
@@ -60,7 +70,7 @@ export class Levelled {
 
   /** Call it when the pass has done all that it has found. */
   async write(store: Metastore): Promise<void> {
-    if (this.#upTo <= this.from) return
+    if (this.#upTo <= this.#marked) return
     await writeMark<MergeMark>(store, this.#handle, 'merge', {
       offset: this.#upTo,
       under: this.#under,

@@ -58,9 +58,11 @@ export class Merge implements Rule {
       const specs = logs.map(({ partition: topicPartition, from: minOffset }) => {
         return { topicPartition, minExtentBytes, maxRangeBytes: RANGE_BYTES_MAX, minOffset }
       })
-      const ranges = (await this.#broker.store.getLevelingInfo(specs)).flatMap((info, i) =>
-        (unlessGone(info)?.ranges ?? []).map((one, nth) => ({ ...one, log: logs[i], nth })),
-      )
+      const ranges = (await this.#broker.store.getLevelingInfo(specs)).flatMap((info, i) => {
+        const runs = unlessGone(info)?.ranges ?? []
+        logs[i].skipTo(runs.at(0)?.baseOffset)
+        return runs.map((one, nth) => ({ ...one, log: logs[i], nth }))
+      })
       // The nth ranges of neighbouring partitions lie in the same objects, and so share GETs.
       ranges.sort((a, b) => a.nth - b.nth)
       for (const some of jobsOf(ranges, pass, range => range)) {

@@ -12,6 +12,7 @@ import org.apache.kafka.clients.producer.*;
 import org.apache.kafka.common.TopicPartition;
 import org.apache.kafka.common.errors.RebalanceInProgressException;
 import org.apache.kafka.common.errors.RetriableException;
+import org.apache.kafka.common.errors.UnknownMemberIdException;
 import org.apache.kafka.common.serialization.StringDeserializer;
 import org.apache.kafka.common.serialization.StringSerializer;
 
@@ -114,7 +115,14 @@ public class Program {
       double commitAt = 0;
       while (!isEnding && now() < leaveAt) {
         double start = now();
-        var records = consumer.poll(Duration.ofMillis(500));
+        ConsumerRecords<String, String> records;
+        try {
+          records = consumer.poll(Duration.ofMillis(500));
+        } catch (UnknownMemberIdException error) {
+          // The member lost its session while it asked for its offsets. It joins again.
+          System.err.println(error);
+          continue;
+        }
         for (var place : records.partitions()) {
           var poll = event("poll", client, place.partition(), start).put("group", settings.group());
           var list = poll.putArray("records");

@@ -103,6 +103,23 @@ test('ten times the extents cost no rule more blocks', TIMEOUT, async () => {
   assert.deepEqual(dearer, [], JSON.stringify({ small, large }))
 })
 
+test('the first pass of merge reads a level log once, not for each size', TIMEOUT, async () => {
+  await using scene = await Scene.open()
+  const topic = await scene.topic()
+  await append(scene, topic, 0, 5000)
+  const blocksOf = async (work: () => Promise<unknown>): Promise<number> => {
+    const before = (await scene.store.status()).storage
+    await work()
+    const { blockHits, blockMisses } = (await scene.store.status()).storage
+    return blockHits + blockMisses - before.blockHits - before.blockMisses
+  }
+  const topicPartition = { topicId: topic.topicId, partition: 0 }
+  const spec = { topicPartition, minExtentBytes: 1, maxRangeBytes: 2 }
+  const once = await blocksOf(() => scene.store.getLevelingInfo([spec]))
+  const pass = await blocksOf(() => scene.apply('merge'))
+  assert.ok(once > 20 && pass < 1.7 * once, `${pass} blocks against ${once}`)
+})
+
 test('merge looks at a level log again when its configs allow more', TIMEOUT, async () => {
   await using scene = await Scene.open()
   const topic = await scene.topic(1, { 'retention.bytes': '3200000' })

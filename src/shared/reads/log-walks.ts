@@ -12,6 +12,7 @@ import { type MetastoreError, outOfRange } from '../../codec/errors.ts'
 import type { PartitionRow } from '../../codec/rows.ts'
 import { count, flag, list, nullable, optional, type Shape, struct } from '../../codec/shape.ts'
 import { rowVisits } from '../memtable/row-visits.ts'
+import { ColdRead } from '../tables/cold-read.ts'
 import { clipBelow, mergeAdjacent, subtractRanges } from '../view/offset-ranges.ts'
 import type { ShardView } from '../view/shard-view.ts'
 import { cleaningOf } from './cleaning-reads.ts'
@@ -38,7 +39,13 @@ function walk<Query, Part>(
       const isOver = (): boolean => rowVisits.count >= endsAt
       const parts: (Part | MetastoreError)[] = []
       for (const one of queries) {
-        parts.push(attempt(() => step(view, one, isOver)))
+        try {
+          parts.push(attempt(() => step(view, one, isOver)))
+        } catch (error) {
+          // A page that waits runs again from its first query, so only that one may wait.
+          if (error instanceof ColdRead && parts.length > 0) break
+          throw error
+        }
         if (isOver()) break
       }
       return parts

@@ -126,9 +126,11 @@ export class TableFiles implements BlockSource {
     const { offset, storedBytes } = memory.placeOf(number)
     const bytes = new Uint8Array(storedBytes)
     return new Promise(resolve => {
-      read(file, bytes, 0, bytes.length, offset, (error, count) =>
-        resolve(error === null && count === bytes.length),
-      )
+      read(file, bytes, 0, bytes.length, offset, (error, count) => {
+        const isWhole = error === null && count === bytes.length
+        if (!isWhole) this.closeFile(memory.name)
+        resolve(isWhole)
+      })
     })
   }
 
@@ -153,7 +155,10 @@ export class TableFiles implements BlockSource {
   /** A block as it is stored; undefined when the local file does not have it. */
   #fromFile(name: string, { offset, storedBytes }: BlockPlace): Uint8Array | undefined {
     const stored = this.#read(name, offset, storedBytes)
-    return stored === undefined || isHole(stored) ? undefined : stored
+    if (stored !== undefined && !isHole(stored)) return stored
+    // The cache may have removed this file since it was opened. A fetch then fills a new one.
+    this.closeFile(name)
+    return undefined
   }
 
   /** Undefined when the file does not have all of it. The bytes are good until the next read. */

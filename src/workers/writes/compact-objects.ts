@@ -3,6 +3,7 @@ import { conflict } from '../../codec/errors.ts'
 import { encodeCleaning, type PartitionRow } from '../../codec/rows.ts'
 import { cleaningOf } from '../../shared/reads/cleaning-reads.ts'
 import { describeTp } from '../../shared/reads/read.ts'
+import { sideBySide } from '../../shared/tables/cold-read.ts'
 import type { CompactObjectsPart, UpdatePartition } from '../../shared/writes/parts.ts'
 import { updateCleaning } from './cleaning-state.ts'
 import { partitionAtEpoch, replaceExtents } from './replace-extents.ts'
@@ -15,7 +16,7 @@ export function compactObjects(context: WriteContext, request: CompactObjectsPar
     epoch: expectedEpoch,
   }))
   const replaced = replaceExtents(context, partitions, request.objects)
-  replaced.forEach(({ tp, row, firstBaseOffset }, place) => {
+  sideBySide(replaced.entries(), ([place, { tp, row, firstBaseOffset }]) => {
     const update = request.partitions[place]
     if (update.cleanedRanges.length > 0 && firstBaseOffset > row.startOffset) {
       throw conflict(
@@ -29,7 +30,7 @@ export function compactObjects(context: WriteContext, request: CompactObjectsPar
 
 /** Answers nothing. */
 export function commitCompaction(context: WriteContext, request: CompactObjectsPart): void {
-  for (const update of request.partitions) {
+  sideBySide(request.partitions, update => {
     const row = partitionAtEpoch(context, update.tp, update.expectedEpoch)
     const last = update.cleanedRanges.at(-1)
     if (last !== undefined && last.lastOffset >= row.nextOffset) {
@@ -39,7 +40,7 @@ export function commitCompaction(context: WriteContext, request: CompactObjectsP
       )
     }
     writeUpdate(context, row, update)
-  }
+  })
 }
 
 function writeUpdate(context: WriteContext, row: PartitionRow, update: UpdatePartition): void {

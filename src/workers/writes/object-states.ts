@@ -5,6 +5,7 @@ import type { ByteWriter } from '../../codec/bytes.ts'
 import { encodeObject, OBJECT_STATE } from '../../codec/rows.ts'
 import { UUID_BYTES } from '../../codec/uuid.ts'
 import { isGarbage } from '../../shared/reads/object-reads.ts'
+import { sideBySide } from '../../shared/tables/cold-read.ts'
 import { findObject, newObject } from './object-changes.ts'
 import { keys, scratch, type WriteContext } from './write-context.ts'
 
@@ -33,13 +34,13 @@ export function expireObjects(
   out: ByteWriter,
 ): void {
   let expired = 0
-  for (const id of ids) {
+  sideBySide(ids, id => {
     const row = findObject(context.view, id)
-    if (row?.state !== OBJECT_STATE.preregistered || row.updatedAt > madeBy) continue
+    if (row?.state !== OBJECT_STATE.preregistered || row.updatedAt > madeBy) return
     const gone = { ...row, state: OBJECT_STATE.expired, updatedAt: context.now }
     context.rows.put(keys.object(id), encodeObject(scratch, gone))
     expired++
-  }
+  })
   out.varint(expired)
 }
 
@@ -50,11 +51,11 @@ export function forgetObjects(
   out: ByteWriter,
 ): void {
   let forgotten = 0
-  for (const id of ids) {
+  sideBySide(ids, id => {
     const row = findObject(context.view, id)
-    if (row === undefined || !isGarbage(row)) continue
+    if (row === undefined || !isGarbage(row)) return
     context.rows.delete(keys.object(id))
     forgotten++
-  }
+  })
   out.varint(forgotten)
 }

@@ -8,6 +8,7 @@ import { keyTopicPartition, ROW_TYPE } from '../../codec/keys.ts'
 import { decodePartition, encodeRemovedTopic } from '../../codec/rows.ts'
 import { withAppends } from '../../shared/reads/read.ts'
 import { scanTerms } from '../../shared/reads/term-scan.ts'
+import { type ColdRead, misses } from '../../shared/tables/cold-read.ts'
 import { STEP_ROWS_MAX } from '../../shared/writes/write-kinds.ts'
 import { ObjectChanges } from './object-changes.ts'
 import type { RemovalPlace } from './topic-removals.ts'
@@ -55,25 +56,42 @@ function removePartitions(
   budget: { rows: number },
 ): Uint8Array | undefined {
   const scan = context.view.cursor(keys.topicPrefix(ROW_TYPE.partition, topic))
-  for (scan.seek(from ?? scan.bounds.prefix); scan.valid; scan.next()) {
-    const key = scan.key().slice()
-    if (budget.rows <= 0) return key
-    const tp = keyTopicPartition(key)
-    const row = withAppends(context.view, tp, decodePartition(key, scan.value()))
-    const trimmed = trimExtents(context, changes, { tp, row, offset: row.nextOffset }, budget.rows)
-    budget.rows -= row.extentCount - trimmed.extentCount
-    if (trimmed.extentCount > 0) {
-      moveStart(context, tp, row, trimmed)
-      return key
+  let cold: ColdRead | undefined
+  for (scan.seek(from ?? scan.bounds.prefix); scan.valid && budget.rows > 0; scan.next()) {
+    try {
+      if (!removePartition(context, changes, scan.key().slice(), scan.value(), budget)) break
+    } catch (error) {
+      cold = misses.note(error, cold)
+      budget.rows--
     }
-    const terms = scanTerms(context.view, tp, row.startOffset)
-    for (; terms.valid; terms.next()) context.rows.delete(terms.key())
-    const compaction = keys.cleaning(tp)
-    if (context.view.get(compaction) !== undefined) context.rows.delete(compaction)
-    context.rows.delete(key)
-    budget.rows--
   }
-  return undefined
+  if (cold !== undefined) throw cold
+  return scan.valid ? scan.key().slice() : undefined
+}
+
+/** @returns whether the budget was enough for all its rows */
+function removePartition(
+  context: WriteContext,
+  changes: ObjectChanges,
+  key: Uint8Array,
+  value: Uint8Array,
+  budget: { rows: number },
+): boolean {
+  const tp = keyTopicPartition(key)
+  const row = withAppends(context.view, tp, decodePartition(key, value))
+  const trimmed = trimExtents(context, changes, { tp, row, offset: row.nextOffset }, budget.rows)
+  budget.rows -= row.extentCount - trimmed.extentCount
+  if (trimmed.extentCount > 0) {
+    moveStart(context, tp, row, trimmed)
+    return false
+  }
+  const terms = scanTerms(context.view, tp, row.startOffset)
+  for (; terms.valid; terms.next()) context.rows.delete(terms.key())
+  const compaction = keys.cleaning(tp)
+  if (context.view.get(compaction) !== undefined) context.rows.delete(compaction)
+  context.rows.delete(key)
+  budget.rows--
+  return true
 }
 
 /** @returns the key of the first record that is left */

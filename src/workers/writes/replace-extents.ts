@@ -15,6 +15,7 @@ import {
 } from '../../codec/rows.ts'
 import { ExtentScan, type StoredExtent } from '../../shared/reads/extent-scan.ts'
 import { describeTp, findPartition } from '../../shared/reads/read.ts'
+import { sideBySide } from '../../shared/tables/cold-read.ts'
 import type { ExtentPart, ObjectPart, ReplaceObjectsPart } from '../../shared/writes/parts.ts'
 import { WRITE_OPTION } from '../../shared/writes/write-kinds.ts'
 import { newObject, ObjectChanges } from './object-changes.ts'
@@ -74,18 +75,18 @@ export function replaceExtents(
   skipped: ReadonlySet<Uint8Array> = NONE,
 ): ReplacedPartition[] {
   const changes = new ObjectChanges(context)
-  for (const object of objects) changes.expectPreregistered(object.id)
+  sideBySide(objects, object => changes.expectPreregistered(object.id))
   expectLeaderTerm(context)
   /** New extents that are not dropped. */
   const kept = new Set<ExtentPart>()
   const placed = placeExtents(objects, partitions.length)
   const replaced: ReplacedPartition[] = []
-  for (const [place, { tp, epoch }] of partitions.entries()) {
-    if (skipped.has(tp)) continue
+  sideBySide(partitions.entries(), ([place, { tp, epoch }]) => {
+    if (skipped.has(tp)) return
     const row = partitionAtEpoch(context, tp, epoch)
     const partition = { tp, row, extents: placed[place] }
     replaced.push(replaceInPartition(context, changes, partition, kept))
-  }
+  })
   if (kept.size === 0 && skipped.size < partitions.length) {
     throw conflict('all extents of the request lie below the start of their logs')
   }
@@ -127,12 +128,12 @@ function replaceInPartition(
   const { tp, row, extents } = partition
   const { startOffset } = row
   const old: StoredExtent[] = []
-  for (const interval of intervalsOf(extents)) {
+  sideBySide(intervalsOf(extents), interval => {
     // The log no longer has the offsets of an interval below its start.
     if (interval.lastOffset >= startOffset) {
       old.push(...extentsToReplace(context, tp, row, interval))
     }
-  }
+  })
   let { sizeBytes, extentCount } = row
   const newBases = new Set<number>()
   for (const { extent, object } of extents) {

@@ -1,20 +1,22 @@
 /**
  * Goal: a thread without a block cache reads blocks from the local file, also those that the worker
- * has in its cache. Method: a table's file, and memory that says so of a block.
+ * has in its cache, and lets go of a file that the local cache has removed.
+ * Method: a table's file, and memory that says so of a block.
  */
 import assert from 'node:assert/strict'
-import { rm, writeFile } from 'node:fs/promises'
+import { rm, truncate, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { TableBuilder } from '../../../src/codec/table/table-builder.ts'
 import { decodeStoredBlock } from '../../../src/codec/table/table-reader.ts'
+import { ColdRead } from '../../../src/shared/tables/cold-read.ts'
 import { TableFiles } from '../../../src/shared/tables/table-files.ts'
 import type { TableHandle } from '../../../src/shared/tables/table-handle.ts'
 import { TableMemory } from '../../../src/shared/tables/table-memory.ts'
 import { addRow } from '../../codec/table/add-row.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
 
-test('the main thread reads a block from the file while the worker puts it into its cache', async () => {
+async function writeTable() {
   const builder = new TableBuilder({
     ...{ shard: new Uint8Array(16), createdAt: 1, compression: 'none' as const, blockBytes: 64 },
     ...{ prefixLength: () => 0, timestampOf: () => undefined },
@@ -35,19 +37,40 @@ test('the main thread reads a block from the file while the worker puts it into 
   const memory = TableMemory.open(source, 'table')
   const directory = await temporaryDirectory()
   await writeFile(join(directory, 'table'), bytes)
+  const table = { name: 'table', indexOf: () => memory } as unknown as TableHandle
+  return { bytes, source, memory, directory, table }
+}
+
+test('the main thread reads a block from the file while the worker puts it into its cache', async () => {
+  const { source, memory, directory, table } = await writeTable()
   const files = new TableFiles(directory)
   // Frame 4 of the worker's cache has the block.
   Atomics.store(memory.slots, 1, 5)
   assert.equal(await files.touch(memory, 1), true)
-  const block = files.block(
-    { name: 'table', indexOf: () => memory } as unknown as TableHandle,
-    memory,
-    1,
-  )
+  const block = files.block(table, memory, 1)
   const stored = source.read(memory.index.offset(1), memory.index.storedBytes(1))
   const expected = decodeStoredBlock(stored, memory.index.rawBytes(1), { file: 'table', offset: 0 })
   assert.deepEqual(block.bytes.subarray(block.start, block.end), expected)
   files.close()
   assert.equal(await new TableFiles(join(directory, 'none')).touch(memory, 1), undefined)
+  await rm(directory, { recursive: true })
+})
+
+test('a file that was opened while the cache removed it costs one miss', async () => {
+  const { bytes, memory, directory, table } = await writeTable()
+  const path = join(directory, 'table')
+  const files = new TableFiles(directory)
+  const removeAndFetch = async () => {
+    await truncate(path)
+    await rm(path)
+    await writeFile(path, bytes)
+  }
+  const { end } = files.block(table, memory, 1)
+  await removeAndFetch()
+  assert.throws(() => files.block(table, memory, 1), ColdRead)
+  assert.equal(files.block(table, memory, 1).end, end)
+  await removeAndFetch()
+  assert.deepEqual([await files.touch(memory, 1), await files.touch(memory, 1)], [false, true])
+  files.close()
   await rm(directory, { recursive: true })
 })

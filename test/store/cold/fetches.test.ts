@@ -104,6 +104,36 @@ for (const rounds of [2500, 25_000]) {
       assert.equal((await bucket.cost(() => commit(ALL, rounds + 1))).gets, 0)
     })
 
+    test('a replacement in all partitions does so too', async () => {
+      await using scene = await source.restore(caches)
+      const { store, bucket, formula } = scene
+      const [id] = await store.preregisterObjects(formula.tp(0), 1)
+      const { objects } = formula.commit(ALL, rounds / 2, id)
+      const expectedEpochs = ALL.map(one => ({ topicPartition: formula.tp(one), epoch: 0 }))
+      const trips = await roundTrips(bucket, () =>
+        store.replaceObjects({ objects, expectedEpochs }),
+      )
+      assert.ok(trips <= 20, `${trips} round trips`)
+      assert.equal((await store.findByOffset(formula.tp(7), (rounds / 2) * OFFSETS)).objectId, id)
+    })
+
+    test('a long read of many cold partitions reads none of them again and again', async () => {
+      await using scene = await source.restore(caches)
+      const { store, formula } = scene
+      const specs = ALL.map(one => {
+        const sizes = { minExtentBytes: 1, maxRangeBytes: 2, minOffset: (rounds - 2) * OFFSETS }
+        return { topicPartition: formula.tp(one), ...sizes }
+      })
+      const blocksSoFar = async () => {
+        await store.getLevelingInfo(specs)
+        const { blockHits, blockMisses } = (await store.status()).storage
+        return blockHits + blockMisses
+      }
+      const cold = await blocksSoFar()
+      const warm = (await blocksSoFar()) - cold
+      assert.ok(cold <= 6 * warm, `${cold} blocks against ${warm}`)
+    })
+
     test('many lookups end though the caches keep nothing, and the disk keeps its limit', async () => {
       const cacheBytesMax = 200 * KIB
       await using scene = await source.restore({ ...caches, cacheBytesMax, blockCacheBytesMax: 0 })
