@@ -120,7 +120,7 @@ export class Replica implements GroupOwner, ShardOwner {
   }
 
   get hasPeers(): boolean {
-    return !this.node.isAlone(this.#shard.number)
+    return !this.node.isOnlyVoter(this.#shard.number)
   }
 
   onLostRows(): void {

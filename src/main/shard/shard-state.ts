@@ -25,7 +25,7 @@ export interface ShardOwner {
    * lead.
    */
   confirmLeading(): Promise<number> | undefined
-  /** Whether the shard's group has other members. */
+  /** Whether the shard's group has other voters. */
   readonly hasPeers: boolean
   /** The worker has rows that will never be committed. */
   onLostRows(): void

@@ -37,6 +37,11 @@ for (const rounds of [2500, 25_000]) {
     const queriesOf = (count: number, dice = new Dice(1)) =>
       Array.from({ length: count }, () => [dice.below(PARTITIONS), dice.below(rounds)] as const)
 
+    test('a node without peers fetches nothing before it is asked', async () => {
+      await using scene = await source.restore(caches)
+      assert.equal((await scene.bucket.cost(() => sleep(500))).gets, 0)
+    })
+
     test('a lookup fetches a page and a block, and no block of a newer level', async () => {
       await using scene = await source.restore(caches)
       const { gets, bytes } = await scene.bucket.cost(async () => {
