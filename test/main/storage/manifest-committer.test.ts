@@ -61,7 +61,7 @@ class Fixture {
     const tables = { add: () => {}, discard: () => {} }
     const claim = { check: async () => {} }
     const options = { compression: 'none' }
-    const context = { log, io, tables, claim, options, clusterId: SHARD_UUID }
+    const context = { log, io, tables, claim, options, clusterId: SHARD_UUID, dataFormat: () => 3 }
     const parts = [
       context,
       shard,
