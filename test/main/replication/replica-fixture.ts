@@ -65,6 +65,7 @@ export class ReplicaFixture {
       cut: (_: number, index: number) => covered.push(index),
       resume: () => {},
       isAlone: () => !this.hasOthers,
+      isOnlyVoter: () => !this.hasOthers,
       readIndex: () =>
         new Promise<number>(resolve => {
           this.confirm = () => resolve(0)
