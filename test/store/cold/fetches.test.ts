@@ -180,7 +180,9 @@ for (const rounds of [2500, 25_000]) {
       release()
       while (bucket.waiting > 0) await sleep(1)
       await commit([0], rounds + 3)
-      assert.equal((await store.status()).storage.fetches, fetches)
+      // The lookups would need hundreds. Commits, and reads that warm the cache, open tables too.
+      const more = (await store.status()).storage.fetches - fetches
+      assert.ok(more <= 8, `${more} more fetches`)
     })
   })
 }
