@@ -229,8 +229,15 @@ function circleIn(graph: Graph): string[] | undefined {
 }
 
 const itself = (file: string): string => file
+/** The folders within these count by themselves. */
+const HAS_ROOMS = /^broker\/src\/(log|metrics|security)\//
 /** src/main/log/a.ts: src/main/log. */
-const folderOf = (file: string): string => file.split('/').slice(0, -1).slice(0, 3).join('/')
+const folderOf = (file: string): string =>
+  file
+    .split('/')
+    .slice(0, -1)
+    .slice(0, HAS_ROOMS.test(file) ? 4 : 3)
+    .join('/')
 
 test('the circle check finds a circle, and none where two ways lead to one file', () => {
   const [toB, toC, toD] = ['b', 'c', 'd'].map(name => `import type { X } from './${name}.ts'\n`)

@@ -1,5 +1,5 @@
 /** Starts a broker in this process, or with the argument `cluster` three, and passes one message. */
-import { Broker } from '../src/broker.ts'
+import { Broker } from '../src/node/broker.ts'
 import { passMessage } from './kafkajs-message.ts'
 
 export interface FirstMessage {

@@ -1,7 +1,7 @@
 /** The broker that is measured, in a process of its own: broker-process.ts starts it. */
 import { join } from 'node:path'
 import { DirectoryObjectStore } from '../../src/shared/bucket/stores/directory-object-store.ts'
-import { Broker } from '../src/broker.ts'
+import { Broker } from '../src/node/broker.ts'
 import { type BrokerSettings, type BrokerStatus, NO_LEVELLING } from './broker-process.ts'
 import { FarObjectStore } from './far-object-store.ts'
 import { StoppableObjectStore } from './stoppable-object-store.ts'

@@ -1,7 +1,6 @@
 /** The options of a broker, their checks and defaults. */
 import type { AdminOptions, BucketKind, Logger, MetastoreOptions, StatusPageOptions } from 'waymark'
 import { Metastore } from 'waymark'
-import { type AclOptions, type CheckedAcls, checkAcls } from './acls/options.ts'
 import {
   boolean,
   checkObject,
@@ -14,15 +13,8 @@ import {
   TIMER_MS_MAX,
   topicConfigs,
   withDefault,
-} from './checks.ts'
+} from './base/checks.ts'
 import { RETENTION_MS } from './groups/expiry.ts'
-import {
-  type CheckedListener,
-  checkListeners,
-  checkUsers,
-  expectLoginFor,
-  type ListenerOptions,
-} from './logins/listener-options.ts'
 import {
   defaultConnections,
   defaultRequestBytes,
@@ -36,6 +28,14 @@ import {
   checkSource,
   type SourceOptions,
 } from './replica/source-options.ts'
+import { type AclOptions, type CheckedAcls, checkAcls } from './security/acls/options.ts'
+import {
+  type CheckedListener,
+  checkListeners,
+  checkUsers,
+  expectLoginFor,
+  type ListenerOptions,
+} from './security/logins/listener-options.ts'
 import { type CheckedTopic, checkTopics } from './testing/record-arguments.ts'
 import type { TopicOptions } from './testing/types.ts'
 import { hasBrokerDefault } from './topics/broker-configs.ts'

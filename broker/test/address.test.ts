@@ -4,7 +4,7 @@ import { once } from 'node:events'
 import { type AddressInfo, createServer } from 'node:net'
 import { test } from 'node:test'
 import { WireClient } from '../bench/wire-client.ts'
-import { Broker } from '../src/broker.ts'
+import { Broker } from '../src/node/broker.ts'
 
 const BROKER_RESOURCE = 4
 

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Metastore } from 'waymark'
 import { clock } from 'waymark/internal'
-import { RunIds } from '../src/log/run-ids.ts'
+import { RunIds } from '../src/log/upload/run-ids.ts'
 
 const HOUR_MS = 3_600_000
 

@@ -4,7 +4,7 @@
  */
 import { type Logger, type Metastore, MetastoreError } from 'waymark'
 import { addressText } from 'waymark/internal'
-import { invalid, show } from '../checks.ts'
+import { invalid, show } from '../base/checks.ts'
 import { PLAIN_LISTENER } from '../network/identity.ts'
 import type { TopicRegistry } from '../topics/registry.ts'
 import type { NodeRow } from '../topics/rows.ts'

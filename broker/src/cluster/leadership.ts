@@ -4,8 +4,8 @@
  */
 import { type Metastore, MetastoreError, type TopicPartition } from 'waymark'
 import { nextTurn, usualLeadersOf } from 'waymark/internal'
-import type { ReadableLog } from '../log/readable-log.ts'
-import { orNothing } from '../log/time-search.ts'
+import type { ReadableLog } from '../log/read/readable-log.ts'
+import { orNothing } from '../log/read/time-search.ts'
 import { ERROR, KafkaError } from '../protocol/errors.ts'
 import { homeOf, shardsOf } from '../topics/home.ts'
 

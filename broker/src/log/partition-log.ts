@@ -23,14 +23,6 @@ import { clock } from 'waymark/internal'
 import { ERROR, KafkaError } from '../protocol/errors.ts'
 import { hold } from '../protocol/leased-memory.ts'
 import type { RecordBatch } from '../protocol/record-batch.ts'
-import type { Aborts } from './aborts.ts'
-import { type Admission, type Admitted, checkAdmission, checkRoom, continues } from './admission.ts'
-import type { BatchWriter, ExtentOwner } from './batch-writer.ts'
-import { OPEN_ROOM, producerRoomOf } from './commit-room.ts'
-import type { KnownProducers } from './known-producers.ts'
-import { type Marker, markerBatch } from './markers.ts'
-import { PartitionProducers, type ProducerRows } from './partition-producers.ts'
-import { PartitionTransactions } from './partition-transactions.ts'
 import {
   enter,
   GAP_OFFSETS,
@@ -38,10 +30,24 @@ import {
   PENDING_BATCH_BYTES_MAX,
   type PendingContext,
   PendingLog,
-} from './pending-log.ts'
-import { ENTERING } from './pending-rows.ts'
-import { applyBatch, checkMarker, checkSequence, type Producer } from './producers.ts'
-import { Tail, type TailCache } from './tail-cache.ts'
+} from './pending/pending-log.ts'
+import { ENTERING } from './pending/pending-rows.ts'
+import type { Aborts } from './producers/aborts.ts'
+import {
+  type Admission,
+  type Admitted,
+  checkAdmission,
+  checkRoom,
+  continues,
+} from './producers/admission.ts'
+import type { KnownProducers } from './producers/known-producers.ts'
+import { type Marker, markerBatch } from './producers/markers.ts'
+import { PartitionProducers, type ProducerRows } from './producers/partition-producers.ts'
+import { PartitionTransactions } from './producers/partition-transactions.ts'
+import { applyBatch, checkMarker, checkSequence, type Producer } from './producers/producers.ts'
+import { Tail, type TailCache } from './read/tail-cache.ts'
+import type { BatchWriter, ExtentOwner } from './upload/batch-writer.ts'
+import { OPEN_ROOM, producerRoomOf } from './upload/commit-room.ts'
 
 /** A partition as the metastore has it. */
 interface Stored {

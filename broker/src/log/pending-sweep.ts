@@ -8,8 +8,8 @@ import { inParallel, sleep } from 'waymark/internal'
 import { shardsOf } from '../topics/home.ts'
 import type { TopicRegistry } from '../topics/registry.ts'
 import { type Logs, offsetsOf } from './logs.ts'
-import { decodeEnd, END_KEY, PENDING_ROWS } from './pending-rows.ts'
-import { PAUSE_MS } from './unsettled.ts'
+import { decodeEnd, END_KEY, PENDING_ROWS } from './pending/pending-rows.ts'
+import { PAUSE_MS } from './pending/unsettled.ts'
 
 const PARTITIONS_AT_ONCE = 32
 

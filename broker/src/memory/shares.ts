@@ -1,5 +1,5 @@
 /** Divides `memoryBytesMax` among the parts of a broker: docs/memory.md. */
-import { type Check, integer, withDefault } from '../checks.ts'
+import { type Check, integer, withDefault } from '../base/checks.ts'
 
 const KIB = 1024
 const MIB = 1024 * KIB

@@ -1,7 +1,7 @@
 /** The Kafka side of a broker's status page. Its logic is loaded when somebody first asks. */
 import { type StatusFront, webPage } from 'waymark/internal'
-import type { Shown } from '../entrances/side-ports.ts'
 import type { BrokerContext } from '../requests/context.ts'
+import type { Shown } from '../security/entrances/side-ports.ts'
 import type { Routes, View } from './routes.ts'
 
 const VIEWS: readonly View[] = ['cluster', 'topics', 'topic', 'groups', 'group', 'records']

@@ -1,8 +1,8 @@
 /** Tells the page which batches of an extent belong to open or aborted transactions. */
 import type { Extent, Metastore, ReadReplica, TopicPartition } from 'waymark'
-import { readAborts } from '../log/aborts.ts'
-import { rowsIn } from '../log/local-rows.ts'
-import { OPEN_KEY, OpenTransactions, TRANSACTION_ROWS } from '../log/transaction-rows.ts'
+import { readAborts } from '../log/producers/aborts.ts'
+import { rowsIn } from '../log/producers/local-rows.ts'
+import { OPEN_KEY, OpenTransactions, TRANSACTION_ROWS } from '../log/producers/transaction-rows.ts'
 import type { RecordBatch } from '../protocol/record-batch.ts'
 import { LOCAL } from './reads.ts'
 

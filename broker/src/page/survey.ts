@@ -3,7 +3,7 @@
  * asks, and the longer it took, the longer it is used.
  */
 import { clock, nextTurn } from 'waymark/internal'
-import { waitUntil } from '../ending.ts'
+import { waitUntil } from '../base/ending.ts'
 import { Lags } from '../metrics/lag.ts'
 import type { BrokerContext } from '../requests/context.ts'
 import type { Topic } from '../topics/registry.ts'

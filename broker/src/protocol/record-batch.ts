@@ -1,7 +1,7 @@
 /**
  * The header of a record batch (Kafka's message format 2). A batch is stored and served as the
  * producer has sent it. The broker sets its base offset and leader epoch, which its checksum does
- * not cover, and corrects its max timestamp. log/records.ts reads the records.
+ * not cover, and corrects its max timestamp. log/read/records.ts reads the records.
  *
  *   base offset i64 | length i32 (of what follows) | leader epoch i32 | magic i8 = 2 |
  *   CRC-32C u32 | attributes i16 | last offset delta i32 | first timestamp i64 |
@@ -117,7 +117,7 @@ export class RecordBatch {
     return (this.bytes.readInt16BE(ATTRIBUTES_AT) & IS_TRANSACTIONAL) !== 0
   }
 
-  /** A marker (log/markers.ts), which clients skip. */
+  /** A marker (log/producers/markers.ts), which clients skip. */
   get isControl(): boolean {
     return (this.bytes.readInt16BE(ATTRIBUTES_AT) & IS_CONTROL) !== 0
   }

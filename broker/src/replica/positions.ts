@@ -10,8 +10,8 @@
  */
 import type { Logger, ReadReplica } from 'waymark'
 import { clock } from 'waymark/internal'
-import { waitUntil } from '../ending.ts'
-import { offsetAfter } from '../log/stored-batches.ts'
+import { waitUntil } from '../base/ending.ts'
+import { offsetAfter } from '../log/producers/stored-batches.ts'
 import { ERROR, KafkaError } from '../protocol/errors.ts'
 import type { Client, Position, PositionChecks } from '../requests/context.ts'
 import type { Topic } from '../topics/registry.ts'

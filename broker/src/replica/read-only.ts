@@ -1,10 +1,11 @@
 /** A read replica's steps before a request's handler, and its refusals of writes. */
-import { visibleTopic } from '../acls/authorizer.ts'
+
 import type { ApiName, RequestOf } from '../protocol/apis.ts'
 import { ERROR, type ErrorCode, KafkaError } from '../protocol/errors.ts'
 import type { BrokerContext, Request, ServedSource } from '../requests/context.ts'
 import { errorAnswer } from '../requests/error-answers.ts'
 import type { Answering, Interceptor } from '../requests/serve.ts'
+import { visibleTopic } from '../security/acls/authorizer.ts'
 
 /**
  * InitProducerId is not among them. Clients differ in what they make of its errors, and some wait

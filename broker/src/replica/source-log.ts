@@ -1,11 +1,11 @@
 /** A partition of the source, as far as a refresh has found it in the bucket. */
 import type { ReadReplica, TopicPartition } from 'waymark'
-import { Aborts } from '../log/aborts.ts'
-import { type ReadableRows, rowsIn } from '../log/local-rows.ts'
-import type { LogHandle, ReadableLog } from '../log/readable-log.ts'
-import { Tail } from '../log/tail-cache.ts'
-import { orNothing } from '../log/time-search.ts'
-import { OPEN_KEY, OpenTransactions, TRANSACTION_ROWS } from '../log/transaction-rows.ts'
+import { Aborts } from '../log/producers/aborts.ts'
+import { type ReadableRows, rowsIn } from '../log/producers/local-rows.ts'
+import { OPEN_KEY, OpenTransactions, TRANSACTION_ROWS } from '../log/producers/transaction-rows.ts'
+import type { LogHandle, ReadableLog } from '../log/read/readable-log.ts'
+import { Tail } from '../log/read/tail-cache.ts'
+import { orNothing } from '../log/read/time-search.ts'
 import type { KafkaError } from '../protocol/errors.ts'
 
 export class SourceLog implements ReadableLog {

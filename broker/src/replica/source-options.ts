@@ -1,7 +1,7 @@
 /** The option `source`, which makes a broker a read replica: docs/replicas.md. */
 import { MetastoreError, type ReadReplicaOptions } from 'waymark'
 import { checkReplicaOptions } from 'waymark/internal'
-import { checkObject, invalid } from '../checks.ts'
+import { checkObject, invalid } from '../base/checks.ts'
 
 const REFRESH_INTERVAL_MS = 2000
 

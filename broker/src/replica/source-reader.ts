@@ -4,7 +4,7 @@ import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { type Logger, MetastoreError, ReadReplica } from 'waymark'
 import { makeTemporaryDirectory } from 'waymark/internal'
-import { TIMER_MS_MAX } from '../checks.ts'
+import { TIMER_MS_MAX } from '../base/checks.ts'
 import { aboutSource, type SourceOptions } from './source-options.ts'
 
 export interface SourceReader {

@@ -1,12 +1,12 @@
 /**
  * How far the partitions of the source reach beyond the commits that it has shipped. A record is
- * uploaded before it is acknowledged, under an id that the bucket knows by then (log/run-ids.ts).
- * So the footers of a few objects tell what no refresh does.
+ * uploaded before it is acknowledged, under an id that the bucket knows by then
+ * (log/upload/run-ids.ts). So the footers of a few objects tell what no refresh does.
  */
 import { MetastoreError, type ReadReplica, type TopicPartition } from 'waymark'
 import { replicaObjectStatesOf } from 'waymark/internal'
-import { decodeFooter } from '../log/object-format.ts'
-import { RUN_KEY, RUN_ROWS, runRow } from '../log/run-ids.ts'
+import { decodeFooter } from '../log/upload/object-format.ts'
+import { RUN_KEY, RUN_ROWS, runRow } from '../log/upload/run-ids.ts'
 import { countCommitted } from '../restore/run-objects.ts'
 import { homePlaceOf } from '../topics/home.ts'
 

@@ -1,7 +1,8 @@
 /** DescribeAcls, CreateAcls and DeleteAcls. Any broker takes them. */
-import { ACLS, type Acl, checkAcl, checkFilter, keyOf, matches } from '../acls/acl.ts'
+
 import type { ResponseOf } from '../protocol/apis.ts'
 import { ERROR, KafkaError } from '../protocol/errors.ts'
+import { ACLS, type Acl, checkAcl, checkFilter, keyOf, matches } from '../security/acls/acl.ts'
 import type { RowTable } from '../topics/row-table.ts'
 import type { BrokerContext, Handler } from './context.ts'
 import { whenShipped } from './current-topics.ts'

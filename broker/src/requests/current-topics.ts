@@ -1,6 +1,6 @@
 /** Lets an answer about topics wait for the newest state of the registry, or for the bucket. */
 import { clock } from 'waymark/internal'
-import { waitUntil } from '../ending.ts'
+import { waitUntil } from '../base/ending.ts'
 import { ERROR } from '../protocol/errors.ts'
 import type { BrokerContext } from './context.ts'
 import { attempt } from './refusal-log.ts'

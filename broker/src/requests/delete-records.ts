@@ -1,6 +1,6 @@
 /** DeleteRecords: moves the start of partitions. */
 import { clock } from 'waymark/internal'
-import { waitUntil } from '../ending.ts'
+import { waitUntil } from '../base/ending.ts'
 import { ERROR, KafkaError } from '../protocol/errors.ts'
 import { deleteBefore } from '../upkeep/retention.ts'
 import type { BrokerContext, Handler } from './context.ts'

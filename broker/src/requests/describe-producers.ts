@@ -1,8 +1,8 @@
 /** DescribeProducers: the producers of partitions, from their rows. Tools ask any replica. */
 import { inParallel } from 'waymark/internal'
-import { rowsIn } from '../log/local-rows.ts'
-import { NO_NUMBER } from '../log/markers.ts'
-import { decodeProducer, lastTimeOf, PRODUCER_ROWS } from '../log/producers.ts'
+import { rowsIn } from '../log/producers/local-rows.ts'
+import { NO_NUMBER } from '../log/producers/markers.ts'
+import { decodeProducer, lastTimeOf, PRODUCER_ROWS } from '../log/producers/producers.ts'
 import type { ResponseOf } from '../protocol/apis.ts'
 import { ERROR, KafkaError } from '../protocol/errors.ts'
 import { checkName } from '../topics/topic-checks.ts'

@@ -1,6 +1,6 @@
 /** One partition of a fetch: its log, how far the consumer may read it, and what was found. */
-import type { AbortedRange } from '../log/aborted-range.ts'
-import type { ReadableLog } from '../log/readable-log.ts'
+import type { AbortedRange } from '../log/producers/aborted-range.ts'
+import type { ReadableLog } from '../log/read/readable-log.ts'
 import type { Counts } from '../metrics/counts.ts'
 import type { RequestOf, ResponseOf } from '../protocol/apis.ts'
 import { ERROR, type ErrorCode } from '../protocol/errors.ts'

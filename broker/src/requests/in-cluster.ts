@@ -9,10 +9,11 @@
  *     reads the registry first. If that fails, known topics work from the copy.
  *  3. The Produce requests of a connection reach their handler in the order in which they came.
  */
-import { visibleTopic } from '../acls/authorizer.ts'
+
 import { type BrokerAddress, brokersOf } from '../cluster/brokers.ts'
 import type { RequestOf, ResponseOf } from '../protocol/apis.ts'
 import { ERROR, type ErrorCode } from '../protocol/errors.ts'
+import { visibleTopic } from '../security/acls/authorizer.ts'
 import type { Topic } from '../topics/registry.ts'
 import type { BrokerContext, Request } from './context.ts'
 import { refreshed } from './current-topics.ts'

@@ -1,7 +1,7 @@
 /** Finds the partition that a request names, and turns failures into what clients are told. */
 import { MetastoreError } from 'waymark'
 import type { PartitionLog } from '../log/partition-log.ts'
-import type { ReadableLog } from '../log/readable-log.ts'
+import type { ReadableLog } from '../log/read/readable-log.ts'
 import { ERROR, KafkaError } from '../protocol/errors.ts'
 import type { Topic } from '../topics/registry.ts'
 import type { BrokerContext, ServedSource } from './context.ts'

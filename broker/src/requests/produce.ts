@@ -3,13 +3,13 @@
  * only the wait for followers, as in Kafka, and there are none.
  */
 import { clock } from 'waymark/internal'
-import type { Admitted } from '../log/admission.ts'
 import type { PartitionLog } from '../log/partition-log.ts'
+import type { Admitted } from '../log/producers/admission.ts'
+import { isSentAgain } from '../log/producers/refused-batches.ts'
 import { RecordChecks, RecordsError } from '../log/record-checks.ts'
 import type { RequestOf, ResponseOf } from '../protocol/apis.ts'
 import { ERROR, type ErrorCode, KafkaError } from '../protocol/errors.ts'
 import { checkBatch, checkFraming, type RecordBatch } from '../protocol/record-batch.ts'
-import { isSentAgain } from '../refused-batches.ts'
 import { checkNotReserved } from '../topics/topic-checks.ts'
 import type { BrokerContext, Client, Handler } from './context.ts'
 import type { Refusal } from './refusal-log.ts'

@@ -1,4 +1,7 @@
 /** The requests about stored users, and those of SASL on a connection that needs no login. */
+
+import type { RequestOf, ResponseOf } from '../protocol/apis.ts'
+import { ERROR, KafkaError } from '../protocol/errors.ts'
 import {
   CREDENTIALS,
   type Credential,
@@ -8,10 +11,8 @@ import {
   SCRAMS,
   type Scram,
   userOf,
-} from '../logins/credentials.ts'
-import { USER_NAME_BYTES_MAX } from '../logins/listener-options.ts'
-import type { RequestOf, ResponseOf } from '../protocol/apis.ts'
-import { ERROR, KafkaError } from '../protocol/errors.ts'
+} from '../security/logins/credentials.ts'
+import { USER_NAME_BYTES_MAX } from '../security/logins/listener-options.ts'
 import type { BrokerContext, Handler } from './context.ts'
 import { refreshed, whenShipped } from './current-topics.ts'
 import { inSlices } from './in-slices.ts'
@@ -19,7 +20,7 @@ import { inSlices } from './in-slices.ts'
 const CREDENTIALS_MAX = 100_000
 const SALT_BYTES_MAX = 1024
 
-/** Until a login is complete, entrances/sasl-login.ts answers in place of these two. */
+/** Until a login is complete, security/entrances/sasl-login.ts answers in place of these two. */
 export const saslHandshake: Handler<'SaslHandshake'> = async () => ({
   errorCode: ERROR.ILLEGAL_SASL_STATE,
   mechanisms: [],

@@ -1,15 +1,15 @@
 /**
  * Commits in a restored cluster what its source had uploaded, and may have acknowledged, after its
- * last shipment. The objects of one run cannot contradict each other (log/shard-log.ts), so each
- * extent that continues its partition is right.
+ * last shipment. The objects of one run cannot contradict each other (log/upload/shard-log.ts), so
+ * each extent that continues its partition is right.
  */
 import { type Metastore, MetastoreError, type Partition } from 'waymark'
 import { inParallel, roomOfWrite } from 'waymark/internal'
-import { EXTENT_ROOM, OBJECT_ROOM, TERM_ROOM } from '../log/commit-room.ts'
 import { offsetsOf } from '../log/logs.ts'
-import { batchesOf, isWhole as isIntact } from '../log/stored-batches.ts'
-import { whenRoom } from '../log/uploads.ts'
-import { roomOf } from '../log/write-room.ts'
+import { batchesOf, isWhole as isIntact } from '../log/producers/stored-batches.ts'
+import { roomOf } from '../log/producers/write-room.ts'
+import { EXTENT_ROOM, OBJECT_ROOM, TERM_ROOM } from '../log/upload/commit-room.ts'
+import { whenRoom } from '../log/upload/uploads.ts'
 import { appendBatches, producerRowsOf } from './appending.ts'
 import type { BrokerRestoreReport } from './report.ts'
 import { type FoundExtent, type FoundObject, objectsOfRun } from './run-objects.ts'

@@ -7,7 +7,7 @@
  */
 import type { Logger, Metastore } from 'waymark'
 import { inParallel, relativesOf, sourceOf } from 'waymark/internal'
-import { RUN_KEY, RUN_ROWS, runRow } from '../log/run-ids.ts'
+import { RUN_KEY, RUN_ROWS, runRow } from '../log/upload/run-ids.ts'
 import { homeOf, shardsOf } from '../topics/home.ts'
 import { skipProducerIds } from '../topics/producer-ids.ts'
 import { Copy, NO_TEXTS } from '../topics/registry-copy.ts'

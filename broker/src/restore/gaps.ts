@@ -6,10 +6,10 @@
 import type { Metastore, OffsetRange, Partition } from 'waymark'
 import { clock } from 'waymark/internal'
 import { offsetsOf } from '../log/logs.ts'
-import { MARKER_BYTES, markerAt } from '../log/markers.ts'
-import { encodeFooter, type ObjectExtent } from '../log/object-format.ts'
-import { GAP_OFFSETS } from '../log/pending-log.ts'
-import { whenRoom } from '../log/uploads.ts'
+import { GAP_OFFSETS } from '../log/pending/pending-log.ts'
+import { MARKER_BYTES, markerAt } from '../log/producers/markers.ts'
+import { encodeFooter, type ObjectExtent } from '../log/upload/object-format.ts'
+import { whenRoom } from '../log/upload/uploads.ts'
 
 const GAPS_AN_OBJECT = 1000
 

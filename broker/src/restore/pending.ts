@@ -5,7 +5,7 @@
 import type { Metastore, Partition } from 'waymark'
 import { inParallel } from 'waymark/internal'
 import { offsetsOf } from '../log/logs.ts'
-import { BATCH_KEYS, END_KEY, PENDING_ROWS, readBatches } from '../log/pending-rows.ts'
+import { BATCH_KEYS, END_KEY, PENDING_ROWS, readBatches } from '../log/pending/pending-rows.ts'
 import { appendBatches } from './appending.ts'
 import type { BrokerRestoreReport } from './report.ts'
 

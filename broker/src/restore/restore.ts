@@ -1,7 +1,7 @@
 /** The two ways to data that a broker may serve: a restore, and the look at `owner` at a start. */
 import { Metastore, MetastoreError, type RestoreFrom } from 'waymark'
 import { clock, foundersOf, sleep, sourceOf } from 'waymark/internal'
-import { invalid } from '../checks.ts'
+import { invalid } from '../base/checks.ts'
 import { withMajority } from '../cluster/majority.ts'
 import { type BrokerOptions, type CheckedOptions, checkOptions } from '../options.ts'
 import { finishRestore } from './finish.ts'

@@ -1,10 +1,10 @@
 /** Finds and checks the objects of a shard's last run whose commits a restored cluster lacks. */
 import { type Metastore, MetastoreError } from 'waymark'
 import { objectStatesOf } from 'waymark/internal'
-import { termsOf } from '../log/batch-writer.ts'
-import { decodeFooter, type ObjectExtent } from '../log/object-format.ts'
-import { batchesOf, intactRuns } from '../log/stored-batches.ts'
-import { whenRoom } from '../log/uploads.ts'
+import { batchesOf, intactRuns } from '../log/producers/stored-batches.ts'
+import { termsOf } from '../log/upload/batch-writer.ts'
+import { decodeFooter, type ObjectExtent } from '../log/upload/object-format.ts'
+import { whenRoom } from '../log/upload/uploads.ts'
 import { BATCH_HEADER_BYTES, RecordBatch } from '../protocol/record-batch.ts'
 
 /** Objects that are read side by side. A run has fewer uploads under way. */

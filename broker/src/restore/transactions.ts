@@ -12,7 +12,7 @@ import {
   groupKey,
   groupRow,
 } from '../groups/rows.ts'
-import { inWrites } from '../log/write-room.ts'
+import { inWrites } from '../log/producers/write-room.ts'
 import { shardsOf } from '../topics/home.ts'
 import { ProducerIds } from '../topics/producer-ids.ts'
 import { newRow, placesOf } from '../transactions/changes.ts'

@@ -1,6 +1,6 @@
 /** One fault: which requests it meets, how long it holds them, and the waits of its handle. */
 import { clock, type Timer } from 'waymark/internal'
-import { invalid } from '../checks.ts'
+import { invalid } from '../base/checks.ts'
 import { type CallRunner, type Lack, WAIT_MS } from './call-runner.ts'
 import type { CheckedFault } from './fault-arguments.ts'
 import type { Traits } from './subjects.ts'

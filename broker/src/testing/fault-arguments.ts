@@ -11,7 +11,7 @@ import {
   show,
   text,
   withDefault,
-} from '../checks.ts'
+} from '../base/checks.ts'
 import { GROUP_ID_BYTES_MAX } from '../groups/rows.ts'
 import { APIS, type ApiName } from '../protocol/apis.ts'
 import { KAFKA_ERRORS, type KafkaErrorName } from './error-names.ts'

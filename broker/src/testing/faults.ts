@@ -7,7 +7,7 @@
  *  2. A request that is dropped takes its line with it.
  *  3. A request meets one fault at most: the oldest that fits.
  */
-import { invalid } from '../checks.ts'
+import { invalid } from '../base/checks.ts'
 import type { ApiName, RequestOf, ResponseOf } from '../protocol/apis.ts'
 import type { BrokerContext, Client, Request } from '../requests/context.ts'
 import { errorAnswer } from '../requests/error-answers.ts'

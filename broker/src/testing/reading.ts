@@ -3,10 +3,10 @@
  * wait still lacks, in words for its error.
  */
 
-import { invalid } from '../checks.ts'
+import { invalid } from '../base/checks.ts'
 import { TooLargeError } from '../compression/output.ts'
 import { memberCountOf } from '../groups/rows.ts'
-import { batchesOf } from '../log/stored-batches.ts'
+import { batchesOf } from '../log/producers/stored-batches.ts'
 import { ERROR, KafkaError } from '../protocol/errors.ts'
 import type { RecordBatch } from '../protocol/record-batch.ts'
 import type { BrokerContext } from '../requests/context.ts'

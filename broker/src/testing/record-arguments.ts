@@ -12,7 +12,7 @@ import {
   text,
   topicConfigs,
   withDefault,
-} from '../checks.ts'
+} from '../base/checks.ts'
 import { checkName, PARTITIONS_MAX } from '../topics/registry.ts'
 
 const TOPICS_MAX = 1000

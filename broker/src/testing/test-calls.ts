@@ -1,5 +1,5 @@
 /** The calls by which a test fills, reads and disturbs a broker or a cluster: docs/testing.md. */
-import { boolean, integer, MS, object, oneOf, optional, withDefault } from '../checks.ts'
+import { boolean, integer, MS, object, oneOf, optional, withDefault } from '../base/checks.ts'
 import { MovableClock } from '../upkeep/movable-clock.ts'
 import { CallRunner, WAIT_MS } from './call-runner.ts'
 import { checkFault, groupId } from './fault-arguments.ts'

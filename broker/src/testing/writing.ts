@@ -6,7 +6,7 @@
 import { isDeepStrictEqual } from 'node:util'
 import { MetastoreError } from 'waymark'
 import { clock } from 'waymark/internal'
-import { invalid } from '../checks.ts'
+import { invalid } from '../base/checks.ts'
 import { murmur2 } from '../groups/rows.ts'
 import { RecordChecks, RecordsError } from '../log/record-checks.ts'
 import { ERROR, KafkaError } from '../protocol/errors.ts'

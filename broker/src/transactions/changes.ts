@@ -13,7 +13,7 @@
  *  4. No request learns an epoch that InitProducerId has given to a successor.
  */
 import type { TopicPartition } from 'waymark'
-import { NUMBERS } from '../log/markers.ts'
+import { NUMBERS } from '../log/producers/markers.ts'
 import { ERROR, type ErrorCode, KafkaError } from '../protocol/errors.ts'
 import {
   ENDED_BY,

@@ -7,7 +7,7 @@
  */
 import type { TopicPartition } from 'waymark'
 import { clock } from 'waymark/internal'
-import { waitUntil } from '../ending.ts'
+import { waitUntil } from '../base/ending.ts'
 import { ERROR, type ErrorCode, KafkaError } from '../protocol/errors.ts'
 import {
   addGroup,

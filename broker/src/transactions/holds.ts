@@ -23,7 +23,7 @@ import {
   offsetKey,
   offsetRow,
 } from '../groups/rows.ts'
-import { inParts, roomOfRow } from '../log/write-room.ts'
+import { inParts, roomOfRow } from '../log/producers/write-room.ts'
 import { ERROR, KafkaError } from '../protocol/errors.ts'
 import { addGroup, addOffsets, expectGroup, isUnderWay, withPlaces } from './changes.ts'
 import type { LateRequests } from './late-requests.ts'

@@ -9,7 +9,7 @@
  */
 import type { Metastore, TopicPartition } from 'waymark'
 import { sleep } from 'waymark/internal'
-import { producerKey } from '../log/producers.ts'
+import { producerKey } from '../log/producers/producers.ts'
 import { placesOf, withPlaces } from './changes.ts'
 import { release } from './holds.ts'
 import { CALL_MS, compareAndWrite, ship, type TransactionParts, termOf } from './parts.ts'

@@ -1,5 +1,5 @@
 /** Deletes the rows of aborted transactions whose batches are gone. */
-import { ABORT_KEYS, abortKey, TRANSACTION_ROWS } from '../log/transaction-rows.ts'
+import { ABORT_KEYS, abortKey, TRANSACTION_ROWS } from '../log/producers/transaction-rows.ts'
 import type { LedPartition, UpkeepParts } from './parts.ts'
 
 const DELETIONS_MAX = 1000

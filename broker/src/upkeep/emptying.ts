@@ -5,8 +5,12 @@
  */
 import type { ListedObject } from 'waymark'
 import { nextTurn } from 'waymark/internal'
-import { decodeFooter, FOOTER_EXTENT_BYTES, type ObjectExtent } from '../log/object-format.ts'
-import type { ObjectRange } from '../log/piece-cache.ts'
+import type { ObjectRange } from '../log/read/piece-cache.ts'
+import {
+  decodeFooter,
+  FOOTER_EXTENT_BYTES,
+  type ObjectExtent,
+} from '../log/upload/object-format.ts'
 import { type Job, jobsOf, TURN_EXTENTS_MAX } from './job.ts'
 import { joinable } from './joining.ts'
 import { keyOf, type LedPartition, type UpkeepParts } from './parts.ts'

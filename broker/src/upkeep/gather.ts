@@ -5,8 +5,8 @@
  */
 import type { ListedObject } from 'waymark'
 import { clock } from 'waymark/internal'
-import { IDS_KEPT_MS } from '../log/run-ids.ts'
-import { writtenBy } from '../log/uploads.ts'
+import { IDS_KEPT_MS } from '../log/upload/run-ids.ts'
+import { writtenBy } from '../log/upload/uploads.ts'
 import { homeOf } from '../topics/home.ts'
 import { emptyingJobs, emptyObjects } from './emptying.ts'
 import { MARKED_ROWS_MIN, readMark, writeMark } from './marks.ts'

@@ -7,7 +7,7 @@
  * and so could be joined with newer ones again and again, and would never expire.
  */
 import type { ExtentRange } from 'waymark'
-import { UNDATED } from '../log/time-search.ts'
+import { UNDATED } from '../log/read/time-search.ts'
 import type { CheckedOptions } from '../options.ts'
 import type { TopicConfigs } from '../topics/configs.ts'
 

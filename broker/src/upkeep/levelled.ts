@@ -5,7 +5,7 @@
  * compaction, or other limits of joining, can change that; then the mark counts no more.
  */
 import type { Metastore, Partition } from 'waymark'
-import { orNothing } from '../log/time-search.ts'
+import { orNothing } from '../log/read/time-search.ts'
 import { limitsOfJoining } from './joining.ts'
 import { readMark, writeMark } from './marks.ts'
 import type { LedPartition, UpkeepParts } from './parts.ts'

@@ -4,7 +4,7 @@
  * cuts deleted records off the first extent of a log.
  */
 import type { LevelingInfo } from 'waymark'
-import { orNothing } from '../log/time-search.ts'
+import { orNothing } from '../log/read/time-search.ts'
 import { jobsOf } from './job.ts'
 import { joinable } from './joining.ts'
 import { Levelled } from './levelled.ts'

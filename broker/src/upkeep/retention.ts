@@ -6,9 +6,14 @@
 
 import { MetastoreError, type Partition } from 'waymark'
 import type { PartitionLog } from '../log/partition-log.ts'
-import { decodeProducer, lastTimeOf, PRODUCER_ROWS, type Producer } from '../log/producers.ts'
-import { orNothing, TimeSearch } from '../log/time-search.ts'
-import { OPEN_KEY, TRANSACTION_ROWS } from '../log/transaction-rows.ts'
+import {
+  decodeProducer,
+  lastTimeOf,
+  PRODUCER_ROWS,
+  type Producer,
+} from '../log/producers/producers.ts'
+import { OPEN_KEY, TRANSACTION_ROWS } from '../log/producers/transaction-rows.ts'
+import { orNothing, TimeSearch } from '../log/read/time-search.ts'
 import { removeAborts } from './aborted-rows.ts'
 import { type LedPartition, MINUTE_MS, scaled, type UpkeepParts } from './parts.ts'
 import type { Pass } from './pass.ts'

@@ -10,7 +10,7 @@
  */
 import { type Extent, MetastoreError, type PartitionEpoch } from 'waymark'
 import { nextTurn } from 'waymark/internal'
-import { cutBatches, isWhole } from '../log/stored-batches.ts'
+import { cutBatches, isWhole } from '../log/producers/stored-batches.ts'
 import { RecordBatch } from '../protocol/record-batch.ts'
 import { type Job, TURN_EXTENTS_MAX } from './job.ts'
 import { joinedRange } from './joining.ts'

@@ -8,7 +8,7 @@
  * upkeep has written it: in other objects the bytes of no extent are none, or whole batches.
  */
 import type { ListedObject, NewExtent, NewObject } from 'waymark'
-import { encodeFooter } from '../log/object-format.ts'
+import { encodeFooter } from '../log/upload/object-format.ts'
 import { keyOf } from './parts.ts'
 
 const MARK = Buffer.from('WMU\x01', 'latin1')

@@ -2,7 +2,7 @@
  * Cuts deleted records off the first extent of a log. DeleteRecords may end within an extent, which
  * the metastore counts as alive until its last record is deleted.
  */
-import { orNothing } from '../log/time-search.ts'
+import { orNothing } from '../log/read/time-search.ts'
 import { jobsOf } from './job.ts'
 import { keyOf, type LedPartition, type UpkeepParts } from './parts.ts'
 import type { Pass } from './pass.ts'

@@ -1,7 +1,8 @@
 /** For each API, requests with the rights that they need in Apache Kafka. */
-import type { OPERATION } from '../../src/acls/codes.ts'
+
 import type { ApiName, RequestOf } from '../../src/protocol/apis.ts'
 import type { Sketch } from '../../src/protocol/sketch.ts'
+import type { OPERATION } from '../../src/security/acls/codes.ts'
 import { batchBytes } from '../batches.ts'
 import {
   adding,

@@ -5,10 +5,10 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
-import type { Acl } from '../../src/acls/acl.ts'
-import { Authorizer } from '../../src/acls/authorizer.ts'
-import { OPERATION, PATTERN, PERMISSION, RESOURCE } from '../../src/acls/codes.ts'
-import { includesAddress } from '../../src/acls/hosts.ts'
+import type { Acl } from '../../src/security/acls/acl.ts'
+import { Authorizer } from '../../src/security/acls/authorizer.ts'
+import { OPERATION, PATTERN, PERMISSION, RESOURCE } from '../../src/security/acls/codes.ts'
+import { includesAddress } from '../../src/security/acls/hosts.ts'
 
 const { ALL, ALTER, ALTER_CONFIGS, DELETE, DESCRIBE, DESCRIBE_CONFIGS, READ, WRITE } = OPERATION
 const OPERATIONS = Object.values(OPERATION).filter(operation => operation !== ALL)

@@ -6,9 +6,9 @@
  */
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
-import type { Acl } from '../../src/acls/acl.ts'
-import { OPERATION } from '../../src/acls/codes.ts'
 import { APIS, type ApiName } from '../../src/protocol/apis.ts'
+import type { Acl } from '../../src/security/acls/acl.ts'
+import { OPERATION } from '../../src/security/acls/codes.ts'
 import { CASES, type Case, type Need } from './cases.ts'
 import { LONG_MS, type Names, newStage, stateOf } from './stage.ts'
 import { allow, ask, codesIn, Guarded } from './support.ts'

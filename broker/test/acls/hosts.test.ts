@@ -1,9 +1,9 @@
 /** Goal: a host that the system cannot read is refused, and a stored one stops nobody. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { Authorizer } from '../../src/acls/authorizer.ts'
-import { OPERATION, PERMISSION, RESOURCE } from '../../src/acls/codes.ts'
 import { ERROR } from '../../src/protocol/errors.ts'
+import { Authorizer } from '../../src/security/acls/authorizer.ts'
+import { OPERATION, PERMISSION, RESOURCE } from '../../src/security/acls/codes.ts'
 import { aclsOf, allow, codesIn, create, Guarded } from './support.ts'
 
 const LONG = '0000:0000:0000:0000:0000:ffff:192.168.100.200%eth0'

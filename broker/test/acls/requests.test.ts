@@ -6,10 +6,17 @@ import assert from 'node:assert/strict'
 import { after, beforeEach, test } from 'node:test'
 import kafkajs, { type EachMessagePayload } from 'kafkajs'
 import { withClient } from '../../bench/wire-client.ts'
-import { ACLS, type Acl, type AclFilter, keyOf } from '../../src/acls/acl.ts'
-import { ANY, MATCH, OPERATION, PATTERN, PERMISSION, RESOURCE } from '../../src/acls/codes.ts'
 import { Broker } from '../../src/index.ts'
 import { ERROR } from '../../src/protocol/errors.ts'
+import { ACLS, type Acl, type AclFilter, keyOf } from '../../src/security/acls/acl.ts'
+import {
+  ANY,
+  MATCH,
+  OPERATION,
+  PATTERN,
+  PERMISSION,
+  RESOURCE,
+} from '../../src/security/acls/codes.ts'
 import { connect, withAdmin } from '../clients/kafkajs-client.ts'
 import { PATIENT } from '../cluster/calls.ts'
 import { valuesOf } from '../testing/support.ts'

@@ -1,7 +1,11 @@
 /** A broker with ACLs, on which the tested client is ANONYMOUS and an admin sets its rights. */
 import assert from 'node:assert/strict'
 import { WireClient } from '../../bench/wire-client.ts'
-import type { Acl, AclFilter } from '../../src/acls/acl.ts'
+import { Broker, type BrokerOptions } from '../../src/index.ts'
+import { ANONYMOUS } from '../../src/network/identity.ts'
+import { APIS, type ApiName, type RequestOf, type ResponseOf } from '../../src/protocol/apis.ts'
+import { complete, type Sketch } from '../../src/protocol/sketch.ts'
+import type { Acl, AclFilter } from '../../src/security/acls/acl.ts'
 import {
   ANY,
   CLUSTER_NAME,
@@ -9,11 +13,7 @@ import {
   PATTERN,
   PERMISSION,
   RESOURCE,
-} from '../../src/acls/codes.ts'
-import { Broker, type BrokerOptions } from '../../src/index.ts'
-import { ANONYMOUS } from '../../src/network/identity.ts'
-import { APIS, type ApiName, type RequestOf, type ResponseOf } from '../../src/protocol/apis.ts'
-import { complete, type Sketch } from '../../src/protocol/sketch.ts'
+} from '../../src/security/acls/codes.ts'
 import { logIn } from '../logins/support.ts'
 
 export const ADMIN = { user: 'admin', password: 'the password of the admin' }

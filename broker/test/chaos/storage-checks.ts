@@ -1,7 +1,7 @@
 /** Checks of the metadata and the bucket, for a cluster without faults. */
 import { OBJECT_PREFIX } from '../../../src/codec/bucket/bucket-layout.ts'
 import type { ObjectStore, TopicPartition } from '../../../src/index.ts'
-import { END_KEY, PENDING_ROWS } from '../../src/log/pending-rows.ts'
+import { END_KEY, PENDING_ROWS } from '../../src/log/pending/pending-rows.ts'
 import { eventually } from '../history/topic-client.ts'
 import { type ChaosCluster, SHARDS } from './cluster.ts'
 import { idleRules } from './upkeep-jobs.ts'

@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Broker } from '../../src/index.ts'
-import { batchesOf } from '../../src/log/stored-batches.ts'
+import { batchesOf } from '../../src/log/producers/stored-batches.ts'
 import { batchBytes } from '../batches.ts'
 import { call, leaderAt, TIMEOUT } from '../cluster/calls.ts'
 import { CODECS } from '../compressors.ts'

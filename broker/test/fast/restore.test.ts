@@ -7,7 +7,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Broker } from '../../src/index.ts'
-import { GAP_OFFSETS } from '../../src/log/pending-log.ts'
+import { GAP_OFFSETS } from '../../src/log/pending/pending-log.ts'
 import { ERROR } from '../../src/protocol/errors.ts'
 import { REGISTRY_PARTITION } from '../../src/topics/rows.ts'
 import { call, TIMEOUT } from '../cluster/calls.ts'

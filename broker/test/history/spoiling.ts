@@ -1,6 +1,6 @@
 /** Builds defects into the handlers of the brokers in this process. */
 import type { TestContext } from 'node:test'
-import { batchesOf } from '../../src/log/stored-batches.ts'
+import { batchesOf } from '../../src/log/producers/stored-batches.ts'
 import type { ApiName } from '../../src/protocol/apis.ts'
 import type { Handler } from '../../src/requests/context.ts'
 import { HANDLERS } from '../../src/requests/handlers.ts'

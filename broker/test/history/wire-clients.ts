@@ -4,7 +4,7 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { isDeepStrictEqual } from 'node:util'
-import { batchesOf } from '../../src/log/stored-batches.ts'
+import { batchesOf } from '../../src/log/producers/stored-batches.ts'
 import { ERROR } from '../../src/protocol/errors.ts'
 import { decodeBatch, encodeBatch } from '../../src/testing/batches.ts'
 import type { StoredRecord } from '../../src/testing/types.ts'

@@ -5,8 +5,8 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { decodeFooter, encodeFooter } from '../../src/log/object-format.ts'
-import { decodeProducer, encodeProducer, type Producer } from '../../src/log/producers.ts'
+import { decodeProducer, encodeProducer, type Producer } from '../../src/log/producers/producers.ts'
+import { decodeFooter, encodeFooter } from '../../src/log/upload/object-format.ts'
 
 const NEWER = { code: 'NEWER_FORMAT', message: /version 2 is newer than 1/ }
 const BATCH = { firstSequence: 3, lastSequence: 4, baseOffset: 256, time: 9, committing: undefined }

@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { decodeFooter, encodeFooter } from '../../src/log/object-format.ts'
+import { decodeFooter, encodeFooter } from '../../src/log/upload/object-format.ts'
 
 const EXTENTS = [
   {

@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { Tail, TailCache } from '../../src/log/tail-cache.ts'
+import { Tail, TailCache } from '../../src/log/read/tail-cache.ts'
 import type { RecordBatch } from '../../src/protocol/record-batch.ts'
 import { newBatch } from '../batches.ts'
 

@@ -7,7 +7,7 @@ import { type TestContext, test } from 'node:test'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import type { Metastore } from 'waymark'
 import { mockClock } from '../../../test/support/mock-clock.ts'
-import { Uploads } from '../../src/log/uploads.ts'
+import { Uploads } from '../../src/log/upload/uploads.ts'
 
 const MIB = 1024 * 1024
 

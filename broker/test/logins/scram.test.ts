@@ -11,9 +11,9 @@ import {
   keyOf,
   SCRAMS,
   saltPassword,
-} from '../../src/logins/credentials.ts'
-import { PlainLogins } from '../../src/logins/plain.ts'
-import { ScramExchange } from '../../src/logins/scram.ts'
+} from '../../src/security/logins/credentials.ts'
+import { PlainLogins } from '../../src/security/logins/plain.ts'
+import { ScramExchange } from '../../src/security/logins/scram.ts'
 import { nodeRow } from '../../src/topics/rows.ts'
 
 const [SHA_256] = SCRAMS

@@ -4,8 +4,8 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { AbortedRange } from '../../src/log/aborted-range.ts'
-import { committedBatches } from '../../src/log/committed-batches.ts'
+import { AbortedRange } from '../../src/log/producers/aborted-range.ts'
+import { committedBatches } from '../../src/log/producers/committed-batches.ts'
 import { adopt, release } from '../../src/protocol/leased-memory.ts'
 import { newBatch } from '../batches.ts'
 

@@ -4,9 +4,9 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { markerBatch } from '../../src/log/markers.ts'
-import { decodeProducer, encodeProducer, rowsAfter } from '../../src/log/producers.ts'
-import { decodeAbort, OpenTransactions } from '../../src/log/transaction-rows.ts'
+import { markerBatch } from '../../src/log/producers/markers.ts'
+import { decodeProducer, encodeProducer, rowsAfter } from '../../src/log/producers/producers.ts'
+import { decodeAbort, OpenTransactions } from '../../src/log/producers/transaction-rows.ts'
 import type { RecordBatch } from '../../src/protocol/record-batch.ts'
 import { newBatch, withChecksum } from '../batches.ts'
 

@@ -11,7 +11,7 @@ import { MetastoreError } from 'waymark'
 import { Dice } from '../../../test/support/dice.ts'
 import { withClient } from '../../bench/wire-client.ts'
 import { Broker } from '../../src/index.ts'
-import { ABORT_KEYS, TRANSACTION_ROWS } from '../../src/log/transaction-rows.ts'
+import { ABORT_KEYS, TRANSACTION_ROWS } from '../../src/log/producers/transaction-rows.ts'
 import { leaderAt, PATIENT, TIMEOUT } from '../cluster/calls.ts'
 import {
   compacted,

@@ -1,7 +1,7 @@
 /** A transactional producer on the wire for partition 0 of a topic, and a consumer's reads of it. */
 import assert from 'node:assert/strict'
 import { until, type WireClient } from '../../bench/wire-client.ts'
-import { batchesOf } from '../../src/log/stored-batches.ts'
+import { batchesOf } from '../../src/log/producers/stored-batches.ts'
 import { APIS, type RequestOf } from '../../src/protocol/apis.ts'
 import { ERROR } from '../../src/protocol/errors.ts'
 import { complete } from '../../src/protocol/sketch.ts'

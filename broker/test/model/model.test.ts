@@ -14,7 +14,7 @@ import { test } from 'node:test'
 import { gzipSync } from 'node:zlib'
 import { Random } from '../../../test/support/random.ts'
 import { WireClient } from '../../bench/wire-client.ts'
-import { Broker } from '../../src/broker.ts'
+import { Broker } from '../../src/node/broker.ts'
 import { ERROR } from '../../src/protocol/errors.ts'
 import { batchBytes, type NewBatch } from '../batches.ts'
 import {

@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
-import { Broker } from '../../src/broker.ts'
+import { Broker } from '../../src/node/broker.ts'
 import { KafkaError } from '../../src/protocol/errors.ts'
 import { NO_UUID } from '../../src/protocol/schema.ts'
 import { ProtocolError, WireWriter } from '../../src/protocol/wire.ts'

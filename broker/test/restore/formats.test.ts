@@ -4,8 +4,8 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { markerAt } from '../../src/log/markers.ts'
-import { runRow } from '../../src/log/run-ids.ts'
+import { markerAt } from '../../src/log/producers/markers.ts'
+import { runRow } from '../../src/log/upload/run-ids.ts'
 import { ownerRow } from '../../src/restore/owner.ts'
 import type { RowFormat } from '../../src/topics/rows.ts'
 

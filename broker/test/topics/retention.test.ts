@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Partition } from 'waymark'
-import { PRODUCER_ROWS, producerKey } from '../../src/log/producers.ts'
+import { PRODUCER_ROWS, producerKey } from '../../src/log/producers/producers.ts'
 import { ERROR } from '../../src/protocol/errors.ts'
 import type { BrokerContext } from '../../src/requests/context.ts'
 import { deleteRecords } from '../../src/requests/delete-records.ts'

@@ -6,7 +6,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { clock, nextTurn } from 'waymark/internal'
-import { decodeFooter } from '../../src/log/object-format.ts'
+import { decodeFooter } from '../../src/log/upload/object-format.ts'
 import { type BrokerOptions, checkOptions } from '../../src/options.ts'
 import type { BrokerContext } from '../../src/requests/context.ts'
 import { TopicConfigs } from '../../src/topics/configs.ts'

@@ -10,7 +10,10 @@ import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import test from 'node:test'
 import { inspect } from 'node:util'
-import { type BrokerOptions, checkOptions as checkBroker } from '../../../broker/src/options.ts'
+import {
+  type BrokerOptions,
+  checkOptions as checkBroker,
+} from '../../../broker/src/options.ts'
 import { checkCluster } from '../../../src/main/options/cluster-options.ts'
 import { checkOptions, SHARDS_DEFAULT } from '../../../src/main/options/options.ts'
 
@@ -67,7 +70,10 @@ test('docs/options.md has the fields of cluster', () => {
 
 test('broker/README.md has the options of Broker.start()', () => {
   const rows = rowsOf(README)
-  assert.deepEqual([...rows.keys()].sort(), fieldsOf('broker/src/options.ts', 'BrokerOptions'))
+  assert.deepEqual(
+    [...rows.keys()].sort(),
+    fieldsOf('broker/src/options.ts', 'BrokerOptions'),
+  )
   const defaults = checkBroker({})
   const without = ['metastore', 'advertise', 'logger', 'uploadIntervalMs', 'groupInitialDelayMs']
   // No topicDefaults means Kafka's, which broker/docs/configs.md lists.

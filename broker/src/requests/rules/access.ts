@@ -1,11 +1,11 @@
 /** One request with its client's rights: the steps from which the rules of the APIs are made. */
 
-import { CLUSTER_NAME, nameIn, OPERATION, RESOURCE } from '../../acls/codes.ts'
-import type { Rights } from '../../acls/rights.ts'
 import { spellingsOf } from '../../network/identity.ts'
 import { APIS, type ApiName, type RequestOf, type ResponseOf } from '../../protocol/apis.ts'
 import { ERROR, type ErrorCode } from '../../protocol/errors.ts'
 import { complete } from '../../protocol/sketch.ts'
+import { CLUSTER_NAME, nameIn, OPERATION, RESOURCE } from '../../security/acls/codes.ts'
+import type { Rights } from '../../security/acls/rights.ts'
 import type { BrokerContext, Client } from '../context.ts'
 import { errorAnswer } from '../error-answers.ts'
 import { HANDLERS } from '../handlers.ts'

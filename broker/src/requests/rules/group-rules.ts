@@ -1,9 +1,9 @@
 /** The rules of the APIs about groups and their offsets. */
 
-import { OPERATION, RESOURCE } from '../../acls/codes.ts'
 import type { RequestOf, ResponseOf } from '../../protocol/apis.ts'
 import { ERROR } from '../../protocol/errors.ts'
 import { KEY_TYPE } from '../../protocol/messages/groups.ts'
+import { OPERATION, RESOURCE } from '../../security/acls/codes.ts'
 import type { Access, Denial, RuleOf } from './access.ts'
 
 const { DELETE, DESCRIBE, READ } = OPERATION

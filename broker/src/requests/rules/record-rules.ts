@@ -1,9 +1,9 @@
 /** The rules of the APIs that write and read records. */
 
-import { OPERATION, RESOURCE } from '../../acls/codes.ts'
 import type { RequestOf } from '../../protocol/apis.ts'
 import { ERROR, KafkaError } from '../../protocol/errors.ts'
 import { BATCH_HEADER_BYTES, RecordBatch } from '../../protocol/record-batch.ts'
+import { OPERATION, RESOURCE } from '../../security/acls/codes.ts'
 import type { Denial, RuleOf } from './access.ts'
 
 const { CLUSTER_ACTION, DESCRIBE, IDEMPOTENT_WRITE, READ, WRITE } = OPERATION

@@ -8,9 +8,9 @@
  *  3. A request is judged by one state of the ACLs, that of its beginning.
  */
 
-import type { Authorizer } from '../../acls/authorizer.ts'
-import { OPERATION } from '../../acls/codes.ts'
 import type { ApiName } from '../../protocol/apis.ts'
+import type { Authorizer } from '../../security/acls/authorizer.ts'
+import { OPERATION } from '../../security/acls/codes.ts'
 import type { Handler } from '../context.ts'
 import { HANDLERS } from '../handlers.ts'
 import { Access, type Rule, type RuleOf } from './access.ts'

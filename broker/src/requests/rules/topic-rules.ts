@@ -1,9 +1,9 @@
 /** The rules of the APIs that describe and change topics and configs. */
 
-import { OPERATION, RESOURCE } from '../../acls/codes.ts'
 import type { RequestOf, ResponseOf } from '../../protocol/apis.ts'
 import { ERROR } from '../../protocol/errors.ts'
 import { NO_UUID } from '../../protocol/schema.ts'
+import { OPERATION, RESOURCE } from '../../security/acls/codes.ts'
 import { refreshed } from '../current-topics.ts'
 import { NOT_ASKED } from '../metadata.ts'
 import { describeTopicPartitions } from '../topic-pages.ts'

@@ -1,7 +1,7 @@
 /** The rules of the APIs about transactions. */
 
-import { OPERATION, RESOURCE } from '../../acls/codes.ts'
 import { ERROR, type ErrorCode } from '../../protocol/errors.ts'
+import { OPERATION, RESOURCE } from '../../security/acls/codes.ts'
 import { hasPartition } from '../groups.ts'
 import type { RuleOf } from './access.ts'
 

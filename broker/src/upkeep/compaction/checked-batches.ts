@@ -1,7 +1,7 @@
 /** Opens stored batches for the cleaner, which must not act on a batch that it cannot trust. */
 import { decompress } from '../../compression/decompress.ts'
 import { DamageError, TooLargeError } from '../../compression/output.ts'
-import { isWhole } from '../../log/stored-batches.ts'
+import { isWhole } from '../../log/producers/stored-batches.ts'
 import { KafkaError } from '../../protocol/errors.ts'
 import { BATCH_HEADER_BYTES, batchBytesAt, RecordBatch } from '../../protocol/record-batch.ts'
 import { RecordReader } from '../../protocol/record-reader.ts'

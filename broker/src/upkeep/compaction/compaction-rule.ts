@@ -1,7 +1,7 @@
 /** The rule that compacts: finds the partitions that are due, and takes the dirtiest first. */
 import { type CompactionInfo, MetastoreError } from 'waymark'
 import { clock } from 'waymark/internal'
-import { orNothing } from '../../log/time-search.ts'
+import { orNothing } from '../../log/read/time-search.ts'
 import { KafkaError } from '../../protocol/errors.ts'
 import { keyOf, type LedPartition, MINUTE_MS, scaled, type UpkeepParts } from '../parts.ts'
 import type { Pass } from '../pass.ts'

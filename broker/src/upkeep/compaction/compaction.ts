@@ -12,9 +12,9 @@
  */
 import type { CleanedRange, CompactionUpdate, Extent, OffsetRange, Partition } from 'waymark'
 import { hasBucketOnDisk } from 'waymark/internal'
-import type { Abort } from '../../log/aborted-range.ts'
-import { readAborts } from '../../log/aborts.ts'
-import { TRANSACTION_ROWS } from '../../log/transaction-rows.ts'
+import type { Abort } from '../../log/producers/aborted-range.ts'
+import { readAborts } from '../../log/producers/aborts.ts'
+import { TRANSACTION_ROWS } from '../../log/producers/transaction-rows.ts'
 import { adopt, release } from '../../protocol/leased-memory.ts'
 import { removeAborts } from '../aborted-rows.ts'
 import type { Job } from '../job.ts'

@@ -1,5 +1,5 @@
 /** The first half of a compaction: finds the newest record of each key. */
-import { AbortedRange } from '../../log/aborted-range.ts'
+import { AbortedRange } from '../../log/producers/aborted-range.ts'
 import { RecordReader } from '../../protocol/record-reader.ts'
 import { ObstacleError, openBatches } from './checked-batches.ts'
 import type { KeyMap } from './key-map.ts'

@@ -1,7 +1,11 @@
 /** Decides whether a partition is due for compaction, and how far that goes. */
 import type { CompactionInfo, Extent, OffsetRange, Partition } from 'waymark'
-import { OPEN_KEY, OpenTransactions, TRANSACTION_ROWS } from '../../log/transaction-rows.ts'
-import { writtenBy } from '../../log/uploads.ts'
+import {
+  OPEN_KEY,
+  OpenTransactions,
+  TRANSACTION_ROWS,
+} from '../../log/producers/transaction-rows.ts'
+import { writtenBy } from '../../log/upload/uploads.ts'
 import type { TopicConfigs } from '../../topics/configs.ts'
 import type { KnownDirt, Ripe } from './known-dirt.ts'
 
@@ -140,7 +144,7 @@ async function ripeIn(
   return ripe
 }
 
-/** An undated extent (log/time-search.ts) counts as of its upload. */
+/** An undated extent (log/read/time-search.ts) counts as of its upload. */
 export function timeOf({ maxTimestamp, objectId }: Extent): number {
   return maxTimestamp || writtenBy(objectId)
 }

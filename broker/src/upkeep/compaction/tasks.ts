@@ -4,7 +4,7 @@
  * arrival of so large a buffer would start a full garbage collection on the main thread.
  */
 import type { OffsetRange } from 'waymark'
-import type { Abort } from '../../log/aborted-range.ts'
+import type { Abort } from '../../log/producers/aborted-range.ts'
 import type { MapSize } from './key-map.ts'
 
 export interface LoadedExtent extends OffsetRange {

@@ -1,0 +1,79 @@
+/** The batches of log-acknowledged partitions that no extent has yet, and their limits. */
+import { clock, sleep } from 'waymark/internal'
+import type { RecordBatch } from '../../protocol/record-batch.ts'
+
+/** The memory that a batch takes besides its bytes. */
+const BATCH_BYTES = 500
+const BATCHES_MAX = 100_000
+/** Rows on their way to the disks. More would only delay all other writes of their shards. */
+const WRITING_BYTES_MAX = 8 * 1024 * 1024
+/** The time between two attempts to reach a bucket that fails. */
+export const PAUSE_MS = 1000
+
+export class Unsettled {
+  readonly sizeBytesMax: number
+  sizeBytes = 0
+  #writingBytes = 0
+  /** When each batch was taken, by clock.monotonicMs(); the oldest first. */
+  readonly #takenAt = new Map<RecordBatch, number>()
+  #change: Promise<void> | undefined
+  #tell: () => void = () => {}
+  #pause: Promise<void> | undefined
+
+  constructor(sizeBytesMax: number) {
+    this.sizeBytesMax = sizeBytesMax
+  }
+
+  /** One more batch may be taken, whatever its size. */
+  get hasRoom(): boolean {
+    if (this.#takenAt.size >= BATCHES_MAX || this.#writingBytes >= WRITING_BYTES_MAX) return false
+    return this.sizeBytes < this.sizeBytesMax
+  }
+
+  /** The age of the oldest batch; 0 without one. */
+  get oldestMs(): number {
+    const [takenAt] = this.#takenAt.values()
+    return takenAt === undefined ? 0 : clock.monotonicMs() - takenAt
+  }
+
+  take(batch: RecordBatch): void {
+    this.#takenAt.set(batch, clock.monotonicMs())
+    this.sizeBytes += batch.bytes.length + BATCH_BYTES
+  }
+
+  /** These batches are settled, or no longer this broker's matter. */
+  giveBack(batches: readonly RecordBatch[]): void {
+    for (const batch of batches) {
+      if (this.#takenAt.delete(batch)) this.sizeBytes -= batch.bytes.length + BATCH_BYTES
+    }
+    this.#changed()
+  }
+
+  /** @param sizeBytes of rows that are to be written; negative when their write has ended */
+  addWriting(sizeBytes: number): void {
+    this.#writingBytes += sizeBytes
+    if (sizeBytes < 0) this.#changed()
+  }
+
+  /** Resolves when there may be more room. All waiters share it, and so keep their order. */
+  nextChange(): Promise<void> {
+    this.#change ??= new Promise(resolve => {
+      this.#tell = resolve
+    })
+    return this.#change
+  }
+
+  #changed(): void {
+    if (this.#change === undefined) return
+    this.#change = undefined
+    this.#tell()
+  }
+
+  /** The wait after a failed run. All partitions share it, and then share the next run. */
+  pause(): Promise<void> {
+    this.#pause ??= sleep(PAUSE_MS, { ref: false }).then(() => {
+      this.#pause = undefined
+    })
+    return this.#pause
+  }
+}

@@ -1,0 +1,100 @@
+/**
+ * The batches of an extent as the bucket has returned them. A range of an object has no checksum,
+ * so each batch is checked by its own, and its offset by the extent's.
+ */
+import { crc32c } from '@node-rs/crc32'
+import {
+  BATCH_HEADER_BYTES,
+  batchBytesAt,
+  lastOffsetAt,
+  RecordBatch,
+} from '../../protocol/record-batch.ts'
+
+const MAGIC_AT = 16
+const MAGIC = 2
+const CRC_AT = 17
+
+/** All batches of a range of offsets, in their order. */
+export interface Run {
+  readonly baseOffset: number
+  readonly lastOffset: number
+  readonly bytes: Buffer
+}
+
+/** The runs of undamaged batches in an extent, as far as it has no hole. */
+export function intactRuns(extent: Buffer, baseOffset: number): Run[] {
+  const runs: Run[] = []
+  let [at, offset] = [0, baseOffset]
+  let [runAt, runOffset] = [at, offset]
+  const endRun = (): void => {
+    if (at === runAt) return
+    runs.push({ baseOffset: runOffset, lastOffset: offset - 1, bytes: extent.subarray(runAt, at) })
+  }
+  while (extent.length - at >= BATCH_HEADER_BYTES) {
+    const end = at + batchBytesAt(extent, at)
+    if (end < at + BATCH_HEADER_BYTES || end > extent.length) break
+    const batch = new RecordBatch(extent.subarray(at, end))
+    const isGood = batch.baseOffset === offset && isIntact(batch.bytes)
+    if (!isGood) endRun()
+    at = end
+    offset += batch.offsetCount
+    if (!isGood) [runAt, runOffset] = [at, offset]
+  }
+  endRun()
+  return runs
+}
+
+/**
+ * Whether no batch of an extent is damaged. Compaction and the gap of a restore leave holes, which
+ * are offsets without a batch. Where there is none, any wrong offset breaks the order.
+ */
+export function isWhole(bytes: Buffer, { baseOffset, lastOffset }: Omit<Run, 'bytes'>): boolean {
+  let [at, offset] = [0, baseOffset]
+  while (bytes.length - at >= BATCH_HEADER_BYTES) {
+    const end = at + batchBytesAt(bytes, at)
+    if (end < at + BATCH_HEADER_BYTES || end > bytes.length) return false
+    const batch = new RecordBatch(bytes.subarray(at, end))
+    if (batch.baseOffset < offset || !isIntact(batch.bytes)) return false
+    at = end
+    offset = batch.lastOffset + 1
+  }
+  return at === bytes.length && offset <= lastOffset + 1
+}
+
+function isIntact(batch: Buffer): boolean {
+  if (batch[MAGIC_AT] !== MAGIC) return false
+  return batch.readUInt32BE(CRC_AT) === crc32c(batch.subarray(CRC_AT + 4))
+}
+
+/** Whole batches of a run, from the one that holds `offset` on; and whether they are its last. */
+export function cutBatches(
+  run: Buffer,
+  offset: number,
+  sizeBytesMax: number,
+  atLeastOne: boolean,
+): { batches: Buffer; isEnd: boolean } {
+  let from = 0
+  while (from < run.length && lastOffsetAt(run, from) < offset) from += batchBytesAt(run, from)
+  let end = from
+  while (end < run.length) {
+    const next = end + batchBytesAt(run, end)
+    if (next - from > sizeBytesMax && (end > from || !atLeastOne)) break
+    end = next
+  }
+  return { batches: run.subarray(from, end), isEnd: end === run.length }
+}
+
+export function* batchesOf(run: Buffer): Iterable<RecordBatch> {
+  for (let at = 0; at < run.length; ) {
+    const end = at + batchBytesAt(run, at)
+    yield new RecordBatch(run.subarray(at, end))
+    at = end
+  }
+}
+
+/** The offset after the last batch of a run. */
+export function offsetAfter(run: Buffer): number {
+  let last = 0
+  for (let at = 0; at < run.length; at += batchBytesAt(run, at)) last = at
+  return lastOffsetAt(run, last) + 1
+}

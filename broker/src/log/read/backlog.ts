@@ -1,0 +1,156 @@
+/** The extents of one partition that a fetch reads from the bucket, in their order. */
+import type { ExtentLocation } from 'waymark'
+import { ERROR, KafkaError } from '../../protocol/errors.ts'
+import { inOwnMemory } from '../../protocol/own-memory.ts'
+import { cutBatches, offsetAfter, type Run } from '../producers/stored-batches.ts'
+import type { ExtentReader } from './extent-reader.ts'
+import type { Piece, PieceCache } from './piece-cache.ts'
+import type { ReadableLog } from './readable-log.ts'
+
+export interface PlannedExtent {
+  readonly extent: ExtentLocation
+  /** undefined: it is not in the cache, and no read of it has begun. */
+  piece: Piece | undefined
+}
+
+export interface PlanLimits {
+  readonly sizeBytes: number
+  readonly extents: number
+  /** The most extents that are not in the cache. */
+  readonly missing: number
+}
+
+export class Backlog {
+  readonly log: ReadableLog
+  readonly offset: number
+  readonly planned: PlannedExtent[] = []
+  /** About the bytes of the planned extents, from `offset` on. */
+  plannedBytes = 0
+  /** The bytes that read() has returned, and the offset after them. */
+  servedBytes = 0
+  nextOffset: number
+  /** The fetch has waited for the bucket. */
+  hasWaited = false
+  readonly #reader: ExtentReader
+  /** Set by loadFirst(). */
+  #first: Run | KafkaError | undefined
+  /** The planned extents before this one are served. */
+  #nextIndex = 0
+
+  constructor(log: ReadableLog, offset: number, reader: ExtentReader) {
+    this.log = log
+    this.offset = offset
+    this.nextOffset = offset
+    this.#reader = reader
+  }
+
+  /**
+   * Lists extents until a limit or the tail is reached. Never rejects.
+   * @param first the extent of `offset`, if the caller has looked it up
+   */
+  async plan(pieces: PieceCache, limits: PlanLimits, first?: ExtentLocation): Promise<void> {
+    const { log, planned } = this
+    let missing = 0
+    for (let offset = this.offset, extent = first; ; extent = undefined) {
+      if (extent === undefined && offset >= (log.tail.baseOffset ?? log.committed)) return
+      extent ??= extentInMemory(log, offset) ?? (await extentFromBucket(log, offset))
+      if (extent === undefined || extent.baseOffset > offset) return
+      const piece = pieces.find(extent)
+      planned.push({ extent, piece })
+      if (piece === undefined) missing++
+      const { baseOffset, lastOffset, sizeBytes } = extent
+      this.plannedBytes += (sizeBytes * (lastOffset + 1 - offset)) / (lastOffset + 1 - baseOffset)
+      const isLong = planned.length >= limits.extents || missing >= limits.missing
+      if (isLong || this.plannedBytes >= limits.sizeBytes) return
+      offset = lastOffset + 1
+    }
+  }
+
+  /**
+   * Waits for the first extent, if its read has begun. If the offset is in a hole at its end, waits
+   * for the next one that has a batch. read() throws a failure.
+   */
+  async loadFirst(): Promise<void> {
+    const [first] = this.planned
+    if (first?.piece === undefined) return
+    try {
+      const { log } = this
+      let run = await this.#reader.load(log, first.extent, this.offset, first.piece)
+      while (this.#endsInHole(run)) {
+        this.nextOffset = run.lastOffset + 1
+        if (this.nextOffset >= (log.tail.baseOffset ?? log.committed)) break
+        const extent = await extentFromBucket(log, this.nextOffset)
+        // The consumer asks again, and is then told that the records are deleted, or what fails.
+        if (extent === undefined || extent.baseOffset > this.nextOffset) {
+          throw new KafkaError(ERROR.KAFKA_STORAGE_ERROR, 'the records after a hole were not found')
+        }
+        const known = this.planned.find(one => one.extent.baseOffset === extent.baseOffset)
+        const piece = known?.extent.objectId === extent.objectId ? known.piece : undefined
+        run = await this.#reader.load(log, extent, this.nextOffset, piece)
+      }
+      this.#first = run
+    } catch (error) {
+      this.#first = error as KafkaError
+    }
+  }
+
+  /** Whether a run has no batch from `nextOffset` on. */
+  #endsInHole({ bytes }: Run): boolean {
+    return cutBatches(bytes, this.nextOffset, 1, true).batches.length === 0
+  }
+
+  /**
+   * Whole batches from the one with `offset` on, as far as they are in memory. A later extent that
+   * has failed ends them: it is the first of the next fetch, which reports it.
+   * @param sizeBytesMax of all together
+   * @param atLeastOne the first batch comes whatever its size
+   * @returns undefined: the fetch had no room to read any, or has to look again
+   * @throws KafkaError KAFKA_STORAGE_ERROR
+   */
+  read(sizeBytesMax: number, atLeastOne: boolean): Uint8Array[] | undefined {
+    if (this.#first instanceof Error) throw this.#first
+    let run = this.#first
+    if (run === undefined) return undefined
+    const found: Uint8Array[] = []
+    for (; run !== undefined; run = this.#nextRun()) {
+      const left = sizeBytesMax - this.servedBytes
+      const mustFit = !atLeastOne || found.length > 0
+      const { batches, isEnd } = cutBatches(run.bytes, this.nextOffset, left, !mustFit)
+      if (batches.length === 0 && !isEnd) break
+      // An answer that waits for a slow client may outlive the piece.
+      if (batches.length > 0) found.push(inOwnMemory(batches))
+      this.servedBytes += batches.length
+      this.nextOffset = isEnd ? run.lastOffset + 1 : offsetAfter(batches)
+      if (!isEnd) break
+      const isFirst = atLeastOne && found.length === 0
+      const tail = this.log.tail.read(this.nextOffset, left - batches.length, isFirst)
+      if (tail !== undefined) return found.concat(tail)
+    }
+    // A hole has led to the tail, which has lost that batch since.
+    const isLost = run === undefined && found.length === 0 && this.nextOffset < this.log.committed
+    return isLost ? undefined : found
+  }
+
+  /** The extent at `nextOffset`. undefined also after a damaged one, of which a part was served. */
+  #nextRun(): Run | undefined {
+    const { planned, nextOffset } = this
+    while (planned[this.#nextIndex]?.extent.baseOffset < nextOffset) this.#nextIndex++
+    const { extent, piece } = planned[this.#nextIndex] ?? {}
+    if (piece === undefined || extent.baseOffset !== nextOffset) return undefined
+    return this.#reader.runOf(piece, extent)
+  }
+}
+
+function extentInMemory(log: ReadableLog, offset: number): ExtentLocation | undefined {
+  try {
+    return log.handle.findByOffsetSync?.(offset)
+  } catch {
+    // The rows may be in the bucket: extentFromBucket() finds that out.
+    return undefined
+  }
+}
+
+/** The fetch that begins at this offset reports a failure. */
+function extentFromBucket(log: ReadableLog, offset: number): Promise<ExtentLocation | undefined> {
+  return log.handle.findByOffset(offset).catch(() => undefined)
+}

@@ -1,0 +1,134 @@
+/**
+ * Reads batches from the bucket that are not in the tail cache any more. Extents are read whole, so
+ * that the next fetches of a consumer find them in memory. An extent is checked at its first use. A
+ * damaged one is read once more, and never kept. Upkeep may replace an extent after its lookup, and
+ * its object may then be gone: it is looked up again.
+ */
+import { type ExtentLocation, type Logger, MetastoreError } from 'waymark'
+import { clock } from 'waymark/internal'
+import { ERROR, KafkaError } from '../../protocol/errors.ts'
+import { RecordBatch } from '../../protocol/record-batch.ts'
+import { batchesOf, intactRuns, isWhole, type Run } from '../producers/stored-batches.ts'
+import type { ObjectRange, Piece, PieceCache } from './piece-cache.ts'
+import type { ReadableLog } from './readable-log.ts'
+
+/** Consumers repeat a failed read at once: the log gets one failure in this time. */
+const LOG_INTERVAL_MS = 10_000
+
+export class ExtentReader {
+  readonly #pieces: PieceCache
+  readonly #logger: Logger
+  #loggedAt = Number.NEGATIVE_INFINITY
+
+  constructor(pieces: PieceCache, logger: Logger) {
+    this.#pieces = pieces
+    this.#logger = logger
+  }
+
+  /**
+   * Reads the whole extent, or the one that has replaced it.
+   * @param offset of a damaged extent, the intact batches around this offset are enough
+   * @param begun a piece that has the extent
+   * @throws KafkaError KAFKA_STORAGE_ERROR
+   */
+  async load(
+    log: ReadableLog,
+    extent: ExtentLocation,
+    offset?: number,
+    begun?: Piece,
+  ): Promise<Run> {
+    try {
+      let runs: Run[] = []
+      // Damage may have happened on the way from the bucket.
+      for (const known of [begun, undefined]) {
+        const piece = known ?? this.#pieceOf(log, extent)
+        this.#pieces.use(piece)
+        const bytes = await piece.reading
+        const whole = this.runOf(piece, extent)
+        if (whole !== undefined) return whole
+        runs = intactRuns(cutExtent(bytes, piece, extent), extent.baseOffset)
+      }
+      const run = runs.find(
+        run => offset !== undefined && run.baseOffset <= offset && offset <= run.lastOffset,
+      )
+      if (run !== undefined) return run
+      throw new Error('a record batch in the bucket is damaged')
+    } catch (error) {
+      const isGone = error instanceof MetastoreError && error.code === 'OUT_OF_RANGE'
+      const successor = isGone ? await successorOf(log, extent, offset) : undefined
+      if (successor !== undefined) return await this.load(log, successor, offset)
+      this.#logFailure(log, extent, offset, error)
+      throw new KafkaError(ERROR.KAFKA_STORAGE_ERROR, (error as Error).message)
+    }
+  }
+
+  /** The batches of an extent. @throws KafkaError */
+  async batches(log: ReadableLog, extent: ExtentLocation): Promise<Iterable<RecordBatch>> {
+    const tail = log.tail.read(extent.baseOffset, extent.sizeBytes)
+    if (tail !== undefined) return tail.map(bytes => new RecordBatch(bytes as Buffer))
+    const { bytes } = await this.load(log, extent)
+    // A successor may have the batches of further extents.
+    return [...batchesOf(bytes)].filter(
+      ({ baseOffset, lastOffset }) =>
+        lastOffset >= extent.baseOffset && baseOffset <= extent.lastOffset,
+    )
+  }
+
+  /** Reads a range for upkeep, after the reads of consumers. @throws MetastoreError */
+  readLast(range: ObjectRange, signal: AbortSignal): Promise<Buffer> {
+    return this.#pieces.readLast(range, signal)
+  }
+
+  /** undefined: the piece is not there yet; or the extent is damaged, and the piece was removed. */
+  runOf(piece: Piece, extent: ExtentLocation): Run | undefined {
+    if (piece.bytes === undefined) return undefined
+    const { baseOffset, lastOffset, position, sizeBytes } = extent
+    const bytes = cutExtent(piece.bytes, piece, extent)
+    // An empty extent has the position of the next one.
+    if (sizeBytes > 0 && !piece.checked.has(position)) {
+      if (!isWhole(bytes, extent)) {
+        this.#pieces.remove(piece)
+        return undefined
+      }
+      piece.checked.add(position)
+    }
+    return { baseOffset, lastOffset, bytes }
+  }
+
+  /** Searches by time and second attempts are rare, so they never end their use of a piece. */
+  #pieceOf(log: ReadableLog, extent: ExtentLocation): Piece {
+    return this.#pieces.find(extent) ?? this.#pieces.read(extent, log.handle.topicId, false)
+  }
+
+  /** The answer to a fetch has room only for a code. */
+  #logFailure(
+    log: ReadableLog,
+    extent: ExtentLocation,
+    offset: number | undefined,
+    err: unknown,
+  ): void {
+    if (this.#pieces.isClosed || clock.monotonicMs() < this.#loggedAt + LOG_INTERVAL_MS) return
+    this.#loggedAt = clock.monotonicMs()
+    const { topicId, partition } = log.handle
+    const { objectId, baseOffset, lastOffset } = extent
+    const details = { err, topicId, partition, offset, objectId, baseOffset, lastOffset }
+    this.#logger.error(details, 'records could not be read from the bucket')
+  }
+}
+
+/** The extent in another object that now has an offset of this one; undefined: there is none. */
+async function successorOf(
+  log: ReadableLog,
+  extent: ExtentLocation,
+  offset: number = extent.lastOffset,
+): Promise<ExtentLocation | undefined> {
+  // If this fails too, the missing object is the cause to report.
+  const found = await log.handle.findByOffset(offset).catch(() => undefined)
+  if (found === undefined || found.baseOffset > offset) return undefined
+  return found.objectId === extent.objectId ? undefined : found
+}
+
+function cutExtent(bytes: Buffer, piece: Piece, { position, sizeBytes }: ExtentLocation): Buffer {
+  const from = position - piece.position
+  return bytes.subarray(from, from + sizeBytes)
+}

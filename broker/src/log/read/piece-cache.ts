@@ -1,0 +1,200 @@
+/**
+ * Reads ranges of objects from the bucket, and keeps the ones that were used last.
+ *
+ * A caller of find() or read() uses the piece until it calls done(). A piece that has
+ * left the cache is freed when it has no user. Without done() the garbage collector frees it.
+ */
+
+import type { ReadReplica } from 'waymark'
+import { Queue } from 'waymark/internal'
+import { Counts } from '../../metrics/counts.ts'
+import { adopt, release } from '../../protocol/leased-memory.ts'
+import { inOwnMemory } from '../../protocol/own-memory.ts'
+import { whenRoom } from '../upload/uploads.ts'
+
+/** The memory that a cached piece takes besides its bytes. */
+const PIECE_BYTES = 1000
+/** Reads that run side by side. Uploads share the bucket's threads with them. */
+const READS_MAX = 16
+/** Reads ahead leave room for those that a consumer waits for. */
+const READS_AHEAD_MAX = 12
+
+/** The bytes [position, position + sizeBytes) of an object. */
+export interface ObjectRange {
+  readonly objectId: string
+  readonly position: number
+  readonly sizeBytes: number
+}
+
+/** A range that is in memory, or on its way. It holds one extent or several. */
+export interface Piece extends ObjectRange {
+  /** The topic that the piece was read for. */
+  readonly topicId: string
+  readonly reading: Promise<Buffer>
+  /** undefined: it is still being read, that has failed, or it was freed. */
+  bytes: Buffer | undefined
+  /** The positions of the extents that were found intact. */
+  readonly checked: Set<number>
+  /** It was read ahead, and no consumer has asked for it yet. */
+  isUnused: boolean
+  users: number
+}
+
+export class PieceCache {
+  readonly sizeBytesMax: number
+  readonly #store: Pick<ReadReplica, 'objects'>
+  readonly #counts: Counts
+  /** The piece that was used last comes last. */
+  readonly #pieces = new Set<Piece>()
+  readonly #byObject = new Map<string, Set<Piece>>()
+  #cachedBytes = 0
+  #unusedBytes = 0
+  /** Reads that run or wait. */
+  #reads = 0
+  readonly #waiting = new Queue<() => void>()
+  /** Reads of upkeep that wait until consumers leave room. */
+  readonly #waitingLast: (() => void)[] = []
+  #isClosed = false
+
+  constructor(store: Pick<ReadReplica, 'objects'>, sizeBytesMax: number, counts = new Counts()) {
+    this.#store = store
+    this.sizeBytesMax = sizeBytesMax
+    this.#counts = counts
+    counts.memory.set('extent_cache', {
+      bytesMax: sizeBytesMax,
+      usedBytes: () => this.#cachedBytes,
+    })
+  }
+
+  get isClosed(): boolean {
+    return this.#isClosed
+  }
+
+  /** A piece that has the whole range. */
+  find({ objectId, position, sizeBytes }: ObjectRange): Piece | undefined {
+    for (const piece of this.#byObject.get(objectId) ?? []) {
+      const end = piece.position + piece.sizeBytes
+      if (position < piece.position || end < position + sizeBytes) continue
+      piece.users++
+      return piece
+    }
+    return undefined
+  }
+
+  /** Whether so many bytes may be read ahead now. */
+  hasRoomAhead(sizeBytes: number): boolean {
+    const fits = this.#unusedBytes + sizeBytes <= this.sizeBytesMax / 2
+    return fits && this.#reads < READS_AHEAD_MAX && !this.#isClosed
+  }
+
+  /** Begins to read a range. The newest piece stays in the cache whatever its size. */
+  read(range: ObjectRange, topicId: string, isAhead: boolean, users = 1): Piece {
+    const { objectId, position, sizeBytes } = range
+    const piece: Piece = {
+      objectId,
+      position,
+      sizeBytes,
+      topicId,
+      reading: this.#get(range),
+      bytes: undefined,
+      checked: new Set(),
+      isUnused: isAhead,
+      users,
+    }
+    piece.reading.then(
+      bytes => {
+        piece.bytes = bytes
+      },
+      () => this.remove(piece),
+    )
+    if (this.#isClosed) return piece
+    this.#pieces.add(piece)
+    this.#byObject.set(objectId, (this.#byObject.get(objectId) ?? new Set<Piece>()).add(piece))
+    this.#cachedBytes += sizeBytes + PIECE_BYTES
+    if (isAhead) this.#unusedBytes += sizeBytes
+    for (const oldest of this.#pieces) {
+      if (this.#cachedBytes <= this.sizeBytesMax || oldest === piece) break
+      this.remove(oldest)
+    }
+    return piece
+  }
+
+  /** The piece is the last one to go now. */
+  use(piece: Piece): void {
+    if (!this.#pieces.delete(piece)) return
+    this.#pieces.add(piece)
+    if (piece.isUnused) this.#unusedBytes -= piece.sizeBytes
+    piece.isUnused = false
+  }
+
+  remove(piece: Piece): void {
+    if (!this.#pieces.delete(piece)) return
+    if (piece.isUnused) this.#unusedBytes -= piece.sizeBytes
+    this.#cachedBytes -= piece.sizeBytes + PIECE_BYTES
+    const siblings = this.#byObject.get(piece.objectId) as Set<Piece>
+    siblings.delete(piece)
+    if (siblings.size === 0) this.#byObject.delete(piece.objectId)
+    this.#freeIfIdle(piece)
+  }
+
+  /** One user needs the piece, and its views on it, no more. */
+  done(piece: Piece): void {
+    piece.users--
+    this.#freeIfIdle(piece)
+  }
+
+  #freeIfIdle(piece: Piece): void {
+    if (piece.users > 0 || piece.bytes === undefined || this.#pieces.has(piece)) return
+    release(piece.bytes)
+    piece.bytes = undefined
+  }
+
+  /** Frees the pieces of a topic that was deleted. */
+  forget(topicId: string): void {
+    for (const piece of this.#pieces) if (piece.topicId === topicId) this.remove(piece)
+  }
+
+  /** Frees everything, and keeps nothing that is read from now on. */
+  close(): void {
+    this.#isClosed = true
+    this.#wakeLast()
+    for (const piece of this.#pieces) this.remove(piece)
+  }
+
+  /**
+   * Reads a range that is not kept. It begins only while consumers leave room in the queue, and
+   * takes none of theirs.
+   */
+  async readLast(range: ObjectRange, signal: AbortSignal): Promise<Buffer> {
+    while (this.#reads >= READS_MAX && !this.#isClosed) {
+      await new Promise<void>(resolve => this.#waitingLast.push(resolve))
+    }
+    const { objectId, position, sizeBytes } = range
+    const get = (): Promise<Uint8Array> =>
+      this.#store.objects.get(objectId, { position, sizeBytes }, { signal })
+    const { buffer, byteOffset, length } = await whenRoom(get)
+    return Buffer.from(buffer, byteOffset, length)
+  }
+
+  #wakeLast(): void {
+    for (const wake of this.#waitingLast.splice(0)) wake()
+  }
+
+  async #get({ objectId, position, sizeBytes }: ObjectRange): Promise<Buffer> {
+    // Compaction leaves extents without bytes.
+    if (sizeBytes === 0) return Buffer.alloc(0)
+    if (++this.#reads > READS_MAX) await new Promise<void>(resolve => this.#waiting.push(resolve))
+    this.#counts.bucketRequests.fetch++
+    try {
+      const get = (): Promise<Uint8Array> =>
+        this.#store.objects.get(objectId, { position, sizeBytes })
+      const bytes = inOwnMemory(await whenRoom(get))
+      adopt(bytes)
+      return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
+    } finally {
+      this.#reads--
+      this.#waiting.shift()?.()
+      if (this.#waitingLast.length > 0 && this.#reads < READS_MAX) this.#wakeLast()
+    }
+  }
+}

@@ -1,0 +1,45 @@
+/** A log that consumers read: a partition that this broker writes, or one of a source. */
+import type { Partition } from 'waymark'
+import type { KafkaError } from '../../protocol/errors.ts'
+import type { Aborts } from '../producers/aborts.ts'
+import type { Tail } from './tail-cache.ts'
+
+/** Looks up the extents of a partition. `shard` is the one whose leader serves the partition. */
+export type LogHandle = Pick<
+  Partition,
+  | 'topicId'
+  | 'partition'
+  | 'shard'
+  | 'getOffsets'
+  | 'findByOffset'
+  | 'findByTimestamp'
+  | 'listExtents'
+  | 'extents'
+  | 'getTermForOffset'
+  | 'getEndOffsetForTerm'
+> &
+  Partial<Pick<Partition, 'findByOffsetSync'>>
+
+export interface ReadableLog {
+  readonly handle: LogHandle
+  readonly tail: Tail
+  /** Consumers see the offsets from `start` to before `committed`. */
+  readonly start: number
+  readonly committed: number
+  /** The last stable offset: `read_committed` ends here. All transactions below it have ended. */
+  readonly stable: number
+  readonly aborts: Aborts
+  readonly hasHadTransactions: boolean
+  /** Extents have the offsets below this one. Only the tail has those from here on. */
+  readonly settled: number
+  /** A fetch of a greater offset is out of range. Up to this one it waits. */
+  readonly end: number
+  /** The term in which this broker leads the shard. */
+  readonly term: number
+  /** Why this state is not used any more. */
+  readonly dropped: KafkaError | undefined
+  /** Called when `start` or `committed` has moved, and at the end of this state. */
+  readonly watchers: Set<() => void>
+  /** Records below `offset` were deleted. */
+  onTruncated(offset: number): void
+}

@@ -1,0 +1,125 @@
+/**
+ * The newest committed batches, as they came from the producers. Nearly all consumers read from
+ * here. When there is no more room, the oldest batch of all partitions goes first.
+ * Unsettled batches stay: no extent has them, and they have a limit of their own (unsettled.ts).
+ */
+import { Queue } from 'waymark/internal'
+import { hold, release } from '../../protocol/leased-memory.ts'
+import { inOwnMemory } from '../../protocol/own-memory.ts'
+import { RecordBatch } from '../../protocol/record-batch.ts'
+
+/** What a cached batch takes besides its bytes. */
+const BATCH_BYTES = 500
+
+/** The cached batches of one partition: its newest ones, without a gap. */
+export class Tail {
+  /** The slots before #first are empty, so that their batches can be freed. */
+  #batches: (RecordBatch | undefined)[] = []
+  #first = 0
+
+  /** The first offset that is here; undefined: none is. */
+  get baseOffset(): number | undefined {
+    return this.#batches[this.#first]?.baseOffset
+  }
+
+  add(batch: RecordBatch): void {
+    this.#batches.push(batch)
+  }
+
+  /** Removes the batches that end before `offset`. */
+  removeBefore(offset: number): void {
+    const batches = this.#batches
+    while (this.#first < batches.length && this.#at(this.#first).lastOffset < offset) {
+      release(this.#at(this.#first).bytes)
+      batches[this.#first++] = undefined
+    }
+    if (this.#first === 0 || this.#first * 2 < batches.length) return
+    this.#batches = batches.slice(this.#first)
+    this.#first = 0
+  }
+
+  #at(index: number): RecordBatch {
+    return this.#batches[index] as RecordBatch
+  }
+
+  clear(): void {
+    this.#batches = []
+    this.#first = 0
+  }
+
+  /**
+   * Whole batches from the one with `offset` on. The caller holds them (leased-memory.ts).
+   * @param sizeBytesMax of all together
+   * @param atLeastOne the first batch comes whatever its size
+   * @returns none at the end of the log; undefined when the batch of this offset is gone
+   */
+  read(offset: number, sizeBytesMax: number, atLeastOne = true): Uint8Array[] | undefined {
+    const { baseOffset } = this
+    if (baseOffset === undefined || offset < baseOffset) return undefined
+    let [low, high] = [this.#first, this.#batches.length - 1]
+    while (low < high) {
+      const middle = (low + high + 1) >>> 1
+      if (this.#at(middle).baseOffset <= offset) low = middle
+      else high = middle - 1
+    }
+    const found: Uint8Array[] = []
+    if (offset > this.#at(low).lastOffset) return found
+    let sizeBytes = 0
+    for (let i = low; i < this.#batches.length; i++) {
+      const { bytes } = this.#at(i)
+      sizeBytes += bytes.length
+      if (sizeBytes > sizeBytesMax && (i > low || !atLeastOne)) break
+      hold(bytes)
+      found.push(bytes)
+    }
+    return found
+  }
+}
+
+/** The batch in memory that nothing larger shares. The caller holds it (leased-memory.ts). */
+export function keptBatch(batch: RecordBatch): RecordBatch {
+  const bytes = inOwnMemory(batch.bytes)
+  return bytes === batch.bytes ? batch : new RecordBatch(bytes)
+}
+
+interface Added {
+  readonly tail: Tail
+  readonly nextOffset: number
+  /** All that the batch keeps in memory. */
+  readonly sizeBytes: number
+}
+
+export class TailCache {
+  readonly #sizeBytesMax: number
+  /** In the order in which they were committed. A tail may have removed its batch already. */
+  readonly #added = new Queue<Added>()
+  sizeBytes = 0
+
+  constructor(sizeBytesMax: number) {
+    this.#sizeBytesMax = sizeBytesMax
+  }
+
+  add(tail: Tail, batch: RecordBatch): void {
+    const kept = keptBatch(batch)
+    tail.add(kept)
+    this.count(tail, kept)
+  }
+
+  /** Makes a batch that its tail has already part of the cache, which may then remove it. */
+  count(tail: Tail, batch: RecordBatch): void {
+    const sizeBytes = batch.bytes.buffer.byteLength + BATCH_BYTES
+    this.#added.push({ tail, nextOffset: batch.lastOffset + 1, sizeBytes })
+    this.sizeBytes += sizeBytes
+    while (this.sizeBytes > this.#sizeBytesMax) this.#removeOldest()
+  }
+
+  clear(): void {
+    while (this.#added.length > 0) this.#removeOldest()
+  }
+
+  #removeOldest(): void {
+    const { tail, nextOffset, sizeBytes } = this.#added.shift() as Added
+    tail.removeBefore(nextOffset)
+    this.sizeBytes -= sizeBytes
+  }
+}

@@ -1,0 +1,24 @@
+/** Upper bounds for the room (write-room.ts) of the rows that the commit of an object writes. */
+import { roomForRows } from 'waymark/internal'
+import type { RecordBatch } from '../../protocol/record-batch.ts'
+import { PRODUCER_ROW_BYTES_MAX } from '../producers/producers.ts'
+import { roomOfRow } from '../producers/write-room.ts'
+
+/** The rows of the object and of the request. */
+export const OBJECT_ROOM: number = roomForRows(2, 256)
+/** The row of a leader epoch. */
+export const TERM_ROOM: number = roomForRows(1, 40)
+/** The rows of an extent, of its partition, and of its first leader epoch. */
+export const EXTENT_ROOM: number = roomForRows(2, 180) + TERM_ROOM
+/** Each open transaction in its partition's row `open`. */
+export const OPEN_ROOM: number = roomForRows(0, 16)
+
+const PRODUCER_ROOM = roomOfRow(8 + PRODUCER_ROW_BYTES_MAX)
+/** The row `open` with one more transaction, and the row of an abort. */
+const TRANSACTION_ROOM = roomOfRow(13) + OPEN_ROOM + roomOfRow(41)
+
+/** For the rows of a batch's producer, without the transactions that are open before it. */
+export function producerRoomOf(batch: RecordBatch): number {
+  if (batch.producerId < 0) return 0
+  return batch.isTransactional ? PRODUCER_ROOM + TRANSACTION_ROOM : PRODUCER_ROOM
+}

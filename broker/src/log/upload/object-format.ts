@@ -1,0 +1,83 @@
+/**
+ * The objects that the broker puts into the bucket (docs/formats.md): the record batches of
+ * one shard, grouped by partition, then a footer that says which offsets they are. Batches carry
+ * their true offsets, so every object describes itself.
+ *
+ *   batches | footer: (16 topic id | u32 partition | u64 base offset | u64 last offset |
+ *     u64 max timestamp | u64 position | u64 size) for each extent | u64 XXH64 of these |
+ *     u32 extents | u32 magic, whose last byte is the version
+ */
+
+import type { TopicPartition } from 'waymark'
+import { unknownVersion } from 'waymark/internal'
+import { xxh64 } from '../../compression/xxhash.ts'
+import { putInt64 } from '../../protocol/record-batch.ts'
+
+const VERSION = 1
+const MAGIC = 0x574d4b00 + VERSION
+export const FOOTER_EXTENT_BYTES = 60
+const END_BYTES = 16
+
+/** Offsets of a partition that lie together in one object. */
+export interface ObjectExtent {
+  topicPartition: TopicPartition
+  baseOffset: number
+  lastOffset: number
+  /** Milliseconds since the epoch. */
+  maxTimestamp: number
+  /** The bytes are [position, position + sizeBytes) of the object. */
+  position: number
+  sizeBytes: number
+}
+
+export function encodeFooter(extents: readonly ObjectExtent[]): Buffer {
+  const extentBytes = extents.length * FOOTER_EXTENT_BYTES
+  const bytes = Buffer.alloc(extentBytes + END_BYTES)
+  for (const [i, extent] of extents.entries()) {
+    const at = i * FOOTER_EXTENT_BYTES
+    const { topicId, partition } = extent.topicPartition
+    bytes.write(topicId.replaceAll('-', ''), at, 'hex')
+    bytes.writeUInt32BE(partition, at + 16)
+    putInt64(bytes, at + 20, extent.baseOffset)
+    putInt64(bytes, at + 28, extent.lastOffset)
+    putInt64(bytes, at + 36, extent.maxTimestamp)
+    putInt64(bytes, at + 44, extent.position)
+    putInt64(bytes, at + 52, extent.sizeBytes)
+  }
+  bytes.writeBigUInt64BE(xxh64(bytes.subarray(0, extentBytes)), extentBytes)
+  bytes.writeUInt32BE(extents.length, extentBytes + 8)
+  bytes.writeUInt32BE(MAGIC, extentBytes + 12)
+  return bytes
+}
+
+/**
+ * The extents of an object.
+ * @param bytes the object, or its end with the whole footer
+ * @throws NEWER_FORMAT; Error when it has no footer, or a damaged one
+ */
+export function decodeFooter(bytes: Buffer): ObjectExtent[] {
+  const end = bytes.length - END_BYTES
+  const magic = end < 0 ? 0 : bytes.readUInt32BE(end + 12)
+  if (magic >>> 8 !== MAGIC >>> 8) throw new Error('the object has no footer')
+  if (magic !== MAGIC) throw unknownVersion('object footer', magic & 0xff, VERSION)
+  const count = bytes.readUInt32BE(end + 8)
+  const start = end - count * FOOTER_EXTENT_BYTES
+  const isWhole = start >= 0 && xxh64(bytes.subarray(start, end)) === bytes.readBigUInt64BE(end)
+  if (!isWhole) throw new Error('the footer of the object is damaged')
+  return Array.from({ length: count }, (_, i) => {
+    const at = start + i * FOOTER_EXTENT_BYTES
+    const hex = bytes.toString('hex', at, at + 16)
+    const number = (place: number): number => Number(bytes.readBigInt64BE(at + 20 + 8 * place))
+    return {
+      topicPartition: {
+        topicId: hex.replace(/(.{8})(.{4})(.{4})(.{4})(.{12})/, '$1-$2-$3-$4-$5'),
+        partition: bytes.readUInt32BE(at + 16),
+      },
+      baseOffset: number(0),
+      lastOffset: number(1),
+      maxTimestamp: number(2),
+      position: number(3),
+      sizeBytes: number(4),
+    }
+  })
+}

@@ -1,0 +1,362 @@
+/**
+ * Brings the batches of one shard to the bucket, and commits them. One ShardLog is one *run*: a
+ * time in which this broker writes the shard in one term, without a failure.
+ *
+ *   batches ─▶ open objects ─▶ sealed objects: uploaded side by side ─▶ committed in their order
+ *
+ * Invariants
+ *  1. Objects take their ids and are committed in the order in which they were sealed.
+ *  2. An object is committed only when the bucket knows its id (run-ids.ts) and its topics.
+ *  3. A run assigns each offset once, so its objects cannot contradict each other in a restore. Any
+ *     failure therefore ends it as a whole. Only a deleted topic drops out alone.
+ *  4. A commit carries the term of this leadership: a late one cannot reach the log behind the back
+ *     of the next leader.
+ *  5. Each extent has one outcome: committed, or refused with a KafkaError. For a sealed one that
+ *     is REQUEST_TIMED_OUT, "it may be written", because a restore may adopt its object.
+ *  6. The rows of a commit fit one write. An object is full before they would not.
+ *
+ * Log-acknowledged batches come here when their producers have their answers (settler.ts).
+ */
+
+import { randomUUID } from 'node:crypto'
+import type { AddObjectsResult, Metastore, NewObject, TopicPartition } from 'waymark'
+import { clock, roomOfWrite } from 'waymark/internal'
+import { Counts } from '../../metrics/counts.ts'
+import { ERROR, KafkaError } from '../../protocol/errors.ts'
+import type { RecordBatch } from '../../protocol/record-batch.ts'
+import { type BatchWriter, type ExtentOwner, termsOf } from './batch-writer.ts'
+import { EXTENT_ROOM, OBJECT_ROOM } from './commit-room.ts'
+import { Extent, ObjectBody } from './object-body.ts'
+import { persistently, type Run, RunIds, type Ticket } from './run-ids.ts'
+import type { Seal, UploadRounds } from './upload-rounds.ts'
+import type { Uploads } from './uploads.ts'
+
+/** Uploads of one shard that run side by side. */
+const UPLOADS_MAX = 8
+/** Uploaded objects that one call commits. */
+const COMMIT_OBJECTS_MAX = 16
+
+export interface RunOptions {
+  readonly objectBytesMax: number
+  /** Whether the bucket outlives the broker, so that runs ship their ids. Default false. */
+  readonly isRestorable?: boolean
+  /** Resolves when the bucket has all topics that this broker knows. */
+  readonly topicsShipped?: () => Promise<void>
+  readonly counts?: Counts | undefined
+}
+
+interface OpenObject {
+  readonly extents: Map<ExtentOwner, Extent>
+  readonly begunAt: number
+  sizeBytes: number
+  /** For the rows of its commit (write-room.ts). */
+  room: number
+  /** It takes no further batch. */
+  isFull: boolean
+}
+
+interface SealedObject {
+  readonly ticket: Ticket
+  readonly extents: readonly Extent[]
+  readonly footerPosition: number
+  readonly sizeBytes: number
+  readonly room: number
+  /** Resolves with the id, or with why the upload has failed. */
+  readonly uploaded: Promise<string | KafkaError>
+  /** Set when the upload has succeeded. */
+  objectId: string | undefined
+}
+
+export class ShardLog implements BatchWriter, Run {
+  readonly shard: number
+  readonly term: number
+  readonly isRestorable: boolean
+  readonly writeRoom: number
+  dropped: KafkaError | undefined
+  readonly #store: Metastore
+  readonly #ids: RunIds
+  readonly #uploads: Uploads
+  readonly #rounds: UploadRounds
+  readonly #options: RunOptions
+  readonly #counts: Counts
+  /** The last one takes batches until it is full. The others wait for their upload. */
+  readonly #open: OpenObject[] = []
+  readonly #sealed: SealedObject[] = []
+  #uploadsUnderWay = 0
+  #committing: Promise<void> | undefined
+
+  constructor(
+    store: Metastore,
+    { shard, term }: { shard: number; term: number },
+    uploads: Uploads,
+    rounds: UploadRounds,
+    options: RunOptions,
+  ) {
+    this.shard = shard
+    this.term = term
+    this.isRestorable = options.isRestorable ?? false
+    this.#store = store
+    this.writeRoom = roomOfWrite(store)
+    this.#ids = new RunIds(store, this)
+    this.#uploads = uploads
+    this.#rounds = rounds
+    this.#options = options
+    this.#counts = options.counts ?? new Counts()
+  }
+
+  write(log: ExtentOwner, batch: RecordBatch): Promise<void> {
+    let object = this.#open.at(-1)
+    let extent = object?.extents.get(log)
+    let room = extent === undefined ? roomOfFirst(log, batch) : log.roomFor(batch, false)
+    if (object === undefined || object.isFull || object.room + room > this.writeRoom) {
+      if (object !== undefined) object.isFull = true
+      const begunAt = clock.monotonicMs()
+      object = { extents: new Map(), begunAt, sizeBytes: 0, room: OBJECT_ROOM, isFull: false }
+      this.#open.push(object)
+      extent = undefined
+      room = roomOfFirst(log, batch)
+    }
+    if (extent === undefined) {
+      extent = new Extent(log, batch.baseOffset)
+      object.extents.set(log, extent)
+    }
+    extent.add(batch)
+    object.room += room
+    object.sizeBytes += batch.bytes.length
+    object.isFull = object.sizeBytes >= this.#options.objectBytesMax
+    this.#sealSoon()
+    return extent.committing
+  }
+
+  async ship(): Promise<void> {
+    await this.#ids.begin()
+    await persistently(this, () => this.#store.shipTail({ shard: this.shard }))
+  }
+
+  // ---------------------------------------------------------------- sealing
+
+  /** Seals full objects now, and the last one in the next round. */
+  #sealSoon(): void {
+    while (this.#canUpload && this.#open[0].isFull) {
+      this.#sealNow()
+      this.#rounds.restart(this.#seal)
+    }
+    if (this.#canUpload) this.#rounds.join(this.#seal)
+    else this.#rounds.leave(this.#seal)
+  }
+
+  get #canUpload(): boolean {
+    return this.#open.length > 0 && this.#uploadsUnderWay < UPLOADS_MAX
+  }
+
+  readonly #seal: Seal = () => {
+    const extents: Extent[] = []
+    const object = this.#open.shift()
+    if (object === undefined) return undefined
+    this.#counts.steps.seal.addSince(object.begunAt)
+    for (const [log, extent] of object.extents) {
+      if (log.dropped === undefined) extents.push(extent)
+      else extent.refuse(log.dropped)
+    }
+    if (extents.length === 0) return undefined
+    return { extents, upload: body => this.#upload(extents, object.room, body) }
+  }
+
+  /** Uploads the first open object outside of a round. */
+  #sealNow(): void {
+    const sealed = this.#seal()
+    void sealed?.upload(new ObjectBody(sealed.extents))
+  }
+
+  #upload(extents: readonly Extent[], room: number, body: ObjectBody): Promise<void> {
+    const { footerPosition, sizeBytes, pieces } = body
+    const begunAt = clock.monotonicMs()
+    this.#counts.bucketRequests.produce++
+    const ticket = this.#ids.take()
+    const uploaded = body.holding(() => this.#uploads.put(ticket.id, pieces))
+    const object: SealedObject = {
+      ticket,
+      extents,
+      footerPosition,
+      sizeBytes,
+      room,
+      uploaded,
+      objectId: undefined,
+    }
+    this.#uploadsUnderWay++
+    const ended = uploaded.then(outcome => {
+      if (typeof outcome === 'string') object.objectId = outcome
+      this.#counts.steps.upload.addSince(begunAt)
+      this.#uploadsUnderWay--
+      this.#sealSoon()
+    })
+    this.#sealed.push(object)
+    this.#committing ??= this.#commitAll()
+    return ended
+  }
+
+  // ---------------------------------------------------------------- committing
+
+  async #commitAll(): Promise<void> {
+    while (this.#sealed.length > 0) {
+      const outcome = await this.#sealed[0].uploaded
+      if (outcome instanceof KafkaError) this.drop(outcome, 'upload')
+      else if (this.dropped === undefined) await this.#commitUploaded()
+    }
+    this.#committing = undefined
+  }
+
+  /** Commits the first sealed objects. Until the bucket knows them, drop() can refuse them. */
+  async #commitUploaded(): Promise<void> {
+    const objects = this.#sealed.slice(0, COMMIT_OBJECTS_MAX)
+    let roomLeft = this.writeRoom
+    const waiting = objects.findIndex(({ objectId, room }, i) => {
+      roomLeft -= room
+      return objectId === undefined || (i > 0 && roomLeft < 0)
+    })
+    if (waiting !== -1) objects.length = waiting
+    const { ticket } = objects[objects.length - 1]
+    const { steps } = this.#counts
+    const begunAt = clock.monotonicMs()
+    try {
+      await ticket.block.shipped
+      // Clients can see a topic before the bucket has it.
+      if (objects.some(beginsPartition)) await this.#options.topicsShipped?.()
+      if (this.dropped !== undefined) return
+      const shippedAt = steps.ship.addSince(begunAt)
+      await this.#commit(this.#sealed.splice(0, objects.length))
+      steps.commit.addSince(shippedAt)
+      this.#ids.onCommitted(ticket)
+    } catch (error) {
+      this.fail(error)
+      for (const { extents } of objects) refuseSealed(extents, error as Error)
+    }
+  }
+
+  async #commit(objects: readonly SealedObject[]): Promise<void> {
+    /** Those of a partition follow each other. */
+    const committed = new Map<ExtentOwner, Extent[]>()
+    for (const extent of objects.flatMap(({ extents }) => extents)) {
+      const { log } = extent
+      const group = committed.get(log)
+      if (log.dropped !== undefined) refuseSealed([extent], log.dropped)
+      else if (group === undefined) committed.set(log, [extent])
+      else group.push(extent)
+    }
+    if (committed.size === 0) return
+    const { correctedNextOffsets, refused = [] } = await this.#addObjects(
+      requestOf(objects, committed),
+    )
+    const dropped = [...correctedNextOffsets, ...refused]
+    const names = new Set(dropped.map(({ topicPartition }) => nameOf(topicPartition)))
+    for (const [log, extents] of committed) {
+      if (names.size > 0 && names.has(nameOf(log.handle))) {
+        refuseSealed(extents, appendRefused())
+        continue
+      }
+      for (const { batches, commit } of extents) {
+        // The leadership may have ended meanwhile. The batches are committed all the same.
+        if (log.dropped === undefined) log.onCommitted(batches)
+        commit()
+      }
+    }
+    if (dropped.length > refused.filter(({ reason }) => reason === 'topic-removed').length) {
+      this.drop(appendRefused(), 'commit')
+    }
+  }
+
+  /** Makes the same call again until it is known whether it was applied. */
+  #addObjects(request: AddRequest): Promise<AddObjectsResult> {
+    const options = {
+      requestId: randomUUID(),
+      leaderTerm: this.term,
+      skipRefused: true,
+      overload: 'wait',
+    } as const
+    return persistently(this, () => this.#store.addObjects(request, options))
+  }
+
+  // ---------------------------------------------------------------- the end
+
+  fail(cause: unknown): void {
+    this.drop(new KafkaError(ERROR.NOT_LEADER_OR_FOLLOWER, (cause as Error).message), 'commit')
+  }
+
+  /**
+   * Ends the run, and refuses all batches that are not being committed.
+   * @param error for the batches that are not sealed
+   */
+  drop(error: KafkaError, cause: keyof Counts['endedRuns'] | 'close' = 'leadership'): void {
+    if (this.dropped !== undefined) return
+    if (cause !== 'close') this.#counts.endedRuns[cause]++
+    this.dropped = error
+    this.#rounds.leave(this.#seal)
+    for (const { extents } of this.#sealed.splice(0)) refuseSealed(extents, error)
+    for (const { extents } of this.#open.splice(0)) {
+      for (const { log, refuse } of extents.values()) {
+        log.drop(error)
+        refuse(error)
+      }
+    }
+  }
+
+  /** Commits what was written, and takes no more. */
+  async close(): Promise<void> {
+    while (this.#open.length > 0 || this.#committing !== undefined) {
+      this.#sealNow()
+      await this.#committing
+    }
+    this.drop(new KafkaError(ERROR.NOT_LEADER_OR_FOLLOWER, 'the broker is closing'), 'close')
+  }
+}
+
+/** For a batch that begins an extent. */
+function roomOfFirst(log: ExtentOwner, batch: RecordBatch): number {
+  return EXTENT_ROOM + log.roomFor(batch, true)
+}
+
+function beginsPartition({ extents }: SealedObject): boolean {
+  return extents.some(({ baseOffset }) => baseOffset === 0)
+}
+
+function nameOf({ topicId, partition }: TopicPartition): string {
+  return `${topicId}/${partition}`
+}
+
+function appendRefused(): KafkaError {
+  return new KafkaError(ERROR.NOT_LEADER_OR_FOLLOWER, 'the append was refused')
+}
+
+/** Drops the partitions of these extents, and tells their producers that they may be written. */
+function refuseSealed(extents: readonly Extent[], { message }: Error): void {
+  const unknown = new KafkaError(ERROR.REQUEST_TIMED_OUT, message)
+  const notWritten = new KafkaError(ERROR.NOT_LEADER_OR_FOLLOWER, message)
+  for (const { log, refuse } of extents) {
+    log.drop(notWritten)
+    refuse(unknown)
+  }
+}
+
+type AddRequest = Parameters<Metastore['addObjects']>[0]
+
+/** @param committed the extents to commit; the objects may also have some of dropped partitions */
+function requestOf(
+  objects: readonly SealedObject[],
+  committed: ReadonlyMap<ExtentOwner, readonly Extent[]>,
+): AddRequest {
+  const added: NewObject[] = []
+  for (const { objectId, extents, footerPosition, sizeBytes } of objects) {
+    const kept = extents.filter(({ log }) => committed.has(log))
+    if (objectId !== undefined && kept.length > 0) {
+      added.push({ objectId, footerPosition, sizeBytes, extents: kept })
+    }
+  }
+  const terms: AddRequest['terms'] = []
+  const records: NonNullable<AddRequest['records']> = []
+  for (const [log, extents] of committed) {
+    const batches = extents.flatMap(extent => extent.batches)
+    terms.push({ topicPartition: log.handle, terms: termsOf(batches) })
+    records.push(...log.rowsWith(batches))
+  }
+  return { objects: added, terms, records }
+}

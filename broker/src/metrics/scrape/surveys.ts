@@ -1,0 +1,63 @@
+/** The values that only the metastore knows, for the shards that this broker leads. */
+import { nextTurn } from 'waymark/internal'
+import type { BrokerContext } from '../../requests/context.ts'
+import { LABELS_MAX } from '../counts.ts'
+import { Lags } from '../lag.ts'
+import type { Surveyed } from './survey.ts'
+
+/** The pairs of a group and a topic that get a series. */
+const PAIRS_MAX = 10_000
+
+export interface GroupLags extends Surveyed {
+  readonly named: readonly { group: string; topic: string; lag: number }[]
+  /** The sum beyond the limits on series; undefined: no limit was reached. */
+  readonly other: number | undefined
+}
+
+export async function surveyGroups(broker: BrokerContext, signal: AbortSignal): Promise<GroupLags> {
+  const lags = new Lags(broker)
+  const named: GroupLags['named'][number][] = []
+  let other: number | undefined
+  let [rows, namedGroups] = [0, 0]
+  for await (const { groupId: group } of lags.groups(broker.nodeId)) {
+    signal.throwIfAborted()
+    const partitions = await lags.ofGroup(group)
+    rows += 1 + partitions.length
+    const byTopic = new Map<string, number>()
+    for (const { topic, lag } of partitions) byTopic.set(topic, (byTopic.get(topic) ?? 0) + lag)
+    const isNamed = byTopic.size > 0 && namedGroups++ < LABELS_MAX
+    for (const [topic, lag] of byTopic) {
+      if (isNamed && named.length < PAIRS_MAX) named.push({ group, topic, lag })
+      else other = (other ?? 0) + lag
+    }
+  }
+  return { rows, named, other }
+}
+
+/** Each object is one of `rows`. */
+export interface ObjectUse extends Surveyed {
+  readonly dataBytes: number
+  readonly usedBytes: number
+}
+
+export async function surveyObjects(
+  { store, leadership }: BrokerContext,
+  signal: AbortSignal,
+): Promise<ObjectUse> {
+  const use = { rows: 0, dataBytes: 0, usedBytes: 0 }
+  for (const shard of leadership.shards) {
+    for (let query = {}; ; ) {
+      const page = await store.listObjects(shard, query, { consistency: 'stale', signal })
+      for (const { dataBytes, usedBytes } of page.objects) {
+        use.rows++
+        use.dataBytes += dataBytes
+        use.usedBytes += usedBytes
+      }
+      if (page.endOfStream) break
+      query = { after: page.objects[page.objects.length - 1].objectId }
+      // Pages from memory come without a turn of the event loop, which clients need.
+      await nextTurn()
+    }
+  }
+  return use
+}

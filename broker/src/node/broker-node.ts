@@ -1,0 +1,251 @@
+/** The life of one broker, from its start to its stop or its kill. */
+
+import {
+  type AdminOptions,
+  Metastore,
+  MetastoreError,
+  type StatusPageOptions,
+  serveAdmin,
+} from 'waymark'
+import { clock, serveWithFront } from 'waymark/internal'
+import { Ends, endAll, flushAtEnd, shipAtEnd, waitUntil } from '../base/ending.ts'
+import { register } from '../cluster/brokers.ts'
+import { withMajority } from '../cluster/majority.ts'
+import { withCacheSizes } from '../memory/store-sizes.ts'
+import { BrokerMetrics, besideUsers } from '../metrics/scrape/broker-metrics.ts'
+import type { Listener } from '../network/listener.ts'
+import type { CheckedOptions } from '../options.ts'
+import { kafkaFront } from '../page/front.ts'
+import { openSourceReader } from '../replica/source-reader.ts'
+import type { BrokerContext } from '../requests/context.ts'
+import { type BrokerRestoreReport, warnOfRelatives } from '../restore/report.ts'
+import { prepareData } from '../restore/restore.ts'
+import { Entrances } from '../security/entrances/entrances.ts'
+import { shownByHttp, warnOfHttpPort, warnOfMembersPort } from '../security/entrances/side-ports.ts'
+import type { RunningBroker } from '../testing/test-brokers.ts'
+import type { TestState } from '../testing/test-calls.ts'
+import { shardsOf } from '../topics/home.ts'
+import { listenerOf, openParts } from './broker-parts.ts'
+import { bucketInMemory, temporaryDirectory, withBrokerDefaults } from './own-store.ts'
+
+const IN_MEMORY_INTERVAL_MS = 1000
+
+export interface NodeSettings {
+  readonly options: CheckedOptions
+  /** false: the bucket ends with the broker, so nothing is shipped. */
+  readonly isRestorable: boolean
+  readonly state: TestState
+  /** Runs while the metastore's threads start, when this thread would wait. It must not throw. */
+  whileOpening?(): void
+  /** The last step before clients can connect. */
+  beforeListening?(running: RunningBroker): Promise<void>
+  /** The first step of the end, while all parts still work. */
+  beforeClosing?(): Promise<void>
+}
+
+export class BrokerNode {
+  /** Resolves when the broker serves clients. If it rejects, nothing is left of the broker. */
+  readonly started: Promise<RunningBroker>
+  /** Set if the start has finished a restore. */
+  restored: BrokerRestoreReport | undefined
+  readonly #settings: NodeSettings
+  readonly #ends = new Ends()
+  /** The metastore, if this broker has opened it. */
+  #ownStore: Metastore | undefined
+  #entrances: Entrances | undefined
+  #listener: Listener | undefined
+  /** undefined until the parts are open. */
+  #metrics: BrokerMetrics | undefined
+  /** Set when the broker begins to serve clients. */
+  #serving: BrokerContext | undefined
+  #isKilled = false
+  #ending: Promise<void> | undefined
+  /** The steps of the end share one timeout, which begins with the first. */
+  #deadline: number | undefined
+
+  constructor(settings: NodeSettings) {
+    this.#settings = settings
+    this.started = this.#start().catch(async error => {
+      // The reason why it did not start matters more than a failure to end.
+      await this.#ends.run().catch(() => {})
+      throw error
+    })
+  }
+
+  // ---------------------------------------------------------------- the start
+
+  async #start(): Promise<RunningBroker> {
+    const { options, isRestorable, state, beforeListening } = this.#settings
+    // A bad certificate or a taken port is found before any file is written, or any member joined.
+    this.#entrances = new Entrances(options.listeners)
+    await this.#entrances.expectFree()
+    // So is a wrong source.
+    const source = options.source && withCacheSizes(options.source, options.memory.metastoreBytes)
+    const reader = source && (await openSourceReader(source, options.logger))
+    this.#ends.add(() => reader?.close())
+    const store = await this.#openStore()
+    warnOfMembersPort(options, this.#entrances.authorities)
+    await this.#serveOperators(store)
+    if (isRestorable) this.restored = await prepareData(store, options)
+    const advertised = { host: '', port: 0 }
+    const settings = {
+      options,
+      isRestorable,
+      advertised,
+      now: state.time.now,
+      movedMs: () => state.time.aheadMs,
+      replica: reader?.replica,
+    }
+    const running = await openParts(store, settings, this.#ends)
+    this.#ends.add(() => this.#closeParts(running))
+    await beforeListening?.(running)
+    const { broker } = running
+    this.#metrics = new BrokerMetrics(broker)
+    this.#ends.add(() => this.#metrics?.close())
+    this.#listener = listenerOf(broker, state.faults)
+    broker.counts.connections = () => this.#listener?.connections ?? 0
+    await this.#entrances.open(this.#listener, broker, state.faults)
+    if (!broker.leadership.isAlone) await withMajority(store, options, () => register(broker))
+    if (isRestorable) void warnOfRelatives(store, options.logger)
+    this.#serving = broker
+    return running
+  }
+
+  async #openStore(): Promise<Metastore> {
+    const { metastore } = this.#settings.options
+    if (metastore instanceof Metastore) return metastore
+    const options = metastore ?? {
+      dataDir: await temporaryDirectory(this.#ends),
+      ...bucketInMemory(this.#ends, IN_MEMORY_INTERVAL_MS),
+    }
+    const opening = Metastore.open(withBrokerDefaults(options, this.#settings.options.memory))
+    this.#settings.whileOpening?.()
+    const store = await opening
+    this.#ownStore = store
+    this.#ends.add(() => store.close())
+    if (this.#ending !== undefined) throw new MetastoreError('CLOSED', 'the broker is closed')
+    return store
+  }
+
+  async #serveOperators(store: Metastore): Promise<void> {
+    const { options } = this.#settings
+    const { http, admin } = options
+    if (http !== undefined) {
+      const given: StatusPageOptions = http
+      const isReady = async (): Promise<boolean> =>
+        this.#isReady(store) && ((await given.isReady?.()) ?? true)
+      const shown = shownByHttp(options)
+      const metrics = besideUsers(() => this.#metrics?.text(shown.names) ?? '', given.metrics)
+      const front = kafkaFront(
+        () => (this.#ending === undefined ? this.#serving : undefined),
+        shown,
+      )
+      const page = await serveWithFront(store, { ...given, metrics, isReady }, front)
+      this.#ends.add(() => page.close())
+      warnOfHttpPort(options)
+    }
+    if (admin !== undefined) {
+      const port = await serveAdmin(store, admin as AdminOptions)
+      this.#ends.add(() => port.close())
+    }
+  }
+
+  get #isServing(): boolean {
+    return this.#serving !== undefined
+  }
+
+  #isReady(store: Metastore): boolean {
+    if (!this.#isServing || this.#ending !== undefined) return false
+    return shardsOf(store).every(shard => store.leaderOf(shard) !== undefined)
+  }
+
+  /** @throws MetastoreError CLOSED */
+  async metrics(): Promise<string> {
+    if (this.#metrics !== undefined && this.#ending === undefined) return await this.#metrics.text()
+    throw new MetastoreError('CLOSED', 'the broker is closed')
+  }
+
+  /** As Entrances.reloadCertificates(). @throws MetastoreError CLOSED too */
+  reloadCertificates(replacements: unknown): void {
+    if (this.#ending !== undefined) throw new MetastoreError('CLOSED', 'the broker is closed')
+    this.#entrances?.reloadCertificates(replacements)
+    warnOfMembersPort(this.#settings.options, this.#entrances?.authorities ?? [])
+  }
+
+  // ---------------------------------------------------------------- the end
+
+  /** Answers what the broker has taken, and hands its shards over. It also gives up a start. */
+  stop(): Promise<void> {
+    this.#ending ??= this.#end()
+    return this.#ending
+  }
+
+  /** Ends as a crash does: no client gets another answer, and no member is told. */
+  kill(): Promise<void> {
+    if (this.#ending === undefined) {
+      this.#isKilled = true
+      this.#listener?.destroy()
+    }
+    return this.stop()
+  }
+
+  #end(): Promise<void> {
+    const abrupt = this.#isKilled
+    return endAll([
+      // A start that waits for the other members ends with its metastore.
+      () => (abrupt || !this.#isServing) && this.#ownStore?.close({ abrupt }),
+      // The caller of start() gets the error of a failed start.
+      () => this.started.catch(() => {}),
+      () => this.#ends.run(),
+    ])
+  }
+
+  #closeParts({ broker, upkeep }: RunningBroker): Promise<void> {
+    const { store, leadership, groups, logs, options, logger } = broker
+    const listener = this.#listener
+    const mustShip = this.#settings.isRestorable && this.#isServing && !this.#isKilled
+    const upkeepClosed = upkeep?.close()
+    const closeUpkeep = (): Promise<void> => this.#inTime(upkeepClosed)
+    // Answers to what was committed leave before their connections end.
+    const answer = [
+      () => this.#inTime(this.#settings.beforeClosing?.()),
+      () => broker.transactions.close(),
+      () => this.#inTime(groups.close()),
+      () => broker.source?.close(),
+      () => this.#inTime(logs.close()),
+    ]
+    if (leadership.isAlone) {
+      // The flush follows the last answer, so that it has all that was acknowledged.
+      const flush = (): unknown => mustShip && flushAtEnd(store, options.closeTimeoutMs, logger)
+      return endAll([
+        () => listener?.stop(),
+        ...answer,
+        () => listener?.close(),
+        closeUpkeep,
+        flush,
+      ])
+    }
+    const ship = (): unknown => mustShip && shipAtEnd(store, leadership.shards, logger)
+    // Upkeep is awaited last: clients wait from the first step until the shards are handed over.
+    return endAll([
+      ...answer,
+      ship,
+      () => this.#leave(broker),
+      () => listener?.close(),
+      closeUpkeep,
+    ])
+  }
+
+  /** Clients are served meanwhile, and so learn the new leaders. */
+  async #leave({ leadership }: BrokerContext): Promise<void> {
+    if (this.#ownStore === undefined) return
+    const handedOver = leadership.handedOver()
+    // A failure to close is reported by the later step that waits for all of it.
+    await Promise.race([handedOver, this.#ownStore.close().catch(() => {})])
+  }
+
+  async #inTime(work: Promise<void> | undefined): Promise<void> {
+    this.#deadline ??= clock.monotonicMs() + this.#settings.options.closeTimeoutMs
+    if (work !== undefined) await waitUntil(this.#deadline, work)
+  }
+}

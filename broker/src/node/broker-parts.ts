@@ -1,0 +1,161 @@
+/** Makes the parts of a broker over an open metastore, and the way of a request through them. */
+import type { Metastore, ReadReplica } from 'waymark'
+import { clock, hasBucketOnDisk, roomOfWrite } from 'waymark/internal'
+import type { Ends } from '../base/ending.ts'
+import { Leadership } from '../cluster/leadership.ts'
+import { withMajority } from '../cluster/majority.ts'
+import { GroupCoordinator } from '../groups/coordinator.ts'
+import { Logs } from '../log/logs.ts'
+import { Counts } from '../metrics/counts.ts'
+import { clientMemoryOf } from '../network/client-memory.ts'
+import { Listener } from '../network/listener.ts'
+import type { CheckedOptions } from '../options.ts'
+import { limitSpares } from '../protocol/leased-memory.ts'
+import { readOnly } from '../replica/read-only.ts'
+import { Source } from '../replica/source.ts'
+import type { BrokerContext } from '../requests/context.ts'
+import { InCluster } from '../requests/in-cluster.ts'
+import { RefusalLog } from '../requests/refusal-log.ts'
+import { around, serveRequest } from '../requests/serve.ts'
+import { ACLS } from '../security/acls/acl.ts'
+import { Authorizer } from '../security/acls/authorizer.ts'
+import type { Faults } from '../testing/faults.ts'
+import type { RunningBroker } from '../testing/test-brokers.ts'
+import { ProducerIds } from '../topics/producer-ids.ts'
+import { TopicRegistry } from '../topics/registry.ts'
+import { TransactionCoordinator } from '../transactions/coordinator.ts'
+import { rulesOf } from '../upkeep/rules.ts'
+import { Upkeep } from '../upkeep/upkeep.ts'
+import { consumerSettingsOf } from './consumer-settings.ts'
+import { FastTopics } from './fast-topics.ts'
+
+/** A broker of a cluster looks so often for changes that others have made to the registry. */
+const POLL_MS = 250
+/** Spare buffers may take this part of memoryBytesMax, besides the shares. */
+const SPARE_SHARE = 3 / 32
+/** For so much of memoryBytesMax, one connection may be before its login. */
+const BYTES_FOR_A_STRANGER = 1024 * 1024
+
+export interface PartsSettings {
+  readonly options: CheckedOptions
+  /** false: the bucket ends with the broker, so nothing is shipped. */
+  readonly isRestorable: boolean
+  /** Filled in when the broker listens. */
+  readonly advertised: BrokerContext['advertised']
+  /** The time by which producers and groups expire. */
+  readonly now: () => number
+  /** How far a test has moved that time. */
+  readonly movedMs: () => number
+  /** The metadata of `options.source`. */
+  readonly replica?: ReadReplica | undefined
+}
+
+/** The caller closes `logs`, the coordinators and `upkeep`, in an order that suits the cluster. */
+export async function openParts(
+  store: Metastore,
+  { options, isRestorable, advertised, now, movedMs, replica }: PartsSettings,
+  ends: Ends,
+): Promise<RunningBroker> {
+  const { nodeId, clusterId } = await store.status()
+  const topics = await withMajority(store, options, async timeoutMs => {
+    return await TopicRegistry.open(store, options.topicDefaults, { isRestorable, timeoutMs })
+  })
+  const acls = options.acls && new Authorizer(topics.table(ACLS), options.acls)
+  const counts = new Counts(topicId => topics.byId(topicId) !== undefined)
+  const source =
+    options.source &&
+    replica &&
+    (await Source.follow({
+      ...options,
+      refreshIntervalMs: options.source.refreshIntervalMs,
+      replica,
+      store,
+      nodeId,
+      topics,
+      counts,
+    }))
+  const leadership = new Leadership(store, nodeId)
+  const isBucketOnDisk = hasBucketOnDisk(store)
+  const topicsShipped = (): Promise<void> => topics.shipped()
+  const fastParts = { store, nodeId, topics, counts, logger: options.logger }
+  const fast = source ? undefined : new FastTopics(fastParts, options.memory.unsettledBytes)
+  const logs = new Logs(store, {
+    ...options,
+    nodeId,
+    now,
+    isBucketOnDisk,
+    isRestorable,
+    topicsShipped,
+    topicIds: () => topics.refresh().then(() => topics.all().map(({ topicId }) => topicId)),
+    fast,
+    // The logs of a replica stay empty: its source has the cache to report.
+    counts: source ? undefined : counts,
+  })
+  fast?.watch(logs)
+  topics.onDeleted(topicId => logs.remove(topicId))
+  const { groupInitialDelayMs: initialDelayMs, groupSessionMs: sessionMs, logger } = options
+  const groups = new GroupCoordinator(store, {
+    ...{ nodeId, initialDelayMs, sessionMs, logger, now },
+    groupBytes: options.memory.groupBytes,
+    retentionMs: options.offsetsRetentionMs,
+    // A replica that was given a wrong source lacks topics that are not deleted.
+    registry: source ? undefined : topics,
+    consumers: consumerSettingsOf({ topics, options, source, acls }),
+    onRebalance: () => counts.rebalances++,
+  })
+  counts.memory.set('groups', {
+    bytesMax: options.memory.groupBytes,
+    usedBytes: () => groups.memory.usedBytes,
+  })
+  const producerIds = new ProducerIds(store)
+  const transactions = new TransactionCoordinator({
+    ...{ store, nodeId, leadership, topics, producerIds, logs, groups, counts, logger, now },
+    ...{ isRestorable, readOnlyReason: source?.readOnlyReason },
+    timeoutMsMax: options.transactionTimeoutMsMax,
+    writeRoom: roomOfWrite(store),
+    movedMs,
+  })
+  const broker: BrokerContext = {
+    ...{ store, nodeId, clusterId, advertised, options, logger, leadership },
+    ...{ topics, producerIds, logs, groups, transactions, source, acls },
+    refusals: new RefusalLog(logger),
+    counts,
+  }
+  if (!leadership.isAlone) {
+    const timer = clock.setInterval(() => topics.poll(), POLL_MS).unref()
+    ends.add(() => clock.clear(timer))
+  }
+  // Retention is the matter of a replica's source.
+  return {
+    broker,
+    upkeep: source
+      ? undefined
+      : new Upkeep(broker, () => clock.wallMs(), now, rulesOf(broker, !isRestorable)),
+  }
+}
+
+/** The result has no ports yet. */
+export function listenerOf(broker: BrokerContext, faults: Faults): Listener {
+  const { connectionsMax, requestBytesMax, memoryBytesMax } = broker.options
+  const memory = clientMemoryOf(memoryBytesMax, broker.options.memory)
+  for (const share of ['produce', 'requests', 'answers', 'descriptions'] as const) {
+    const budget = memory[share]
+    broker.counts.memory.set(share, {
+      bytesMax: budget.bytesMax,
+      usedBytes: () => budget.heldBytes,
+    })
+  }
+  limitSpares(memoryBytesMax * SPARE_SHARE)
+  const inCluster = broker.leadership.isAlone ? undefined : new InCluster(broker)
+  const asReplica = broker.source && readOnly(broker, broker.source)
+  return new Listener({
+    ...{ connectionsMax, frameBytesMax: requestBytesMax, memory },
+    strangersMax: Math.floor(memoryBytesMax / BYTES_FOR_A_STRANGER),
+    serve: (frame, connection, room) => {
+      const outer = around(faults.interceptorOf(broker, connection), asReplica)
+      const intercept = around(outer, inCluster?.interceptorOf(connection))
+      return serveRequest(broker, frame, connection, intercept, room)
+    },
+    onError: (error, client) => broker.refusals.addClosed(error, client?.remoteAddress),
+  })
+}

@@ -1,0 +1,29 @@
+/** Connects the groups of the consumer protocol with the other parts of their broker. */
+import { clock } from 'waymark/internal'
+import { waitUntil } from '../base/ending.ts'
+import type { ConsumerSettings } from '../groups/groups-partition.ts'
+import type { BrokerContext } from '../requests/context.ts'
+import { mayDescribe } from '../security/acls/authorizer.ts'
+import { timesOf } from '../topics/group-configs.ts'
+
+/** A new coordinator waits at most so long for the newest topics. */
+const REFRESH_MS = 1000
+
+export function consumerSettingsOf({
+  topics,
+  options,
+  source,
+  acls,
+}: Pick<BrokerContext, 'topics' | 'options' | 'source' | 'acls'>): ConsumerSettings {
+  return {
+    topics,
+    mayDescribe: (member, topic) => mayDescribe({ acls }, member, topic),
+    timesOf: groupId => timesOf({ topics, options }, groupId),
+    warn: (group, err) => options.logger.warn({ group, err }, 'a group gets no new assignment'),
+    async refreshTopics() {
+      // An old copy is safe: it only takes a new topic from its members until the next refresh.
+      const refreshing = (source ?? topics).refresh().catch(() => {})
+      await waitUntil(clock.monotonicMs() + REFRESH_MS, refreshing)
+    },
+  }
+}

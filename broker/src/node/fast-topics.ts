@@ -1,0 +1,68 @@
+/** The parts of a broker for log-acknowledged topics: docs/fast-topics.md. */
+import type { Logger, Metastore } from 'waymark'
+import { isAlone } from '../cluster/leadership.ts'
+import type { Logs } from '../log/logs.ts'
+import type { PendingParts } from '../log/pending/pending-log.ts'
+import { Unsettled } from '../log/pending/unsettled.ts'
+import { PendingSweep } from '../log/pending-sweep.ts'
+import type { Counts } from '../metrics/counts.ts'
+import type { TopicRegistry } from '../topics/registry.ts'
+
+interface Parts {
+  readonly store: Metastore
+  readonly nodeId: number
+  readonly topics: TopicRegistry
+  readonly counts: Counts
+  readonly logger: Logger
+}
+
+export class FastTopics implements PendingParts {
+  readonly unsettled: Unsettled
+  readonly #parts: Parts
+  readonly #isAlone: boolean
+  #sweep: PendingSweep | undefined
+  #hasWarned = false
+
+  constructor(parts: Parts, unsettledBytes: number) {
+    const unsettled = new Unsettled(unsettledBytes)
+    this.unsettled = unsettled
+    this.#parts = parts
+    this.#isAlone = isAlone(parts.store)
+    const usedBytes = (): number => unsettled.sizeBytes
+    parts.counts.unsettled = () => ({ bytes: usedBytes(), oldestMs: unsettled.oldestMs })
+    parts.counts.memory.set('unsettled', { bytesMax: unsettledBytes, usedBytes })
+  }
+
+  /** Begins to look for the batches that former leaders have left. */
+  watch(logs: Logs): void {
+    this.#sweep = new PendingSweep({ ...this.#parts, logs }, this.#isAlone)
+  }
+
+  isOffered(): boolean {
+    const { topics, logger } = this.#parts
+    if (topics.level.isReachable) return true
+    if (!this.#hasWarned) {
+      const message = 'the bucket acknowledges all topics until all brokers run this release'
+      logger.warn({ older: topics.level.olderMembers }, message)
+    }
+    this.#hasWarned = true
+    return false
+  }
+
+  async prepare(): Promise<void> {
+    const { topics } = this.#parts
+    if (!(await topics.level.raise())) throw new Error('a broker runs an earlier release')
+    await topics.shipped()
+  }
+
+  onAbandoned(shard: number): void {
+    this.#sweep?.soon(shard)
+  }
+
+  async close(logsClosed: Promise<void>): Promise<void> {
+    this.#sweep?.close()
+    await logsClosed
+    // In a cluster the next leader goes on at once, and must not wait for the bucket.
+    if (this.#isAlone) await this.#sweep?.leaveSettled()
+  }
+}

@@ -1,0 +1,47 @@
+/** The options of a metastore that a broker opens itself. */
+import { randomUUID } from 'node:crypto'
+import { rm } from 'node:fs/promises'
+import type { MetastoreOptions } from 'waymark'
+import { dropMemoryObjectStore, makeTemporaryDirectory, SHARDS_IF_NEW } from 'waymark/internal'
+import type { Ends } from '../base/ending.ts'
+import type { MemoryShares } from '../memory/shares.ts'
+import { withSizes } from '../memory/store-sizes.ts'
+
+/**
+ * Each shard uploads objects of its own, so new data has few unless the options ask for more: one,
+ * or one for each broker of the smallest cluster that outlasts a failure. Memtables and caches
+ * that the options do not size follow memoryBytesMax.
+ */
+export function withBrokerDefaults(
+  options: MetastoreOptions,
+  memory: MemoryShares,
+): MetastoreOptions {
+  const shardsIfNew = options.cluster === undefined ? 1 : 3
+  // Waymark refuses a number of shards that is none, and names it.
+  const shards = Number.isSafeInteger(options.shards) ? Number(options.shards) : shardsIfNew
+  return withSizes({ ...options, [SHARDS_IF_NEW]: shardsIfNew }, memory, shards)
+}
+
+/** A directory that is removed with `ends`. */
+export async function temporaryDirectory(ends: Ends): Promise<string> {
+  const directory = await makeTemporaryDirectory('broker-')
+  ends.add(() => rm(directory, { recursive: true, force: true }))
+  return directory
+}
+
+/**
+ * A bucket in memory that is dropped with `ends`. Nobody restores from it, so nothing is shipped.
+ * @param intervalMs deleted records leave the memory within three times as long
+ */
+export function bucketInMemory(ends: Ends, intervalMs: number): Omit<MetastoreOptions, 'dataDir'> {
+  const bucket = randomUUID()
+  ends.add(() => dropMemoryObjectStore(bucket))
+  return {
+    objectStore: `memory:${bucket}`,
+    durability: 'os',
+    tailIntervalMs: null,
+    flushIntervalMs: intervalMs,
+    garbageIntervalMs: intervalMs,
+    garbageDelayMs: intervalMs,
+  }
+}

@@ -1,0 +1,202 @@
+/** The options `listeners` and `users`: docs/security.md. No error shows a key or a password. */
+import { isIPv6 } from 'node:net'
+import { hostname } from 'node:os'
+import { isLoopback, listenHost, pemText, reachableHost } from 'waymark/internal'
+import {
+  boolean,
+  type Check,
+  entriesOf,
+  integer,
+  invalid,
+  object,
+  oneOf,
+  optional,
+  text,
+  withDefault,
+} from '../../base/checks.ts'
+import { PLAIN_LISTENER } from '../../network/identity.ts'
+
+const MECHANISMS = ['PLAIN', 'SCRAM-SHA-256', 'SCRAM-SHA-512'] as const
+export type SaslMechanism = (typeof MECHANISMS)[number]
+
+/** Each part is given as its PEM text, or as the path of a file that has it. */
+export interface ListenerTlsOptions {
+  /** The broker's private key, without a passphrase. */
+  key?: string | Uint8Array
+  keyFile?: string
+  /** The broker's certificate, followed by those of the authorities between it and the root. */
+  cert?: string | Uint8Array
+  certFile?: string
+  /** Clients need a certificate that one of these authorities has signed. Default: no. */
+  ca?: string | Uint8Array
+  caFile?: string
+}
+
+export interface ListenerOptions {
+  /**
+   * The same on all brokers of a cluster. Default: PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL, by
+   * `tls` and `sasl`. It cannot be another of these four.
+   */
+  name?: string
+  /** Default: 127.0.0.1. */
+  host?: string
+  /** Default: a free one. */
+  port?: number
+  /** Where clients reach this listener, if that is not where it listens. */
+  advertise?: { host: string; port?: number }
+  /** Default: no TLS. */
+  tls?: ListenerTlsOptions
+  /** Clients must log in by one of these mechanisms. Default: they do not log in. */
+  sasl?: readonly SaslMechanism[]
+  /** Allows PLAIN without TLS beyond loopback, where others can read passwords. Default false. */
+  insecure?: boolean
+}
+
+export type CheckedTls = { readonly [F in keyof ListenerTlsOptions]-?: string | undefined }
+
+export interface CheckedListener {
+  readonly name: string
+  readonly host: string
+  readonly port: number
+  readonly advertise: { readonly host: string; readonly port: number | undefined } | undefined
+  readonly tls: CheckedTls | undefined
+  readonly sasl: readonly SaslMechanism[] | undefined
+}
+
+export const USER_NAME_BYTES_MAX = 1024
+const USERS_MAX = 1000
+const LISTENERS_MAX = 16
+const PORT_MAX = 65_535
+/** In Kafka these names choose a listener's protocol, in capitals or not. */
+const PROTOCOL_NAME = /^(SASL_)?(PLAINTEXT|SSL)$/i
+/** Addresses on which a server listens everywhere, and which clients cannot connect to. */
+const EVERYWHERE: ReadonlySet<string> = new Set(['0.0.0.0', '::'])
+
+const PLACE = {
+  host: withDefault('127.0.0.1', listenHost),
+  port: withDefault(0, integer(0, PORT_MAX)),
+}
+const ADVERTISE = optional(object({ host: hostForClients, port: optional(integer(1, PORT_MAX)) }))
+const PEM = optional(pem)
+const PATH = optional(text)
+const TLS = object({ key: PEM, keyFile: PATH, cert: PEM, certFile: PATH, ca: PEM, caFile: PATH })
+
+interface Given {
+  readonly listen?: unknown
+  readonly advertise?: unknown
+  readonly listeners?: unknown
+}
+
+/** @returns at least one: `listen` and `advertise` are the short form of a single listener */
+export function checkListeners({ listen, advertise, listeners }: Given): CheckedListener[] {
+  if (listeners === undefined) {
+    const place = {
+      ...object(PLACE)(listen, 'listen'),
+      advertise: ADVERTISE(advertise, 'advertise'),
+    }
+    return [{ name: PLAIN_LISTENER, ...place, tls: undefined, sasl: undefined }]
+  }
+  if (listen !== undefined || advertise !== undefined) {
+    const short = listen === undefined ? 'advertise' : 'listen'
+    throw invalid(`${short} and listeners are both given; move it into a listener`)
+  }
+  const all = listOf(checkListener, LISTENERS_MAX)(listeners, 'listeners')
+  for (const [i, { name, host, port }] of all.entries()) {
+    const before = all.slice(0, i)
+    if (before.some(other => other.name === name)) {
+      throw invalid(`listeners[${i}].name is ${name}, as that of another; give each its own`)
+    }
+    if (port !== 0 && before.some(other => other.port === port && other.host === host)) {
+      throw invalid(`listeners[${i}].port is ${port}, as that of another; give each its own`)
+    }
+  }
+  return all
+}
+
+function checkListener(value: unknown, at: string): CheckedListener {
+  const { name, insecure, ...listener } = object({
+    name: optional(listenerName),
+    ...PLACE,
+    advertise: ADVERTISE,
+    tls: optional(checkTls),
+    sasl: optional(listOf(oneOf(MECHANISMS), MECHANISMS.length)),
+    insecure: withDefault(false, boolean),
+  })(value, at)
+  const { host, tls, sasl } = listener
+  if (sasl?.includes('PLAIN') && tls === undefined && !insecure && !isLoopback(host)) {
+    const advice = 'add tls, use SCRAM, or set insecure'
+    throw invalid(`${at}.sasl has PLAIN, which sends passwords as they are; ${advice}`)
+  }
+  const protocol = `${sasl ? 'SASL_' : ''}${tls ? 'SSL' : PLAIN_LISTENER}`
+  if (name !== undefined && PROTOCOL_NAME.test(name) && name.toUpperCase() !== protocol) {
+    const advice = 'only the fields tls and sasl choose the protocol: set them, or change the name'
+    throw invalid(`${at}.name is ${name}, but the listener speaks ${protocol}; ${advice}`)
+  }
+  return { name: name ?? protocol, ...listener }
+}
+
+/** Java's clients take an IPv6 address in brackets, and all clients take it without. */
+function hostForClients(value: unknown, name: string): string {
+  const inner = typeof value === 'string' ? /^\[(.*)\]$/.exec(value)?.[1] : undefined
+  return reachableHost(inner !== undefined && isIPv6(inner) ? inner : value, name)
+}
+
+/** The host that the clients of this listener are told. */
+export function advertisedHost({ host, advertise }: CheckedListener): string {
+  return advertise?.host ?? (EVERYWHERE.has(host) ? hostname() : host)
+}
+
+export function checkTls(value: unknown, name: string): CheckedTls {
+  const tls = TLS(value, name)
+  for (const part of ['key', 'cert', 'ca'] as const) {
+    const given = [tls[part], tls[`${part}File`]].filter(one => one !== undefined).length
+    if (given === 2) throw invalid(`${name}.${part} and ${part}File are both given; remove one`)
+    if (given === 0 && part !== 'ca') throw invalid(`${name} needs ${part} or ${part}File`)
+  }
+  return tls
+}
+
+function pem(value: unknown, name: string): string {
+  const given = ArrayBuffer.isView(value) ? pemText(value as Uint8Array, name) : value
+  if (typeof given === 'string' && given.includes('-----BEGIN ')) return given
+  throw invalid(`${name} must be PEM text; a path belongs into ${name}File`)
+}
+
+function listenerName(value: unknown, name: string): string {
+  if (typeof value === 'string' && /^[\w-]{1,64}$/.test(value)) return value
+  throw invalid(`${name} must be 1 to 64 letters, digits, - or _`)
+}
+
+function listOf<T>(check: Check<T>, countMax: number): Check<T[]> {
+  return (value, name) => {
+    if (Array.isArray(value) && value.length > 0 && value.length <= countMax) {
+      return Array.from(value, (item, i) => check(item, `${name}[${i}]`))
+    }
+    throw invalid(`${name} must be an array of 1 to ${countMax} elements`)
+  }
+}
+
+/** @returns the passwords by the names of their users */
+export function checkUsers(value: unknown, name: string): ReadonlyMap<string, string> {
+  const users = new Map<string, string>()
+  for (const [user, password] of entriesOf(value, name)) {
+    if (user === '' || Buffer.byteLength(user) > USER_NAME_BYTES_MAX) {
+      throw invalid(`${name}: a name must have 1 to ${USER_NAME_BYTES_MAX} bytes`)
+    }
+    if (typeof password !== 'string' || password === '') {
+      throw invalid(`${name}.${user} must be a password: text that is not empty`)
+    }
+    users.set(user, password)
+  }
+  if (users.size <= USERS_MAX) return users
+  throw invalid(`${name} has more than ${USERS_MAX} users; store the others with Kafka's tools`)
+}
+
+/** The owner of such a config believes that clients need a password. */
+export function expectLoginFor(
+  users: ReadonlyMap<string, string>,
+  listeners: readonly CheckedListener[],
+): void {
+  if (users.size === 0 || listeners.some(({ sasl }) => sasl !== undefined)) return
+  throw invalid('users are given, but no listener asks for a login; give one of them sasl')
+}
