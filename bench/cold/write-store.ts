@@ -97,7 +97,7 @@ async function seed(folder: string, shape: Shape, build: Build): Promise<Written
 async function createTopic(metastore: Metastore, shape: Shape, build: Build): Promise<string> {
   const { Broker } = await build.broker()
   // Not at the top: it loads the broker, which other stores do without.
-  const { withClient } = await import('../../broker/bench/wire-client.ts')
+  const { withClient } = await import('../../broker/test/support/wire-client.ts')
   const topic = { partitions: shape.partitions, configs: { 'retention.ms': RETENTION_MS } }
   await using broker = await Broker.start({ metastore, topics: { [TOPIC]: topic } })
   const { topics } = await withClient(broker.address, client =>

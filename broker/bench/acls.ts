@@ -4,10 +4,10 @@ import { Answers } from '../../bench/answers.ts'
 import type { Round } from '../../bench/measure.ts'
 import { ANONYMOUS } from '../src/network/identity.ts'
 import { OPERATION, PATTERN, PERMISSION, RESOURCE } from '../src/security/acls/codes.ts'
+import { countMessages, withClient } from '../test/support/wire-client.ts'
 import { SINGLE } from './load.ts'
 import { ownGenerator } from './own-generator.ts'
 import { ownBroker, type Running } from './subjects.ts'
-import { countMessages, withClient } from './wire-client.ts'
 import type { BenchContext, Variant } from './workloads.ts'
 
 const ACLS = 1000

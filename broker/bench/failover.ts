@@ -2,11 +2,11 @@
 import { Answers } from '../../bench/answers.ts'
 import type { Round } from '../../bench/measure.ts'
 import { ApacheKafka, STOCK_JVM } from '../test/kafka/apache-kafka.ts'
+import { countMessages, metadataOf } from '../test/support/wire-client.ts'
+import { newProducerId } from '../test/support/wire-records.ts'
 import { BROKERS, createSpreadTopic, ProcessCluster } from './process-cluster.ts'
 import { SteadyProducer } from './steady-producer.ts'
 import { AS_IT_COMES, KAFKA } from './subjects.ts'
-import { countMessages, metadataOf } from './wire-client.ts'
-import { newProducerId } from './wire-records.ts'
 import type { BenchContext, Variant } from './workloads.ts'
 
 const TOPIC = 'measured'

@@ -3,9 +3,9 @@ import { mkdtemp, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { Metastore } from 'waymark'
 import { Broker, type BrokerOptions } from '../src/index.ts'
+import { createTopic } from '../test/support/wire-client.ts'
 import { FarObjectStore } from './far-object-store.ts'
 import type { Topic } from './load.ts'
-import { createTopic } from './wire-client.ts'
 
 /** A `tailIntervalMs` with which only the shipments that the broker asks for take place. */
 export const NO_TIMED_SHIPMENTS = 3_600_000

@@ -2,11 +2,11 @@
 import { Answers } from '../../bench/answers.ts'
 import { Latencies } from '../../bench/latencies.ts'
 import type { Round } from '../../bench/measure.ts'
+import { countMessages, createTopic } from '../test/support/wire-client.ts'
 import { LARGE, type LoadResult, SINGLE, type Topic } from './load.ts'
 import { ownGenerator } from './own-generator.ts'
 import { createSpreadTopic, ProcessCluster } from './process-cluster.ts'
 import { ownBroker } from './subjects.ts'
-import { countMessages, createTopic } from './wire-client.ts'
 import type { BenchContext, Variant } from './workloads.ts'
 
 export const BY_LOG = { 'waymark.acknowledge': 'log' }

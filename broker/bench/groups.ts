@@ -3,10 +3,10 @@ import { Answers } from '../../bench/answers.ts'
 import type { Round } from '../../bench/measure.ts'
 import { countOf } from '../src/groups/consumer/partition-map.ts'
 import { FakeCoordinator } from '../test/groups/consumer/fake-coordinator.ts'
+import { createTopic, until, withClient } from '../test/support/wire-client.ts'
+import { check } from '../test/support/wire-records.ts'
 import { BrokerProcess } from './broker-process.ts'
 import { ConsumerMember, settle } from './consumer-member.ts'
-import { createTopic, until, withClient } from './wire-client.ts'
-import { check } from './wire-records.ts'
 import type { BenchContext, Variant } from './workloads.ts'
 
 const MEMBERS = 10

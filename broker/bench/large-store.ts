@@ -29,11 +29,11 @@ import { TOPIC } from '../../bench/cold/write-store.ts'
 import { callAtRate } from '../../bench/in-flight.ts'
 import { Latencies } from '../../bench/latencies.ts'
 import { batchBytes } from '../test/batches.ts'
+import { WireClient, withClient } from '../test/support/wire-client.ts'
+import { check, produceBatch } from '../test/support/wire-records.ts'
 import { configure } from '../test/topic-calls.ts'
 import { answerOf } from './broker-process.ts'
 import type { LargeBrokerSettings, UpkeepDone } from './run-large-broker.ts'
-import { WireClient, withClient } from './wire-client.ts'
-import { check, produceBatch } from './wire-records.ts'
 
 const PROGRAM = fileURLToPath(new URL('./run-large-broker.js', import.meta.url))
 /** Each has a connection and a partition. */

@@ -6,10 +6,10 @@ import type { Round } from '../../bench/measure.ts'
 import type { GetOptions } from '../../src/shared/bucket/object-store.ts'
 import { MemoryObjectStore } from '../../src/shared/bucket/stores/memory-object-store.ts'
 import { Broker } from '../src/index.ts'
+import { countMessages } from '../test/support/wire-client.ts'
 import { FarBroker } from './far-broker.ts'
 import { LARGE } from './load.ts'
 import { ownGenerator } from './own-generator.ts'
-import { countMessages } from './wire-client.ts'
 import type { BenchContext, Variant } from './workloads.ts'
 
 /** Batches of 32 KiB. The extents of larger ones soon need no levelling. */

@@ -1,5 +1,5 @@
 /** The interface of load generators: the load that they make, and the figures that they return. */
-import type { Login } from './login.ts'
+import type { Login } from '../test/support/login.ts'
 
 /** A generator that takes longer is ended. */
 export const LOAD_MS_MAX = 300_000

@@ -2,9 +2,9 @@
 import { defaultConnections } from '../src/memory/shares.ts'
 import { ERROR } from '../src/protocol/errors.ts'
 import { batchBytes } from '../test/batches.ts'
+import { createTopic, until, WireClient, withClient } from '../test/support/wire-client.ts'
+import { check, fetchBatches, produceBatch, withSequence } from '../test/support/wire-records.ts'
 import type { BrokerProcess } from './broker-process.ts'
-import { createTopic, until, WireClient, withClient } from './wire-client.ts'
-import { check, fetchBatches, produceBatch, withSequence } from './wire-records.ts'
 
 const KIB = 1024
 const MIB = 1024 * KIB

@@ -3,9 +3,9 @@ import { randomUUID } from 'node:crypto'
 import { mkdir, mkdtemp, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { freePorts } from '../../test/support/free-ports.ts'
+import { createTopic, leadersOf, metadataOf, until } from '../test/support/wire-client.ts'
 import { BrokerProcess, type ProcessStatus } from './broker-process.ts'
 import type { BenchFolders, Running, Subject } from './subjects.ts'
-import { createTopic, leadersOf, metadataOf, until } from './wire-client.ts'
 
 export const BROKERS = 3
 

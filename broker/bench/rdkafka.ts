@@ -7,6 +7,7 @@ import { existsSync } from 'node:fs'
 import { mkdir, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
+import { rdkafkaSettingsOf } from '../test/support/login.ts'
 import {
   type ConsumeLoad,
   LOAD_MS_MAX,
@@ -15,7 +16,6 @@ import {
   type ProduceLoad,
   type Topic,
 } from './load.ts'
-import { rdkafkaSettingsOf } from './login.ts'
 
 const SOURCE = '/usr/share/doc/librdkafka-dev/examples/rdkafka_performance.c'
 const HEADERS = '/usr/include/librdkafka'

@@ -5,11 +5,11 @@ import { Latencies } from '../../bench/latencies.ts'
 import type { Round } from '../../bench/measure.ts'
 import { Broker } from '../src/index.ts'
 import { batchBytes } from '../test/batches.ts'
+import { countMessages, until, type WireClient, withClient } from '../test/support/wire-client.ts'
+import { check, fetchBatches, produceBatch } from '../test/support/wire-records.ts'
 import { FarBroker } from './far-broker.ts'
 import { LARGE, LOAD_MS_MAX, NO_TAIL_CACHE, type Topic } from './load.ts'
 import { ownGenerator } from './own-generator.ts'
-import { countMessages, until, type WireClient, withClient } from './wire-client.ts'
-import { check, fetchBatches, produceBatch } from './wire-records.ts'
 import type { BenchContext, Variant } from './workloads.ts'
 
 /** The defaults of a metastore and of a replica. Together they repeat after ten seconds. */

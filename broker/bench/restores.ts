@@ -4,10 +4,10 @@ import { Metastore } from 'waymark'
 import { Answers } from '../../bench/answers.ts'
 import type { Round } from '../../bench/measure.ts'
 import { Broker } from '../src/index.ts'
+import { countMessages } from '../test/support/wire-client.ts'
 import { FarBroker, NO_TIMED_SHIPMENTS } from './far-broker.ts'
 import { LARGE, LONE_BATCHES, SINGLE } from './load.ts'
 import { ownGenerator } from './own-generator.ts'
-import { countMessages } from './wire-client.ts'
 import type { BenchContext, Variant } from './workloads.ts'
 
 const BYTES_A_SECOND = 50e6

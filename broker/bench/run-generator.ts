@@ -2,10 +2,16 @@
 import { callAtRate, callInFlight } from '../../bench/in-flight.ts'
 import { Latencies } from '../../bench/latencies.ts'
 import { batchBytes } from '../test/batches.ts'
+import { LOGINS } from '../test/support/login.ts'
+import { leadersOf, WireClient, withClient } from '../test/support/wire-client.ts'
+import {
+  check,
+  fetchBatches,
+  newProducerId,
+  produceBatch,
+  withSequence,
+} from '../test/support/wire-records.ts'
 import type { ConsumeLoad, LoadResult, ProduceLoad } from './load.ts'
-import { LOGINS } from './login.ts'
-import { leadersOf, WireClient, withClient } from './wire-client.ts'
-import { check, fetchBatches, newProducerId, produceBatch, withSequence } from './wire-records.ts'
 
 async function produce(load: ProduceLoad): Promise<LoadResult> {
   const { topic, partitions, messageBytes, batchMessages, inFlight, perSecond } = load

@@ -5,8 +5,8 @@
 import { once } from 'node:events'
 import { constants, setPriority } from 'node:os'
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { Login } from './login.ts'
-import { WireClient } from './wire-client.ts'
+import type { Login } from '../test/support/login.ts'
+import { WireClient } from '../test/support/wire-client.ts'
 
 const LOGINS_A_SECOND = 100
 

@@ -3,9 +3,9 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import type { Answers } from '../../bench/answers.ts'
 import { ERROR } from '../src/protocol/errors.ts'
 import { batchBytes } from '../test/batches.ts'
+import { leadersOf, WireClient } from '../test/support/wire-client.ts'
+import { check, produceBatch, withSequence } from '../test/support/wire-records.ts'
 import { LOAD_MS_MAX } from './load.ts'
-import { leadersOf, WireClient } from './wire-client.ts'
-import { check, produceBatch, withSequence } from './wire-records.ts'
 
 /** Between an answer and the next message. */
 const GAP_MS = 10

@@ -2,8 +2,8 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { ERROR } from '../src/protocol/errors.ts'
 import { withChecksum } from '../test/batches.ts'
-import { until, WireClient } from './wire-client.ts'
-import { check } from './wire-records.ts'
+import { until, WireClient } from '../test/support/wire-client.ts'
+import { check } from '../test/support/wire-records.ts'
 
 /** `idempotent` has no transactions. */
 export type Protocol = 'KIP-890' | 'older protocol' | 'idempotent'

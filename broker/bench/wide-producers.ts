@@ -8,10 +8,10 @@ import { Latencies } from '../../bench/latencies.ts'
 import type { RequestOf } from '../src/protocol/apis.ts'
 import { batchBytes } from '../test/batches.ts'
 import { entryOf } from '../test/history/collections.ts'
+import { WireClient } from '../test/support/wire-client.ts'
+import { check, newProducerId, withSequence } from '../test/support/wire-records.ts'
 import { BACKOFF_MS, RETRIED } from './steady-producer.ts'
 import { groupBy, type Place, placesOf } from './wide-topics.ts'
-import { WireClient } from './wire-client.ts'
-import { check, newProducerId, withSequence } from './wire-records.ts'
 
 export const TURNS_PER_SECOND = 20
 /** 16 divides the number. */

@@ -2,8 +2,8 @@
 import { addressText } from '../../src/main/net/options.ts'
 import type { ResponseOf } from '../src/protocol/apis.ts'
 import { entryOf } from '../test/history/collections.ts'
-import { END, type WireClient, withClient } from './wire-client.ts'
-import { check } from './wire-records.ts'
+import { END, type WireClient, withClient } from '../test/support/wire-client.ts'
+import { check } from '../test/support/wire-records.ts'
 
 export interface Shape {
   readonly topics: number

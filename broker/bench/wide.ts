@@ -4,6 +4,7 @@ import { Answers } from '../../bench/answers.ts'
 import { callInFlight } from '../../bench/in-flight.ts'
 import { Latencies } from '../../bench/latencies.ts'
 import type { Round } from '../../bench/measure.ts'
+import { metadataOf, until, withClient } from '../test/support/wire-client.ts'
 import { BrokerProcess, type BrokerSettings } from './broker-process.ts'
 import { BROKERS, ProcessCluster } from './process-cluster.ts'
 import { TURNS_PER_SECOND, WideProducers } from './wide-producers.ts'
@@ -15,7 +16,6 @@ import {
   placesOf,
   type Shape,
 } from './wide-topics.ts'
-import { metadataOf, until, withClient } from './wire-client.ts'
 import type { BenchContext, Variant } from './workloads.ts'
 
 const NARROW: Shape = { topics: 1, partitions: 16 }

@@ -5,6 +5,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { Answers } from '../../bench/answers.ts'
 import { Latencies } from '../../bench/latencies.ts'
 import type { Case, Round } from '../../bench/measure.ts'
+import { countMessages, createTopic } from '../test/support/wire-client.ts'
 import { acls } from './acls.ts'
 import { BrokerProcess } from './broker-process.ts'
 import { compaction } from './compaction.ts'
@@ -46,7 +47,6 @@ import {
   transactionProduce,
 } from './transactions.ts'
 import { wide, wideIdle, wideKilled } from './wide.ts'
-import { countMessages, createTopic } from './wire-client.ts'
 
 export interface BenchContext extends BenchFolders {
   /** Sizes for the tests. */

@@ -3,8 +3,8 @@ import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { type AddressInfo, createServer } from 'node:net'
 import { test } from 'node:test'
-import { WireClient } from '../bench/wire-client.ts'
 import { Broker } from '../src/node/broker.ts'
+import { WireClient } from './support/wire-client.ts'
 
 const BROKER_RESOURCE = 4
 

@@ -13,7 +13,6 @@ import { type TestContext, test } from 'node:test'
 import { fileURLToPath } from 'node:url'
 import { Metastore, type MetastoreOptions } from 'waymark'
 import { temporaryDirectory } from '../../test/support/temporary-directory.ts'
-import { WireClient } from '../bench/wire-client.ts'
 import { Broker } from '../src/node/broker.ts'
 import { NO_UUID } from '../src/protocol/schema.ts'
 import { batchBytes } from './batches.ts'
@@ -28,6 +27,7 @@ import {
   TIME,
   type Topic,
 } from './model/calls.ts'
+import { WireClient } from './support/wire-client.ts'
 
 const TIMEOUT = { timeout: 120_000 }
 const COMMAND = fileURLToPath(new URL('../src/cli.js', import.meta.url))

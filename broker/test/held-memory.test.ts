@@ -11,7 +11,6 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { DirectoryObjectStore } from '../../src/shared/bucket/stores/directory-object-store.ts'
 import { expectGrowthAtMost, heldMib } from '../../test/support/held-memory.ts'
 import { temporaryDirectory } from '../../test/support/temporary-directory.ts'
-import { WireClient } from '../bench/wire-client.ts'
 import { Tail, TailCache } from '../src/log/read/tail-cache.ts'
 import { Broker } from '../src/node/broker.ts'
 import type { BrokerOptions } from '../src/options.ts'
@@ -25,6 +24,7 @@ import {
   produce,
   type Topic,
 } from './model/calls.ts'
+import { WireClient } from './support/wire-client.ts'
 
 const MIB = 1024 * 1024
 const TIMEOUT = { timeout: 60_000 }

@@ -10,13 +10,13 @@ import { type TestContext, test } from 'node:test'
 import { temporaryDirectory } from '../../test/support/temporary-directory.ts'
 import { BrokerProcess, type BrokerSettings } from '../bench/broker-process.ts'
 import { MemoryLoads, residentBytesMax, type Shares } from '../bench/memory-loads.ts'
-import { createTopic, withClient } from '../bench/wire-client.ts'
-import { fetchBatches, produceBatch, withSequence } from '../bench/wire-records.ts'
 import { sharesOf } from '../src/memory/shares.ts'
 import { Broker } from '../src/node/broker.ts'
 import { withBrokerDefaults } from '../src/node/own-store.ts'
 import { batchBytes } from './batches.ts'
 import { joinAlone } from './groups/calls.ts'
+import { createTopic, withClient } from './support/wire-client.ts'
+import { fetchBatches, produceBatch, withSequence } from './support/wire-records.ts'
 
 const MIB = 1024 * 1024
 const memoryBytesMax = 64 * MIB

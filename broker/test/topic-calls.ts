@@ -1,7 +1,7 @@
 /** Changes and descriptions of topics. A change resolves with its error code. */
 import assert from 'node:assert/strict'
-import type { WireClient } from '../bench/wire-client.ts'
 import { ERROR } from '../src/protocol/errors.ts'
+import type { WireClient } from './support/wire-client.ts'
 
 const TOPIC_RESOURCE = 2
 const SET_FOR_TOPIC = 1

@@ -8,7 +8,7 @@ import { mock } from 'node:test'
 const when = process.argv[2]
 if (when === 'before') mock.timers.enable()
 const { Broker } = await import('../src/node/broker.ts')
-const { WireClient } = await import('../bench/wire-client.ts')
+const { WireClient } = await import('./support/wire-client.ts')
 const { batchBytes } = await import('./batches.ts')
 const { joinAlone } = await import('./groups/calls.ts')
 const { createTopic, fetch, produce } = await import('./model/calls.ts')

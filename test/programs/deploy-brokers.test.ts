@@ -9,12 +9,17 @@ import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
 import { parse } from 'yaml'
 import { Answers } from '../../bench/answers.ts'
-import { LOGINS } from '../../broker/bench/login.ts'
 import { SteadyProducer } from '../../broker/bench/steady-producer.ts'
-import { countMessages, createTopic, metadataOf, until } from '../../broker/bench/wire-client.ts'
-import { newProducerId } from '../../broker/bench/wire-records.ts'
 import { CERTIFICATES } from '../../broker/test/logins/certificates.ts'
 import { sasl } from '../../broker/test/logins/support.ts'
+import { LOGINS } from '../../broker/test/support/login.ts'
+import {
+  countMessages,
+  createTopic,
+  metadataOf,
+  until,
+} from '../../broker/test/support/wire-client.ts'
+import { newProducerId } from '../../broker/test/support/wire-records.ts'
 import { Shell } from '../main/cli/shell.ts'
 import { Machines, named, Pods, readDeployed, unitOf } from './machines.ts'
 

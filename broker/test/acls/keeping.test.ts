@@ -1,12 +1,12 @@
 /** Goal: ACLs reach every broker of a cluster, outlast a restore, and a replica has its own. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { until } from '../../bench/wire-client.ts'
 import { Broker } from '../../src/index.ts'
 import { ERROR } from '../../src/protocol/errors.ts'
 import { call, endOf, leaderAt, read, send, TIMEOUT } from '../cluster/calls.ts'
 import { Scene as Replicas, read as readReplica } from '../replica/scene.ts'
 import { Scene } from '../restore/scene.ts'
+import { until } from '../support/wire-client.ts'
 import {
   ADMINS,
   ANY_ACL,

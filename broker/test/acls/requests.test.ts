@@ -5,7 +5,6 @@
 import assert from 'node:assert/strict'
 import { after, beforeEach, test } from 'node:test'
 import kafkajs, { type EachMessagePayload } from 'kafkajs'
-import { withClient } from '../../bench/wire-client.ts'
 import { Broker } from '../../src/index.ts'
 import { ERROR } from '../../src/protocol/errors.ts'
 import { ACLS, type Acl, type AclFilter, keyOf } from '../../src/security/acls/acl.ts'
@@ -19,6 +18,7 @@ import {
 } from '../../src/security/acls/codes.ts'
 import { connect, withAdmin } from '../clients/kafkajs-client.ts'
 import { PATIENT } from '../cluster/calls.ts'
+import { withClient } from '../support/wire-client.ts'
 import { valuesOf } from '../testing/support.ts'
 import { ANY_ACL, aclsOf, allow, ask, codesIn, create, Guarded } from './support.ts'
 

@@ -1,10 +1,10 @@
 /** The topic, group and transactional id of one case, made and watched by the admin. */
 import assert from 'node:assert/strict'
-import type { WireClient } from '../../bench/wire-client.ts'
 import type { ApiName, RequestOf, ResponseOf } from '../../src/protocol/apis.ts'
 import type { Sketch } from '../../src/protocol/sketch.ts'
 import { commitOffset } from '../groups/calls.ts'
 import { joinRequest } from '../groups/fake-group.ts'
+import type { WireClient } from '../support/wire-client.ts'
 import { ANY_ACL, allow, ask, codesIn, create, type Guarded } from './support.ts'
 
 /** No timer ends a member or a transaction while a case runs. */

@@ -1,6 +1,5 @@
 /** A broker with ACLs, on which the tested client is ANONYMOUS and an admin sets its rights. */
 import assert from 'node:assert/strict'
-import { WireClient } from '../../bench/wire-client.ts'
 import { Broker, type BrokerOptions } from '../../src/index.ts'
 import { ANONYMOUS } from '../../src/network/identity.ts'
 import { APIS, type ApiName, type RequestOf, type ResponseOf } from '../../src/protocol/apis.ts'
@@ -15,6 +14,7 @@ import {
   RESOURCE,
 } from '../../src/security/acls/codes.ts'
 import { logIn } from '../logins/support.ts'
+import { WireClient } from '../support/wire-client.ts'
 
 export const ADMIN = { user: 'admin', password: 'the password of the admin' }
 export const ADMINS = 'admins'

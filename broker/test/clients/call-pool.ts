@@ -5,7 +5,7 @@
 import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process'
 import type { Socket } from 'node:net'
 import { createInterface } from 'node:readline'
-import { LOGINS, type Login, rdkafkaSettingsOf } from '../../bench/login.ts'
+import { LOGINS, type Login, rdkafkaSettingsOf } from '../support/login.ts'
 import { BOUNDED, END_OF_TOPIC } from './programs.ts'
 
 const RUNNING = new Set<ChildProcessWithoutNullStreams>()

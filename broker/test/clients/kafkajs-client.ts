@@ -2,7 +2,7 @@
 import { randomUUID } from 'node:crypto'
 import { setTimeout as sleep } from 'node:timers/promises'
 import kafkajs, { type Kafka, type Admin as KafkaAdmin, type SASLOptions } from 'kafkajs'
-import { LOGINS, tlsOf } from '../../bench/login.ts'
+import { LOGINS, tlsOf } from '../support/login.ts'
 import {
   type Admin,
   type Client,

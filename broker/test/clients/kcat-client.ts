@@ -1,5 +1,5 @@
 /** kcat: librdkafka as a command. */
-import { LOGINS, rdkafkaSettingsOf } from '../../bench/login.ts'
+import { LOGINS, rdkafkaSettingsOf } from '../support/login.ts'
 import {
   ALL_CODECS,
   type Client,

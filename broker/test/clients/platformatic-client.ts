@@ -8,7 +8,7 @@ import {
   Admin as KafkaAdmin,
   Producer,
 } from '@platformatic/kafka'
-import { LOGINS, tlsOf } from '../../bench/login.ts'
+import { LOGINS, tlsOf } from '../support/login.ts'
 import {
   type Admin,
   type Client,

@@ -1,26 +1,17 @@
 /** What the tests of clusters ask one of the brokers, each over a connection of its own. */
 import assert from 'node:assert/strict'
-import { until, withClient } from '../../bench/wire-client.ts'
 import type { BrokerCluster } from '../../src/index.ts'
-import { APIS, type ApiName, type RequestOf, type ResponseOf } from '../../src/protocol/apis.ts'
-import { complete, type Sketch } from '../../src/protocol/sketch.ts'
+import type { ResponseOf } from '../../src/protocol/apis.ts'
 import { batchBytes, type NewBatch } from '../batches.ts'
 import { createTopic, type Fetched, fetch, produce, type Topic } from '../model/calls.ts'
+import { call } from '../support/kit.ts'
+import { until, withClient } from '../support/wire-client.ts'
+
+export { call }
 
 export const TIMEOUT = { timeout: 120_000 }
 /** For the waits of the calls for tests, on a slow machine. */
 export const PATIENT = { timeoutMs: 60_000 }
-
-/** Fields that the sketch lacks have their defaults. */
-export function call<N extends ApiName>(
-  address: string,
-  name: N,
-  version: number,
-  sketch: Sketch<RequestOf<N>>,
-): Promise<ResponseOf<N>> {
-  const request = complete<RequestOf<N>>(APIS[name].request.fields, sketch)
-  return withClient(address, client => client.call(name, version, request))
-}
 
 export function create(address: string, name: string, partitions = 1): Promise<Topic> {
   return withClient(address, client => createTopic(client, name, partitions))

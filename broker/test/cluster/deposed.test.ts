@@ -4,8 +4,8 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { until } from '../../bench/wire-client.ts'
 import { ERROR } from '../../src/protocol/errors.ts'
+import { until } from '../support/wire-client.ts'
 import { call, commit, committed, create, endOf, read, send, TIMEOUT } from './calls.ts'
 import { Members } from './members.ts'
 

@@ -6,12 +6,12 @@
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
 import { Kafka, logLevel, Partitioners } from 'kafkajs'
-import { until, withClient } from '../../bench/wire-client.ts'
 import { Broker, type BrokerCluster } from '../../src/index.ts'
 import { ERROR } from '../../src/protocol/errors.ts'
 import { joinRequest } from '../groups/fake-group.ts'
 import { Bucket } from '../log/storage.ts'
 import { newProducerId } from '../model/calls.ts'
+import { until, withClient } from '../support/wire-client.ts'
 import {
   call,
   commit,

@@ -1,8 +1,8 @@
 /** Goal: FindCoordinator waits for an election, and never tells a group that there is no broker. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { until } from '../../bench/wire-client.ts'
 import { ERROR } from '../../src/protocol/errors.ts'
+import { until } from '../support/wire-client.ts'
 import { call, commit, create, TIMEOUT } from './calls.ts'
 import { hideLeader } from './hidden-leader.ts'
 import { Members } from './members.ts'

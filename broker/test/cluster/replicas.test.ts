@@ -4,10 +4,10 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { until } from '../../bench/wire-client.ts'
 import { Broker } from '../../src/index.ts'
 import { ERROR } from '../../src/protocol/errors.ts'
 import { batchBytes } from '../batches.ts'
+import { until } from '../support/wire-client.ts'
 import { call, createWith, partitionsAt, reassign, send, TIMEOUT, whenListed } from './calls.ts'
 
 const STEADY = { metastore: { cluster: { electionTimeoutMs: 2000 } } }

@@ -4,11 +4,11 @@
  */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
-import { until, withClient } from '../../bench/wire-client.ts'
 import { Broker, type BrokerCluster } from '../../src/index.ts'
 import { ERROR } from '../../src/protocol/errors.ts'
 import { batchBytes } from '../batches.ts'
 import { deleteTopic, fetch, newProducerId, produce, type Topic } from '../model/calls.ts'
+import { until, withClient } from '../support/wire-client.ts'
 import {
   call,
   commit,

@@ -6,12 +6,12 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Admin } from '@platformatic/kafka'
-import { until } from '../../bench/wire-client.ts'
 import { Broker } from '../../src/index.ts'
 import type { ResponseOf } from '../../src/protocol/apis.ts'
 import { ERROR } from '../../src/protocol/errors.ts'
 import { withAdmin } from '../clients/kafkajs-client.ts'
 import { Scene } from '../replica/scene.ts'
+import { until } from '../support/wire-client.ts'
 import { call, create, createWith, TIMEOUT } from './calls.ts'
 
 type Page = ResponseOf<'DescribeTopicPartitions'>

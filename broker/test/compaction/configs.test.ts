@@ -4,8 +4,8 @@
  */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
-import { until } from '../../bench/wire-client.ts'
 import { Broker } from '../../src/index.ts'
+import { until } from '../support/wire-client.ts'
 import { connect, DAY_MS } from '../testing/support.ts'
 import { configure } from '../topic-calls.ts'
 import {

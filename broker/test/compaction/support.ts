@@ -3,11 +3,11 @@ import assert from 'node:assert/strict'
 import type { TestContext } from 'node:test'
 import type { Extent, Partition } from 'waymark'
 import type { Dice } from '../../../test/support/dice.ts'
-import { withClient } from '../../bench/wire-client.ts'
 import type { Broker, BrokerCluster, NewRecord, StoredRecord } from '../../src/index.ts'
 import { Upkeep } from '../../src/upkeep/upkeep.ts'
 import type { NewBatch } from '../batches.ts'
 import type { Topic } from '../model/calls.ts'
+import { withClient } from '../support/wire-client.ts'
 import { describeTopics } from '../topic-calls.ts'
 
 export const COMPACT = { 'cleanup.policy': 'compact' } as const

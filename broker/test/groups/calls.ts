@@ -1,7 +1,7 @@
 /** What tests ask a whole broker about groups. Offsets are those of partition 0. */
 import assert from 'node:assert/strict'
-import type { WireClient } from '../../bench/wire-client.ts'
 import type { ResponseOf } from '../../src/protocol/apis.ts'
+import type { WireClient } from '../support/wire-client.ts'
 import { joinRequest } from './fake-group.ts'
 
 export async function commitOffset(

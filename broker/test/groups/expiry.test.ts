@@ -1,10 +1,10 @@
 /** Offsets expire by the rules of docs/groups.md. kafka/over-time compares them with Kafka. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { until } from '../../bench/wire-client.ts'
 import { holdKey, holdRow } from '../../src/groups/rows.ts'
 import { Broker } from '../../src/index.ts'
 import { call, commit, committed } from '../cluster/calls.ts'
+import { until } from '../support/wire-client.ts'
 import { Scene } from './scene.ts'
 
 const DAY_MS = 86_400_000

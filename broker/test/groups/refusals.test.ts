@@ -5,11 +5,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type Metastore, MetastoreError } from 'waymark'
-import { WireClient } from '../../bench/wire-client.ts'
 import { Broker } from '../../src/node/broker.ts'
 import { ERROR } from '../../src/protocol/errors.ts'
 import { NO_LOGGER, openStorage, withCalls } from '../log/storage.ts'
 import { createTopic, newProducerId } from '../model/calls.ts'
+import { WireClient } from '../support/wire-client.ts'
 import { commitOffset, fetchOffset, joinAlone } from './calls.ts'
 import { joinRequest } from './fake-group.ts'
 

@@ -1,6 +1,7 @@
 /** A connection to each broker that is asked, which is made again after a failure. */
-import { WireClient } from '../../bench/wire-client.ts'
+
 import type { ApiName, RequestOf, ResponseOf } from '../../src/protocol/apis.ts'
+import { WireClient } from '../support/wire-client.ts'
 import type { Caller } from '../topic-calls.ts'
 import { entryOf } from './collections.ts'
 

@@ -9,8 +9,8 @@ import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { promisify } from 'node:util'
 import { freePorts } from '../../../test/support/free-ports.ts'
-import { metadataOf } from '../../bench/wire-client.ts'
 import { PEERS } from '../peers.ts'
+import { metadataOf } from '../support/wire-client.ts'
 
 const HOME = join(PEERS, 'kafka')
 const CLUSTER_ID = 'd2F5bWFyay1qdWRnZS0wMQ'

@@ -1,8 +1,6 @@
 /** Has both brokers compact the same batches, and compares the records that they keep. */
 import assert from 'node:assert/strict'
 import { Dice } from '../../../test/support/dice.ts'
-import { createTopic, until, type WireClient, withClient } from '../../bench/wire-client.ts'
-import { check, produceBatch } from '../../bench/wire-records.ts'
 import type { Broker, StoredRecord } from '../../src/index.ts'
 import { batchesOf } from '../../src/log/producers/stored-batches.ts'
 import { decodeBatch } from '../../src/testing/batches.ts'
@@ -10,6 +8,8 @@ import { batchBytes } from '../batches.ts'
 import { COMPACT, randomRecords } from '../compaction/support.ts'
 import { CODECS } from '../compressors.ts'
 import { fetch } from '../model/calls.ts'
+import { createTopic, until, type WireClient, withClient } from '../support/wire-client.ts'
+import { check, produceBatch } from '../support/wire-records.ts'
 import type { Side } from './brokers.ts'
 import { RESOURCE, UNKNOWN_ID } from './sequences/common.ts'
 

@@ -5,12 +5,12 @@
  */
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
-import { WireClient } from '../../bench/wire-client.ts'
 import { Broker } from '../../src/index.ts'
 import { ERROR } from '../../src/protocol/errors.ts'
 import { KCAT, skipOf } from '../clients/clients.ts'
 import { FRANZ, JAVA, SARAMA } from '../clients/peers/peer-clients.ts'
 import { FRAMES } from '../frames.ts'
+import { WireClient } from '../support/wire-client.ts'
 
 const broker = await Broker.start({ topics: { frames: {} } })
 after(() => broker.close())

@@ -4,12 +4,12 @@
  */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
-import { WireClient } from '../../bench/wire-client.ts'
 import { Broker } from '../../src/index.ts'
 import { ERROR } from '../../src/protocol/errors.ts'
 import { appendGaps } from '../../src/restore/gaps.ts'
 import { createTopic, deleteRecords, listOffset, TIME, type Topic } from '../model/calls.ts'
 import { read } from '../replica/scene.ts'
+import { WireClient } from '../support/wire-client.ts'
 import { valuesOf } from '../testing/support.ts'
 import { openStorage, type Storage } from './storage.ts'
 

@@ -6,14 +6,14 @@
  */
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
-import type { Login } from '../../bench/login.ts'
-import { until, WireClient } from '../../bench/wire-client.ts'
 import { type Advertised, brokersOf } from '../../src/cluster/brokers.ts'
 import { Broker } from '../../src/index.ts'
 import { APIS, type ApiName, type RequestOf, type ResponseOf } from '../../src/protocol/apis.ts'
 import { ERROR } from '../../src/protocol/errors.ts'
 import { complete, type Sketch } from '../../src/protocol/sketch.ts'
 import { batchBytes } from '../batches.ts'
+import type { Login } from '../support/login.ts'
+import { until, WireClient } from '../support/wire-client.ts'
 import { CERTIFICATES } from './certificates.ts'
 import { alter, deletionOf, expectOpen, expectServed, sasl, storeUser, USERS } from './support.ts'
 

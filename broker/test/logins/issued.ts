@@ -3,7 +3,7 @@ import { randomUUID } from 'node:crypto'
 import { writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { authority, type Issued, issue, type Wishes } from '../../../test/support/authority.ts'
-import type { Login } from '../../bench/login.ts'
+import type { Login } from '../support/login.ts'
 import { CERTIFICATES } from './certificates.ts'
 
 export const ROOT: Issued = authority('root', { days: [-1, 90] })

@@ -4,12 +4,12 @@
  */
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
-import { type Sasl, sendTokens } from '../../bench/login.ts'
-import { WireClient } from '../../bench/wire-client.ts'
 import { Broker } from '../../src/index.ts'
 import { ERROR } from '../../src/protocol/errors.ts'
 import type { Peer } from '../network/peer.ts'
 import { decode, messageOf } from '../protocol/contents.ts'
+import { type Sasl, sendTokens } from '../support/login.ts'
+import { WireClient } from '../support/wire-client.ts'
 import {
   expectEnd,
   expectServed,

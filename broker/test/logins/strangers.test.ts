@@ -6,11 +6,11 @@
  */
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
-import { WireClient } from '../../bench/wire-client.ts'
 import { type ApiName, Broker } from '../../src/index.ts'
 import { APIS } from '../../src/protocol/apis.ts'
 import { Scrape } from '../metrics/scrape.ts'
 import { frameOf, type Peer, withSizes } from '../network/peer.ts'
+import { WireClient } from '../support/wire-client.ts'
 import { CERTIFICATES } from './certificates.ts'
 import {
   expectEnd,

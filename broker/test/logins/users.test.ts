@@ -5,12 +5,12 @@
  */
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
-import { WireClient } from '../../bench/wire-client.ts'
-import { fetchFrom } from '../../bench/wire-records.ts'
 import { Broker } from '../../src/index.ts'
 import { ERROR } from '../../src/protocol/errors.ts'
 import { REGISTRY_PARTITION } from '../../src/topics/rows.ts'
 import { Scene } from '../restore/scene.ts'
+import { WireClient } from '../support/wire-client.ts'
+import { fetchFrom } from '../support/wire-records.ts'
 import {
   alter,
   deletionOf,

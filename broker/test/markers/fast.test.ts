@@ -5,9 +5,9 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { until, withClient } from '../../bench/wire-client.ts'
 import { endOf, PATIENT, TIMEOUT } from '../cluster/calls.ts'
 import { FastScene } from '../fast/scene.ts'
+import { until, withClient } from '../support/wire-client.ts'
 import { placeAt, readCommitted, Writer } from './writer.ts'
 
 test('a transaction waits for the bucket, and its abort holds at once', TIMEOUT, async () => {

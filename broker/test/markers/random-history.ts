@@ -1,11 +1,11 @@
 /** Random overlapping transactions in one partition, beside a plain list of their records. */
 import assert from 'node:assert/strict'
 import type { Dice } from '../../../test/support/dice.ts'
-import { until, withClient } from '../../bench/wire-client.ts'
 import { NO_UUID } from '../../src/protocol/schema.ts'
 import { endOf, send } from '../cluster/calls.ts'
 import { randomRecords, tableOf } from '../compaction/support.ts'
 import { CODECS } from '../compressors.ts'
+import { until, withClient } from '../support/wire-client.ts'
 import { type Entry, type Place, readCommitted, Writer } from './writer.ts'
 
 const WRITERS = 4

@@ -1,6 +1,5 @@
 /** A transactional producer on the wire for partition 0 of a topic, and a consumer's reads of it. */
 import assert from 'node:assert/strict'
-import { until, type WireClient } from '../../bench/wire-client.ts'
 import { batchesOf } from '../../src/log/producers/stored-batches.ts'
 import { APIS, type RequestOf } from '../../src/protocol/apis.ts'
 import { ERROR } from '../../src/protocol/errors.ts'
@@ -9,6 +8,7 @@ import { decodeBatch } from '../../src/testing/batches.ts'
 import { batchBytes, type NewBatch } from '../batches.ts'
 import { call } from '../cluster/calls.ts'
 import type { Fetched } from '../model/calls.ts'
+import { until, type WireClient } from '../support/wire-client.ts'
 
 const HOUR_MS = 3_600_000
 const PASSING: readonly number[] = [

@@ -5,7 +5,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { freePorts } from '../../../test/support/free-ports.ts'
-import { WireClient } from '../../bench/wire-client.ts'
 import { Broker } from '../../src/index.ts'
 import { ERROR } from '../../src/protocol/errors.ts'
 import { batchBytes } from '../batches.ts'
@@ -13,6 +12,7 @@ import { commit, create, groupAt, read, send } from '../cluster/calls.ts'
 import { commitOffset, joinAlone } from '../groups/calls.ts'
 import { createTopic, deleteRecords, fetch as fetchFrom, produce } from '../model/calls.ts'
 import { Scene } from '../replica/scene.ts'
+import { WireClient } from '../support/wire-client.ts'
 import { Gate, Scrape } from './scrape.ts'
 
 const THREE = { timestamps: [1, 2, 3] }

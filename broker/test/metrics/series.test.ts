@@ -4,12 +4,12 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { WireClient } from '../../bench/wire-client.ts'
 import { Broker } from '../../src/index.ts'
 import { Counts, LABELS_MAX } from '../../src/metrics/counts.ts'
 import { Survey } from '../../src/metrics/scrape/survey.ts'
 import { call } from '../cluster/calls.ts'
 import { commitOffset } from '../groups/calls.ts'
+import { WireClient } from '../support/wire-client.ts'
 import { remove } from '../topic-calls.ts'
 import { Scrape } from './scrape.ts'
 

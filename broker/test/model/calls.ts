@@ -1,8 +1,8 @@
 /** What the tests ask a broker for, with one partition for each item of a request. */
 import assert from 'node:assert/strict'
-import type { WireClient } from '../../bench/wire-client.ts'
 import type { ResponseOf } from '../../src/protocol/apis.ts'
 import { ERROR } from '../../src/protocol/errors.ts'
+import type { WireClient } from '../support/wire-client.ts'
 
 export interface Topic {
   readonly name: string

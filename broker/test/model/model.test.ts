@@ -13,10 +13,10 @@ import { join } from 'node:path'
 import { test } from 'node:test'
 import { gzipSync } from 'node:zlib'
 import { Random } from '../../../test/support/random.ts'
-import { WireClient } from '../../bench/wire-client.ts'
 import { Broker } from '../../src/node/broker.ts'
 import { ERROR } from '../../src/protocol/errors.ts'
 import { batchBytes, type NewBatch } from '../batches.ts'
+import { WireClient } from '../support/wire-client.ts'
 import {
   createTopic,
   deleteRecords,

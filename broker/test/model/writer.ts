@@ -5,10 +5,10 @@
 import assert from 'node:assert/strict'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Random } from '../../../test/support/random.ts'
-import { WireClient } from '../../bench/wire-client.ts'
 import { ERROR } from '../../src/protocol/errors.ts'
 import { batchBytesAt, checkBatch } from '../../src/protocol/record-batch.ts'
 import { batchBytes } from '../batches.ts'
+import { WireClient } from '../support/wire-client.ts'
 import { fetch, produce, type Topic } from './calls.ts'
 
 /** Records of each batch. Batch n of a producer begins with sequence n * RECORDS. */

@@ -5,12 +5,12 @@
  */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
-import { createTopic, WireClient } from '../../bench/wire-client.ts'
 import { Broker } from '../../src/index.ts'
 import { APIS, type ApiName, type ResponseOf } from '../../src/protocol/apis.ts'
 import { ERROR } from '../../src/protocol/errors.ts'
 import { NO_UUID } from '../../src/protocol/schema.ts'
 import { batchBytes } from '../batches.ts'
+import { createTopic, WireClient } from '../support/wire-client.ts'
 
 interface Session {
   /** Fields that the version lacks are left out. */

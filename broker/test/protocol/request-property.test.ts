@@ -8,11 +8,11 @@ import assert from 'node:assert/strict'
 import { connect } from 'node:net'
 import { test } from 'node:test'
 import fc from 'fast-check'
-import { createTopic, WireClient } from '../../bench/wire-client.ts'
 import { Broker } from '../../src/index.ts'
 import { APIS } from '../../src/protocol/apis.ts'
 import { batchBytes } from '../batches.ts'
 import { MUTATIONS, mutated, parameters } from '../mutations.ts'
+import { createTopic, WireClient } from '../support/wire-client.ts'
 import {
   contentOf,
   decode,

@@ -13,9 +13,9 @@ import {
   using,
   versionsWith,
 } from '../../../test/releases/stores.ts'
-import { WireClient } from '../../bench/wire-client.ts'
 import { Broker } from '../../src/index.ts'
 import { newProducerId } from '../model/calls.ts'
+import { WireClient } from '../support/wire-client.ts'
 import { BATCHES, commits, RECORDS, readTopics, send, type Written } from './workload.ts'
 
 const END = BATCHES * RECORDS

@@ -1,7 +1,6 @@
 /** What is written to a released broker for its kept store `topics`, and how that is read. */
 import assert from 'node:assert/strict'
 import { gzipSync } from 'node:zlib'
-import { WireClient } from '../../bench/wire-client.ts'
 import { ERROR } from '../../src/protocol/errors.ts'
 import { batchBytesAt, lastOffsetAt } from '../../src/protocol/record-batch.ts'
 import { batchBytes } from '../batches.ts'
@@ -16,6 +15,7 @@ import {
   TIME,
   type Topic,
 } from '../model/calls.ts'
+import { WireClient } from '../support/wire-client.ts'
 import { configure, describeTopics, grow, type TopicState } from '../topic-calls.ts'
 
 const GROUP = 'kitchen'

@@ -2,10 +2,10 @@
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
 import { clock } from 'waymark/internal'
-import { WireClient } from '../../bench/wire-client.ts'
 import { ERROR } from '../../src/protocol/errors.ts'
 import { call } from '../cluster/calls.ts'
 import { deleteTopic, type Topic } from '../model/calls.ts'
+import { WireClient } from '../support/wire-client.ts'
 import { type Replica, read, Scene } from './scene.ts'
 
 const { OFFSET_OUT_OF_RANGE } = ERROR

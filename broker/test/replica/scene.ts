@@ -4,11 +4,11 @@ import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { MetastoreError, type MetastoreOptions, type ObjectStore } from 'waymark'
 import { temporaryDirectory } from '../../../test/support/temporary-directory.ts'
-import { WireClient } from '../../bench/wire-client.ts'
 import { Broker, type BrokerOptions, type SourceOptions } from '../../src/index.ts'
 import { offsetsOf } from '../log/fetches.ts'
 import { Bucket } from '../log/storage.ts'
 import { createTopic, fetch, type Topic } from '../model/calls.ts'
+import { WireClient } from '../support/wire-client.ts'
 
 /** Longer than any test. */
 export const NEVER_MS = 3_600_000

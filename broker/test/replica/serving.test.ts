@@ -5,7 +5,6 @@
  */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
-import { WireClient } from '../../bench/wire-client.ts'
 import { ERROR } from '../../src/protocol/errors.ts'
 import { batchBytes } from '../batches.ts'
 import {
@@ -17,6 +16,7 @@ import {
   produce,
   TIME,
 } from '../model/calls.ts'
+import { WireClient } from '../support/wire-client.ts'
 import { DAY_MS, groupsOf, valuesOf } from '../testing/support.ts'
 import { configure, create, describeTopics, grow, remove } from '../topic-calls.ts'
 import { commit, committed, NEVER_MS, type Replica, read, Scene } from './scene.ts'

@@ -6,12 +6,12 @@
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
 import fc from 'fast-check'
-import type { WireClient } from '../../bench/wire-client.ts'
 import { type ApiName, Broker, type FaultOptions } from '../../src/index.ts'
 import { APIS } from '../../src/protocol/apis.ts'
 import { batchBytes } from '../batches.ts'
 import { Peer } from '../network/peer.ts'
 import { contentOf, decode, MESSAGES, messageOf } from '../protocol/contents.ts'
+import type { WireClient } from '../support/wire-client.ts'
 import { CLOSED_CONNECTION, connect } from './support.ts'
 
 const [TOPIC, GROUP, PARTITION, CODE] = ['the-topic', 'the-group', 77, 29]

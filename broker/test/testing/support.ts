@@ -1,10 +1,10 @@
 /** Shared helpers for the tests in this folder. */
 import type { TestContext } from 'node:test'
-import { WireClient } from '../../bench/wire-client.ts'
 import type { Broker } from '../../src/index.ts'
 import { NO_UUID } from '../../src/protocol/schema.ts'
 import { batchBytes, type NewBatch } from '../batches.ts'
 import { produce } from '../model/calls.ts'
+import { WireClient } from '../support/wire-client.ts'
 
 export const DAY_MS = 86_400_000
 export const CLOSED_CONNECTION = /connection/

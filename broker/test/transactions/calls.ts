@@ -1,12 +1,12 @@
 /** A transactional producer that sends one request for each call, and tells its error code. */
 import assert from 'node:assert/strict'
 import { addressText } from '../../../src/main/net/options.ts'
-import { leadersOf, until, WireClient } from '../../bench/wire-client.ts'
 import { APIS, type ApiName, type RequestOf, type ResponseOf } from '../../src/protocol/apis.ts'
 import { ERROR } from '../../src/protocol/errors.ts'
 import { complete, type Sketch } from '../../src/protocol/sketch.ts'
 import { batchBytes } from '../batches.ts'
 import { call } from '../cluster/calls.ts'
+import { leadersOf, until, WireClient } from '../support/wire-client.ts'
 
 const [GROUP, TRANSACTION] = [0, 1]
 /** Clients ask again after these. */

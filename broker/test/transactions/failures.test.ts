@@ -5,13 +5,13 @@
  */
 import assert from 'node:assert/strict'
 import { after, afterEach, test } from 'node:test'
-import { createTopic, until } from '../../bench/wire-client.ts'
 import { Broker } from '../../src/index.ts'
 import { producerKey } from '../../src/log/producers/producers.ts'
 import { ERROR } from '../../src/protocol/errors.ts'
 import { noticeRow, noticesOf } from '../../src/transactions/rows.ts'
 import { call, groupAt, PATIENT, TIMEOUT } from '../cluster/calls.ts'
 import { HeldBucket, OBJECTS } from '../restore/scene.ts'
+import { createTopic, until } from '../support/wire-client.ts'
 import { CLOSED_CONNECTION } from '../testing/support.ts'
 import { endsOf, NEW, OLD, offsetOf, WireProducer } from './calls.ts'
 

@@ -5,9 +5,9 @@
  */
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
-import { createTopic } from '../../bench/wire-client.ts'
 import { type ApiName, Broker } from '../../src/index.ts'
 import { ERROR } from '../../src/protocol/errors.ts'
+import { createTopic } from '../support/wire-client.ts'
 import { CLOSED_CONNECTION, valuesOf } from '../testing/support.ts'
 import { endsOf, NEW, OLD, offsetOf, WireProducer } from './calls.ts'
 

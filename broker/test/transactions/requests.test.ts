@@ -5,7 +5,6 @@
 import assert from 'node:assert/strict'
 import { after, describe, test } from 'node:test'
 import { MetastoreError, PartitionRecords } from 'waymark'
-import { createTopic, deleteTopic, withClient } from '../../bench/wire-client.ts'
 import { Broker } from '../../src/index.ts'
 import { ERROR } from '../../src/protocol/errors.ts'
 import { EPOCH_MAX } from '../../src/transactions/changes.ts'
@@ -17,6 +16,7 @@ import {
 } from '../../src/transactions/rows.ts'
 import { call, commit } from '../cluster/calls.ts'
 import { joinAlone } from '../groups/calls.ts'
+import { createTopic, deleteTopic, withClient } from '../support/wire-client.ts'
 import { send, valuesOf } from '../testing/support.ts'
 import { endsOf, NEW, OLD, offsetOf, WireProducer } from './calls.ts'
 

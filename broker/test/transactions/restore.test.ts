@@ -5,12 +5,12 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { until } from '../../bench/wire-client.ts'
 import { ERROR } from '../../src/protocol/errors.ts'
 import { shardsOf } from '../../src/topics/home.ts'
 import { DUE_KEY, dueRow, groupRowsOf, scanRows } from '../../src/transactions/rows.ts'
 import { call, TIMEOUT } from '../cluster/calls.ts'
 import { OBJECTS, Scene } from '../restore/scene.ts'
+import { until } from '../support/wire-client.ts'
 import { valuesOf } from '../testing/support.ts'
 import { endsOf, NEW, offsetOf, WireProducer } from './calls.ts'
 

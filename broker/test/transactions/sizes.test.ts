@@ -5,7 +5,6 @@
  */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
-import { until } from '../../bench/wire-client.ts'
 import type { Broker } from '../../src/index.ts'
 import { ERROR } from '../../src/protocol/errors.ts'
 import { addOffsets } from '../../src/transactions/changes.ts'
@@ -14,6 +13,7 @@ import { batchBytes, type NewBatch } from '../batches.ts'
 import { call, TIMEOUT } from '../cluster/calls.ts'
 import { Scrape } from '../metrics/scrape.ts'
 import { OBJECTS, Scene } from '../restore/scene.ts'
+import { until } from '../support/wire-client.ts'
 import { endsOf, NEW, offsetOf, WireProducer } from './calls.ts'
 
 const SMALL = { shards: 1, memtableBytesMax: 65_536 }

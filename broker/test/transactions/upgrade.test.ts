@@ -1,11 +1,11 @@
 /** Goal: transactions begin only when no broker of the cluster runs a release without them. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { until } from '../../bench/wire-client.ts'
 import { ERROR } from '../../src/protocol/errors.ts'
 import { call, TIMEOUT } from '../cluster/calls.ts'
 import { Members } from '../cluster/members.ts'
 import { mutantOf } from '../moments/mutants.ts'
+import { until } from '../support/wire-client.ts'
 
 import { WireProducer } from './calls.ts'
 

@@ -8,9 +8,9 @@ import { after, before, test } from 'node:test'
 import { Kafka, logLevel, Partitioners } from 'kafkajs'
 import { WideProducers } from '../../bench/wide-producers.ts'
 import { countAll, createAll, deleteAll, namesOf, placesOf } from '../../bench/wide-topics.ts'
-import { until } from '../../bench/wire-client.ts'
 import { Broker, type BrokerCluster } from '../../src/index.ts'
 import { TIMEOUT } from '../cluster/calls.ts'
+import { until } from '../support/wire-client.ts'
 
 const PARTITIONS = 10_000
 

@@ -8,13 +8,13 @@ import assert from 'node:assert/strict'
 import { createHook } from 'node:async_hooks'
 import { test } from 'node:test'
 import type { Metastore } from 'waymark'
-import { until } from '../../bench/wire-client.ts'
 import type { Logs } from '../../src/log/logs.ts'
 import type { PartitionLog } from '../../src/log/partition-log.ts'
 import { ERROR, KafkaError } from '../../src/protocol/errors.ts'
 import { newBatch } from '../batches.ts'
 import { append, fetchAll, offsetsOf, SIZE } from '../log/fetches.ts'
 import { newBroker, openStorage, TOPIC_ID, withCalls } from '../log/storage.ts'
+import { until } from '../support/wire-client.ts'
 
 const ALL = Array.from({ length: 10_000 }, (_, partition) => partition)
 const FOR_EVER = { maxWaitMs: 1_000_000 }

@@ -4,11 +4,11 @@
  */
 import assert from 'node:assert/strict'
 import { after, before, describe, test } from 'node:test'
-import { LOGINS, type Login } from '../../../bench/login.ts'
 import { Broker } from '../../../src/index.ts'
 import { CERTIFICATES } from '../../logins/certificates.ts'
 import { MECHANISMS, sasl } from '../../logins/support.ts'
 import { Scrape } from '../../metrics/scrape.ts'
+import { LOGINS, type Login } from '../../support/login.ts'
 import type { Client } from '../client.ts'
 import { skipOf } from '../clients.ts'
 

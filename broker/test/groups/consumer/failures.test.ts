@@ -5,7 +5,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type ConsumerMember, settle } from '../../../bench/consumer-member.ts'
-import { until } from '../../../bench/wire-client.ts'
 import { Broker } from '../../../src/index.ts'
 import { ERROR } from '../../../src/protocol/errors.ts'
 import { call, create, TIMEOUT } from '../../cluster/calls.ts'
@@ -15,6 +14,7 @@ import { mutantOf } from '../../moments/mutants.ts'
 import { PageClient } from '../../page/scene.ts'
 import { Scene as ReplicaScene } from '../../replica/scene.ts'
 import { Scene } from '../../restore/scene.ts'
+import { until } from '../../support/wire-client.ts'
 import { commitAs, describeGroup, sendTo, twoMembers } from './calls.ts'
 
 const topics = { t: { partitions: 4 } }

@@ -2,11 +2,11 @@
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
 import { ConsumerMember, type HeartbeatFields, settle } from '../../../bench/consumer-member.ts'
-import { until } from '../../../bench/wire-client.ts'
 import { Broker } from '../../../src/index.ts'
 import { ERROR } from '../../../src/protocol/errors.ts'
 import { call, committed, create, TIMEOUT } from '../../cluster/calls.ts'
 import { columns, startWithPage } from '../../page/scene.ts'
+import { until } from '../../support/wire-client.ts'
 import { joinRequest } from '../fake-group.ts'
 import { commitAs, describeGroup, sendTo, twoMembers } from './calls.ts'
 

@@ -1,7 +1,8 @@
 /** SCRAM users are stored, described and deleted; clients log in rightly and wrongly. */
-import { answerChallenge, saltedPassword } from '../../../bench/login.ts'
+
 import type { SaslMechanism } from '../../../src/index.ts'
 import type { ResponseOf } from '../../../src/protocol/apis.ts'
+import { answerChallenge, saltedPassword } from '../../support/login.ts'
 import { ALICE } from '../brokers.ts'
 import { CLIENT_NONCE } from '../names.ts'
 import type { Line, Run } from '../run.ts'

@@ -2,7 +2,7 @@
 import { createHash, createHmac, pbkdf2Sync, randomUUID } from 'node:crypto'
 import { readFileSync } from 'node:fs'
 import { createSecureContext, type SecureContext } from 'node:tls'
-import type { SaslMechanism } from '../src/index.ts'
+import type { SaslMechanism } from '../../src/index.ts'
 
 export interface Sasl {
   readonly mechanism: SaslMechanism

@@ -1,14 +1,14 @@
 /** Produces and fetches batches with a WireClient. */
 import { crc32c } from '@node-rs/crc32'
-import type { ResponseOf } from '../src/protocol/apis.ts'
-import { ERROR } from '../src/protocol/errors.ts'
+import type { ResponseOf } from '../../src/protocol/apis.ts'
+import { ERROR } from '../../src/protocol/errors.ts'
 import {
   BATCH_HEADER_BYTES,
   batchBytesAt,
   checkBatch,
   type RecordBatch,
-} from '../src/protocol/record-batch.ts'
-import { NO_UUID } from '../src/protocol/schema.ts'
+} from '../../src/protocol/record-batch.ts'
+import { NO_UUID } from '../../src/protocol/schema.ts'
 import { until, type WireClient, withClient } from './wire-client.ts'
 
 const MIB = 1024 * 1024

@@ -1,18 +1,19 @@
 /** A client that speaks the protocol with the broker's own codec, and does nothing besides. */
 import { once } from 'node:events'
 import { connect, type Socket } from 'node:net'
-import { setTimeout as sleep } from 'node:timers/promises'
 import { connect as connectTls } from 'node:tls'
-import { addressText } from '../../src/main/net/options.ts'
-import { APIS, type ApiName, type RequestOf, type ResponseOf } from '../src/protocol/apis.ts'
-import { ERROR } from '../src/protocol/errors.ts'
-import { type Message, NO_UUID } from '../src/protocol/schema.ts'
-import { WireReader, WireWriter } from '../src/protocol/wire.ts'
+import { addressText } from '../../../src/main/net/options.ts'
+import { until } from '../../../test/support/until.ts'
+import { APIS, type ApiName, type RequestOf, type ResponseOf } from '../../src/protocol/apis.ts'
+import { ERROR } from '../../src/protocol/errors.ts'
+import { type Message, NO_UUID } from '../../src/protocol/schema.ts'
+import { WireReader, WireWriter } from '../../src/protocol/wire.ts'
 import { contextOf, LOGINS, type Login, type Sasl, sendTokens } from './login.ts'
+
+export { until }
 
 /** Asks ListOffsets for the end of a partition. */
 export const END = { currentLeaderEpoch: -1, timestamp: -1, maxNumOffsets: 1 }
-const TRIES_MAX = 3000
 
 interface Waiting {
   answer(frame: Buffer): void
@@ -133,14 +134,6 @@ export async function withClient<T>(
     return await use(client)
   } finally {
     client.close()
-  }
-}
-
-/** Asks until the answer is true. @param what ends the sentence "gave up waiting until" */
-export async function until(what: string, isSo: () => Promise<boolean>): Promise<void> {
-  for (let tries = 0; !(await isSo()); tries++) {
-    if (tries === TRIES_MAX) throw new Error(`gave up waiting until ${what}`)
-    await sleep(20)
   }
 }
 
