@@ -33,21 +33,21 @@ import {
 } from './pending/pending-log.ts'
 import { ENTERING } from './pending/pending-rows.ts'
 import type { Aborts } from './producers/aborts.ts'
+import type { KnownProducers } from './producers/known-producers.ts'
+import { type Marker, markerBatch } from './producers/markers.ts'
+import { applyBatch, checkMarker, checkSequence, type Producer } from './producers/producers.ts'
+import { Tail, type TailCache } from './read/tail-cache.ts'
 import {
   type Admission,
   type Admitted,
   checkAdmission,
   checkRoom,
   continues,
-} from './producers/admission.ts'
-import type { KnownProducers } from './producers/known-producers.ts'
-import { type Marker, markerBatch } from './producers/markers.ts'
-import { PartitionProducers, type ProducerRows } from './producers/partition-producers.ts'
-import { PartitionTransactions } from './producers/partition-transactions.ts'
-import { applyBatch, checkMarker, checkSequence, type Producer } from './producers/producers.ts'
-import { Tail, type TailCache } from './read/tail-cache.ts'
-import type { BatchWriter, ExtentOwner } from './upload/batch-writer.ts'
+} from './state/admission.ts'
+import { PartitionProducers, type ProducerRows } from './state/partition-producers.ts'
+import { PartitionTransactions } from './state/partition-transactions.ts'
 import { OPEN_ROOM, producerRoomOf } from './upload/commit-room.ts'
+import type { BatchWriter, ExtentOwner } from './upload/extent-owner.ts'
 
 /** A partition as the metastore has it. */
 interface Stored {

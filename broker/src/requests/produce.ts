@@ -4,9 +4,9 @@
  */
 import { clock } from 'waymark/internal'
 import type { PartitionLog } from '../log/partition-log.ts'
-import type { Admitted } from '../log/producers/admission.ts'
 import { isSentAgain } from '../log/producers/refused-batches.ts'
 import { RecordChecks, RecordsError } from '../log/record-checks.ts'
+import type { Admitted } from '../log/state/admission.ts'
 import type { RequestOf, ResponseOf } from '../protocol/apis.ts'
 import { ERROR, type ErrorCode, KafkaError } from '../protocol/errors.ts'
 import { checkBatch, checkFraming, type RecordBatch } from '../protocol/record-batch.ts'

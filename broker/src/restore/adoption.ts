@@ -5,9 +5,9 @@
  */
 import { type Metastore, MetastoreError, type Partition } from 'waymark'
 import { inParallel, roomOfWrite } from 'waymark/internal'
+import { roomOf } from '../base/write-room.ts'
 import { offsetsOf } from '../log/logs.ts'
 import { batchesOf, isWhole as isIntact } from '../log/producers/stored-batches.ts'
-import { roomOf } from '../log/producers/write-room.ts'
 import { EXTENT_ROOM, OBJECT_ROOM, TERM_ROOM } from '../log/upload/commit-room.ts'
 import { whenRoom } from '../log/upload/uploads.ts'
 import { appendBatches, producerRowsOf } from './appending.ts'

@@ -2,7 +2,7 @@
 import { type Metastore, MetastoreError } from 'waymark'
 import { objectStatesOf } from 'waymark/internal'
 import { batchesOf, intactRuns } from '../log/producers/stored-batches.ts'
-import { termsOf } from '../log/upload/batch-writer.ts'
+import { termsOf } from '../log/upload/extent-owner.ts'
 import { decodeFooter, type ObjectExtent } from '../log/upload/object-format.ts'
 import { whenRoom } from '../log/upload/uploads.ts'
 import { BATCH_HEADER_BYTES, RecordBatch } from '../protocol/record-batch.ts'

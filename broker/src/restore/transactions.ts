@@ -5,6 +5,7 @@
  */
 import type { Metastore, PartitionRecords } from 'waymark'
 import { clock, inParallel } from 'waymark/internal'
+import { inWrites } from '../base/write-room.ts'
 import {
   GROUP_ROWS,
   GROUPS_PARTITIONS,
@@ -12,7 +13,6 @@ import {
   groupKey,
   groupRow,
 } from '../groups/rows.ts'
-import { inWrites } from '../log/producers/write-room.ts'
 import { shardsOf } from '../topics/home.ts'
 import { ProducerIds } from '../topics/producer-ids.ts'
 import { newRow, placesOf } from '../transactions/changes.ts'

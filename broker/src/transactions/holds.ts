@@ -13,6 +13,7 @@
  *     wins, whichever transaction ends first.
  */
 import type { PartitionRecords, RecordBatchOperation } from 'waymark'
+import { inParts, roomOfRow } from '../base/write-room.ts'
 import { type CommittedOffset, notCoordinator } from '../groups/groups-partition.ts'
 import {
   GROUP_ID_BYTES_MAX,
@@ -23,7 +24,6 @@ import {
   offsetKey,
   offsetRow,
 } from '../groups/rows.ts'
-import { inParts, roomOfRow } from '../log/producers/write-room.ts'
 import { ERROR, KafkaError } from '../protocol/errors.ts'
 import { addGroup, addOffsets, expectGroup, isUnderWay, withPlaces } from './changes.ts'
 import type { LateRequests } from './late-requests.ts'

@@ -29,7 +29,7 @@ export interface TransactionParts {
   readonly counts: Counts
   readonly logger: Logger
   readonly timeoutMsMax: number
-  /** The room of one write (log/producers/write-room.ts). */
+  /** The room of one write (base/write-room.ts). */
   readonly writeRoom: number
   /** false: the bucket ends with the broker, so nothing is shipped. */
   readonly isRestorable: boolean

@@ -4,7 +4,7 @@
  */
 import type { Metastore, Partition } from 'waymark'
 import { roomOfWrite } from 'waymark/internal'
-import { roomOfRow } from '../log/producers/write-room.ts'
+import { roomOfRow } from '../base/write-room.ts'
 import type { RuleName } from './parts.ts'
 
 const MARK_ROWS = 'upkeep'

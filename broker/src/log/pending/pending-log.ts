@@ -15,7 +15,7 @@ import { ERROR, KafkaError } from '../../protocol/errors.ts'
 import { release } from '../../protocol/leased-memory.ts'
 import type { RecordBatch } from '../../protocol/record-batch.ts'
 import { keptBatch } from '../read/tail-cache.ts'
-import type { BatchWriter, ExtentOwner } from '../upload/batch-writer.ts'
+import type { BatchWriter, ExtentOwner } from '../upload/extent-owner.ts'
 import {
   batchRoomOf,
   batchRows,

@@ -7,9 +7,9 @@
  */
 import type { Partition, RecordBatchOperation } from 'waymark'
 import { roomForRows, unknownVersion } from 'waymark/internal'
+import { roomOfRow } from '../../base/write-room.ts'
 import { batchBytesAt, putInt64, RecordBatch } from '../../protocol/record-batch.ts'
 import { localRow } from '../producers/local-rows.ts'
-import { roomOfRow } from '../producers/write-room.ts'
 
 export const PENDING_ROWS = 'pending'
 export const END_KEY = 'end'

@@ -9,8 +9,8 @@
 import { ERROR, type KafkaError } from '../../protocol/errors.ts'
 import type { RecordBatch } from '../../protocol/record-batch.ts'
 import { orNothing } from '../read/time-search.ts'
-import type { BatchWriter, ExtentOwner } from '../upload/batch-writer.ts'
 import { TERM_ROOM } from '../upload/commit-room.ts'
+import type { BatchWriter, ExtentOwner } from '../upload/extent-owner.ts'
 import { batchRoomOf, batchRows, PENDING_ROWS } from './pending-rows.ts'
 
 interface SettlerParts extends Pick<ExtentOwner, 'handle' | 'rowsWith' | 'roomFor'> {

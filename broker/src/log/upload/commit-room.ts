@@ -1,8 +1,8 @@
 /** Upper bounds for the room (write-room.ts) of the rows that the commit of an object writes. */
 import { roomForRows } from 'waymark/internal'
+import { roomOfRow } from '../../base/write-room.ts'
 import type { RecordBatch } from '../../protocol/record-batch.ts'
 import { PRODUCER_ROW_BYTES_MAX } from '../producers/producers.ts'
-import { roomOfRow } from '../producers/write-room.ts'
 
 /** The rows of the object and of the request. */
 export const OBJECT_ROOM: number = roomForRows(2, 256)

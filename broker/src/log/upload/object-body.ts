@@ -4,7 +4,7 @@ import { clock } from 'waymark/internal'
 import type { KafkaError } from '../../protocol/errors.ts'
 import { hold, release } from '../../protocol/leased-memory.ts'
 import type { RecordBatch } from '../../protocol/record-batch.ts'
-import type { ExtentOwner } from './batch-writer.ts'
+import type { ExtentOwner } from './extent-owner.ts'
 import { encodeFooter, type ObjectExtent } from './object-format.ts'
 
 /** Objects of several shards have one body up to this size of all their batches. */

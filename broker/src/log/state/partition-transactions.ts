@@ -1,8 +1,8 @@
 /** The transactions of a partition on the broker that leads it. */
 import type { NewRecords, Partition } from 'waymark'
 import type { RecordBatch } from '../../protocol/record-batch.ts'
-import { Aborts } from './aborts.ts'
-import { OpenTransactions, TRANSACTION_ROWS } from './transaction-rows.ts'
+import { Aborts } from '../producers/aborts.ts'
+import { OpenTransactions, TRANSACTION_ROWS } from '../producers/transaction-rows.ts'
 
 export class PartitionTransactions {
   /** After the committed batches: consumers go by these. */

@@ -6,8 +6,8 @@
  */
 import { ERROR, KafkaError } from '../../protocol/errors.ts'
 import type { RecordBatch } from '../../protocol/record-batch.ts'
-import { isLater, NO_NUMBER } from './markers.ts'
-import { outOfOrder, type Producer } from './producers.ts'
+import { isLater, NO_NUMBER } from '../producers/markers.ts'
+import { outOfOrder, type Producer } from '../producers/producers.ts'
 
 /** The row `open` has them all, and is written whole. */
 const OPEN_TRANSACTIONS_MAX = 10_000

@@ -1,9 +1,8 @@
 /** The idempotent producers that one state of a partition (partition-log.ts) has in memory. */
 import type { NewRecords, Partition } from 'waymark'
 import type { RecordBatch } from '../../protocol/record-batch.ts'
-import { ProducerQueues } from './admission.ts'
-import type { KnownProducers, ProducerKeeper } from './known-producers.ts'
-import { localRow } from './local-rows.ts'
+import type { KnownProducers, ProducerKeeper } from '../producers/known-producers.ts'
+import { localRow } from '../producers/local-rows.ts'
 import {
   committedUpTo,
   decodeProducer,
@@ -13,7 +12,8 @@ import {
   producerKey,
   rowsAfter,
   uncommitted,
-} from './producers.ts'
+} from '../producers/producers.ts'
+import { ProducerQueues } from './admission.ts'
 
 /** Some refused producers never come again. */
 const REFUSED_KEPT = 10_000
