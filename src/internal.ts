@@ -10,6 +10,7 @@ export { foundersOf, objectStatesOf, relativesOf, sourceOf } from './main/api/li
 export { hasBucketOnDisk } from './main/api/metastore.ts'
 export { type IdRange, IdRanges, partlyUsedIn, partlyUsedSince } from './main/api/partly-used.ts'
 export { shardsOfTopic } from './main/api/router.ts'
+export { type TopicCandidate, topicCandidates } from './main/api/topic-candidates.ts'
 export { usualLeadersOf } from './main/api/usual-leader.ts'
 export { roomForRows, roomOfWrite } from './main/api/write-room.ts'
 export { checkFields } from './main/base/checks.ts'

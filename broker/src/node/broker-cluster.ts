@@ -1,6 +1,6 @@
 /** Several brokers in this process, which a test can kill, stop and restart: docs/testing.md. */
 import type { Metastore } from 'waymark'
-import { addressText, clock } from 'waymark/internal'
+import { addressText, clock, usualLeadersOf } from 'waymark/internal'
 import { integer, invalid, text } from '../base/checks.ts'
 import { Ends, endAll, waitUntil } from '../base/ending.ts'
 import { type Advertised, addressOfListener, brokersOf } from '../cluster/brokers.ts'
@@ -38,6 +38,8 @@ export class BrokerCluster extends TestCalls implements AsyncDisposable {
   readonly #endings = new Map<number, Promise<void>>()
   /** For each shard, the ids of the brokers that have a replica of it. */
   #voters: number[][] = []
+  /** By shard. */
+  #usualLeaders: number[] = []
   /** In the order of the ids. */
   #advertised: Advertised[] = []
   #closing: Promise<void> | undefined
@@ -83,6 +85,7 @@ export class BrokerCluster extends TestCalls implements AsyncDisposable {
       this.#voters = shardsOf(brokers[0].store).map(shard =>
         ids.filter(id => statuses[id - 1].shards[shard].role !== 'none'),
       )
+      this.#usualLeaders = shardsOf(brokers[0].store).map(usualLeadersOf(brokers[0].store))
       await this.#settled()
       await createMissingTopics(this.#brokers, this.#plan.shared.topics ?? [])
     })
@@ -252,8 +255,8 @@ export class BrokerCluster extends TestCalls implements AsyncDisposable {
    * so within seconds, when the test has asked who leads, and relies on it.
    */
   async #balance(): Promise<Lack> {
-    const moves = this.#voters.flatMap((ids, shard) => {
-      const id = ids[shard % ids.length]
+    const moves = this.#voters.flatMap((_, shard) => {
+      const id = this.#usualLeaders[shard]
       const store = this.#lives.get(id)?.running?.broker.store
       if (store === undefined || store.leaderOf(shard)?.nodeId === id) return []
       return [store.transferLeadership(shard, id)]

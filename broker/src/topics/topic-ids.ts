@@ -1,30 +1,82 @@
-/** Chooses the id of a new topic. The id decides which shard has each partition. */
+/**
+ * Chooses the id of a new topic. The id decides for ever which shard has each partition, also each
+ * one that is added later.
+ */
 import { randomUUID } from 'node:crypto'
-import { shardsOfTopic } from 'waymark/internal'
+import { type TopicCandidate, topicCandidates } from 'waymark/internal'
 
-const CANDIDATES_MAX = 64
 /** Limits the partitions that are hashed for one topic. Many partitions spread well by chance. */
 const HASHES_MAX = 16_384
+/** The id shall also spread a topic that grows to 1, 2, ... so many partitions for each shard. */
+const ROUNDS_AHEAD = 4
+/** Weights of a cost: the present spread counts most, then the turn, then the later spreads. */
+const NOW = 2 ** 31
+const TURN = 2 ** 30
 
 /**
- * The one of some random ids that spreads the partitions most evenly over the shards.
+ * The one of many random ids that spreads the partitions most evenly over the shards. Among equals
+ * it stays most even when the topic doubles, or grows to a small multiple of the shards.
  * @param topicCount the topics so far: among equals, first partitions go to the shards in turn
  */
 export function newTopicId(shardCount: number, partitions: number, topicCount: number): string {
-  const candidates = Math.min(CANDIDATES_MAX, Math.floor(HASHES_MAX / partitions))
-  if (shardCount === 1 || candidates < 2) return randomUUID()
-  const each = Math.floor(partitions / shardCount)
-  const leastSquares = shardCount * each ** 2 + (partitions % shardCount) * (2 * each + 1)
-  let best = { topicId: '', cost: Number.POSITIVE_INFINITY }
-  for (let i = 0; i < candidates && best.cost > 0; i++) {
-    const topicId = randomUUID()
-    const counts = new Uint32Array(shardCount)
-    const shards = shardsOfTopic(topicId, partitions, shardCount)
-    for (const shard of shards) counts[shard]++
-    const squares = counts.reduce((sum, count) => sum + count ** 2, 0)
-    const isInTurn = shards[0] === topicCount % shardCount
-    const cost = squares - leastSquares + (isInTurn ? 0 : 0.5)
-    if (cost < best.cost) best = { topicId, cost }
+  if (shardCount === 1 || 2 * partitions > HASHES_MAX) return randomUUID()
+  const rounds = Array.from({ length: ROUNDS_AHEAD }, (_, i) => (i + 1) * shardCount)
+  const sizes = [...new Set([partitions, 2 * partitions, ...rounds])]
+    .filter(size => size >= partitions)
+    .sort((a, b) => a - b)
+  const search = new Search(shardCount, sizes, topicCount % shardCount)
+  for (const candidate of topicCandidates(randomUUID(), shardCount)) {
+    search.judge(candidate)
+    if (search.isOver) break
   }
-  return best.topicId
+  return search.topicId
+}
+
+class Search {
+  /** The best candidate so far. */
+  topicId = ''
+  #cost = Number.POSITIVE_INFINITY
+  #hashes = 0
+  /** By shard: the partitions of the candidate that is being judged. */
+  readonly #counts: Uint32Array
+  readonly #sizes: readonly number[]
+  readonly #firstShard: number
+
+  /** @param sizes ascending counts of partitions; the first is the present one */
+  constructor(shardCount: number, sizes: readonly number[], firstShard: number) {
+    this.#counts = new Uint32Array(shardCount)
+    this.#sizes = sizes
+    this.#firstShard = firstShard
+  }
+
+  get isOver(): boolean {
+    return this.#cost === 0 || this.#hashes >= HASHES_MAX
+  }
+
+  /** Stops hashing as soon as the candidate cannot be the best one. */
+  judge(candidate: TopicCandidate): void {
+    const first = candidate.shardOf(0)
+    this.#hashes++
+    let cost = first === this.#firstShard ? 0 : TURN
+    if (cost >= this.#cost) return
+    const counts = this.#counts.fill(0)
+    counts[first] = 1
+    let squares = 1
+    let partition = 1
+    for (const size of this.#sizes) {
+      this.#hashes += size - partition
+      for (; partition < size; partition++)
+        squares += 2 * counts[candidate.shardOf(partition)]++ + 1
+      cost += (squares - leastSquares(size, counts.length)) * (size === this.#sizes[0] ? NOW : 1)
+      if (cost >= this.#cost) return
+    }
+    this.#cost = cost
+    this.topicId = candidate.topicId()
+  }
+}
+
+/** The sum of the squared counts of the shards, when the partitions are spread evenly. */
+function leastSquares(partitions: number, shardCount: number): number {
+  const each = Math.floor(partitions / shardCount)
+  return shardCount * each ** 2 + (partitions % shardCount) * (2 * each + 1)
 }

@@ -14,10 +14,17 @@ export const ADMIN_VERSIONS: VersionRange = { oldest: 1, newest: 1 }
  * Every admin port has this identity, so a client needs only its address and the token. A member
  * refuses it, because no cluster has this id. The id is the text "waymark-admin".
  */
-export const ADMIN_IDENTITY: { clusterId: string; fingerprint: Uint8Array; nodeId: number } = {
+export const ADMIN_IDENTITY: {
+  clusterId: string
+  fingerprint: Uint8Array
+  nodeId: number
+  wireVersions: VersionRange
+} = {
   clusterId: '7761796d-6172-6b2d-6164-6d696e000000',
   fingerprint: new Uint8Array(FINGERPRINT_BYTES),
   nodeId: 1,
+  // Later versions concern only members.
+  wireVersions: { oldest: 1, newest: 1 },
 }
 
 export function encodeAdminCall(call: string, args: object): Uint8Array {

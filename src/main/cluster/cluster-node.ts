@@ -31,6 +31,7 @@ import { type KnownMembers, MemberBook } from './member-book.ts'
 import type { AdminOperation } from './member-requests.ts'
 import { MemberServer } from './member-server.ts'
 import { Members } from './members.ts'
+import { usualLeader } from './usual-leader.ts'
 
 /** The node id and times of a cluster of one, in which no other node stands for election. */
 const SOLO = { nodeId: SOLO_NODE_ID, electionTimeoutMs: 1000, heartbeatIntervalMs: 100 } as const
@@ -67,6 +68,7 @@ export class ClusterNode {
   readonly #groups: readonly RecoveredGroup[]
   readonly #replicas: readonly Replica[]
   readonly #transport: PeerTransport | undefined
+  readonly #book: KnownMembers
   #failure: MetastoreError | undefined
   /** Set by start(), which follows open() in the same turn of the event loop. */
   #report: (() => unknown) | undefined
@@ -80,6 +82,7 @@ export class ClusterNode {
     this.#options = options
     this.#groups = groups
     this.#transport = transport
+    this.#book = book
     const { shards, disk, nodeOptions, onFailure } = options
     const { clusterId } = options.clusterFile
     const { cluster, logger } = nodeOptions
@@ -121,14 +124,17 @@ export class ClusterNode {
       }
       return new Replica(replicaOptions, node, groups[i].manifest)
     })
+    const usualLeaderOf = (shard: number): number | undefined =>
+      this.usualLeader(shard, node.status(shard).configuration.voters)
     this.leadership = new Leadership({
-      ...{ nodeId, node, shards, electionTimeoutMs },
+      ...{ nodeId, node, shards, electionTimeoutMs, usualLeaderOf },
       isReachable: member => transport?.isReachable(member) === true,
-      isReady: async (member, shard) => (await this.members?.isReady(member, shard)) === true,
+      isReady: async (member, shard, asUsual) =>
+        (await this.members?.isReady(member, shard, asUsual)) === true,
     })
     if (transport === undefined) return
     this.members = new Members({
-      ...{ nodeId, transport, node, shards, replicas: this.#replicas, book },
+      ...{ nodeId, transport, node, shards, replicas: this.#replicas, book, usualLeaderOf },
       administer: (operation, shard, args) => this.administer(operation, shard, args),
       onLeader: shard => this.leaders.mayHaveChanged(shard),
       report: () => this.#report?.(),
@@ -196,6 +202,11 @@ export class ClusterNode {
     }
     if (this.members === undefined || String(clusterFile.founders) !== String(this.nodeId)) return
     void bringInOthers(this.members, cluster?.replicationFactor ?? 1, logger)
+  }
+
+  /** The one of a shard's voters that should lead it while all are well. */
+  usualLeader(shard: number, voters: readonly number[]): number | undefined {
+    return usualLeader(shard, voters, this.#book, this.#transport)
   }
 
   /** As LeaderClient.leader, also in a cluster of one. */

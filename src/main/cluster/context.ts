@@ -14,6 +14,8 @@ export interface ClusterContext {
   readonly replicas: readonly Replica[]
   readonly book: KnownMembers
   readonly administer: Administer
+  /** The voter that should lead the shard while all are well. */
+  readonly usualLeaderOf: (shard: number) => number | undefined
   /** This node's answer to the request `report`. */
   readonly report: () => unknown
   /** LeaderClient.leader of the shard may have changed. */

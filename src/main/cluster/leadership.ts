@@ -1,12 +1,11 @@
 /**
  * Hands the leadership of shards to other members: by call, when this node closes, and from time to
- * time to the voter that should lead a shard (placement.ts), so that all nodes lead equally many.
+ * time to the voter that should lead a shard (usual-leader.ts), so that all lead equally many.
  */
 
 import { invalidRequest, MetastoreError } from '../../codec/errors.ts'
 import { clock, sleep } from '../../shared/clock.ts'
 import { Loop } from '../base/loop.ts'
-import { preferredLeader } from '../replication/placement.ts'
 import type { RaftNode } from '../replication/raft-node.ts'
 import type { LocalShard } from '../shard/local-shard.ts'
 import type { Tenure } from '../shard/tenure.ts'
@@ -22,8 +21,9 @@ export interface LeadershipOptions {
   readonly shards: readonly LocalShard[]
   readonly electionTimeoutMs: number
   readonly isReachable: (member: number) => boolean
-  /** Whether a member could lead the shard and write at once. */
-  readonly isReady: (member: number, shard: number) => Promise<boolean>
+  readonly usualLeaderOf: (shard: number) => number | undefined
+  /** See Members.isReady(). */
+  readonly isReady: (member: number, shard: number, asUsual?: boolean) => Promise<boolean>
 }
 
 export class Leadership {
@@ -52,12 +52,12 @@ export class Leadership {
 
   /** Hands over one shard that another voter should lead, if that voter is ready. */
   async balance(): Promise<void> {
-    const { nodeId, node, shards } = this.#options
+    const { nodeId, shards, usualLeaderOf } = this.#options
     for (const { number, tenure } of shards) {
       if (tenure === undefined || clock.monotonicMs() < (this.#keptUntil.get(tenure) ?? 0)) continue
-      const target = preferredLeader(number, node.status(number).configuration.voters)
+      const target = usualLeaderOf(number)
       if (target === undefined || target === nodeId) continue
-      if (!(await this.#canLead(number, target))) continue
+      if (!(await this.#canLead(number, target, true))) continue
       return await this.handOver(number, target)
     }
   }
@@ -75,12 +75,12 @@ export class Leadership {
   }
 
   /** Whether a voter is connected, has the whole log and has replayed it. */
-  async #canLead(shard: number, voter: number): Promise<boolean> {
+  async #canLead(shard: number, voter: number, asUsual = false): Promise<boolean> {
     const { node, isReachable, isReady } = this.#options
     const { progress, commit } = node.status(shard)
     const known = progress.get(voter)
     const hasLog = known?.isActive === true && known.match >= commit
-    return hasLog && isReachable(voter) && (await isReady(voter, shard))
+    return hasLog && isReachable(voter) && (await isReady(voter, shard, asUsual))
   }
 
   /**

@@ -12,7 +12,8 @@
  *             worker. Answer: the worker's
  *   admin     varint shard, u8 operation, its arguments as a JSON array of numbers. Answer: JSON
  *   ready     varint shard. Answer: u8 1 if the node could lead the shard and write at once, 0 if
- *             it must first replay committed entries
+ *             it must first replay committed entries. From wire version 2 on, then u8 1 if it takes
+ *             itself for the shard's usual leader, else 0
  *   leaders   for each shard varint node id and varint term of the leader that the node knows, or 0
  *             and 0. A node names itself only while it takes writes. Answer: the same of the node
  *             that is asked

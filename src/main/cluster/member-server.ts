@@ -46,8 +46,10 @@ export class MemberServer {
     const shard = context.shards.at(number)
     if (shard === undefined) throw invalidRequest(`there is no shard ${number}`)
     switch (kind) {
-      case MEMBER_REQUEST.ready:
-        return Uint8Array.of(context.replicas[number].isBehind ? 0 : 1)
+      case MEMBER_REQUEST.ready: {
+        const isUsual = context.usualLeaderOf(number) === context.nodeId
+        return Uint8Array.of(context.replicas[number].isBehind ? 0 : 1, isUsual ? 1 : 0)
+      }
       case MEMBER_REQUEST.write:
         return await this.#takeWrites(shard, peer, reader)
       case MEMBER_REQUEST.read:

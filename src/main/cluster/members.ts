@@ -144,13 +144,16 @@ export class Members {
     )
   }
 
-  /** Whether a member could lead the shard and write at once; false if it does not answer. */
-  async isReady(member: number, shard: number): Promise<boolean> {
+  /**
+   * Whether a member could lead the shard and write at once; false if it does not answer.
+   * @param asUsual it must also take itself for the usual leader, or it would hand the shard on
+   */
+  async isReady(member: number, shard: number, asUsual = false): Promise<boolean> {
     const payload = new ByteWriter(4).varint(shard).take()
     const { transport } = this.context
     try {
       const answer = await transport.request(member, MEMBER_REQUEST.ready, payload, ANSWER_MS)
-      return answer[0] === 1
+      return answer[0] === 1 && !(asUsual && answer[1] === 0)
     } catch {
       return false
     }

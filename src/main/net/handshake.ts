@@ -13,7 +13,7 @@ import {
   type Hello,
   helloVersions,
 } from '../../codec/net/handshake-format.ts'
-import { commonVersion, rangeText } from '../../codec/versions.ts'
+import { commonVersion, rangeText, type VersionRange } from '../../codec/versions.ts'
 import { FrameReader } from './frame-reader.ts'
 import type { Refusal } from './incidents.ts'
 
@@ -22,6 +22,8 @@ export interface Identity {
   /** clusterFingerprint() of this node's cluster.json; zeros if it has none yet. */
   readonly fingerprint: Uint8Array
   readonly nodeId: number
+  /** Default: WIRE_VERSIONS. */
+  readonly wireVersions?: VersionRange | undefined
 }
 
 export interface Refused {
@@ -49,8 +51,9 @@ export function exchangeHellos(
 ): void {
   const reader = new FrameReader(HELLO_FRAME_BYTES_MAX)
   const other = peer === undefined ? 'the other side' : `node ${peer}`
+  const { wireVersions = WIRE_VERSIONS } = identity
   const ownHello = (to: number): Uint8Array =>
-    encodeHello({ ...identity, from: identity.nodeId, to })
+    encodeHello({ ...identity, from: identity.nodeId, to }, wireVersions)
   const onData = (chunk: Uint8Array): void => {
     let greeting: Greeting
     let answer: Uint8Array | undefined
@@ -59,13 +62,13 @@ export function exchangeHellos(
       const frame = reader.next()
       if (frame === undefined) return
       const theirs = helloVersions(frame)
-      const version = commonVersion(theirs, WIRE_VERSIONS)
+      const version = commonVersion(theirs, wireVersions)
       if (version !== undefined) {
         const hello = decodeHello(frame)
         greeting = judge(identity, hello, peer) ?? { peer: hello.from, version, reader }
         answer = ownHello(hello.from)
       } else {
-        const ours = rangeText(WIRE_VERSIONS)
+        const ours = rangeText(wireVersions)
         const why = `${other} speaks ${rangeText(theirs)} of the protocol, this node ${ours}`
         greeting = { refusal: 'version', why }
         answer = ownHello(0)

@@ -1,5 +1,6 @@
 /** The options of a transport: the identity of its node, how nodes prove theirs, and limits. */
 import { BlockList, isIP } from 'node:net'
+import type { VersionRange } from '../../codec/versions.ts'
 import type { Logger } from '../base/logger.ts'
 import type { Clock } from './clock.ts'
 
@@ -24,6 +25,8 @@ export interface TransportOptions {
   /** clusterFingerprint() of cluster.json. Members with another one are refused. */
   readonly fingerprint: Uint8Array
   readonly nodeId: number
+  /** Default: WIRE_VERSIONS. */
+  readonly wireVersions?: VersionRange
   /** Port 0: any free port. */
   readonly listen: PeerAddress
   /** Mutual TLS with certificates. With neither `tls` nor `secret`, connections are plain TCP. */

@@ -14,6 +14,8 @@ export class PeerLink {
   connection: Connection | undefined
   /** Why the last attempt has failed; undefined while there is a connection. */
   problem: string | undefined
+  /** The wire version of the newest connection, also after its end. */
+  version: number | undefined
   readonly #context: NetContext
   /** The socket of the attempt under way. */
   #socket: Socket | undefined
@@ -60,14 +62,15 @@ export class PeerLink {
     const socket = dialMember(this.#context, this.peer, this.address, greeting => {
       this.#socket = undefined
       if ('refusal' in greeting) this.#failed(greeting)
-      else this.#connected(socket, greeting.reader)
+      else this.#connected(socket, greeting.reader, greeting.version)
     })
     this.#socket = socket
   }
 
-  #connected(socket: Socket, reader: FrameReader): void {
+  #connected(socket: Socket, reader: FrameReader, version: number): void {
     const { clock, traffic, handlers } = this.#context
     this.problem = undefined
+    this.version = version
     this.#upSinceMs = clock.nowMs()
     traffic.connectionsMade++
     const { peer } = this

@@ -22,7 +22,7 @@ export interface TransportCounters extends Readonly<Traffic> {
 /** The part of Transport that a simulation replaces. */
 export type PeerTransport = Pick<
   Transport,
-  'setPeers' | 'isReachable' | 'hasLink' | 'send' | 'request' | 'close'
+  'setPeers' | 'isReachable' | 'hasLink' | 'versionOf' | 'send' | 'request' | 'close'
 > &
   Partial<Pick<Transport, 'counters' | 'expectRoom' | 'whyUnreachable'>>
 
@@ -101,6 +101,11 @@ export class Transport {
   /** Whether this node has connected to the peer at the address that setPeers() was given. */
   hasLink(peer: number): boolean {
     return this.#links.get(peer)?.connection !== undefined
+  }
+
+  /** The wire version that this node has last spoken with the peer; undefined: none yet. */
+  versionOf(peer: number): number | undefined {
+    return this.#links.get(peer)?.version
   }
 
   /** Why the last attempt to connect to a peer has failed; undefined if there is a connection. */

@@ -15,7 +15,7 @@ export interface ClusterOptions {
   /** Address on which this node accepts the connections of the other members. */
   listen: { host: string; port: number }
   /**
-   * The initial voters, this node included; at most 15. A node that is added to a running cluster
+   * The initial voters, this node included; at most 64. A node that is added to a running cluster
    * lists some of its members here, and needs the clusterId.
    */
   members: { nodeId: number; host: string; port: number }[]
@@ -64,7 +64,7 @@ export interface CheckedCluster {
   readonly readLeases: boolean
 }
 
-const MEMBERS_MAX = 15
+const MEMBERS_MAX = 64
 const MEMBER = { nodeId: integer(1, NODE_ID_MAX), host: reachableHost, port: integer(1, 65_535) }
 const PEM = text('a PEM text', true)
 

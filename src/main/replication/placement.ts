@@ -22,8 +22,21 @@ export function initialConfiguration(
   return { ...EMPTY_CONF_STATE, voters: voters.sort((a, b) => a - b) }
 }
 
-/** The voter that should lead the group when all are well. */
-export function preferredLeader(group: number, voters: readonly number[]): number | undefined {
+/**
+ * The voter that should lead the group when all are well: the first one in the group's circle.
+ * @param nodeIds all members, ascending
+ */
+export function preferredLeader(
+  group: number,
+  voters: readonly number[],
+  nodeIds: readonly number[],
+): number | undefined {
+  const circle = nodeIds.map((_, i) => nodeIds[(group + i) % nodeIds.length])
+  return circle.find(member => voters.includes(member)) ?? oldPreferredLeader(group, voters)
+}
+
+/** The choice of members of wire version 1. It is uneven with more members than voters. */
+export function oldPreferredLeader(group: number, voters: readonly number[]): number | undefined {
   return voters.length === 0 ? undefined : voters[group % voters.length]
 }
 

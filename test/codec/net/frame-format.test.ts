@@ -47,6 +47,11 @@ test('every frame has its golden bytes', () => {
     [emptyFrame(FRAME_PING), '01000000b84a613b06'],
     [
       encodeHello(HELLO),
+      '3100000007667c2d01574d4e54010000112233445546778899aabbccddeeff' +
+        `${'07'.repeat(16)}01000000020100000200`,
+    ],
+    [
+      helloOfVersion(HELLO, 1),
       '2f0000006020155d01574d4e54010000112233445546778899aabbccddeeff' +
         `${'07'.repeat(16)}0100000002010000`,
     ],
@@ -69,13 +74,13 @@ test('every frame has its golden bytes', () => {
 
 test('a hello comes back from its bytes', () => {
   const frame = opened(encodeHello(HELLO))
-  assert.deepEqual(helloVersions(frame), { oldest: 1, newest: 1 })
+  assert.deepEqual(helloVersions(frame), { oldest: 1, newest: 2 })
   assert.deepEqual(decodeHello(frame), HELLO)
   assert.deepEqual(helloVersions(opened(helloOfVersion(HELLO, 2))), { oldest: 2, newest: 2 })
 })
 
 test('a hello of another type, magic or length, or of node 0, is CORRUPTION', () => {
-  const frame = opened(encodeHello(HELLO))
+  const frame = opened(helloOfVersion(HELLO, 1))
   const { type, content } = frame
   const refuses = (run: () => unknown, message: RegExp): void =>
     assert.throws(run, { code: 'CORRUPTION', message })

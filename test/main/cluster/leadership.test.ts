@@ -43,6 +43,7 @@ function leadershipOf(
       },
     },
     isReachable: () => true,
+    usualLeaderOf: (shard: number) => (shard % 3) + 1,
     isReady: async (member: number) => ready.includes(member),
   } as unknown as LeadershipOptions)
   return { leadership, leaders }

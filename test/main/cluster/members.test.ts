@@ -97,7 +97,13 @@ test('a member tells whether it is ready to lead; a silent one is not', async ()
     { isLeading: false, isBehind: true },
     { isLeading: false, isBehind: false },
   ]
-  const context = { nodeId: 2, shards: [{}, {}], replicas } as unknown as ClusterContext
+  const usualLeaderOf = (): number => 3
+  const context = {
+    nodeId: 2,
+    shards: [{}, {}],
+    replicas,
+    usualLeaderOf,
+  } as unknown as ClusterContext
   const asked = new MemberServer(new Members(context))
   const request = (member: number, kind: number, payload: Uint8Array): Promise<Uint8Array> => {
     if (member !== 2) return Promise.reject(new MetastoreError('UNAVAILABLE', 'not connected'))
@@ -113,5 +119,6 @@ test('a member tells whether it is ready to lead; a silent one is not', async ()
   const asking = new Members({ nodeId: 1, transport, shards: [] } as unknown as ClusterContext)
   assert.equal(await asking.isReady(2, 0), false)
   assert.equal(await asking.isReady(2, 1), true)
+  assert.equal(await asking.isReady(2, 1, true), false, 'it would hand the shard to node 3')
   assert.equal(await asking.isReady(3, 1), false)
 })

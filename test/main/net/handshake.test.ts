@@ -85,7 +85,7 @@ test('a hello of another version is answered with the own version', async () => 
   const one = await Member.start(1)
   const stranger = new Stranger(one.transport.port)
   stranger.socket.write(
-    helloOfVersion({ clusterId: CLUSTER, fingerprint: FINGERPRINT, from: 2, to: 1 }, 2),
+    helloOfVersion({ clusterId: CLUSTER, fingerprint: FINGERPRINT, from: 2, to: 1 }, 3),
   )
   await stranger.closed()
   assert.equal(one.count('version'), 1)
@@ -93,5 +93,18 @@ test('a hello of another version is answered with the own version', async () => 
   reader.push(Buffer.concat(stranger.received))
   const answer = reader.next()
   assert.ok(answer !== undefined)
-  assert.deepEqual(helloVersions(answer), { oldest: 1, newest: 1 })
+  assert.deepEqual(helloVersions(answer), { oldest: 1, newest: 2 })
+})
+
+test('a node knows the version that it speaks with each peer, also when the peer has gone', async () => {
+  const one = await Member.start(1)
+  const old = await Member.start(2, { wireVersions: { oldest: 1, newest: 1 } })
+  const present = await Member.start(3)
+  const addressOf = ({ transport }: Member) => ({ host: '127.0.0.1', port: transport.port })
+  assert.equal(one.transport.versionOf(2), undefined)
+  one.transport.setPeers(new Map([old, present].map(peer => [peer.nodeId, addressOf(peer)])))
+  await until(() => one.transport.hasLink(2) && one.transport.hasLink(3))
+  await old.transport.close()
+  await until(() => !one.transport.hasLink(2))
+  assert.deepEqual([one.transport.versionOf(2), one.transport.versionOf(3)], [1, 2])
 })

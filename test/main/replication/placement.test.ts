@@ -51,11 +51,25 @@ test('the next step waits for a joint configuration, and removes learners that a
 test('voters and leaders are spread evenly', () => {
   const nodes = [2, 3, 5, 8, 13]
   const groups = Array.from({ length: 10 }, (_, group) => initialConfiguration(group, nodes, 3))
-  const leaders = groups.map(({ voters: of }, group) => preferredLeader(group, of))
+  const leaders = groups.map(({ voters: of }, group) => preferredLeader(group, of, nodes))
   for (const node of nodes) {
     assert.equal(groups.filter(({ voters: of }) => of.includes(node)).length, 6)
-    const led = leaders.filter(leader => leader === node).length
-    assert.ok(led >= 1 && led <= 4, `node ${node} leads ${led}`)
+    assert.equal(leaders.filter(leader => leader === node).length, 2)
+  }
+})
+
+test('with up to 64 members, no member leads two shards more than another', () => {
+  for (let count = 1; count <= 64; count++) {
+    const nodes = Array.from({ length: count }, (_, i) => 3 * i + 1)
+    for (const factor of [1, 3, 5].filter(factor => factor <= count)) {
+      const led = new Map(nodes.map(node => [node, 0]))
+      for (let group = 0; group < 2 * count + 1; group++) {
+        const { voters: of } = initialConfiguration(group, nodes, factor)
+        const leader = preferredLeader(group, of, nodes) ?? 0
+        led.set(leader, (led.get(leader) ?? 0) + 1)
+        assert.ok(Math.max(...led.values()) - Math.min(...led.values()) <= 1, `${count} members`)
+      }
+    }
   }
 })
 

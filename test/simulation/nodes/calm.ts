@@ -91,7 +91,7 @@ export class Calm {
     const leader = this.leaderOf(shard)
     if (leader === undefined) return `nobody leads shard ${shard}`
     const { commit, configuration } = leader.status
-    const preferred = preferredLeader(shard, configuration.voters)
+    const preferred = preferredLeader(shard, configuration.voters, leader.node.members)
     if (leader.node.id !== preferred) return `shard ${shard} is not led by node ${preferred}`
     if (configuration.votersOutgoing.length > 0) return `shard ${shard} is joint`
     for (const { id, open } of this.#options.nodes) {

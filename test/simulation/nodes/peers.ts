@@ -10,6 +10,7 @@ import {
   FRAME_RAFT,
   FRAME_REQUEST,
   FRAME_RESPONSE,
+  WIRE_VERSIONS,
 } from '../../../src/codec/net/frame-format.ts'
 import {
   decodeRequest,
@@ -89,6 +90,10 @@ export class Peers implements PeerTransport {
 
   hasLink(peer: number): boolean {
     return this.#linked.has(peer) && this.connects(peer) && this.#wire.isUp(peer)
+  }
+
+  versionOf(): number {
+    return WIRE_VERSIONS.newest
   }
 
   connects(peer: number): boolean {
