@@ -171,6 +171,12 @@ export interface CallOptions {
   timeoutMs?: number
 }
 
+/**
+ * The order of work on the bucket: first what a writer waits for, then what a reader waits for,
+ * then upkeep, which nobody waits for.
+ */
+export type Priority = 'write' | 'read' | 'upkeep'
+
 export interface ValidateOptions extends CallOptions {
   /** The `resumeAtOffset` of the last report: goes on there. Default 0: the whole log. */
   resumeAtOffset?: number

@@ -1,8 +1,7 @@
 /**
  * Main's side of the I/O pool: piscina threads that encode tables and talk to the bucket. The first
  * tasks start them. A thread has many tasks at a time, since most wait for the network; but tasks
- * that make tables are no more than threads. Fetches for cold reads have places of their own, as
- * many as all other tasks: so neither waits behind the other.
+ * that make tables are no more than threads. Tasks start by their priority (io-places.ts).
  */
 
 import { setMaxListeners } from 'node:events'
@@ -21,15 +20,14 @@ import { memoryObjectStore } from '../../shared/bucket/stores/memory-object-stor
 import { serveObjectStore } from '../../shared/bucket/stores/serve-object-store.ts'
 import type { StoreLocation } from '../../shared/bucket/stores/store-location.ts'
 import { clock } from '../../shared/clock.ts'
-import { Slots } from '../base/slots.ts'
-import { isFetch } from './io-thread.ts'
 import { IoThreads } from './io-threads.ts'
 
 const TASK_DEADLINE_MS = 30_000
 /**
- * Tasks that a thread has at a time. With one, and 30 ms from request to answer, it would get 33 a
- * second. A directory answers at once, and its calls go through the four threads of libuv that the
- * log's syncs need as well: there it is two, so that one file is written while another is synced.
+ * Writes, and reads, that run at a time for each thread. With one, and 30 ms from request to
+ * answer, it would get 33 a second. A directory answers at once, and its calls go through the four
+ * threads of libuv that the log's syncs need as well: there it is two, so that one file is written
+ * while another is synced.
  */
 const TASKS_A_THREAD = 16
 const TASKS_A_THREAD_OF_DIRECTORIES = 2
@@ -56,9 +54,6 @@ export class IoPool {
   /** A bucket on this thread: the pool's threads reach it by a port. */
   readonly #store: ObjectStore | undefined
   readonly #location: StoreLocation
-  /** For tasks that make tables: each takes a processor, and memory for its tables. */
-  readonly #tableSlots: Slots
-  readonly #fetchSlots: Slots
   readonly #closing = new AbortController()
   /** Set by metrics(). */
   observer: IoObserver | undefined
@@ -74,8 +69,6 @@ export class IoPool {
     // Every task on small objects listens; Node warns from eleven on.
     setMaxListeners(0, this.#closing.signal)
     this.#threads = new IoThreads(threads, tasksAtOnce(location, 1))
-    this.#fetchSlots = new Slots(tasksAtOnce(location, threads.max))
-    this.#tableSlots = new Slots(threads.max)
   }
 
   /** @throws CLOSED after close(), else the error of the task */
@@ -89,10 +82,7 @@ export class IoPool {
         const options = { deadlineMs: TASK_DEADLINE_MS, signal }
         return (await runObjectTask(task, this.#store, options)) as IoResults[T['type']]
       }
-      if (isFetch(task)) return await this.#fetchSlots.run(() => this.#runOnThread(task))
-      const makesTables = task.type === 'flushTables' || task.type === 'compactTables'
-      if (!makesTables) return await this.#runOnThread(task)
-      return await this.#tableSlots.run(() => this.#runOnThread(task))
+      return await this.#runOnThread(task)
     } catch (error) {
       throw signal.aborted ? closed() : error
     } finally {
@@ -102,8 +92,6 @@ export class IoPool {
   }
 
   async #runOnThread<T extends IoTask>(task: T): Promise<IoResults[T['type']]> {
-    // It may have waited for a slot.
-    if (this.#closing.signal.aborted) throw closed()
     let store = this.#location as StoreAccess
     let server: { close(): void } | undefined
     if (this.#store !== undefined) {
@@ -159,7 +147,7 @@ function storeHere(location: StoreLocation): ObjectStore | undefined {
   return location.type === 'object' ? location.store : undefined
 }
 
-/** How many tasks are carried out at the same time, at most. */
+/** How many writes are carried out at the same time, at most; and how many reads. */
 export function tasksAtOnce({ type }: StoreLocation, threadsMax: number): number {
   return threadsMax * (type === 'directory' ? TASKS_A_THREAD_OF_DIRECTORIES : TASKS_A_THREAD)
 }

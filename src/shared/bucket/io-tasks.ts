@@ -4,6 +4,7 @@
  */
 
 import type { MessagePort } from 'node:worker_threads'
+import type { Priority } from '../../api.ts'
 import type { ManifestName, TableDescription } from '../../codec/bucket/manifest.ts'
 import type { Tail, TailName } from '../../codec/bucket/tail.ts'
 import type { ErrorCode } from '../../codec/errors.ts'
@@ -110,7 +111,8 @@ type TaskOf<Tasks> = {
 }[keyof Tasks]
 
 export type ObjectTask = TaskOf<ObjectTasks>
-export type IoTask = TaskOf<IoTasks>
+/** Without `priority`, a task has that of its type (main/threads/io-work.ts). */
+export type IoTask = TaskOf<IoTasks> & { priority?: Priority | undefined }
 export type IoResults = { [T in keyof IoTasks]: ReturnType<IoTasks[T]> }
 
 /** How new tables are named and written. */
@@ -228,6 +230,9 @@ export interface IoRequest {
   /** How long the bucket may take for one object, retries included. */
   deadlineMs: number
 }
+
+/** A request with the number of its lane in the pool's queue. An empty message is only answered. */
+export type IoMessage = { request: IoRequest; lane: number } | { request?: undefined }
 
 /** `details` is plain data. `requests`: those of the I/O thread to the bucket. */
 export type IoAnswer = { requests: BucketRequest[] } & (

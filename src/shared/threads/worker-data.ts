@@ -20,7 +20,9 @@ export interface ShardWorkerData {
 }
 
 /**
- * Two words that main shares with an I/O thread. Main sets [0] to 1 to stop it; the thread adds 1
- * to [1] when it has stopped, and then waits until main ends it.
+ * The words that main shares with an I/O thread. Main sets [0] to 1 to stop it; the thread adds 1
+ * to [1] when it has stopped, and then waits until main ends it. From IO_LANES_AT on, a word counts
+ * the thread's tasks of each lane: main adds a task, and the thread subtracts it when it answers.
  */
-export type IoStopWords = Int32Array
+export type IoThreadWords = Int32Array
+export const IO_LANES_AT = 2

@@ -1,6 +1,6 @@
 /**
  * Goal: the pool keeps its threads busy while the bucket takes its time, makes no more tables at
- * once than it has threads, and ends all tasks when it closes.
+ * once than it has threads, starts tasks by priority, and ends all tasks when it closes.
  * Method: a bucket on this thread that holds what it is asked for until the test lets it go.
  */
 import assert from 'node:assert/strict'
@@ -9,9 +9,10 @@ import { readdirSync, readlinkSync } from 'node:fs'
 import { mkdir, rm } from 'node:fs/promises'
 import { getPriority } from 'node:os'
 import { join } from 'node:path'
-import { after, before, test } from 'node:test'
+import { after, before, type TestContext, test } from 'node:test'
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises'
 import type { Worker } from 'node:worker_threads'
+import type { Priority } from '../../../src/api.ts'
 import { KeyBuilder, TP_BYTES } from '../../../src/codec/keys.ts'
 import { IoPool, tasksAtOnce } from '../../../src/main/threads/io-pool.ts'
 import type { BuiltTable } from '../../../src/shared/bucket/io-tasks.ts'
@@ -117,6 +118,77 @@ test('a thread has many tasks that wait for the bucket, and few that make tables
       [1, 2, 3, 4, 5],
     )
     assert.equal(bucket.putsMost, THREADS.max)
+  } finally {
+    await pool.close()
+  }
+})
+
+/** A pool of one thread, whose tasks each wait at the bucket until the test ends them. */
+function heldTasks(context: TestContext) {
+  const store = new MemoryObjectStore()
+  const held = new Map<string, () => void>()
+  store.get = key => new Promise(resolve => held.set(key, () => resolve(null)))
+  const pool = new IoPool({ type: 'object', store }, { min: 1, max: 1 })
+  context.after(() => pool.close())
+  const tasks = new Map<string, Promise<unknown>>()
+  const start = (priority: Priority, count: number): void => {
+    for (let i = 0; i < count; i++) {
+      const key = `${priority}/${i}`
+      // close() ends the tasks that the test leaves.
+      tasks.set(key, pool.run({ type: 'readTail', key, priority }).catch(String))
+    }
+  }
+  const end = async (key: string): Promise<void> => {
+    held.get(key)?.()
+    held.delete(key)
+    assert.equal(await tasks.get(key), null)
+  }
+  const expectRunning = async (...counts: number[]): Promise<void> => {
+    await until('they are at the bucket', () => held.size >= counts[0] + counts[1] + counts[2])
+    // Time for a task too many to arrive.
+    await sleep(20)
+    const countOf = (name: string): number =>
+      [...held.keys()].filter(key => key.startsWith(name)).length
+    assert.deepEqual(['write', 'read', 'upkeep'].map(countOf), counts)
+  }
+  return { held, start, end, expectRunning }
+}
+
+test('no priority takes all places, and a free place goes to the most urgent task', async context => {
+  const { held, start, end, expectRunning } = heldTasks(context)
+  start('upkeep', 20)
+  await expectRunning(0, 0, 8)
+  start('read', 40)
+  await expectRunning(0, 16, 8)
+  start('write', 17)
+  await expectRunning(16, 16, 8)
+  await end('write/0')
+  await expectRunning(16, 16, 8)
+  // Nothing else starts until fewer than 32 run. Then reads come first, in their order.
+  for (let i = 0; i < 9; i++) await end(`read/${i}`)
+  await expectRunning(16, 8, 8)
+  assert.ok(held.has('read/16'))
+  for (let i = 0; i < 7; i++) await end(`upkeep/${i}`)
+  await expectRunning(16, 15, 1)
+  // A read takes this place too, but upkeep always has one.
+  await end('upkeep/7')
+  await expectRunning(16, 16, 1)
+  assert.ok(held.has('upkeep/8'))
+})
+
+test('a task that fails without an answer gives its place to the next', async () => {
+  const pool = new IoPool({ type: 'directory', root: directory }, { min: 1, max: 1 })
+  try {
+    // The thread throws for one kind, and cannot be sent the other.
+    const throwing = { type: 'clearMemory', memory: -1 } as never
+    const uncloned = { type: 'read', key: () => {} } as never
+    for (const task of [throwing, uncloned]) {
+      const failing = Array.from({ length: 5 }, () => pool.run(task).catch(({ code }) => code))
+      assert.deepEqual(await Promise.all([...failing, read(pool)]), [
+        ...Array(5).fill('UNAVAILABLE'),
+        null,
+      ])
+    }
   } finally {
     await pool.close()
   }

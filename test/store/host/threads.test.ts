@@ -86,6 +86,21 @@ describe('I/O threads', () => {
     assert.equal(await read(), null)
   })
 
+  test('tasks that wait for a place go on when the thread that held it dies', async context => {
+    const store = new MemoryObjectStore()
+    const { system, read } = newPool(context, store)
+    await Promise.all([read(), read()])
+    const get = context.mock.method(store, 'get', () => new Promise<never>(() => {}))
+    // close() ends the tasks of the other thread.
+    for (let i = 0; i < 32; i++) read().catch(() => {})
+    await until(() => get.mock.callCount() === 32)
+    get.mock.restore()
+    const waiting = read()
+    system.refusal = 'ERR_WORKER_INIT_FAILED'
+    await system.started[0].terminate()
+    assert.equal(await waiting, null)
+  })
+
   test('a thread in which a module may have failed to load is replaced', async context => {
     const store = new MemoryObjectStore()
     const { system, read } = newPool(context, store)

@@ -1,0 +1,37 @@
+/** Sorts the tasks of the I/O pool: how urgent each one is, and how much of a thread it needs. */
+
+import type { Priority } from '../../api.ts'
+import type { IoTask } from '../../shared/bucket/io-tasks.ts'
+
+/** Any other task counts as a write: tails, flushes, manifests, and a replica's refresh. */
+const USUAL_PRIORITY: Partial<Record<IoTask['type'], Priority>> = {
+  getCallerObject: 'read',
+  fetchBlocks: 'read',
+  openTable: 'read',
+  compactTables: 'upkeep',
+  collectGarbage: 'upkeep',
+  deleteObjects: 'upkeep',
+  sweepObjects: 'upkeep',
+}
+
+/** Tasks on small files and on names. */
+const LIGHT_TASKS: ReadonlySet<string> = new Set<IoTask['type']>([
+  ...(['reach', 'probe', 'recheck', 'read', 'keys', 'newestNames', 'tailReach'] as const),
+  ...(['create', 'overwrite', 'replace', 'moveCommitted'] as const),
+])
+const LIGHT_TAIL_BYTES_MAX = 64 * 1024
+
+export function priorityOf(task: IoTask): Priority {
+  return task.priority ?? USUAL_PRIORITY[task.type] ?? 'write'
+}
+
+/** Whether the task only waits for the bucket, and hardly uses its thread. */
+export function isLight(task: IoTask): boolean {
+  if (task.type === 'putTail') return task.batches.buffer.byteLength <= LIGHT_TAIL_BYTES_MAX
+  return LIGHT_TASKS.has(task.type)
+}
+
+/** Such a task takes a processor, and memory for its tables. */
+export function makesTables({ type }: IoTask): boolean {
+  return type === 'flushTables' || type === 'compactTables'
+}
