@@ -102,9 +102,9 @@ export class BrokerNode {
     const { broker } = running
     this.#metrics = new BrokerMetrics(broker)
     this.#ends.add(() => this.#metrics?.close())
-    this.#listener = listenerOf(broker, state.faults)
+    this.#listener = listenerOf(broker, state)
     broker.counts.connections = () => this.#listener?.connections ?? 0
-    await this.#entrances.open(this.#listener, broker, state.faults)
+    await this.#entrances.open(this.#listener, broker, state)
     if (!broker.leadership.isAlone) await withMajority(store, options, () => register(broker))
     if (isRestorable) void warnOfRelatives(store, options.logger)
     this.#serving = broker

@@ -11,15 +11,12 @@ import { clientMemoryOf } from '../network/client-memory.ts'
 import { Listener } from '../network/listener.ts'
 import type { CheckedOptions } from '../options.ts'
 import { limitSpares } from '../protocol/leased-memory.ts'
-import { readOnly } from '../replica/read-only.ts'
 import { Source } from '../replica/source.ts'
 import type { BrokerContext } from '../requests/context.ts'
-import { InCluster } from '../requests/in-cluster.ts'
 import { RefusalLog } from '../requests/refusal-log.ts'
-import { around, serveRequest } from '../requests/serve.ts'
+import { type OuterSteps, serveRequest } from '../requests/serve.ts'
 import { ACLS } from '../security/acls/acl.ts'
 import { Authorizer } from '../security/acls/authorizer.ts'
-import type { Faults } from '../testing/faults.ts'
 import type { RunningBroker } from '../testing/test-brokers.ts'
 import { ProducerIds } from '../topics/producer-ids.ts'
 import { TopicRegistry } from '../topics/registry.ts'
@@ -135,7 +132,7 @@ export async function openParts(
 }
 
 /** The result has no ports yet. */
-export function listenerOf(broker: BrokerContext, faults: Faults): Listener {
+export function listenerOf(broker: BrokerContext, outer: OuterSteps): Listener {
   const { connectionsMax, requestBytesMax, memoryBytesMax } = broker.options
   const memory = clientMemoryOf(memoryBytesMax, broker.options.memory)
   for (const share of ['produce', 'requests', 'answers', 'descriptions'] as const) {
@@ -146,16 +143,10 @@ export function listenerOf(broker: BrokerContext, faults: Faults): Listener {
     })
   }
   limitSpares(memoryBytesMax * SPARE_SHARE)
-  const inCluster = broker.leadership.isAlone ? undefined : new InCluster(broker)
-  const asReplica = broker.source && readOnly(broker, broker.source)
   return new Listener({
     ...{ connectionsMax, frameBytesMax: requestBytesMax, memory },
     strangersMax: Math.floor(memoryBytesMax / BYTES_FOR_A_STRANGER),
-    serve: (frame, connection, room) => {
-      const outer = around(faults.interceptorOf(broker, connection), asReplica)
-      const intercept = around(outer, inCluster?.interceptorOf(connection))
-      return serveRequest(broker, frame, connection, intercept, room)
-    },
+    serve: (frame, connection, room) => serveRequest(broker, frame, connection, outer, room),
     onError: (error, client) => broker.refusals.addClosed(error, client?.remoteAddress),
   })
 }

@@ -4,9 +4,11 @@ import type { ResponseOf } from '../protocol/apis.ts'
 import { ERROR, KafkaError } from '../protocol/errors.ts'
 import { ACLS, type Acl, checkAcl, checkFilter, keyOf, matches } from '../security/acls/acl.ts'
 import type { RowTable } from '../topics/row-table.ts'
-import type { BrokerContext, Handler } from './context.ts'
+import { type Api, NO_STEPS } from './api.ts'
+import { topicsIn } from './configs.ts'
+import type { BrokerContext } from './context.ts'
 import { whenShipped } from './current-topics.ts'
-import { attempt, type Refusal } from './refusal-log.ts'
+import { attempt, DONE, type Refusal } from './refusal-log.ts'
 
 /** Each broker has all ACLs in memory. */
 const ACLS_MAX = 50_000
@@ -15,81 +17,94 @@ const CHANGED_MAX = 10_000
 /** Each filter is compared with each ACL. */
 const FILTERS_MAX = 1000
 
-const DONE: Refusal = { errorCode: ERROR.NONE, errorMessage: null }
-
 type Resource = ResponseOf<'DescribeAcls'>['resources'][number]
 
-export const describeAcls: Handler<'DescribeAcls'> = async (broker, filter, client) => {
-  const resources = new Map<string, Resource>()
-  const outcome = await broker.refusals.attempt('DescribeAcls', client, '', async () => {
-    const table = tableOf(broker)
-    checkFilter(filter)
-    await broker.topics.refresh()
-    for (const acl of table.rows.values()) {
-      if (!matches(filter, acl)) continue
-      const { resourceType, resourceName, patternType } = acl
-      const key = `${resourceType} ${patternType} ${resourceName}`
-      const resource = resources.get(key) ?? { resourceType, resourceName, patternType, acls: [] }
-      resource.acls.push(acl)
-      resources.set(key, resource)
-    }
-  })
-  return { throttleTimeMs: 0, ...outcome, resources: [...resources.values()] }
-}
-
-export const createAcls: Handler<'CreateAcls'> = async (broker, { creations }, client) => {
-  let checks: Refusal[] = []
-  const outcome = await broker.refusals.attempt('CreateAcls', client, '', async () => {
-    const table = tableOf(broker)
-    checkCount(creations.length, CHANGED_MAX, 'a request creates')
-    const acls = creations.map((one): Acl => ({ ...one, patternType: one.resourcePatternType }))
-    checks = await checkEach(acls, checkAcl)
-    const valid = acls.filter((_, i) => checks[i].errorCode === ERROR.NONE)
-    const wanted = [...new Map(valid.map(acl => [keyOf(acl), acl]))]
-    await table.change(() => {
-      const added = wanted.filter(([key]) => !table.rows.has(key))
-      if (added.length > 0) checkCount(table.rows.size + added.length, ACLS_MAX, 'a cluster has')
-      return added
+export const describeAcls: Api<'DescribeAcls'> = {
+  rights: access => access.unless(access.cluster('DESCRIBE')),
+  refuse: (_, failure) => failure,
+  subjects: {},
+  steps: NO_STEPS,
+  async handle(broker, filter, client) {
+    const resources = new Map<string, Resource>()
+    const outcome = await broker.refusals.attempt('DescribeAcls', client, '', async () => {
+      const table = tableOf(broker)
+      checkFilter(filter)
+      await broker.topics.refresh()
+      for (const acl of table.rows.values()) {
+        if (!matches(filter, acl)) continue
+        const { resourceType, resourceName, patternType } = acl
+        const key = `${resourceType} ${patternType} ${resourceName}`
+        const resource = resources.get(key) ?? { resourceType, resourceName, patternType, acls: [] }
+        resource.acls.push(acl)
+        resources.set(key, resource)
+      }
     })
-  })
-  for (const check of checks) broker.refusals.add('CreateAcls', client, check)
-  const results = creations.map((_, i) => firstRefusal(checks[i], outcome))
-  return { throttleTimeMs: 0, results: await whenShipped(broker, results, false) }
+    return { throttleTimeMs: 0, ...outcome, resources: [...resources.values()] }
+  },
 }
 
-export const deleteAcls: Handler<'DeleteAcls'> = async (broker, { filters }, client) => {
-  let checks: Refusal[] = []
-  /** The rows that each filter has found. */
-  let found: [string, Acl][][] = []
-  const outcome = await broker.refusals.attempt('DeleteAcls', client, '', async () => {
-    const table = tableOf(broker)
-    if (filters.length > FILTERS_MAX) {
-      throw new KafkaError(ERROR.INVALID_REQUEST, `a request has at most ${FILTERS_MAX} filters`)
-    }
-    checks = await checkEach(filters, checkFilter)
-    await table.change(() => {
-      const rows = [...table.rows]
-      let count = 0
-      found = filters.map((filter, i) => {
-        if (checks[i].errorCode !== ERROR.NONE) return []
-        const own = rows.filter(([, acl]) => matches(filter, acl))
-        count += own.length
-        checkCount(count, CHANGED_MAX, 'a request deletes')
-        return own
+export const createAcls: Api<'CreateAcls'> = {
+  rights: access => access.unless(access.cluster('ALTER')),
+  refuse: ({ creations }, failure) => ({ results: creations.map(() => failure) }),
+  subjects: { topic: ({ creations }) => topicsIn({ resources: creations }) },
+  steps: NO_STEPS,
+  async handle(broker, { creations }, client) {
+    let checks: Refusal[] = []
+    const outcome = await broker.refusals.attempt('CreateAcls', client, '', async () => {
+      const table = tableOf(broker)
+      checkCount(creations.length, CHANGED_MAX, 'a request creates')
+      const acls = creations.map((one): Acl => ({ ...one, patternType: one.resourcePatternType }))
+      checks = await checkEach(acls, checkAcl)
+      const valid = acls.filter((_, i) => checks[i].errorCode === ERROR.NONE)
+      const wanted = [...new Map(valid.map(acl => [keyOf(acl), acl]))]
+      await table.change(() => {
+        const added = wanted.filter(([key]) => !table.rows.has(key))
+        if (added.length > 0) checkCount(table.rows.size + added.length, ACLS_MAX, 'a cluster has')
+        return added
       })
-      return Array.from(new Map(found.flat()).keys(), (key): [string, undefined] => [
-        key,
-        undefined,
-      ])
     })
-  })
-  for (const check of checks) broker.refusals.add('DeleteAcls', client, check)
-  const outcomes = filters.map((_, i) => firstRefusal(checks[i], outcome))
-  const filterResults = (await whenShipped(broker, outcomes, false)).map((result, i) => {
-    const deleted = result.errorCode === ERROR.NONE ? found[i] : []
-    return { ...result, matchingAcls: deleted.map(([, acl]) => ({ ...DONE, ...acl })) }
-  })
-  return { throttleTimeMs: 0, filterResults }
+    for (const check of checks) broker.refusals.add('CreateAcls', client, check)
+    const results = creations.map((_, i) => firstRefusal(checks[i], outcome))
+    return { throttleTimeMs: 0, results: await whenShipped(broker, results, false) }
+  },
+}
+
+export const deleteAcls: Api<'DeleteAcls'> = {
+  rights: access => access.unless(access.cluster('ALTER')),
+  refuse: ({ filters }, failure) => ({ filterResults: filters.map(() => failure) }),
+  subjects: {},
+  steps: NO_STEPS,
+  async handle(broker, { filters }, client) {
+    let checks: Refusal[] = []
+    /** The rows that each filter has found. */
+    let found: [string, Acl][][] = []
+    const outcome = await broker.refusals.attempt('DeleteAcls', client, '', async () => {
+      const table = tableOf(broker)
+      if (filters.length > FILTERS_MAX) {
+        throw new KafkaError(ERROR.INVALID_REQUEST, `a request has at most ${FILTERS_MAX} filters`)
+      }
+      checks = await checkEach(filters, checkFilter)
+      await table.change(() => {
+        const rows = [...table.rows]
+        let count = 0
+        found = filters.map((filter, i) => {
+          if (checks[i].errorCode !== ERROR.NONE) return []
+          const own = rows.filter(([, acl]) => matches(filter, acl))
+          count += own.length
+          checkCount(count, CHANGED_MAX, 'a request deletes')
+          return own
+        })
+        return [...new Map(found.flat().map(([key]) => [key, undefined]))]
+      })
+    })
+    for (const check of checks) broker.refusals.add('DeleteAcls', client, check)
+    const outcomes = filters.map((_, i) => firstRefusal(checks[i], outcome))
+    const filterResults = (await whenShipped(broker, outcomes, false)).map((result, i) => {
+      const deleted = result.errorCode === ERROR.NONE ? found[i] : []
+      return { ...result, matchingAcls: deleted.map(([, acl]) => ({ ...DONE, ...acl })) }
+    })
+    return { throttleTimeMs: 0, filterResults }
+  },
 }
 
 /** @throws KafkaError SECURITY_DISABLED */
@@ -107,7 +122,7 @@ function checkEach<T>(items: readonly T[], check: (item: T) => void): Promise<Re
   return Promise.all(items.map(item => attempt(async () => check(item))))
 }
 
-/** @param check that of one item; undefined: the request was refused before it was checked */
+/** @param check an item's outcome; undefined: the request was refused before the item's check */
 function firstRefusal(check: Refusal | undefined, ofRequest: Refusal): Refusal {
   return check === undefined || check.errorCode === ERROR.NONE ? ofRequest : check
 }

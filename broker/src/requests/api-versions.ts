@@ -1,8 +1,8 @@
 /** ApiVersions: what the broker offers. Clients choose their versions by it. */
 import { APIS, type ResponseOf } from '../protocol/apis.ts'
 import { ERROR } from '../protocol/errors.ts'
-import type { Handler } from './context.ts'
-import { FETCH_VERSION_MIN } from './old-fetch.ts'
+import { type Api, NO_STEPS } from './api.ts'
+import { FETCH_VERSION_MIN } from './fetch.ts'
 
 /** From this version on, a client tells the name and the version of its software. */
 const SOFTWARE_FROM = 3
@@ -18,18 +18,24 @@ const FEATURES = {
   }),
 }
 
-export const answerApiVersions: Handler<'ApiVersions'> = async (broker, request, client) => {
-  const texts = [request.clientSoftwareName, request.clientSoftwareVersion]
-  if (client.version < SOFTWARE_FROM || texts.every(text => SOFTWARE.test(text))) {
-    return apiVersions()
-  }
-  const errorCode = ERROR.INVALID_REQUEST
-  const errorMessage = 'the software and its version need letters or digits, with . or - between'
-  broker.refusals.add('ApiVersions', client, { errorCode, errorMessage }, texts.join(' '))
-  return { errorCode, apiKeys: [], throttleTimeMs: 0 }
+export const apiVersions: Api<'ApiVersions'> = {
+  rights: 'open',
+  refuse: (_, failure) => ({ ...offeredVersions(), ...failure }),
+  subjects: {},
+  steps: NO_STEPS,
+  async handle(broker, request, client) {
+    const texts = [request.clientSoftwareName, request.clientSoftwareVersion]
+    if (client.version < SOFTWARE_FROM || texts.every(text => SOFTWARE.test(text))) {
+      return offeredVersions()
+    }
+    const errorCode = ERROR.INVALID_REQUEST
+    const errorMessage = 'the software and its version need letters or digits, with . or - between'
+    broker.refusals.add('ApiVersions', client, { errorCode, errorMessage }, texts.join(' '))
+    return { errorCode, apiKeys: [], throttleTimeMs: 0 }
+  },
 }
 
-export function apiVersions(): ResponseOf<'ApiVersions'> {
+export function offeredVersions(): ResponseOf<'ApiVersions'> {
   const apiKeys = Object.values(APIS).map(({ request }) => {
     const [least, maxVersion] = request.versions
     // Old versions of Fetch are only refused. So are those of Produce, but librdkafka compresses

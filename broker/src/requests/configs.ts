@@ -14,10 +14,14 @@ import {
 } from '../topics/configs.ts'
 import { configureGroup, GROUP_CONFIGS, groupSettings } from '../topics/group-configs.ts'
 import { type ConfigsChange, checkName, type Topic } from '../topics/registry.ts'
-import type { BrokerContext, Handler } from './context.ts'
+import type { Access, Denial, Operation } from './access.ts'
+import { type Api, NO_STEPS } from './api.ts'
+import type { BrokerContext } from './context.ts'
 import { whenShipped } from './current-topics.ts'
+import { refuseWrite } from './on-replica.ts'
 import { attempt } from './refusal-log.ts'
 import { Repeated } from './repeated.ts'
+import type { Failure } from './request.ts'
 
 const RESOURCE = { TOPIC: 2, BROKER: 4, GROUP: 32 } as const
 const OPERATION = { SET: 0, DELETE: 1, APPEND: 2, SUBTRACT: 3 } as const
@@ -52,6 +56,26 @@ function checkResource({ nodeId }: BrokerContext, { resourceType, resourceName }
   throw new KafkaError(ERROR.INVALID_REQUEST, `this is broker ${nodeId}, not ${resourceName}`)
 }
 
+export function topicsIn({ resources }: { resources: readonly Resource[] }): { name: string }[] {
+  const topics = resources.filter(({ resourceType }) => resourceType === RESOURCE.TOPIC)
+  return topics.map(({ resourceName }) => ({ name: resourceName }))
+}
+
+function refuseEach({ resources }: { resources: Resource[] }, failure: Failure): Failure[] {
+  return resources.map(({ resourceType, resourceName }) => {
+    return { ...failure, resourceType, resourceName }
+  })
+}
+
+/** The right that each resource needs. The configs of brokers belong to the cluster. */
+function onConfigs<Q, A>(access: Access<Q, A>, operation: Operation) {
+  return ({ resourceType, resourceName }: Resource): Denial | undefined => {
+    if (resourceType === RESOURCE.TOPIC) return access.topic(operation, resourceName)
+    if (resourceType === RESOURCE.GROUP) return access.group(operation, resourceName)
+    return access.cluster(operation)
+  }
+}
+
 // ---------------------------------------------------------------- DescribeConfigs
 
 /** A resource takes a few bytes in a request, and kilobytes in its answer. */
@@ -69,36 +93,42 @@ interface ConfigEntry {
   readonly synonyms: Setting[]
 }
 
-export const describeConfigs: Handler<'DescribeConfigs'> = async (broker, request) => {
-  const results: ResponseOf<'DescribeConfigs'>['results'] = []
-  const described = new Set<string>()
-  let repetitions = 0
-  let refreshing: Promise<void> | undefined
-  for (const { configurationKeys, ...resource } of request.resources) {
-    let entries: ConfigEntry[] = []
-    const outcome = await attempt(async () => {
-      checkResource(broker, resource)
-      const key = keyOf(resource)
-      if (described.has(key) && ++repetitions > REPETITIONS_MAX) {
-        const message = `the request repeats resources more than ${REPETITIONS_MAX} times`
-        throw new KafkaError(ERROR.INVALID_REQUEST, message)
-      }
-      refreshing ??= broker.topics.refresh()
-      await refreshing
-      entries = describe(broker, resource)
-      described.add(key)
-    })
-    // An empty list asks for all, as null does.
-    const keys = new Set(configurationKeys)
-    const configs = entries
-      .filter(({ name }) => keys.size === 0 || keys.has(name))
-      .map(entry => {
-        const synonyms = request.includeSynonyms ? entry.synonyms : []
-        return { ...entry, synonyms, documentation: null }
+export const describeConfigs: Api<'DescribeConfigs'> = {
+  rights: access => access.inParts('resources', 'results', onConfigs(access, 'DESCRIBE_CONFIGS')),
+  refuse: (request, failure) => ({ results: refuseEach(request, failure) }),
+  subjects: { topic: topicsIn },
+  steps: NO_STEPS,
+  async handle(broker, request) {
+    const results: ResponseOf<'DescribeConfigs'>['results'] = []
+    const described = new Set<string>()
+    let repetitions = 0
+    let refreshing: Promise<void> | undefined
+    for (const { configurationKeys, ...resource } of request.resources) {
+      let entries: ConfigEntry[] = []
+      const outcome = await attempt(async () => {
+        checkResource(broker, resource)
+        const key = keyOf(resource)
+        if (described.has(key) && ++repetitions > REPETITIONS_MAX) {
+          const message = `the request repeats resources more than ${REPETITIONS_MAX} times`
+          throw new KafkaError(ERROR.INVALID_REQUEST, message)
+        }
+        refreshing ??= broker.topics.refresh()
+        await refreshing
+        entries = describe(broker, resource)
+        described.add(key)
       })
-    results.push({ ...outcome, ...resource, configs })
-  }
-  return { throttleTimeMs: 0, results }
+      // An empty list asks for all, as null does.
+      const keys = new Set(configurationKeys)
+      const configs = entries
+        .filter(({ name }) => keys.size === 0 || keys.has(name))
+        .map(entry => {
+          const synonyms = request.includeSynonyms ? entry.synonyms : []
+          return { ...entry, synonyms, documentation: null }
+        })
+      results.push({ ...outcome, ...resource, configs })
+    }
+    return { throttleTimeMs: 0, results }
+  },
 }
 
 function describe(broker: BrokerContext, { resourceType, resourceName }: Resource): ConfigEntry[] {
@@ -150,7 +180,7 @@ function entryOf(
   }
 }
 
-/** What the broker was started with, under the names that Kafka has for it. */
+/** The broker's options, under the names that Kafka has for them. */
 function optionsOf({ nodeId, advertised, options }: BrokerContext): ConfigEntry[] {
   const { BOOLEAN, INT, LIST } = CONFIG_TYPE
   const { groupSessionMs, groupInitialDelayMs } = options
@@ -180,18 +210,30 @@ function optionsOf({ nodeId, advertised, options }: BrokerContext): ConfigEntry[
 // ---------------------------------------------------------------- AlterConfigs
 
 /** Replaces all configs that are set. */
-export const alterConfigs: Handler<'AlterConfigs'> = (broker, request) =>
-  alter(broker, request, ({ configs }, texts) => {
-    texts.clear()
-    for (const { name, value } of configs) texts.set(name, expectValue(name, value))
-  })
+export const alterConfigs: Api<'AlterConfigs'> = {
+  rights: access => access.inParts('resources', 'responses', onConfigs(access, 'ALTER_CONFIGS')),
+  refuse: (request, failure) => ({ responses: refuseEach(request, failure) }),
+  subjects: { topic: topicsIn },
+  steps: { onReplica: refuseWrite, inCluster: null },
+  handle: (broker, request) =>
+    alter(broker, request, ({ configs }, texts) => {
+      texts.clear()
+      for (const { name, value } of configs) texts.set(name, expectValue(name, value))
+    }),
+}
 
-export const incrementalAlterConfigs: Handler<'IncrementalAlterConfigs'> = (broker, request) =>
-  alter(broker, request, (resource, texts) => {
-    for (const config of resource.configs) {
-      applyOperation(texts, config, definitionOf(broker, resource, config.name))
-    }
-  })
+export const incrementalAlterConfigs: Api<'IncrementalAlterConfigs'> = {
+  rights: access => access.inParts('resources', 'responses', onConfigs(access, 'ALTER_CONFIGS')),
+  refuse: (request, failure) => ({ responses: refuseEach(request, failure) }),
+  subjects: { topic: topicsIn },
+  steps: { onReplica: refuseWrite, inCluster: null },
+  handle: (broker, request) =>
+    alter(broker, request, (resource, texts) => {
+      for (const config of resource.configs) {
+        applyOperation(texts, config, definitionOf(broker, resource, config.name))
+      }
+    }),
+}
 
 /** @param edit changes the configs that a resource has set */
 async function alter<R extends Resource & { readonly configs: { readonly name: string }[] }>(

@@ -10,26 +10,34 @@ import { notEmpty } from '../groups/coordinator.ts'
 import { noSuchGroup } from '../groups/members.ts'
 import type { ResponseOf } from '../protocol/apis.ts'
 import { ERROR, KafkaError } from '../protocol/errors.ts'
-import type { BrokerContext, Handler } from './context.ts'
+import type { Denial } from './access.ts'
+import { type Api, NO_STEPS } from './api.ts'
+import type { BrokerContext, Client } from './context.ts'
 import { refreshed } from './current-topics.ts'
 import { groupOperations } from './group-admin.ts'
 
 /** The type of a member that uses the consumer protocol. */
 const MEMBER_TYPE = 1
 const NO_MEMBER = { memberId: null, memberEpoch: 0, heartbeatIntervalMs: 0, assignment: null }
+const HIDDEN_TOPICS: Denial = {
+  errorCode: ERROR.TOPIC_AUTHORIZATION_FAILED,
+  errorMessage: 'the group has topics that the client may not describe',
+}
 
-export const consumerGroupHeartbeat: Handler<'ConsumerGroupHeartbeat'> = async (
-  broker,
-  request,
-  client,
-) => {
-  const { groupId, memberId, memberEpoch, subscribedTopicRegex: pattern } = request
-  let answer: HeartbeatAnswer | undefined
-  const outcome = await broker.refusals.attempt(
-    'ConsumerGroupHeartbeat',
-    client,
-    groupId,
-    async () => {
+export const consumerGroupHeartbeat: Api<'ConsumerGroupHeartbeat'> = {
+  // The coordinator itself leaves out the hidden topics that a pattern matches.
+  rights: (access, request) => {
+    let denial = access.group('READ', request.groupId)
+    for (const name of request.subscribedTopicNames ?? []) denial ??= access.topic('DESCRIBE', name)
+    return access.unless(denial)
+  },
+  refuse: (_, failure) => failure,
+  subjects: { group: request => [request.groupId] },
+  steps: NO_STEPS,
+  async handle(broker, request, client) {
+    const { groupId, memberId, memberEpoch, subscribedTopicRegex: pattern } = request
+    let answer: HeartbeatAnswer | undefined
+    const beat = async (): Promise<void> => {
       checkHeartbeat(request, client.version)
       if (pattern && memberEpoch >= EPOCH.JOIN) {
         await loadPatterns()
@@ -39,9 +47,10 @@ export const consumerGroupHeartbeat: Handler<'ConsumerGroupHeartbeat'> = async (
       if (memberEpoch === EPOCH.JOIN) await Promise.all([raiseLevel(broker), refreshed(broker)])
       const named = memberId === '' ? { ...request, memberId: randomUUID() } : request
       answer = await broker.groups.consumerHeartbeat(named, client)
-    },
-  )
-  return { throttleTimeMs: 0, ...outcome, ...(answer ?? NO_MEMBER) }
+    }
+    const outcome = await broker.refusals.attempt('ConsumerGroupHeartbeat', client, groupId, beat)
+    return { throttleTimeMs: 0, ...outcome, ...(answer ?? NO_MEMBER) }
+  },
 }
 
 /**
@@ -62,43 +71,62 @@ async function raiseLevel({ topics: { level } }: BrokerContext): Promise<void> {
 type DescribedGroup = ResponseOf<'ConsumerGroupDescribe'>['groups'][number]
 
 /** A classic group is not found, so clients ask again with DescribeGroups. */
-export const consumerGroupDescribe: Handler<'ConsumerGroupDescribe'> = async (
-  broker,
-  request,
-  client,
-) => {
-  const describe = async (groupId: string): Promise<DescribedGroup> => {
-    let group: GroupDescription | undefined
-    const outcome = await broker.refusals.attempt(
-      'ConsumerGroupDescribe',
-      client,
-      groupId,
-      async () => {
-        const found = await broker.groups.describe(notEmpty(groupId))
-        if (found === undefined) throw noSuchGroup()
-        if (found.consumers === undefined) throw noSuchGroup('the group uses the classic protocol')
-        group = found
-      },
+export const consumerGroupDescribe: Api<'ConsumerGroupDescribe'> = {
+  rights: async access => {
+    const answer = await access.inParts('groupIds', 'groups', id => access.group('DESCRIBE', id))
+    const groups = answer.groups.flatMap(group => {
+      const isShown = group.members
+        .flatMap(({ assignment, targetAssignment }) => [assignment, targetAssignment])
+        .flatMap(({ topicPartitions }) => topicPartitions)
+        .every(({ topicName }) => access.mayDescribe('TOPIC', topicName))
+      if (isShown) return [access.withOperations(group)]
+      return access.refusal(HIDDEN_TOPICS, { groupIds: [group.groupId] }).groups
+    })
+    return { ...answer, groups }
+  },
+  refuse: ({ groupIds }, failure) => ({
+    groups: groupIds.map(groupId => ({ groupId, ...failure })),
+  }),
+  subjects: { group: request => request.groupIds },
+  steps: NO_STEPS,
+  async handle(broker, request, client) {
+    // A large group that is named many times would make an answer without a limit.
+    const groups = [...new Set(request.groupIds)].map(groupId =>
+      describe(broker, client, groupId, request.includeAuthorizedOperations),
     )
-    const isAsked = request.includeAuthorizedOperations && group !== undefined
-    return {
-      ...{ ...outcome, groupId, authorizedOperations: groupOperations(isAsked) },
-      ...{ groupState: group?.state ?? '', assignorName: group?.row.protocol ?? '' },
-      groupEpoch: group?.row.generation ?? 0,
-      assignmentEpoch: group?.row.consumer?.assignmentEpoch ?? 0,
-      members: (group?.consumers ?? []).map(({ memberId, instanceId, rackId, ...member }) => ({
-        ...{ memberId, instanceId, rackId, memberEpoch: member.epoch, memberType: MEMBER_TYPE },
-        // Kafka shows an address as Java prints it.
-        ...{ clientId: member.clientId, clientHost: `/${member.host}` },
-        ...{ subscribedTopicNames: member.topicNames, subscribedTopicRegex: member.pattern },
-        assignment: { topicPartitions: withNames(broker, heldBy(member)) },
-        targetAssignment: { topicPartitions: withNames(broker, member.target) },
-      })),
-    }
+    return { throttleTimeMs: 0, groups: await Promise.all(groups) }
+  },
+}
+
+async function describe(
+  broker: BrokerContext,
+  client: Client,
+  groupId: string,
+  wantsOperations: boolean,
+): Promise<DescribedGroup> {
+  let group: GroupDescription | undefined
+  const find = async (): Promise<void> => {
+    const found = await broker.groups.describe(notEmpty(groupId))
+    if (found === undefined) throw noSuchGroup()
+    if (found.consumers === undefined) throw noSuchGroup('the group uses the classic protocol')
+    group = found
   }
-  // A large group that is named many times would make an answer without a limit.
-  const groups = await Promise.all([...new Set(request.groupIds)].map(describe))
-  return { throttleTimeMs: 0, groups }
+  const outcome = await broker.refusals.attempt('ConsumerGroupDescribe', client, groupId, find)
+  const isAsked = wantsOperations && group !== undefined
+  return {
+    ...{ ...outcome, groupId, authorizedOperations: groupOperations(isAsked) },
+    ...{ groupState: group?.state ?? '', assignorName: group?.row.protocol ?? '' },
+    groupEpoch: group?.row.generation ?? 0,
+    assignmentEpoch: group?.row.consumer?.assignmentEpoch ?? 0,
+    members: (group?.consumers ?? []).map(({ memberId, instanceId, rackId, ...member }) => ({
+      ...{ memberId, instanceId, rackId, memberEpoch: member.epoch, memberType: MEMBER_TYPE },
+      // Kafka shows an address as Java prints it.
+      ...{ clientId: member.clientId, clientHost: `/${member.host}` },
+      ...{ subscribedTopicNames: member.topicNames, subscribedTopicRegex: member.pattern },
+      assignment: { topicPartitions: withNames(broker, heldBy(member)) },
+      targetAssignment: { topicPartitions: withNames(broker, member.target) },
+    })),
+  }
 }
 
 /** As in Kafka, a member is shown with a partition until it has given it up. */

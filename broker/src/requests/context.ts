@@ -1,4 +1,4 @@
-/** What the handlers of requests work with. */
+/** The parts of a broker, and the client, as the handlers of requests see them. */
 import type { Logger, Metastore, MetastoreError, ReadReplica } from 'waymark'
 import type { Advertised } from '../cluster/brokers.ts'
 import type { Leadership } from '../cluster/leadership.ts'
@@ -8,7 +8,6 @@ import type { ReadableLog } from '../log/read/readable-log.ts'
 import type { Counts } from '../metrics/counts.ts'
 import type { RequestRoom } from '../network/request-room.ts'
 import type { CheckedOptions } from '../options.ts'
-import type { ApiName, RequestOf, ResponseOf } from '../protocol/apis.ts'
 import type { Authorizer } from '../security/acls/authorizer.ts'
 import type { ProducerIds } from '../topics/producer-ids.ts'
 import type { Topic, TopicRegistry } from '../topics/registry.ts'
@@ -86,7 +85,7 @@ export interface ServedSource extends BrokerSource, Pick<Logs, 'extents' | 'back
 
 /** The sender of a request, and its connection. */
 export interface Client {
-  /** Of the API, as the request has it. */
+  /** The version of the API that the request has. */
   readonly version: number
   readonly clientId: string
   readonly host: string
@@ -101,20 +100,3 @@ export interface Client {
   /** The request's memory; undefined: it has not come over a connection, and has no limit. */
   readonly room?: RequestRoom | undefined
 }
-
-/** A request as it was read from its frame. */
-export interface Request {
-  readonly name: ApiName
-  readonly content: RequestOf<ApiName>
-  readonly client: Client
-}
-
-/**
- * Answers one kind of request. undefined: the client wants no answer.
- * An error that it throws is a defect of the broker: it is logged, and closes the connection.
- */
-export type Handler<N extends ApiName> = (
-  broker: BrokerContext,
-  request: RequestOf<N>,
-  client: Client,
-) => Promise<ResponseOf<N> | undefined>

@@ -2,11 +2,16 @@
 import { clock } from 'waymark/internal'
 import { waitUntil } from '../base/ending.ts'
 import { ERROR } from '../protocol/errors.ts'
+import type { Denial } from './access.ts'
 import type { BrokerContext } from './context.ts'
 import { attempt } from './refusal-log.ts'
 
 /** Clients that look for a new leader need an answer soon, also while the registry has none. */
 const REFRESH_MS = 1000
+export const NOT_CURRENT: Denial = {
+  errorCode: ERROR.REQUEST_TIMED_OUT,
+  errorMessage: 'the topics cannot be read now',
+}
 
 /** @returns false: the copy of the registry may be old, so no topic may be called unknown */
 export async function refreshed(

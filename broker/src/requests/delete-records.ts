@@ -3,29 +3,41 @@ import { clock } from 'waymark/internal'
 import { waitUntil } from '../base/ending.ts'
 import { ERROR, KafkaError } from '../protocol/errors.ts'
 import { deleteBefore } from '../upkeep/retention.ts'
-import type { BrokerContext, Handler } from './context.ts'
+import type { Api } from './api.ts'
+import type { BrokerContext } from './context.ts'
+import { afterRefresh } from './in-cluster.ts'
+import { refuseWrite } from './on-replica.ts'
 import { openPartition, refusalOf } from './partitions.ts'
+import { inEachPartition } from './request.ts'
 
 /** Stands for the end: all records are deleted. */
 const END = -1
 /** Only extents can be cut, so records that are not in the bucket yet are waited for. */
 const SETTLE_MS = 10_000
 
-export const deleteRecords: Handler<'DeleteRecords'> = async (broker, request, client) => {
-  const topics = request.topics.map(async ({ name, partitions }) => {
-    const answers = partitions.map(async ({ partitionIndex, offset }) => {
-      try {
-        const lowWatermark = await deleteFrom(broker, name, partitionIndex, offset)
-        return { partitionIndex, lowWatermark, errorCode: ERROR.NONE }
-      } catch (error) {
-        const refusal = refusalOf(error)
-        broker.refusals.add('DeleteRecords', client, refusal, `${name}-${partitionIndex}`)
-        return { partitionIndex, lowWatermark: -1, errorCode: refusal.errorCode }
-      }
+export const deleteRecords: Api<'DeleteRecords'> = {
+  rights: access => access.inParts('topics', 'topics', ({ name }) => access.topic('DELETE', name)),
+  refuse: ({ topics }, failure) => ({
+    topics: inEachPartition(topics, { lowWatermark: -1, ...failure }),
+  }),
+  subjects: { topic: request => request.topics },
+  steps: { onReplica: refuseWrite, inCluster: afterRefresh(ERROR.NOT_LEADER_OR_FOLLOWER) },
+  async handle(broker, request, client) {
+    const topics = request.topics.map(async ({ name, partitions }) => {
+      const answers = partitions.map(async ({ partitionIndex, offset }) => {
+        try {
+          const lowWatermark = await deleteFrom(broker, name, partitionIndex, offset)
+          return { partitionIndex, lowWatermark, errorCode: ERROR.NONE }
+        } catch (error) {
+          const refusal = refusalOf(error)
+          broker.refusals.add('DeleteRecords', client, refusal, `${name}-${partitionIndex}`)
+          return { partitionIndex, lowWatermark: -1, errorCode: refusal.errorCode }
+        }
+      })
+      return { name, partitions: await Promise.all(answers) }
     })
-    return { name, partitions: await Promise.all(answers) }
-  })
-  return { throttleTimeMs: 0, topics: await Promise.all(topics) }
+    return { throttleTimeMs: 0, topics: await Promise.all(topics) }
+  },
 }
 
 /** @returns the new start @throws KafkaError, MetastoreError */

@@ -6,7 +6,9 @@ import { decodeProducer, lastTimeOf, PRODUCER_ROWS } from '../log/producers/prod
 import type { ResponseOf } from '../protocol/apis.ts'
 import { ERROR, KafkaError } from '../protocol/errors.ts'
 import { checkName } from '../topics/topic-checks.ts'
-import type { BrokerContext, Handler } from './context.ts'
+import type { Api } from './api.ts'
+import type { BrokerContext } from './context.ts'
+import { afterRefresh } from './in-cluster.ts'
 import { idOf, refusalOf } from './partitions.ts'
 
 /** The limit of one answer. */
@@ -16,23 +18,34 @@ const PARTITIONS_AT_ONCE = 16
 type Answer = ResponseOf<'DescribeProducers'>['topics'][number]['partitions'][number]
 type ActiveProducer = Answer['activeProducers'][number]
 
-export const describeProducers: Handler<'DescribeProducers'> = async (broker, request, client) => {
-  const room = { producers: PRODUCERS_MAX }
-  const describe = async (name: string, partitionIndex: number): Promise<Answer> => {
-    try {
-      const activeProducers = await producersOf(broker, name, partitionIndex, room)
-      return { partitionIndex, errorCode: ERROR.NONE, errorMessage: null, activeProducers }
-    } catch (error) {
-      const refusal = refusalOf(error, broker.source)
-      broker.refusals.add('DescribeProducers', client, refusal, `${name}-${partitionIndex}`)
-      return { partitionIndex, ...refusal, activeProducers: [] }
+export const describeProducers: Api<'DescribeProducers'> = {
+  rights: access => access.inParts('topics', 'topics', ({ name }) => access.topic('READ', name)),
+  refuse: ({ topics }, failure) => ({
+    topics: topics.map(({ name, partitionIndexes }) => ({
+      name,
+      partitions: partitionIndexes.map(partitionIndex => ({ partitionIndex, ...failure })),
+    })),
+  }),
+  subjects: { topic: request => request.topics },
+  steps: { onReplica: null, inCluster: afterRefresh(ERROR.NOT_LEADER_OR_FOLLOWER) },
+  async handle(broker, request, client) {
+    const room = { producers: PRODUCERS_MAX }
+    const describe = async (name: string, partitionIndex: number): Promise<Answer> => {
+      try {
+        const activeProducers = await producersOf(broker, name, partitionIndex, room)
+        return { partitionIndex, errorCode: ERROR.NONE, errorMessage: null, activeProducers }
+      } catch (error) {
+        const refusal = refusalOf(error, broker.source)
+        broker.refusals.add('DescribeProducers', client, refusal, `${name}-${partitionIndex}`)
+        return { partitionIndex, ...refusal, activeProducers: [] }
+      }
     }
-  }
-  const topics = await inParallel(request.topics, 1, async ({ name, partitionIndexes }) => ({
-    name,
-    partitions: await inParallel(partitionIndexes, PARTITIONS_AT_ONCE, i => describe(name, i)),
-  }))
-  return { throttleTimeMs: 0, topics }
+    const topics = await inParallel(request.topics, 1, async ({ name, partitionIndexes }) => ({
+      name,
+      partitions: await inParallel(partitionIndexes, PARTITIONS_AT_ONCE, i => describe(name, i)),
+    }))
+    return { throttleTimeMs: 0, topics }
+  },
 }
 
 /** @throws KafkaError, MetastoreError */

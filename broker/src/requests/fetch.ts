@@ -13,11 +13,14 @@ import { LogWatch } from '../log/read/log-watch.ts'
 import type { ReadableLog } from '../log/read/readable-log.ts'
 import type { Counts } from '../metrics/counts.ts'
 import type { RequestRoom } from '../network/request-room.ts'
-import type { RequestOf } from '../protocol/apis.ts'
+import type { RequestOf, ResponseOf } from '../protocol/apis.ts'
 import { ERROR } from '../protocol/errors.ts'
 import { recordsIn } from '../protocol/record-batch.ts'
+import type { Sketch } from '../protocol/sketch.ts'
 import type { Topic } from '../topics/registry.ts'
-import type { BrokerContext, Client, Handler } from './context.ts'
+import { type Denial, UNKNOWN_ID } from './access.ts'
+import type { Api } from './api.ts'
+import type { BrokerContext, Client } from './context.ts'
 import {
   answerOf,
   hasChanged,
@@ -28,11 +31,13 @@ import {
   type Reading,
   readingOf,
 } from './fetch-reading.ts'
-import { READ_COMMITTED, refusalOf } from './partitions.ts'
+import { fetchInCluster } from './in-cluster.ts'
+import { READ_COMMITTED, refusalOf, TOPIC_IDS_FROM } from './partitions.ts'
 import type { Refusal } from './refusal-log.ts'
+import { completeAnswer, type Failure } from './request.ts'
 
-/** From this version on, topics are named by their ids. */
-const TOPIC_IDS_FROM = 13
+/** Clients of older versions can only read the old message formats. */
+export const FETCH_VERSION_MIN = 4
 /** The limit of an answer, whatever the client asks for. */
 const ANSWER_BYTES_MAX = 55 * 1024 * 1024
 /** A fetch waits so long for the bucket to fill its answer, or for MaxWaitMs if that is longer. */
@@ -44,6 +49,10 @@ const LOOKUPS_MAX = 65_536
 /** A fetch loads no more from the bucket, but for its first extent. */
 const LOAD_BYTES_MAX = 32 * 1024 * 1024
 const SPARE_ROWS = 256
+const TOO_OLD: Denial = {
+  errorCode: ERROR.UNSUPPORTED_VERSION,
+  errorMessage: `Fetch needs version ${FETCH_VERSION_MIN}: set the client up for Kafka 0.11`,
+}
 const JUST_DELETED: Refusal = {
   errorCode: ERROR.OFFSET_OUT_OF_RANGE,
   errorMessage: 'the records were deleted a moment ago',
@@ -54,45 +63,78 @@ let spareColumns: ExtentColumns | undefined
 
 type Request = RequestOf<'Fetch'>
 
-export const fetch: Handler<'Fetch'> = async (broker, request, client) => {
-  const answer = { throttleTimeMs: 0, sessionId: 0, errorCode: ERROR.NONE, responses: [] }
-  // There are no sessions: clients then name all partitions each time.
-  // The epochs 0 and -1 begin and end a session; all others go on with one.
-  if (request.sessionEpoch !== 0 && request.sessionEpoch !== -1) {
-    return { ...answer, errorCode: ERROR.FETCH_SESSION_ID_NOT_FOUND }
-  }
-  const hasIds = client.version >= TOPIC_IDS_FROM
-  const isCommitted = request.isolationLevel === READ_COMMITTED
-  let rank = 0
-  const topics = request.topics.map(({ topic, topicId, partitions }) => {
-    const known = hasIds ? broker.topics.byId(topicId) : broker.topics.get(topic)
-    const readings = partitions.map(wanted => readingOf(known, wanted, rank++, isCommitted))
-    return { topic, topicId, readings }
-  })
-  const readings = topics.flatMap(topic => topic.readings)
-  const unknown = hasIds ? ERROR.UNKNOWN_TOPIC_ID : ERROR.UNKNOWN_TOPIC_OR_PARTITION
-  for (const reading of readings) if (reading.topic === undefined) reading.errorCode = unknown
+export const fetch: Api<'Fetch'> = {
+  rights: access =>
+    access.inParts('topics', 'responses', ({ topic, topicId }) => {
+      const { broker, client } = access
+      const name = client.version < TOPIC_IDS_FROM ? topic : broker.topics.byId(topicId)?.name
+      return name === undefined ? UNKNOWN_ID : access.topic('READ', name)
+    }),
+  refuse: refuseAll,
+  subjects: { topic: request => request.topics },
+  steps: { onReplica: null, inCluster: fetchInCluster },
+  async handle(broker, request, client) {
+    if (client.version < FETCH_VERSION_MIN) {
+      // A closed connection would tell the client nothing.
+      broker.refusals.add('Fetch', client, TOO_OLD, request.topics[0]?.topic)
+      return completeAnswer('Fetch', refuseAll(request, TOO_OLD))
+    }
+    const answer = { throttleTimeMs: 0, sessionId: 0, errorCode: ERROR.NONE, responses: [] }
+    // There are no sessions: clients then name all partitions each time.
+    // The epochs 0 and -1 begin and end a session; all others go on with one.
+    if (request.sessionEpoch !== 0 && request.sessionEpoch !== -1) {
+      return { ...answer, errorCode: ERROR.FETCH_SESSION_ID_NOT_FOUND }
+    }
+    const hasIds = client.version >= TOPIC_IDS_FROM
+    const isCommitted = request.isolationLevel === READ_COMMITTED
+    let rank = 0
+    const topics = request.topics.map(({ topic, topicId, partitions }) => {
+      const known = hasIds ? broker.topics.byId(topicId) : broker.topics.get(topic)
+      const readings = partitions.map(wanted => readingOf(known, wanted, rank++, isCommitted))
+      return { topic, topicId, readings }
+    })
+    const readings = topics.flatMap(topic => topic.readings)
+    const unknown = hasIds ? ERROR.UNKNOWN_TOPIC_ID : ERROR.UNKNOWN_TOPIC_OR_PARTITION
+    for (const reading of readings) if (reading.topic === undefined) reading.errorCode = unknown
 
-  const positions = broker.source?.positions
-  if (positions !== undefined) await positions.judge(client, readings)
-  await readUntilEnough(broker, readings, request, client)
-  positions?.noteStops(client, readings)
-  if (readings.some(isOutOfRange)) await confirmOutOfRange(broker, readings)
-  for (const reading of readings) {
-    if (reading.sizeBytes > 0) count(broker.counts, reading)
-    if (reading.errorMessage === null) continue
-    broker.refusals.add(
-      'Fetch',
-      client,
-      reading,
-      `${reading.topic?.name}-${reading.wanted.partition}`,
-    )
+    const positions = broker.source?.positions
+    if (positions !== undefined) await positions.judge(client, readings)
+    await readUntilEnough(broker, readings, request, client)
+    positions?.noteStops(client, readings)
+    if (readings.some(isOutOfRange)) await confirmOutOfRange(broker, readings)
+    for (const reading of readings) {
+      if (reading.sizeBytes > 0) count(broker.counts, reading)
+      if (reading.errorMessage === null) continue
+      broker.refusals.add(
+        'Fetch',
+        client,
+        reading,
+        `${reading.topic?.name}-${reading.wanted.partition}`,
+      )
+    }
+    const responses = topics.map(({ topic, topicId, readings }) => ({
+      topic,
+      topicId,
+      partitions: readings.map(answerOf),
+    }))
+    return { ...answer, responses }
+  },
+}
+
+function refuseAll({ topics }: Request, failure: Failure): Sketch<ResponseOf<'Fetch'>> {
+  return {
+    // Clients take an error of the whole answer for one of their fetch session.
+    ...(failure.errorCode === ERROR.FETCH_SESSION_ID_NOT_FOUND && failure),
+    responses: topics.map(({ topic, topicId, partitions }) => ({
+      topic,
+      topicId,
+      partitions: partitions.map(({ partition }) => ({
+        partitionIndex: partition,
+        highWatermark: -1,
+        ...failure,
+      })),
+    })),
   }
-  const responses = topics.map(({ topic, topicId, readings }) => ({
-    ...{ topic, topicId },
-    partitions: readings.map(answerOf),
-  }))
-  return { ...answer, responses }
 }
 
 /** Reads all partitions once, and while the fetch waits, only those that have changed. */

@@ -9,26 +9,50 @@ import { clock, sleep } from 'waymark/internal'
 import { type BrokerAddress, brokersOf } from '../cluster/brokers.ts'
 import { ERROR, KafkaError } from '../protocol/errors.ts'
 import { KEY_TYPE } from '../protocol/messages/groups.ts'
-import type { BrokerContext, Client, Handler } from './context.ts'
+import type { Denial } from './access.ts'
+import { type Api, NO_STEPS } from './api.ts'
+import type { BrokerContext, Client } from './context.ts'
 
 /** A request waits so long for an election: some clients do not ask again after NOT_COORDINATOR. */
 const ELECTION_MS = 2000
 const LOOK_AGAIN_MS = 20
 const NO_BROKER = { nodeId: -1, host: '', port: -1 }
+/** Before this version a request is about one key, and the answer has the fields of that key. */
+const KEYS_FROM = 4
 
-/** Before version 4 a request is about one key, and the answer has the fields of that key. */
-export const findCoordinator: Handler<'FindCoordinator'> = async (broker, request, client) => {
-  const keys = client.version < 4 ? [request.key] : request.coordinatorKeys
-  const deadline = clock.monotonicMs() + ELECTION_MS
-  const coordinators = []
-  for (const key of keys) {
-    let node = NO_BROKER
-    const outcome = await broker.refusals.attempt('FindCoordinator', client, key, async () => {
-      node = await coordinatorOf(broker, client, { key, keyType: request.keyType }, deadline)
-    })
-    coordinators.push({ key, ...node, ...outcome })
-  }
-  return { throttleTimeMs: 0, ...coordinators[0], coordinators }
+export const findCoordinator: Api<'FindCoordinator'> = {
+  rights: (access, { key, keyType }) => {
+    const check = (one: string): Denial | undefined => {
+      if (keyType === KEY_TYPE.GROUP) return access.group('DESCRIBE', one)
+      // The handler refuses all further types.
+      return keyType === KEY_TYPE.TRANSACTION ? access.transactionalId('DESCRIBE', one) : undefined
+    }
+    if (access.client.version < KEYS_FROM) return access.unless(check(key))
+    return access.inParts('coordinatorKeys', 'coordinators', check)
+  },
+  refuse: ({ coordinatorKeys }, failure) => ({
+    ...NO_BROKER,
+    ...failure,
+    coordinators: coordinatorKeys.map(key => ({ key, ...NO_BROKER, ...failure })),
+  }),
+  subjects: {
+    group: ({ key, keyType, coordinatorKeys }) =>
+      keyType === KEY_TYPE.GROUP ? [key, ...coordinatorKeys] : [],
+  },
+  steps: NO_STEPS,
+  async handle(broker, request, client) {
+    const keys = client.version < KEYS_FROM ? [request.key] : request.coordinatorKeys
+    const deadline = clock.monotonicMs() + ELECTION_MS
+    const coordinators = []
+    for (const key of keys) {
+      let node = NO_BROKER
+      const outcome = await broker.refusals.attempt('FindCoordinator', client, key, async () => {
+        node = await coordinatorOf(broker, client, { key, keyType: request.keyType }, deadline)
+      })
+      coordinators.push({ key, ...node, ...outcome })
+    }
+    return { throttleTimeMs: 0, ...coordinators[0], coordinators }
+  },
 }
 
 /**

@@ -1,6 +1,6 @@
 /**
- * The steps around the handlers in a cluster, where other brokers change topics and take shards
- * over. A single broker needs none of them.
+ * The steps that some APIs need in a cluster, where other brokers change topics and take shards
+ * over.
  *
  * Invariants
  *  1. A topic or partition is called unknown only if the registry was read after the request came.
@@ -11,19 +11,17 @@
  */
 
 import { type BrokerAddress, brokersOf } from '../cluster/brokers.ts'
-import type { RequestOf, ResponseOf } from '../protocol/apis.ts'
+import type { ApiName, RequestOf, ResponseOf } from '../protocol/apis.ts'
 import { ERROR, type ErrorCode } from '../protocol/errors.ts'
 import { visibleTopic } from '../security/acls/authorizer.ts'
 import type { Topic } from '../topics/registry.ts'
-import type { BrokerContext, Request } from './context.ts'
-import { refreshed } from './current-topics.ts'
-import { errorAnswer } from './error-answers.ts'
+import { NOT_CURRENT, refreshed } from './current-topics.ts'
 import { showsEpochs } from './metadata.ts'
-import type { Answering, Interceptor } from './serve.ts'
+import { hasPartition, TOPIC_IDS_FROM } from './partitions.ts'
+import { type Answering, errorAnswer, type Request, type Step } from './request.ts'
 
 /** The first versions whose answers can name a leader with its address. */
 const LEADERS_FROM = { Produce: 10, Fetch: 16 } as const
-const FETCH_IDS_FROM = 13
 /** Outlasts an election. */
 const PRODUCE_REFRESH_MS = 5000
 /** Outlasts a busy registry, whose refusal franz-go passes to its program. That waits for 10 s. */
@@ -35,128 +33,92 @@ interface Outcome {
   currentLeader?: { leaderId: number; leaderEpoch: number } | undefined
 }
 
-/** An answer with an outcome for each partition. */
-interface ByPartition {
-  readonly topics: readonly { readonly partitions: readonly Outcome[] }[]
+type Failed = [outcome: Outcome, topic: Topic | undefined, partition: number]
+type StepOf<N extends ApiName> = Step<RequestOf<N>, ResponseOf<N>>
+
+/** By connection: the turn of its last Produce request, while that waits for the registry. */
+const lines = new WeakMap<object, Promise<unknown>>()
+
+export const produceInCluster: StepOf<'Produce'> = async (request, next) => {
+  const { broker, client, content, connection } = request
+  const isKnown = content.topicData.every(({ name, partitionData }) => {
+    const topic = visibleTopic(broker, client, name)
+    return partitionData.every(({ index }) => hasPartition(topic, index))
+  })
+  const before = lines.get(connection)
+  let isCurrent = true
+  if (!isKnown || before !== undefined) {
+    const turn = Promise.all([isKnown || refreshed(broker, PRODUCE_REFRESH_MS), before])
+    // The mark has no result, or an endless line would keep them all. A failure is thrown below.
+    const mark = turn.then(ignore, ignore)
+    lines.set(connection, mark)
+    try {
+      isCurrent = (await turn)[0]
+    } finally {
+      if (lines.get(connection) === mark) lines.delete(connection)
+    }
+  }
+  const answer = await next()
+  if (answer === undefined) return undefined
+  const failed: Failed[] = []
+  for (const { name, partitionResponses } of answer.responses) {
+    for (const one of partitionResponses) {
+      if (one.errorCode !== ERROR.NONE) failed.push([one, broker.topics.get(name), one.index])
+    }
+  }
+  if (!isCurrent) for (const [outcome] of failed) doubt(outcome, ERROR.NOT_LEADER_OR_FOLLOWER)
+  return client.version < LEADERS_FROM.Produce ? answer : withLeaders(request, answer, failed)
 }
 
-type Work = () => Answering
-
-export class InCluster {
-  readonly #broker: BrokerContext
-  /** By connection: the turn of its last Produce request, while that waits for the registry. */
-  readonly #lines = new Map<object, Promise<unknown>>()
-
-  constructor(broker: BrokerContext) {
-    this.#broker = broker
-  }
-
-  interceptorOf(connection: object): Interceptor {
-    return (request, work) => this.#serve(request, work, connection)
-  }
-
-  #serve(request: Request, work: Work, connection: object): Answering {
-    switch (request.name) {
-      case 'Produce':
-        return this.#produce(request, work, connection)
-      case 'Fetch':
-        return this.#fetch(request, work)
-      case 'ListOffsets':
-      case 'OffsetForLeaderEpoch':
-      case 'DeleteRecords':
-      case 'DescribeProducers':
-        return this.#afterRefresh(work, ERROR.NOT_LEADER_OR_FOLLOWER)
-      case 'OffsetCommit':
-      case 'OffsetDelete':
-        return this.#afterRefresh(work, ERROR.COORDINATOR_LOAD_IN_PROGRESS)
-      case 'OffsetFetch':
-        return this.#offsetFetch(request, work)
-      case 'CreateTopics':
-      case 'CreatePartitions':
-        // Assignments are checked against the brokers and partitions that the copy has.
-        return refreshed(this.#broker).then(work)
-      default:
-        return work()
+export const fetchInCluster: StepOf<'Fetch'> = async (request, next) => {
+  const { broker, client, content } = request
+  const topicOf = ({ topic, topicId }: { topic: string; topicId: string }): Topic | undefined =>
+    client.version < TOPIC_IDS_FROM
+      ? visibleTopic(broker, client, topic)
+      : broker.topics.byId(topicId)
+  const isKnown = content.topics.every(wanted =>
+    wanted.partitions.every(({ partition }) => hasPartition(topicOf(wanted), partition)),
+  )
+  const isCurrent = isKnown || (await refreshed(broker))
+  const answer = (await next()) as ResponseOf<'Fetch'>
+  const failed: Failed[] = []
+  for (const response of answer.responses) {
+    for (const one of response.partitions) {
+      if (one.errorCode !== ERROR.NONE) failed.push([one, topicOf(response), one.partitionIndex])
     }
   }
+  if (!isCurrent) for (const [outcome] of failed) doubt(outcome, ERROR.NOT_LEADER_OR_FOLLOWER)
+  return client.version < LEADERS_FROM.Fetch ? answer : withLeaders(request, answer, failed)
+}
 
-  async #produce({ content, client }: Request, work: Work, connection: object): Answering {
-    const broker = this.#broker
-    const { topics } = broker
-    const isKnown = (content as RequestOf<'Produce'>).topicData.every(({ name, partitionData }) => {
-      const topic = visibleTopic(broker, client, name)
-      return partitionData.every(({ index }) => has(topic, index))
-    })
-    const before = this.#lines.get(connection)
-    let isCurrent = true
-    if (!isKnown || before !== undefined) {
-      const turn = Promise.all([isKnown || refreshed(broker, PRODUCE_REFRESH_MS), before])
-      // Without its result, or a line that never ends would keep all results.
-      const mark = turn.then(ignore, ignore)
-      this.#lines.set(connection, mark)
-      try {
-        isCurrent = (await turn)[0]
-      } finally {
-        if (this.#lines.get(connection) === mark) this.#lines.delete(connection)
-      }
-    }
-    const answer = (await work()) as ResponseOf<'Produce'> | undefined
-    if (answer === undefined) return undefined
-    const leaders = new NewLeaders(broker, client.listener)
-    for (const { name, partitionResponses } of answer.responses) {
-      for (const outcome of partitionResponses) {
-        if (outcome.errorCode === ERROR.NONE) continue
-        if (!isCurrent) doubt(outcome, ERROR.NOT_LEADER_OR_FOLLOWER)
-        if (client.version < LEADERS_FROM.Produce) continue
-        leaders.nameIn(outcome, topics.get(name), outcome.index)
-      }
-    }
-    return leaders.addTo(answer)
-  }
+/** For requests whose assignments are checked against the brokers and partitions of the copy. */
+export function withCurrentTopics<Q, A>(
+  { broker }: Request<Q, A>,
+  next: () => Answering<A>,
+): Answering<A> {
+  return refreshed(broker).then(next)
+}
 
-  async #fetch({ content, client }: Request, work: Work): Answering {
-    const broker = this.#broker
-    const topicOf = ({ topic, topicId }: { topic: string; topicId: string }): Topic | undefined =>
-      client.version < FETCH_IDS_FROM
-        ? visibleTopic(broker, client, topic)
-        : broker.topics.byId(topicId)
-    const isKnown = (content as RequestOf<'Fetch'>).topics.every(wanted =>
-      wanted.partitions.every(({ partition }) => has(topicOf(wanted), partition)),
-    )
-    const isCurrent = isKnown || (await refreshed(broker))
-    const answer = (await work()) as ResponseOf<'Fetch'>
-    const leaders = new NewLeaders(broker, client.listener)
-    for (const response of answer.responses) {
-      for (const outcome of response.partitions) {
-        if (outcome.errorCode === ERROR.NONE) continue
-        if (!isCurrent) doubt(outcome, ERROR.NOT_LEADER_OR_FOLLOWER)
-        if (client.version < LEADERS_FROM.Fetch) continue
-        leaders.nameIn(outcome, topicOf(response), outcome.partitionIndex)
-      }
-    }
-    return leaders.addTo(answer)
-  }
-
-  /** @param instead the error for what is unknown to a copy that may be old */
-  async #afterRefresh(work: Work, instead: ErrorCode): Answering {
-    const isCurrent = await refreshed(this.#broker)
-    const answer = await work()
+/** Reads the registry first. @param instead the error for what is unknown if that has failed */
+export function afterRefresh<Q, A extends { topics: { partitions: Outcome[] }[] }>(
+  instead: ErrorCode,
+): Step<Q, A> {
+  return async ({ broker }, next) => {
+    const isCurrent = await refreshed(broker)
+    const answer = (await next()) as A
     if (isCurrent) return answer
-    for (const { partitions } of (answer as ByPartition).topics) {
-      for (const outcome of partitions) doubt(outcome, instead)
-    }
+    for (const { partitions } of answer.topics) for (const one of partitions) doubt(one, instead)
     return answer
   }
+}
 
-  /** A consumer that hears of no offset begins anew, so an old copy must not be the reason. */
-  async #offsetFetch(request: Request, work: Work): Answering {
-    const isCurrent = await refreshed(this.#broker)
-    const answer = (await work()) as ResponseOf<'OffsetFetch'>
-    if (isCurrent || !lacksOffset(answer)) return answer
-    if (await refreshed(this.#broker, OFFSETS_REFRESH_MS)) return await work()
-    const failure = { errorCode: ERROR.COORDINATOR_LOAD_IN_PROGRESS, errorMessage: NOT_CURRENT }
-    return errorAnswer(this.#broker, request, failure)
-  }
+/** A consumer that hears of no offset begins anew, so an old copy must not be the reason. */
+export const offsetFetchInCluster: StepOf<'OffsetFetch'> = async (request, next) => {
+  const isCurrent = await refreshed(request.broker)
+  const answer = (await next()) as ResponseOf<'OffsetFetch'>
+  if (isCurrent || !lacksOffset(answer)) return answer
+  if (await refreshed(request.broker, OFFSETS_REFRESH_MS)) return await next()
+  return errorAnswer(request, { ...NOT_CURRENT, errorCode: ERROR.COORDINATOR_LOAD_IN_PROGRESS })
 }
 
 function lacksOffset({ groups }: ResponseOf<'OffsetFetch'>): boolean {
@@ -166,50 +128,33 @@ function lacksOffset({ groups }: ResponseOf<'OffsetFetch'>): boolean {
     .some(({ partitions }) => partitions.some(({ committedOffset }) => committedOffset < 0))
 }
 
-const NOT_CURRENT = 'the topics cannot be read now'
-
 function ignore(): void {}
-
-function has(topic: Topic | undefined, partition: number): topic is Topic {
-  return topic !== undefined && partition >= 0 && partition < topic.partitions
-}
 
 function doubt(outcome: Outcome, instead: ErrorCode): void {
   const code = outcome.errorCode
   if (code !== ERROR.UNKNOWN_TOPIC_OR_PARTITION && code !== ERROR.UNKNOWN_TOPIC_ID) return
   outcome.errorCode = instead
-  outcome.errorMessage = NOT_CURRENT
+  outcome.errorMessage = NOT_CURRENT.errorMessage
 }
 
-/** The leaders that one answer names, so that its client need not ask for Metadata first. */
-class NewLeaders {
-  readonly #broker: BrokerContext
-  readonly #listener: string
-  #brokers: BrokerAddress[] | undefined
-  readonly #named: BrokerAddress[] = []
-
-  constructor(broker: BrokerContext, listener: string) {
-    this.#broker = broker
-    this.#listener = listener
-  }
-
-  nameIn(outcome: Outcome, topic: Topic | undefined, partition: number): void {
-    const { store, nodeId } = this.#broker
+/** Names the new leaders in an answer, so that its client need not ask for Metadata first. */
+function withLeaders<Q, A>({ broker, client }: Request<Q, A>, answer: A, failed: Failed[]): A {
+  const { store, nodeId } = broker
+  const named: BrokerAddress[] = []
+  let brokers: BrokerAddress[] | undefined
+  for (const [outcome, topic, partition] of failed) {
     const isMoved = outcome.errorCode === ERROR.NOT_LEADER_OR_FOLLOWER
-    if (!(isMoved || outcome.errorCode === ERROR.FENCED_LEADER_EPOCH)) return
+    if (!(isMoved || outcome.errorCode === ERROR.FENCED_LEADER_EPOCH)) continue
     // Clients go by the epoch of a named leader.
-    if (!has(topic, partition) || !showsEpochs(this.#broker, topic)) return
+    if (!hasPartition(topic, partition) || !showsEpochs(broker, topic)) continue
     const leader = store.leaderOf(store.shardOf({ topicId: topic.topicId, partition }))
     // A broker that stops refuses batches before it has handed its shards over.
-    if (leader === undefined || (isMoved && leader.nodeId === nodeId)) return
-    this.#brokers ??= brokersOf(this.#broker, this.#listener)
-    const address = this.#brokers.find(other => other.nodeId === leader.nodeId)
-    if (address === undefined) return
+    if (leader === undefined || (isMoved && leader.nodeId === nodeId)) continue
+    brokers ??= brokersOf(broker, client.listener)
+    const address = brokers.find(other => other.nodeId === leader.nodeId)
+    if (address === undefined) continue
     outcome.currentLeader = { leaderId: leader.nodeId, leaderEpoch: leader.term }
-    if (!this.#named.includes(address)) this.#named.push(address)
+    if (!named.includes(address)) named.push(address)
   }
-
-  addTo<T extends object>(answer: T): T {
-    return this.#named.length === 0 ? answer : { ...answer, nodeEndpoints: this.#named }
-  }
+  return named.length === 0 ? answer : { ...answer, nodeEndpoints: named }
 }

@@ -3,7 +3,8 @@ import { MetastoreError, type TopicPartition } from 'waymark'
 import { shardsOfTopic } from 'waymark/internal'
 import { Replicas } from '../cluster/replicas.ts'
 import { ERROR } from '../protocol/errors.ts'
-import type { BrokerContext, Handler } from './context.ts'
+import { type Api, NO_STEPS } from './api.ts'
+import type { BrokerContext } from './context.ts'
 import { refreshed } from './current-topics.ts'
 import { inSlices } from './in-slices.ts'
 
@@ -11,35 +12,46 @@ import { inSlices } from './in-slices.ts'
 const LOG_DIR = 'bucket'
 const UNKNOWN_SIZE = -1
 
-export const describeLogDirs: Handler<'DescribeLogDirs'> = async (broker, request) => {
-  const { topics, store, nodeId } = broker
-  const asked =
-    request.topics === null
-      ? undefined
-      : new Map(request.topics.map(({ topic, partitions }) => [topic, new Set(partitions)]))
-  // The client may have heard of a topic or of its replicas from another broker.
-  await refreshed(broker)
-  const replicas = new Replicas(broker)
-  const found = []
-  for (const topic of topics.all()) {
-    const { name, topicId } = topic
-    if (asked !== undefined && !asked.has(name)) continue
-    const shards = shardsOfTopic(topicId, topic.partitions, store.shardCount)
-    const isHere = (partition: number, shard: number): boolean =>
-      store.leaderOf(shard)?.nodeId === nodeId ||
-      replicas.of(topic, partition, shard).includes(nodeId)
-    const wanted = [...shards.keys()].filter(
-      i => asked?.get(name)?.has(i) !== false && isHere(i, shards[i]),
-    )
-    const partitions = await inSlices(wanted, async partition => {
-      const partitionSize = await sizeOf(broker, { topicId, partition }, shards[partition])
-      return { partitionIndex: partition, partitionSize, offsetLag: 0, isFutureKey: false }
-    })
-    if (partitions.length > 0) found.push({ name, partitions })
-  }
-  const unknown = { totalBytes: UNKNOWN_SIZE, usableBytes: UNKNOWN_SIZE }
-  const result = { errorCode: ERROR.NONE, logDir: LOG_DIR, topics: found, ...unknown }
-  return { throttleTimeMs: 0, errorCode: ERROR.NONE, results: [result] }
+export const describeLogDirs: Api<'DescribeLogDirs'> = {
+  rights: async access => {
+    const denial = access.cluster('DESCRIBE')
+    // Before version 3, clients know this refusal by an answer without directories.
+    return denial ? { ...access.refusal(denial), results: [] } : await access.handle()
+  },
+  // The first versions have error codes only for directories.
+  refuse: (_, failure, { version }) => ({ ...failure, results: version < 3 ? [failure] : [] }),
+  subjects: { topic: request => request.topics },
+  steps: NO_STEPS,
+  async handle(broker, request) {
+    const { topics, store, nodeId } = broker
+    const asked =
+      request.topics === null
+        ? undefined
+        : new Map(request.topics.map(({ topic, partitions }) => [topic, new Set(partitions)]))
+    // The client may have heard of a topic or of its replicas from another broker.
+    await refreshed(broker)
+    const replicas = new Replicas(broker)
+    const found = []
+    for (const topic of topics.all()) {
+      const { name, topicId } = topic
+      if (asked !== undefined && !asked.has(name)) continue
+      const shards = shardsOfTopic(topicId, topic.partitions, store.shardCount)
+      const isHere = (partition: number, shard: number): boolean =>
+        store.leaderOf(shard)?.nodeId === nodeId ||
+        replicas.of(topic, partition, shard).includes(nodeId)
+      const wanted = [...shards.keys()].filter(
+        i => asked?.get(name)?.has(i) !== false && isHere(i, shards[i]),
+      )
+      const partitions = await inSlices(wanted, async partition => {
+        const partitionSize = await sizeOf(broker, { topicId, partition }, shards[partition])
+        return { partitionIndex: partition, partitionSize, offsetLag: 0, isFutureKey: false }
+      })
+      if (partitions.length > 0) found.push({ name, partitions })
+    }
+    const unknown = { totalBytes: UNKNOWN_SIZE, usableBytes: UNKNOWN_SIZE }
+    const result = { errorCode: ERROR.NONE, logDir: LOG_DIR, topics: found, ...unknown }
+    return { throttleTimeMs: 0, errorCode: ERROR.NONE, results: [result] }
+  },
 }
 
 async function sizeOf(

@@ -2,18 +2,20 @@
 import { shardsOfTopic } from 'waymark/internal'
 import { type BrokerAddress, brokersOf } from '../cluster/brokers.ts'
 import { Replicas } from '../cluster/replicas.ts'
-import type { RequestOf, ResponseOf } from '../protocol/apis.ts'
+import type { ResponseOf } from '../protocol/apis.ts'
 import { ERROR, type ErrorCode, KafkaError } from '../protocol/errors.ts'
 import { NO_UUID } from '../protocol/schema.ts'
 import { checkName, type Topic } from '../topics/registry.ts'
-import type { BrokerContext, Handler } from './context.ts'
-import { refreshed } from './current-topics.ts'
+import { type Api, NO_STEPS } from './api.ts'
+import type { BrokerContext } from './context.ts'
+import { NOT_CURRENT, refreshed } from './current-topics.ts'
 import { inSlices } from './in-slices.ts'
+import { metadataAllowed, type TopicAnswer, type WantedTopic, wantedOf } from './metadata-rights.ts'
+import { completeAnswer, NOT_ASKED } from './request.ts'
 
-/** One bit for each of Kafka's operations: there are no ACLs, so everybody may do everything. */
+/** One bit for each of Kafka's operations. With ACLs, those that the client lacks are cleared. */
 export const TOPIC_OPERATIONS = 0b1101_1111_1000
 const CLUSTER_OPERATIONS = 0b1_1111_1010_0000
-export const NOT_ASKED = -(2 ** 31)
 
 const ENDPOINT = { BROKERS: 1, CONTROLLERS: 2 } as const
 
@@ -33,55 +35,66 @@ function controllerOf({ topics, nodeId }: BrokerContext, brokers: BrokerAddress[
 /** The memory of a partition in an answer that is being built. */
 export const PARTITION_BYTES = 200
 
-type TopicAnswer = ResponseOf<'Metadata'>['topics'][number]
 type PartitionAnswer = TopicAnswer['partitions'][number]
-type WantedTopic = NonNullable<RequestOf<'Metadata'>['topics']>[number]
 
-export const metadata: Handler<'Metadata'> = async (broker, request, client) => {
-  const { topics } = broker
-  const wanted = client.version === 0 && request.topics?.length === 0 ? null : request.topics
-  // All requests that share a refresh build their answers at once, so these count beforehand.
-  const known = wanted?.map(({ name }) => topics.get(name ?? '')) ?? topics.all()
-  const count = known.reduce((sum, topic) => sum + (topic?.partitions ?? 1), 0)
-  client.room?.keepAnswer(Math.max(client.room.answerBytes, count * PARTITION_BYTES))
-  const isCurrent = await refreshed(broker)
-  const brokers = brokersOf(broker, client.listener)
-  const view = viewOf(broker, brokers)
-  const topicAuthorizedOperations = request.includeTopicAuthorizedOperations
-    ? TOPIC_OPERATIONS
-    : NOT_ASKED
-  const describe = (topic: Topic): TopicAnswer => {
-    const { name, topicId } = topic
-    const partitions = partitionsOf(broker, topic, view)
-    const none = { errorCode: ERROR.NONE, isInternal: false, topicAuthorizedOperations }
-    return { ...none, name, topicId, partitions }
-  }
-
-  const answerFor = async (topic: WantedTopic): Promise<TopicAnswer> => {
-    try {
-      return describe(await find(broker, topic, request.allowAutoTopicCreation, isCurrent))
-    } catch (error) {
-      if (!(error instanceof KafkaError)) throw error
-      const refusal = { errorCode: error.code, errorMessage: error.message }
-      broker.refusals.add('Metadata', client, refusal, topic.name ?? topic.topicId)
-      // Rights go by names, so an unknown id has none.
-      const operations = topic.name === null ? NOT_ASKED : topicAuthorizedOperations
-      const nothing = { isInternal: false, partitions: [], topicAuthorizedOperations: operations }
-      return { errorCode: error.code, ...topic, ...nothing }
-    }
-  }
-  const answers =
-    wanted === null ? topics.all().map(describe) : await inSlices(distinct(wanted), answerFor)
-  return {
-    throttleTimeMs: 0,
-    brokers,
+export const metadata: Api<'Metadata'> = {
+  rights: metadataAllowed,
+  refuse: (request, failure, client, broker) => ({
+    brokers: brokersOf(broker, client.listener),
     clusterId: broker.clusterId,
-    controllerId: controllerOf(broker, brokers),
-    topics: answers,
-    clusterAuthorizedOperations: request.includeClusterAuthorizedOperations
-      ? CLUSTER_OPERATIONS
-      : NOT_ASKED,
-  }
+    controllerId: broker.topics.controller ?? broker.nodeId,
+    topics: (wantedOf(request, client) ?? broker.topics.all()).map(({ name, topicId }) => {
+      return { name, topicId, ...failure }
+    }),
+  }),
+  subjects: { topic: request => request.topics },
+  steps: NO_STEPS,
+  async handle(broker, request, client) {
+    const { topics } = broker
+    const wanted = wantedOf(request, client)
+    // All requests that share a refresh build their answers at once, so these count beforehand.
+    const known = wanted?.map(({ name }) => topics.get(name ?? '')) ?? topics.all()
+    const count = known.reduce((sum, topic) => sum + (topic?.partitions ?? 1), 0)
+    client.room?.keepAnswer(Math.max(client.room.answerBytes, count * PARTITION_BYTES))
+    const isCurrent = await refreshed(broker)
+    const brokers = brokersOf(broker, client.listener)
+    const view = viewOf(broker, brokers)
+    const topicAuthorizedOperations = request.includeTopicAuthorizedOperations
+      ? TOPIC_OPERATIONS
+      : NOT_ASKED
+    const describe = (topic: Topic): TopicAnswer => {
+      const { name, topicId } = topic
+      const partitions = partitionsOf(broker, topic, view)
+      const none = { errorCode: ERROR.NONE, isInternal: false, topicAuthorizedOperations }
+      return { ...none, name, topicId, partitions }
+    }
+
+    const answerFor = async (topic: WantedTopic): Promise<TopicAnswer> => {
+      try {
+        return describe(await find(broker, topic, request.allowAutoTopicCreation, isCurrent))
+      } catch (error) {
+        if (!(error instanceof KafkaError)) throw error
+        const refusal = { errorCode: error.code, errorMessage: error.message }
+        broker.refusals.add('Metadata', client, refusal, topic.name ?? topic.topicId)
+        // Rights go by names, so an unknown id has none.
+        const operations = topic.name === null ? NOT_ASKED : topicAuthorizedOperations
+        const nothing = { isInternal: false, partitions: [], topicAuthorizedOperations: operations }
+        return { errorCode: error.code, ...topic, ...nothing }
+      }
+    }
+    const answers =
+      wanted === null ? topics.all().map(describe) : await inSlices(distinct(wanted), answerFor)
+    return {
+      throttleTimeMs: 0,
+      brokers,
+      clusterId: broker.clusterId,
+      controllerId: controllerOf(broker, brokers),
+      topics: answers,
+      clusterAuthorizedOperations: request.includeClusterAuthorizedOperations
+        ? CLUSTER_OPERATIONS
+        : NOT_ASKED,
+    }
+  },
 }
 
 /** Each topic once. An id counts before the name: Java's clients send an empty name with it. */
@@ -103,7 +116,7 @@ async function find(
   const known = name === null ? topics.byId(topicId) : topics.get(name)
   if (known !== undefined) return known
   if (name !== null) checkName(name)
-  if (!isCurrent) throw new KafkaError(ERROR.LEADER_NOT_AVAILABLE, 'the topics cannot be read now')
+  if (!isCurrent) throw new KafkaError(ERROR.LEADER_NOT_AVAILABLE, NOT_CURRENT.errorMessage)
   if (name === null) throw new KafkaError(ERROR.UNKNOWN_TOPIC_ID, `there is no topic ${topicId}`)
   if (!mayCreate || !options.autoCreateTopics) {
     throw new KafkaError(ERROR.UNKNOWN_TOPIC_OR_PARTITION, `there is no topic ${name}`)
@@ -126,7 +139,7 @@ interface BrokersView {
   readonly replicas: Replicas
   /** The ids of the brokers that the answer has. */
   readonly listed: readonly number[]
-  /** Those that are up. A broker without a majority also lists the ones that it does not reach. */
+  /** The listed brokers that are up. A broker without a majority lists unreachable ones too. */
   readonly online: readonly number[]
 }
 
@@ -185,34 +198,41 @@ export function showsEpochs(
 
 // ---------------------------------------------------------------- DescribeCluster
 
-export const describeCluster: Handler<'DescribeCluster'> = async (broker, request, client) => {
-  const { endpointType } = request
-  if (endpointType !== ENDPOINT.BROKERS) return refusedEndpoint(endpointType)
-  const brokers = brokersOf(broker, client.listener)
-  return {
-    throttleTimeMs: 0,
-    errorCode: ERROR.NONE,
-    errorMessage: null,
-    endpointType,
-    clusterId: broker.clusterId,
-    controllerId: controllerOf(broker, brokers),
-    brokers: brokers.map(({ nodeId: brokerId, ...address }) => ({ brokerId, ...address })),
-    clusterAuthorizedOperations: request.includeClusterAuthorizedOperations
-      ? CLUSTER_OPERATIONS
-      : NOT_ASKED,
-  }
+export const describeCluster: Api<'DescribeCluster'> = {
+  rights: async access => {
+    const answer = await access.handle()
+    const clusterAuthorizedOperations = access.clusterOperations(answer.clusterAuthorizedOperations)
+    return { ...answer, clusterAuthorizedOperations }
+  },
+  refuse: ({ endpointType }, failure) => ({ endpointType, controllerId: -1, ...failure }),
+  subjects: {},
+  steps: NO_STEPS,
+  async handle(broker, request, client) {
+    const { endpointType } = request
+    if (endpointType !== ENDPOINT.BROKERS) return refusedEndpoint(endpointType)
+    const brokers = brokersOf(broker, client.listener)
+    return {
+      throttleTimeMs: 0,
+      errorCode: ERROR.NONE,
+      errorMessage: null,
+      endpointType,
+      clusterId: broker.clusterId,
+      controllerId: controllerOf(broker, brokers),
+      brokers: brokers.map(({ nodeId: brokerId, ...address }) => ({ brokerId, ...address })),
+      clusterAuthorizedOperations: request.includeClusterAuthorizedOperations
+        ? CLUSTER_OPERATIONS
+        : NOT_ASKED,
+    }
+  },
 }
 
 function refusedEndpoint(type: number): ResponseOf<'DescribeCluster'> {
   const isKnown = type === ENDPOINT.CONTROLLERS
-  return {
-    throttleTimeMs: 0,
+  return completeAnswer('DescribeCluster', {
     errorCode: isKnown ? ERROR.MISMATCHED_ENDPOINT_TYPE : ERROR.UNSUPPORTED_ENDPOINT_TYPE,
     errorMessage: `this is an endpoint of brokers, not one of type ${type}`,
     endpointType: ENDPOINT.BROKERS,
-    clusterId: '',
     controllerId: -1,
-    brokers: [],
     clusterAuthorizedOperations: NOT_ASKED,
-  }
+  })
 }

@@ -6,11 +6,14 @@ import { NOTHING, orNothing, TimeSearch } from '../log/read/time-search.ts'
 import { unsettledOf } from '../log/read/unsettled-reads.ts'
 import { ERROR, KafkaError } from '../protocol/errors.ts'
 import type { Topic } from '../topics/registry.ts'
-import type { BrokerContext, Handler } from './context.ts'
+import type { Api } from './api.ts'
+import type { BrokerContext } from './context.ts'
+import { afterRefresh } from './in-cluster.ts'
 import { openForReading, READ_COMMITTED, refusalOf } from './partitions.ts'
 import { Repeated } from './repeated.ts'
+import { inEachPartition } from './request.ts'
 
-/** What clients may ask for instead of a time. */
+/** The special timestamps, which clients may ask for instead of a time. */
 const LATEST = -1
 const EARLIEST = -2
 const GREATEST_TIMESTAMP = -3
@@ -23,36 +26,48 @@ const VERSIONS_MIN: ReadonlyMap<number, number> = new Map([
   [EARLIEST_LOCAL, 8],
 ])
 
-export const listOffsets: Handler<'ListOffsets'> = async (broker, request, client) => {
-  const places = request.topics.flatMap(({ name, partitions }) =>
-    partitions.map(({ partitionIndex }) => `${name}-${partitionIndex}`),
-  )
-  const repeated = new Repeated(places, place => place)
-  const topics = request.topics.map(async ({ name, partitions }) => {
-    const topic = broker.topics.get(name)
-    const { distinct } = new Repeated(partitions, ({ partitionIndex }) => String(partitionIndex))
-    const answers = distinct.map(async wanted => {
-      const { partitionIndex, currentLeaderEpoch, timestamp, maxNumOffsets } = wanted
-      const place = `${name}-${partitionIndex}`
-      try {
-        repeated.check(place)
-        checkTime(timestamp, client.version)
-        const log = await openConfirmed(broker, topic, partitionIndex, currentLeaderEpoch)
-        const { extents } = broker.source ?? broker.logs
-        const found = await find(extents, log, timestamp, request.isolationLevel === READ_COMMITTED)
-        const leaderEpoch = broker.source === undefined ? await epochAt(log, found.offset) : -1
-        const oldStyleOffsets = client.version === 0 ? offsetsUpTo(log, found, maxNumOffsets) : []
-        return { partitionIndex, errorCode: ERROR.NONE, ...found, leaderEpoch, oldStyleOffsets }
-      } catch (error) {
-        const refusal = refusalOf(error, broker.source)
-        broker.refusals.add('ListOffsets', client, refusal, place)
-        const { errorCode } = refusal
-        return { partitionIndex, errorCode, ...NOTHING, leaderEpoch: -1, oldStyleOffsets: [] }
-      }
+export const listOffsets: Api<'ListOffsets'> = {
+  rights: access =>
+    access.inParts('topics', 'topics', ({ name }) => access.topic('DESCRIBE', name)),
+  refuse: ({ topics }, failure) => ({ topics: inEachPartition(topics, failure) }),
+  subjects: { topic: request => request.topics },
+  steps: { onReplica: null, inCluster: afterRefresh(ERROR.NOT_LEADER_OR_FOLLOWER) },
+  async handle(broker, request, client) {
+    const places = request.topics.flatMap(({ name, partitions }) =>
+      partitions.map(({ partitionIndex }) => `${name}-${partitionIndex}`),
+    )
+    const repeated = new Repeated(places, place => place)
+    const topics = request.topics.map(async ({ name, partitions }) => {
+      const topic = broker.topics.get(name)
+      const { distinct } = new Repeated(partitions, ({ partitionIndex }) => String(partitionIndex))
+      const answers = distinct.map(async wanted => {
+        const { partitionIndex, currentLeaderEpoch, timestamp, maxNumOffsets } = wanted
+        const place = `${name}-${partitionIndex}`
+        try {
+          repeated.check(place)
+          checkTime(timestamp, client.version)
+          const log = await openConfirmed(broker, topic, partitionIndex, currentLeaderEpoch)
+          const { extents } = broker.source ?? broker.logs
+          const found = await find(
+            extents,
+            log,
+            timestamp,
+            request.isolationLevel === READ_COMMITTED,
+          )
+          const leaderEpoch = broker.source === undefined ? await epochAt(log, found.offset) : -1
+          const oldStyleOffsets = client.version === 0 ? offsetsUpTo(log, found, maxNumOffsets) : []
+          return { partitionIndex, errorCode: ERROR.NONE, ...found, leaderEpoch, oldStyleOffsets }
+        } catch (error) {
+          const refusal = refusalOf(error, broker.source)
+          broker.refusals.add('ListOffsets', client, refusal, place)
+          const { errorCode } = refusal
+          return { partitionIndex, errorCode, ...NOTHING, leaderEpoch: -1, oldStyleOffsets: [] }
+        }
+      })
+      return { name, partitions: await Promise.all(answers) }
     })
-    return { name, partitions: await Promise.all(answers) }
-  })
-  return { throttleTimeMs: 0, topics: await Promise.all(topics) }
+    return { throttleTimeMs: 0, topics: await Promise.all(topics) }
+  },
 }
 
 /** These answers move a consumer, so they must not come from a deposed leader. */
@@ -105,31 +120,42 @@ async function epochAt(log: ReadableLog, offset: number): Promise<number> {
   return (await orNothing(log.handle.getTermForOffset(offset))) ?? -1
 }
 
-export const offsetForLeaderEpoch: Handler<'OffsetForLeaderEpoch'> = async (
-  broker,
-  request,
-  client,
-) => {
-  const topics = request.topics.map(async ({ topic: name, partitions }) => {
-    const topic = broker.topics.get(name)
-    const answers = partitions.map(async ({ partition, currentLeaderEpoch, leaderEpoch }) => {
-      try {
-        const log = await openConfirmed(broker, topic, partition, currentLeaderEpoch)
-        // A read replica may be behind its consumer, and the source never truncates what it served.
-        const end =
-          broker.source === undefined
-            ? await endOfEpoch(log, leaderEpoch)
-            : { leaderEpoch, endOffset: Number.MAX_SAFE_INTEGER }
-        return { errorCode: ERROR.NONE, partition, ...end }
-      } catch (error) {
-        const refusal = refusalOf(error, broker.source)
-        broker.refusals.add('OffsetForLeaderEpoch', client, refusal, `${name}-${partition}`)
-        return { errorCode: refusal.errorCode, partition, leaderEpoch: -1, endOffset: -1 }
-      }
+export const offsetForLeaderEpoch: Api<'OffsetForLeaderEpoch'> = {
+  rights: access =>
+    access.mayOnCluster('CLUSTER_ACTION')
+      ? access.handle()
+      : access.inParts('topics', 'topics', ({ topic }) => access.topic('DESCRIBE', topic)),
+  refuse: ({ topics }, failure) => ({
+    topics: topics.map(({ topic, partitions }) => ({
+      topic,
+      partitions: partitions.map(({ partition }) => ({ partition, endOffset: -1, ...failure })),
+    })),
+  }),
+  subjects: { topic: request => request.topics },
+  steps: { onReplica: null, inCluster: afterRefresh(ERROR.NOT_LEADER_OR_FOLLOWER) },
+  async handle(broker, request, client) {
+    const topics = request.topics.map(async ({ topic: name, partitions }) => {
+      const topic = broker.topics.get(name)
+      const answers = partitions.map(async ({ partition, currentLeaderEpoch, leaderEpoch }) => {
+        try {
+          const log = await openConfirmed(broker, topic, partition, currentLeaderEpoch)
+          // A read replica may be behind its consumer, and the source never truncates what it
+          // served.
+          const end =
+            broker.source === undefined
+              ? await endOfEpoch(log, leaderEpoch)
+              : { leaderEpoch, endOffset: Number.MAX_SAFE_INTEGER }
+          return { errorCode: ERROR.NONE, partition, ...end }
+        } catch (error) {
+          const refusal = refusalOf(error, broker.source)
+          broker.refusals.add('OffsetForLeaderEpoch', client, refusal, `${name}-${partition}`)
+          return { errorCode: refusal.errorCode, partition, leaderEpoch: -1, endOffset: -1 }
+        }
+      })
+      return { topic: name, partitions: await Promise.all(answers) }
     })
-    return { topic: name, partitions: await Promise.all(answers) }
-  })
-  return { throttleTimeMs: 0, topics: await Promise.all(topics) }
+    return { throttleTimeMs: 0, topics: await Promise.all(topics) }
+  },
 }
 
 /** Where the records end that were written under an epoch, or under the last one before it. */

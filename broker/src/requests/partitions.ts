@@ -4,11 +4,22 @@ import type { PartitionLog } from '../log/partition-log.ts'
 import type { ReadableLog } from '../log/read/readable-log.ts'
 import { ERROR, KafkaError } from '../protocol/errors.ts'
 import type { Topic } from '../topics/registry.ts'
+import type { Denial } from './access.ts'
 import type { BrokerContext, ServedSource } from './context.ts'
 import type { Refusal } from './refusal-log.ts'
 
 /** The isolation level of consumers that see no open and no aborted transaction. */
 export const READ_COMMITTED = 1
+/** From this version on, Fetch names topics by their ids. */
+export const TOPIC_IDS_FROM = 13
+export const NO_PARTITION: Denial = {
+  errorCode: ERROR.UNKNOWN_TOPIC_OR_PARTITION,
+  errorMessage: 'there is no such partition',
+}
+
+export function hasPartition(topic: Topic | undefined, partition: number): topic is Topic {
+  return topic !== undefined && partition >= 0 && partition < topic.partitions
+}
 
 /**
  * The log of a partition that this broker leads.
@@ -66,14 +77,13 @@ export function idOf(
   partition: number,
 ): string {
   // The topic of a waiting fetch may have been deleted.
-  const isKnown = topic !== undefined && topics.byId(topic.topicId) !== undefined
-  if (isKnown && partition >= 0 && partition < topic.partitions) return topic.topicId
-  throw new KafkaError(ERROR.UNKNOWN_TOPIC_OR_PARTITION, 'there is no such partition')
+  if (hasPartition(topic, partition) && topics.byId(topic.topicId)) return topic.topicId
+  throw new KafkaError(NO_PARTITION.errorCode, NO_PARTITION.errorMessage)
 }
 
 /**
  * The error code and message for a client whose read has failed.
- * @param source of a read replica: its metadata is in the bucket, so another leader would not help
+ * @param source only on a read replica: it reads the bucket, so another leader would not help
  * @throws the error when it is a defect
  */
 export function refusalOf(error: unknown, source?: ServedSource): Refusal {

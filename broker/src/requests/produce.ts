@@ -9,10 +9,20 @@ import { RecordChecks, RecordsError } from '../log/record-checks.ts'
 import type { Admitted } from '../log/state/admission.ts'
 import type { RequestOf, ResponseOf } from '../protocol/apis.ts'
 import { ERROR, type ErrorCode, KafkaError } from '../protocol/errors.ts'
-import { checkBatch, checkFraming, type RecordBatch } from '../protocol/record-batch.ts'
+import {
+  BATCH_HEADER_BYTES,
+  checkBatch,
+  checkFraming,
+  RecordBatch,
+} from '../protocol/record-batch.ts'
 import { checkNotReserved } from '../topics/topic-checks.ts'
-import type { BrokerContext, Client, Handler } from './context.ts'
+import type { AccessOf } from './access.ts'
+import type { Api } from './api.ts'
+import type { BrokerContext, Client } from './context.ts'
+import { produceInCluster } from './in-cluster.ts'
+import { refuseWrite } from './on-replica.ts'
 import type { Refusal } from './refusal-log.ts'
+import type { Answering } from './request.ts'
 
 /** Before this version, requests have the old message formats. */
 const VERSION_MIN = 3
@@ -40,26 +50,37 @@ interface Sender {
   readonly checks: RecordChecks
 }
 
-export const produce: Handler<'Produce'> = async (broker, request, client) => {
-  const { acks, topicData, transactionalId } = request
-  const checks = new RecordChecks(broker.options.requestBytesMax, clock.wallMs())
-  const sender = { client, acks, transactionalId, checks }
-  // All partitions begin at once: offsets are assigned in the order of the requests.
-  const responses = await Promise.all(
-    topicData.map(async ({ name, partitionData }) => ({
+export const produce: Api<'Produce'> = {
+  rights: produceAllowed,
+  refuse: ({ topicData }, failure) => ({
+    responses: topicData.map(({ name, partitionData }) => ({
       name,
-      partitionResponses: await Promise.all(
-        partitionData.map(data => append(broker, sender, name, data)),
-      ),
+      partitionResponses: partitionData.map(({ index }) => ({ index, baseOffset: -1, ...failure })),
     })),
-  )
-  if (acks !== 0) return { responses, throttleTimeMs: 0 }
-  const failed = responses
-    .flatMap(({ partitionResponses }) => partitionResponses)
-    .find(({ errorCode }) => errorCode !== ERROR.NONE)
-  // No answer can tell the client. When its connection is closed it looks for the leader again.
-  if (failed !== undefined) throw new KafkaError(failed.errorCode, failed.errorMessage ?? '')
-  return undefined
+  }),
+  subjects: { topic: request => request.topicData },
+  steps: { onReplica: refuseWrite, inCluster: produceInCluster },
+  async handle(broker, request, client) {
+    const { acks, topicData, transactionalId } = request
+    const checks = new RecordChecks(broker.options.requestBytesMax, clock.wallMs())
+    const sender = { client, acks, transactionalId, checks }
+    // All partitions begin at once: offsets are assigned in the order of the requests.
+    const responses = await Promise.all(
+      topicData.map(async ({ name, partitionData }) => ({
+        name,
+        partitionResponses: await Promise.all(
+          partitionData.map(data => append(broker, sender, name, data)),
+        ),
+      })),
+    )
+    if (acks !== 0) return { responses, throttleTimeMs: 0 }
+    const failed = responses
+      .flatMap(({ partitionResponses }) => partitionResponses)
+      .find(({ errorCode }) => errorCode !== ERROR.NONE)
+    // No answer can tell the client. When its connection is closed it looks for the leader again.
+    if (failed !== undefined) throw new KafkaError(failed.errorCode, failed.errorMessage ?? '')
+    return undefined
+  },
 }
 
 /** @throws KafkaError UNSUPPORTED_VERSION */
@@ -161,4 +182,39 @@ function refusalOf(index: number, error: KafkaError, logStartOffset: number): Ou
     recordErrors: error instanceof RecordsError ? [...error.culprits] : [],
     errorMessage: error.message,
   }
+}
+
+// ---------------------------------------------------------------- rights
+
+function produceAllowed(
+  access: AccessOf<'Produce'>,
+  request: RequestOf<'Produce'>,
+): Answering<ResponseOf<'Produce'>> {
+  const { transactionalId: id, acks } = request
+  const isTransactional = id !== null && hasTransactionalBatch(request)
+  const ofAll = isTransactional ? access.transactionalId('WRITE', id) : undefined
+  const answering = access.inParts('topicData', 'responses', ({ name, partitionData }) => {
+    const denial = ofAll ?? access.topic('WRITE', name)
+    if (denial === undefined) return undefined
+    // The right may be there for the producer's next batch.
+    const { broker, client } = access
+    for (const data of partitionData) broker.logs.refused.note(client.principal, name, data)
+    return denial
+  })
+  return acks === 0 ? answering.then(closeIfRefused) : answering
+}
+
+function hasTransactionalBatch({ topicData }: RequestOf<'Produce'>): boolean {
+  return topicData.some(({ partitionData }) =>
+    partitionData.some(
+      ({ records: [bytes] }) =>
+        bytes?.length >= BATCH_HEADER_BYTES && new RecordBatch(bytes as Buffer).isTransactional,
+    ),
+  )
+}
+
+/** A producer that wants no answer learns of a refusal by the end of its connection. */
+function closeIfRefused(refusal: unknown): undefined {
+  if (refusal === undefined) return undefined
+  throw new KafkaError(ERROR.TOPIC_AUTHORIZATION_FAILED, 'the producer lacks a right')
 }

@@ -1,20 +1,40 @@
 /** InitProducerId: idempotent and transactional producers begin with it. */
 import { ERROR, KafkaError } from '../protocol/errors.ts'
-import type { Handler } from './context.ts'
+import { OPERATION, RESOURCE } from '../security/acls/codes.ts'
+import { type Api, NO_STEPS } from './api.ts'
 import { outcomeOf } from './transactions.ts'
 
-export const initProducerId: Handler<'InitProducerId'> = async (broker, request, client) => {
-  const { transactionalId, transactionTimeoutMs } = request
-  let given = { producerId: -1, producerEpoch: -1 }
-  const errorCode = await outcomeOf(broker, 'InitProducerId', client, transactionalId, async () => {
-    if ((request.producerId === -1) !== (request.producerEpoch === -1)) {
-      throw new KafkaError(ERROR.INVALID_REQUEST, 'a producer id and its epoch go together')
-    }
-    given =
-      transactionalId === null
-        ? { producerId: await broker.producerIds.take(), producerEpoch: 0 }
-        : await broker.transactions.init({ ...request, transactionalId }, transactionTimeoutMs)
-  })
-  const { producerId, producerEpoch } = given
-  return { throttleTimeMs: 0, errorCode, producerId, producerEpoch }
+export const initProducerId: Api<'InitProducerId'> = {
+  rights: (access, { transactionalId }) => {
+    if (transactionalId !== null)
+      return access.unless(access.transactionalId('WRITE', transactionalId))
+    if (access.rights.mayOnAny(OPERATION.WRITE, RESOURCE.TOPIC)) return access.handle()
+    return access.unless(access.cluster('IDEMPOTENT_WRITE'))
+  },
+  refuse: (_, failure) => ({ producerId: -1, producerEpoch: -1, ...failure }),
+  subjects: {},
+  // A read replica gives ids too. Clients differ in what they make of errors here, and some wait
+  // for ever; an id costs nothing, and the producer's first batch gets the refusal.
+  steps: NO_STEPS,
+  async handle(broker, request, client) {
+    const { transactionalId, transactionTimeoutMs } = request
+    let given = { producerId: -1, producerEpoch: -1 }
+    const errorCode = await outcomeOf(
+      broker,
+      'InitProducerId',
+      client,
+      transactionalId,
+      async () => {
+        if ((request.producerId === -1) !== (request.producerEpoch === -1)) {
+          throw new KafkaError(ERROR.INVALID_REQUEST, 'a producer id and its epoch go together')
+        }
+        given =
+          transactionalId === null
+            ? { producerId: await broker.producerIds.take(), producerEpoch: 0 }
+            : await broker.transactions.init({ ...request, transactionalId }, transactionTimeoutMs)
+      },
+    )
+    const { producerId, producerEpoch } = given
+    return { throttleTimeMs: 0, errorCode, producerId, producerEpoch }
+  },
 }

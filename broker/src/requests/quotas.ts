@@ -1,21 +1,23 @@
 /** DescribeClientQuotas. The broker has no quotas, so a valid filter finds none. */
 import type { RequestOf } from '../protocol/apis.ts'
 import { ERROR, KafkaError } from '../protocol/errors.ts'
-import type { Handler } from './context.ts'
+import { type Api, NO_STEPS } from './api.ts'
 
 type Filter = RequestOf<'DescribeClientQuotas'>['components']
 
 const ENTITY_TYPES: readonly string[] = ['user', 'client-id', 'ip']
 const MATCH = { NAME: 0, DEFAULT: 1, ANY: 2 } as const
 
-export const describeClientQuotas: Handler<'DescribeClientQuotas'> = async (
-  { refusals },
-  { components },
-  client,
-) => {
-  const check = async (): Promise<void> => checkFilter(components)
-  const outcome = await refusals.attempt('DescribeClientQuotas', client, '', check)
-  return { throttleTimeMs: 0, ...outcome, entries: outcome.errorCode === ERROR.NONE ? [] : null }
+export const describeClientQuotas: Api<'DescribeClientQuotas'> = {
+  rights: access => access.unless(access.cluster('DESCRIBE_CONFIGS')),
+  refuse: (_, failure) => failure,
+  subjects: {},
+  steps: NO_STEPS,
+  async handle({ refusals }, { components }, client) {
+    const check = async (): Promise<void> => checkFilter(components)
+    const outcome = await refusals.attempt('DescribeClientQuotas', client, '', check)
+    return { throttleTimeMs: 0, ...outcome, entries: outcome.errorCode === ERROR.NONE ? [] : null }
+  },
 }
 
 /** @throws KafkaError with the code that Kafka has for the first fault */

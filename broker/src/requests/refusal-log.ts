@@ -41,6 +41,8 @@ export interface Refusal {
   readonly errorMessage: string | null
 }
 
+export const DONE: Refusal = { errorCode: ERROR.NONE, errorMessage: null }
+
 /** Does one of the things that a request asks for, and tells how it went. */
 export async function attempt(action: () => Promise<unknown>): Promise<Refusal> {
   try {

@@ -7,6 +7,16 @@
  *
  * The answer of ApiVersions never has tagged fields before its message: a client that sends it does
  * not know the broker's versions yet.
+ *
+ * Between the two, a request meets these steps from the top. Each calls the next one, or answers.
+ * The last four come from the object of its API (api.ts, table.ts).
+ *
+ *   faults            while a test has some    holds, drops or refuses it     testing/faults.ts
+ *     login           before a SASL login      answers the requests of SASL   sasl-login.ts
+ *       onReplica     on a read replica        refuses writes                 on-replica.ts
+ *         inCluster   with several brokers     reads the newest topics        in-cluster.ts
+ *           rights    with the option acls     refuses what is not allowed    access.ts
+ *             handle  always                   does the work
  */
 import { clock } from 'waymark/internal'
 import type { RequestRoom } from '../network/request-room.ts'
@@ -14,10 +24,12 @@ import { APIS, type ApiName, type ResponseOf } from '../protocol/apis.ts'
 import { ERROR, KafkaError } from '../protocol/errors.ts'
 import type { Message } from '../protocol/schema.ts'
 import { ProtocolError, STRING_BYTES_MAX, WireReader, WireWriter } from '../protocol/wire.ts'
-import { apiVersions } from './api-versions.ts'
-import type { BrokerContext, Client, Handler, Request } from './context.ts'
-import { HANDLERS } from './handlers.ts'
-import { guarded } from './rules/rules.ts'
+import { Access } from './access.ts'
+import type { Api } from './api.ts'
+import { offeredVersions } from './api-versions.ts'
+import type { BrokerContext, Client } from './context.ts'
+import type { Answering, Request, Step } from './request.ts'
+import { API_TABLE } from './table.ts'
 
 const NAMES = new Map(
   Object.entries(APIS).map(([name, { request }]) => [request.api, name as ApiName]),
@@ -25,6 +37,7 @@ const NAMES = new Map(
 
 interface Origin extends Pick<Client, 'listener' | 'principal' | 'connectedAt' | 'isClosed'> {
   readonly remoteAddress: string
+  close(): void
 }
 
 /** A class, because a literal with a getter gives each request a shape of its own in V8. */
@@ -65,19 +78,10 @@ class Sender implements Client {
   }
 }
 
-/** undefined: no answer is sent. */
-export type Answering = Promise<ResponseOf<ApiName> | undefined>
-
-/** Stands between a request and its handler, which `work` calls. */
-export type Interceptor = (request: Request, work: () => Answering) => Answering
-
-/** A request meets `outer` first. */
-export function around(
-  outer: Interceptor | undefined,
-  inner: Interceptor | undefined,
-): Interceptor | undefined {
-  if (outer === undefined || inner === undefined) return outer ?? inner
-  return (request, work) => outer(request, () => inner(request, work))
+/** The steps that do not come from a request's API. */
+export interface OuterSteps {
+  readonly faults: { readonly step: Step | undefined }
+  readonly login?: Step
 }
 
 /**
@@ -88,7 +92,7 @@ export function serveRequest(
   broker: BrokerContext,
   frame: Buffer,
   connection: Origin,
-  intercept?: Interceptor,
+  outer?: OuterSteps,
   room?: RequestRoom,
 ): Promise<readonly Uint8Array[] | undefined> {
   const begunAt = clock.monotonicMs()
@@ -103,7 +107,7 @@ export function serveRequest(
   if (version < least || version > greatest) {
     if (name !== 'ApiVersions') throw new ProtocolError(`${name} has no version ${version}`)
     // The client reads this answer as version 0, and asks again.
-    const refusal = { ...apiVersions(), errorCode: ERROR.UNSUPPORTED_VERSION }
+    const refusal = { ...offeredVersions(), errorCode: ERROR.UNSUPPORTED_VERSION }
     broker.counts.addRequest(name, refusal.errorCode, begunAt)
     return Promise.resolve(encode(response, refusal, 0, correlationId, false).takeFrame())
   }
@@ -115,14 +119,9 @@ export function serveRequest(
   const content = request.read(reader, version)
   room?.onDecoded(reader.elementCount)
   const client = new Sender(version, clientId, connection, room)
-  const { acls } = broker
-  const handler = acls === undefined ? (HANDLERS[name] as Handler<ApiName>) : guarded(acls, name)
   const hasTags = isFlexible && name !== 'ApiVersions'
-  const answering =
-    intercept === undefined
-      ? handler(broker, content, client)
-      : intercept({ name, content, client }, () => handler(broker, content, client))
-  return answering.then(
+  const api = API_TABLE[name] as Api<ApiName>
+  return answer({ name, api, content, broker, client, connection }, api, outer).then(
     result => {
       const isRefused = name === 'ApiVersions' && refusesVersion(result)
       const writer =
@@ -136,6 +135,22 @@ export function serveRequest(
       throw error
     },
   )
+}
+
+/** Builds the chain of the picture above, from the bottom, and sends the request through it. */
+function answer(request: Request, api: Api<ApiName>, outer: OuterSteps | undefined): Answering {
+  const { broker, content, client } = request
+  const { acls, source, leadership } = broker
+  const { rights, steps } = api
+  let next =
+    acls === undefined || rights === 'open'
+      ? () => api.handle(broker, content, client)
+      : () => rights(new Access(request, acls.rightsOf(client)), content)
+  if (steps.inCluster && !leadership.isAlone) next = steps.inCluster.bind(null, request, next)
+  if (steps.onReplica && source) next = steps.onReplica.bind(null, request, next)
+  if (outer?.login) next = outer.login.bind(null, request, next)
+  const fault = outer?.faults.step
+  return fault === undefined ? next() : fault(request, next)
 }
 
 /** Clients read such an answer as version 0, whichever they have asked for. */

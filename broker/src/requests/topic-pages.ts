@@ -4,9 +4,11 @@ import type { RequestOf, ResponseOf } from '../protocol/apis.ts'
 import { ERROR, type ErrorCode } from '../protocol/errors.ts'
 import { NO_UUID } from '../protocol/schema.ts'
 import { isTopicName } from '../topics/topic-checks.ts'
+import { type Api, NO_STEPS } from './api.ts'
 import type { BrokerContext, Client } from './context.ts'
 import { refreshed } from './current-topics.ts'
-import { NOT_ASKED, PARTITION_BYTES, partitionsOf, TOPIC_OPERATIONS, viewOf } from './metadata.ts'
+import { PARTITION_BYTES, partitionsOf, TOPIC_OPERATIONS, viewOf } from './metadata.ts'
+import { NOT_ASKED } from './request.ts'
 
 type Request = RequestOf<'DescribeTopicPartitions'>
 type Page = ResponseOf<'DescribeTopicPartitions'>
@@ -18,8 +20,30 @@ const FIRST = { topicName: '', partitionIndex: 0 }
 /** In this answer a partition without a leader has no error, only the leader -1. */
 const ALWAYS = { errorCode: ERROR.NONE, eligibleLeaderReplicas: [], lastKnownElr: [] }
 
+export const describeTopicPartitions: Api<'DescribeTopicPartitions'> = {
+  rights: async (access, request) => {
+    const isShown = (name: string): boolean =>
+      request.topics.length === 0
+        ? access.mayDescribe('TOPIC', name)
+        : !access.topic('DESCRIBE', name)
+    const page = await describe(access.broker, request, access.client, isShown)
+    access.maskOperations(page.topics)
+    return page
+  },
+  refuse: ({ topics }, failure, _, broker) => ({
+    topics: (topics.length > 0 ? topics : broker.topics.all()).map(({ name }) => ({
+      name,
+      topicAuthorizedOperations: NOT_ASKED,
+      ...failure,
+    })),
+  }),
+  subjects: { topic: request => request.topics },
+  steps: NO_STEPS,
+  handle: describe,
+}
+
 /** @param mayDescribe is asked before the page is cut, or a cursor could name a hidden topic */
-export async function describeTopicPartitions(
+async function describe(
   broker: BrokerContext,
   request: Request,
   client: Client,

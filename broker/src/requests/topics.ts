@@ -4,10 +4,14 @@ import type { RequestOf, ResponseOf } from '../protocol/apis.ts'
 import { ERROR, KafkaError } from '../protocol/errors.ts'
 import { NO_UUID } from '../protocol/schema.ts'
 import type { Topic, TopicSettings } from '../topics/registry.ts'
+import { type AccessOf, type Denial, UNKNOWN_ID } from './access.ts'
+import type { Api } from './api.ts'
 import { describeTopicConfigs } from './configs.ts'
-import type { BrokerContext, Handler } from './context.ts'
-import { whenShipped } from './current-topics.ts'
+import type { BrokerContext } from './context.ts'
+import { NOT_CURRENT, refreshed, whenShipped } from './current-topics.ts'
+import { withCurrentTopics } from './in-cluster.ts'
 import { inSlices } from './in-slices.ts'
+import { refuseWrite } from './on-replica.ts'
 import { attempt } from './refusal-log.ts'
 import { Repeated } from './repeated.ts'
 
@@ -20,25 +24,46 @@ type NewTopic = RequestOf<'CreateTopics'>['topics'][number]
 type Assignments = readonly { readonly brokerIds: readonly number[] }[]
 type CreatedTopic = ResponseOf<'CreateTopics'>['topics'][number]
 
-export const createTopics: Handler<'CreateTopics'> = async (broker, request, client) => {
-  const { topics, validateOnly } = request
-  const repeated = new Repeated(topics, ({ name }) => name)
-  const answers = await inSlices(repeated.distinct, async (wanted, i): Promise<CreatedTopic> => {
-    const { name } = wanted
-    let topic: Topic | undefined
-    const result = await broker.refusals.attempt('CreateTopics', client, name, async () => {
-      repeated.check(wanted)
-      topic = await broker.topics.create(name, settingsOf(broker, wanted), validateOnly)
+export const createTopics: Api<'CreateTopics'> = {
+  rights: async access => {
+    const answer = await (access.mayOnCluster('CREATE')
+      ? access.handle()
+      : access.inParts('topics', 'topics', ({ name }) => access.topic('CREATE', name)))
+    const topicConfigErrorCode = ERROR.TOPIC_AUTHORIZATION_FAILED
+    const withheld = { topicConfigErrorCode, numPartitions: -1, replicationFactor: -1, configs: [] }
+    const topics = answer.topics.map(topic => {
+      const isDescribed = topic.numPartitions !== -1
+      const mustHide = isDescribed && !access.may('DESCRIBE_CONFIGS', 'TOPIC', topic.name)
+      return mustHide ? { ...topic, ...withheld } : topic
     })
-    return {
-      ...{ name, ...result },
-      topicId: topic?.topicId ?? NO_UUID,
-      numPartitions: topic?.partitions ?? -1,
-      replicationFactor: topic?.replicationFactor ?? -1,
-      configs: topic === undefined || i >= DESCRIBED_MAX ? [] : describeTopicConfigs(broker, topic),
-    }
-  })
-  return { throttleTimeMs: 0, topics: await whenShipped(broker, answers, validateOnly) }
+    return { ...answer, topics }
+  },
+  refuse: ({ topics }, failure) => ({
+    topics: topics.map(({ name }) => ({ name, ...failure })),
+  }),
+  subjects: { topic: request => request.topics },
+  steps: { onReplica: refuseWrite, inCluster: withCurrentTopics },
+  async handle(broker, request, client) {
+    const { topics, validateOnly } = request
+    const repeated = new Repeated(topics, ({ name }) => name)
+    const answers = await inSlices(repeated.distinct, async (wanted, i): Promise<CreatedTopic> => {
+      const { name } = wanted
+      let topic: Topic | undefined
+      const result = await broker.refusals.attempt('CreateTopics', client, name, async () => {
+        repeated.check(wanted)
+        topic = await broker.topics.create(name, settingsOf(broker, wanted), validateOnly)
+      })
+      return {
+        ...{ name, ...result },
+        topicId: topic?.topicId ?? NO_UUID,
+        numPartitions: topic?.partitions ?? -1,
+        replicationFactor: topic?.replicationFactor ?? -1,
+        configs:
+          topic === undefined || i >= DESCRIBED_MAX ? [] : describeTopicConfigs(broker, topic),
+      }
+    })
+    return { throttleTimeMs: 0, topics: await whenShipped(broker, answers, validateOnly) }
+  },
 }
 
 /** @throws KafkaError INVALID_REQUEST, INVALID_REPLICA_ASSIGNMENT, INVALID_CONFIG */
@@ -90,21 +115,30 @@ function checkAssignments(replicas: Replicas, assignments: Assignments, shown?: 
 
 // ---------------------------------------------------------------- CreatePartitions
 
-export const createPartitions: Handler<'CreatePartitions'> = async (broker, request) => {
-  const { topics, validateOnly } = request
-  const repeated = new Repeated(topics, ({ name }) => name)
-  const results = await inSlices(repeated.distinct, async wanted => {
-    const { name, count, assignments } = wanted
-    const result = await attempt(async () => {
-      repeated.check(wanted)
-      const topic = broker.topics.get(name)
-      if (topic !== undefined && assignments !== null) checkAdded(broker, topic, assignments, count)
-      const assigned = assignments?.map(({ brokerIds }) => brokerIds)
-      await broker.topics.grow(name, count, validateOnly, assigned)
+export const createPartitions: Api<'CreatePartitions'> = {
+  rights: access => access.inParts('topics', 'results', ({ name }) => access.topic('ALTER', name)),
+  refuse: ({ topics }, failure) => ({
+    results: topics.map(({ name }) => ({ name, ...failure })),
+  }),
+  subjects: { topic: request => request.topics },
+  steps: { onReplica: refuseWrite, inCluster: withCurrentTopics },
+  async handle(broker, request) {
+    const { topics, validateOnly } = request
+    const repeated = new Repeated(topics, ({ name }) => name)
+    const results = await inSlices(repeated.distinct, async wanted => {
+      const { name, count, assignments } = wanted
+      const result = await attempt(async () => {
+        repeated.check(wanted)
+        const topic = broker.topics.get(name)
+        if (topic !== undefined && assignments !== null)
+          checkAdded(broker, topic, assignments, count)
+        const assigned = assignments?.map(({ brokerIds }) => brokerIds)
+        await broker.topics.grow(name, count, validateOnly, assigned)
+      })
+      return { name, ...result }
     })
-    return { name, ...result }
-  })
-  return { throttleTimeMs: 0, results: await whenShipped(broker, results, validateOnly) }
+    return { throttleTimeMs: 0, results: await whenShipped(broker, results, validateOnly) }
+  },
 }
 
 /** @throws KafkaError INVALID_REPLICA_ASSIGNMENT */
@@ -126,39 +160,89 @@ function checkAdded(
 
 // ---------------------------------------------------------------- DeleteTopics
 
-export const deleteTopics: Handler<'DeleteTopics'> = async (broker, request, client) => {
-  const { topics, logger } = broker
-  const wanted =
-    client.version >= 6
-      ? request.topics
-      : request.topicNames.map(name => ({ name, topicId: NO_UUID }))
-  const repeated = new Repeated(wanted, ({ name, topicId }) => name ?? `the id ${topicId}`)
-  const responses = await inSlices(repeated.distinct, async item => {
-    const { name, topicId } = item
-    let topic: Topic | undefined
-    const result = await attempt(async () => {
-      if ((name === null) === (topicId === NO_UUID)) {
-        throw new KafkaError(ERROR.INVALID_REQUEST, 'a topic needs either its name or its id')
-      }
-      repeated.check(item)
-      await topics.refresh()
-      topic = name === null ? topics.byId(topicId) : topics.get(name)
-      if (topic === undefined) {
-        const code = name === null ? ERROR.UNKNOWN_TOPIC_ID : ERROR.UNKNOWN_TOPIC_OR_PARTITION
-        throw new KafkaError(code, `there is no topic ${name ?? topicId}`)
-      }
-      await topics.delete(topic.topicId)
+/** The first version of DeleteTopics that can name a topic by its id. */
+const DELETE_IDS_FROM = 6
+const NO_TOPIC: Denial = {
+  errorCode: ERROR.UNKNOWN_TOPIC_OR_PARTITION,
+  errorMessage: 'there is no such topic',
+}
+
+export const deleteTopics: Api<'DeleteTopics'> = {
+  rights: deleteAllowed,
+  refuse: (request, failure) => ({
+    responses: namedIn(request).map(one => ({ ...one, ...failure })),
+  }),
+  subjects: { topic: namedIn },
+  steps: { onReplica: refuseWrite, inCluster: null },
+  async handle(broker, request, client) {
+    const { topics, logger } = broker
+    const repeated = new Repeated(
+      namedIn(request),
+      ({ name, topicId }) => name ?? `the id ${topicId}`,
+    )
+    const responses = await inSlices(repeated.distinct, async item => {
+      const { name, topicId } = item
+      let topic: Topic | undefined
+      const result = await attempt(async () => {
+        if ((name === null) === (topicId === NO_UUID)) {
+          throw new KafkaError(ERROR.INVALID_REQUEST, 'a topic needs either its name or its id')
+        }
+        repeated.check(item)
+        await topics.refresh()
+        topic = name === null ? topics.byId(topicId) : topics.get(name)
+        if (topic === undefined) {
+          const code = name === null ? ERROR.UNKNOWN_TOPIC_ID : ERROR.UNKNOWN_TOPIC_OR_PARTITION
+          throw new KafkaError(code, `there is no topic ${name ?? topicId}`)
+        }
+        await topics.delete(topic.topicId)
+      })
+      broker.refusals.add('DeleteTopics', client, result, name ?? topicId)
+      const found = { name: topic?.name ?? name, topicId: topic?.topicId ?? topicId }
+      return { ...found, ...result }
     })
-    broker.refusals.add('DeleteTopics', client, result, name ?? topicId)
-    const found = { name: topic?.name ?? name, topicId: topic?.topicId ?? topicId }
-    return { ...found, ...result }
-  })
-  const answers = await whenShipped(broker, responses, false)
-  try {
-    // After a failure the removal would wait for the bucket once more. Upkeep does it later.
-    if (answers.some(({ errorCode }) => errorCode === ERROR.NONE)) await topics.removeDeleted()
-  } catch (error) {
-    logger.warn({ err: error }, 'the data of deleted topics is not removed yet')
+    const answers = await whenShipped(broker, responses, false)
+    try {
+      // After a failure the removal would wait for the bucket once more. Upkeep does it later.
+      if (answers.some(({ errorCode }) => errorCode === ERROR.NONE)) await topics.removeDeleted()
+    } catch (error) {
+      logger.warn({ err: error }, 'the data of deleted topics is not removed yet')
+    }
+    return { throttleTimeMs: 0, responses: answers }
+  },
+}
+
+/** A request has one of the two lists, by its version. */
+function namedIn(request: RequestOf<'DeleteTopics'>): RequestOf<'DeleteTopics'>['topics'] {
+  return [...request.topics, ...request.topicNames.map(name => ({ name, topicId: NO_UUID }))]
+}
+
+async function deleteAllowed(
+  access: AccessOf<'DeleteTopics'>,
+): Promise<ResponseOf<'DeleteTopics'>> {
+  if (access.mayOnCluster('DELETE')) return await access.handle()
+  const { topics } = access.broker
+  const isCurrent = await refreshed(access.broker)
+  const checkName = (name: string): Denial | undefined => {
+    const hidden = access.topic('DESCRIBE', name)
+    if (hidden !== undefined) return hidden
+    const denial = access.topic('DELETE', name)
+    return denial !== undefined && isCurrent && topics.get(name) === undefined ? NO_TOPIC : denial
   }
-  return { throttleTimeMs: 0, responses: answers }
+  if (access.client.version < DELETE_IDS_FROM) {
+    return await access.inParts('topicNames', 'responses', checkName)
+  }
+  const answer = await access.inParts('topics', 'responses', ({ name, topicId }) => {
+    // The handler refuses an item with both or neither, and looks nothing up for it.
+    if ((name === null) === (topicId === NO_UUID)) return undefined
+    if (name !== null) return checkName(name)
+    const topic = topics.byId(topicId)
+    if (topic !== undefined) return access.topic('DELETE', topic.name)
+    return isCurrent ? UNKNOWN_ID : NOT_CURRENT
+  })
+  for (const response of answer.responses) {
+    const name = topics.byId(response.topicId)?.name
+    const isRefused = response.errorCode === ERROR.TOPIC_AUTHORIZATION_FAILED
+    if (isRefused && name !== undefined && access.mayDescribe('TOPIC', name)) response.name = name
+  }
+  return answer
 }

@@ -13,7 +13,8 @@ import {
   userOf,
 } from '../security/logins/credentials.ts'
 import { USER_NAME_BYTES_MAX } from '../security/logins/listener-options.ts'
-import type { BrokerContext, Handler } from './context.ts'
+import { type Api, NO_STEPS } from './api.ts'
+import type { BrokerContext } from './context.ts'
 import { refreshed, whenShipped } from './current-topics.ts'
 import { inSlices } from './in-slices.ts'
 
@@ -21,44 +22,56 @@ const CREDENTIALS_MAX = 100_000
 const SALT_BYTES_MAX = 1024
 
 /** Until a login is complete, security/entrances/sasl-login.ts answers in place of these two. */
-export const saslHandshake: Handler<'SaslHandshake'> = async () => ({
-  errorCode: ERROR.ILLEGAL_SASL_STATE,
-  mechanisms: [],
-})
+export const saslHandshake: Api<'SaslHandshake'> = {
+  rights: 'open',
+  refuse: (_, failure) => failure,
+  subjects: {},
+  steps: NO_STEPS,
+  handle: async () => ({ errorCode: ERROR.ILLEGAL_SASL_STATE, mechanisms: [] }),
+}
 
-export const saslAuthenticate: Handler<'SaslAuthenticate'> = async () => ({
-  errorCode: ERROR.ILLEGAL_SASL_STATE,
-  errorMessage: 'this connection is logged in already, or its listener has no SASL',
-  authBytes: new Uint8Array(0),
-  sessionLifetimeMs: 0,
-})
+export const saslAuthenticate: Api<'SaslAuthenticate'> = {
+  rights: 'open',
+  refuse: (_, failure) => failure,
+  subjects: {},
+  steps: NO_STEPS,
+  handle: async () => ({
+    errorCode: ERROR.ILLEGAL_SASL_STATE,
+    errorMessage: 'this connection is logged in already, or its listener has no SASL',
+    authBytes: new Uint8Array(0),
+    sessionLifetimeMs: 0,
+  }),
+}
 
 type Description = ResponseOf<'DescribeUserScramCredentials'>['results'][number]
 
-export const describeUserScramCredentials: Handler<'DescribeUserScramCredentials'> = async (
-  broker,
-  { users },
-) => {
-  if (!(await refreshed(broker))) {
-    const errorMessage = 'the users cannot be read now'
-    return { throttleTimeMs: 0, errorCode: ERROR.REQUEST_TIMED_OUT, errorMessage, results: [] }
-  }
-  const { rows } = broker.topics.table(CREDENTIALS)
-  const all = (): { name: string }[] =>
-    Array.from(new Set(Array.from(rows.keys(), userOf)), name => ({ name }))
-  const results = byUser(users?.length ? users : all()).map(([user, asked]): Description => {
-    const refusal = (errorCode: number, errorMessage: string): Description => {
-      return { user, errorCode, errorMessage, credentialInfos: [] }
+export const describeUserScramCredentials: Api<'DescribeUserScramCredentials'> = {
+  rights: access => access.unless(access.cluster('DESCRIBE')),
+  refuse: ({ users }, failure) => ({ ...failure, results: (users ?? []).map(() => failure) }),
+  subjects: {},
+  steps: NO_STEPS,
+  async handle(broker, { users }) {
+    if (!(await refreshed(broker))) {
+      const errorMessage = 'the users cannot be read now'
+      return { throttleTimeMs: 0, errorCode: ERROR.REQUEST_TIMED_OUT, errorMessage, results: [] }
     }
-    if (asked.length > 1) return refusal(ERROR.DUPLICATE_RESOURCE, 'the user is named twice')
-    const credentialInfos = SCRAMS.flatMap(scram => {
-      const row = rows.get(keyOf(scram, user))
-      return row === undefined ? [] : [{ mechanism: scram.type, iterations: row.iterations }]
+    const { rows } = broker.topics.table(CREDENTIALS)
+    const all = (): { name: string }[] =>
+      Array.from(new Set(Array.from(rows.keys(), userOf)), name => ({ name }))
+    const results = byUser(users?.length ? users : all()).map(([user, asked]): Description => {
+      const refusal = (errorCode: number, errorMessage: string): Description => {
+        return { user, errorCode, errorMessage, credentialInfos: [] }
+      }
+      if (asked.length > 1) return refusal(ERROR.DUPLICATE_RESOURCE, 'the user is named twice')
+      const credentialInfos = SCRAMS.flatMap(scram => {
+        const row = rows.get(keyOf(scram, user))
+        return row === undefined ? [] : [{ mechanism: scram.type, iterations: row.iterations }]
+      })
+      if (credentialInfos.length === 0) return refusal(ERROR.RESOURCE_NOT_FOUND, NOT_STORED)
+      return { user, errorCode: ERROR.NONE, errorMessage: '', credentialInfos }
     })
-    if (credentialInfos.length === 0) return refusal(ERROR.RESOURCE_NOT_FOUND, NOT_STORED)
-    return { user, errorCode: ERROR.NONE, errorMessage: '', credentialInfos }
-  })
-  return { throttleTimeMs: 0, errorCode: ERROR.NONE, errorMessage: '', results }
+    return { throttleTimeMs: 0, errorCode: ERROR.NONE, errorMessage: '', results }
+  },
 }
 
 const NOT_STORED = 'no such credential is stored'
@@ -67,17 +80,23 @@ type Alterations = RequestOf<'AlterUserScramCredentials'>
 type Upsertion = Alterations['upsertions'][number]
 type Alteration = Alterations['deletions'][number] | Upsertion
 
-export const alterUserScramCredentials: Handler<'AlterUserScramCredentials'> = async (
-  broker,
-  { deletions, upsertions },
-  client,
-) => {
-  const asked = byUser<Alteration>([...deletions, ...upsertions])
-  const results = await inSlices(asked, async ([user, own]) => {
-    const api = 'AlterUserScramCredentials'
-    return { user, ...(await broker.refusals.attempt(api, client, user, () => alter(broker, own))) }
-  })
-  return { throttleTimeMs: 0, results: await whenShipped(broker, results, false) }
+export const alterUserScramCredentials: Api<'AlterUserScramCredentials'> = {
+  rights: access => access.unless(access.cluster('ALTER')),
+  refuse: ({ deletions, upsertions }, failure) => {
+    const users = new Set([...deletions, ...upsertions].map(({ name }) => name))
+    return { results: Array.from(users, user => ({ user, ...failure })) }
+  },
+  subjects: {},
+  steps: NO_STEPS,
+  async handle(broker, { deletions, upsertions }, client) {
+    const asked = byUser<Alteration>([...deletions, ...upsertions])
+    const results = await inSlices(asked, async ([user, own]) => {
+      const api = 'AlterUserScramCredentials'
+      const outcome = await broker.refusals.attempt(api, client, user, () => alter(broker, own))
+      return { user, ...outcome }
+    })
+    return { throttleTimeMs: 0, results: await whenShipped(broker, results, false) }
+  },
 }
 
 /** @param own all that the request has for one user @throws KafkaError */

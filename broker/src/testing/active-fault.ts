@@ -1,9 +1,13 @@
 /** One fault: which requests it meets, how long it holds them, and the waits of its handle. */
 import { clock, type Timer } from 'waymark/internal'
 import { invalid } from '../base/checks.ts'
+import type { ApiName } from '../protocol/apis.ts'
+import { NO_UUID } from '../protocol/schema.ts'
+import type { Api } from '../requests/api.ts'
+import type { Request } from '../requests/request.ts'
+import { API_TABLE } from '../requests/table.ts'
 import { type CallRunner, type Lack, WAIT_MS } from './call-runner.ts'
 import type { CheckedFault } from './fault-arguments.ts'
-import type { Traits } from './subjects.ts'
 import type { Fault } from './types.ts'
 
 /** Kinds of requests that a fault remembers to have let pass, and the length of each text. */
@@ -136,4 +140,22 @@ export class ActiveFault implements Fault {
     this.#isOpen = true
     for (const release of this.#releases) release()
   }
+}
+
+/** The properties by which faults tell requests apart. */
+interface Traits {
+  readonly api: ApiName
+  readonly clientId: string
+  readonly topics: readonly string[]
+  readonly groups: readonly string[]
+}
+
+export function traitsOf({ name: api, content, client, broker }: Request): Traits {
+  const { subjects } = API_TABLE[api] as Api<ApiName>
+  const topics = (subjects.topic?.(content) ?? []).map(({ name, topic, topicId = NO_UUID }) =>
+    topicId === NO_UUID ? (name ?? topic ?? '') : (broker.topics.byId(topicId)?.name ?? topicId),
+  )
+  // A field that the request's version lacks is empty.
+  const groups = (subjects.group?.(content) ?? []).filter(group => group !== '')
+  return { api, clientId: client.clientId, topics, groups }
 }

@@ -3,8 +3,9 @@ import { NO_LOGIN } from '../network/identity.ts'
 import { APIS, type RequestOf, type ResponseOf } from '../protocol/apis.ts'
 import { ERROR, type ErrorCode, KafkaError } from '../protocol/errors.ts'
 import { complete, type Sketch } from '../protocol/sketch.ts'
-import type { BrokerContext, Client, Handler } from '../requests/context.ts'
-import { HANDLERS } from '../requests/handlers.ts'
+import type { Api } from '../requests/api.ts'
+import type { BrokerContext, Client } from '../requests/context.ts'
+import { API_TABLE } from '../requests/table.ts'
 import { nameOfError } from './error-names.ts'
 
 /** Versions that name topics, and one group. */
@@ -18,7 +19,7 @@ export async function ask<N extends keyof typeof VERSIONS>(
   const version = VERSIONS[name]
   const client: Client = { ...NO_LOGIN, version, clientId: 'test', host: '', isClosed: false }
   const request = complete<RequestOf<N>>(APIS[name].request.fields, sketch)
-  return (await (HANDLERS[name] as Handler<N>)(broker, request, client)) as ResponseOf<N>
+  return (await (API_TABLE[name] as Api<N>).handle(broker, request, client)) as ResponseOf<N>
 }
 
 /** @param subject the partition or group that was asked for @throws KafkaError */

@@ -14,9 +14,9 @@ import {
 } from '../base/checks.ts'
 import { GROUP_ID_BYTES_MAX } from '../groups/rows.ts'
 import { APIS, type ApiName } from '../protocol/apis.ts'
+import { API_TABLE } from '../requests/table.ts'
 import { KAFKA_ERRORS, type KafkaErrorName } from './error-names.ts'
 import { topicName } from './record-arguments.ts'
-import { SUBJECTS } from './subjects.ts'
 
 const ACTIONS = ['error', 'drop', 'delayMs', 'until'] as const
 const ERROR_NAME = oneOf(Object.keys(KAFKA_ERRORS) as KafkaErrorName[])
@@ -63,7 +63,7 @@ export function checkFault(options: unknown): CheckedFault {
   if (fault.after && fault.error === undefined) throw invalid('after goes only with error')
   for (const subject of ['topic', 'group'] as const) {
     if (fault.api === undefined || fault[subject] === undefined) continue
-    if (SUBJECTS[fault.api][subject] !== undefined) continue
+    if (API_TABLE[fault.api].subjects[subject] !== undefined) continue
     throw invalid(`requests of ${fault.api} name no ${subject}, so the fault would meet none`)
   }
   return fault

@@ -9,30 +9,19 @@
  */
 import { invalid } from '../base/checks.ts'
 import type { ApiName, RequestOf, ResponseOf } from '../protocol/apis.ts'
-import type { BrokerContext, Client, Request } from '../requests/context.ts'
-import { errorAnswer } from '../requests/error-answers.ts'
-import type { Answering, Interceptor } from '../requests/serve.ts'
-import { ActiveFault } from './active-fault.ts'
+import { type Answering, errorAnswer, type Request, type Step } from '../requests/request.ts'
+import { ActiveFault, traitsOf } from './active-fault.ts'
 import type { CallRunner } from './call-runner.ts'
 import type { CheckedFault } from './fault-arguments.ts'
-import { traitsOf } from './subjects.ts'
 import type { Fault } from './types.ts'
 
 /** The limit of faults that are not over yet. */
 const FAULTS_MAX = 1000
 const ERROR_MESSAGE = 'a fault of the test has refused this request'
 
-interface Connection {
-  close(): void
-}
-
-/** A request, with its broker, its handler and its connection. */
-interface Turn {
-  readonly broker: BrokerContext
-  readonly request: Request
-  readonly work: () => Answering
-  readonly connection: Connection
-}
+type Connection = Request['connection']
+type Answer = ResponseOf<ApiName>
+type Next = () => Answering
 
 /** The brokers of a cluster share one. */
 export class Faults {
@@ -57,10 +46,10 @@ export class Faults {
     return fault
   }
 
-  /** undefined while there are no faults: requests then go straight to their handlers. */
-  interceptorOf(broker: BrokerContext, connection: Connection): Interceptor | undefined {
+  /** The first step of serve.ts; undefined while there are no faults. */
+  get step(): Step | undefined {
     if (this.#faults.size === 0 && this.#lines.size === 0) return undefined
-    return (request, work) => this.#serve({ broker, request, work, connection })
+    return (request, next) => this.#serve(request, next)
   }
 
   /** Requests that are held are not carried out: their connections are closed. */
@@ -70,68 +59,71 @@ export class Faults {
     this.#faults.clear()
   }
 
-  async #serve(turn: Turn): Answering {
-    const { broker, request, work, connection } = turn
-    const line = this.#lines.get(connection)
+  async #serve(request: Request, next: Next): Answering {
+    const line = this.#lines.get(request.connection)
     if (line !== undefined) {
       return await new Promise(resolve => {
-        line.push(isDropped => resolve(isDropped ? undefined : this.#serve(turn)))
+        line.push(isDropped => resolve(isDropped ? undefined : this.#serve(request, next)))
       })
     }
-    const traits = traitsOf(request, broker.topics)
+    const traits = traitsOf(request)
     for (const fault of this.#faults) {
-      const act = fault.fits(traits) ? this.#actionOf(fault, turn) : undefined
+      const act = fault.fits(traits) ? this.#actionOf(fault, request, next) : undefined
       if (act !== undefined) return await fault.meet(act)
     }
-    return await work()
+    return await next()
   }
 
   /** undefined: the fault has an error, and the answer to this request has no place for one. */
-  #actionOf(fault: ActiveFault, turn: Turn): (() => Answering) | undefined {
+  #actionOf(fault: ActiveFault, request: Request, next: Next): Next | undefined {
     const { error: errorCode, after, drop } = fault.options
-    if (drop === 'request') return () => this.#stop(turn, Promise.resolve(), true)
-    if (drop === 'answer') return () => dropAnswer(turn)
-    if (errorCode === undefined) return () => this.#stop(turn, fault.hold(), false)
+    if (drop === 'request') return () => this.#stop(request, next, Promise.resolve(), true)
+    if (drop === 'answer') return () => dropAnswer(request, next)
+    if (errorCode === undefined) return () => this.#stop(request, next, fault.hold(), false)
     const failure = { errorCode, errorMessage: ERROR_MESSAGE }
-    const answer = errorAnswer(turn.broker, turn.request, failure)
+    const answer = errorAnswer(request, failure)
     if (answer === undefined) return undefined
-    return () => this.#refuse(turn, answer, after)
+    return () => this.#refuse(request, next, answer, after)
   }
 
-  async #refuse(turn: Turn, answer: ResponseOf<ApiName>, isAfterWork: boolean): Answering {
-    const { broker, request, work, connection } = turn
+  async #refuse(request: Request, next: Next, answer: Answer, isAfterWork: boolean): Answering {
     const produce = request.name === 'Produce' ? (request.content as RequestOf<'Produce'>) : null
-    if (isAfterWork) await work()
-    else if (produce !== null) noteRefused(broker, request.client, produce)
+    if (isAfterWork) await next()
+    else if (produce !== null) noteRefused(request, produce)
     if (produce?.acks !== 0) return answer
     // Like Kafka, tell a producer that wants no answer by closing its connection.
-    connection.close()
+    request.connection.close()
     return undefined
   }
 
   /** Stops the connection's requests until `pause` ends, then carries them out or drops them. */
-  async #stop({ work, connection }: Turn, pause: Promise<void>, mustDrop: boolean): Answering {
+  async #stop(
+    { connection }: Request,
+    next: Next,
+    pause: Promise<void>,
+    mustDrop: boolean,
+  ): Answering {
     const line: ((isDropped: boolean) => void)[] = []
     this.#lines.set(connection, line)
     await pause
     this.#lines.delete(connection)
     const isDropped = mustDrop || this.#isClosed
     if (isDropped) connection.close()
-    const answering = isDropped ? undefined : work()
+    const answering = isDropped ? undefined : next()
     for (const goOn of line) goOn(isDropped)
     return await answering
   }
 }
 
 /** The producers' later batches must not overtake these. */
-function noteRefused({ logs }: BrokerContext, client: Client, request: RequestOf<'Produce'>): void {
-  for (const { name, partitionData } of request.topicData) {
-    for (const data of partitionData) logs.refused.note(client.principal, name, data)
+function noteRefused({ broker, client }: Request, { topicData }: RequestOf<'Produce'>): void {
+  for (const { name, partitionData } of topicData) {
+    for (const data of partitionData) broker.logs.refused.note(client.principal, name, data)
   }
 }
 
-async function dropAnswer({ work, connection }: Turn): Answering {
-  await work()
+async function dropAnswer({ connection }: Request, next: Next): Answering {
+  await next()
   connection.close()
   return undefined
 }

@@ -146,7 +146,7 @@ test('changes are answered when shipped, and a deletion keeps its order', TIMEOU
     return (await ask(broker, createTopics, { topics })).topics.map(({ errorCode }) => errorCode)
   }
   const deletion = async (name: string): Promise<number> =>
-    (await ask(broker, deleteTopics, { topicNames: [name] }, 5)).responses[0].errorCode
+    (await ask(broker, deleteTopics, { topics: [], topicNames: [name] }, 5)).responses[0].errorCode
 
   assert.deepEqual(await creation('a', 'b'), [0, 0])
   await broker.topics.shipped()

@@ -9,28 +9,17 @@ import { temporaryDirectory } from '../../../test/support/temporary-directory.ts
 import { GroupCoordinator } from '../../src/groups/coordinator.ts'
 import { Counts } from '../../src/metrics/counts.ts'
 import { NO_LOGIN } from '../../src/network/identity.ts'
-import { APIS, type RequestOf, type ResponseOf } from '../../src/protocol/apis.ts'
+import { APIS, type ApiName, type RequestOf, type ResponseOf } from '../../src/protocol/apis.ts'
 import { ERROR } from '../../src/protocol/errors.ts'
 import type { Message } from '../../src/protocol/schema.ts'
 import { WireReader, WireWriter } from '../../src/protocol/wire.ts'
-import type { BrokerContext, Handler } from '../../src/requests/context.ts'
-import { findCoordinator } from '../../src/requests/find-coordinator.ts'
-import * as admin from '../../src/requests/group-admin.ts'
-import * as handlers from '../../src/requests/groups.ts'
+import type { Api } from '../../src/requests/api.ts'
+import type { BrokerContext } from '../../src/requests/context.ts'
 import { RefusalLog } from '../../src/requests/refusal-log.ts'
+import { API_TABLE } from '../../src/requests/table.ts'
 import { TopicRegistry } from '../../src/topics/registry.ts'
 import { fakeSettings } from './consumer/fake-topics.ts'
 import { protocols } from './fake-group.ts'
-
-const HANDLERS = {
-  ...{ FindCoordinator: findCoordinator, JoinGroup: handlers.joinGroup },
-  ...{ SyncGroup: handlers.syncGroup, Heartbeat: handlers.heartbeat },
-  ...{ LeaveGroup: handlers.leaveGroup, OffsetCommit: handlers.offsetCommit },
-  ...{ OffsetFetch: handlers.offsetFetch, OffsetDelete: handlers.offsetDelete },
-  ...{ DescribeGroups: admin.describeGroups, ListGroups: admin.listGroups },
-  DeleteGroups: admin.deleteGroups,
-}
-type GroupApi = keyof typeof HANDLERS
 
 let directory: string
 let store: Metastore
@@ -79,7 +68,7 @@ function recode<T>(message: Message<T>, content: T, version: number): T {
 }
 
 /** Calls the API in the version, or the nearest one that it has. */
-async function call<N extends GroupApi>(
+async function call<N extends ApiName>(
   name: N,
   wanted: number,
   content: Partial<RequestOf<N>>,
@@ -92,7 +81,7 @@ async function call<N extends GroupApi>(
   const whole = { ...Object.fromEntries(absent), ...content }
   const read = recode(request as unknown as Message<RequestOf<N>>, whole, version)
   const client = { ...NO_LOGIN, version, clientId: 'client', host: '127.0.0.1', isClosed: false }
-  const answer = await (HANDLERS[name] as unknown as Handler<N>)(broker, read, client)
+  const answer = await (API_TABLE[name] as unknown as Api<N>).handle(broker, read, client)
   return recode(response as unknown as Message<ResponseOf<N>>, answer as ResponseOf<N>, version)
 }
 

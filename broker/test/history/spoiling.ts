@@ -2,12 +2,12 @@
 import type { TestContext } from 'node:test'
 import { batchesOf } from '../../src/log/producers/stored-batches.ts'
 import type { ApiName } from '../../src/protocol/apis.ts'
-import type { Handler } from '../../src/requests/context.ts'
-import { HANDLERS } from '../../src/requests/handlers.ts'
+import type { Api } from '../../src/requests/api.ts'
+import { API_TABLE } from '../../src/requests/table.ts'
 import { nameOf, type Place } from './transaction-events.ts'
 
-export type Args<N extends ApiName> = Parameters<Handler<N>>
-export type Answering<N extends ApiName> = ReturnType<Handler<N>>
+export type Args<N extends ApiName> = Parameters<Api<N>['handle']>
+export type Answering<N extends ApiName> = ReturnType<Api<N>['handle']>
 
 /** Gives a handler a defect until the test ends. @param defect `call` counts from 1 */
 export function spoil<N extends ApiName>(
@@ -15,12 +15,12 @@ export function spoil<N extends ApiName>(
   api: N,
   defect: (call: number, sound: () => Answering<N>, ...args: Args<N>) => Answering<N>,
 ): void {
-  const handlers = HANDLERS as Record<N, unknown>
-  const sound = handlers[api] as Handler<N>
+  const spoiled = API_TABLE[api] as unknown as Api<N>
+  const sound = spoiled.handle
   let calls = 0
-  handlers[api] = (...args: Args<N>) => defect(++calls, () => sound(...args), ...args)
+  spoiled.handle = (...args: Args<N>) => defect(++calls, () => sound(...args), ...args)
   t.after(() => {
-    handlers[api] = sound
+    spoiled.handle = sound
   })
 }
 

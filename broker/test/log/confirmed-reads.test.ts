@@ -29,14 +29,14 @@ async function codeOf(broker: BrokerContext, offset: number): Promise<number> {
 async function list(broker: BrokerContext, timestamp: number): Promise<number[]> {
   const partitions = [{ partitionIndex: 0, currentLeaderEpoch: -1, timestamp, maxNumOffsets: 1 }]
   const request = { replicaId: -1, isolationLevel: 0, topics: [{ name: 'topic', partitions }] }
-  const answer = await listOffsets(broker, request, newClient(8))
+  const answer = await listOffsets.handle(broker, request, newClient(8))
   return answer?.topics[0].partitions.flatMap(one => [one.errorCode, one.offset]) ?? []
 }
 
 async function endOfEpoch(broker: BrokerContext, leaderEpoch: number): Promise<number[]> {
   const partitions = [{ partition: 0, currentLeaderEpoch: -1, leaderEpoch }]
   const request = { replicaId: -1, topics: [{ topic: 'topic', partitions }] }
-  const answer = await offsetForLeaderEpoch(broker, request, newClient(4))
+  const answer = await offsetForLeaderEpoch.handle(broker, request, newClient(4))
   return answer?.topics[0].partitions.flatMap(one => [one.errorCode, one.endOffset]) ?? []
 }
 

@@ -216,14 +216,18 @@ test('topics have names or ids, and there are no sessions', async () => {
   const [named] = request.topics
   const codeOf = async (topic: Partial<typeof named>, version: number): Promise<unknown> => {
     const topics = [{ ...named, ...topic }]
-    const answer = await fetch(broker, { ...request, topics }, newClient(version))
+    const answer = await fetch.handle(broker, { ...request, topics }, newClient(version))
     return answer?.responses[0].partitions[0].errorCode
   }
   assert.equal(await codeOf({}, 12), ERROR.NONE)
   assert.equal(await codeOf({ topic: 'other' }, 12), ERROR.UNKNOWN_TOPIC_OR_PARTITION)
   assert.equal(await codeOf({ topicId: TOPIC_ID }, 13), ERROR.NONE)
   assert.equal(await codeOf({}, 13), ERROR.UNKNOWN_TOPIC_ID)
-  const answer = await fetch(broker, { ...request, sessionId: 5, sessionEpoch: 1 }, newClient(13))
+  const answer = await fetch.handle(
+    broker,
+    { ...request, sessionId: 5, sessionEpoch: 1 },
+    newClient(13),
+  )
   assert.equal(answer?.errorCode, ERROR.FETCH_SESSION_ID_NOT_FOUND)
 })
 

@@ -40,7 +40,7 @@ export async function fetchAll(
   wanted: readonly Wanted[],
   limits: Limits = {},
 ): Promise<Answer[]> {
-  const answer = await fetch(broker, requestOf(wanted, limits), newClient(11))
+  const answer = await fetch.handle(broker, requestOf(wanted, limits), newClient(11))
   return answer?.responses[0].partitions ?? []
 }
 

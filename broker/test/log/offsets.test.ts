@@ -25,7 +25,7 @@ async function list(
 ): Promise<unknown> {
   const partitions = [{ partitionIndex: 0, currentLeaderEpoch, timestamp, maxNumOffsets: 1 }]
   const request = { replicaId: -1, isolationLevel: 0, topics: [{ name: 'topic', partitions }] }
-  const answer = await listOffsets(broker, request, newClient(8))
+  const answer = await listOffsets.handle(broker, request, newClient(8))
   const { partitionIndex, oldStyleOffsets: _, ...found } = answer?.topics[0].partitions[0] ?? {}
   assert.equal(partitionIndex, 0)
   return found
@@ -117,7 +117,7 @@ test('the end of an epoch', async () => {
   const endOf = async (leaderEpoch: number, currentLeaderEpoch = -1): Promise<unknown[]> => {
     const partitions = [{ partition: 0, currentLeaderEpoch, leaderEpoch }]
     const request = { replicaId: -1, topics: [{ topic: 'topic', partitions }] }
-    const answer = await offsetForLeaderEpoch(broker, request, newClient(4))
+    const answer = await offsetForLeaderEpoch.handle(broker, request, newClient(4))
     const [found] = answer?.topics[0].partitions ?? []
     return [found.errorCode, found.leaderEpoch, found.endOffset]
   }

@@ -63,7 +63,8 @@ class Scene {
     const wanted = [{ partition: this.#partition, offset }]
     const request = { ...requestOf(wanted, { maxWaitMs }), isolationLevel: 1 }
     const broker = newBroker(storage.store, this.logs, PARTITIONS)
-    return (await fetch(broker, request, newClient(11)))?.responses[0].partitions[0] as Answer
+    return (await fetch.handle(broker, request, newClient(11)))?.responses[0]
+      .partitions[0] as Answer
   }
 }
 

@@ -15,7 +15,7 @@ import { serveRequest } from '../../src/requests/serve.ts'
 import { NO_LOGGER } from '../log/storage.ts'
 import { encode, messageOf } from './contents.ts'
 
-const CONNECTION = { ...NO_LOGIN, remoteAddress: '127.0.0.1', isClosed: false }
+const CONNECTION = { ...NO_LOGIN, remoteAddress: '127.0.0.1', isClosed: false, close() {} }
 const GROUPS = { heartbeat: async () => {} }
 
 function bytes(hex: string): Buffer {

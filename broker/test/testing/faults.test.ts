@@ -7,7 +7,6 @@ import { test } from 'node:test'
 import { protocolErrors } from '@platformatic/kafka'
 import { clock, sleep } from 'waymark/internal'
 import { Broker } from '../../src/index.ts'
-import type { BrokerContext } from '../../src/requests/context.ts'
 import { CallRunner } from '../../src/testing/call-runner.ts'
 import { KAFKA_ERRORS } from '../../src/testing/error-names.ts'
 import { checkFault } from '../../src/testing/fault-arguments.ts'
@@ -202,15 +201,14 @@ test('close() gives held requests up, and leaves no timer', async t => {
 
 test('without faults nothing stands between a request and its handler', async () => {
   const faults = new Faults(new CallRunner())
-  const broker = {} as BrokerContext
-  const connection = { close() {} }
-  assert.equal(faults.interceptorOf(broker, connection), undefined)
+  const step = (): Faults['step'] => faults.step
+  assert.equal(step(), undefined)
   faults.add(checkFault({ delayMs: 0 })).end()
-  assert.equal(faults.interceptorOf(broker, connection), undefined)
+  assert.equal(step(), undefined)
   faults.add(checkFault({ delayMs: 0 }))
-  const request = { name: 'ListGroups', content: {}, client: {} } as never
-  assert.equal(await faults.interceptorOf(broker, connection)?.(request, async () => 7 as never), 7)
-  assert.equal(faults.interceptorOf(broker, connection), undefined)
+  const request = { name: 'ListGroups', content: {}, client: {}, connection: {} } as never
+  assert.equal(await step()?.(request, async () => 7 as never), 7)
+  assert.equal(step(), undefined)
 })
 
 test('errors have the codes that a client has for their names', () => {

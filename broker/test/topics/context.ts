@@ -6,7 +6,8 @@ import { Counts } from '../../src/metrics/counts.ts'
 import { NO_LOGIN } from '../../src/network/identity.ts'
 import { type BrokerOptions, checkOptions } from '../../src/options.ts'
 import type { ApiName, RequestOf, ResponseOf } from '../../src/protocol/apis.ts'
-import type { BrokerContext, Client, Handler } from '../../src/requests/context.ts'
+import type { Api } from '../../src/requests/api.ts'
+import type { BrokerContext, Client } from '../../src/requests/context.ts'
 import { RefusalLog } from '../../src/requests/refusal-log.ts'
 import { ProducerIds } from '../../src/topics/producer-ids.ts'
 import { TopicRegistry } from '../../src/topics/registry.ts'
@@ -37,13 +38,13 @@ export async function newContext(
 /** Sends a request, whose version is the last one if none is given. */
 export async function ask<N extends ApiName>(
   broker: BrokerContext,
-  handler: Handler<N>,
+  api: Api<N>,
   request: Partial<RequestOf<N>>,
   version = 100,
 ): Promise<ResponseOf<N>> {
   const host = '127.0.0.1'
   const client: Client = { ...NO_LOGIN, version, clientId: 'test', host, isClosed: false }
-  const answer = await handler(broker, request as RequestOf<N>, client)
+  const answer = await api.handle(broker, request as RequestOf<N>, client)
   if (answer === undefined) throw new Error('there is no answer')
   return answer
 }

@@ -83,7 +83,10 @@ test('Metadata finds all topics, none, or those with an id', TIMEOUT, async () =
   await using storage = await openStorage()
   const broker = await newContext(storage)
   assert.deepEqual(await create(broker, [newTopic('a'), newTopic('b')]), [0, 0])
-  const namesOf = async (request: Parameters<typeof metadata>[1]['topics'], version?: number) => {
+  const namesOf = async (
+    request: Parameters<typeof metadata.handle>[1]['topics'],
+    version?: number,
+  ) => {
     const { topics } = await ask(broker, metadata, { topics: request }, version)
     return topics.map(({ name, errorCode }) => [name, errorCode])
   }
@@ -115,7 +118,7 @@ test(
     const log = await broker.logs.open(broker.topics.get('a')?.topicId ?? '', 1)
     const batch = newBatch()
     await log.append(batch)
-    const sizes = async (topics: Parameters<typeof describeLogDirs>[1]['topics']) => {
+    const sizes = async (topics: Parameters<typeof describeLogDirs.handle>[1]['topics']) => {
       const { results } = await ask(broker, describeLogDirs, { topics })
       return results[0].topics.map(({ name, partitions }) => [
         name,
@@ -192,7 +195,7 @@ test('DeleteTopics takes names and ids, and drops the data', TIMEOUT, async () =
   const [a, b] = broker.topics.all()
   const log = await broker.logs.open(b.topicId, 0)
   await log.append(newBatch())
-  const old = await ask(broker, deleteTopics, { topicNames: ['a', 'x'] }, 5)
+  const old = await ask(broker, deleteTopics, { topics: [], topicNames: ['a', 'x'] }, 5)
   const { NONE, UNKNOWN_TOPIC_OR_PARTITION, UNKNOWN_TOPIC_ID } = ERROR
   assert.deepEqual(
     old.responses.map(({ name, topicId, errorCode }) => [name, topicId, errorCode]),
@@ -205,7 +208,7 @@ test('DeleteTopics takes names and ids, and drops the data', TIMEOUT, async () =
     { name: null, topicId: b.topicId },
     { name: null, topicId: a.topicId },
   ]
-  const { responses } = await ask(broker, deleteTopics, { topics }, 6)
+  const { responses } = await ask(broker, deleteTopics, { topics, topicNames: [] }, 6)
   assert.deepEqual(
     responses.map(({ name, topicId, errorCode }) => [name, topicId, errorCode]),
     [

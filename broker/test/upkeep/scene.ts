@@ -120,6 +120,6 @@ export async function fetchFrom(
 ): Promise<Answer> {
   const request = requestOf([{ partition, offset, bytes }], { maxWaitMs: 1_000_000, minBytes: 0 })
   const topics = request.topics.map(wanted => ({ ...wanted, topic: name }))
-  const answer = await fetch(broker, { ...request, topics }, newClient(11))
+  const answer = await fetch.handle(broker, { ...request, topics }, newClient(11))
   return answer?.responses[0].partitions[0] as Answer
 }

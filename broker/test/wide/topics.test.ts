@@ -54,7 +54,7 @@ test('a thousand topics are created and deleted with few writes, and spread even
   }
   assert.ok(Math.min(...firsts) > 300, `first partitions by shard: ${firsts}`)
 
-  const { responses } = await ask(broker, deleteTopics, { topicNames: names }, 5)
+  const { responses } = await ask(broker, deleteTopics, { topics: [], topicNames: names }, 5)
   assert.deepEqual(new Set(responses.map(({ errorCode }) => errorCode)), new Set([ERROR.NONE]))
   assert.ok((await writesOf(store)) <= 50)
   assert.deepEqual((await TopicRegistry.open(store)).all(), [])

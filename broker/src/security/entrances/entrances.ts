@@ -8,7 +8,7 @@ import { expectFree } from '../../network/free-ports.ts'
 import type { Listener } from '../../network/listener.ts'
 import { NO_LOGGER } from '../../options.ts'
 import type { BrokerContext } from '../../requests/context.ts'
-import type { Faults } from '../../testing/faults.ts'
+import type { OuterSteps } from '../../requests/serve.ts'
 import { asksForCertificates } from '../logins/certificates.ts'
 import { CREDENTIALS } from '../logins/credentials.ts'
 import { advertisedHost, type CheckedListener, checkTls } from '../logins/listener-options.ts'
@@ -44,9 +44,9 @@ export class Entrances {
    * Opens the ports, and enters each into `broker.advertised` before it has a client.
    * @throws the error of the system when a port is taken; as withMajority()
    */
-  async open(listener: Listener, broker: BrokerContext, faults: Faults): Promise<void> {
+  async open(listener: Listener, broker: BrokerContext, outer: OuterSteps): Promise<void> {
     const hasSasl = this.#listeners.some(({ sasl }) => sasl !== undefined)
-    const sasl = hasSasl ? await openSasl(listener, broker, faults) : undefined
+    const sasl = hasSasl ? await openSasl(listener, broker, outer) : undefined
     const listeners: NonNullable<Advertised['listeners']> = []
     for (const one of this.#listeners) {
       const { name, host, advertise } = one
@@ -87,9 +87,9 @@ function warnOfOpenPort({ logger }: BrokerContext, listener: string, address: st
 async function openSasl(
   listener: Listener,
   { store, topics, options }: BrokerContext,
-  faults: Faults,
+  outer: OuterSteps,
 ): Promise<SaslParts> {
   const users = await withMajority(store, options, () => Users.open(topics, options.users))
   topics.table(CREDENTIALS).onChanged = () => listener.closeRevoked()
-  return { users, plain: new PlainLogins(users), faults }
+  return { users, plain: new PlainLogins(users), faults: outer.faults }
 }

@@ -6,8 +6,7 @@ import type { Guard } from '../../network/listener.ts'
 import { LoginError, type Stranger } from '../../network/stranger.ts'
 import { NO_LOGGER } from '../../options.ts'
 import type { BrokerContext } from '../../requests/context.ts'
-import { around, serveRequest } from '../../requests/serve.ts'
-import type { Faults } from '../../testing/faults.ts'
+import { type OuterSteps, serveRequest } from '../../requests/serve.ts'
 import { SCRAMS } from '../logins/credentials.ts'
 import {
   advertisedHost,
@@ -28,7 +27,7 @@ const PRINCIPAL_BYTES_MAX = 32_767
 export interface SaslParts {
   readonly users: Users
   readonly plain: PlainLogins
-  readonly faults: Faults
+  readonly faults: OuterSteps['faults']
 }
 
 export class ListenerGuard implements Guard {
@@ -71,8 +70,8 @@ export class ListenerGuard implements Guard {
         return { step: token => plain.check(token, stranger.signal) }
       },
       serve(frame, login) {
-        const intercept = around(faults.interceptorOf(broker, stranger), login)
-        return serveRequest(broker, frame, { ...origin, isClosed: stranger.isClosed }, intercept)
+        const connection = { ...origin, isClosed: stranger.isClosed, close: () => stranger.close() }
+        return serveRequest(broker, frame, connection, { faults, login })
       },
     }).run()
     const scrams = SCRAMS.filter(one => mechanism === 'PLAIN' || one.mechanism === mechanism)

@@ -11,7 +11,7 @@ import { LoginError, type Stranger } from '../../network/stranger.ts'
 import { APIS, type RequestOf, type ResponseOf } from '../../protocol/apis.ts'
 import { ERROR } from '../../protocol/errors.ts'
 import { WireWriter } from '../../protocol/wire.ts'
-import type { Interceptor } from '../../requests/serve.ts'
+import type { Step } from '../../requests/request.ts'
 import type { Exchange } from '../logins/exchange.ts'
 import type { SaslMechanism } from '../logins/listener-options.ts'
 
@@ -32,7 +32,7 @@ export interface SaslSettings {
   readonly mechanisms: readonly SaslMechanism[]
   exchangeOf(mechanism: SaslMechanism): Exchange
   /** As serveRequest(). */
-  serve(frame: Buffer, intercept: Interceptor): Promise<Answer>
+  serve(frame: Buffer, login: Step): Promise<Answer>
 }
 
 export interface LoggedIn {
@@ -71,8 +71,8 @@ export class SaslLogin {
     if (frame.length < 2 || !due.includes(frame.readInt16BE())) {
       throw new LoginError('protocol', 'the client has sent another request before its login')
     }
-    return this.#settings.serve(frame, async ({ name, content, client }, work) => {
-      if (name === 'ApiVersions') return await work()
+    return this.#settings.serve(frame, async ({ name, content, client }, next) => {
+      if (name === 'ApiVersions') return await next()
       if (name === 'SaslHandshake') {
         return this.#handshake(content as RequestOf<'SaslHandshake'>, client.version)
       }

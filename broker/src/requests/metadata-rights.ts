@@ -1,0 +1,86 @@
+/** The topics that a client may see in Metadata, and may have it create. */
+
+import type { RequestOf, ResponseOf } from '../protocol/apis.ts'
+import { ERROR } from '../protocol/errors.ts'
+import { NO_UUID } from '../protocol/schema.ts'
+import type { AccessOf } from './access.ts'
+import type { Client } from './context.ts'
+import { NOT_ASKED } from './request.ts'
+
+export type WantedTopic = NonNullable<RequestOf<'Metadata'>['topics']>[number]
+export type TopicAnswer = ResponseOf<'Metadata'>['topics'][number]
+
+/** The handler gives these codes for a name that has no topic. */
+const MISSING: ReadonlySet<number> = new Set([
+  ERROR.UNKNOWN_TOPIC_OR_PARTITION,
+  ERROR.INVALID_TOPIC_EXCEPTION,
+])
+
+/** The topics that a request asks for; null: all. */
+export function wantedOf({ topics }: RequestOf<'Metadata'>, client: Client): WantedTopic[] | null {
+  return client.version === 0 && topics?.length === 0 ? null : topics
+}
+
+export async function metadataAllowed(
+  access: AccessOf<'Metadata'>,
+  request: RequestOf<'Metadata'>,
+): Promise<ResponseOf<'Metadata'>> {
+  const wanted = wantedOf(request, access.client)
+  const mayCreate = request.allowAutoTopicCreation && access.broker.options.autoCreateTopics
+  const answer =
+    wanted === null ? await describeAll(access) : await describeSome(access, wanted, mayCreate)
+  access.maskOperations(answer.topics)
+  const clusterAuthorizedOperations = access.clusterOperations(answer.clusterAuthorizedOperations)
+  return { ...answer, clusterAuthorizedOperations }
+}
+
+async function describeAll(access: AccessOf<'Metadata'>): Promise<ResponseOf<'Metadata'>> {
+  const answer = await access.handle()
+  const topics = answer.topics.filter(({ name }) => access.mayDescribe('TOPIC', name ?? ''))
+  return { ...answer, topics }
+}
+
+async function describeSome(
+  access: AccessOf<'Metadata'>,
+  wanted: readonly WantedTopic[],
+  mayCreate: boolean,
+): Promise<ResponseOf<'Metadata'>> {
+  const nameOf = ({ name, topicId }: WantedTopic): string | null =>
+    topicId === NO_UUID ? name : null
+  const names = new Set(wanted.flatMap(topic => nameOf(topic) ?? []))
+  const hidden = new Set([...names].filter(name => access.topic('DESCRIBE', name) !== undefined))
+  const allowed = wanted.filter(topic => nameOf(topic) === null || !hidden.has(topic.name ?? ''))
+  // Only a right on the cluster lets the handler create whatever it does not find.
+  const allowAutoTopicCreation = mayCreate && access.mayOnCluster('CREATE')
+  const answer = await access.handle({ topics: allowed, allowAutoTopicCreation })
+  // In version 0 the handler takes an empty list for all topics.
+  let topics = allowed.length === 0 ? [] : answer.topics.map(topic => shown(access, topic))
+  if (mayCreate && !allowAutoTopicCreation) topics = await createMissing(access, topics)
+  return { ...answer, topics: [...topics, ...Array.from(hidden, name => refused(name, NO_UUID))] }
+}
+
+/** A topic that was asked for by its id is judged when the handler has found its name. */
+function shown(access: AccessOf<'Metadata'>, topic: TopicAnswer): TopicAnswer {
+  const isHidden = topic.name !== null && access.topic('DESCRIBE', topic.name) !== undefined
+  return isHidden ? refused(null, topic.topicId) : topic
+}
+
+async function createMissing(
+  access: AccessOf<'Metadata'>,
+  answers: readonly TopicAnswer[],
+): Promise<TopicAnswer[]> {
+  const topics: WantedTopic[] = []
+  const others = answers.flatMap(answer => {
+    const { name, errorCode } = answer
+    if (name === null || !MISSING.has(errorCode)) return [answer]
+    if (access.topic('CREATE', name) !== undefined) return [refused(name, NO_UUID)]
+    topics.push({ name, topicId: NO_UUID })
+    return []
+  })
+  return topics.length === 0 ? others : [...others, ...(await access.handle({ topics })).topics]
+}
+
+function refused(name: string | null, topicId: string): TopicAnswer {
+  const nothing = { isInternal: false, partitions: [], topicAuthorizedOperations: NOT_ASKED }
+  return { errorCode: ERROR.TOPIC_AUTHORIZATION_FAILED, name, topicId, ...nothing }
+}
