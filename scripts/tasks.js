@@ -89,7 +89,7 @@ export const TASKS = {
   },
   'test:long': {
     about: 'the property tests and simulations, with many more seeds',
-    shell: `node --enable-source-maps .build/test/run.js ${LONG_TESTS.join(' ')}`,
+    shell: `node .build/test/run.js ${LONG_TESTS.join(' ')}`,
     env: {
       WAYMARK_PROPERTY_RUNS: '200',
       WAYMARK_TERMINATIONS: '1000',
@@ -103,7 +103,7 @@ export const TASKS = {
     about: "install Apache Kafka, and compare the broker's answers with it for many seeds",
     shell:
       'broker/test/kafka/install.sh && ' +
-      'node --enable-source-maps .build/test/run.js .build/broker/test/kafka/differential.test.js',
+      'node .build/test/run.js .build/broker/test/kafka/differential.test.js',
     env: { WAYMARK_KAFKA_SEEDS: '50' },
   },
   'test:restores': {

@@ -1,7 +1,7 @@
 /**
  * `npm run test:one -- <path or word>... [--name <pattern>] [--watch]` compiles what has changed,
- * and runs the test files that fit (test/choose.ts). It neither lints nor checks types. With
- * --watch it does so again after each change of a source, until Ctrl-C.
+ * and runs the test files that fit (test/runner/choose.ts). It neither lints nor checks types.
+ * With --watch it does so again after each change of a source, until Ctrl-C.
  */
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
@@ -23,7 +23,7 @@ async function compileAndRun(stamps) {
     console.error(error.message)
     return 1
   }
-  const command = ['--enable-source-maps', '.build/test/run.js', ...args]
+  const command = ['.build/test/run.js', ...args]
   runner = spawn(process.execPath, command, { stdio: 'inherit' })
   const [code] = await once(runner, 'exit')
   return code ?? 1

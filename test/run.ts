@@ -1,6 +1,6 @@
 /**
- * `npm test`: runs the test files but for the slow ones, one for each core, and names those that
- * took longest.
+ * `npm test`: runs the test files but for the slow ones, each in a process of its own, and names
+ * those that took longest.
  *
  *   --all              the slow ones too
  *   --store, --broker  only the tests of that package
@@ -9,16 +9,15 @@
  */
 import { availableParallelism } from 'node:os'
 import { join } from 'node:path'
-import { Readable } from 'node:stream'
 import { run } from 'node:test'
-import { spec, type TestEvent } from 'node:test/reporters'
 import { parseArgs } from 'node:util'
-import { FOLDERS, fitting, type TestFile, testFilesIn } from './choose.ts'
+import { FOLDERS, fitting, type TestFile, testFilesIn } from './runner/choose.ts'
+import { runPaced } from './runner/pace.ts'
+import { Report } from './runner/report.ts'
 
 const TIMEOUT_MS = 1_200_000
 /** A file may start several processes, each with some hundred MB. */
-const CONCURRENCY_MAX = 8
-const SLOWEST_SHOWN = 10
+const CORES_MAX = 8
 const root = join(import.meta.dirname, '../..')
 
 const { values, positionals: words } = parseArgs({
@@ -43,45 +42,30 @@ function chosenFiles(): TestFile[] {
   return quick
 }
 
-/** Passes the events on, and puts the slowest files before the summary. */
-async function* withSlowest(events: AsyncIterable<TestEvent>): AsyncGenerator<TestEvent> {
-  const durations: [source: string, ms: number][] = []
-  for await (const event of events) {
-    if (event.type === 'test:fail') process.exitCode = 1
-    if (event.type === 'test:complete') {
-      const source = sourceOf.get(event.data.name)
-      if (source !== undefined) durations.push([source, event.data.details.duration_ms])
-    }
-    const isSummary = event.type === 'test:diagnostic' && /^tests \d+$/.test(event.data.message)
-    if (isSummary && durations.length > SLOWEST_SHOWN) {
-      durations.sort(([, a], [, b]) => b - a)
-      for (const [source, ms] of durations.slice(0, SLOWEST_SHOWN)) {
-        const message = `slowest: ${Math.round(ms / 1000)} s ${source}`
-        yield { ...event, data: { ...event.data, message } }
-      }
-    }
-    yield event
-  }
-}
-
 // glibc fills smaller blocks with zeros itself, up to 32 MiB after a while. A test with many small
 // memtables had 3 GB of memory by that, and has 0.3 GB.
 process.env.MALLOC_MMAP_THRESHOLD_ = '1048576'
 
-/** By the compiled file. */
-const sourceOf = new Map<string, string>()
+let files: TestFile[]
 try {
-  for (const { source } of chosenFiles()) {
-    sourceOf.set(join(root, '.build', source.replace(/ts$/, 'js')), source)
-  }
+  files = chosenFiles()
 } catch (error) {
   console.error((error as Error).message)
   process.exit(2)
 }
-const events = run({
-  files: [...sourceOf.keys()],
-  concurrency: Math.min(availableParallelism(), CONCURRENCY_MAX),
-  ...(words.length === 0 && { timeout: TIMEOUT_MS }),
-  ...(values.name !== undefined && { testNamePatterns: [values.name] }),
+// Each run listens for the errors of this process.
+process.setMaxListeners(0)
+const report = new Report(files.length, process.stdout)
+const jobs = files.map(({ source }) => () => {
+  const events = run({
+    files: [join(root, '.build', source.replace(/ts$/, 'js'))],
+    ...(words.length === 0 && { timeout: TIMEOUT_MS }),
+    ...(values.name !== undefined && { testNamePatterns: [values.name] }),
+  })
+  return report.add(source, events)
 })
-Readable.from(withSlowest(events)).compose(new spec()).pipe(process.stdout)
+// A run catches uncaught errors, so a fault of the runner must not look like success.
+process.exitCode = 1
+await runPaced(jobs, Math.min(availableParallelism(), CORES_MAX))
+report.end()
+process.exitCode = report.hasFailures ? 1 : 0

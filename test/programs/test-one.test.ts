@@ -3,7 +3,7 @@
  * Method: chooses among this checkout's tests; compiles a made-up project in a temporary folder.
  */
 import assert from 'node:assert/strict'
-import { spawn } from 'node:child_process'
+import { spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
 import {
   cpSync,
@@ -18,7 +18,9 @@ import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { type TestContext, test } from 'node:test'
-import { FOLDERS, fitting, testFilesIn } from '../choose.ts'
+import { setImmediate } from 'node:timers/promises'
+import { FOLDERS, fitting, testFilesIn } from '../runner/choose.ts'
+import { runPaced } from '../runner/pace.ts'
 
 const root = join(import.meta.dirname, '../../..')
 const files = testFilesIn(root, Object.values(FOLDERS))
@@ -49,7 +51,7 @@ function project(t: TestContext) {
     mkdirSync(dirname(join(folder, file)), { recursive: true })
     writeFileSync(join(folder, file), text)
   }
-  const copied = ['scripts', 'package.json', 'broker/package.json', 'test/run.ts', 'test/choose.ts']
+  const copied = ['scripts', 'package.json', 'broker/package.json', 'test/run.ts', 'test/runner']
   for (const path of copied) cpSync(join(root, path), join(folder, path), { recursive: true })
   symlinkSync(join(root, 'node_modules'), join(folder, 'node_modules'))
   write('tsconfig.test.json', '{ "include": ["test", "broker/test"] }')
@@ -99,4 +101,36 @@ test('--watch runs a test again after each change, and outlasts bad syntax', asy
     child.kill()
     await closed
   }
+})
+
+test('a run sums up its files, fails with one of them, and names places in sources', t => {
+  const { folder, write } = project(t)
+  const head = "import { test } from 'node:test'\ninterface Erased {\n  a: 1\n}\n"
+  write('test/sum-a.test.ts', `${head}test('a', () => {})\ntest('b', { skip: true }, () => {})`)
+  write('test/sum-b.test.ts', `${head}test('c', () => {\n  throw new Error('wrong')\n})`)
+  write('test/sum-c.test.ts', 'process.exit(3)')
+  const { NODE_TEST_CONTEXT: _, ...env } = process.env
+  const options = { cwd: folder, env, encoding: 'utf8' } as const
+  const { status, stdout } = spawnSync(process.execPath, ['scripts/test-one.js', 'sum'], options)
+  assert.equal(status, 1)
+  const counts = stdout.match(/\b(tests|pass|fail|skipped) \d+/g)
+  assert.deepEqual(counts, ['tests 4', 'pass 1', 'fail 2', 'skipped 1'])
+  assert.match(stdout, /test at test\/sum-b\.test\.ts:5:1\n/)
+  assert.match(stdout, /Error: wrong\n.*\/test\/sum-b\.test\.ts:6:9/)
+})
+
+test('further files begin while cores are idle, up to two for each core', async () => {
+  const mostAtOnce = async (busyCores: number): Promise<number> => {
+    let [running, most, ended] = [0, 0, 0]
+    const job = async (): Promise<void> => {
+      most = Math.max(most, ++running)
+      for (let turns = 0; turns < 10; turns++) await setImmediate()
+      running--
+      ended++
+    }
+    await runPaced(Array(9).fill(job), 2, () => setImmediate(busyCores))
+    assert.equal(ended, 9)
+    return most
+  }
+  assert.deepEqual([await mostAtOnce(1.9), await mostAtOnce(1)], [2, 4])
 })

@@ -1,0 +1,52 @@
+/**
+ * How many test files run at a time: one for each core, and up to as many again while cores are
+ * idle. Many files wait for elections, sessions or disks, and a core would wait with them.
+ */
+import { cpus } from 'node:os'
+import { setTimeout as sleep } from 'node:timers/promises'
+
+/** A process has begun to work after this time, so the next look at the cores counts it. */
+const LOOK_MS = 250
+/** A further file begins when so much of a core was idle. */
+const IDLE_CORES_MIN = 0.4
+
+/** Waits a moment. @returns how many cores of the machine were busy in it */
+export type Look = () => Promise<number>
+
+async function lookAtCores(): Promise<number> {
+  const busyMs = (): number =>
+    cpus().reduce((sum, { times: { user, nice, sys, irq } }) => sum + user + nice + sys + irq, 0)
+  const [before, startedAt] = [busyMs(), performance.now()]
+  await sleep(LOOK_MS)
+  return (busyMs() - before) / (performance.now() - startedAt)
+}
+
+/** Begins the jobs in their order, and resolves when all have ended. */
+export async function runPaced(
+  jobs: readonly (() => Promise<void>)[],
+  cores: number,
+  look: Look = lookAtCores,
+): Promise<void> {
+  const waiting = [...jobs]
+  const running = new Set<Promise<void>>()
+  let begun = 0
+  const beginNext = (): void => {
+    const job = waiting.shift()
+    if (job === undefined) return
+    begun++
+    const run = job().then(() => {
+      running.delete(run)
+      if (running.size < cores) beginNext()
+    })
+    running.add(run)
+  }
+  for (let i = 0; i < cores; i++) beginNext()
+  while (waiting.length > 0) {
+    const begunBefore = begun
+    const idleCores = cores - (await look())
+    // A job that has begun meanwhile may need the idle core.
+    if (idleCores >= IDLE_CORES_MIN && begun === begunBefore && running.size < 2 * cores)
+      beginNext()
+  }
+  await Promise.all(running)
+}
