@@ -140,6 +140,51 @@ export interface ObjectList {
   endOfStream: boolean
 }
 
+/**
+ * live: preregistered, or committed and with extents. garbage: it has lost its last extent, or its
+ * preregistration has expired; it will be deleted. unknown: not of this shard, or deleted.
+ */
+export type ObjectState = 'live' | 'garbage' | 'unknown'
+
+/** The object ids from `first` to `last`, both included. */
+export type IdRange = readonly [first: ObjectId, last: ObjectId]
+
+/** The result of partlyUsedSince(). */
+export interface PartlyUsedChanges {
+  /** At most 2048, ascending. They hold the objects that were found, and perhaps others. */
+  ranges: IdRange[]
+  /** All changes up to this write were seen. Pass it to the next call. */
+  sequence: number
+  /** How many rows of objects were read: the cost of asking again from the same sequence. */
+  rowCount: number
+}
+
+/** The result of listPartlyUsed(). */
+export interface PartlyUsedPage {
+  /** Ascending. A page before the last may be empty. */
+  objects: ListedObject[]
+  /** The ranges for the next page; none after the last. */
+  left: IdRange[]
+  /** How many rows of objects were read. */
+  rowCount: number
+}
+
+/** The parts of a write, for roomOf(). Each is a count, and 0 if absent. */
+export interface WriteParts {
+  /** New objects. */
+  objects?: number
+  /** Extents that addObjects() appends, each with the first term of its partition. */
+  extents?: number
+  /** Further terms. */
+  terms?: number
+  /** Extents that replaceObjects() or compactObjects() replaces by at most as many others. */
+  replacedExtents?: number
+  /** Puts and deletes of records. */
+  records?: number
+  /** The bytes of the kind, the key and the value of each of these records, added up. */
+  recordBytes?: number
+}
+
 export interface CompactionInfo {
   dirtyRanges: OffsetRange[]
   removableTombstoneRanges: OffsetRange[]
@@ -176,6 +221,16 @@ export interface CallOptions {
  * then upkeep, which nobody waits for.
  */
 export type Priority = 'write' | 'read' | 'upkeep'
+
+/** Options of objects.put() and objects.get(). */
+export interface TransferOptions extends CallOptions {
+  /**
+   * When 256 MiB of objects are on their way already. 'fail' (default): OVERLOADED at once. 'wait':
+   * the call waits for room, until `timeoutMs` or `signal` end it. A put that waits has not copied
+   * its data yet: leave the data unchanged until the call has settled.
+   */
+  overload?: 'fail' | 'wait'
+}
 
 export interface ValidateOptions extends CallOptions {
   /** The `resumeAtOffset` of the last report: goes on there. Default 0: the whole log. */
@@ -268,7 +323,7 @@ export interface LeaderChange {
   shard: number
   /** undefined: this node knows no leader. */
   nodeId: number | undefined
-  /** Of this leader; without one, of the last that this node has known. It never goes back. */
+  /** The leader's term; without a leader, that of the last one known. It never goes back. */
   term: number
 }
 
@@ -415,6 +470,22 @@ export interface RestoreReport {
   clusterId: string
   at: RestorePoint
   shards: RestoredShard[]
+}
+
+/** The origin of a restored shard. */
+export interface ShardSource {
+  /** The cluster that was restored. */
+  clusterId: string
+  /** The shard has all writes that the bucket had of its source: no earlier point, no damage. */
+  isLatest: boolean
+}
+
+/** A cluster in a bucket. */
+export interface ListedCluster {
+  clusterId: string
+  shardCount: number
+  /** Milliseconds since the epoch. */
+  createdAt: number
 }
 
 /** A state of a cluster; a timestamp is in milliseconds since the epoch. */

@@ -3,7 +3,7 @@
 // biome-ignore-all assist/source/organizeImports: the order is for readers
 
 // The metadata store of a broker: writes, reads and administration; and the same for one partition
-export { type BucketKind, Metastore } from './main/api/metastore.ts'
+export { type BucketKind, Metastore, type ShardOptions } from './main/api/metastore.ts'
 export { Partition } from './main/api/partition.ts'
 export type { MetastoreOptions } from './main/options/options.ts'
 export type { ClusterOptions } from './main/options/cluster-options.ts'
@@ -14,6 +14,9 @@ export type { Logger } from './main/base/logger.ts'
 export type * from './api.ts'
 export type { CallOptions } from './api.ts'
 
+// The size of a write, to compare with `writeRoomMax`
+export { roomOf } from './main/api/write-room.ts'
+
 // Three of these results also have the deprecated names of version 0.1.0
 export type {
   Checkpoint,
@@ -23,7 +26,7 @@ export type {
   RestoreReport,
 } from './main/compat/old-names.ts'
 
-// What node:diagnostics_channel tells subscribers; docs/metrics.md has the channels
+// The messages of node:diagnostics_channel; docs/metrics.md has the channels
 export type {
   CallMessage,
   CompactionMessage,
@@ -39,13 +42,14 @@ export {
   MetastoreError,
 } from './codec/errors.ts'
 
-// Many lookups in a call: the result of route(), and the columns of findByOffsetsInto()
+// Many lookups in a call: the result of route(), a query, and the columns of findByOffsetsInto()
 export type { PartitionRoute } from './main/api/router.ts'
+export type { OffsetQuery } from './main/api/offset-batches.ts'
 export { ExtentColumns } from './main/api/extent-columns.ts'
 
 // The result of objectBuilder(), and the type of `objects`
 export { ObjectBuilder } from './main/api/object-builder.ts'
-export type { ObjectData } from './main/api/object-data.ts'
+export type { ByteRange, ObjectData } from './main/api/object-data.ts'
 
 // The result of records(): rows of your own beside the metadata of a partition
 export {
@@ -76,6 +80,7 @@ export type { AttachedReadReplica } from './main/read-replica/read-replica.ts'
 
 // For operators: the status page, and the port that the command `waymark` talks to
 export {
+  type StatusFront,
   type StatusPage,
   type StatusPageOptions,
   serveStatusPage,
@@ -84,5 +89,6 @@ export { type AdminOptions, type AdminPort, serveAdmin } from './main/admin/admi
 
 // The bucket: S3, or a store of your own
 export type { S3Options } from './shared/bucket/s3-options.ts'
+export { deleteMemoryBucket } from './main/api/memory-bucket.ts'
 export type * from './shared/bucket/object-store.ts'
 export type { CallOptions as StoreCallOptions } from './shared/bucket/object-store.ts'

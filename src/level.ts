@@ -56,7 +56,7 @@ const MANIFEST = {
 
 /** The options of abstract-level and those of Metastore, whose dataDir is `{location}/data`. */
 export type WaymarkLevelOptions<K, V> = AbstractDatabaseOptions<K, V> &
-  Partial<Omit<MetastoreOptions, 'dataDir' | 'shards'>>
+  Partial<Omit<MetastoreOptions, 'dataDir' | 'shards' | 'shardsIfNew'>>
 
 interface LevelReadOptions {
   snapshot?: LevelSnapshot

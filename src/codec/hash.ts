@@ -18,6 +18,9 @@ interface XxhashExports {
   init64(state: number, seed: bigint): void
   update64(state: number, at: number, sizeBytes: number): void
   digest64(state: number): bigint
+  init32(state: number, seed: number): void
+  update32(state: number, at: number, sizeBytes: number): void
+  digest32(state: number): number
 }
 
 const wasm = instantiateXxhash()
@@ -53,12 +56,24 @@ function hashWhole(bytes: Uint8Array): bigint {
 function hashPieces(bytes: Uint8Array): bigint {
   memory.fill(0, 0, STATE_BYTES)
   wasm.init64(0, 0n)
+  feed(bytes, wasm.update64)
+  return wasm.digest64(0)
+}
+
+/** XXH32 of `bytes`, seed 0: the checksum of LZ4 frames, which the broker reads. */
+export function xxh32(bytes: Uint8Array): number {
+  memory.fill(0, 0, STATE_BYTES)
+  wasm.init32(0, 0)
+  feed(bytes, wasm.update32)
+  return wasm.digest32(0) >>> 0
+}
+
+function feed(bytes: Uint8Array, update: XxhashExports['update64']): void {
   for (let at = 0; at < bytes.length; at += PIECE_BYTES) {
     const piece = bytes.subarray(at, at + PIECE_BYTES)
     memory.set(piece, STATE_BYTES)
-    wasm.update64(0, STATE_BYTES, piece.length)
+    update(0, STATE_BYTES, piece.length)
   }
-  return wasm.digest64(0)
 }
 
 /**

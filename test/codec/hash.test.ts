@@ -6,7 +6,7 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import xxhash from 'xxhash-wasm'
-import { hash32, xxh64 } from '../../src/codec/hash.ts'
+import { hash32, xxh32, xxh64 } from '../../src/codec/hash.ts'
 
 const encoder = new TextEncoder()
 
@@ -64,3 +64,13 @@ test('hash32 is MurmurHash3 for x86, 32 bits', () => {
 function toHexText(text: string): string {
   return Buffer.from(text).toString('hex')
 }
+
+test('xxh32 is that of xxhash-wasm itself, also between calls of xxh64', async () => {
+  const { h32Raw } = await xxhash()
+  assert.equal(xxh32(new Uint8Array(0)), 0x02cc5d05)
+  for (const sizeBytes of [1, 15, 16, 17, 65_407, 65_408, 65_409, 200_000]) {
+    const bytes = Uint8Array.from({ length: sizeBytes }, (_, i) => i * 31 + (i >> 8))
+    xxh64(bytes)
+    assert.equal(xxh32(bytes), h32Raw(bytes), `${sizeBytes}`)
+  }
+})

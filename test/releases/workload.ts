@@ -3,10 +3,16 @@
  * calls that version 0.1.0 had, so that every release can run it.
  */
 import { randomUUID } from 'node:crypto'
-import type { Metastore, MetastoreError, NewObject, TopicPartition } from '../../src/index.ts'
+import type {
+  Metastore,
+  MetastoreError,
+  NewObject,
+  ReadReplica,
+  TopicPartition,
+} from '../../src/index.ts'
 
 type Addition = Parameters<Metastore['addObjects']>[0]
-type Reads = Pick<Metastore, Extract<keyof Metastore, `${'get' | 'find' | 'list'}${string}`>>
+type Reads = Pick<Metastore, Extract<keyof ReadReplica, `${'get' | 'find' | 'list'}${string}`>>
 export type Reader = Reads & {
   records(kind: string): Pick<ReturnType<Metastore['records']>, 'scan'>
 }

@@ -20,7 +20,7 @@ const PARTITIONS_AT_ONCE = 32
 export type LiveTopics = ReadonlyMap<string, { readonly name: string; readonly partitions: number }>
 
 interface FittingExtent extends FoundExtent {
-  /** Of its partition. It lies within the extent if an attempt has ended during copy(). */
+  /** The end of its partition. It lies within the extent if an attempt has ended in copy(). */
   readonly nextOffset: number
 }
 

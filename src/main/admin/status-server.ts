@@ -17,7 +17,7 @@ import { invalidRequest, MetastoreError } from '../../codec/errors.ts'
 import { storeName } from '../../shared/bucket/stores/store-location.ts'
 import { clock } from '../../shared/clock.ts'
 import { engineOf, type Metastore } from '../api/metastore.ts'
-import { checkBoolean } from '../base/checks.ts'
+import { checkBoolean, checkEach, checkObject } from '../base/checks.ts'
 import { show } from '../base/show.ts'
 import { statusWithOldNames } from '../compat/old-names.ts'
 import { addressText, isLoopback } from '../net/options.ts'
@@ -54,13 +54,16 @@ export interface StatusPageOptions {
 /** The options that only a program can give, and no config file. */
 type Hooks = Pick<StatusPageOptions, 'metrics' | 'isReady'>
 
-/** A broker's page. It takes the path `/`, and the store's page moves to `/metastore`. */
+/** A page of your own. It takes the path `/`, and the store's page moves to `/metastore`. */
 export interface StatusFront {
-  /** Returns the HTML. */
+  /** Returns the HTML, once. Scripts and styles must be inline, and may reach only this port. */
   page(): string
-  /** The paths of its data, which have the same protection as the page. */
+  /** The paths of its data, such as `/topics`. They have the same protection as the page. */
   readonly paths: readonly string[]
-  /** @param isTrusted the request has the token, or comes straight from this machine */
+  /**
+   * Answers a GET of one of `paths` with an HTTP status, and a value that is sent as JSON.
+   * @param isTrusted the request has the token, or comes straight from this machine
+   */
   answer(
     path: string,
     query: URLSearchParams,
@@ -118,21 +121,15 @@ const FIELDS: Fields<CheckedStatusOptions> = {
 /**
  * Serves the read-only status page of the store's cluster, and /metrics, /healthz and /livez
  * (docs/running.md). The port closes with the store, and keeps the process running until then.
+ * @param front a page of your own, shown in front of the store's
  * @throws INVALID_REQUEST naming an option; UNAVAILABLE when the address is in use; CLOSED
  */
-export function serveStatusPage(
+export async function serveStatusPage(
   store: Metastore,
   options: StatusPageOptions = {},
+  front?: StatusFront,
 ): Promise<StatusPage> {
-  return serveWithFront(store, options, undefined)
-}
-
-/** As serveStatusPage(), for a broker. */
-export async function serveWithFront(
-  store: Metastore,
-  options: StatusPageOptions,
-  front: StatusFront | undefined,
-): Promise<StatusPage> {
+  if (front !== undefined) checkFront(front)
   const checked = readFields<CheckedStatusOptions & Hooks>(options, 'options', {
     ...FIELDS,
     metrics: optional(checkFunction<Hooks['metrics']>),
@@ -150,6 +147,17 @@ export async function serveWithFront(
 
 export function checkStatusOptions(options: unknown, name: string): CheckedStatusOptions {
   return readFields(options, name, FIELDS)
+}
+
+function checkFront(front: StatusFront): void {
+  checkObject(front, 'front')
+  checkFunction(front.page, 'front.page')
+  checkFunction(front.answer, 'front.answer')
+  checkEach(front.paths, 'front.paths', (path, name) => {
+    const isTaken = PATHS.includes(path) || path === BEHIND_FRONT
+    if (typeof path === 'string' && /^\/[^?]+$/.test(path) && !isTaken) return
+    throw invalidRequest(`${name} must be a path that the store does not serve, not ${show(path)}`)
+  })
 }
 
 function checkFunction<T>(value: unknown, name: string): T {

@@ -1,47 +1,27 @@
-/**
- * Where a restored cluster comes from, and which clusters share objects with it. For the broker,
- * which finishes a restore; the package does not export this.
- */
-import { originKey } from '../../codec/bucket/bucket-layout.ts'
-import { ORIGIN_OBJECT } from '../../codec/bucket/bucket-objects.ts'
-import type { ClusterFile } from '../../codec/bucket/cluster-file.ts'
-import { type OriginFile, type ShardSource, sharedHistory } from '../../codec/bucket/origin-file.ts'
+/** The clusters of a bucket: which there are, where they come from, and which share objects. */
+import { readFile } from 'node:fs/promises'
+import { join } from 'node:path'
+import type { ListedCluster } from '../../api.ts'
+import { clusterKey, originKey } from '../../codec/bucket/bucket-layout.ts'
+import { CLUSTER_OBJECT, ORIGIN_OBJECT } from '../../codec/bucket/bucket-objects.ts'
+import { type ClusterFile, decodeCluster } from '../../codec/bucket/cluster-file.ts'
+import { type OriginFile, sharedHistory } from '../../codec/bucket/origin-file.ts'
+import { invalidRequest } from '../../codec/errors.ts'
 import { isFormat1Error } from '../../codec/files/format-1.ts'
-import { uuidBytes } from '../../codec/uuid.ts'
 import { readObject } from '../../shared/bucket/bucket-reads.ts'
-import type { ResultOf } from '../../shared/reads/index.ts'
+import { checkUuid } from '../base/checks.ts'
+import { DataDir } from '../bootstrap/data-dir.ts'
 import { clusterIdsIn, readCluster } from '../bootstrap/read-cluster.ts'
-import { bucketOf, type IoRunner } from '../threads/io-pool.ts'
+import type { CheckedOptions } from '../options/options.ts'
+import { bucketOf, IoPool, type IoRunner } from '../threads/io-pool.ts'
 import { keepingAwake } from '../threads/worker-thread.ts'
-import { engineOf, type Metastore } from './metastore.ts'
 
-/** undefined: the shard was not restored, or by a release that did not note its source. */
-export async function sourceOf(store: Metastore, shard: number): Promise<ShardSource | undefined> {
-  const { io, cluster } = engineOf(store)
-  return (await keepingAwake(readOrigin(io, cluster.shards[shard]))).source
+export async function readOrigin(io: IoRunner, shard: string): Promise<OriginFile> {
+  const origin = await readObject(bucketOf(io), ORIGIN_OBJECT, originKey(shard))
+  return origin ?? { shard, ancestors: [] }
 }
 
-/** The first voters. A restored cluster has one: the node that has restored it. */
-export function foundersOf(store: Metastore): readonly number[] {
-  return engineOf(store).cluster.founders ?? []
-}
-
-/** Of at most 1000 objects. `used`: it has extents, or is preregistered. */
-export function objectStatesOf(
-  store: Metastore,
-  shard: number,
-  objectIds: readonly string[],
-): Promise<ResultOf<'getObjectStates'>> {
-  const ids = objectIds.map(id => uuidBytes(id))
-  return engineOf(store).clusterShards[shard].read('getObjectStates', ids)
-}
-
-/** The clusters in the bucket for whose sake this one deletes no object (docs/storage.md). */
-export async function relativesOf(store: Metastore): Promise<string[]> {
-  const { io, cluster } = engineOf(store)
-  return await keepingAwake(relativesIn(io, cluster))
-}
-
+/** The clusters in the bucket for whose sake `own` deletes no object (docs/storage.md). */
 export async function relativesIn(io: IoRunner, own: ClusterFile): Promise<string[]> {
   const others = (await clusterIdsIn(io)).filter(id => id !== own.clusterId)
   if (others.length === 0) return []
@@ -60,7 +40,57 @@ export async function relativesIn(io: IoRunner, own: ClusterFile): Promise<strin
   return relatives
 }
 
-async function readOrigin(io: IoRunner, shard: string): Promise<OriginFile> {
-  const origin = await readObject(bucketOf(io), ORIGIN_OBJECT, originKey(shard))
-  return origin ?? { shard, ancestors: [] }
+/** See Metastore.clusters(). */
+export function listClusters(options: CheckedOptions): Promise<ListedCluster[]> {
+  return withBucket(options, async io => {
+    const clusters: ListedCluster[] = []
+    for (const clusterId of await clusterIdsIn(io)) {
+      const file = await readObject(bucketOf(io), CLUSTER_OBJECT, clusterKey(clusterId)).catch(
+        (error: unknown) => {
+          // A cluster of 0.1.0 must not hide the others.
+          if (!isFormat1Error(error)) throw error
+          return null
+        },
+      )
+      if (file === null) continue
+      clusters.push({ clusterId, shardCount: file.shards.length, createdAt: file.createdAt })
+    }
+    return clusters.sort((a, b) => a.createdAt - b.createdAt)
+  })
+}
+
+/** See Metastore.retire(). */
+export async function retireRelative(options: CheckedOptions, id: string): Promise<string[]> {
+  const { dataDir } = options
+  checkUuid(id, 'clusterId')
+  if (!(await DataDir.isCreated(dataDir))) {
+    throw invalidRequest(`dataDir ${dataDir} has no cluster; use the config of a broker that stays`)
+  }
+  const file = join(dataDir, 'cluster.json')
+  const own = decodeCluster(await readFile(file), file)
+  if (id === own.clusterId) {
+    throw invalidRequest(`${id} is the cluster of dataDir ${dataDir}; name the one that is gone`)
+  }
+  return await withBucket(options, async io => {
+    await readCluster(io, own.clusterId, "the dataDir's cluster")
+    const relatives = await relativesIn(io, own)
+    if (!relatives.includes(id)) {
+      const known = relatives.join(', ') || 'none'
+      throw invalidRequest(`${id} is no relative of ${own.clusterId}; the bucket has ${known}`)
+    }
+    await io.run({ type: 'remove', keys: [clusterKey(id)] })
+    return relatives.filter(other => other !== id)
+  })
+}
+
+async function withBucket<T>(
+  { objectStore }: CheckedOptions,
+  use: (io: IoRunner) => Promise<T>,
+): Promise<T> {
+  const io = new IoPool(objectStore, { min: 1, max: 1 })
+  try {
+    return await keepingAwake(use(io))
+  } finally {
+    await keepingAwake(io.close())
+  }
 }

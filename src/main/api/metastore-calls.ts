@@ -1,12 +1,16 @@
 /** The calls that a Metastore has on its own thread and on attached ones. */
 
 import type { AnyId, TopicPartition } from '../../api.ts'
+import { formatUuid } from '../../codec/uuid.ts'
 import type { AttachedEngine } from '../attached/attached-engine.ts'
-import { checkNumber } from '../base/checks.ts'
+import { checkId, checkNumber } from '../base/checks.ts'
 import type { Leader } from '../shard/not-leading.ts'
 import { MetastoreWrites, type WriteEngine } from './metastore-writes.ts'
 import { type DataEngine, ObjectData } from './object-data.ts'
 import { Partition } from './partition.ts'
+import { PARTITION_MAX, shardsOfTopic } from './router.ts'
+
+const SHARDS_OF_TOPIC_MAX = 1_000_000
 
 export abstract class MetastoreCalls extends MetastoreWrites {
   /** Puts and gets the data of objects, in the metastore's own bucket. */
@@ -36,6 +40,17 @@ export abstract class MetastoreCalls extends MetastoreWrites {
   /** The shard of a topic partition. It never changes, and is the same on every node. */
   shardOf(tp: TopicPartition): number {
     return this.router.route(tp, 'topicPartition').shard
+  }
+
+  /**
+   * shardOf() for `count` partitions of a topic, at most 1 000 000, from partition `first` on. It
+   * is faster, and the store keeps nothing of the topic: use it to describe topics, or to try ids.
+   */
+  shardsOfTopic(topicId: AnyId, count: number, first = 0): number[] {
+    const id = formatUuid(checkId(topicId, 'topicId'))
+    checkNumber(count, 'count', SHARDS_OF_TOPIC_MAX)
+    checkNumber(first, 'first', PARTITION_MAX + 1 - count)
+    return shardsOfTopic(id, first + count, this.shardCount, first)
   }
 
   /**

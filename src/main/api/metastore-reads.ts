@@ -12,12 +12,13 @@ import type {
   LevelingInfo,
   ObjectList,
   ObjectQuery,
+  ObjectState,
   ReadOptions,
   TopicPartition,
   ValidateOptions,
   ValidationReport,
 } from '../../api.ts'
-import type { MetastoreError } from '../../codec/errors.ts'
+import { invalidRequest, type MetastoreError } from '../../codec/errors.ts'
 import type { ArgumentsOf, ReadName, ResultOf } from '../../shared/reads/index.ts'
 import {
   checkBoolean,
@@ -50,6 +51,7 @@ import { ShardQueries } from './shard-queries.ts'
 import { checkValidateOptions, type ObjectSizes, validateLog } from './validation.ts'
 
 const LIST_LIMIT = 1000
+const OBJECT_IDS_MAX = 1000
 const TIMESTAMP_FIELDS: ReadonlySet<string> = new Set(['minOffset', ...READ_FIELDS])
 const QUERY_FIELDS: ReadonlySet<string> = new Set<keyof ExtentQuery>([
   ...(['minOffset', 'maxOffset', 'limit', 'reverse', 'includeObject'] as const),
@@ -81,7 +83,7 @@ export abstract class MetastoreReads implements AsyncDisposable {
       ...(['getOffsets', 'getSize', 'findByOffset', 'findByOffsets', 'findByTimestamp'] as const),
       ...(['getOffsetForBytes', 'getTermForOffset', 'getEndOffsetForTerm', 'listExtents'] as const),
       ...(['listPartitions', 'getCompactionInfo', 'getLevelingInfo', 'validate'] as const),
-      ...(['findByOffsetsInto', 'listObjects'] as const),
+      ...(['findByOffsetsInto', 'listObjects', 'getObjectStates'] as const),
     ])
   }
 
@@ -294,6 +296,27 @@ export abstract class MetastoreReads implements AsyncDisposable {
     const limits = checkReadOptions(o, READ_FIELDS, this.#consistencies)
     const from = this.#queries.openShards()[shard]
     return within(limits, listObjects(from, q, this.#engine.steps, o?.consistency, limits))
+  }
+
+  /**
+   * The states of at most 1000 objects of a shard, in the order of their ids in the call. After a
+   * restore, an object that is `live` and was not committed can still be added.
+   */
+  async getObjectStates(
+    shard: number,
+    objectIds: readonly AnyId[],
+    o?: ReadOptions,
+  ): Promise<ObjectState[]> {
+    checkNumber(shard, 'shard', this.shardCount - 1)
+    // Copies: the caller may use its arrays again at once.
+    const ids = checkEach(objectIds, 'objectIds', (id, field) => new Uint8Array(checkId(id, field)))
+    if (ids.length > OBJECT_IDS_MAX) {
+      throw invalidRequest(`objectIds must have at most ${OBJECT_IDS_MAX} ids, not ${ids.length}`)
+    }
+    const limits = checkReadOptions(o, READ_FIELDS, this.#consistencies)
+    const from = this.#queries.openShards()[shard]
+    const states = from.read('getObjectStates', ids, undefined, o?.consistency, limits)
+    return (await within(limits, states)).map(state => (state === 'used' ? 'live' : state))
   }
 
   /**

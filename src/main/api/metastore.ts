@@ -3,7 +3,17 @@
  * reads in metastore-reads.ts.
  */
 
-import type { CallOptions, GarbageReport, LeaderChange, MemberStatus } from '../../api.ts'
+import type {
+  CallOptions,
+  GarbageReport,
+  IdRange,
+  LeaderChange,
+  ListedCluster,
+  MemberStatus,
+  PartlyUsedChanges,
+  PartlyUsedPage,
+  ShardSource,
+} from '../../api.ts'
 import { invalidRequest } from '../../codec/errors.ts'
 import { AttachedEngine } from '../attached/attached-engine.ts'
 import { checkBoolean, checkNumber, checkObject } from '../base/checks.ts'
@@ -29,10 +39,15 @@ import { Engine } from '../node/engine.ts'
 import { checkMember } from '../options/cluster-options.ts'
 import { each, integer, optional, readFields, withDefault } from '../options/fields.ts'
 import { checkOptions, type MetastoreOptions } from '../options/options.ts'
+import { initialConfiguration } from '../replication/placement.ts'
 import type { SharedStore } from '../sharing/messages.ts'
 import { type CallLimits, within } from '../threads/call-limits.ts'
+import { keepingAwake } from '../threads/worker-thread.ts'
 import { CALL_CHECKS, checkCallOptions, limitsOf, readOptions } from './call-options.ts'
+import { listClusters, readOrigin, relativesIn, retireRelative } from './lineage.ts'
 import { AttachedMetastore, MetastoreCalls } from './metastore-calls.ts'
+import { partlyUsedChanges, partlyUsedPage } from './partly-used.ts'
+import { writeRoomMax } from './write-room.ts'
 
 /** A thousand years: the sum with the clock is still a safe integer. */
 const TTL_MS_MAX = 1000 * 366 * 86_400_000
@@ -40,7 +55,8 @@ const NODE_ID = integer(1, 2 ** 31 - 1)
 
 export type BucketKind = 'memory' | 'directory' | 's3' | 'custom'
 
-type ShardOptions = { shard?: number } & CallOptions & OldShardOption
+/** Without `shard`, the call is for all shards. */
+export type ShardOptions = { shard?: number } & CallOptions & OldShardOption
 
 /** By the store's `closed`, which is the same for a Proxy that a host has put around the store. */
 const ENGINES = new WeakMap<object, Engine>()
@@ -56,11 +72,6 @@ export function engineOf(store: Metastore): Engine {
   return engine
 }
 
-/** Whether the store's bucket is a directory. For the broker; the package does not export this. */
-export function hasBucketOnDisk(store: Metastore): boolean {
-  return ENGINES.get(store.closed)?.options.objectStore.type === 'directory'
-}
-
 export class Metastore extends MetastoreCalls {
   readonly #engine: Engine
 
@@ -68,6 +79,7 @@ export class Metastore extends MetastoreCalls {
     observeCalls(Metastore.prototype, store => store.#engine.calls, [
       ...(['flush', 'compact', 'collectGarbage', 'checkpoint', 'checkpoints'] as const),
       ...(['deleteCheckpoint', 'transferLeadership', 'changeMembers', 'shipTail'] as const),
+      ...(['sourceOf', 'relatives', 'partlyUsedSince', 'listPartlyUsed'] as const),
     ])
   }
 
@@ -106,10 +118,26 @@ export class Metastore extends MetastoreCalls {
     return new Metastore(await Engine.open(checkOptions(own), checkRestoreFrom(from)))
   }
 
-  /** What the option `objectStore` named; 'custom' is an ObjectStore of your own. */
+  /**
+   * Checks options as open() does, and opens nothing: for a command that only checks its config.
+   * @throws INVALID_REQUEST naming the option
+   */
+  static checkOptions(options: MetastoreOptions): void {
+    checkOptions(options)
+  }
+
+  /** The kind of bucket that `objectStore` names; 'custom' is an ObjectStore of your own. */
   get bucketKind(): BucketKind {
     const { type } = this.#engine.options.objectStore
     return type === 'object' ? 'custom' : type
+  }
+
+  /**
+   * The room of the largest write that this node takes: at least 8 MiB, and more with a larger
+   * `memtableBytesMax`. roomOf() tells the room of a write. A larger write may be INVALID_REQUEST.
+   */
+  get writeRoomMax(): number {
+    return writeRoomMax(this.#engine.options.memtableBytesMax)
   }
 
   /** The report of restore(); undefined after open(). */
@@ -127,6 +155,104 @@ export class Metastore extends MetastoreCalls {
     // Other fields are ignored: hosts pass close() as a listener, which gets any argument.
     const isAbrupt = checkBoolean(options?.abrupt ?? false, 'abrupt')
     await (isAbrupt ? this.#engine.closeAbruptly() : super.close())
+  }
+
+  // ---------------------------------------------------------------- sources and relatives
+
+  /**
+   * The clusters that restore() can find in a bucket, the oldest first. Takes the options of
+   * open(), of which it needs only those of the bucket.
+   * @throws INVALID_REQUEST naming an option; UNAVAILABLE or CORRUPTION when the bucket cannot be
+   *   read
+   */
+  static async clusters(
+    options: Omit<MetastoreOptions, 'dataDir'> & { dataDir?: string },
+  ): Promise<ListedCluster[]> {
+    checkObject(options, 'options')
+    return await listClusters(checkOptions({ ...options, dataDir: options.dataDir ?? '/' }))
+  }
+
+  /**
+   * The cluster from which a shard was restored. Unlike `restoreReport` it is known on every node,
+   * and after a restart. Undefined: the shard was not restored, or by a release before 0.3.0.
+   * @throws UNAVAILABLE when the bucket cannot be read
+   */
+  async sourceOf(shard: number, options?: CallOptions): Promise<ShardSource | undefined> {
+    const limits = this.#beginRead(shard, options)
+    const { io, cluster } = this.#engine
+    return (await within(limits, keepingAwake(readOrigin(io, cluster.shards[shard])))).source
+  }
+
+  /**
+   * The ids of the clusters in the bucket that share history with this one: its source, those
+   * restored from it, and their kin. While there is one, no cluster deletes an object that the
+   * other may need.
+   * @throws UNAVAILABLE when the bucket cannot be read
+   */
+  async relatives(options?: CallOptions): Promise<string[]> {
+    const limits = checkCallOptions(options)
+    this.#engine.expectOpen()
+    return await within(limits, keepingAwake(relativesIn(this.#engine.io, this.#engine.cluster)))
+  }
+
+  /**
+   * Gives up a relative for good: it can no longer be opened or restored, and collection deletes
+   * what only it needed. Stop all its nodes first.
+   * @param options of a node of the cluster that stays, which may be running
+   * @returns the relatives that are left
+   * @throws INVALID_REQUEST for a cluster that is no relative, above all the dataDir's own
+   */
+  static async retire(options: MetastoreOptions, clusterId: string): Promise<string[]> {
+    return await retireRelative(checkOptions(options), clusterId)
+  }
+
+  // ---------------------------------------------------------------- partly used objects
+
+  /**
+   * Finds the objects that have become partly used, or less used, after a write: they have extents,
+   * and bytes before their footer that belong to none. Its cost follows the changes, not the number
+   * of objects. It is fastest with the `sequence` of the last answer, which may be stored, and
+   * stays valid on every node of this cluster. listPartlyUsed() reads the objects.
+   * @param sequence undefined: the answer is the range of all ids, and the present sequence
+   * @returns undefined when this node does not lead the shard
+   */
+  async partlyUsedSince(
+    shard: number,
+    sequence: number | undefined,
+    options?: CallOptions,
+  ): Promise<PartlyUsedChanges | undefined> {
+    if (sequence !== undefined) checkNumber(sequence, 'sequence')
+    const limits = this.#beginRead(shard, options)
+    let isWanted = true
+    limits?.whenEnded(() => {
+      isWanted = false
+    })
+    const reading = partlyUsedChanges(this.#engine, shard, sequence, () => isWanted)
+    const found = await within(limits, reading)
+    if (found === undefined) return undefined
+    const ranges = found.ids.map(([first, last]): IdRange => [first, last])
+    return { ranges, sequence: found.sequence, rowCount: found.rowCount }
+  }
+
+  /**
+   * A page of the partly used objects whose ids are in the ranges, from this node's replica.
+   * @param ranges at most 10 000, ascending and without overlaps
+   * @throws UNAVAILABLE when this node has no replica of the shard
+   */
+  async listPartlyUsed(
+    shard: number,
+    ranges: readonly IdRange[],
+    options?: CallOptions,
+  ): Promise<PartlyUsedPage> {
+    const limits = this.#beginRead(shard, options)
+    return await within(limits, partlyUsedPage(this.#engine, shard, ranges))
+  }
+
+  #beginRead(shard: number, options: CallOptions | undefined): CallLimits | undefined {
+    checkNumber(shard, 'shard', this.shardCount - 1)
+    const limits = checkCallOptions(options)
+    this.#engine.expectOpen()
+    return limits
   }
 
   // ---------------------------------------------------------------- other threads
@@ -154,6 +280,27 @@ export class Metastore extends MetastoreCalls {
   /** The members of the cluster that this node knows. A cluster of one has itself, with port 0. */
   members(): MemberStatus[] {
     return this.#engine.clusterNode.memberStatus()
+  }
+
+  /**
+   * The ids of the nodes that were the cluster's first voters; they may have left since. A restored
+   * cluster has one: the node that has restored it, and so the one to finish the restore. A cluster
+   * that was made without the option `cluster` has none.
+   */
+  founders(): number[] {
+    return [...(this.#engine.cluster.founders ?? [])]
+  }
+
+  /**
+   * The member that leads a shard while all are well. That depends on the list of members, so
+   * all nodes name the same one, whichever of them are down.
+   */
+  preferredLeaderOf(shard: number): number {
+    checkNumber(shard, 'shard', this.shardCount - 1)
+    const ids = this.members().map(({ nodeId }) => nodeId)
+    const replicas = Math.min(this.#engine.options.cluster?.replicationFactor ?? 1, ids.length)
+    const { voters } = initialConfiguration(shard, ids, replicas)
+    return this.#engine.clusterNode.usualLeader(shard, voters) as number
   }
 
   /**

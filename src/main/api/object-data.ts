@@ -1,13 +1,20 @@
 /** The data of objects, in the metastore's own bucket: Metastore.objects. */
-import type { AnyId, CallOptions } from '../../api.ts'
+import type { AnyId, TransferOptions } from '../../api.ts'
 import { objectKey } from '../../codec/bucket/bucket-layout.ts'
-import { invalidRequest, outOfRange } from '../../codec/errors.ts'
+import { invalidRequest, MetastoreError, outOfRange } from '../../codec/errors.ts'
 import { formatUuid } from '../../codec/uuid.ts'
+import { sleep } from '../../shared/clock.ts'
 import { checkBytes, checkEach, checkId, checkNumber, checkObject } from '../base/checks.ts'
 import { show } from '../base/show.ts'
+import { oneOf } from '../options/fields.ts'
 import { type ObjectTransfers, TRANSFER_BYTES_MAX } from '../storage/object-transfers.ts'
-import { within } from '../threads/call-limits.ts'
-import { checkCallOptions } from './call-options.ts'
+import { type CallLimits, within } from '../threads/call-limits.ts'
+import { CALL_FIELDS, checkOptionFields, limitsOf } from './call-options.ts'
+
+const TRANSFER_FIELDS: ReadonlySet<string> = new Set([...CALL_FIELDS, 'overload'])
+const OVERLOAD = oneOf('fail', 'wait')
+/** A transfer that waits for room asks again after this time. */
+const ASK_AGAIN_MS = 20
 
 /** The engine of a Metastore or a ReadReplica. */
 export interface DataEngine {
@@ -16,7 +23,7 @@ export interface DataEngine {
 }
 
 /** Bytes [position, position + sizeBytes) of an object. */
-interface ByteRange {
+export interface ByteRange {
   position: number
   sizeBytes: number
 }
@@ -32,7 +39,7 @@ export class ObjectData {
    * Stores an object of at most 256 MiB, in one piece or several, under an id of
    * preregisterObjects(). When the promise resolves, the object is durable: pass its extents to
    * addObjects(). The data is copied before the call returns, so you can use its memory again at
-   * once. Putting the same bytes again succeeds.
+   * once, unless `overload` is 'wait'. Putting the same bytes again succeeds.
    * @throws CONFLICT when the object has other bytes; OVERLOADED. After UNAVAILABLE (the bucket
    *   fails) or INDETERMINATE (the options have ended the call) it may be stored all the same: put
    *   the same data again, and never use the id for other data
@@ -40,7 +47,7 @@ export class ObjectData {
   async put(
     objectId: AnyId,
     data: Uint8Array | readonly Uint8Array[],
-    o?: CallOptions,
+    o?: TransferOptions,
   ): Promise<void> {
     const key = keyOf(objectId)
     const pieces = checkData(data)
@@ -48,10 +55,10 @@ export class ObjectData {
     if (sizeBytes > TRANSFER_BYTES_MAX) {
       throw invalidRequest(`data must have at most ${TRANSFER_BYTES_MAX} bytes, not ${sizeBytes}`)
     }
-    const limits = checkCallOptions(o)
+    const limits = checkTransferOptions(o)
     this.#engine.expectOpen()
     limits?.addOperation()
-    await within(limits, this.#engine.transfers.put(key, pieces, sizeBytes))
+    await this.#transfer(limits, () => this.#engine.transfers.put(key, pieces, sizeBytes))
   }
 
   /**
@@ -60,12 +67,31 @@ export class ObjectData {
    * @throws OUT_OF_RANGE when the bucket has no such object, or it ends before the range does. The
    *   object may have been replaced: look the offset up again; OVERLOADED; UNAVAILABLE
    */
-  async get(objectId: AnyId, range?: ByteRange, o?: CallOptions): Promise<Uint8Array> {
+  async get(objectId: AnyId, range?: ByteRange, o?: TransferOptions): Promise<Uint8Array> {
     const key = keyOf(objectId)
     if (range !== undefined) checkRange(range)
-    const limits = checkCallOptions(o)
+    const limits = checkTransferOptions(o)
     this.#engine.expectOpen()
-    return await within(limits, this.#get(key, range))
+    const own = range && { position: range.position, sizeBytes: range.sizeBytes }
+    return await this.#transfer(limits, () => this.#get(key, own))
+  }
+
+  #transfer<T>(limits: CallLimits | undefined, attempt: () => Promise<T>): Promise<T> {
+    return within(limits, limits?.waits === true ? this.#whenRoom(limits, attempt) : attempt())
+  }
+
+  /** Asks again, since an attached thread learns only by a refusal that the store has no room. */
+  async #whenRoom<T>(limits: CallLimits, attempt: () => Promise<T>): Promise<T> {
+    for (;;) {
+      try {
+        return await attempt()
+      } catch (error) {
+        if (!(error instanceof MetastoreError) || error.code !== 'OVERLOADED') throw error
+      }
+      await sleep(ASK_AGAIN_MS)
+      limits.expectGoing()
+      this.#engine.expectOpen()
+    }
   }
 
   async #get(key: string, range: ByteRange | undefined): Promise<Uint8Array> {
@@ -79,6 +105,12 @@ export class ObjectData {
     if (sizeBytes <= TRANSFER_BYTES_MAX) return { position: 0, sizeBytes }
     throw invalidRequest(`${key} has ${sizeBytes} bytes: get at most ${TRANSFER_BYTES_MAX} at once`)
   }
+}
+
+function checkTransferOptions(options: TransferOptions | undefined): CallLimits | undefined {
+  if (options === undefined) return undefined
+  checkOptionFields(options, TRANSFER_FIELDS)
+  return limitsOf(options, OVERLOAD(options.overload, 'overload') === 'wait' || undefined)
 }
 
 function keyOf(objectId: AnyId): string {

@@ -1,31 +1,51 @@
-/**
- * Finds the objects that have extents, and also bytes before their footer that belong to none. For
- * the broker, which repacks them; the package does not export this.
- */
-import type { IdRange } from '../storage/id-ranges.ts'
-import { type ObjectPage, readObjects } from '../storage/object-watch.ts'
+/** Finds the objects that have extents, and also bytes before their footer that belong to none. */
+import type { IdRange, PartlyUsedPage } from '../../api.ts'
+import { invalidRequest } from '../../codec/errors.ts'
+import { formatUuid } from '../../codec/uuid.ts'
+import { checkArray, checkEach, checkId } from '../base/checks.ts'
+import type { Engine } from '../node/engine.ts'
+import { readObjects } from '../storage/object-watch.ts'
 import type { ObjectChanges } from '../storage/shard-storage.ts'
-import { engineOf, type Metastore } from './metastore.ts'
 
-export { type IdRange, IdRanges } from '../storage/id-ranges.ts'
+const RANGES_MAX = 10_000
 
 /** See ShardStorage.partlyUsedSince(). Also undefined when this node does not lead the shard. */
-export async function partlyUsedSince(
-  store: Metastore,
+export async function partlyUsedChanges(
+  { clusterNode, clusterShards }: Engine,
   shard: number,
   sequence: number | undefined,
   goesOn: () => boolean,
 ): Promise<ObjectChanges | undefined> {
-  const { clusterNode, clusterShards } = engineOf(store)
   if (clusterShards[shard].local.tenure?.storage === undefined) return undefined
   return await clusterNode.storage.led(shard).partlyUsedSince(sequence, goesOn)
 }
 
-/** The first of such objects in ascending ranges of ids, from this node's replica. */
-export function partlyUsedIn(
-  store: Metastore,
+/** See Metastore.listPartlyUsed(). */
+export async function partlyUsedPage(
+  { clusterShards }: Engine,
   shard: number,
   ranges: readonly IdRange[],
-): Promise<ObjectPage> {
-  return readObjects(engineOf(store).clusterShards[shard].local, ranges, 'partly used')
+): Promise<PartlyUsedPage> {
+  const checked = checkRanges(ranges)
+  clusterShards[shard].expectReplica()
+  const page = await readObjects(clusterShards[shard].local, checked, 'partly used')
+  const objects = page.objects.map(({ isPreregistered, ...object }) => object)
+  return { objects, left: [...page.left], rowCount: page.rowCount }
+}
+
+function checkRanges(ranges: readonly IdRange[]): IdRange[] {
+  const { length } = checkArray(ranges, 'ranges')
+  if (length > RANGES_MAX) {
+    throw invalidRequest(`ranges must have at most ${RANGES_MAX} elements, not ${length}`)
+  }
+  let before = ''
+  return checkEach(ranges, 'ranges', (range, field) => {
+    if (checkArray(range, field).length !== 2) throw invalidRequest(`${field} must have two ids`)
+    const [first, last] = checkEach(range, field, (id, name) => formatUuid(checkId(id, name)))
+    if (first <= before || last < first) {
+      throw invalidRequest(`${field} must ascend, and begin after the range before it`)
+    }
+    before = last
+    return [first, last]
+  })
 }

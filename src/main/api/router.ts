@@ -37,7 +37,7 @@ export interface ApiShard extends ShardCalls {
 const KEPT_MAX = 100_000
 /** Topic ids in the newer generation, in all forms. Further forms are parsed in each call. */
 const TEXTS_MAX: number = 2 * KEPT_MAX
-const PARTITION_MAX = 2 ** 31 - 1
+export const PARTITION_MAX: number = 2 ** 31 - 1
 
 /** A topic partition as callers name it. */
 interface NamedPartition {

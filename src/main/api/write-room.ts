@@ -1,14 +1,46 @@
-/** The limit of one write to a shard, for the broker. The package does not export this. */
+/**
+ * One write to a shard must fit into an empty memtable. Its *room* is an upper bound of the memory
+ * that its rows take there.
+ */
+import type { WriteParts } from '../../api.ts'
 import { LOG_PAYLOAD_BYTES_MAX } from '../../codec/log/log-format.ts'
 import { RESERVED_WORDS, wordsFor } from '../../shared/memtable/memtable.ts'
+import { checkFields, checkNumber } from '../base/checks.ts'
 import { HEADROOM_BYTES } from '../shard/memtable-memory.ts'
-import { engineOf, type Metastore } from './metastore.ts'
 
-/** The room that the rows of one write may take. A larger write fails with INVALID_REQUEST. */
-export function roomOfWrite(store: Metastore): number {
-  const sizeBytes = engineOf(store).options.memtableBytesMax + HEADROOM_BYTES
-  // Rows take less than their room in the log, but there they have a header.
-  return Math.min(sizeBytes - 4 * (RESERVED_WORDS + 1), 2 * LOG_PAYLOAD_BYTES_MAX - 1024)
+/** Every write may have the header of a batch, and the row of its request id. */
+const OWN_ROOM = 1024
+const TERM_ROOM = roomForRows(1, 40)
+const ROOM_OF_ONE: Readonly<Record<keyof WriteParts, number>> = {
+  // The rows of the object and of the request.
+  objects: roomForRows(2, 256),
+  // The rows of the extent, of its partition, and of its first term.
+  extents: roomForRows(2, 180) + TERM_ROOM,
+  terms: TERM_ROOM,
+  // The rows of the extent, of its old object, and of its partition.
+  replacedExtents: roomForRows(3, 256),
+  // The row's type, its partition and the length of its kind; and its framing in a batch.
+  records: roomForRows(1, 22 + 8),
+  recordBytes: roomForRows(0, 1),
+}
+const PARTS = new Set(Object.keys(ROOM_OF_ONE) as (keyof WriteParts)[])
+
+/**
+ * The room that a write of these parts takes at most. Rooms add up. A write is never refused for
+ * its size while its room is within `store.writeRoomMax`.
+ * @throws INVALID_REQUEST
+ */
+export function roomOf(parts: WriteParts): number {
+  checkFields(parts, 'parts', PARTS)
+  let room = 0
+  for (const name of PARTS) room += ROOM_OF_ONE[name] * checkNumber(parts[name] ?? 0, name)
+  return room
+}
+
+export function writeRoomMax(memtableBytesMax: number): number {
+  const sizeBytes = memtableBytesMax + HEADROOM_BYTES
+  // In the log, rows take less than half their room.
+  return Math.min(sizeBytes - 4 * (RESERVED_WORDS + 1), 2 * LOG_PAYLOAD_BYTES_MAX) - OWN_ROOM
 }
 
 /** The room that rows take. It adds up. @param sizeBytes of their whole keys and their values */

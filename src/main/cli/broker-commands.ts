@@ -1,11 +1,6 @@
-/** What `waymark-broker restore` and `retire` do with the bucket, without an open store. */
-import { readFile } from 'node:fs/promises'
-import { join } from 'node:path'
-import { clusterKey } from '../../codec/bucket/bucket-layout.ts'
-import { decodeCluster } from '../../codec/bucket/cluster-file.ts'
+/** Turns the flags of `waymark-broker restore` into the `from` of Metastore.restore(). */
 import { conflict, invalidRequest } from '../../codec/errors.ts'
-import { relativesIn } from '../api/lineage.ts'
-import { checkUuid } from '../base/checks.ts'
+import { Metastore } from '../api/metastore.ts'
 import { DataDir } from '../bootstrap/data-dir.ts'
 import { clusterIdsIn, readCluster } from '../bootstrap/read-cluster.ts'
 import type { RestoreFrom } from '../bootstrap/restore-request.ts'
@@ -24,7 +19,7 @@ export interface RestoreFlags {
 }
 
 /**
- * What the flags ask to restore. Refuses before a dataDir is made.
+ * The cluster and the state that the flags name. Refuses before a dataDir is made.
  * @throws INVALID_REQUEST; CONFLICT when the dataDir has a cluster
  */
 export async function restoreFromOf(
@@ -60,30 +55,7 @@ function timeOf(text: string): number {
   }
 }
 
-/**
- * Deletes the cluster.json of a relative of the dataDir's cluster, which may be running.
- * @returns the relatives that are left
- * @throws INVALID_REQUEST for any other cluster, above all the dataDir's own
- */
-export async function retireRelative(options: MetastoreOptions, id: string): Promise<string[]> {
-  const { dataDir } = options
-  checkUuid(id, 'clusterId')
-  if (!(await DataDir.isCreated(dataDir))) {
-    throw invalidRequest(`dataDir ${dataDir} has no cluster; use the config of a broker that stays`)
-  }
-  const file = join(dataDir, 'cluster.json')
-  const own = decodeCluster(await readFile(file), file)
-  if (id === own.clusterId) {
-    throw invalidRequest(`${id} is the cluster of dataDir ${dataDir}; name the one that is gone`)
-  }
-  return await withBucket(options, async io => {
-    await readCluster(io, own.clusterId, "the dataDir's cluster")
-    const relatives = await relativesIn(io, own)
-    if (!relatives.includes(id)) {
-      const known = relatives.join(', ') || 'none'
-      throw invalidRequest(`${id} is no relative of ${own.clusterId}; the bucket has ${known}`)
-    }
-    await io.run({ type: 'remove', keys: [clusterKey(id)] })
-    return relatives.filter(other => other !== id)
-  })
+/** @deprecated Use Metastore.retire(). */
+export function retireRelative(options: MetastoreOptions, id: string): Promise<string[]> {
+  return Metastore.retire(options, id)
 }

@@ -2,11 +2,13 @@
  * `waymark serve`: runs a member of a cluster as a process of its own, until a signal or a failure.
  * The exit code tells systemd or Kubernetes whether to start it again.
  */
+
 import { type Command, Option } from 'commander'
 import { MetastoreError } from '../../codec/errors.ts'
 import { serveAdmin } from '../admin/admin-port.ts'
 import { StatusServer } from '../admin/status-server.ts'
 import { Metastore } from '../api/metastore.ts'
+import { firstSignal } from '../base/first-signal.ts'
 import { exitAfterLog, LOG_LEVELS, type LogLevel, streamLogger } from '../base/lines-logger.ts'
 import type { Logger } from '../base/logger.ts'
 import { HEALTH, HEALTH_LISTENS } from '../compat/command-line.ts'
@@ -78,15 +80,4 @@ async function run(
     await store.close()
   }
   logger.info({}, 'closed')
-}
-
-/** SIGTERM or SIGINT. A second signal ends the process at once. */
-function firstSignal(): Promise<string> {
-  return new Promise(resolve => {
-    const onSignal = (signal: string): void => {
-      process.off('SIGTERM', onSignal).off('SIGINT', onSignal)
-      resolve(signal)
-    }
-    process.on('SIGTERM', onSignal).on('SIGINT', onSignal)
-  })
 }

@@ -1,5 +1,6 @@
-/** What the command `waymark-broker` needs to read its config and flags, and to write its log. */
+/** Helpers for the command `waymark-broker`: its config, its paths and its log. */
 
+export { firstSignal } from '../base/first-signal.ts'
 export { exitAfterLog, streamLogger } from '../base/lines-logger.ts'
 export { printable, printableJson } from '../base/printable.ts'
 export { hasData } from '../options/directories.ts'

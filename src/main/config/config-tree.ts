@@ -67,7 +67,7 @@ const SLIPS: readonly Hint[] = [
   [/[“”„‘’]/, 'it has typographic quotes, and needs plain ones'],
 ]
 
-/** What may be behind any error of the parser, by the text of its line. */
+/** Likely causes of a parser's error, by the text of the line that it names. */
 const HINTS: readonly Hint[] = [
   ...SLIPS,
   [/\$\{/, 'quote its variables'],

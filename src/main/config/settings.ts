@@ -18,6 +18,7 @@ export function allSettings(
   shardsDefault: number = SHARDS_DEFAULT,
 ): Settings {
   const checked = checkOptions({ ...given, dataDir: 'unused', objectStore: 'memory:unused' })
-  const { dataDir, objectStore, clusterId, cluster, logger, shards, ...settings } = checked
-  return { shards: shards ?? shardsDefault, ...settings }
+  const { dataDir, objectStore, clusterId, cluster, logger, shards, shardsIfNew, ...settings } =
+    checked
+  return { shards: shards ?? shardsIfNew ?? shardsDefault, ...settings }
 }

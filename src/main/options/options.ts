@@ -39,6 +39,11 @@ export interface MetastoreOptions extends OldOptions {
   s3?: S3Options
   /** Shards, 1 to 1024; fixed when the cluster is created. Default 8. */
   shards?: number
+  /**
+   * The shards of a new cluster when `shards` is absent. Unlike `shards`, it also opens a cluster
+   * with another number: use it for the default of your own program. Default 8.
+   */
+  shardsIfNew?: number
   /** 'fsync' (default): acknowledged = on disk. 'os': handed to the operating system. */
   durability?: 'fsync' | 'os'
   /** UUID. By default open() makes one for a new cluster, and finds that of an old one. */
@@ -101,7 +106,14 @@ export interface MetastoreOptions extends OldOptions {
 }
 
 type PresentOptions = Omit<MetastoreOptions, keyof OldOptions>
-type Replaced = 'objectStore' | 's3' | 'shards' | 'clusterId' | 'cluster' | 'ioThreads'
+type Replaced =
+  | 'objectStore'
+  | 's3'
+  | 'shards'
+  | 'shardsIfNew'
+  | 'clusterId'
+  | 'cluster'
+  | 'ioThreads'
 
 export interface CheckedOptions extends Omit<Required<PresentOptions>, Replaced> {
   objectStore: StoreLocation
@@ -116,7 +128,7 @@ export interface CheckedOptions extends Omit<Required<PresentOptions>, Replaced>
 }
 
 export const SHARDS_DEFAULT = 8
-/** The key of the broker's own default. Unlike `shards`, it does not bind an existing cluster. */
+/** @deprecated A key among the options; use the option `shardsIfNew`. */
 export const SHARDS_IF_NEW: unique symbol = Symbol('shards if new')
 
 const MIB = 1024 * 1024
@@ -128,6 +140,7 @@ const OPTIONS = {
   objectStore: (store: unknown) => store as string | ObjectStore,
   s3: withDefault({}, checkS3Options),
   shards: optional(integer(1, CLUSTER_SHARDS_MAX)),
+  shardsIfNew: optional(integer(1, CLUSTER_SHARDS_MAX)),
   durability: oneOf('fsync', 'os'),
   clusterId: optional(checkClusterId),
   logger: withDefault(SILENT, checkLogger),
@@ -158,10 +171,11 @@ export function isMetastoreOption(name: string): boolean {
 
 /** @throws INVALID_REQUEST naming the option and, unless it may be a secret, its value */
 export function checkOptions(options: MetastoreOptions): CheckedOptions {
-  const { objectStore, s3, ...checked } = readFields(presentOptions(options), 'options', OPTIONS)
+  const read = readFields(presentOptions(options), 'options', OPTIONS)
+  const { objectStore, s3, shardsIfNew: ifNew, ...checked } = read
   const warn = (message: string): void => checked.logger.warn({}, message)
   const dataDir = dataDirectory(checked.dataDir, warn)
-  const shardsIfNew = (options as { [SHARDS_IF_NEW]?: number })[SHARDS_IF_NEW]
+  const shardsIfNew = ifNew ?? (options as { [SHARDS_IF_NEW]?: number })[SHARDS_IF_NEW]
   return {
     ...checked,
     ...(shardsIfNew !== undefined && { shardsIfNew }),
@@ -175,7 +189,7 @@ function checkClusterId(id: unknown, name: string): string {
   throw invalidRequest(`${name} must be a lower-case UUID, not ${show(id)}`)
 }
 
-function checkLogger(value: unknown, name: string): Logger {
+export function checkLogger(value: unknown, name: string): Logger {
   const logger = value as Logger | null
   for (const level of ['debug', 'info', 'warn', 'error'] as const) {
     if (typeof logger?.[level] === 'function') continue

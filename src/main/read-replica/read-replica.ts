@@ -1,7 +1,5 @@
 /** The API of a read replica: the reads of MetastoreReads, answered from the bucket's data. */
 import type { CallOptions } from '../../api.ts'
-import { uuidBytes } from '../../codec/uuid.ts'
-import type { ResultOf } from '../../shared/reads/index.ts'
 import { checkCallOptions } from '../api/call-options.ts'
 import { MetastoreReads, type ReadEngine } from '../api/metastore-reads.ts'
 import { type DataEngine, ObjectData } from '../api/object-data.ts'
@@ -31,20 +29,6 @@ export class AttachedReadReplica extends ReplicaReads {
   }
 }
 
-let engineOf: (replica: ReadReplica) => ReplicaEngine
-
-/** As objectStatesOf() of a Metastore. For the broker; the package does not export this. */
-export function replicaObjectStatesOf(
-  replica: ReadReplica,
-  shard: number,
-  objectIds: readonly string[],
-): Promise<ResultOf<'getObjectStates'>> {
-  const engine = engineOf(replica)
-  engine.expectOpen()
-  const ids = objectIds.map(id => uuidBytes(id))
-  return engine.shards[shard].read('getObjectStates', ids)
-}
-
 /**
  * Reads a cluster from its bucket, without its nodes: docs/replicas.md. Every read sees a committed
  * state, and never an older one than a read before it; lagMs() says how old it may be. The only
@@ -52,10 +36,6 @@ export function replicaObjectStatesOf(
  */
 export class ReadReplica extends ReplicaReads {
   readonly #engine: ReplicaEngine
-
-  static {
-    engineOf = replica => replica.#engine
-  }
 
   private constructor(engine: ReplicaEngine) {
     super(engine.shards, engine)
@@ -71,6 +51,11 @@ export class ReadReplica extends ReplicaReads {
    */
   static async open(options: ReadReplicaOptions): Promise<ReadReplica> {
     return new ReadReplica(await ReplicaEngine.open(checkReplicaOptions(options)))
+  }
+
+  /** Checks options as open() does, and opens nothing. @throws INVALID_REQUEST naming the option */
+  static checkOptions(options: ReadReplicaOptions): void {
+    checkReplicaOptions(options)
   }
 
   /** A value for attach(), as Metastore.share(). */

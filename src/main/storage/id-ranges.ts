@@ -2,9 +2,9 @@
  * A set of object ids in bounded memory. Beyond its bound it joins the ranges that are nearest in
  * time, so it may hold more ids than were added, and never fewer.
  */
+import type { IdRange } from '../../api.ts'
 
-/** UUIDs in lower case; both belong to the range. */
-export type IdRange = readonly [first: string, last: string]
+export type { IdRange }
 
 export const ALL_IDS: readonly IdRange[] = [
   ['00000000-0000-0000-0000-000000000000', 'ffffffff-ffff-ffff-ffff-ffffffffffff'],

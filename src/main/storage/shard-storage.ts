@@ -6,6 +6,7 @@
 import { manifestName } from '../../codec/bucket/manifest.ts'
 import { nextTurn, sleep } from '../../shared/clock.ts'
 import { Loop } from '../base/loop.ts'
+import { Slots } from '../base/slots.ts'
 import type { LocalShard } from '../shard/local-shard.ts'
 import type { Tenure } from '../shard/tenure.ts'
 import type { Announced } from './checkpoints.ts'
@@ -47,6 +48,7 @@ export class ShardStorage {
   #shipment: Promise<void> | undefined
   /** The watch of partlyUsedSince(), and the sequence after which it has all changes. */
   #partlyUsed: { readonly watch: ObjectWatch; since: number | undefined } | undefined
+  readonly #partlyUsedTurns = new Slots(1)
 
   /** @param names see ManifestCommitter */
   constructor(
@@ -129,7 +131,15 @@ export class ShardStorage {
    * @param since undefined: the answer has all ids
    * @returns undefined when `goesOn` has said no, or the tenure takes no more writes
    */
-  async partlyUsedSince(
+  partlyUsedSince(
+    since: number | undefined,
+    goesOn: () => boolean,
+  ): Promise<ObjectChanges | undefined> {
+    // Two calls at once would share the watch, and the first would take the ids of both.
+    return this.#partlyUsedTurns.run(() => this.#readPartlyUsed(since, goesOn))
+  }
+
+  async #readPartlyUsed(
     since: number | undefined,
     goesOn: () => boolean,
   ): Promise<ObjectChanges | undefined> {
