@@ -22,6 +22,10 @@ export const TASKS = {
     about: 'the example of a cluster whose processes are killed',
     program: 'examples/cluster/cluster.js',
   },
+  'small-log': {
+    about: 'the example for broker authors: a log that fails over, and is restored without loss',
+    program: 'examples/small-log/small-log.js',
+  },
   'lookup-pool': {
     about: 'the example of a pool of threads that serves lookups',
     program: 'examples/lookup-pool/lookup-pool.js',
