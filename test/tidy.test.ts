@@ -17,6 +17,43 @@ const LAYERS: Readonly<Record<string, readonly string[]>> = {
   'src/workers/': ['src/codec/', 'src/shared/', 'src/workers/', 'src/api.ts'],
   'src/main/': ['src/codec/', 'src/shared/', 'src/main/', 'src/api.ts'],
 }
+/**
+ * The parts of broker/src, from the bottom. A file imports only from its own line and from earlier
+ * ones. A folder stands for the files directly in it; a file that is named stands by itself.
+ */
+const BROKER_LAYERS: readonly (readonly string[])[] = [
+  ['base'],
+  ['protocol', 'protocol/messages'],
+  ['compression'],
+  ['memory'],
+  ['network'],
+  ['topics'],
+  ['groups', 'groups/consumer'],
+  ['metrics'],
+  ['log/producers'],
+  ['log/upload'],
+  ['log/read'],
+  ['log/state'],
+  ['log/pending'],
+  ['log'],
+  ['cluster'],
+  ['transactions'],
+  ['security/logins'],
+  ['security/acls'],
+  ['options'],
+  ['upkeep', 'upkeep/compaction'],
+  ['restore'],
+  ['requests'],
+  ['replica'],
+  ['security/entrances'],
+  ['metrics/scrape'],
+  ['page'],
+  ['node'],
+  // So only the public classes, which offer the calls for tests, can import them.
+  ['testing'],
+  ['node/broker.ts', 'node/broker-cluster.ts'],
+  ['index.ts', 'cli.ts'],
+]
 const PUBLIC_ENTRIES: readonly string[] = ['src/index.ts', 'src/level.ts', 'src/internal.ts']
 const BROKER_ENTRIES: readonly string[] = ['broker/src/index.ts', 'broker/src/cli.ts']
 /** Threads are started by URL, which is no import: the rings and messages in shared are between. */
@@ -106,7 +143,17 @@ function targetOf(file: string, { specifier }: Import): string | undefined {
   return posix.join(posix.dirname(file), specifier).replace(/\.(c?)js$/, '.$1ts')
 }
 
+/** The index in BROKER_LAYERS of a file of broker/src; -1: it has no place there. */
+function brokerLayerOf(file: string): number {
+  const path = posix.relative('broker/src', file)
+  const named = BROKER_LAYERS.findIndex(parts => parts.includes(path))
+  return named >= 0 ? named : BROKER_LAYERS.findIndex(parts => parts.includes(posix.dirname(path)))
+}
+
 function importBreaches(file: string, text: string): string[] {
+  if (isBroker(file) && brokerLayerOf(file) < 0) {
+    return [`${file}:1: move it into a folder of BROKER_LAYERS, or give its folder a place there`]
+  }
   const layer = Object.keys(LAYERS).find(folder => file.startsWith(folder))
   const allowed = layer === undefined ? Object.values(LAYERS).flat() : LAYERS[layer]
   return importsOf(text).flatMap(found => {
@@ -118,6 +165,11 @@ function importBreaches(file: string, text: string): string[] {
     }
     if (isBroker(file) && !isBroker(target)) {
       return [`${at}: ${target} is not the broker's; import 'waymark', as its users do`]
+    }
+    if (isBroker(file) && brokerLayerOf(target) > brokerLayerOf(file)) {
+      return [
+        `${at}: ${target} is above it in BROKER_LAYERS; move what is needed down, or pass it in`,
+      ]
     }
     if (!isSource(file)) return []
     if (PUBLIC_ENTRIES.includes(target)) {
@@ -168,6 +220,15 @@ test('the import check catches what goes up, sideways, to an entry or lacks .ts'
     ['src/main/a.ts', "import { x } from './b'"],
     ['broker/src/log/a.ts', "import { Metastore } from '../../../src/index.ts'"],
     ['broker/src/log/a.ts', "import { newBatch } from '../../test/batches.ts'"],
+    ['broker/src/base/a.ts', "import { x } from '../topics/b.ts'"],
+    ['broker/src/log/read/a.ts', "import type { X } from '../b.ts'"],
+    ['broker/src/log/upload/a.ts', "export { x } from '../pending/b.ts'"],
+    ['broker/src/metrics/a.ts', "import { x } from './scrape/b.ts'"],
+    ['broker/src/node/a.ts', "import type { X } from '../testing/b.ts'"],
+    ['broker/src/node/a.ts', "import { Broker } from './broker.ts'"],
+    ['broker/src/testing/a.ts', "const { Broker } = await import('../index.ts')"],
+    ['broker/src/loose.ts', ''],
+    ['broker/src/log/unknown-room/a.ts', ''],
     ['test/a.test.ts', "import { x } from '../src/codec/b.js'"],
   ]
   for (const [file, text] of breaches) assert.equal(importBreaches(file, text).length, 1, text)
@@ -181,6 +242,10 @@ test('the import check lets pass what goes down, starts a thread or is only talk
     ['src/main/log/a.ts', "import { x } from '../../shared/b.ts'"],
     ['src/index.ts', "export { x } from './main/b.ts'"],
     ['broker/src/log/a.ts', "import { x } from 'waymark'\nimport { y } from '../network/b.ts'"],
+    ['broker/src/log/a.ts', "import { x } from './read/b.ts'"],
+    ['broker/src/groups/consumer/a.ts', "import { x } from '../b.ts'"],
+    ['broker/src/node/broker.ts', "import { x } from '../testing/b.ts'"],
+    ['broker/src/cli.ts', "import { x } from './node/broker.ts'"],
     ['src/codec/a.ts', "import fs from 'node:fs'\nimport lz4 from 'lz4-wasm-nodejs'"],
     ['src/main/a.ts', "new URL('../workers/io-thread.cjs', import.meta.url)"],
     ['src/codec/a.ts', "// from '../main/b.ts'\n/* import('../main/b.ts') */"],
@@ -229,15 +294,8 @@ function circleIn(graph: Graph): string[] | undefined {
 }
 
 const itself = (file: string): string => file
-/** The folders within these count by themselves. */
-const HAS_ROOMS = /^broker\/src\/(log|metrics|security)\//
 /** src/main/log/a.ts: src/main/log. */
-const folderOf = (file: string): string =>
-  file
-    .split('/')
-    .slice(0, -1)
-    .slice(0, HAS_ROOMS.test(file) ? 4 : 3)
-    .join('/')
+const folderOf = (file: string): string => file.split('/').slice(0, -1).slice(0, 3).join('/')
 
 test('the circle check finds a circle, and none where two ways lead to one file', () => {
   const [toB, toC, toD] = ['b', 'c', 'd'].map(name => `import type { X } from './${name}.ts'\n`)
@@ -263,8 +321,9 @@ test('the circle check finds a circle, and none where two ways lead to one file'
 test('no file and no folder imports itself by way of others', () => {
   const sources = new Map([...textOf].filter(([file]) => isShipped(file)))
   assert.equal(circleIn(importGraph(sources, itself))?.join(' -> '), undefined)
-  // index.ts and level.ts export what is below them, and api.ts is imported by all.
-  const isInFolder = (file: string): boolean => /^(broker\/)?src\/[^/]+\//.test(file)
+  // index.ts and level.ts export what is below them, and api.ts is imported by all. The layers of
+  // the broker leave its folders no circle.
+  const isInFolder = (file: string): boolean => /^src\/[^/]+\//.test(file)
   const inFolders = new Map([...sources].filter(([file]) => isInFolder(file)))
   assert.equal(circleIn(importGraph(inFolders, folderOf))?.join(' -> '), undefined)
 })
@@ -272,6 +331,14 @@ test('no file and no folder imports itself by way of others', () => {
 test('imports go down only and are written with .ts', () => {
   // This file has made-up sources with breaches in it, as strings.
   none(breachesIn(file => file !== 'test/tidy.test.ts', importBreaches))
+})
+
+test('docs/ARCHITECTURE.md has the folders of the broker, in the order of their layers', () => {
+  const page = readFileSync(join(root, 'docs/ARCHITECTURE.md'), 'utf8')
+  const [table] = page.slice(page.indexOf('| folder of `broker/src`')).split('\n\n')
+  const cells = table.split('\n').map(row => row.split('|')[1])
+  const listed = cells.slice(2).flatMap(cell => cell.match(/[\w/.-]+/g) ?? [])
+  assert.deepEqual(listed, BROKER_LAYERS.flat())
 })
 
 test('every source file is imported by another', () => {

@@ -20,7 +20,7 @@ const REQUEST_MS = 30
 const BYTES_PER_MS = 80_000
 
 export interface Cost {
-  /** Of any kind. */
+  /** All requests to the bucket. */
   requests: number
   /** Gets of tables, and their bytes. */
   gets: number

@@ -5,7 +5,7 @@ import { mkdtemp, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import type { MetastoreOptions } from 'waymark'
-import type { BrokerOptions } from '../src/options.ts'
+import type { BrokerOptions } from '../src/options/broker-options.ts'
 
 const PROGRAM = fileURLToPath(new URL('./run-broker.js', import.meta.url))
 

@@ -8,9 +8,9 @@ import { Command, InvalidArgumentError, Option } from 'commander'
 import { type Logger, MetastoreError } from 'waymark'
 import { configReader, type RestoreFlags } from 'waymark/internal'
 import { TIMER_MS_MAX } from './base/checks.ts'
-import { commandOptions, type Flags } from './command-options.ts'
 import { Broker } from './node/broker.ts'
-import type { BrokerOptions } from './options.ts'
+import type { BrokerOptions } from './options/broker-options.ts'
+import { commandOptions, type Flags } from './options/command-options.ts'
 import { restoreCommand, retireCommand } from './restore/commands.ts'
 
 const EXIT_CODE = { ended: 0, failed: 1, wrongUse: 2 } as const

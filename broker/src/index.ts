@@ -3,9 +3,11 @@
 export { Broker } from './node/broker.ts'
 export { BrokerCluster } from './node/broker-cluster.ts'
 export type { BrokerClusterOptions } from './node/cluster-options.ts'
-export type { BrokerOptions } from './options.ts'
+export type { BrokerOptions } from './options/broker-options.ts'
+export type { SourceOptions } from './options/source-options.ts'
+export type { NewRecord, TopicOptions } from './options/topic-options.ts'
 export type { ApiName } from './protocol/apis.ts'
-export type { SourceOptions } from './replica/source-options.ts'
+export type { KafkaErrorName } from './protocol/error-names.ts'
 export type { BrokerSource } from './requests/context.ts'
 export type { BrokerRestoreReport, PartitionRange } from './restore/report.ts'
 export type { BrokerRestoreOptions } from './restore/restore.ts'
@@ -15,14 +17,11 @@ export type {
   ListenerTlsOptions,
   SaslMechanism,
 } from './security/logins/listener-options.ts'
-export type { KafkaErrorName } from './testing/error-names.ts'
 export type {
   Fault,
   FaultOptions,
-  NewRecord,
   RecordPlace,
   RecordsOptions,
   StoredRecord,
-  TopicOptions,
   WaitOptions,
 } from './testing/types.ts'

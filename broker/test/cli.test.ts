@@ -14,8 +14,8 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { Kafka, logLevel } from 'kafkajs'
 import { temporaryDirectory } from '../../test/support/temporary-directory.ts'
-import { commandOptions } from '../src/command-options.ts'
 import { Broker } from '../src/node/broker.ts'
+import { commandOptions } from '../src/options/command-options.ts'
 
 const PROGRAM = fileURLToPath(new URL('../src/cli.js', import.meta.url))
 const TIMEOUT_MS = 60_000

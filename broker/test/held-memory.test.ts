@@ -13,7 +13,7 @@ import { expectGrowthAtMost, heldMib } from '../../test/support/held-memory.ts'
 import { temporaryDirectory } from '../../test/support/temporary-directory.ts'
 import { Tail, TailCache } from '../src/log/read/tail-cache.ts'
 import { Broker } from '../src/node/broker.ts'
-import type { BrokerOptions } from '../src/options.ts'
+import type { BrokerOptions } from '../src/options/broker-options.ts'
 import { RecordBatch } from '../src/protocol/record-batch.ts'
 import { batchBytes } from './batches.ts'
 import {

@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { type BrokerOptions, checkOptions } from '../src/options.ts'
+import { type BrokerOptions, checkOptions } from '../src/options/broker-options.ts'
 
 const WRONG: readonly [options: unknown, message: RegExp][] = [
   [null, /^options must be an object, not null$/],

@@ -5,7 +5,7 @@ import { rm } from 'node:fs/promises'
 import { test } from 'node:test'
 import { Metastore, type MetastoreOptions } from 'waymark'
 import { temporaryDirectory } from '../../test/support/temporary-directory.ts'
-import { checkOptions } from '../src/options.ts'
+import { checkOptions } from '../src/options/broker-options.ts'
 import { Bucket } from './log/storage.ts'
 
 const BUCKETS: [string, number, (directory: string) => MetastoreOptions['objectStore']][] = [

@@ -2,7 +2,6 @@
 import { types } from 'node:util'
 import { MetastoreError } from 'waymark'
 import { checkFields } from 'waymark/internal'
-import { checkConfigs, TOPIC_CONFIGS } from '../topics/configs.ts'
 
 /** Returns the value that is to be used. @throws MetastoreError INVALID_REQUEST naming the field */
 export type Check<T> = (value: unknown, name: string) => T
@@ -71,23 +70,6 @@ export function oneOf<T extends string>(values: readonly T[]): Check<T> {
 export function entriesOf(value: unknown, name: string): [string, unknown][] {
   const entries = types.isMap(value) ? [...value] : Object.entries(checkObject(value, name))
   return entries.flatMap(([key, one]) => (one === undefined ? [] : [[String(key), one]]))
-}
-
-/** Configs of a topic, as the texts that Kafka has for them. */
-export function topicConfigs(value: unknown, name: string): ReadonlyMap<string, string> {
-  const texts = new Map<string, string>()
-  for (const [config, given] of entriesOf(value, name)) {
-    if (!['string', 'number', 'boolean'].includes(typeof given)) {
-      throw invalid(`${name}: ${config} must be text, a number or a boolean, not ${show(given)}`)
-    }
-    // Kafka's "no limit" is the greatest int64, which is rounded up as a number.
-    texts.set(config, String(given === 2 ** 63 ? 2n ** 63n - 1n : given))
-  }
-  try {
-    return checkConfigs(texts, TOPIC_CONFIGS)
-  } catch (error) {
-    throw invalid(`${name}: ${(error as Error).message}`)
-  }
 }
 
 export function show(value: unknown): string {

@@ -292,7 +292,7 @@ export class GroupsPartition {
     if (isIdle) group.isStored = true
   }
 
-  /** Those of the places that have one. @param places undefined: all */
+  /** The group's committed offsets at these places, where it has one. @param places absent: all */
   offsets(groupId: string, places?: readonly OffsetPlace[]): Promise<CommittedOffset[]> {
     return this.rows.offsets(groupId, places)
   }

@@ -107,7 +107,7 @@ export class PartitionRows {
     }
   }
 
-  /** Those of the places that have one. @param places undefined: all */
+  /** The group's committed offsets at these places, where it has one. @param places absent: all */
   async offsets(groupId: string, places?: readonly OffsetPlace[]): Promise<CommittedOffset[]> {
     const found: CommittedOffset[] = []
     const add = (place: OffsetPlace, row: Uint8Array): void => {
@@ -233,7 +233,7 @@ export function notCoordinator(): KafkaError {
   return new KafkaError(ERROR.NOT_COORDINATOR, 'this broker is not the coordinator of the group')
 }
 
-/** What the metastore cannot do now, the client tries again. The other errors are defects. */
+/** Turns a passing failure of the metastore into an error that clients retry. Others stay. */
 function refusalOf(error: unknown): unknown {
   if (!(error instanceof MetastoreError)) return error
   if (error.code === 'CONFLICT') return notCoordinator()

@@ -19,10 +19,11 @@ interface Place {
  * @throws the error of the system that a server would get, for example EADDRINUSE
  */
 export async function expectFree(place: Place): Promise<void> {
+  // If the host cannot be listened on, the last line reports that, with the caller's port.
   const target = await listenAt({ host: place.host, port: 0 }).catch(() => undefined)
   const isBound = target !== undefined && (await canBind(place.port, target))
   if (target !== undefined) await once(target.close(), 'close')
-  // This fails too, with the error that users know.
+  // A real listen gives the error that a server would get, or shows that the port is free.
   if (!isBound) await once((await listenAt(place)).close(), 'close')
 }
 

@@ -4,15 +4,16 @@ import { addressText, clock, usualLeadersOf } from 'waymark/internal'
 import { integer, invalid, text } from '../base/checks.ts'
 import { Ends, endAll, waitUntil } from '../base/ending.ts'
 import { type Advertised, addressOfListener, brokersOf } from '../cluster/brokers.ts'
+import { noPartition, topicName } from '../options/topic-options.ts'
 import type { Lack } from '../testing/call-runner.ts'
 import { groupId } from '../testing/fault-arguments.ts'
 import { noTopic } from '../testing/reading.ts'
-import { noPartition, topicName } from '../testing/record-arguments.ts'
-import { type RunningBroker, TestBrokers } from '../testing/test-brokers.ts'
+import { TestBrokers } from '../testing/test-brokers.ts'
 import { TestCalls, TestState } from '../testing/test-calls.ts'
 import { createMissingTopics } from '../testing/writing.ts'
 import { shardsOf } from '../topics/home.ts'
 import { BrokerNode } from './broker-node.ts'
+import type { RunningBroker } from './broker-parts.ts'
 import { type BrokerClusterOptions, type ClusterPlan, planCluster } from './cluster-options.ts'
 
 /** A broker from the beginning of a start to the beginning of its end. */
@@ -209,11 +210,8 @@ export class BrokerCluster extends TestCalls implements AsyncDisposable {
     const ending = this.#lives.get(id)?.node[how]()
     this.#lives.delete(id)
     // Only the call that has begun an end is told of its failure.
-    if (ending !== undefined)
-      this.#endings.set(
-        id,
-        ending.catch(() => {}),
-      )
+    const ended = ending?.catch(() => {})
+    if (ended !== undefined) this.#endings.set(id, ended)
     await (ending ?? this.#endings.get(id))
   }
 

@@ -14,18 +14,18 @@ import { withMajority } from '../cluster/majority.ts'
 import { withCacheSizes } from '../memory/store-sizes.ts'
 import { BrokerMetrics, besideUsers } from '../metrics/scrape/broker-metrics.ts'
 import type { Listener } from '../network/listener.ts'
-import type { CheckedOptions } from '../options.ts'
+import type { CheckedOptions } from '../options/broker-options.ts'
 import { kafkaFront } from '../page/front.ts'
 import { openSourceReader } from '../replica/source-reader.ts'
 import type { BrokerContext } from '../requests/context.ts'
+import type { OuterSteps } from '../requests/serve.ts'
 import { type BrokerRestoreReport, warnOfRelatives } from '../restore/report.ts'
 import { prepareData } from '../restore/restore.ts'
 import { Entrances } from '../security/entrances/entrances.ts'
 import { shownByHttp, warnOfHttpPort, warnOfMembersPort } from '../security/entrances/side-ports.ts'
-import type { RunningBroker } from '../testing/test-brokers.ts'
-import type { TestState } from '../testing/test-calls.ts'
 import { shardsOf } from '../topics/home.ts'
-import { listenerOf, openParts } from './broker-parts.ts'
+import type { MovableClock } from '../upkeep/movable-clock.ts'
+import { listenerOf, openParts, type RunningBroker } from './broker-parts.ts'
 import { bucketInMemory, temporaryDirectory, withBrokerDefaults } from './own-store.ts'
 
 const IN_MEMORY_INTERVAL_MS = 1000
@@ -34,7 +34,8 @@ export interface NodeSettings {
   readonly options: CheckedOptions
   /** false: the bucket ends with the broker, so nothing is shipped. */
   readonly isRestorable: boolean
-  readonly state: TestState
+  /** The faults and the clock that a test controls. */
+  readonly state: OuterSteps & { readonly time: MovableClock }
   /** Runs while the metastore's threads start, when this thread would wait. It must not throw. */
   whileOpening?(): void
   /** The last step before clients can connect. */

@@ -1,4 +1,4 @@
-/** Makes the parts of a broker over an open metastore, and the way of a request through them. */
+/** Makes the parts of a broker over an open metastore, and the listener that serves them. */
 import type { Metastore, ReadReplica } from 'waymark'
 import { clock, hasBucketOnDisk, roomOfWrite } from 'waymark/internal'
 import type { Ends } from '../base/ending.ts'
@@ -9,7 +9,7 @@ import { Logs } from '../log/logs.ts'
 import { Counts } from '../metrics/counts.ts'
 import { clientMemoryOf } from '../network/client-memory.ts'
 import { Listener } from '../network/listener.ts'
-import type { CheckedOptions } from '../options.ts'
+import type { CheckedOptions } from '../options/broker-options.ts'
 import { limitSpares } from '../protocol/leased-memory.ts'
 import { Source } from '../replica/source.ts'
 import type { BrokerContext } from '../requests/context.ts'
@@ -17,7 +17,6 @@ import { RefusalLog } from '../requests/refusal-log.ts'
 import { type OuterSteps, serveRequest } from '../requests/serve.ts'
 import { ACLS } from '../security/acls/acl.ts'
 import { Authorizer } from '../security/acls/authorizer.ts'
-import type { RunningBroker } from '../testing/test-brokers.ts'
 import { ProducerIds } from '../topics/producer-ids.ts'
 import { TopicRegistry } from '../topics/registry.ts'
 import { TransactionCoordinator } from '../transactions/coordinator.ts'
@@ -45,6 +44,12 @@ export interface PartsSettings {
   readonly movedMs: () => number
   /** The metadata of `options.source`. */
   readonly replica?: ReadReplica | undefined
+}
+
+export interface RunningBroker {
+  readonly broker: BrokerContext
+  /** undefined: the broker removes no records. */
+  readonly upkeep: Upkeep | undefined
 }
 
 /** The caller closes `logs`, the coordinators and `upkeep`, in an order that suits the cluster. */

@@ -10,7 +10,7 @@ import {
   type CheckedOptions,
   checkOptions,
   TEST_HEARTBEAT_MS,
-} from '../options.ts'
+} from '../options/broker-options.ts'
 import { isGuarded } from '../security/entrances/side-ports.ts'
 import type { ListenerOptions } from '../security/logins/listener-options.ts'
 import { bucketInMemory, temporaryDirectory } from './own-store.ts'

@@ -3,7 +3,6 @@ import { decompress } from '../compression/decompress.ts'
 import type { RecordBatch } from '../protocol/record-batch.ts'
 import { RecordReader } from '../protocol/record-reader.ts'
 import { WireReader } from '../protocol/wire.ts'
-import { readSigned } from '../testing/batches.ts'
 
 const VALUE_BYTES_MAX = 32 * 1024
 const KEY_BYTES_MAX = 1024
@@ -72,7 +71,7 @@ function contentOf(
   reader: WireReader,
 ): Pick<ShownRecord, 'key' | 'value' | 'headers' | 'headerCount'> {
   const field = (sizeBytesMax: number): Shown | null => {
-    const length = readSigned(reader)
+    const length = reader.signedVarint()
     return length < 0 ? null : shown(reader.raw(length), sizeBytesMax)
   }
   // Skips the length, the attributes, and the deltas of the timestamp and the offset.
@@ -81,7 +80,7 @@ function contentOf(
   for (let deltas = 2; deltas > 0; ) if (reader.int8() >= 0) deltas--
   const key = field(KEY_BYTES_MAX)
   const value = field(VALUE_BYTES_MAX)
-  const headerCount = readSigned(reader)
+  const headerCount = reader.signedVarint()
   const headers = Array.from({ length: Math.min(headerCount, HEADERS_MAX) }, () => ({
     name: field(HEADER_BYTES_MAX),
     value: field(HEADER_BYTES_MAX),

@@ -83,6 +83,12 @@ export class WireReader {
     throw new ProtocolError('a varint has more than five bytes')
   }
 
+  /** A varint with a sign, as records have them. */
+  signedVarint(): number {
+    const bits = this.varint()
+    return (bits >>> 1) ^ -(bits & 1)
+  }
+
   /** Checks the length of an array before it is read. */
   elements(count: number): void {
     this.elementCount += count

@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { type Logger, MetastoreError, ReadReplica } from 'waymark'
 import { makeTemporaryDirectory } from 'waymark/internal'
 import { TIMER_MS_MAX } from '../base/checks.ts'
-import { aboutSource, type SourceOptions } from './source-options.ts'
+import { aboutSource, type SourceOptions } from '../options/source-options.ts'
 
 export interface SourceReader {
   /** It refreshes only when it is asked to. */

@@ -15,13 +15,13 @@ import { ExtentReader } from '../log/read/extent-reader.ts'
 import { PieceCache } from '../log/read/piece-cache.ts'
 import type { ReadableLog } from '../log/read/readable-log.ts'
 import type { Counts } from '../metrics/counts.ts'
+import { aboutSource } from '../options/source-options.ts'
 import type { ServedSource } from '../requests/context.ts'
 import type { TopicRegistry } from '../topics/registry.ts'
 import { Copy, type Owner } from '../topics/registry-copy.ts'
 import { REGISTRY_PARTITION, REGISTRY_ROWS, VERSION_KEY, versionRow } from '../topics/rows.ts'
 import { Positions } from './positions.ts'
 import { SourceLogs } from './source-logs.ts'
-import { aboutSource } from './source-options.ts'
 
 export interface SourceParts extends Owner {
   readonly replica: ReadReplica

@@ -74,6 +74,7 @@ class ShardUploads {
       const extents = decodeFooter(Buffer.from(buffer, byteOffset, length))
       return new Map(extents.map(one => [keyOf(one.topicPartition), one.lastOffset + 1]))
     } catch (error) {
+      // OUT_OF_RANGE means a missing object: a run's ids are known before they are uploaded.
       if (error instanceof MetastoreError && error.code === 'OUT_OF_RANGE') return undefined
       throw error
     }

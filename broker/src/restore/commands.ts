@@ -1,7 +1,7 @@
 /** `waymark-broker restore` and `retire`. Each resolves with what it prints. */
 import type { MetastoreOptions } from 'waymark'
 import { bucketCommands, type RestoreFlags } from 'waymark/internal'
-import type { BrokerOptions } from '../options.ts'
+import type { BrokerOptions } from '../options/broker-options.ts'
 import { adviceOn, type BrokerRestoreReport } from './report.ts'
 import { restoreData } from './restore.ts'
 

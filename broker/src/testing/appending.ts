@@ -1,11 +1,11 @@
 /** Brings the batches of a test to the leaders of their partitions. */
 import { MetastoreError } from 'waymark'
+import { nameOfError } from '../protocol/error-names.ts'
 import { ERROR, type ErrorCode, KafkaError } from '../protocol/errors.ts'
 import type { BrokerContext } from '../requests/context.ts'
 import type { Topic } from '../topics/registry.ts'
 import { ask } from './ask.ts'
 import { asIdempotent } from './batches.ts'
-import { nameOfError } from './error-names.ts'
 import type { TestBrokers } from './test-brokers.ts'
 
 /** The errors of a change of leaders. */

@@ -1,12 +1,12 @@
 /** Sends the requests of the calls for tests straight to the handlers: no fault meets them. */
 import { NO_LOGIN } from '../network/identity.ts'
 import { APIS, type RequestOf, type ResponseOf } from '../protocol/apis.ts'
+import { nameOfError } from '../protocol/error-names.ts'
 import { ERROR, type ErrorCode, KafkaError } from '../protocol/errors.ts'
 import { complete, type Sketch } from '../protocol/sketch.ts'
 import type { Api } from '../requests/api.ts'
 import type { BrokerContext, Client } from '../requests/context.ts'
 import { API_TABLE } from '../requests/table.ts'
-import { nameOfError } from './error-names.ts'
 
 /** Versions that name topics, and one group. */
 const VERSIONS = { Produce: 9, Fetch: 12, ListOffsets: 7, OffsetFetch: 7 } as const

@@ -4,10 +4,10 @@
  */
 import { crc32c } from '@node-rs/crc32'
 import { decompress } from '../compression/decompress.ts'
+import type { CheckedRecord } from '../options/topic-options.ts'
 import { BATCH_HEADER_BYTES, putInt64, type RecordBatch } from '../protocol/record-batch.ts'
 import { RecordReader } from '../protocol/record-reader.ts'
 import { WireReader, WireWriter } from '../protocol/wire.ts'
-import type { CheckedRecord } from './record-arguments.ts'
 import type { StoredRecord } from './types.ts'
 
 const NULL = -1
@@ -116,7 +116,7 @@ function putSigned(bytes: Buffer, from: number, value: number): number {
 }
 
 /**
- * @param sizeBytesMax of the records, decompressed
+ * @param sizeBytesMax the limit of the decompressed records
  * @param copyOf makes a key or value of bytes that are only lent to it
  * @throws KafkaError INVALID_RECORD, and the errors of decompress()
  */
@@ -129,20 +129,20 @@ export function* decodeBatch<T extends Buffer | string>(
   const bytes = decompress(batch.compression, batch.payload, sizeBytesMax)
   const reader = new WireReader(bytes)
   const readField = (): T | null => {
-    const length = readSigned(reader)
+    const length = reader.signedVarint()
     return length === NULL ? null : copyOf(reader.raw(length))
   }
   // RecordReader has checked each record before its fields are read here.
   for (const checked = new RecordReader(batch, bytes); checked.next(); ) {
-    readSigned(reader)
+    reader.signedVarint()
     reader.skip(1)
     // Skips the timestamp, which may be longer than the varints of WireReader.
     while (reader.int8() < 0);
-    const offset = batch.baseOffset + readSigned(reader)
+    const offset = batch.baseOffset + reader.signedVarint()
     const timestamp = batch.isLogAppendTime ? batch.maxTimestamp : checked.timestamp
     const [key, value] = [readField(), readField()]
     const byName = new Map<string, (T | null)[]>()
-    for (let left = readSigned(reader); left > 0; left--) {
+    for (let left = reader.signedVarint(); left > 0; left--) {
       const name = String(readField())
       const values = byName.get(name) ?? []
       byName.set(name, values)
@@ -153,10 +153,4 @@ export function* decodeBatch<T extends Buffer | string>(
     )
     yield { partition, offset, timestamp, key, value, headers }
   }
-}
-
-/** A varint with a sign, as records have them. */
-export function readSigned(reader: WireReader): number {
-  const bits = reader.varint()
-  return (bits >>> 1) ^ -(bits & 1)
 }

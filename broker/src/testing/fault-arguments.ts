@@ -13,10 +13,10 @@ import {
   withDefault,
 } from '../base/checks.ts'
 import { GROUP_ID_BYTES_MAX } from '../groups/rows.ts'
+import { topicName } from '../options/topic-options.ts'
 import { APIS, type ApiName } from '../protocol/apis.ts'
+import { KAFKA_ERRORS, type KafkaErrorName } from '../protocol/error-names.ts'
 import { API_TABLE } from '../requests/table.ts'
-import { KAFKA_ERRORS, type KafkaErrorName } from './error-names.ts'
-import { topicName } from './record-arguments.ts'
 
 const ACTIONS = ['error', 'drop', 'delayMs', 'until'] as const
 const ERROR_NAME = oneOf(Object.keys(KAFKA_ERRORS) as KafkaErrorName[])

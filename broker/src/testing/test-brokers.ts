@@ -2,22 +2,17 @@
  * The brokers that the calls for tests work with: one that is alone, or those of a cluster that run
  * in this process. Leaders of a cluster may move at any time, so work there is repeated.
  */
+
+import type { RunningBroker } from '../node/broker-parts.ts'
 import { ERROR, KafkaError } from '../protocol/errors.ts'
 import type { BrokerContext } from '../requests/context.ts'
 import { shardsOf } from '../topics/home.ts'
 import type { Topic } from '../topics/registry.ts'
-import type { Upkeep } from '../upkeep/upkeep.ts'
 import type { CallRunner, Lack } from './call-runner.ts'
 
 /** A call that has no option `timeoutMs` waits so long for leaders. */
 const LEADERS_MS = 15_000
 const REFRESH_MS = 1000
-
-export interface RunningBroker {
-  readonly broker: BrokerContext
-  /** undefined: the broker removes no records. */
-  readonly upkeep: Upkeep | undefined
-}
 
 export class TestBrokers {
   readonly #calls: CallRunner

@@ -1,16 +1,15 @@
 /** The calls by which a test fills, reads and disturbs a broker or a cluster: docs/testing.md. */
 import { boolean, integer, MS, object, oneOf, optional, withDefault } from '../base/checks.ts'
+import { checkRecords, type NewRecord, topicName } from '../options/topic-options.ts'
 import { MovableClock } from '../upkeep/movable-clock.ts'
 import { CallRunner, WAIT_MS } from './call-runner.ts'
 import { checkFault, groupId } from './fault-arguments.ts'
 import { Faults } from './faults.ts'
 import { lookAtGroup, TopicReader, type Wanted } from './reading.ts'
-import { checkRecords, topicName } from './record-arguments.ts'
 import type { TestBrokers } from './test-brokers.ts'
 import type {
   Fault,
   FaultOptions,
-  NewRecord,
   RecordPlace,
   RecordsOptions,
   StoredRecord,

@@ -1,35 +1,8 @@
 /** The arguments and results of the calls for tests: docs/testing.md. */
+
+import type { Header } from '../options/topic-options.ts'
 import type { ApiName } from '../protocol/apis.ts'
-import type { KafkaErrorName } from './error-names.ts'
-
-/** Text is written as UTF-8. */
-type Data = string | Uint8Array | null
-
-/** An array stands for several headers of one name. */
-type Header<T> = T | readonly T[]
-
-export interface NewRecord {
-  /** Default: null. */
-  key?: Data
-  /** Default: null. */
-  value?: Data
-  headers?: Readonly<Record<string, Header<Data>>> | ReadonlyMap<string, Header<Data>>
-  /** A number is milliseconds since 1970. Default: the real time, as for clients. */
-  timestamp?: number | Date
-  /**
-   * Default: by the hash of the key, as in Java and kafkajs. The records of a call that have no key
-   * go to the partitions in turn, from 0 on.
-   */
-  partition?: number
-}
-
-export interface TopicOptions {
-  /** Default: the broker's option `partitions`. */
-  partitions?: number
-  /** For example `{ 'retention.ms': 60_000 }`. */
-  configs?: Readonly<Record<string, string | number | boolean>>
-  records?: readonly NewRecord[]
-}
+import type { KafkaErrorName } from '../protocol/error-names.ts'
 
 export interface RecordPlace {
   partition: number

@@ -9,6 +9,11 @@ import { clock } from 'waymark/internal'
 import { invalid } from '../base/checks.ts'
 import { murmur2 } from '../groups/rows.ts'
 import { RecordChecks, RecordsError } from '../log/record-checks.ts'
+import {
+  type CheckedRecord,
+  type CheckedTopic,
+  checkPartitionsOf,
+} from '../options/topic-options.ts'
 import { ERROR, KafkaError } from '../protocol/errors.ts'
 import { BATCH_HEADER_BYTES, checkBatch } from '../protocol/record-batch.ts'
 import type { BrokerContext } from '../requests/context.ts'
@@ -17,7 +22,6 @@ import { TopicConfigs } from '../topics/configs.ts'
 import type { Topic } from '../topics/registry.ts'
 import { appendAll } from './appending.ts'
 import { encodeBatch, recordBytesMax } from './batches.ts'
-import { type CheckedRecord, type CheckedTopic, checkPartitionsOf } from './record-arguments.ts'
 import type { TestBrokers } from './test-brokers.ts'
 import type { RecordPlace } from './types.ts'
 

@@ -397,7 +397,7 @@ export class TopicRegistry {
   }
 }
 
-/** What the metastore cannot do now, clients try again. */
+/** Turns a failure of the metastore into an error that clients retry. */
 function refuse(error: unknown): never {
   if (!(error instanceof MetastoreError)) throw error
   throw new KafkaError(ERROR.REQUEST_TIMED_OUT, `the metastore does not answer: ${error.message}`)

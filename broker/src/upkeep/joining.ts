@@ -8,7 +8,7 @@
  */
 import type { ExtentRange } from 'waymark'
 import { UNDATED } from '../log/read/time-search.ts'
-import type { CheckedOptions } from '../options.ts'
+import type { CheckedOptions } from '../options/broker-options.ts'
 import type { TopicConfigs } from '../topics/configs.ts'
 
 const EXTENT_BYTES_MAX = 8 * 1024 * 1024

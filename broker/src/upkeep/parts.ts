@@ -3,7 +3,7 @@ import type { Logger, Metastore, TopicPartition } from 'waymark'
 import type { Leadership } from '../cluster/leadership.ts'
 import type { Logs } from '../log/logs.ts'
 import type { Counts } from '../metrics/counts.ts'
-import type { CheckedOptions } from '../options.ts'
+import type { CheckedOptions } from '../options/broker-options.ts'
 import type { TopicConfigs } from '../topics/configs.ts'
 import type { TopicRegistry } from '../topics/registry.ts'
 

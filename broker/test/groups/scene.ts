@@ -10,7 +10,7 @@ import type { HeartbeatAnswer } from '../../src/groups/consumer/consumer-group.t
 import { loadPatterns } from '../../src/groups/consumer/patterns.ts'
 import { type CoordinatorOptions, GroupCoordinator } from '../../src/groups/coordinator.ts'
 import { GROUP_ROWS, GROUPS_TOPIC_ID, partitionOfGroup } from '../../src/groups/rows.ts'
-import { NO_LOGGER } from '../../src/options.ts'
+import { NO_LOGGER } from '../../src/options/broker-options.ts'
 import type { ConsumerHeartbeat } from '../../src/protocol/messages/consumer-groups.ts'
 import type { JoinGroupRequest } from '../../src/protocol/messages/groups.ts'
 import { withCalls } from '../log/storage.ts'

@@ -8,8 +8,8 @@ import { join } from 'node:path'
 import { after, test } from 'node:test'
 import { snippetsOf } from '../../../test/programs/docs/snippets.ts'
 import { temporaryDirectory } from '../../../test/support/temporary-directory.ts'
-import { commandOptions } from '../../src/command-options.ts'
 import { Broker, type BrokerOptions } from '../../src/index.ts'
+import { commandOptions } from '../../src/options/command-options.ts'
 import { NO_LOGGER } from '../log/storage.ts'
 
 const broker = await Broker.start()

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { clock } from 'waymark/internal'
-import { checkTopics } from '../../src/testing/record-arguments.ts'
+import { checkTopics } from '../../src/options/topic-options.ts'
 import { FirstBatches } from '../../src/testing/writing.ts'
 import { BrokerConfigs } from '../../src/topics/broker-configs.ts'
 

@@ -13,7 +13,7 @@ import { inspect } from 'node:util'
 import {
   type BrokerOptions,
   checkOptions as checkBroker,
-} from '../../../broker/src/options.ts'
+} from '../../../broker/src/options/broker-options.ts'
 import { checkCluster } from '../../../src/main/options/cluster-options.ts'
 import { checkOptions, SHARDS_DEFAULT } from '../../../src/main/options/options.ts'
 
@@ -72,7 +72,7 @@ test('broker/README.md has the options of Broker.start()', () => {
   const rows = rowsOf(README)
   assert.deepEqual(
     [...rows.keys()].sort(),
-    fieldsOf('broker/src/options.ts', 'BrokerOptions'),
+    fieldsOf('broker/src/options/broker-options.ts', 'BrokerOptions'),
   )
   const defaults = checkBroker({})
   const without = ['metastore', 'advertise', 'logger', 'uploadIntervalMs', 'groupInitialDelayMs']

@@ -1,8 +1,8 @@
 /** All metrics of a broker, and where each gets its values. docs/metrics.md explains them. */
 import { clock, printable } from 'waymark/internal'
+import { nameOfError } from '../../protocol/error-names.ts'
 import { ERROR } from '../../protocol/errors.ts'
 import type { BrokerContext } from '../../requests/context.ts'
-import { nameOfError } from '../../testing/error-names.ts'
 import type { RuleCounts, TopicCounts } from '../counts.ts'
 import type { Durations } from '../durations.ts'
 import type { GroupLags, ObjectUse } from './surveys.ts'

@@ -16,7 +16,7 @@ interface Grounds {
   readonly isSuperUser: boolean
   /** The ACLs whose principal and host fit the client. */
   readonly applying: readonly PatternsByType[]
-  /** Those that may fit it, by an ambiguous spelling or an unknown host. Only denials count. */
+  /** The ACLs that may fit, by an ambiguous spelling or an unknown host. Only denials count. */
   readonly denying: readonly PatternsByType[]
   /** The ACLs of all principals, if a resource without any is open to all. */
   readonly closing: PatternsByType | undefined

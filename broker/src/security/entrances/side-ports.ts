@@ -5,7 +5,7 @@
 import type { X509Certificate } from 'node:crypto'
 import { Metastore, type StatusPageOptions } from 'waymark'
 import { Certificates, hasSigned } from 'waymark/internal'
-import { type CheckedOptions, NO_LOGGER } from '../../options.ts'
+import { type CheckedOptions, NO_LOGGER } from '../../options/broker-options.ts'
 import { asksForCertificates } from '../logins/certificates.ts'
 
 /** The data that the HTTP port gives to a request which its own options let in. */
@@ -38,7 +38,7 @@ export function warnOfHttpPort(options: CheckedOptions): void {
 
 /**
  * Call it when the metastore has checked its options. Those of an open Metastore are its owner's.
- * @param authorities those that sign the certificates of clients
+ * @param authorities the signers of the certificates of clients
  */
 export function warnOfMembersPort(
   options: CheckedOptions,

@@ -34,7 +34,7 @@ export class ListenerCertificates extends Certificates {
   readonly #fieldOf: (part: TlsPart) => string
 
   /**
-   * @param name of the option
+   * @param name the option's name, for errors
    * @throws MetastoreError INVALID_REQUEST naming the part that is wrong
    */
   constructor(tls: CheckedTls, name: string) {

@@ -59,7 +59,7 @@ export class TlsFront {
     for (const flaw of this.#certificates.flaws(host)) warn(flaw)
   }
 
-  /** Those in use. */
+  /** The certificates that new connections get. */
   get certificates(): ListenerCertificates {
     return this.#certificates
   }

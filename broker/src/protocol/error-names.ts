@@ -1,5 +1,5 @@
-/** The errors that a fault can name: the broker's own, and those that only Kafka gives. */
-import { ERROR } from '../protocol/errors.ts'
+/** The names of errors: the broker's own, and those that it gives only for a test's fault. */
+import { ERROR } from './errors.ts'
 
 const { NONE: _, ...OF_THE_BROKER } = ERROR
 

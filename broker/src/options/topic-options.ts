@@ -1,4 +1,4 @@
-/** Checks the records and topics that a test passes. It may reuse their bytes: they are copied. */
+/** The option `topics`, and the records in it or in produce(). The caller's bytes are copied. */
 import { types } from 'node:util'
 import {
   type Check,
@@ -10,9 +10,9 @@ import {
   optional,
   show,
   text,
-  topicConfigs,
   withDefault,
 } from '../base/checks.ts'
+import { checkConfigs, TOPIC_CONFIGS } from '../topics/configs.ts'
 import { checkName, PARTITIONS_MAX } from '../topics/registry.ts'
 
 const TOPICS_MAX = 1000
@@ -21,6 +21,35 @@ const RECORDS_MAX = 100_000
 const DATA_BYTES_MAX = 100 * 1024 * 1024
 /** The greatest time that a Date can have. */
 const TIMESTAMP = integer(0, 8.64e15)
+
+/** Text is written as UTF-8. */
+type Data = string | Uint8Array | null
+
+/** An array stands for several headers of one name. */
+export type Header<T> = T | readonly T[]
+
+export interface NewRecord {
+  /** Default: null. */
+  key?: Data
+  /** Default: null. */
+  value?: Data
+  headers?: Readonly<Record<string, Header<Data>>> | ReadonlyMap<string, Header<Data>>
+  /** A number is milliseconds since 1970. Default: the real time, as for clients. */
+  timestamp?: number | Date
+  /**
+   * Default: by the hash of the key, as in Java and kafkajs. The records of a call that have no key
+   * go to the partitions in turn, from 0 on.
+   */
+  partition?: number
+}
+
+export interface TopicOptions {
+  /** Default: the broker's option `partitions`. */
+  partitions?: number
+  /** For example `{ 'retention.ms': 60_000 }`. */
+  configs?: Readonly<Record<string, string | number | boolean>>
+  records?: readonly NewRecord[]
+}
 
 export interface CheckedRecord {
   readonly key: Buffer | null
@@ -37,7 +66,7 @@ export interface CheckedTopic {
   readonly records: readonly CheckedRecord[]
 }
 
-/** @param partitions of topics that do not say how many */
+/** @param partitions the default for topics that do not say how many */
 export function checkTopics(value: unknown, name: string, partitions: number): CheckedTopic[] {
   const entries = entriesOf(value, name)
   if (entries.length > TOPICS_MAX) {
@@ -55,6 +84,23 @@ export function checkTopics(value: unknown, name: string, partitions: number): C
     checkPartitionsOf(checked.records, `${field}.records`, checked.partitions)
     return { name: topic, ...checked }
   })
+}
+
+/** Configs of a topic, as the texts that Kafka has for them. */
+export function topicConfigs(value: unknown, name: string): ReadonlyMap<string, string> {
+  const texts = new Map<string, string>()
+  for (const [config, given] of entriesOf(value, name)) {
+    if (!['string', 'number', 'boolean'].includes(typeof given)) {
+      throw invalid(`${name}: ${config} must be text, a number or a boolean, not ${show(given)}`)
+    }
+    // Kafka's "no limit" is the greatest int64, which is rounded up as a number.
+    texts.set(config, String(given === 2 ** 63 ? 2n ** 63n - 1n : given))
+  }
+  try {
+    return checkConfigs(texts, TOPIC_CONFIGS)
+  } catch (error) {
+    throw invalid(`${name}: ${(error as Error).message}`)
+  }
 }
 
 export function topicName(value: unknown, name: string): string {

@@ -11,34 +11,32 @@ import {
   object,
   optional,
   TIMER_MS_MAX,
-  topicConfigs,
   withDefault,
-} from './base/checks.ts'
-import { RETENTION_MS } from './groups/expiry.ts'
+} from '../base/checks.ts'
+import { RETENTION_MS } from '../groups/expiry.ts'
 import {
   defaultConnections,
   defaultRequestBytes,
   MEMORY_BYTES,
   type MemoryShares,
   sharesOf,
-} from './memory/shares.ts'
-import {
-  type CheckedSource,
-  checkBesideSource,
-  checkSource,
-  type SourceOptions,
-} from './replica/source-options.ts'
-import { type AclOptions, type CheckedAcls, checkAcls } from './security/acls/options.ts'
+} from '../memory/shares.ts'
+import { type AclOptions, type CheckedAcls, checkAcls } from '../security/acls/options.ts'
 import {
   type CheckedListener,
   checkListeners,
   checkUsers,
   expectLoginFor,
   type ListenerOptions,
-} from './security/logins/listener-options.ts'
-import { type CheckedTopic, checkTopics } from './testing/record-arguments.ts'
-import type { TopicOptions } from './testing/types.ts'
-import { hasBrokerDefault } from './topics/broker-configs.ts'
+} from '../security/logins/listener-options.ts'
+import { hasBrokerDefault } from '../topics/broker-configs.ts'
+import {
+  type CheckedSource,
+  checkBesideSource,
+  checkSource,
+  type SourceOptions,
+} from './source-options.ts'
+import { type CheckedTopic, checkTopics, type TopicOptions, topicConfigs } from './topic-options.ts'
 
 export interface BrokerOptions {
   /**
@@ -97,9 +95,8 @@ export interface BrokerOptions {
    */
   readCacheBytesMax?: number
   /**
-   * Of requests that are not answered yet: beyond that, producers are not read. As much again of
-   * answers that clients have not read: beyond that, fetches wait. Default: an eighth of
-   * memoryBytesMax.
+   * With so many bytes of unanswered requests, producers are not read; with so many of answers that
+   * clients have not read, fetches wait. Default: an eighth of memoryBytesMax.
    */
   pendingBytesMax?: number
   /** The limit of one request. Default: 100 MiB, or an eighth of memoryBytesMax if that is less. */
@@ -146,37 +143,24 @@ export interface BrokerOptions {
   logger?: Logger
 }
 
+type Given = Required<BrokerOptions>
+/** The names of the options that are a number or a boolean. */
+type Plain = { [K in keyof Given]: Given[K] extends number | boolean ? K : never }[keyof Given]
+
 /** All fields have a value. */
-export interface CheckedOptions {
+export interface CheckedOptions extends Readonly<Pick<Given, Plain>> {
   readonly metastore: BrokerOptions['metastore']
   readonly source: CheckedSource | undefined
   /** At least one. `listen` and `advertise` have become that one. */
   readonly listeners: readonly CheckedListener[]
   readonly users: ReadonlyMap<string, string>
   readonly acls: CheckedAcls | undefined
-  readonly autoCreateTopics: boolean
-  readonly partitions: number
   readonly topicDefaults: ReadonlyMap<string, string>
   readonly topics: readonly CheckedTopic[] | undefined
-  readonly uploadIntervalMs: number
-  readonly objectBytesMax: number
-  readonly memoryBytesMax: number
   /** The shares of memoryBytesMax, with the options that overrule them. */
   readonly memory: MemoryShares
-  readonly cacheBytesMax: number
-  readonly readCacheBytesMax: number
-  readonly pendingBytesMax: number
-  readonly requestBytesMax: number
-  readonly connectionsMax: number
   readonly upkeep: { readonly intervalMs: number; readonly levelling: boolean | undefined }
-  readonly groupInitialDelayMs: number
   readonly groupSessionMs: { readonly min: number; readonly max: number }
-  readonly consumerHeartbeatMs: number
-  readonly consumerSessionMs: number
-  readonly offsetsRetentionMs: number
-  readonly transactionTimeoutMsMax: number
-  readonly startTimeoutMs: number
-  readonly closeTimeoutMs: number
   readonly http: object | undefined
   readonly admin: object | undefined
   readonly logger: Logger

@@ -2,10 +2,10 @@
 import { join } from 'node:path'
 import type { Logger, MetastoreOptions } from 'waymark'
 import { configReader } from 'waymark/internal'
-import { invalid } from './base/checks.ts'
-import { type BrokerOptions, checkOptions } from './options.ts'
-import { ListenerCertificates } from './security/logins/certificates.ts'
-import { advertisedHost } from './security/logins/listener-options.ts'
+import { invalid } from '../base/checks.ts'
+import { ListenerCertificates } from '../security/logins/certificates.ts'
+import { advertisedHost } from '../security/logins/listener-options.ts'
+import { type BrokerOptions, checkOptions } from './broker-options.ts'
 
 const PORT = 9092
 
