@@ -94,16 +94,17 @@ export class Access<Q, A> {
 
   /** @param offered a handler's field of authorized operations @returns the client's among them */
   operations(offered: number, kind: Kind, name: string): number {
-    return offered === NOT_ASKED
-      ? offered
-      : offered & this.rights.operationsOn(RESOURCE[kind], name)
+    if (offered === NOT_ASKED) return offered
+    return offered & this.rights.operationsOn(RESOURCE[kind], name)
   }
 
+  /** The group, with only those authorized operations that the client has. */
   withOperations<G extends { groupId: string; authorizedOperations: number }>(group: G): G {
     const authorizedOperations = this.operations(group.authorizedOperations, 'GROUP', group.groupId)
     return { ...group, authorizedOperations }
   }
 
+  /** As withOperations(), but changes the topics in place. */
   maskOperations(topics: { name: string | null; topicAuthorizedOperations: number }[]): void {
     for (const topic of topics) {
       const offered = topic.topicAuthorizedOperations

@@ -20,9 +20,7 @@ export const describeGroups: Api<'DescribeGroups'> = {
     const answer = await access.inParts('groups', 'groups', id => access.group('DESCRIBE', id))
     return { ...answer, groups: answer.groups.map(group => access.withOperations(group)) }
   },
-  refuse: ({ groups }, failure) => ({
-    groups: groups.map(groupId => ({ groupId, ...failure })),
-  }),
+  refuse: ({ groups }, failure) => ({ groups: groups.map(groupId => ({ groupId, ...failure })) }),
   subjects: { group: request => request.groups },
   steps: NO_STEPS,
   async handle({ groups, refusals }, request, client) {

@@ -5,9 +5,8 @@ import { type Api, NO_STEPS } from './api.ts'
 import { outcomeOf } from './transactions.ts'
 
 export const initProducerId: Api<'InitProducerId'> = {
-  rights: (access, { transactionalId }) => {
-    if (transactionalId !== null)
-      return access.unless(access.transactionalId('WRITE', transactionalId))
+  rights: (access, { transactionalId: id }) => {
+    if (id !== null) return access.unless(access.transactionalId('WRITE', id))
     if (access.rights.mayOnAny(OPERATION.WRITE, RESOURCE.TOPIC)) return access.handle()
     return access.unless(access.cluster('IDEMPOTENT_WRITE'))
   },
@@ -17,23 +16,20 @@ export const initProducerId: Api<'InitProducerId'> = {
   // for ever; an id costs nothing, and the producer's first batch gets the refusal.
   steps: NO_STEPS,
   async handle(broker, request, client) {
-    const { transactionalId, transactionTimeoutMs } = request
+    const { transactionalId: id, transactionTimeoutMs } = request
     let given = { producerId: -1, producerEpoch: -1 }
-    const errorCode = await outcomeOf(
-      broker,
-      'InitProducerId',
-      client,
-      transactionalId,
-      async () => {
-        if ((request.producerId === -1) !== (request.producerEpoch === -1)) {
-          throw new KafkaError(ERROR.INVALID_REQUEST, 'a producer id and its epoch go together')
-        }
-        given =
-          transactionalId === null
-            ? { producerId: await broker.producerIds.take(), producerEpoch: 0 }
-            : await broker.transactions.init({ ...request, transactionalId }, transactionTimeoutMs)
-      },
-    )
+    const errorCode = await outcomeOf(broker, 'InitProducerId', client, id, async () => {
+      if ((request.producerId === -1) !== (request.producerEpoch === -1)) {
+        throw new KafkaError(ERROR.INVALID_REQUEST, 'a producer id and its epoch go together')
+      }
+      given =
+        id === null
+          ? { producerId: await broker.producerIds.take(), producerEpoch: 0 }
+          : await broker.transactions.init(
+              { ...request, transactionalId: id },
+              transactionTimeoutMs,
+            )
+    })
     const { producerId, producerEpoch } = given
     return { throttleTimeMs: 0, errorCode, producerId, producerEpoch }
   },

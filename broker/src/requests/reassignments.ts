@@ -35,10 +35,7 @@ const OTHER_FACTOR: Refusal = {
 
 export const alterPartitionReassignments: Api<'AlterPartitionReassignments'> = {
   rights: access => access.unless(access.cluster('ALTER')),
-  refuse: ({ topics }, failure) => ({
-    ...failure,
-    responses: inEachPartition(topics, failure),
-  }),
+  refuse: ({ topics }, failure) => ({ ...failure, responses: inEachPartition(topics, failure) }),
   subjects: { topic: request => request.topics },
   steps: { onReplica: refuseWrite, inCluster: null },
   async handle(broker, { topics, allowReplicationFactorChange }, client) {
