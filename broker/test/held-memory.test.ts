@@ -11,7 +11,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { DirectoryObjectStore } from '../../src/shared/bucket/stores/directory-object-store.ts'
 import { expectGrowthAtMost, heldMib } from '../../test/support/held-memory.ts'
 import { temporaryDirectory } from '../../test/support/temporary-directory.ts'
-import { Tail, TailCache } from '../src/log/read/tail-cache.ts'
+import { keptBatch, Tail, TailCache } from '../src/log/read/tail-cache.ts'
 import { Broker } from '../src/node/broker.ts'
 import type { BrokerOptions } from '../src/options/broker-options.ts'
 import { RecordBatch } from '../src/protocol/record-batch.ts'
@@ -107,7 +107,9 @@ test('the tail cache counts what its batches keep of their requests', async () =
       const request = Buffer.allocUnsafeSlow(requestBytes)
       const batch = new RecordBatch(request.subarray(0, bytes.copy(request)))
       batch.assign(offset, 1)
-      cache.add(tail, batch)
+      const kept = keptBatch(batch)
+      tail.add(kept)
+      cache.count(tail, kept)
     }
     await expectGrowthAtMost(17, before)
     assert.equal(tail.read(count - 1, MIB)?.length, 1)

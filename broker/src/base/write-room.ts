@@ -9,7 +9,7 @@ import { roomForRows, roomOfWrite } from 'waymark/internal'
 /** Before the key of a row: its type, its partition, and its kind, of at most 15 bytes here. */
 const PREFIX_BYTES = 37
 
-/** The room of one row. @param sizeBytes of its key and value */
+/** The room of one row. @param sizeBytes the size of its key and value */
 export function roomOfRow(sizeBytes: number): number {
   return roomForRows(1, PREFIX_BYTES + sizeBytes)
 }

@@ -6,18 +6,12 @@
  * Invariant: a state leaves only after it was dropped, and only if the rows tell all that it knew.
  */
 
-import {
-  type LeaderChange,
-  type Logger,
-  type Metastore,
-  MetastoreError,
-  type Partition,
-} from 'waymark'
+import type { LeaderChange, Logger, Metastore, Partition } from 'waymark'
 import { clock, type Timer } from 'waymark/internal'
 import { ERROR, KafkaError } from '../protocol/errors.ts'
 import { shardsOf } from '../topics/home.ts'
 import { PartitionLog } from './partition-log.ts'
-import type { PendingContext, PendingParts } from './pending/pending-log.ts'
+import type { PendingContext, PendingParts } from './pending/context.ts'
 import { readPending } from './pending/pending-rows.ts'
 import { KnownProducers } from './producers/known-producers.ts'
 import { localRow } from './producers/local-rows.ts'
@@ -28,8 +22,10 @@ import { BacklogReader } from './read/backlog-reader.ts'
 import { ExtentReader } from './read/extent-reader.ts'
 import { PieceCache } from './read/piece-cache.ts'
 import { TailCache } from './read/tail-cache.ts'
+import { orNothing } from './read/time-search.ts'
 import { readProducers } from './state/partition-producers.ts'
-import { type RunOptions, ShardLog } from './upload/shard-log.ts'
+import type { Shared } from './state/partition-state.ts'
+import { notWritten, type RunOptions, ShardLog } from './upload/shard-log.ts'
 import { UploadRounds } from './upload/upload-rounds.ts'
 import { Uploads } from './upload/uploads.ts'
 
@@ -41,7 +37,7 @@ export interface LogsOptions extends RunOptions {
   readonly isBucketOnDisk: boolean
   /** The broker's node id in the metastore. */
   readonly nodeId: number
-  /** Of committed batches that are kept in memory. */
+  /** The limit of the cache of the newest committed batches. */
   readonly cacheBytesMax: number
   /** The limit of the cache for records read from the bucket. */
   readonly readCacheBytesMax: number
@@ -55,7 +51,7 @@ export interface LogsOptions extends RunOptions {
   /** An unused partition leaves the memory after one to two of these times. Default 10 minutes. */
   readonly idleMs?: number
   /** Without it, the bucket acknowledges all topics. */
-  readonly fast?: (PendingParts & { close(logsClosed: Promise<void>): Promise<void> }) | undefined
+  readonly fast?: PendingParts | undefined
 }
 
 /** A partition that was asked for. */
@@ -73,19 +69,18 @@ export class Logs {
   readonly backlogs: BacklogReader
   /** Batches that later ones of their producers must not overtake. */
   readonly refused: RefusedBatches = new RefusedBatches()
+  readonly newLeaders: NewLeaders
   readonly #pieces: PieceCache
   readonly #store: Metastore
   readonly #options: LogsOptions
   readonly #uploads: Uploads
-  readonly #cache: TailCache
-  readonly #producers: KnownProducers
+  readonly #shared: Shared
   /** All shards share the rounds of a disk. With another bucket each has its own. */
   readonly #diskRounds: UploadRounds | undefined
   /** By shard. */
   readonly #shards = new Map<number, ShardLog>()
   /** By topic id and partition number. */
   readonly #topics = new Map<string, Map<number, Place>>()
-  readonly #newLeaders: NewLeaders
   readonly #idleTimer: Timer
   #isClosed = false
 
@@ -93,38 +88,27 @@ export class Logs {
     this.#store = store
     this.#options = options
     this.#uploads = new Uploads(store)
-    this.#cache = new TailCache(options.cacheBytesMax)
-    const { producerBytes = Number.POSITIVE_INFINITY } = options.memory ?? {}
-    this.#producers = new KnownProducers(producerBytes)
-    options.counts?.memory.set('producers', this.#producers)
+    const { logger, now = () => clock.wallMs() } = options
+    const cache = new TailCache(options.cacheBytesMax)
+    const producers = new KnownProducers(options.memory?.producerBytes ?? Number.POSITIVE_INFINITY)
+    this.#shared = { cache, producers, now, logger }
+    options.counts?.memory.set('producers', producers)
     this.#pieces = new PieceCache(store, options.readCacheBytesMax, options.counts)
-    const usedBytes = (): number => this.#cache.sizeBytes
+    const usedBytes = (): number => cache.sizeBytes
     options.counts?.memory.set('tail_cache', { bytesMax: options.cacheBytesMax, usedBytes })
-    this.extents = new ExtentReader(this.#pieces, options.logger)
+    this.extents = new ExtentReader(this.#pieces, logger)
     this.backlogs = new BacklogReader(this.#pieces, this.extents)
     if (options.isBucketOnDisk) this.#diskRounds = new UploadRounds(options.uploadIntervalMs, true)
-    this.#newLeaders = new NewLeaders(options)
-    this.#noteNewLeader(shardsOf(store))
+    this.newLeaders = new NewLeaders(store, options)
+    this.newLeaders.note(shardsOf(store))
     store.on('leader', this.#onLeader)
     this.#idleTimer = clock.setInterval(() => this.forgetIdle(), options.idleMs ?? IDLE_MS).unref()
   }
 
-  #noteNewLeader(shards: readonly number[]): void {
-    if (this.#store.members().length > 1) this.#newLeaders.note(shards)
-  }
-
-  /**
-   * Whether producers may still have batches with the broker that led a shard before.
-   * @param topicId a newer topic than this leadership has had no other leader
-   */
-  isLeaderNew(shard: number, topicId?: string): boolean {
-    return this.#newLeaders.isNew(shard, topicId)
-  }
-
-  /** Whether this broker leads a partition, as far as it knows. */
-  leads(topicId: string, partition: number): boolean {
-    const leader = this.#store.leaderOf(this.#store.shardOf({ topicId, partition }))
-    return leader?.nodeId === this.#options.nodeId
+  /** The term in which this broker leads a shard, as far as it knows; undefined: none. */
+  termOf(shard: number): number | undefined {
+    const leader = this.#store.leaderOf(shard)
+    return leader?.nodeId === this.#options.nodeId ? leader.term : undefined
   }
 
   /** As open(), but undefined when the partition has to be read from the metastore first. */
@@ -178,61 +162,44 @@ export class Logs {
 
   /** @throws KafkaError */
   async #load(place: Place, handle: Partition): Promise<void> {
-    const shard = this.#shardOf(handle.shard)
+    const run = this.#runOf(handle.shard, this.#isClosed ? undefined : this.termOf(handle.shard))
     place.log?.drop(notLeading())
     try {
       const offsets = await offsetsOf(handle)
       const openRow = await localRow(handle.records(TRANSACTION_ROWS), OPEN_KEY)
       const pending = await readPending(handle, offsets.nextOffset, place.log === undefined)
       const producers = pending && (await readProducers(handle, pending))
-      place.log = new PartitionLog(
-        handle,
-        { ...offsets, openRow },
-        shard,
-        { cache: this.#cache, producers: this.#producers },
-        place.log,
-        this.#options.now,
-        this.#contextOf(shard),
-      )
+      const stored = { ...offsets, handle, openRow }
+      place.log = new PartitionLog(stored, run, this.#contextOf(run), this.#shared, place.log)
       if (pending && producers) place.log.resume(pending, producers)
     } catch (error) {
-      throw new KafkaError(ERROR.NOT_LEADER_OR_FOLLOWER, (error as Error).message)
+      throw notWritten(error)
     }
   }
 
-  #contextOf({ shard, term }: ShardLog): PendingContext | undefined {
-    const { fast: parts, nodeId } = this.#options
-    const isLed = (): boolean => {
-      const leader = this.#store.leaderOf(shard)
-      return leader?.nodeId === nodeId && leader.term === term
-    }
-    const run = (): ShardLog => {
-      const known = this.#shards.get(shard)
-      // A run that is closing still takes the last batches.
-      if (known?.term === term && known.dropped === undefined) return known
-      if (!isLed()) throw notLeading()
-      return this.#shardOf(shard)
-    }
-    return parts && { parts, isLed, run }
+  #contextOf({ shard, term, writeRoom }: ShardLog): PendingContext | undefined {
+    const { fast: parts } = this.#options
+    const isLed = (): boolean => this.termOf(shard) === term
+    return parts && { parts, writeRoom, isLed, run: () => this.#runOf(shard, term) }
   }
 
-  #shardOf(shard: number): ShardLog {
-    const leader = this.#store.leaderOf(shard)
-    if (this.#isClosed || leader?.nodeId !== this.#options.nodeId) {
+  /** The shard's run in this term; a new one if the last has ended. @throws KafkaError */
+  #runOf(shard: number, term: number | undefined): ShardLog {
+    const known = this.#shards.get(shard)
+    // A run that is closing still takes the last batches of its settlers.
+    if (known !== undefined && known.term === term && known.dropped === undefined) return known
+    if (this.#isClosed || term === undefined || term !== this.termOf(shard)) {
       throw new KafkaError(ERROR.NOT_LEADER_OR_FOLLOWER, `this broker does not lead shard ${shard}`)
     }
-    const known = this.#shards.get(shard)
-    if (known?.term === leader.term && known.dropped === undefined) return known
     known?.drop(notLeading())
     const rounds = this.#diskRounds ?? new UploadRounds(this.#options.uploadIntervalMs, false)
-    const led = { shard, term: leader.term }
-    const log = new ShardLog(this.#store, led, this.#uploads, rounds, this.#options)
-    this.#shards.set(shard, log)
-    return log
+    const run = new ShardLog(this.#store, { shard, term }, this.#uploads, rounds, this.#options)
+    this.#shards.set(shard, run)
+    return run
   }
 
   readonly #onLeader = ({ shard, nodeId, term }: LeaderChange): void => {
-    if (nodeId === this.#options.nodeId) this.#noteNewLeader([shard])
+    if (nodeId === this.#options.nodeId) this.newLeaders.note([shard])
     const led = this.#shards.get(shard)
     if (led === undefined || (nodeId === this.#options.nodeId && term === led.term)) return
     this.#shards.delete(shard)
@@ -253,7 +220,7 @@ export class Logs {
         if (isUsed || loading !== undefined || log?.isIdle === false) continue
         log?.drop(error)
         // The next state takes the refused producers over from the dropped one.
-        if (!log?.hasRefused) places.delete(partition)
+        if (!log?.producers.hasRefused) places.delete(partition)
       }
       if (places.size === 0) this.#topics.delete(topicId)
     }
@@ -272,23 +239,19 @@ export class Logs {
   }
 
   /** Commits what was appended, and takes no more. */
-  close(): Promise<void> {
-    const closing = this.#close()
-    return this.#options.fast?.close(closing) ?? closing
-  }
-
-  async #close(): Promise<void> {
+  async close(): Promise<void> {
+    const { fast } = this.#options
     this.#isClosed = true
     this.#store.off('leader', this.#onLeader)
     clock.clear(this.#idleTimer)
-    const places = [...this.#topics.values()].flatMap(topic => [...topic.values()])
-    const writes = places.flatMap(({ log }) => log?.written() ?? [])
-    if (writes.length > 0) await Promise.all(writes)
+    // A log-acknowledged batch reaches its run only when its rows are written.
+    while (fast !== undefined && fast.unsettled.writingBytes > 0) await fast.unsettled.nextChange()
     await Promise.all([...this.#shards.values()].map(shard => shard.close()))
     const error = notLeading()
     for (const topicId of [...this.#topics.keys()]) this.#drop(topicId, error)
-    this.#cache.clear()
+    this.#shared.cache.clear()
     this.#pieces.close()
+    await fast?.close()
   }
 }
 
@@ -304,12 +267,5 @@ function topicDeleted(): KafkaError {
 export async function offsetsOf(
   handle: Partition,
 ): Promise<{ startOffset: number; nextOffset: number }> {
-  try {
-    return await handle.getOffsets()
-  } catch (error) {
-    if (error instanceof MetastoreError && error.code === 'MISSING_PARTITION') {
-      return { startOffset: 0, nextOffset: 0 }
-    }
-    throw error
-  }
+  return (await orNothing(handle.getOffsets())) ?? { startOffset: 0, nextOffset: 0 }
 }

@@ -13,9 +13,8 @@ import { PAUSE_MS } from './pending/unsettled.ts'
 
 const PARTITIONS_AT_ONCE = 32
 
-interface SweepParts {
+export interface SweepParts {
   readonly store: Metastore
-  readonly nodeId: number
   readonly topics: TopicRegistry
   readonly logs: Logs
   readonly logger: Logger
@@ -40,12 +39,13 @@ export class PendingSweep {
   /** Sweeps a shard that this broker leads, again and again until that succeeds. */
   soon(shard: number, delayMs: number = PAUSE_MS): void {
     const { signal } = this.#closed
-    if (signal.aborted || this.#due.has(shard) || this.#termOf(shard) === undefined) return
+    const isOver = (): boolean => signal.aborted || this.#parts.logs.termOf(shard) === undefined
+    if (isOver() || this.#due.has(shard)) return
     this.#due.add(shard)
     sleep(delayMs, { signal, ref: false })
       .then(() => this.#sweep(shard))
       .catch(err => {
-        if (signal.aborted || this.#termOf(shard) === undefined) return
+        if (isOver()) return
         this.#parts.logger.debug({ err, shard }, 'pending batches were not loaded; tries again')
         this.soon(shard)
       })
@@ -58,7 +58,7 @@ export class PendingSweep {
     const failures: unknown[] = []
     await inParallel(this.#partitionsOf(shard), PARTITIONS_AT_ONCE, async handle => {
       const { topicId, partition } = handle
-      if (this.#termOf(shard) === undefined || logs.peek(topicId, partition)) return
+      if (logs.termOf(shard) === undefined || logs.peek(topicId, partition)) return
       try {
         if ((await stateOf(handle)) === 'pending') await logs.open(topicId, partition)
       } catch (error) {
@@ -79,14 +79,9 @@ export class PendingSweep {
     })
   }
 
-  #termOf(shard: number): number | undefined {
-    const leader = this.#parts.store.leaderOf(shard)
-    return leader?.nodeId === this.#parts.nodeId ? leader.term : undefined
-  }
-
   /**
-   * For the stop of a single broker, after its logs were closed: a restore needs no gap in a
-   * partition that is settled. Never rejects.
+   * Deletes the row `end` of settled partitions, so that a restore leaves no gap in them. Call it
+   * when a single broker has closed its logs. Never rejects.
    */
   async leaveSettled(): Promise<void> {
     const { store, logger } = this.#parts

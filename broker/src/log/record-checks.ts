@@ -43,7 +43,7 @@ export class RecordChecks {
   #culpritsLeft = CULPRITS_MAX
 
   /**
-   * @param sizeBytesMax of the records of a batch, decompressed
+   * @param sizeBytesMax the limit of a batch's records, decompressed
    * @param now the time, in milliseconds since 1970
    */
   constructor(sizeBytesMax: number, now: number) {

@@ -27,7 +27,7 @@ export class MemoryBudget {
     return this.#waiting.size > 0
   }
 
-  /** Somebody has had to wait a moment ago. */
+  /** Whether a caller had to wait for this budget a moment ago. */
   get isScarce(): boolean {
     if (this.#scarceUntil !== undefined && clock.monotonicMs() > this.#scarceUntil) {
       this.#scarceUntil = undefined

@@ -1,20 +1,12 @@
 /** The parts of a broker for log-acknowledged topics: docs/fast-topics.md. */
-import type { Logger, Metastore } from 'waymark'
 import { isAlone } from '../cluster/leadership.ts'
 import type { Logs } from '../log/logs.ts'
-import type { PendingParts } from '../log/pending/pending-log.ts'
+import type { PendingParts } from '../log/pending/context.ts'
 import { Unsettled } from '../log/pending/unsettled.ts'
-import { PendingSweep } from '../log/pending-sweep.ts'
+import { PendingSweep, type SweepParts } from '../log/pending-sweep.ts'
 import type { Counts } from '../metrics/counts.ts'
-import type { TopicRegistry } from '../topics/registry.ts'
 
-interface Parts {
-  readonly store: Metastore
-  readonly nodeId: number
-  readonly topics: TopicRegistry
-  readonly counts: Counts
-  readonly logger: Logger
-}
+type Parts = Omit<SweepParts, 'logs'> & { readonly counts: Counts }
 
 export class FastTopics implements PendingParts {
   readonly unsettled: Unsettled
@@ -59,9 +51,8 @@ export class FastTopics implements PendingParts {
     this.#sweep?.soon(shard)
   }
 
-  async close(logsClosed: Promise<void>): Promise<void> {
+  async close(): Promise<void> {
     this.#sweep?.close()
-    await logsClosed
     // In a cluster the next leader goes on at once, and must not wait for the bucket.
     if (this.#isAlone) await this.#sweep?.leaveSettled()
   }

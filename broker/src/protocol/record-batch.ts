@@ -67,6 +67,12 @@ export function producerIdAt(bytes: Buffer, at: number): number {
   return int64At(bytes, at + PRODUCER_ID_AT)
 }
 
+/** Whether a batch has format 2, and the checksum of its bytes. */
+export function isIntact(batch: Buffer): boolean {
+  if (batch[MAGIC_AT] !== MAGIC) return false
+  return batch.readUInt32BE(CRC_AT) === crc32c(batch.subarray(ATTRIBUTES_AT))
+}
+
 /** The records in batches that follow each other. */
 export function recordsIn(batches: Buffer): number {
   let records = 0
@@ -229,7 +235,7 @@ export function checkBatch(bytes: Buffer, sizeBytesMax: number): RecordBatch {
     throw new KafkaError(ERROR.MESSAGE_TOO_LARGE, message)
   }
   // Before the fields that it covers: a producer sends a batch again that was damaged on its way.
-  if (bytes.readUInt32BE(CRC_AT) !== crc32c(bytes.subarray(ATTRIBUTES_AT))) {
+  if (!isIntact(bytes)) {
     throw new KafkaError(ERROR.CORRUPT_MESSAGE, 'the checksum of a batch is wrong')
   }
   const attributes = bytes.readInt16BE(ATTRIBUTES_AT)

@@ -1,12 +1,13 @@
 /**
- * Produce: appends batches, and answers when they are committed. A request's `timeoutMs` limits
- * only the wait for followers, as in Kafka, and there are none.
+ * Produce: checks each batch, gives it to its partition (log/partition-log.ts tells the way from
+ * there), and answers when all are committed. A request's `timeoutMs` limits only the wait for
+ * followers, as in Kafka, and there are none.
  */
 import { clock } from 'waymark/internal'
 import type { PartitionLog } from '../log/partition-log.ts'
 import { isSentAgain } from '../log/producers/refused-batches.ts'
 import { RecordChecks, RecordsError } from '../log/record-checks.ts'
-import type { Admitted } from '../log/state/admission.ts'
+import type { Claim } from '../log/state/admission.ts'
 import type { RequestOf, ResponseOf } from '../protocol/apis.ts'
 import { ERROR, type ErrorCode, KafkaError } from '../protocol/errors.ts'
 import {
@@ -26,8 +27,6 @@ import type { Answering } from './request.ts'
 
 /** Before this version, requests have the old message formats. */
 const VERSION_MIN = 3
-/** From this version on, each transaction has an epoch of its own (KIP-890). */
-const OWN_EPOCHS_FROM = 12
 /** None, the leader's, and those of all replicas. */
 const ACKS = [0, 1, -1]
 const NO_BYTES = Buffer.alloc(0)
@@ -46,7 +45,7 @@ type Outcome = ResponseOf<'Produce'>['responses'][number]['partitionResponses'][
 interface Sender {
   readonly client: Client
   readonly acks: number
-  readonly transactionalId: string | null
+  readonly claim: Claim | undefined
   readonly checks: RecordChecks
 }
 
@@ -63,7 +62,11 @@ export const produce: Api<'Produce'> = {
   async handle(broker, request, client) {
     const { acks, topicData, transactionalId } = request
     const checks = new RecordChecks(broker.options.requestBytesMax, clock.wallMs())
-    const sender = { client, acks, transactionalId, checks }
+    const claim =
+      transactionalId === null
+        ? undefined
+        : { transactionalId, version: client.version, coordinator: broker.transactions }
+    const sender = { client, acks, claim, checks }
     // All partitions begin at once: offsets are assigned in the order of the requests.
     const responses = await Promise.all(
       topicData.map(async ({ name, partitionData }) => ({
@@ -102,7 +105,7 @@ async function append(
 ): Promise<Outcome> {
   const { index, records } = data
   const { topics, logs, counts, refusals } = broker
-  const { client, acks, checks } = sender
+  const { client, acks, claim, checks } = sender
   let log: PartitionLog | undefined
   try {
     checkVersion(client.version)
@@ -124,12 +127,13 @@ async function append(
     const batch = checks.admit(checkBatch(bytes, configs.maxMessageBytes), configs)
     const mustBeginAtZero =
       logs.refused.holdsBack(client.principal, name, index, batch) ||
-      logs.isLeaderNew(log.handle.shard, topicId)
+      logs.newLeaders.isNew(log.handle.shard, topicId)
+    if (batch.isTransactional && claim === undefined) {
+      const message = 'the batch of a transaction needs a request with a transactional id'
+      throw new KafkaError(ERROR.TRANSACTIONAL_ID_AUTHORIZATION_FAILED, message)
+    }
     const { isLogAcknowledged } = configs
-    const ask = batch.isTransactional ? askerOf(broker, sender, log, batch) : undefined
-    const baseOffset = await (ask === undefined
-      ? log.append(batch, mustBeginAtZero, isLogAcknowledged)
-      : log.appendToTransaction(batch, mustBeginAtZero, isLogAcknowledged, ask))
+    const baseOffset = await log.append(batch, { mustBeginAtZero, isLogAcknowledged, claim })
     const traffic = counts.topic(topicId)
     traffic.bytesIn += bytes.length
     traffic.recordsIn += batch.recordCount
@@ -149,27 +153,6 @@ async function append(
     refusals.add('Produce', client, refusal, `${name}-${index}`)
     return refusal
   }
-}
-
-/**
- * The call that asks the transaction's row whether a batch may enter its partition.
- * @throws KafkaError TRANSACTIONAL_ID_AUTHORIZATION_FAILED
- */
-function askerOf(
-  { transactions }: BrokerContext,
-  { transactionalId, client: { version } }: Sender,
-  { handle: { topicId, partition } }: PartitionLog,
-  { producerId, producerEpoch }: RecordBatch,
-): () => Promise<Admitted> {
-  if (transactionalId === null) {
-    const message = 'the batch of a transaction needs a request with a transactional id'
-    throw new KafkaError(ERROR.TRANSACTIONAL_ID_AUTHORIZATION_FAILED, message)
-  }
-  const entrant = { transactionalId, producerId, producerEpoch, topicId, partition, version }
-  return async () => ({
-    number: await transactions.admit(entrant),
-    hasOwnEpoch: version >= OWN_EPOCHS_FROM,
-  })
 }
 
 function refusalOf(index: number, error: KafkaError, logStartOffset: number): Outcome {

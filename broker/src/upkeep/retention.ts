@@ -58,7 +58,7 @@ export class Retention implements Rule {
           await this.#removeRecords(pass, led, handle)
           if (!isProducersTurn) return
           await removeProducers(handle, led.term, isGone)
-          logs.peek(led.topicId, led.partition)?.forgetIdleProducers()
+          logs.peek(led.topicId, led.partition)?.producers.forgetIdleProducers()
           if ((await handle.records(TRANSACTION_ROWS).get(OPEN_KEY)) === undefined) return
           await removeAborts(this.#broker, led, (await handle.getOffsets()).startOffset)
         })

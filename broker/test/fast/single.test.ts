@@ -155,7 +155,7 @@ test('a partition has fewer unsettled offsets than the gap of a restore', TIMEOU
   storage.bucket.putFailures = Number.POSITIVE_INFINITY
   const count = 2 ** 30
   const appends = Array.from({ length: GAP_OFFSETS / count }, () =>
-    log.append(newBatch({ count }), false, true),
+    log.append(newBatch({ count }), { isLogAcknowledged: true }),
   )
   await appends.at(-2)
   assert.deepEqual([log.settled, log.end], [0, GAP_OFFSETS - count])

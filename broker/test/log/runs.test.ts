@@ -23,7 +23,8 @@ const UNKNOWN = { code: ERROR.REQUEST_TIMED_OUT }
 
 async function send(logs: Logs, batch = newBatch()): Promise<number | { code: number }> {
   const log = await logs.open(TOPIC_ID, 0)
-  return await log.append(batch, logs.isLeaderNew(0)).catch(({ code }) => ({ code }))
+  const mustBeginAtZero = logs.newLeaders.isNew(0)
+  return await log.append(batch, { mustBeginAtZero }).catch(({ code }) => ({ code }))
 }
 
 async function namedIds(store: Metastore): Promise<string[]> {
@@ -161,7 +162,7 @@ test('for a minute, a new leader lets no unknown producer begin in the middle', 
     send(logs, newBatch({ producerId, producerEpoch: 0, baseSequence }))
   assert.deepEqual(await sendAt(5, 1), { code: ERROR.NOT_LEADER_OR_FOLLOWER })
   assert.deepEqual([await sendAt(5, 0), await sendAt(5, 1)], [0, 1])
-  const byAge = ['old', 'created since'].map(topicId => logs.isLeaderNew(0, topicId))
+  const byAge = ['old', 'created since'].map(topicId => logs.newLeaders.isNew(0, topicId))
   assert.deepEqual(byAge, [true, false])
   const { monotonicMs } = clock
   t.mock.method(clock, 'monotonicMs', () => monotonicMs.call(clock) + 60_000)

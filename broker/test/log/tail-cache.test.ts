@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { Tail, TailCache } from '../../src/log/read/tail-cache.ts'
+import { keptBatch, Tail, TailCache } from '../../src/log/read/tail-cache.ts'
 import type { RecordBatch } from '../../src/protocol/record-batch.ts'
 import { newBatch } from '../batches.ts'
 
@@ -15,6 +15,12 @@ function pairAt(baseOffset: number): RecordBatch {
   return batch
 }
 
+function add(cache: TailCache, tail: Tail, batch: RecordBatch): void {
+  const kept = keptBatch(batch)
+  tail.add(kept)
+  cache.count(tail, kept)
+}
+
 const SIZE = pairAt(0).bytes.length
 const ROOM = 500
 
@@ -22,7 +28,7 @@ test('reads whole batches from the one with the offset on', () => {
   const tail = new Tail()
   const batches = [10, 12, 14].map(pairAt)
   const cache = new TailCache(1_000_000)
-  for (const batch of batches) cache.add(tail, batch)
+  for (const batch of batches) add(cache, tail, batch)
   const bytes = batches.map(batch => batch.bytes)
   assert.equal(tail.baseOffset, 10)
   assert.equal(tail.read(9, 1000), undefined)
@@ -39,12 +45,12 @@ test('reads whole batches from the one with the offset on', () => {
 test('the oldest batch of all partitions goes first', () => {
   const cache = new TailCache(3 * (SIZE + ROOM))
   const [one, other] = [new Tail(), new Tail()]
-  cache.add(one, pairAt(0))
-  cache.add(other, pairAt(0))
-  cache.add(other, pairAt(2))
-  cache.add(other, pairAt(4))
+  add(cache, one, pairAt(0))
+  add(cache, other, pairAt(0))
+  add(cache, other, pairAt(2))
+  add(cache, other, pairAt(4))
   assert.deepEqual([one.baseOffset, other.baseOffset], [undefined, 0])
-  cache.add(one, pairAt(2))
+  add(cache, one, pairAt(2))
   assert.deepEqual([one.baseOffset, other.baseOffset], [2, 2])
   assert.ok(one.read(1, 1000) === undefined)
 })
@@ -52,10 +58,10 @@ test('the oldest batch of all partitions goes first', () => {
 test('a tail that was cleared takes nothing from the others', () => {
   const cache = new TailCache(2 * (SIZE + ROOM))
   const [cleared, other] = [new Tail(), new Tail()]
-  cache.add(cleared, pairAt(0))
-  cache.add(other, pairAt(0))
+  add(cache, cleared, pairAt(0))
+  add(cache, other, pairAt(0))
   cleared.clear()
-  cache.add(other, pairAt(2))
+  add(cache, other, pairAt(2))
   assert.equal(other.baseOffset, 0)
   assert.equal(cache.sizeBytes, 2 * (SIZE + ROOM))
 })
@@ -63,7 +69,7 @@ test('a tail that was cleared takes nothing from the others', () => {
 test('a long history is forgotten again', () => {
   const cache = new TailCache(10 * (SIZE + ROOM))
   const tail = new Tail()
-  for (let i = 0; i < 5000; i++) cache.add(tail, pairAt(2 * i))
+  for (let i = 0; i < 5000; i++) add(cache, tail, pairAt(2 * i))
   assert.equal(tail.baseOffset, 2 * 4990)
   assert.equal(tail.read(9999, 1000)?.length, 1)
 })

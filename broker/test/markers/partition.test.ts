@@ -9,7 +9,7 @@ import type { Logs } from '../../src/log/logs.ts'
 import type { PartitionLog } from '../../src/log/partition-log.ts'
 import { NUMBERS } from '../../src/log/producers/markers.ts'
 import { batchesOf } from '../../src/log/producers/stored-batches.ts'
-import type { Admitted } from '../../src/log/state/admission.ts'
+import type { Claim } from '../../src/log/state/admission.ts'
 import { ERROR, KafkaError } from '../../src/protocol/errors.ts'
 import { fetch } from '../../src/requests/fetch.ts'
 import { newBatch } from '../batches.ts'
@@ -21,14 +21,15 @@ after(() => storage[Symbol.asyncDispose]())
 const PARTITIONS = 100
 let partitions = 0
 
-type Ask = () => Promise<Admitted>
+/** A request whose transaction's row answers by `admit`. */
+function claimOf(admit: () => Promise<number>, version = 11): Claim {
+  return { transactionalId: 'id', version, coordinator: { admit } }
+}
 
-const admits = (number: number, hasOwnEpoch = false): Ask => {
-  return async () => ({ number, hasOwnEpoch })
-}
-const refuses = (code: KafkaError['code']): Ask => {
-  return () => Promise.reject(new KafkaError(code, 'refused'))
-}
+const admits = (number: number, hasOwnEpoch = false): Claim =>
+  claimOf(async () => number, hasOwnEpoch ? 12 : 11)
+const refuses = (code: KafkaError['code']): Claim =>
+  claimOf(() => Promise.reject(new KafkaError(code, 'refused')))
 
 /** A partition of its own for a test. */
 class Scene {
@@ -50,9 +51,9 @@ class Scene {
   }
 
   /** @returns the offset; a negative number is an error code */
-  send(producerId: number, baseSequence: number, ask: Ask, producerEpoch = 0): Promise<number> {
+  send(producerId: number, baseSequence: number, claim: Claim, producerEpoch = 0): Promise<number> {
     const batch = newBatch({ producerId, producerEpoch, baseSequence, isTransactional: true })
-    return this.log.appendToTransaction(batch, false, false, ask).catch(({ code }) => -code)
+    return this.log.append(batch, { claim }).catch(({ code }) => -code)
   }
 
   mark(producerId: number, number: number, isCommit: boolean, producerEpoch = 0): Promise<void> {
@@ -69,12 +70,12 @@ class Scene {
 }
 
 /** An answer of a transaction's row that waits for `give`. */
-function held(number: number): { ask: Ask; give: () => void } {
+function held(number: number): { ask: Claim; give: () => void } {
   let give = (): void => {}
   const given = new Promise<void>(resolve => {
     give = resolve
   })
-  return { ask: () => given.then(admits(number)), give }
+  return { ask: claimOf(() => given.then(() => number)), give }
 }
 
 test('only the first batch of a transaction asks, and only its own producer waits', async () => {
@@ -95,7 +96,7 @@ test('a batch does not slip in behind the marker of its transaction', async () =
   const { ask, give } = held(4)
   const late = scene.send(1, 0, ask)
   await scene.mark(1, 4, false)
-  scene.log.forgetIdleProducers()
+  scene.log.producers.forgetIdleProducers()
   give()
   assert.equal(await late, -ERROR.INVALID_TXN_STATE)
   assert.deepEqual([scene.log.stable, scene.log.end], [1, 1])
@@ -133,12 +134,16 @@ test('sequences and epochs hold across markers, loads and evictions', async () =
   assert.equal(await scene.send(1, 0, refuses(ERROR.NOT_ENOUGH_REPLICAS)), 0, 'it is recognised')
   await assert.rejects(plain(1), { code: ERROR.INVALID_TXN_STATE })
   await scene.mark(1, 1, false)
-  for (const forget of [() => {}, () => scene.log.forgetIdleProducers(), () => scene.load()]) {
+  for (const forget of [
+    () => {},
+    () => scene.log.producers.forgetIdleProducers(),
+    () => scene.load(),
+  ]) {
     await forget()
     assert.equal(await scene.send(1, 0, admits(2)), -ERROR.OUT_OF_ORDER_SEQUENCE_NUMBER)
   }
   const next = newBatch({ producerId: 1, producerEpoch: 0, baseSequence: 1, isTransactional: true })
-  assert.equal(await scene.log.appendToTransaction(next, true, false, admits(2)), 2)
+  assert.equal(await scene.log.append(next, { mustBeginAtZero: true, claim: admits(2) }), 2)
   await scene.mark(1, 2, false, 1)
   await scene.load()
   assert.equal(await scene.send(1, 2, admits(3)), -ERROR.INVALID_PRODUCER_EPOCH)

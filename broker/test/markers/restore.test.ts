@@ -18,8 +18,8 @@ for (const isWhole of [true, false]) {
     await log.appendMarker({ producerId: later, producerEpoch: 0, number: 5, isCommit: true })
     for (const producerId of [meant, later, unlisted, undecided]) {
       const own = { producerId, producerEpoch: 0, baseSequence: 0, isTransactional: true }
-      const admitted = { number: 6, hasOwnEpoch: false }
-      await log.appendToTransaction(newBatch(own), false, false, async () => admitted)
+      const coordinator = { admit: async () => 6 }
+      await log.append(newBatch(own), { claim: { transactionalId: 'id', version: 9, coordinator } })
     }
     await before.close()
 

@@ -7,106 +7,110 @@
  *  2. No run gets an offset twice: an attempt ends only with its run, or with its topic.
  */
 import { ERROR, type KafkaError } from '../../protocol/errors.ts'
+import { hold, release } from '../../protocol/leased-memory.ts'
 import type { RecordBatch } from '../../protocol/record-batch.ts'
 import { orNothing } from '../read/time-search.ts'
+import type { PartitionState } from '../state/partition-state.ts'
 import { TERM_ROOM } from '../upload/commit-room.ts'
-import type { BatchWriter, ExtentOwner } from '../upload/extent-owner.ts'
+import type { ExtentOwner } from '../upload/extent-owner.ts'
+import { notWritten, type ShardLog } from '../upload/shard-log.ts'
+import type { PendingContext } from './context.ts'
 import { batchRoomOf, batchRows, PENDING_ROWS } from './pending-rows.ts'
-
-interface SettlerParts extends Pick<ExtentOwner, 'handle' | 'rowsWith' | 'roomFor'> {
-  /** The shard's run, a new one if the last has failed. @throws KafkaError in another term */
-  run(): BatchWriter
-  /** Resolves when it is time for the next attempt. */
-  pause(): Promise<void>
-  /** An extent has these batches, which are the oldest ones. */
-  onSettled(batches: readonly RecordBatch[]): void
-  /** This broker cannot go on with the partition. */
-  onFailure(cause: unknown): void
-}
 
 /** The partition within one run. */
 interface Attempt extends ExtentOwner {
-  readonly run: BatchWriter
+  readonly run: ShardLog
   dropped: KafkaError | undefined
 }
 
 export class Settler {
+  readonly #state: PartitionState
+  readonly #context: PendingContext
   /** In the order of their offsets. */
-  readonly batches: RecordBatch[] = []
-  readonly #parts: SettlerParts
+  readonly #batches: RecordBatch[] = []
   #attempt: Attempt | undefined
-  #hasEnded = false
 
-  constructor(parts: SettlerParts) {
-    this.#parts = parts
+  constructor(state: PartitionState, context: PendingContext) {
+    this.#state = state
+    this.#context = context
   }
 
-  add(batch: RecordBatch): void {
-    if (this.#hasEnded) return
-    if (this.batches.push(batch) === 1) this.#begin()
-    else if (this.#attempt !== undefined) hand(this.#attempt, batch)
-  }
-
-  #begin(): void {
-    const { handle, rowsWith, roomFor } = this.#parts
-    try {
-      const attempt: Attempt = {
-        run: this.#parts.run(),
-        handle,
-        dropped: undefined,
-        rowsWith: batches => [
-          ...rowsWith(batches),
-          { topicPartition: handle, kind: PENDING_ROWS, operations: batchRows('delete', batches) },
-        ],
-        // Batches that earlier leaders have left may each have another leader epoch.
-        roomFor: (batch, beginsExtent) =>
-          roomFor(batch, beginsExtent) + batchRoomOf('delete', batch) + TERM_ROOM,
-        onCommitted: ({ length }) => this.#settle(length),
-        drop: error => {
-          if (attempt.dropped !== undefined) return
-          attempt.dropped = error
-          this.#tryAgain().catch(this.#parts.onFailure)
-        },
-      }
-      this.#attempt = attempt
-      for (const batch of this.batches) hand(attempt, batch)
-    } catch (error) {
-      this.#parts.onFailure(error)
+  /** Takes the next committed batches. @throws KafkaError in another term */
+  add(batches: readonly RecordBatch[]): void {
+    const attempt = this.#batches.length > 0 ? this.#attempt : undefined
+    for (const batch of batches) {
+      hold(batch.bytes)
+      this.#batches.push(batch)
     }
+    hand(attempt ?? this.#begin(), batches)
   }
 
-  #settle(count: number): void {
-    if (count > 0) this.#parts.onSettled(this.batches.splice(0, count))
+  #begin(): Attempt {
+    const state = this.#state
+    const { handle } = state
+    const attempt: Attempt = {
+      run: this.#context.run(),
+      handle,
+      dropped: undefined,
+      // Batches that earlier leaders have left may each have another leader epoch.
+      roomFor: (batch, beginsExtent) =>
+        state.roomFor(batch, beginsExtent) + batchRoomOf('delete', batch) + TERM_ROOM,
+      rowsWith: batches => [
+        ...state.rowsWith(batches),
+        { topicPartition: handle, kind: PENDING_ROWS, operations: batchRows('delete', batches) },
+      ],
+      onExtent: batches => this.#settle(batches),
+      onDropped: error => {
+        if (attempt.dropped !== undefined) return
+        attempt.dropped = error
+        this.#tryAgain(attempt).catch(cause => this.drop(notWritten(cause)))
+      },
+    }
+    this.#attempt = attempt
+    return attempt
   }
 
-  async #tryAgain(): Promise<void> {
-    await this.#parts.pause()
-    if (this.#hasEnded) return
+  /** An extent has these batches, which are the oldest ones. */
+  #settle(batches: readonly RecordBatch[]): void {
+    this.#state.onSettled(batches)
+    this.#batches.splice(0, batches.length)
+    this.#context.parts.unsettled.giveBack(batches)
+    for (const { bytes } of batches) release(bytes)
+  }
+
+  async #tryAgain(failed: Attempt): Promise<void> {
+    await this.#context.parts.unsettled.pause()
+    if (this.#attempt !== failed) return
     // A commit that has failed may have been applied.
-    const nextOffset = (await orNothing(this.#parts.handle.getOffsets()))?.nextOffset ?? 0
-    if (this.#hasEnded) return
-    const count = this.batches.filter(({ lastOffset }) => lastOffset < nextOffset).length
-    this.#settle(count)
-    if (this.batches.length === 0) return
-    const { baseOffset } = this.batches[0]
-    if (baseOffset === nextOffset) this.#begin()
+    const nextOffset = (await orNothing(this.#state.handle.getOffsets()))?.nextOffset ?? 0
+    if (this.#attempt !== failed) return
+    const applied = this.#batches.filter(({ lastOffset }) => lastOffset < nextOffset)
+    if (applied.length > 0) this.#settle(applied)
+    if (this.#batches.length === 0) return
+    const { baseOffset } = this.#batches[0]
+    if (baseOffset === nextOffset) hand(this.#begin(), this.#batches)
     else throw new Error(`the extents of the partition end at ${nextOffset}, not at ${baseOffset}`)
   }
 
-  /** The batches that are left stay in their rows, for the partition's next state. */
-  end(error: KafkaError): void {
-    this.#hasEnded = true
+  /** Drops the state. The batches that are left stay in their rows, for the next one. */
+  drop(error: KafkaError): void {
+    const { parts } = this.#context
     const attempt = this.#attempt
-    const isUnderWay = this.batches.splice(0).length > 0
+    const left = this.#batches.splice(0)
+    this.#attempt = undefined
+    this.#state.onDropped(error)
+    parts.unsettled.giveBack(left)
+    if (left.length > 0) parts.onAbandoned(this.#state.handle.shard)
     if (attempt === undefined || attempt.dropped !== undefined) return
     attempt.dropped = error
-    if (isUnderWay && error.code !== ERROR.UNKNOWN_TOPIC_OR_PARTITION) attempt.run.fail(error)
+    if (left.length > 0 && error.code !== ERROR.UNKNOWN_TOPIC_OR_PARTITION) attempt.run.fail(error)
   }
 }
 
-function hand(attempt: Attempt, batch: RecordBatch): void {
+function hand(attempt: Attempt, batches: readonly RecordBatch[]): void {
   const { run } = attempt
-  if (run.dropped !== undefined) attempt.drop(run.dropped)
-  // A run that refuses a batch also drops its attempt, which tells the failure.
-  if (attempt.dropped === undefined) run.write(attempt, batch).catch(() => {})
+  if (run.dropped !== undefined) attempt.onDropped(run.dropped)
+  if (attempt.dropped !== undefined) return
+  // A run that refuses a batch also drops its attempt, which tries again.
+  for (const batch of batches) run.write(attempt, batch).catch(() => {})
 }

@@ -5,7 +5,7 @@ import type { RecordBatch } from '../../protocol/record-batch.ts'
 /** The memory that a batch takes besides its bytes. */
 const BATCH_BYTES = 500
 const BATCHES_MAX = 100_000
-/** Rows on their way to the disks. More would only delay all other writes of their shards. */
+/** The limit of rows on their way to the disks. More would delay their shards' other writes. */
 const WRITING_BYTES_MAX = 8 * 1024 * 1024
 /** The time between two attempts to reach a bucket that fails. */
 export const PAUSE_MS = 1000
@@ -13,7 +13,8 @@ export const PAUSE_MS = 1000
 export class Unsettled {
   readonly sizeBytesMax: number
   sizeBytes = 0
-  #writingBytes = 0
+  /** The size of the rows that are to be written, or on their way to the disks. */
+  writingBytes = 0
   /** When each batch was taken, by clock.monotonicMs(); the oldest first. */
   readonly #takenAt = new Map<RecordBatch, number>()
   #change: Promise<void> | undefined
@@ -26,7 +27,7 @@ export class Unsettled {
 
   /** One more batch may be taken, whatever its size. */
   get hasRoom(): boolean {
-    if (this.#takenAt.size >= BATCHES_MAX || this.#writingBytes >= WRITING_BYTES_MAX) return false
+    if (this.#takenAt.size >= BATCHES_MAX || this.writingBytes >= WRITING_BYTES_MAX) return false
     return this.sizeBytes < this.sizeBytesMax
   }
 
@@ -49,9 +50,9 @@ export class Unsettled {
     this.#changed()
   }
 
-  /** @param sizeBytes of rows that are to be written; negative when their write has ended */
+  /** @param sizeBytes the size of rows to be written; negative when their write has ended */
   addWriting(sizeBytes: number): void {
-    this.#writingBytes += sizeBytes
+    this.writingBytes += sizeBytes
     if (sizeBytes < 0) this.#changed()
   }
 

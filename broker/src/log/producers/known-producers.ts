@@ -3,9 +3,9 @@
  * state can be forgotten at any time, because its row has all that it knows.
  */
 
-/** A state with its last batches, about. */
+/** About the memory of one state with its last batches. */
 const STATE_BYTES = 1024
-/** Forgetting makes room for this share of the limit, so that it is seldom needed. */
+/** When the limit is reached, this share of it is freed at once, so that it is seldom needed. */
 const FREED_SHARE = 1 / 4
 
 /** A partition. It calls KnownProducers.note() whenever its number of states has changed. */
@@ -19,7 +19,7 @@ export class KnownProducers {
   /** The number of states of each partition. The one with the latest change comes last. */
   readonly #counts = new Map<ProducerKeeper, number>()
   #states = 0
-  /** Above the limit while that many producers have batches under way. */
+  /** The count of states at which to forget: above the limit while so many have open batches. */
   #forgetAt: number
 
   constructor(bytesMax: number) {

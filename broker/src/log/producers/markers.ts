@@ -3,7 +3,6 @@
  * whose key tells the outcome. Its value has the transaction's number where Kafka has the
  * coordinator's epoch, which clients ignore.
  */
-import { crc32c } from '@node-rs/crc32'
 import { BATCH_HEADER_BYTES, putInt64, RecordBatch } from '../../protocol/record-batch.ts'
 
 export interface Marker {
@@ -19,9 +18,7 @@ export const NUMBERS: number = 2 ** 31
 /** The number before a producer's first marker. */
 export const NO_NUMBER = -1
 
-const CRC_AT = 17
 const FIRST_TIMESTAMP_AT = 27
-const MAX_TIMESTAMP_AT = 35
 const PRODUCER_ID_AT = 43
 const PRODUCER_EPOCH_AT = 51
 const OUTCOME_AT = BATCH_HEADER_BYTES + 7
@@ -49,13 +46,13 @@ export function markerBatch(marker: Marker, time: number): RecordBatch {
   const bytes = Buffer.allocUnsafeSlow(MARKER_BYTES)
   BLANK.copy(bytes)
   putInt64(bytes, FIRST_TIMESTAMP_AT, time)
-  putInt64(bytes, MAX_TIMESTAMP_AT, time)
   putInt64(bytes, PRODUCER_ID_AT, marker.producerId)
   bytes.writeInt16BE(marker.producerEpoch, PRODUCER_EPOCH_AT)
   bytes.writeInt16BE(Number(marker.isCommit), OUTCOME_AT)
   bytes.writeInt32BE(marker.number, NUMBER_AT)
-  bytes.writeUInt32BE(crc32c(bytes.subarray(CRC_AT + 4)), CRC_AT)
-  return new RecordBatch(bytes)
+  const batch = new RecordBatch(bytes)
+  batch.setRecords({ count: 1, lastDelta: 0, codec: 0, timestamp: time })
+  return batch
 }
 
 /** A marker that ends no transaction. Clients skip it, and so come to the offset after it. */

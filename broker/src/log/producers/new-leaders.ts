@@ -3,7 +3,7 @@
  * so for a while after each change of leaders, except in topics that were created since. No time
  * of another broker is used: its clock may differ.
  */
-import type { Logger } from 'waymark'
+import type { Logger, Metastore } from 'waymark'
 import { clock } from 'waymark/internal'
 
 const NEW_LEADER_MS = 60_000
@@ -22,16 +22,19 @@ interface Parts {
 }
 
 export class NewLeaders {
+  readonly #store: Metastore
   readonly #parts: Parts
   /** By shard. */
   readonly #takeovers = new Map<number, Takeover>()
 
-  constructor(parts: Parts) {
+  constructor(store: Metastore, parts: Parts) {
+    this.#store = store
     this.#parts = parts
   }
 
   /** These shards may have got this broker as their leader just now. */
   note(shards: readonly number[]): void {
+    if (this.#store.members().length <= 1) return
     const { topicIds, logger } = this.#parts
     const takeover: Takeover = { at: clock.monotonicMs(), topicIds: undefined }
     for (const shard of shards) this.#takeovers.set(shard, takeover)
@@ -43,7 +46,8 @@ export class NewLeaders {
     )
   }
 
-  isNew(shard: number, topicId: string | undefined): boolean {
+  /** @param topicId a newer topic than this leadership has had no other leader */
+  isNew(shard: number, topicId?: string): boolean {
     const takeover = this.#takeovers.get(shard)
     if (takeover === undefined) return false
     if (clock.monotonicMs() - takeover.at >= NEW_LEADER_MS) {

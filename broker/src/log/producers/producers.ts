@@ -225,12 +225,6 @@ function applyMarker(producer: Producer, marker: RecordBatch, now: number): void
   producer.next = undefined
 }
 
-export interface ProducerRow {
-  readonly type: 'put'
-  readonly key: Uint8Array
-  readonly value: Uint8Array
-}
-
 /**
  * The rows to write together with these batches, for a commit and for a restore alike. A state
  * may have a log-acknowledged batch already, from a commit that has failed.
@@ -240,7 +234,7 @@ export function rowsAfter(
   batches: readonly RecordBatch[],
   stateOf: (producerId: number) => Producer,
   now: number,
-): ProducerRow[] {
+): { type: 'put'; key: Uint8Array; value: Uint8Array }[] {
   const changed = new Map<number, Producer>()
   for (const batch of batches) {
     const { producerId } = batch
@@ -269,7 +263,7 @@ export function uncommitted({ batches, next }: Producer): number | undefined {
   return batches.find(({ committing }) => committing !== undefined)?.firstSequence ?? next
 }
 
-/** Forgets committed batches but the last ones. @param nextOffset of the partition */
+/** Forgets committed batches but the last ones. @param nextOffset the first uncommitted one */
 export function committedUpTo(producer: Producer, nextOffset: number): void {
   const { batches } = producer
   let committed = 0

@@ -2,17 +2,13 @@
  * The batches of an extent as the bucket has returned them. A range of an object has no checksum,
  * so each batch is checked by its own, and its offset by the extent's.
  */
-import { crc32c } from '@node-rs/crc32'
 import {
   BATCH_HEADER_BYTES,
   batchBytesAt,
+  isIntact,
   lastOffsetAt,
   RecordBatch,
 } from '../../protocol/record-batch.ts'
-
-const MAGIC_AT = 16
-const MAGIC = 2
-const CRC_AT = 17
 
 /** All batches of a range of offsets, in their order. */
 export interface Run {
@@ -59,11 +55,6 @@ export function isWhole(bytes: Buffer, { baseOffset, lastOffset }: Omit<Run, 'by
     offset = batch.lastOffset + 1
   }
   return at === bytes.length && offset <= lastOffset + 1
-}
-
-function isIntact(batch: Buffer): boolean {
-  if (batch[MAGIC_AT] !== MAGIC) return false
-  return batch.readUInt32BE(CRC_AT) === crc32c(batch.subarray(CRC_AT + 4))
 }
 
 /** Whole batches of a run, from the one that holds `offset` on; and whether they are its last. */

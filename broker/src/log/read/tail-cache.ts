@@ -8,7 +8,7 @@ import { hold, release } from '../../protocol/leased-memory.ts'
 import { inOwnMemory } from '../../protocol/own-memory.ts'
 import { RecordBatch } from '../../protocol/record-batch.ts'
 
-/** What a cached batch takes besides its bytes. */
+/** The memory that a cached batch takes besides its bytes. */
 const BATCH_BYTES = 500
 
 /** The cached batches of one partition: its newest ones, without a gap. */
@@ -99,13 +99,7 @@ export class TailCache {
     this.#sizeBytesMax = sizeBytesMax
   }
 
-  add(tail: Tail, batch: RecordBatch): void {
-    const kept = keptBatch(batch)
-    tail.add(kept)
-    this.count(tail, kept)
-  }
-
-  /** Makes a batch that its tail has already part of the cache, which may then remove it. */
+  /** The batch is in its tail already. From now on it counts, and may be evicted. */
   count(tail: Tail, batch: RecordBatch): void {
     const sizeBytes = batch.bytes.buffer.byteLength + BATCH_BYTES
     this.#added.push({ tail, nextOffset: batch.lastOffset + 1, sizeBytes })

@@ -4,16 +4,33 @@
  * Invariant: a batch opens a transaction only if the transaction's row has listed the partition,
  * and the marker of that transaction has not come since. So each open transaction gets its marker.
  */
+import type { TopicPartition } from 'waymark'
 import { ERROR, KafkaError } from '../../protocol/errors.ts'
 import type { RecordBatch } from '../../protocol/record-batch.ts'
 import { isLater, NO_NUMBER } from '../producers/markers.ts'
 import { outOfOrder, type Producer } from '../producers/producers.ts'
+import type { PartitionState } from './partition-state.ts'
 
-/** The row `open` has them all, and is written whole. */
+/** A partition's row `open` has all its open transactions, and is written whole. */
 const OPEN_TRANSACTIONS_MAX = 10_000
+/** From this version of Produce on, each transaction has an epoch of its own (KIP-890). */
+const OWN_EPOCHS_FROM = 12
+
+/** The transactional id that a Produce request names. */
+export interface Claim {
+  readonly transactionalId: string
+  /** The version of the request. */
+  readonly version: number
+  /** Reads the transaction's row, and gives its number (transactions/coordinator.ts). */
+  readonly coordinator: { admit(entrant: Entrant): Promise<number> }
+}
+
+type Entrant = Omit<Claim, 'coordinator'> &
+  Pick<RecordBatch, 'producerId' | 'producerEpoch'> &
+  TopicPartition
 
 /** The transaction's row lists the partition. */
-export interface Admitted {
+interface Admitted {
   /** The number of the ongoing transaction. */
   readonly number: number
   /** Each transaction has a new epoch (KIP-890), so an unknown producer begins at sequence 0. */
@@ -23,8 +40,54 @@ export interface Admitted {
 /** The answer of the transaction's row; undefined: it was not asked. */
 export type Admission = Admitted | Error | undefined
 
+/** The batches of a partition that wait for their admission, in a queue for each producer. */
+export class Admissions {
+  /** By producer id: resolves when its last batch has left the queue. */
+  readonly #last = new Map<number, Promise<void>>()
+
+  get isEmpty(): boolean {
+    return this.#last.size === 0
+  }
+
+  /**
+   * Await the result at once: the producer's next batch has its turn right after that.
+   * @returns undefined: the batch need not wait. The promise never rejects
+   */
+  admit(state: PartitionState, batch: RecordBatch, claim: Claim): Promise<Admission> | undefined {
+    if (!batch.isTransactional) return undefined
+    const { producerId } = batch
+    const before = this.#last.get(producerId)
+    if (before === undefined && continues(state.producers.get(producerId), batch)) return undefined
+    const admitting = ask(state, batch, claim, before).catch((error: Error) => error)
+    const left: Promise<void> = admitting.then(() => {
+      if (this.#last.get(producerId) === left) this.#last.delete(producerId)
+    })
+    this.#last.set(producerId, left)
+    return admitting
+  }
+}
+
+/** Asks the transaction's row, unless the batch `before` has opened it here. @throws KafkaError */
+async function ask(
+  { handle: { topicId, partition }, producers, transactions }: PartitionState,
+  batch: RecordBatch,
+  { transactionalId, version, coordinator }: Claim,
+  before: Promise<void> | undefined,
+): Promise<Admitted | undefined> {
+  const { producerId, producerEpoch } = batch
+  if (before !== undefined) await before
+  if (continues(producers.get(producerId), batch)) return undefined
+  const entrant = { transactionalId, producerId, producerEpoch, topicId, partition, version }
+  const number = await coordinator.admit(entrant)
+  if (transactions.committed.firstOffsets.size >= OPEN_TRANSACTIONS_MAX) {
+    const message = `the partition has ${OPEN_TRANSACTIONS_MAX} open transactions already`
+    throw new KafkaError(ERROR.NOT_ENOUGH_REPLICAS, message)
+  }
+  return { number, hasOwnEpoch: version >= OWN_EPOCHS_FROM }
+}
+
 /** Whether the batch goes on with a transaction that is open in the partition. */
-export function continues(producer: Producer | undefined, batch: RecordBatch): boolean {
+function continues(producer: Producer | undefined, batch: RecordBatch): boolean {
   return isOpen(producer) && producer?.epoch === batch.producerEpoch
 }
 
@@ -62,13 +125,6 @@ export function checkAdmission(producer: Producer, batch: RecordBatch, admission
   }
 }
 
-/** @param open the number of the partition's open transactions @throws KafkaError */
-export function checkRoom(open: number, admitted: Admitted): Admitted {
-  if (open < OPEN_TRANSACTIONS_MAX) return admitted
-  const message = `the partition has ${OPEN_TRANSACTIONS_MAX} open transactions already`
-  throw new KafkaError(ERROR.NOT_ENOUGH_REPLICAS, message)
-}
-
 function isPassing(error: Error): boolean {
   const code = error instanceof KafkaError ? error.code : undefined
   return code === ERROR.NOT_ENOUGH_REPLICAS || code === ERROR.CONCURRENT_TRANSACTIONS
@@ -76,36 +132,4 @@ function isPassing(error: Error): boolean {
 
 function wrongState(reason: string): KafkaError {
   return new KafkaError(ERROR.INVALID_TXN_STATE, `the producer ${reason}`)
-}
-
-/** A queue for each producer of a partition whose batch waits for its admission. */
-export class ProducerQueues {
-  /** By producer id: resolves when its last batch has left the queue. */
-  readonly #last = new Map<number, Promise<void>>()
-
-  get isEmpty(): boolean {
-    return this.#last.size === 0
-  }
-
-  /**
-   * Calls `append` for the batches of a producer in the order in which they came here.
-   * @param ask is called in the batch's turn; undefined: the batch needs no admission
-   */
-  enter<T>(
-    producerId: number,
-    ask: () => Promise<Admitted> | undefined,
-    append: (admission: Admission) => Promise<T>,
-  ): Promise<T> {
-    const before = this.#last.get(producerId)
-    const asking = before === undefined ? ask() : before.then(ask)
-    if (asking === undefined) return append(undefined)
-    const admitting = asking.catch((error: Error) => error)
-    const appending = admitting.then(append)
-    // Callbacks run in their order, so this one follows the call of `append`.
-    const left: Promise<void> = admitting.then(() => {
-      if (this.#last.get(producerId) === left) this.#last.delete(producerId)
-    })
-    this.#last.set(producerId, left)
-    return appending
-  }
 }

@@ -1,4 +1,4 @@
-/** The idempotent producers that one state of a partition (partition-log.ts) has in memory. */
+/** The idempotent producers that one state of a partition (partition-state.ts) has in memory. */
 import type { NewRecords, Partition } from 'waymark'
 import type { RecordBatch } from '../../protocol/record-batch.ts'
 import type { KnownProducers, ProducerKeeper } from '../producers/known-producers.ts'
@@ -13,16 +13,15 @@ import {
   rowsAfter,
   uncommitted,
 } from '../producers/producers.ts'
-import { ProducerQueues } from './admission.ts'
 
 /** Some refused producers never come again. */
 const REFUSED_KEPT = 10_000
 
-/** An idempotent producer, twice. */
+/** An idempotent producer at two places of the log. */
 interface ProducerStates {
-  /** With all batches that have their offsets. The next one is checked against this. */
+  /** The producer with all batches that have offsets. The next one is checked against this. */
   readonly assigned: Producer
-  /** As its row is when the commit under way has succeeded. */
+  /** The producer as its row is when the commit under way has succeeded. */
   readonly settled: Producer
 }
 
@@ -46,8 +45,6 @@ interface Host {
 }
 
 export class PartitionProducers implements ProducerKeeper {
-  /** All states of the partition share them, so a batch for a new state overtakes none. */
-  readonly queues: ProducerQueues
   readonly #host: Host
   readonly #known: KnownProducers
   readonly #states = new Map<number, ProducerStates>()
@@ -57,14 +54,14 @@ export class PartitionProducers implements ProducerKeeper {
    */
   readonly #refused: Map<number, Producer>
 
-  /** @param before of the state that was dropped, if this broker had one */
+  /** @param before the producers of the state that was dropped, if this broker had one */
   constructor(host: Host, known: KnownProducers, before?: PartitionProducers) {
     this.#host = host
     this.#known = known
-    this.queues = before?.queues ?? new ProducerQueues()
     this.#refused = before === undefined ? new Map() : before.#refused
   }
 
+  /** Whether producers have to send refused batches again, which no row tells. */
   get hasRefused(): boolean {
     return this.#refused.size > 0
   }

@@ -5,10 +5,10 @@ import { Aborts } from '../producers/aborts.ts'
 import { OpenTransactions, TRANSACTION_ROWS } from '../producers/transaction-rows.ts'
 
 export class PartitionTransactions {
-  /** After the committed batches: consumers go by these. */
+  /** The open ones after the committed batches: consumers go by these. */
   readonly committed: OpenTransactions
   readonly aborts: Aborts
-  /** After the settled batches, as the row `open` has them. */
+  /** The open ones after the settled batches, as the row `open` has them. */
   readonly #settled: OpenTransactions
   readonly #handle: Partition
   /** The transactional batches that have their offsets, and are not settled. */

@@ -17,7 +17,7 @@ const PRODUCER_ROOM = roomOfRow(8 + PRODUCER_ROW_BYTES_MAX)
 /** The row `open` with one more transaction, and the row of an abort. */
 const TRANSACTION_ROOM = roomOfRow(13) + OPEN_ROOM + roomOfRow(41)
 
-/** For the rows of a batch's producer, without the transactions that are open before it. */
+/** The room for the rows of a batch's producer, without the transactions open before it. */
 export function producerRoomOf(batch: RecordBatch): number {
   if (batch.producerId < 0) return 0
   return batch.isTransactional ? PRODUCER_ROOM + TRANSACTION_ROOM : PRODUCER_ROOM

@@ -25,15 +25,15 @@ import { Counts } from '../../metrics/counts.ts'
 import { ERROR, KafkaError } from '../../protocol/errors.ts'
 import type { RecordBatch } from '../../protocol/record-batch.ts'
 import { EXTENT_ROOM, OBJECT_ROOM } from './commit-room.ts'
-import { type BatchWriter, type ExtentOwner, termsOf } from './extent-owner.ts'
+import { type ExtentOwner, termsOf } from './extent-owner.ts'
 import { Extent, ObjectBody } from './object-body.ts'
 import { persistently, type Run, RunIds, type Ticket } from './run-ids.ts'
 import type { Seal, UploadRounds } from './upload-rounds.ts'
 import type { Uploads } from './uploads.ts'
 
-/** Uploads of one shard that run side by side. */
+/** So many uploads of one shard run side by side. */
 const UPLOADS_MAX = 8
-/** Uploaded objects that one call commits. */
+/** One call commits at most so many objects. */
 const COMMIT_OBJECTS_MAX = 16
 
 export interface RunOptions {
@@ -49,7 +49,7 @@ interface OpenObject {
   readonly extents: Map<ExtentOwner, Extent>
   readonly begunAt: number
   sizeBytes: number
-  /** For the rows of its commit (write-room.ts). */
+  /** The room (write-room.ts) that the rows of its commit need. */
   room: number
   /** It takes no further batch. */
   isFull: boolean
@@ -58,8 +58,7 @@ interface OpenObject {
 interface SealedObject {
   readonly ticket: Ticket
   readonly extents: readonly Extent[]
-  readonly footerPosition: number
-  readonly sizeBytes: number
+  readonly body: ObjectBody
   readonly room: number
   /** Resolves with the id, or with why the upload has failed. */
   readonly uploaded: Promise<string | KafkaError>
@@ -67,11 +66,13 @@ interface SealedObject {
   objectId: string | undefined
 }
 
-export class ShardLog implements BatchWriter, Run {
+export class ShardLog implements Run {
   readonly shard: number
   readonly term: number
   readonly isRestorable: boolean
+  /** The room (write-room.ts) of one write to the shard. */
   readonly writeRoom: number
+  /** Why it takes no further batches. */
   dropped: KafkaError | undefined
   readonly #store: Metastore
   readonly #ids: RunIds
@@ -104,6 +105,7 @@ export class ShardLog implements BatchWriter, Run {
     this.#counts = options.counts ?? new Counts()
   }
 
+  /** Resolves when an extent has the batch. Not after drop(). @throws KafkaError */
   write(log: ExtentOwner, batch: RecordBatch): Promise<void> {
     let object = this.#open.at(-1)
     let extent = object?.extents.get(log)
@@ -128,6 +130,10 @@ export class ShardLog implements BatchWriter, Run {
     return extent.committing
   }
 
+  /**
+   * Resolves when the bucket has the shard's writes so far, and a restore adopts no object of an
+   * earlier run any more. @throws MetastoreError, KafkaError
+   */
   async ship(): Promise<void> {
     await this.#ids.begin()
     await persistently(this, () => this.#store.shipTail({ shard: this.shard }))
@@ -169,20 +175,11 @@ export class ShardLog implements BatchWriter, Run {
   }
 
   #upload(extents: readonly Extent[], room: number, body: ObjectBody): Promise<void> {
-    const { footerPosition, sizeBytes, pieces } = body
     const begunAt = clock.monotonicMs()
     this.#counts.bucketRequests.produce++
     const ticket = this.#ids.take()
-    const uploaded = body.holding(() => this.#uploads.put(ticket.id, pieces))
-    const object: SealedObject = {
-      ticket,
-      extents,
-      footerPosition,
-      sizeBytes,
-      room,
-      uploaded,
-      objectId: undefined,
-    }
+    const uploaded = body.holding(() => this.#uploads.put(ticket.id, body.pieces))
+    const object: SealedObject = { ticket, extents, body, room, uploaded, objectId: undefined }
     this.#uploadsUnderWay++
     const ended = uploaded.then(outcome => {
       if (typeof outcome === 'string') object.objectId = outcome
@@ -234,7 +231,7 @@ export class ShardLog implements BatchWriter, Run {
   }
 
   async #commit(objects: readonly SealedObject[]): Promise<void> {
-    /** Those of a partition follow each other. */
+    // The extents of a partition follow each other.
     const committed = new Map<ExtentOwner, Extent[]>()
     for (const extent of objects.flatMap(({ extents }) => extents)) {
       const { log } = extent
@@ -256,7 +253,7 @@ export class ShardLog implements BatchWriter, Run {
       }
       for (const { batches, commit } of extents) {
         // The leadership may have ended meanwhile. The batches are committed all the same.
-        if (log.dropped === undefined) log.onCommitted(batches)
+        if (log.dropped === undefined) log.onExtent(batches)
         commit()
       }
     }
@@ -279,7 +276,7 @@ export class ShardLog implements BatchWriter, Run {
   // ---------------------------------------------------------------- the end
 
   fail(cause: unknown): void {
-    this.drop(new KafkaError(ERROR.NOT_LEADER_OR_FOLLOWER, (cause as Error).message), 'commit')
+    this.drop(notWritten(cause), 'commit')
   }
 
   /**
@@ -294,7 +291,7 @@ export class ShardLog implements BatchWriter, Run {
     for (const { extents } of this.#sealed.splice(0)) refuseSealed(extents, error)
     for (const { extents } of this.#open.splice(0)) {
       for (const { log, refuse } of extents.values()) {
-        log.drop(error)
+        log.onDropped(error)
         refuse(error)
       }
     }
@@ -310,7 +307,7 @@ export class ShardLog implements BatchWriter, Run {
   }
 }
 
-/** For a batch that begins an extent. */
+/** The room that a batch needs if it begins an extent. */
 function roomOfFirst(log: ExtentOwner, batch: RecordBatch): number {
   return EXTENT_ROOM + log.roomFor(batch, true)
 }
@@ -327,12 +324,17 @@ function appendRefused(): KafkaError {
   return new KafkaError(ERROR.NOT_LEADER_OR_FOLLOWER, 'the append was refused')
 }
 
+/** The refusal of a batch that is in no object and no row. Its producer sends it again. */
+export function notWritten(cause: unknown): KafkaError {
+  return new KafkaError(ERROR.NOT_LEADER_OR_FOLLOWER, (cause as Error).message)
+}
+
 /** Drops the partitions of these extents, and tells their producers that they may be written. */
-function refuseSealed(extents: readonly Extent[], { message }: Error): void {
-  const unknown = new KafkaError(ERROR.REQUEST_TIMED_OUT, message)
-  const notWritten = new KafkaError(ERROR.NOT_LEADER_OR_FOLLOWER, message)
+function refuseSealed(extents: readonly Extent[], cause: Error): void {
+  const unknown = new KafkaError(ERROR.REQUEST_TIMED_OUT, cause.message)
+  const dropped = notWritten(cause)
   for (const { log, refuse } of extents) {
-    log.drop(notWritten)
+    log.onDropped(dropped)
     refuse(unknown)
   }
 }
@@ -345,7 +347,8 @@ function requestOf(
   committed: ReadonlyMap<ExtentOwner, readonly Extent[]>,
 ): AddRequest {
   const added: NewObject[] = []
-  for (const { objectId, extents, footerPosition, sizeBytes } of objects) {
+  for (const { objectId, extents, body } of objects) {
+    const { footerPosition, sizeBytes } = body
     const kept = extents.filter(({ log }) => committed.has(log))
     if (objectId !== undefined && kept.length > 0) {
       added.push({ objectId, footerPosition, sizeBytes, extents: kept })

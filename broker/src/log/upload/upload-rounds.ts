@@ -21,7 +21,7 @@ const BUSY_MS = 100
  * round wakes several threads, and rounds without a pause would take a whole core.
  */
 const STRETCH = 6
-/** That pause is at most so many times the interval, and at most so long. */
+/** The pause between rounds is at most so many times the interval, and at most so long. */
 const STRETCH_RATIO_MAX = 12
 const STRETCHED_MS_MAX = 12
 
