@@ -8,38 +8,43 @@ const SPARE_BYTES_MAX = 96 * 1024 * 1024
 /** The spares of a size are freed when none was taken for one or two such intervals. */
 const IDLE_MS = 500
 
-interface Stock {
-  readonly spares: ArrayBuffer[]
+interface Stock<Memory> {
+  readonly spares: Memory[]
   isUsed: boolean
 }
 
-export class SpareBuffers {
+export class SpareBuffers<Memory extends ArrayBufferLike = ArrayBuffer> {
   /** The limit of all spares together. */
   bytesMax: number = SPARE_BYTES_MAX
   readonly #steps: number
-  readonly #bySize = new Map<number, Stock>()
+  readonly #allocate: (sizeBytes: number) => Memory
+  readonly #bySize = new Map<number, Stock<Memory>>()
   #spareBytes = 0
   /** Runs while there is a stock. */
   #timer: Timer | undefined
 
-  /** @param steps sizes from one power of 2 to the next; itself a power of 2 */
-  constructor(steps: number) {
+  /**
+   * @param steps sizes from one power of 2 to the next; itself a power of 2
+   * @param allocate default: ordinary memory
+   */
+  constructor(steps: number, allocate?: (sizeBytes: number) => Memory) {
+    this.#allocate = allocate ?? (sizeBytes => Buffer.allocUnsafeSlow(sizeBytes).buffer as Memory)
     this.#steps = steps
   }
 
   /** The beginning of a buffer that is larger by less than a step. It has any contents. */
-  take(sizeBytes: number): Buffer<ArrayBuffer> {
+  take(sizeBytes: number): Buffer<Memory> {
     const stepBytes = Math.max(1, 2 ** (31 - Math.clz32(sizeBytes)) / this.#steps)
     const roomBytes = Math.ceil(sizeBytes / stepBytes) * stepBytes
     const stock = this.#bySize.get(roomBytes)
     const spare = stock?.spares.pop()
     if (stock !== undefined) stock.isUsed = true
     if (spare !== undefined) this.#spareBytes -= roomBytes
-    return Buffer.from(spare ?? Buffer.allocUnsafeSlow(roomBytes).buffer, 0, sizeBytes)
+    return Buffer.from(spare ?? this.#allocate(roomBytes), 0, sizeBytes) as Buffer<Memory>
   }
 
   /** @param memory from take(); no view on it may be used any more */
-  give(memory: ArrayBuffer): void {
+  give(memory: Memory): void {
     const { byteLength } = memory
     if (this.#spareBytes + byteLength > this.bytesMax) return
     const stock = this.#bySize.get(byteLength) ?? { spares: [], isUsed: true }

@@ -13,7 +13,10 @@ import { S3ObjectStore } from '../shared/bucket/stores/s3/s3-object-store.ts'
 import { BLOCKING_CALLS } from '../shared/files/file-calls.ts'
 import { IO_LANES_AT, type IoThreadWords } from '../shared/threads/worker-data.ts'
 import { CacheFiles } from './io/cache-files.ts'
+import { ReturnedMemory } from './io/returned-memory.ts'
 import { runIoTask } from './io/run-io-task.ts'
+
+const returnedMemory = new ReturnedMemory()
 
 export default async function onMessage(message: IoMessage): Promise<IoAnswer | null> {
   if (message.request === undefined) return null
@@ -40,6 +43,8 @@ async function runTask(request: IoRequest): Promise<IoAnswer> {
     if (task.type === 'putCallerObject' && store instanceof DirectoryObjectStore) {
       return await transferring({ value: task.body, requests }, task.body)
     }
+    // Main has the lent memory already.
+    if ('into' in task) return { value: new Uint8Array(0), requests }
     const answer = { value, requests }
     const hasBytes = task.type === 'getCallerObject' || task.type === 'readLogRows'
     return hasBytes && value !== null ? await transferring(answer, value as Uint8Array) : answer
@@ -50,6 +55,7 @@ async function runTask(request: IoRequest): Promise<IoAnswer> {
     return { error: { code, message, details }, requests }
   } finally {
     if (store instanceof PortObjectStore) store.close()
+    if ('everLentBytes' in task) returnedMemory.note(task.everLentBytes as number)
   }
 }
 

@@ -3,15 +3,25 @@ import type { AnyId, TransferOptions } from '../../api.ts'
 import { objectKey } from '../../codec/bucket/bucket-layout.ts'
 import { invalidRequest, MetastoreError, outOfRange } from '../../codec/errors.ts'
 import { formatUuid } from '../../codec/uuid.ts'
+import { copyBytes } from '../../shared/bulk-bytes.ts'
 import { sleep } from '../../shared/clock.ts'
-import { checkBytes, checkEach, checkId, checkNumber, checkObject } from '../base/checks.ts'
+import {
+  checkBoolean,
+  checkBytes,
+  checkEach,
+  checkId,
+  checkNumber,
+  checkObject,
+} from '../base/checks.ts'
 import { show } from '../base/show.ts'
 import { oneOf } from '../options/fields.ts'
 import { type ObjectTransfers, TRANSFER_BYTES_MAX } from '../storage/object-transfers.ts'
 import { type CallLimits, within } from '../threads/call-limits.ts'
 import { CALL_FIELDS, checkOptionFields, limitsOf } from './call-options.ts'
 
-const TRANSFER_FIELDS: ReadonlySet<string> = new Set([...CALL_FIELDS, 'overload'])
+const TRANSFER_FIELDS = [...CALL_FIELDS, 'overload']
+const PUT_FIELDS: ReadonlySet<string> = new Set([...TRANSFER_FIELDS, 'lend'])
+const GET_FIELDS: ReadonlySet<string> = new Set([...TRANSFER_FIELDS, 'into'])
 const OVERLOAD = oneOf('fail', 'wait')
 /** A transfer that waits for room asks again after this time. */
 const ASK_AGAIN_MS = 20
@@ -28,6 +38,24 @@ export interface ByteRange {
   sizeBytes: number
 }
 
+export interface PutObjectOptions extends TransferOptions {
+  /**
+   * You leave the data unchanged until the call has settled. An I/O thread then reads the pieces
+   * that lie in a SharedArrayBuffer where they are, and this thread copies only the others. A call
+   * with `signal` or `timeoutMs` may end before the thread does, so it copies all. Default: false.
+   */
+  lend?: boolean
+}
+
+export interface GetObjectOptions extends TransferOptions {
+  /**
+   * Memory for the bytes; the result is a view on its beginning. Leave it alone until the call has
+   * settled. After that nothing writes it, and after a failure it may have any contents. An I/O
+   * thread fills a SharedArrayBuffer directly, unless the call has `signal` or `timeoutMs`.
+   */
+  into?: Uint8Array
+}
+
 export class ObjectData {
   readonly #engine: DataEngine
 
@@ -39,7 +67,7 @@ export class ObjectData {
    * Stores an object of at most 256 MiB, in one piece or several, under an id of
    * preregisterObjects(). When the promise resolves, the object is durable: pass its extents to
    * addObjects(). The data is copied before the call returns, so you can use its memory again at
-   * once, unless `overload` is 'wait'. Putting the same bytes again succeeds.
+   * once, unless you `lend` it or `overload` is 'wait'. Putting the same bytes again succeeds.
    * @throws CONFLICT when the object has other bytes; OVERLOADED. After UNAVAILABLE (the bucket
    *   fails) or INDETERMINATE (the options have ended the call) it may be stored all the same: put
    *   the same data again, and never use the id for other data
@@ -47,7 +75,7 @@ export class ObjectData {
   async put(
     objectId: AnyId,
     data: Uint8Array | readonly Uint8Array[],
-    o?: TransferOptions,
+    o?: PutObjectOptions,
   ): Promise<void> {
     const key = keyOf(objectId)
     const pieces = checkData(data)
@@ -55,10 +83,11 @@ export class ObjectData {
     if (sizeBytes > TRANSFER_BYTES_MAX) {
       throw invalidRequest(`data must have at most ${TRANSFER_BYTES_MAX} bytes, not ${sizeBytes}`)
     }
-    const limits = checkTransferOptions(o)
+    const limits = checkTransferOptions(o, PUT_FIELDS)
+    const lends = o?.lend !== undefined && checkBoolean(o.lend, 'lend') && !mayEndEarly(o)
     this.#engine.expectOpen()
     limits?.addOperation()
-    await this.#transfer(limits, () => this.#engine.transfers.put(key, pieces, sizeBytes))
+    await this.#transfer(limits, () => this.#engine.transfers.put(key, pieces, sizeBytes, lends))
   }
 
   /**
@@ -67,13 +96,18 @@ export class ObjectData {
    * @throws OUT_OF_RANGE when the bucket has no such object, or it ends before the range does. The
    *   object may have been replaced: look the offset up again; OVERLOADED; UNAVAILABLE
    */
-  async get(objectId: AnyId, range?: ByteRange, o?: TransferOptions): Promise<Uint8Array> {
+  async get(objectId: AnyId, range?: ByteRange, o?: GetObjectOptions): Promise<Uint8Array> {
     const key = keyOf(objectId)
     if (range !== undefined) checkRange(range)
-    const limits = checkTransferOptions(o)
+    const limits = checkTransferOptions(o, GET_FIELDS)
+    const into = o?.into === undefined ? undefined : checkBytes(o.into, 'into', 2 ** 53)
+    const lends = !mayEndEarly(o)
     this.#engine.expectOpen()
     const own = range && { position: range.position, sizeBytes: range.sizeBytes }
-    return await this.#transfer(limits, () => this.#get(key, own))
+    const bytes = await this.#transfer(limits, () => this.#get(key, own, into, lends))
+    if (into === undefined) return bytes
+    if (bytes.buffer !== into.buffer) copyBytes(bytes, into)
+    return into.subarray(0, bytes.length)
   }
 
   #transfer<T>(limits: CallLimits | undefined, attempt: () => Promise<T>): Promise<T> {
@@ -94,9 +128,19 @@ export class ObjectData {
     }
   }
 
-  async #get(key: string, range: ByteRange | undefined): Promise<Uint8Array> {
+  /** @returns the bytes, in `into` only if that could be lent */
+  async #get(
+    key: string,
+    range: ByteRange | undefined,
+    into: Uint8Array | undefined,
+    lends: boolean,
+  ): Promise<Uint8Array> {
     const { position, sizeBytes } = range ?? (await this.#wholeOf(key))
-    return await this.#engine.transfers.get(key, position, sizeBytes)
+    if (into !== undefined && into.length < sizeBytes) {
+      throw invalidRequest(`into has ${into.length} bytes, and must have at least ${sizeBytes}`)
+    }
+    const lent = lends ? into?.subarray(0, sizeBytes) : undefined
+    return await this.#engine.transfers.get(key, position, sizeBytes, lent)
   }
 
   async #wholeOf(key: string): Promise<ByteRange> {
@@ -107,9 +151,17 @@ export class ObjectData {
   }
 }
 
-function checkTransferOptions(options: TransferOptions | undefined): CallLimits | undefined {
+/** Whether the call may settle while its task goes on. Such a call lends no memory. */
+function mayEndEarly(options: TransferOptions | undefined): boolean {
+  return options?.signal !== undefined || options?.timeoutMs !== undefined
+}
+
+function checkTransferOptions(
+  options: TransferOptions | undefined,
+  fields: ReadonlySet<string>,
+): CallLimits | undefined {
   if (options === undefined) return undefined
-  checkOptionFields(options, TRANSFER_FIELDS)
+  checkOptionFields(options, fields)
   return limitsOf(options, OVERLOAD(options.overload, 'overload') === 'wait' || undefined)
 }
 

@@ -5,10 +5,12 @@
 import { MetastoreError } from '../../codec/errors.ts'
 import type { SmallOutcome, SmallTransfer } from '../../shared/bucket/io-tasks.ts'
 import type { StoreLocation } from '../../shared/bucket/stores/store-location.ts'
+import { joinBytes } from '../../shared/bulk-bytes.ts'
 import { SpareBuffers } from '../../shared/spare-buffers.ts'
 import { Slots } from '../base/slots.ts'
 import { type IoRunner, tasksAtOnce } from '../threads/io-pool.ts'
 import { keepingAwake } from '../threads/worker-thread.ts'
+import { isWorthLending, Loans } from './loans.ts'
 import { SMALL_BYTES_MAX, SmallTransfers } from './small-transfers.ts'
 
 /** Of the data of one call, and of all calls under way together. */
@@ -27,24 +29,41 @@ export class ObjectTransfers {
   readonly #small: SmallTransfers | undefined
   /** For the large puts to a directory. */
   readonly #spares = new SpareBuffers(4)
+  /** A store on this thread gets no lent memory: it may keep a body, or ignore its signal. */
+  readonly #isOnThreads: boolean
+  readonly #loans = new Loans()
   #bytesUnderWay = 0
 
   /** @param ioThreads the most that there are */
   constructor(io: IoRunner, location: StoreLocation, ioThreads: number) {
     this.#io = io
+    this.#isOnThreads = location.type !== 'memory' && location.type !== 'object'
     this.#inParts = location.type !== 'directory'
     this.#slots = new Slots(Math.ceil(tasksAtOnce(location, ioThreads) / 2))
     if (location.type === 'directory') this.#small = new SmallTransfers(io, this.#slots)
   }
 
-  /** @throws OVERLOADED; CONFLICT when the object is there with other bytes */
-  async put(key: string, pieces: readonly Uint8Array[], sizeBytes: number): Promise<void> {
+  /**
+   * @param mayLend the pieces do not change until the promise settles
+   * @throws OVERLOADED; CONFLICT when the object is there with other bytes
+   */
+  async put(
+    key: string,
+    pieces: readonly Uint8Array[],
+    sizeBytes: number,
+    mayLend = false,
+  ): Promise<void> {
     this.#expectRoom(sizeBytes)
+    if (mayLend && this.#lends(sizeBytes) && pieces.some(isWorthLending)) {
+      const task = { type: 'putCallerObject', key, ...this.#loans.ofPut(pieces) } as const
+      await this.#run(sizeBytes, () => this.#io.run(task))
+      return
+    }
     // Copied before anything is awaited: the caller may change the pieces as soon as it goes on.
     const isSpared = this.#small !== undefined && !this.#isSmall(sizeBytes)
     // Memory from Node's pool of small buffers cannot be transferred.
     const body = isSpared ? this.#spares.take(sizeBytes) : Buffer.allocUnsafeSlow(sizeBytes)
-    join(pieces, body)
+    joinBytes(pieces, body)
     if (this.#isSmall(sizeBytes) && (await this.#attempt({ key, body }, sizeBytes)) === 'created') {
       return
     }
@@ -53,15 +72,22 @@ export class ObjectTransfers {
     if (isSpared && back !== null) this.#spares.give(back.buffer as ArrayBuffer)
   }
 
-  /** @throws OVERLOADED; OUT_OF_RANGE when the object is not there, or ends before the range */
-  async get(key: string, offset: number, length: number): Promise<Uint8Array> {
+  /**
+   * @param into memory of `length` bytes. If it can be lent, it is the result; else it is not used
+   * @throws OVERLOADED; OUT_OF_RANGE when the object is not there, or ends before the range
+   */
+  async get(key: string, offset: number, length: number, into?: Uint8Array): Promise<Uint8Array> {
     this.#expectRoom(length)
     if (this.#isSmall(length)) {
       const outcome = await this.#attempt({ key, offset, length }, length)
       if (typeof outcome !== 'string') return outcome
     }
-    const range = { key, offset, length, inParts: this.#inParts }
-    return await this.#run(length, () => this.#io.run({ type: 'getCallerObject', ...range }))
+    const task = { type: 'getCallerObject', key, offset, length, inParts: this.#inParts } as const
+    if (into === undefined || !this.#lends(length) || !isWorthLending(into)) {
+      return await this.#run(length, () => this.#io.run(task))
+    }
+    await this.#run(length, () => this.#io.run({ ...task, ...this.#loans.ofGet(into) }))
+    return into
   }
 
   /** In bytes; null when the object is not there. @throws OVERLOADED */
@@ -87,6 +113,11 @@ export class ObjectTransfers {
     throw new MetastoreError('OVERLOADED', message, { details: { retryAfterMs: RETRY_AFTER_MS } })
   }
 
+  /** Small transfers are given up while their thread may hang, so they get no lent memory. */
+  #lends(sizeBytes: number): boolean {
+    return this.#isOnThreads && !this.#isSmall(sizeBytes)
+  }
+
   #isSmall(sizeBytes: number): boolean {
     return this.#small !== undefined && sizeBytes <= SMALL_BYTES_MAX
   }
@@ -107,13 +138,5 @@ export class ObjectTransfers {
     } finally {
       this.#bytesUnderWay -= sizeBytes + CALL_BYTES
     }
-  }
-}
-
-function join(pieces: readonly Uint8Array[], bytes: Uint8Array): void {
-  let at = 0
-  for (const piece of pieces) {
-    bytes.set(piece, at)
-    at += piece.length
   }
 }

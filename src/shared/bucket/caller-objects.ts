@@ -1,12 +1,20 @@
 /** Puts and gets callers' objects. They may be large, and never change once they are there. */
 import { conflict, outOfRange } from '../../codec/errors.ts'
+import { copyBytes } from '../bulk-bytes.ts'
+import { SpareBuffers } from '../spare-buffers.ts'
 import { putOnce } from './conditional-put.ts'
 import type { ObjectRange, SmallOutcome, SmallTransfer } from './io-tasks.ts'
+import { joinLent, type LentGetOptions, type LentPiece, TargetLoan } from './lent-memory.ts'
 import type { ObjectStore } from './object-store.ts'
 import { type RetryOptions, withRetry } from './retry.ts'
 
+/** A full extent of the broker has a little more than a part, and is one request all the same. */
+const SINGLE_GET_BYTES_MAX = 16 * 1024 * 1024
 const PART_BYTES = 8 * 1024 * 1024
 const PARTS_AT_ONCE = 4
+
+/** The memory in which this thread joins lent pieces. */
+const spareBodies = new SpareBuffers(4)
 
 /**
  * Succeeds also when the object is there with the same bytes. `body` must not change any more.
@@ -21,6 +29,36 @@ export async function putCallerObject(
   if ((await putOnce(bucket, key, body, options)) === 'created') return null
   if (await hasBytes(bucket, key, body, options)) return null
   throw conflict(`${key} is in the bucket already, with other bytes`)
+}
+
+/** As putCallerObject(). The pieces are read only before the first request. */
+export async function putLentObject(
+  bucket: ObjectStore,
+  key: string,
+  others: Uint8Array,
+  lent: readonly LentPiece[],
+  options: RetryOptions,
+): Promise<null> {
+  const body = spareBodies.take(lent.reduce((sum, { bytes }) => sum + bytes.length, others.length))
+  joinLent(others, lent, body)
+  let puts = 0
+  let isSent = false
+  const watched: ObjectStore = {
+    async put(...call) {
+      puts++
+      const answer = await bucket.put(...call)
+      isSent = answer === 'created'
+      return answer
+    },
+    get: (...call) => bucket.get(...call),
+    head: (...call) => bucket.head(...call),
+    list: (...call) => bucket.list(...call),
+    delete: (...call) => bucket.delete(...call),
+  }
+  await putCallerObject(watched, key, body, options)
+  // A request that has failed, or was answered early, may still be reading the body.
+  if (puts === 1 && isSent) spareBodies.give(body.buffer)
+  return null
 }
 
 /** One attempt. The caller repeats a failed one by putCallerObject() or getCallerObject(). */
@@ -59,24 +97,29 @@ async function hasBytes(
 }
 
 /**
- * The bytes [offset, offset + length) of an object.
+ * The bytes [offset, offset + length) of an object: in `into`, if the range has it.
  * @throws OUT_OF_RANGE when the object is not there, or ends before
  */
 export async function getCallerObject(
   bucket: ObjectStore,
-  { key, offset, length, inParts }: ObjectRange,
+  { key, offset, length, inParts, into }: ObjectRange,
   options: RetryOptions,
 ): Promise<Uint8Array> {
-  if (!inParts || length <= PART_BYTES) return getExactly(bucket, key, offset, length, options)
-  const bytes = new Uint8Array(length)
+  if (!inParts || length <= SINGLE_GET_BYTES_MAX) {
+    if (into === undefined) return await getExactly(bucket, key, offset, length, options)
+    await getInto(bucket, key, offset, into, options)
+    return into
+  }
+  const bytes = into ?? new Uint8Array(length)
   let next = 0
   const getParts = async (): Promise<void> => {
     while (next < length) {
       const at = next
       next += PART_BYTES
-      const size = Math.min(PART_BYTES, length - at)
+      const part = bytes.subarray(at, next)
       try {
-        bytes.set(await getExactly(bucket, key, offset + at, size, options), at)
+        if (into !== undefined) await getInto(bucket, key, offset + at, part, options)
+        else part.set(await getExactly(bucket, key, offset + at, part.length, options))
       } catch (error) {
         // The other parts are of no use any more.
         next = length
@@ -84,8 +127,26 @@ export async function getCallerObject(
       }
     }
   }
-  await Promise.all(Array.from({ length: PARTS_AT_ONCE }, getParts))
+  const getting = Array.from({ length: PARTS_AT_ONCE }, getParts)
+  // After a failure, the other parts still write the lent memory.
+  if (into !== undefined) await Promise.allSettled(getting)
+  await Promise.all(getting)
   return bytes
+}
+
+/** Settles when no attempt writes `memory` any more. */
+async function getInto(
+  bucket: ObjectStore,
+  key: string,
+  offset: number,
+  memory: Uint8Array,
+  options: RetryOptions,
+): Promise<void> {
+  const loan = new TargetLoan(memory)
+  const bytes = await getExactly(bucket, key, offset, memory.length, options, loan).finally(() =>
+    loan.end(),
+  )
+  if (bytes.buffer !== memory.buffer) copyBytes(bytes, memory)
 }
 
 async function getExactly(
@@ -94,10 +155,13 @@ async function getExactly(
   offset: number,
   length: number,
   options: RetryOptions,
+  loan?: TargetLoan,
 ): Promise<Uint8Array> {
   const end = offset + length
   const bytes = await withRetry(options, async (signal, onProgress) => {
-    const got = await bucket.get(key, { offset, length, signal, onProgress })
+    const range: LentGetOptions = { offset, length, signal, onProgress }
+    if (loan !== undefined) range.into = await loan.next()
+    const got = await bucket.get(key, range)
     if (got === null || got.length === length) return got
     // The object is short, or the answer was cut on its way, which is worth a retry.
     const info = await bucket.head(key, { signal })

@@ -15,6 +15,7 @@ import type {
   ObjectSweep,
   SweptObjects,
 } from './garbage-tasks.ts'
+import type { LentPiece } from './lent-memory.ts'
 import type { S3Location } from './s3-options.ts'
 import type { BucketRequest } from './stores/measured-object-store.ts'
 
@@ -44,11 +45,15 @@ interface ObjectTasks {
   sizes(task: { keys: string[] }): (number | null)[]
   /**
    * As putCallerObject(). The memory of `body` is transferred to the thread. A directory has done
-   * with it afterwards, and gives it back.
+   * with it afterwards, and gives it back. With `lent`, the body has only the other bytes.
    */
-  putCallerObject(task: { key: string; body: Uint8Array<ArrayBuffer> }): Uint8Array | null
-  /** As getCallerObject(). The memory of the result is transferred back. */
-  getCallerObject(task: ObjectRange): Uint8Array
+  putCallerObject(
+    task: Lending & { key: string; body: Uint8Array<ArrayBuffer>; lent?: LentPiece[] },
+  ): Uint8Array | null
+  /**
+   * As getCallerObject(). The memory of the result is transferred back; with `into` it is empty.
+   */
+  getCallerObject(task: Lending & ObjectRange): Uint8Array
 }
 
 interface IoTasks extends ObjectTasks {
@@ -141,10 +146,19 @@ export interface ObjectRange {
   length: number
   /** Whether a large range is faster in parts, several at a time. */
   inParts: boolean
+  /** Shared memory of `length` bytes, which gets them. */
+  into?: Uint8Array
+}
+
+interface Lending {
+  /** If the task has lent memory: the bytes of all different buffers that were lent so far. */
+  everLentBytes?: number
 }
 
 /** The put or the get of a caller's object. */
-export type SmallTransfer = { key: string; body: Uint8Array } | Omit<ObjectRange, 'inParts'>
+export type SmallTransfer =
+  | { key: string; body: Uint8Array }
+  | Omit<ObjectRange, 'inParts' | 'into'>
 
 /** The bytes of a get, 'created' for a put, or 'failed'. */
 export type SmallOutcome = Uint8Array | 'created' | 'failed'

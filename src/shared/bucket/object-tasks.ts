@@ -5,7 +5,7 @@
 import { clusterKey } from '../../codec/bucket/bucket-layout.ts'
 import { JSON_FILE_BYTES_MAX } from '../../codec/files/json-file.ts'
 import { readWithin } from './bucket-reads.ts'
-import { getCallerObject, putCallerObject } from './caller-objects.ts'
+import { getCallerObject, putCallerObject, putLentObject } from './caller-objects.ts'
 import { putOnce, replaceObject } from './conditional-put.ts'
 import type { IoResults, ObjectTask } from './io-tasks.ts'
 import { moveCommitted } from './move-committed.ts'
@@ -66,7 +66,8 @@ export async function runObjectTask(
     case 'sizes':
       return sizesOf(bucket, task.keys, options)
     case 'putCallerObject':
-      return putCallerObject(bucket, task.key, task.body, options)
+      if (task.lent === undefined) return putCallerObject(bucket, task.key, task.body, options)
+      return putLentObject(bucket, task.key, task.body, task.lent, options)
     case 'getCallerObject':
       return getCallerObject(bucket, task, options)
   }

@@ -6,7 +6,7 @@
 import { isShortage } from '../shortage.ts'
 
 /** V8 collects when so many bytes of buffers were added; more would change nothing. */
-const COUNTED_BYTES_MAX = 64 * 1024 * 1024
+export const COUNTED_BYTES_MAX: number = 64 * 1024 * 1024
 
 /** Each weight lives as long as its memory. Nothing is written to it, so it takes no pages. */
 const weights = new WeakMap<SharedArrayBuffer, Uint8Array>()
@@ -21,4 +21,29 @@ export function noteDropped(
     // V8 has collected all that it could before it gave up.
     if (!isShortage(error)) throw error
   }
+}
+
+/** Makes V8 begin a full collection on this thread, as that many bytes of new buffers would. */
+export function askForCollection(): void {
+  try {
+    Buffer.allocUnsafeSlow(COUNTED_BYTES_MAX + 1024 * 1024)
+  } catch (error) {
+    // V8 has collected all that it could before it gave up.
+    if (!isShortage(error)) throw error
+  }
+}
+
+let uncountedBytes = 0
+
+/**
+ * Shared memory that may be dropped without a word. Its garbage is bounded as that of ordinary
+ * buffers: by a collection whenever so much was allocated.
+ */
+export function newSharedMemory(sizeBytes: number): SharedArrayBuffer {
+  uncountedBytes += sizeBytes
+  if (uncountedBytes >= COUNTED_BYTES_MAX) {
+    uncountedBytes = 0
+    askForCollection()
+  }
+  return new SharedArrayBuffer(sizeBytes)
 }

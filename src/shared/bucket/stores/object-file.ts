@@ -4,6 +4,7 @@ import { invalidRequest } from '../../../codec/errors.ts'
 import type { OpenFile } from '../../files/file-calls.ts'
 import { fsExtensions } from '../../files/fs-extensions.ts'
 import { PUT_ID_NAME } from '../conditional-put.ts'
+import { GetTarget, type LentGetOptions } from '../lent-memory.ts'
 import type { CallOptions } from '../object-store.ts'
 import { hasCode } from './file-errors.ts'
 
@@ -39,20 +40,21 @@ export async function readRange(
   file: OpenFile,
   start: number,
   end: number,
-  { signal, onProgress }: CallOptions,
+  { signal, onProgress, into }: LentGetOptions,
 ): Promise<Uint8Array> {
-  const bytes = new Uint8Array(end - start)
+  const sizeBytes = end - start
+  const target = into ?? new GetTarget(new Uint8Array(sizeBytes))
   let filled = 0
-  while (filled < bytes.length) {
+  while (filled < sizeBytes) {
     signal?.throwIfAborted()
-    const length = Math.min(CHUNK_BYTES, bytes.length - filled)
-    const { bytesRead } = await file.read(bytes, filled, length, start + filled)
+    const length = Math.min(CHUNK_BYTES, sizeBytes - filled)
+    const read = await target.readBy(memory => file.read(memory, filled, length, start + filled))
     // Another program has cut the file: objects never shrink.
-    if (bytesRead === 0) break
-    filled += bytesRead
+    if (read.bytesRead === 0) return target.filled(filled).slice()
+    filled += read.bytesRead
     onProgress?.()
   }
-  return filled === bytes.length ? bytes : bytes.slice(0, filled)
+  return target.filled(filled)
 }
 
 function writeMetadata(file: OpenFile, metadata: Metadata): void {

@@ -193,6 +193,13 @@ test("the SDK's variables switch checksums off", async t => {
   assert.deepEqual(await checksumsOf(), [false, false])
 })
 
+test('a range is read though the service would send the checksum of the whole', async t => {
+  const headers = { 'x-amz-checksum-crc32': 'AAAAAA==' }
+  const { mock, store } = await connect(t, { answer: () => ({ status: 206, headers, body: 'bc' }) })
+  assert.deepEqual(await store.get('k', { offset: 1, length: 2 }), Uint8Array.of(98, 99))
+  assert.ok(!('x-amz-checksum-mode' in mock.calls[0].headers))
+})
+
 test('answers without Content-Length are read', async t => {
   const { store } = await connect(t, { omitsLength: true })
   await store.put('k', bytes(100_000))

@@ -1,7 +1,13 @@
 /** Reads objects of S3 and their headers, in the forms in which services answer. */
 import { Readable } from 'node:stream'
-import type { GetObjectCommandOutput, HeadObjectCommandOutput } from '@aws-sdk/client-s3'
+import type {
+  GetObjectCommand,
+  GetObjectCommandOutput,
+  HeadObjectCommandOutput,
+} from '@aws-sdk/client-s3'
+import type { GetTarget, LentGetOptions } from '../../lent-memory.ts'
 import type { GetOptions } from '../../object-store.ts'
+import { readBody } from '../read-body.ts'
 import type { S3Connection } from './s3-connection.ts'
 import { statusOf } from './s3-errors.ts'
 import type { Sending } from './s3-stalls.ts'
@@ -19,13 +25,13 @@ const AMBIGUOUS: readonly (number | undefined)[] = [400, 403]
 export async function getObject(
   { client, sdk }: S3Connection,
   object: S3Object,
-  range: GetOptions,
+  range: LentGetOptions,
   sending: Sending,
 ): Promise<Uint8Array> {
   try {
-    const input = { ...object, ...rangeOf(range) }
-    const answer = await client.send(new sdk.GetObjectCommand(input), sending)
-    return await readBody(answer, sending.abortSignal)
+    const command = new sdk.GetObjectCommand({ ...object, ...rangeOf(range) })
+    const answer = await client.send(uncheckedIfRange(command), sending)
+    return await bodyOf(answer, sending, range.into)
   } catch (error) {
     if (statusOf(error) === RANGE_NOT_SATISFIABLE) return new Uint8Array(0)
     throw error
@@ -55,14 +61,30 @@ async function sizeByGet(
   sending: Sending,
 ): Promise<number> {
   try {
-    const input = { ...object, Range: 'bytes=0-0' }
-    const answer = await client.send(new sdk.GetObjectCommand(input), sending)
-    const { length } = await readBody(answer, sending.abortSignal)
+    const command = new sdk.GetObjectCommand({ ...object, Range: 'bytes=0-0' })
+    const answer = await client.send(uncheckedIfRange(command), sending)
+    const { length } = await bodyOf(answer, sending)
     return Number(/\/(\d+)$/.exec(answer.ContentRange ?? '')?.[1] ?? length)
   } catch (error) {
     if (statusOf(error) === RANGE_NOT_SATISFIABLE) return 0
     throw error
   }
+}
+
+/**
+ * A range has no checksum, but some services send that of the whole object when they are asked for
+ * one. The SDK asks in every get, and can be told not to only for a whole client.
+ */
+function uncheckedIfRange(command: GetObjectCommand): GetObjectCommand {
+  if (command.input.Range === undefined) return command
+  command.middlewareStack.add(
+    next => call => {
+      delete (call.request as { headers: Record<string, string> }).headers['x-amz-checksum-mode']
+      return next({ ...call, input: { ...call.input, ChecksumMode: undefined } })
+    },
+    { step: 'build' },
+  )
+  return command
 }
 
 function rangeOf({ offset = 0, length }: GetOptions): { Range?: string } {
@@ -72,36 +94,11 @@ function rangeOf({ offset = 0, length }: GetOptions): { Range?: string } {
 }
 
 /** @throws when the connection ends too early, the checksum is wrong, or the signal aborts */
-async function readBody(
+async function bodyOf(
   { Body: body, ContentLength: sizeBytes }: GetObjectCommandOutput,
-  signal: AbortSignal | undefined,
+  { abortSignal: signal }: Sending,
+  into?: GetTarget,
 ): Promise<Uint8Array> {
   if (!(body instanceof Readable)) throw new Error('the answer has no body')
-  const stop = (): void => {
-    body.destroy()
-  }
-  signal?.addEventListener('abort', stop)
-  try {
-    if (sizeBytes !== undefined) return await joined(body, sizeBytes)
-    const chunks: Uint8Array[] = await body.toArray()
-    const totalBytes = chunks.reduce((sum, { length }) => sum + length, 0)
-    return await joined(chunks, totalBytes)
-  } finally {
-    signal?.removeEventListener('abort', stop)
-  }
-}
-
-async function joined(
-  chunks: AsyncIterable<Uint8Array> | Iterable<Uint8Array>,
-  sizeBytes: number,
-): Promise<Uint8Array> {
-  const bytes = new Uint8Array(sizeBytes)
-  let filled = 0
-  for await (const chunk of chunks) {
-    // Throws a RangeError if there are more bytes than the header said.
-    bytes.set(chunk, filled)
-    filled += chunk.length
-  }
-  if (filled < sizeBytes) throw new Error(`the body ended at ${filled} of ${sizeBytes} bytes`)
-  return bytes
+  return await readBody(body, sizeBytes, signal === undefined ? { into } : { into, signal })
 }

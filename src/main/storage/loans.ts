@@ -1,0 +1,52 @@
+/** Prepares a caller's shared memory for a task of an I/O thread (bucket/lent-memory.ts). */
+import { isSharedArrayBuffer } from 'node:util/types'
+import type { LentPiece } from '../../shared/bucket/lent-memory.ts'
+import { joinBytes } from '../../shared/bulk-bytes.ts'
+
+/** Fewer bytes are copied faster than a view on them is posted. */
+const LENT_BYTES_MIN = 4096
+
+export function isWorthLending({ buffer, length }: Uint8Array): boolean {
+  return length >= LENT_BYTES_MIN && isSharedArrayBuffer(buffer)
+}
+
+export class Loans {
+  readonly #everLent = new WeakSet<ArrayBufferLike>()
+  /** Tells the threads when to collect (workers/io/returned-memory.ts). */
+  #everLentBytes = 0
+
+  /** The pieces that are not worth lending are copied to `body`. */
+  ofPut(pieces: readonly Uint8Array[]): {
+    body: Uint8Array<ArrayBuffer>
+    lent: LentPiece[]
+    everLentBytes: number
+  } {
+    const lent: LentPiece[] = []
+    const others: Uint8Array[] = []
+    let after = 0
+    for (const bytes of pieces) {
+      if (isWorthLending(bytes)) {
+        lent.push({ after, bytes })
+        this.#count(bytes)
+      } else {
+        others.push(bytes)
+        after += bytes.length
+      }
+    }
+    // Memory from Node's pool of small buffers cannot be transferred.
+    const body = Buffer.allocUnsafeSlow(after)
+    joinBytes(others, body)
+    return { body, lent, everLentBytes: this.#everLentBytes }
+  }
+
+  ofGet(into: Uint8Array): { into: Uint8Array; everLentBytes: number } {
+    this.#count(into)
+    return { into, everLentBytes: this.#everLentBytes }
+  }
+
+  #count({ buffer }: Uint8Array): void {
+    if (this.#everLent.has(buffer)) return
+    this.#everLent.add(buffer)
+    this.#everLentBytes += buffer.byteLength
+  }
+}

@@ -1,0 +1,44 @@
+/** Goal: dropped shared memory is collected, and memory that is used again costs no collection. */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { Loans } from '../../../src/main/storage/loans.ts'
+import { clock } from '../../../src/shared/clock.ts'
+import { newSharedMemory } from '../../../src/shared/threads/dropped-memory.ts'
+import { ReturnedMemory } from '../../../src/workers/io/returned-memory.ts'
+import { until } from '../../support/until.ts'
+
+const MIB = 1024 * 1024
+
+test('a thread collects for each 64 MiB of new buffers, and when it is idle', t => {
+  let whenIdle = (): void => {}
+  t.mock.method(clock, 'setTimeout', (task: () => void) => {
+    whenIdle = task
+    return { unref: () => undefined }
+  })
+  let collections = 0
+  const [loans, returned] = [new Loans(), new ReturnedMemory(() => collections++)]
+  const lend = (memory: SharedArrayBuffer): void =>
+    returned.note(loans.ofGet(new Uint8Array(memory)).everLentBytes)
+  const same = new SharedArrayBuffer(8 * MIB)
+  for (let i = 0; i < 100; i++) lend(same)
+  assert.equal(collections, 0)
+  for (let i = 0; i < 15; i++) lend(new SharedArrayBuffer(8 * MIB))
+  assert.equal(collections, 2)
+  whenIdle()
+  assert.equal(collections, 3)
+})
+
+test('new shared memory brings about the collection of what was dropped', async () => {
+  let isCollected = false
+  const registry = new FinalizationRegistry(() => {
+    isCollected = true
+  })
+  registry.register(newSharedMemory(MIB), 0)
+  let allocated = 0
+  await until('the memory is collected', () => {
+    assert.ok(allocated++ < 200)
+    newSharedMemory(8 * MIB)
+    return isCollected
+  })
+  assert.ok(registry)
+})
