@@ -1,9 +1,10 @@
 /** Batches with hand-made frames of each codec, and what the broker does with them. */
+
 import { createHash } from 'node:crypto'
 import { gzipSync } from 'node:zlib'
 import lz4 from 'lz4js'
 import snappy from 'snappyjs'
-import { xxh32 } from '../src/compression/xxhash.ts'
+import { xxh32 } from 'waymark/internal'
 import { batchBytes, type NewBatch } from './batches.ts'
 import { framedSnappy } from './compressors.ts'
 

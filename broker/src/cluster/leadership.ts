@@ -3,7 +3,7 @@
  * while another has long taken over, so it confirms its term before an answer that depends on it.
  */
 import { type Metastore, MetastoreError, type TopicPartition } from 'waymark'
-import { nextTurn, usualLeadersOf } from 'waymark/internal'
+import { nextTurn } from 'waymark/internal'
 import type { ReadableLog } from '../log/read/readable-log.ts'
 import { orNothing } from '../log/read/time-search.ts'
 import { ERROR, KafkaError } from '../protocol/errors.ts'
@@ -25,7 +25,7 @@ export class Leadership {
 
   constructor(store: Metastore, nodeId: number) {
     this.isAlone = isAlone(store)
-    this.usualLeaderOf = usualLeadersOf(store)
+    this.usualLeaderOf = shard => store.preferredLeaderOf(shard)
     this.#store = store
     this.#nodeId = nodeId
   }

@@ -6,9 +6,9 @@
  *           blocks | u32 0 | [u32 checksum of the decoded bytes]
  *   block   u32 length, with the highest bit set if it is not compressed | bytes | [u32 checksum]
  */
+import { xxh32 } from 'waymark/internal'
 import type { Flaws } from './flaws.ts'
 import { DamageError, expectUpTo, Output } from './output.ts'
-import { xxh32 } from './xxhash.ts'
 
 const MAGIC = 0x184d2204
 const HEADER_BYTES_MIN = 7

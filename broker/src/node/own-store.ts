@@ -1,8 +1,8 @@
 /** The options of a metastore that a broker opens itself. */
 import { randomUUID } from 'node:crypto'
 import { rm } from 'node:fs/promises'
-import type { MetastoreOptions } from 'waymark'
-import { dropMemoryObjectStore, makeTemporaryDirectory, SHARDS_IF_NEW } from 'waymark/internal'
+import { deleteMemoryBucket, type MetastoreOptions } from 'waymark'
+import { makeTemporaryDirectory } from 'waymark/internal'
 import type { Ends } from '../base/ending.ts'
 import type { MemoryShares } from '../memory/shares.ts'
 import { withSizes } from '../memory/store-sizes.ts'
@@ -16,10 +16,10 @@ export function withBrokerDefaults(
   options: MetastoreOptions,
   memory: MemoryShares,
 ): MetastoreOptions {
-  const shardsIfNew = options.cluster === undefined ? 1 : 3
+  const { shardsIfNew = options.cluster === undefined ? 1 : 3 } = options
   // Waymark refuses a number of shards that is none, and names it.
-  const shards = Number.isSafeInteger(options.shards) ? Number(options.shards) : shardsIfNew
-  return withSizes({ ...options, [SHARDS_IF_NEW]: shardsIfNew }, memory, shards)
+  const shards = [options.shards, shardsIfNew].find(Number.isSafeInteger) ?? 1
+  return withSizes({ ...options, shardsIfNew }, memory, shards)
 }
 
 /** A directory that is removed with `ends`. */
@@ -34,10 +34,10 @@ export async function temporaryDirectory(ends: Ends): Promise<string> {
  * @param intervalMs deleted records leave the memory within three times as long
  */
 export function bucketInMemory(ends: Ends, intervalMs: number): Omit<MetastoreOptions, 'dataDir'> {
-  const bucket = randomUUID()
-  ends.add(() => dropMemoryObjectStore(bucket))
+  const objectStore = `memory:${randomUUID()}`
+  ends.add(() => deleteMemoryBucket(objectStore))
   return {
-    objectStore: `memory:${bucket}`,
+    objectStore,
     durability: 'os',
     tailIntervalMs: null,
     flushIntervalMs: intervalMs,

@@ -1,5 +1,6 @@
 /** The Kafka side of a broker's status page. Its logic is loaded when somebody first asks. */
-import { type StatusFront, webPage } from 'waymark/internal'
+import type { StatusFront } from 'waymark'
+import { webPage } from 'waymark/internal'
 import type { BrokerContext } from '../requests/context.ts'
 import type { Shown } from '../security/entrances/side-ports.ts'
 import type { Routes, View } from './routes.ts'

@@ -2,8 +2,10 @@
  * Finds the newest records of a topic. It reads extents straight from the bucket, one at a time, so
  * it works on any broker, holds little memory, and takes nothing from the caches of consumers.
  */
+
 import { type Extent, MetastoreError } from 'waymark'
 import { clock, nextTurn } from 'waymark/internal'
+import { inSlices } from '../base/in-slices.ts'
 import { DamageError, TooLargeError } from '../compression/output.ts'
 import { batchesOf, intactRuns, isWhole } from '../log/producers/stored-batches.ts'
 import { orNothing } from '../log/read/time-search.ts'
@@ -11,7 +13,7 @@ import { KafkaError } from '../protocol/errors.ts'
 import type { RecordBatch } from '../protocol/record-batch.ts'
 import type { BrokerContext } from '../requests/context.ts'
 import { type Outcome, outcomesIn } from './outcomes.ts'
-import { extentStore, inPortions, LOCAL } from './reads.ts'
+import { extentStore, LOCAL } from './reads.ts'
 import { lastRecords, type ShownRecord } from './shown-records.ts'
 
 const MIB = 1024 * 1024
@@ -76,7 +78,7 @@ export class NewestRecords {
   /** @throws MetastoreError when the extents cannot be looked up */
   async find(): Promise<FoundRecords> {
     const { partitions } = this.#search
-    await inPortions(partitions, this.#mustStop, partition => this.#begin(partition))
+    await inSlices(partitions, partition => this.#begin(partition), this.#mustStop)
     for (let next = this.#next(); next?.extent && !this.#mustStop(); next = this.#next()) {
       await this.#read(next, next.extent)
       await this.#lookUp(next)

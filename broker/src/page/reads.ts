@@ -3,7 +3,6 @@
  * load no partition and no group into the broker's memory.
  */
 import type { Metastore, ReadReplica } from 'waymark'
-import { nextTurn } from 'waymark/internal'
 import type { Consumer } from '../groups/consumer/member-rows.ts'
 import type { GroupRow } from '../groups/rows.ts'
 import { orNothing } from '../log/read/time-search.ts'
@@ -12,8 +11,6 @@ import type { BrokerContext } from '../requests/context.ts'
 import { type GroupView, storedGroup } from './group-view.ts'
 
 export const LOCAL = { consistency: 'stale' } as const
-/** Reads that run side by side, before clients get a turn. */
-const READS_MAX = 128
 
 export interface PartitionFigures extends Offsets {
   /** In the bucket, as compressed by the producers. */
@@ -55,23 +52,6 @@ export function viewOfRow(
   consumers?: readonly Consumer[],
 ): GroupView {
   return storedGroup(row, (groups.coordinatorOf(id) ?? nodeId) !== nodeId, consumers)
-}
-
-/** Calls `read` for each item, in portions, until `isOver`. */
-export async function inPortions<T>(
-  items: Iterable<T>,
-  isOver: () => boolean,
-  read: (item: T) => Promise<void>,
-): Promise<void> {
-  let reads: Promise<void>[] = []
-  for (const item of items) {
-    if (reads.push(read(item)) < READS_MAX) continue
-    await Promise.all(reads)
-    await nextTurn()
-    if (isOver()) return
-    reads = []
-  }
-  await Promise.all(reads)
 }
 
 /** The numbers from 0 to before `count`. */

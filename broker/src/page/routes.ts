@@ -6,13 +6,14 @@
  *  2. Keys, values and headers go only to a trusted request, and only by the view `records`.
  *  3. The memory for records is that of one search, however many browsers ask.
  */
-import type { StatusFront } from 'waymark/internal'
+import type { StatusFront } from 'waymark'
+import type { SharedResult } from '../base/shared-result.ts'
 import type { BrokerContext } from '../requests/context.ts'
 import { groupAnswer, groupsAnswer } from './group-answers.ts'
 import { NewestRecords } from './newest-records.ts'
 import { Query, Refusal } from './query.ts'
 import { numbersBelow } from './reads.ts'
-import { Surveys } from './survey.ts'
+import { type Survey, sharedSurveys } from './survey.ts'
 import { clusterAnswer, topicAnswer, topicNamed, topicsAnswer } from './topic-answers.ts'
 
 /** Searches for records that run or wait. */
@@ -26,7 +27,7 @@ export type View = 'cluster' | 'topics' | 'topic' | 'groups' | 'group' | 'record
 export class Routes {
   readonly #broker: BrokerContext
   readonly #isOver: () => boolean
-  readonly #surveys: Surveys
+  readonly #surveys: SharedResult<Survey>
   #searches = 0
   #lastSearch: Promise<unknown> = Promise.resolve()
 
@@ -34,7 +35,7 @@ export class Routes {
   constructor(broker: BrokerContext, isOver: () => boolean) {
     this.#broker = broker
     this.#isOver = isOver
-    this.#surveys = new Surveys(broker, isOver)
+    this.#surveys = sharedSurveys(broker, isOver)
   }
 
   /** @throws MetastoreError */
@@ -56,13 +57,13 @@ export class Routes {
     const broker = this.#broker
     switch (view) {
       case 'cluster':
-        return clusterAnswer(broker, await this.#surveys.current())
+        return clusterAnswer(broker, await this.#surveys.get())
       case 'topics':
-        return topicsAnswer(broker, query, await this.#surveys.current())
+        return topicsAnswer(broker, query, await this.#surveys.get())
       case 'topic':
-        return await topicAnswer(broker, query, await this.#surveys.current())
+        return await topicAnswer(broker, query, await this.#surveys.get())
       case 'groups':
-        return groupsAnswer(broker, query, await this.#surveys.current())
+        return groupsAnswer(broker, query, await this.#surveys.get())
       case 'group':
         return await groupAnswer(broker, query)
       case 'records':

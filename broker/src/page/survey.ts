@@ -2,14 +2,16 @@
  * One look at all topics and groups, which all browsers share. A survey is made only when somebody
  * asks, and the longer it took, the longer it is used.
  */
+
 import { clock, nextTurn } from 'waymark/internal'
-import { waitUntil } from '../base/ending.ts'
+import { inSlices } from '../base/in-slices.ts'
+import { SharedResult } from '../base/shared-result.ts'
 import { Lags } from '../metrics/lag.ts'
 import type { BrokerContext } from '../requests/context.ts'
 import type { Topic } from '../topics/registry.ts'
 import { type GroupView, liveGroup } from './group-view.ts'
 import { Rates, type Traffic } from './rates.ts'
-import { inPortions, leaderOf, readPartition, viewOfRow } from './reads.ts'
+import { leaderOf, readPartition, viewOfRow } from './reads.ts'
 
 const GROUPS_MAX = 10_000
 /** A survey is used for so many times its duration, within the limits below. */
@@ -53,7 +55,7 @@ export class Survey {
       this.topics.set(topicId, { records: 0, written: 0, sizeBytes: 0 })
     }
     let failure: Error | undefined
-    await inPortions(partitionsOf(topics), isOver, async ([topicId, partition]) => {
+    const add = async ([topicId, partition]: [string, number]): Promise<void> => {
       const leader = leaderOf(broker, topicId, partition)
       this.led.set(leader, (this.led.get(leader) ?? 0) + 1)
       const sums = this.topics.get(topicId)
@@ -67,7 +69,8 @@ export class Survey {
         failure ??= error as Error
         this.topics.delete(topicId)
       }
-    })
+    }
+    await inSlices(partitionsOf(topics), add, isOver)
     if (failure !== undefined) this.problems.push(`Some topics lack figures: ${failure.message}`)
   }
 
@@ -92,51 +95,25 @@ export class Survey {
   }
 }
 
-export class Surveys {
-  readonly #broker: BrokerContext
-  readonly #isOver: () => boolean
-  readonly #rates = new Rates()
-  #last: Survey | undefined
-  #usedUntil = 0
-  /** Ends with the survey under way, or after WAIT_MS. */
-  #waiting: Promise<unknown> | undefined
-
-  /** @param isOver the broker is ending */
-  constructor(broker: BrokerContext, isOver: () => boolean) {
-    this.#broker = broker
-    this.#isOver = isOver
-  }
-
-  /** undefined: the first survey is still under way. */
-  async current(): Promise<Survey | undefined> {
-    const now = clock.monotonicMs()
-    if (now >= this.#usedUntil && this.#waiting === undefined) {
-      const making = this.#make().finally(() => {
-        this.#waiting = undefined
-      })
-      this.#waiting = waitUntil(now + WAIT_MS, making)
-    }
-    await this.#waiting
-    return this.#last
-  }
-
-  async #make(): Promise<void> {
-    const broker = this.#broker
+/** @param isOver the broker is ending */
+export function sharedSurveys(broker: BrokerContext, isOver: () => boolean): SharedResult<Survey> {
+  const rates = new Rates()
+  const read = async (): Promise<Survey> => {
     const survey = new Survey()
     const lags = new Lags(broker)
-    await survey.readTopics(broker, lags, this.#isOver)
+    await survey.readTopics(broker, lags, isOver)
     const counts = broker.counts.topics()
     const totals = Array.from(survey.topics, ([topicId, { written }]): [string, Traffic] => {
       const { bytesIn = 0, bytesOut = 0 } = counts.get(topicId) ?? {}
       return [topicId, { recordsIn: written, bytesIn, bytesOut }]
     })
-    survey.rates = this.#rates.add(survey.begunAt, new Map(totals))
-    await survey.readGroups(broker, lags, this.#isOver)
-    const now = clock.monotonicMs()
-    const pauseMs = Math.max(PAUSE_MS_MIN, PAUSE_FACTOR * (now - survey.begunAt))
-    this.#usedUntil = now + Math.min(pauseMs, PAUSE_MS_MAX)
-    this.#last = survey
+    survey.rates = rates.add(survey.begunAt, new Map(totals))
+    await survey.readGroups(broker, lags, isOver)
+    return survey
   }
+  const keptMsOf = ({ begunAt }: Survey): number =>
+    Math.min(PAUSE_MS_MAX, Math.max(PAUSE_MS_MIN, PAUSE_FACTOR * (clock.monotonicMs() - begunAt)))
+  return new SharedResult(read, keptMsOf, WAIT_MS)
 }
 
 function* partitionsOf(topics: readonly Topic[]): Generator<[topicId: string, partition: number]> {

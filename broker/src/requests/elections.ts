@@ -1,5 +1,4 @@
 /** ElectLeaders. The metastore elects leaders by itself, so it only tells how things stand. */
-import { shardsOfTopic } from 'waymark/internal'
 import type { RequestOf, ResponseOf } from '../protocol/apis.ts'
 import { ERROR } from '../protocol/errors.ts'
 import type { Topic } from '../topics/registry.ts'
@@ -61,7 +60,7 @@ function named(
 
 /** An election for all topics leaves out the partitions that need none. */
 function leaderless({ store }: BrokerContext, topic: Topic, outcome: Refusal): TopicResult {
-  const shards = shardsOfTopic(topic.topicId, topic.partitions, store.shardCount)
+  const shards = store.shardsOfTopic(topic.topicId, topic.partitions)
   const partitionResult = shards.flatMap((shard, partitionId) =>
     store.leaderOf(shard) === undefined ? [{ partitionId, ...outcome }] : [],
   )

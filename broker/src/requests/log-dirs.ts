@@ -1,12 +1,12 @@
 /** DescribeLogDirs: the sizes of the partitions that this broker leads or is a replica of. */
+
 import { MetastoreError, type TopicPartition } from 'waymark'
-import { shardsOfTopic } from 'waymark/internal'
+import { inSlices } from '../base/in-slices.ts'
 import { Replicas } from '../cluster/replicas.ts'
 import { ERROR } from '../protocol/errors.ts'
 import { type Api, NO_STEPS } from './api.ts'
 import type { BrokerContext } from './context.ts'
 import { refreshed } from './current-topics.ts'
-import { inSlices } from './in-slices.ts'
 
 /** The bucket is shown as one directory. */
 const LOG_DIR = 'bucket'
@@ -35,7 +35,7 @@ export const describeLogDirs: Api<'DescribeLogDirs'> = {
     for (const topic of topics.all()) {
       const { name, topicId } = topic
       if (asked !== undefined && !asked.has(name)) continue
-      const shards = shardsOfTopic(topicId, topic.partitions, store.shardCount)
+      const shards = store.shardsOfTopic(topicId, topic.partitions)
       const isHere = (partition: number, shard: number): boolean =>
         store.leaderOf(shard)?.nodeId === nodeId ||
         replicas.of(topic, partition, shard).includes(nodeId)

@@ -1,5 +1,5 @@
 /** Metadata and DescribeCluster: the brokers, and who leads which partition. */
-import { shardsOfTopic } from 'waymark/internal'
+import { inSlices } from '../base/in-slices.ts'
 import { type BrokerAddress, brokersOf } from '../cluster/brokers.ts'
 import { Replicas } from '../cluster/replicas.ts'
 import type { ResponseOf } from '../protocol/apis.ts'
@@ -9,7 +9,6 @@ import { checkName, type Topic } from '../topics/registry.ts'
 import { type Api, NO_STEPS } from './api.ts'
 import type { BrokerContext } from './context.ts'
 import { NOT_CURRENT, refreshed } from './current-topics.ts'
-import { inSlices } from './in-slices.ts'
 import { metadataAllowed, type TopicAnswer, type WantedTopic, wantedOf } from './metadata-rights.ts'
 import { completeAnswer, NOT_ASKED } from './request.ts'
 
@@ -174,7 +173,7 @@ export function partitionsOf(
       offlineReplicas: replicaNodes.filter(id => !online.includes(id)),
     }
   }
-  const shards = shardsOfTopic(topic.topicId, to, store.shardCount, from)
+  const shards = store.shardsOfTopic(topic.topicId, to - from, from)
   // Without an assignment, the partitions of a shard differ only in their numbers.
   const byShard: PartitionAnswer[] = []
   return shards.map((shard, i) => {

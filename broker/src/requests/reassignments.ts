@@ -2,6 +2,7 @@
  * AlterPartitionReassignments and ListPartitionReassignments. A reassignment only changes which
  * replicas clients see. It moves no data and no leader, so it is complete when it is answered.
  */
+import { inSlices } from '../base/in-slices.ts'
 import { Replicas } from '../cluster/replicas.ts'
 import type { RequestOf, ResponseOf } from '../protocol/apis.ts'
 import { ERROR } from '../protocol/errors.ts'
@@ -9,7 +10,6 @@ import type { Topic } from '../topics/registry.ts'
 import { type Api, NO_STEPS } from './api.ts'
 import type { BrokerContext } from './context.ts'
 import { whenShipped } from './current-topics.ts'
-import { inSlices } from './in-slices.ts'
 import { refuseWrite } from './on-replica.ts'
 import { NO_PARTITION } from './partitions.ts'
 import { attempt, DONE, type Refusal } from './refusal-log.ts'

@@ -1,4 +1,5 @@
 /** CreateTopics, DeleteTopics and CreatePartitions. Any broker takes them. */
+import { inSlices } from '../base/in-slices.ts'
 import { Replicas } from '../cluster/replicas.ts'
 import type { RequestOf, ResponseOf } from '../protocol/apis.ts'
 import { ERROR, KafkaError } from '../protocol/errors.ts'
@@ -10,7 +11,6 @@ import { describeTopicConfigs } from './configs.ts'
 import type { BrokerContext } from './context.ts'
 import { NOT_CURRENT, refreshed, whenShipped } from './current-topics.ts'
 import { withCurrentTopics } from './in-cluster.ts'
-import { inSlices } from './in-slices.ts'
 import { refuseWrite } from './on-replica.ts'
 import { attempt } from './refusal-log.ts'
 import { Repeated } from './repeated.ts'

@@ -1,4 +1,5 @@
 /** The requests by which producers make transactions, and those that describe them. */
+import { inSlices } from '../base/in-slices.ts'
 import type { ApiName, RequestOf, ResponseOf } from '../protocol/apis.ts'
 import { ERROR, type ErrorCode, KafkaError } from '../protocol/errors.ts'
 import { LateRequest } from '../transactions/late-requests.ts'
@@ -7,7 +8,6 @@ import { type Api, NO_STEPS } from './api.ts'
 import type { BrokerContext, Client } from './context.ts'
 import { NOT_CURRENT, refreshed } from './current-topics.ts'
 import { checkOffset, newOffset } from './group-offsets.ts'
-import { inSlices } from './in-slices.ts'
 import { hasPartition } from './partitions.ts'
 import { inEachPartition } from './request.ts'
 

@@ -1,5 +1,6 @@
 /** The requests about stored users, and those of SASL on a connection that needs no login. */
 
+import { inSlices } from '../base/in-slices.ts'
 import type { RequestOf, ResponseOf } from '../protocol/apis.ts'
 import { ERROR, KafkaError } from '../protocol/errors.ts'
 import {
@@ -16,7 +17,6 @@ import { USER_NAME_BYTES_MAX } from '../security/logins/listener-options.ts'
 import { type Api, NO_STEPS } from './api.ts'
 import type { BrokerContext } from './context.ts'
 import { refreshed, whenShipped } from './current-topics.ts'
-import { inSlices } from './in-slices.ts'
 
 const CREDENTIALS_MAX = 100_000
 const SALT_BYTES_MAX = 1024

@@ -4,12 +4,11 @@
  * each extent that continues its partition is right.
  */
 import { type Metastore, MetastoreError, type Partition } from 'waymark'
-import { inParallel, roomOfWrite } from 'waymark/internal'
+import { inParallel } from 'waymark/internal'
 import { roomOf } from '../base/write-room.ts'
 import { offsetsOf } from '../log/logs.ts'
 import { batchesOf, isWhole as isIntact } from '../log/producers/stored-batches.ts'
 import { EXTENT_ROOM, OBJECT_ROOM, TERM_ROOM } from '../log/upload/commit-room.ts'
-import { whenRoom } from '../log/upload/uploads.ts'
 import { appendBatches, producerRowsOf } from './appending.ts'
 import type { BrokerRestoreReport } from './report.ts'
 import { type FoundExtent, type FoundObject, objectsOfRun } from './run-objects.ts'
@@ -71,7 +70,7 @@ async function adopt(options: AdoptionOptions, object: FoundObject): Promise<boo
     for (const operation of operations) room += roomOf(operation)
   const isBegun = extents.some(({ baseOffset, nextOffset }) => baseOffset < nextOffset)
   try {
-    if (isBegun || room > roomOfWrite(store)) await copy(store, object, extents)
+    if (isBegun || room > store.writeRoomMax) await copy(store, object, extents)
     else
       await store.addObjects(
         { objects: [{ ...object, extents }], terms, records },
@@ -98,7 +97,7 @@ async function copy(
   { objectId }: FoundObject,
   extents: readonly FittingExtent[],
 ): Promise<void> {
-  const { buffer, byteOffset } = await whenRoom(() => store.objects.get(objectId))
+  const { buffer, byteOffset } = await store.objects.get(objectId, undefined, { overload: 'wait' })
   await inParallel(extents, PARTITIONS_AT_ONCE, async extent => {
     const bytes = Buffer.from(buffer, byteOffset + extent.position, extent.sizeBytes)
     const handle = handleOf(store, extent)

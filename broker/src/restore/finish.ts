@@ -6,7 +6,7 @@
  * Every step may be done again after a crash; that only makes gaps longer. The row `owner` is last.
  */
 import type { Logger, Metastore } from 'waymark'
-import { inParallel, relativesOf, sourceOf } from 'waymark/internal'
+import { inParallel } from 'waymark/internal'
 import { RUN_KEY, RUN_ROWS, runRow } from '../log/upload/run-ids.ts'
 import { homeOf, shardsOf } from '../topics/home.ts'
 import { skipProducerIds } from '../topics/producer-ids.ts'
@@ -36,7 +36,7 @@ export async function finishRestore(
 ): Promise<BrokerRestoreReport> {
   const owner = await readOwner(store)
   const { byId: topics, nodes } = await readRegistry(store)
-  const relatives = await relativesOf(store)
+  const relatives = await store.relatives()
   const report: BrokerRestoreReport = {
     ...{ sourceId, clusterId: store.clusterId, topics: topics.size },
     adopted: { objects: 0, records: 0, bytes: 0 },
@@ -79,7 +79,7 @@ async function completeShard(
   shard: number,
   owner: string | undefined,
 ): Promise<boolean> {
-  const source = await sourceOf(options.store, shard)
+  const source = await options.store.sourceOf(shard)
   if (source === undefined || !source.isLatest) return false
   const row = await homeOf(options.store, shard).records(RUN_ROWS).get(RUN_KEY)
   const run = row && runRow.decode(row)

@@ -9,7 +9,6 @@ import { offsetsOf } from '../log/logs.ts'
 import { GAP_OFFSETS } from '../log/pending/pending-log.ts'
 import { MARKER_BYTES, markerAt } from '../log/producers/markers.ts'
 import { encodeFooter, type ObjectExtent } from '../log/upload/object-format.ts'
-import { whenRoom } from '../log/upload/uploads.ts'
 
 const GAPS_AN_OBJECT = 1000
 
@@ -48,7 +47,7 @@ async function appendObject(
   const markers = extents.map(({ lastOffset }) => markerAt(lastOffset, term))
   const body = Buffer.concat([...markers, encodeFooter(extents)])
   const [objectId] = await partitions[0].preregisterObjects(1, { overload: 'wait' })
-  await whenRoom(() => store.objects.put(objectId, body))
+  await store.objects.put(objectId, body, { overload: 'wait' })
   const footerPosition = markers.length * MARKER_BYTES
   const terms = extents.map(({ topicPartition, baseOffset }) => {
     return { topicPartition, terms: [{ term, startOffset: baseOffset }] }

@@ -1,6 +1,5 @@
 /** The report of a restore, and its advice to the operator (docs/restore.md). */
 import type { Logger, Metastore, OffsetRange, RestoreReport } from 'waymark'
-import { relativesOf } from 'waymark/internal'
 
 export interface PartitionRange extends OffsetRange {
   topic: string
@@ -44,7 +43,7 @@ export function adviceOn(relatives: readonly string[]): string | null {
 /** Each start repeats the advice while it holds. Never rejects. */
 export async function warnOfRelatives(store: Metastore, logger: Logger): Promise<void> {
   try {
-    const relatives = await relativesOf(store)
+    const relatives = await store.relatives()
     const advice = adviceOn(relatives)
     if (advice !== null) logger.warn({ relatives }, advice)
   } catch (err) {

@@ -1,10 +1,8 @@
 /** Finds and checks the objects of a shard's last run whose commits a restored cluster lacks. */
 import { type Metastore, MetastoreError } from 'waymark'
-import { objectStatesOf } from 'waymark/internal'
 import { batchesOf, intactRuns } from '../log/producers/stored-batches.ts'
 import { termsOf } from '../log/upload/extent-owner.ts'
 import { decodeFooter, type ObjectExtent } from '../log/upload/object-format.ts'
-import { whenRoom } from '../log/upload/uploads.ts'
 import { BATCH_HEADER_BYTES, RecordBatch } from '../protocol/record-batch.ts'
 
 /** Objects that are read side by side. A run has fewer uploads under way. */
@@ -42,12 +40,12 @@ export async function* objectsOfRun(
   const first = await countCommitted(store, shard, objectIds)
   for (let at = first; at < objectIds.length; at += OBJECTS_AT_ONCE) {
     const ids = objectIds.slice(at, at + OBJECTS_AT_ONCE)
-    const states = await objectStatesOf(store, shard, ids)
-    const wanted = ids.filter((_, i) => readsExpired || states[i] === 'used')
+    const states = await store.getObjectStates(shard, ids)
+    const wanted = ids.filter((_, i) => readsExpired || states[i] === 'live')
     const read = await Promise.all(wanted.map(id => readTwice(store, shard, id)))
     const found = read.filter(object => object !== undefined)
     // A preregistered object that is missing was never committed, and so was none after it.
-    if (found.length === 0 && states.includes('used')) return
+    if (found.length === 0 && states.includes('live')) return
     yield* found
   }
 }
@@ -89,7 +87,9 @@ async function read(
   objectId: string,
 ): Promise<FoundObject | DamagedObject | undefined> {
   try {
-    const { buffer, byteOffset, length } = await whenRoom(() => store.objects.get(objectId))
+    const { buffer, byteOffset, length } = await store.objects.get(objectId, undefined, {
+      overload: 'wait',
+    })
     const bytes = Buffer.from(buffer, byteOffset, length)
     const all = decodeFooter(bytes)
     const footerPosition = all.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0)

@@ -1,6 +1,6 @@
 /** Runs the jobs of all rules one at a time, in the order in which they come. */
-import { MetastoreError } from 'waymark'
-import { roomForRows, roomOfWrite, sleep } from 'waymark/internal'
+import { MetastoreError, roomOf } from 'waymark'
+import { sleep } from 'waymark/internal'
 import { Job } from './job.ts'
 import type { RuleName, UpkeepParts } from './parts.ts'
 
@@ -8,7 +8,7 @@ const JOB_BYTES_MAX = 32 * 1024 * 1024
 /** One write of the metastore replaces all extents of a job, and other writes wait for it. */
 const JOB_EXTENTS_MAX = 20_000
 /** In that write: the rows of an extent, of its old object, and of its new one or its partition. */
-const EXTENT_ROOM = roomForRows(3, 256)
+const EXTENT_ROOM = roomOf({ replacedExtents: 1 })
 
 export class JobQueue {
   /** The bytes of extents that one job takes. */
@@ -25,7 +25,7 @@ export class JobQueue {
     const { upkeepBytes: bytesMax } = broker.options.memory
     // Besides its extents, a job has the gaps between them, and the copies for its uploads.
     this.jobBytesMax = Math.min(JOB_BYTES_MAX, Math.floor(bytesMax / 4))
-    const fitting = Math.floor(roomOfWrite(broker.store) / EXTENT_ROOM)
+    const fitting = Math.floor(broker.store.writeRoomMax / EXTENT_ROOM)
     this.jobExtentsMax = Math.min(JOB_EXTENTS_MAX, fitting)
     broker.counts.memory.set('upkeep', { bytesMax, usedBytes: () => this.#current?.heldBytes ?? 0 })
   }
@@ -55,6 +55,11 @@ export class JobQueue {
 
   get isClosed(): boolean {
     return this.#closing.signal.aborted
+  }
+
+  /** Aborts when the queue is closed. */
+  get signal(): AbortSignal {
+    return this.#closing.signal
   }
 
   /** @throws when the queue is closed, at once */

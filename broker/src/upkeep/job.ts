@@ -4,7 +4,6 @@ import { MetastoreError, type NewObject } from 'waymark'
 import { inParallel } from 'waymark/internal'
 import { type JoinedRange, joinRanges, type Wanted } from '../log/read/joined-ranges.ts'
 import type { ObjectRange } from '../log/read/piece-cache.ts'
-import { whenRoom } from '../log/upload/uploads.ts'
 import type { RuleCounts } from '../metrics/counts.ts'
 import { adopt, release } from '../protocol/leased-memory.ts'
 import type { RuleName, UpkeepParts } from './parts.ts'
@@ -108,7 +107,7 @@ export class Job {
     }
     return await inParallel(bodies, PUTS_AT_ONCE, async ({ pieces, ...object }, i) => {
       counts.bucketRequests.upkeep++
-      await whenRoom(() => store.objects.put(ids[i], pieces, { signal }))
+      await store.objects.put(ids[i], pieces, { signal, overload: 'wait' })
       this.#writtenBytes += object.sizeBytes
       this.#counts.writtenBytes += object.sizeBytes
       return { ...object, objectId: ids[i] }

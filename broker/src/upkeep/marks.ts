@@ -3,7 +3,6 @@
  * A mark only saves work. One that is missing or cannot be used makes its rule begin at the start.
  */
 import type { Metastore, Partition } from 'waymark'
-import { roomOfWrite } from 'waymark/internal'
 import { roomOfRow } from '../base/write-room.ts'
 import type { RuleName } from './parts.ts'
 
@@ -29,6 +28,6 @@ export async function writeMark<T>(
   mark: T,
 ): Promise<void> {
   const value = Buffer.concat([Uint8Array.of(VERSION), Buffer.from(JSON.stringify(mark))])
-  if (roomOfRow(rule.length + value.length) > roomOfWrite(store)) return
+  if (roomOfRow(rule.length + value.length) > store.writeRoomMax) return
   await partition.records(MARK_ROWS).put(rule, value, { overload: 'wait' })
 }

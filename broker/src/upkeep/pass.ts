@@ -1,6 +1,6 @@
 /** One run of a rule over all that the broker leads: its time, its configs and its failures. */
 import { MetastoreError, type TopicPartition } from 'waymark'
-import { clock, hasBucketOnDisk } from 'waymark/internal'
+import { clock } from 'waymark/internal'
 import { ERROR, KafkaError } from '../protocol/errors.ts'
 import type { Topic } from '../topics/registry.ts'
 import type { Job } from './job.ts'
@@ -27,6 +27,8 @@ export class Pass implements PassTimes {
   readonly brokerTime: number
   /** A test has moved the broker's time, and waits for this pass. */
   readonly isHurried: boolean
+  /** Aborts when the broker closes. */
+  readonly signal: AbortSignal
   readonly jobBytesMax: number
   readonly jobExtentsMax: number
   readonly failures: unknown[] = []
@@ -45,6 +47,7 @@ export class Pass implements PassTimes {
     this.jobExtentsMax = jobs.jobExtentsMax
     this.#broker = broker
     this.#jobs = jobs
+    this.signal = jobs.signal
     this.#rule = rule
   }
 
@@ -125,7 +128,7 @@ export class Pass implements PassTimes {
       await work(job)
       return clock.monotonicMs() - begunAt
     })
-    if (this.isHurried || !hasBucketOnDisk(this.#broker.store)) return
+    if (this.isHurried || this.#broker.store.bucketKind !== 'directory') return
     await this.#jobs.rest(REST_RATIO * workedMs)
   }
 }

@@ -4,8 +4,8 @@
  *
  * Invariant: each object with dead bytes is in `soon` or `later`, or has changed after `sequence`.
  */
-import type { ListedObject } from 'waymark'
-import { clock, type IdRange, IdRanges, partlyUsedIn, partlyUsedSince } from 'waymark/internal'
+import type { IdRange, ListedObject } from 'waymark'
+import { clock, IdRanges } from 'waymark/internal'
 import { homeOf } from '../topics/home.ts'
 import { emptyingJobs, emptyObjects } from './emptying.ts'
 import { MARKED_ROWS_MIN, readMark, writeMark } from './marks.ts'
@@ -75,9 +75,9 @@ export class Repack implements Rule {
     const { store, options } = this.#broker
     const progress = await this.#progressOf(shard)
     if (progress === undefined) return
-    const changes = await partlyUsedSince(store, shard, progress.sequence, () => !pass.isOver)
+    const changes = await store.partlyUsedSince(shard, progress.sequence, { signal: pass.signal })
     if (changes === undefined) return
-    progress.soon.addAll(changes.ids)
+    progress.soon.addAll(changes.ranges)
     progress.sequence = changes.sequence
     progress.unmarkedRows += changes.rowCount
     const restedMs = clock.monotonicMs() - progress.laterReadAt
@@ -129,7 +129,7 @@ export class Repack implements Rule {
     const due: ListedObject[] = []
     try {
       while (left.length > 0 && !pass.isOver) {
-        const page = await partlyUsedIn(this.#broker.store, shard, left)
+        const page = await this.#broker.store.listPartlyUsed(shard, left)
         due.push(...page.objects.filter(object => this.#sort(object, pass.now, progress)))
         progress.unmarkedRows += page.rowCount
         left = page.left

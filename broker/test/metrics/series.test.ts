@@ -6,7 +6,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Broker } from '../../src/index.ts'
 import { Counts, LABELS_MAX } from '../../src/metrics/counts.ts'
-import { Survey } from '../../src/metrics/scrape/survey.ts'
+import { sharedSurvey } from '../../src/metrics/scrape/surveys.ts'
 import { call } from '../cluster/calls.ts'
 import { commitOffset } from '../groups/calls.ts'
 import { WireClient } from '../support/wire-client.ts'
@@ -95,15 +95,15 @@ test('scrapes share a survey, reuse a large one, and drop one that has failed', 
     if (result instanceof Error) throw result
     return result
   }
-  const survey = new Survey(read, error => failures.push(error))
-  assert.deepEqual(await Promise.all([survey.result(), survey.result()]), [results[0], results[0]])
-  assert.deepEqual([await survey.result(), failures], [undefined, [results[1]]])
-  assert.deepEqual([await survey.result(), await survey.result()], [results[2], results[2]])
+  const survey = sharedSurvey(read, error => failures.push(error))
+  assert.deepEqual(await Promise.all([survey.get(), survey.get()]), [results[0], results[0]])
+  assert.deepEqual([await survey.get(), failures], [undefined, [results[1]]])
+  assert.deepEqual([await survey.get(), await survey.get()], [results[2], results[2]])
   assert.equal(reads, 3)
 })
 
 test('a scrape gives the last survey when the next one hangs', async () => {
   const reads = [Promise.resolve({ rows: 1 }), new Promise<never>(() => {})]
-  const survey = new Survey(() => reads.shift() ?? assert.fail('a third read'), assert.ifError)
-  assert.deepEqual([await survey.result(), await survey.result()], [{ rows: 1 }, { rows: 1 }])
+  const survey = sharedSurvey(() => reads.shift() ?? assert.fail('a third read'), assert.ifError)
+  assert.deepEqual([await survey.get(), await survey.get()], [{ rows: 1 }, { rows: 1 }])
 })

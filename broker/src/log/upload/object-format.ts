@@ -9,8 +9,7 @@
  */
 
 import type { TopicPartition } from 'waymark'
-import { unknownVersion } from 'waymark/internal'
-import { xxh64 } from '../../compression/xxhash.ts'
+import { unknownVersion, xxh64 } from 'waymark/internal'
 import { putInt64 } from '../../protocol/record-batch.ts'
 
 const VERSION = 1

@@ -1,10 +1,16 @@
 /** The metrics of one broker as text for Prometheus. Only a scrape does any work here. */
 import type { StatusPageOptions } from 'waymark'
 import { promClient } from 'waymark/internal'
+import type { SharedResult } from '../../base/shared-result.ts'
 import type { BrokerContext } from '../../requests/context.ts'
 import { BOUNDS_MS, type Durations } from '../durations.ts'
-import { Survey } from './survey.ts'
-import { type GroupLags, type ObjectUse, surveyGroups, surveyObjects } from './surveys.ts'
+import {
+  type GroupLags,
+  type ObjectUse,
+  sharedSurvey,
+  surveyGroups,
+  surveyObjects,
+} from './surveys.ts'
 import { METRICS, type Sample } from './table.ts'
 
 const PREFIX = 'waymark_broker_'
@@ -22,8 +28,8 @@ interface Series {
 interface Surveys {
   /** The shards that they are about, as text. */
   readonly led: string
-  readonly groups: Survey<GroupLags>
-  readonly objects: Survey<ObjectUse>
+  readonly groups: SharedResult<GroupLags | undefined>
+  readonly objects: SharedResult<ObjectUse | undefined>
 }
 
 export class BrokerMetrics {
@@ -44,8 +50,8 @@ export class BrokerMetrics {
     const onFailure = (err: unknown): void => {
       if (!signal.aborted) broker.logger.warn({ err }, 'some metrics could not be read')
     }
-    const groups = new Survey(() => surveyGroups(broker, signal), onFailure)
-    const objects = new Survey(() => surveyObjects(broker, signal), onFailure)
+    const groups = sharedSurvey(() => surveyGroups(broker, signal), onFailure)
+    const objects = sharedSurvey(() => surveyObjects(broker, signal), onFailure)
     this.#surveys = { led, groups, objects }
     return this.#surveys
   }
@@ -54,7 +60,7 @@ export class BrokerMetrics {
   async text(hasNames = true): Promise<string> {
     const registry = new (promClient().Registry)()
     const { groups, objects } = this.#currentSurveys()
-    const [groupLags, objectUse] = await Promise.all([groups.result(), objects.result()])
+    const [groupLags, objectUse] = await Promise.all([groups.get(), objects.get()])
     const scraped = { ...this.#broker, groupLags, objectUse }
     for (const [ending, { help, labels: labelNames = [], read }] of Object.entries(METRICS)) {
       const name = PREFIX + ending

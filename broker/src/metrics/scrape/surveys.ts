@@ -1,12 +1,35 @@
 /** The values that only the metastore knows, for the shards that this broker leads. */
 import { nextTurn } from 'waymark/internal'
+import { SharedResult } from '../../base/shared-result.ts'
 import type { BrokerContext } from '../../requests/context.ts'
 import { LABELS_MAX } from '../counts.ts'
 import { Lags } from '../lag.ts'
-import type { Surveyed } from './survey.ts'
 
 /** The pairs of a group and a topic that get a series. */
 const PAIRS_MAX = 10_000
+
+/** A survey of up to so many rows is made again for each scrape. */
+const FEW_ROWS = 1000
+/** A larger one is kept so long for each row: many times what the row has cost. */
+const KEPT_MS_A_ROW = 2
+/** A scrape waits so long for a survey, and then takes the one before. */
+const PATIENCE_MS = 2000
+
+interface Surveyed {
+  /** The rows that were read for this result. */
+  readonly rows: number
+}
+
+/** A survey that fails has no result: a missing value is better than one that never changes. */
+export function sharedSurvey<T extends Surveyed>(
+  read: () => Promise<T>,
+  onFailure: (error: unknown) => void,
+): SharedResult<T | undefined> {
+  const keptMsOf = ({ rows }: Surveyed = { rows: 0 }): number =>
+    rows > FEW_ROWS ? rows * KEPT_MS_A_ROW : 0
+  const attempt = (): Promise<T | undefined> => read().catch(error => void onFailure(error))
+  return new SharedResult<T | undefined>(attempt, keptMsOf, PATIENCE_MS)
+}
 
 export interface GroupLags extends Surveyed {
   readonly named: readonly { group: string; topic: string; lag: number }[]

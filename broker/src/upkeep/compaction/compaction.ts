@@ -11,7 +11,6 @@
  *     its abort goes only when the offsets up to the marker are clean.
  */
 import type { CleanedRange, CompactionUpdate, Extent, OffsetRange, Partition } from 'waymark'
-import { hasBucketOnDisk } from 'waymark/internal'
 import type { Abort } from '../../log/producers/aborted-range.ts'
 import { readAborts } from '../../log/producers/aborts.ts'
 import { TRANSACTION_ROWS } from '../../log/producers/transaction-rows.ts'
@@ -187,7 +186,8 @@ export class Compaction {
     if (extents.length === 0 || this.#parts.pass.isOver) throw new OvertakenError()
     // Upkeep's memory also holds the map, a decompressed batch and the copies for the upload.
     let left = job.bytesMax / 2
-    if (hasBucketOnDisk(this.#parts.broker.store)) left = Math.min(left, DISK_STEP_BYTES_MAX)
+    if (this.#parts.broker.store.bucketKind === 'directory')
+      left = Math.min(left, DISK_STEP_BYTES_MAX)
     return extents.filter(({ sizeBytes }, i) => {
       left -= sizeBytes
       return i === 0 || left >= 0
