@@ -230,6 +230,11 @@ export interface TransferOptions extends CallOptions {
    * its data yet: leave the data unchanged until the call has settled.
    */
   overload?: 'fail' | 'wait'
+  /**
+   * Who waits for the call. Default: 'write' for a put, 'read' for a get. Calls of 'upkeep' start
+   * last, and their slow requests are not repeated.
+   */
+  priority?: Priority
 }
 
 export interface ValidateOptions extends CallOptions {

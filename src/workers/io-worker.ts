@@ -3,6 +3,8 @@ import { workerData } from 'node:worker_threads'
 import { MetastoreError } from '../codec/errors.ts'
 import type { IoAnswer, IoMessage, IoRequest, StoreAccess } from '../shared/bucket/io-tasks.ts'
 import type { ObjectStore } from '../shared/bucket/object-store.ts'
+import { RepeatingStore } from '../shared/bucket/repeating-store.ts'
+import { RequestPaces } from '../shared/bucket/request-paces.ts'
 import { DirectoryObjectStore } from '../shared/bucket/stores/directory-object-store.ts'
 import {
   type BucketRequest,
@@ -18,6 +20,10 @@ import { runIoTask } from './io/run-io-task.ts'
 
 const returnedMemory = new ReturnedMemory()
 
+/** A loser may end after its task. So each answer reports the requests that have ended so far. */
+const endedRequests: BucketRequest[] = []
+let paces: RequestPaces | undefined
+
 export default async function onMessage(message: IoMessage): Promise<IoAnswer | null> {
   if (message.request === undefined) return null
   const answered = await runTask(message.request)
@@ -28,18 +34,19 @@ export default async function onMessage(message: IoMessage): Promise<IoAnswer | 
 async function runTask(request: IoRequest): Promise<IoAnswer> {
   const { task, deadlineMs } = request
   const store = openStore(request.store, task.type === 'smallTransfers')
-  const requests: BucketRequest[] = []
   try {
     if (store instanceof DirectoryObjectStore && task.type === 'reach' && task.makesDirectory) {
       await store.makeRoot()
     }
     // Main measures the requests that come through a port.
-    const bucket =
+    const measured =
       store instanceof PortObjectStore
         ? store
-        : new MeasuredObjectStore(store, ended => requests.push(ended))
+        : new MeasuredObjectStore(store, ended => endedRequests.push(ended))
+    const bucket = repeating(measured, request)
     const cacheOf = (directory: string): CacheFiles => new CacheFiles(directory)
     const value = await runIoTask(task, { bucket, deadlineMs, cacheOf })
+    const requests = endedRequests.splice(0)
     if (task.type === 'putCallerObject' && store instanceof DirectoryObjectStore) {
       return await transferring({ value: task.body, requests }, task.body)
     }
@@ -52,11 +59,17 @@ async function runTask(request: IoRequest): Promise<IoAnswer> {
     // An error that is cloned to another thread loses its own fields.
     if (!(error instanceof MetastoreError)) throw error
     const { code, message, details } = error
-    return { error: { code, message, details }, requests }
+    return { error: { code, message, details }, requests: endedRequests.splice(0) }
   } finally {
     if (store instanceof PortObjectStore) store.close()
     if ('everLentBytes' in task) returnedMemory.note(task.everLentBytes as number)
   }
+}
+
+function repeating(store: ObjectStore, { repeats }: IoRequest): ObjectStore {
+  if (repeats === undefined) return store
+  paces ??= new RequestPaces(repeats.paceWords)
+  return new RepeatingStore(store, paces, repeats.repeatable)
 }
 
 /**

@@ -115,7 +115,9 @@ function optionsOf(
   objectStore: ObjectStore,
   options: Partial<MetastoreOptions>,
 ): MetastoreOptions {
-  return { dataDir, objectStore, shards: 1, workers: 1, durability: 'os', ...options }
+  // The tests hold gets, and count them.
+  const usual = { shards: 1, workers: 1, durability: 'os', repeatSlowRequests: false } as const
+  return { dataDir, objectStore, ...usual, ...options }
 }
 
 function keyOf(row: number): string {

@@ -9,7 +9,6 @@ import { PartitionTransactions } from '../log/state/partition-transactions.ts'
 import { EXTENT_ROOM, OBJECT_ROOM, producerRoomOf, TERM_ROOM } from '../log/upload/commit-room.ts'
 import { termsOf } from '../log/upload/extent-owner.ts'
 import { Extent, ObjectBody } from '../log/upload/object-body.ts'
-import { whenRoom } from '../log/upload/uploads.ts'
 import type { RecordBatch } from '../protocol/record-batch.ts'
 
 const OBJECT_BYTES = 8 * 1024 * 1024
@@ -40,7 +39,7 @@ async function appendExtent(
   for (const batch of batches) extent.add(batch)
   const { pieces, footerPosition, sizeBytes } = new ObjectBody([extent])
   const [objectId] = await handle.preregisterObjects(1, { overload: 'wait' })
-  await whenRoom(() => store.objects.put(objectId, pieces))
+  await store.objects.put(objectId, pieces, { overload: 'wait' })
   await store.addObjects(
     {
       objects: [{ objectId, footerPosition, sizeBytes, extents: [extent] }],

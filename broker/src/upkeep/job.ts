@@ -107,7 +107,7 @@ export class Job {
     }
     return await inParallel(bodies, PUTS_AT_ONCE, async ({ pieces, ...object }, i) => {
       counts.bucketRequests.upkeep++
-      await store.objects.put(ids[i], pieces, { signal, overload: 'wait' })
+      await store.objects.put(ids[i], pieces, { signal, overload: 'wait', priority: 'upkeep' })
       this.#writtenBytes += object.sizeBytes
       this.#counts.writtenBytes += object.sizeBytes
       return { ...object, objectId: ids[i] }

@@ -10,7 +10,7 @@ import type { Logs } from '../../src/log/logs.ts'
 import { decodeFooter } from '../../src/log/upload/object-format.ts'
 import { ERROR } from '../../src/protocol/errors.ts'
 import { newBatch } from '../batches.ts'
-import { openStorage, TOPIC_ID, withCalls } from './storage.ts'
+import { openStorage, TOPIC_ID } from './storage.ts'
 
 /** Each batch gets an object of its own. */
 const LONE = { objectBytesMax: 1 }
@@ -85,15 +85,13 @@ test('after a failed upload all partitions of the shard begin anew', async () =>
 })
 
 test('an upload that hangs is sent a second time', async () => {
-  await using storage = await openStorage()
-  const { objects } = storage.store
+  await using storage = await openStorage(1, { repeatSlowRequests: true })
+  const { bucket } = storage
+  const put = bucket.put.bind(bucket)
   let puts = 0
-  const put: Metastore['objects']['put'] = async (...call) => {
-    if (++puts === 1) await new Promise(() => {})
-    await objects.put(...call)
-  }
-  const logs = storage.newLogs({}, { objects: withCalls(objects, { put }) })
-  assert.equal(await append(logs, 0), 0)
+  bucket.put = (key, ...rest) =>
+    key.startsWith('object/') && ++puts === 1 ? new Promise(() => {}) : put(key, ...rest)
+  assert.equal(await append(storage.newLogs(), 0), 0)
   assert.equal(puts, 2)
 })
 

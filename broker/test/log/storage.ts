@@ -99,11 +99,15 @@ export interface Storage extends AsyncDisposable {
   newLogs(options?: Partial<LogsOptions>, calls?: Partial<Metastore>): Logs
 }
 
-export async function openStorage(shards = 1): Promise<Storage> {
+/** By default no request is repeated, because tests hold requests and count them. */
+export async function openStorage(
+  shards = 1,
+  { repeatSlowRequests = false } = {},
+): Promise<Storage> {
   const dataDir = await mkdtemp(join(tmpdir(), 'waymark-broker-test-'))
   const bucket = new Bucket()
   const options = { dataDir, objectStore: bucket, shards, workers: 1, durability: 'os' } as const
-  const store = await Metastore.open(options)
+  const store = await Metastore.open({ ...options, repeatSlowRequests })
   const logs: Logs[] = []
   return {
     store,

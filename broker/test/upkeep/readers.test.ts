@@ -5,7 +5,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import type { Metastore } from 'waymark'
+import type { Metastore, TransferOptions } from 'waymark'
 import { nextTurn } from 'waymark/internal'
 import { PieceCache } from '../../src/log/read/piece-cache.ts'
 import { TimeSearch } from '../../src/log/read/time-search.ts'
@@ -116,7 +116,8 @@ test('a consumer reads each record once while its log is rewritten', TIMEOUT, as
 test('upkeep reads only while consumers leave room, and takes none of theirs', async () => {
   const begun: string[] = []
   const ends: (() => void)[] = []
-  const get = (objectId: string): Promise<Uint8Array> => {
+  const get = (objectId: string, _: unknown, options?: TransferOptions): Promise<Uint8Array> => {
+    assert.equal(options?.priority, objectId === 'upkeep' ? 'upkeep' : undefined)
     begun.push(objectId)
     return new Promise(resolve => ends.push(() => resolve(new Uint8Array(1))))
   }

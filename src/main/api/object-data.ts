@@ -1,5 +1,5 @@
 /** The data of objects, in the metastore's own bucket: Metastore.objects. */
-import type { AnyId, TransferOptions } from '../../api.ts'
+import type { AnyId, Priority, TransferOptions } from '../../api.ts'
 import { objectKey } from '../../codec/bucket/bucket-layout.ts'
 import { invalidRequest, MetastoreError, outOfRange } from '../../codec/errors.ts'
 import { formatUuid } from '../../codec/uuid.ts'
@@ -19,10 +19,12 @@ import { type ObjectTransfers, TRANSFER_BYTES_MAX } from '../storage/object-tran
 import { type CallLimits, within } from '../threads/call-limits.ts'
 import { CALL_FIELDS, checkOptionFields, limitsOf } from './call-options.ts'
 
-const TRANSFER_FIELDS = [...CALL_FIELDS, 'overload']
+const TRANSFER_FIELDS = [...CALL_FIELDS, 'overload', 'priority']
 const PUT_FIELDS: ReadonlySet<string> = new Set([...TRANSFER_FIELDS, 'lend'])
 const GET_FIELDS: ReadonlySet<string> = new Set([...TRANSFER_FIELDS, 'into'])
 const OVERLOAD = oneOf('fail', 'wait')
+const PUT_PRIORITY = oneOf('write', 'read', 'upkeep')
+const GET_PRIORITY = oneOf('read', 'write', 'upkeep')
 /** A transfer that waits for room asks again after this time. */
 const ASK_AGAIN_MS = 20
 
@@ -85,9 +87,12 @@ export class ObjectData {
     }
     const limits = checkTransferOptions(o, PUT_FIELDS)
     const lends = o?.lend !== undefined && checkBoolean(o.lend, 'lend') && !mayEndEarly(o)
+    const priority = PUT_PRIORITY(o?.priority, 'priority')
     this.#engine.expectOpen()
     limits?.addOperation()
-    await this.#transfer(limits, () => this.#engine.transfers.put(key, pieces, sizeBytes, lends))
+    await this.#transfer(limits, () =>
+      this.#engine.transfers.put(key, pieces, sizeBytes, lends, priority),
+    )
   }
 
   /**
@@ -102,9 +107,10 @@ export class ObjectData {
     const limits = checkTransferOptions(o, GET_FIELDS)
     const into = o?.into === undefined ? undefined : checkBytes(o.into, 'into', 2 ** 53)
     const lends = !mayEndEarly(o)
+    const priority = GET_PRIORITY(o?.priority, 'priority')
     this.#engine.expectOpen()
     const own = range && { position: range.position, sizeBytes: range.sizeBytes }
-    const bytes = await this.#transfer(limits, () => this.#get(key, own, into, lends))
+    const bytes = await this.#transfer(limits, () => this.#get(key, own, into, lends, priority))
     if (into === undefined) return bytes
     if (bytes.buffer !== into.buffer) copyBytes(bytes, into)
     return into.subarray(0, bytes.length)
@@ -134,17 +140,18 @@ export class ObjectData {
     range: ByteRange | undefined,
     into: Uint8Array | undefined,
     lends: boolean,
+    priority: Priority,
   ): Promise<Uint8Array> {
-    const { position, sizeBytes } = range ?? (await this.#wholeOf(key))
+    const { position, sizeBytes } = range ?? (await this.#wholeOf(key, priority))
     if (into !== undefined && into.length < sizeBytes) {
       throw invalidRequest(`into has ${into.length} bytes, and must have at least ${sizeBytes}`)
     }
     const lent = lends ? into?.subarray(0, sizeBytes) : undefined
-    return await this.#engine.transfers.get(key, position, sizeBytes, lent)
+    return await this.#engine.transfers.get(key, position, sizeBytes, lent, priority)
   }
 
-  async #wholeOf(key: string): Promise<ByteRange> {
-    const sizeBytes = await this.#engine.transfers.sizeOf(key)
+  async #wholeOf(key: string, priority: Priority): Promise<ByteRange> {
+    const sizeBytes = await this.#engine.transfers.sizeOf(key, priority)
     if (sizeBytes === null) throw outOfRange(`${key} is not in the bucket`)
     if (sizeBytes <= TRANSFER_BYTES_MAX) return { position: 0, sizeBytes }
     throw invalidRequest(`${key} has ${sizeBytes} bytes: get at most ${TRANSFER_BYTES_MAX} at once`)

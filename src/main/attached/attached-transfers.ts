@@ -1,4 +1,5 @@
 /** Moves the data of objects for an attached thread, by the owner's I/O pool and in its limits. */
+import type { Priority } from '../../api.ts'
 import { MetastoreError } from '../../codec/errors.ts'
 import { RETRY_AFTER_MS } from '../shard/overloaded.ts'
 import { TRANSFER_BYTES_MAX } from '../storage/object-transfers.ts'
@@ -16,21 +17,34 @@ export class AttachedTransfers {
     this.#line = line
   }
 
-  put(key: string, pieces: readonly Uint8Array[], sizeBytes: number): Promise<void> {
+  /** Lends no memory, and neither does get(): the bytes go through the owner's channel. */
+  put(
+    key: string,
+    pieces: readonly Uint8Array[],
+    sizeBytes: number,
+    _mayLend?: boolean,
+    priority?: Priority,
+  ): Promise<void> {
     return this.#run(sizeBytes, () => {
       const body = Buffer.concat(pieces, sizeBytes)
       // A small one lies in Node's pool, all of which would be posted.
       const isOwn = body.buffer.byteLength === sizeBytes
-      return this.#line.call('putObject', key, isOwn ? body : new Uint8Array(body))
+      return this.#line.call('putObject', key, isOwn ? body : new Uint8Array(body), priority)
     })
   }
 
-  get(key: string, offset: number, length: number): Promise<Uint8Array> {
-    return this.#run(length, () => this.#line.call('getObject', key, offset, length))
+  get(
+    key: string,
+    offset: number,
+    length: number,
+    _into?: Uint8Array,
+    priority?: Priority,
+  ): Promise<Uint8Array> {
+    return this.#run(length, () => this.#line.call('getObject', key, offset, length, priority))
   }
 
-  sizeOf(key: string): Promise<number | null> {
-    return this.#run(0, () => this.#line.call('sizeOfObject', key))
+  sizeOf(key: string, priority?: Priority): Promise<number | null> {
+    return this.#run(0, () => this.#line.call('sizeOfObject', key, priority))
   }
 
   async #run<T>(sizeBytes: number, call: () => Promise<T>): Promise<T> {

@@ -97,6 +97,10 @@ export const COUNTERS: Table<Value> = {
     'Blocks that reads missed in the block cache',
     ({ storage }) => storage.blockMisses,
   ],
+  waymark_bucket_request_repeats_total: [
+    'Requests to the bucket that were sent again because they were slow',
+    (_, { io }) => io.repeats,
+  ],
   waymark_network_sent_bytes_total: [
     'Bytes sent to other members',
     ({ network }) => network?.bytesSent ?? 0,

@@ -56,7 +56,7 @@ export async function openWorld<T>(
   find: (dataDir: DataDir, io: IoRunner) => Promise<T>,
 ): Promise<T & { dataDir: DataDir; io: World['io'] }> {
   const dataDir = await DataDir.open(options.dataDir)
-  const io = new IoPool(options.objectStore, options.ioThreads)
+  const io = new IoPool(options.objectStore, options.ioThreads, options.repeatSlowRequests)
   try {
     try {
       return { ...(await find(dataDir, io)), dataDir, io }

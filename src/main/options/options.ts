@@ -69,6 +69,8 @@ export interface MetastoreOptions extends OldOptions {
   workers?: number
   /** Threads that read and write the bucket, 1 to 64. Default 1 to 2. */
   ioThreads?: { min?: number; max?: number }
+  /** Whether a slow request to the bucket is sent again, for at most a tenth more. Default true. */
+  repeatSlowRequests?: boolean
   /** Milliseconds between flushes: the recovery point without the tail. Default 600 000. */
   flushIntervalMs?: number
   /**
@@ -150,6 +152,7 @@ const OPTIONS = {
   overload: oneOf('fail', 'wait'),
   workers: withDefault(Math.max(1, availableParallelism() - 1), integer(1, CLUSTER_SHARDS_MAX)),
   ioThreads: withDefault({ min: 1, max: 2 }, checkIoThreads),
+  repeatSlowRequests: withDefault(true, checkBoolean),
   flushIntervalMs: withDefault(600_000, INTERVAL_MS),
   tailIntervalMs: withDefault(5_000, orNull(INTERVAL_MS)),
   memtableBytesMax: withDefault(32 * MIB, integer(MEMTABLE_BYTES_MIN, 1024 * MIB)),

@@ -11,6 +11,7 @@ const SHARED_OPTIONS = [
   'openTimeoutMs',
   'workers',
   'ioThreads',
+  'repeatSlowRequests',
   'memtableBytesMax',
   'cacheBytesMax',
   'blockCacheBytesMax',

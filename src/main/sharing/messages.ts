@@ -2,7 +2,7 @@
  * The messages that the owner of a shared store and an attached thread post to each other, in
  * arrays. Both run the same release, so these have no version.
  */
-import type { ReadOptions } from '../../api.ts'
+import type { Priority, ReadOptions } from '../../api.ts'
 import type { TableDescription } from '../../codec/bucket/manifest.ts'
 import { ByteReader, ByteWriter } from '../../codec/bytes.ts'
 import type { MetastoreError } from '../../codec/errors.ts'
@@ -130,9 +130,9 @@ export interface OwnerCalls {
   confirmReplica(shard: number): Promise<boolean>
   /** Whether the tenure that has opened the gate certainly still leads. */
   confirmGate(shard: number, gate: number): Promise<boolean>
-  putObject(key: string, body: Uint8Array): Promise<void>
-  getObject(key: string, offset: number, length: number): Promise<Uint8Array>
-  sizeOfObject(key: string): Promise<number | null>
+  putObject(key: string, body: Uint8Array, priority?: Priority): Promise<void>
+  getObject(key: string, offset: number, length: number, priority?: Priority): Promise<Uint8Array>
+  sizeOfObject(key: string, priority?: Priority): Promise<number | null>
   sizes(keys: string[]): Promise<(number | null)[]>
   watch(shard: number, watch: number, prefix: Uint8Array): void
   unwatch(watch: number): void

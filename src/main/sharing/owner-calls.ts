@@ -63,9 +63,11 @@ export function storeCalls(owner: Owner, shared: readonly SharedShard[]): StoreC
       }
       return local.tenure !== undefined && local.tenure === shared[shard].tenureOf(gate)
     },
-    putObject: (key, body) => open().transfers.put(key, [body], body.length),
-    getObject: (key, offset, length) => open().transfers.get(key, offset, length),
-    sizeOfObject: key => open().transfers.sizeOf(key),
+    putObject: (key, body, priority) =>
+      open().transfers.put(key, [body], body.length, false, priority),
+    getObject: (key, offset, length, priority) =>
+      open().transfers.get(key, offset, length, undefined, priority),
+    sizeOfObject: (key, priority) => open().transfers.sizeOf(key, priority),
     sizes: keys => open().io.run({ type: 'sizes', keys }),
     opened: (name, memory) => owner.threads.tables.adopt(name, memory),
   }

@@ -12,6 +12,8 @@ import type { BucketReader } from '../../shared/bucket/bucket-reads.ts'
 import type { IoRequest, IoResults, IoTask, StoreAccess } from '../../shared/bucket/io-tasks.ts'
 import type { ObjectStore } from '../../shared/bucket/object-store.ts'
 import { isObjectTask, runObjectTask } from '../../shared/bucket/object-tasks.ts'
+import { type Repeatable, RepeatingStore } from '../../shared/bucket/repeating-store.ts'
+import { newPaceWords, RequestPaces } from '../../shared/bucket/request-paces.ts'
 import {
   type BucketRequest,
   MeasuredObjectStore,
@@ -21,6 +23,7 @@ import { serveObjectStore } from '../../shared/bucket/stores/serve-object-store.
 import type { StoreLocation } from '../../shared/bucket/stores/store-location.ts'
 import { clock } from '../../shared/clock.ts'
 import { IoThreads } from './io-threads.ts'
+import { repeatableOf } from './io-work.ts'
 
 const TASK_DEADLINE_MS = 30_000
 /**
@@ -54,14 +57,18 @@ export class IoPool {
   /** A bucket on this thread: the pool's threads reach it by a port. */
   readonly #store: ObjectStore | undefined
   readonly #location: StoreLocation
+  readonly #repeatsSlow: boolean
+  readonly #paces = new RequestPaces(newPaceWords())
   readonly #closing = new AbortController()
   /** Set by metrics(). */
   observer: IoObserver | undefined
   /** Tasks that were not answered yet, those that wait for a thread included. */
   tasksUnderWay = 0
 
-  constructor(location: StoreLocation, threads: { min: number; max: number }) {
+  constructor(location: StoreLocation, threads: { min: number; max: number }, repeatsSlow = true) {
     this.#location = location
+    // Memory is never slow, and a repeat on a directory would only wait for the same disk.
+    this.#repeatsSlow = repeatsSlow && location.type !== 'memory' && location.type !== 'directory'
     const store = storeHere(location)
     if (store !== undefined) {
       this.#store = new MeasuredObjectStore(store, request => this.observer?.onRequest(request))
@@ -80,7 +87,11 @@ export class IoPool {
     try {
       if (this.#store !== undefined && isObjectTask(task)) {
         const options = { deadlineMs: TASK_DEADLINE_MS, signal }
-        return (await runObjectTask(task, this.#store, options)) as IoResults[T['type']]
+        const repeatable = this.#repeatableOf(task)
+        const bucket = repeatable
+          ? new RepeatingStore(this.#store, this.#paces, repeatable)
+          : this.#store
+        return (await runObjectTask(task, bucket, options)) as IoResults[T['type']]
       }
       return await this.#runOnThread(task)
     } catch (error) {
@@ -100,6 +111,8 @@ export class IoPool {
       store = { type: 'port', port: port2 }
     }
     const request: IoRequest = { task, store, deadlineMs: TASK_DEADLINE_MS }
+    const repeatable = this.#repeatableOf(task)
+    if (repeatable !== undefined) request.repeats = { repeatable, paceWords: this.#paces.words }
     try {
       const transferList: Transferable[] = store.type === 'port' ? [store.port] : []
       if (task.type === 'putCallerObject') transferList.push(task.body.buffer)
@@ -112,6 +125,15 @@ export class IoPool {
     } finally {
       server?.close()
     }
+  }
+
+  #repeatableOf(task: IoTask): Repeatable | undefined {
+    return this.#repeatsSlow ? repeatableOf(task) : undefined
+  }
+
+  /** Requests that were sent again because they were slow. */
+  get repeats(): number {
+    return this.#paces.repeats
   }
 
   get threadCount(): number {

@@ -1,7 +1,12 @@
-/** Sorts the tasks of the I/O pool: how urgent each one is, and how much of a thread it needs. */
+/**
+ * Sorts the tasks of the I/O pool: how urgent each one is, how much of a thread it needs, and which
+ * of its requests are repeated when they are slow.
+ */
 
 import type { Priority } from '../../api.ts'
+import { manifestOfKey } from '../../codec/bucket/bucket-layout.ts'
 import type { IoTask } from '../../shared/bucket/io-tasks.ts'
+import type { Repeatable } from '../../shared/bucket/repeating-store.ts'
 
 /** Any other task counts as a write: tails, flushes, manifests, and a replica's refresh. */
 const USUAL_PRIORITY: Partial<Record<IoTask['type'], Priority>> = {
@@ -23,6 +28,30 @@ const LIGHT_TAIL_BYTES_MAX = 64 * 1024
 
 export function priorityOf(task: IoTask): Priority {
   return task.priority ?? USUAL_PRIORITY[task.type] ?? 'write'
+}
+
+/**
+ * A put that has lost may still take effect. So it is repeated only where the key never gets other
+ * contents, or never an old version again: not for a checkpoint or a claim.
+ */
+export function repeatableOf(task: IoTask): Repeatable | undefined {
+  if (priorityOf(task) === 'upkeep') return undefined
+  switch (task.type) {
+    // These judge the bucket by its answer to each request.
+    case 'reach':
+    case 'probe':
+    case 'recheck':
+      return undefined
+    case 'putCallerObject':
+    case 'putTail':
+    case 'flushTables':
+    case 'moveCommitted':
+      return 'reads and puts'
+    case 'create':
+      return manifestOfKey(task.key) === undefined ? 'reads' : 'reads and puts'
+    default:
+      return 'reads'
+  }
 }
 
 /** Whether the task only waits for the bucket, and hardly uses its thread. */

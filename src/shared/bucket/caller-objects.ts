@@ -6,6 +6,7 @@ import { putOnce } from './conditional-put.ts'
 import type { ObjectRange, SmallOutcome, SmallTransfer } from './io-tasks.ts'
 import { joinLent, type LentGetOptions, type LentPiece, TargetLoan } from './lent-memory.ts'
 import type { ObjectStore } from './object-store.ts'
+import { hasRepeatedPut } from './repeating-store.ts'
 import { type RetryOptions, withRetry } from './retry.ts'
 
 /** A full extent of the broker has a little more than a part, and is one request all the same. */
@@ -56,8 +57,8 @@ export async function putLentObject(
     delete: (...call) => bucket.delete(...call),
   }
   await putCallerObject(watched, key, body, options)
-  // A request that has failed, or was answered early, may still be reading the body.
-  if (puts === 1 && isSent) spareBodies.give(body.buffer)
+  // A request that has failed, lost, or was answered early, may still be reading the body.
+  if (puts === 1 && isSent && !hasRepeatedPut(bucket)) spareBodies.give(body.buffer)
   return null
 }
 

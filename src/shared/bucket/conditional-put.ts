@@ -6,6 +6,7 @@
 import { randomUUID } from 'node:crypto'
 import { MetastoreError } from '../../codec/errors.ts'
 import type { ObjectStore } from './object-store.ts'
+import { hasRepeatedPut } from './repeating-store.ts'
 import { isRetryable, type RetryOptions, withRetry } from './retry.ts'
 
 /** The metadata by which a call recognises its own object. */
@@ -49,7 +50,7 @@ export async function putOnce(
     const found = await store.head(key, { signal })
     if (found !== null) {
       const foundId: string | undefined = found.metadata[PUT_ID_NAME]
-      const mayBeOwn = failure !== null || attempts > 1
+      const mayBeOwn = failure !== null || attempts > 1 || hasRepeatedPut(store)
       // A directory keeps no metadata without the native addon: there the bytes decide.
       const isOwn =
         foundId === undefined && mayBeOwn

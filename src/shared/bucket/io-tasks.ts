@@ -16,6 +16,7 @@ import type {
   SweptObjects,
 } from './garbage-tasks.ts'
 import type { LentPiece } from './lent-memory.ts'
+import type { Repeatable } from './repeating-store.ts'
 import type { S3Location } from './s3-options.ts'
 import type { BucketRequest } from './stores/measured-object-store.ts'
 
@@ -243,6 +244,8 @@ export interface IoRequest {
   store: StoreAccess
   /** How long the bucket may take for one object, retries included. */
   deadlineMs: number
+  /** Absent: no request is repeated for being slow. `paceWords`: see request-paces.ts. */
+  repeats?: { repeatable: Repeatable; paceWords: Int32Array }
 }
 
 /** A request with the number of its lane in the pool's queue. An empty message is only answered. */

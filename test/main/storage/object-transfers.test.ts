@@ -1,6 +1,7 @@
 /**
  * Goal: the data on its way never takes more memory than the limit, in large calls or in many small
- * ones, nor more than half of the I/O tasks; what has ended takes nothing.
+ * ones, nor more than half of the I/O tasks; what has ended takes nothing. No priority stops a
+ * higher one.
  * Method: an I/O pool whose tasks end when the test says so.
  */
 import assert from 'node:assert/strict'
@@ -8,6 +9,7 @@ import { test } from 'node:test'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { ObjectTransfers, TRANSFER_BYTES_MAX } from '../../../src/main/storage/object-transfers.ts'
 import type { IoRunner } from '../../../src/main/threads/io-pool.ts'
+import type { IoTask } from '../../../src/shared/bucket/io-tasks.ts'
 
 const OVERLOADED = { code: 'OVERLOADED', details: { retryAfterMs: 100 } }
 const THREADS = 2
@@ -15,13 +17,13 @@ const THREADS = 2
 const TASKS_MAX = 16
 
 class HeldPool {
-  readonly tasks: { end(): void; fail(error: Error): void }[] = []
+  readonly tasks: { priority: unknown; end(): void; fail(error: Error): void }[] = []
   readonly transfers: ObjectTransfers
 
   constructor() {
-    const run = (): Promise<never> =>
+    const run = ({ priority }: IoTask): Promise<never> =>
       new Promise((resolve, reject) => {
-        this.tasks.push({ end: () => resolve(undefined as never), fail: reject })
+        this.tasks.push({ priority, end: () => resolve(undefined as never), fail: reject })
       })
     const location = { type: 'memory', name: 'unused' } as const
     this.transfers = new ObjectTransfers({ run } as IoRunner, location, THREADS)
@@ -43,7 +45,7 @@ test('calls are refused while the data of others takes all the memory', async ()
   const first = transfers.get('k', 0, TRANSFER_BYTES_MAX)
   await assert.rejects(transfers.get('k', 0, 0), OVERLOADED)
   await assert.rejects(transfers.sizeOf('k'), OVERLOADED)
-  await assert.rejects(transfers.put('k', [new Uint8Array(1)], 1), OVERLOADED)
+  await assert.rejects(transfers.put('k', [new Uint8Array(1)], 1, false, 'upkeep'), OVERLOADED)
   tasks[0].fail(new Error('failed'))
   await assert.rejects(first, /failed/)
   assert.equal(transfers.isBusy, false)
@@ -68,4 +70,37 @@ test('small calls have a limit too, and take half of the tasks at most', async (
   assert.equal(tasks.length + refused, calls.length)
   // Each counts 4096 bytes more than its data.
   assert.equal(tasks.length, Math.floor(TRANSFER_BYTES_MAX / (sizeBytes + 4096)))
+})
+
+test('upkeep leaves memory to reads, and reads leave memory to writes', async () => {
+  const pool = new HeldPool()
+  const { transfers } = pool
+  const quarter = TRANSFER_BYTES_MAX / 4 - 4096
+  const calls = [
+    transfers.get('k', 0, TRANSFER_BYTES_MAX, undefined, 'upkeep'),
+    transfers.get('k', 0, quarter),
+    transfers.get('k', 0, quarter, undefined, 'write'),
+  ]
+  for (const priority of ['write', 'read', 'upkeep'] as const) {
+    await assert.rejects(transfers.sizeOf('k', priority), OVERLOADED)
+  }
+  await pool.endAll()
+  await Promise.all(calls)
+})
+
+test('writes start beside all other calls, and a free place goes to reads before upkeep', async () => {
+  const pool = new HeldPool()
+  const { transfers, tasks } = pool
+  const calls = (['upkeep', 'read', 'write'] as const).flatMap(priority =>
+    Array.from({ length: 30 }, () => transfers.get('k', 0, 1, undefined, priority)),
+  )
+  const started = (from: number): unknown[] => tasks.slice(from).map(({ priority }) => priority)
+  const some = (count: number, priority: string): string[] => Array(count).fill(priority)
+  assert.deepEqual(started(0), [...some(8, 'upkeep'), ...some(16, 'read'), ...some(16, 'write')])
+  // Seven of upkeep and two reads end: 31 are left.
+  for (const task of tasks.slice(1, 10)) task.end()
+  await nextTurn()
+  assert.deepEqual(started(40), ['read'])
+  await pool.endAll()
+  await Promise.all(calls)
 })

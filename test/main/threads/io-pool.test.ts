@@ -23,6 +23,8 @@ import { Memtable } from '../../../src/shared/memtable/memtable.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
 
 const THREADS = { min: 1, max: 2 }
+/** The tests hold requests, and count them. */
+const REPEATS_SLOW = false
 const READS = 24
 const FLUSHES = 5
 const SHARD = '33333333-3333-4333-8333-333333333333'
@@ -100,7 +102,7 @@ function flush(pool: IoPool, id: number): Promise<BuiltTable[]> {
 
 test('a thread has many tasks that wait for the bucket, and few that make tables', async () => {
   const bucket = new HeldBucket()
-  const pool = new IoPool({ type: 'object', store: bucket }, THREADS)
+  const pool = new IoPool({ type: 'object', store: bucket }, THREADS, REPEATS_SLOW)
   try {
     bucket.hold()
     const reads = Array.from({ length: READS }, () => read(pool))
@@ -128,7 +130,7 @@ function heldTasks(context: TestContext) {
   const store = new MemoryObjectStore()
   const held = new Map<string, () => void>()
   store.get = key => new Promise(resolve => held.set(key, () => resolve(null)))
-  const pool = new IoPool({ type: 'object', store }, { min: 1, max: 1 })
+  const pool = new IoPool({ type: 'object', store }, { min: 1, max: 1 }, REPEATS_SLOW)
   context.after(() => pool.close())
   const tasks = new Map<string, Promise<unknown>>()
   const start = (priority: Priority, count: number): void => {
@@ -218,7 +220,7 @@ test('a read of a small file starts no second thread, and a second table does', 
 
 test('close() ends tasks that run, wait for a thread or wait for their turn', async () => {
   const bucket = new HeldBucket()
-  const pool = new IoPool({ type: 'object', store: bucket }, THREADS)
+  const pool = new IoPool({ type: 'object', store: bucket }, THREADS, REPEATS_SLOW)
   bucket.hold()
   const tasks = [
     ...Array.from({ length: 4 * READS }, () => read(pool)),
@@ -253,7 +255,7 @@ test('close() waits for an idle thread that is ending, and starts no other', asy
   context.after(() => process.off('worker', onThread))
 
   const bucket = new HeldBucket()
-  const pool = new IoPool({ type: 'object', store: bucket }, THREADS)
+  const pool = new IoPool({ type: 'object', store: bucket }, THREADS, REPEATS_SLOW)
   bucket.hold()
   const flushes = [flush(pool, 1), flush(pool, 2)]
   await until('two tables are at the bucket', () => bucket.puts === 2)
@@ -303,7 +305,7 @@ test('a thread can be ended while it reads attributes of files', async () => {
 test('answers that come during close() cause no error', async () => {
   for (let round = 0; round < 5; round++) {
     const bucket = new HeldBucket()
-    const pool = new IoPool({ type: 'object', store: bucket }, { min: 1, max: 1 })
+    const pool = new IoPool({ type: 'object', store: bucket }, { min: 1, max: 1 }, REPEATS_SLOW)
     bucket.hold()
     const reads = Array.from({ length: 12 }, () => read(pool))
     const ended = Promise.allSettled(reads)

@@ -88,6 +88,8 @@ export class Source {
       workers: 1,
       durability: 'os',
       tailIntervalMs: null,
+      // Tests hold gets, and count them.
+      repeatSlowRequests: false,
       ...options,
     })
     return {

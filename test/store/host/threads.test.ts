@@ -29,7 +29,8 @@ function newPool(context: TestContext, store = new MemoryObjectStore()) {
       system.started.push(this)
     }
   }
-  const pool = new IoPool({ type: 'object', store }, { min: 1, max: 2 })
+  // The tests count the requests that hang, so none is repeated.
+  const pool = new IoPool({ type: 'object', store }, { min: 1, max: 2 }, false)
   context.after(() => {
     threads.Worker = Real
     return pool.close()

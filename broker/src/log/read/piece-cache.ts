@@ -170,10 +170,9 @@ export class PieceCache {
       await new Promise<void>(resolve => this.#waitingLast.push(resolve))
     }
     const { objectId, position, sizeBytes } = range
-    const get = (): Promise<Uint8Array> =>
-      this.#store.objects.get(objectId, { position, sizeBytes }, { signal })
-    const { buffer, byteOffset, length } = await whenRoom(get)
-    return Buffer.from(buffer, byteOffset, length)
+    const options = { signal, overload: 'wait', priority: 'upkeep' } as const
+    const bytes = await this.#store.objects.get(objectId, { position, sizeBytes }, options)
+    return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
   }
 
   #wakeLast(): void {

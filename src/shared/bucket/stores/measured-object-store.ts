@@ -12,6 +12,7 @@ import type {
   PutAnswer,
   PutOptions,
 } from '../object-store.ts'
+import { OVERTAKEN } from '../repeating-store.ts'
 
 /** A request that has ended. */
 export interface BucketRequest {
@@ -33,46 +34,49 @@ export class MeasuredObjectStore implements ObjectStore {
 
   put(key: string, body: Uint8Array, options?: PutOptions): Promise<PutAnswer> {
     const put = (): Promise<PutAnswer> => this.#store.put(key, body, options)
-    return this.#measure('put', put, () => body.length)
+    return this.#measure('put', options, put, () => body.length)
   }
 
   get(key: string, options?: GetOptions): Promise<Uint8Array | null> {
     const get = (): Promise<Uint8Array | null> => this.#store.get(key, options)
-    return this.#measure('get', get, bytes => bytes?.length ?? 0)
+    return this.#measure('get', options, get, bytes => bytes?.length ?? 0)
   }
 
   head(key: string, options?: CallOptions): Promise<ObjectInfo | null> {
-    return this.#measure('head', () => this.#store.head(key, options))
+    return this.#measure('head', options, () => this.#store.head(key, options))
   }
 
   list(prefix: string, options?: ListOptions): Promise<ObjectPage> {
-    return this.#measure('list', () => this.#store.list(prefix, options))
+    return this.#measure('list', options, () => this.#store.list(prefix, options))
   }
 
   delete(keys: readonly string[], options?: CallOptions): Promise<void> {
-    return this.#measure('delete', () => this.#store.delete(keys, options))
+    return this.#measure('delete', options, () => this.#store.delete(keys, options))
   }
 
   /** A store without this method has no uploads. */
   abortUploads(prefix: string, options: AbortUploadsOptions): Promise<AbortedUploads> {
-    return this.#measure('abortUploads', async () => {
+    return this.#measure('abortUploads', options, async () => {
       return (await this.#store.abortUploads?.(prefix, options)) ?? { uploads: 0 }
     })
   }
 
   async #measure<T>(
     name: keyof ObjectStore,
+    options: CallOptions | undefined,
     request: () => Promise<T>,
     sizeOf: (result: T) => number = () => 0,
   ): Promise<T> {
     const startedAt = clock.monotonicMs()
     let sizeBytes = 0
-    let isFailed = true
+    let isFailed = false
     try {
       const result = await request()
       sizeBytes = sizeOf(result)
-      isFailed = false
       return result
+    } catch (error) {
+      isFailed = options?.signal?.reason !== OVERTAKEN
+      throw error
     } finally {
       const seconds = (clock.monotonicMs() - startedAt) / 1000
       this.#onRequest({ name, isFailed, sizeBytes, seconds })

@@ -16,6 +16,7 @@ import type {
   PutAnswer,
   PutOptions,
 } from '../object-store.ts'
+import { OVERTAKEN } from '../repeating-store.ts'
 import {
   decodeError,
   type ObjectStoreCall,
@@ -112,7 +113,7 @@ export class PortObjectStore implements ObjectStore {
   #abort(id: number, reason: unknown): void {
     const pending = this.#take(id)
     if (pending === undefined) return
-    this.#send({ type: 'abort', id })
+    this.#send({ type: 'abort', id, isOvertaken: reason === OVERTAKEN })
     pending.reject(reason)
   }
 

@@ -4,6 +4,7 @@
  */
 import type { MessagePort, Transferable } from 'node:worker_threads'
 import type { CallOptions, ObjectStore } from '../object-store.ts'
+import { OVERTAKEN } from '../repeating-store.ts'
 import {
   encodeError,
   type ObjectStoreCall,
@@ -43,8 +44,8 @@ export function serveObjectStore(store: ObjectStore, port: MessagePort): { close
   }
 
   port.on('message', (request: ObjectStoreRequest) => {
-    if (request.type === 'abort') calls.get(request.id)?.abort()
-    else void answer(request)
+    if (request.type !== 'abort') void answer(request)
+    else calls.get(request.id)?.abort(request.isOvertaken ? OVERTAKEN : undefined)
   })
   port.on('close', () => {
     for (const abort of calls.values()) abort.abort()

@@ -13,7 +13,9 @@ import type {
 } from '../object-store.ts'
 
 /** From PortObjectStore. `id` counts its calls. */
-export type ObjectStoreRequest = ObjectStoreCall | { type: 'abort'; id: number }
+export type ObjectStoreRequest =
+  | ObjectStoreCall
+  | { type: 'abort'; id: number; isOvertaken?: boolean }
 
 export type ObjectStoreCall =
   | {

@@ -1,0 +1,41 @@
+/** Limits how many tasks run at a time, by the rules of the I/O pool (threads/io-places.ts). */
+import type { Priority } from '../../api.ts'
+import { Queue } from '../base/queue.ts'
+import { hasPlace, PRIORITIES, type TakenPlaces } from '../threads/io-places.ts'
+
+export class PrioritySlots {
+  readonly #share: number
+  readonly #taken: TakenPlaces = { write: 0, read: 0, upkeep: 0 }
+  readonly #waiting: Record<Priority, Queue<() => void>> = {
+    write: new Queue(),
+    read: new Queue(),
+    upkeep: new Queue(),
+  }
+
+  /** @param share as for hasPlace() */
+  constructor(share: number) {
+    this.#share = share
+  }
+
+  async run<T>(priority: Priority, work: () => Promise<T>): Promise<T> {
+    // A task waits only while its priority has no place, so a new one overtakes none of its own.
+    if (hasPlace(priority, this.#taken, this.#share)) this.#taken[priority]++
+    else await new Promise<void>(resolve => this.#waiting[priority].push(resolve))
+    try {
+      return await work()
+    } finally {
+      this.#taken[priority]--
+      this.#startWaiting()
+    }
+  }
+
+  #startWaiting(): void {
+    for (const priority of PRIORITIES) {
+      const waiting = this.#waiting[priority]
+      while (waiting.length > 0 && hasPlace(priority, this.#taken, this.#share)) {
+        this.#taken[priority]++
+        waiting.shift()?.()
+      }
+    }
+  }
+}
