@@ -117,8 +117,10 @@ async function nodeReader(release: Release): Promise<Reader> {
 }
 
 async function brokerReader(release: Release): Promise<Reader> {
-  const present = 'broker/dist/command-options.js'
-  if (release.has(present)) {
+  // Up to 0.3.0 the file lay at the top.
+  const places = ['broker/dist/options/command-options.js', 'broker/dist/command-options.js']
+  const present = places.find(place => release.has(place))
+  if (present !== undefined) {
     type Module = { commandOptions(flags: object, logger: object, warn: () => void): unknown }
     const { commandOptions } = await release.load<Module>(present)
     return config => commandOptions({ config }, console, () => {})
