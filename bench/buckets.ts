@@ -23,7 +23,7 @@ export const FAR_MS = 30
 export interface BenchBucket {
   name: 'directory' | 'S3'
   /** An empty part of it, for names that were not asked for before. */
-  location: (name: string) => Exclude<StoreLocation, { type: 'memory' | 'object' }>
+  location: (name: string) => Extract<StoreLocation, { type: 'directory' | 's3' }>
 }
 
 export function directoryBucket(folder: string): BenchBucket {

@@ -25,7 +25,9 @@ for (const [kind, expected, bucketIn] of BUCKETS) {
   })
 }
 
-test('S3 has 250 ms', () => {
-  const metastore = { dataDir: 'data', objectStore: 's3://bucket/prefix' }
-  assert.equal(checkOptions({ metastore }).uploadIntervalMs, 250)
+test('each cloud has 250 ms', () => {
+  for (const scheme of ['s3', 'gs', 'azblob']) {
+    const metastore = { dataDir: 'data', objectStore: `${scheme}://bucket/prefix` }
+    assert.equal(checkOptions({ metastore }).uploadIntervalMs, 250, scheme)
+  }
 })

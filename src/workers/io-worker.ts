@@ -11,7 +11,7 @@ import {
   MeasuredObjectStore,
 } from '../shared/bucket/stores/measured-object-store.ts'
 import { PortObjectStore } from '../shared/bucket/stores/port-object-store.ts'
-import { S3ObjectStore } from '../shared/bucket/stores/s3/s3-object-store.ts'
+import { remoteStore } from '../shared/bucket/stores/remote-store.ts'
 import { BLOCKING_CALLS } from '../shared/files/file-calls.ts'
 import { IO_LANES_AT, type IoThreadWords } from '../shared/threads/worker-data.ts'
 import { CacheFiles } from './io/cache-files.ts'
@@ -93,9 +93,9 @@ function openStore(access: StoreAccess, mayBlock: boolean): ObjectStore {
   let store = stores.get(name)
   if (store === undefined) {
     store =
-      access.type === 's3'
-        ? new S3ObjectStore(access.location)
-        : new DirectoryObjectStore(access.root, mayBlock ? BLOCKING_CALLS : undefined)
+      access.type === 'directory'
+        ? new DirectoryObjectStore(access.root, mayBlock ? BLOCKING_CALLS : undefined)
+        : remoteStore(access)
     stores.set(name, store)
   }
   return store

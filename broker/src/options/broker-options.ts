@@ -167,8 +167,21 @@ export interface CheckedOptions extends Readonly<Pick<Given, Plain>> {
 }
 
 const MIB = 1024 * 1024
-/** A bucket in memory costs nothing for each upload, and S3 some 5 dollars for a million. */
-const UPLOAD_INTERVALS_MS = { memory: 0, directory: 1, s3: 250, custom: 250 } as const
+/** A bucket in memory costs nothing for each upload, and a cloud some 5 dollars for a million. */
+const UPLOAD_INTERVALS_MS = {
+  memory: 0,
+  directory: 1,
+  s3: 250,
+  gcs: 250,
+  azure: 250,
+  custom: 250,
+} as const
+const KIND_OF_SCHEME: ReadonlyMap<string, BucketKind> = new Map([
+  ['memory', 'memory'],
+  ['s3', 's3'],
+  ['gs', 'gcs'],
+  ['azblob', 'azure'],
+])
 /** Six hours. The longest period of upkeep has sixty intervals, and must fit a timer. */
 const UPKEEP_INTERVAL_MS_MAX = 21_600_000
 /** Six days. After seven, a transaction's hold no longer keeps offsets from expiring. */
@@ -261,7 +274,7 @@ function bucketKindOf(metastore: BrokerOptions['metastore']): BucketKind {
   if (metastore instanceof Metastore) return metastore.bucketKind
   const store = metastore.objectStore
   if (typeof store !== 'string') return 'custom'
-  return store.startsWith('s3:') ? 's3' : store.startsWith('memory:') ? 'memory' : 'directory'
+  return KIND_OF_SCHEME.get(store.split(':', 1)[0]) ?? 'directory'
 }
 
 function checkTopicDefaults(value: unknown, name: string): ReadonlyMap<string, string> {

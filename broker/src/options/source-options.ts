@@ -55,7 +55,7 @@ export function aboutSource(error: unknown): unknown {
   if (!(error instanceof MetastoreError)) return error
   const { code, message, details } = error
   const unknown = message.replace(/^(unknown field \S+ in) options/, '$1 source')
-  const beginsWithField = /^([a-z]+[A-Z]\w*|s3|workers)\b/.test(message)
+  const beginsWithField = /^([a-z]+[A-Z]\w*|s3|gcs|azure|workers)\b/.test(message)
   const text = unknown !== message ? unknown : `source${beginsWithField ? '.' : ': '}${message}`
   return new MetastoreError(code, text, { details, cause: error })
 }

@@ -1,10 +1,12 @@
 /** A broker as a process of its own, with its data in a directory, so that it can be killed. */
-import { type ChildProcess, spawn } from 'node:child_process'
+import { type ChildProcess, execFile, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
+import { promisify } from 'node:util'
+import type { MetastoreOptions } from 'waymark'
 import { freePorts } from '../../../test/support/free-ports.ts'
 import type { BrokerOptions } from '../../src/index.ts'
 import { BOUNDED } from './programs.ts'
@@ -22,7 +24,8 @@ export class BrokerProcess implements AsyncDisposable {
     this.#directory = directory
   }
 
-  static async start(more: BrokerOptions = {}): Promise<BrokerProcess> {
+  /** @param bucket options of the metastore that replace its bucket */
+  static async start(more: BrokerOptions = {}, bucket: Partial<MetastoreOptions> = {}): Promise<BrokerProcess> {
     const directory = await mkdtemp(join(tmpdir(), 'waymark-broker-test-'))
     const [port] = await freePorts(1)
     const config: BrokerOptions = {
@@ -31,6 +34,7 @@ export class BrokerProcess implements AsyncDisposable {
         dataDir: join(directory, 'metadata'),
         objectStore: `file:${join(directory, 'bucket')}`,
         shards: 1,
+        ...bucket,
       },
       groupInitialDelayMs: 0,
       groupSessionMs: { min: 0 },
@@ -61,19 +65,28 @@ export class BrokerProcess implements AsyncDisposable {
     })
   }
 
-  async #kill(): Promise<void> {
+  async kill(): Promise<void> {
     this.#process?.kill('SIGKILL')
     await this.#exited
   }
 
   /** As after a crash: the process gets no chance to finish anything. */
   async killAndRestart(): Promise<void> {
-    await this.#kill()
+    await this.kill()
+    await this.#run()
+  }
+
+  /** Kills the broker, deletes its dataDir, and starts it again from the bucket alone. */
+  async loseDiskAndRestore(): Promise<void> {
+    await this.kill()
+    await rm(join(this.#directory, 'metadata'), { recursive: true })
+    const args = [PROGRAM, 'restore', '--config', join(this.#directory, 'config.json')]
+    await promisify(execFile)(process.execPath, args, BOUNDED)
     await this.#run()
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
-    await this.#kill()
+    await this.kill()
     await rm(this.#directory, { recursive: true })
   }
 }

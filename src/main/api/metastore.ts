@@ -53,7 +53,7 @@ import { writeRoomMax } from './write-room.ts'
 const TTL_MS_MAX = 1000 * 366 * 86_400_000
 const NODE_ID = integer(1, 2 ** 31 - 1)
 
-export type BucketKind = 'memory' | 'directory' | 's3' | 'custom'
+export type BucketKind = 'memory' | 'directory' | 's3' | 'gcs' | 'azure' | 'custom'
 
 /** Without `shard`, the call is for all shards. */
 export type ShardOptions = { shard?: number } & CallOptions & OldShardOption

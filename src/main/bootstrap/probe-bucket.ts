@@ -7,7 +7,7 @@ import type { IoRunner } from '../threads/io-pool.ts'
 
 /** In a directory and in memory, conditions and listings are Waymark's own code. */
 export function needsProbe({ type }: StoreLocation): boolean {
-  return type === 's3' || type === 'object'
+  return type !== 'directory' && type !== 'memory'
 }
 
 /**

@@ -1,13 +1,15 @@
 /** Connects a command to the running node or the bucket that its flags and config name. */
 import { type Command, Option } from 'commander'
 import { invalidRequest } from '../../codec/errors.ts'
+import { remoteTypeOf, type StoreLocation } from '../../shared/bucket/stores/store-location.ts'
 import { AdminClient } from '../admin/admin-client.ts'
 import type { AdminOptions } from '../admin/admin-port.ts'
 import { bucketOfFlag } from '../config/paths.ts'
+import type { BucketOptions } from '../config/settings.ts'
 import { readBytes, secretOf } from '../config/text-files.ts'
 import type { PeerAddress } from '../net/options.ts'
-import type { MetastoreOptions } from '../options/options.ts'
-import { checkS3Options, storeLocation } from '../options/store-options.ts'
+import { readFields } from '../options/fields.ts'
+import { CLOUD_OPTIONS, storeLocation } from '../options/store-options.ts'
 import { IoPool, type IoRunner } from '../threads/io-pool.ts'
 import { keepingAwake } from '../threads/worker-thread.ts'
 import { type ConfigFlags, configCommand, parseAddress } from './arguments.ts'
@@ -99,30 +101,43 @@ export interface BucketFlags extends ConfigFlags {
   readonly endpoint?: string
 }
 
-type BucketOptions = Pick<MetastoreOptions, 'objectStore' | 's3' | 'clusterId'>
+export const ENDPOINT_HELP = "the bucket's server, if it is not the cloud's own"
 
 /** Adds a command that reads a bucket. */
 export function bucketCommand(...declaration: Parameters<typeof configCommand>): Command {
   return configCommand(...declaration)
-    .option('--bucket <url>', "file:path or s3://bucket/prefix, instead of the config's")
-    .option('--endpoint <url>', 'the S3 server, if it is not AWS')
+    .option('--bucket <url>', "file:, s3://, gs:// or azblob://; default: the config's")
+    .option('--endpoint <url>', ENDPOINT_HELP)
 }
 
 export function bucketOptions({ config, bucket, endpoint }: BucketFlags): BucketOptions {
   const options: BucketOptions = bucket
     ? { objectStore: bucketOfFlag(bucket, warn) }
     : openConfig(config).bucket()
-  return endpoint ? { ...options, s3: { forcePathStyle: true, ...options.s3, endpoint } } : options
+  return endpoint ? withEndpoint(options, endpoint) : options
+}
+
+/** The flag --endpoint goes into the options of the bucket's cloud. */
+export function withEndpoint(options: BucketOptions, endpoint: string): BucketOptions {
+  const type = remoteTypeOf(options.objectStore) ?? 's3'
+  const defaults = type === 's3' ? { forcePathStyle: true } : {}
+  return { ...options, [type]: { ...defaults, ...options[type], endpoint } }
+}
+
+/** @throws INVALID_REQUEST */
+export function locationOf(
+  { objectStore, s3, gcs, azure }: BucketOptions,
+  dataDir?: string,
+): StoreLocation {
+  const clouds = readFields({ s3, gcs, azure }, 'options', CLOUD_OPTIONS)
+  return storeLocation(objectStore, clouds, warn, dataDir)
 }
 
 export async function withBucket<T>(
-  { objectStore, s3 = {}, dataDir }: BucketOptions & { dataDir?: string },
+  options: BucketOptions & { dataDir?: string },
   use: (io: IoRunner) => Promise<T>,
 ): Promise<T> {
-  const io = new IoPool(storeLocation(objectStore, checkS3Options(s3, 's3'), warn, dataDir), {
-    min: 1,
-    max: 1,
-  })
+  const io = new IoPool(locationOf(options, options.dataDir), { min: 1, max: 1 })
   try {
     return await keepingAwake(use(io))
   } finally {

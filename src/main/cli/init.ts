@@ -5,6 +5,7 @@ import { existsSync, mkdirSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { type Command, Option } from 'commander'
 import { conflict, invalidRequest } from '../../codec/errors.ts'
+import { remoteTypeOf } from '../../shared/bucket/stores/store-location.ts'
 import { HEALTH } from '../compat/command-line.ts'
 import { type ConfigFile, DEFAULT_CONFIG } from '../config/config-file.ts'
 import { bucketOfFlag } from '../config/paths.ts'
@@ -12,9 +13,9 @@ import { allSettings } from '../config/settings.ts'
 import { withoutVariables } from '../config/variables.ts'
 import { addressText, isLoopback, type Member } from '../net/options.ts'
 import { checkCluster } from '../options/cluster-options.ts'
-import { checkS3Options, storeLocation } from '../options/store-options.ts'
 import { command, parseNodeId, wholeNumber } from './arguments.ts'
 import { openConfig } from './config.ts'
+import { ENDPOINT_HELP, locationOf, withEndpoint } from './connect.ts'
 import { type OutputFlags, print, warn } from './output.ts'
 
 /** Distances from the members' port of a node to its other ports. */
@@ -52,8 +53,8 @@ export function addInitCommand(program: Command): void {
     .option('--dir <dir>', 'where to write the files', '.')
     .option('--nodes <count>', 'nodes on this machine', wholeNumber(1, 15), 1)
     .addOption(hosts.conflicts('nodes'))
-    .option('--bucket <url>', 'file:path or s3://bucket/prefix; default: a new directory')
-    .option('--endpoint <url>', 'the S3 server, if it is not AWS')
+    .option('--bucket <url>', 'file:, s3://, gs:// or azblob://; default: a new directory')
+    .option('--endpoint <url>', ENDPOINT_HELP)
     .option(
       '--port <port>',
       "members' port; admin is +100, HTTP +200",
@@ -124,7 +125,8 @@ function bucketOf({ bucket, endpoint, hosts }: InitFlags): string {
     if (hosts === undefined) return 'file:bucket'
     throw invalidRequest('several machines need a bucket that all of them reach; add --bucket')
   }
-  const location = storeLocation(bucketOfFlag(bucket, warn), checkS3Options({ endpoint }, 's3'))
+  const options = { objectStore: bucketOfFlag(bucket, warn) }
+  const location = locationOf(endpoint === undefined ? options : withEndpoint(options, endpoint))
   // A relative path in the config would begin at --dir, not here.
   return location.type === 'directory' ? withoutVariables(`file:${location.root}`) : bucket
 }
@@ -179,8 +181,6 @@ function writeNew(files: ReadonlyMap<string, string>): void {
 }
 
 function configText({ clusterId, bucket, endpoint, members }: NewCluster, own: Member): string {
-  const server = JSON.stringify(endpoint ?? 'http://minio:9000')
-  const s3 = `s3: { endpoint: ${server}, forcePathStyle: true }`
   return `# A node of Waymark. docs/options.md in the package explains every option.
 # Paths are relative to this file's directory. "\${NAME}" is an environment variable.
 
@@ -190,10 +190,9 @@ clusterId: ${clusterId}
 # The log and the cache, up to 6 GiB by default. It must survive a restart.
 dataDir: ${isLoopback(own.host) ? '' : '/var/lib/waymark/'}data-${own.nodeId}
 
-# The bucket, the same for all nodes: file:path or s3://bucket/prefix.
-# The AWS SDK finds region and credentials as usual, for example in the environment.
+# The bucket, the same for all nodes: file:path, s3://bucket/prefix, gs://… or azblob://….
 objectStore: ${JSON.stringify(bucket)}
-${endpoint === undefined ? '# ' : ''}${s3}
+${cloudText(bucket, endpoint)}
 ${members.length === 1 ? '' : clusterText(members, own)}
 # The port for the command waymark. The token allows reading and changing everything.
 admin:
@@ -215,6 +214,30 @@ http:
 # cacheBytesMax: 4 GiB          # tables on the local disk
 # tailIntervalMs: 5s            # how often new writes go to the bucket
 `
+}
+
+/** The option of the bucket's cloud. Without an endpoint it is an example, in a comment. */
+function cloudText(bucket: string, endpoint: string | undefined): string {
+  const server = `endpoint: ${JSON.stringify(endpoint ?? 'http://minio:9000')}`
+  const [advice, example, given] = {
+    s3: [
+      'The AWS SDK finds region and credentials as usual, for example in the environment.',
+      `s3: { ${server}, forcePathStyle: true }`,
+      `s3: { ${server}, forcePathStyle: true }`,
+    ],
+    gcs: [
+      'Needs the package google-auth-library, which finds the Application Default Credentials.',
+      'gcs: { keyFile: service-account.json }',
+      `gcs: { ${server} }`,
+    ],
+    azure: [
+      'Needs the packages @azure/storage-blob and @azure/identity. Name the account here, or in\n' +
+        '# AZURE_STORAGE_ACCOUNT or AZURE_STORAGE_CONNECTION_STRING.',
+      'azure: { account: myaccount }',
+      `azure: { ${server} }`,
+    ],
+  }[remoteTypeOf(bucket) ?? 's3']
+  return `# ${advice}\n${endpoint === undefined ? `# ${example}` : given}`
 }
 
 function clusterText(members: readonly Member[], own: Member): string {

@@ -18,7 +18,13 @@ import { readFields } from '../options/fields.ts'
 import { checkOptions, type MetastoreOptions } from '../options/options.ts'
 import { ConfigReader, type Json, type ReaderOptions } from './config-reader.ts'
 import { withLoginFiles } from './login-files.ts'
-import { allSettings, OF_ONE_NODE, type Settings } from './settings.ts'
+import {
+  allSettings,
+  type BucketOptions,
+  OF_ONE_NODE,
+  OF_THE_BUCKET,
+  type Settings,
+} from './settings.ts'
 import { secretOf } from './text-files.ts'
 
 export const DEFAULT_CONFIG = 'waymark.yaml'
@@ -109,10 +115,9 @@ export class ConfigFile {
   }
 
   /** These fields are not checked yet. */
-  bucket(): Pick<MetastoreOptions, 'objectStore' | 's3' | 'clusterId'> {
+  bucket(): BucketOptions {
     const { isBroker } = this.#reader
-    const names = ['objectStore', 's3', 'clusterId']
-    const fields = this.#reader.pick(names, isBroker ? 'metastore' : '')
+    const fields = this.#reader.pick(OF_THE_BUCKET, isBroker ? 'metastore' : '')
     const objectStore = fields.objectStore ?? (isBroker ? `file:${BROKER_DATA}/bucket` : '')
     return { ...fields, objectStore: String(objectStore) }
   }

@@ -29,6 +29,8 @@ export interface ReaderOptions {
 
 const SCHEME = { dataDir: '', objectStore: 'file:' } as const
 const BROKER_SECTIONS = ['metastore', 'listen', 'listeners']
+/** Files that the I/O threads read, so the options have their paths. */
+const FILE_OF_BUCKET = /^((metastore|source)\.)?(gcs\.keyFile|s3\.caFile)$/
 const ROLES = ['dataDir', 'objectStore'] as const
 
 /** Fields are named with their sections: `cluster.listen.port`, `cluster.members[0]`. */
@@ -150,6 +152,7 @@ export class ConfigReader {
       )
     }
     try {
+      if (FILE_OF_BUCKET.test(name)) return this.pathOf(this.#leafValue(tree, name), name)
       const ofSource = ROLES.find(one => this.isBroker && name === `source.${one}`)
       if (ofSource !== undefined) return this.#placeOfSource(tree, name, ofSource)
       const role = ROLES.find(one => name === this.#nameOf(one))

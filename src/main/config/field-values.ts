@@ -9,10 +9,12 @@ import { bytesOf, hasTwoReadings, millisecondsOf, numberOf } from './quantities.
 import { withVariables } from './variables.ts'
 
 const SECRET = /(^|\.)(token|secret|accessKeyId|secretAccessKey|sessionToken|key|cert|ca)$/
+const SECRET_OF_BUCKET = /(^|\.)(azure\.(accountKey|sasToken|connectionString)|s3\.proxy)$/
 /** A broker's `users` has passwords under any names, or the files of passwords. */
 const PASSWORD = /^users\.(?!.+\.passwordFile$)/s
 /** Digits in these stay text. */
 const TEXT = /(^|\.)(dataDir|objectStore|host|region|endpoint|clusterId|compression|durability)$/
+const TEXT_OF_BUCKET = /(^|\.)(azure\.account|s3\.(kmsKeyId|expectedBucketOwner))$/
 const LISTENER_NAME = /^listeners\[\d+\]\.name$/
 const FILE = /File$/
 const DURATION = /(Ms|Ms\.(min|max)|\.ms)$/
@@ -47,7 +49,7 @@ export function valueOfField(leaf: Leaf, name: string, warn: Warn): unknown {
   const isText = isData || isPassword
   if (value === null || (typeof value === 'boolean' && !isText)) return value
   if (FILE.test(name) && typeof value !== 'string' && !isText) return value
-  const isSecret = isPassword || SECRET.test(name)
+  const isSecret = isPassword || SECRET.test(name) || SECRET_OF_BUCKET.test(name)
   if (leaf.isFolded) {
     throw invalidRequest(`${name} goes on in the next line; correct its indentation, or use quotes`)
   }
@@ -56,6 +58,7 @@ export function valueOfField(leaf: Leaf, name: string, warn: Warn): unknown {
   if (isData) return leaf.text
   const text = withVariables(leaf.text, name, isSecret, warn)
   if (isSecret || TEXT.test(name) || FILE.test(name) || LISTENER_NAME.test(name)) return text
+  if (TEXT_OF_BUCKET.test(name)) return text
   if (hasTwoReadings(text) && !PRICE.test(name)) {
     throw invalidRequest(
       `${name} has a "." or "," that may mark thousands or decimals; write it without`,

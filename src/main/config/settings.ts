@@ -6,7 +6,15 @@ import {
   SHARDS_DEFAULT,
 } from '../options/options.ts'
 
-export const OF_ONE_NODE = ['dataDir', 'objectStore', 's3', 'clusterId', 'cluster'] as const
+/** The options that name a cluster in a bucket. */
+export const OF_THE_BUCKET = ['objectStore', 's3', 'gcs', 'azure', 'clusterId'] as const
+export const OF_ONE_NODE: readonly ['dataDir', ...typeof OF_THE_BUCKET, 'cluster'] = [
+  'dataDir',
+  ...OF_THE_BUCKET,
+  'cluster',
+]
+
+export type BucketOptions = Pick<MetastoreOptions, (typeof OF_THE_BUCKET)[number]>
 
 export type Settings = Omit<CheckedOptions, (typeof OF_ONE_NODE)[number] | 'logger' | 'shards'> & {
   shards: number

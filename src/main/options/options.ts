@@ -7,6 +7,7 @@ import { availableParallelism } from 'node:os'
 import { CLUSTER_SHARDS_MAX } from '../../codec/bucket/cluster-file.ts'
 import { invalidRequest } from '../../codec/errors.ts'
 import { isUuid } from '../../codec/uuid.ts'
+import type { AzureOptions, GcsOptions } from '../../shared/bucket/cloud-options.ts'
 import type { ObjectStore } from '../../shared/bucket/object-store.ts'
 import type { S3Options } from '../../shared/bucket/s3-options.ts'
 import type { StoreLocation } from '../../shared/bucket/stores/store-location.ts'
@@ -27,16 +28,23 @@ import {
   text,
   withDefault,
 } from './fields.ts'
-import { checkS3Options, storeLocation } from './store-options.ts'
+import { CLOUD_OPTIONS, type CloudOptions, storeLocation } from './store-options.ts'
 
 export interface MetastoreOptions extends OldOptions {
   // ---------------------------------------------------------------- behaviour
   /** Directory of the Raft log and of cached tables; created when absent. One process opens it. */
   dataDir: string
-  /** 'file:./bucket', 's3://bucket/prefix', 'memory:name', or an ObjectStore of your own. */
+  /**
+   * 'file:./bucket', 's3://bucket/prefix', 'gs://bucket/prefix', 'azblob://container/prefix',
+   * 'memory:name', or an ObjectStore of your own.
+   */
   objectStore: string | ObjectStore
   /** How to reach 's3://'. Fields that are absent come from the AWS SDK: environment, profiles. */
   s3?: S3Options
+  /** How to reach 'gs://', which needs the package google-auth-library. */
+  gcs?: GcsOptions
+  /** How to reach 'azblob://', which needs the package @azure/storage-blob. */
+  azure?: AzureOptions
   /** Shards, 1 to 1024; fixed when the cluster is created. Default 8. */
   shards?: number
   /**
@@ -110,7 +118,7 @@ export interface MetastoreOptions extends OldOptions {
 type PresentOptions = Omit<MetastoreOptions, keyof OldOptions>
 type Replaced =
   | 'objectStore'
-  | 's3'
+  | keyof CloudOptions
   | 'shards'
   | 'shardsIfNew'
   | 'clusterId'
@@ -140,7 +148,7 @@ const ANY = integer(0, Number.MAX_SAFE_INTEGER)
 const OPTIONS = {
   dataDir: text('a path'),
   objectStore: (store: unknown) => store as string | ObjectStore,
-  s3: withDefault({}, checkS3Options),
+  ...CLOUD_OPTIONS,
   shards: optional(integer(1, CLUSTER_SHARDS_MAX)),
   shardsIfNew: optional(integer(1, CLUSTER_SHARDS_MAX)),
   durability: oneOf('fsync', 'os'),
@@ -175,7 +183,7 @@ export function isMetastoreOption(name: string): boolean {
 /** @throws INVALID_REQUEST naming the option and, unless it may be a secret, its value */
 export function checkOptions(options: MetastoreOptions): CheckedOptions {
   const read = readFields(presentOptions(options), 'options', OPTIONS)
-  const { objectStore, s3, shardsIfNew: ifNew, ...checked } = read
+  const { objectStore, s3, gcs, azure, shardsIfNew: ifNew, ...checked } = read
   const warn = (message: string): void => checked.logger.warn({}, message)
   const dataDir = dataDirectory(checked.dataDir, warn)
   const shardsIfNew = ifNew ?? (options as { [SHARDS_IF_NEW]?: number })[SHARDS_IF_NEW]
@@ -183,7 +191,7 @@ export function checkOptions(options: MetastoreOptions): CheckedOptions {
     ...checked,
     ...(shardsIfNew !== undefined && { shardsIfNew }),
     dataDir,
-    objectStore: storeLocation(objectStore, s3, warn, dataDir),
+    objectStore: storeLocation(objectStore, read, warn, dataDir),
   }
 }
 

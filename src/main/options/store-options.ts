@@ -1,19 +1,34 @@
-/** The options `objectStore` and `s3`: which bucket, and how to reach it. */
+/** The options `objectStore`, `s3`, `gcs` and `azure`: which bucket, and how to reach it. */
 import { invalidRequest, MetastoreError } from '../../codec/errors.ts'
+import type { AzureOptions, GcsOptions } from '../../shared/bucket/cloud-options.ts'
 import { checkKey } from '../../shared/bucket/object-rules.ts'
 import type { ObjectStore } from '../../shared/bucket/object-store.ts'
 import type { S3Options } from '../../shared/bucket/s3-options.ts'
-import type { StoreLocation } from '../../shared/bucket/stores/store-location.ts'
+import { ACCOUNT_NAME } from '../../shared/bucket/stores/cloud/azure-account.ts'
+import {
+  type RemoteLocation,
+  remoteTypeOf,
+  SCHEMES,
+  type StoreLocation,
+} from '../../shared/bucket/stores/store-location.ts'
 import { checkBoolean, checkObject } from '../base/checks.ts'
 import { show } from '../base/show.ts'
 import { bucketDirectory, hasData, type Warn } from './directories.ts'
-import { type Fields, optional, readFields, text } from './fields.ts'
+import { type Check, type Fields, optional, readFields, text, withDefault } from './fields.ts'
 
 type Credentials = NonNullable<S3Options['credentials']>
 
+/** How to reach the buckets of each cloud. */
+export interface CloudOptions {
+  s3: S3Options
+  gcs: GcsOptions
+  azure: AzureOptions
+}
+
 const STORE_METHODS = ['put', 'get', 'head', 'list', 'delete'] as const
 const BUCKET_NAME = /^[A-Za-z0-9][A-Za-z0-9._-]{1,253}[A-Za-z0-9]$/
-/** S3 takes keys of 1024 bytes; the rest is for Waymark's own part of the key. */
+const CONTAINER_NAME = /^(?=.{3,63}$)[a-z0-9]+(-[a-z0-9]+)*$/
+/** The clouds take keys of 1024 bytes; the rest is for Waymark's own part of the key. */
 const PREFIX_BYTES_MAX = 512
 
 const SECRET = text('a text that is not empty', true)
@@ -31,9 +46,54 @@ const S3_OPTIONS: Fields<S3Options> = {
   forcePathStyle: optional(checkBoolean),
   credentials: optional(checkCredentials),
 }
+const GCS_OPTIONS: Fields<GcsOptions> = {
+  endpoint: optional(checkEndpoint),
+  keyFile: optional(text('a path', true)),
+}
+const AZURE_OPTIONS: Fields<AzureOptions> = {
+  account: optional(matching(ACCOUNT_NAME, '3 to 24 lower-case letters and digits')),
+  endpoint: optional(checkEndpoint),
+  accountKey: optional(matching(/^[A-Za-z0-9+/]+={0,2}$/, 'a key in base64')),
+  sasToken: optional(matching(/^\??(\w+=[^\s&]*&)*sig=\S+$/, 'a query that has "sig="')),
+  connectionString: optional(SECRET),
+}
+
+export const CLOUD_OPTIONS: Fields<CloudOptions> = {
+  s3: withDefault({}, checkS3Options),
+  gcs: withDefault({}, checkGcsOptions),
+  azure: withDefault({}, checkAzureOptions),
+}
 
 export function checkS3Options(s3: unknown, name: string): S3Options {
   return readFields(s3, name, S3_OPTIONS)
+}
+
+function checkGcsOptions(gcs: unknown, name: string): GcsOptions {
+  const options = readFields(gcs, name, GCS_OPTIONS)
+  if (options.keyFile !== undefined && /^http:/i.test(options.endpoint ?? '')) {
+    throw invalidRequest(`${name}.keyFile needs an endpoint of https; an emulator takes no key`)
+  }
+  return options
+}
+
+function checkAzureOptions(azure: unknown, name: string): AzureOptions {
+  const options = readFields(azure, name, AZURE_OPTIONS)
+  const other = Object.keys(options).find(field => field !== 'connectionString')
+  if (options.connectionString !== undefined && other !== undefined) {
+    throw invalidRequest(`${name}.${other} and ${name}.connectionString are both given; remove one`)
+  }
+  if (options.accountKey !== undefined && options.sasToken !== undefined) {
+    throw invalidRequest(`${name}.accountKey and ${name}.sasToken are both given; remove one`)
+  }
+  return options
+}
+
+/** @param what it must be. The message never has the value, which may be a secret */
+function matching(pattern: RegExp, what: string): Check<string> {
+  return (value, name) => {
+    if (typeof value === 'string' && pattern.test(value)) return value
+    throw invalidRequest(`${name} must be ${what}`)
+  }
 }
 
 /** An unknown field is a slip in an object that a person has typed, but not in a library's. */
@@ -58,7 +118,7 @@ function checkCredentials(given: unknown, name: string): Credentials {
  */
 export function storeLocation(
   objectStore: string | ObjectStore,
-  s3: S3Options,
+  clouds: CloudOptions,
   warn: Warn = () => {},
   dataDir?: string,
 ): StoreLocation {
@@ -73,19 +133,23 @@ export function storeLocation(
     }
     return { type: 'object', store: objectStore }
   }
-  const [, scheme, rest] = /^(file:|memory:|s3:\/\/)(.+)$/s.exec(objectStore) ?? []
+  const type = remoteTypeOf(objectStore)
+  if (type !== undefined && objectStore !== SCHEMES[type]) {
+    const path = objectStore.slice(SCHEMES[type].length)
+    expectPlainPrefix(path, type, warn, dataDir)
+    const location = { ...bucketAndPrefix(path, type), options: clouds[type] }
+    return { type, location } as RemoteLocation
+  }
+  const [, scheme, rest] = /^(file:|memory:)(.+)$/s.exec(objectStore) ?? []
   switch (scheme) {
     case 'file:':
       return { type: 'directory', root: bucketDirectory(objectStore, warn) }
     case 'memory:':
       return { type: 'memory', name: rest }
-    case 's3://':
-      expectPlainPrefix(rest, warn, dataDir)
-      return { type: 's3', location: { ...bucketAndPrefix(rest), options: s3 } }
     default:
       throw invalidRequest(
-        `objectStore must be 'file:path', 's3://bucket/prefix' or 'memory:name', not ` +
-          show(objectStore),
+        `objectStore must be 'file:path', 's3://bucket/prefix', 'gs://bucket/prefix', ` +
+          `'azblob://container/prefix' or 'memory:name', not ${show(objectStore)}`,
       )
   }
 }
@@ -94,18 +158,32 @@ export function storeLocation(
  * As in the tools of AWS, a prefix is taken letter by letter. One that ends in a query or a space
  * is a mistake, unless a slash closes it or a cluster lives there already.
  */
-function expectPlainPrefix(location: string, warn: Warn, dataDir: string | undefined): void {
+function expectPlainPrefix(
+  location: string,
+  type: RemoteLocation['type'],
+  warn: Warn,
+  dataDir: string | undefined,
+): void {
   if (location.endsWith('/') || !/\?|\s$/.test(location)) return
   const fault = location.includes('?')
-    ? 'a query; the option s3 takes region and endpoint'
+    ? `a query; the option ${type} takes ${type === 's3' ? 'region and endpoint' : 'the settings'}`
     : 'white space at its end; remove it'
   const message = `objectStore has ${fault}. If it belongs to the prefix, end the prefix with "/"`
   if (dataDir === undefined || !hasData(dataDir, 'dataDir')) throw invalidRequest(message)
   warn(message)
 }
 
-function bucketAndPrefix(location: string): { bucket: string; prefix: string } {
+function bucketAndPrefix(
+  location: string,
+  type: RemoteLocation['type'],
+): { bucket: string; prefix: string } {
   const [, bucket, rest = ''] = /^([^/]*)(?:\/(.*))?$/s.exec(location) ?? []
+  if (type === 'azure' && !CONTAINER_NAME.test(bucket)) {
+    throw invalidRequest(
+      'objectStore must name a container of 3 to 63 lower-case letters, digits and single ' +
+        `hyphens, not ${show(bucket)}; the option azure takes the account`,
+    )
+  }
   if (!BUCKET_NAME.test(bucket)) {
     throw invalidRequest(
       `objectStore must name a bucket of 3 to 255 letters, digits, '.', '_' and '-', not ` +
@@ -132,7 +210,11 @@ function checkEndpoint(endpoint: unknown, name: string): string {
     throw invalidRequest(`${name} must be a URL of http or https, not ${show(endpoint)}`)
   }
   if (url.username !== '' || url.password !== '') {
-    throw invalidRequest(`${name} must not have credentials in it; s3.credentials takes them`)
+    const advice = name === 's3.endpoint' ? '; s3.credentials takes them' : ''
+    throw invalidRequest(`${name} must not have credentials in it${advice}`)
+  }
+  if (name === 'azure.endpoint' && url.search !== '') {
+    throw invalidRequest(`${name} must not have a query; azure.sasToken takes a signature`)
   }
   return endpoint as string
 }

@@ -7,6 +7,8 @@ const SHARED_OPTIONS = [
   'dataDir',
   'objectStore',
   's3',
+  'gcs',
+  'azure',
   'logger',
   'openTimeoutMs',
   'workers',

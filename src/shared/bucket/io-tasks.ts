@@ -17,8 +17,8 @@ import type {
 } from './garbage-tasks.ts'
 import type { LentPiece } from './lent-memory.ts'
 import type { Repeatable } from './repeating-store.ts'
-import type { S3Location } from './s3-options.ts'
 import type { BucketRequest } from './stores/measured-object-store.ts'
+import type { RemoteLocation } from './stores/store-location.ts'
 
 /** Tasks on single objects, names and sizes (object-tasks.ts). */
 interface ObjectTasks {
@@ -235,7 +235,7 @@ export interface OpenedTable {
 /** How an I/O thread reaches the bucket. */
 export type StoreAccess =
   | { type: 'directory'; root: string }
-  | { type: 's3'; location: S3Location }
+  | RemoteLocation
   /** The store is on the main thread; the port is transferred with the task. */
   | { type: 'port'; port: MessagePort }
 

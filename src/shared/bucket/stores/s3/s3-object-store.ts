@@ -25,14 +25,15 @@ import type {
 } from '../../object-store.ts'
 import { isRetryable } from '../../retry.ts'
 import type { S3Location } from '../../s3-options.ts'
+import { STALL_MS, unlessAborted } from '../request-watch.ts'
 import { connectS3, type S3Connection, type S3Timeouts } from './s3-connection.ts'
 import { failedCall, isAbsent, type S3Place, s3Error, statusOf } from './s3-errors.ts'
 import { getObject, headObject, type S3Object } from './s3-reads.ts'
 import type { Sending } from './s3-stalls.ts'
-import { listUnfinished, SINGLE_PUT_BYTES_MAX, uploadInParts } from './s3-upload.ts'
+import { listUnfinished } from './s3-unfinished.ts'
+import { SINGLE_PUT_BYTES_MAX, uploadInParts } from './s3-upload.ts'
 
-/** Several requests fit into the deadline of an object. */
-const TIMEOUTS: S3Timeouts = { requestMs: 10_000, connectMs: 3_000 }
+const TIMEOUTS: S3Timeouts = { requestMs: STALL_MS, connectMs: 3_000 }
 
 /** The most that S3 takes in one request. */
 const DELETES_PER_CALL = 1000
@@ -286,13 +287,4 @@ function nullIfAbsent(error: unknown): null {
 /** HEAD answers whole seconds, a listing may not: this makes them equal. */
 function wholeSeconds(time: Date | undefined): number {
   return Math.floor((time?.getTime() ?? 0) / 1000) * 1000
-}
-
-function unlessAborted<T>(running: Promise<T>, signal: AbortSignal | undefined): Promise<T> {
-  if (signal === undefined) return running
-  return new Promise((resolve, reject) => {
-    const stop = (): void => reject(signal.reason)
-    signal.addEventListener('abort', stop)
-    running.then(resolve, reject).finally(() => signal.removeEventListener('abort', stop))
-  })
 }

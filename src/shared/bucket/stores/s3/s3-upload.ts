@@ -1,4 +1,4 @@
-/** Multipart uploads: sends large bodies in parts, and lists uploads that were never finished. */
+/** Multipart uploads: sends large bodies in parts. */
 import type { PutObjectCommandInput, S3Client } from '@aws-sdk/client-s3'
 import { withRetry } from '../../retry.ts'
 import type { S3Connection } from './s3-connection.ts'
@@ -84,30 +84,4 @@ function clientOfParts(
     return client.send(command as Parameters<S3Client['send']>[0])
   }
   return Object.assign(Object.create(client) as S3Client, { send })
-}
-
-/** Uploads below a prefix that began before `before` and were neither completed nor aborted. */
-export async function* listUnfinished(
-  { client, sdk }: S3Connection,
-  below: { Bucket: string; Prefix: string },
-  before: number,
-  sending: Sending,
-): AsyncGenerator<{ Key: string; UploadId: string }> {
-  let markers: { KeyMarker?: string; UploadIdMarker?: string } = {}
-  for (;;) {
-    const page = await client.send(
-      new sdk.ListMultipartUploadsCommand({ ...below, ...markers }),
-      sending,
-    )
-    for (const { Key, UploadId, Initiated } of page.Uploads ?? []) {
-      if (Key === undefined || UploadId === undefined || Initiated === undefined) continue
-      if (Initiated.getTime() < before) yield { Key, UploadId }
-    }
-    const { NextKeyMarker, NextUploadIdMarker } = page
-    if (!page.IsTruncated || NextKeyMarker === undefined) return
-    markers = {
-      KeyMarker: NextKeyMarker,
-      ...(NextUploadIdMarker !== undefined && { UploadIdMarker: NextUploadIdMarker }),
-    }
-  }
 }

@@ -1,0 +1,207 @@
+/** The requests to Azure Blob Storage, through `@azure/storage-blob`. Objects are block blobs. */
+import { createHash } from 'node:crypto'
+import type { Readable } from 'node:stream'
+import type { BlockBlobUploadOptions, ContainerClient } from '@azure/storage-blob'
+import { invalidRequest } from '../../../../codec/errors.ts'
+import type { AzureOptions } from '../../cloud-options.ts'
+import type { ObjectInfo, PutAnswer, PutOptions } from '../../object-store.ts'
+import type { RequestWatch } from '../request-watch.ts'
+import { azureAccount } from './azure-account.ts'
+import {
+  type ByteRange,
+  type CloudClient,
+  type Download,
+  type ListedPage,
+  type ListQuery,
+  loadPeer,
+  ServiceError,
+} from './cloud-client.ts'
+
+type Metadata = Readonly<Record<string, string>>
+
+/** The caller retries (retry.ts): it knows the deadline. */
+const PIPELINE = { retryOptions: { maxTries: 1 } }
+/** Only the listings of an account with a hierarchical namespace have this element. */
+const HIERARCHICAL = /<ResourceType>(file|directory)</
+/** Conflicts that last, although their status is 409. */
+const LASTING = /^(BlobImmutable|BlobArchived|ContainerDisabled|SnapshotsPresent)/
+
+export async function connectAzure(container: string, options: AzureOptions): Promise<CloudClient> {
+  const { ContainerClient, StorageSharedKeyCredential } = await loadPeer(
+    '@azure/storage-blob',
+    'a bucket of azblob://',
+    () => import('@azure/storage-blob'),
+  )
+  const found = azureAccount(options, process.env)
+  if ('connectionString' in found) {
+    try {
+      return new AzureClient(new ContainerClient(found.connectionString, container, PIPELINE))
+    } catch {
+      // The SDK's message may have a piece of the string, and so of the secret.
+      throw invalidRequest(
+        "Azure's connection string is not valid; copy all of it from the account's access keys",
+      )
+    }
+  }
+  const url = `${found.url}/${container}`
+  if ('accountKey' in found) {
+    const key = new StorageSharedKeyCredential(found.account, found.accountKey)
+    return new AzureClient(new ContainerClient(url, key, PIPELINE))
+  }
+  if (found.sasToken !== undefined) {
+    return new AzureClient(new ContainerClient(`${url}?${found.sasToken}`, undefined, PIPELINE))
+  }
+  if (url.startsWith('http:')) {
+    throw invalidRequest('azure.endpoint is plain http, which needs accountKey or sasToken')
+  }
+  const { DefaultAzureCredential } = await loadPeer(
+    '@azure/identity',
+    'a bucket of azblob:// without a key or a signature',
+    () => import('@azure/identity'),
+  )
+  return new AzureClient(new ContainerClient(url, new DefaultAzureCredential(), PIPELINE))
+}
+
+class AzureClient implements CloudClient {
+  readonly #container: ContainerClient
+
+  constructor(container: ContainerClient) {
+    this.#container = container
+  }
+
+  async put(
+    key: string,
+    body: Uint8Array,
+    { ifNoneMatch, ifMatch, metadata = {} }: PutOptions,
+    watch: RequestWatch,
+  ): Promise<PutAnswer> {
+    // No object has such a version, and each would match any.
+    if (ifMatch === '' || ifMatch === '*') return 'changed'
+    // The SDK sends the checksum, but its type of the options lacks it.
+    const options: BlockBlobUploadOptions & { transactionalContentMD5: Uint8Array } = {
+      conditions: ifNoneMatch ? { ifNoneMatch: '*' } : ifMatch === undefined ? {} : { ifMatch },
+      metadata: toAzure(metadata),
+      transactionalContentMD5: createHash('md5').update(body).digest(),
+      abortSignal: watch.signal,
+    }
+    try {
+      const blob = this.#container.getBlockBlobClient(key)
+      await blob.upload(() => watch.send(body), body.length, options)
+      return 'created'
+    } catch (thrown) {
+      const error = failureOf(thrown)
+      if (ifNoneMatch && ['BlobAlreadyExists', 'ConditionNotMet'].includes(error.name)) {
+        return 'exists'
+      }
+      if (ifMatch !== undefined && ['BlobNotFound', 'ConditionNotMet'].includes(error.name)) {
+        return 'changed'
+      }
+      throw error
+    }
+  }
+
+  async get(
+    key: string,
+    { offset, length }: ByteRange,
+    watch: RequestWatch,
+  ): Promise<Download | 'empty' | null> {
+    try {
+      const options = { abortSignal: watch.signal, maxRetryRequests: 0 }
+      const answer = await this.#container.getBlobClient(key).download(offset, length, options)
+      return { body: answer.readableStreamBody as Readable, sizeBytes: answer.contentLength }
+    } catch (error) {
+      return (error as { statusCode?: number }).statusCode === 416 ? 'empty' : nullIfAbsent(error)
+    }
+  }
+
+  async head(key: string, watch: RequestWatch): Promise<ObjectInfo | null> {
+    const blob = this.#container.getBlobClient(key)
+    const found = await blob.getProperties({ abortSignal: watch.signal }).catch(nullIfAbsent)
+    if (found === null) return null
+    if (found.etag === undefined) throw new Error('the answer has no ETag')
+    return {
+      sizeBytes: found.contentLength ?? 0,
+      modifiedAt: found.lastModified?.getTime() ?? 0,
+      metadata: fromAzure(found.metadata ?? {}),
+      version: found.etag,
+    }
+  }
+
+  async list({ prefix, from, limit, token }: ListQuery, watch: RequestWatch): Promise<ListedPage> {
+    const start = from === undefined ? {} : { startFrom: from }
+    const pages = this.#container
+      .listBlobsFlat({ prefix, abortSignal: watch.signal, ...start })
+      .byPage({ maxPageSize: limit, ...(token !== undefined && { continuationToken: token }) })
+    try {
+      for await (const { segment, continuationToken, containerName, _response } of pages) {
+        // The page of a proxy must not pass for an empty container.
+        if (containerName === undefined) break
+        if (HIERARCHICAL.test(_response.bodyAsText)) throw hierarchicalAccount()
+        const objects = segment.blobItems.map(({ name, properties }) => ({
+          key: name,
+          sizeBytes: properties.contentLength ?? 0,
+          modifiedAt: properties.lastModified.getTime(),
+        }))
+        return { objects, token: continuationToken || undefined }
+      }
+    } catch (error) {
+      throw failureOf(error)
+    }
+    throw new Error('the answer is no listing')
+  }
+
+  async delete(key: string, watch: RequestWatch): Promise<void> {
+    const blob = this.#container.getBlobClient(key)
+    await blob.delete({ abortSignal: watch.signal }).catch(nullIfAbsent)
+  }
+}
+
+function hierarchicalAccount(): Error {
+  return invalidRequest(
+    'Waymark cannot use the bucket: its storage account has a hierarchical namespace (Data Lake ' +
+      'Storage), which lists directories as objects. Use an account without one',
+  )
+}
+
+function nullIfAbsent(thrown: unknown): null {
+  const error = failureOf(thrown)
+  if (error.name === 'BlobNotFound') return null
+  throw error
+}
+
+/** A ServiceError if the service has answered. */
+function failureOf(thrown: unknown): Error {
+  type RestError = Error & { statusCode?: number; code?: string; details?: { errorCode?: string } }
+  const error = thrown as RestError
+  const { statusCode: status, details } = error
+  if (error.name !== 'RestError' || status === undefined) return error
+  // An answer to HEAD has its code in a header.
+  const code = details?.errorCode ?? error.code ?? ''
+  // The other lines have the id and the time of the request.
+  const [message] = error.message.split('\n')
+  if (code === 'Md5Mismatch') return new ServiceError(status, code, message, false)
+  if (LASTING.test(code)) return new ServiceError(status, code, message, true)
+  return new ServiceError(status, code, message)
+}
+
+/**
+ * Azure's names have no hyphen, and begin with no digit. Its SDK drops an empty value, which is
+ * therefore quoted, like a value that begins with a quote.
+ */
+function toAzure(metadata: Metadata): Metadata {
+  return Object.fromEntries(
+    Object.entries(metadata).map(([name, value]) => [
+      name.replaceAll('-', '_').replace(/^\d/, '_$&'),
+      /^("|$)/.test(value) ? `"${value}"` : value,
+    ]),
+  )
+}
+
+function fromAzure(metadata: Metadata): Metadata {
+  return Object.fromEntries(
+    Object.entries(metadata).map(([name, value]) => [
+      name.replace(/^_/, '').replaceAll('_', '-'),
+      value.replace(/^"(.*)"$/, '$1'),
+    ]),
+  )
+}

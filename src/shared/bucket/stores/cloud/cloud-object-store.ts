@@ -1,0 +1,179 @@
+/**
+ * A bucket of Google Cloud Storage (`gs://`) or of Azure Blob Storage (`azblob://`): the part of
+ * the contract (docs/object-stores.md) that is the same for both.
+ *
+ * Invariants:
+ * - Every request runs under a RequestWatch, so an abort or a stall ends it with its connection.
+ * - An object is put by one request, so a process that dies leaves no unfinished upload.
+ * - No error of an SDK is passed on: it contains the request, with its credentials.
+ */
+import { MetastoreError } from '../../../../codec/errors.ts'
+import {
+  checkKey,
+  checkMetadata,
+  checkPrefix,
+  isKey,
+  pageLimit,
+  rangeWithin,
+} from '../../object-rules.ts'
+import type {
+  CallOptions,
+  GetOptions,
+  ListOptions,
+  ObjectInfo,
+  ObjectPage,
+  ObjectStore,
+  PutAnswer,
+  PutOptions,
+} from '../../object-store.ts'
+import { readBody } from '../read-body.ts'
+import { RequestWatch, unlessAborted } from '../request-watch.ts'
+import { type CloudClient, ServiceError } from './cloud-client.ts'
+
+interface CloudPlace {
+  readonly scheme: string
+  readonly bucket: string
+  readonly prefix: string
+}
+
+/** A client with the credentials that it has found. */
+interface Connection {
+  readonly client: Promise<CloudClient>
+  hasWorked: boolean
+}
+
+/** Each listens to the call's signal, and Node warns of more than ten listeners. */
+const DELETES_AT_ONCE = 8
+/** The size of the pages by which a listing skips keys that it does not want. */
+const SKIPPED_PER_PAGE = 1000
+const UNAUTHORIZED = 401
+
+/**
+ * Callers retry (retry.ts). Rejects with INVALID_REQUEST, at once with the signal's reason, or with
+ * UNAVAILABLE and the details {bucket, key, status, code, isRefusal}.
+ */
+export class CloudObjectStore implements ObjectStore {
+  readonly #place: CloudPlace
+  readonly #connect: () => Promise<CloudClient>
+  readonly #stallMs: number
+  #connection: Connection | undefined
+
+  constructor(place: CloudPlace, connect: () => Promise<CloudClient>, stallMs: number) {
+    this.#place = place
+    this.#connect = connect
+    this.#stallMs = stallMs
+  }
+
+  async put(key: string, body: Uint8Array, options: PutOptions = {}): Promise<PutAnswer> {
+    checkKey(key)
+    checkMetadata(key, options.metadata ?? {})
+    return await this.#request('put', key, options, (client, name, watch) =>
+      client.put(name, body, options, watch),
+    )
+  }
+
+  async get(key: string, options: GetOptions = {}): Promise<Uint8Array | null> {
+    checkKey(key)
+    rangeWithin(0, options)
+    const { offset = 0, length = Number.MAX_SAFE_INTEGER } = options
+    // HTTP has no empty range.
+    if (length === 0) return (await this.head(key, options)) === null ? null : new Uint8Array(0)
+    const range = { offset, length: offset + length < Number.MAX_SAFE_INTEGER ? length : undefined }
+    return await this.#request('get', key, options, async (client, name, watch) => {
+      const found = await client.get(name, range, watch)
+      if (found === null) return null
+      if (found === 'empty') return new Uint8Array(0)
+      const read = readBody(found.body, found.sizeBytes, { ...options, signal: watch.signal })
+      found.body.on('data', watch.progress)
+      return await read
+    })
+  }
+
+  async head(key: string, options: CallOptions = {}): Promise<ObjectInfo | null> {
+    checkKey(key)
+    return await this.#request('head', key, options, (client, name, watch) =>
+      client.head(name, watch),
+    )
+  }
+
+  /** Leaves out keys that are not valid in Waymark. */
+  async list(prefix: string, options: ListOptions = {}): Promise<ObjectPage> {
+    checkPrefix(prefix)
+    const limit = pageLimit(options)
+    const { after = '' } = options
+    const ours = this.#place.prefix
+    // Both services begin a listing at a key, not after it.
+    const from = after > prefix ? ours + after : undefined
+    for (let token: string | undefined; ; ) {
+      const query = { from, token, limit: token === undefined ? limit + 1 : SKIPPED_PER_PAGE }
+      const page = await this.#request('list', prefix, options, (client, name, watch) =>
+        client.list({ ...query, prefix: name }, watch),
+      )
+      const found = page.objects
+        .map(object => ({ ...object, key: object.key.slice(ours.length) }))
+        .filter(({ key }) => key > after && isKey(key))
+      if (found.length > 0 || page.token === undefined) {
+        const objects = found.slice(0, limit)
+        const hasMore = found.length > limit || page.token !== undefined
+        return { objects, next: hasMore ? objects[objects.length - 1].key : null }
+      }
+      token = page.token
+      options.onProgress?.()
+    }
+  }
+
+  async delete(keys: readonly string[], options: CallOptions = {}): Promise<void> {
+    for (const key of keys) checkKey(key)
+    const all = [...new Set(keys)]
+    for (let at = 0; at < all.length; at += DELETES_AT_ONCE) {
+      const deleteOne = (key: string): Promise<void> =>
+        this.#request('delete', key, options, (client, name, watch) => client.delete(name, watch))
+      await Promise.all(all.slice(at, at + DELETES_AT_ONCE).map(deleteOne))
+      options.onProgress?.()
+    }
+  }
+
+  /** @param send gets the key with the store's prefix */
+  async #request<T>(
+    what: string,
+    key: string,
+    options: CallOptions,
+    send: (client: CloudClient, name: string, watch: RequestWatch) => Promise<T>,
+  ): Promise<T> {
+    options.signal?.throwIfAborted()
+    const name = this.#place.prefix + key
+    this.#connection ??= { client: this.#connect(), hasWorked: false }
+    const connection = this.#connection
+    const watch = new RequestWatch(this.#stallMs, options)
+    try {
+      const sent = connection.client.then(client => send(client, name, watch))
+      const result = await unlessAborted(sent, watch.signal)
+      connection.hasWorked = true
+      return result
+    } catch (error) {
+      options.signal?.throwIfAborted()
+      // The next request looks for credentials anew: these may have ended, or their source hangs.
+      const hasEnded = error instanceof ServiceError && error.status === UNAUTHORIZED
+      const isDoubtful = hasEnded || watch.stall !== undefined || !connection.hasWorked
+      if (isDoubtful && this.#connection === connection) this.#connection = undefined
+      throw this.#failure(what, name, watch.stall ?? error, hasEnded && connection.hasWorked)
+    } finally {
+      watch.end()
+    }
+  }
+
+  /** @param mayPass even a refusal is worth a retry */
+  #failure(what: string, key: string, error: unknown, mayPass: boolean): MetastoreError {
+    if (error instanceof MetastoreError) return error
+    const { scheme, bucket } = this.#place
+    const { name: code, message } = error instanceof Error ? error : new Error(String(error))
+    const answer = error instanceof ServiceError ? error : undefined
+    const reason = answer ? [`${answer.status} ${code}`.trim(), message].filter(Boolean) : [message]
+    const isRefusal = answer?.isRefusal === true && !mayPass
+    const text = `${what} of '${scheme}${bucket}/${key}' failed: ${reason.join(': ')}`
+    return new MetastoreError('UNAVAILABLE', text, {
+      details: { bucket, key, status: answer?.status ?? null, code, isRefusal },
+      cause: Object.assign(new Error(message), { name: code }),
+    })
+  }
+}

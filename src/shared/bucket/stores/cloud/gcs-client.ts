@@ -1,0 +1,300 @@
+/**
+ * The requests to Google Cloud Storage: its JSON API, through Google's `google-auth-library`. That
+ * is the layer below `@google-cloud/storage`, whose calls take no signal and so cannot be ended.
+ * The version of an object is its generation.
+ */
+import { createHash, randomUUID } from 'node:crypto'
+import { readFile } from 'node:fs/promises'
+import type { Readable } from 'node:stream'
+import { text } from 'node:stream/consumers'
+import type { AuthClient } from 'google-auth-library'
+import { invalidRequest } from '../../../../codec/errors.ts'
+import type { GcsOptions } from '../../cloud-options.ts'
+import type { ObjectInfo, PutAnswer, PutOptions } from '../../object-store.ts'
+import type { RequestWatch } from '../request-watch.ts'
+import {
+  type ByteRange,
+  type CloudClient,
+  type Download,
+  type ListedPage,
+  type ListQuery,
+  loadPeer,
+  ServiceError,
+} from './cloud-client.ts'
+
+const GOOGLE = 'https://storage.googleapis.com'
+const SCOPE = 'https://www.googleapis.com/auth/devstorage.read_write'
+const GENERATION = /^[1-9]\d*$/
+const LISTED_FIELDS = 'kind,nextPageToken,items(name,size,updated)'
+const MESSAGE_LENGTH_MAX = 500
+
+const NOT_FOUND = 404
+const PRECONDITION_FAILED = 412
+const RANGE_NOT_SATISFIABLE = 416
+
+/** The fields of the API's resource "Object" that Waymark reads. */
+interface GcsObject {
+  name: string
+  size?: string
+  updated: string
+  generation: string
+  metadata?: Record<string, string>
+}
+
+interface GcsRequest {
+  readonly method?: 'POST' | 'DELETE'
+  readonly url: string
+  readonly query?: Record<string, string | undefined>
+  readonly headers?: Record<string, string>
+  readonly body?: Readable
+}
+
+/** @param stallMs also limits the requests for tokens */
+export async function connectGcs(
+  bucket: string,
+  { endpoint = endpointOfEnvironment(), keyFile }: GcsOptions,
+  stallMs: number,
+): Promise<CloudClient> {
+  const { GoogleAuth, PassThroughClient } = await loadPeer(
+    'google-auth-library',
+    'a bucket of gs://',
+    () => import('google-auth-library'),
+  )
+  const { origin, protocol } = new URL(endpoint)
+  if (protocol === 'http:') return new GcsClient(new PassThroughClient(), origin, bucket)
+  const auth = new GoogleAuth({
+    scopes: SCOPE,
+    // No request needs a project. Without one, the library would run gcloud and ask other services.
+    projectId: 'unused',
+    clientOptions: { transporterOptions: { timeout: stallMs } },
+    ...(keyFile !== undefined && { credentials: await credentialsIn(keyFile) }),
+  })
+  const client = await auth.getClient().catch((error: Error) => {
+    // The message of a SyntaxError has a piece of the file.
+    if (error.name === 'SyntaxError') throw invalidRequest("Google's credentials file is not JSON")
+    const advice = 'GOOGLE_APPLICATION_CREDENTIALS or gcs.keyFile names a file of credentials'
+    throw new Error(`${error.message} (${advice})`)
+  })
+  // With workload identity federation, tokens come by a transporter that has no time limit.
+  const { stsCredential } = client as { stsCredential?: { transporter: unknown } }
+  if (stsCredential !== undefined) stsCredential.transporter = client.transporter
+  return new GcsClient(client, origin, bucket)
+}
+
+/** The variable of Google's SDKs. Some of them want it without a scheme. */
+function endpointOfEnvironment(): string {
+  const host = process.env.STORAGE_EMULATOR_HOST
+  if (!host) return GOOGLE
+  const url = /^https?:\/\//.test(host) ? host : `http://${host}`
+  if (URL.canParse(url)) return url
+  throw invalidRequest('STORAGE_EMULATOR_HOST must be a URL, or a host with a port')
+}
+
+async function credentialsIn(keyFile: string): Promise<object> {
+  try {
+    return JSON.parse((await readFile(keyFile, 'utf8')).replace(/^\ufeff/, ''))
+  } catch (error) {
+    const { code } = error as NodeJS.ErrnoException
+    // Neither the path nor the text is shown: the key itself may have been given as the path.
+    throw invalidRequest(`gcs.keyFile ${code ? `cannot be read (${code})` : 'is not JSON'}`)
+  }
+}
+
+class GcsClient implements CloudClient {
+  readonly #auth: AuthClient
+  readonly #objectsUrl: string
+  readonly #uploadUrl: string
+  #hasSeenBucket = false
+
+  constructor(auth: AuthClient, origin: string, bucket: string) {
+    this.#auth = auth
+    this.#objectsUrl = `${origin}/storage/v1/b/${bucket}/o`
+    this.#uploadUrl = `${origin}/upload/storage/v1/b/${bucket}/o`
+  }
+
+  async put(
+    key: string,
+    body: Uint8Array,
+    { ifNoneMatch, ifMatch, metadata = {} }: PutOptions,
+    watch: RequestWatch,
+  ): Promise<PutAnswer> {
+    // No object has such a version, and the generation 0 would mean "absent".
+    if (ifMatch !== undefined && !GENERATION.test(ifMatch)) return 'changed'
+    const md5Hash = createHash('md5').update(body).digest('base64')
+    const boundary = randomUUID()
+    const partOf = (type: string): string => `--${boundary}\r\nContent-Type: ${type}\r\n\r\n`
+    const resource = JSON.stringify({ name: key, metadata, md5Hash })
+    const head = Buffer.from(
+      `${partOf('application/json')}${resource}\r\n${partOf('application/octet-stream')}`,
+    )
+    const end = Buffer.from(`\r\n--${boundary}--\r\n`)
+    const request: GcsRequest = {
+      method: 'POST',
+      url: this.#uploadUrl,
+      query: { uploadType: 'multipart', ifGenerationMatch: ifNoneMatch ? '0' : ifMatch },
+      headers: {
+        'content-type': `multipart/related; boundary=${boundary}`,
+        'content-length': String(head.length + body.length + end.length),
+      },
+      body: watch.send(head, body, end),
+    }
+    try {
+      await answerWith<GcsObject>('generation', await this.#send(request, watch))
+      return 'created'
+    } catch (error) {
+      if (statusOf(error) !== PRECONDITION_FAILED) throw error
+      if (ifNoneMatch) return 'exists'
+      if (ifMatch !== undefined) return 'changed'
+      throw error
+    }
+  }
+
+  async get(
+    key: string,
+    { offset, length }: ByteRange,
+    watch: RequestWatch,
+  ): Promise<Download | 'empty' | null> {
+    const last = length === undefined ? '' : offset + length - 1
+    const headers = offset === 0 && last === '' ? {} : { range: `bytes=${offset}-${last}` }
+    try {
+      return await this.#sendAbout(key, { query: { alt: 'media' }, headers }, watch)
+    } catch (error) {
+      if (statusOf(error) === RANGE_NOT_SATISFIABLE) return 'empty'
+      throw error
+    }
+  }
+
+  async head(key: string, watch: RequestWatch): Promise<ObjectInfo | null> {
+    const answer = await this.#sendAbout(key, {}, watch)
+    if (answer === null) return null
+    const { size, updated, metadata, generation } = await answerWith<GcsObject>(
+      'generation',
+      answer,
+    )
+    return {
+      sizeBytes: Number(size ?? 0),
+      modifiedAt: Date.parse(updated),
+      metadata: { ...metadata },
+      version: String(generation),
+    }
+  }
+
+  async list({ prefix, from, limit, token }: ListQuery, watch: RequestWatch): Promise<ListedPage> {
+    const query = {
+      prefix,
+      startOffset: from,
+      maxResults: String(limit),
+      pageToken: token,
+      fields: LISTED_FIELDS,
+    }
+    type Listing = { kind: string; items?: GcsObject[]; nextPageToken?: string }
+    const answer = await this.#send({ url: this.#objectsUrl, query }, watch)
+    const { items = [], nextPageToken } = await answerWith<Listing>('kind', answer)
+    this.#hasSeenBucket = true
+    const objects = items.map(({ name, size, updated }) => ({
+      key: name,
+      sizeBytes: Number(size ?? 0),
+      modifiedAt: Date.parse(updated),
+    }))
+    return { objects, token: nextPageToken || undefined }
+  }
+
+  async delete(key: string, watch: RequestWatch): Promise<void> {
+    const answer = await this.#sendAbout(key, { method: 'DELETE' }, watch)
+    if (answer !== null) await textOf(answer)
+  }
+
+  /** A request about one object. @returns null if the object is missing, and not the bucket */
+  async #sendAbout(
+    key: string,
+    request: Omit<GcsRequest, 'url'>,
+    watch: RequestWatch,
+  ): Promise<Download | null> {
+    const url = `${this.#objectsUrl}/${encodeURIComponent(key)}`
+    try {
+      return await this.#send({ ...request, url }, watch)
+    } catch (error) {
+      if (statusOf(error) !== NOT_FOUND) throw error
+      // Both have the same status and code. Google's text tells them apart, and so does a listing.
+      const { message } = error as Error
+      if (/bucket does not exist/i.test(message)) throw error
+      if (this.#hasSeenBucket || message.startsWith('No such object')) return null
+      await this.list({ prefix: key, from: undefined, limit: 1, token: undefined }, watch)
+      return null
+    }
+  }
+
+  /** @throws ServiceError unless the status is a success */
+  async #send(request: GcsRequest, watch: RequestWatch): Promise<Download> {
+    const { method = 'GET', headers = {}, query = {}, body } = request
+    const parameters = Object.entries(query).flatMap(([name, value]) =>
+      value === undefined ? [] : [`${name}=${encodeURIComponent(value)}`],
+    )
+    const answer = await this.#auth
+      .request<Readable>({
+        method,
+        url: `${request.url}?${parameters.join('&')}`,
+        // The length of the answer must be that of its bytes.
+        headers: { ...headers, 'accept-encoding': 'identity' },
+        ...(body !== undefined && { data: body }),
+        responseType: 'stream',
+        signal: watch.signal,
+        timeout: 0,
+        retry: false,
+        redirect: 'manual',
+        validateStatus: () => true,
+      })
+      .catch((error: unknown) => {
+        throw failureOfToken(error)
+      })
+    const length = new Headers(answer.headers).get('content-length')
+    const download = { body: answer.data, sizeBytes: length === null ? undefined : Number(length) }
+    if (answer.status < 300) return download
+    throw serviceError(answer.status, await textOf(download))
+  }
+}
+
+/** The library rejects with a status only when it has asked for a token in vain. */
+function failureOfToken(error: unknown): unknown {
+  const { status, message } = error as { status?: unknown; message: string }
+  if (typeof status !== 'number') return error
+  // A status of the tokens' service must not pass for an answer about the object.
+  return status === 400 || status === 401
+    ? new ServiceError(401, 'NoToken', `Google refuses the credentials: ${message}`)
+    : new Error(`there is no token for the credentials: ${message}`)
+}
+
+function serviceError(status: number, body: string): ServiceError {
+  type Failure = { error?: { message?: string; errors?: { reason?: string }[] } }
+  const { message = body, errors } = jsonOf<Failure>(body)?.error ?? {}
+  const shown = String(message).trim().slice(0, MESSAGE_LENGTH_MAX)
+  const code = errors?.[0]?.reason ?? ''
+  // Bits were flipped on their way.
+  if (status === 400 && /MD5/i.test(shown)) return new ServiceError(status, code, shown, false)
+  return new ServiceError(status, code, shown)
+}
+
+/** The page of a proxy must pass neither for a stored object nor for an empty bucket. */
+async function answerWith<T>(field: keyof T & string, answer: Download): Promise<T> {
+  const parsed = jsonOf<T>(await textOf(answer))
+  if (parsed?.[field] === undefined) throw new Error(`the answer has no field "${field}"`)
+  return parsed
+}
+
+/** An answer with status 204 has no stream. */
+async function textOf({ body }: Download): Promise<string> {
+  return body ? await text(body) : ''
+}
+
+function jsonOf<T>(body: string): T | undefined {
+  try {
+    return JSON.parse(body) ?? undefined
+  } catch {
+    // The errors of downloads, and those of proxies, are plain text.
+    return undefined
+  }
+}
+
+function statusOf(error: unknown): number | undefined {
+  return error instanceof ServiceError ? error.status : undefined
+}
