@@ -22,6 +22,9 @@ const { metafile } = await build({
   platform: 'node',
   target: 'node20.19',
   format: 'cjs',
+  // A smaller install. Names stay, for stack traces.
+  minifyWhitespace: true,
+  lineLimit: 200,
 })
 const unbundled = await build({ ...options, format: 'esm', write: false })
 const [{ exports: names }] = Object.values(unbundled.metafile.outputs)

@@ -80,6 +80,11 @@ export const TASKS = {
     first: [],
     shell: 'test/s3/server.sh install && test/s3/server.sh up',
   },
+  'buckets:install': {
+    about: 'install MinIO, SeaweedFS, and the emulators of Google Cloud and Azure',
+    first: [],
+    shell: 'test/s3/install.sh',
+  },
   'clients:install': {
     about: 'install Apache Kafka, and the Kafka clients for Java, Go and Python',
     first: [],

@@ -176,7 +176,22 @@ test('the packed package has the AWS SDK in it, and loads it for S3 only', async
   assert.equal(await storeIn({ dataDir: 'other', objectStore: 's3://bucket', s3 }), 'stored\n')
 })
 
-test('that SDK runs on Node 20, has each of its parts once, and comes with their licences', async () => {
+test('without the SDK of Google or Azure, the error says what to install', async () => {
+  const script = `
+    import { Metastore } from 'waymark'
+    const [gcs, azure] = [{ endpoint: 'http://127.0.0.1:1' }, { endpoint: 'http://127.0.0.1:1' }]
+    for (const objectStore of ['gs://bucket', 'azblob://bucket']) {
+      const opened = Metastore.open({ dataDir: 'no-sdk', objectStore, gcs, azure })
+      await opened.catch(({ code, message }) => console.log(code, message))
+    }`
+  const arguments_ = ['--input-type=module', '--eval', script]
+  const { stdout } = await run(process.execPath, arguments_, { cwd: app, timeout: TIMEOUT_MS })
+  const [gcs, azure] = stdout.split('\n')
+  assert.match(gcs, /^INVALID_REQUEST .*not installed; run "npm install google-auth-library"/)
+  assert.match(azure, /^INVALID_REQUEST .*not installed; run "npm install @azure\/storage-blob"/)
+})
+
+test('the AWS SDK runs on Node 20, has each of its parts once, and comes with their licences', async () => {
   const notices = await readFile(join(app, `${AWS_SDK}.licenses.txt`), 'utf8')
   const parts = [...notices.matchAll(/^=== (\S+) .*, Node (.*)/gm)]
   const names = parts.map(([, name]) => name)
