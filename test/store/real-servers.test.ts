@@ -53,7 +53,7 @@ async function leaveUpload(client: S3Client, Key: string): Promise<() => Promise
   return () =>
     client.send(new ListPartsCommand(upload)).then(
       ({ Parts = [] }) => Parts.length > 0,
-      (error: Error) => (error.name === 'NoSuchUpload' ? false : Promise.reject(error)),
+      (error: Error) => (error.name.startsWith('NoSuch') ? false : Promise.reject(error)),
     )
 }
 

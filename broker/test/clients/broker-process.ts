@@ -25,7 +25,10 @@ export class BrokerProcess implements AsyncDisposable {
   }
 
   /** @param bucket options of the metastore that replace its bucket */
-  static async start(more: BrokerOptions = {}, bucket: Partial<MetastoreOptions> = {}): Promise<BrokerProcess> {
+  static async start(
+    more: BrokerOptions = {},
+    bucket: Partial<MetastoreOptions> = {},
+  ): Promise<BrokerProcess> {
     const directory = await mkdtemp(join(tmpdir(), 'waymark-broker-test-'))
     const [port] = await freePorts(1)
     const config: BrokerOptions = {

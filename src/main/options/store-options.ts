@@ -1,4 +1,6 @@
 /** The options `objectStore`, `s3`, `gcs` and `azure`: which bucket, and how to reach it. */
+import { readFileSync } from 'node:fs'
+import { resolve } from 'node:path'
 import { invalidRequest, MetastoreError } from '../../codec/errors.ts'
 import type { AzureOptions, GcsOptions } from '../../shared/bucket/cloud-options.ts'
 import { checkKey } from '../../shared/bucket/object-rules.ts'
@@ -13,8 +15,17 @@ import {
 } from '../../shared/bucket/stores/store-location.ts'
 import { checkBoolean, checkObject } from '../base/checks.ts'
 import { show } from '../base/show.ts'
+import { certificatesIn } from '../certificates/pem.ts'
 import { bucketDirectory, hasData, type Warn } from './directories.ts'
-import { type Check, type Fields, optional, readFields, text, withDefault } from './fields.ts'
+import {
+  type Check,
+  type Fields,
+  oneOf,
+  optional,
+  readFields,
+  text,
+  withDefault,
+} from './fields.ts'
 
 type Credentials = NonNullable<S3Options['credentials']>
 
@@ -45,6 +56,11 @@ const S3_OPTIONS: Fields<S3Options> = {
   region: optional(text('a text that is not empty')),
   forcePathStyle: optional(checkBoolean),
   credentials: optional(checkCredentials),
+  serverSideEncryption: optional(oneOf('AES256', 'aws:kms', 'aws:kms:dsse')),
+  kmsKeyId: optional(matching(/^[\w:/-]{1,2048}$/, 'the ARN, id or alias of a key')),
+  expectedBucketOwner: optional(matching(/^\d{12}$/, "a text with an account's 12 digits")),
+  proxy: optional(checkProxy),
+  caFile: optional(checkCaFile),
 }
 const GCS_OPTIONS: Fields<GcsOptions> = {
   endpoint: optional(checkEndpoint),
@@ -65,7 +81,38 @@ export const CLOUD_OPTIONS: Fields<CloudOptions> = {
 }
 
 export function checkS3Options(s3: unknown, name: string): S3Options {
-  return readFields(s3, name, S3_OPTIONS)
+  const options = readFields(s3, name, S3_OPTIONS)
+  if (options.kmsKeyId !== undefined && options.serverSideEncryption === 'AES256') {
+    throw invalidRequest(`${name}.kmsKeyId does not go with AES256; use aws:kms, or remove the key`)
+  }
+  return options
+}
+
+/** The message never has the value, which may have a password. */
+function checkProxy(proxy: unknown, name: string): string {
+  try {
+    const { protocol, username, password } = new URL(proxy as string)
+    decodeURIComponent(username + password)
+    if (typeof proxy === 'string' && ['http:', 'https:'].includes(protocol)) return proxy
+  } catch {
+    // The error below says what is wanted.
+  }
+  throw invalidRequest(`${name} must be a URL of http or https, with its login percent-encoded`)
+}
+
+/** @returns the absolute path, at which the I/O threads read the file */
+function checkCaFile(given: unknown, name: string): string {
+  const path = resolve(text('a path')(given, name))
+  let pem: string
+  try {
+    pem = readFileSync(path, 'utf8')
+  } catch (error) {
+    const { code } = error as NodeJS.ErrnoException
+    throw invalidRequest(`${name} cannot be read (${code}): ${show(path)}`)
+  }
+  if (pem.includes('\0')) throw invalidRequest(`${name} must be PEM in UTF-8, not DER or UTF-16`)
+  certificatesIn(pem, name)
+  return path
 }
 
 function checkGcsOptions(gcs: unknown, name: string): GcsOptions {

@@ -10,6 +10,7 @@ import { putOnce, replaceObject } from './conditional-put.ts'
 import type { IoResults, ObjectTask } from './io-tasks.ts'
 import { moveCommitted } from './move-committed.ts'
 import type { ObjectStore } from './object-store.ts'
+import { overwriteObject } from './overwrite.ts'
 import { probeBucket, recheckBucket } from './probe.ts'
 import { type RetryOptions, withRetry } from './retry.ts'
 
@@ -48,8 +49,7 @@ export async function runObjectTask(
     case 'create':
       return putOnce(bucket, task.key, task.bytes, options)
     case 'overwrite':
-      await withRetry(options, signal => bucket.put(task.key, task.bytes, { signal }))
-      return null
+      return overwriteObject(bucket, task.key, task.bytes, options)
     case 'replace':
       return replaceObject(bucket, task.key, task.from, task.bytes, options)
     case 'moveCommitted':

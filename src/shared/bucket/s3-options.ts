@@ -18,6 +18,24 @@ export interface S3Options {
     /** For temporary credentials. */
     sessionToken?: string
   }
+  /**
+   * The header x-amz-server-side-encryption of every put, for a bucket whose policy demands it.
+   * Default: 'aws:kms' with `kmsKeyId`, else none, and the bucket's own default applies.
+   */
+  serverSideEncryption?: 'AES256' | 'aws:kms' | 'aws:kms:dsse'
+  /** ARN, id or alias of the KMS key for every put. A key of another account needs its ARN. */
+  kmsKeyId?: string
+  /** The 12 digits of an AWS account. S3 refuses every request if another one owns the bucket. */
+  expectedBucketOwner?: string
+  /**
+   * URL of a proxy that takes CONNECT, with its login if it has one: 'http://me:secret@proxy:3128'.
+   * Requests to STS go through it too. Default: none, whatever HTTPS_PROXY says.
+   */
+  proxy?: string
+  /**
+   * Path of a PEM file with the authorities to trust for S3, STS and the proxy, in place of Node's.
+   */
+  caFile?: string
 }
 
 /** A part of a bucket. */

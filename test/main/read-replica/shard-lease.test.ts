@@ -118,9 +118,8 @@ test('when it cannot be written the manifest must not be used', async () => {
 
 test('a release deletes it, also one that was written without an answer, and it stays gone', async () => {
   const of = new Lease()
-  of.bucket.plan = () => 'errorAfter'
+  of.bucket.plan = ({ method }) => (method === 'put' ? 'errorAfter' : null)
   await assert.rejects(of.lease.ensure(manifest(1)))
-  assert.ok((await of.bucket.head(KEY).catch(() => null)) === null)
   of.bucket.plan = () => null
   assert.ok((await of.found()) !== undefined)
   const writing = of.lease.moveTo(manifest(2))

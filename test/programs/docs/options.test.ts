@@ -103,7 +103,7 @@ test('broker/README.md has the options of Broker.start()', () => {
     checkBroker({ metastore: { dataDir: 'x', objectStore } }),
   )
   const interval = `memory ${defaults.uploadIntervalMs}, directory ${directory.uploadIntervalMs}, `
-  const far = `S3 or an object store of your own ${s3.uploadIntervalMs}`
+  const far = `a cloud or an object store of your own ${s3.uploadIntervalMs}`
   assert.equal(rows.get('uploadIntervalMs'), interval + far)
   const delay = `memory ${defaults.groupInitialDelayMs}, else ${directory.groupInitialDelayMs}`
   assert.equal(rows.get('groupInitialDelayMs'), delay)

@@ -105,7 +105,10 @@ const CLOUDS = {
   gcs: {
     store: (stallMs?: number, options: object = { keyFile }) =>
       remoteStore(
-        { type: 'gcs', location: { bucket: 'bucket', prefix: '', options: { endpoint, ...options } } },
+        {
+          type: 'gcs',
+          location: { bucket: 'bucket', prefix: '', options: { endpoint, ...options } },
+        },
         stallMs,
       ),
     failure: (status: number, reason: string, message = 'the cause') =>
@@ -116,7 +119,11 @@ const CLOUDS = {
       remoteStore(
         {
           type: 'azure',
-          location: { bucket: 'bucket', prefix: '', options: { endpoint: `${endpoint}/a`, ...options } },
+          location: {
+            bucket: 'bucket',
+            prefix: '',
+            options: { endpoint: `${endpoint}/a`, ...options },
+          },
         },
         stallMs,
       ),
@@ -130,7 +137,9 @@ const CLOUDS = {
 const OBJECT = answering(200, 'bytes', { etag: '"1"' })
 
 /** Makes the server hang. @returns when a request hangs, the end of its connection */
-function hang(begin: Serve = request => void request.resume()): Promise<{ closed: Promise<unknown> }> {
+function hang(
+  begin: Serve = request => void request.resume(),
+): Promise<{ closed: Promise<unknown> }> {
   return new Promise(resolve => {
     serve = (request, response) => {
       begin(request, response)
@@ -208,7 +217,10 @@ for (const [name, cloud] of Object.entries(CLOUDS)) {
         for (const [what, call] of Object.entries(CALLS)) {
           requests = 0
           const error = await failureOf(call(store, NEVER))
-          assert.match(error.message, new RegExp(`^${what} of '\\w+://bucket/k?' .*${status} TheCode`))
+          assert.match(
+            error.message,
+            new RegExp(`^${what} of '\\w+://bucket/k?' .*${status} TheCode`),
+          )
           assert.deepEqual([isRetryable(error), requests], [status !== 403, 1])
         }
       }

@@ -102,6 +102,7 @@ export class CloudObjectStore implements ObjectStore {
     const limit = pageLimit(options)
     const { after = '' } = options
     const ours = this.#place.prefix
+    if (after > prefix && !after.startsWith(prefix)) return { objects: [], next: null }
     // Both services begin a listing at a key, not after it.
     const from = after > prefix ? ours + after : undefined
     for (let token: string | undefined; ; ) {

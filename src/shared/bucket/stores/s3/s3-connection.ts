@@ -2,6 +2,7 @@
 import { createHash } from 'node:crypto'
 import type { S3Client } from '@aws-sdk/client-s3'
 import type { S3Options } from '../../s3-options.ts'
+import { agentsFor } from './s3-agents.ts'
 import { isAboutCredentials } from './s3-errors.ts'
 import { droppingDoubtfulConnections } from './s3-reuse.ts'
 import { endingStalls } from './s3-stalls.ts'
@@ -20,8 +21,11 @@ export interface S3Timeouts {
 
 /** AWS needs the right region; other services take any. */
 const REGION_OF_OTHERS = 'us-east-1'
-/** More than the parts that a thread sends at a time: a wait for a socket counts as connecting. */
-const AGENT = { maxSockets: 128 }
+/** S3 takes the headers of encryption only with the request that begins an object. */
+const BEGINNINGS: ReadonlySet<unknown> = new Set([
+  'PutObjectCommand',
+  'CreateMultipartUploadCommand',
+])
 
 export async function connectS3(options: S3Options, timeouts: S3Timeouts): Promise<S3Connection> {
   // The SDK would warn in each thread that its later versions need a newer Node.
@@ -41,12 +45,16 @@ export async function connectS3(options: S3Options, timeouts: S3Timeouts): Promi
     expectContinueHeader: false,
     // Whenever credentials are looked up, their files are read again.
     ignoreCache: true,
-    requestHandler: { connectionTimeout: timeouts.connectMs, httpAgent: AGENT, httpsAgent: AGENT },
+    requestHandler: {
+      connectionTimeout: timeouts.connectMs,
+      ...(await agentsFor(options, timeouts.connectMs)),
+    },
   }
   const client = new sdk.S3Client(config)
   const handler = endingStalls(client.config.requestHandler, timeouts.requestMs)
   client.config.requestHandler = droppingDoubtfulConnections(handler)
   addMd5ToDeletes(client)
+  addOwnerAndEncryption(client, options)
   if (credentials === undefined) renewRefusedCredentials(client)
   return { sdk, Upload, client }
 }
@@ -63,6 +71,22 @@ async function regionOfEndpoint(): Promise<string> {
     NODE_REGION_CONFIG_FILE_OPTIONS,
   )
   return await find()
+}
+
+function addOwnerAndEncryption(client: S3Client, options: S3Options): void {
+  const { expectedBucketOwner: ExpectedBucketOwner, kmsKeyId: SSEKMSKeyId } = options
+  const ServerSideEncryption = options.serverSideEncryption ?? (SSEKMSKeyId && 'aws:kms')
+  if (ExpectedBucketOwner === undefined && ServerSideEncryption === undefined) return
+  const ofAll = { ExpectedBucketOwner }
+  const ofBeginnings = { ExpectedBucketOwner, ServerSideEncryption, SSEKMSKeyId }
+  client.middlewareStack.add(
+    (next, { commandName }) =>
+      call => {
+        const added: object = BEGINNINGS.has(commandName) ? ofBeginnings : ofAll
+        return next({ ...call, input: { ...call.input, ...added } })
+      },
+    { step: 'initialize' },
+  )
 }
 
 /** Older services demand Content-MD5 for DeleteObjects; the SDK sends only a CRC32. */

@@ -4,6 +4,7 @@
  * on, because it contains the request.
  */
 import { invalidRequest, MetastoreError } from '../../../../codec/errors.ts'
+import type { S3Options } from '../../s3-options.ts'
 
 export interface S3Place {
   /** 'put', 'get' and so on. */
@@ -11,6 +12,7 @@ export interface S3Place {
   readonly bucket: string
   /** Includes the prefix of the store. */
   readonly key: string
+  readonly options: S3Options
 }
 
 /** Codes after which a retry may succeed, although their status says otherwise. */
@@ -48,7 +50,7 @@ const PASSING: ReadonlySet<string> = new Set([
   'TransactionInProgressException',
 ])
 
-/** Refusals among the errors that have no status: those of single keys of DeleteObjects. */
+/** Refusals among the errors without a status: of single keys of DeleteObjects, and of a proxy. */
 const REFUSING: ReadonlySet<string> = new Set([
   'AccessDenied',
   'AccountProblem',
@@ -59,6 +61,16 @@ const REFUSING: ReadonlySet<string> = new Set([
   'MethodNotAllowed',
   'NoSuchBucket',
   'NotImplemented',
+  'ProxyRefusal',
+])
+
+/** Node's codes for a certificate that no trusted authority has signed. */
+const UNTRUSTED: ReadonlySet<string> = new Set([
+  'DEPTH_ZERO_SELF_SIGNED_CERT',
+  'SELF_SIGNED_CERT_IN_CHAIN',
+  'UNABLE_TO_GET_ISSUER_CERT',
+  'UNABLE_TO_GET_ISSUER_CERT_LOCALLY',
+  'UNABLE_TO_VERIFY_LEAF_SIGNATURE',
 ])
 
 /** Codes that newer credentials may cure. */
@@ -97,31 +109,50 @@ export function s3Error(error: unknown, place: S3Place): MetastoreError {
   if (message === 'Region is missing') {
     return invalidRequest('s3.region is not given, and neither environment nor profile has one')
   }
-  return failedCall(place, nameOf(error), message, status)
+  const { code = '' } = error as { code?: string }
+  return failedCall(place, UNTRUSTED.has(code) ? code : nameOf(error), message, status)
 }
 
 /** @param name the service's own code */
 export function failedCall(
-  { what, bucket, key }: S3Place,
+  place: S3Place,
   name: string,
   message: string,
   status?: number,
 ): MetastoreError {
+  const { what, bucket, key } = place
   const answer = [status, name].filter(part => part !== undefined && part !== '').join(' ')
   // Some services send codes without a message.
   const reason = [answer, message === name || message === 'UnknownError' ? '' : message]
     .filter(part => part !== '')
     .join(': ')
   const isRefusal = isRefused(name, status)
-  return new MetastoreError('UNAVAILABLE', `${what} of 's3://${bucket}/${key}' failed: ${reason}`, {
+  const text = `${what} of 's3://${bucket}/${key}' failed: ${reason}`
+  return new MetastoreError('UNAVAILABLE', [text, ...adviceFor(name, place)].join('; '), {
     details: { bucket, key, status: status ?? null, code: name, isRefusal },
     cause: Object.assign(new Error(message), { name }),
   })
 }
 
+/** The options that may be the cause. S3 does not say which rule has denied a request. */
+function adviceFor(name: string, { what, options }: S3Place): string[] {
+  if (UNTRUSTED.has(name)) return ['s3.caFile names the authorities to trust']
+  if (name !== 'AccessDenied') return []
+  const advice: string[] = []
+  if (options.expectedBucketOwner !== undefined) {
+    advice.push('check that s3.expectedBucketOwner owns the bucket')
+  }
+  if (what === 'put') {
+    advice.push(
+      "if the bucket's policy demands encryption, check s3.kmsKeyId or s3.serverSideEncryption",
+    )
+  }
+  return advice
+}
+
 /** Whether an operator must first correct the permissions, the bucket's name or the like. */
 function isRefused(name: string, status: number | undefined): boolean {
-  if (status === undefined) return REFUSING.has(name)
+  if (status === undefined) return REFUSING.has(name) || UNTRUSTED.has(name)
   if (PASSING.has(name) || PASSING_STATUSES.has(status)) return false
   return (status >= 300 && status < 500) || status === NOT_IMPLEMENTED
 }

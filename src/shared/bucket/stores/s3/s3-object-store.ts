@@ -263,9 +263,13 @@ export class S3ObjectStore implements ObjectStore {
   ): Promise<T> {
     signal?.throwIfAborted()
     const { bucket, prefix, options } = this.#location
-    const place = { what, bucket, key: prefix + key }
+    const place = { what, bucket, key: prefix + key, options }
     const sending = signal === undefined ? { onProgress } : { abortSignal: signal, onProgress }
-    this.#connection ??= connectS3(options, this.#timeouts)
+    this.#connection ??= connectS3(options, this.#timeouts).catch((error: unknown) => {
+      // The file of the authorities may be back at the next call.
+      this.#connection = undefined
+      throw error
+    })
     try {
       const connecting = this.#connection
       return await unlessAborted(

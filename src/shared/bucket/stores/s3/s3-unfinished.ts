@@ -1,4 +1,7 @@
-/** Finds the multipart uploads that were neither completed nor aborted, however a service lists them. */
+/**
+ * Finds the multipart uploads that were neither completed nor aborted, however a service lists
+ * them.
+ */
 import type { ListMultipartUploadsCommandInput, MultipartUpload } from '@aws-sdk/client-s3'
 import type { S3Connection } from './s3-connection.ts'
 import { statusOf } from './s3-errors.ts'
