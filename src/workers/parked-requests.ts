@@ -3,11 +3,15 @@
  * (cold/fetches.ts), or for an earlier write that does (cold/call-order.ts). The worker goes on
  * with other requests. When all its parts have come, a request is run again.
  *
+ * Cold reads come in thousands, and a write must not wait behind them in its ring. So while one
+ * request waits for a fetch, a new read only takes its view, and is run when the rings are empty.
+ *
  * Invariants
  *  1. A request keeps the parts that were fetched for it as long as it uses them. So each run gets
  *     further than the one before, whatever the caches drop.
  *  2. A parked read has its view, and holds up no other request.
  *  3. Every request ends once: it is answered, given back or refused.
+ *  4. A read in the backlog has its view, and waits for no fetch.
  */
 import type { ByteReader } from '../codec/bytes.ts'
 import { MetastoreError } from '../codec/errors.ts'
@@ -19,6 +23,7 @@ import type { AttachedCaller } from './attached-callers.ts'
 import { CallOrder, type Turn } from './cold/call-order.ts'
 import { type Fetch, Fetches, URGENCY, type Urgency, type Waiter } from './cold/fetches.ts'
 import { type Footprint, footprintOfRead, footprintOfWrite } from './cold/footprints.ts'
+import { Line } from './cold/line.ts'
 import type { Shard } from './lsm/shard.ts'
 
 /** The head of a request (threads/messages.ts). */
@@ -46,9 +51,10 @@ export interface ParkedRequest extends Request {
   turn: Turn<ParkedRequest> | undefined
   /** The caller waits no more. */
   isCancelled: boolean
+  isInBacklog: boolean
 }
 
-/** What the worker's loop does for the requests. */
+/** The calls that parked requests make of the worker's loop. */
 export interface RequestRunner {
   shardOf(shard: number): Shard
   /** Runs it, and calls park() if it misses a part. @returns whether it has ended */
@@ -66,6 +72,8 @@ export class ParkedRequests {
   readonly #reads = new Map<AttachedCaller | undefined, Map<number, ParkedRequest>>()
   /** By shard: how many parked requests have a view. */
   readonly #views: number[] = []
+  /** Reads that can run. Those that have had a fetch go first, so that few are half done. */
+  readonly #backlog = new Line<ParkedRequest>()
 
   /** @param fetchesMax so many fetches may be under way */
   constructor(runner: RequestRunner, fetchesMax: number) {
@@ -76,6 +84,31 @@ export class ParkedRequests {
   /** Whether a parked read may still use the memtables that the shard has had so far. */
   hasViews(shard: number): boolean {
     return this.#views[shard] > 0
+  }
+
+  /** Whether a new read goes to the backlog: see defer(). */
+  get defersReads(): boolean {
+    return this.#fetches.isBusy
+  }
+
+  get hasBacklog(): boolean {
+    return !this.#backlog.isEmpty
+  }
+
+  /** Puts a new read into the backlog. @param view the state that it is to see */
+  defer(request: ParkedRequest, view: ShardView): void {
+    this.#keepView(request, view)
+    request.isInBacklog = true
+    this.#backlog.add(request, false)
+  }
+
+  /** Runs the next read of the backlog. @returns whether there was one */
+  runNext(): boolean {
+    const request = this.#backlog.take()
+    if (request === undefined) return false
+    request.isInBacklog = false
+    this.#runAll([request])
+    return true
   }
 
   /** Keeps a new request if it has to wait for an earlier one. @returns whether it does */
@@ -107,6 +140,7 @@ export class ParkedRequests {
       waiter: undefined,
       turn: undefined,
       isCancelled: false,
+      isInBacklog: false,
     }
     if (kind === REQUEST.read && call !== 0) {
       const reads = this.#reads.get(caller) ?? new Map()
@@ -118,10 +152,7 @@ export class ParkedRequests {
   /** Parks a request until the parts that it has missed have come. @param view of a read */
   park(request: ParkedRequest, view: ShardView | undefined, misses: readonly ColdRead[]): void {
     const { kind, shard, bytes } = request
-    if (view !== undefined && request.view === undefined) {
-      request.view = view
-      this.#views[shard] = (this.#views[shard] ?? 0) + 1
-    }
+    if (view !== undefined && request.view === undefined) this.#keepView(request, view)
     if (kind === REQUEST.write && request.turn === undefined) {
       const order = this.#orders.get(shard) ?? new CallOrder()
       this.#orders.set(shard, order)
@@ -133,12 +164,23 @@ export class ParkedRequests {
     this.#fetches.goOn()
   }
 
+  #keepView(request: ParkedRequest, view: ShardView): void {
+    request.view = view
+    this.#views[request.shard] = (this.#views[request.shard] ?? 0) + 1
+  }
+
   /** A fetch has ended, with its result or with an error. */
   onFetched(id: number, result: Uint8Array | SharedArrayBuffer | MetastoreError): void {
     const fetches = this.#fetches
     const isFailure = result instanceof MetastoreError
     const ready = isFailure ? fetches.failed(id, result) : fetches.arrived(id, result)
-    this.#runAll(ready.map(({ request }) => request))
+    const atOnce: ParkedRequest[] = []
+    for (const { request, failure } of ready) {
+      request.isInBacklog = request.view !== undefined && failure === undefined
+      if (request.isInBacklog) this.#backlog.add(request, true)
+      else atOnce.push(request)
+    }
+    this.#runAll(atOnce)
   }
 
   /** The caller of a read waits no more: nothing more is fetched for it. */
@@ -146,8 +188,8 @@ export class ParkedRequests {
     const request = this.#reads.get(caller)?.get(call)
     if (request === undefined) return
     request.isCancelled = true
-    // A read that is held back keeps its place until its turn comes.
-    if (request.turn === undefined) this.#runAll([request])
+    // A read that is held back, or in the backlog, keeps its place until its turn comes.
+    if (request.turn === undefined && !request.isInBacklog) this.#runAll([request])
   }
 
   /** Runs requests whose wait is over, and then those that have waited for them. */

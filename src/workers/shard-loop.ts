@@ -101,8 +101,12 @@ export class ShardLoop {
     }
   }
 
-  /** Whether no request waits. A request that was sent just now may be missed. */
+  /** Whether no request waits to be run. A request that was sent just now may be missed. */
   get isIdle(): boolean {
+    return this.#areRingsEmpty && !this.#parked.hasBacklog
+  }
+
+  get #areRingsEmpty(): boolean {
     return this.#requests.isEmpty && this.#callers.isIdle
   }
 
@@ -112,8 +116,17 @@ export class ShardLoop {
     const ofCallers = this.#callers.work()
     this.#callers.publish()
     this.#main.endRound(ofMain > 0, ofCallers > 0)
-    const hasRead = this.#tables.readAhead()
+    const hasRead = this.#parked.hasBacklog ? this.#runBacklog() : this.#tables.readAhead()
     return ofMain + ofCallers > 0 || hasRead
+  }
+
+  /** Runs one read of the backlog, and more while no other request comes. */
+  #runBacklog(): boolean {
+    let reads = 0
+    while (this.#parked.runNext() && ++reads < RECORDS_PER_ROUND && this.#areRingsEmpty);
+    this.#callers.publish()
+    this.#main.endRound(false, true)
+    return true
   }
 
   close(): void {
@@ -182,6 +195,11 @@ export class ShardLoop {
       if (kind === REQUEST.read) {
         const sequencePlusOne = reader.varint()
         view ??= sequencePlusOne === 0 ? shard.view() : shard.view(sequencePlusOne - 1)
+        if (parked === undefined && this.#parked.defersReads) {
+          reader.position = start
+          this.#parked.defer(this.#parked.copyOf(request, reader), view)
+          return false
+        }
         this.#read(view, request, reader)
       } else if (kind === REQUEST.write) this.#write(shard, request, reader)
       else this.#carryOut(shard, request, reader)

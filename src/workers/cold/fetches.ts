@@ -14,6 +14,7 @@ import type { MetastoreError } from '../../codec/errors.ts'
 import { blockId, Carried, type CarriedTotal } from '../../shared/tables/carried.ts'
 import type { ColdRead } from '../../shared/tables/cold-read.ts'
 import { TableMemory } from '../../shared/tables/table-memory.ts'
+import { Line } from './line.ts'
 import { type Range, Ranges } from './ranges.ts'
 
 export const URGENCY = { write: 0, read: 1, background: 2 } as const
@@ -49,28 +50,6 @@ export class Waiter<R> {
   }
 }
 
-/** A queue that also takes items at its front. */
-class Line<T> {
-  #back: T[] = []
-  /** The next item is the last one. */
-  #front: T[] = []
-
-  add(item: T, isFirst: boolean): void {
-    if (isFirst) this.#front.push(item)
-    else this.#back.push(item)
-  }
-
-  /** The first item that is still wanted; drops those before it. */
-  first(isWanted: (item: T) => boolean): T | undefined {
-    for (;;) {
-      if (this.#front.length === 0) [this.#front, this.#back] = [this.#back.reverse(), this.#front]
-      const item = this.#front.at(-1)
-      if (item === undefined || isWanted(item)) return item
-      this.#front.pop()
-    }
-  }
-}
-
 export class Fetches<R> {
   readonly #send: (fetch: Fetch<R>) => void
   readonly #sentMax: number
@@ -87,6 +66,11 @@ export class Fetches<R> {
   constructor(send: (fetch: Fetch<R>) => void, sentMax: number) {
     this.#send = send
     this.#sentMax = sentMax
+  }
+
+  /** Whether a fetch is under way. */
+  get isBusy(): boolean {
+    return this.#sent.size > 0
   }
 
   waiterOf(request: R, urgency: Urgency): Waiter<R> {

@@ -50,6 +50,31 @@ test('cold retention holds up neither other partitions nor the appends of its ow
   assert.deepEqual(await store.getSize(formula.tp(0)), size)
 })
 
+test('a write does not wait behind the reads that come while a fetch is under way', async () => {
+  await using scene = await source.restore({ readPath: 'worker' })
+  const { store, bucket, formula, commit, lookUp } = scene
+  await commit([0], ROUNDS)
+  const [objectId] = await store.preregisterObjects(formula.tp(0), 1)
+  await store.getOffsets(formula.tp(0))
+  const release = bucket.hold()
+  const cold = lookUp(3, 700)
+  while (bucket.waiting === 0) await sleep(1)
+  let answered = 0
+  const reads = Array.from({ length: 300 }, () =>
+    store.getOffsets(formula.tp(0)).finally(() => answered++),
+  )
+  // It is refused, so its answer waits for no commit.
+  const refused = store
+    .addObjects(formula.commit([0], ROUNDS + 5, objectId), { onMisaligned: 'reject' })
+    .catch(() => answered)
+  const added = store.addObjects(formula.commit([0], ROUNDS + 1, objectId))
+  const offsets = await Promise.all(reads)
+  release()
+  await Promise.all([cold, added])
+  assert.ok(((await refused) as number) < 100, `${await refused} reads came first`)
+  for (const { nextOffset } of offsets) assert.equal(nextOffset, (ROUNDS + 1) * OFFSETS)
+})
+
 test('a write whose fetch fails is refused, and the calls behind it go on', async () => {
   await using scene = await source.restore()
   const { store, bucket, formula, commit } = scene
