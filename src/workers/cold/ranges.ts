@@ -1,7 +1,8 @@
 /**
  * Turns the misses of a request into ranges of tables' files. A miss fetches its block alone,
  * unless it borders on an earlier fetch of the table. That is a scan, perhaps page after page, and
- * it gets four times as much each time, in its own direction.
+ * it gets four times as much each time, in its own direction. A fetch that turns back is no scan:
+ * else two neighbours that are read again and again would fetch more each time.
  */
 import type { BlockPlace } from '../../codec/table/index-page.ts'
 import { blockId, type Carried } from '../../shared/tables/carried.ts'
@@ -62,6 +63,7 @@ export class Ranges {
     }
     const step = this.#borders.has(id) ? 1 : -1
     const wantedBytes = Math.min(RANGE_BYTES_MAX, GROWTH * (this.#borders.get(step * id) ?? 0))
+    const isScan = wantedBytes > 0
     this.#borders.delete(step * id)
     const index = table.indexOf(memory)
     let last = block
@@ -74,8 +76,9 @@ export class Ranges {
       offset = Math.min(offset, next.offset)
       length += next.storedBytes
     }
-    this.#keepBorder(blockId(table, Math.max(block, last) + 1), length)
-    this.#keepBorder(-blockId(table, Math.min(block, last) - 1), length)
+    for (const way of isScan ? [step] : [1, -1]) {
+      this.#keepBorder(way * blockId(table, last + way), length)
+    }
     return { table, offset, length, isDamaged, parts }
   }
 
