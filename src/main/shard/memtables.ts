@@ -6,6 +6,7 @@
  * manifest covers it.
  */
 
+import { noteDropped } from '../../shared/threads/dropped-memory.ts'
 import type { Manifest } from '../../codec/bucket/manifest.ts'
 import { clock, type Timer } from '../../shared/clock.ts'
 import { fitsEmptyMemtable, Memtable } from '../../shared/memtable/memtable.ts'
@@ -150,9 +151,10 @@ export class ShardMemtables {
   covered({ lastSequence }: Manifest, isUnused: boolean): void {
     const isCovered = ({ frozen }: Mapped): boolean =>
       frozen !== undefined && frozen.lastSequence <= lastSequence
-    for (const { memtable } of isUnused ? this.#mapped.filter(isCovered) : []) {
+    for (const { memtable } of this.#mapped.filter(isCovered)) {
       const { memory, usedBytes } = memtable
-      void this.#memory.giveBack(memory, usedBytes, this.sharing?.isUnread(memory))
+      if (isUnused) void this.#memory.giveBack(memory, usedBytes, this.sharing?.isUnread(memory))
+      else noteDropped(memory, usedBytes)
     }
     this.#map(this.#mapped.filter(mapped => !isCovered(mapped)))
     if (this.frozen.length < FROZEN_STOP) this.ensureSpare()
