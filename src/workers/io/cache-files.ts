@@ -55,8 +55,7 @@ export class CacheFiles {
     const path = join(this.#directory, key)
     let file: number | undefined
     try {
-      mkdirSync(dirname(path), { recursive: true, mode: 0o700 })
-      file = openSync(path, constants.O_RDWR | constants.O_CREAT, 0o600)
+      file = openForWriting(path)
       if (fstatSync(file).size !== sizeBytes) ftruncateSync(file, sizeBytes)
       for (let done = 0; done < bytes.length; ) {
         done += writeSync(file, bytes, done, bytes.length - done, offset + done)
@@ -67,6 +66,17 @@ export class CacheFiles {
     } finally {
       if (file !== undefined) closeSync(file)
     }
+  }
+}
+
+function openForWriting(path: string): number {
+  const flags = constants.O_RDWR | constants.O_CREAT
+  try {
+    return openSync(path, flags, 0o600)
+  } catch {
+    // The first file of a shard has no folder yet. Any other error comes again.
+    mkdirSync(dirname(path), { recursive: true, mode: 0o700 })
+    return openSync(path, flags, 0o600)
   }
 }
 
