@@ -4,6 +4,8 @@
  */
 import { tailOfKey } from '../../../src/codec/bucket/bucket-layout.ts'
 import { decodeTail, type TailName } from '../../../src/codec/bucket/tail.ts'
+import { ByteReader } from '../../../src/codec/bytes.ts'
+import { readBatchHeader } from '../../../src/codec/row-batch.ts'
 import { coveringTails } from '../../../src/shared/bucket/tail-cover.ts'
 
 export class Tails {
@@ -23,8 +25,9 @@ export class Tails {
     const reach = this.reach(name.shard, flushed(name.shard))
     if (name.first > reach + 1) this.defect ??= `${key} follows a gap after ${reach}`
     this.#names.push(name)
-    for (const [i, batch] of decodeTail(body, key).batches.entries()) {
-      const place = `${name.shard} ${name.first + i}`
+    for (const batch of decodeTail(body, key).batches) {
+      // The joined batch of an attached thread has several sequences.
+      const place = `${name.shard} ${readBatchHeader(new ByteReader(batch, key)).first}`
       const known = this.#batches.get(place)
       if (known === undefined) this.#batches.set(place, batch.slice())
       else if (Buffer.compare(known, batch) !== 0) this.defect ??= `${key} has another ${place}`
