@@ -7,7 +7,7 @@ import { Latencies } from '../latencies.ts'
 import { Formula, OFFSETS, timeOf } from './formula.ts'
 import { MB } from './limits.ts'
 import { LOOKUPS_AT_ONCE } from './read-cases.ts'
-import { commit, type Figures, type Node, PATIENT, randomLookups, type Scene } from './scene.ts'
+import { commit, type Figures, type Lookup, type Node, PATIENT, randomLookups, type Scene } from './scene.ts'
 import { RETENTION_MS, TOPIC } from './write-store.ts'
 
 /** Rounds that are appended and dropped between two collections, or two passes of upkeep. */
@@ -17,6 +17,7 @@ const MARGIN_MS = 1000
 const WARM_PARTITIONS = 64
 const COMMITS_PER_SECOND = 50
 const SHIPMENTS_PER_SECOND = 4
+const LOOKUPS_PER_SECOND = 200
 
 /** The second collection of a tenure, after changes that are the same at any size. */
 export async function collection(scene: Scene): Promise<Figures> {
@@ -61,38 +62,55 @@ export async function upkeep(scene: Scene): Promise<Figures> {
   return { ...second, firstRequests: first.requests, firstBlocks: first.blocks }
 }
 
-/** Warm commits and shipTail(): alone, then beside cold lookups and a broker's upkeep. */
+/**
+ * Warm commits and shipTail(): alone; beside a broker's upkeep and cold lookups at a steady rate;
+ * and beside that upkeep and bursts of lookups without a pause, which fill two cores.
+ */
 export async function beside(scene: Scene): Promise<Figures> {
   const { large, isSmall } = scene
   const node = await scene.restore()
   const passes = new Passes(await scene.startBroker(node))
-  const warm = new WarmLoad(node, isSmall ? 0.5 : 20)
+  const seconds = isSmall ? 0.4 : 20
+  const warm = new WarmLoad(node, seconds)
+  // Retention stays in the first half of the rounds, and lookups in the second.
+  const half = Math.floor(large.rounds / 2)
   await warm.begin()
+  // These start the I/O threads, and let V8 compile the way of a cold read.
+  const first = randomLookups(large, isSmall ? 10 : LOOKUPS_AT_ONCE, 0x7fff, half)
+  await Promise.all(first.map(one => scene.find(node.store, one)))
   await scene.settle(node)
   node.bucket.isSlow = true
   const alone = await warm.run()
   const done = { lookups: 0, upkeepPasses: 0 }
-  // Retention stays in the first half of the rounds, and lookups in the second.
-  const half = Math.floor(large.rounds / 2)
-  const lookUp = async (): Promise<void> => {
-    for (let seed = 1; ; seed++) {
-      const lookups = randomLookups(large, isSmall ? 50 : LOOKUPS_AT_ONCE, seed, half)
-      await Promise.all(lookups.map(one => scene.find(node.store, one).then(() => done.lookups++)))
+  const find = async (lookup: Lookup): Promise<void> => {
+    await scene.find(node.store, lookup)
+    done.lookups++
+  }
+  const keepUp = async (): Promise<never> => {
+    for (; ; done.upkeepPasses++) await passes.drop(passes.firstRound < half / 2 ? 1 : 0)
+  }
+  const burst = async (): Promise<never> => {
+    for (let seed = 2; ; seed++) {
+      await Promise.all(randomLookups(large, isSmall ? 50 : LOOKUPS_AT_ONCE, seed, half).map(find))
       // Lookups that the caches answer never let the event loop turn.
       await new Promise(setImmediate)
     }
   }
-  const keepUp = async (): Promise<void> => {
-    for (; ; done.upkeepPasses++) await passes.drop(passes.firstRound < half / 2 ? 1 : 0)
-  }
-  // Both end with the process: a pass of upkeep may take longer than anybody would wait.
-  const others = Promise.all([lookUp(), keepUp()]).then(() => assert.fail('they never end'))
-  const loaded = await Promise.race([warm.run(), others])
+  // Upkeep and bursts end with the process: a pass may take longer than anybody would wait.
+  const upkeep = keepUp()
+  const lookups = randomLookups(large, LOOKUPS_PER_SECOND * seconds, 1, half)
+  const steady = callAtRate(lookups.length, LOOKUPS_PER_SECOND, Infinity, new Latencies(), i =>
+    find(lookups[i]),
+  )
+  const [loaded] = await Promise.race([Promise.all([warm.run(), steady]), upkeep])
+  const full = await Promise.race([warm.run(), burst(), upkeep])
   return {
     commitAloneMs: alone.commitMs,
     commitBesideMs: loaded.commitMs,
+    commitBurstsMs: full.commitMs,
     tailAloneMs: alone.tailMs,
     tailBesideMs: loaded.tailMs,
+    tailBurstsMs: full.tailMs,
     ...done,
   }
 }
