@@ -1,4 +1,4 @@
-/** What the programs on large stores share: flags, the folder of a run, and child processes. */
+/** Flags, the folder of a run, and child processes, for all programs on large stores. */
 import type { ChildProcess } from 'node:child_process'
 import { once } from 'node:events'
 import { mkdirSync, mkdtempSync, rmSync } from 'node:fs'

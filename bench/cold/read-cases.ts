@@ -70,7 +70,7 @@ async function scanCost(scene: Scene, reverse: boolean): Promise<Cost> {
       formula.expect({ ...found, footerPosition, objectSizeBytes }, partition, round)
       count++
     }
-    // What a scan has begun to read ahead is part of its cost.
+    // A scan's cost includes the gets that it has begun to read ahead.
     await node.bucket.untilQuiet(100)
   })
   assert.equal(count, rounds)

@@ -1,4 +1,4 @@
-/** What the cases of the benchmark share: nodes on one large store, and calls that are checked. */
+/** The scene of a case of the benchmark: nodes on one large store, and calls that are checked. */
 import { randomUUID } from 'node:crypto'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
@@ -23,7 +23,7 @@ export interface SceneSettings {
   readonly folder: string
   /** See Build. */
   readonly checkout: string | undefined
-  /** Of the default caches. */
+  /** The size of the caches, as a share of the defaults. */
   readonly cacheShare: number
   readonly isSmall: boolean
 }

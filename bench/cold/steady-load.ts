@@ -123,7 +123,7 @@ export class SteadyLoad {
     if (failures.length > 0) throw failures[0]
   }
 
-  /** Of four lookups, one is of a recent offset, one of any time, and two are of any offset. */
+  /** A quarter of the lookups ask for a recent offset, a quarter for a time, half for any offset. */
   async #lookUp(i: number): Promise<void> {
     const partition = this.#random.below(this.#formula.partitions)
     const tp = this.#formula.tp(partition)

@@ -7,7 +7,15 @@ import { Latencies } from '../latencies.ts'
 import { Formula, OFFSETS, timeOf } from './formula.ts'
 import { MB } from './limits.ts'
 import { LOOKUPS_AT_ONCE } from './read-cases.ts'
-import { commit, type Figures, type Lookup, type Node, PATIENT, randomLookups, type Scene } from './scene.ts'
+import {
+  commit,
+  type Figures,
+  type Lookup,
+  type Node,
+  PATIENT,
+  randomLookups,
+  type Scene,
+} from './scene.ts'
 import { RETENTION_MS, TOPIC } from './write-store.ts'
 
 /** Rounds that are appended and dropped between two collections, or two passes of upkeep. */

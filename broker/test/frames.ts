@@ -14,7 +14,7 @@ export interface Frame {
   readonly fate: 'kept' | 'mended' | 'refused'
   /** Apache Kafka takes it if the broker refuses it, or the other way round. */
   readonly differs: boolean
-  /** Of its one record. */
+  /** This field belongs to the batch's only record. */
   readonly value: string
   batch(rest?: NewBatch): Buffer
 }

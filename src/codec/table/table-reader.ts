@@ -38,7 +38,7 @@ export interface TableSource {
 
 /** All of a table but its blocks; or, with `pages`, only its top. */
 export interface TableParts {
-  /** Of the blocks; with `pages`, of the pages. */
+  /** The index of the blocks; with `pages`, the index of the pages. */
   readonly index: TableIndex
   /** Two numbers for each entry of the index: its least and its greatest timestamp. */
   readonly timestamps: Float64Array

@@ -1,4 +1,4 @@
-/** What a table's description tells about its memory, and about how much commits need it. */
+/** Estimates from a table's description: the size of its memory, and whether commits need it. */
 import type { TableDescription } from '../../codec/bucket/manifest.ts'
 import { ROW_TYPE } from '../../codec/keys.ts'
 import { readTable, readTop, type TableSource } from '../../codec/table/table-reader.ts'

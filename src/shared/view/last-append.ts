@@ -19,7 +19,7 @@ export interface AppendSearch {
   /** The keys of appends are [lower, upper). */
   readonly lower: Uint8Array
   readonly upper: Uint8Array
-  /** That of the partition's row: no append is older. */
+  /** The sequence of the partition's row: no append is older. */
   readonly sequence: number
 }
 

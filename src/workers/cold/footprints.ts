@@ -1,6 +1,6 @@
 /**
- * What a call depends on or changes, as keys (call-order.ts). A key meets itself, and the keys that
- * begin with it:
+ * A call's footprint: keys for the rows that it reads or changes (call-order.ts). A key meets
+ * itself, and the keys that begin with it:
  *
  *   the shard ⊃ a topic ⊃ a partition's end:  appends, and records
  *                       ⊃ a partition's body: the extents that it has, and what was cleaned

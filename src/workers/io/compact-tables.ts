@@ -60,7 +60,7 @@ function runsOf(inputs: readonly TableDescription[]): TableDescription[][] {
 class Merge {
   readonly #streams: readonly TableStream[]
   readonly #below: readonly KeyRange[]
-  /** Those that no key has passed yet, descending. */
+  /** The cuts that no key has passed yet, descending. */
   readonly #cuts: Uint8Array[]
   readonly #filter: VersionFilter
   readonly #store: (table: FinishedTable) => Promise<void>
