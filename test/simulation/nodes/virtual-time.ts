@@ -50,8 +50,12 @@ const REAL_PROMISES = {
   setImmediate: timersPromises.setImmediate,
 }
 /** The caches of simulated nodes are empty. Asking a real disk would take real time. */
-const NO_FILES = { readdir: async () => [], rm: async () => {} }
-const REAL_FILES = { readdir: filePromises.readdir, rm: filePromises.rm }
+const NO_FILES = {
+  readdir: async () => [],
+  rm: async () => {},
+  open: () => Promise.reject(new Error('no such file')),
+}
+const REAL_FILES = { readdir: filePromises.readdir, rm: filePromises.rm, open: filePromises.open }
 const realDateNow = Date.now
 const realRandom = Math.random
 
