@@ -16,6 +16,7 @@ import { existsSync } from 'node:fs'
 import { readFile, rm, writeFile } from 'node:fs/promises'
 import { dirname, join, relative, resolve } from 'node:path'
 import { build } from 'esbuild'
+import { preloadLine } from './test-preload.js'
 
 const BUNDLE = 'bundle.cjs'
 /** The entries, by the names under which the broker imports those of Waymark. */
@@ -127,7 +128,8 @@ async function replaceCompiled([module, names]) {
   const file = join(target, compiledOf(module))
   const path = `./${relative(dirname(file), join(target, BUNDLE))}`
   const exported = exportFrom(`createRequire(import.meta.url)(${quoted(path)})`, module, names)
-  await writeFile(file, `import { createRequire } from 'node:module'\n${exported}`)
+  const preload = preloadLine(target, 'createRequire(import.meta.url)')
+  await writeFile(file, `import { createRequire } from 'node:module'\n${preload}${exported}`)
   await rm(`${file}.map`, { force: true })
 }
 

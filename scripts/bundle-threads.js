@@ -7,6 +7,7 @@
  */
 import { join, relative, resolve } from 'node:path'
 import { build } from 'esbuild'
+import { preloadLine } from './test-preload.js'
 
 const common = {
   absWorkingDir: join(import.meta.dirname, '../src/workers'),
@@ -53,5 +54,6 @@ await build({
   ...common,
   entryPoints: ['shard-thread.cts', 'io-thread.cts'],
   plugins: [workerApart],
+  banner: { js: `'use strict';\n${preloadLine(process.argv[2], 'require')}` },
   supported: { 'dynamic-import': false },
 })

@@ -35,7 +35,10 @@ export const TASKS = {
   typecheck: {
     about: 'check the types of both packages, their tests and benchmarks',
     first: [],
-    shell: 'tsc && tsc -p broker && tsc -p tsconfig.build.json --noEmit',
+    // The second run adds the build's rule that exports have their types written out.
+    shell:
+      'tsc -p tsconfig.test.json --noCheck false --declaration --noEmit && ' +
+      'tsc -p tsconfig.build.json --noCheck --noEmit',
   },
   'check:package': {
     about: 'check the exports and types of both packages, and look for unused code',

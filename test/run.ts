@@ -12,6 +12,7 @@ import { join } from 'node:path'
 import { run } from 'node:test'
 import { parseArgs } from 'node:util'
 import { FOLDERS, fitting, type TestFile, testFilesIn } from './runner/choose.ts'
+import { prepareEnvironment } from './runner/environment.ts'
 import { runPaced } from './runner/pace.ts'
 import { Report } from './runner/report.ts'
 
@@ -42,10 +43,6 @@ function chosenFiles(): TestFile[] {
   return quick
 }
 
-// glibc fills smaller blocks with zeros itself, up to 32 MiB after a while. A test with many small
-// memtables had 3 GB of memory by that, and has 0.3 GB.
-process.env.MALLOC_MMAP_THRESHOLD_ = '1048576'
-
 let files: TestFile[]
 try {
   files = chosenFiles()
@@ -53,6 +50,7 @@ try {
   console.error((error as Error).message)
   process.exit(2)
 }
+prepareEnvironment(root)
 // Each run listens for the errors of this process.
 process.setMaxListeners(0)
 const report = new Report(files.length, process.stdout)

@@ -43,7 +43,7 @@ const directory = mkdtempSync(join(tmpdir(), 'broker-bench-test-'))
 after(() => rmSync(directory, { recursive: true }))
 
 async function run(...args: string[]): Promise<{ stdout: string; stderr: string }> {
-  const own = ['--enable-source-maps', PROGRAM, '--directory', join(directory, 'runs')]
+  const own = [PROGRAM, '--directory', join(directory, 'runs')]
   return await promisify(execFile)(process.execPath, [...own, ...args], { timeout: 900_000 })
 }
 

@@ -13,9 +13,11 @@ export const FOLDERS = { store: 'test', broker: 'broker/test' } as const
 
 /** These begin first, so that no core is idle at the end. */
 const LONGEST = [
-  ...['programs/bench.', 'simulation/nodes/', 'programs/examples/', 'store/tail-shipping'],
-  ...['store/metastore-property', 'workers/lsm/lsm-property', 'store/cluster/', 'store/recovery/'],
-].map(start => `test/${start}`)
+  'broker/test/bench.',
+  ...['test/programs/bench.', 'test/simulation/nodes/', 'test/programs/examples/'],
+  ...['test/store/tail-shipping', 'test/store/metastore-property', 'test/workers/lsm/lsm-property'],
+  ...['test/store/cluster/', 'test/store/recovery/'],
+]
 
 /** All test files below these folders: the longest first, then the slow ones, then the others. */
 export function testFilesIn(root: string, folders: readonly string[]): TestFile[] {

@@ -1,0 +1,69 @@
+/**
+ * Lets the processes and threads of the tests load the bundles as V8's bytecode. A run starts
+ * thousands of them, and each would parse the same megabytes. Node 20 has no such cache.
+ *
+ * As a program, this file writes the caches of the bundles that it is given. Required, it makes
+ * require() use them. The bundling scripts put that require() into .build, and it happens only
+ * while WAYMARK_TEST_PRELOAD names this file, so benchmarks measure the starts that users have.
+ *
+ * V8 compares only the length of a source with its cache. So a cache is named by the inode, size
+ * and time of its bundle: a copied or changed bundle has none.
+ */
+const fs: typeof import('node:fs') = require('node:fs')
+const Module: typeof import('node:module') = require('node:module')
+const path: typeof import('node:path') = require('node:path')
+const vm: typeof import('node:vm') = require('node:vm')
+
+type Compile = (this: NodeJS.Module, code: string, file: string, ...rest: unknown[]) => unknown
+
+const FOLDER = path.join(__dirname, 'code-cache')
+/** Stands for import(), which cached code cannot call. It is as long, so source maps stay true. */
+const IMPORT = '$mport'
+
+function cacheOf(bundle: string): string {
+  const { ino, size, mtimeMs } = fs.statSync(bundle)
+  return path.join(FOLDER, `${ino}-${size}-${mtimeMs}-${process.version}`)
+}
+
+function functionOf(code: string): string {
+  const body = code.replaceAll(' import(', ` ${IMPORT}(`)
+  return `(function (exports, require, module, __filename, __dirname, ${IMPORT}) {${body}\n})`
+}
+
+function writeCaches(bundles: readonly string[]): void {
+  const { setFlagsFromString } = require('node:v8')
+  fs.mkdirSync(FOLDER, { recursive: true })
+  const caches = bundles.map(cacheOf)
+  for (const name of fs.readdirSync(FOLDER)) {
+    if (!caches.includes(path.join(FOLDER, name))) fs.rmSync(path.join(FOLDER, name))
+  }
+  for (const [i, bundle] of bundles.entries()) {
+    if (fs.existsSync(caches[i])) continue
+    // All functions are compiled. A cache notes V8's flags, so they are put back before it is made.
+    setFlagsFromString('--no-lazy')
+    const script = new vm.Script(functionOf(fs.readFileSync(bundle, 'utf8')), { filename: bundle })
+    setFlagsFromString('--lazy')
+    fs.writeFileSync(`${caches[i]}.new`, script.createCachedData())
+    fs.renameSync(`${caches[i]}.new`, caches[i])
+  }
+}
+
+function useCaches(): void {
+  const modules = Module.prototype as unknown as { _compile: Compile }
+  const compile = modules._compile
+  modules._compile = function (code, file, ...rest) {
+    // Node reads a source map only when it compiles the file itself.
+    const mayHaveCache = /(bundle|-worker)\.cjs$/.test(file) && !process.sourceMapsEnabled
+    const cache = mayHaveCache ? cacheOf(file) : undefined
+    if (cache === undefined || !fs.existsSync(cache)) return compile.call(this, code, file, ...rest)
+    const importer = new Module(file)
+    compile.call(importer, 'module.exports = name => import(name)', file)
+    const cachedData = fs.readFileSync(cache)
+    const load = new vm.Script(functionOf(code), { filename: file, cachedData }).runInThisContext()
+    const folder = path.dirname(file)
+    return load(this.exports, Module.createRequire(file), this, file, folder, importer.exports)
+  }
+}
+
+if (require.main === module) writeCaches(process.argv.slice(2))
+else useCaches()
