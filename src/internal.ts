@@ -19,9 +19,15 @@ export { threadOptions } from './main/threads/thread-options.ts'
 export { makeTemporaryDirectory } from './shared/files/temporary-directory.ts'
 
 // Checks of options and of stored rows
-export { checkBoolean, checkFields, checkObject } from './main/base/checks.ts'
+export { checkBoolean, checkFields, checkNumber, checkObject } from './main/base/checks.ts'
 export { show } from './main/base/show.ts'
-export { type Check, optional, readFields, withDefault } from './main/options/fields.ts'
+export {
+  type Check,
+  type Fields,
+  optional,
+  readFields,
+  withDefault,
+} from './main/options/fields.ts'
 export { checkLogger } from './main/options/options.ts'
 export { addressText, isLoopback } from './main/net/options.ts'
 export { listenHost, reachableHost } from './main/options/hosts.ts'

@@ -107,6 +107,7 @@ async function run(
   configFile: string | undefined,
   logger: Logger,
 ): Promise<void> {
+  const { firstSignal } = await configReader()
   const stop = firstSignal()
   // A process waits for the other members without end: its supervisor decides when to give up.
   const starting = Broker.start({ startTimeoutMs: TIMER_MS_MAX, ...options })
@@ -142,12 +143,5 @@ function reloadAtSighup(starting: Promise<Broker>, logger: Logger): void {
         logger.info({}, 'the certificates were read again')
       })
       .catch(err => logger.error({ err }, 'the old certificates stay'))
-  })
-}
-
-/** SIGTERM or SIGINT. A second signal ends the process at once. */
-function firstSignal(): Promise<string> {
-  return new Promise(resolve => {
-    for (const signal of ['SIGTERM', 'SIGINT']) process.once(signal, resolve)
   })
 }

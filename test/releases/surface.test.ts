@@ -50,7 +50,7 @@ test('a loss of each kind is found and named', () => {
     'metric waymark_calls_total {code}',
     'route /healthz',
     'route /status .partitions',
-    'type waymark Metastore .flush (0) .partition',
+    'type waymark Metastore .collectGarbage (0) .dryRun',
     'type waymark ReadReplica .partitionCount',
     'type waymark RestoredDomain',
     'value waymark Metastore .restore',

@@ -3,15 +3,20 @@
  * that writes any number of rows adds up their *room*, and splits the write or refuses its cause.
  * Every store has room for 8 MiB.
  */
-import type { Metastore, RecordBatchOperation } from 'waymark'
-import { roomForRows, roomOfWrite } from 'waymark/internal'
+import { type Metastore, type RecordBatchOperation, roomOf as roomOfParts } from 'waymark'
 
-/** Before the key of a row: its type, its partition, and its kind, of at most 15 bytes here. */
-const PREFIX_BYTES = 37
+/** A row without key and value. The broker's kinds of rows have at most 15 bytes. */
+const ROW_ROOM = roomOfParts({ records: 1, recordBytes: 15 })
+const BYTE_ROOM = roomOfParts({ recordBytes: 1 })
+
+/** The room of further bytes in a row. */
+export function roomOfBytes(sizeBytes: number): number {
+  return BYTE_ROOM * sizeBytes
+}
 
 /** The room of one row. @param sizeBytes the size of its key and value */
 export function roomOfRow(sizeBytes: number): number {
-  return roomForRows(1, PREFIX_BYTES + sizeBytes)
+  return ROW_ROOM + roomOfBytes(sizeBytes)
 }
 
 export function roomOf(operation: RecordBatchOperation): number {
@@ -40,5 +45,5 @@ export function inWrites(
   store: Metastore,
   operations: readonly RecordBatchOperation[],
 ): RecordBatchOperation[][] {
-  return inParts(operations, roomOfWrite(store), roomOf)
+  return inParts(operations, store.writeRoomMax, roomOf)
 }

@@ -7,6 +7,7 @@
  *   offset/ | u16 length | group id | topic id | u32 partition    FORMAT | a committed offset
  *   hold/ | u16 length | group id | u64 producer id           FORMAT | an open transaction's hold
  */
+import { murmur2 } from 'waymark/internal'
 import {
   array,
   bytes,
@@ -162,21 +163,4 @@ export function keyStart(prefix: string, groupId: string): Buffer {
   const length = Buffer.alloc(2)
   length.writeUInt16BE(id.length)
   return Buffer.concat([Buffer.from(prefix), length, id])
-}
-
-const MURMUR_SEED = 0x9747b28c
-const MURMUR_FACTOR = 0x5bd1e995
-
-/** The hash by which clients of Kafka choose partitions. @returns 32 bits with a sign */
-export function murmur2(data: Buffer): number {
-  const rest = data.length % 4
-  const end = data.length - rest
-  let hash = MURMUR_SEED ^ data.length
-  for (let at = 0; at < end; at += 4) {
-    const word = Math.imul(data.readInt32LE(at), MURMUR_FACTOR)
-    hash = Math.imul(hash, MURMUR_FACTOR) ^ Math.imul(word ^ (word >>> 24), MURMUR_FACTOR)
-  }
-  if (rest > 0) hash = Math.imul(hash ^ data.readUIntLE(end, rest), MURMUR_FACTOR)
-  hash = Math.imul(hash ^ (hash >>> 13), MURMUR_FACTOR)
-  return hash ^ (hash >>> 15)
 }

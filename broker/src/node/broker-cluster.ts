@@ -1,6 +1,6 @@
 /** Several brokers in this process, which a test can kill, stop and restart: docs/testing.md. */
 import type { Metastore } from 'waymark'
-import { addressText, clock, usualLeadersOf } from 'waymark/internal'
+import { addressText, clock } from 'waymark/internal'
 import { integer, invalid, text } from '../base/checks.ts'
 import { Ends, endAll, waitUntil } from '../base/ending.ts'
 import { type Advertised, addressOfListener, brokersOf } from '../cluster/brokers.ts'
@@ -86,7 +86,9 @@ export class BrokerCluster extends TestCalls implements AsyncDisposable {
       this.#voters = shardsOf(brokers[0].store).map(shard =>
         ids.filter(id => statuses[id - 1].shards[shard].role !== 'none'),
       )
-      this.#usualLeaders = shardsOf(brokers[0].store).map(usualLeadersOf(brokers[0].store))
+      this.#usualLeaders = shardsOf(brokers[0].store).map(shard =>
+        brokers[0].store.preferredLeaderOf(shard),
+      )
       await this.#settled()
       await createMissingTopics(this.#brokers, this.#plan.shared.topics ?? [])
     })

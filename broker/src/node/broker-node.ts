@@ -6,8 +6,9 @@ import {
   MetastoreError,
   type StatusPageOptions,
   serveAdmin,
+  serveStatusPage,
 } from 'waymark'
-import { clock, serveWithFront } from 'waymark/internal'
+import { clock } from 'waymark/internal'
 import { Ends, endAll, flushAtEnd, shipAtEnd, waitUntil } from '../base/ending.ts'
 import { register } from '../cluster/brokers.ts'
 import { withMajority } from '../cluster/majority.ts'
@@ -141,7 +142,7 @@ export class BrokerNode {
         () => (this.#ending === undefined ? this.#serving : undefined),
         shown,
       )
-      const page = await serveWithFront(store, { ...given, metrics, isReady }, front)
+      const page = await serveStatusPage(store, { ...given, metrics, isReady }, front)
       this.#ends.add(() => page.close())
       warnOfHttpPort(options)
     }

@@ -1,6 +1,6 @@
 /** Makes the parts of a broker over an open metastore, and the listener that serves them. */
 import type { Metastore, ReadReplica } from 'waymark'
-import { clock, hasBucketOnDisk, roomOfWrite } from 'waymark/internal'
+import { clock } from 'waymark/internal'
 import type { Ends } from '../base/ending.ts'
 import { Leadership } from '../cluster/leadership.ts'
 import { withMajority } from '../cluster/majority.ts'
@@ -77,7 +77,7 @@ export async function openParts(
       counts,
     }))
   const leadership = new Leadership(store, nodeId)
-  const isBucketOnDisk = hasBucketOnDisk(store)
+  const isBucketOnDisk = store.bucketKind === 'directory'
   const topicsShipped = (): Promise<void> => topics.shipped()
   const fastParts = { store, nodeId, topics, counts, logger: options.logger }
   const fast = source ? undefined : new FastTopics(fastParts, options.memory.unsettledBytes)
@@ -114,7 +114,7 @@ export async function openParts(
     ...{ store, nodeId, leadership, topics, producerIds, logs, groups, counts, logger, now },
     ...{ isRestorable, readOnlyReason: source?.readOnlyReason },
     timeoutMsMax: options.transactionTimeoutMsMax,
-    writeRoom: roomOfWrite(store),
+    writeRoom: store.writeRoomMax,
     movedMs,
   })
   const broker: BrokerContext = {

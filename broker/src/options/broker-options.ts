@@ -1,6 +1,7 @@
 /** The options of a broker, their checks and defaults. */
 import type { AdminOptions, BucketKind, Logger, MetastoreOptions, StatusPageOptions } from 'waymark'
 import { Metastore } from 'waymark'
+import { checkLogger } from 'waymark/internal'
 import {
   boolean,
   checkObject,
@@ -283,12 +284,4 @@ function checkTopicDefaults(value: unknown, name: string): ReadonlyMap<string, s
     throw invalid(`${name}: ${config} is no config that topics inherit`)
   }
   return topicConfigs(value, name)
-}
-
-function checkLogger(value: unknown, name: string): Logger {
-  const logger = value as Logger | null
-  for (const level of ['debug', 'info', 'warn', 'error'] as const) {
-    if (typeof logger?.[level] !== 'function') throw invalid(`${name} has no method ${level}`)
-  }
-  return value as Logger
 }

@@ -1,6 +1,6 @@
 /** The options of the command `waymark-broker`: its flags, then its config, then its defaults. */
 import { join } from 'node:path'
-import type { Logger, MetastoreOptions } from 'waymark'
+import { type Logger, Metastore, type MetastoreOptions } from 'waymark'
 import { configReader } from 'waymark/internal'
 import { invalid } from '../base/checks.ts'
 import { ListenerCertificates } from '../security/logins/certificates.ts'
@@ -22,7 +22,7 @@ export async function commandOptions(
   logger: Logger,
   warn: (message: string) => void,
 ): Promise<BrokerOptions> {
-  const { BROKER_DATA, ConfigFile, checkMetastoreOptions, hasData, pathFrom } = await configReader()
+  const { BROKER_DATA, ConfigFile, hasData, pathFrom } = await configReader()
   const advice = 'check the path after --config'
   const file =
     flags.config === undefined
@@ -56,7 +56,7 @@ export async function commandOptions(
   if (flags.dataDir !== undefined) {
     metastore.dataDir = hasData(directory, 'dataDir') ? directory : join(directory, 'metadata')
   }
-  located(() => checkMetastoreOptions(metastore), 'metastore')
+  located(() => Metastore.checkOptions(metastore), 'metastore')
   if (flags.check) await file?.checkCertificates(metastore.cluster?.tls, 'metastore.cluster.tls')
 
   // A temporary directory would stay behind after each crash.

@@ -1,6 +1,5 @@
 /** The option `source`, which makes a broker a read replica: docs/replicas.md. */
-import { MetastoreError, type ReadReplicaOptions } from 'waymark'
-import { checkReplicaOptions } from 'waymark/internal'
+import { MetastoreError, ReadReplica, type ReadReplicaOptions } from 'waymark'
 import { checkObject, invalid } from '../base/checks.ts'
 
 const REFRESH_INTERVAL_MS = 2000
@@ -24,7 +23,7 @@ export function checkSource(value: unknown, name: string): CheckedSource {
   if (source.objectStore === undefined) throw invalid(`${name}.objectStore must name a bucket`)
   const { dataDir = 'unused', refreshIntervalMs = REFRESH_INTERVAL_MS } = source
   try {
-    checkReplicaOptions({ ...source, dataDir, refreshIntervalMs })
+    ReadReplica.checkOptions({ ...source, dataDir, refreshIntervalMs })
   } catch (error) {
     throw aboutSource(error)
   }

@@ -4,7 +4,6 @@
  * (log/upload/run-ids.ts). So the footers of a few objects tell what no refresh does.
  */
 import { MetastoreError, type ReadReplica, type TopicPartition } from 'waymark'
-import { replicaObjectStatesOf } from 'waymark/internal'
 import { decodeFooter } from '../log/upload/object-format.ts'
 import { RUN_KEY, RUN_ROWS, runRow } from '../log/upload/run-ids.ts'
 import { countCommitted } from '../restore/run-objects.ts'
@@ -53,9 +52,9 @@ class ShardUploads {
     let at = await countCommitted(replica, shard, objectIds)
     for (let isOver = false; !isOver && at < objectIds.length; at += OBJECTS_AT_ONCE) {
       const ids = objectIds.slice(at, at + OBJECTS_AT_ONCE)
-      const states = await replicaObjectStatesOf(replica, shard, ids)
+      const states = await replica.getObjectStates(shard, ids)
       // The others were committed and have been deleted, or have expired.
-      const open = ids.filter((_, i) => states[i] === 'used')
+      const open = ids.filter((_, i) => states[i] === 'live')
       const read = await Promise.all(open.map(id => this.#known.get(id) ?? this.#endsIn(id)))
       for (const [i, ends] of read.entries()) {
         // A run commits in order, so nothing behind a missing object was acknowledged.

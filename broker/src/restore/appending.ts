@@ -1,7 +1,7 @@
 /** Appends batches to a partition of a restored cluster. Nothing else may write to its log. */
 import type { Metastore, NewRecords, Partition } from 'waymark'
-import { clock, roomForRows, roomOfWrite } from 'waymark/internal'
-import { inParts } from '../base/write-room.ts'
+import { clock } from 'waymark/internal'
+import { inParts, roomOfBytes } from '../base/write-room.ts'
 import { decodeProducer, PRODUCER_ROWS, rowsAfter } from '../log/producers/producers.ts'
 import { OPEN_KEY, TRANSACTION_ROWS } from '../log/producers/transaction-rows.ts'
 import { readProducers } from '../log/state/partition-producers.ts'
@@ -21,8 +21,7 @@ export async function appendBatches(
 ): Promise<void> {
   for (let left = batches; left.length > 0; ) {
     const openRow = await handle.records(TRANSACTION_ROWS).get(OPEN_KEY)
-    const room =
-      roomOfWrite(store) - OBJECT_ROOM - EXTENT_ROOM - roomForRows(0, openRow?.length ?? 0)
+    const room = store.writeRoomMax - OBJECT_ROOM - EXTENT_ROOM - roomOfBytes(openRow?.length ?? 0)
     const [fitting] = inParts(left, room, batch => TERM_ROOM + producerRoomOf(batch))
     const [part] = inParts(fitting, OBJECT_BYTES, ({ bytes }) => bytes.length)
     await appendExtent(store, handle, part)

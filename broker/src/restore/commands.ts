@@ -1,5 +1,5 @@
 /** `waymark-broker restore` and `retire`. Each resolves with what it prints. */
-import type { MetastoreOptions } from 'waymark'
+import { Metastore, type MetastoreOptions } from 'waymark'
 import { bucketCommands, type RestoreFlags } from 'waymark/internal'
 import type { BrokerOptions } from '../options/broker-options.ts'
 import { adviceOn, type BrokerRestoreReport } from './report.ts'
@@ -41,8 +41,7 @@ function lossesOf(
 }
 
 export async function retireCommand(options: BrokerOptions, clusterId: string): Promise<string> {
-  const { retireRelative } = await bucketCommands()
-  const left = await retireRelative(options.metastore as MetastoreOptions, clusterId)
+  const left = await Metastore.retire(options.metastore as MetastoreOptions, clusterId)
   return [`Retired cluster ${clusterId}.`, ...noteOf(adviceOn(left))].join('\n')
 }
 

@@ -1,6 +1,6 @@
 /** The two ways to data that a broker may serve: a restore, and the look at `owner` at a start. */
 import { Metastore, MetastoreError, type RestoreFrom } from 'waymark'
-import { clock, foundersOf, sleep, sourceOf } from 'waymark/internal'
+import { clock, sleep } from 'waymark/internal'
 import { invalid } from '../base/checks.ts'
 import { withMajority } from '../cluster/majority.ts'
 import { type BrokerOptions, type CheckedOptions, checkOptions } from '../options/broker-options.ts'
@@ -57,7 +57,7 @@ export async function prepareData(
     withMajority(store, options, timeoutMs => readOwner(store, timeoutMs))
   const owner = await ownerNow()
   if (owner === store.clusterId) return undefined
-  const sourceId = (await sourceOf(store, 0))?.clusterId ?? owner
+  const sourceId = (await store.sourceOf(0))?.clusterId ?? owner
   if (sourceId === undefined) {
     await withMajority(store, options, async () => {
       // A release without runs may have committed what the bucket lacks.
@@ -86,5 +86,5 @@ export async function prepareData(
 /** All members name the same node: the one that has restored, while it is a member. */
 function finisherOf(store: Metastore): number {
   const members = store.members().map(({ nodeId }) => nodeId)
-  return foundersOf(store).find(nodeId => members.includes(nodeId)) ?? Math.min(...members)
+  return store.founders().find(nodeId => members.includes(nodeId)) ?? Math.min(...members)
 }

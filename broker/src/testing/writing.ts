@@ -5,9 +5,8 @@
 
 import { isDeepStrictEqual } from 'node:util'
 import { MetastoreError } from 'waymark'
-import { clock } from 'waymark/internal'
+import { clock, murmur2 } from 'waymark/internal'
 import { invalid } from '../base/checks.ts'
-import { murmur2 } from '../groups/rows.ts'
 import { RecordChecks, RecordsError } from '../log/record-checks.ts'
 import {
   type CheckedRecord,

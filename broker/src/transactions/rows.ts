@@ -8,14 +8,10 @@
  *                     notices        u64 producer id          an outcome that the shard must apply
  *   a group's         groups         hold/ group, producer    partitions whose offsets may change
  */
+
 import type { Metastore, PartitionRecords } from 'waymark'
-import {
-  GROUP_ROWS,
-  GROUPS_TOPIC_ID,
-  murmur2,
-  partitionOfGroup,
-  topicFields,
-} from '../groups/rows.ts'
+import { murmur2 } from 'waymark/internal'
+import { GROUP_ROWS, GROUPS_TOPIC_ID, partitionOfGroup, topicFields } from '../groups/rows.ts'
 import {
   bool,
   int8,

@@ -141,7 +141,7 @@ test('a wrong option is named', async () => {
     [{ superUsers: 'User:admin' }, /acls\.superUsers must be an array/],
     [{ superUsers: ['admin'] }, /acls\.superUsers\[0\] must name one user/],
     [{ superUsers: ['User:a', 'User:*'] }, /acls\.superUsers\[1\] must name one user/],
-    [{ allowIfNoAcls: 'yes' }, /acls\.allowIfNoAcls must be true or false/],
+    [{ allowIfNoAcls: 'yes' }, /acls\.allowIfNoAcls must be a boolean/],
   ]
   for (const [acls, message] of cases) {
     await assert.rejects(Broker.start({ acls } as never), { code: 'INVALID_REQUEST', message })

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { murmur2 } from 'waymark/internal'
 import { memberKey, memberRow } from '../../src/groups/consumer/member-rows.ts'
 import {
   groupKey,
   groupOfKey,
   groupRow,
-  murmur2,
   offsetKey,
   offsetKeys,
   offsetRow,
@@ -129,6 +129,7 @@ test('murmur2 is that of Kafka', () => {
     lkjh234lh9fiuh90y23oiuhsafujhadof229phr9h19h89h8: -58897971,
     abc: 479470107,
   }
-  for (const [text, hash] of Object.entries(cases)) assert.equal(murmur2(Buffer.from(text)), hash)
+  for (const [text, hash] of Object.entries(cases))
+    assert.equal(murmur2(Buffer.from(text)) | 0, hash)
   assert.equal(partitionOfGroup('abc'), 479470107 % 64)
 })

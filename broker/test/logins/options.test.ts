@@ -42,7 +42,7 @@ const WRONG: readonly [options: unknown, message: RegExp][] = [
   [{ listeners: [{ host: ' a ' }] }, /^listeners\[0\]\.host must be .* without spaces/],
   [{ listeners: [{ advertise: { host: '0.0.0.0' } }] }, /host must be a host that others can/],
   [{ users: { a: 'secret' } }, /^users are given, but no listener asks for a login/],
-  [{ users: 'secret' }, /^users must be an object, not text$/],
+  [{ users: 'secret' }, /^users must be an object, not a string$/],
   [{ users: { a: 1234 } }, /^users\.a must be a password: text that is not empty$/],
   [{ users: { a: '' } }, /^users\.a must be a password/],
   [{ users: { '': 'secret' } }, /^users: a name must have 1 to 1024 bytes$/],

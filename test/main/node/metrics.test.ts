@@ -186,6 +186,7 @@ test('every public call is counted', async () => {
   const others = new Set([
     ...['constructor', 'close', 'status', 'metrics', 'objectBuilder', 'partition', 'records'],
     ...['shardOf', 'leaderOf', 'members', 'on', 'once', 'off', 'share'],
+    ...['founders', 'preferredLeaderOf'],
     ...['extents', 'records.constructor', 'records.scan', 'records.snapshot', 'records.watch'],
     ...['records.put', 'records.delete', 'route'],
     // Only waymark/level calls it, whose store has no metrics.

@@ -6,8 +6,8 @@
  *   batch/ | u64 base offset | u16 part  at most 512 KiB of the batch
  */
 import type { Partition, RecordBatchOperation } from 'waymark'
-import { roomForRows, unknownVersion } from 'waymark/internal'
-import { roomOfRow } from '../../base/write-room.ts'
+import { unknownVersion } from 'waymark/internal'
+import { roomOfBytes, roomOfRow } from '../../base/write-room.ts'
 import { batchBytesAt, putInt64, RecordBatch } from '../../protocol/record-batch.ts'
 import { localRow } from '../producers/local-rows.ts'
 
@@ -64,7 +64,7 @@ export function batchRows(
 
 /** The room (write-room.ts) of the operations that batchRows() has for one batch. */
 export function batchRoomOf(type: 'put' | 'delete', { bytes: { length } }: RecordBatch): number {
-  return Math.ceil(length / PART_BYTES) * KEY_ROOM + (type === 'put' ? roomForRows(0, length) : 0)
+  return Math.ceil(length / PART_BYTES) * KEY_ROOM + (type === 'put' ? roomOfBytes(length) : 0)
 }
 
 /** The whole batches that follow `nextOffset` without a hole, each in memory of its own. */

@@ -20,7 +20,7 @@
 
 import { randomUUID } from 'node:crypto'
 import type { AddObjectsResult, Metastore, NewObject, TopicPartition } from 'waymark'
-import { clock, roomOfWrite } from 'waymark/internal'
+import { clock } from 'waymark/internal'
 import { Counts } from '../../metrics/counts.ts'
 import { ERROR, KafkaError } from '../../protocol/errors.ts'
 import type { RecordBatch } from '../../protocol/record-batch.ts'
@@ -97,7 +97,7 @@ export class ShardLog implements Run {
     this.term = term
     this.isRestorable = options.isRestorable ?? false
     this.#store = store
-    this.writeRoom = roomOfWrite(store)
+    this.writeRoom = store.writeRoomMax
     this.#ids = new RunIds(store, this)
     this.#uploads = uploads
     this.#rounds = rounds
