@@ -1,4 +1,4 @@
-/** The public API of `waymark-broker`: a Kafka broker that runs in your process. */
+/** `waymark-broker`: a Kafka broker in your process. docs/data-path.md follows its requests. */
 
 export { Broker } from './node/broker.ts'
 export { BrokerCluster } from './node/broker-cluster.ts'

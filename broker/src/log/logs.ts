@@ -77,7 +77,7 @@ export class Logs {
   readonly #shared: Shared
   /** All shards share the rounds of a disk. With another bucket each has its own. */
   readonly #diskRounds: UploadRounds | undefined
-  /** By shard. */
+  /** The last run of each shard. */
   readonly #shards = new Map<number, ShardLog>()
   /** By topic id and partition number. */
   readonly #topics = new Map<string, Map<number, Place>>()

@@ -38,7 +38,7 @@ import { notWritten, type ShardLog } from './upload/shard-log.ts'
 export interface AppendOptions {
   /** Earlier batches of its producer were refused, or are with another leader. */
   readonly mustBeginAtZero?: boolean
-  /** As its topic's config has it. */
+  /** The topic's config asks for the log as its acknowledger. */
   readonly isLogAcknowledged?: boolean
   /** Without it, a transactional batch can only go on with a transaction that is open here. */
   readonly claim?: Claim | undefined
@@ -52,9 +52,9 @@ interface Acknowledger {
   write(batch: RecordBatch): Promise<void>
   /** Ends when more may be settled, or the state is dropped. */
   progress(): Promise<void> | undefined
-  /** Ends the state so that the next one can assign the same offsets again. */
+  /** Ends the state and a run that has its batches: no run may get an offset twice. */
   fail(cause: unknown): void
-  /** Ends a state whose offsets this broker does not assign again in this run. */
+  /** Ends a state that is idle, deleted, no longer led, or whose run has ended. */
   drop(error: KafkaError): void
 }
 

@@ -26,7 +26,7 @@ interface Attempt extends ExtentOwner {
 export class Settler {
   readonly #state: PartitionState
   readonly #context: PendingContext
-  /** In the order of their offsets. */
+  /** The unsettled batches, in the order of their offsets. It holds their memory. */
   readonly #batches: RecordBatch[] = []
   #attempt: Attempt | undefined
 
