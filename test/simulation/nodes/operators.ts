@@ -68,8 +68,11 @@ export class Operators {
 
   /** Nodes that were down during a change did not become voters: now all shards get theirs. */
   #settle(): void {
+    const { queue, nodes } = this.#options
     this.#change = NO_CHANGE
-    this.#askForChange(NO_CHANGE)
+    // A node that was closing when the calm began starts later, and then has to connect.
+    const areOpen = this.members.every(id => nodes[id - 1].open !== undefined)
+    queue.after(CHANGE_LOOK_MS, () => (areOpen ? this.#askForChange(NO_CHANGE) : this.#settle()))
   }
 
   /** What is not done yet that must be done in calm; empty when all is. */
