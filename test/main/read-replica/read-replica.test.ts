@@ -95,10 +95,10 @@ describe('open', () => {
       assert.ok(fetched.every(({ key }) => key.endsWith('.sst')))
       assert.ok(fetched.length <= 3, `${fetched.length} requests for a first read`)
     }
-    const cluster = ['get cluster.json', 'get cluster.json', 'put lease']
+    const lease = ['head lease', 'put lease']
     assert.deepEqual(asked[0], [
-      ...cluster,
-      ...['get committed', 'get manifest', 'put lease', 'list tail'],
+      ...['get cluster.json', 'get cluster.json', ...lease],
+      ...['get committed', 'get manifest', ...lease, 'list tail'],
     ])
     assert.deepEqual(asked[1], asked[0])
   })

@@ -19,6 +19,7 @@ import { isRetryable } from '../../../../src/shared/bucket/retry.ts'
 import { azureAccount } from '../../../../src/shared/bucket/stores/cloud/azure-account.ts'
 import { remoteStore } from '../../../../src/shared/bucket/stores/remote-store.ts'
 import { issue } from '../../../support/authority.ts'
+import { freePorts } from '../../../support/free-ports.ts'
 import { temporaryDirectory } from '../../../support/temporary-directory.ts'
 
 type Serve = (request: IncomingMessage, response: ServerResponse) => void
@@ -235,6 +236,15 @@ for (const [name, cloud] of Object.entries(CLOUDS)) {
         for (const what of ['put', 'head', 'list']) await failureOf(CALLS[what](store, NEVER))
       }
       await failureOf(store.get('k'))
+    })
+
+    test('a service that cannot be reached is named, and asked again', async () => {
+      const [port] = await freePorts(1)
+      const secret = name === 'gcs' ? { keyFile } : { sasToken: `sig=${SECRET}` }
+      const store = cloud.store(undefined, { ...secret, endpoint: `https://127.0.0.1:${port}/a` })
+      const error = await failureOf(store.get('k'))
+      assert.ok(error.message.includes(`ECONNREFUSED 127.0.0.1:${port}`), error.message)
+      assert.ok(isRetryable(error))
     })
 
     test('an answer that breaks off is a failure that may pass', async () => {
