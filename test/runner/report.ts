@@ -1,7 +1,7 @@
 /** Joins the events of the files' runs into one report, with the slowest files and one summary. */
 import { PassThrough } from 'node:stream'
 import { spec, type TestEvent } from 'node:test/reporters'
-import { rewriteStacks, sourcePlaceOf, withSourcePlaces } from './source-places.ts'
+import { withSourcePlaces } from './source-places.ts'
 
 const SLOWEST_SHOWN = 10
 /** A line of the summary of a run. */
@@ -18,7 +18,8 @@ export class Report {
 
   constructor(files: number, output: NodeJS.WritableStream) {
     this.#isLive = files === 1
-    this.#events.compose(new spec()).pipe(output)
+    const texts = this.#events.compose(new spec())
+    texts.map((text: unknown) => withSourcePlaces(String(text))).pipe(output)
   }
 
   /** Resolves when the file's run has ended. */
@@ -28,7 +29,6 @@ export class Report {
     for await (const event of events) {
       if (this.#takeSummary(event)) continue
       if (event.type === 'test:fail') this.hasFailures = true
-      pointAtSources(event)
       if (this.#isLive) this.#events.write(event)
       else held.push(event)
     }
@@ -60,15 +60,5 @@ export class Report {
 
   #say(message: string): void {
     this.#events.write({ type: 'test:diagnostic', data: { nesting: 0, message, level: 'info' } })
-  }
-}
-
-function pointAtSources(event: TestEvent): void {
-  if (event.type === 'test:stderr') event.data.message = withSourcePlaces(event.data.message)
-  if (event.type !== 'test:fail') return
-  const { file, line, column, details } = event.data
-  rewriteStacks(details.error)
-  if (file !== undefined && line !== undefined && column !== undefined) {
-    Object.assign(event.data, sourcePlaceOf({ file, line, column }))
   }
 }

@@ -5,8 +5,11 @@ import { join } from 'node:path'
 import { Metastore, type MetastoreOptions } from '../../../src/index.ts'
 import type { ClusterOptions } from '../../../src/main/options/cluster-options.ts'
 import { freePorts } from '../../support/free-ports.ts'
+import { rememberKeys } from '../../support/remembered-keys.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
 import { TestNetwork } from './test-network.ts'
+
+rememberKeys()
 
 let clusters = 0
 
