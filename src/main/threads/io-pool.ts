@@ -22,7 +22,7 @@ import { memoryObjectStore } from '../../shared/bucket/stores/memory-object-stor
 import { serveObjectStore } from '../../shared/bucket/stores/serve-object-store.ts'
 import type { StoreLocation } from '../../shared/bucket/stores/store-location.ts'
 import { clock } from '../../shared/clock.ts'
-import { IoThreads } from './io-threads.ts'
+import { IoThreads, type WarmUp } from './io-threads.ts'
 import { repeatableOf } from './io-work.ts'
 
 const TASK_DEADLINE_MS = 30_000
@@ -75,7 +75,9 @@ export class IoPool {
     }
     // Every task on small objects listens; Node warns from eleven on.
     setMaxListeners(0, this.#closing.signal)
-    this.#threads = new IoThreads(threads, tasksAtOnce(location, 1))
+    const isCloud = store === undefined && location.type !== 'directory'
+    const warmUp = isCloud ? this.#warmUp : undefined
+    this.#threads = new IoThreads(threads, tasksAtOnce(location, 1), warmUp)
   }
 
   /** @throws CLOSED after close(), else the error of the task */
@@ -125,6 +127,17 @@ export class IoPool {
     } finally {
       server?.close()
     }
+  }
+
+  readonly #warmUp: WarmUp = async send => {
+    const { requests } = await send({
+      task: { type: 'reach', makesDirectory: false },
+      store: this.#location as StoreAccess,
+      deadlineMs: TASK_DEADLINE_MS,
+      // Its answer tells the thread's paces that the client is loaded.
+      ...(this.#repeatsSlow && { repeats: { repeatable: 'reads', paceWords: this.#paces.words } }),
+    })
+    for (const ended of requests) this.observer?.onRequest(ended)
   }
 
   #repeatableOf(task: IoTask): Repeatable | undefined {

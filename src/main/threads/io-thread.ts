@@ -18,6 +18,8 @@ export class IoThread {
   readonly #words: IoThreadWords
   /** It has loaded its modules. */
   isReady = false
+  /** It is still loading the bucket's client. */
+  isWarming = false
   /** It has failed, or end() was called. */
   isOver = false
   /** Tasks whose answers the pool has not handled yet. */

@@ -19,7 +19,7 @@ import type { Transferable, Worker } from 'node:worker_threads'
 import { Piscina, queueOptionsSymbol } from 'piscina'
 import { MetastoreError } from '../../codec/errors.ts'
 import type { IoAnswer, IoMessage, IoRequest } from '../../shared/bucket/io-tasks.ts'
-import { clock, type Timer } from '../../shared/clock.ts'
+import { clock, microtask, type Timer } from '../../shared/clock.ts'
 import { isShortage } from '../../shared/shortage.ts'
 import { backoffMs } from '../base/backoff.ts'
 import { hasPlace, type TakenPlaces } from './io-places.ts'
@@ -45,12 +45,17 @@ interface Job {
   readonly since: number
   /** Ends it while it waits in the queue. */
   readonly refuse: (error: Error) => void
+  /** The thread that runs it. A warm-up has its thread from the start. */
   thread: IoThread | undefined
 }
+
+/** Loads the bucket's client on a new thread, by a request that `send` takes there. */
+export type WarmUp = (send: (request: IoRequest) => Promise<IoAnswer>) => Promise<void>
 
 export class IoThreads {
   readonly #limits: { min: number; max: number }
   readonly #tasksAThread: number
+  readonly #warmUp: WarmUp | undefined
   readonly #queue = new IoQueue<Job>(lane => this.#threadFor(lane) !== undefined)
   readonly #piscina: Piscina<IoMessage, IoAnswer>
   /** The threads that start or take tasks, oldest first. */
@@ -68,7 +73,8 @@ export class IoThreads {
   #isClosed = false
 
   /** @param tasksAThread a priority's share of the places grows by so many with each thread */
-  constructor(limits: { min: number; max: number }, tasksAThread: number) {
+  constructor(limits: { min: number; max: number }, tasksAThread: number, warmUp?: WarmUp) {
+    this.#warmUp = warmUp
     this.#limits = limits
     this.#tasksAThread = tasksAThread
     this.#piscina = new Piscina({
@@ -99,12 +105,20 @@ export class IoThreads {
 
   /** @throws UNAVAILABLE when no thread starts, or the task's thread fails */
   run(request: IoRequest, transferList: Transferable[]): Promise<IoAnswer> {
+    return this.#run(request, transferList, undefined)
+  }
+
+  #run(
+    request: IoRequest,
+    transferList: Transferable[],
+    thread: IoThread | undefined,
+  ): Promise<IoAnswer> {
     const heavy = isLight(request.task) ? 0 : 1
     this.#jobs++
     this.#heavyJobs += heavy
     return new Promise<IoAnswer>((resolve, refuse) => {
       const lane = laneOf(request.task)
-      const job: Job = { lane, since: clock.monotonicMs(), refuse, thread: undefined }
+      const job: Job = { lane, since: clock.monotonicMs(), refuse, thread }
       const message = { request, lane: lane.number, [queueOptionsSymbol]: job }
       this.#answerOf(job, this.#piscina.run(message, { transferList })).then(resolve, refuse)
       this.#grow()
@@ -150,7 +164,7 @@ export class IoThreads {
   /** The load balancer. A message without a job takes no place. */
   #assign(job: Job | null): IoThread | undefined {
     if (job === null) return this.#isStartingOne ? undefined : this.#leastBusy(false)
-    const thread = this.#threadFor(job.lane)
+    const thread = job.thread ?? this.#threadFor(job.lane)
     if (thread === undefined) return undefined
     job.thread = thread
     thread.tasks++
@@ -174,14 +188,16 @@ export class IoThreads {
     return wouldShare && this.#isThreadComing() ? undefined : thread
   }
 
-  /** @param byTables the number of tasks that make tables counts first */
-  #leastBusy(byTables: boolean): IoThread | undefined {
+  /** A task that makes tables avoids others of its kind first. Any other avoids a cold thread. */
+  #leastBusy(makesTables: boolean): IoThread | undefined {
     let least: IoThread | undefined
     for (const thread of this.#serving) {
       if (!thread.isReady) continue
       least ??= thread
-      const moreTables = byTables ? thread.tables - least.tables : 0
-      if ((moreTables || thread.tasks - least.tasks) < 0) least = thread
+      const worse = makesTables
+        ? thread.tables - least.tables
+        : Number(thread.isWarming) - Number(least.isWarming)
+      if ((worse || thread.tasks - least.tasks) < 0) least = thread
     }
     return least
   }
@@ -254,10 +270,25 @@ export class IoThreads {
   #onReady(threadId: number): void {
     const thread = [...this.#serving].find(({ worker }) => worker.threadId === threadId)
     if (thread === undefined) return
+    if (this.#warmUp !== undefined && this.#leastBusy(false) !== undefined) {
+      thread.isWarming = true
+      // Piscina counts the thread as ready only after this event.
+      microtask(() => this.#warm(thread, this.#warmUp as WarmUp))
+    }
     thread.isReady = true
     this.#hasWorked = true
     this.#failures = 0
     this.#rest(thread)
+  }
+
+  /** While other threads are warm, no caller has to wait for a new one to load its client. */
+  #warm(thread: IoThread, warmUp: WarmUp): void {
+    if (!this.#serving.has(thread)) return
+    const end = (): void => {
+      thread.isWarming = false
+    }
+    // After a failure, the thread's tasks meet the same error, and report it.
+    this.#queue.bypass(() => warmUp(request => this.#run(request, [], thread)).then(end, end))
   }
 
   #notStarted(cause: unknown): void {

@@ -20,6 +20,7 @@ import type { ObjectStore } from '../../../src/shared/bucket/object-store.ts'
 import { MemoryObjectStore } from '../../../src/shared/bucket/stores/memory-object-store.ts'
 import { clock } from '../../../src/shared/clock.ts'
 import { Memtable } from '../../../src/shared/memtable/memtable.ts'
+import { MockS3 } from '../../s3/mock-s3.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
 
 const THREADS = { min: 1, max: 2 }
@@ -216,6 +217,33 @@ test('a read of a small file starts no second thread, and a second table does', 
   } finally {
     await pool.close()
   }
+})
+
+test('a second thread gets no request until its client has reached the bucket', async context => {
+  const s3 = await MockS3.listen()
+  const workers: Worker[] = []
+  const onThread = (worker: Worker): number => workers.push(worker)
+  process.on('worker', onThread)
+  const pool = new IoPool({ type: 's3', location: s3.location }, THREADS, REPEATS_SLOW)
+  context.after(async () => {
+    process.off('worker', onThread)
+    await pool.close()
+    await s3.close()
+  })
+  await read(pool)
+  assert.equal(s3.calls.length, 1, 'the first thread has no warm-up')
+  const held = new Promise<undefined>(resolve => context.after(() => resolve(undefined)))
+  s3.quirks.answer = () => held
+  const reads = [read(pool), read(pool)]
+  await until('the warm-up is at the bucket', () => s3.calls.length === 4)
+  assert.ok(s3.calls.some(({ key }) => key.startsWith('cluster/none')))
+  reads.push(read(pool))
+  const ended = reads.map(task => task.catch(({ code }) => code))
+  await until('the third read is at the bucket', () => s3.calls.length === 5)
+  // The end of the first thread shows which tasks it had.
+  await workers[0].terminate()
+  const failures = Promise.race([Promise.all(ended), sleep(10_000, 'waiting', { ref: false })])
+  assert.deepEqual(await failures, Array(3).fill('UNAVAILABLE'))
 })
 
 test('close() ends tasks that run, wait for a thread or wait for their turn', async () => {
