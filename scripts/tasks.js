@@ -153,6 +153,10 @@ export const TASKS = {
     program: 'broker/bench/bench.js',
     env: { GLIBC_TUNABLES: 'glibc.malloc.hugetlb=1' },
   },
+  'bench:buckets': {
+    about: 'measure the CPU time of bytes to and from a real S3 server',
+    program: 'broker/bench/buckets/buckets.js',
+  },
   'bench:failover': {
     about: 'measure how long a cluster takes to replace a killed leader',
     program: 'bench/kill-leaders.js',
