@@ -49,7 +49,12 @@ export { ExtentColumns } from './main/api/extent-columns.ts'
 
 // The result of objectBuilder(), and the type of `objects`
 export { ObjectBuilder } from './main/api/object-builder.ts'
-export type { ByteRange, ObjectData } from './main/api/object-data.ts'
+export type {
+  ByteRange,
+  GetObjectOptions,
+  ObjectData,
+  PutObjectOptions,
+} from './main/api/object-data.ts'
 
 // The result of records(): rows of your own beside the metadata of a partition
 export {

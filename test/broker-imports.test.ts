@@ -12,7 +12,7 @@ import * as internal from '../src/internal.ts'
 /** Add a name only if it takes no store and no option of one. Else add a call to the public API. */
 const HELPERS: readonly string[] = [
   'clock microtask nextTurn sleep Timer Loop Queue inParallel SpareBuffers IdRanges',
-  'copyBytes newSharedMemory threadOptions makeTemporaryDirectory',
+  'copyBytes freeBuffer joinBytes newSharedMemory threadOptions makeTemporaryDirectory',
   'Check Fields checkBoolean checkFields checkLogger checkNumber checkObject optional readFields',
   'show withDefault addressText isLoopback listenHost reachableHost unknownVersion',
   'murmur2 xxh32 xxh64 TopicCandidate topicCandidates',

@@ -13,7 +13,7 @@ const RUNS = [
 ] as const
 
 export function memoryLimits(context: BenchContext): Variant[] {
-  return (context.isSmall ? [64] : [1024, 64]).map(mib => ({
+  return (context.isSmall ? [64] : [1024, 256, 64]).map(mib => ({
     variant: `memoryBytesMax ${mib} MiB`,
     unit: 'loads',
     run: () => measure(context, mib * MIB),

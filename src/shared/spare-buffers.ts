@@ -2,6 +2,8 @@
  * Large buffers that can be used again. New ones are dear: the system fills their pages with zeros,
  * and V8 runs a full garbage collection for every few of them.
  */
+import { isArrayBuffer } from 'node:util/types'
+import { freeBuffer } from './bulk-bytes.ts'
 import { clock, type Timer } from './clock.ts'
 
 const SPARE_BYTES_MAX = 96 * 1024 * 1024
@@ -46,7 +48,10 @@ export class SpareBuffers<Memory extends ArrayBufferLike = ArrayBuffer> {
   /** @param memory from take(); no view on it may be used any more */
   give(memory: Memory): void {
     const { byteLength } = memory
-    if (this.#spareBytes + byteLength > this.bytesMax) return
+    if (this.#spareBytes + byteLength > this.bytesMax) {
+      drop(memory)
+      return
+    }
     const stock = this.#bySize.get(byteLength) ?? { spares: [], isUsed: true }
     this.#bySize.set(byteLength, stock)
     stock.spares.push(memory)
@@ -56,6 +61,7 @@ export class SpareBuffers<Memory extends ArrayBufferLike = ArrayBuffer> {
 
   /** Frees all spares, and leaves no timer. */
   clear(): void {
+    for (const { spares } of this.#bySize.values()) spares.forEach(drop)
     this.#bySize.clear()
     this.#spareBytes = 0
     clock.clear(this.#timer)
@@ -67,9 +73,15 @@ export class SpareBuffers<Memory extends ArrayBufferLike = ArrayBuffer> {
       if (!stock.isUsed) {
         this.#bySize.delete(sizeBytes)
         this.#spareBytes -= sizeBytes * stock.spares.length
+        stock.spares.forEach(drop)
       }
       stock.isUsed = false
     }
     if (this.#bySize.size === 0) this.clear()
   }
+}
+
+/** Only the garbage collector can free shared memory. */
+function drop(memory: ArrayBufferLike): void {
+  if (isArrayBuffer(memory)) freeBuffer(memory as ArrayBuffer)
 }

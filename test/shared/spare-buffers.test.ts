@@ -31,5 +31,6 @@ test('no more than 96 MiB are kept', () => {
   const first = take()
   for (const buffer of first) spares.give(buffer)
   assert.equal(take().filter(buffer => first.includes(buffer)).length, 3)
+  assert.equal(first[3].byteLength, 0, 'the buffer beyond the limit is freed at once')
   spares.clear()
 })

@@ -7,6 +7,8 @@ const SLACK = 16
 const FIRST_BYTES = 256 * 1024
 /** From this length on, a call into the engine is faster than a loop. */
 const LONG_RUN = 128
+/** From this length on, fill() is faster than copy(), which moves shared memory byte by byte. */
+const FILLED_RUN = 512
 
 /** The bytes are not what their codec writes. */
 export class DamageError extends Error {
@@ -51,7 +53,9 @@ export class Output {
   /** Appends bytes of the input. The caller has checked that it has them. */
   literal(from: number, count: number): void {
     const to = this.#extend(count)
-    if (count >= LONG_RUN || from + count + SLACK > this.#input.length) {
+    if (count >= FILLED_RUN) {
+      this.#bytes.fill(this.#input.subarray(from, from + count), to, to + count)
+    } else if (count >= LONG_RUN || from + count + SLACK > this.#input.length) {
       this.#input.copy(this.#bytes, to, from, from + count)
     } else {
       moveWords(this.#inputWords, from, this.#words, to, count)

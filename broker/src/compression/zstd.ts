@@ -44,7 +44,8 @@ function decodeAtOnce(input: Buffer, sizeBytesMax: number): Buffer {
     held = input.length + roomBytes < 2 ** 31 ? decoder.malloc(input.length + roomBytes) : 0
     if (held === 0) throw new TooLargeError()
     const to = held + input.length
-    new Uint8Array(decoder.memory.buffer).set(input, held)
+    // Not set(), which moves shared memory byte by byte.
+    Buffer.from(decoder.memory.buffer).fill(input, held, held + input.length)
     const length = decoder.ZSTD_decompress(to, roomBytes, held, input.length)
     if (length >= 0) return Buffer.from(decoder.memory.buffer, to, length)
     if (length !== NO_ROOM) throw new DamageError(`its decoder reports error ${-length}`)

@@ -68,7 +68,7 @@ export class Connection implements Paced {
   readonly #out: Writable
   readonly #options: ConnectionOptions
   readonly #reader: RequestReader
-  /** Those whose answers are not sent, in the order in which they came. */
+  /** The requests whose answers are not sent, in the order in which they came. */
   readonly #requests: Request[] = []
   /** The number of requests that are being worked on, and whether they are Produce. */
   #working = 0
@@ -79,7 +79,7 @@ export class Connection implements Paced {
   /** The unread answers that the socket has. */
   readonly #sent: RequestRoom[] = []
   /** The chunks of answers that the socket has, and may not have sent yet. */
-  #sentChunks: Uint8Array[] = []
+  readonly #sentChunks: Uint8Array[] = []
 
   /** The client sends no more. */
   #hasEnded = false
@@ -166,8 +166,8 @@ export class Connection implements Paced {
     const unread = this.#unread()
     // Requests that are still worked on hold this connection, and must not hold its buffers.
     this.#sent.length = 0
-    this.#sentChunks = []
-    this.#requests.length = 0
+    for (const chunk of this.#sentChunks.splice(0)) release(chunk)
+    for (const { answer } of this.#requests.splice(0)) answer?.forEach(release)
     this.#unreadBytes = 0
     for (const room of unread) room.onRead()
     if (this.#isStopped) this.#finish()
@@ -283,6 +283,7 @@ export class Connection implements Paced {
     this.#working--
     this.#quietMs = 0
     if (!this.#canSend) {
+      answer.forEach(release)
       room.onRead()
       this.#read()
       return

@@ -6,6 +6,7 @@
  *     larger one only when it is full, so the socket never has a view on a released one.
  *  2. While `isWaiting`, the connection reads no more, so #rest has about one read at most.
  */
+import { copyBytes } from 'waymark/internal'
 import { lease, release } from '../protocol/leased-memory.ts'
 import { ProtocolError } from '../protocol/wire.ts'
 import type { ClientMemory } from './client-memory.ts'
@@ -158,7 +159,8 @@ export class RequestReader {
       const rest = this.#rest
       if (rest.length === 0) return false
       if (this.#filled === this.#frame.length && !this.#grow()) return false
-      const taken = rest.copy(this.#frame, this.#filled)
+      const taken = Math.min(rest.length, this.#frame.length - this.#filled)
+      copyBytes(taken === rest.length ? rest : rest.subarray(0, taken), this.#frame, this.#filled)
       // An empty view would keep the socket's chunk for as long as the client is idle.
       this.#rest = taken === rest.length ? NOTHING : rest.subarray(taken)
       this.#filled += taken
@@ -175,7 +177,7 @@ export class RequestReader {
     // A handler that keeps bytes beyond its answer holds or copies them.
     const larger = lease(sizeBytes)
     if (this.#filled > 0) {
-      this.#frame.copy(larger)
+      copyBytes(this.#frame, larger)
       release(this.#frame)
     }
     this.#frame = larger

@@ -32,6 +32,8 @@ const ELEMENT_BYTES = 256
 const DESCRIPTION_BYTES = 16 * 1024
 /** A fetch that gets room at all may fill so many bytes. */
 const RECORD_BYTES_LEAST = 1024 * 1024
+/** A socket may keep a smaller chunk after its answer has counted as read. */
+const HOLDING_BYTES_MIN = 64 * 1024
 
 /** The full budget for which a request has to wait before it is read; undefined: it may begin. */
 export function fullBudgetOf(
@@ -63,6 +65,8 @@ export class RequestRoom {
   #requestBytes: number
   #answerBytes = 0
   #backlogBytes = 0
+  /** The larger buffers that the answer has views on. They count besides #answerBytes. */
+  #heldBuffers: Set<ArrayBufferLike> | undefined
 
   /** @param sizeBytes of the request's frame */
   constructor(memory: ClientMemory, api: number, sizeBytes: number) {
@@ -120,15 +124,38 @@ export class RequestRoom {
     return Math.max(RECORD_BYTES_LEAST, Math.floor(share))
   }
 
+  /**
+   * Lets an answer hold the buffer of a view, instead of a copy, as long as half of the room for
+   * answers stays free. The buffer counts until the answer is empty or read.
+   */
+  countsBuffer({ buffer, length }: Uint8Array): boolean {
+    if (length < HOLDING_BYTES_MIN) return false
+    if (this.#heldBuffers?.has(buffer)) return true
+    const budget = this.answerBudget
+    if (budget.heldBytes + buffer.byteLength > budget.bytesMax / 2) return false
+    budget.take(buffer.byteLength)
+    this.#heldBuffers ??= new Set()
+    this.#heldBuffers.add(buffer)
+    return true
+  }
+
   /** The answer has so many bytes now. */
   keepAnswer(sizeBytes: number): void {
     const moreBytes = sizeBytes - this.#answerBytes
     this.#answerBytes = sizeBytes
     if (moreBytes > 0) this.answerBudget.take(moreBytes)
     else if (moreBytes < 0) this.answerBudget.give(-moreBytes)
+    if (sizeBytes === 0) this.#giveBuffersBack()
     if (this.#backlogBytes === 0) return
     this.#memory.backlogs.give(this.#backlogBytes)
     this.#backlogBytes = 0
+  }
+
+  #giveBuffersBack(): void {
+    const buffers = this.#heldBuffers
+    if (buffers === undefined) return
+    this.#heldBuffers = undefined
+    for (const { byteLength } of buffers) this.answerBudget.give(byteLength)
   }
 
   /** @param sizeBytes of the answer; 0 if none is sent */

@@ -5,6 +5,7 @@
  */
 import type { Socket } from 'node:net'
 import { Writable } from 'node:stream'
+import { joinBytes } from 'waymark/internal'
 
 const SLICE_BYTES = 128 * 1024
 /** A copy of a smaller chunk costs less than a write of its own. */
@@ -25,7 +26,7 @@ export function slicedWriter(socket: Socket): Writable {
         writeSlices(socket, chunks.reverse(), done)
         return
       }
-      socket.write(Buffer.concat(chunks, sizeBytes))
+      socket.write(joined(chunks, sizeBytes))
       done()
     },
     final: done => socket.end(done),
@@ -54,7 +55,14 @@ function takeSlice(left: Buffer[]): Buffer {
     parts.push(part)
     sizeBytes += part.length
   }
-  return Buffer.concat(parts, sizeBytes)
+  return joined(parts, sizeBytes)
+}
+
+/** As Buffer.concat(), which is slow for shared memory. */
+function joined(chunks: readonly Buffer[], sizeBytes: number): Buffer {
+  const bytes = Buffer.allocUnsafe(sizeBytes)
+  joinBytes(chunks, bytes)
+  return bytes
 }
 
 function isSmall(chunk: Buffer | undefined): boolean {

@@ -1,26 +1,39 @@
 /**
  * Memory for record batches that is used again when its last holder has let go. The holders are a
  * request until it is answered, an object until it is uploaded, the tail cache, a piece that was
- * read from the bucket, and an answer until its socket has sent it.
+ * read from the bucket, and an answer until its socket has sent it. It is usually shared memory,
+ * which the metastore's I/O threads read and fill where it is. Copy to and from it by copyBytes().
  *
  * Invariants
  *  1. Code that keeps a view across an await holds it, or is called by a holder that waits.
  *  2. Each release() follows a lease(), adopt() or hold() of the same memory.
- *
- * A hold that is never released is harmless: the garbage collector frees that memory as usual.
+ *  3. Memory that is lent to the metastore is held until that very call has settled.
+ *  4. Memory has one writer at a time, and a batch never changes once it has its offsets.
+ *  5. A hold that is never released is harmless: each lease is a buffer of its own, which the
+ *     garbage collector frees.
  */
-import { MessageChannel, type MessagePort } from 'node:worker_threads'
-import { SpareBuffers } from 'waymark/internal'
+import { freeBuffer, newSharedMemory, SpareBuffers } from 'waymark/internal'
 
 /** Smaller buffers are cheap to make and to collect. */
 const LEASED_BYTES_MIN = 16 * 1024
 /** A buffer has at most a sixteenth more than is asked for. */
-const spares = new SpareBuffers(16)
+const spares = new SpareBuffers<ArrayBufferLike>(16, sizeBytes =>
+  leasesAreShared() ? newSharedMemory(sizeBytes) : Buffer.allocUnsafeSlow(sizeBytes).buffer,
+)
+/** The room for spares of a broker whose limit is 256 MiB. */
+const SHARING_SPARE_BYTES_MIN = 24 * 1024 * 1024
 const holders = new WeakMap<ArrayBufferLike, number>()
 /** Smaller buffers cost more to free than to collect. */
 const ADOPTED_BYTES_MIN = 256 * 1024
 const adopted = new WeakSet<ArrayBufferLike>()
-let closedPort: MessagePort | undefined
+
+/**
+ * Shared memory that is dropped stays until every thread has made a full collection. A broker with
+ * a small limit drops many buffers, and has no room for that garbage.
+ */
+export function leasesAreShared(): boolean {
+  return spares.bytesMax >= SHARING_SPARE_BYTES_MIN
+}
 
 /** Memory of its own with any contents, which the caller holds. */
 export function lease(sizeBytes: number): Buffer {
@@ -54,17 +67,13 @@ export function release({ buffer }: Uint8Array): void {
     return
   }
   holders.delete(buffer)
-  if (adopted.has(buffer)) free(buffer as ArrayBuffer)
-  else spares.give(buffer as ArrayBuffer)
-}
-
-/** Node 20 has no ArrayBuffer.transfer(). A closed port takes the memory, and drops it. */
-function free(buffer: ArrayBuffer): void {
-  if (closedPort === undefined) {
-    closedPort = new MessageChannel().port1
-    closedPort.close()
+  if (adopted.has(buffer)) {
+    freeBuffer(buffer as ArrayBuffer)
+    return
   }
-  closedPort.postMessage(null, [buffer])
+  // All tests set this, so that a use after the last release shows at once.
+  if (process.env.WAYMARK_OVERWRITE_RELEASED === '1') Buffer.from(buffer).fill('released')
+  spares.give(buffer)
 }
 
 /** The brokers of a thread share the spares, so the limit of the last one holds. */

@@ -15,6 +15,7 @@ import type { Counts } from '../metrics/counts.ts'
 import type { RequestRoom } from '../network/request-room.ts'
 import type { RequestOf, ResponseOf } from '../protocol/apis.ts'
 import { ERROR } from '../protocol/errors.ts'
+import { release } from '../protocol/leased-memory.ts'
 import { recordsIn } from '../protocol/record-batch.ts'
 import type { Sketch } from '../protocol/sketch.ts'
 import type { Topic } from '../topics/registry.ts'
@@ -227,6 +228,7 @@ async function read(
   room?.keepAnswer(sizeBytes)
   const loads: Promise<void>[] = []
   for (const reading of changed) {
+    for (const batches of reading.records) release(batches)
     keep(reading, NO_RECORDS)
     const loading = openLog(broker, reading)
     if (loading !== undefined) loads.push(loading)
@@ -247,7 +249,11 @@ async function read(
     const limits = [Math.min(partitionMaxBytes, left), isFirst] as const
     const backlog = backlogs.get(reading)
     try {
-      const records = backlog ? backlog.read(...limits) : log.tail.read(fetchOffset, ...limits)
+      // Without its aborted batches, a view may be cut too small for the room to count its piece.
+      const counter = aborted ? undefined : room
+      const records = backlog
+        ? backlog.read(...limits, counter)
+        : log.tail.read(fetchOffset, ...limits)
       const found = records ?? NO_RECORDS
       keep(reading, aborted ? committedBatches(found, fetchOffset, aborted) : found)
       reading.from = backlog ? (backlog.hasWaited ? 'bucket' : 'extent_cache') : 'tail'

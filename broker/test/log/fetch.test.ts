@@ -5,7 +5,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { type ExtentColumns, type Metastore, MetastoreError, Partition } from 'waymark'
+import { type ExtentColumns, type Metastore, Partition } from 'waymark'
 import type { Logs } from '../../src/log/logs.ts'
 import { ExtentReader } from '../../src/log/read/extent-reader.ts'
 import { PieceCache } from '../../src/log/read/piece-cache.ts'
@@ -296,15 +296,15 @@ test('a read waits while the metastore has no room for it', async () => {
   await using storage = await openStorage()
   const { store } = storage
   await append(storage.newLogs(), 0, 1)
-  let refusals = 2
-  const get: Metastore['objects']['get'] = async (...call) => {
-    if (refusals-- > 0) throw new MetastoreError('OVERLOADED', 'no room')
-    return await store.objects.get(...call)
+  const overloads: unknown[] = []
+  const get: Metastore['objects']['get'] = (id, range, options) => {
+    overloads.push(options?.overload)
+    return store.objects.get(id, range, options)
   }
   const logs = storage.newLogs({}, { objects: withCalls(store.objects, { get }) })
   const [answer] = await fetchAll(newBroker(store, logs, 1), [{ partition: 0, offset: 0 }])
   assert.deepEqual([answer.errorCode, offsetsOf(answer)], [ERROR.NONE, [0]])
-  assert.equal(refusals, -1)
+  assert.deepEqual(overloads, ['wait'])
 })
 
 test('a fetch does not wait for bytes that the log has', { timeout: 60_000 }, async () => {

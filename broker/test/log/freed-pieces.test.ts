@@ -1,16 +1,23 @@
 /**
  * Goal: what was read from the bucket is freed when it leaves the cache, and never while a fetch or
  * an answer needs it.
- * Method: large extents and a cache for only one of them. A freed buffer has no length.
+ * Method: large extents and a cache for only one of them. Freed memory is overwritten.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Metastore } from 'waymark'
+import { sharesOf } from '../../src/memory/shares.ts'
+import { clientMemoryOf } from '../../src/network/client-memory.ts'
+import { RequestRoom } from '../../src/network/request-room.ts'
+import { APIS } from '../../src/protocol/apis.ts'
 import { release } from '../../src/protocol/leased-memory.ts'
 import type { BrokerContext } from '../../src/requests/context.ts'
+import { fetch } from '../../src/requests/fetch.ts'
 import { newBatch } from '../batches.ts'
-import { fetchAll, MIB } from './fetches.ts'
-import { newBroker, openStorage, type Storage, TOPIC_ID, withCalls } from './storage.ts'
+import { fetchAll, MIB, requestOf } from './fetches.ts'
+import { newBroker, newClient, openStorage, type Storage, TOPIC_ID, withCalls } from './storage.ts'
+
+process.env.WAYMARK_OVERWRITE_RELEASED = '1'
 
 const EXTENTS = 8
 
@@ -41,6 +48,10 @@ async function fill({ store, newLogs }: Storage, batchesAnExtent: number): Promi
   return { broker: newBroker(store, logs, 1), batches, gotten }
 }
 
+function isFreed(bytes: Uint8Array): boolean {
+  return Buffer.from(bytes.subarray(0, 16)).includes('released')
+}
+
 async function recordsAt(broker: BrokerContext, offset: number, bytes = 1): Promise<Uint8Array[]> {
   return [...(await fetchAll(broker, [{ partition: 0, offset, bytes }]))[0].records]
 }
@@ -51,11 +62,39 @@ test('a piece that has left the cache is freed when its answer is sent', async (
   const [unsent] = await recordsAt(broker, 0)
   assert.equal(unsent.buffer, gotten[0].buffer)
   for (const offset of [1, 2, 3]) (await recordsAt(broker, offset)).forEach(release)
-  const isFreed = (): boolean[] => gotten.map(({ length }) => length === 0)
-  assert.deepEqual(isFreed(), [false, true, true, false])
   assert.ok(batches[0].equals(unsent))
+  assert.ok(
+    new Set(gotten.map(({ buffer }) => buffer)).size < gotten.length,
+    'memory is used again',
+  )
   release(unsent)
-  assert.deepEqual(isFreed(), [true, true, true, false])
+  assert.ok(isFreed(unsent))
+})
+
+test('an answer holds its piece while half of the room for answers stays free', async () => {
+  await using storage = await openStorage()
+  const { broker, batches, gotten } = await fill(storage, 2)
+  const memory = clientMemoryOf(64 * MIB, { ...sharesOf(64 * MIB), answerBytes: 4 * MIB })
+  const answerAt = async (offset: number) => {
+    const room = new RequestRoom(memory, APIS.Fetch.request.api, 0)
+    const request = requestOf([{ partition: 0, offset, bytes: 1 }], {})
+    const answer = await fetch.handle(broker, request, { ...newClient(11), room })
+    return { room, records: answer?.responses[0].partitions[0].records[0] as Uint8Array }
+  }
+  const holding = await answerAt(0)
+  const { buffer } = gotten[0]
+  assert.equal(holding.records.buffer, buffer)
+  assert.equal(memory.answers.heldBytes, buffer.byteLength + batches[0].length)
+  const copying = await answerAt(4)
+  assert.ok(gotten.every(piece => piece.buffer !== copying.records.buffer))
+  for (const offset of [8, 10, 12, 14]) (await recordsAt(broker, offset)).forEach(release)
+  assert.ok(batches[0].equals(holding.records) && batches[4].equals(copying.records))
+  for (const { room, records } of [holding, copying]) {
+    release(records)
+    room.onRead()
+  }
+  assert.ok(isFreed(holding.records))
+  assert.equal(memory.answers.heldBytes, 0)
 })
 
 test("consumers that push out each other's pieces get their bytes", async () => {
@@ -74,5 +113,6 @@ test("consumers that push out each other's pieces get their bytes", async () => 
     assert.ok(Buffer.concat(answers).equals(Buffer.concat(batches.slice(from))))
   }
   await Promise.all([consume(0, 1), consume(0, 3 * MIB), consume(3, 2 * MIB), consume(1, 1)])
-  assert.equal(gotten.filter(({ length }) => length > 0).length, 1, 'only the newest stays')
+  const inUse = new Set(gotten.filter(piece => !isFreed(piece)).map(({ buffer }) => buffer))
+  assert.equal(inUse.size, 1, 'only the newest stays')
 })

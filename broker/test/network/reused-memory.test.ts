@@ -9,13 +9,15 @@ import { type TestContext, test } from 'node:test'
 import { batchesOf } from '../../src/log/producers/stored-batches.ts'
 import { ObjectBody } from '../../src/log/upload/object-body.ts'
 import { Broker } from '../../src/node/broker.ts'
-import { freeSpares, lease, release } from '../../src/protocol/leased-memory.ts'
+import { freeSpares, lease, limitSpares, release } from '../../src/protocol/leased-memory.ts'
 import { batchBytes } from '../batches.ts'
 import { requestOf } from '../log/fetches.ts'
 import { createTopic, produce } from '../model/calls.ts'
 import { WireClient } from '../support/wire-client.ts'
 import { Peer, withSizes } from './peer.ts'
 import { echo, MIB, open, until } from './server.ts'
+
+process.env.WAYMARK_OVERWRITE_RELEASED = '1'
 
 const VALUE_BYTES = MIB / 2
 
@@ -83,6 +85,29 @@ test('an upload keeps the batches of a request that was refused meanwhile', asyn
   })
   assert.equal(lease(MIB).buffer, bytes.buffer)
   freeSpares()
+})
+
+test('an answer that its client never reads is released when the connection closes', async () => {
+  const chunk = lease(32 * MIB)
+  let isAnswered = false
+  await using server = await open(async () => {
+    isAnswered = true
+    return [chunk]
+  })
+  const { socket } = await Peer.connect(server.port)
+  socket.pause().write(withSizes(Buffer.alloc(16)))
+  await until(() => isAnswered)
+  socket.destroy()
+  await until(() => chunk.toString('latin1', 0, 8) === 'released')
+  freeSpares()
+})
+
+test('leases are shared memory, except with a limit below 256 MiB', async t => {
+  t.after(() => limitSpares(96 * MIB))
+  for (const mebibytes of [255, 256]) {
+    await using _broker = await Broker.start({ memoryBytesMax: mebibytes * MIB })
+    assert.equal(lease(MIB).buffer instanceof SharedArrayBuffer, mebibytes === 256)
+  }
 })
 
 test('large requests of several clients arrive whole, in few buffers', async () => {

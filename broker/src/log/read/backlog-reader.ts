@@ -58,7 +58,7 @@ export class BacklogReader {
 
   /**
    * Loads the extents for an answer, at least the first one of the first wish.
-   * @param sizeBytesMax of the answer
+   * @param sizeBytesMax the limit of the answer
    * @param patienceMs after this time, only the first extent of each partition is waited for
    * @returns a backlog for each wish
    */

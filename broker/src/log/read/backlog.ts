@@ -1,7 +1,7 @@
 /** The extents of one partition that a fetch reads from the bucket, in their order. */
 import type { ExtentLocation } from 'waymark'
 import { ERROR, KafkaError } from '../../protocol/errors.ts'
-import { inOwnMemory } from '../../protocol/own-memory.ts'
+import { type BufferCounter, inOwnMemory } from '../../protocol/own-memory.ts'
 import { cutBatches, offsetAfter, type Run } from '../producers/stored-batches.ts'
 import type { ExtentReader } from './extent-reader.ts'
 import type { Piece, PieceCache } from './piece-cache.ts'
@@ -102,12 +102,17 @@ export class Backlog {
   /**
    * Whole batches from the one with `offset` on, as far as they are in memory. A later extent that
    * has failed ends them: it is the first of the next fetch, which reports it.
-   * @param sizeBytesMax of all together
+   * @param sizeBytesMax the limit of all batches together
    * @param atLeastOne the first batch comes whatever its size
+   * @param counter lets the answer hold pieces, instead of copies from them
    * @returns undefined: the fetch had no room to read any, or has to look again
    * @throws KafkaError KAFKA_STORAGE_ERROR
    */
-  read(sizeBytesMax: number, atLeastOne: boolean): Uint8Array[] | undefined {
+  read(
+    sizeBytesMax: number,
+    atLeastOne: boolean,
+    counter?: BufferCounter,
+  ): Uint8Array[] | undefined {
     if (this.#first instanceof Error) throw this.#first
     let run = this.#first
     if (run === undefined) return undefined
@@ -118,7 +123,7 @@ export class Backlog {
       const { batches, isEnd } = cutBatches(run.bytes, this.nextOffset, left, !mustFit)
       if (batches.length === 0 && !isEnd) break
       // An answer that waits for a slow client may outlive the piece.
-      if (batches.length > 0) found.push(inOwnMemory(batches))
+      if (batches.length > 0) found.push(inOwnMemory(batches, counter))
       this.servedBytes += batches.length
       this.nextOffset = isEnd ? run.lastOffset + 1 : offsetAfter(batches)
       if (!isEnd) break

@@ -27,7 +27,7 @@ export class ExtentReader {
 
   /**
    * Reads the whole extent, or the one that has replaced it.
-   * @param offset of a damaged extent, the intact batches around this offset are enough
+   * @param offset if the extent is damaged, the intact batches around this offset are enough
    * @param begun a piece that has the extent
    * @throws KafkaError KAFKA_STORAGE_ERROR
    */

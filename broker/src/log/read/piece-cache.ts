@@ -5,12 +5,11 @@
  * left the cache is freed when it has no user. Without done() the garbage collector frees it.
  */
 
-import type { ReadReplica } from 'waymark'
+import type { ByteRange, ReadReplica } from 'waymark'
 import { Queue } from 'waymark/internal'
 import { Counts } from '../../metrics/counts.ts'
-import { adopt, release } from '../../protocol/leased-memory.ts'
+import { adopt, lease, leasesAreShared, release } from '../../protocol/leased-memory.ts'
 import { inOwnMemory } from '../../protocol/own-memory.ts'
-import { whenRoom } from '../upload/uploads.ts'
 
 /** The memory that a cached piece takes besides its bytes. */
 const PIECE_BYTES = 1000
@@ -104,6 +103,7 @@ export class PieceCache {
     piece.reading.then(
       bytes => {
         piece.bytes = bytes
+        this.#freeIfIdle(piece)
       },
       () => this.remove(piece),
     )
@@ -185,15 +185,29 @@ export class PieceCache {
     if (++this.#reads > READS_MAX) await new Promise<void>(resolve => this.#waiting.push(resolve))
     this.#counts.bucketRequests.fetch++
     try {
-      const get = (): Promise<Uint8Array> =>
-        this.#store.objects.get(objectId, { position, sizeBytes })
-      const bytes = inOwnMemory(await whenRoom(get))
-      adopt(bytes)
-      return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
+      return await this.#getHeld(objectId, { position, sizeBytes })
     } finally {
       this.#reads--
       this.#waiting.shift()?.()
       if (this.#waitingLast.length > 0 && this.#reads < READS_MAX) this.#wakeLast()
+    }
+  }
+
+  /** The caller holds the result (leased-memory.ts). */
+  async #getHeld(objectId: string, range: ByteRange): Promise<Buffer> {
+    const { objects } = this.#store
+    if (!leasesAreShared()) {
+      const bytes = inOwnMemory(await objects.get(objectId, range, { overload: 'wait' }))
+      adopt(bytes)
+      return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
+    }
+    const into = lease(range.sizeBytes)
+    try {
+      await objects.get(objectId, range, { into, overload: 'wait' })
+      return into
+    } catch (error) {
+      release(into)
+      throw error
     }
   }
 }

@@ -49,7 +49,7 @@ export class Tail {
 
   /**
    * Whole batches from the one with `offset` on. The caller holds them (leased-memory.ts).
-   * @param sizeBytesMax of all together
+   * @param sizeBytesMax the limit of all batches together
    * @param atLeastOne the first batch comes whatever its size
    * @returns none at the end of the log; undefined when the batch of this offset is gone
    */

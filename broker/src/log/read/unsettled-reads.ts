@@ -4,7 +4,7 @@ import type { ReadableLog } from './readable-log.ts'
 
 /**
  * Take them before the extents are searched: a batch that is settled meanwhile may leave the tail.
- * @param sizeBytesMax of all together; the first comes whatever its size
+ * @param sizeBytesMax the limit of all batches together; the first comes whatever its size
  * @throws KafkaError if the state was dropped
  */
 export function unsettledOf(

@@ -1,12 +1,8 @@
 /** Puts the broker's objects into the bucket, under ids that were preregistered before. */
 
-import { type Metastore, MetastoreError } from 'waymark'
-import { sleep } from 'waymark/internal'
+import type { Metastore } from 'waymark'
 import { ERROR, KafkaError } from '../../protocol/errors.ts'
 import { IDS_KEPT_MS } from './run-ids.ts'
-
-/** The metastore limits what goes to and from the bucket at a time. */
-const OVERLOADED_MS = 20
 
 export class Uploads {
   readonly #store: Metastore
@@ -34,16 +30,4 @@ export class Uploads {
 /** The latest time at which an upload under this id has begun. An id has the time of its making. */
 export function writtenBy(objectId: string): number {
   return Number.parseInt(objectId.slice(0, 8) + objectId.slice(9, 13), 16) + IDS_KEPT_MS
-}
-
-/** Calls objects.put() or objects.get(), again and again while the metastore has no room for it. */
-export async function whenRoom<T>(transfer: () => Promise<T>): Promise<T> {
-  for (;;) {
-    try {
-      return await transfer()
-    } catch (error) {
-      if (!(error instanceof MetastoreError) || error.code !== 'OVERLOADED') throw error
-      await sleep(OVERLOADED_MS)
-    }
-  }
 }
