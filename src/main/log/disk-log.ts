@@ -109,7 +109,8 @@ export class DiskLog {
    */
   static async open(options: DiskLogOptions): Promise<DiskLog> {
     const { logBytesMax = LOG_BYTES_MAX, logger, durability } = options
-    const files = options.files ?? (await openLogFiles(options.directory, durability === 'fsync'))
+    const files =
+      options.files ?? (await openLogFiles(options.directory, durability === 'fsync', logger))
     const segments = new SegmentTable()
     const groups = new GroupTable(segments)
     try {
@@ -128,6 +129,7 @@ export class DiskLog {
       return log
     } catch (error) {
       await segments.closeFiles()
+      await files.close?.()
       throw error
     }
   }
@@ -253,6 +255,12 @@ export class DiskLog {
     return this.#writer.lastTicket
   }
 
+  /** Appends a record that changes nothing, to try the disk. Returns and throws as append(). */
+  appendVoid(): number {
+    const { term, vote } = this.groupState(0) ?? { term: 0, vote: 0 }
+    return this.setHardState(0, term, vote)
+  }
+
   /** Starts to write all appended records, or does so after the write that is under way. */
   write(): void {
     this.#writer.write()
@@ -313,6 +321,16 @@ export class DiskLog {
    */
   get isFull(): boolean {
     return this.#writer.isFull
+  }
+
+  /** The newest ticket that is durable. */
+  get durableTicket(): number {
+    return this.#writer.durableTicket
+  }
+
+  /** How long the newest write has taken, with its sync. */
+  get lastWriteMs(): number {
+    return this.#writer.lastRoundMs
   }
 
   /** Bytes of the records that are not durable yet. */
@@ -450,6 +468,7 @@ export class DiskLog {
       await settled(done => file.sync(done)).catch(() => undefined)
     }
     await this.#segments.closeFiles()
+    await this.#files.close?.()
   }
 }
 

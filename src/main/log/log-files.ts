@@ -5,20 +5,29 @@
  */
 import fs from 'node:fs'
 import path from 'node:path'
-import { callbackify } from 'node:util'
+import { callbackify, promisify } from 'node:util'
 import { makeDirectories, syncDirectory } from '../../shared/files/durable-file.ts'
 import { HAS_PERMISSION_MODEL } from '../../shared/files/syncs.ts'
+import { PoolBypass } from './pool-bypass.ts'
+import type { SpareThread } from './spare-thread.ts'
 
-/** Called once, never before the call that takes it has returned. */
-export type Done = (error: Error | null) => void
+/**
+ * Called once, never before the call that takes it has returned.
+ * @param isRepeated see LogFile.write()
+ */
+export type Done = (error: Error | null, isRepeated?: boolean) => void
 
 export interface LogFile {
   /** The file's size when it was opened. */
   readonly sizeBytes: number
   /** Whether write() calls `done` only when its bytes are on disk: then they need no sync(). */
   readonly syncsWrites?: boolean
-  /** Writes the first `length` bytes at `position`; `bytes` must not change until `done`. */
-  write(bytes: Uint8Array, length: number, position: number, done: Done): void
+  /**
+   * Writes the first `length` bytes at `position`; `bytes` must not change until `done`.
+   * @param isFinal nothing else is ever written there, so it may be written twice (pool-bypass.ts).
+   *   If `done` says that it was repeated, `bytes` must never change
+   */
+  write(bytes: Uint8Array, length: number, position: number, done: Done, isFinal?: boolean): void
   /** Calls `done` when everything written before this call is on disk. */
   sync(done: Done): void
   /** Fills `into` from `position`. Resolves to the bytes read: fewer only at the file's end. */
@@ -37,6 +46,8 @@ export interface LogFiles {
   remove(name: string): Promise<void>
   /** Makes creations, renames and removals before this call survive a power cut. */
   syncDirectory(): Promise<void>
+  /** Call it when all files are closed. */
+  close?(): Promise<void>
 }
 
 /** The part of a pino logger that the log uses. */
@@ -56,38 +67,116 @@ export const ZEROS: Uint8Array = new Uint8Array(8388608)
 export async function openLogFiles(
   directory: string,
   isEachWriteSynced: boolean = false,
+  logger?: LogLogger,
 ): Promise<LogFiles> {
   // O_DSYNC saves the second trip to libuv's threads. On macOS it would leave the bytes in the
   // drive's cache, which Node's fdatasync() empties.
   const syncsWrites = isEachWriteSynced && process.platform === 'linux'
   await makeDirectories(directory, 0o700)
+  const onJam = (): void => {
+    const advice = 'raise UV_THREADPOOL_SIZE'
+    logger?.warn({}, `libuv's threads are busy, so the log uses a thread of its own: ${advice}`)
+  }
+  // The permission model forbids the syncs that the spare thread would make.
+  const bypass = new PoolBypass(onJam, !HAS_PERMISSION_MODEL)
+  const pathOf = (name: string): string => path.join(directory, name)
   return {
     list: () => fs.promises.readdir(directory),
-    open: name => openLogFile(path.join(directory, name), syncsWrites),
-    rename: (from, to) => fs.promises.rename(path.join(directory, from), path.join(directory, to)),
-    remove: name => fs.promises.unlink(path.join(directory, name)),
-    syncDirectory: () => syncDirectory(directory),
+    open: name => openLogFile(pathOf(name), syncsWrites, bypass),
+    rename: (from, to) =>
+      bypass.once(
+        () => fs.promises.rename(pathOf(from), pathOf(to)),
+        async thread => void (await thread.call('rename', pathOf(from), pathOf(to))),
+      ),
+    remove: name => fs.promises.unlink(pathOf(name)),
+    syncDirectory: () =>
+      bypass.once(
+        () => syncDirectory(directory),
+        async thread => {
+          const fd = await thread.call('open', directory, 'r')
+          await thread.call('fsync', fd).finally(() => thread.call('close', fd))
+        },
+      ),
+    close: () => bypass.close(),
   }
 }
 
-async function openLogFile(file: string, syncsWrites: boolean): Promise<LogFile> {
+/** An open file, and its calls that go through libuv's threads. */
+interface Opened {
+  readonly fd: number
+  readonly sizeBytes: number
+  sync(done: Done): void
+  read(
+    into: Uint8Array,
+    at: number,
+    length: number,
+    position: number,
+  ): Promise<{ bytesRead: number }>
+  close(): Promise<void>
+}
+
+async function openLogFile(
+  file: string,
+  syncsWrites: boolean,
+  bypass: PoolBypass,
+): Promise<LogFile> {
   const { O_RDWR, O_CREAT, O_DSYNC } = fs.constants
-  const handle = await fs.promises.open(file, O_RDWR | O_CREAT | (syncsWrites ? O_DSYNC : 0), 0o600)
+  const flags = O_RDWR | O_CREAT | (syncsWrites ? O_DSYNC : 0)
+  const opened = await bypass.once(
+    () => openInPool(file, flags),
+    thread => openOnThread(thread, file, flags),
+  )
+  const { fd, sizeBytes } = opened
+  return {
+    sizeBytes,
+    syncsWrites,
+    write: (bytes, length, position, done, isFinal) => {
+      const inPool = (done: Done): void => writeAll(fd, bytes, 0, length, position, done)
+      const onThread = async (thread: SpareThread): Promise<void> => {
+        for (let from = 0; from < length; ) {
+          const rest = new Uint8Array(bytes.subarray(from, length))
+          from += await thread.call('write', fd, rest, 0, rest.length, position + from)
+        }
+      }
+      if (isFinal === true) bypass.repeatable(inPool, onThread, done)
+      else bypass.once(() => settled(inPool), onThread).then(() => done(null), done)
+    },
+    sync: done => bypass.repeatable(opened.sync, thread => thread.call('fdatasync', fd), done),
+    read: (into, position) => readAll(opened, into, position),
+    readSync: (into, position) => readAllSync(fd, into, position),
+    close: async () => {
+      await bypass.settled()
+      await opened.close()
+    },
+  }
+}
+
+async function openInPool(file: string, flags: number): Promise<Opened> {
+  const handle = await fs.promises.open(file, flags, 0o600)
   const { size } = await handle.stat().catch(async error => {
     await handle.close()
     throw error
   })
   const { fd } = handle
   return {
+    fd,
     sizeBytes: size,
-    syncsWrites,
-    write: (bytes, length, position, done) => writeAll(fd, bytes, 0, length, position, done),
     sync: HAS_PERMISSION_MODEL
       ? callbackify(() => handle.datasync())
       : done => fs.fdatasync(fd, done),
-    read: (into, position) => readAll(handle, into, position),
-    readSync: (into, position) => readAllSync(fd, into, position),
+    read: (into, at, length, position) => handle.read(into, at, length, position),
     close: () => handle.close(),
+  }
+}
+
+async function openOnThread(thread: SpareThread, file: string, flags: number): Promise<Opened> {
+  const fd = await thread.call('open', file, flags, 0o600)
+  return {
+    fd,
+    sizeBytes: fs.fstatSync(fd).size,
+    sync: done => fs.fdatasync(fd, done),
+    read: (into, at, length, position) => promisify(fs.read)(fd, into, at, length, position),
+    close: () => promisify(fs.close)(fd),
   }
 }
 
@@ -107,11 +196,7 @@ function writeAll(
   })
 }
 
-async function readAll(
-  file: fs.promises.FileHandle,
-  into: Uint8Array,
-  position: number,
-): Promise<number> {
+async function readAll(file: Opened, into: Uint8Array, position: number): Promise<number> {
   let count = 0
   while (count < into.length) {
     const { bytesRead } = await file.read(into, count, into.length - count, position + count)

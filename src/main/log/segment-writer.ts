@@ -18,6 +18,7 @@ import {
 } from '../../codec/log/log-format.ts'
 import type { LogGroupState } from '../../codec/log/segment-header.ts'
 import { clock } from '../../shared/clock.ts'
+import type { Done } from './log-files.ts'
 import { newSegment, type Segment } from './segment.ts'
 import { SegmentPipeline, type SegmentPipelineOptions } from './segment-pipeline.ts'
 
@@ -43,6 +44,8 @@ interface Round {
   bytes: Uint8Array
   length: number
   lastTicket: number
+  /** A write that is still under way uses `bytes`, so they must never change. */
+  isHeld: boolean
 }
 
 /** The place in memory of a record that is not on disk yet; borrowed until the next turn. */
@@ -69,6 +72,7 @@ export class SegmentWriter {
   /** Ticket of the last record appended. */
   lastTicket = 0
   durableTicket = 0
+  lastRoundMs = 0
   /** Bytes appended and not durable yet. */
   pendingBytes = 0
 
@@ -205,7 +209,7 @@ export class SegmentWriter {
 
   #newRound(segment: Segment): Round {
     const bytes = this.#spares.pop() ?? new Uint8Array(ROUND_BYTES_MIN)
-    return { segment, start: segment.end, bytes, length: 0, lastTicket: 0 }
+    return { segment, start: segment.end, bytes, length: 0, lastTicket: 0, isHeld: false }
   }
 
   #startRound(): void {
@@ -235,7 +239,8 @@ export class SegmentWriter {
     const startedAt = clock.monotonicMs()
     const ended = (error: Error | null): void => {
       if (error === null) {
-        this.onRound?.((clock.monotonicMs() - startedAt) / 1000)
+        this.lastRoundMs = clock.monotonicMs() - startedAt
+        this.onRound?.(this.lastRoundMs / 1000)
         this.#complete(round)
         return
       }
@@ -243,10 +248,12 @@ export class SegmentWriter {
       this.#fail(segment.name, error)
       this.#wake()
     }
-    file.write(round.bytes, round.length, round.start, error => {
+    const written: Done = (error, isRepeated) => {
+      round.isHeld = isRepeated === true
       if (error !== null || this.#options.durability === 'os' || file.syncsWrites) ended(error)
       else file.sync(ended)
-    })
+    }
+    file.write(round.bytes, round.length, round.start, written, true)
   }
 
   #complete(round: Round): void {
@@ -254,7 +261,11 @@ export class SegmentWriter {
     this.#isWriting = false
     this.durableTicket = round.lastTicket
     this.pendingBytes -= round.length
-    if (round.bytes.length <= SPARE_BYTES_MAX && this.#spares.length < SPARES_MAX) {
+    if (
+      !round.isHeld &&
+      round.bytes.length <= SPARE_BYTES_MAX &&
+      this.#spares.length < SPARES_MAX
+    ) {
       this.#spares.push(round.bytes)
     }
     this.#pipeline.advance()
