@@ -18,6 +18,22 @@ groups:
           summary: "{{ $labels.instance }} knows no leader of {{ $value }} shards"
           description: These shards take no writes. Run "waymark status", and start a majority of the nodes.
 
+      - alert: WaymarkNodeSick
+        expr: waymark_trouble{state!="recovering"} == 1
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "The {{ $labels.part }} of {{ $labels.instance }} makes no progress ({{ $labels.state }})"
+          description: A sick node has given up its shards; a shared trouble moves none. Read the node's log, and stop no other node meanwhile.
+
+      - alert: WaymarkLinkCut
+        expr: waymark_link_cut == 1
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} cannot reach node {{ $labels.member }}, which other nodes reach"
+          description: Both have given up their shards. Check routes, firewalls and names between the two.
+
       - alert: WaymarkFrequentElections
         expr: max by (job, instance) (changes(waymark_shard_term[15m])) > 8
         for: 5m
@@ -40,7 +56,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "The disk of {{ $labels.instance }} is full"
-          description: The node refuses writes. Make room in its dataDir, or lower cacheBytesMax.
+          description: The node gives up its shards, or refuses writes. Make room in its dataDir, or lower cacheBytesMax.
 
       - alert: WaymarkDiskSlow
         expr: histogram_quantile(0.99, rate(waymark_log_write_duration_seconds_bucket[5m])) > 0.1
@@ -48,7 +64,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "Syncs of the log are slow on {{ $labels.instance }}"
-          description: Every write waits for them. Give the dataDir a faster disk, or one of its own.
+          description: Writes wait for them unless two other nodes are faster. Give the dataDir a faster disk, or one of its own.
 
       - alert: WaymarkDiskDamaged
         expr: increase(waymark_damaged_reads_total[1h]) > 0

@@ -355,6 +355,22 @@ export interface MetastoreStatus {
   tail: TailStatus | null
   /** Only in a cluster of several nodes. */
   network?: NetworkStatus
+  /** Empty while this node is well. A read replica does not tell. */
+  troubles?: Trouble[]
+}
+
+/** A part of a node that makes no progress, or has made none lately. */
+export interface Trouble {
+  part: 'disk' | 'worker' | 'bucket' | 'link'
+  /** For a link: the member that this node cannot reach, although others can. */
+  nodeId?: number
+  /**
+   * sick: other members do better, so this node gives up its shards. recovering: the part works
+   * again, and the node gets shards if that lasts. shared: no member does better, so nothing moves.
+   */
+  state: 'sick' | 'recovering' | 'shared'
+  /** For people, for example "writes to its disk do not return". */
+  symptom: string
 }
 
 /** Tail objects (docs/storage.md, "Tail shipping") that this node has put since it was opened. */

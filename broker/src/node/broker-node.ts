@@ -24,7 +24,6 @@ import { type BrokerRestoreReport, warnOfRelatives } from '../restore/report.ts'
 import { prepareData } from '../restore/restore.ts'
 import { Entrances } from '../security/entrances/entrances.ts'
 import { shownByHttp, warnOfHttpPort, warnOfMembersPort } from '../security/entrances/side-ports.ts'
-import { shardsOf } from '../topics/home.ts'
 import type { MovableClock } from '../upkeep/movable-clock.ts'
 import { listenerOf, openParts, type RunningBroker } from './broker-parts.ts'
 import { bucketInMemory, temporaryDirectory, withBrokerDefaults } from './own-store.ts'
@@ -135,7 +134,7 @@ export class BrokerNode {
     if (http !== undefined) {
       const given: StatusPageOptions = http
       const isReady = async (): Promise<boolean> =>
-        this.#isReady(store) && ((await given.isReady?.()) ?? true)
+        this.#isReady && ((await given.isReady?.()) ?? true)
       const shown = shownByHttp(options)
       const metrics = besideUsers(() => this.#metrics?.text(shown.names) ?? '', given.metrics)
       const front = kafkaFront(
@@ -156,9 +155,9 @@ export class BrokerNode {
     return this.#serving !== undefined
   }
 
-  #isReady(store: Metastore): boolean {
-    if (!this.#isServing || this.#ending !== undefined) return false
-    return shardsOf(store).every(shard => store.leaderOf(shard) !== undefined)
+  /** The store's probe also looks at leaders and sickness. */
+  get #isReady(): boolean {
+    return this.#isServing && this.#ending === undefined
   }
 
   /** @throws MetastoreError CLOSED */

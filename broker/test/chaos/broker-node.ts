@@ -2,6 +2,7 @@
 import { appendFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { SickDisk } from '../../../test/programs/chaos/sick-disk.ts'
 import { Patience } from '../history/patience.ts'
 import type { BucketAccess } from './buckets.ts'
 import { Child } from './child.ts'
@@ -22,6 +23,7 @@ export interface NodeSettings extends Pick<BucketAccess, 'execArgv' | 'env'> {
 
 export class BrokerNode {
   readonly nodeId: number
+  readonly disk: SickDisk
   readonly jobs = new UpkeepJobs()
   readonly #settings: NodeSettings
   readonly #journal: Journal
@@ -30,6 +32,7 @@ export class BrokerNode {
 
   constructor(nodeId: number, settings: NodeSettings, journal: Journal) {
     this.nodeId = nodeId
+    this.disk = new SickDisk(join(settings.directory, `broker-${nodeId}.disk`))
     this.#settings = settings
     this.#journal = journal
   }
@@ -68,8 +71,16 @@ export class BrokerNode {
         listens = true
         resolve(undefined)
       }
-      const command = [process.execPath, ...execArgv, PROGRAM, '--config', configFile]
-      const child = new Child(command, { logFile, onLine, env })
+      const { disk } = this
+      const command = [
+        process.execPath,
+        ...execArgv,
+        ...disk.execArgv,
+        PROGRAM,
+        '--config',
+        configFile,
+      ]
+      const child = new Child(command, { logFile, onLine, env: { ...env, ...disk.env } })
       this.#child = child
       void child.ended.then(status => {
         const why = `it ended with ${status} after ${lastLine}`

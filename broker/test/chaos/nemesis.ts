@@ -1,6 +1,6 @@
 /**
- * Makes faults. Processes, links and the bucket each have one fault at a time and a calm time after
- * it, so faults overlap, and yet the cluster gets work done. Each fault ends by itself.
+ * Makes faults. Processes, links, disks and the bucket each have one fault at a time and a calm
+ * time after it, so faults overlap, and yet the cluster gets work done. Each fault ends by itself.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { MetastoreError } from '../../../src/index.ts'
@@ -8,6 +8,7 @@ import {
   type BucketWeather,
   FAIR_BUCKET,
 } from '../../../test/programs/chaos/faulty-object-store.ts'
+import { DISK_FAULTS, type DiskFault } from '../../../test/programs/chaos/sick-disk.ts'
 import { FAIR, type Weather } from '../../../test/programs/chaos/tcp-proxy.ts'
 import type { Dice } from '../../../test/support/dice.ts'
 import { shuffled } from '../../../test/support/random.ts'
@@ -58,7 +59,7 @@ export class Nemesis {
     ]
     const links: Fault[] = [
       { name: 'isolated broker', weight: 3, make: own => this.#isolate(own) },
-      { name: 'cut link', weight: 1, make: own => this.#cutLink(own) },
+      { name: 'cut link', weight: 2, make: own => this.#cutLink(own) },
       { name: 'lost answers', weight: 3, make: own => this.#loseAnswers(own) },
       { name: 'moved leader', weight: 4, make: own => this.#moveLeader(own) },
     ]
@@ -66,10 +67,14 @@ export class Nemesis {
       { name: 'slow bucket', weight: 1, make: own => this.#spoilBucket(own, 'slow') },
       { name: 'failing bucket', weight: 1, make: own => this.#spoilBucket(own, 'failing') },
     ]
+    const disks = DISK_FAULTS.map((fault): Fault => {
+      return { name: `${fault} disk`, weight: 1, make: own => this.#sickenDisk(own, fault) }
+    })
     this.#lanes = Promise.all([
       this.#run(processes, dice.fork(), 18_000),
       this.#run(links, dice.fork(), 10_000),
       this.#run(bucket, dice.fork(), 20_000),
+      this.#run(disks, dice.fork(), 30_000),
     ])
   }
 
@@ -226,7 +231,16 @@ export class Nemesis {
     }
   }
 
-  // ---------------------------------------------------------------- the bucket
+  // ---------------------------------------------------------------- disks and the bucket
+
+  #sickenDisk(dice: Dice, fault: DiskFault): Promise<void> {
+    const { nodeId, disk } = dice.pick(this.#cluster.nodes)
+    return this.#during(`the disk of ${nodeId} is ${fault}`, async () => {
+      disk.set(fault)
+      await this.#wait(dice.between(1_000, 6_000))
+      disk.set('well')
+    })
+  }
 
   async #spoilBucket(dice: Dice, how: 'slow' | 'failing'): Promise<boolean> {
     const { bucket } = this.#cluster

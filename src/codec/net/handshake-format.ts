@@ -5,7 +5,8 @@
  *   0 u32 magic            22 16 bytes fingerprint of cluster.json; zeros: the sender has none yet
  *   4 u16 oldest version   38 u32 from: node id of the sender
  *   6 16 bytes cluster id  42 u32 to: node id of the receiver
- *                          46 u16 newest version, if it is not the oldest; later bytes are ignored
+ *                          46 u16 newest version, if it is not the oldest
+ *                          48 text rack, if the sender has one; later bytes are ignored
  *
  * Release 0.2.0 refuses a hello of more than 46 bytes.
  */
@@ -21,6 +22,7 @@ import { FRAME_HELLO, type Frame, finishFrame, startFrame, WIRE_VERSIONS } from 
 const MAGIC = 0x544e4d57
 /** The size of a hello without its newest version. */
 const NEWEST_AT = 46
+const RACK_AT = 48
 /** Node ids are from 1 to this number. */
 export const NODE_ID_MAX = 2_147_483_647
 
@@ -31,15 +33,18 @@ export interface Hello {
   readonly fingerprint: Uint8Array
   readonly from: number
   readonly to: number
+  /** The sender's zone. Only from version 2 on. */
+  readonly rack?: string | undefined
 }
 
 /** Returns a whole frame. */
 export function encodeHello(
-  { clusterId, fingerprint, from, to }: Hello,
+  { clusterId, fingerprint, from, to, rack }: Hello,
   { oldest, newest }: VersionRange = WIRE_VERSIONS,
 ): Uint8Array {
   const writer = startFrame(FRAME_HELLO).u32(MAGIC).u16(oldest)
   writer.raw(uuidBytes(clusterId)).raw(fingerprint).u32(from).u32(to)
+  if (rack !== undefined) return finishFrame(writer.u16(newest).text(rack))
   return finishFrame(newest > oldest ? writer.u16(newest) : writer)
 }
 
@@ -60,7 +65,10 @@ export function decodeHello({ content }: Frame): Hello {
   const fingerprint = reader.raw(FINGERPRINT_BYTES).slice()
   const from = nodeId(reader.u32(), 'from')
   const to = nodeId(reader.u32(), 'to')
-  return { clusterId, fingerprint, from, to }
+  if (content.length <= RACK_AT) return { clusterId, fingerprint, from, to }
+  // A later version may need the bytes behind the rack, and send an empty one.
+  const rack = new ByteReader(content, 'hello', RACK_AT).text() || undefined
+  return { clusterId, fingerprint, from, to, rack }
 }
 
 function nodeId(id: number, field: string): number {

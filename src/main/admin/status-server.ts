@@ -12,7 +12,6 @@ import { createHash, timingSafeEqual } from 'node:crypto'
 import { once } from 'node:events'
 import { createServer, type IncomingMessage, type Server } from 'node:http'
 import type { AddressInfo } from 'node:net'
-import type { ShardStatus } from '../../api.ts'
 import { invalidRequest, MetastoreError } from '../../codec/errors.ts'
 import { storeName } from '../../shared/bucket/stores/store-location.ts'
 import { clock } from '../../shared/clock.ts'
@@ -260,7 +259,8 @@ export class StatusServer implements StatusPage {
     if (engine === undefined) return json(503, { state: 'opening' })
     const metrics = await engine.metrics()
     const { isReady = () => true, metrics: ownMetrics = () => '', prices } = this.#options
-    if (path === '/healthz') return healthOf(engine.status().shards, (await isReady()) === true)
+    if (path === '/healthz')
+      return healthOf(engine, (await isReady()) === true, front !== undefined)
     if (path === '/status') return json(200, statusWithOldNames(engine.status()))
     if (path === '/metrics') {
       return ok('text/plain; version=0.0.4', asLines(await metrics.text(), await ownMetrics()))
@@ -329,13 +329,20 @@ function hasToken(authorization: string | undefined, token: string): boolean {
   return timingSafeEqual(hash(given), hash(token))
 }
 
-/** A node is healthy when its host is ready, and it knows a leader for each of its replicas. */
-function healthOf(shards: readonly ShardStatus[], isReady: boolean): Answer {
+/**
+ * A node is healthy when its host is ready, it has leaders, and no other members do far better.
+ * @param needsAll leaders of all shards count, not only of those that it has a replica of
+ */
+function healthOf({ clusterNode, shards }: Engine, isReady: boolean, needsAll: boolean): Answer {
+  const { health, node } = clusterNode
   const withoutLeader = shards
-    .filter(({ role, leader }) => role !== 'none' && leader === null)
-    .map(({ shard }) => shard)
-  if (withoutLeader.length > 0) return json(503, { state: 'waiting for leaders', withoutLeader })
-  return json(isReady ? 200 : 503, { state: isReady ? 'ok' : 'not ready', withoutLeader })
+    .map(({ number }) => number)
+    .filter(shard => (needsAll || node.isMember(shard)) && clusterNode.lacksLeader(shard))
+  const { troubles } = health
+  const details = troubles.length > 0 ? { withoutLeader, troubles } : { withoutLeader }
+  if (withoutLeader.length > 0) return json(503, { state: 'waiting for leaders', ...details })
+  if (health.shouldBeAvoided) return json(503, { state: 'sick', ...details })
+  return json(isReady ? 200 : 503, { state: isReady ? 'ok' : 'not ready', ...details })
 }
 
 /** Prometheus refuses a text whose last line has no end. */

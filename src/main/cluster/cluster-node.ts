@@ -8,7 +8,7 @@ import type { MemberStatus, NetworkStatus } from '../../api.ts'
 import { type ClusterFile, clusterFingerprint } from '../../codec/bucket/cluster-file.ts'
 import { MetastoreError } from '../../codec/errors.ts'
 import { SOLO_NODE_ID } from '../../codec/files/node-file.ts'
-import { clock, sleep } from '../../shared/clock.ts'
+import { clock, microtask, sleep } from '../../shared/clock.ts'
 import type { Logger } from '../base/logger.ts'
 import type { DataDir } from '../bootstrap/data-dir.ts'
 import { type RecoveredGroup, recoverGroups } from '../bootstrap/recover-groups.ts'
@@ -24,6 +24,7 @@ import { Replica, type ReplicaOptions } from '../replication/replica.ts'
 import type { LocalShard } from '../shard/local-shard.ts'
 import { type Leader, NO_LEADER } from '../shard/not-leading.ts'
 import { Storage, type StorageOptions } from '../storage/storage.ts'
+import type { WatchedIo } from '../threads/watched-io.ts'
 import { OWN_GROUP } from './leader-client.ts'
 import { Leaders } from './leaders.ts'
 import { Leadership } from './leadership.ts'
@@ -31,6 +32,7 @@ import { type KnownMembers, MemberBook } from './member-book.ts'
 import type { AdminOperation } from './member-requests.ts'
 import { MemberServer } from './member-server.ts'
 import { Members } from './members.ts'
+import { NodeHealth } from './node-health.ts'
 import { usualLeader } from './usual-leader.ts'
 
 /** The node id and times of a cluster of one, in which no other node stands for election. */
@@ -38,6 +40,8 @@ const SOLO = { nodeId: SOLO_NODE_ID, electionTimeoutMs: 1000, heartbeatIntervalM
 const CALL_TIMEOUT_MS = 10_000
 /** Between two looks whether all members are connected. */
 const LOOK_MS = 200
+/** Election timeouts in which the shards of a dead or sick member have another leader. */
+const FAILOVER = 5
 
 export interface ClusterNodeOptions {
   readonly shards: readonly LocalShard[]
@@ -45,7 +49,7 @@ export interface ClusterNodeOptions {
   readonly clusterFile: ClusterFile
   readonly dataDir: Pick<DataDir, 'path' | 'cacheDirectory'>
   readonly disk: DiskLog
-  readonly storage: Pick<StorageOptions, 'io' | 'tables' | 'claim' | 'dataFormat'>
+  readonly storage: Pick<StorageOptions, 'tables' | 'claim' | 'dataFormat'> & { io: WatchedIo }
   /** Replaces sockets and members.json in a simulation. */
   readonly world?: {
     readonly listen: (handlers: TransportHandlers) => PeerTransport
@@ -60,6 +64,7 @@ export class ClusterNode {
   readonly node: RaftNode
   readonly leadership: Leadership
   readonly leaders: Leaders
+  readonly health: NodeHealth
   readonly storage: Storage
   /** Undefined in a cluster of one. */
   readonly members: Members | undefined
@@ -89,8 +94,29 @@ export class ClusterNode {
     const { nodeId, electionTimeoutMs, heartbeatIntervalMs } = cluster ?? SOLO
     this.nodeId = nodeId
     const logs = groups.map((start, group) => new GroupLog(disk, group, start, groups.length))
+    const health = new NodeHealth({
+      clusterId,
+      nodeId,
+      electionTimeoutMs,
+      disk,
+      shards,
+      transport,
+      book,
+      logger,
+      tickMs: heartbeatIntervalMs,
+      io: options.storage.io,
+      makesTables: () => {
+        const { flushesUnderWay, compactionsUnderWay } = this.storage.counts
+        return flushesUnderWay + compactionsUnderWay > 0
+      },
+      onSick: () => {
+        for (const shard of shards) this.#recallIfStalled(shard)
+        void this.leadership.giveUp()
+      },
+    })
+    this.health = health
     const node = new RaftNode({
-      ...{ nodeId, disk, logs, logger, onFailure },
+      ...{ nodeId, disk, logs, health, logger, onFailure },
       shards: shards.map(({ uuid }) => uuid),
       tickMs: heartbeatIntervalMs,
       electionTicks: electionTicksOf(electionTimeoutMs, heartbeatIntervalMs),
@@ -98,7 +124,10 @@ export class ClusterNode {
       random: below => Math.floor(Math.random() * below),
       others: () => book.list.members.map(other => other.nodeId).filter(id => id !== nodeId),
       now: () => clock.monotonicMs(),
-      send: (group, message) => transport?.send(group, message),
+      send: (group, message) => {
+        health.sent(group, message)
+        transport?.send(group, message)
+      },
     })
     this.node = node
     this.leaders = new Leaders(clusterId, shards.length, shard => this.#leaderOf(shard), logger)
@@ -119,7 +148,10 @@ export class ClusterNode {
         onTenure: tenure => {
           if (tenure.takesWrites) void this.storage.begin(shard, tenure)
           this.leaders.mayHaveChanged(i)
-          if (tenure.takesWrites) this.members?.search.announce()
+          if (tenure.hasEnded) microtask(() => this.#recallIfStalled(shard))
+          if (!tenure.takesWrites) return
+          this.members?.search.announce()
+          this.leadership.onTenure(tenure)
         },
       }
       return new Replica(replicaOptions, node, groups[i].manifest)
@@ -129,12 +161,13 @@ export class ClusterNode {
     this.leadership = new Leadership({
       ...{ nodeId, node, shards, electionTimeoutMs, usualLeaderOf },
       isReachable: member => transport?.isReachable(member) === true,
-      isReady: async (member, shard, asUsual) =>
-        (await this.members?.isReady(member, shard, asUsual)) === true,
+      readinessOf: async (member, shard) => await this.members?.readinessOf(member, shard),
+      handicap: () => health.handicap,
     })
     if (transport === undefined) return
     this.members = new Members({
-      ...{ nodeId, transport, node, shards, replicas: this.#replicas, book, usualLeaderOf },
+      ...{ nodeId, transport, node, shards, replicas: this.#replicas, book, health, usualLeaderOf },
+      onSilence: member => health.linkTo(member)?.expectAnswer(),
       administer: (operation, shard, args) => this.administer(operation, shard, args),
       onLeader: shard => this.leaders.mayHaveChanged(shard),
       report: () => this.#report?.(),
@@ -153,7 +186,10 @@ export class ClusterNode {
     const book = world?.book ?? (await MemberBook.open(dataDir.path, cluster?.members ?? []))
     let opened: ClusterNode | undefined
     const handlers: TransportHandlers = {
-      onMessages: (_, messages) => opened?.node.receiveAll(messages),
+      onMessages: (peer, messages) => {
+        opened?.health.received(peer, messages)
+        opened?.node.receiveAll(messages)
+      },
       onRequest: request => {
         if (opened !== undefined) void opened.#server?.answer(request)
         else request.respond(new MetastoreError('UNAVAILABLE', 'this node is not open yet'))
@@ -209,6 +245,21 @@ export class ClusterNode {
     return usualLeader(shard, voters, this.#book, this.#transport)
   }
 
+  #recallIfStalled(shard: LocalShard): void {
+    if (this.health.workers.isStalled) shard.commit.recall()
+  }
+
+  /**
+   * Whether this node has known no leader of the shard for longer than a failover may take. Without
+   * a majority of the members it expects none.
+   */
+  lacksLeader(shard: number): boolean {
+    if (this.leaders.of(shard) !== undefined) return false
+    const members = this.memberStatus()
+    const hasMajority = 2 * members.filter(({ isConnected }) => isConnected).length > members.length
+    return !hasMajority || !this.leaders.hasKnown(shard, FAILOVER * this.health.pace.unitMs)
+  }
+
   /** As LeaderClient.leader, also in a cluster of one. */
   #leaderOf(shard: number): Leader {
     if (this.members !== undefined) return this.members.clients[shard].leader
@@ -241,7 +292,7 @@ export class ClusterNode {
         return await storage.led(shard).ship()
       case 'transfer': {
         const [target] = args
-        return await leadership.handOver(shard, target)
+        return await leadership.move(shard, target)
       }
       case 'keep': {
         const [leader, durationMs] = args
@@ -273,6 +324,7 @@ export class ClusterNode {
   /** Refuses all calls that wait, and leaves the groups to the other members. */
   fail(error: MetastoreError): void {
     this.#failure ??= error
+    this.health.close()
     this.leadership.close()
     this.members?.fail(error)
     this.node.stop(error)

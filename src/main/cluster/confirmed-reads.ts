@@ -36,9 +36,9 @@ export class ConfirmedReads {
    * must answer, because a read here could miss them.
    */
   async isConfirmedHere(shard: number): Promise<boolean> {
-    const { node } = this.#context
+    const { node, health } = this.#context
     const client = this.#clients[shard]
-    if (!node.isMember(shard) || node.leader(shard) === 0) return false
+    if (!node.isMember(shard) || node.leader(shard) === 0 || health.isStuck) return false
     // A node that was removed may not know it, and still ask the leader of an old term in vain.
     if (node.term(shard) < client.leader.term || client.hasWrites) return false
     try {

@@ -5,6 +5,7 @@ import type { Replica } from '../replication/replica.ts'
 import type { LocalShard } from '../shard/local-shard.ts'
 import type { KnownMembers } from './member-book.ts'
 import type { Administer } from './member-requests.ts'
+import type { NodeHealth } from './node-health.ts'
 
 export interface ClusterContext {
   readonly nodeId: number
@@ -13,6 +14,7 @@ export interface ClusterContext {
   readonly shards: readonly LocalShard[]
   readonly replicas: readonly Replica[]
   readonly book: KnownMembers
+  readonly health: NodeHealth
   readonly administer: Administer
   /** The voter that should lead the shard while all are well. */
   readonly usualLeaderOf: (shard: number) => number | undefined
@@ -20,6 +22,8 @@ export interface ClusterContext {
   readonly report: () => unknown
   /** LeaderClient.leader of the shard may have changed. */
   readonly onLeader: (shard: number) => void
+  /** A call has got no answer from the member for a while. */
+  readonly onSilence?: (member: number) => void
   /** Milliseconds after which a call is refused if no leader takes it. */
   readonly callTimeoutMs: number
 }

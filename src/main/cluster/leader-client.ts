@@ -515,6 +515,7 @@ export class LeaderClient {
     const { sinceMs } = this.#asked
     const isSilent = sinceMs !== undefined && clock.monotonicMs() - sinceMs >= SILENCE_MS
     if (this.#isAwaited || isSilent) this.#search.search()
+    if (isSilent) this.#context.onSilence?.(this.#leader.nodeId)
     this.#sendWaiting()
   }
 

@@ -14,7 +14,7 @@
 import { EventEmitter } from 'node:events'
 import type { LeaderChange } from '../../api.ts'
 import { invalidRequest } from '../../codec/errors.ts'
-import { microtask } from '../../shared/clock.ts'
+import { clock, microtask } from '../../shared/clock.ts'
 import { publishLeader } from '../base/channels.ts'
 import type { Logger } from '../base/logger.ts'
 import { show } from '../base/show.ts'
@@ -31,6 +31,8 @@ export class Leaders {
   readonly #told: Omit<LeaderChange, 'shard'>[]
   /** Shards that may have another leader than the listeners know. */
   readonly #changed = new Set<number>()
+  /** By shard: when this node has last lost sight of its leader. */
+  readonly #lostMs = new Map<number, number>()
   #hasEnded = false
 
   /** @param known the leader of a shard that this node knows, or NO_LEADER */
@@ -50,6 +52,12 @@ export class Leaders {
   of(shard: number): Leader | undefined {
     const leader = this.#known(shard)
     return leader.nodeId === 0 || this.#hasEnded ? undefined : leader
+  }
+
+  /** Whether this node knows a leader of the shard, or has known one in the last milliseconds. */
+  hasKnown(shard: number, withinMs: number): boolean {
+    const lostMs = this.#lostMs.get(shard) ?? Number.NEGATIVE_INFINITY
+    return this.of(shard) !== undefined || clock.monotonicMs() - lostMs < withinMs
   }
 
   /** The shard may have another leader. The listeners are told after this turn, if it has. */
@@ -81,6 +89,7 @@ export class Leaders {
       const { nodeId, term } = this.of(shard) ?? { nodeId: undefined, term: told.term }
       if (nodeId === told.nodeId && term === told.term) continue
       this.#told[shard] = { nodeId, term }
+      if (nodeId === undefined) this.#lostMs.set(shard, clock.monotonicMs())
       publishLeader({ clusterId: this.#clusterId, shard, nodeId, term })
       for (const listener of this.#events.rawListeners('leader')) {
         void this.#call(listener as LeaderListener, { shard, nodeId, term })

@@ -1,11 +1,14 @@
 /**
- * Hands the leadership of shards to other members: by call, when this node closes, and from time to
- * time to the voter that should lead a shard (usual-leader.ts), so that all lead equally many.
+ * Hands the leadership of shards to other members: by call, when this node closes, while it is sick
+ * (health/health.ts), and from time to time to the voter that should lead a shard
+ * (usual-leader.ts), so that all nodes lead equally many.
  */
 
 import { invalidRequest, MetastoreError } from '../../codec/errors.ts'
 import { clock, sleep } from '../../shared/clock.ts'
 import { Loop } from '../base/loop.ts'
+import { HANDICAP } from '../health/health.ts'
+import { LAG_ENTRIES_MAX } from '../replication/placement.ts'
 import type { RaftNode } from '../replication/raft-node.ts'
 import type { LocalShard } from '../shard/local-shard.ts'
 import type { Tenure } from '../shard/tenure.ts'
@@ -14,6 +17,22 @@ import type { Tenure } from '../shard/tenure.ts'
 const READY_LOOK_MS = 20
 /** How often a node that closes looks for a voter that is ready to lead. */
 const LEAVE_LOOK_MS = 5
+/** How often a sick node looks for shards to give up. */
+const GIVE_UP_LOOK_MS = 250
+/** How long a node whose disk or worker is sick waits for writes that get no further. */
+const STUCK_DRAIN_MS = 100
+/** A longer step of a wait means that the event loop was held up. */
+const STEP_MS_MAX = 10
+/** How long a sick node keeps a shard that an operator may just have given it, for keep(). */
+const ARRIVAL_MS = 1000
+
+/** The answer of a member that could lead a shard and write at once. */
+export interface Readiness {
+  /** False: it takes another member for the usual leader, and would hand the shard on. */
+  readonly isUsual: boolean
+  /** One of HANDICAP. */
+  readonly handicap: number
+}
 
 export interface LeadershipOptions {
   readonly nodeId: number
@@ -22,15 +41,20 @@ export interface LeadershipOptions {
   readonly electionTimeoutMs: number
   readonly isReachable: (member: number) => boolean
   readonly usualLeaderOf: (shard: number) => number | undefined
-  /** See Members.isReady(). */
-  readonly isReady: (member: number, shard: number, asUsual?: boolean) => Promise<boolean>
+  /** Undefined if the member is not ready, or does not answer. */
+  readonly readinessOf: (member: number, shard: number) => Promise<Readiness | undefined>
+  /** This node's own. */
+  readonly handicap: () => number
 }
 
 export class Leadership {
   readonly #options: LeadershipOptions
-  /** Until when balance() leaves a tenure alone; see keep(). */
+  /** Until when a tenure is left alone; see keep(). */
   readonly #keptUntil = new WeakMap<Tenure, number>()
+  /** The same for giveUp() alone; see onTenure(). */
+  readonly #sparedUntil = new WeakMap<Tenure, number>()
   #balancing: Loop | undefined
+  #isGivingUp = false
   #isClosed = false
 
   constructor(options: LeadershipOptions) {
@@ -50,21 +74,22 @@ export class Leadership {
     void this.#balancing?.close()
   }
 
-  /** Hands over one shard that another voter should lead, if that voter is ready. */
+  /** Hands over one shard that another voter should lead, if that voter is ready and well. */
   async balance(): Promise<void> {
     const { nodeId, shards, usualLeaderOf } = this.#options
     for (const { number, tenure } of shards) {
-      if (tenure === undefined || clock.monotonicMs() < (this.#keptUntil.get(tenure) ?? 0)) continue
+      if (tenure === undefined || isBefore(this.#keptUntil, tenure)) continue
       const target = usualLeaderOf(number)
       if (target === undefined || target === nodeId) continue
-      if (!(await this.#canLead(number, target, true))) continue
+      const readiness = await this.#readinessOf(number, target, 0)
+      if (readiness?.isUsual !== true || readiness.handicap !== HANDICAP.none) continue
       return await this.handOver(number, target)
     }
   }
 
   /**
-   * An operator has moved a shard to `leader`: balance() leaves it there for `durationMs`, or until
-   * the next election.
+   * An operator has moved a shard to `leader`: it stays there for `durationMs`, or until the next
+   * election, or until the disk or a worker of that node is sick.
    * @returns false when this node is not `leader`
    */
   keep(shard: number, leader: number, durationMs: number): boolean {
@@ -74,26 +99,56 @@ export class Leadership {
     return true
   }
 
-  /** Whether a voter is connected, has the whole log and has replayed it. */
-  async #canLead(shard: number, voter: number, asUsual = false): Promise<boolean> {
-    const { node, isReachable, isReady } = this.#options
+  /** A tenure takes writes. */
+  onTenure(tenure: Tenure): void {
+    if (this.#sparedUntil.has(tenure)) return
+    this.#sparedUntil.set(tenure, clock.monotonicMs() + ARRIVAL_MS)
+  }
+
+  /**
+   * Asks a voter that is connected and has the log.
+   * @param lagMax the committed entries that it may lack
+   */
+  async #readinessOf(shard: number, voter: number, lagMax: number): Promise<Readiness | undefined> {
+    const { node, isReachable, readinessOf } = this.#options
     const { progress, commit } = node.status(shard)
     const known = progress.get(voter)
-    const hasLog = known?.isActive === true && known.match >= commit
-    return hasLog && isReachable(voter) && (await isReady(voter, shard, asUsual))
+    const hasLog = known?.isActive === true && known.match + lagMax >= commit
+    return hasLog && isReachable(voter) ? await readinessOf(voter, shard) : undefined
+  }
+
+  /** The fittest voter that is ready, of those whose handicap is below the given one. */
+  async #successor(shard: number, below: number, lagMax: number): Promise<number | undefined> {
+    const { nodeId, node } = this.#options
+    const { voters } = node.status(shard).configuration
+    const others = voters.filter(voter => voter !== nodeId)
+    const answers = await Promise.all(others.map(voter => this.#readinessOf(shard, voter, lagMax)))
+    const handicaps = answers.map(answer => answer?.handicap ?? below)
+    const least = Math.min(...handicaps)
+    const fittest = least < below ? others.filter((_, i) => handicaps[i] === least) : []
+    // The shards of one node go to the others in turn.
+    return fittest.at(Math.floor(shard / voters.length) % fittest.length)
+  }
+
+  /** As handOver(), for an operator: writes that get no answer do not keep the shard here. */
+  move(shard: number, target: number): Promise<void> {
+    const { electionTimeoutMs } = this.#options
+    return this.handOver(shard, target, 2 * electionTimeoutMs, electionTimeoutMs)
   }
 
   /**
    * Hands a shard that this node leads over to another voter. Writes under way are answered first,
    * and new ones wait for the new leader.
+   * @param drainMs it goes on all the same when no write has been answered for this time
    * @throws INVALID_REQUEST for a node that is no voter; UNAVAILABLE when it does not take over
    */
   async handOver(
     shard: number,
     target: number,
     timeoutMs: number = 2 * this.#options.electionTimeoutMs,
+    drainMs: number = Number.POSITIVE_INFINITY,
   ): Promise<void> {
-    const { node, shards, isReady } = this.#options
+    const { node, shards, readinessOf } = this.#options
     if (node.leader(shard) === target) return
     const { voters } = node.status(shard).configuration
     if (!voters.includes(target)) {
@@ -106,7 +161,7 @@ export class Leadership {
       return new MetastoreError('UNAVAILABLE', `${message}: ${why}`)
     }
     // A leader that still replays its log would refuse all writes.
-    while (!(await isReady(target, shard))) {
+    while ((await readinessOf(target, shard)) === undefined) {
       if (!isInTime()) throw notTakenOver('it is not ready to lead')
       await sleep(READY_LOOK_MS)
     }
@@ -114,14 +169,38 @@ export class Leadership {
     const { tenure } = handle
     tenure?.beginHandOver()
     try {
-      while (!handle.isIdle && isInTime()) await sleep(1)
-      if (handle.isIdle) node.transferLeadership(shard, target)
+      if (await drained(handle, drainMs, isInTime)) node.transferLeadership(shard, target)
       while (node.isLeader(shard) && isInTime()) await sleep(2)
     } finally {
       tenure?.endHandOver()
     }
     while (node.leader(shard) !== target && isInTime()) await sleep(2)
     if (node.leader(shard) !== target) throw notTakenOver('it was not elected')
+  }
+
+  /** As long as this node is sick, hands the shards that it leads to fitter voters. */
+  async giveUp(): Promise<void> {
+    const { shards, handicap } = this.#options
+    if (this.#isGivingUp) return
+    this.#isGivingUp = true
+    while (handicap() > HANDICAP.recovering && !this.#isClosed) {
+      await Promise.all(shards.map(shard => this.#giveUpShard(shard)))
+      await sleep(GIVE_UP_LOOK_MS, { ref: false })
+    }
+    this.#isGivingUp = false
+  }
+
+  async #giveUpShard({ number, tenure }: LocalShard): Promise<void> {
+    const { node, handicap, electionTimeoutMs } = this.#options
+    // With a worker that hangs, a leader may never get a tenure.
+    if (!node.isLeader(number)) return
+    const isKept = isBefore(this.#keptUntil, tenure) || isBefore(this.#sparedUntil, tenure)
+    if (isKept && handicap() < HANDICAP.disk) return
+    const target = await this.#successor(number, handicap(), LAG_ENTRIES_MAX)
+    if (target === undefined || !node.isLeader(number)) return
+    const drainMs = handicap() < HANDICAP.disk ? electionTimeoutMs : STUCK_DRAIN_MS
+    // If this fails, the next look tries again.
+    await this.handOver(number, target, 2 * electionTimeoutMs + drainMs, drainMs).catch(() => {})
   }
 
   /**
@@ -141,10 +220,8 @@ export class Leadership {
     // timeout which voters are active, until they answer its next heartbeat.
     while (shard.isLeading && clock.monotonicMs() < endsMs) {
       const { voters } = node.status(number).configuration
-      const others = voters.filter(voter => voter !== nodeId && isReachable(voter))
-      if (others.length === 0) return
-      const canLead = await Promise.all(others.map(voter => this.#canLead(number, voter)))
-      const target = others.find((_, i) => canLead[i])
+      if (!voters.some(voter => voter !== nodeId && isReachable(voter))) return
+      const target = await this.#successor(number, HANDICAP.disk, 0)
       if (target !== undefined) {
         // If this fails, the other voters elect a leader.
         await this.handOver(number, target, Math.max(1, endsMs - clock.monotonicMs())).catch(
@@ -155,4 +232,30 @@ export class Leadership {
       await sleep(LEAVE_LOOK_MS)
     }
   }
+}
+
+/**
+ * @returns whether the shard's writes were answered in time, or have got no further for `stillMs`
+ */
+async function drained(
+  shard: LocalShard,
+  stillMs: number,
+  isInTime: () => boolean,
+): Promise<boolean> {
+  for (let waitedMs = 0; !shard.isIdle && waitedMs < stillMs; ) {
+    if (!isInTime()) return false
+    const { acknowledgements } = shard
+    const [count, sinceMs] = [acknowledgements.underWay.count, clock.monotonicMs()]
+    // No more writes come, so slowing their callers is of no use.
+    acknowledgements.releaseHeld()
+    await sleep(1)
+    const stepMs = Math.min(STEP_MS_MAX, clock.monotonicMs() - sinceMs)
+    waitedMs = acknowledgements.underWay.count === count ? waitedMs + stepMs : 0
+  }
+  return true
+}
+
+/** Whether the time that is noted for the tenure has not come yet. */
+function isBefore(times: WeakMap<Tenure, number>, tenure: Tenure | undefined): boolean {
+  return tenure !== undefined && clock.monotonicMs() < (times.get(tenure) ?? 0)
 }

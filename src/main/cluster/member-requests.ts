@@ -12,14 +12,20 @@
  *             worker. Answer: the worker's
  *   admin     varint shard, u8 operation, its arguments as a JSON array of numbers. Answer: JSON
  *   ready     varint shard. Answer: u8 1 if the node could lead the shard and write at once, 0 if
- *             it must first replay committed entries. From wire version 2 on, then u8 1 if it takes
- *             itself for the shard's usual leader, else 0
+ *             it must first replay committed entries, or its disk or a worker is sick. From wire
+ *             version 2 on, then u8 1 if it takes itself for the shard's usual leader, else 0, and
+ *             u8 its handicap (health/health.ts)
  *   leaders   for each shard varint node id and varint term of the leader that the node knows, or 0
  *             and 0. A node names itself only while it takes writes. Answer: the same of the node
  *             that is asked
  *   change    varint 0, then a change of members as JSON (member-changes.ts). Answer: empty
  *   members   a list of members (member-book.ts). Answer: the list of the node that is asked
  *   report    empty. Answer: the state of the node as JSON (NodeReport in node/overview.ts)
+ *   trial     wire version 2. u8 part (0 disk, 1 worker, 2 bucket, 3 link), varint the node at the
+ *             link's other end or 0. The node tries that part of its own. Answer: u8 0 if it
+ *             abstains, 1 if it has failed, or 2 and varint the microseconds that it took
+ *   ping      wire version 2. varint a node that gets no answer from the one that is asked, or 0.
+ *             Answer: empty
  *
  * Only the leader of the shard answers write, read, admin and change; a stale read is answered by
  * each node that has a replica. Other nodes answer UNAVAILABLE with the leader that they know as
@@ -36,6 +42,8 @@ export const MEMBER_REQUEST = {
   leaders: 6,
   change: 7,
   report: 8,
+  trial: 9,
+  ping: 10,
 } as const
 
 /** On the wire: the position in this list. */

@@ -32,7 +32,8 @@ export class MemberServer {
     }
   }
 
-  async #answerTo({ peer, kind, payload }: IncomingRequest): Promise<Uint8Array> {
+  async #answerTo(request: IncomingRequest): Promise<Uint8Array> {
+    const { peer, kind, payload } = request
     const { lists, search, changes, context } = this.#members
     if (kind === MEMBER_REQUEST.members) {
       // It has connected, or the members have changed.
@@ -41,15 +42,16 @@ export class MemberServer {
     }
     if (kind === MEMBER_REQUEST.leaders) return search.answer(peer, payload)
     if (kind === MEMBER_REQUEST.report) return Buffer.from(JSON.stringify(context.report()))
+    if (kind === MEMBER_REQUEST.trial || kind === MEMBER_REQUEST.ping) {
+      return await context.health.answer(request)
+    }
     const reader = new ByteReader(payload, 'request of a member')
     const number = reader.varint()
     const shard = context.shards.at(number)
     if (shard === undefined) throw invalidRequest(`there is no shard ${number}`)
     switch (kind) {
-      case MEMBER_REQUEST.ready: {
-        const isUsual = context.usualLeaderOf(number) === context.nodeId
-        return Uint8Array.of(context.replicas[number].isBehind ? 0 : 1, isUsual ? 1 : 0)
-      }
+      case MEMBER_REQUEST.ready:
+        return this.#readiness(peer, number)
       case MEMBER_REQUEST.write:
         return await this.#takeWrites(shard, peer, reader)
       case MEMBER_REQUEST.read:
@@ -63,6 +65,14 @@ export class MemberServer {
       default:
         throw invalidRequest(`unknown kind of request: ${kind}`)
     }
+  }
+
+  #readiness(peer: number, shard: number): Uint8Array {
+    const { nodeId, replicas, health, transport, usualLeaderOf } = this.#members.context
+    // An older member reads only the first byte.
+    const isUnfit = health.isStuck || (health.handicap > 0 && transport.versionOf(peer) === 1)
+    const isReady = !replicas[shard].isBehind && !isUnfit
+    return Uint8Array.of(Number(isReady), Number(usualLeaderOf(shard) === nodeId), health.handicap)
   }
 
   /**

@@ -12,6 +12,7 @@ import { ConfirmedReads } from './confirmed-reads.ts'
 import type { ClusterContext } from './context.ts'
 import type { LeaderClient } from './leader-client.ts'
 import { LeaderSearch } from './leader-search.ts'
+import type { Readiness } from './leadership.ts'
 import { type MemberChange, MemberChanges } from './member-changes.ts'
 import { MemberLists } from './member-lists.ts'
 import { ADMIN_OPERATIONS, type AdminOperation, MEMBER_REQUEST } from './member-requests.ts'
@@ -144,18 +145,16 @@ export class Members {
     )
   }
 
-  /**
-   * Whether a member could lead the shard and write at once; false if it does not answer.
-   * @param asUsual it must also take itself for the usual leader, or it would hand the shard on
-   */
-  async isReady(member: number, shard: number, asUsual = false): Promise<boolean> {
+  /** Undefined unless a member answers that it could lead the shard and write at once. */
+  async readinessOf(member: number, shard: number): Promise<Readiness | undefined> {
     const payload = new ByteWriter(4).varint(shard).take()
     const { transport } = this.context
     try {
       const answer = await transport.request(member, MEMBER_REQUEST.ready, payload, ANSWER_MS)
-      return answer[0] === 1 && !(asUsual && answer[1] === 0)
+      const [isReady, isUsual = 1, handicap = 0] = answer
+      return isReady === 1 ? { isUsual: isUsual === 1, handicap } : undefined
     } catch {
-      return false
+      return undefined
     }
   }
 

@@ -37,6 +37,8 @@ import { Requests } from './requests.ts'
 const FAREWELL_MS = 1000
 /** Answers and pings may exceed backlogBytesMax by this factor. Then the connection is closed. */
 const BACKLOG_FACTOR = 4
+/** Between two pongs while a frame comes in slowly. */
+const PARTIAL_PONG_MS = 100
 
 const PING = emptyFrame(FRAME_PING)
 const PONG = emptyFrame(FRAME_PONG)
@@ -58,6 +60,10 @@ export class Connection {
   readonly #context: NetContext
   readonly #onEnd: () => void
   readonly #outbox: Outbox
+  /** How many have come: each shows that the peer gets this node's bytes. */
+  pongs = 0
+  /** Since when bytes have come that complete no frame. */
+  #partialSinceMs: number | undefined
   #isEnded = false
   #hasHeard = false
   #silentPings = 0
@@ -161,7 +167,19 @@ export class Connection {
     this.#hasHeard = true
     this.#context.traffic.bytesReceived += chunk.length
     this.#reader.push(chunk)
+    const { framesReceived } = this.#context.traffic
     this.#handleFrames()
+    if (this.#context.traffic.framesReceived === framesReceived) this.#onPartialFrame()
+    else this.#partialSinceMs = undefined
+  }
+
+  /** A large frame on a slow link holds up all questions. Pongs tell that the link is not cut. */
+  #onPartialFrame(): void {
+    const now = this.#context.clock.nowMs()
+    this.#partialSinceMs ??= now
+    if (now - this.#partialSinceMs < PARTIAL_PONG_MS || this.#isEnded) return
+    this.#partialSinceMs = now
+    this.#outbox.addFrame(PONG)
   }
 
   #handleFrames(): void {
@@ -207,8 +225,8 @@ export class Connection {
   }
 
   #handle(received: Received): void {
-    if (received === 'pong') return
-    if (received === 'ping') this.#outbox.addFrame(PONG)
+    if (received === 'pong') this.pongs++
+    else if (received === 'ping') this.#outbox.addFrame(PONG)
     else if ('messages' in received) this.#context.handlers.onMessages(this.peer, received.messages)
     else if ('request' in received) this.requests.receive(received.request)
     else if ('response' in received) this.requests.answer(received.response)

@@ -69,9 +69,17 @@ export function netContext(
   handlers: TransportHandlers,
   sockets: Sockets,
 ): NetContext {
-  const { clusterId, fingerprint, nodeId, wireVersions, logger, clock = SYSTEM_CLOCK } = options
+  const {
+    clusterId,
+    fingerprint,
+    nodeId,
+    rack,
+    wireVersions,
+    logger,
+    clock = SYSTEM_CLOCK,
+  } = options
   return {
-    identity: { clusterId, fingerprint, nodeId, wireVersions },
+    identity: { clusterId, fingerprint, nodeId, rack, wireVersions },
     limits: { ...TRANSPORT_LIMITS, ...options.limits },
     clock,
     random: options.random ?? Math.random,

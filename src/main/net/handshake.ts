@@ -22,6 +22,7 @@ export interface Identity {
   /** clusterFingerprint() of this node's cluster.json; zeros if it has none yet. */
   readonly fingerprint: Uint8Array
   readonly nodeId: number
+  readonly rack?: string | undefined
   /** Default: WIRE_VERSIONS. */
   readonly wireVersions?: VersionRange | undefined
 }
@@ -32,9 +33,16 @@ export interface Refused {
   readonly why: string
 }
 
-export type Greeting =
-  /** `version`: the newest that both speak. The reader may hold bytes from after the hello. */
-  { readonly peer: number; readonly version: number; readonly reader: FrameReader } | Refused
+export interface Greeted {
+  readonly peer: number
+  /** The newest that both speak. */
+  readonly version: number
+  readonly rack: string | undefined
+  /** It may hold bytes from after the hello. */
+  readonly reader: FrameReader
+}
+
+export type Greeting = Greeted | Refused
 
 /**
  * Calls `settle` once, with the other node or the reason of a refusal, and pauses the socket. Does
@@ -65,7 +73,12 @@ export function exchangeHellos(
       const version = commonVersion(theirs, wireVersions)
       if (version !== undefined) {
         const hello = decodeHello(frame)
-        greeting = judge(identity, hello, peer) ?? { peer: hello.from, version, reader }
+        greeting = judge(identity, hello, peer) ?? {
+          peer: hello.from,
+          version,
+          rack: hello.rack,
+          reader,
+        }
         answer = ownHello(hello.from)
       } else {
         const ours = rangeText(wireVersions)

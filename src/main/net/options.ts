@@ -25,6 +25,8 @@ export interface TransportOptions {
   /** clusterFingerprint() of cluster.json. Members with another one are refused. */
   readonly fingerprint: Uint8Array
   readonly nodeId: number
+  /** This node's zone, which its peers learn: see Transport.rackOf(). */
+  readonly rack?: string | undefined
   /** Default: WIRE_VERSIONS. */
   readonly wireVersions?: VersionRange
   /** Port 0: any free port. */

@@ -4,8 +4,7 @@ import { backoffMs } from '../base/backoff.ts'
 import { Connection } from './connection.ts'
 import type { NetContext } from './context.ts'
 import { dialMember } from './dial.ts'
-import type { FrameReader } from './frame-reader.ts'
-import type { Refused } from './handshake.ts'
+import type { Greeted, Refused } from './handshake.ts'
 import type { PeerAddress } from './options.ts'
 
 export class PeerLink {
@@ -16,6 +15,8 @@ export class PeerLink {
   problem: string | undefined
   /** The wire version of the newest connection, also after its end. */
   version: number | undefined
+  /** The rack that the peer has named then. */
+  rack: string | undefined
   readonly #context: NetContext
   /** The socket of the attempt under way. */
   #socket: Socket | undefined
@@ -62,15 +63,16 @@ export class PeerLink {
     const socket = dialMember(this.#context, this.peer, this.address, greeting => {
       this.#socket = undefined
       if ('refusal' in greeting) this.#failed(greeting)
-      else this.#connected(socket, greeting.reader, greeting.version)
+      else this.#connected(socket, greeting)
     })
     this.#socket = socket
   }
 
-  #connected(socket: Socket, reader: FrameReader, version: number): void {
+  #connected(socket: Socket, { reader, version, rack }: Greeted): void {
     const { clock, traffic, handlers } = this.#context
     this.problem = undefined
     this.version = version
+    this.rack = rack
     this.#upSinceMs = clock.nowMs()
     traffic.connectionsMade++
     const { peer } = this

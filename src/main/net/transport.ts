@@ -24,7 +24,7 @@ export type PeerTransport = Pick<
   Transport,
   'setPeers' | 'isReachable' | 'hasLink' | 'versionOf' | 'send' | 'request' | 'close'
 > &
-  Partial<Pick<Transport, 'counters' | 'expectRoom' | 'whyUnreachable'>>
+  Partial<Pick<Transport, 'counters' | 'expectRoom' | 'whyUnreachable' | 'rackOf' | 'pongsFrom'>>
 
 export class Transport {
   readonly #context: NetContext
@@ -106,6 +106,16 @@ export class Transport {
   /** The wire version that this node has last spoken with the peer; undefined: none yet. */
   versionOf(peer: number): number | undefined {
     return this.#links.get(peer)?.version
+  }
+
+  /** Changes while the peer gets the bytes that this node sends, even if it answers nothing yet. */
+  pongsFrom(peer: number): number {
+    return this.#connectionTo(peer)?.pongs ?? 0
+  }
+
+  /** The rack that the peer has named when this node last connected to it, if any. */
+  rackOf(peer: number): string | undefined {
+    return this.#links.get(peer)?.rack
   }
 
   /** Why the last attempt to connect to a peer has failed; undefined if there is a connection. */

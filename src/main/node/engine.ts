@@ -90,7 +90,7 @@ export class Engine extends Instance<NodeWorld> {
       members: () => clusterNode.memberStatus().map(({ nodeId }) => nodeId),
       logger,
     })
-    const storage = { io, tables, claim, dataFormat: () => dataFormat.current }
+    const storage = { io: parts.io, tables, claim, dataFormat: () => dataFormat.current }
     const node = { nodeOptions: options, clusterFile, shards, disk, dataDir, storage, onFailure }
     const clusterNode: ClusterNode = await ClusterNode.open({ ...node, ...world.network })
     return new Engine({ ...parts, claim, disk, clusterNode, dataFormat, begunAt })
@@ -150,6 +150,7 @@ export class Engine extends Instance<NodeWorld> {
       if (this.failure === undefined) await step(() => this.clusterNode.leadership.leave())
     }
     this.#metrics?.close()
+    this.clusterNode.health.close()
     threads.endPacing()
     await leave()
     this.clusterNode.members?.close()
@@ -257,6 +258,7 @@ export class Engine extends Instance<NodeWorld> {
       ...clusterNode.networkStatus(),
       storage: storageStatus(threads, clusterNode.storage),
       tail: this.clusterNode.storage.tailStatus,
+      troubles: clusterNode.health.troubles,
     }
   }
 

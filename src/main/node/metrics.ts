@@ -7,7 +7,7 @@
 import { createRequire } from 'node:module'
 import { type IntervalHistogram, monitorEventLoopDelay } from 'node:perf_hooks'
 import type { Counter, Histogram, Registry } from 'prom-client'
-import type { MetastoreStatus } from '../../api.ts'
+import type { MetastoreStatus, Trouble } from '../../api.ts'
 import { clock } from '../../shared/clock.ts'
 import { Certificates } from '../certificates/certificates.ts'
 import { WriteTimer } from '../shard/write-timer.ts'
@@ -29,6 +29,8 @@ const BUCKETS: readonly number[] = [
 ]
 const DELAY_PERCENTILES: readonly number[] = [50, 99, 100]
 const DELAY_INTERVAL_MS = 20
+const OWN_PARTS: readonly Trouble['part'][] = ['disk', 'worker', 'bucket']
+const STATES: readonly Trouble['state'][] = ['sick', 'recovering', 'shared']
 
 /** A value, and those of the metric's labels in their order. */
 type Sample = readonly [value: number, ...labels: (string | number)[]]
@@ -63,6 +65,7 @@ export class Metrics {
     this.#addThreads()
     this.#addShards()
     this.#addNetwork()
+    this.#addTroubles()
     this.#addCertificates()
     this.#addCalls()
     this.#addSteps()
@@ -159,6 +162,23 @@ export class Metrics {
     const help = 'Connections between members that were refused or broken'
     this.#scraped('counter', 'waymark_network_incidents_total', help, ['incident'], () =>
       Object.entries(this.#status.network?.incidents ?? {}).map(([name, count]) => [count, name]),
+    )
+  }
+
+  #addTroubles(): void {
+    const count = (part: Trouble['part'], state: Trouble['state'], nodeId?: number): number =>
+      (this.#status.troubles ?? []).filter(
+        one => one.part === part && one.state === state && one.nodeId === nodeId,
+      ).length
+    const help = '1 while a part of this node makes no progress, or has made none lately'
+    this.#scraped('gauge', 'waymark_trouble', help, ['part', 'state'], () =>
+      OWN_PARTS.flatMap(part => STATES.map((state): Sample => [count(part, state), part, state])),
+    )
+    const cutHelp = '1 while this node cannot reach a member that others reach'
+    this.#scraped('gauge', 'waymark_link_cut', cutHelp, ['member'], () =>
+      this.#node.clusterNode
+        .memberStatus()
+        .map(({ nodeId }) => [count('link', 'sick', nodeId), nodeId]),
     )
   }
 

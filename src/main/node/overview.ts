@@ -3,7 +3,13 @@
  * itself. overviewOf() joins the reports, and takes each shard from the report of its leader.
  */
 
-import type { LevelStatus, MemberStatus, MetastoreStatus, StorageStatus } from '../../api.ts'
+import type {
+  LevelStatus,
+  MemberStatus,
+  MetastoreStatus,
+  StorageStatus,
+  Trouble,
+} from '../../api.ts'
 import { UNNAMED } from '../../codec/versions.ts'
 import type { RaftStatus } from '../raft/raft-group.ts'
 
@@ -52,6 +58,8 @@ export interface MemberOverview extends Omit<MemberStatus, 'isConnected'> {
   /** The release of Waymark that the member runs; null unless it is up. */
   version: string | null
   shardsLed: number
+  /** Empty unless it is up. Missing in the overview of a node of 0.3.0. */
+  troubles?: Trouble[]
   /** null unless it is up. */
   usage: (NodeResources & StorageStatus & { memtableBytes: number }) | null
 }
@@ -112,7 +120,8 @@ export function overviewOf(
     const shardsLed = shards.filter(({ leader }) => leader === nodeId).length
     const isUp = report !== undefined
     const version = isUp ? (report.status.version ?? UNNAMED.version) : null
-    return { nodeId, host, port, isUp, version, shardsLed, usage: isUp ? usageOf(report) : null }
+    const [troubles, usage] = [report?.status.troubles ?? [], isUp ? usageOf(report) : null]
+    return { nodeId, host, port, isUp, version, shardsLed, troubles, usage }
   })
   const voters = Math.min(replicationFactor, members.length)
   const problems = [...shardProblems(shards, voters), ...memberProblems(members, shards, reports)]
@@ -173,11 +182,28 @@ function* memberProblems(
   const behind = shards
     .flatMap(({ leader, replicas }) => (leader === null ? [] : replicas))
     .filter(({ lagEntries }) => lagEntries === null || lagEntries > LAG_ENTRIES_MAX)
-  for (const { nodeId, usage } of members) {
-    if (usage === null) yield `Node ${nodeId} does not answer: start it, or replace it.`
-    else if (usage.isLogFull) {
+  const cuts = cutLinks(members)
+  for (const [a, b] of cuts) {
+    const what = `The link between nodes ${a} and ${b} is cut, so they give up their shards`
+    yield `${what}: check the network.`
+  }
+  for (const { nodeId, usage, troubles = [] } of members) {
+    const own = troubles.filter(({ part, state }) => part !== 'link' && state !== 'recovering')
+    if (usage === null) {
+      // Other members reach a node whose link to this one is cut.
+      if (!cuts.flat().includes(nodeId))
+        yield `Node ${nodeId} does not answer: start it, or replace it.`
+      continue
+    }
+    if (usage.isLogFull) {
       yield `The disk of node ${nodeId} is full, or it lacks descriptors or memory: see its log.`
-    } else if (behind.some(replica => replica.nodeId === nodeId)) {
+    }
+    for (const { part, state, symptom } of own) {
+      if (part === 'disk' && usage.isLogFull) continue
+      const is = state === 'sick' ? 'is sick, and gives up its shards' : 'makes no progress'
+      yield `Node ${nodeId} ${is}: ${symptom}. See its log.`
+    }
+    if (own.length === 0 && !usage.isLogFull && behind.some(one => one.nodeId === nodeId)) {
       yield `Node ${nodeId} is catching up: wait before you stop another node.`
     }
   }
@@ -189,6 +215,18 @@ function* memberProblems(
       yield `Node ${nodeId} is not a member: add it with "waymark members add", or stop it.`
     }
   }
+}
+
+/** Each pair of nodes once, also if both of them tell of it. */
+function cutLinks(members: readonly MemberOverview[]): number[][] {
+  const pairs = members.flatMap(({ nodeId: own, troubles = [] }) =>
+    troubles.flatMap(({ nodeId, state }) =>
+      nodeId !== undefined && state === 'sick'
+        ? [[Math.min(own, nodeId), Math.max(own, nodeId)]]
+        : [],
+    ),
+  )
+  return [...new Map(pairs.map(pair => [String(pair), pair])).values()]
 }
 
 function named(shards: readonly ShardOverview[]): string {

@@ -64,6 +64,11 @@ export class RaftGroup {
     return this.#raft.isMember
   }
 
+  /** Ticks since this member has heard a leader. */
+  get leaderlessTicks(): number {
+    return this.#raft.leaderHeardTicks
+  }
+
   /** Index of the newest entry, durable or not. */
   get lastIndex(): number {
     return this.#raft.log.lastIndex
@@ -138,6 +143,15 @@ export class RaftGroup {
    */
   holdBack(isHeldBack: boolean): void {
     this.#raft.isHeldBack = isHeldBack
+  }
+
+  /**
+   * While it is on, committed entries are handed out before this member's own disk has them. A
+   * majority has them on disk all the same. The caller must bound the entries that wait for its
+   * disk, and write its commit index behind them.
+   */
+  applyAhead(isOn: boolean): void {
+    this.#raft.log.appliesAhead = isOn
   }
 
   /** Asks the leader to hand over to `target`, a voter. It tries for one election timeout. */

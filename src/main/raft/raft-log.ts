@@ -20,6 +20,8 @@ export class RaftLog {
   #applyingBytes = 0
   /** No more entries are handed out until some are applied. */
   #isApplyingPaused = false
+  /** See RaftGroup.applyAhead(). */
+  appliesAhead = false
 
   constructor(storage: LogStorage, options: RaftOptions) {
     this.#storage = storage
@@ -178,7 +180,7 @@ export class RaftLog {
   }
 
   #applicable(): number {
-    if (this.#options.applyBeforeAppend) return this.committed
+    if (this.appliesAhead || this.#options.applyBeforeAppend) return this.committed
     return Math.min(this.committed, this.unstable.offset - 1)
   }
 

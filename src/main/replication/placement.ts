@@ -6,8 +6,8 @@
 import type { ConfigChange, MemberChange } from '../../codec/raft/config-change.ts'
 import { type ConfState, EMPTY_CONF_STATE } from '../raft/configuration.ts'
 
-/** A learner that lacks fewer entries than this may vote: it has the rest in a moment. */
-const LAG_ENTRIES_MAX = 256
+/** A member that lacks fewer entries than this may vote or lead: it has the rest in a moment. */
+export const LAG_ENTRIES_MAX = 256
 
 /** The first voters of a group. */
 export function initialConfiguration(

@@ -258,6 +258,24 @@ export class Commit {
     return batches.proposedIndex
   }
 
+  /**
+   * Refuses the writes of ended tenures that the worker has not answered, so that the next leader
+   * gets them although the worker hangs. join() would refuse them too.
+   */
+  recall(): void {
+    const { link, acknowledgements, number } = this.#shard
+    for (const call of link.calls.all()) {
+      const tenure = call.tenure as Tenure | undefined
+      if (tenure?.shard !== number || !tenure.hasEnded || call.write === undefined) continue
+      const standIn = new Call(nothing, nothing, call.decode, true)
+      standIn.tenure = tenure
+      standIn.generation = call.generation
+      link.calls.replace(call, standIn)
+      acknowledgements.underWay.add(standIn, call.write)
+      acknowledgements.release(call, notLeading(number))
+    }
+  }
+
   /** The worker is rebuilt: rows that were not proposed are lost. */
   reset(): void {
     this.#joined.reset()

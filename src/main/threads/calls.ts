@@ -69,6 +69,19 @@ export class Calls {
     return call
   }
 
+  /** The calls under way. */
+  all(): Call[] {
+    return this.#calls.filter(call => call !== undefined)
+  }
+
+  /** The answer to a call under way goes to another one. */
+  replace(call: Call, standIn: Call): void {
+    standIn.numberOnLink = call.numberOnLink
+    standIn.requestBytes = call.requestBytes
+    this.#calls[call.numberOnLink] = standIn
+    call.numberOnLink = 0
+  }
+
   /** Rejects all calls: no more answers will come. */
   failAll(reason: MetastoreError): void {
     for (const [number, call] of this.#calls.entries()) {

@@ -26,6 +26,8 @@ export interface Rings {
 export class RingLink {
   /** Bytes of the calls under way. */
   protected requestBytes = 0
+  /** How many responses the worker has sent. */
+  answers = 0
   readonly #calls = new Calls()
   #requests: RingProducer
   #responses: RingConsumer
@@ -64,6 +66,15 @@ export class RingLink {
     return this.#calls.count
   }
 
+  get calls(): Pick<Calls, 'all' | 'replace'> {
+    return this.#calls
+  }
+
+  /** Changes whenever any thread gives the worker something to do. */
+  get rings(): number {
+    return this.#doorbell.count()
+  }
+
   /** Begins a request; fill it and send() it before anything else. */
   begin(kind: number, shard: number, call: Call | undefined): ByteWriter {
     if (call === undefined) return beginRecord(this.#out, kind, shard, 0)
@@ -98,6 +109,7 @@ export class RingLink {
   /** Hands responses to `handler`. @returns how many there were */
   drain(handler: RecordHandler): number {
     const count = this.#responses.drain(handler)
+    this.answers += count
     // The worker may wait for room in its ring, as this thread may in the other.
     const hasMadeRoom = count > 0 && this.#responses.takeMadeRoom()
     if (hasMadeRoom || this.#waiting.length > 0) this.publish()

@@ -51,6 +51,11 @@ test('every frame has its golden bytes', () => {
         `${'07'.repeat(16)}01000000020100000200`,
     ],
     [
+      encodeHello({ ...HELLO, rack: 'eu' }),
+      '34000000b3f07bab01574d4e54010000112233445546778899aabbccddeeff' +
+        `${'07'.repeat(16)}01000000020100000200026575`,
+    ],
+    [
       helloOfVersion(HELLO, 1),
       '2f0000006020155d01574d4e54010000112233445546778899aabbccddeeff' +
         `${'07'.repeat(16)}0100000002010000`,

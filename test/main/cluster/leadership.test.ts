@@ -6,8 +6,14 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { Leadership, type LeadershipOptions } from '../../../src/main/cluster/leadership.ts'
+import {
+  Leadership,
+  type LeadershipOptions,
+  type Readiness,
+} from '../../../src/main/cluster/leadership.ts'
+import { HANDICAP } from '../../../src/main/health/health.ts'
 import { EMPTY_CONF_STATE } from '../../../src/main/raft/configuration.ts'
+import { nextTurn } from '../../../src/shared/clock.ts'
 import { tenureOf } from '../shard/tenures.ts'
 
 const COMMIT = 10
@@ -16,6 +22,7 @@ const COMMIT = 10
 function leadershipOf(
   ready: readonly number[],
   match: (member: number) => number = () => COMMIT,
+  answers: Record<number, Partial<Readiness>> = {},
 ): { leadership: Leadership; leaders: number[] } {
   const leaders = Array<number>(6).fill(1)
   const configuration = { ...EMPTY_CONF_STATE, voters: [1, 2, 3] }
@@ -44,7 +51,9 @@ function leadershipOf(
     },
     isReachable: () => true,
     usualLeaderOf: (shard: number) => (shard % 3) + 1,
-    isReady: async (member: number) => ready.includes(member),
+    readinessOf: async (member: number) =>
+      ready.includes(member) ? { isUsual: true, handicap: 0, ...answers[member] } : undefined,
+    handicap: () => answers[1]?.handicap ?? 0,
   } as unknown as LeadershipOptions)
   return { leadership, leaders }
 }
@@ -67,6 +76,28 @@ test('a voter that lacks entries gets nothing', async () => {
   const { leadership, leaders } = leadershipOf([2, 3], voter => COMMIT - (voter === 2 ? 1 : 0))
   await leadership.balance()
   assert.deepEqual(leaders, [1, 1, 3, 1, 1, 1])
+})
+
+test('a voter that recovers, or that would hand the shard on, gets nothing', async () => {
+  const answers = { 2: { handicap: HANDICAP.recovering }, 3: { isUsual: false } }
+  const { leadership, leaders } = leadershipOf([2, 3], undefined, answers)
+  await leadership.balance()
+  assert.deepEqual(leaders, Array(6).fill(1))
+})
+
+test('a sick node gives its shards to the fittest voters in turn, and to none as sick', async () => {
+  const leadersWith = async (...handicaps: number[]): Promise<number[]> => {
+    const answers = Object.fromEntries(handicaps.map((handicap, i) => [i + 1, { handicap }]))
+    const { leadership, leaders } = leadershipOf([2, 3], undefined, answers)
+    void leadership.giveUp()
+    await nextTurn()
+    leadership.close()
+    return leaders
+  }
+  const { none, recovering, link, bucket } = HANDICAP
+  assert.deepEqual(await leadersWith(bucket, none, none), [2, 2, 2, 3, 3, 3])
+  assert.deepEqual(await leadersWith(bucket, link, recovering), Array(6).fill(3))
+  assert.deepEqual(await leadersWith(link, link, bucket), Array(6).fill(1))
 })
 
 test('a node that leaves hands over all shards that it leads', async () => {

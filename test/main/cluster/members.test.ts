@@ -97,12 +97,14 @@ test('a member tells whether it is ready to lead; a silent one is not', async ()
     { isLeading: false, isBehind: true },
     { isLeading: false, isBehind: false },
   ]
+  const health = { isStuck: false, handicap: 0 }
   const usualLeaderOf = (): number => 3
   const context = {
     nodeId: 2,
     shards: [{}, {}],
     replicas,
     usualLeaderOf,
+    health,
   } as unknown as ClusterContext
   const asked = new MemberServer(new Members(context))
   const request = (member: number, kind: number, payload: Uint8Array): Promise<Uint8Array> => {
@@ -117,8 +119,9 @@ test('a member tells whether it is ready to lead; a silent one is not', async ()
   }
   const transport = { request }
   const asking = new Members({ nodeId: 1, transport, shards: [] } as unknown as ClusterContext)
-  assert.equal(await asking.isReady(2, 0), false)
-  assert.equal(await asking.isReady(2, 1), true)
-  assert.equal(await asking.isReady(2, 1, true), false, 'it would hand the shard to node 3')
-  assert.equal(await asking.isReady(3, 1), false)
+  assert.equal(await asking.readinessOf(2, 0), undefined)
+  assert.deepEqual(await asking.readinessOf(2, 1), { isUsual: false, handicap: 0 })
+  assert.equal(await asking.readinessOf(3, 1), undefined)
+  health.isStuck = true
+  assert.equal(await asking.readinessOf(2, 1), undefined)
 })

@@ -99,7 +99,7 @@ test('a hello of another version is answered with the own version', async () => 
 test('a node knows the version that it speaks with each peer, also when the peer has gone', async () => {
   const one = await Member.start(1)
   const old = await Member.start(2, { wireVersions: { oldest: 1, newest: 1 } })
-  const present = await Member.start(3)
+  const present = await Member.start(3, { rack: 'zürich-a' })
   const addressOf = ({ transport }: Member) => ({ host: '127.0.0.1', port: transport.port })
   assert.equal(one.transport.versionOf(2), undefined)
   one.transport.setPeers(new Map([old, present].map(peer => [peer.nodeId, addressOf(peer)])))
@@ -107,4 +107,5 @@ test('a node knows the version that it speaks with each peer, also when the peer
   await old.transport.close()
   await until(() => !one.transport.hasLink(2))
   assert.deepEqual([one.transport.versionOf(2), one.transport.versionOf(3)], [1, 2])
+  assert.deepEqual([one.transport.rackOf(2), one.transport.rackOf(3)], [undefined, 'zürich-a'])
 })

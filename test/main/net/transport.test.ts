@@ -390,6 +390,25 @@ test('pings are answered', async () => {
   await one.transport.close()
 })
 
+test('a frame that comes in slowly gets pongs, so that its sender sees progress', async () => {
+  const clock = new ManualClock()
+  const one = await Member.start(1, { clock })
+  const raw = await connectRaw(2, one)
+  const frames = framesOf(raw)
+  const frame = encodeRequest({ id: 1, kind: 2, timeoutMs: 1000, payload: new Uint8Array(100) })
+  for (let sent = 1; sent <= 3; sent++) {
+    raw.socket.write(frame.subarray(sent - 1, sent))
+    await until(() => one.transport.counters().bytesReceived >= sent)
+    clock.advance(100)
+  }
+  await until(() => frames.filter(({ type }) => type === FRAME_PONG).length === 2)
+  raw.socket.write(frame.subarray(3))
+  raw.socket.write(emptyFrame(FRAME_PONG))
+  await until(() => one.transport.pongsFrom(2) === 1)
+  raw.socket.destroy()
+  await one.transport.close()
+})
+
 test('a member that sends a broken frame is told so, closed and counted, and may come again', async () => {
   const one = await Member.start(1)
   const ping = emptyFrame(FRAME_PING)

@@ -4,6 +4,7 @@ import { openSync } from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import type { AnswerOf, AskOf, NodeSettings, OperationName, Told } from './node-messages.ts'
+import { SickDisk } from './sick-disk.ts'
 
 const PROGRAM = fileURLToPath(new URL('node-process.js', import.meta.url))
 /** A node that takes longer to open or to close is broken. */
@@ -30,6 +31,7 @@ interface Waiting {
 
 export class ChaosNode {
   readonly nodeId: number
+  readonly disk: SickDisk
   readonly #settings: NodeSettings
   readonly #onProblem: (problem: string) => void
   #child: ChildProcess | undefined
@@ -45,6 +47,7 @@ export class ChaosNode {
 
   constructor(nodeId: number, settings: NodeSettings, onProblem: (problem: string) => void) {
     this.nodeId = nodeId
+    this.disk = new SickDisk(`${settings.logFile}.disk`)
     this.#settings = settings
     this.#onProblem = onProblem
   }
@@ -70,6 +73,8 @@ export class ChaosNode {
     const log = openSync(this.#settings.logFile, 'a')
     const child = fork(PROGRAM, [JSON.stringify(this.#settings)], {
       stdio: ['ignore', log, log, 'ipc'],
+      execArgv: [...process.execArgv, ...this.disk.execArgv],
+      env: { ...process.env, ...this.disk.env },
     })
     this.#child = child
     this.lives++

@@ -8,6 +8,7 @@ import type { Dice } from '../../support/dice.ts'
 import type { ChaosContext } from './chaos-context.ts'
 import { type ChaosNode, OperationError } from './chaos-node.ts'
 import { type BucketWeather, FAIR_BUCKET } from './faulty-object-store.ts'
+import { DISK_FAULTS } from './sick-disk.ts'
 import { FAIR, type Weather } from './tcp-proxy.ts'
 
 const BETWEEN_MS_MAX = 1_500
@@ -44,6 +45,8 @@ export class Nemesis {
       [4, () => this.#bucket()],
       [3, () => this.#administer()],
       [2, () => this.#breakDisk()],
+      [6, () => this.#sickenDisk()],
+      [3, () => this.#cutLink()],
       [context.cluster.hasSmallDisks ? 2 : 0, () => this.#fillDisk()],
     ]
     this.#faults = weighted.flatMap(([weight, fault]) =>
@@ -197,6 +200,12 @@ export class Nemesis {
     return this.#weather(`${how} between ${some} and ${others}`, between(some, others), cut)
   }
 
+  #cutLink(): Promise<void> {
+    const one = this.#dice.pick(this.#ids())
+    const other = this.#dice.pick(this.#ids().filter(id => id !== one))
+    return this.#weather(`no link of ${one} and ${other}`, between([one], [other]), this.#cut())
+  }
+
   #oneWay(): Promise<void> {
     const ids = this.#ids()
     const from = this.#dice.pick(ids)
@@ -243,6 +252,17 @@ export class Nemesis {
     await this.#wait(forMs)
     await tell(FAIR_BUCKET)
     this.#note(`bucket of ${ids} is fair`)
+  }
+
+  /** The node must go on, and have lost nothing. */
+  #sickenDisk(): Promise<void> {
+    return this.#withNode(async ({ nodeId, disk }) => {
+      const [fault, forMs] = [this.#dice.pick(DISK_FAULTS), this.#dice.between(500, 6_000)]
+      this.#note(`the disk of node ${nodeId} is ${fault} for ${forMs.toFixed()} ms`)
+      disk.set(fault)
+      await this.#wait(forMs)
+      disk.set('well')
+    })
   }
 
   /** Every write to a file fails; the node must end, and have lost nothing when it is back. */

@@ -41,6 +41,10 @@ export class Nemesis {
       [3, () => this.#failDisk()],
       [4, () => this.#slowDisk()],
       [4, () => this.#slowWorker()],
+      [3, () => this.#sicken('its disk hangs', (node, isOn) => node.hangDisk(isOn))],
+      [3, () => this.#sicken('its disk is full', (node, isOn) => node.fillDisk(isOn))],
+      [3, () => this.#sicken('its workers hang', (node, isOn) => node.hangWorkers(isOn))],
+      [3, () => this.#cutLink()],
       [4, () => this.#pause()],
       [5, () => this.#isolate()],
       [3, () => this.#split()],
@@ -74,6 +78,9 @@ export class Nemesis {
       node.diskDelayMs = 1
       node.workerDelayMs = 0.3
       node.failsNextSync = false
+      node.hangDisk(false)
+      node.fillDisk(false)
+      node.hangWorkers(false)
       node.bucket.weather = { ...FAIR_BUCKET }
       node.host.dieAfter(Number.POSITIVE_INFINITY, 'power')
       node.host.goOn()
@@ -110,6 +117,11 @@ export class Nemesis {
   #while(): number {
     const { dice, settings } = this.#options
     return settings.electionTimeoutMs * dice.pick([0.1, 0.5, 1, 2, 4]) * dice.between(0.5, 1.5)
+  }
+
+  /** Mostly long enough for a node to find that it is sick. */
+  #longWhile(): number {
+    return this.#options.dice.between(300, 3000)
   }
 
   #say(what: string): void {
@@ -179,7 +191,7 @@ export class Nemesis {
     const node = this.#leaderOrAny()
     node.diskDelayMs = this.#options.dice.pick([10, 100, 500])
     this.#say(`the disk of node ${node.id} takes ${node.diskDelayMs} ms`)
-    this.#later(this.#while(), () => {
+    this.#later(this.#longWhile(), () => {
       node.diskDelayMs = 1
     })
   }
@@ -191,6 +203,13 @@ export class Nemesis {
     this.#later(this.#while(), () => {
       node.workerDelayMs = 0.3
     })
+  }
+
+  #sicken(what: string, turn: (node: SimNode, isOn: boolean) => void): void {
+    const node = this.#leaderOrAny()
+    this.#say(`node ${node.id}: ${what}`)
+    turn(node, true)
+    this.#later(this.#longWhile(), () => turn(node, false))
   }
 
   #pause(): void {
@@ -205,7 +224,7 @@ export class Nemesis {
 
   // -------------------------------------------------------------- network and bucket
 
-  #cut(isCut: (from: number, to: number) => boolean): void {
+  #cut(isCut: (from: number, to: number) => boolean, forMs = this.#while()): void {
     const { dice, network, nodes } = this.#options
     const ids = nodes.map(({ id }) => id)
     const all = ids.flatMap((from): Link[] => ids.map(to => ({ from, to })))
@@ -213,7 +232,7 @@ export class Nemesis {
     const how = dice.chance(60) ? 'lose' : 'hold'
     this.#say(`cut, ${how}: ${links.map(({ from, to }) => `${from}>${to}`).join(' ')}`)
     network.cut(links, how)
-    this.#later(this.#while(), () => {
+    this.#later(forMs, () => {
       this.#say('mended')
       network.mend(links)
     })
@@ -222,6 +241,11 @@ export class Nemesis {
   #isolate(): void {
     const { id } = this.#leaderOrAny()
     this.#cut((from, to) => from === id || to === id)
+  }
+
+  #cutLink(): void {
+    const ends = [this.#leaderOrAny().id, this.#any().id]
+    this.#cut((from, to) => ends.includes(from) && ends.includes(to), this.#longWhile())
   }
 
   #split(): void {

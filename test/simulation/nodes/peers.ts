@@ -24,7 +24,7 @@ import type { Message } from '../../../src/codec/raft/raft-messages.ts'
 import type { TransportHandlers } from '../../../src/main/net/context.ts'
 import { FrameReader } from '../../../src/main/net/frame-reader.ts'
 import type { PeerTransport } from '../../../src/main/net/transport.ts'
-import { BEAT_GROUP } from '../../../src/main/replication/raft-node.ts'
+import { BEAT_GROUP } from '../../../src/main/replication/beats.ts'
 import type { Host } from './host.ts'
 
 export interface Packet {

@@ -54,6 +54,9 @@ export class SimNode {
   /** Writes and syncs take up to this long each. */
   diskDelayMs = 1
   workerDelayMs = 0.3
+  /** While the disk hangs: lets each operation that waits go on. */
+  #heldByDisk: (() => void)[] | undefined
+  #areWorkersHung = false
   /** The next sync fails, and nobody knows what of it is on the disk. */
   failsNextSync = false
 
@@ -98,6 +101,7 @@ export class SimNode {
         ...{ cluster, host, wire, dice: dice.fork(), files: this.#disk, bucket, book: this.#book },
         segmentBytesMax: settings.segmentBytesMax,
         workerDelayMs: () => this.workerDelayMs,
+        areWorkersHung: () => this.#areWorkersHung,
       })
       this.#world = world
       const options = checkedOptions({
@@ -174,6 +178,7 @@ export class SimNode {
     this.failsNextSync = false
     if (this.#image !== undefined) this.#disk = this.#watched(this.#image)
     this.#image = undefined
+    this.fillDisk(false)
   }
 
   #onFailure(error: unknown): void {
@@ -182,13 +187,35 @@ export class SimNode {
     else this.#options.onDefect(error)
   }
 
+  hangWorkers(areHung: boolean): void {
+    this.#areWorkersHung = areHung
+    // Workers get their turn after an event of the host.
+    this.host.later(0, () => {})
+  }
+
   // -------------------------------------------------------------- disk
+
+  hangDisk(isHung: boolean): void {
+    const held = this.#heldByDisk ?? []
+    this.#heldByDisk = isHung ? held : undefined
+    if (!isHung) for (const goOn of held) goOn()
+  }
+
+  /** No file can grow, until the node stops. */
+  fillDisk(isFull: boolean): void {
+    this.#disk.capacityBytes = isFull && this.open !== undefined ? 0 : Number.POSITIVE_INFINITY
+  }
 
   readonly #schedule = (operation: DiskOperation, done: () => void): void => {
     const { host } = this
     if (!host.takesEffect()) return
     const latencyMs = operation === 'name' ? 1 : this.diskDelayMs
-    host.later(this.#options.dice.between(0.02, latencyMs), done)
+    const { life } = host
+    const goOn = (): void => {
+      if (life === host.life) host.later(this.#options.dice.between(0.02, latencyMs), done)
+    }
+    if (this.#heldByDisk === undefined) goOn()
+    else this.#heldByDisk.push(goOn)
   }
 
   #watched(disk: FakeDisk): FakeDisk {

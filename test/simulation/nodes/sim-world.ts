@@ -36,6 +36,7 @@ export interface SimWorldOptions {
   readonly book: KnownMembers
   /** How long after an event a worker with something to do begins, at most. */
   readonly workerDelayMs: () => number
+  readonly areWorkersHung: () => boolean
 }
 
 export class SimWorld implements NodeWorld {
@@ -100,7 +101,8 @@ export class SimWorld implements NodeWorld {
 
   /** After each event of the host: workers with something to do get their turn. */
   wake(): void {
-    const { host, dice, workerDelayMs } = this.#options
+    const { host, dice, workerDelayMs, areWorkersHung } = this.#options
+    if (areWorkersHung()) return
     for (const [worker, loop] of this.#loops.entries()) {
       if (loop.isIdle || this.#plannedLoops.has(worker)) continue
       this.#plannedLoops.add(worker)

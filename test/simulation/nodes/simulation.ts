@@ -82,6 +82,7 @@ export interface Stage {
   readonly queue: EventQueue
   readonly cluster: ClusterFile
   readonly nodes: readonly SimNode[]
+  readonly network: Network<Packet>
   readonly bucket: Bucket
   readonly clients: Clients
   readonly calm: Calm
@@ -278,6 +279,7 @@ class NodeSimulation {
     return {
       ...{ settings: this.#settings, queue: this.#queue, cluster: this.#cluster },
       ...{ nodes: this.#nodes, bucket: this.#bucket, clients: this.#clients, calm: this.#calm },
+      network: this.#network,
       pass: forMs => this.#pass(forMs),
       callersGoOn: () => this.#callersGoOn(),
       callersPause: () => this.#callersPause(),

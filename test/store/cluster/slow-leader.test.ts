@@ -1,7 +1,7 @@
 /**
- * Goal: if the leader's worker or its bucket is slow, callers get OVERLOADED, and there is no
- * election. A refused write has done nothing, and an acknowledged one is there later.
- * Method: the leader's worker stops, or its bucket takes very long, while callers do not wait for
+ * Goal: if the leader's worker or the bucket is slow, callers get OVERLOADED. Only the worker costs
+ * the leader its shard. A refused write has done nothing, and an acknowledged one is there later.
+ * Method: the leader's worker stops, or the bucket takes very long, while callers do not wait for
  * their answers. Election timeouts are so long that load alone does not reach them.
  * @slow
  */
@@ -20,11 +20,13 @@ const SETTINGS = {
   hasWires: true,
   cluster: { electionTimeoutMs: ELECTION_TIMEOUT_MS, heartbeatIntervalMs: 100 },
 }
-const [LEADER, FOLLOWER, OTHER] = [1, 2, 3]
+const [LEADER, FOLLOWER] = [1, 2]
 const [PLACE] = PLACES
 const VALUE = new Uint8Array(512 * 1024)
 /** Together they have more bytes than may be under way. */
 const WRITES_MAX = 200
+/** A busy machine may need long for all that waits. */
+const PATIENT = { timeoutMs: 50_000 }
 
 function isOverloaded({ code, details }: MetastoreError): boolean {
   const { retryAfterMs } = (details ?? {}) as { retryAfterMs?: number }
@@ -44,7 +46,7 @@ class Puts {
 
   async #put(node: Metastore, key: string): Promise<void> {
     try {
-      await node.records('k').put(PLACE, key, VALUE)
+      await node.records('k').put(PLACE, key, VALUE, PATIENT)
       this.#taken.add(key)
     } catch (error) {
       assert.ok(error instanceof MetastoreError, String(error))
@@ -72,7 +74,7 @@ async function termsOf(cluster: TestCluster): Promise<string[]> {
   return statuses.map(({ shards: [{ leader, term }] }) => `node ${leader} in term ${term}`)
 }
 
-test("a leader's worker that stands still shows as OVERLOADED, and everybody stays who they are", {
+test("a leader's worker that stands still shows as OVERLOADED, until another node leads", {
   timeout: 60_000,
 }, async () => {
   await using cluster = await TestCluster.start(3, { shards: 1 }, SETTINGS)
@@ -82,7 +84,6 @@ test("a leader's worker that stands still shows as OVERLOADED, and everybody sta
   await leadBy(leader, LEADER)
   await leader.records('k').put(PLACE, 'a', bytes('before'))
   await expectEqualReplicas(cluster.nodes.values())
-  const before = await termsOf(cluster)
 
   gate.close()
   const puts = new Puts()
@@ -90,31 +91,25 @@ test("a leader's worker that stands still shows as OVERLOADED, and everybody sta
   await until('writes are refused', async () => puts.refusals.length > 0)
   // Also writes that another node forwards.
   await assert.rejects(follower.records('k').put(PLACE, 'b', VALUE), isOverloaded)
-  // Its main thread still confirms that it leads, and up to which entry a reader must see.
-  await sleep(2 * ELECTION_TIMEOUT_MS)
-  assert.deepEqual(await follower.records('k').get(PLACE, 'a'), bytes('before'))
-  assert.deepEqual(await termsOf(cluster), before)
+  // The next leader gets the writes that wait for the worker, which still stands still.
+  await puts.expectSettled(follower)
+  assert.notEqual((await follower.status()).shards[0].leader, LEADER)
+  await leader.records('k').put(PLACE, 'a', bytes('after'))
+  assert.deepEqual(await leader.records('k').get(PLACE, 'a'), bytes('after'))
 
-  // All its batches come back at once, while one follower stands still.
-  cluster.network.slowDown(0, OTHER)
-  await cluster.close(FOLLOWER)
+  // Its batches come back at once, and none is applied a second time.
   gate.open()
-  await sleep(500)
-  cluster.network.heal()
-  await cluster.open(FOLLOWER)
-  for (const node of cluster.nodes.values()) await puts.expectSettled(node)
-  assert.deepEqual(await termsOf(cluster), before)
+  await expectEqualReplicas(cluster.nodes.values())
+  await puts.expectSettled(leader)
 })
 
-test("a leader's slow bucket shows as OVERLOADED, and everybody stays who they are", {
+test('a slow bucket shows as OVERLOADED, and everybody stays who they are', {
   timeout: 60_000,
 }, async () => {
   const bucket = new MemoryObjectStore()
   const slow = new FaultyObjectStore(bucket, () => null, 1500)
-  const options = { shards: 1, memtableBytesMax: 65_536, objectStore: bucket }
+  const options = { shards: 1, memtableBytesMax: 65_536, objectStore: slow }
   await using cluster = await TestCluster.start(3, options, SETTINGS)
-  await cluster.close(LEADER)
-  await cluster.open(LEADER, { objectStore: slow })
   const leader = cluster.node(LEADER)
   await leadBy(leader, LEADER)
   await leader.records('k').put(PLACE, 'a', bytes('before'))

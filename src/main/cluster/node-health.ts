@@ -1,0 +1,83 @@
+/** Puts together the health of a node (health/health.ts), and lets it see the Raft messages. */
+
+import type { Logger } from '../base/logger.ts'
+import { Health } from '../health/health.ts'
+import { BucketPart, DiskPart, WorkersPart } from '../health/own-parts.ts'
+import { Pace } from '../health/part.ts'
+import type { DiskLog } from '../log/disk-log.ts'
+import type { IncomingRequest } from '../net/context.ts'
+import type { PeerTransport } from '../net/transport.ts'
+import type { Message } from '../raft/message.ts'
+import { answersLeader, asksMember } from '../replication/beats.ts'
+import type { LocalShard } from '../shard/local-shard.ts'
+import type { WatchedIo } from '../threads/watched-io.ts'
+import type { KnownMembers, MemberList } from './member-book.ts'
+import { Witnesses } from './witnesses.ts'
+
+export interface NodeHealthOptions {
+  readonly clusterId: string
+  readonly nodeId: number
+  readonly electionTimeoutMs: number
+  readonly tickMs: number
+  readonly disk: DiskLog
+  readonly shards: readonly LocalShard[]
+  readonly io: WatchedIo
+  /** Undefined in a cluster of one. */
+  readonly transport: PeerTransport | undefined
+  readonly book: KnownMembers
+  readonly logger: Logger
+  /** Whether this node writes tables to its disk now, which its followers do not. */
+  readonly makesTables: () => boolean
+  readonly onSick: () => void
+}
+
+export class NodeHealth extends Health {
+  readonly pace: Pace
+  readonly workers: WorkersPart
+  readonly #nodeId: number
+  readonly #book: KnownMembers
+  readonly #witnesses: Witnesses | undefined
+  #watched: MemberList | undefined
+
+  constructor(options: NodeHealthOptions) {
+    const { clusterId, nodeId, transport, book, logger, onSick } = options
+    const pace = new Pace(options.electionTimeoutMs, options.tickMs)
+    const others = transport && new Witnesses(nodeId, transport, book, pace)
+    const workers = new WorkersPart(options.shards, pace)
+    const disk = new DiskPart(
+      options.disk,
+      pace,
+      () => others !== undefined && !options.makesTables(),
+    )
+    // A node that is alone has nobody to compare with, and requests to the bucket cost money.
+    const bucket = others ? [new BucketPart(options.io, pace, `${clusterId}-${nodeId}`)] : []
+    super({ pace, parts: [disk, workers, ...bucket], others, logger, onSick })
+    this.pace = pace
+    this.workers = workers
+    this.#nodeId = nodeId
+    this.#book = book
+    this.#witnesses = others
+  }
+
+  override tick(): void {
+    const { list } = this.#book
+    if (list !== this.#watched) {
+      this.#watched = list
+      this.watch(list.members.map(({ nodeId }) => nodeId).filter(id => id !== this.#nodeId))
+    }
+    super.tick()
+  }
+
+  sent(group: number, message: Message): void {
+    if (asksMember(group, message)) this.linkTo(message.to)?.expectAnswer()
+  }
+
+  received(peer: number, messages: readonly { group: number; message: Message }[]): void {
+    if (messages.some(answersLeader)) this.linkTo(peer)?.answered()
+  }
+
+  /** See Witnesses.answer(). */
+  async answer(request: IncomingRequest): Promise<Uint8Array> {
+    return await (this.#witnesses as Witnesses).answer(request, this)
+  }
+}
