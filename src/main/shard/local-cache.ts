@@ -17,6 +17,9 @@ const PAGE_BYTES = 4096
  */
 const FAVOURED_SHARE: number = 3 / 4
 
+/** Tables that are being written may take this part of the cache. */
+const RESERVED_SHARE: number = 1 / 2
+
 interface CachedFile {
   sizeBytes: number
   /** A bit for each page that a range has filled. */
@@ -42,6 +45,8 @@ export class LocalCache {
   readonly #clock: Clock<string>
   /** Removals under way; close() waits for them. */
   readonly #removals = new Set<Promise<void>>()
+  /** Room for tables that are being written. */
+  #reservedBytes = 0
   sizeBytes = 0
   evictions = 0
 
@@ -63,7 +68,28 @@ export class LocalCache {
   added(name: string, sizeBytes: number): void {
     this.#fileOf(name).sizeBytes += sizeBytes
     this.sizeBytes += sizeBytes
-    while (this.sizeBytes > this.#options.bytesMax) {
+    this.#makeRoom(name)
+  }
+
+  /**
+   * Keeps room free while `write` makes files, which the caller then adds.
+   * @param write is told how many bytes it may write, which may be fewer than it wants
+   */
+  async withRoom<T>(wantedBytes: number, write: (bytesMax: number) => Promise<T>): Promise<T> {
+    const leftBytes = Math.floor(this.#options.bytesMax * RESERVED_SHARE) - this.#reservedBytes
+    const bytes = Math.min(Math.ceil(wantedBytes), leftBytes)
+    this.#reservedBytes += bytes
+    try {
+      this.#makeRoom('')
+      return await write(bytes)
+    } finally {
+      this.#reservedBytes -= bytes
+    }
+  }
+
+  /** @param name of the file that goes last */
+  #makeRoom(name: string): void {
+    while (this.sizeBytes + this.#reservedBytes > this.#options.bytesMax) {
       // A file that is too large by itself goes too.
       const evicted = this.#clock.evict(name, this.#firstToGo()) ?? name
       this.#clock.remove(evicted)

@@ -18,8 +18,9 @@ const OUTPUTS_PER_INPUT = 32
 const TABLE_IDS_MARGIN = 16
 /** While a job waits for the end of a snapshot, the compactor looks again after this time. */
 const SNAPSHOT_LOOK_MS = 1000
-/** The local cache counts a job's tables only at its commit: they take at most this share of it. */
-const CACHE_SHARE = 1 / 2
+/** A job's tables get room in the local cache for so many times its inputs, and a margin. */
+const CACHED_GROWTH = 1.25
+const CACHED_MARGIN_BYTES = 64 * 1024
 
 export class Compactor {
   readonly #context: StorageContext
@@ -136,14 +137,17 @@ export class Compactor {
     { inputs, outputLevel, below, isPaced, cuts = [] }: CompactionJob,
     naming: TableNaming,
   ): Promise<BuiltTable[]> {
-    const { io, cacheDirectory, counts, options } = this.#context
+    const { io, cacheDirectory, counts, tables } = this.#context
     // Tables have committed rows only: a later snapshot sees the newest version of each key.
     const snapshots = this.#shard.snapshots.sequences()
     counts.compactionsUnderWay++
     try {
       const task = { inputs, outputLevel, below, isPaced, cuts, snapshots, cacheDirectory }
-      const cachedBytesMax = options.cacheBytesMax * CACHE_SHARE
-      return await io.run({ type: 'compactTables', ...task, ...naming, cachedBytesMax })
+      const inputBytes = inputs.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0)
+      return await tables.cache.withRoom(
+        CACHED_GROWTH * inputBytes + CACHED_MARGIN_BYTES,
+        cachedBytesMax => io.run({ type: 'compactTables', ...task, ...naming, cachedBytesMax }),
+      )
     } finally {
       counts.compactionsUnderWay--
     }

@@ -137,3 +137,18 @@ test('an empty or absent directory is an empty cache', async () => {
   await fixture.cache.load()
   assert.equal(fixture.cache.sizeBytes, 0)
 })
+
+test('room for tables that are being written counts against the limit, up to half of it', async () => {
+  const fixture = new Fixture(await newDirectory(), 1000)
+  const { cache } = fixture
+  for (const name of ['a', 'b', 'c', 'd', 'e']) await fixture.put(name, 200)
+  await cache.withRoom(400, async first => {
+    assert.deepEqual([first, cache.sizeBytes], [400, 600])
+    await fixture.put('f', 200)
+    assert.equal(cache.sizeBytes, 600)
+    assert.equal(await cache.withRoom(400, async second => second), 100)
+  })
+  await assert.rejects(cache.withRoom(400, () => Promise.reject(new Error('failed'))))
+  assert.equal(await cache.withRoom(2000, async bytes => bytes), 500)
+  await cache.close()
+})
