@@ -19,7 +19,7 @@ const lastBuilder: TableBuilder[] = []
 
 export interface FinishedTable {
   description: TableDescription
-  /** The whole file. */
+  /** The whole file. The next table may overwrite it. */
   bytes: Uint8Array
 }
 
@@ -29,6 +29,8 @@ export class TableOutput {
   readonly #expectedBytes: number
   readonly #bytesMax: number
   #builder: TableBuilder | undefined
+  /** The memory of the last table, if that was a full one: else two of them would be resident. */
+  #room: Uint8Array | undefined
   #nextId: number
 
   /**
@@ -94,6 +96,9 @@ export class TableOutput {
       greatestSequence: properties.greatestSequence,
     }
     await store({ description, bytes })
+    // An attempt to put it that still runs finds the name taken, so its bytes do not matter.
+    const isFull = bytes.buffer.byteLength >= TABLE_BYTES_MAX
+    this.#room = isFull ? new Uint8Array(bytes.buffer) : undefined
   }
 
   #newBuilder(): TableBuilder {
@@ -103,6 +108,7 @@ export class TableOutput {
       prefixLength: filterPrefixBytes,
       timestampOf: timestampAt,
       expectedBytes: this.#expectedBytes,
+      room: this.#room,
     })
   }
 }
