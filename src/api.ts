@@ -338,6 +338,8 @@ export interface MemberStatus {
   port: number
   /** Whether the node that is asked has a connection to the member, or is the member. */
   isConnected: boolean
+  /** Its `cluster.rack`. Absent: it has none, or the node that is asked has never reached it. */
+  rack?: string
 }
 
 export interface MetastoreStatus {

@@ -39,7 +39,7 @@ import { Engine } from '../node/engine.ts'
 import { checkMember } from '../options/cluster-options.ts'
 import { each, integer, optional, readFields, withDefault } from '../options/fields.ts'
 import { checkOptions, type MetastoreOptions } from '../options/options.ts'
-import { initialConfiguration } from '../replication/placement.ts'
+import { candidatesOf, initialConfiguration } from '../replication/placement.ts'
 import type { SharedStore } from '../sharing/messages.ts'
 import { type CallLimits, within } from '../threads/call-limits.ts'
 import { keepingAwake } from '../threads/worker-thread.ts'
@@ -47,6 +47,7 @@ import { CALL_CHECKS, checkCallOptions, limitsOf, readOptions } from './call-opt
 import { listClusters, readOrigin, relativesIn, retireRelative } from './lineage.ts'
 import { AttachedMetastore, MetastoreCalls } from './metastore-calls.ts'
 import { partlyUsedChanges, partlyUsedPage } from './partly-used.ts'
+import { caughtUp, isInSync, sequenceReached } from './replica-progress.ts'
 import { writeRoomMax } from './write-room.ts'
 
 /** A thousand years: the sum with the clock is still a safe integer. */
@@ -301,6 +302,53 @@ export class Metastore extends MetastoreCalls {
     const replicas = Math.min(this.#engine.options.cluster?.replicationFactor ?? 1, ids.length)
     const { voters } = initialConfiguration(shard, ids, replicas)
     return this.#engine.clusterNode.usualLeader(shard, voters) as number
+  }
+
+  /**
+   * The members that are a shard's voters when a change of members has ended with all of them up.
+   * They follow from the members and their racks.
+   */
+  preferredVotersOf(shard: number): number[] {
+    checkNumber(shard, 'shard', this.shardCount - 1)
+    const { clusterNode, options } = this.#engine
+    const ids = this.members().map(({ nodeId }) => nodeId)
+    const candidates = candidatesOf(shard, ids, member => clusterNode.racks.of(member))
+    return candidates.slice(0, options.cluster?.replicationFactor ?? 1)
+  }
+
+  /**
+   * Whether this node leads the shard, and the member is a voter that can serve its reads: it
+   * answers, has nearly the whole log, and its disk, workers and way to the bucket are well.
+   */
+  async isInSync(shard: number, nodeId: number, options?: CallOptions): Promise<boolean> {
+    NODE_ID(nodeId, 'nodeId')
+    const limits = this.#beginRead(shard, options)
+    return await within(limits, isInSync(this.#engine, shard, nodeId))
+  }
+
+  /**
+   * Resolves when stale reads on this node see every write to the shard that was acknowledged
+   * before the call. It waits for two election timeouts by default, and for 3 seconds at most.
+   * @throws UNAVAILABLE: this node has no replica, is behind, or does not hear from the leader
+   */
+  async catchUp(shard: number, options: CallOptions = {}): Promise<void> {
+    const { cluster } = this.#engine.options
+    const given = readOptions<CallOptions>(options, CALL_CHECKS)
+    const patience = cluster && { timeoutMs: 2 * cluster.electionTimeoutMs }
+    const limits = this.#beginRead(shard, { ...patience, ...given })
+    await within(limits, caughtUp(this.#engine, shard))
+  }
+
+  /**
+   * Waits until stale reads on this node see a shard's writes up to `sequence`. Sequences grow with
+   * each write, so the result plus 1 waits for the next one. Without options it may wait for ever.
+   * @returns the newest sequence that these reads see
+   * @throws UNAVAILABLE when this node has no replica of the shard; CLOSED when the store closes
+   */
+  async waitForSequence(shard: number, sequence: number, options?: CallOptions): Promise<number> {
+    checkNumber(sequence, 'sequence')
+    const limits = this.#beginRead(shard, options)
+    return await within(limits, sequenceReached(this.#engine, shard, sequence, limits))
   }
 
   /**

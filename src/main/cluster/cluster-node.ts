@@ -33,6 +33,8 @@ import type { AdminOperation } from './member-requests.ts'
 import { MemberServer } from './member-server.ts'
 import { Members } from './members.ts'
 import { NodeHealth } from './node-health.ts'
+import { RackPlacement } from './rack-placement.ts'
+import { Racks } from './racks.ts'
 import { usualLeader } from './usual-leader.ts'
 
 /** The node id and times of a cluster of one, in which no other node stands for election. */
@@ -66,6 +68,7 @@ export class ClusterNode {
   readonly leaders: Leaders
   readonly health: NodeHealth
   readonly storage: Storage
+  readonly racks: Racks
   /** Undefined in a cluster of one. */
   readonly members: Members | undefined
   readonly #server: MemberServer | undefined
@@ -74,6 +77,7 @@ export class ClusterNode {
   readonly #replicas: readonly Replica[]
   readonly #transport: PeerTransport | undefined
   readonly #book: KnownMembers
+  #rackPlacement: RackPlacement | undefined
   #failure: MetastoreError | undefined
   /** Set by start(), which follows open() in the same turn of the event loop. */
   #report: (() => unknown) | undefined
@@ -83,7 +87,9 @@ export class ClusterNode {
     groups: readonly RecoveredGroup[],
     transport: PeerTransport | undefined,
     book: KnownMembers,
+    racks: Racks,
   ) {
+    this.racks = racks
     this.#options = options
     this.#groups = groups
     this.#transport = transport
@@ -168,6 +174,7 @@ export class ClusterNode {
     this.members = new Members({
       ...{ nodeId, transport, node, shards, replicas: this.#replicas, book, health, usualLeaderOf },
       onSilence: member => health.linkTo(member)?.expectAnswer(),
+      rackOf: member => racks.of(member),
       administer: (operation, shard, args) => this.administer(operation, shard, args),
       onLeader: shard => this.leaders.mayHaveChanged(shard),
       report: () => this.#report?.(),
@@ -184,6 +191,8 @@ export class ClusterNode {
     const initial = initialConfigurations(options)
     const groups = await recoverGroups(disk, nodeId, shards.length, initial)
     const book = world?.book ?? (await MemberBook.open(dataDir.path, cluster?.members ?? []))
+    const racksDir = world === undefined ? dataDir.path : undefined
+    const racks = await Racks.open({ nodeId, rack: cluster?.rack, dataDir: racksDir, logger })
     let opened: ClusterNode | undefined
     const handlers: TransportHandlers = {
       onMessages: (peer, messages) => {
@@ -195,6 +204,7 @@ export class ClusterNode {
         else request.respond(new MetastoreError('UNAVAILABLE', 'this node is not open yet'))
       },
       onLink: (peer, isUp) => {
+        if (isUp && opened) racks.learn(peer, opened.#transport?.rackOf?.(peer))
         if (isUp) void opened?.members?.lists.compare(peer)
         else opened?.node.unreachable(peer)
       },
@@ -205,7 +215,7 @@ export class ClusterNode {
       cluster &&
       (world?.listen(handlers) ??
         (await Transport.listen({ ...cluster, clusterId, fingerprint, logger }, handlers)))
-    opened = new ClusterNode(options, groups, transport, book)
+    opened = new ClusterNode(options, groups, transport, book, racks)
     return opened
   }
 
@@ -228,6 +238,9 @@ export class ClusterNode {
       const { electionTimeoutMs, heartbeatIntervalMs } = cluster
       // Not a multiple of the election timeout: a leader forgets just then which voters are active.
       this.leadership.start(4 * electionTimeoutMs + heartbeatIntervalMs)
+    }
+    if (cluster?.rack !== undefined && this.members !== undefined) {
+      this.#rackPlacement = new RackPlacement(this.members, cluster, logger)
     }
     await Promise.all(
       this.#groups.map(({ commit }, group) => shards[group].progress.reached(commit)),
@@ -312,7 +325,9 @@ export class ClusterNode {
     const { lists, context } = members
     return lists.members.map(member => {
       const isConnected = member.nodeId === nodeId || context.transport.isReachable(member.nodeId)
-      return { nodeId: member.nodeId, host: member.host, port: member.port, isConnected }
+      const status = { nodeId: member.nodeId, host: member.host, port: member.port, isConnected }
+      const rack = this.racks.of(member.nodeId)
+      return rack === undefined ? status : { ...status, rack }
     })
   }
 
@@ -326,6 +341,7 @@ export class ClusterNode {
     this.#failure ??= error
     this.health.close()
     this.leadership.close()
+    this.#rackPlacement?.close()
     this.members?.fail(error)
     this.node.stop(error)
     this.leaders.end()
@@ -342,6 +358,7 @@ export class ClusterNode {
     this.fail(new MetastoreError('CLOSED', 'the metastore is closed'))
     for (const replica of this.#replicas) replica.close()
     await Promise.all([this.#transport?.close(), this.node.close()])
+    await this.racks.written()
   }
 }
 

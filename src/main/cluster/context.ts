@@ -15,6 +15,8 @@ export interface ClusterContext {
   readonly replicas: readonly Replica[]
   readonly book: KnownMembers
   readonly health: NodeHealth
+  /** Default: no member has a rack. */
+  readonly rackOf?: (member: number) => string | undefined
   readonly administer: Administer
   /** The voter that should lead the shard while all are well. */
   readonly usualLeaderOf: (shard: number) => number | undefined

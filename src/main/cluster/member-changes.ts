@@ -14,6 +14,7 @@ import { clock, sleep } from '../../shared/clock.ts'
 import { checkArray, checkNumber } from '../base/checks.ts'
 import type { Member } from '../net/options.ts'
 import { checkStoredMember } from '../options/cluster-options.ts'
+import { candidatesOf } from '../replication/placement.ts'
 import { notLeading } from '../shard/not-leading.ts'
 import type { ClusterContext } from './context.ts'
 import type { MemberLists } from './member-lists.ts'
@@ -129,12 +130,12 @@ export class MemberChanges {
    * that was not reached for callTimeoutMs is negative.
    */
   #candidates(shard: number, { ids, seenMs }: Placing): number[] {
-    const { nodeId, transport, callTimeoutMs } = this.#context
+    const { nodeId, transport, callTimeoutMs, rackOf = () => undefined } = this.#context
     const now = clock.monotonicMs()
     for (const id of ids) if (id === nodeId || transport.isReachable(id)) seenMs.set(id, now)
     const isDown = (id: number): boolean =>
       now - (seenMs.get(id) ?? Number.NEGATIVE_INFINITY) > callTimeoutMs
-    return ids.map((_, i) => ids[(shard + i) % ids.length]).map(id => (isDown(id) ? -id : id))
+    return candidatesOf(shard, ids, rackOf, isDown).map(id => (isDown(id) ? -id : id))
   }
 }
 

@@ -15,6 +15,7 @@ const PASSWORD = /^users\.(?!.+\.passwordFile$)/s
 /** Digits in these stay text. */
 const TEXT = /(^|\.)(dataDir|objectStore|host|region|endpoint|clusterId|compression|durability)$/
 const TEXT_OF_BUCKET = /(^|\.)(azure\.account|s3\.(kmsKeyId|expectedBucketOwner))$/
+const RACK = /(^|\.)cluster\.rack$/
 const LISTENER_NAME = /^listeners\[\d+\]\.name$/
 const FILE = /File$/
 const DURATION = /(Ms|Ms\.(min|max)|\.ms)$/
@@ -58,7 +59,7 @@ export function valueOfField(leaf: Leaf, name: string, warn: Warn): unknown {
   if (isData) return leaf.text
   const text = withVariables(leaf.text, name, isSecret, warn)
   if (isSecret || TEXT.test(name) || FILE.test(name) || LISTENER_NAME.test(name)) return text
-  if (TEXT_OF_BUCKET.test(name)) return text
+  if (TEXT_OF_BUCKET.test(name) || RACK.test(name)) return text
   if (hasTwoReadings(text) && !PRICE.test(name)) {
     throw invalidRequest(
       `${name} has a "." or "," that may mark thousands or decimals; write it without`,

@@ -22,6 +22,11 @@ export interface ClusterOptions {
   /** Voters of each shard; fewer while there are fewer members. Default 3. */
   replicationFactor?: number
   /**
+   * This node's zone, for example `eu-west-1a`: at most 255 characters, and '' is none. When all
+   * members have one, the voters of each shard move into different racks.
+   */
+  rack?: string
+  /**
    * The same long random text on all members: it encrypts their connections, and keeps out nodes
    * that do not know it. `openssl rand -base64 32` makes one.
    */
@@ -57,6 +62,7 @@ export interface CheckedCluster {
   /** Ascending by node id. */
   readonly members: readonly Member[]
   readonly replicationFactor: number
+  readonly rack: string | undefined
   readonly tls: TlsOptions | undefined
   readonly secret: string | undefined
   readonly electionTimeoutMs: number
@@ -65,6 +71,7 @@ export interface CheckedCluster {
 }
 
 const MEMBERS_MAX = 64
+const RACK = /^[^\p{C}]{0,255}$/u
 const MEMBER = { nodeId: integer(1, NODE_ID_MAX), host: reachableHost, port: integer(1, 65_535) }
 const PEM = text('a PEM text', true)
 
@@ -73,6 +80,7 @@ const CLUSTER_OPTIONS = {
   listen: (value: unknown, name: string) => checkAddress(presentListen(value), name),
   members: checkMembers,
   replicationFactor: optional(integer(1, MEMBERS_MAX)),
+  rack: optional(checkRack),
   secret: optional(text('a text that is not empty', true)),
   tls: optional(checkTls),
   insecure: withDefault(false, checkBoolean),
@@ -93,6 +101,14 @@ export function checkCluster(cluster: unknown, name = 'cluster'): CheckedCluster
     checkNumber(replicationFactor, 'cluster.replicationFactor', members.length)
   }
   return { ...checked, replicationFactor, heartbeatIntervalMs }
+}
+
+/** An empty text is no rack: a variable for the zone may be empty. */
+function checkRack(value: unknown, name: string): string | undefined {
+  if (typeof value === 'string' && RACK.test(value)) return value || undefined
+  throw invalidRequest(
+    `${name} must be a text of at most 255 printable characters, not ${show(value)}`,
+  )
 }
 
 function checkMembers(value: unknown, name: string): Member[] {

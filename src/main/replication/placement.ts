@@ -1,7 +1,8 @@
 /**
  * Which members are the voters of a group, which of them should lead it, and the steps from one set
  * of voters to another. The members stand in a circle, and a group has `replicationFactor`
- * neighbours from its own number on: so voters and leaders are spread evenly.
+ * neighbours from its own number on: so voters and leaders are spread evenly. With racks, a group
+ * keeps its first member, who leads it, and takes the others from the other racks.
  */
 import type { ConfigChange, MemberChange } from '../../codec/raft/config-change.ts'
 import { type ConfState, EMPTY_CONF_STATE } from '../raft/configuration.ts'
@@ -23,6 +24,39 @@ export function initialConfiguration(
 }
 
 /**
+ * All members, in the order in which a group prefers them as voters. If each has a rack, the racks
+ * alternate, and the members of a rack take turns from group to group.
+ * @param nodeIds all members, ascending
+ * @param isDown such members come last in their rack, so that the rack still gets its voter
+ */
+export function candidatesOf(
+  group: number,
+  nodeIds: readonly number[],
+  rackOf: (member: number) => string | undefined,
+  isDown: (member: number) => boolean = () => false,
+): number[] {
+  const byRack = new Map<string, number[]>()
+  for (const member of nodeIds) {
+    const rack = rackOf(member)
+    if (rack === undefined) return inTurn(nodeIds, group)
+    byRack.set(rack, [...(byRack.get(rack) ?? []), member])
+  }
+  const racks = [...byRack.values()]
+  const first = nodeIds[group % nodeIds.length]
+  const home = racks.findIndex(rack => rack.includes(first))
+  // The number of earlier groups whose first member is in the same rack.
+  const turn = Math.floor(group / nodeIds.length) * racks[home].length + racks[home].indexOf(first)
+  const queues = inTurn(racks, home).map(rack =>
+    inTurn(rack, turn).sort((a, b) => Number(isDown(a)) - Number(isDown(b))),
+  )
+  return nodeIds.flatMap((_, depth) => queues.flatMap(queue => queue.at(depth) ?? []))
+}
+
+function inTurn<T>(circle: readonly T[], first: number): T[] {
+  return circle.map((_, i) => circle[(first + i) % circle.length])
+}
+
+/**
  * The voter that should lead the group when all are well: the first one in the group's circle.
  * @param nodeIds all members, ascending
  */
@@ -31,7 +65,7 @@ export function preferredLeader(
   voters: readonly number[],
   nodeIds: readonly number[],
 ): number | undefined {
-  const circle = nodeIds.map((_, i) => nodeIds[(group + i) % nodeIds.length])
+  const circle = inTurn(nodeIds, group)
   return circle.find(member => voters.includes(member)) ?? oldPreferredLeader(group, voters)
 }
 

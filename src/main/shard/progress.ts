@@ -2,6 +2,7 @@
 
 interface Waiter {
   readonly index: number
+  readonly caller: object | undefined
   readonly resolve: () => void
   readonly reject: (error: Error) => void
 }
@@ -11,11 +12,19 @@ export class Progress {
   #failure: Error | undefined
   index = 0
 
-  /** Resolves when the entry at `index` has taken effect. */
-  reached(index: number): Promise<void> {
+  /**
+   * Resolves when the entry at `index` has taken effect.
+   * @param caller names this wait for forget()
+   */
+  reached(index: number, caller?: object): Promise<void> {
     if (index <= this.index) return Promise.resolve()
     if (this.#failure !== undefined) return Promise.reject(this.#failure)
-    return new Promise((resolve, reject) => this.#waiters.push({ index, resolve, reject }))
+    return new Promise((resolve, reject) => this.#waiters.push({ index, caller, resolve, reject }))
+  }
+
+  /** The caller has given up: its wait never ends, and takes no more memory. */
+  forget(caller: object): void {
+    this.#waiters = this.#waiters.filter(waiter => waiter.caller !== caller)
   }
 
   advance(index: number): void {

@@ -6,6 +6,7 @@ import assert from 'node:assert/strict'
 import test from 'node:test'
 import { EMPTY_CONF_STATE } from '../../../src/main/raft/configuration.ts'
 import {
+  candidatesOf,
   initialConfiguration,
   nextVoters,
   placementStep,
@@ -78,4 +79,43 @@ test('a dead member does not become a voter, but stays one', () => {
   assert.deepEqual(nextVoters(3, [2, 3, -4, 1], [1, 2, 3]), [2, 3, 1])
   assert.deepEqual(nextVoters(3, [2, -3, 4, 1], [1, 2, 3]), [2, 3, 4])
   assert.equal(nextVoters(3, [2, -4, 1], [1, 2, 3]), undefined)
+})
+
+/** All ways to divide so many members into racks, as the sizes of the racks. */
+function* divisions(members: number, sizeMax = members): Generator<number[]> {
+  if (members === 0) yield []
+  for (let size = Math.min(members, sizeMax); size > 0; size--) {
+    for (const rest of divisions(members - size, size)) yield [size, ...rest]
+  }
+}
+
+test('up to 15 members in any racks: voters are in as many racks as there can be', () => {
+  for (let count = 1; count <= 15; count++) {
+    const ids = Array.from({ length: count }, (_, i) => i + 1)
+    for (const sizes of divisions(count)) {
+      const racks = sizes.flatMap((size, rack) => new Array<string>(size).fill(`rack ${rack}`))
+      const rackOf = (id: number): string => racks[id - 1]
+      const votes = new Map(ids.map(id => [id, 0]))
+      for (let group = 0; group < 2 * count; group++) {
+        const candidates = candidatesOf(group, ids, rackOf)
+        assert.equal(String(candidates.toSorted((a, b) => a - b)), String(ids))
+        for (const factor of [2, 3, 5]) {
+          const chosen = candidates.slice(0, factor)
+          assert.equal(new Set(chosen.map(rackOf)).size, Math.min(factor, sizes.length))
+          // Members that know no racks want the same leader.
+          assert.equal(preferredLeader(group, chosen, ids), ids[group % count])
+        }
+        for (const id of candidates.slice(0, 3)) votes.set(id, (votes.get(id) as number) + 1)
+      }
+      if (new Set(sizes).size === 1) assert.equal(new Set(votes.values()).size, 1, `${sizes}`)
+    }
+  }
+})
+
+test('racks count only if all members have one, and one that is down gives way in its rack', () => {
+  const ids = [1, 2, 3, 4, 5, 6]
+  const rackOf = (id: number): string => 'aabbcc'[id - 1]
+  assert.deepEqual(candidatesOf(1, ids, rackOf), [2, 4, 6, 1, 3, 5])
+  assert.deepEqual(candidatesOf(1, ids, rackOf, id => id === 4).slice(0, 3), [2, 3, 6])
+  assert.deepEqual(candidatesOf(1, ids, id => 'aabbc'[id - 1]), [2, 3, 4, 5, 6, 1])
 })

@@ -17,6 +17,8 @@ interface ClusterSettings {
   /** Whether the connections between the nodes can be cut. */
   hasWires?: boolean
   cluster?: Partial<ClusterOptions>
+  /** In the order of the ids. A node reads its own when it opens. */
+  racks?: readonly string[]
 }
 
 export class TestCluster implements AsyncDisposable {
@@ -86,6 +88,7 @@ export class TestCluster implements AsyncDisposable {
         electionTimeoutMs: 300,
         heartbeatIntervalMs: 50,
         ...(this.#settings.cluster?.tls === undefined && { secret: 'a secret of the tests' }),
+        ...(this.#settings.racks && { rack: this.#settings.racks[nodeId - 1] }),
         ...this.#settings.cluster,
       },
     })

@@ -1,0 +1,42 @@
+/** How far the replicas of a shard are, for callers that serve reads from followers. */
+import { HANDICAP } from '../health/health.ts'
+import type { Engine } from '../node/engine.ts'
+import { LAG_ENTRIES_MAX } from '../replication/placement.ts'
+import type { CallLimits } from '../threads/call-limits.ts'
+
+/** Metastore.waitForSequence(). */
+export async function sequenceReached(
+  engine: Engine,
+  shard: number,
+  sequence: number,
+  limits: CallLimits | undefined,
+): Promise<number> {
+  const replica = engine.clusterShards[shard]
+  replica.expectReplica()
+  const { local } = replica
+  const { progress } = local
+  limits?.whenEnded(() => progress.forget(limits))
+  while (local.visibleSequence < sequence) {
+    limits?.expectGoing()
+    await progress.reached(progress.index + 1, limits)
+  }
+  return local.visibleSequence
+}
+
+/** Metastore.catchUp(). */
+export async function caughtUp(engine: Engine, shard: number): Promise<void> {
+  engine.clusterShards[shard].expectReplica()
+  await engine.clusterNode.members?.reads.confirmed(shard)
+}
+
+/** Metastore.isInSync(). */
+export async function isInSync(engine: Engine, shard: number, member: number): Promise<boolean> {
+  const { nodeId, node, members } = engine.clusterNode
+  if (!engine.clusterShards[shard].local.isLeading) return false
+  if (member === nodeId) return true
+  const { progress, commit, configuration } = node.status(shard)
+  const match = progress.get(member)?.match ?? 0
+  if (!configuration.voters.includes(member) || match + LAG_ENTRIES_MAX < commit) return false
+  const readiness = await members?.readinessOf(member, shard)
+  return readiness !== undefined && readiness.handicap < HANDICAP.bucket
+}
