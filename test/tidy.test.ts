@@ -37,6 +37,7 @@ const BROKER_LAYERS: readonly (readonly string[])[] = [
   ['log/pending'],
   ['log'],
   ['cluster'],
+  ['follower'],
   ['transactions'],
   ['security/logins'],
   ['security/acls'],

@@ -58,7 +58,8 @@ export function brokersOf(member: Member, listener?: string): BrokerAddress[] {
   const all = [...new Set([own, ...listed.map(({ nodeId }) => nodeId)])].flatMap(nodeId => {
     const row = nodeId === own ? advertised : topics.nodes.get(nodeId)
     const address = row && listenersOf(row).find(({ name }) => name === (listener ?? name))
-    return address ? [{ nodeId, host: address.host, port: address.port, rack: null }] : []
+    const rack = members.find(member => member.nodeId === nodeId)?.rack ?? null
+    return address ? [{ nodeId, host: address.host, port: address.port, rack }] : []
   })
   return all.sort((a, b) => a.nodeId - b.nodeId)
 }

@@ -69,6 +69,8 @@ export class Counts {
   unsettled: () => { bytes: number; oldestMs: number } = () => ({ bytes: 0, oldestMs: 0 })
   /** Bytes that fetches have got, by where they were when the fetch came. */
   readonly fetchedBytes = { tail: 0, extent_cache: 0, bucket: 0 }
+  /** The same bytes on a broker with a rack, by the zone of their consumer. */
+  readonly zoneBytes = { same: 0, other: 0, unknown: 0 }
   /** Puts and gets of objects with records, by their purpose. */
   readonly bucketRequests = { produce: 0, fetch: 0, upkeep: 0 }
   rebalances = 0

@@ -82,9 +82,10 @@ export class BrokerCluster extends TestCalls implements AsyncDisposable {
       const brokers = ids.map(id => this.#runningOf(id).broker)
       this.#advertised = brokers.map(({ advertised }) => advertised)
       this.addresses.push(...this.#advertised.map(addressText))
-      const statuses = await Promise.all(brokers.map(({ store }) => store.status()))
-      this.#voters = shardsOf(brokers[0].store).map(shard =>
-        ids.filter(id => statuses[id - 1].shards[shard].role !== 'none'),
+      const stores = brokers.map(({ store }) => store)
+      await this.#state.calls.waitFor(
+        () => this.#noteVoters(stores),
+        this.#plan.shared.startTimeoutMs,
       )
       this.#usualLeaders = shardsOf(brokers[0].store).map(shard =>
         brokers[0].store.preferredLeaderOf(shard),
@@ -92,6 +93,22 @@ export class BrokerCluster extends TestCalls implements AsyncDisposable {
       await this.#settled()
       await createMissingTopics(this.#brokers, this.#plan.shared.topics ?? [])
     })
+  }
+
+  /** With racks, the voters move once after the start. @param stores in the order of the ids */
+  async #noteVoters(stores: readonly Metastore[]): Promise<Lack> {
+    const statuses = await Promise.all(stores.map(store => store.status()))
+    this.#voters = shardsOf(stores[0]).map(shard =>
+      statuses.filter(({ shards }) => shards[shard].role !== 'none').map(({ nodeId }) => nodeId),
+    )
+    if (stores.some((store, i) => store.members()[i].rack === undefined)) return undefined
+    const isPlaced = (store: Metastore): boolean =>
+      store.members().every(({ rack }) => rack !== undefined) &&
+      this.#voters.every((ids, shard) => {
+        const preferred = store.preferredVotersOf(shard).sort((a, b) => a - b)
+        return String(preferred) === String(ids)
+      })
+    return stores.every(isPlaced) ? undefined : 'voters move into different racks'
   }
 
   // ---------------------------------------------------------------- which broker

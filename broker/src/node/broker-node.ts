@@ -213,6 +213,7 @@ export class BrokerNode {
       () => broker.transactions.close(),
       () => this.#inTime(groups.close()),
       () => broker.source?.close(),
+      () => broker.follower?.close(),
       () => this.#inTime(logs.close()),
     ]
     if (leadership.isAlone) {

@@ -4,6 +4,7 @@ import { clock } from 'waymark/internal'
 import type { Ends } from '../base/ending.ts'
 import { Leadership } from '../cluster/leadership.ts'
 import { withMajority } from '../cluster/majority.ts'
+import { Follower } from '../follower/follower.ts'
 import { GroupCoordinator } from '../groups/coordinator.ts'
 import { Logs } from '../log/logs.ts'
 import { Counts } from '../metrics/counts.ts'
@@ -117,9 +118,11 @@ export async function openParts(
     writeRoom: store.writeRoomMax,
     movedMs,
   })
+  const rack = source ? undefined : store.members().find(member => member.nodeId === nodeId)?.rack
   const broker: BrokerContext = {
     ...{ store, nodeId, clusterId, advertised, options, logger, leadership },
     ...{ topics, producerIds, logs, groups, transactions, source, acls },
+    follower: rack === undefined ? undefined : new Follower({ store, topics, logger }, rack),
     refusals: new RefusalLog(logger),
     counts,
   }

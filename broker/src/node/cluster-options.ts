@@ -2,7 +2,7 @@
 import { randomBytes } from 'node:crypto'
 import { join } from 'node:path'
 import { type ClusterOptions, Metastore, type MetastoreOptions } from 'waymark'
-import { checkObject, integer, invalid, TIMER_MS_MAX, withDefault } from '../base/checks.ts'
+import { checkObject, integer, invalid, TIMER_MS_MAX, text, withDefault } from '../base/checks.ts'
 import type { Ends } from '../base/ending.ts'
 import { freePorts } from '../network/free-ports.ts'
 import {
@@ -29,6 +29,8 @@ export interface BrokerClusterOptions
   > {
   /** How many, 1 to 15. Their ids count from 1. Default 3. */
   brokers?: number
+  /** `metastore.cluster.rack` of each broker, in the order of the ids. Default: none. */
+  racks?: readonly string[]
   /** Default: 127.0.0.1. */
   listen?: { host?: string }
   /** Where clients reach the brokers, if that is not where they listen. */
@@ -60,8 +62,11 @@ export interface ClusterPlan {
  */
 export async function planCluster(options: BrokerClusterOptions, ends: Ends): Promise<ClusterPlan> {
   expectNoneOfOneBroker(checkObject(options, 'options'))
-  const { brokers, metastore: given = {}, ...rest } = options
+  const { brokers, racks, metastore: given = {}, ...rest } = options
   const count = BROKERS(brokers, 'brokers')
+  if (racks !== undefined && !(Array.isArray(racks) && racks.length === count)) {
+    throw invalid(`racks must be an array with one rack for each of the ${count} brokers`)
+  }
   const { cluster, objectStore, ...settings } = given
   const bucket =
     objectStore === undefined ? bucketInMemory(ends, IN_MEMORY_INTERVAL_MS) : { objectStore }
@@ -90,6 +95,7 @@ export async function planCluster(options: BrokerClusterOptions, ends: Ends): Pr
         electionTimeoutMs: ELECTION_TIMEOUT_MS,
         ...cluster,
         ...(secret !== undefined && { secret }),
+        ...(racks !== undefined && { rack: text(racks[i], `racks[${i}]`) }),
         nodeId,
         listen,
         members,

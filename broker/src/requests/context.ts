@@ -2,6 +2,7 @@
 import type { Logger, Metastore, MetastoreError, ReadReplica } from 'waymark'
 import type { Advertised } from '../cluster/brokers.ts'
 import type { Leadership } from '../cluster/leadership.ts'
+import type { Follower } from '../follower/follower.ts'
 import type { GroupCoordinator } from '../groups/coordinator.ts'
 import type { Logs } from '../log/logs.ts'
 import type { ReadableLog } from '../log/read/readable-log.ts'
@@ -33,6 +34,8 @@ export interface BrokerContext {
   readonly counts: Counts
   /** Only with the option `acls`. Without it, every client may do everything. */
   readonly acls?: Authorizer | undefined
+  /** Only a broker with a rack has it, and no read replica. */
+  readonly follower?: Follower | undefined
   /** Only a read replica has it. Its `store` then has groups, and its `logs` stay empty. */
   readonly source?: ServedSource | undefined
 }

@@ -1,4 +1,5 @@
 /** One partition of a fetch: its log, how far the consumer may read it, and what was found. */
+import type { FollowedShard } from '../follower/followed-shard.ts'
 import type { AbortedRange } from '../log/producers/aborted-range.ts'
 import type { ReadableLog } from '../log/read/readable-log.ts'
 import type { Counts } from '../metrics/counts.ts'
@@ -6,9 +7,10 @@ import type { RequestOf, ResponseOf } from '../protocol/apis.ts'
 import { ERROR, type ErrorCode } from '../protocol/errors.ts'
 import type { Topic } from '../topics/registry.ts'
 import type { BrokerContext } from './context.ts'
-import { getForReading, openForReading, refusalOf } from './partitions.ts'
+import { getForReading, idOf, openForReading, refusalOf } from './partitions.ts'
 
 export const NO_RECORDS: readonly Uint8Array[] = []
+export const NO_REPLICA = -1
 
 type Answer = ResponseOf<'Fetch'>['responses'][number]['partitions'][number]
 
@@ -20,6 +22,10 @@ export interface Reading {
   readonly wanted: RequestOf<'Fetch'>['topics'][number]['partitions'][number]
   /** The consumer reads with `read_committed`. */
   readonly isCommitted: boolean
+  /** Set if this broker serves the partition as a follower. */
+  followed: FollowedShard | undefined
+  /** The follower to which the leader sends the consumer, instead of records; or NO_REPLICA. */
+  preferredReplica: number
   log: ReadableLog | undefined
   /** Where the log ended for this consumer when it was read; 0 before that. */
   end: number
@@ -48,6 +54,8 @@ export function readingOf(
     rank,
     wanted,
     isCommitted,
+    followed: undefined,
+    preferredReplica: NO_REPLICA,
     log: undefined,
     end: 0,
     aborted: undefined,
@@ -74,8 +82,9 @@ function endOf({ isCommitted }: Reading, log: ReadableLog): number {
 }
 
 export function hasRecords(reading: Reading): reading is Reading & { log: ReadableLog } {
-  const { log, wanted, end, errorCode } = reading
-  return errorCode === ERROR.NONE && log !== undefined && wanted.fetchOffset < end
+  const { log, wanted, end, errorCode, preferredReplica } = reading
+  if (errorCode !== ERROR.NONE || preferredReplica !== NO_REPLICA) return false
+  return log !== undefined && wanted.fetchOffset < end
 }
 
 export function keep(reading: Reading, records: readonly Uint8Array[]): void {
@@ -90,14 +99,10 @@ export function keep(reading: Reading, records: readonly Uint8Array[]): void {
  * @returns a promise only if these are not in memory: a fetch may name thousands of partitions
  */
 export function openLog(broker: BrokerContext, reading: Reading): Promise<void> | undefined {
-  const { topic, wanted } = reading
-  // Only in Fetch does Kafka take every negative epoch for none.
-  const epoch = Math.max(-1, wanted.currentLeaderEpoch)
   try {
-    const log = getForReading(broker, topic, wanted.partition, epoch)
-    const opening = log
-      ? useLog(reading, log)
-      : openForReading(broker, topic, wanted.partition, epoch).then(log => useLog(reading, log))
+    const log = logOf(broker, reading)
+    const opening =
+      log instanceof Promise ? log.then(log => useLog(reading, log)) : useLog(reading, log)
     return opening?.catch(error => void Object.assign(reading, refusalOf(error, broker.source)))
   } catch (error) {
     Object.assign(reading, refusalOf(error, broker.source))
@@ -105,10 +110,31 @@ export function openLog(broker: BrokerContext, reading: Reading): Promise<void> 
   }
 }
 
+/** @throws KafkaError */
+function logOf(
+  broker: BrokerContext,
+  { topic, wanted, followed }: Reading,
+): ReadableLog | Promise<ReadableLog> {
+  const { partition } = wanted
+  if (followed !== undefined) {
+    // A follower has only committed offsets, which are the same in every leader epoch.
+    const topicId = idOf(broker, topic, partition)
+    return followed.get(topicId, partition) ?? followed.open(topicId, partition)
+  }
+  // Only in Fetch does Kafka take every negative epoch for none.
+  const epoch = Math.max(-1, wanted.currentLeaderEpoch)
+  return (
+    getForReading(broker, topic, partition, epoch) ??
+    openForReading(broker, topic, partition, epoch)
+  )
+}
+
 function useLog(reading: Reading, log: ReadableLog): Promise<void> | undefined {
   reading.log = log
   reading.end = endOf(reading, log)
   checkOffset(reading, log)
+  // A follower knows only extents.
+  if (reading.wanted.fetchOffset > log.settled) reading.preferredReplica = NO_REPLICA
   if (!reading.isCommitted || !hasRecords(reading)) return undefined
   const aborted = log.aborts.from(reading.wanted.fetchOffset, reading.end)
   if (aborted instanceof Promise) return useAborts(reading, log, aborted)
@@ -134,7 +160,8 @@ function checkOffset(reading: Reading, log: ReadableLog): void {
   reading.errorMessage = `there is no offset ${fetchOffset}`
 }
 
-export function answerOf({ wanted, log, records, errorCode, isCommitted }: Reading): Answer {
+export function answerOf(reading: Reading): Answer {
+  const { wanted, log, records, errorCode, isCommitted, preferredReplica } = reading
   const served = errorCode === ERROR.NONE ? log : undefined
   return {
     partitionIndex: wanted.partition,
@@ -144,7 +171,7 @@ export function answerOf({ wanted, log, records, errorCode, isCommitted }: Readi
     logStartOffset: served?.start ?? -1,
     // The records have no aborted batch.
     abortedTransactions: served !== undefined && isCommitted ? [] : null,
-    preferredReadReplica: -1,
+    preferredReadReplica: served === undefined ? NO_REPLICA : preferredReplica,
     records: served === undefined ? NO_RECORDS : records,
   }
 }

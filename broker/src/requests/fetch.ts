@@ -5,6 +5,7 @@
 
 import { ExtentColumns } from 'waymark'
 import { clock } from 'waymark/internal'
+import { OWN_REPLICA } from '../follower/follower-log.ts'
 import { committedBatches } from '../log/producers/committed-batches.ts'
 import { offsetAfter } from '../log/producers/stored-batches.ts'
 import type { Backlog } from '../log/read/backlog.ts'
@@ -22,12 +23,14 @@ import type { Topic } from '../topics/registry.ts'
 import { type Denial, UNKNOWN_ID } from './access.ts'
 import type { Api } from './api.ts'
 import type { BrokerContext, Client } from './context.ts'
+import { chooseBrokers, leaveDoubtsToLeaders } from './fetch-racks.ts'
 import {
   answerOf,
   hasChanged,
   hasRecords,
   keep,
   NO_RECORDS,
+  NO_REPLICA,
   openLog,
   type Reading,
   readingOf,
@@ -100,7 +103,12 @@ export const fetch: Api<'Fetch'> = {
 
     const positions = broker.source?.positions
     if (positions !== undefined) await positions.judge(client, readings)
+    const { follower } = broker
+    const { rackId } = request
+    if (follower && rackId) await chooseBrokers(broker, follower, readings, rackId, client)
     await readUntilEnough(broker, readings, request, client)
+    if (follower && rackId) await leaveDoubtsToLeaders(readings)
+    if (follower) broker.counts.zoneBytes[zoneOf(rackId, follower.rack)] += sizeOf(readings)
     positions?.noteStops(client, readings)
     if (readings.some(isOutOfRange)) await confirmOutOfRange(broker, readings)
     for (const reading of readings) {
@@ -162,7 +170,7 @@ async function readUntilEnough(
         room: client.room,
       })
       sizeBytes += sizeOf(changed)
-      isFinal ||= changed.some(one => one.isCutShort || one.errorCode !== ERROR.NONE)
+      isFinal ||= changed.some(needsAnswerNow)
       const waitMs = deadline - clock.monotonicMs()
       const isEnough = sizeBytes >= Math.min(request.minBytes, maxBytes)
       const mustGoOn = sizeBytes === 0 && changed.some(one => one.mustReadAgain)
@@ -180,6 +188,15 @@ async function readUntilEnough(
   } finally {
     watch?.close()
   }
+}
+
+function needsAnswerNow({ isCutShort, errorCode, preferredReplica }: Reading): boolean {
+  return isCutShort || errorCode !== ERROR.NONE || preferredReplica !== NO_REPLICA
+}
+
+function zoneOf(consumerRack: string, ownRack: string): keyof Counts['zoneBytes'] {
+  if (consumerRack === ownRack) return 'same'
+  return consumerRack ? 'other' : 'unknown'
 }
 
 function count(counts: Counts, { topic, records, sizeBytes, from }: Reading): void {
@@ -285,7 +302,9 @@ async function loadBacklogs(
   const found = takeColumns(behind.length)
   const partitions = behind.map(({ log }) => log.handle)
   const offsets = behind.map(({ wanted }) => wanted.fetchOffset)
-  await (source?.store ?? store).findByOffsetsInto(partitions, offsets, found)
+  // A leader's own replica has all extents too.
+  const how = behind.some(({ followed }) => followed !== undefined) ? OWN_REPLICA : undefined
+  await (source?.store ?? store).findByOffsetsInto(partitions, offsets, found, how)
   const wishes = new Map<Reading, Wish>()
   for (const [i, reading] of behind.entries()) {
     const { log, wanted } = reading
@@ -316,9 +335,9 @@ async function loadBacklogs(
 }
 
 function isBehindTail(reading: Reading): reading is Reading & { log: ReadableLog } {
-  const { log, wanted, end, errorCode } = reading
-  if (errorCode !== ERROR.NONE || log === undefined) return false
-  return wanted.fetchOffset < Math.min(end, log.tail.baseOffset ?? log.settled)
+  if (!hasRecords(reading)) return false
+  const { log, wanted } = reading
+  return wanted.fetchOffset < (log.tail.baseOffset ?? log.settled)
 }
 
 function takeColumns(rows: number): ExtentColumns {

@@ -16,6 +16,7 @@ import { ERROR, type ErrorCode } from '../protocol/errors.ts'
 import { visibleTopic } from '../security/acls/authorizer.ts'
 import type { Topic } from '../topics/registry.ts'
 import { NOT_CURRENT, refreshed } from './current-topics.ts'
+import { sendBack } from './fetch-racks.ts'
 import { showsEpochs } from './metadata.ts'
 import { hasPartition, TOPIC_IDS_FROM } from './partitions.ts'
 import { type Answering, errorAnswer, type Request, type Step } from './request.ts'
@@ -88,6 +89,7 @@ export const fetchInCluster: StepOf<'Fetch'> = async (request, next) => {
     }
   }
   if (!isCurrent) for (const [outcome] of failed) doubt(outcome, ERROR.NOT_LEADER_OR_FOLLOWER)
+  if (broker.follower && content.rackId) sendBack(broker, client, request.connection, answer)
   return client.version < LEADERS_FROM.Fetch ? answer : withLeaders(request, answer, failed)
 }
 

@@ -122,7 +122,7 @@ async function find(
   }
   try {
     const { partitions } = options
-    return await topics.create(name, { partitions, replicationFactor: 1, configs: new Map() })
+    return await topics.create(name, { partitions, configs: new Map() })
   } catch (error) {
     // Another request was faster.
     const created = topics.get(name)

@@ -57,7 +57,7 @@ export const createTopics: Api<'CreateTopics'> = {
         ...{ name, ...result },
         topicId: topic?.topicId ?? NO_UUID,
         numPartitions: topic?.partitions ?? -1,
-        replicationFactor: topic?.replicationFactor ?? -1,
+        replicationFactor: topic === undefined ? -1 : new Replicas(broker).factorOf(topic),
         configs:
           topic === undefined || i >= DESCRIBED_MAX ? [] : describeTopicConfigs(broker, topic),
       }
@@ -77,7 +77,7 @@ function settingsOf(broker: BrokerContext, wanted: NewTopic): TopicSettings {
   if (assignments.length === 0) {
     return {
       partitions: numPartitions === -1 ? broker.options.partitions : numPartitions,
-      replicationFactor: replicationFactor === -1 ? 1 : replicationFactor,
+      ...(replicationFactor !== -1 && { replicationFactor }),
       configs,
     }
   }

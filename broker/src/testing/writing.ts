@@ -122,7 +122,7 @@ async function topicFor(
 /** @returns the topics that were missing */
 async function create(broker: BrokerContext, wanted: readonly CheckedTopic[]): Promise<Topic[]> {
   const settings = wanted.map(({ name, partitions, configs }) => {
-    return [name, { partitions, configs, replicationFactor: 1 }] as const
+    return [name, { partitions, configs }] as const
   })
   try {
     const created = await broker.topics.createMissing(new Map(settings))

@@ -38,7 +38,9 @@ export function reassigned(topic: Topic, lists: ReadonlyMap<number, number[]>): 
     throw new KafkaError(ERROR.POLICY_VIOLATION, message)
   }
   const end = kept.findLastIndex(ids => ids.length > 0) + 1
-  return { ...topic, replicationFactor, assignments: end === 0 ? undefined : kept.slice(0, end) }
+  const changed = { ...topic, replicationFactor, assignments: end ? kept.slice(0, end) : undefined }
+  const isNamed = topic.hasDefaultFactor && all.every(ids => ids.length > 0)
+  return isNamed ? { ...changed, hasDefaultFactor: undefined } : changed
 }
 
 function fits(assignments: Assignments): boolean {

@@ -31,6 +31,8 @@ export interface Topic {
   readonly partitions: number
   /** As it was asked for, whatever the number of brokers. */
   readonly replicationFactor: number
+  /** Nobody has asked for a factor, and `replicationFactor` is 1. */
+  readonly hasDefaultFactor?: boolean | undefined
   readonly configs: TopicConfigs
   /** Milliseconds since 1970; 0: an earlier release has created it. */
   readonly createdAt: number
@@ -144,7 +146,12 @@ export class Copy {
     }
     const configs = this.topicConfigs(textsOf(row))
     const topic = { name, topicId, partitions, replicationFactor, configs, createdAt }
-    this.#keep({ ...topic, ...(assignments && { assignments }) })
+    const { hasDefaultFactor } = row
+    this.#keep({
+      ...topic,
+      ...(assignments && { assignments }),
+      ...(hasDefaultFactor && { hasDefaultFactor }),
+    })
   }
 }
 

@@ -45,7 +45,8 @@ const SHIP_MS = 10_000
 
 export interface TopicSettings {
   readonly partitions: number
-  readonly replicationFactor: number
+  /** Absent: the creator has named none. */
+  readonly replicationFactor?: number
   readonly configs: ReadonlyMap<string, string>
   readonly assignments?: Assignments
 }
@@ -241,7 +242,7 @@ export class TopicRegistry {
       throw new KafkaError(ERROR.TOPIC_ALREADY_EXISTS, `there is a topic ${name} already`)
     }
     checkNotReserved(name)
-    const { partitions, replicationFactor } = settings
+    const { partitions, replicationFactor = 1 } = settings
     checkPartitions(partitions)
     if (replicationFactor < 1) {
       const message = `the replication factor must be 1 or more, not ${replicationFactor}`
@@ -251,6 +252,7 @@ export class TopicRegistry {
     const topicId = newTopicId(this.#store.shardCount, partitions, this.#copy.topics.size + before)
     const createdAt = clock.wallMs()
     const topic = { name, topicId, partitions, replicationFactor, configs, createdAt }
+    if (settings.replicationFactor === undefined) return { ...topic, hasDefaultFactor: true }
     return withAssignments(topic, 0, settings.assignments)
   }
 

@@ -15,6 +15,7 @@
 import { unknownVersion } from 'waymark/internal'
 import {
   array,
+  bool,
   int8,
   int16,
   int32,
@@ -90,6 +91,8 @@ const topicFields = {
   createdAt: tagged(0, int64),
   /** By partition: the brokers that a client has assigned to it. They may end early. */
   assignments: tagged(1, array(array(int32))),
+  /** The topic's creator has named no factor. */
+  hasDefaultFactor: tagged(2, bool),
 }
 export type TopicRow = StructOf<typeof topicFields>
 export const topicRow: RowFormat<TopicRow> = rowFormat(struct(topicFields))

@@ -40,12 +40,20 @@ export class TopicClient implements Disposable {
   leaderChanges = 0
   /** committed: reads end at the last stable offset, and a group's offsets must be stable. */
   isolation: 'committed' | 'uncommitted' = 'uncommitted'
+  /** With a rack, fetches go to the broker that the leader prefers, until that fails. */
+  rack = ''
+  /** Answers with records from such a broker. */
+  fetchesFromFollowers = 0
   readonly #addresses: readonly string[]
   readonly #connections: Connections
   readonly #timeoutMs: number
   /** Addresses by their subjects, as JSON. */
   readonly #inCharge = new Map<string, string>()
   readonly #newestLeaders = new Map<number, { leaderId: number; leaderEpoch: number }>()
+  /** Addresses by the ids of their brokers. */
+  readonly #brokers = new Map<number, string>()
+  /** Addresses by partition. */
+  readonly #preferred = new Map<number, string>()
   #turn = 0
 
   constructor(addresses: readonly string[], topic: string, partitions: number, timeoutMs = 10_000) {
@@ -107,6 +115,7 @@ export class TopicClient implements Disposable {
       includeTopicAuthorizedOperations: false,
     })
     if (answer?.topics[0].errorCode !== ERROR.NONE) return undefined
+    for (const { nodeId, host, port } of answer.brokers) this.#brokers.set(nodeId, `${host}:${port}`)
     for (const { partitionIndex, leaderId, leaderEpoch } of answer.topics[0].partitions) {
       const leader = answer.brokers.find(({ nodeId }) => nodeId === leaderId)
       if (leader === undefined) continue
@@ -192,14 +201,24 @@ export class TopicClient implements Disposable {
   }
 
   /** Does not wait for new records. */
-  fetch(partition: number, fetchOffset: number, at?: string): Promise<Fetched | undefined> {
+  async fetch(partition: number, fetchOffset: number, at?: string): Promise<Fetched | undefined> {
+    const follower = at === undefined ? this.#preferred.get(partition) : undefined
+    const answer = await this.#fetchAt(partition, fetchOffset, at ?? follower)
+    const preferred = this.#brokers.get(answer?.preferredReadReplica ?? -1)
+    if (answer?.errorCode !== ERROR.NONE) this.#preferred.delete(partition)
+    else if (preferred !== undefined) this.#preferred.set(partition, preferred)
+    else if (follower && answer.records?.some(({ length }) => length > 0)) this.fetchesFromFollowers++
+    return answer
+  }
+
+  #fetchAt(partition: number, fetchOffset: number, at?: string): Promise<Fetched | undefined> {
     const unset = { currentLeaderEpoch: -1, lastFetchedEpoch: -1, logStartOffset: -1 }
     const partitions = [{ partition, fetchOffset, partitionMaxBytes: FETCH_BYTES, ...unset }]
     return this.#ask(partition, at, async address => {
       const answer = await this.#connections.ask(address, 'Fetch', 11, {
         ...{ replicaId: -1, maxWaitMs: 0, minBytes: 0, maxBytes: FETCH_BYTES },
         isolationLevel: this.#isolationLevel,
-        ...{ sessionId: 0, sessionEpoch: -1, forgottenTopicsData: [], rackId: '' },
+        ...{ sessionId: 0, sessionEpoch: -1, forgottenTopicsData: [], rackId: this.rack },
         topics: [{ topic: this.topic, topicId: NO_UUID, partitions }],
       })
       return answer?.responses[0]?.partitions[0]

@@ -16,9 +16,24 @@ test('the rows of the registry have the documented bytes', () => {
       configs: [{ name: 'retention.ms', value: '500' }],
       createdAt: undefined,
       assignments: undefined,
+      hasDefaultFactor: undefined,
     },
     '01 01 00112233445566778899aabbccddeeff 0000000c 0003' +
       '02 0d 726574656e74696f6e2e6d73 04 353030 00 00',
+  )
+  checkRow(
+    topicRow,
+    {
+      state: TOPIC_STATE.ALIVE,
+      topicId: '00112233-4455-6677-8899-aabbccddeeff',
+      partitions: 1,
+      replicationFactor: 1,
+      configs: [],
+      createdAt: undefined,
+      assignments: undefined,
+      hasDefaultFactor: true,
+    },
+    '01 00 00112233445566778899aabbccddeeff 00000001 0001 01 01 02 01 01',
   )
   checkRow(
     brokerRow,

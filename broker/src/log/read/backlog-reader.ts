@@ -10,6 +10,7 @@ import type { ExtentReader } from './extent-reader.ts'
 import { type JoinedRange, joinRanges } from './joined-ranges.ts'
 import type { Piece, PieceCache } from './piece-cache.ts'
 import type { ReadableLog } from './readable-log.ts'
+import { withWholeObjects } from './whole-objects.ts'
 
 /** A fetch begins no further GET after so many bytes. */
 const READ_BYTES_MAX = 32 * 1024 * 1024
@@ -42,7 +43,7 @@ interface Missing {
   readonly extent: ExtentLocation
   readonly rank: number
   readonly planned: PlannedExtent
-  readonly topicId: string
+  readonly log: ReadableLog
 }
 
 export class BacklogReader {
@@ -148,20 +149,21 @@ export class BacklogReader {
   #missingRanges(backlogs: readonly Backlog[]): JoinedRange<Missing>[] {
     const missing: Missing[] = []
     for (const [i, backlog] of backlogs.entries()) {
-      const { topicId } = backlog.log.handle
+      const { log } = backlog
       for (const [depth, planned] of backlog.planned.entries()) {
         const { extent } = planned
         // Another fetch may have begun the read while this one was planning.
         planned.piece ??= this.#pieces.find(extent)
         const rank = depth * backlogs.length + i
-        if (planned.piece === undefined) missing.push({ extent, rank, planned, topicId })
+        if (planned.piece === undefined) missing.push({ extent, rank, planned, log })
       }
     }
-    return joinRanges(missing)
+    return joinRanges(withWholeObjects(missing, this.#pieces.sizeBytesMax))
   }
 
   #begin(range: JoinedRange<Missing>, isAhead: boolean): void {
-    const piece = this.#pieces.read(range, range.parts[0].topicId, isAhead, range.parts.length)
+    const { topicId } = range.parts[0].log.handle
+    const piece = this.#pieces.read(range, topicId, isAhead, range.parts.length)
     for (const { planned } of range.parts) planned.piece = piece
   }
 }

@@ -8,7 +8,7 @@ import type { ObjectRange } from './piece-cache.ts'
 const GAP_BYTES_FREE = 4096
 const GAP_RATIO = 16
 const GAP_BYTES_MAX = 256 * 1024
-const RANGE_BYTES_MAX = 16 * 1024 * 1024
+export const RANGE_BYTES_MAX: number = 16 * 1024 * 1024
 
 export interface Wanted {
   readonly extent: ObjectRange

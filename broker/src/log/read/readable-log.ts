@@ -1,4 +1,6 @@
-/** A log that consumers read: a partition that this broker writes, or one of a source. */
+/**
+ * A log that consumers read: a partition that this broker writes or follows, or one of a source.
+ */
 import type { Partition } from 'waymark'
 import type { KafkaError } from '../../protocol/errors.ts'
 import type { Aborts } from '../producers/aborts.ts'
@@ -34,6 +36,8 @@ export interface ReadableLog {
   readonly settled: number
   /** A fetch of a greater offset is out of range. Up to this one it waits. */
   readonly end: number
+  /** Only on a follower: the extents from this offset on were committed a moment ago. */
+  readonly newFrom?: number
   /** The term in which this broker leads the shard. */
   readonly term: number
   /** Why this state is not used any more. */

@@ -86,6 +86,11 @@ export const METRICS: Readonly<Record<string, Definition>> = {
     'from',
     ({ counts }) => counts.fetchedBytes,
   ),
+  zone_sent_bytes_total: byKey(
+    'Bytes that consumers have fetched from a broker with a rack, by their zone',
+    'zone',
+    ({ counts }) => counts.zoneBytes,
+  ),
   group_lag: {
     help: 'Offsets of a topic that a group has still to read',
     labels: ['group', 'topic'],

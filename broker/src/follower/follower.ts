@@ -1,0 +1,83 @@
+/**
+ * A broker with a rack serves the consumers of that rack also where it does not lead (KIP-392). It
+ * finds the extents in its own replica of the shard, and reads the records from the bucket.
+ * requests/fetch-racks.ts decides which broker serves a partition of a fetch.
+ *
+ * Invariants
+ *  1. A follower serves only extents that its replica has as committed, and `read_committed` never
+ *     passes an open transaction (extent-log.ts).
+ *  2. A follower never answers OFFSET_OUT_OF_RANGE. Beyond its end a fetch waits. Below its start,
+ *     or in any doubt, it answers NOT_LEADER_OR_FOLLOWER, and the leader decides.
+ *  3. A follower that cannot catch up with its leader within two election timeouts refuses too
+ *     (followed-shard.ts). The leader names only voters that keep up.
+ *  4. The leader names only a broker that Metadata lists as a replica.
+ *  5. A follower reads a new object once, and whole, for all its consumers (whole-objects.ts).
+ *  6. Log-acknowledged topics stay with the leader.
+ */
+import { MetastoreError } from 'waymark'
+import { clock } from 'waymark/internal'
+import { FollowedShard, type FollowerParts, notFollowing } from './followed-shard.ts'
+
+/** The leader asks a voter at most once in this time whether it keeps up. */
+const ANSWER_KEPT_MS = 500
+const CLOSING = 'the broker closes'
+
+interface Answer {
+  readonly keepsUp: Promise<boolean>
+  /** Infinite while the question is under way. */
+  keptUntil: number
+}
+
+export class Follower {
+  /** This broker's. */
+  readonly rack: string
+  readonly #parts: FollowerParts
+  readonly #shards = new Map<number, FollowedShard>()
+  /** By shard and voter. */
+  readonly #answers = new Map<string, Answer>()
+  #isClosed = false
+
+  constructor(parts: FollowerParts, rack: string) {
+    this.#parts = parts
+    this.rack = rack
+  }
+
+  /** @throws KafkaError NOT_LEADER_OR_FOLLOWER after close() */
+  shard(number: number): FollowedShard {
+    if (this.#isClosed) throw notFollowing(CLOSING)
+    const known = this.#shards.get(number)
+    if (known?.hasEnded === false) return known
+    const begun = new FollowedShard(this.#parts, number)
+    this.#shards.set(number, begun)
+    return begun
+  }
+
+  /** Whether another voter can serve the consumers of a shard that this broker leads. */
+  keepsUp(shard: number, voter: number): Promise<boolean> {
+    const key = `${shard} ${voter}`
+    const known = this.#answers.get(key)
+    if (known !== undefined && clock.monotonicMs() < known.keptUntil) return known.keepsUp
+    const keepsUp = this.#ask(shard, voter).finally(() => {
+      answer.keptUntil = clock.monotonicMs() + ANSWER_KEPT_MS
+    })
+    const answer: Answer = { keepsUp, keptUntil: Number.POSITIVE_INFINITY }
+    this.#answers.set(key, answer)
+    return keepsUp
+  }
+
+  async #ask(shard: number, voter: number): Promise<boolean> {
+    try {
+      return await this.#parts.store.isInSync(shard, voter)
+    } catch (error) {
+      // The store has ended, which the reading of the partition reports.
+      if (error instanceof MetastoreError) return false
+      throw error
+    }
+  }
+
+  /** Ends the fetches that wait. */
+  close(): void {
+    this.#isClosed = true
+    for (const shard of this.#shards.values()) shard.end(CLOSING)
+  }
+}

@@ -1,0 +1,138 @@
+/** The steps of a Fetch that names its consumer's rack. follower/follower.ts has the invariants. */
+import { brokersOf } from '../cluster/brokers.ts'
+import { Replicas } from '../cluster/replicas.ts'
+import type { FollowedShard } from '../follower/followed-shard.ts'
+import type { Follower } from '../follower/follower.ts'
+import { FollowerLog } from '../follower/follower-log.ts'
+import type { ResponseOf } from '../protocol/apis.ts'
+import { ERROR, KafkaError } from '../protocol/errors.ts'
+import type { BrokerContext, Client } from './context.ts'
+import type { Reading } from './fetch-reading.ts'
+import { hasPartition, refusalOf } from './partitions.ts'
+
+/** The only version with a rack that kafkajs and librdkafka 2.0 speak. */
+const FIRST_RACK_VERSION = 11
+
+/** The connections whose last refusal was NOT_LEADER_OR_FOLLOWER. */
+const refusedOnce = new WeakSet<object>()
+
+/** Marks the partitions that this broker serves as a follower, or leaves to one. */
+export async function chooseBrokers(
+  broker: BrokerContext,
+  follower: Follower,
+  readings: readonly Reading[],
+  rack: string,
+  client: Client,
+): Promise<void> {
+  const { store, nodeId } = broker
+  const isOwnRack = rack === follower.rack
+  const near = brokersOf(broker, client.listener).filter(other => other.rack === rack)
+  if (near.length === 0) return
+  const replicas = new Replicas(broker)
+  const choices: Promise<void>[] = []
+  for (const reading of readings) {
+    const { topic } = reading
+    const { partition } = reading.wanted
+    if (!hasPartition(topic, partition) || topic.configs.isLogAcknowledged) continue
+    const shard = store.shardOf({ topicId: topic.topicId, partition })
+    const leader = store.leaderOf(shard)?.nodeId
+    if (leader === undefined) continue
+    if (leader === nodeId && !isOwnRack) {
+      const listed = replicas.of(topic, partition, shard)
+      const voters = listed.filter(id => near.some(other => other.nodeId === id))
+      if (voters.length > 0) choices.push(chooseVoter(follower, reading, shard, voters))
+    } else if (leader !== nodeId && isOwnRack) {
+      if (replicas.of(topic, partition, shard).includes(nodeId)) follow(follower, reading, shard)
+    }
+  }
+  await Promise.all(choices)
+}
+
+async function chooseVoter(
+  follower: Follower,
+  reading: Reading,
+  shard: number,
+  voters: readonly number[],
+): Promise<void> {
+  for (const voter of voters) {
+    if (!(await follower.keepsUp(shard, voter))) continue
+    reading.preferredReplica = voter
+    return
+  }
+}
+
+function follow(follower: Follower, reading: Reading, shard: number): void {
+  try {
+    reading.followed = follower.shard(shard)
+  } catch (error) {
+    if (!(error instanceof KafkaError)) throw error
+    Object.assign(reading, refusalOf(error))
+  }
+}
+
+/**
+ * After the reading: a follower leaves its failures to the leader. It does the same with an offset
+ * that stays beyond its end when it has caught up, or the consumer would wait for good.
+ */
+export async function leaveDoubtsToLeaders(readings: readonly Reading[]): Promise<void> {
+  const beyond = readings.filter(isBeyondEnd)
+  const logs = new Map<FollowedShard, FollowerLog[]>()
+  for (const { followed, log } of beyond) {
+    if (logs.get(followed)?.push(log) === undefined) logs.set(followed, [log])
+  }
+  await Promise.all(Array.from(logs, ([shard, own]) => shard.confirm(own)))
+  for (const reading of beyond.filter(isBeyondEnd)) {
+    const errorMessage = `this follower has no offset ${reading.wanted.fetchOffset}`
+    Object.assign(reading, { errorCode: ERROR.NOT_LEADER_OR_FOLLOWER, errorMessage })
+  }
+  for (const reading of readings) {
+    const { followed, errorCode } = reading
+    const isDoubt =
+      errorCode === ERROR.OFFSET_OUT_OF_RANGE || errorCode === ERROR.KAFKA_STORAGE_ERROR
+    if (followed !== undefined && isDoubt) reading.errorCode = ERROR.NOT_LEADER_OR_FOLLOWER
+  }
+}
+
+function isBeyondEnd(
+  reading: Reading,
+): reading is Reading & { followed: FollowedShard; log: FollowerLog } {
+  const { log, wanted, errorCode } = reading
+  return (
+    errorCode === ERROR.NONE && log instanceof FollowerLog && wanted.fetchOffset > log.committed
+  )
+}
+
+/**
+ * kafkajs asks a follower that has refused it again and again, for minutes. It does go to a broker
+ * that an answer prefers, so every second refusal on a connection names another replica instead.
+ */
+export function sendBack(
+  broker: BrokerContext,
+  client: Client,
+  connection: object,
+  { responses }: ResponseOf<'Fetch'>,
+): void {
+  if (client.version !== FIRST_RACK_VERSION) return
+  const refused = responses.flatMap(({ topic, partitions }) =>
+    partitions
+      .filter(({ errorCode }) => errorCode === ERROR.NOT_LEADER_OR_FOLLOWER)
+      .map(outcome => ({ topic: broker.topics.get(topic), outcome })),
+  )
+  if (refused.length === 0) return
+  if (!refusedOnce.delete(connection)) return void refusedOnce.add(connection)
+  const { store, nodeId } = broker
+  const replicas = new Replicas(broker)
+  const others = brokersOf(broker, client.listener).filter(other => other.nodeId !== nodeId)
+  for (const { topic, outcome } of refused) {
+    const partition = outcome.partitionIndex
+    if (!hasPartition(topic, partition)) continue
+    const shard = store.shardOf({ topicId: topic.topicId, partition })
+    const listed = replicas
+      .of(topic, partition, shard)
+      .filter(id => others.some(other => other.nodeId === id))
+    // A broker that is cut off knows no leader. The next replica sends the consumer on.
+    const target = store.leaderOf(shard)?.nodeId ?? listed[0]
+    if (!listed.includes(target)) continue
+    Object.assign(outcome, { errorCode: ERROR.NONE, preferredReadReplica: target })
+  }
+}
