@@ -30,6 +30,7 @@ data:
       workers: 1
       cluster:
         nodeId: ${NODE_ID}
+        rack: ${ZONE:-}
         listen: { host: 0.0.0.0, port: 4100 }
         # The first members. Never edit this list: the cluster's id is derived from it.
         members:
@@ -97,6 +98,11 @@ spec:
           whenUnsatisfiable: DoNotSchedule
           labelSelector:
             matchLabels: { app: kafka }
+        - maxSkew: 1
+          topologyKey: topology.kubernetes.io/zone
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels: { app: kafka }
       containers:
         - name: kafka
           image: &image my-registry/waymark:0.4.0
@@ -111,6 +117,11 @@ spec:
             - &namespace
               name: NAMESPACE
               valueFrom: { fieldRef: { fieldPath: metadata.namespace } }
+            # Kubernetes 1.35 copies this label from the node. Without it, the pod has no rack.
+            - name: ZONE
+              valueFrom:
+                fieldRef:
+                  fieldPath: metadata.labels['topology.kubernetes.io/zone']
             # With these, glibc gives large freed buffers back to the system.
             - { name: MALLOC_ARENA_MAX, value: "2" }
             - { name: MALLOC_MMAP_THRESHOLD_, value: "1048576" }

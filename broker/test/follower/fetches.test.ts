@@ -88,7 +88,10 @@ test('a named factor reads back, and a topic without one lists the voters', TIME
   assert.deepEqual(listed, [[1, 2, 3], [1, 2, 3], [1], [1, 2]])
 
   assert.equal((await fetchAt(leader, 'b', 'two')).preferredReadReplica, 2)
-  for (const [rack, topic] of [['b', 'one'], ['c', 'two']]) {
+  for (const [rack, topic] of [
+    ['b', 'one'],
+    ['c', 'two'],
+  ]) {
     const unlisted = await fetchAt(leader, rack, topic)
     assert.deepEqual([unlisted.preferredReadReplica, valuesOf(unlisted)], [-1, ['tea']])
   }

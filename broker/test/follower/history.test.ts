@@ -159,7 +159,10 @@ test('the history of consumers with racks has no finding', TIMEOUT, async t => {
   await using members = await Members.open(true)
   const brokers = await Promise.all(
     RACKS.map((rack, i) => {
-      const metastore = { ...members.metastoreOf(i + 1, { rack, electionTimeoutMs: 600 }), shards: 3 }
+      const metastore = {
+        ...members.metastoreOf(i + 1, { rack, electionTimeoutMs: 600 }),
+        shards: 3,
+      }
       return members.start(i + 1, { metastore, upkeep: { intervalMs: 200 } })
     }),
   )

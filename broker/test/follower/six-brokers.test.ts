@@ -12,13 +12,30 @@ const RACKS = ['a', 'a', 'b', 'b', 'c', 'c']
 
 test('each rack of six brokers serves every partition', TIMEOUT, async () => {
   const metastore = { shards: 2, cluster: { electionTimeoutMs: 1000 } }
-  await using cluster = await Broker.startCluster({ brokers: 6, racks: RACKS, metastore, partitions: 2 })
-  await cluster.produce('orders', [0, 1].map(partition => ({ value: 'tea', partition })))
-  for (const { partitionIndex, replicaNodes } of await partitionsAt(cluster.addresses[5], 'orders')) {
+  await using cluster = await Broker.startCluster({
+    brokers: 6,
+    racks: RACKS,
+    metastore,
+    partitions: 2,
+  })
+  await cluster.produce(
+    'orders',
+    [0, 1].map(partition => ({ value: 'tea', partition })),
+  )
+  for (const { partitionIndex, replicaNodes } of await partitionsAt(
+    cluster.addresses[5],
+    'orders',
+  )) {
     assert.deepEqual(replicaNodes.map(id => RACKS[id - 1]).sort(), ['a', 'b', 'c'])
     for (const replica of replicaNodes) {
-      const partitions = [{ partition: partitionIndex, currentLeaderEpoch: -1, partitionMaxBytes: 1000 }]
-      const request = { rackId: RACKS[replica - 1], maxBytes: 1000, topics: [{ topic: 'orders', partitions }] }
+      const partitions = [
+        { partition: partitionIndex, currentLeaderEpoch: -1, partitionMaxBytes: 1000 },
+      ]
+      const request = {
+        rackId: RACKS[replica - 1],
+        maxBytes: 1000,
+        topics: [{ topic: 'orders', partitions }],
+      }
       const fetchAt = async (id: number) =>
         (await call(cluster.addresses[id - 1], 'Fetch', 12, request)).responses[0].partitions[0]
       await until(`broker ${replica} is named, and serves`, async () => {

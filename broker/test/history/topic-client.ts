@@ -115,7 +115,8 @@ export class TopicClient implements Disposable {
       includeTopicAuthorizedOperations: false,
     })
     if (answer?.topics[0].errorCode !== ERROR.NONE) return undefined
-    for (const { nodeId, host, port } of answer.brokers) this.#brokers.set(nodeId, `${host}:${port}`)
+    for (const { nodeId, host, port } of answer.brokers)
+      this.#brokers.set(nodeId, `${host}:${port}`)
     for (const { partitionIndex, leaderId, leaderEpoch } of answer.topics[0].partitions) {
       const leader = answer.brokers.find(({ nodeId }) => nodeId === leaderId)
       if (leader === undefined) continue
@@ -207,7 +208,8 @@ export class TopicClient implements Disposable {
     const preferred = this.#brokers.get(answer?.preferredReadReplica ?? -1)
     if (answer?.errorCode !== ERROR.NONE) this.#preferred.delete(partition)
     else if (preferred !== undefined) this.#preferred.set(partition, preferred)
-    else if (follower && answer.records?.some(({ length }) => length > 0)) this.fetchesFromFollowers++
+    else if (follower && answer.records?.some(({ length }) => length > 0))
+      this.fetchesFromFollowers++
     return answer
   }
 

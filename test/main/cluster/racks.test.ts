@@ -28,7 +28,10 @@ test('only a node with a rack keeps a file, and it may be damaged', async t => {
   const path = join(dataDir, 'racks.json')
   assert.equal(await readFile(path, 'utf8'), GOLDEN)
   const again = await open('a')
-  assert.deepEqual([1, 2, 3].map(id => again.of(id)), ['a', 'b', undefined])
+  assert.deepEqual(
+    [1, 2, 3].map(id => again.of(id)),
+    ['a', 'b', undefined],
+  )
   await writeFile(path, 'damaged')
   assert.equal((await open('a')).of(2), undefined)
 })

@@ -117,5 +117,8 @@ test('racks count only if all members have one, and one that is down gives way i
   const rackOf = (id: number): string => 'aabbcc'[id - 1]
   assert.deepEqual(candidatesOf(1, ids, rackOf), [2, 4, 6, 1, 3, 5])
   assert.deepEqual(candidatesOf(1, ids, rackOf, id => id === 4).slice(0, 3), [2, 3, 6])
-  assert.deepEqual(candidatesOf(1, ids, id => 'aabbc'[id - 1]), [2, 3, 4, 5, 6, 1])
+  assert.deepEqual(
+    candidatesOf(1, ids, id => 'aabbc'[id - 1]),
+    [2, 3, 4, 5, 6, 1],
+  )
 })

@@ -38,13 +38,21 @@ test('six members get racks one by one, and then outlast each rack', TIMEOUT, as
   await using cluster = await TestCluster.start(6, { shards: SHARDS, durability: 'os' }, settings)
   const leaders = (): number[] => [0, 1, 2].map(shard => cluster.node(1).preferredLeaderOf(shard))
   await writeEverywhere(cluster, 1)
-  assert.deepEqual(await votersOf(cluster), [[1, 2, 3], [2, 3, 4], [3, 4, 5]])
+  assert.deepEqual(await votersOf(cluster), [
+    [1, 2, 3],
+    [2, 3, 4],
+    [3, 4, 5],
+  ])
   assert.deepEqual(leaders(), [1, 2, 3])
 
   await cluster.close(6)
   racks[5] = 'c'
   await cluster.open(6)
-  const spread = [[1, 3, 5], [2, 4, 6], [1, 3, 5]]
+  const spread = [
+    [1, 3, 5],
+    [2, 4, 6],
+    [1, 3, 5],
+  ]
   await until('the voters are spread', async () => {
     return JSON.stringify(await votersOf(cluster)) === JSON.stringify(spread)
   })
@@ -52,12 +60,19 @@ test('six members get racks one by one, and then outlast each rack', TIMEOUT, as
   await cluster.node(1).changeMembers({})
   assert.deepEqual(leaders(), [1, 2, 3])
 
-  for (const [lost, witness] of [[[1, 2], 3], [[3, 4], 5], [[5, 6], 1]] as const) {
+  for (const [lost, witness] of [
+    [[1, 2], 3],
+    [[3, 4], 5],
+    [[5, 6], 1],
+  ] as const) {
     for (const id of lost) await cluster.node(id).close({ abrupt: true })
     await writeEverywhere(cluster, witness)
     await cluster.open(lost[0])
     const restarted = cluster.node(lost[0])
-    assert.deepEqual(restarted.members().map(({ rack }) => rack), RACKS)
+    assert.deepEqual(
+      restarted.members().map(({ rack }) => rack),
+      RACKS,
+    )
     assert.deepEqual(restarted.preferredVotersOf(2), [3, 5, 1])
     await cluster.open(lost[1])
   }
