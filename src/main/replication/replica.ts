@@ -42,7 +42,7 @@ const READ_IDS_AGAIN_MS = 1000
 /** What a replica asks of the node that drives its group. */
 export type GroupNode = Pick<
   RaftNode,
-  'propose' | 'runTurn' | 'isFull' | 'isAlone' | 'isOnlyVoter' | 'readIndex' | 'cut' | 'resume'
+  'propose' | 'runTurn' | 'isFull' | 'isAlone' | 'isOnlyVoter' | 'readIndex' | 'cut' | 'resume' | 'lastIndex'
 >
 
 export interface ReplicaOptions {
@@ -80,6 +80,8 @@ export class Replica implements GroupOwner, ShardOwner {
   #isSyncing = false
   #role: Role = 'follower'
   #term = 0
+  /** The term of the last tenure. */
+  #ledTerm = 0
   #isPreparing = false
   /** When it fires, a deposed leader's unanswered writes are INDETERMINATE. */
   #abandoning: Timer | undefined
@@ -186,6 +188,9 @@ export class Replica implements GroupOwner, ShardOwner {
       this.#confirmedIndex >= this.#sentIndex &&
       !this.#isCatchingUp
     if (!isReady || this.#shard.isLeading || this.#isPreparing) return
+    // After a rebuild within a term, the log may still have uncommitted rows of the last tenure.
+    const isAgain = this.#ledTerm === this.#term
+    if (isAgain && this.#committedIndex < this.node.lastIndex(this.#shard.number)) return
     this.#isPreparing = true
     const [term, { generation }] = [this.#term, this.#shard]
     void this.#shard
@@ -205,6 +210,7 @@ export class Replica implements GroupOwner, ShardOwner {
     if (visibleSequence !== this.#sequence) {
       throw new Error(`shard ${number} shows sequence ${visibleSequence}, not ${this.#sequence}`)
     }
+    this.#ledTerm = this.#term
     this.#readRequestIds(this.#shard.lead(this.#term, this.#options.onTenure))
   }
 

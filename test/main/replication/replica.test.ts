@@ -107,6 +107,20 @@ describe('a rebuild', () => {
     await reading
   })
 
+  test('within a term lets the node lead again only behind its own uncommitted rows', async () => {
+    const fixture = new ReplicaFixture()
+    const { fake, replica } = fixture
+    await fixture.lead()
+    const lost = assert.rejects(fake.write())
+    fake.propose(1)
+    replica.onLostRows()
+    await Promise.all([lost, fake.work()])
+    assert.equal(fake.shard.isLeading, false)
+    fixture.commitProposed([1])
+    await fake.work()
+    assert.deepEqual([fake.shard.isLeading, fixture.ledFrom, fixture.failures], [true, 1, []])
+  })
+
   test('has memtables of its own generation', async () => {
     const fixture = new ReplicaFixture()
     const { fake, replica } = fixture
