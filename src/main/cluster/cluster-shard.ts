@@ -114,8 +114,13 @@ export class ClusterShard {
         if (client.returned !== returned) throw notLeading(this.number)
         return await read
       },
-      async (leader, dueMs) =>
-        decode(await client.read(leader, encode(), dueMs).catch(unansweredRead)),
+      async (leader, dueMs) => {
+        const { returned } = client
+        const answer = await client.read(leader, encode(), dueMs).catch(unansweredRead)
+        if (client.returned === returned) return decode(answer)
+        // The leader had taken that write, but it still waited for the bucket.
+        throw new MetastoreError('UNAVAILABLE', 'a write before this read has to be sent again')
+      },
       limits,
     )
   }

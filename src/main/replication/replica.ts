@@ -42,7 +42,15 @@ const READ_IDS_AGAIN_MS = 1000
 /** What a replica asks of the node that drives its group. */
 export type GroupNode = Pick<
   RaftNode,
-  'propose' | 'runTurn' | 'isFull' | 'isAlone' | 'isOnlyVoter' | 'readIndex' | 'cut' | 'resume' | 'lastIndex'
+  | 'propose'
+  | 'runTurn'
+  | 'isFull'
+  | 'isAlone'
+  | 'isOnlyVoter'
+  | 'readIndex'
+  | 'cut'
+  | 'resume'
+  | 'lastIndex'
 >
 
 export interface ReplicaOptions {
