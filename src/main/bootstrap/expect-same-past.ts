@@ -14,13 +14,17 @@ import {
   type ManifestName,
 } from '../../codec/bucket/manifest.ts'
 import { conflict, corruption } from '../../codec/errors.ts'
-import { LOG_ENTRY } from '../../codec/log/log-format.ts'
-import { parseSegmentName } from '../../codec/log/segment-header.ts'
+import { LOG_CONFIGURATION, LOG_ENTRY, LOG_SEGMENT_HEADER } from '../../codec/log/log-format.ts'
+import { decodeSegmentHeader, parseSegmentName } from '../../codec/log/segment-header.ts'
+import { decodeConfState } from '../../codec/raft/conf-state.ts'
+import { decodeGroupBase } from '../../codec/raft/group-base.ts'
 import { lastSequenceOf } from '../../codec/row-batch.ts'
 import type { NewestNames } from '../../shared/bucket/io-tasks.ts'
 import { judgeLog } from '../log/judge-log.ts'
 import { ENTRY_KIND, expectKnownKind } from '../log/replicated-log.ts'
 import { scanSegment } from '../log/segment-reader.ts'
+import { isOnlyVoter } from '../raft/configuration.ts'
+import { CONFIG_KIND } from '../raft/entry.ts'
 import type { IoRunner } from '../threads/io-pool.ts'
 import type { DataDir } from './data-dir.ts'
 
@@ -30,6 +34,8 @@ interface Logged {
   /** The sequence of the last row batch. */
   sequence: number
   manifest: Manifest | null
+  /** The log has a change of the shard's voters, or names a voter beside this node. */
+  hasOthers: boolean
 }
 
 /**
@@ -41,16 +47,18 @@ export async function expectSamePast(
   { path, logDirectory }: DataDir,
   io: IoRunner,
   { shards: uuids, founders }: ClusterFile,
+  nodeId: number,
   store: string,
 ): Promise<void> {
-  const logged = await readLog(logDirectory, uuids.length)
+  const isOnlyFounder = founders === undefined || String(founders) === String(nodeId)
+  const logged = await readLog(logDirectory, uuids.length, nodeId)
   const shards = logged.map(({ epoch, manifest }, shard) => {
     return { shard: uuids[shard], epoch, flushed: manifest?.lastSequence ?? 0 }
   })
   const found = await io.run({ type: 'newestNames', shards })
   for (const [shard, own] of logged.entries()) {
-    // In a cluster of several, other nodes may have written to the bucket since.
-    const newer = founders === undefined ? newerInBucket(own, found[shard]) : undefined
+    // Other voters may have written to the bucket since.
+    const newer = isOnlyFounder && !own.hasOthers ? newerInBucket(own, found[shard]) : undefined
     if (newer !== undefined) {
       const badEnd = await judgeLog(logDirectory)
       if (badEnd !== undefined) {
@@ -64,7 +72,8 @@ export async function expectSamePast(
       throw conflict(
         `dataDir ${path} has lost its newest writes: of shard ${shard}, ${store} has ${newer}. ` +
           'Was the machine set back to a snapshot, or did it lose its power with durability ' +
-          "'os'? Metastore.restore() makes a new cluster from the bucket, in another dataDir",
+          "'os'? Metastore.restore() makes a new cluster from the bucket, in another dataDir" +
+          (founders === undefined ? '' : '. If other members have joined since, replace this node'),
       )
     }
     const { manifest } = own
@@ -83,19 +92,32 @@ export async function expectSamePast(
 }
 
 /** Only reads the segments: recovery would cut off a torn end, or add zeros. */
-async function readLog(directory: string, shards: number): Promise<Logged[]> {
+async function readLog(directory: string, shards: number, nodeId: number): Promise<Logged[]> {
   const logged = Array.from({ length: shards }, (): Logged => {
-    return { epoch: 0, sequence: 0, manifest: null }
+    return { epoch: 0, sequence: 0, manifest: null, hasOthers: false }
   })
+  const noteVoters = (group: number, base: Uint8Array): void => {
+    const { configuration } = decodeGroupBase(base, `state of group ${group}`)
+    const own = logged[group]
+    if (own && !isOnlyVoter(decodeConfState(configuration), nodeId)) own.hasOthers = true
+  }
   const names = (await readdir(directory)).filter(name => parseSegmentName(name) !== null)
   for (const name of names.sort()) {
     const bytes = new Uint8Array(await readFile(join(directory, name)))
-    scanSegment(bytes, ({ type, kind, group, term, index, payloadStart, payloadBytes }) => {
+    scanSegment(bytes, record => {
+      const { type, kind, group, term, index, payloadStart, payloadBytes } = record
+      const payload = bytes.subarray(payloadStart, payloadStart + payloadBytes)
+      if (type === LOG_CONFIGURATION) noteVoters(group, payload)
+      if (type === LOG_SEGMENT_HEADER) {
+        for (const state of decodeSegmentHeader(bytes, record, join(directory, name)).groups) {
+          if (state.configuration) noteVoters(state.group, state.configuration.bytes)
+        }
+      }
       const own = logged[group]
       if (type !== LOG_ENTRY || own === undefined) return
       own.epoch = Math.max(own.epoch, term)
-      const payload = bytes.subarray(payloadStart, payloadStart + payloadBytes)
       expectKnownKind(kind, group, index)
+      if (kind === CONFIG_KIND) own.hasOthers = true
       if (kind === ENTRY_KIND.rows) own.sequence = lastSequenceOf(payload)
       if (kind !== ENTRY_KIND.manifest) return
       const manifest = decodeManifest(payload, `${name}: manifest of shard ${group}`)

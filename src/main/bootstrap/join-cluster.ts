@@ -6,9 +6,10 @@ import { createHash } from 'node:crypto'
 import { claimKey, clusterKey } from '../../codec/bucket/bucket-layout.ts'
 import { type ClusterFile, decodeCluster, encodeCluster } from '../../codec/bucket/cluster-file.ts'
 import { conflict, invalidRequest } from '../../codec/errors.ts'
-import { decodeClaim, openedText } from '../../codec/files/node-file.ts'
+import { decodeClaim, openedText, SOLO_NODE_ID } from '../../codec/files/node-file.ts'
 import { formatUuid, stampVersion4 } from '../../codec/uuid.ts'
 import { storeName } from '../../shared/bucket/stores/store-location.ts'
+import { clock, sleep } from '../../shared/clock.ts'
 import { askMembers } from '../net/ask-members.ts'
 import type { CheckedCluster } from '../options/cluster-options.ts'
 import type { CheckedOptions } from '../options/options.ts'
@@ -17,10 +18,14 @@ import { newCluster } from './create-cluster.ts'
 import { type DataDir, REPLACE_NODE } from './data-dir.ts'
 import { writeNewLog } from './new-log.ts'
 import { probeBucket } from './probe-bucket.ts'
+import { readCluster } from './read-cluster.ts'
+
+/** Between two looks whether a cluster of one has grown. */
+const LOOK_MS = 200
 
 /**
- * @throws INVALID_REQUEST when the bucket's cluster has another shard count, or one node; CONFLICT
- *   when this node was opened before, with another dataDir
+ * @throws INVALID_REQUEST when the bucket's cluster has another shard count, or stays a cluster of
+ *   one; CONFLICT when this node was opened before, with another dataDir
  */
 export async function joinCluster(
   dataDir: DataDir,
@@ -32,21 +37,40 @@ export async function joinCluster(
   const founders = cluster.members.map(({ nodeId }) => nodeId)
   const created = { ...newCluster(clusterId, shards ?? options.shardsIfNew), founders }
   await probeBucket(io, options)
-  const found = await findOrCreate(io, cluster, created, storeName(objectStore))
+  let found = await findOrCreate(io, cluster, created, storeName(objectStore))
   if (shards !== undefined && shards !== found.shards.length) {
     throw invalidRequest(`shards is ${shards}; the cluster was created with ${found.shards.length}`)
   }
-  if (found.founders === undefined) {
-    throw invalidRequest(
-      `cluster ${clusterId} is a cluster of one, which no node can join: ` +
-        'Metastore.restore() makes a cluster of several from it',
-    )
-  }
+  if (found.founders === undefined) found = await grownCluster(io, options, cluster, clusterId)
   await expectNeverOpened(io, clusterId, cluster.nodeId, dataDir)
   await dataDir.beginCreation(found)
   await writeNewLog([], dataDir, options)
   await dataDir.finishCreation(cluster.nodeId)
   return found
+}
+
+/**
+ * Waits until a cluster of one can be joined, so that all members can be started side by side.
+ * @throws INVALID_REQUEST after openTimeoutMs; at once if this node has the id of the only one
+ */
+async function grownCluster(
+  io: IoRunner,
+  { openTimeoutMs, logger }: CheckedOptions,
+  { nodeId }: CheckedCluster,
+  clusterId: string,
+): Promise<ClusterFile> {
+  if (nodeId !== SOLO_NODE_ID) {
+    logger.warn({ clusterId, openTimeoutMs }, 'open() waits for node 1 to be opened with cluster')
+    for (const dueMs = clock.monotonicMs() + openTimeoutMs; clock.monotonicMs() < dueMs; ) {
+      await sleep(LOOK_MS)
+      const found = await readCluster(io, clusterId, 'clusterId')
+      if (found.founders !== undefined) return found
+    }
+  }
+  throw invalidRequest(
+    `cluster ${clusterId} is a cluster of one: others can join it once its own dataDir was ` +
+      `opened with cluster, as node ${SOLO_NODE_ID}`,
+  )
 }
 
 /** The default clusterId: the same on all nodes, because they have the same list of members. */
@@ -88,7 +112,10 @@ async function findOrCreate(
   // Another founder may have created it at the same time.
   const found = await find()
   if (found !== undefined) return found
-  throw conflict(`${store} has no cluster ${clusterId}, and another node answers: ${answer}`)
+  throw conflict(
+    `${store} has no cluster ${clusterId}, and another node answers: ${answer}. To join its ` +
+      'cluster, give that clusterId and objectStore',
+  )
 }
 
 /**

@@ -16,9 +16,8 @@ import {
   type ClusterFile,
   clusterFingerprint,
   decodeCluster,
-  encodeCluster,
 } from '../../codec/bucket/cluster-file.ts'
-import { conflict, MetastoreError } from '../../codec/errors.ts'
+import { conflict, invalidRequest, MetastoreError } from '../../codec/errors.ts'
 import {
   decodeClaim,
   encodeClaim,
@@ -33,12 +32,15 @@ import type { CheckedOptions } from '../options/options.ts'
 import type { IoRunner } from '../threads/io-pool.ts'
 import { type DataDir, REPLACE_NODE } from './data-dir.ts'
 import { expectSamePast } from './expect-same-past.ts'
+import { growCluster, withFounders } from './grow-cluster.ts'
 import { needsProbe } from './probe-bucket.ts'
 
 export interface NodeClaimOptions {
   readonly dataDir: DataDir
   readonly io: IoRunner
   readonly cluster: ClusterFile
+  /** dataDir's file still lacks the founders of `cluster` (grow-cluster.ts). */
+  readonly isGrowing?: boolean
   readonly options: Pick<CheckedOptions, 'objectStore' | 'takeOver' | 'logger'>
   /** Called when another copy of dataDir was opened: this store must end. */
   readonly onLost: (error: MetastoreError) => void
@@ -62,7 +64,7 @@ export class NodeClaim {
 
   /**
    * Checks that the bucket belongs to dataDir, and that dataDir is the newest copy; then claims the
-   * node for this opening.
+   * node for this opening, and lets a cluster of one grow.
    * @throws CONFLICT when one of them does not hold, or when the original of dataDir may still run;
    *   INVALID_REQUEST when the bucket ignores conditions. Nothing was changed then
    */
@@ -77,25 +79,33 @@ export class NodeClaim {
     const key = claimKey(cluster.clusterId, node.nodeId)
     const keys = [clusterKey(cluster.clusterId), key]
     const [clusterFile, bytes] = await Promise.all(keys.map(key => io.run({ type: 'read', key })))
-    expectCluster(options, store, clusterFile)
+    if (clusterFile === null) throw noCluster(options, store)
+    const found = sameCluster(options, store, clusterFile)
     const claim = bytes === null ? null : decodeClaim(bytes, key)
     const isKnown = [node.claim, node.next].some(one => one?.instance === claim?.instance)
-    if (claim !== null && !isKnown) throw notNewest(options, store, node, claim)
+    if (claim !== null && !isKnown)
+      throw notNewest({ ...options, cluster: found }, store, node, claim)
     if (claim === null && !isKnown && !takeOver) {
       throw conflict(
         `${store} has lost ${key}, which says which copy of dataDir ${dataDir.path} is the ` +
           'newest. If this is the only one, takeOver: true opens it',
       )
     }
+    if (cluster.founders === undefined && found.founders !== undefined) {
+      throw invalidRequest(
+        `cluster is missing: dataDir ${dataDir.path} has begun to become node ${node.nodeId} of ` +
+          'several. Open it with cluster again; cluster.members may name this node alone',
+      )
+    }
     // The store has crashed. After an orderly close, the claim is proof enough.
-    if (node.openLock !== null) await expectSamePast(dataDir, io, cluster, store)
+    if (node.openLock !== null) await expectSamePast(dataDir, io, cluster, node.nodeId, store)
 
     const place = `${hostname()}:${dataDir.path}`
     const opening = { instance: randomUUID(), openedAt: clock.wallMs(), place, ...THIS_WRITER }
     await dataDir.writeNode({ ...node, claim, next: opening, openLock: dataDir.lockName })
     const replacement = encodeClaim(opening)
     // Beside the replacement, which takes longer. A node without a claim has just probed.
-    const refusal = bytes && clusterFile && recheck(options, node.nodeId, clusterFile)
+    const refusal = bytes && recheck(options, node.nodeId, clusterFile)
     const outcome = await io.run({ type: 'replace', key, from: bytes, bytes: replacement })
     if (outcome === 'changed') {
       // The change may come from an opening of this dataDir that crashed: node.json must know it.
@@ -108,6 +118,12 @@ export class NodeClaim {
       await io.run({ type: 'replace', key, from: replacement, bytes })
       await dataDir.writeNode(node)
       throw error
+    }
+    if (options.isGrowing || String(found.founders) !== String(cluster.founders)) {
+      await growCluster(io, dataDir.path, cluster, clusterFile)
+      const { clusterId } = cluster
+      const text = `the cluster can grow now: start the others with clusterId ${clusterId}`
+      options.options.logger.info({ clusterId }, text)
     }
     return new NodeClaim(options, key, node.nodeId, opening)
   }
@@ -185,22 +201,26 @@ async function recheck(
   return await io.run({ type: 'recheck', clusterId, nodeId, bytes }).catch(error => error)
 }
 
-/** The bucket and dataDir must have the same cluster.json, but for its data format. */
-function expectCluster(
+function noCluster({ cluster, dataDir }: NodeClaimOptions, store: string): MetastoreError {
+  return conflict(
+    `${store} has no cluster ${cluster.clusterId}, which dataDir ${dataDir.path} belongs to: is ` +
+      'the bucket mounted, and is it the right one?',
+  )
+}
+
+/**
+ * Decodes the bucket's cluster.json.
+ * @throws CONFLICT unless it is that of dataDir, but for its data format and an unfinished growth
+ */
+function sameCluster(
   { cluster, dataDir }: NodeClaimOptions,
   store: string,
-  bytes: Uint8Array | null,
-): void {
+  bytes: Uint8Array,
+): ClusterFile {
   const { clusterId, createdAt } = cluster
-  if (bytes === null) {
-    throw conflict(
-      `${store} has no cluster ${clusterId}, which dataDir ${dataDir.path} belongs to: is the ` +
-        'bucket mounted, and is it the right one?',
-    )
-  }
-  if (Buffer.compare(bytes, encodeCluster(cluster)) === 0) return
   const found = decodeCluster(bytes, clusterKey(clusterId))
-  if (Buffer.compare(clusterFingerprint(found), clusterFingerprint(cluster)) === 0) return
+  const [theirs, ours] = [found, cluster].map(file => clusterFingerprint(withFounders(file)))
+  if (Buffer.compare(theirs, ours) === 0) return found
   const [there, here] = [found.createdAt, createdAt].map(time => new Date(time).toISOString())
   throw conflict(
     `${store} and dataDir ${dataDir.path} have different clusters of the same id, ${clusterId}: ` +

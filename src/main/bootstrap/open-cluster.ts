@@ -7,6 +7,7 @@ import type { CheckedOptions } from '../options/options.ts'
 import type { IoRunner } from '../threads/io-pool.ts'
 import { createCluster } from './create-cluster.ts'
 import type { DataDir } from './data-dir.ts'
+import { expectFirstMember, expectRoomToGrow, withFounders } from './grow-cluster.ts'
 import { joinCluster } from './join-cluster.ts'
 import { reachBucket } from './read-cluster.ts'
 import { restoreCluster } from './restore-cluster.ts'
@@ -16,6 +17,8 @@ export interface OpenedCluster {
   readonly cluster: ClusterFile
   /** Present after a restore. */
   readonly report?: RestoreReport
+  /** dataDir has a cluster of one, and `cluster` is what it becomes when the node is claimed. */
+  readonly isGrowing?: boolean
 }
 
 /**
@@ -34,10 +37,7 @@ export async function openCluster(
     if (restore !== undefined) {
       throw conflict(`dataDir ${dataDir.path} already has cluster ${known.clusterId}`)
     }
-    await checkOptionsOf(known, options, dataDir)
-    await dataDir.expectLog(known)
-    await reachBucket(io, options, false)
-    return { cluster: known }
+    return await reopenCluster(known, options, dataDir, io)
   }
   if ((await dataDir.readReplica()) !== undefined) {
     throw invalidRequest(`dataDir ${dataDir.path} belongs to a read replica`)
@@ -48,6 +48,22 @@ export async function openCluster(
   await expectNoBrokenRestore(dataDir, io, options)
   if (options.cluster === undefined) return { cluster: await createCluster(dataDir, io, options) }
   return { cluster: await joinCluster(dataDir, io, options, options.cluster) }
+}
+
+async function reopenCluster(
+  known: ClusterFile,
+  options: CheckedOptions,
+  dataDir: DataDir,
+  io: IoRunner,
+): Promise<OpenedCluster> {
+  const growth = known.founders === undefined ? options.cluster : undefined
+  if (growth !== undefined) expectFirstMember(growth, dataDir.path)
+  const cluster = growth === undefined ? known : withFounders(known)
+  await checkOptionsOf(cluster, options, dataDir)
+  await dataDir.expectLog(known)
+  await reachBucket(io, options, false)
+  if (growth !== undefined) await expectRoomToGrow(io, known, growth)
+  return { cluster, isGrowing: growth !== undefined }
 }
 
 /**
@@ -77,7 +93,9 @@ export async function checkOptionsOf(
   if (nodeId !== cluster?.nodeId) {
     const nameOf = (id?: number): string => (id === undefined ? 'a cluster of one' : `node ${id}`)
     const text = `belongs to ${nameOf(nodeId)}, not to ${nameOf(cluster?.nodeId)}`
-    throw invalidRequest(`cluster.nodeId: dataDir ${dataDir.path} ${text}`)
+    // Only a migration from data format 1 comes here with a cluster of one.
+    const advice = nodeId === undefined ? '. Open it once without cluster; then it can grow' : ''
+    throw invalidRequest(`cluster.nodeId: dataDir ${dataDir.path} ${text}${advice}`)
   }
   if (shards !== undefined && shards !== known.shards.length) {
     throw invalidRequest(`shards is ${shards}; the cluster was created with ${known.shards.length}`)

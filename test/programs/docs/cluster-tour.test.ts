@@ -1,6 +1,6 @@
 /**
- * Goal: a new operator gets from three brokers through a killed one to a restored cluster with all
- * its records, by the commands of broker/docs/cluster-tour.md alone.
+ * Goal: a new operator gets from one broker through three and a killed one to a restored cluster
+ * with all its records, by the commands of broker/docs/cluster-tour.md alone.
  * Method: runs the page's `bash` blocks. Each line of an `output` block must have been printed.
  * @slow
  */
