@@ -13,6 +13,8 @@ import { groupAnswer, groupsAnswer } from './group-answers.ts'
 import { NewestRecords } from './newest-records.ts'
 import { Query, Refusal } from './query.ts'
 import { numbersBelow } from './reads.ts'
+import { RecordReads } from './record-reads.ts'
+import { RecordsFrom } from './records-from.ts'
 import { type Survey, sharedSurveys } from './survey.ts'
 import { clusterAnswer, topicAnswer, topicNamed, topicsAnswer } from './topic-answers.ts'
 
@@ -86,7 +88,12 @@ export class Routes {
       before: before ?? Number.POSITIVE_INFINITY,
       limit: query.limit,
     }
-    const search = new NewestRecords(this.#broker, wanted, this.#isOver)
+    const [offset, time] = [query.integer('offset'), query.integer('time')]
+    const reads = new RecordReads(this.#broker, wanted, this.#isOver)
+    const search: { find(): Promise<object> } =
+      offset === undefined && time === undefined
+        ? new NewestRecords(reads, wanted)
+        : new RecordsFrom(reads, wanted, { offset: offset ?? 0, time })
     this.#searches++
     const found = this.#lastSearch.then(() => search.find()).finally(() => this.#searches--)
     // The caller of a search gets its failure, and the next search runs all the same.

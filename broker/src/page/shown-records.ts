@@ -1,4 +1,6 @@
-/** Reads the last records of a batch, and cuts their keys, values and headers for the page. */
+/**
+ * Reads the first or last records of a batch, and cuts their keys, values and headers for the page.
+ */
 import { decompress } from '../compression/decompress.ts'
 import type { RecordBatch } from '../protocol/record-batch.ts'
 import { RecordReader } from '../protocol/record-reader.ts'
@@ -30,41 +32,50 @@ export interface ShownRecord {
   readonly headerCount: number
 }
 
-/** The last `count` records with offsets from `from` to before `before`. */
+/** At most `count` records with offsets from `from` to before `before`. */
 export interface WantedRecords {
   readonly partition: number
   readonly from: number
   readonly before: number
   readonly count: number
+  /** The first ones, from the oldest on; else the last ones, from the newest on. */
+  readonly isForward: boolean
+  /** They begin with the first record that has this time or a later one. */
+  readonly since: number | undefined
 }
 
 /**
  * @param sizeBytesMax of the records when they are decompressed
- * @returns the newest record first, and the bytes of all that the batch has
+ * @returns the records, and the bytes of all that the batch has
  * @throws KafkaError INVALID_RECORD, and the errors of decompress()
  */
-export function lastRecords(
+export function wantedRecords(
   batch: RecordBatch,
-  { partition, from, before, count }: WantedRecords,
+  { partition, from, before, count, isForward, since }: WantedRecords,
   sizeBytesMax: number,
 ): { records: ShownRecord[]; sizeBytes: number } {
   const bytes = decompress(batch.compression, batch.payload, sizeBytesMax)
   const { baseOffset } = batch
-  // A ring: a batch may have a million records, and only the last ones are decoded.
-  const last: { at: number; offset: number; timestamp: number }[] = []
+  // A batch may have a million records, and only the wanted ones are decoded.
+  const ring: { at: number; offset: number; timestamp: number }[] = []
   let found = 0
   const reader = new RecordReader(batch, bytes)
   for (let at = 0; reader.next(); at = reader.end) {
     const offset = baseOffset + reader.offsetDelta
-    if (offset >= before) break
-    if (offset >= from) last[found++ % count] = { at, offset, timestamp: reader.timestamp }
+    if (offset >= before || (isForward && found === count)) break
+    const timestamp = batch.isLogAppendTime ? batch.maxTimestamp : reader.timestamp
+    const isEarly = found === 0 && since !== undefined && timestamp < since
+    if (offset >= from && !isEarly) ring[found++ % count] = { at, offset, timestamp }
   }
-  const records = last.map(({ at, offset, timestamp }) => ({
-    ...{ partition, offset, compression: CODECS[batch.compression] },
-    timestamp: batch.isLogAppendTime ? batch.maxTimestamp : timestamp,
+  const records = ring.map(({ at, offset, timestamp }) => ({
+    partition,
+    offset,
+    compression: CODECS[batch.compression],
+    timestamp,
     ...contentOf(new WireReader(bytes, at)),
   }))
-  return { records: records.sort((a, b) => b.offset - a.offset), sizeBytes: bytes.length }
+  if (!isForward) records.sort((a, b) => b.offset - a.offset)
+  return { records, sizeBytes: bytes.length }
 }
 
 function contentOf(

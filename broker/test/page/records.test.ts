@@ -1,5 +1,5 @@
 /**
- * Goal: the page finds the newest records of a topic, within its limits, and says what it has left
+ * Goal: the page finds the newest records of a topic, or those from a start, within its limits, and says what it has left
  * out. Method: one broker, and requests for the page's data.
  */
 import assert from 'node:assert/strict'
@@ -49,6 +49,33 @@ test('a partition is paged by offset, down to its start', async () => {
   assert.deepEqual([valuesIn(first), first.older], [descending(89, 50), 40])
   const second = await page.get('records', { name: 'paged', before: first.older })
   assert.deepEqual([valuesIn(second), second.older], [descending(39, 33), null])
+})
+
+test('records begin at an offset or a time, and are paged to the end', async () => {
+  await create(address, 'started', 3)
+  for (let from = 0; from < 120; from += 20) {
+    const records = Array.from({ length: 20 }, (_, i) => from + i).map(n => ({
+      value: String(n),
+      // One record is far older than its neighbours.
+      timestamp: n === 64 ? 1 : 1000 + n,
+      partition: n % 2,
+    }))
+    await broker.produce('started', records)
+  }
+  const found = async (fields: Record<string, number>): Promise<unknown[]> => {
+    const answer = await page.get('records', { name: 'started', limit: 4, ...fields })
+    return [valuesIn(answer).join(' '), answer.newer]
+  }
+  assert.deepEqual(await found({ offset: 0 }), ['0 1 2 3', null])
+  assert.deepEqual(await found({ time: 1018 }), ['18 19 20 21', null])
+  assert.deepEqual(await found({ partition: 0, offset: 8 }), ['16 18 20 22', 12])
+  assert.deepEqual(await found({ partition: 0, offset: 8, before: 11 }), ['16 18 20', null])
+  assert.deepEqual(await found({ partition: 0, time: 1061 }), ['62 64 66 68', 35])
+  assert.deepEqual(await found({ partition: 1, time: 1003, offset: 56 }), ['113 115 117 119', null])
+  for (const beyond of [{ offset: 60 }, { time: 2000 }, { time: 5, offset: 99 }] as const) {
+    assert.deepEqual(await found({ partition: 0, ...beyond }), ['', null])
+  }
+  assert.equal((await page.fetch('records', { name: 'started', time: 'noon' })).status, 400)
 })
 
 test('batches of every codec are opened, but not beyond the limit', async () => {

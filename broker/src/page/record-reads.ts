@@ -1,0 +1,187 @@
+/**
+ * The reads of one search for records, and its limits. It reads extents straight from the bucket,
+ * one at a time, so it works on any broker, holds little memory, and takes nothing from the caches
+ * of consumers.
+ */
+import { type Extent, MetastoreError } from 'waymark'
+import { clock } from 'waymark/internal'
+import { DamageError, TooLargeError } from '../compression/output.ts'
+import { batchesOf, intactRuns, isWhole } from '../log/producers/stored-batches.ts'
+import { orNothing } from '../log/read/time-search.ts'
+import { KafkaError } from '../protocol/errors.ts'
+import type { RecordBatch } from '../protocol/record-batch.ts'
+import type { BrokerContext } from '../requests/context.ts'
+import { type Outcome, outcomesIn } from './outcomes.ts'
+import { extentStore, LOCAL } from './reads.ts'
+import { type ShownRecord, type WantedRecords, wantedRecords } from './shown-records.ts'
+
+const MIB = 1024 * 1024
+/** Limits of one search. Bytes count when they are read, and again when decompressed. */
+const SEARCH_BYTES_MAX = 64 * MIB
+const SEARCH_MS_MAX = 6000
+const BATCH_BYTES_MAX = 16 * MIB
+const PROBLEMS_MAX = 5
+
+export interface RecordSearch {
+  readonly topicId: string
+  readonly partitions: readonly number[]
+  /** Only records with lower offsets. */
+  readonly before: number
+  readonly limit: number
+}
+
+export type FoundRecord = ShownRecord & { readonly transaction: Outcome }
+
+/** The offsets of a partition that a search has still to read. */
+export interface Cursor extends WantedRecords {
+  from: number
+  before: number
+  since: number | undefined
+  /** The number of records that the partition may still add. */
+  count: number
+  /** The next one to read. */
+  extent: Extent | undefined
+}
+
+export class RecordReads {
+  readonly store: ReturnType<typeof extentStore>
+  readonly #logs: BrokerContext['logs']
+  readonly #search: RecordSearch
+  readonly #isOver: () => boolean
+  /** The wait for other searches counts, so that the answer comes before its connection ends. */
+  readonly #deadline = clock.monotonicMs() + SEARCH_MS_MAX
+  readonly #problems: string[] = []
+  #bytes = 0
+  #isCutShort = false
+
+  /** @param isOver the broker is ending */
+  constructor(broker: BrokerContext, search: RecordSearch, isOver: () => boolean) {
+    this.store = extentStore(broker)
+    this.#logs = broker.logs
+    this.#search = search
+    this.#isOver = isOver
+  }
+
+  /** Sentences about records that are left out. */
+  get problems(): string[] {
+    if (!this.#isCutShort) return this.#problems
+    const limits = `${SEARCH_BYTES_MAX / MIB} MiB or ${SEARCH_MS_MAX / 1000} seconds`
+    const cut = `Records may be missing: the search has ended at its limit of ${limits}.`
+    return [...this.#problems, cut]
+  }
+
+  readonly mustStop = (): boolean => {
+    this.#isCutShort ||=
+      this.#bytes >= SEARCH_BYTES_MAX || clock.monotonicMs() >= this.#deadline || this.#isOver()
+    return this.#isCutShort
+  }
+
+  /** A cursor over all offsets that the search may show; undefined: the partition has none. */
+  async cursorOf(partition: number, isForward: boolean): Promise<Cursor | undefined> {
+    const { topicId, before, limit } = this.#search
+    const end = Math.min(before, this.#logs.peek(topicId, partition)?.committed ?? 0)
+    const offsets = await orNothing(this.store.getOffsets({ topicId, partition }, LOCAL))
+    const waiting = { baseOffset: offsets?.nextOffset ?? 0, lastOffset: end - 1 }
+    if (waiting.baseOffset < end)
+      this.#leaveOut({ partition }, waiting, 'are not in the bucket yet')
+    if (offsets === undefined) return undefined
+    return {
+      partition,
+      isForward,
+      from: offsets.startOffset,
+      before: Math.min(before, offsets.nextOffset),
+      since: undefined,
+      count: limit,
+      extent: undefined,
+    }
+  }
+
+  /** Gives the cursor its next extent. Without one, no offsets are left to it. */
+  async lookUp(cursor: Cursor): Promise<void> {
+    const { partition, from, before, count, isForward } = cursor
+    cursor.extent = undefined
+    if (count === 0 || before <= from) return
+    const place = { topicId: this.#search.topicId, partition }
+    const query = { minOffset: from, maxOffset: before - 1, reverse: !isForward, limit: 1 }
+    cursor.extent = (await orNothing(this.store.listExtents(place, query, LOCAL)))?.extents[0]
+    if (cursor.extent === undefined) cursor.before = from
+  }
+
+  /** The batches of an extent that may have records for the cursor, in its direction. */
+  async batches(cursor: Cursor, extent: Extent): Promise<[RecordBatch, Outcome][]> {
+    const place = { topicId: this.#search.topicId, partition: cursor.partition }
+    const outcomeOf = await outcomesIn(this.store, place, extent)
+    const bytes = await this.#get(cursor, extent)
+    let runs = bytes === undefined ? [] : [{ bytes }]
+    if (bytes !== undefined && !isWhole(bytes, extent)) {
+      runs = intactRuns(bytes, extent.baseOffset)
+      this.#leaveOut(cursor, extent, 'are damaged in the bucket, in whole or in part')
+    }
+    const batches = runs
+      .flatMap(run => [...batchesOf(run.bytes)])
+      .filter(batch => batch.lastOffset >= cursor.from && batch.baseOffset < cursor.before)
+      .filter(batch => !batch.isControl && batch.recordCount > 0)
+    if (!cursor.isForward) batches.reverse()
+    return batches.map(batch => [batch, outcomeOf(batch)])
+  }
+
+  /** undefined: the extent is left out. */
+  async #get(cursor: Cursor, extent: Extent): Promise<Buffer | undefined> {
+    const { objectId, position, sizeBytes } = extent
+    // Compaction leaves extents without a batch.
+    if (sizeBytes === 0) return undefined
+    if (sizeBytes > SEARCH_BYTES_MAX) {
+      this.#leaveOut(
+        cursor,
+        extent,
+        `are stored in a piece of more than ${SEARCH_BYTES_MAX / MIB} MiB`,
+      )
+      return undefined
+    }
+    this.#bytes += sizeBytes
+    const timeoutMs = Math.max(1, Math.ceil(this.#deadline - clock.monotonicMs()))
+    try {
+      const bytes = await this.store.objects.get(objectId, { position, sizeBytes }, { timeoutMs })
+      return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
+    } catch (error) {
+      if (!(error instanceof MetastoreError)) throw error
+      this.#leaveOut(cursor, extent, `were not read from the bucket: ${error.message}`)
+      // A bucket that refuses all reads must not be asked for every extent of the partition.
+      cursor.count = 0
+      return undefined
+    }
+  }
+
+  /** The records of a batch that the cursor wants; none if the batch is left out. */
+  open(cursor: Cursor, batch: RecordBatch): ShownRecord[] {
+    try {
+      const { records, sizeBytes } = wantedRecords(batch, cursor, BATCH_BYTES_MAX)
+      if (batch.compression !== 0) this.#bytes += sizeBytes
+      return records
+    } catch (error) {
+      if (error instanceof TooLargeError) {
+        this.#bytes += BATCH_BYTES_MAX
+        this.#leaveOut(
+          cursor,
+          batch,
+          `have more than ${BATCH_BYTES_MAX / MIB} MiB when decompressed`,
+        )
+      } else if (error instanceof DamageError || error instanceof KafkaError) {
+        this.#leaveOut(cursor, batch, `cannot be decoded: ${error.message}`)
+      } else {
+        throw error
+      }
+      return []
+    }
+  }
+
+  #leaveOut(
+    { partition }: Pick<Cursor, 'partition'>,
+    range: { baseOffset: number; lastOffset: number },
+    why: string,
+  ): void {
+    if (this.#problems.length === PROBLEMS_MAX) return
+    const offsets = `${range.baseOffset} to ${range.lastOffset}`
+    this.#problems.push(`The offsets ${offsets} of partition ${partition} ${why}.`)
+  }
+}
