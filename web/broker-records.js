@@ -1,5 +1,5 @@
 /**
- * The newest records of a topic. They are read from the bucket, so only when the user asks.
+ * The records of a topic. They are read from the bucket, so only when the user asks.
  * broker-parts.js stands before this script.
  */
 // biome-ignore-all lint/correctness/noUnusedVariables: the later scripts of the page use them
@@ -7,6 +7,7 @@ const PREVIEW_LENGTH = 200
 /** Deeper JSON is indented no further: its spaces would grow with the square of its length. */
 const JSON_DEPTH_MAX = 16
 const JSON_TOKEN = /"(?:[^"\\]|\\.)*"|[{[]\s*[}\]]|[{}[\],:]|[^\s"{}[\],:]+/gs
+const { timeZone: TIME_ZONE } = Intl.DateTimeFormat().resolvedOptions()
 const HEX_LINE_BYTES = matchMedia('(max-width: 640px)').matches ? 8 : 16
 
 function isJson({ text, isCut }) {
@@ -133,53 +134,68 @@ function recordRow(record) {
   return row
 }
 
-function recordsForm({ partition = '', before = '' }) {
+function recordsForm({ partition = '', offset = '', time = '', before = '' }) {
   const input = (title, name, value, placeholder) => {
     const attributes = { name, value, placeholder, inputmode: 'numeric', pattern: '[0-9]*' }
     return element('label', '', title, withAttributes(element('input', ''), attributes))
   }
+  const shownTime = /^\d+$/.test(time) ? timeOf(Number(time)).replace(' ', 'T').slice(0, 19) : ''
+  const timeField = { name: 'time', type: 'datetime-local', step: 1, value: shownTime }
   const form = element(
     'form',
     'tools',
     input('Partition', 'partition', partition, 'all'),
+    input('From offset', 'offset', offset, '0: oldest'),
     input('Before offset', 'before', before, 'the end'),
+    element(
+      'label',
+      '',
+      `From time, ${TIME_ZONE}`,
+      withAttributes(element('input', ''), timeField),
+    ),
     element('button', '', 'Read'),
   )
   form.addEventListener('submit', event => {
     event.preventDefault()
-    const { hash } = linkHere(Object.fromEntries(new FormData(form)))
+    const fields = Object.fromEntries(new FormData(form))
+    const since = fields.time === '' ? '' : Math.max(0, new Date(fields.time).getTime())
+    const { hash } = linkHere({ ...fields, time: since })
     if (hash === location.hash) void showRecords()
     else location.hash = hash
   })
   return form
 }
 
-function recordList({ records, older, problems }) {
+function recordList({ records, older = null, newer = null, problems }) {
   const titles = ['Time', 'Partition', 'Offset', 'Key', 'Value', 'Size']
   const head = element(
     'div',
     'head',
     ...titles.map(text => element('span', text.toLowerCase(), text)),
   )
-  const { timeZone } = Intl.DateTimeFormat().resolvedOptions()
-  const about = element('span', '', `${counted(records.length, 'record')}, times in ${timeZone}`)
-  const next = older === null ? [] : [linkHere({ before: older }, 'Older')]
+  head.firstChild.append(`, ${TIME_ZONE}`)
+  const about = element('span', '', counted(records.length, 'record'))
+  const next = [
+    ...(older === null ? [] : [linkHere({ before: older }, 'Older')]),
+    ...(newer === null ? [] : [linkHere({ offset: newer, time: undefined }, 'Newer')]),
+  ]
   return [
     ...problems.map(text => element('p', 'card problem', text)),
     records.length === 0
       ? emptyCard('No records.')
       : element('div', 'card records', head, ...records.map(recordRow)),
-    records.length === 0 && older === null ? '' : element('nav', 'pager', about, ...next),
+    records.length + next.length === 0 ? '' : element('nav', 'pager', about, ...next),
   ]
 }
 
 async function showRecords() {
-  const { name, partition, before } = place().fields
-  const form = recordsForm({ partition, before })
+  const { name, partition, offset, time, before } = place().fields
+  const wanted = { name, partition, offset, time, before }
+  const form = recordsForm(wanted)
   const result = element('div', '', emptyCard('Reading…'))
   byId('records').replaceChildren(form, result)
   try {
-    result.replaceChildren(...recordList(await ask('kafka/records', { name, partition, before })))
+    result.replaceChildren(...recordList(await ask('kafka/records', wanted)))
   } catch (error) {
     if (!(error instanceof Refused)) throw error
     if (error.status === 403) form.remove()

@@ -1,6 +1,6 @@
 /**
  * The views of a broker's page. Each gets the fields of its URL and the answer of /kafka/cluster,
- * and resolves with its elements. broker-parts.js stands before this script.
+ * and resolves with its elements. broker-parts.js and broker-trends.js stand before this script.
  */
 // biome-ignore-all lint/correctness/noUnusedVariables: the later scripts of the page use them
 const OVERVIEW_ROWS = 8
@@ -120,6 +120,7 @@ async function overviewView(_, cluster) {
       ...trafficTiles(cluster, cluster),
       ['Lag', rounded(cluster.lag), `in ${counted(cluster.groups, 'group')}`],
     ]),
+    new Trend('cluster', [RECORDS_CHART, BYTES_CHART, LAG_CHART]),
     element('section', '', element('h2', '', 'Brokers'), brokersTable(cluster)),
     section('topics', ['Topics', 'Largest topics'], topics, topicColumns(cluster), noTopics),
     ...hereNote(cluster),
@@ -174,6 +175,8 @@ function configsTable(configs) {
 
 async function topicView({ name, from, sort, tab = 'records' }, cluster) {
   const topic = await ask('kafka/topic', { name, from, sort })
+  const subject = `topic ${topic.topicId}`
+  noteTrend(subject, topic)
   const noGroups = 'No group has committed an offset of this topic.'
   const bodies = {
     partitions: () => pagedTable(topic.partitionPage, PARTITION_COLUMNS),
@@ -188,6 +191,7 @@ async function topicView({ name, from, sort, tab = 'records' }, cluster) {
       ['Size', size(topic.sizeBytes), 'in the bucket'],
       ...trafficTiles(topic, cluster),
     ]),
+    new Trend(subject, [RECORDS_CHART, BYTES_CHART]),
     tabs(tab, {
       records: 'Records',
       partitions: 'Partitions',
@@ -204,16 +208,16 @@ const POSITION_COLUMNS = [
   figure('Committed', 'offset', exact),
   figure('End offset', 'nextOffset', exact),
   figure('Lag', 'lag', exact),
-  { title: 'Member', kind: 'names', cell: ({ memberId }) => orDash(userName)(memberId) },
+  { title: 'Member', kind: 'names id', cell: ({ memberId }) => orDash(userName)(memberId) },
 ]
 
 const MEMBER_COLUMNS = [
-  { title: 'Member', kind: 'wide', cell: ({ memberId }) => userName(memberId) },
+  { title: 'Member', kind: 'wide id', cell: ({ memberId }) => userName(memberId) },
   { title: 'Client', cell: ({ clientId }) => userName(clientId) },
   { title: 'Instance', cell: ({ instanceId }) => orDash(userName)(instanceId) },
   { title: 'Host', cell: ({ host }) => userName(host) },
   figure('Partitions', 'partitions', exact),
-  { title: 'Topics', kind: 'names', cell: topicNames },
+  { title: 'Topics', kind: 'long', cell: topicNames },
 ]
 
 function groupNote({ state, isStored, coordinator }, { nodeId }) {
@@ -226,17 +230,27 @@ function groupNote({ state, isStored, coordinator }, { nodeId }) {
   ]
 }
 
+/** A partition without a committed offset has no lag that is known. */
+function lagNote({ committedPartitions: known, partitionPage: { total } }) {
+  const all = counted(total, 'partition')
+  if (known === total) return `in ${all}`
+  return `in ${exact(known)} of ${all}; no commit yet in ${exact(total - known)}`
+}
+
 async function groupView({ name, from, tab = 'partitions' }, cluster) {
   const group = await ask('kafka/group', { name, from })
   const { partitionPage, memberPage, type, assignor } = group
+  const subject = `group ${group.name}`
+  noteTrend(subject, group)
   return [
     element('h2', 'title', userName(group.name), stateBadge(group)),
     tiles([
-      ['Lag', exact(group.lag), `in ${counted(partitionPage.total, 'partition')}`],
+      ['Lag', exact(group.lag), lagNote(group)],
       ['Members', exact(memberPage.total), type === '' ? 'only commits offsets' : userName(type)],
       ['Assignor', orDash(userName)(assignor), 'shares out the partitions'],
       ['Coordinator', brokerName(group.coordinator), 'manages the group'],
     ]),
+    new Trend(subject, [LAG_CHART]),
     ...groupNote(group, cluster),
     tabs(tab, { partitions: 'Partitions', members: 'Members' }),
     ...(tab === 'members'

@@ -56,13 +56,17 @@ async function showView(isCurrent) {
   const { view, fields } = place()
   const [makeView, menuLink] = VIEWS.get(view) ?? VIEWS.get('')
   const cluster = await ask('kafka/cluster')
+  noteTrend('cluster', cluster)
   const { nodes, isRefused } = await viewOrRefusal(makeView, fields, cluster)
   if (!isCurrent()) return cluster
   for (const entry of byId('menu').children) {
     entry.ariaCurrent = entry.getAttribute('href') === menuLink ? 'page' : null
   }
   showIdentity(cluster)
-  patch(byId('view'), nodes)
+  const trendAt = nodes.findIndex(node => node instanceof Trend)
+  patch(byId('summary'), nodes.slice(0, Math.max(0, trendAt)))
+  showTrend(nodes[trendAt])
+  patch(byId('view'), nodes.slice(trendAt + 1))
   const hasRecords = view === 'topic' && !isRefused && (fields.tab ?? 'records') === 'records'
   if (!hasRecords) byId('records').replaceChildren()
   else if (recordsAt !== location.hash) void showRecords()

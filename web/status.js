@@ -14,12 +14,13 @@ const TONES = { healthy: 'good', degraded: 'warn', unavailable: 'bad', 'no answe
 /** Which price a request has. abortUploads is a list; deletes are free. */
 const PRICE_OF = { put: 'write', list: 'write', abortUploads: 'write', get: 'read', head: 'read' }
 
-/** Title, unit, and for each line the field of a sample, or the function that reads it. */
+const LATENCY = { isLogarithmic: true }
+/** Title, unit, for each line the field of a sample or the function that reads it, and options. */
 const CHARTS = [
   ['Writes per second', 'count', { committed: 'writes' }],
-  ['Write latency', 'ms', { p50: 'writeP50Ms', p99: 'writeP99Ms' }],
+  ['Write latency', 'ms', { p50: 'writeP50Ms', p99: 'writeP99Ms' }, LATENCY],
   ['Reads per second', 'count', { answered: 'reads' }],
-  ['Read latency', 'ms', { p50: 'readP50Ms', p99: 'readP99Ms' }],
+  ['Read latency', 'ms', { p50: 'readP50Ms', p99: 'readP99Ms' }, LATENCY],
   ['Event-loop delay', 'ms', { p50: 'loopDelayP50Ms', max: 'loopDelayMaxMs' }],
   ['Busy threads', 'share', { main: 'mainBusy', 'busiest worker': busiestWorker }],
   ['Memtables and log', 'bytes', { memtables: 'memtableBytes', log: 'logBytes' }],
@@ -31,6 +32,9 @@ const { bytes, count, share: percent } = FORMAT
 const byId = id => document.getElementById(id)
 const sum = (items, read) => items.reduce((total, item) => total + read(item), 0)
 const badge = (tone, text) => element('span', `badge ${tone}`, text)
+/** Limits are usually set in powers of two. */
+const binaryBytes = value =>
+  scaled(value, 1024, [' B', ' KiB', ' MiB', ' GiB', ' TiB']).replace(' ', '\u00a0')
 const dollars = value => `$${value.toFixed(2)}`
 const age = ms => (ms === null ? 'unknown' : `${(ms / 1000).toFixed(1)} s`)
 const uptime = seconds =>
@@ -94,12 +98,19 @@ function showMembers({ members }) {
     Memtables: ({ usage }) => usage && bytes(usage.memtableBytes),
     'Log on disk': ({ usage }) => usage && bytes(usage.logBytes),
     'Disk cache': ({ usage }) =>
-      usage && `${bytes(usage.cacheBytes)} of ${bytes(usage.cacheBytesMax)}`,
+      usage && `${binaryBytes(usage.cacheBytes)} of ${binaryBytes(usage.cacheBytesMax)}`,
     'Block cache hits': ({ usage }) => usage && hitRate(usage),
-    'Flushes, compactions': ({ usage }) =>
-      usage && `${usage.flushesUnderWay}, ${usage.compactionsUnderWay}`,
+    'Under way': ({ usage }) => usage && workUnderWay(usage),
     'I/O threads': ({ usage }) => usage && `up to ${usage.ioThreadsMax}`,
   })
+}
+
+function workUnderWay({ flushesUnderWay: flushes, compactionsUnderWay: compactions }) {
+  const work = [
+    flushes > 0 && `${flushes} ${flushes === 1 ? 'flush' : 'flushes'}`,
+    compactions > 0 && `${compactions} ${compactions === 1 ? 'compaction' : 'compactions'}`,
+  ]
+  return work.filter(Boolean).join(', ') || 'nothing'
 }
 
 function busiestWorker({ workersBusy }) {
@@ -184,17 +195,8 @@ function showBucket({ members, bucket, hasCosts }, requests) {
   if (byId('bucket-note').textContent !== note) byId('bucket-note').textContent = note
 }
 
-function liveChart([title, unit, lines]) {
-  const figure = byId('charts').appendChild(element('figure', 'card'))
-  const clock = seconds => new Date(seconds * 1000).toTimeString().slice(0, seconds % 60 ? 8 : 5)
-  const plot = lineChart(figure, {
-    title,
-    unit,
-    names: Object.keys(lines),
-    isLive: true,
-    xScale: { range: (_, first, last) => [Math.min(first, last - 60), last] },
-    xAxis: { incrs: [30, 60, 120, 300], values: (_, ticks) => ticks.map(clock) },
-  })
+function liveChart([title, unit, lines, more]) {
+  const plot = timeChart(byId('charts'), { title, unit, names: Object.keys(lines), ...more })
   const readerOf = line => (typeof line === 'string' ? sample => sample[line] : line)
   return { plot, readers: Object.values(lines).map(readerOf) }
 }

@@ -6,7 +6,13 @@ import type { Shown } from '../security/entrances/side-ports.ts'
 import type { Routes, View } from './routes.ts'
 
 const VIEWS: readonly View[] = ['cluster', 'topics', 'topic', 'groups', 'group', 'records']
-const SCRIPTS = ['broker-parts.js', 'broker-records.js', 'broker-views.js', 'broker.js']
+const SCRIPTS = [
+  'broker-parts.js',
+  'broker-trends.js',
+  'broker-records.js',
+  'broker-views.js',
+  'broker.js',
+]
 const PREFIX = '/kafka/'
 const NEEDS_TOKEN = 'the broker has logins or ACLs, so this is shown only with http.token'
 

@@ -77,6 +77,7 @@ export async function groupAnswer(broker: BrokerContext, query: Query): Promise<
     ...{ name, state, isStored, type, assignor },
     coordinator: broker.groups.coordinatorOf(name) ?? null,
     lag: committed.length === 0 ? null : sum(committed, ({ lag }) => lag),
+    committedPartitions: committed.length,
     partitionPage: { ...page, rows },
     memberPage: query.page(members.map(memberRowOf)),
   }

@@ -42,7 +42,7 @@ test('on loopback, records go to this machine, and not through a proxy', async t
   const plain = await serveStatusPage(broker.store, { port: 0 })
   const htmlAt = async (url: string): Promise<string> => (await fetch(url)).text()
   const behind = await htmlAt(`${page.url}metastore`)
-  assert.equal(behind.replace(/<nav>.*?<\/nav>/, ''), await htmlAt(plain.url))
+  assert.equal(behind.replace(/<nav id="menu".*?<\/nav>/s, ''), await htmlAt(plain.url))
   for (const path of ['overview', 'status', 'metrics', 'healthz', 'livez']) {
     assert.equal((await fetch(page.url + path)).status, 200, path)
   }

@@ -6,7 +6,12 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Page } from 'playwright-core'
-import { expectFitsPhone, withoutBrowser, withPage } from '../../../test/support/browser.ts'
+import {
+  expectCharts,
+  expectFitsPhone,
+  withoutBrowser,
+  withPage,
+} from '../../../test/support/browser.ts'
 import { commit, create } from '../cluster/calls.ts'
 import { join, startWithPage } from './scene.ts'
 
@@ -47,6 +52,8 @@ test('a user walks from an empty broker to records and lag', OPTIONS, async t =>
     await see(page, SHOWN)
     assert.match(await page.innerText('#groups-list'), /stable\s+1\s+2\s+broker 1\s+orders/)
 
+    assert.equal(await page.locator('#charts figure').count(), 3)
+
     await click(page, 'Topics', '#menu')
     await see(page, '1 to 50 of 61')
     await click(page, 'Next')
@@ -82,6 +89,17 @@ test('a user walks from an empty broker to records and lag', OPTIONS, async t =>
     assert.equal(await page.locator('main img, main script').count(), 0)
     await expectFitsPhone(page)
 
+    await page.getByLabel('From time, Asia/Tokyo').fill('2099-01-02T12:04:05')
+    await page.getByRole('button', { name: 'Read' }).click()
+    await see(page, /^1 record$/)
+    assert.match(await page.innerText('summary .key'), /^json$/)
+    await page.getByLabel('From time').fill('')
+    await page.getByLabel('Partition').fill('0')
+    await page.getByLabel('From offset').fill('1')
+    await page.getByRole('button', { name: 'Read' }).click()
+    await see(page, /^2 records$/)
+    assert.deepEqual(await page.locator('summary .key').allInnerTexts(), ['binary', 'large'])
+
     for (const [tab, text] of [
       ['Partitions', 'broker 1'],
       ['Configs', 'retention.ms'],
@@ -92,7 +110,9 @@ test('a user walks from an empty broker to records and lag', OPTIONS, async t =>
       await expectFitsPhone(page)
     }
     await page.getByText(MARKUP).click()
-    await see(page, 'in 2 partitions')
+    await see(page, 'in 1 of 2 partitions; no commit yet in 1')
+    await expectCharts(page, 1)
+    assert.match(await page.innerText('#charts'), /^Lag over time\s+records 2/)
     await click(page, 'Members')
     await page.locator('td[data-label=Host]').waitFor()
     assert.ok((await page.innerText('.title')).startsWith(SHOWN))
@@ -100,7 +120,7 @@ test('a user walks from an empty broker to records and lag', OPTIONS, async t =>
 
     await click(page, 'Metastore')
     await see(page, 'Requests to memory:')
-    await click(page, '← Kafka')
+    await click(page, 'Overview', '#menu')
     await see(page, 'Largest topics')
     await expectFitsPhone(page)
     await page.goto(`${url}#topic?name=gone`)

@@ -16,10 +16,16 @@ export interface Chart {
   lines: Readonly<Record<string, readonly number[]>>
 }
 
-/** @param isBehindBroker a broker's page is at `/`, and this one links to it */
+/** As in web/broker.html. */
+const BROKER_MENU = `<nav id="menu" class="tabs" aria-label="Pages">
+<a href="./">Overview</a><a href="./#topics">Topics</a><a href="./#groups">Groups</a>
+<a href="metastore" aria-current="page">Metastore</a></nav>`
+
+/** @param isBehindBroker a broker's page is at `/`, and this one has its tabs */
 export function statusPage(isBehindBroker = false): string {
-  const back = isBehindBroker ? '<nav><a href="./">← Kafka</a></nav>' : ''
-  return page('Waymark', back + webFile('status.html'), webFile('status.js'))
+  const menu = isBehindBroker ? BROKER_MENU : ''
+  const body = webFile('status.html').replace('</header>', `</header>${menu}`)
+  return page('Waymark', body, webFile('status.js'))
 }
 
 /** A page of other files in web/, with the common styles and web/charts.js before them. */
