@@ -21,9 +21,12 @@ const CHARTS = [
   ['Write latency', 'ms', { p50: 'writeP50Ms', p99: 'writeP99Ms' }, LATENCY],
   ['Reads per second', 'count', { answered: 'reads' }],
   ['Read latency', 'ms', { p50: 'readP50Ms', p99: 'readP99Ms' }, LATENCY],
+  ['Disk latency', 'ms', { p50: 'diskP50Ms', p99: 'diskP99Ms' }, LATENCY],
   ['Event-loop delay', 'ms', { p50: 'loopDelayP50Ms', max: 'loopDelayMaxMs' }],
   ['Busy threads', 'share', { main: 'mainBusy', 'busiest worker': busiestWorker }],
   ['Memtables and log', 'bytes', { memtables: 'memtableBytes', log: 'logBytes' }],
+  ['Process memory', 'bytes', { resident: 'residentBytes' }],
+  ['Attached threads', 'count', { attached: 'attachments' }],
   ['I/O threads', 'count', { busy: 'ioThreadsBusy', started: 'ioThreads' }],
   ['Bucket requests per second', 'count', { all: 'bucketRequests' }],
 ]

@@ -294,7 +294,7 @@ export class Engine extends Instance<NodeWorld> {
     if (!(io instanceof IoPool)) throw new Error('nothing to measure')
     const tls = this.#parts.options.cluster?.tls
     const measured = { status: () => this.status(), calls, threads, clusterNode, disk, io, tls }
-    this.#metrics ??= new Metrics(client, measured)
+    this.#metrics ??= new Metrics(client, { ...measured, attachments: () => this.attachments })
     return this.#metrics
   }
 }

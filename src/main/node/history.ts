@@ -23,12 +23,18 @@ export interface HistorySample extends BusyShares {
   writeP99Ms: number | null
   readP50Ms: number | null
   readP99Ms: number | null
+  /** Writes to the log, each with its sync. */
+  diskP50Ms: number | null
+  diskP99Ms: number | null
   loopDelayP50Ms: number
   loopDelayMaxMs: number
   ioThreads: number
   ioThreadsBusy: number
   memtableBytes: number
   logBytes: number
+  residentBytes: number
+  /** Open results of attach(). */
+  attachments: number
 }
 
 type Counts = Pick<HistorySample, 'writes' | 'reads' | 'bucketRequests'>
@@ -40,6 +46,7 @@ export class History {
   readonly #node: MeasuredNode
   readonly #writeTimes = createHistogram({ figures: 2 })
   readonly #readTimes = createHistogram({ figures: 2 })
+  readonly #diskTimes = createHistogram({ figures: 2 })
   /** Not shared with Metrics: a scrape reports the delay since the scrape before. */
   readonly #loopDelay = monitorEventLoopDelay({ resolution: DELAY_INTERVAL_MS })
   readonly #busyThreads: () => number
@@ -63,6 +70,10 @@ export class History {
 
   onCall(call: string, seconds: number): void {
     if (READ_CALLS.test(call)) record(this.#readTimes, seconds)
+  }
+
+  onLogWrite(seconds: number): void {
+    record(this.#diskTimes, seconds)
   }
 
   onBucketRequest(): void {
@@ -103,6 +114,8 @@ export class History {
       writeP99Ms: percentileMs(this.#writeTimes, 99),
       readP50Ms: percentileMs(this.#readTimes, 50),
       readP99Ms: percentileMs(this.#readTimes, 99),
+      diskP50Ms: percentileMs(this.#diskTimes, 50),
+      diskP99Ms: percentileMs(this.#diskTimes, 99),
       loopDelayP50Ms: delayMs(50),
       loopDelayMaxMs: delayMs(100),
       ...busyShares(before.busy, now.busy, now.atMs - before.atMs),
@@ -110,9 +123,12 @@ export class History {
       ioThreadsBusy: this.#busyThreads(),
       memtableBytes: threads.shards.reduce((sum, shard) => sum + shard.memtables.usedBytes, 0),
       logBytes: disk.sizeBytes,
+      residentBytes: process.memoryUsage.rss(),
+      attachments: this.#node.attachments(),
     })
     if (this.samples.length > SAMPLES_MAX) this.samples.shift()
-    for (const histogram of [this.#writeTimes, this.#readTimes, this.#loopDelay]) histogram.reset()
+    const histograms = [this.#writeTimes, this.#readTimes, this.#diskTimes, this.#loopDelay]
+    for (const histogram of histograms) histogram.reset()
   }
 }
 

@@ -139,6 +139,11 @@ export abstract class Instance<W extends World> {
   /** The parts that a node and a read replica do not have in common. */
   protected abstract get ownParts(): Pick<Owner, 'shards' | 'leaders' | 'isAlone'>
 
+  /** The open results of attach(), in all threads. */
+  protected get attachments(): number {
+    return this.#sharing?.seats.length ?? 0
+  }
+
   /** @throws as expectOpen() */
   share(): SharedStore {
     this.expectOpen()

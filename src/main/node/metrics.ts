@@ -246,7 +246,10 @@ export class Metrics {
     if (confirmed) confirmed.onConfirmed = time => reads.observe({ step: 'confirmation' }, time)
     const help = 'Time of a write to the log with its sync'
     const log = this.#histogram('waymark_log_write_duration_seconds', help)
-    disk.timeRounds(time => log.observe(time))
+    disk.timeRounds(time => {
+      log.observe(time)
+      this.#history?.onLogWrite(time)
+    })
   }
 
   #addBucket(): void {

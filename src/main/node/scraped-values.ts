@@ -10,6 +10,7 @@ import type { IoPool } from '../threads/io-pool.ts'
 /** The parts of a node that metrics() looks at. */
 export interface MeasuredNode {
   readonly status: () => MetastoreStatus
+  readonly attachments: () => number
   readonly calls: ObservedCalls
   readonly threads: ShardThreads
   readonly clusterNode: ClusterNode

@@ -90,11 +90,12 @@ test('a browser shows the store at work, and its end', { skip: withoutBrowser },
   const { url } = await serveStatusPage(store, { port: 0, token, prices: { write: 7, read: 0 } })
   const workload = new Workload(store, 20)
   await workload.fill(200)
+  await using _attached = await Metastore.attach(store.share())
   await withPage(url, { httpCredentials: { username: 'x', password: token } }, async page => {
     const legends = page.locator('#charts .legend')
-    // Rates and latencies of writes and reads all have a value above 0.
+    // Rates and latencies of writes and reads, and the disk's latency, all have a value above 0.
     const isBusy = async (): Promise<boolean> =>
-      (await legends.allInnerTexts()).slice(0, 4).every(text => / [0.]*[1-9]/.test(text))
+      (await legends.allInnerTexts()).slice(0, 5).every(text => / [0.]*[1-9]/.test(text))
     for (let rounds = 0; !(await isBusy()); rounds++) {
       assert.ok(rounds < 1000, String(await legends.allInnerTexts()))
       await Promise.all([workload.commit(), workload.scan(), sleep(20)])
@@ -103,6 +104,8 @@ test('a browser shows the store at work, and its end', { skip: withoutBrowser },
     assert.equal(await page.innerText('#health'), 'healthy')
     assert.match(await page.innerText('#threads'), /main thread: \d+\s%\s+worker 0: \d+\s%/)
     assert.match((await legends.allInnerTexts()).join(), /busiest worker \d+\s%/)
+    assert.match((await legends.allInnerTexts()).join(), /resident [\d.]+\s[MG]B,attached 1,/)
+    assert.match(await page.innerText('#members'), / of 4\sGiB/)
     assert.equal(await page.locator('.levels i[title^="level 0"]').count(), 2)
     assert.match(await page.innerText('#bucket'), /put\t[1-9].*\t\$7\.00\t\$[0.]*[1-9]/)
     const background = (): Promise<string> =>
