@@ -7,7 +7,6 @@ import { freeBuffer } from './bulk-bytes.ts'
 import { clock, type Timer } from './clock.ts'
 
 const SPARE_BYTES_MAX = 96 * 1024 * 1024
-/** The spares of a size are freed when none was taken for one or two such intervals. */
 const IDLE_MS = 500
 
 interface Stock<Memory> {
@@ -18,6 +17,8 @@ interface Stock<Memory> {
 export class SpareBuffers<Memory extends ArrayBufferLike = ArrayBuffer> {
   /** The limit of all spares together. */
   bytesMax: number = SPARE_BYTES_MAX
+  /** The spares of a size are freed when none was taken for one or two such intervals. */
+  idleMs: number = IDLE_MS
   readonly #steps: number
   readonly #allocate: (sizeBytes: number) => Memory
   readonly #bySize = new Map<number, Stock<Memory>>()
@@ -56,7 +57,7 @@ export class SpareBuffers<Memory extends ArrayBufferLike = ArrayBuffer> {
     this.#bySize.set(byteLength, stock)
     stock.spares.push(memory)
     this.#spareBytes += byteLength
-    this.#timer ??= clock.setInterval(() => this.#freeIdle(), IDLE_MS).unref()
+    this.#timer ??= clock.setInterval(() => this.#freeIdle(), this.idleMs).unref()
   }
 
   /** Frees all spares, and leaves no timer. */

@@ -16,6 +16,9 @@ const PARTS_AT_ONCE = 4
 
 /** The memory in which this thread joins lent pieces. */
 const spareBodies = new SpareBuffers(4)
+// A thread's heap is so small that nearly every new body costs it a full collection.
+spareBodies.idleMs = 10_000
+spareBodies.bytesMax = 48 * 1024 * 1024
 
 /**
  * Succeeds also when the object is there with the same bytes. `body` must not change any more.
