@@ -26,6 +26,8 @@ const RECOVERS_AFTER = 2
 const PROBATION = 10
 const PROBATION_MAX = 40
 const RELAPSE_WITHIN = 60
+/** In units: the longest pause between rounds of a costly part that is slow for all members. */
+const PAUSE_MAX = 16
 
 export interface Testimony {
   /** The witnesses that have tried. */
@@ -58,6 +60,8 @@ export class Checkup {
   #dueTick = 0
   /** The newest rounds that had the same outcome, and the tick at which the first began. */
   #streak: { outcome: Outcome; rounds: number; sinceTick: number } | undefined
+  /** Rounds in a row that have needed witnesses, and were not lost. */
+  #slowRounds = 0
   #probation = PROBATION
   #wellSinceTick = Number.NEGATIVE_INFINITY
   #isClosed = false
@@ -89,9 +93,17 @@ export class Checkup {
     if (this.#streak?.outcome !== outcome) this.#streak = { outcome, rounds: 0, sinceTick }
     this.#streak.rounds++
     this.#judge(outcome, this.#streak.rounds, this.#ticks - this.#streak.sinceTick)
-    const isUrgent = outcome === 'lost' && this.trouble?.state !== 'sick'
-    const pause = isUrgent ? 0 : outcome === 'shared' ? 2 : 1
-    this.#dueTick = this.#ticks + this.#options.pace.ticks(pause)
+    this.#dueTick = this.#ticks + this.#options.pace.ticks(this.#pauseAfter(outcome))
+  }
+
+  /** In units. */
+  #pauseAfter(outcome: Outcome): number {
+    if (outcome === 'lost') {
+      this.#slowRounds = 0
+      return this.trouble?.state === 'sick' ? 1 : 0
+    }
+    if (this.#part.isCostly) return Math.min(PAUSE_MAX, 2 ** this.#slowRounds)
+    return outcome === 'shared' ? 2 : 1
   }
 
   async #compare(): Promise<Outcome> {
@@ -100,6 +112,7 @@ export class Checkup {
     const trial = new OwnTrial(this.attempts, count, () => this.#isClosed)
     const graceMs = part.graceMs()
     await trial.wait(graceMs)
+    this.#slowRounds = trial.hasPassed ? 0 : this.#slowRounds + 1
     if (trial.hasPassed || this.#isClosed) return 'passed'
     const { asked, passedMs } = await this.#options.askWitnesses(part)
     this.wellWitnesses = passedMs.length

@@ -114,6 +114,7 @@ export class BucketPart implements Part {
   readonly name = 'bucket'
   readonly attempts = 3
   readonly isInOrder = false
+  readonly isCostly = true
   readonly #io: WatchedIo
   readonly #pace: Pace
   readonly #prefix: string
@@ -136,7 +137,9 @@ export class BucketPart implements Part {
     const key = `${this.#prefix}${this.#count++ % SCRATCH_KEYS}`
     const put = unwatched.run({ type: 'overwrite', key, bytes: Uint8Array.of(0) })
     // An object that stays is replaced by a later attempt, or deleted by the next probe.
-    put.then(() => unwatched.run({ type: 'remove', keys: [key] })).catch(() => {})
+    put
+      .then(() => unwatched.run({ type: 'remove', keys: [key], priority: 'upkeep' }))
+      .catch(() => {})
     await Promise.all([put, unwatched.run({ type: 'reach', makesDirectory: false })])
   }
 

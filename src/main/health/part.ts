@@ -9,6 +9,8 @@ export interface Part {
   readonly attempts: number
   /** Whether an attempt never ends before those that began earlier. */
   readonly isInOrder: boolean
+  /** Whether attempts take the place of real work, so that they must be rare while all are slow. */
+  readonly isCostly?: boolean
   /** Called in each tick, so it must be cheap. @returns whether work seems to get nowhere */
   look(): boolean
   /** Does a small piece of the part's work. Rejects if that fails. */

@@ -7,6 +7,7 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
+import { PROBE_PREFIX } from '../../../src/codec/bucket/bucket-layout.ts'
 import type { Trouble } from '../../../src/index.ts'
 import type { Engine } from '../../../src/main/node/engine.ts'
 import { FAIR_BUCKET } from './bucket.ts'
@@ -214,6 +215,27 @@ for (const { name, part, problem, turn } of SICKNESSES) {
       assert.deepEqual(calm.terms(), terms)
     }))
 }
+
+test('a bucket that is slow for all members gets few trials, and moves nothing', () =>
+  Scene.play(async scene => {
+    const { nodes, bucket, calm } = scene.stage
+    const terms = calm.terms()
+    let trials = 0
+    const put = bucket.put.bind(bucket)
+    bucket.put = (key, ...rest) => {
+      if (key.startsWith(PROBE_PREFIX)) trials++
+      return put(key, ...rest)
+    }
+    for (const node of nodes) node.bucket.weather = { ...FAIR_BUCKET, latencyMs: 8000 }
+    for (let burst = 0; burst < 30; burst++) {
+      await scene.write(0.5)
+      await scene.stage.pass(2000)
+    }
+    assert.ok(trials > 0 && trials < 200, `${trials} puts`)
+    assert.deepEqual(calm.terms(), terms)
+    for (const node of nodes) node.bucket.weather = { ...FAIR_BUCKET }
+    await begun(scene.stage)
+  }))
 
 test('a disk that is a little slow moves nothing, and does not slow commits', () =>
   Scene.play(async scene => {
