@@ -73,7 +73,7 @@ export class GroupCoordinator {
   readonly #options: CoordinatorOptions
   /** Where the rows of groups are, by partition number. */
   readonly #places: readonly Partition[]
-  /** Those that this broker leads, by partition number. */
+  /** The partitions that this broker leads, by their numbers. */
   readonly #partitions = new Map<number, GroupsPartition>()
   readonly #forgetting: Timer
   readonly #loops: readonly Loop[]

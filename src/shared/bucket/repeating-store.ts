@@ -23,7 +23,7 @@ import type {
 } from './object-store.ts'
 import { type Pace, type RequestPaces, SLOW_MS_MIN } from './request-paces.ts'
 
-/** Of one call. Each waits twice as long as the one before. */
+/** The repeats of one call. Each waits twice as long as the one before. */
 const REPEATS_MAX = 3
 /** A request whose bytes move is slow only after so many times the limit. */
 const MOVING_FACTOR = 4

@@ -19,7 +19,7 @@ const INTERVAL_MS = 250
 const EXTENT = new Uint8Array(1024 * 1024)
 
 interface Weather {
-  /** Of 100 requests, so many take 1 to 5 s. */
+  /** The percentage of requests that take 1 to 5 s. */
   slowPercent: number
   /** The standard deviation of the logarithm of the other times. */
   spread?: number
