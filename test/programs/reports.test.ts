@@ -89,15 +89,17 @@ suite('pages in a browser', { skip: withoutBrowser }, () => {
     })
   })
 
-  test('on a phone, the charts of the status page take less than a screen', async () => {
+  test('on a phone, the charts of the status page stand in two columns', async () => {
     const dataDir = join(directory, 'data')
     await using store = await Metastore.open({ dataDir, objectStore: 'memory:phone' })
     const { url } = await serveStatusPage(store, { port: 0 })
     await withPage(url, {}, async page => {
       await page.locator('#shards td').first().waitFor()
       await expectFitsPhone(page)
-      assert.ok((await boxOf(page, '#shards')).y - (await boxOf(page, '#charts')).y < 400)
-      assert.ok((await boxOf(page, '#charts canvas')).width > 250)
+      const charts = await page.locator('#charts canvas').all()
+      const boxes = await Promise.all(charts.map(chart => chart.boundingBox()))
+      assert.equal(new Set(boxes.map(box => box?.x)).size, 2)
+      assert.ok(boxes.every(box => box !== null && box.width > 120))
     })
   })
 })
