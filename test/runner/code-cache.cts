@@ -26,7 +26,8 @@ function cacheOf(bundle: string): string {
 }
 
 function functionOf(code: string): string {
-  const body = code.replaceAll(' import(', ` ${IMPORT}(`)
+  // esbuild writes double quotes. An import with single ones is in a string, the source of a thread.
+  const body = code.replace(/ import\((?!')/g, () => ` ${IMPORT}(`)
   return `(function (exports, require, module, __filename, __dirname, ${IMPORT}) {${body}\n})`
 }
 
