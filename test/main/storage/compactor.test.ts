@@ -31,7 +31,8 @@ test('a job is picked again when it gets its slot', async () => {
     return []
   }
   const compactions = new Slots(1)
-  const context = { slots: { compactions }, counts: {}, options: {}, io: { run } }
+  const cache = { withRoom: (bytes: number, write: (bytes: number) => unknown) => write(bytes) }
+  const context = { slots: { compactions }, counts: {}, tables: { cache }, io: { run } }
   const committer = {
     buildAndCommit: (_: number, build: (naming: object) => unknown) => build({}),
     announce: () => {},
