@@ -80,7 +80,7 @@ export class Metastore extends MetastoreCalls {
     observeCalls(Metastore.prototype, store => store.#engine.calls, [
       ...(['flush', 'compact', 'collectGarbage', 'checkpoint', 'checkpoints'] as const),
       ...(['deleteCheckpoint', 'transferLeadership', 'changeMembers', 'shipTail'] as const),
-      ...(['sourceOf', 'relatives', 'partlyUsedSince', 'listPartlyUsed'] as const),
+      ...(['sourceOf', 'relatives', 'partlyUsedSince', 'listPartlyUsed', 'catchUp'] as const),
     ])
   }
 

@@ -186,7 +186,9 @@ test('every public call is counted', async () => {
   const others = new Set([
     ...['constructor', 'close', 'status', 'metrics', 'objectBuilder', 'partition', 'records'],
     ...['shardOf', 'leaderOf', 'members', 'on', 'once', 'off', 'share'],
-    ...['founders', 'preferredLeaderOf'],
+    ...['founders', 'preferredLeaderOf', 'preferredVotersOf', 'isInSync'],
+    // As a watch, it waits for other calls: its time would say nothing about the store.
+    'waitForSequence',
     ...['extents', 'records.constructor', 'records.scan', 'records.snapshot', 'records.watch'],
     ...['records.put', 'records.delete', 'route'],
     // Only waymark/level calls it, whose store has no metrics.
