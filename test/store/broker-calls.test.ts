@@ -207,7 +207,9 @@ test("a transfer with overload: 'wait' waits for room, until its signal ends it"
   await using store = await Metastore.open(options({ objectStore: bucket }))
   const [large, waiting, givenUp] = await store.preregisterObjects(A, 3)
   const held = bucket.hold({ key: `object/${large}` })
-  const filling = store.objects.get(large, { position: 0, sizeBytes: 256 * MIB }).catch(() => {})
+  // A read would leave the writes their reserve. The object does not exist, so this get fails.
+  const range = { position: 0, sizeBytes: 256 * MIB }
+  const filling = store.objects.get(large, range, { priority: 'write' }).catch(() => {})
   const data = Uint8Array.of(1, 2, 3)
   await assert.rejects(store.objects.put(waiting, data), { code: 'OVERLOADED' })
   const stop = new AbortController()
