@@ -3,6 +3,7 @@
  * bucket, and no other request waits for it. Damage in the cache is repaired; damage in the bucket
  * is reported. The cache keeps its size.
  * Method: stores over a bucket that counts, delays and damages its answers.
+ * @slow
  */
 
 import assert from 'node:assert/strict'

@@ -4,6 +4,7 @@
  * and has everything in the end.
  * Method: open metastores over buckets in memory. Decodes their manifests and tail objects, and
  * compares them with the acknowledged writes.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'

@@ -1,4 +1,7 @@
-/** The sessions of stored members begin when a broker becomes their coordinator. */
+/**
+ * The sessions of stored members begin when a broker becomes their coordinator.
+ * @slow
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { MetastoreError } from 'waymark'

@@ -2,6 +2,7 @@
  * Goal: transactions, compacted and log-acknowledged topics, members, users and ACLs that a
  * released broker has stored open whole, and can be restored.
  * Method: a dataDir and a bucket that the release wrote until it was killed.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

@@ -3,6 +3,7 @@
  * Method: random calls are made twice. A rude caller overwrites every argument as soon as the call
  * has returned, and every result as soon as it is there. It must get what a polite caller gets: with
  * cold tables, behind writes, on a node that does not lead, on a read replica, and through Level.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'

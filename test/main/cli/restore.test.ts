@@ -1,6 +1,7 @@
 /**
  * Goal: `waymark restore` makes a cluster that `waymark serve` can open, prints what it found as
  * JSON, and ends with the right code. Method: the compiled program as a process.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'

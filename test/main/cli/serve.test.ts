@@ -1,6 +1,7 @@
 /**
  * Goal: `waymark serve` runs members of a cluster, tells their health, and ends with the right code.
  * Method: the compiled program as a process, with real config files.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { type ChildProcess, execFileSync, spawn } from 'node:child_process'

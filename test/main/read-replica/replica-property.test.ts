@@ -4,6 +4,7 @@
  * flushes, compactions, tail objects that come, come late or twice over from another leader,
  * refreshes and new replicas in between; at the end, and now and then, all is shipped and an
  * exhaustive set of reads is compared.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'

@@ -2,6 +2,7 @@
  * Goal: collection never touches what a reader, checkpoint, restored cluster, job in flight or
  * deposed leader's successor uses, at any delay, and leaves nothing else in the end.
  * Method: the simulation beside it, over many seeds; WAYMARK_GARBAGE_SEEDS runs more of them.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

@@ -3,6 +3,7 @@
  * nothing, and says what is wrong.
  * Method: a cluster that works, and new nodes with one mistake each; then three founders with
  * different buckets, like `file:./bucket` on three hosts.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { existsSync, readdirSync } from 'node:fs'

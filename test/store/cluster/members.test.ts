@@ -1,6 +1,7 @@
 /**
  * Goal: members are added and removed while the cluster works, and leadership spreads over them.
  * Method: whole clusters in one process, over loopback.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'

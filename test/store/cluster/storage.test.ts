@@ -2,6 +2,7 @@
  * Goal: the leader flushes and compacts for all nodes. Neither a change of leaders nor a bucket
  * that stands still loses anything.
  * Method: clusters of three with small memtables, over one bucket whose tables can be held back.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

@@ -1,6 +1,7 @@
 /**
  * Goal: the test suite of abstract-level passes, and leaves no files behind.
  * Method: runs suite.ts as a child process, and shows its output when a test fails.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'

@@ -3,6 +3,7 @@
  * of the newest write that pieces made by then lead to without a gap.
  * Method: random histories on a clock of the test, beside a model that keeps the state after every
  * write and the times of all manifests and tail objects.
+ * @slow
  */
 
 import assert from 'node:assert/strict'

@@ -3,6 +3,7 @@
  * by hand; two traces of commits whose answers are known (the long one lies beside the project and
  * is skipped where it is not); and a count of what generated operations lead to, so that a property
  * test built on them is known to reach every kind of answer.
+ * @slow
  */
 
 import assert from 'node:assert/strict'

@@ -4,6 +4,7 @@
  * every key and every scan reads as in a model, now and at every live snapshot.
  * Method: random sequences over the real LSM on one thread (lsm-harness.ts). More of them by the
  * variable WAYMARK_LSM_RUNS.
+ * @slow
  */
 
 import assert from 'node:assert/strict'
