@@ -13,7 +13,7 @@ import { run } from 'node:test'
 import { parseArgs } from 'node:util'
 import { FOLDERS, fitting, type TestFile, testFilesIn } from './runner/choose.ts'
 import { prepareEnvironment } from './runner/environment.ts'
-import { runPaced } from './runner/pace.ts'
+import { lookAtCores, runPaced } from './runner/pace.ts'
 import { Report } from './runner/report.ts'
 
 const TIMEOUT_MS = 1_200_000
@@ -54,16 +54,24 @@ prepareEnvironment(root)
 // Each run listens for the errors of this process.
 process.setMaxListeners(0)
 const report = new Report(files.length, process.stdout)
-const jobs = files.map(({ source }) => () => {
+/** Files under way that start brokers, JVMs or servers: they wait at first, and then fill the cores. */
+let heavyFiles = 0
+const jobs = files.map(({ source, isSlow }) => async () => {
+  const weight = Number(isSlow && /^broker\/|s3|servers/.test(source))
+  heavyFiles += weight
   const events = run({
     files: [join(root, '.build', source.replace(/ts$/, 'js'))],
     ...(words.length === 0 && { timeout: TIMEOUT_MS }),
     ...(values.name !== undefined && { testNamePatterns: [values.name] }),
   })
-  return report.add(source, events)
+  await report.add(source, events)
+  heavyFiles -= weight
 })
 // A run catches uncaught errors, so a fault of the runner must not look like success.
 process.exitCode = 1
-await runPaced(jobs, Math.min(availableParallelism(), CORES_MAX))
+await runPaced(jobs, Math.min(availableParallelism(), CORES_MAX), async () => {
+  const busyCores = await lookAtCores()
+  return heavyFiles > 0 ? Number.POSITIVE_INFINITY : busyCores
+})
 report.end()
 process.exitCode = report.hasFailures ? 1 : 0

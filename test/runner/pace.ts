@@ -13,7 +13,7 @@ const IDLE_CORES_MIN = 0.4
 /** Waits a moment. @returns how many cores of the machine were busy in it */
 export type Look = () => Promise<number>
 
-async function lookAtCores(): Promise<number> {
+export async function lookAtCores(): Promise<number> {
   const busyMs = (): number =>
     cpus().reduce((sum, { times: { user, nice, sys, irq } }) => sum + user + nice + sys + irq, 0)
   const [before, startedAt] = [busyMs(), performance.now()]
