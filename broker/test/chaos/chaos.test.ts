@@ -39,7 +39,8 @@ for (const { name, whyMissing } of PROGRAMS) {
   if (skip) test(`${name} takes part in the chaos`, { skip })
 }
 
-describe('three brokers under faults', { concurrency: true }, () => {
+// In turn: two runs with real clients overload two cores, and their clients never catch up.
+describe('three brokers under faults', () => {
   for (const { bucket, seed, skip } of RUNS) {
     test(`the checker finds nothing: ${bucket}`, { skip, timeout: 540_000 }, async t => {
       // A run fails unless it has had every kind of fault, a kill within a job among them, and
