@@ -231,8 +231,8 @@ export interface TransferOptions extends CallOptions {
    */
   overload?: 'fail' | 'wait'
   /**
-   * Who waits for the call. Default: 'write' for a put, 'read' for a get. Calls of 'upkeep' start
-   * last, and their slow requests are not repeated.
+   * The urgency of the call. Default: 'write' for a put, 'read' for a get. Calls with 'upkeep'
+   * start last, and their slow requests are not repeated.
    */
   priority?: Priority
 }
