@@ -101,7 +101,7 @@ function pageOf(
       page.topics.push(emptyTopic(name, errorCode, TOPIC_OPERATIONS))
       continue
     }
-    const from = name === cursor.topicName ? cursor.partitionIndex : 0
+    const from = name === cursor.topicName ? Math.min(cursor.partitionIndex, topic.partitions) : 0
     const to = Math.min(topic.partitions, from + room)
     const partitions = partitionsOf(broker, topic, view, from, to).map(partition => ({
       ...partition,

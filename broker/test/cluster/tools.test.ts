@@ -114,3 +114,15 @@ test('admin clients find no reassignments and no quotas', TIMEOUT, async t => {
   const components = [{ entityType: 'user', matchType: 0, match: 'alice' } as const]
   assert.deepEqual(await admin.describeClientQuotas({ components }), [])
 })
+
+test('a cursor beyond the last partition gives its topic without any', TIMEOUT, async () => {
+  await using scene = await Scene.start()
+  const { address } = scene.source.broker
+  for (const name of ['a', 'b']) await create(address, name, 3)
+  const request = { responsePartitionLimit: 9, cursor: { topicName: 'a', partitionIndex: 7 } }
+  const { topics } = await call(address, 'DescribeTopicPartitions', 0, request)
+  assert.deepEqual(
+    topics.map(({ name, partitions }) => `${name} ${partitions.length}`),
+    ['a 0', 'b 3'],
+  )
+})
