@@ -177,9 +177,11 @@ describe('never goes back', () => {
     const reader = async (): Promise<void> => {
       while (!isOver) {
         for (const key of keys) {
+          // A cold read keeps its state, so one that began later may answer first.
+          const least = seen.get(key) ?? -1
           const value = Number((await valueIn(replica, key)) ?? -1)
-          assert.ok(value >= (seen.get(key) ?? -1), `${key} went back to ${value}`)
-          seen.set(key, value)
+          assert.ok(value >= least, `${key} went back to ${value}`)
+          seen.set(key, Math.max(value, seen.get(key) ?? -1))
         }
         await new Promise(setImmediate)
       }
