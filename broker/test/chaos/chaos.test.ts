@@ -19,6 +19,7 @@ const RUNS = [
 
 const MUST_HAPPEN = [
   "changes of partitions' leaders",
+  'fetches from followers',
   'log-acknowledged partitions',
   'topics switched to log',
   'topics switched to bucket',

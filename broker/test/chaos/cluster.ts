@@ -124,6 +124,7 @@ export class ChaosCluster implements AsyncDisposable {
           nodeId,
           listen: { host: HOST, port: own.member },
           members,
+          rack: `rack-${nodeId}`,
           heartbeatIntervalMs: 200,
         },
         ...this.#metastore,

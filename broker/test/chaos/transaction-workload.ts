@@ -108,7 +108,9 @@ export class TransactionWorkload implements AsyncDisposable {
       this.#startActor('producer', protocol, (...own) => producerRole(...own, nextKey))
       this.#startActor('member', protocol, (...own) => memberRole(...own, this.history.groups[0]))
     }
-    const consumers = this.#newClients().all.map(one => consumerOf(one, this.#onEvent, 'wire'))
+    const readers = this.#newClients().all
+    for (const reader of readers) reader.rack = 'rack-2'
+    const consumers = readers.map(one => consumerOf(one, this.#onEvent, 'wire'))
     this.#repeater.repeat(POLL_INTERVAL_MS, own =>
       own.pick(consumers).poll(own.below(TRANSACTION_PARTITIONS)),
     )

@@ -101,6 +101,7 @@ export class Workload implements AsyncDisposable {
   /** What the clients have done, by names. */
   get counts(): Counts {
     this.#progress.counts.set("changes of partitions' leaders", this.#clients[0].leaderChanges)
+    this.#progress.counts.set('fetches from followers', this.#clients[0].fetchesFromFollowers)
     return this.#progress.counts
   }
 
@@ -120,7 +121,9 @@ export class Workload implements AsyncDisposable {
       this.#clients.push(client)
       return client
     }
-    const consumer = new WireConsumer(newClient(), this.#onEvent, this.#groupOf('wire'))
+    const reader = newClient()
+    reader.rack = 'rack-1'
+    const consumer = new WireConsumer(reader, this.#onEvent, this.#groupOf('wire'))
     this.#repeater.repeat(POLL_INTERVAL_MS, async dice => {
       const partition = dice.below(PARTITIONS)
       await consumer.poll(partition)
