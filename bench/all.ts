@@ -1,4 +1,4 @@
-/** Runs the benches and prints what they measure: docs/benchmarks.md. */
+/** Runs the benches and prints what they measure: docs/run/benchmarks.md. */
 import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { setFlagsFromString } from 'node:v8'

@@ -23,7 +23,7 @@ export interface Round {
 }
 
 export interface Case {
-  /** A workload of the fixed vocabulary: docs/benchmarks.md. */
+  /** A workload of the fixed vocabulary: docs/run/benchmarks.md. */
   workload: string
   /** Default: waymark. */
   store?: string

@@ -96,7 +96,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "Calls on {{ $labels.instance }} fail with {{ $labels.code }}"
-          description: Run "waymark status". docs/errors.md explains the code.
+          description: Run "waymark status". docs/store/errors.md explains the code.
 
       - alert: WaymarkEventLoopBlocked
         expr: waymark_event_loop_delay_seconds{percentile="99"} > 0.1

@@ -5,12 +5,13 @@
  *   node broker-links.js installed   before it reads the pages
  *   node broker-links.js checkout    afterwards
  */
-import { readdirSync, readFileSync, writeFileSync } from 'node:fs'
+import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 
 const broker = join(import.meta.dirname, '../broker')
 const home = process.argv[2] === 'installed' ? 'waymark/' : ''
-const docs = readdirSync(join(broker, 'docs'), { recursive: true }).map(name => `docs/${name}`)
+const folder = join(broker, 'docs')
+const docs = existsSync(folder) ? readdirSync(folder).map(name => `docs/${name}`) : []
 
 for (const page of ['README.md', ...docs.filter(name => name.endsWith('.md'))]) {
   const up = '../'.repeat(page.split('/').length)

@@ -184,6 +184,13 @@ export const TASKS = {
     about: 'record the public surface of this version',
     program: 'test/releases/surface/record.js',
   },
+  'docs:api': {
+    about: 'write the API reference from the types and doc comments',
+    first: [],
+    shell:
+      '{ [ -d scripts/api/node_modules ] || npm ci --prefix scripts/api; } && ' +
+      'node scripts/api/write.js',
+  },
   'transcripts:record': {
     about: "record the answers in Raft's transcripts",
     program: 'test/main/raft/record-transcripts.js',

@@ -1,4 +1,4 @@
-/** The public types: what callers pass in and get back (docs/calls.md). */
+/** The public types: what callers pass in and get back (docs/store/calls.md). */
 import type { MetastoreError } from './codec/errors.ts'
 
 /**
@@ -6,7 +6,7 @@ import type { MetastoreError } from './codec/errors.ts'
  * base64url.
  */
 export type TopicId = string
-/** As TopicId. */
+/** The UUID of an object. Calls take the same forms as for a TopicId. */
 export type ObjectId = string
 /** An id as text, as in TopicId, or its 16 bytes. */
 export type AnyId = string | Uint8Array
@@ -37,6 +37,7 @@ export interface NewExtent extends ExtentRange {
   topicPartition: TopicPartition
 }
 
+/** An uploaded object. Its footer is your own; without one, `footerPosition` is `sizeBytes`. */
 export interface NewObject {
   objectId: ObjectId
   footerPosition: number
@@ -186,10 +187,13 @@ export interface WriteParts {
 }
 
 export interface CompactionInfo {
+  /** The log without its cleaned ranges. */
   dirtyRanges: OffsetRange[]
+  /** Ranges with tombstones that were cleaned at or before the bound; neighbours are merged. */
   removableTombstoneRanges: OffsetRange[]
   /** The share of bytes in extents that are not inside one cleaned range; 0 to 1. */
   dirtyRatio: number
+  /** The lowest maxTimestamp of the dirty extents; null if there are none. */
   earliestDirtyTimestamp: number | null
   /** See PartitionEpoch. */
   epoch: number
@@ -248,7 +252,26 @@ export interface ValidateOptions extends CallOptions {
   checkStorage?: boolean
 }
 
-/** docs/calls.md says what each type means. */
+/**
+ * The faults that validate() finds.
+ *
+ * - `extent_gap`, `extent_overlap`: offsets between two extents are in none, or in both.
+ * - `start_offset_mismatch`: the first extent begins after startOffset, or an extent ends below it.
+ * - `next_offset_mismatch`: the extents do not end right before nextOffset.
+ * - `size_mismatch`: getSize() does not answer the sums of all extents.
+ * - `object_not_found`, `object_preregistered`: an extent's object is unknown, or was never
+ *   committed.
+ * - `object_accounting`: an object counts fewer extents or bytes than it has, so it may be deleted
+ *   too early; or its size or footer is not the one that lookups answer.
+ * - `object_not_in_storage`: the bucket lacks an extent's object. Only with `checkStorage`.
+ * - `term_ordering`: the terms' start offsets do not increase or do not cover the log, or there is
+ *   no term.
+ * - `compaction_range_below_start`, `compaction_range_above_next`: a cleaned range leaves the log.
+ * - `compaction_tombstone_overlap`, `compaction_tombstone_outside_cleaned`: a tombstone range
+ *   overlaps the one before, or is not inside one cleaned range.
+ * - `compaction_state_unexpected`: a cleaning state has epoch 0 or no ranges, or its ranges are not
+ *   in order and apart.
+ */
 export type AnomalyType =
   | 'extent_overlap'
   | 'extent_gap'
@@ -375,7 +398,10 @@ export interface Trouble {
   symptom: string
 }
 
-/** Tail objects (docs/storage.md, "Tail shipping") that this node has put since it was opened. */
+/**
+ * Tail objects (docs/inside/storage.md, "Tail shipping") that this node has put since it was
+ * opened.
+ */
 export interface TailStatus {
   puts: number
   /** As they are stored. */
@@ -397,7 +423,7 @@ export interface NetworkStatus {
   readonly messagesDropped: number
   readonly connectionsMade: number
   readonly connectionsTaken: number
-  /** Refused and broken connections, by reason (docs/replication.md, "Connections"). */
+  /** Refused and broken connections, by reason (docs/inside/replication.md, "Connections"). */
   readonly incidents: Readonly<Record<string, number>>
 }
 

@@ -34,7 +34,7 @@ export type {
   LeaderMessage,
 } from './main/base/channels.ts'
 
-// Every error has a code; docs/errors.md tells what to do about each
+// Every error has a code; docs/store/errors.md tells what to do about each
 export {
   type CorruptionPlace,
   ERROR_CODES,

@@ -64,6 +64,10 @@ interface LevelReadOptions {
 
 type Operation = { type: 'put'; key: Buffer; value: Buffer } | { type: 'del'; key: Buffer }
 
+/**
+ * A key-value database with all calls of abstract-level. getSync() is UNAVAILABLE when only the
+ * bucket has the row.
+ */
 export class WaymarkLevel<K = string, V = string> extends AbstractLevel<Buffer, K, V> {
   /** Directory of the database. */
   readonly location: string

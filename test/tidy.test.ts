@@ -8,6 +8,7 @@ import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { dirname, join, posix } from 'node:path'
 import test from 'node:test'
 import { ERROR_CODES } from '../src/codec/errors.ts'
+import { brokenLinksIn, linksOf, pagesIn } from './programs/docs/links.ts'
 
 /** What each part of src may import; index.ts and level.ts may import all of it. */
 const LAYERS: Readonly<Record<string, readonly string[]>> = {
@@ -102,13 +103,15 @@ function sourcesIn(folder: string): string[] {
     .sort()
 }
 
-/** README.md and all pages below docs, of the metastore and of the broker. */
+/** The pages below these folders. */
+function pagesBelow(...folders: string[]): string[] {
+  return folders.flatMap(folder => pagesIn(join(root, folder)).map(page => `${folder}/${page}`))
+}
+
+/** The manual, and the READMEs beside the code. */
 function documentation(): string[] {
-  return ['', 'broker/'].flatMap(folder => {
-    const names = readdirSync(join(root, folder, 'docs'), { recursive: true, encoding: 'utf8' })
-    const pages = names.map(name => `${folder}docs/${name.replaceAll('\\', '/')}`).sort()
-    return [`${folder}README.md`, ...pages.filter(page => page.endsWith('.md'))]
-  })
+  const below = pagesBelow('docs', 'broker/docs', ...FOLDERS, ...BROKER_FOLDERS)
+  return ['README.md', 'CHANGELOG.md', 'broker/README.md', ...below]
 }
 
 /** The code with comments (and, if asked, the insides of strings) blanked, line breaks kept. */
@@ -334,8 +337,8 @@ test('imports go down only and are written with .ts', () => {
   none(breachesIn(file => file !== 'test/tidy.test.ts', importBreaches))
 })
 
-test('docs/ARCHITECTURE.md has the folders of the broker, in the order of their layers', () => {
-  const page = readFileSync(join(root, 'docs/ARCHITECTURE.md'), 'utf8')
+test('the architecture has the folders of the broker, in the order of their layers', () => {
+  const page = readFileSync(join(root, 'docs/inside/architecture.md'), 'utf8')
   const [table] = page.slice(page.indexOf('| folder of `broker/src`')).split('\n\n')
   const cells = table.split('\n').map(row => row.split('|')[1])
   const listed = cells.slice(2).flatMap(cell => cell.match(/[\w/.-]+/g) ?? [])
@@ -436,7 +439,7 @@ test('every source file says at its top, or before its first export, what it is 
 
 test('files that docs and comments name exist', () => {
   const pages = documentation()
-  const known = [...pages, ...files, 'CHANGELOG.md'].map(file => `/${file}`)
+  const known = [...pages, ...files].map(file => `/${file}`)
   const named = /(?<![\w./-])(?:[\w-]+\/)*[\w-]+(?:\.test)?\.(?:c?ts|md)\b/g
   const comment = /\/\*[\s\S]*?\*\/|\/\/[^\n]*/g
   const missing = (file: string, text: string): string[] =>
@@ -453,49 +456,40 @@ test('files that docs and comments name exist', () => {
   ])
 })
 
-test('docs/errors.md has a section for every error code and for no other', () => {
-  const text = readFileSync(join(root, 'docs/errors.md'), 'utf8')
+test('docs/store/errors.md has a section for every error code and for no other', () => {
+  const text = readFileSync(join(root, 'docs/store/errors.md'), 'utf8')
   const sections = [...text.matchAll(/^## `?([A-Z][A-Z_]+)`?$/gm)].map(match => match[1])
   assert.deepEqual([...sections].sort(), [...ERROR_CODES].sort())
 })
 
-/** A page's links to other pages and headings, as [page, heading]; heading is '' for a page. */
-function linksOf(page: string, text: string): [page: string, heading: string][] {
-  return [...text.matchAll(/\]\(([^)#\s]*)(?:#([^)\s]*))?\)/g)]
-    .filter(([, path]) => !/^https?:/.test(path))
-    .map(([, path, heading = '']) => [
-      path === '' ? page : posix.join(posix.dirname(page), path),
-      heading,
-    ])
-}
-
-/** The name that GitHub gives to a heading. */
-function anchorOf(heading: string): string {
-  return heading
-    .toLowerCase()
-    .replace(/[^\p{L}\p{N}\s_-]/gu, '')
-    .replaceAll(' ', '-')
-}
-
 test('links in the documentation lead to a file and a heading', () => {
-  const anchors = (page: string): string[] =>
-    [...readFileSync(join(root, page), 'utf8').matchAll(/^#+ (.+)$/gm)].map(found =>
-      anchorOf(found[1]),
-    )
-  const broken = [...documentation(), 'CHANGELOG.md'].flatMap(page =>
-    linksOf(page, readFileSync(join(root, page), 'utf8')).flatMap(([target, heading]) => {
-      if (!existsSync(join(root, target))) return [`${page}: there is no ${target}`]
-      if (heading === '' || anchors(target).includes(heading)) return []
-      return [`${page}: ${target} has no heading #${heading}`]
-    }),
-  )
-  none(broken)
+  none(brokenLinksIn(root, documentation()))
 })
 
-test('every page is linked: docs/README.md has those of docs, broker/README.md its own', () => {
-  const linked = ['docs/README.md', 'broker/README.md'].flatMap(index =>
-    linksOf(index, readFileSync(join(root, index), 'utf8')).map(([page]) => page),
+test('every page of the manual is in a table of contents', () => {
+  const contents = ['docs/README.md', 'docs/reference/api/README.md', 'broker/README.md']
+  const linked = contents.flatMap(index => linksOf(root, index).map(([page]) => page))
+  const lost = pagesBelow('docs', 'broker/docs').filter(
+    page => !linked.includes(page) && page !== 'docs/README.md',
   )
-  const lost = documentation().filter(page => !linked.includes(page) && !page.endsWith('README.md'))
-  none(lost.map(page => `${page}:1: no README.md links it`))
+  none(lost.map(page => `${page}:1: link it in docs/README.md`))
+})
+
+test('no table of the manual has a column for our targets', () => {
+  const advice = 'a target belongs in its workload'
+  none(
+    pagesBelow('docs').flatMap(page =>
+      linesWith(page, readFileSync(join(root, page), 'utf8'), /\| must( \||:)/, advice),
+    ),
+  )
+})
+
+test("the README's figures are those of the benchmarks", () => {
+  const numbersOf = (text: string): string[] => text.match(/\d+(?:[ .]\d+)*/g) ?? []
+  const [, speed] = readFileSync(join(root, 'README.md'), 'utf8').split(
+    /^## (?:Speed|The manual)$/m,
+  )
+  const measured = numbersOf(readFileSync(join(root, 'docs/run/benchmarks.md'), 'utf8'))
+  const strange = numbersOf(speed).filter(number => !measured.includes(number))
+  none(strange.map(number => `README.md: docs/run/benchmarks.md has no ${number}`))
 })

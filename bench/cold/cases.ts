@@ -1,4 +1,14 @@
-/** The cases of the benchmark, and the bounds that their figures are held against. */
+/**
+ * The cases of the benchmark, and the bounds that their figures are held against.
+ *
+ * - failover, empty-cache: the first 20 commits of a follower that takes over, or of a node that
+ *   opens with an empty cache.
+ * - lookup, batch, scan: lookups all over the store; 50 in one call against single calls side by
+ *   side; a whole partition backward against forward.
+ * - beside: the p99 of warm commits and of shipTail(), alone and beside upkeep and cold lookups.
+ * - memory: the peak of the process under 1000 cold lookups.
+ * - collection, upkeep: the second pass after the same changes, on the store and on a tenth of it.
+ */
 import { emptyCache, failover } from './leader-cases.ts'
 import { batch, lookup, memory, scan } from './read-cases.ts'
 import type { Figures, Scene } from './scene.ts'

@@ -1,4 +1,7 @@
-/** `npm run dev -- bench:cold`: what a store far larger than its caches costs (docs/benchmarks.md). */
+/**
+ * `npm run dev -- bench:cold`: what a store far larger than its caches costs
+ * (docs/run/benchmarks.md).
+ */
 import { fork } from 'node:child_process'
 import { mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'

@@ -1,6 +1,8 @@
 /**
  * `npm run dev -- bench:endurance`: three members have one whole shard of a store of a billion
- * extents, under a steady load, and lose their leader twice (docs/benchmarks.md).
+ * extents, under a steady load, and lose their leader twice (docs/run/benchmarks.md).
+ *
+ * Each second has 20 commits of 50 extents, 20 lookups and 20 calls of retention.
  */
 import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'

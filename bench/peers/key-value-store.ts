@@ -1,4 +1,9 @@
-/** What is asked of every store that is compared: the peers, and Waymark through waymark/level. */
+/**
+ * What is asked of every store that is compared: the peers, and Waymark through waymark/level.
+ *
+ * All fast calls of a peer for the same thing are measured. An open iterator of LevelDB or RocksDB
+ * is a snapshot, so it is faster than what a store of changing rows could use.
+ */
 import type { Row } from '../rows.ts'
 
 export type Value = Uint8Array | undefined

@@ -1,7 +1,11 @@
 /**
  * npm run dev -- bench:soak --seconds 3600 --html soak.html --json soak.json: commits, lookups,
- * retention, flushes and compactions together, and what each second was like (docs/benchmarks.md).
- * A wrong answer ends it.
+ * retention, flushes and compactions together, and what each second was like
+ * (docs/run/benchmarks.md). A wrong answer ends it.
+ *
+ * 64 writers commit ten extents at a time to 1000 partitions, and retention removes as many. 8
+ * readers look up 16 offsets, and then wait for a turn of the event loop. Each caller goes on when
+ * it is answered, so the processors are always busy. The page also plots the machine's own speed.
  */
 import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { availableParallelism, cpus, tmpdir } from 'node:os'

@@ -2,6 +2,9 @@
  * Three nodes beside three members of etcd, on one machine, everything durable: writes, then
  * linearizable reads. Waymark is part of the broker's process, so each node's process makes a third
  * of its calls; etcd's are made by this process. Both share the machine's cores with their callers.
+ *
+ * So the CPU time of a call counts all processes of a side, callers included. Two of three writes
+ * are forwarded to another node. Reads have 10 000 rows, since more would slow etcd 3.4 down.
  */
 import { mkdir } from 'node:fs/promises'
 import { join } from 'node:path'

@@ -1,4 +1,9 @@
-/** The workload `acls`: what a thousand ACLs cost a producer whose requests are the smallest. */
+/**
+ * The workload `acls`: what a thousand ACLs cost a producer whose requests are the smallest.
+ *
+ * Two brokers in memory take turns. Half of the ACLs are the producer's own, and half are prefixes.
+ * The ratio is that of the summed times.
+ */
 import assert from 'node:assert/strict'
 import { Answers } from '../../bench/answers.ts'
 import type { Round } from '../../bench/measure.ts'

@@ -1,4 +1,4 @@
-/** Runs the workloads and prints what they measure: docs/benchmarks.md. */
+/** Runs the workloads and prints what they measure: docs/run/benchmarks.md. */
 import { readFileSync } from 'node:fs'
 import { mkdir, mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'

@@ -1,4 +1,10 @@
-/** The workload `compaction`: its rate, and what it does to the latency of producers. */
+/**
+ * The workload `compaction`: its rate, and what it does to the latency of producers.
+ *
+ * Each key of one partition comes twice, so every batch is written again. The rate is its bytes
+ * over the time of advanceTime(0). A producer sends 1000 messages a second to another topic, first
+ * without compaction and then with it.
+ */
 import { mkdtemp, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { Answers } from '../../bench/answers.ts'

@@ -1,4 +1,14 @@
-/** The workloads `killed` and `stopped`: how long a producer waits when one of three brokers ends. */
+/**
+ * The workloads `killed` and `stopped`: how long a producer waits when one of three brokers ends.
+ *
+ * One idempotent producer writes to six partitions, 10 ms after each answer. After an error it
+ * waits 100 ms, as Java's client does at first. The figure is the longest time between two
+ * acknowledgements of a partition.
+ *
+ * The killed broker is our controller, the worst case, and no active controller of Kafka, its best.
+ * Ours see the connection close and elect at once; after a power cut they would wait for one or two
+ * election timeouts. Kafka waits for `broker.session.timeout.ms`, 9 s by default.
+ */
 import { Answers } from '../../bench/answers.ts'
 import type { Round } from '../../bench/measure.ts'
 import { ApacheKafka, STOCK_JVM } from '../test/kafka/apache-kafka.ts'

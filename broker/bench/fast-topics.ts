@@ -1,4 +1,9 @@
-/** The workloads `fast-latency` and `fast-produce`: a log-acknowledged topic beside an ordinary one. */
+/**
+ * The workloads `fast-latency` and `fast-produce`: a log-acknowledged topic beside an ordinary one.
+ *
+ * `fast-latency` sends 1000 messages a second to three processes on simulated S3. `fast-produce`
+ * has half the load of `produce`, on one broker with a directory.
+ */
 import { Answers } from '../../bench/answers.ts'
 import { Latencies } from '../../bench/latencies.ts'
 import type { Round } from '../../bench/measure.ts'

@@ -1,4 +1,10 @@
-/** The workload `groups`: a rebalance of the consumer protocol, and the time of an assignment. */
+/**
+ * The workload `groups`: a rebalance of the consumer protocol, and the time of an assignment.
+ *
+ * An eleventh member joins ten that share 110 partitions, just after a heartbeat of one of them.
+ * The assignment is the first heartbeat after 100 topics of 100 partitions have appeared: it
+ * includes encoding the rows, but not their write.
+ */
 import { Answers } from '../../bench/answers.ts'
 import type { Round } from '../../bench/measure.ts'
 import { countOf } from '../src/groups/consumer/partition-map.ts'

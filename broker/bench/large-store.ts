@@ -1,6 +1,6 @@
 /**
  * `npm run dev -- bench:upkeep`: producers' latency at a broker whose store has 20 million extents,
- * through its upkeep and without, in turns (../../docs/benchmarks.md).
+ * through its upkeep and without, in turns (docs/run/benchmarks.md).
  *
  * Each turn starts a broker on the store as it was written. So a turn with upkeep has the first
  * pass of each rule, which has the most to do, and retention drops a round of extents each minute.

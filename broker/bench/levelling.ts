@@ -1,4 +1,9 @@
-/** The workload `levelling`: the GETs that levelling saves, and the bytes that it writes. */
+/**
+ * The workload `levelling`: the GETs that levelling saves, and the bytes that it writes.
+ *
+ * One of 1000 partitions with tiny extents is read without caches, before and after a pass of
+ * upkeep. Then small batches go to 16 partitions on simulated S3, with upkeep every second.
+ */
 import { mkdtemp, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { Answers } from '../../bench/answers.ts'

@@ -1,4 +1,10 @@
-/** The workloads `tls` and `logins`: one broker with a plain listener and one with TLS. */
+/**
+ * The workloads `tls` and `logins`: one broker with a plain listener and one with TLS.
+ *
+ * Both loads take turns with and without TLS or logins. Each login has a new connection and a full
+ * handshake. The process that logs in has the lowest priority, because a login costs it more CPU
+ * time than the broker. A handshake with P-384 blocks the main thread for milliseconds.
+ */
 import { type ChildProcess, fork } from 'node:child_process'
 import { mkdtemp, rm } from 'node:fs/promises'
 import { join } from 'node:path'

@@ -1,4 +1,9 @@
-/** The workload `replica`: how fast a read replica serves a backlog, and how late a new record. */
+/**
+ * The workload `replica`: how fast a read replica serves a backlog, and how late a new record.
+ *
+ * Replica and source share a process and simulated S3. First each serves the same backlog. Then a
+ * message's age counts from its sending until a waiting consumer of the replica has it.
+ */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { Answers } from '../../bench/answers.ts'
 import { Latencies } from '../../bench/latencies.ts'

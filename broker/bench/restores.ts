@@ -1,4 +1,10 @@
-/** The workloads `run-puts` and `restore`: what a restore without loss costs, before and after. */
+/**
+ * The workloads `run-puts` and `restore`: what a restore without loss costs, before and after.
+ *
+ * `run-puts` counts the puts that are not of records. Nothing is shipped by the timer, so it is an
+ * upper bound. `restore` times Broker.restore() against Metastore.restore() on simulated S3, after
+ * a crash of a source that has shipped nothing of its last 5 s.
+ */
 import { join } from 'node:path'
 import { Metastore } from 'waymark'
 import { Answers } from '../../bench/answers.ts'

@@ -1,4 +1,12 @@
-/** The workloads of transactions: docs/benchmarks.md tells what each one measures. */
+/**
+ * The workloads of transactions.
+ *
+ * - txn, txn-older, txn-many: transactions of one message, one after the other; `txn` by KIP-890.
+ *   Kafka answers a commit before its markers are written, and the broker afterwards.
+ * - txn-produce: full batches in transactions of 100 ms, against the same producer without them.
+ * - txn-commit: the time of EndTxn on simulated S3, against the p50 of a Produce beside it.
+ * - txn-consume: both isolation levels read the cache in turns. Rates count what the consumer gets.
+ */
 import { crc32c } from '@node-rs/crc32'
 import { Answers } from '../../bench/answers.ts'
 import { Latencies } from '../../bench/latencies.ts'

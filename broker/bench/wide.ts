@@ -1,4 +1,11 @@
-/** The workloads with 10 000 partitions: `wide`, `wide-killed` and `wide-idle`. */
+/**
+ * The workloads with 10 000 partitions: `wide`, `wide-killed` and `wide-idle`.
+ *
+ * `wide` is the p99 of the time until a turn of the producers has all its answers. `wide-killed` is
+ * the longest such time when the controller of three brokers is killed. `wide-idle` is the CPU time
+ * of a broker with the default upkeep, plus a thirtieth of what one with 30 times as much needs
+ * more.
+ */
 import { setTimeout as sleep } from 'node:timers/promises'
 import { Answers } from '../../bench/answers.ts'
 import { callInFlight } from '../../bench/in-flight.ts'

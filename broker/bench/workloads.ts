@@ -1,4 +1,23 @@
-/** The workloads of the bench: docs/benchmarks.md tells what each one measures. */
+/**
+ * The workloads of the bench. Those that are imported are described in their own files.
+ *
+ * Each case runs on a new broker and a new topic, after the same load has run on another topic. One
+ * Kafka serves all rounds, so that its JVM is warm. The partitions' ends must add up to the
+ * acknowledged messages.
+ *
+ * - produce, produce-small: messages of 1 KiB or 100 bytes to 16 partitions, in batches of up to 1
+ *   MB, with 64 requests in flight.
+ * - consume: from the cache of the newest records. backlog: extents of 8 MiB from the bucket.
+ *   small-backlog: one message in each object.
+ * - requests: one small message in each request, 64 in flight on one connection.
+ * - latency, producers, lone-producer: 1000 requests a second on one connection or on eight, or one
+ *   a second. The bench's own generator sends them: rdkafka_performance spins while it waits.
+ * - idempotent: five requests in flight to one partition on simulated S3, against one.
+ * - memory: the peak under 2 GB of large batches, with more in flight than the broker admits.
+ * - cluster-produce: three brokers against one. All share the cores and the disk.
+ * - levelled-produce: small batches with upkeep every second, against `levelling: false`.
+ * - idle: the requests to the bucket in a minute without clients.
+ */
 import { open, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'

@@ -1,4 +1,7 @@
-/** `waymark-broker`: a Kafka broker in your process. docs/data-path.md follows its requests. */
+/**
+ * `waymark-broker`: a Kafka broker in your process. docs/inside/architecture.md follows its
+ * requests.
+ */
 
 export { Broker } from './node/broker.ts'
 export { BrokerCluster } from './node/broker-cluster.ts'

@@ -40,7 +40,7 @@ async function install(name: string, folder: string): Promise<{ dependencies: ob
   const manifest = JSON.parse(await readFile(join(root, folder, 'package.json'), 'utf8'))
   await writeFile(join(packed, 'package.json'), JSON.stringify({ ...manifest, scripts: {} }))
   if (name === 'waymark') {
-    for (const path of [...PAGES, 'web']) {
+    for (const path of [...PAGES, 'web'].filter(path => existsSync(join(root, path)))) {
       await cp(join(root, path), join(packed, path), { recursive: true })
     }
     await cp(join(root, '.build/broker/src'), join(packed, 'broker/dist'), { recursive: true })
@@ -159,5 +159,5 @@ test('the broker is loaded from three files of the package', async () => {
 test('the links in the installed pages of waymark lead to installed files', async () => {
   const home = join(directory, 'node_modules/waymark')
   assert.deepEqual(brokenLinksIn(home), [])
-  assert.ok(!existsSync(join(home, 'docs/benchmarks.html')), 'generated reports are left out')
+  assert.ok(!existsSync(join(home, 'docs/run/benchmarks.html')), 'generated reports are left out')
 })

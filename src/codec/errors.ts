@@ -1,6 +1,6 @@
 /**
  * The one error class of the package. Callers branch on `code`, never on the message.
- * docs/errors.md says how a caller should react to each code.
+ * docs/store/errors.md says how a caller should react to each code.
  */
 import { VERSION } from './versions.ts'
 

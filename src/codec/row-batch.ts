@@ -1,5 +1,5 @@
 /**
- * A row batch: the rows of some writes, as they are in the Raft log (docs/formats.md). Every
+ * A row batch: the rows of some writes, as they are in the Raft log (docs/inside/formats.md). Every
  * member of the shard adds them to its memtable. Little-endian:
  *
  *   u8 version | 16 shard uuid | u64 sequence of the first write | u32 writes | u32 rows |

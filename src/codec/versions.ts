@@ -1,4 +1,4 @@
-/** The versions of this release. docs/development.md says when each is raised. */
+/** The versions of this release. docs/inside/contributing.md says when each is raised. */
 
 /** As in package.json; a test compares them. */
 export const VERSION = '0.4.0'

@@ -148,7 +148,7 @@ async function assertAllWorks(folder: string): Promise<void> {
   await run(folder, 'npx', '--no', '--', 'waymark', 'init')
   await run(folder, 'npx', '--no', '--', 'waymark', 'serve', '--check')
   assert.deepEqual(brokenLinksIn(join(folder, 'node_modules/waymark')), [])
-  assert.ok(!existsSync(join(folder, 'node_modules/waymark/docs/benchmarks.html')))
+  assert.ok(!existsSync(join(folder, 'node_modules/waymark/docs/run/benchmarks.html')))
 }
 
 const options = { timeout: 2 * TIMEOUT_MS }

@@ -201,9 +201,9 @@ test('the AWS SDK runs on Node 20, has each of its parts once, and comes with th
   assert.match(notices, /Apache License/)
 })
 
-test('the first program in the README runs, and compiles under the strictest options', async () => {
+test('the store in the README runs, and compiles under the strictest options', async () => {
   const readme = await readFile(join(root, 'README.md'), 'utf8')
-  const [, program] = /```js\n([\s\S]*?)```/.exec(readme) ?? []
+  const [, program] = /```js\n(import \{ Metastore \}[\s\S]*?)```/.exec(readme) ?? []
   assert.ok(program)
   const cwd = await mkdtemp(join(app, 'readme-'))
   await writeFile(join(cwd, 'program.mjs'), program)

@@ -52,9 +52,8 @@ async function run(version: string, what: string, args: string[], end: string): 
 }
 
 const snippets = snippetsOf(await readFile(join(root, 'README.md'), 'utf8'))
-const [code, printed] = ['js', 'text'].map(
-  wanted => snippets.find(({ language }) => language === wanted)?.code ?? '',
-)
+const storeAt = snippets.findIndex(({ code }) => code.includes('Metastore.open'))
+const [{ code }, { code: printed }] = snippets.slice(storeAt)
 const quickStart = ['--input-type=module', '--eval', code]
 const trace = join(root, 'examples/replay/data')
 const program = join(root, '.build/examples/replay/replay.js')
@@ -62,7 +61,7 @@ const replay = [program, '--trace', trace, '--directory', '.', '--quiet']
 
 async function testVersion(version: string): Promise<void> {
   await mkdir(join(folderOf(version), 'own'), { recursive: true })
-  await run(version, 'the first program of the README', quickStart, printed)
+  await run(version, 'the store of the README', quickStart, printed)
   await run(version, 'the replay example', replay, 'all answers right\n')
   const restricted = underPermissionModel(version, folderOf(version))
   await run(version, 'a store under the permission model', ...restricted)

@@ -1,5 +1,5 @@
 /**
- * Goal: the options of writes mean what docs/calls.md says, in the cases that the random
+ * Goal: the options of writes mean what the API reference says, in the cases that the random
  * operations of test/support/model do not show by themselves.
  * Method: cases by hand, on one store with one shard, and one with several.
  */

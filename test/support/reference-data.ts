@@ -1,6 +1,7 @@
 /**
  * Reference data that is not in the repository. It is in the folder that WAYMARK_REFERENCE names,
- * by default `shared` beside the checkout. docs/development.md says what is not tested without it.
+ * by default `shared` beside the checkout. docs/inside/contributing.md says what is not tested
+ * without it.
  */
 import { resolve } from 'node:path'
 

@@ -1,6 +1,6 @@
 /**
  * `npm run dev -- bench:buckets`: the CPU time and the full collections that bytes cost on their way
- * to and from the bucket, through the AWS SDK and with a directory (docs/benchmarks.md).
+ * to and from the bucket, through the AWS SDK and with a directory (docs/run/benchmarks.md).
  */
 import { mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'

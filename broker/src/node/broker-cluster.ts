@@ -25,7 +25,10 @@ interface Life {
   failure: Error | undefined
 }
 
-/** The result of Broker.startCluster(). Its calls fail as the other calls for tests do. */
+/**
+ * The result of Broker.startCluster(). It also has a Broker's calls for tests, such as produce(),
+ * records() and fault(). Its own calls fail as those do.
+ */
 export class BrokerCluster extends TestCalls implements AsyncDisposable {
   /** For the `brokers` of a client. Broker 1 has the first; they stay the same over restarts. */
   readonly addresses: string[]

@@ -16,6 +16,7 @@ import { BrokerNode } from './broker-node.ts'
 import type { RunningBroker } from './broker-parts.ts'
 import type { BrokerClusterOptions } from './cluster-options.ts'
 
+/** A Kafka broker in this process. Get it from start() or restore(). */
 export class Broker extends TestCalls implements AsyncDisposable {
   /** For the `bootstrap.servers` of a client: the first listener's host and port, IPv6 in []. */
   readonly address: string

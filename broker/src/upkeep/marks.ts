@@ -1,6 +1,7 @@
 /**
- * The rows in which rules note how far they have got (docs/formats.md): a version byte, then JSON.
- * A mark only saves work. One that is missing or cannot be used makes its rule begin at the start.
+ * The rows in which rules note how far they have got (docs/inside/formats.md): a version byte, then
+ * JSON. A mark only saves work. One that is missing or cannot be used makes its rule begin at the
+ * start.
  */
 import type { Metastore, Partition } from 'waymark'
 import { roomOfRow } from '../base/write-room.ts'

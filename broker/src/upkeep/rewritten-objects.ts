@@ -1,6 +1,6 @@
 /**
- * The objects that upkeep writes (docs/formats.md). They have the format of all others, with a mark
- * between their batches and their footer:
+ * The objects that upkeep writes (docs/inside/formats.md). They have the format of all others, with
+ * a mark between their batches and their footer:
  *
  *   batches | "WMU", 1 | footer
  *

@@ -1,5 +1,5 @@
 /**
- * Names in the bucket and in the local cache (docs/formats.md). Numbers have 20 digits, so
+ * Names in the bucket and in the local cache (docs/inside/formats.md). Numbers have 20 digits, so
  * that names sort by number.
  *
  *   cluster/{clusterId}/cluster.json

@@ -1,5 +1,5 @@
 /**
- * The kinds of objects that Waymark reads from the bucket (docs/formats.md): the size limit,
+ * The kinds of objects that Waymark reads from the bucket (docs/inside/formats.md): the size limit,
  * the decoder, and the key that belongs to the contents.
  */
 

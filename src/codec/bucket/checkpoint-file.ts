@@ -1,5 +1,5 @@
 /**
- * A checkpoint (docs/formats.md): names a committed manifest of each shard. Garbage
+ * A checkpoint (docs/inside/formats.md): names a committed manifest of each shard. Garbage
  * collection keeps these until the checkpoint expires. Written once.
  */
 import { isCount, type JsonFile, jsonFile, listOf, objectOf, orNull } from '../files/json-file.ts'

@@ -1,7 +1,7 @@
 /**
- * cluster.json: the identity of a cluster (docs/formats.md). Written at creation; later its data
- * format is raised, and a cluster of one may get founders. The bucket and every dataDir have the
- * same bytes.
+ * cluster.json: the identity of a cluster (docs/inside/formats.md). Written at creation; later its
+ * data format is raised, and a cluster of one may get founders. The bucket and every dataDir have
+ * the same bytes.
  */
 
 import { createHash } from 'node:crypto'

@@ -1,5 +1,5 @@
 /**
- * The committed pointer of a shard (docs/formats.md): a small object with the name of the
+ * The committed pointer of a shard (docs/inside/formats.md): a small object with the name of the
  * newest committed manifest, replaced after each commit. Readers of the bucket need it, because a
  * manifest may be in the bucket and never have been committed.
  */

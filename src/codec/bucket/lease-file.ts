@@ -1,5 +1,5 @@
 /**
- * The lease of a read replica on a shard (docs/formats.md). Until it expires, garbage
+ * The lease of a read replica on a shard (docs/inside/formats.md). Until it expires, garbage
  * collection keeps the manifest that it names with its tables, and every newer manifest. The
  * replica replaces it again and again.
  */

@@ -1,7 +1,7 @@
 /**
- * A manifest: the list of a shard's tables at one sequence (docs/formats.md, "Manifests"). Every
- * manifest is a new object in the bucket, and an entry of the shard's Raft log. It is valid once
- * that entry is committed.
+ * A manifest: the list of a shard's tables at one sequence (docs/inside/formats.md, "Manifests").
+ * Every manifest is a new object in the bucket, and an entry of the shard's Raft log. It is valid
+ * once that entry is committed.
  */
 import { ByteReader, ByteWriter, compareBytes } from '../bytes.ts'
 import { putChecksum, verified } from '../checksum.ts'

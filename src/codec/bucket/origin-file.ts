@@ -1,6 +1,6 @@
 /**
- * The ancestors of a restored shard (docs/formats.md). A restore writes this file before any other
- * object of the new cluster. Shards with a common ancestor share its objects in the bucket.
+ * The ancestors of a restored shard (docs/inside/formats.md). A restore writes this file before any
+ * other object of the new cluster. Shards with a common ancestor share its objects in the bucket.
  */
 import { isCount, type JsonFile, jsonFile, listOf, objectOf } from '../files/json-file.ts'
 import { isUuid } from '../uuid.ts'

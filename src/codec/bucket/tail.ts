@@ -1,6 +1,6 @@
 /**
  * A tail object: committed row batches of a shard that are in no manifest yet
- * (docs/formats.md). Its name has the epoch of the leader that made it, and its sequences. A
+ * (docs/inside/formats.md). Its name has the epoch of the leader that made it, and its sequences. A
  * committed write is in the same batch forever, so tail objects of different epochs may overlap but
  * never contradict.
  */

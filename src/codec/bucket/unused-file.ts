@@ -1,6 +1,7 @@
 /**
- * Where garbage collection has to look for a shard's objects without extents (docs/formats.md). It
- * spares a new leader the rows of all other objects. Without it, nothing is lost but time.
+ * Where garbage collection has to look for a shard's objects without extents
+ * (docs/inside/formats.md). It spares a new leader the rows of all other objects. Without it,
+ * nothing is lost but time.
  */
 import { isCount, type JsonFile, jsonFile, listOf } from '../files/json-file.ts'
 import { isUuid } from '../uuid.ts'

@@ -1,5 +1,5 @@
 /**
- * Ties a node's dataDir to its bucket (docs/formats.md). Every opening of the store has a
+ * Ties a node's dataDir to its bucket (docs/inside/formats.md). Every opening of the store has a
  * random id, which is written to node.json in dataDir and to the node's claim in the bucket. When
  * the two differ, the dataDir is an older copy, or another copy of it was opened since.
  */

@@ -1,6 +1,6 @@
 /**
- * The records of the log on disk (docs/formats.md). A record is a header of 40 bytes, a payload,
- * and zeros up to the next multiple of 8. Numbers are little-endian:
+ * The records of the log on disk (docs/inside/formats.md). A record is a header of 40 bytes, a
+ * payload, and zeros up to the next multiple of 8. Numbers are little-endian:
  *
  *   0 u32 payload length      12 u32 group           24 u64 term
  *   4 u32 crc32 of [8, end)   16 u32 append start    32 u64 index

@@ -1,6 +1,6 @@
 /**
- * The first record of each segment of the log (docs/formats.md). It repeats the state of every
- * group, so that older segments can be deleted.
+ * The first record of each segment of the log (docs/inside/formats.md). It repeats the state of
+ * every group, so that older segments can be deleted.
  *
  *   0 'WMLG'          16 u32 end of the segment before     24 u32 number of groups
  *   4 u32 version     20 u32 size of the segment's start   28 u32 0

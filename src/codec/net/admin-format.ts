@@ -1,6 +1,6 @@
 /**
- * The admin protocol (docs/formats.md, "The admin port"). It has the frames, the handshake and
- * the TLS of the members' protocol. The kind of a request is its version, its payload is
+ * The admin protocol (docs/inside/formats.md, "The admin port"). It has the frames, the handshake
+ * and the TLS of the members' protocol. The kind of a request is its version, its payload is
  * `{"call": name, "args": {...}}`, and the payload of its answer is JSON too.
  */
 import { FINGERPRINT_BYTES } from '../bucket/cluster-file.ts'

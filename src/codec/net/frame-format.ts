@@ -1,5 +1,5 @@
 /**
- * Frames: the messages on a connection between members (docs/formats.md). Little-endian:
+ * Frames: the messages on a connection between members (docs/inside/formats.md). Little-endian:
  *
  *   0 u32 length of type and content   8 u8 type
  *   4 u32 crc32 of type and content    9 content

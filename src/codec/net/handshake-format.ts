@@ -1,5 +1,5 @@
 /**
- * The hello: the first frame on a connection, in each direction (docs/formats.md). Little-
+ * The hello: the first frame on a connection, in each direction (docs/inside/formats.md). Little-
  * endian:
  *
  *   0 u32 magic            22 16 bytes fingerprint of cluster.json; zeros: the sender has none yet

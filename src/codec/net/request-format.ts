@@ -1,7 +1,7 @@
 /**
  * Requests between members, their responses, and the frame that announces why a connection is
- * closed (docs/formats.md). The sender of a request chooses its id; the response has the same
- * one.
+ * closed (docs/inside/formats.md). The sender of a request chooses its id; the response has the
+ * same one.
  *
  *   request:  varint id, u8 kind, varint timeout in ms, payload to the end
  *   response: varint id, u8 status; 0: payload to the end; 1: text code, text message, text details

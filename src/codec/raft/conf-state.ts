@@ -1,6 +1,6 @@
 /**
  * ConfState: the members of a Raft group, as snapshots and the log on disk carry them
- * (docs/formats.md, "Configurations").
+ * (docs/inside/formats.md, "Configurations").
  *
  *   u8 version (1), u8 auto leave (0 or 1), then the lists voters, outgoing voters, learners and
  *   next learners; each is u16 count and the members, u64

@@ -1,6 +1,6 @@
 /**
  * ConfigChange: an entry that changes the members of a Raft group
- * (docs/formats.md, "Configurations").
+ * (docs/inside/formats.md, "Configurations").
  *
  *   u8 version (1), u8 transition, u16 count, then count times: u8 operation, u64 member
  *

@@ -1,6 +1,6 @@
 /**
  * GroupBase: the state of a group at the index where its log was cut. The log on disk keeps it in a
- * configuration record (docs/formats.md, "The log"). Little-endian:
+ * configuration record (docs/inside/formats.md, "The log"). Little-endian:
  *
  *   u8 version, 1 | u64 commit | u64 term | u32 size of the configuration | configuration
  *   (conf-state.ts) | manifest, to the end; empty when an entry of the log has it

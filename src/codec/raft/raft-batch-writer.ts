@@ -1,6 +1,6 @@
 /**
  * RaftBatchWriter: puts the Raft messages of many groups that go to one member into one frame
- * (docs/formats.md, Raft messages). Each message is
+ * (docs/inside/formats.md, Raft messages). Each message is
  *
  *   u8 type and flags; varints: group, from (0: the sender), term, logTerm, index, commit,
  *   rejectHint, round, context, number of entries; the entries; in a snapshot message the snapshot

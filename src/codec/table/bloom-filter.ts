@@ -1,5 +1,5 @@
 /**
- * Bloom filters over byte strings (docs/formats.md). A filter consists of lines of 64 bytes.
+ * Bloom filters over byte strings (docs/inside/formats.md). A filter consists of lines of 64 bytes.
  * All bits of a key are in one line, so that a look-up loads one cache line (Putze, Sanders and
  * Singler, "Cache-, Hash- and Space-Efficient Bloom Filters"). A filter without keys has no lines.
  */

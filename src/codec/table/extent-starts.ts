@@ -1,7 +1,7 @@
 /**
- * Where the extents of each partition begin in a table (docs/formats.md, "Tables"). A newer table
- * mostly has a partition's latest extents, and deletes of its oldest. A lookup of an offset between
- * the two can pass it without reading a block.
+ * Where the extents of each partition begin in a table (docs/inside/formats.md, "Tables"). A newer
+ * table mostly has a partition's latest extents, and deletes of its oldest. A lookup of an offset
+ * between the two can pass it without reading a block.
  *
  *   a line for each partition, in key order:
  *   20 topic partition | u64 deletedBefore | u64 firstPut, both big-endian as in keys

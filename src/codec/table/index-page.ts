@@ -1,6 +1,6 @@
 /**
- * A page of a table's index (docs/formats.md, "Tables"): the entries of some neighbouring blocks.
- * It is stored and cached as a block is, and searched where it lies.
+ * A page of a table's index (docs/inside/formats.md, "Tables"): the entries of some neighbouring
+ * blocks. It is stored and cached as a block is, and searched where it lies.
  *
  *   u32 blocks | u32 number of the first | u32 where the first begins in the file
  *   a line for each block: u32 end of its separator | u32 its end in the file | u32 raw size |

@@ -1,5 +1,5 @@
 /**
- * Constants of the table format that its writer and its reader share (docs/formats.md). They
+ * Constants of the table format that its writer and its reader share (docs/inside/formats.md). They
  * describe bytes on disk: whoever changes one raises the version.
  */
 export const TABLE_VERSION = 6

@@ -1,6 +1,7 @@
 /**
- * Decodes the parts of a table (docs/formats.md): index, filters and timestamp bounds all at once
- * or only their top, and blocks one by one. Does no I/O itself: the bytes come from a TableSource.
+ * Decodes the parts of a table (docs/inside/formats.md): index, filters and timestamp bounds all at
+ * once or only their top, and blocks one by one. Does no I/O itself: the bytes come from a
+ * TableSource.
  */
 import { ByteReader, equalBytes, getU32 } from '../bytes.ts'
 import { verified } from '../checksum.ts'

@@ -1,5 +1,5 @@
 /**
- * The part of a table of version 6 behind its blocks (docs/formats.md, "Tables"):
+ * The part of a table of version 6 behind its blocks (docs/inside/formats.md, "Tables"):
  *
  *   pages of the index | key filter | the top: four sections, which the footer's checksum covers
  *

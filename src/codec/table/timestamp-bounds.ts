@@ -1,6 +1,6 @@
 /**
- * The least and the greatest timestamp of each block, as two f64 (docs/formats.md, "Tables"). For a
- * block without timestamps they are +Infinity and -Infinity.
+ * The least and the greatest timestamp of each block, as two f64 (docs/inside/formats.md,
+ * "Tables"). For a block without timestamps they are +Infinity and -Infinity.
  */
 import { ByteWriter } from '../bytes.ts'
 import { corruption } from '../errors.ts'

@@ -1,6 +1,7 @@
 /**
  * The admin port, which the command `waymark` talks to. It is a second Transport, with the token as
- * its secret, so it treats strangers exactly as the members' port does (docs/replication.md).
+ * its secret, so it treats strangers exactly as the members' port does
+ * (docs/inside/replication.md).
  *
  * Invariants:
  *  - No request is read before the client has proved by TLS that it knows the token.

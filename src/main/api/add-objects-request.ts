@@ -1,5 +1,5 @@
 /**
- * addObjects: checks everything that needs no state (docs/calls.md), and encodes the request
+ * addObjects: checks everything that needs no state, and encodes the request
  * of each shard. The worker reads it (workers/writes/add-objects.ts):
  *
  *   [varint partitions with records | (20 topic partition | varint rows | blob rows) each] |

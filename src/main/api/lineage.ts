@@ -21,7 +21,7 @@ export async function readOrigin(io: IoRunner, shard: string): Promise<OriginFil
   return origin ?? { shard, ancestors: [] }
 }
 
-/** The clusters in the bucket for whose sake `own` deletes no object (docs/storage.md). */
+/** The clusters in the bucket for whose sake `own` deletes no object (docs/inside/storage.md). */
 export async function relativesIn(io: IoRunner, own: ClusterFile): Promise<string[]> {
   const others = (await clusterIdsIn(io)).filter(id => id !== own.clusterId)
   if (others.length === 0) return []

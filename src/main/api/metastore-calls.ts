@@ -65,8 +65,18 @@ export abstract class MetastoreCalls extends MetastoreWrites {
 }
 
 /**
- * The result of Metastore.attach(): all reads and writes of the store, on another thread. close()
- * ends only this attachment.
+ * The result of Metastore.attach(): the store on another thread. It has all reads and writes of a
+ * Metastore, and `partition`, `records`, `objects`, `shardOf`, `leaderOf`, `closed` and `close`.
+ * close() ends only this attachment. Calls under way and watches keep the thread running.
+ *
+ * These things differ from the owner's thread:
+ *
+ * - A write that a `signal` aborts is INDETERMINATE once it has left the thread, also while it
+ *   waits for room. A terminated thread's unanswered writes may be applied or not.
+ * - After its event loop has stood still over several flushes, a synchronous call blocks once until
+ *   the owner has sent the newest state. After 5 s it is UNAVAILABLE.
+ * - In a cluster the owner confirms linearizable reads, also with `readLeases`.
+ * - The owner's metrics() count the commits of all threads, but only its own calls and reads.
  */
 export class AttachedMetastore extends MetastoreCalls {
   constructor(engine: AttachedEngine) {

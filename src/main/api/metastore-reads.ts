@@ -100,10 +100,12 @@ export abstract class MetastoreReads implements AsyncDisposable {
     this.#batches = new OffsetBatches(this.router, this.#queries)
   }
 
+  /** The UUID of the cluster. */
   get clusterId(): string {
     return this.#engine.cluster.clusterId
   }
 
+  /** The number of shards, which never changes. */
   get shardCount(): number {
     return this.#shards.length
   }
@@ -136,7 +138,10 @@ export abstract class MetastoreReads implements AsyncDisposable {
 
   // ---------------------------------------------------------------- reads
 
-  /** @throws MISSING_PARTITION */
+  /**
+   * The first readable offset, and that of the next record to be appended.
+   * @throws MISSING_PARTITION
+   */
   async getOffsets(
     tp: TopicPartition,
     o?: ReadOptions,
@@ -144,7 +149,10 @@ export abstract class MetastoreReads implements AsyncDisposable {
     return this.#readAt(tp, o, 'getOffsets', ({ tp }) => tp)
   }
 
-  /** @throws MISSING_PARTITION */
+  /**
+   * The bytes and the number of a partition's extents.
+   * @throws MISSING_PARTITION
+   */
   async getSize(
     tp: TopicPartition,
     o?: ReadOptions,
@@ -153,7 +161,8 @@ export abstract class MetastoreReads implements AsyncDisposable {
   }
 
   /**
-   * The extent that holds `offset`, or the first extent when `offset` is below all.
+   * The extent that holds `offset`, or the first extent when `offset` is below all. The extent may
+   * begin below startOffset.
    * @throws MISSING_PARTITION; OUT_OF_RANGE at or past nextOffset, or when the log is empty
    */
   async findByOffset(tp: TopicPartition, offset: number, o?: ReadOptions): Promise<ExtentLocation> {
@@ -196,7 +205,8 @@ export abstract class MetastoreReads implements AsyncDisposable {
   /**
    * findByOffsets() without an object for each query and answer: looks up `offsets[i]` in
    * `partitions[i]`, and puts the extent, or the error, into row `i` of the columns. Fastest with
-   * results of route() or partition(). Both arrays may be changed as soon as the call has returned.
+   * results of route() or partition(), and without options. Both arrays may be changed as soon as
+   * the call has returned; `offsets` may be the longer one.
    * @throws INVALID_REQUEST, also while another call waits with the same columns
    */
   findByOffsetsInto(
@@ -217,7 +227,8 @@ export abstract class MetastoreReads implements AsyncDisposable {
   }
 
   /**
-   * The offset from which the last `bytes` bytes of the log begin.
+   * The base offset of the extent at which `bytes` bytes are reached, counted from the end of the
+   * log; at least startOffset. For 0 bytes it is nextOffset.
    * @throws MISSING_PARTITION; OUT_OF_RANGE when there are fewer
    */
   async getOffsetForBytes(tp: TopicPartition, bytes: number, o?: ReadOptions): Promise<number> {
@@ -225,19 +236,29 @@ export abstract class MetastoreReads implements AsyncDisposable {
     return this.#walkAt(tp, o, (walks, tp) => walks.offsetForBytes({ tp, bytes }))
   }
 
-  /** @throws MISSING_PARTITION; OUT_OF_RANGE past nextOffset or before the first term */
+  /**
+   * The last term that starts at or below `offset`.
+   * @throws MISSING_PARTITION; OUT_OF_RANGE past nextOffset or before the first term
+   */
   async getTermForOffset(tp: TopicPartition, offset: number, o?: ReadOptions): Promise<number> {
     checkNumber(offset, 'offset')
     return this.#readAt(tp, o, 'getTermForOffset', ({ tp }) => ({ tp, offset }))
   }
 
-  /** @throws MISSING_PARTITION; OUT_OF_RANGE after the last term */
+  /**
+   * The start of the first term after `term`; nextOffset for the last term.
+   * @throws MISSING_PARTITION; OUT_OF_RANGE after the last term
+   */
   async getEndOffsetForTerm(tp: TopicPartition, term: number, o?: ReadOptions): Promise<number> {
     checkNumber(term, 'term')
     return this.#readAt(tp, o, 'getEndOffsetForTerm', ({ tp }) => ({ tp, term }))
   }
 
-  /** A page of the extents that intersect [minOffset, maxOffset]. @throws MISSING_PARTITION */
+  /**
+   * A page of the extents that intersect the range from `minOffset` to `maxOffset`. `endOfStream`
+   * is false exactly when the range has more.
+   * @throws MISSING_PARTITION
+   */
   async listExtents(
     tp: TopicPartition,
     q: ExtentQuery = {},
@@ -279,7 +300,7 @@ export abstract class MetastoreReads implements AsyncDisposable {
     }
   }
 
-  /** Ascending; an unknown topic has none. */
+  /** The known partitions of a topic, ascending. An unknown topic has none. */
   async listPartitions(topicId: AnyId, o?: ReadOptions): Promise<number[]> {
     const topic = checkId(topicId, 'topicId')
     const limits = checkReadOptions(o, READ_FIELDS, this.#consistencies)
@@ -290,7 +311,10 @@ export abstract class MetastoreReads implements AsyncDisposable {
     return (await within(limits, Promise.all(lists))).flat().sort((a, b) => a - b)
   }
 
-  /** A page of the shard's objects that have extents, in the order of their ids. */
+  /**
+   * A page of the shard's objects that have extents, in the order of their ids. Use it to find
+   * objects that are mostly dropped data; partlyUsedSince() finds only those that have changed.
+   */
   async listObjects(shard: number, q: ObjectQuery = {}, o?: ReadOptions): Promise<ObjectList> {
     checkNumber(shard, 'shard', this.shardCount - 1)
     const limits = checkReadOptions(o, READ_FIELDS, this.#consistencies)
@@ -321,8 +345,8 @@ export abstract class MetastoreReads implements AsyncDisposable {
 
   /**
    * For Kafka's log compaction, which the broker does: the dirty ranges and removable tombstones of
-   * each partition. With `minOffset`, only dirty offsets from there on count for the ratio and the
-   * timestamp.
+   * each partition, or its MISSING_PARTITION. Only dirty extents are read. With `minOffset`, only
+   * dirty offsets from there on count for the ratio and the timestamp.
    */
   async getCompactionInfo(
     specs: { topicPartition: TopicPartition; tombstoneRemovalBound: number; minOffset?: number }[],
@@ -340,8 +364,11 @@ export abstract class MetastoreReads implements AsyncDisposable {
   }
 
   /**
-   * Runs of small neighbouring extents, which the broker may merge into larger ones. With
-   * `minOffset`, extents that end before it are left out.
+   * For each partition, the runs of two or more neighbouring extents that are smaller than
+   * `minExtentBytes`, which the broker may merge; or its MISSING_PARTITION. A run ends before a
+   * larger extent, or when it reaches `maxRangeBytes`. One at the end of the log counts only when
+   * it has `minExtentBytes` in all. Runs begin at startOffset or later. Extents that end before
+   * `minOffset` are not read.
    */
   async getLevelingInfo(
     specs: {
@@ -367,7 +394,9 @@ export abstract class MetastoreReads implements AsyncDisposable {
   /**
    * Checks that the metadata of a partition agrees with itself, and on request with the bucket.
    * Reads the log in small pages, so it may run while the partition is written to: what writes
-   * change meanwhile is not reported (docs/calls.md, "Validation").
+   * change meanwhile is not reported. It ends after `maxExtents` extents or 1000 anomalies. Sizes
+   * are compared only by a call that reads the whole log, and terms and cleaned ranges only by one
+   * that begins at its start.
    * @throws MISSING_PARTITION; CORRUPTION for a row that cannot be decoded
    */
   async validate(tp: TopicPartition, options: ValidateOptions = {}): Promise<ValidationReport> {

@@ -95,6 +95,7 @@ export abstract class MetastoreWrites extends MetastoreReads {
     return within(limits, this.#write({ shard, bytes }, readIds, false, limits))
   }
 
+  /** A builder for the `objects` of one request. It keeps one open object for each shard. */
   objectBuilder(): ObjectBuilder {
     this.#engine.expectOpen()
     return new ObjectBuilder(this.router, near => this.preregisterObjects(near, 1))
@@ -102,11 +103,27 @@ export abstract class MetastoreWrites extends MetastoreReads {
 
   /**
    * Appends the extents of objects to the logs of their partitions, and writes `records` with them:
-   * a partition gets both or neither. Extents that do not begin at the partition's next offset are
-   * dropped, and `correctedNextOffsets` has the right offset: look at it after every call, or pass
-   * `onMisaligned: 'reject'`.
-   * @throws INVALID_REQUEST malformed; CONFLICT not applicable to the present state; OVERLOADED;
-   *   PARTIAL_FAILURE when some of several shards failed; INDETERMINATE
+   * a partition gets both or neither. All extents of an object must be of one shard.
+   *
+   * By default, extents that do not begin at their partition's next offset are dropped, **and the
+   * call succeeds**: look at `correctedNextOffsets` after every call, or pass `onMisaligned:
+   * 'reject'`. An object whose extents were dropped is committed, and cannot be added again. After
+   * CONFLICT nothing is written, and the objects stay usable. A partition is checked for a removed
+   * topic first, then for its offset, then for an older term. If its first term equals the last
+   * known one, that term keeps its start offset.
+   *
+   * Objects that are committed already with the same footer, size, extents and records get the
+   * first answer again, and nothing is written. If that answer dropped extents in a way that this
+   * call does not allow, it is CONFLICT without `correctedNextOffsets`: take new objects.
+   * @throws INVALID_REQUEST for no objects, or an id twice; an object without extents, or with two
+   *   of one partition; extents of a partition that overlap or leave a gap; a partition that has
+   *   extents and no terms or the reverse, or is named twice; terms or start offsets that do not
+   *   increase, do not begin at the first extent, or begin after the last; records of a partition
+   *   without extents, or of one kind and partition twice
+   * @throws CONFLICT for an object that is not preregistered in this shard, has expired, or is
+   *   committed with other content; committed objects beside new ones; a removed topic or an older
+   *   term, unless `skipRefused`; another `leaderTerm`
+   * @throws OVERLOADED; INDETERMINATE; PARTIAL_FAILURE when some of several shards failed
    */
   async addObjects(
     request: { objects: NewObject[]; terms: PartitionTerms[]; records?: NewRecords[] },
@@ -129,8 +146,17 @@ export abstract class MetastoreWrites extends MetastoreReads {
   }
 
   /**
-   * Replaces ranges of logs by new extents. Offsets, terms and compaction state stay.
-   * @throws the errors of addObjects
+   * Replaces extents by new ones over the same offsets. Terms, epoch and compaction state stay.
+   *
+   * A partition's new extents may have gaps between them. Each run without a gap must begin and end
+   * where old extents do. A run that begins below startOffset replaces from the first old extent
+   * on, and new extents that end below startOffset are dropped. With `skipRefused` the call
+   * succeeds even if all its extents are of removed topics.
+   * @throws INVALID_REQUEST as addObjects(); for a partition with extents and no epoch, or the
+   *   reverse
+   * @throws CONFLICT for an object that is not preregistered in this shard, has expired or is
+   *   committed, as in a repeated call without `requestId`; an unknown partition; another epoch; a
+   *   run that does not match old extents; when all extents are below startOffset
    */
   async replaceObjects(
     request: { objects: NewObject[]; expectedEpochs: PartitionEpoch[] },
@@ -144,9 +170,17 @@ export abstract class MetastoreWrites extends MetastoreReads {
   }
 
   /**
-   * For Kafka's log compaction, which the broker does: replaces ranges of logs by cleaned extents,
-   * and records which offsets were cleaned.
-   * @throws the errors of addObjects
+   * For Kafka's log compaction, which the broker does: as replaceObjects(), but it also records
+   * which offsets were cleaned, and raises the epoch by one.
+   *
+   * Ranges are clipped to startOffset. Neighbouring cleaned ranges are merged; tombstone ranges are
+   * not. Additions come before removals, so an update may remove a range that it adds. Removing a
+   * part of a tombstone range leaves the rest with its time.
+   * @throws the errors of replaceObjects()
+   * @throws INVALID_REQUEST for ranges that are inverted, out of order or overlap; cleaned ranges
+   *   outside the new extents
+   * @throws CONFLICT for cleaned ranges when the new extents begin after startOffset; a range with
+   *   tombstones that overlaps a tracked one; a removed range that tracked ones do not cover
    */
   async compactObjects(
     request: { objects: NewObject[]; updates: CompactionUpdate[] },
@@ -159,8 +193,11 @@ export abstract class MetastoreWrites extends MetastoreReads {
   }
 
   /**
-   * For Kafka's log compaction: records which offsets were cleaned, without new extents.
-   * @throws the errors of addObjects
+   * For Kafka's log compaction: records which offsets were cleaned, without new extents, and raises
+   * the epoch by one.
+   * @throws INVALID_REQUEST for no updates, a partition twice, or ranges as in compactObjects()
+   * @throws CONFLICT for an unknown partition, another epoch, a cleaned range that reaches
+   *   nextOffset, or tombstones as in compactObjects()
    */
   async commitCompaction(
     request: { updates: CompactionUpdate[] },
@@ -173,7 +210,10 @@ export abstract class MetastoreWrites extends MetastoreReads {
   }
 
   /**
-   * Drops the log below `offset`, in atomic steps of at most 1000 extents.
+   * Drops the log below `offset`, in atomic steps of at most 1000 extents. At or below startOffset
+   * it changes nothing, and at nextOffset the log becomes empty. An extent that holds the offset
+   * stays whole. The last term that starts at or below it stays, and so do the epoch and all
+   * records.
    * @throws MISSING_PARTITION; OUT_OF_RANGE past nextOffset
    */
   async setStartOffset(
@@ -190,8 +230,9 @@ export abstract class MetastoreWrites extends MetastoreReads {
   }
 
   /**
-   * Removes all rows of topics, in atomic steps; writes to them are refused for the next 24 hours.
-   * Unknown topics are no error. Call again for the topics in `notRemoved`.
+   * Removes all rows of topics, in atomic steps. Writes to these topics are CONFLICT for the next
+   * 24 hours, also to unknown ones, which are no error. After 30 seconds the call resolves with the
+   * unfinished topics in `notRemoved`: call again for them.
    */
   async removeTopics(
     topicIds: readonly AnyId[],

@@ -73,6 +73,10 @@ export function engineOf(store: Metastore): Engine {
   return engine
 }
 
+/**
+ * One node of a metadata store. Get it from open() or restore(). docs/store/calls.md has the rules
+ * that all its calls share.
+ */
 export class Metastore extends MetastoreCalls {
   readonly #engine: Engine
 
@@ -260,7 +264,7 @@ export class Metastore extends MetastoreCalls {
 
   /**
    * A value for attach(), on any number of threads of this process. It survives structured cloning,
-   * with nothing to transfer: pass it as workerData, or in a message (docs/threads.md).
+   * with nothing to transfer: pass it as workerData, or in a message (docs/store/guide.md).
    */
   share(): SharedStore {
     return this.#engine.share()
@@ -352,8 +356,10 @@ export class Metastore extends MetastoreCalls {
   }
 
   /**
-   * Calls the listener each time when leaderOf() has changed for a shard. When the store ends, each
-   * shard loses its leader, and the listeners are removed. An error of a listener is logged.
+   * Calls the listener each time when leaderOf() has changed for a shard, also in its term only.
+   * Changes that happen together are told as one. Two nodes may believe for a moment that they
+   * lead, so fence writes by `leaderTerm`. When the store ends, each shard loses its leader, and
+   * the listeners are removed. An error of a listener is logged.
    */
   on(event: 'leader', listener: (change: LeaderChange) => void): this {
     return this.#listen('on', event, listener)
@@ -377,7 +383,11 @@ export class Metastore extends MetastoreCalls {
 
   // ---------------------------------------------------------------- administration
 
-  /** Writes the rows that are in memory to tables in the bucket, for one shard or for all. */
+  /**
+   * Writes the rows that are in memory to tables in the bucket, for one shard or for all.
+   * @throws UNAVAILABLE when the bucket fails, is not mounted or was emptied; the flush is then
+   *   repeated in the background
+   */
   async flush(options: ShardOptions = {}): Promise<void> {
     const checked = this.#checkShard(options)
     await this.#administer(checked, () => this.#engine.flush(checked.shard))
@@ -514,6 +524,9 @@ export class Metastore extends MetastoreCalls {
     return await within(limits, operate(limits))
   }
 
+  /**
+   * This node's version, its shards with their leaders and sequences, its storage and its troubles.
+   */
   async status(options?: CallOptions): Promise<MetastoreStatus> {
     checkCallOptions(options)
     this.#engine.expectOpen()

@@ -15,6 +15,10 @@ interface BuiltObject {
   finished: { footerPosition: number; sizeBytes: number } | undefined
 }
 
+/**
+ * The result of objectBuilder(). Call objectFor() and add() for each extent, finish() for each
+ * object, and pass build() to addObjects().
+ */
 export class ObjectBuilder {
   readonly #router: Router
   readonly #preregister: (near: TopicPartition) => Promise<ObjectId[]>

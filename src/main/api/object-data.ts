@@ -58,6 +58,10 @@ export interface GetObjectOptions extends TransferOptions {
   into?: Uint8Array
 }
 
+/**
+ * `store.objects`: the data of your objects, in the store's own bucket under `object/{objectId}`.
+ * The bucket has 30 seconds for an object, counted from its last progress. Gets verify no checksum.
+ */
 export class ObjectData {
   readonly #engine: DataEngine
 

@@ -64,6 +64,11 @@ interface Place {
 /** The `#places` of a store are dropped when there are so many. */
 const PLACES_MAX = 1024
 
+/**
+ * The result of `records(kind)`: rows of your own beside the metadata of a partition, which need
+ * not exist. Keys have 0 to 4096 bytes, and a string stands for its UTF-8. Values have at most 1
+ * MiB. Writes to a removed topic are CONFLICT.
+ */
 export class RecordStore {
   readonly #kind: Uint8Array
   readonly #shardOf: (tp: TopicPartition) => Place
@@ -267,7 +272,15 @@ export class RecordStore {
     return page === ASK_WORKER ? undefined : untransferable(page)
   }
 
-  /** Keeps the present state of the partition's shard, for the option `snapshot`. Release it. */
+  /**
+   * Keeps the present state of the partition's shard: every acknowledged write, and none that is
+   * under way. Pass it as the option `snapshot` to reads of any kind of records in that shard.
+   * Release it after use, because the shard keeps old rows until then.
+   *
+   * In a cluster it belongs to this node's replica, so a follower's may lack the newest writes.
+   * Reads with it are UNAVAILABLE once another node has flushed or compacted the shard, and on a
+   * read replica once a newer manifest has replaced its tables.
+   */
   snapshot(tp: TopicPartition): RecordSnapshot {
     const { shard } = this.#placeOf(tp)
     shard.expectReplica()
@@ -276,10 +289,13 @@ export class RecordStore {
 
   /**
    * Committed changes of the range in their order, from this call on. To keep a copy of the range,
-   * call watch(), then scan(), then apply the changes: nothing is missed, and a change may come
-   * twice. When the watch cannot be complete any more, or its reader is 16 MiB behind, the loop
-   * gets UNAVAILABLE: read again, and watch anew. Leaving the loop ends the watch, as do return()
-   * and the signal.
+   * call watch(), then scan() on the same node, then apply the changes: nothing is missed, and a
+   * change may come twice. A change comes when reads on this node see it, whichever node leads.
+   *
+   * The loop gets UNAVAILABLE when its reader is 16 MiB behind, when this node was away for long,
+   * or when the shard has moved to other nodes: read again, and watch anew. Leaving the loop ends
+   * the watch, as do return(), the signal (AbortError) and close() (CLOSED). On an attached thread,
+   * the call blocks until the owner has begun the watch.
    * @throws INVALID_REQUEST, also on a read replica; UNAVAILABLE when this node has no replica of
    *   the partition's shard
    */
@@ -295,6 +311,7 @@ export class RecordStore {
 
   // ---------------------------------------------------------------- writes
 
+  /** A batch() of one put. */
   async put(
     tp: TopicPartition,
     key: RecordKey,
@@ -313,7 +330,9 @@ export class RecordStore {
 
   /**
    * Applies all operations or none. Of several operations on one key the last one counts. Without
-   * operations and with `leaderTerm`, it confirms that this term still leads, and writes nothing.
+   * operations it only compares `expect`, or confirms that `leaderTerm` still leads; give such a
+   * confirmation no `requestId`. Give a write with `expect` one, or its repetition finds its own
+   * rows and is CONFLICT.
    * @throws CONFLICT, details {key}, when a row is not as `expect` says, and details {leaderTerm}
    *   in another term; nothing is written
    */

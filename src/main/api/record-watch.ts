@@ -50,6 +50,7 @@ export interface RecordChange {
   value: Uint8Array | null
 }
 
+/** @inline */
 type Result = IteratorResult<RecordChange, undefined>
 
 export class RecordWatch implements AsyncIterableIterator<RecordChange, undefined> {

@@ -1,6 +1,6 @@
 /**
  * Requests that rewrite parts of logs: replaceObjects, compactObjects and commitCompaction. Checks
- * everything that needs no state (docs/calls.md), and splits the request by shard.
+ * everything that needs no state, and splits the request by shard.
  */
 import type {
   CompactionUpdate,

@@ -1,6 +1,6 @@
 /**
  * A store on a thread that has attached to it, in place of its Engine: puts the parts together,
- * takes the workers' responses, and ends. docs/threads.md tells how they work together.
+ * takes the workers' responses, and ends. docs/inside/architecture.md tells how they work together.
  *
  * Invariant: once the line is closed, this thread touches neither its seat nor its rings.
  */

@@ -1,4 +1,15 @@
-/** Creates a cluster: its cluster.json is written to the bucket first, and to dataDir last. */
+/**
+ * Creates a cluster: its cluster.json is written to the bucket first, and to dataDir last.
+ *
+ * 1. Check that dataDir is empty, but for an unfinished creation, and that the bucket has no other
+ *    cluster in its place.
+ * 2. Write the new identity to `cluster.json.creating` in dataDir.
+ * 3. Put cluster.json into the bucket, only if absent.
+ * 4. Write the log and node.json, and rename `cluster.json.creating`.
+ *
+ * A crash after step 3 leaves a cluster without data in the bucket. The next open() goes on with it
+ * if the options have its `clusterId`, and otherwise creates another one.
+ */
 
 import { randomUUID } from 'node:crypto'
 import { clusterKey } from '../../codec/bucket/bucket-layout.ts'

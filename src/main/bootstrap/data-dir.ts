@@ -7,7 +7,7 @@
  *   cluster.json.creating  the cluster that is being created
  *   node.json       which node this is, and its last opening (node-file.ts)
  *   replica.json    only of a read replica: its id (node-file.ts)
- *   log/            the Raft log (docs/formats.md, "The log")
+ *   log/            the Raft log (docs/inside/formats.md, "The log")
  *   cache/          copies of tables, under their names in the bucket
  */
 import { fstatSync } from 'node:fs'

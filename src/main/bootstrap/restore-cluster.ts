@@ -3,8 +3,16 @@
  * manifest of each new shard names the tables of the shard it descends from; the tail goes into the
  * new log. A source that still runs writes under other names, so neither disturbs the other.
  *
- * A crash at any step is harmless (docs/storage.md): nothing counts before dataDir has its
+ * A crash at any step is harmless (docs/inside/storage.md): nothing counts before dataDir has its
  * cluster.json, which is written last.
+ *
+ * 1. Choose each shard's manifest and tail, and check the size of every table.
+ * 2. Write the new identity to `cluster.json.creating`, and then the log. A shard's epoch and
+ *    manifest version go on above those of its ancestor.
+ * 3. Put each shard's origin, then cluster.json, then each shard's manifest and pointer.
+ * 4. Check the tables again, write node.json, and rename `cluster.json.creating`.
+ *
+ * After a crash, the next attempt with the same `clusterId` goes on with that cluster.
  */
 
 import type { RestoreReport } from '../../api.ts'
@@ -103,7 +111,8 @@ export async function publishCluster(
   ancestors: readonly string[],
   sources: readonly ShardSource[] = [],
 ): Promise<void> {
-  // Before the cluster: collection must know whose objects the cluster may use (docs/storage.md).
+  // Before the cluster: collection must know whose objects the cluster may use
+  // (docs/inside/storage.md).
   await inParallel(groups, PUBLISHED_AT_ONCE, ({ shard, tail }, i) =>
     putOrigin(io, shard, ancestors[i], tail.reached, sources[i]),
   )

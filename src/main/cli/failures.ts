@@ -20,7 +20,7 @@ const REACTIONS: Readonly<Partial<Record<ErrorCode, readonly [number, string]>>>
   CLOSED: [EXIT_CODE.unavailable, 'try again with another node'],
   INDETERMINATE: [EXIT_CODE.unavailable, 'check whether the command took effect, or run it again'],
   NEWER_FORMAT: [EXIT_CODE.failed, 'upgrade Waymark'],
-  CORRUPTION: [EXIT_CODE.failed, 'docs/errors.md of the package tells how to repair it'],
+  CORRUPTION: [EXIT_CODE.failed, 'docs/store/errors.md of the package tells how to repair it'],
 }
 
 /** The library's messages name its calls and options. These are the command's words for them. */

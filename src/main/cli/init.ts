@@ -181,7 +181,7 @@ function writeNew(files: ReadonlyMap<string, string>): void {
 }
 
 function configText({ clusterId, bucket, endpoint, members }: NewCluster, own: Member): string {
-  return `# A node of Waymark. docs/options.md in the package explains every option.
+  return `# A node of Waymark. docs/store/options.md in the package explains every option.
 # Paths are relative to this file's directory. "\${NAME}" is an environment variable.
 
 # The same on all nodes. A restored cluster needs a new one.

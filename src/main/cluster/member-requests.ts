@@ -1,6 +1,6 @@
 /**
  * The requests that members send each other besides Raft messages. Each is the payload of a request
- * frame (docs/formats.md, "Messages").
+ * frame (docs/inside/formats.md, "Messages").
  *
  *   write     varint shard, varint term of the leader, varint stream, varint position of the first
  *             write in the stream (leader-client.ts), varint milliseconds for which each write may

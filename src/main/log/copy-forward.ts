@@ -12,6 +12,8 @@
  * 2. The copies are in the segment's start, which is on disk before the segment gets its name. So a
  *    crash leaves all copies or none.
  * 3. The originals count as dead when a record after the copies is durable.
+ *
+ * Nothing is copied while more than half of the log would have to be, or while the disk is full.
  */
 import { corruption } from '../../codec/errors.ts'
 import {

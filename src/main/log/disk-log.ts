@@ -1,7 +1,7 @@
 /**
  * DiskLog: the write-ahead log of one node, a sequence of files that all its Raft groups share
- * (docs/formats.md). append(), setHardState(), setConfiguration() and cut() only encode a record
- * into memory, and return a ticket. write(), called once a turn, starts the write. Whoever
+ * (docs/inside/formats.md). append(), setHardState(), setConfiguration() and cut() only encode a
+ * record into memory, and return a ticket. write(), called once a turn, starts the write. Whoever
  * called reportTo() is told up to which ticket all records are on disk.
  *
  * Main thread only. The caller must slow down when `pendingBytes` grows, or while `isFull`: on a

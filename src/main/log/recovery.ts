@@ -1,6 +1,6 @@
 /**
  * Opens the segments of a log and reads them in order. A torn last write is removed; other damage
- * is CORRUPTION. docs/formats.md, "Recovery", has the rules and their reasons.
+ * is CORRUPTION. docs/inside/formats.md, "Recovery", has the rules and their reasons.
  */
 import { corruption } from '../../codec/errors.ts'
 import { LOG_SEGMENT_HEADER } from '../../codec/log/log-format.ts'

@@ -2,7 +2,7 @@
 import { newerFormat } from '../../codec/errors.ts'
 import { REFUSED_KIND } from '../raft/entry.ts'
 
-/** Kinds of entries. They are on disk and never change (docs/formats.md, "Entries"). */
+/** Kinds of entries. They are on disk and never change (docs/inside/formats.md, "Entries"). */
 export const ENTRY_KIND = {
   /** A row batch. */
   rows: 1,

@@ -1,6 +1,6 @@
 /**
  * Reads the records of one segment, and describes the bytes after the last good record. From that
- * recovery.ts tells a torn write from damage (docs/formats.md, "Recovery").
+ * recovery.ts tells a torn write from damage (docs/inside/formats.md, "Recovery").
  */
 import { newerFormat } from '../../codec/errors.ts'
 import {

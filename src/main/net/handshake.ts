@@ -1,6 +1,6 @@
 /**
  * The handshake of a new connection: each side sends one hello and compares the other's with its
- * own (docs/formats.md). Both come to the same result, so both can log why they refuse each
+ * own (docs/inside/formats.md). Both come to the same result, so both can log why they refuse each
  * other. Secrets and certificates were checked before, by TLS (sockets.ts).
  */
 

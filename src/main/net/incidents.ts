@@ -7,7 +7,18 @@ import type { Clock } from './clock.ts'
 
 const LOG_INTERVAL_MS = 10_000
 
-/** Why a connection was not established. docs/replication.md explains each kind. */
+/**
+ * Why a connection was not established.
+ *
+ * - unreachable: there is no answer at the member's address.
+ * - handshakeTimeout, closedEarly: the other side was too slow, or closed during the handshake.
+ * - malformed: it does not speak this protocol.
+ * - version, cluster: the two share no version of the protocol, or are of different clusters.
+ * - history: they have one cluster id, but different buckets.
+ * - node: a member's address is that of another node, or two nodes have one id.
+ * - secret, tls: the secrets differ; one side has no TLS, or no certificate that the other trusts.
+ * - crowded: there were too many strangers or members.
+ */
 export const REFUSALS = [
   'unreachable',
   'handshakeTimeout',
@@ -23,7 +34,16 @@ export const REFUSALS = [
 ] as const
 export type Refusal = (typeof REFUSALS)[number]
 
-/** Why a connection between members ended. docs/replication.md explains each kind. */
+/**
+ * Why a connection between members ended.
+ *
+ * - brokenFrame: the member sent a frame that is not in the format.
+ * - silent: it answered no pings.
+ * - backlog: too many bytes waited for the socket.
+ * - replaced: it has connected again. Two processes with one node id do that all the time.
+ * - lost: it ended without a close frame, or the other side complained.
+ * - notAccepted: the system could not accept it, for example for lack of descriptors.
+ */
 export const BREAKS = [
   'brokenFrame',
   'silent',

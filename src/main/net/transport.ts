@@ -1,6 +1,6 @@
 /**
- * How a member of a cluster talks to the others (docs/replication.md). Raft messages may be lost.
- * Requests are answered, or fail at their deadline. Main thread.
+ * How a member of a cluster talks to the others (docs/inside/replication.md). Raft messages may be
+ * lost. Requests are answered, or fail at their deadline. Main thread.
  */
 import type { Socket } from 'node:net'
 import { invalidRequest, MetastoreError } from '../../codec/errors.ts'

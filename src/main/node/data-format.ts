@@ -1,5 +1,5 @@
 /**
- * The data format that this node may write (docs/development.md). It is the one that
+ * The data format that this node may write (docs/inside/contributing.md). It is the one that
  * cluster.json names. A node that knows a newer one raises it there, once the claims of all members
  * and the leases of all read replicas say that they can read it.
  *

@@ -35,7 +35,10 @@ export interface RaftOptions extends RaftLimits {
    * was cut off does not depose the leader when it comes back (dissertation 9.6). Default on.
    */
   readonly preVote: boolean
-  /** Replaces a lost leader sooner (docs/raft.md, Quick elections). Default on; needs preVote. */
+  /**
+   * Replaces a lost leader sooner (src/main/raft/README.md, Quick elections). Default on; needs
+   * preVote.
+   */
   readonly quickElections: boolean
   /**
    * A leader that hears from no majority steps down, and members that hear from a leader vote for

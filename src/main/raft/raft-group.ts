@@ -1,7 +1,8 @@
 /**
- * RaftGroup: one member of one Raft group, as a pure state machine (docs/raft.md). Ticks, messages
- * and proposals go in; a ready with work for the caller comes out. It has no clock and no random
- * numbers of its own, never writes to storage, and does nothing asynchronously. Main thread.
+ * RaftGroup: one member of one Raft group, as a pure state machine (src/main/raft/README.md).
+ * Ticks, messages and proposals go in; a ready with work for the caller comes out. It has no clock
+ * and no random numbers of its own, never writes to storage, and does nothing asynchronously. Main
+ * thread.
  */
 import {
   type ConfigChange,

@@ -109,10 +109,10 @@ function handleApplied(raft: Raft, { entries }: Message): void {
 // -------------------------------------------------------------- removed members
 
 /**
- * How a member learns that it was removed while it was down or cut off (docs/raft.md, Removed
- * members). The leader does not write to it any more, so it asks once per election timeout without
- * a leader. It asks all nodes of the cluster, since all members it knows may be replaced. The
- * question names the last entry that it knows to be committed.
+ * How a member learns that it was removed while it was down or cut off (src/main/raft/README.md,
+ * Removed members). The leader does not write to it any more, so it asks once per election timeout
+ * without a leader. It asks all nodes of the cluster, since all members it knows may be replaced.
+ * The question names the last entry that it knows to be committed.
  */
 function askWhetherRemoved(raft: Raft): void {
   if (raft.role === 'leader' || !raft.isMember) return

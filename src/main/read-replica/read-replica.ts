@@ -30,9 +30,13 @@ export class AttachedReadReplica extends ReplicaReads {
 }
 
 /**
- * Reads a cluster from its bucket, without its nodes: docs/replicas.md. Every read sees a committed
- * state, and never an older one than a read before it; lagMs() says how old it may be. The only
- * consistency is 'stale'.
+ * Reads a cluster from its bucket, without its nodes. It has all reads of a Metastore, `records`
+ * and `objects.get` included. Every read sees a committed state, and never an older one than a read
+ * before it; lagMs() says how old it may be. The only consistency is 'stale'.
+ *
+ * While refreshes fail, their pauses double, up to a minute or the interval. If a lease could not
+ * be renewed in time, a table may be deleted: a read then refreshes, and is CORRUPTION if that does
+ * not help.
  */
 export class ReadReplica extends ReplicaReads {
   readonly #engine: ReplicaEngine

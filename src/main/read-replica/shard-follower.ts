@@ -10,7 +10,7 @@
  *     that covers all of it. So a memtable that stays has newer versions of its keys than the
  *     tables have.
  *  3. A manifest is used under a lease, which was put before the pointer to the manifest was read
- *     (shard-lease.ts; docs/storage.md, "Readers").
+ *     (shard-lease.ts; docs/inside/storage.md, "Readers").
  *  4. Memory is bounded: with FROZEN_MAX frozen memtables, the tail waits for the next manifest.
  */
 

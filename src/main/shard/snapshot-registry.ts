@@ -1,4 +1,6 @@
-/** The sequences whose row versions flushes and compactions keep (docs/storage.md, "Flush"). */
+/**
+ * The sequences whose row versions flushes and compactions keep (docs/inside/storage.md, "Flush").
+ */
 
 import { MetastoreError } from '../../codec/errors.ts'
 

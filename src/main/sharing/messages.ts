@@ -10,6 +10,7 @@ import { getError, putErrorAnswer } from '../../shared/threads/messages.ts'
 import type { Leader } from '../shard/not-leading.ts'
 import type { Rings } from '../threads/ring-link.ts'
 
+/** @inline */
 export type StoreKind = 'metastore' | 'read replica'
 
 /**

@@ -1,7 +1,7 @@
 /**
  * A store that was shared, on its owner's thread, from the first share() to its end: the threads
- * that are attached, and the shards as they see them. docs/threads.md tells how the parts work
- * together. A store that nobody shares has none of this.
+ * that are attached, and the shards as they see them. docs/inside/architecture.md tells how the
+ * parts work together. A store that nobody shares has none of this.
  */
 import { randomUUID } from 'node:crypto'
 import { BroadcastChannel } from 'node:worker_threads'

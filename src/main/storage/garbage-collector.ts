@@ -1,8 +1,9 @@
 /**
- * Collects the garbage of one shard while this node leads it (docs/storage.md). Each round has two
- * parts. An I/O task deletes the shard's own tables, manifests and the like (workers/io/garbage/).
- * Then the rows of callers' unused objects are read: a preregistration that is too old expires, by
- * a write; an object that is garbage is deleted from the bucket first, and then its row.
+ * Collects the garbage of one shard while this node leads it (docs/inside/storage.md). Each round
+ * has two parts. An I/O task deletes the shard's own tables, manifests and the like
+ * (workers/io/garbage/). Then the rows of callers' unused objects are read: a preregistration that
+ * is too old expires, by a write; an object that is garbage is deleted from the bucket first, and
+ * then its row.
  *
  * Invariant: each unused object is in the watch (object-watch.ts), or in what is left of the scan,
  * or its row is newer than the watch's sequence. A scan gives back all that it does not delete.

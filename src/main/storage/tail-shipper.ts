@@ -1,6 +1,6 @@
 /**
  * Ships the tail of one shard to the bucket: the rows that are committed and not flushed
- * (docs/storage.md). The shipper keeps positions only, and reads the rows from the log again
+ * (docs/inside/storage.md). The shipper keeps positions only, and reads the rows from the log again
  * for each attempt, however long the bucket does not answer.
  *
  * It ships only rows that are committed and have taken effect here. Those are the same on every
@@ -13,6 +13,10 @@
  *  3. An object is put only into this node's bucket, and only while the object before it is there.
  *     So a bucket that was not mounted for a while gets no gap: shipping begins again after the
  *     manifest.
+ *
+ * An object's name has one content: if it exists from an attempt whose answer was lost, its batches
+ * are compared. A new leader lists the tail once, and goes on where it ends. A manifest counts only
+ * when the pointer names it, because a restore would not find it earlier.
  */
 
 import type { TailName } from '../../codec/bucket/tail.ts'

@@ -1,7 +1,7 @@
 /**
  * The piscina of the I/O pool. It holds the threads and the queue (io-queue.ts), and hands tasks to
  * threads. Only the moments at which a thread starts or ends are decided here, for the promises of
- * docs/host-process.md. Left to itself, piscina would
+ * docs/store/guide.md. Left to itself, piscina would
  *  - start threads inside its own listeners, where a failure is an exception of the host;
  *  - keep tasks for ever after a start has failed;
  *  - end idle threads by the global timers, even while they open a file.
@@ -13,6 +13,9 @@
  *  4. A task is not answered while its thread may still run it: it may use the caller's memory.
  *  5. A thread gives a task's place back before it answers, because piscina hands out the next
  *     tasks before it tells which one has ended.
+ *
+ * When one more thread cannot start, the others do its work, and the start is tried again. When
+ * none can, tasks wait for 10 s and are then UNAVAILABLE.
  */
 
 import type { Transferable, Worker } from 'node:worker_threads'

@@ -1,4 +1,4 @@
-/** Parameters and results of the I/O tasks of garbage collection (docs/storage.md). */
+/** Parameters and results of the I/O tasks of garbage collection (docs/inside/storage.md). */
 import type { ManifestName } from '../../codec/bucket/manifest.ts'
 
 /** The state of a shard, from its leader. */

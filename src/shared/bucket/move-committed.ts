@@ -1,7 +1,7 @@
 /**
- * Moves a shard's committed pointer, forward only (docs/formats.md). A move replaces only the
- * version of the pointer that it has read. So an old leader, or a late put of it, cannot move the
- * pointer back.
+ * Moves a shard's committed pointer, forward only (docs/inside/formats.md). A move replaces only
+ * the version of the pointer that it has read. So an old leader, or a late put of it, cannot move
+ * the pointer back.
  *
  * The pointer names a manifest's parent before the manifest is made. When it names neither of them,
  * the bucket was emptied or replaced.

@@ -9,6 +9,9 @@
  *     attempt that withRetry() abandons, one may still read its body, or take effect later.
  *  3. Only the first request of a get has the caller's memory.
  *  4. A call fails when all its requests have failed.
+ *
+ * Puts of leases, claims and checkpoints are not repeated, since a late one could undo a newer
+ * change.
  */
 import { clock, type Timer } from '../clock.ts'
 import type { LentGetOptions } from './lent-memory.ts'

@@ -1,4 +1,4 @@
-/** Chooses the tail objects to read after a manifest (docs/formats.md, "Tail objects"). */
+/** Chooses the tail objects to read after a manifest (docs/inside/formats.md, "Tail objects"). */
 import type { TailName } from '../../codec/bucket/tail.ts'
 
 /**

@@ -1,6 +1,6 @@
 /**
  * The words by which the main thread of a shared store tells attached threads and workers the state
- * of each shard (docs/threads.md). All are 32-bit, and are read and written by Atomics.
+ * of each shard (docs/inside/architecture.md). All are 32-bit, and are read and written by Atomics.
  *
  *   store      a line: whether the store has ended
  *   a shard    a line: version of its view | low word of its visible sequence | gate

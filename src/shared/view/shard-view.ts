@@ -1,7 +1,7 @@
 /**
  * A shard's rows at one sequence, for reads and the state machine. Of each key it shows the newest
  * row at or below the sequence. Rows are in memtables and in tables, and the newest source is asked
- * first: so the first row that is found is the right one (docs/storage.md, invariant 2).
+ * first: so the first row that is found is the right one (docs/inside/storage.md, invariant 2).
  */
 import type { ExtentLocation } from '../../api.ts'
 import { listPrefixBytes } from '../../codec/keys.ts'

@@ -1,4 +1,4 @@
-/** Puts committed row batches into the bucket as a tail object (docs/storage.md). */
+/** Puts committed row batches into the bucket as a tail object (docs/inside/storage.md). */
 import { tailKey } from '../../codec/bucket/bucket-layout.ts'
 import { TAIL_OBJECT } from '../../codec/bucket/bucket-objects.ts'
 import { encodeTail, type Tail } from '../../codec/bucket/tail.ts'

@@ -1,8 +1,8 @@
 /**
  * A hash of an object's footer position, size and extents, and of the records that are written with
  * them. addObjects stores it in the object's row to recognise a repeated request
- * (docs/formats.md). Two 32-bit hashes of each extent are added up, so the order of the extents
- * does not matter.
+ * (docs/inside/formats.md). Two 32-bit hashes of each extent are added up, so the order of the
+ * extents does not matter.
  */
 import { hash32 } from '../../codec/hash.ts'
 import { TP_BYTES } from '../../codec/keys.ts'

@@ -1,6 +1,6 @@
 /**
- * Goal: frames, hellos and requests have the bytes that docs/formats.md describes, and damaged
- * frames are refused.
+ * Goal: frames, hellos and requests have the bytes that docs/inside/formats.md describes, and
+ * damaged frames are refused.
  * Method: golden bytes; round trips; every flipped bit and every cut of a frame.
  */
 import assert from 'node:assert/strict'

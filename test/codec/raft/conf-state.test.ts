@@ -1,5 +1,5 @@
 /**
- * Goal: configurations are on disk as docs/formats.md says, for ever.
+ * Goal: configurations are on disk as docs/inside/formats.md says, for ever.
  * Method: golden bytes; round trips of random configurations; damaged bytes.
  */
 import assert from 'node:assert/strict'

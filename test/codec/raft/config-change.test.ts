@@ -1,5 +1,5 @@
 /**
- * Goal: configuration changes are on disk as docs/formats.md says, for ever.
+ * Goal: configuration changes are on disk as docs/inside/formats.md says, for ever.
  * Method: golden bytes; round trips of random changes; damaged bytes.
  */
 import assert from 'node:assert/strict'

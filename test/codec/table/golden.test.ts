@@ -2,8 +2,8 @@
  * Goal: the bytes of versions 5 and 6 never change. Method: a small table as hex in golden-table.ts. A
  * compressed table is only read, because another version of LZ4 may compress differently.
  *
- * To change the format on purpose, raise the version (docs/development.md), and take the new bytes
- * from the message of the failing test.
+ * To change the format on purpose, raise the version (docs/inside/contributing.md), and take the
+ * new bytes from the message of the failing test.
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

@@ -41,7 +41,7 @@ test("the project's scripts each say first which rule they show, and of which se
       head.split('\n').every(line => line.startsWith('# ')),
       file,
     )
-    assert.match(head, /\((paper|dissertation|docs\/raft\.md), /, file)
+    assert.match(head, /\((paper|dissertation|src\/main\/raft\/README\.md), /, file)
   }
 })
 

@@ -15,7 +15,7 @@ const CLIENTS = 8
 const KEYS = 6
 const KEYS_CHANGE_AFTER_MS = 4_000
 const PAUSE_MS_MAX = 30
-/** A write that was answered with these was certainly not done (docs/errors.md). */
+/** A write that was answered with these was certainly not done (docs/store/errors.md). */
 const REFUSALS: ReadonlySet<string> = new Set(['UNAVAILABLE', 'OVERLOADED'])
 /** ...and with these, nobody knows. */
 const UNKNOWN: ReadonlySet<string> = new Set(['INDETERMINATE', 'CLOSED', 'LOST'])

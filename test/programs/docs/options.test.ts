@@ -1,6 +1,6 @@
 /**
- * Goal: docs/options.md has every option of the metastore with its default, and broker/README.md
- * those of the broker.
+ * Goal: docs/store/options.md has every option of the metastore with its default, and
+ * broker/README.md those of the broker.
  * Method: the tables are compared with the types of the options, and with what the checks of the
  * options fill in.
  * @slow
@@ -19,7 +19,7 @@ import { checkOptions, SHARDS_DEFAULT } from '../../../src/main/options/options.
 
 const root = join(import.meta.dirname, '../../../..')
 const read = (file: string): string => readFileSync(join(root, file), 'utf8')
-const [ofMetastore, ofCluster] = read('docs/options.md').split('## Cluster').map(rowsOf)
+const [ofMetastore, ofCluster] = read('docs/store/options.md').split('## Cluster').map(rowsOf)
 const README = read('broker/README.md')
 
 /** The default of each option, as the page has it. */
@@ -49,7 +49,7 @@ function expectDefaults(rows: Map<string, string>, defaults: object, without: st
   }
 }
 
-test('docs/options.md has the options of Metastore.open()', () => {
+test('docs/store/options.md has the options of Metastore.open()', () => {
   const fields = fieldsOf('src/main/options/options.ts', 'MetastoreOptions')
   assert.deepEqual([...ofMetastore.keys()].sort(), fields)
   const defaults = checkOptions({ dataDir: 'x', objectStore: 'memory:x' })
@@ -59,7 +59,7 @@ test('docs/options.md has the options of Metastore.open()', () => {
   expectDefaults(ofMetastore, all, [...given, 'workers', 'logger'])
 })
 
-test('docs/options.md has the fields of cluster', () => {
+test('docs/store/options.md has the fields of cluster', () => {
   const fields = fieldsOf('src/main/options/cluster-options.ts', 'ClusterOptions')
   assert.deepEqual([...ofCluster.keys()].sort(), fields)
   const given = { nodeId: 1, listen: { host: 'localhost', port: 1 } }

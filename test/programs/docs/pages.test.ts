@@ -7,7 +7,7 @@
  */
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
-import { readdirSync, readFileSync } from 'node:fs'
+import { readFileSync } from 'node:fs'
 import { mkdir, rm, symlink, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import test from 'node:test'
@@ -15,6 +15,7 @@ import { promisify } from 'node:util'
 import { ConfigFile } from '../../../src/main/cli/config.ts'
 import { freePorts } from '../../support/free-ports.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
+import { pagesIn } from './links.ts'
 import { programOf, type Snippet, snippetsOf } from './snippets.ts'
 
 const TIMEOUT_MS = 60_000
@@ -23,15 +24,14 @@ const execute = promisify(execFile)
 const root = join(import.meta.dirname, '../../../..')
 const build = join(root, '.build')
 const pages = new Map(
-  ['README.md', ...pagesIn('docs'), 'broker/README.md', ...pagesIn('broker/docs')].map(page => [
+  ['README.md', 'broker/README.md', ...['docs', 'broker/docs'].flatMap(pagesBelow)].map(page => [
     page,
     snippetsOf(readFileSync(join(root, page), 'utf8')),
   ]),
 )
 
-function pagesIn(folder: string): string[] {
-  const names = readdirSync(join(root, folder), { recursive: true, encoding: 'utf8' })
-  return names.filter(name => name.endsWith('.md')).map(name => `${folder}/${name}`)
+function pagesBelow(folder: string): string[] {
+  return pagesIn(join(root, folder)).map(name => `${folder}/${name}`)
 }
 
 /** Where npm would put it: the compiled files of this test run, and what pages use with them. */

@@ -1,6 +1,7 @@
 /**
  * A reader with a lease, and a checkpoint, of a cluster whose clocks are apart: by as much as the
- * garbage delay, which is what docs/storage.md promises. The reader's own clock is behind all.
+ * garbage delay, which is what docs/inside/storage.md promises. The reader's own clock is behind
+ * all.
  */
 import assert from 'node:assert/strict'
 import {

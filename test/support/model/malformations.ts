@@ -1,5 +1,5 @@
 /**
- * Every way that docs/calls.md names for a write to be malformed in itself, as
+ * Every way that the API reference names for a write to be malformed in itself, as
  * changes to a good call's arguments. After any of them the call is INVALID_REQUEST whatever the
  * state is (in a cluster of at least two shards).
  */

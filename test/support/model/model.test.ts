@@ -1,5 +1,5 @@
 /**
- * Goal: the reference model says what docs/calls.md says. Method: cases that were worked out
+ * Goal: the reference model says what the API reference says. Method: cases that were worked out
  * by hand; two traces of commits whose answers are known (the long one lies beside the project and
  * is skipped where it is not); and a count of what generated operations lead to, so that a property
  * test built on them is known to reach every kind of answer.

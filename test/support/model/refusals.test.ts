@@ -1,5 +1,5 @@
 /**
- * Goal: the model refuses what docs/calls.md says, with the right code and without a trace.
+ * Goal: the model refuses what the API reference says, with the right code and without a trace.
  * Method: one test for each reason; the INVALID_REQUEST ones are the table that generated operations
  * use as well; and the rules around retries.
  */

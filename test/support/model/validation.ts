@@ -1,5 +1,5 @@
 /**
- * What makes a write malformed in itself (docs/calls.md): looked at before any state, and
+ * What makes a write malformed in itself (see the API reference): looked at before any state, and
  * refused as a whole with INVALID_REQUEST.
  */
 import type {

@@ -1,5 +1,6 @@
 /**
- * The rows of a log-acknowledged partition (docs/formats.md): its batches that no extent has yet.
+ * The rows of a log-acknowledged partition (docs/inside/formats.md): its batches that no extent has
+ * yet.
  *
  *   key                                  value
  *   end                                  u8 version | i64 offset after the last batch, or -1

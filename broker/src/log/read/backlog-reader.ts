@@ -2,6 +2,10 @@
  * Reads from the bucket for consumers that are behind the tail cache. A fetch reads as many extents
  * as its answer has room for, side by side. While a consumer reads on, the next extents are read
  * before it asks: at most twice the bytes that it has had.
+ *
+ * An extent is read whole, because only its batches tell where they end. A fetch waits for the
+ * bucket for a second, or for its `maxWaitMs` if that is longer. Then it answers with what has
+ * come, and at least each partition's first extent.
  */
 import type { ExtentLocation } from 'waymark'
 import { clock } from 'waymark/internal'

@@ -1,4 +1,7 @@
-/** An ACL: its row in the registry (docs/formats.md), its checks, and the filters that find it. */
+/**
+ * An ACL: its row in the registry (docs/inside/formats.md), its checks, and the filters that find
+ * it.
+ */
 import { createHash } from 'node:crypto'
 import { ERROR, KafkaError } from '../../protocol/errors.ts'
 import { int8, type StructOf, string, struct } from '../../protocol/schema.ts'

@@ -288,7 +288,7 @@ export function readSegment(
     file,
   )
   const isTorn = contentEnd > end
-  // Only the last write of the newest segment can be torn (docs/formats.md, "Recovery").
+  // Only the last write of the newest segment can be torn (docs/inside/formats.md, "Recovery").
   if (
     end === 0 ||
     laterAppendStartMax > end ||

@@ -5,7 +5,7 @@
  * Invariants:
  *  - No object is put into the bucket before the whole dump is read and checked.
  *  - The new shards descend from the dumped ones. If both clusters share a bucket, neither collects
- *    the broker's objects that the other one needs (docs/storage.md, "Relatives").
+ *    the broker's objects that the other one needs (docs/inside/storage.md, "Relatives").
  *  - The terms of the new shards are greater than those in the dump.
  */
 import { rm, writeFile } from 'node:fs/promises'

@@ -2,6 +2,9 @@
  * Puts with `ifMatch` in a directory: they replace an object only if it still has a given version.
  * File systems have no such operation. So these puts take turns, over all threads and processes, by
  * a lock on one file; the system releases the lock when its holder dies.
+ *
+ * Other puts do not take the lock, so a key that is replaced with `ifMatch` must only be replaced
+ * that way.
  */
 
 import type { Stats } from 'node:fs'

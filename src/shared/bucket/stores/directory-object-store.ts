@@ -1,6 +1,15 @@
 /**
  * A bucket in a directory (`file:`), durable and atomic. Each object is a file, and its key is the
  * path below the root (docs/object-stores.md).
+ *
+ * A put writes and syncs a file in `.tmp`, makes it visible by one system call (link() for
+ * `ifNoneMatch`, else rename()), and syncs the directory. It syncs before it answers 'exists' too,
+ * since the caller relies on that object. A file that a dead process has left in `.tmp` begins with
+ * its key, so that abortUploads() finds it.
+ *
+ * Metadata is the extended attribute `user.waymark.metadata`. Nothing else lets body and metadata
+ * appear in one step, keeps helper files out of listings, and leaves objects readable for other
+ * tools. A delete leaves empty directories, because removing them would race with puts.
  */
 
 import { type Dirent, type Stats, unlinkSync } from 'node:fs'

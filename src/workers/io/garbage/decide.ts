@@ -1,7 +1,7 @@
 /**
  * Decides which of a shard's objects in the bucket are garbage: a pure function of the listings.
  *
- * Rules (docs/storage.md, "Garbage collection")
+ * Rules (docs/inside/storage.md, "Garbage collection")
  *  1. A manifest stays while it is committed, may be about to be, or was replaced less than the
  *     delay ago; while a checkpoint names it; and while a lease names it or an older one.
  *  2. A table stays while a manifest that stays or one of another shard names it, while it may
@@ -35,7 +35,7 @@ export interface ShardListing {
   tables: readonly BucketObject[]
   tails: readonly BucketObject[]
   manifests: readonly Found<Manifest>[]
-  /** Listed after the manifests: see docs/storage.md, "Readers". */
+  /** Listed after the manifests: see docs/inside/storage.md, "Readers". */
   leases: readonly Found<LeaseFile>[]
   checkpoints: readonly Found<CheckpointFile>[]
   /** Keys of tables that manifests of other shards name. */

@@ -46,14 +46,14 @@ export const READ_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'reads wait for ever when the leader steps down',
-    rule: 'docs/raft.md, reads',
+    rule: 'src/main/raft/README.md, reads',
     file: 'reads.ts',
     find: '      if (from === NOBODY) this.dropped.push(context)\n',
     replacement: '',
   },
   {
     name: "followers' reads are answered by the leader's reads of the same number",
-    rule: 'docs/raft.md, reads',
+    rule: 'src/main/raft/README.md, reads',
     file: 'read-index.ts',
     find: "else raft.send('readIndexResponse', from, { context, index })",
     replacement: 'else reads.release(context, index)',

@@ -39,7 +39,7 @@ export const REPLICATION_MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'steps back behind what a follower has acknowledged',
-    rule: 'docs/raft.md, invariant 5',
+    rule: 'src/main/raft/README.md, invariant 5',
     file: 'progress.ts',
     find: 'Math.max(Math.min(rejected, hint + 1), this.match + 1)',
     replacement: 'Math.min(rejected, hint + 1)',

@@ -6,6 +6,9 @@
  * - Every request runs under a RequestWatch, so an abort or a stall ends it with its connection.
  * - An object is put by one request, so a process that dies leaves no unfinished upload.
  * - No error of an SDK is passed on: it contains the request, with its credentials.
+ *
+ * Google's JSON API is called through google-auth-library, because a call of @google-cloud/storage
+ * cannot be aborted. An object's version is Google's generation, or Azure's ETag.
  */
 import { MetastoreError } from '../../../../codec/errors.ts'
 import {

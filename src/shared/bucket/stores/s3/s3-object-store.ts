@@ -1,6 +1,14 @@
 /**
  * A bucket of S3, or of a service with the same protocol (`s3://bucket/prefix`).
  * Requirements: docs/object-stores.md.
+ *
+ * An object of up to 16 MiB is one put with a CRC32. A larger one goes in parts of 8 MiB, four at a
+ * time, and its last request checks the condition. S3 has no checksum for a range, so readers
+ * verify their own. A transfer may take any time while bytes move.
+ *
+ * The SDK does not retry: it would meet its own conditional put, and report it as somebody else's.
+ * withRetry() repeats timeouts, throttling, 409, a 200 with an error, clock skew, an expired token
+ * and every 5xx but 501. Other errors are refusals, and fail at once.
  */
 import type { PutObjectCommandInput } from '@aws-sdk/client-s3'
 import {

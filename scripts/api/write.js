@@ -1,0 +1,104 @@
+/**
+ * `npm run dev -- docs:api` writes docs/reference/api from the public types and their doc comments.
+ * It fails if a public signature names a type that its package does not export. Export such a type
+ * if callers pass it, and else tag it as inline.
+ */
+import { readdirSync, writeFileSync } from 'node:fs'
+import { join, relative } from 'node:path'
+import { fileURLToPath } from 'node:url'
+import { Application, Converter, ReflectionKind } from 'typedoc'
+import { fingerprintsOf, RECORD, ROOT } from './fingerprints.js'
+
+const OUT = 'docs/reference/api'
+const MODULES = {
+  'src/index.ts': 'waymark',
+  'src/level.ts': 'waymark/level',
+  'broker/src/index.ts': 'waymark/broker',
+}
+/** The constructors of all other classes take parts of the store, which no program has. */
+const BUILT_BY_USERS = /^(MetastoreError|WaymarkLevel|ExtentColumns)$/
+/** Members for waymark/level and for abstract-level. */
+const INTERNAL_MEMBER = /^(_[a-z]|page$|pageInMemory$|sequenceIn$)/
+/** Their inherited calls are described once, at Metastore, RecordStore and Broker. */
+const WITHOUT_INHERITED = /^(Attached\w+|ReadReplica|Partition|PartitionRecords|BrokerCluster)$/
+
+const sources = new Set(Object.keys(MODULES))
+
+function isHidden(member) {
+  if (!member.parent?.kindOf(ReflectionKind.ClassOrInterface)) return false
+  if (member.kindOf(ReflectionKind.Constructor)) return !BUILT_BY_USERS.test(member.parent.name)
+  const isRepeated = member.flags.isInherited && WITHOUT_INHERITED.test(member.parent.name)
+  return isRepeated || INTERNAL_MEMBER.test(member.name)
+}
+
+function trim({ project }) {
+  for (const reflection of Object.values(project.reflections)) {
+    const file = reflection.sources && relative(ROOT, reflection.sources[0].fullFileName)
+    if (file !== undefined && !file.includes('node_modules')) sources.add(file)
+    if (reflection.kindOf(ReflectionKind.Module)) {
+      reflection.name = MODULES[file]
+      // The head of an entry file is for those who change it.
+      reflection.comment = undefined
+    }
+    if (isHidden(reflection)) project.removeReflection(reflection)
+  }
+}
+
+/** Leaves out lines of files, which change too often, and base classes, which are not public. */
+function dropOrigins({ project }) {
+  for (const reflection of Object.values(project.reflections)) {
+    reflection.sources = undefined
+    reflection.inheritedFrom = undefined
+    reflection.overwrites = undefined
+    reflection.implementationOf = undefined
+    reflection.typeHierarchy = undefined
+  }
+}
+
+const app = await Application.bootstrapWithPlugins({
+  name: 'API reference',
+  plugin: [fileURLToPath(import.meta.resolve('typedoc-plugin-markdown'))],
+  entryPoints: Object.keys(MODULES).map(file => join(ROOT, file)),
+  tsconfig: join(import.meta.dirname, 'tsconfig.json'),
+  out: join(ROOT, OUT),
+  readme: join(import.meta.dirname, 'introduction.txt'),
+  mergeReadme: true,
+  skipErrorChecking: true,
+  disableGit: true,
+  sourceLinkTemplate: '{path}',
+  excludeExternals: true,
+  excludeProtected: true,
+  // It has only a deprecated name of 0.1.0.
+  intentionallyNotExported: ['OldShardOption'],
+  sort: ['kind', 'static-first', 'alphabetical-ignoring-documents'],
+  router: 'module',
+  flattenOutputFiles: true,
+  // Without them, links miss a heading whose name is also that of a member.
+  useHTMLAnchors: true,
+  hidePageHeader: true,
+  hideBreadcrumbs: true,
+  expandObjects: true,
+  parametersFormat: 'table',
+  propertiesFormat: 'table',
+  interfacePropertiesFormat: 'table',
+  classPropertiesFormat: 'table',
+  typeDeclarationFormat: 'table',
+  propertyMembersFormat: 'table',
+  tableColumnSettings: {
+    hideInherited: true,
+    hideOverrides: true,
+    hideSources: true,
+    hideDefaults: true,
+  },
+})
+app.converter.on(Converter.EVENT_RESOLVE_BEGIN, trim)
+app.converter.on(Converter.EVENT_END, dropOrigins)
+const project = await app.convert()
+if (project === undefined) process.exit(1)
+app.validate(project)
+await app.generateOutputs(project)
+if (app.logger.hasErrors() || app.logger.hasWarnings()) process.exit(1)
+
+const pages = readdirSync(join(ROOT, OUT)).map(name => `${OUT}/${name}`)
+const fingerprints = fingerprintsOf([...pages, ...sources].sort())
+writeFileSync(RECORD, `${JSON.stringify(fingerprints, null, 2)}\n`)
