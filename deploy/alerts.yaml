@@ -1,4 +1,4 @@
-# Alerts for Prometheus. They expect a scrape job named "waymark" (docs/deploy.md).
+# Alerts for Prometheus. They expect a scrape job named "waymark" (docs/run/deploy.md).
 groups:
   - name: waymark
     rules:

@@ -1,5 +1,4 @@
 # Alerts for Kafka brokers. Load alerts.yaml too: it watches their metastore, and that they are up.
-# broker/docs/metrics.md says more about each.
 groups:
   - name: waymark-broker
     rules:
@@ -9,7 +8,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "{{ $labels.api }} fails with {{ $labels.error }} on {{ $labels.instance }}"
-          description: Read the broker's log for the cause. Check the bucket, and run "waymark status".
+          description: Read the broker's log for the cause. Check the bucket and its credentials, and whether "waymark status" shows a majority. UNKNOWN_SERVER_ERROR is a defect; report it with the log.
 
       - alert: WaymarkBrokerWritesSlow
         expr: histogram_quantile(0.99, rate(waymark_broker_write_step_duration_seconds_bucket{step=~"upload|ship|commit"}[5m])) > 2.5
@@ -25,7 +24,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} gives up batches after a failed {{ $labels.cause }}"
-          description: Producers have to send them again. Read the broker's log for the error.
+          description: Producers send them again, so those that are not idempotent may write duplicates. Read the broker's log for the error.
 
       - alert: WaymarkBrokerUnsettledOld
         expr: waymark_broker_unsettled_age_seconds > 30
@@ -57,7 +56,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "The read replica {{ $labels.instance }} is behind its source"
-          description: Its consumers get no new records. Check its access to the source's bucket.
+          description: Its consumers get no new records. Read its log, and check its access to the source's bucket.
 
       - alert: WaymarkBrokerTransactionOld
         expr: waymark_broker_open_transaction_age_seconds > 900
@@ -65,7 +64,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} has had a transaction open for {{ $value | humanizeDuration }}"
-          description: Consumers with read_committed wait for it. Find it with kafka-transactions.sh list, and check its producer and the bucket.
+          description: Consumers with read_committed wait for it. Find it with kafka-transactions.sh list. If it is Ongoing, start its producer again, which aborts it. Else check the bucket, and that every shard has a leader.
 
       - alert: WaymarkBrokerUpkeepBehind
         expr: waymark_broker_upkeep_wait_seconds > 3600
@@ -89,7 +88,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} cannot compact {{ $value }} partitions"
-          description: The broker's log names each partition, and the batch that cannot be read.
+          description: The broker's log names each partition, and the batch that cannot be read. DeleteRecords removes that batch, with all records before it.
 
       - alert: WaymarkBrokerBucketWasted
         expr: waymark_broker_object_bytes > 2 * waymark_broker_object_used_bytes + 1e9
@@ -105,7 +104,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "The memory for {{ $labels.share }} is full on {{ $labels.instance }}"
-          description: Clients have to wait. Look for a slow bucket or for consumers that do not read, or raise memoryBytesMax.
+          description: Clients have to wait. For produce and unsettled, look for a slow bucket; for answers and descriptions, for clients that do not read. Or raise memoryBytesMax.
 
       - alert: WaymarkBrokerConnectionsNearLimit
         expr: waymark_broker_connections > 0.9 * waymark_broker_connections_max
@@ -121,4 +120,4 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "A certificate in the {{ $labels.part }} of the listener {{ $labels.listener }} of {{ $labels.instance }} ends within 14 days"
-          description: After its end, clients cannot connect. Replace the file, and send the broker SIGHUP.
+          description: After its end, clients cannot connect. Replace the file or remove an unused authority, and send the broker SIGHUP.

@@ -1,5 +1,5 @@
 # The config of each of three brokers, for waymark-broker.service. Set the hosts and the bucket.
-# /etc/waymark/environment has the two variables; broker/docs/deploy.md has the steps.
+# /etc/waymark/environment has the two variables; docs/run/deploy.md has the steps.
 listeners:
   - host: 0.0.0.0
     port: 9092

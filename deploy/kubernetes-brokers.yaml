@@ -1,4 +1,4 @@
-# Three Kafka brokers. Set the image and the bucket; broker/docs/deploy.md has the steps.
+# Three Kafka brokers. Set the image and the bucket; docs/run/deploy.md has the steps.
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -156,7 +156,7 @@ spec:
             - { name: secrets, mountPath: /run/waymark }
             - { name: tls, mountPath: /run/waymark-tls }
       initContainers:
-        # Only after the loss of all volumes (broker/docs/deploy.md). No probe limits its time here.
+        # Only after the loss of all volumes (docs/run/deploy.md). No probe limits its time here.
         - name: restore
           image: *image
           command:

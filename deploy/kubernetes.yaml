@@ -1,4 +1,4 @@
-# Three nodes of Waymark. Set the image and the bucket; docs/deploy.md has the steps.
+# Three nodes of Waymark. Set the image and the bucket; docs/run/deploy.md has the steps.
 apiVersion: v1
 kind: ConfigMap
 metadata:
@@ -124,7 +124,7 @@ spec:
             - { name: config, mountPath: /etc/waymark }
             - { name: secrets, mountPath: /run/waymark }
       initContainers:
-        # Only after the loss of all volumes (docs/deploy.md). No probe limits its time here.
+        # Only after the loss of all volumes (docs/run/deploy.md). No probe limits its time here.
         - name: restore
           image: *image
           command:

@@ -191,6 +191,10 @@ export const TASKS = {
       '{ [ -d scripts/api/node_modules ] || npm ci --prefix scripts/api; } && ' +
       'node scripts/api/write.js',
   },
+  'docs:reference': {
+    about: 'write the pages of all metrics and alerts, and of the differences from Kafka',
+    program: 'test/programs/docs/write-reference.js',
+  },
   'transcripts:record': {
     about: "record the answers in Raft's transcripts",
     program: 'test/main/raft/record-transcripts.js',

@@ -26,7 +26,7 @@ export type {
   RestoreReport,
 } from './main/compat/old-names.ts'
 
-// The messages of node:diagnostics_channel; docs/metrics.md has the channels
+// The messages of node:diagnostics_channel; docs/run/metrics.md has the channels
 export type {
   CallMessage,
   CompactionMessage,

@@ -110,7 +110,7 @@ function pagesBelow(...folders: string[]): string[] {
 
 /** The manual, and the READMEs beside the code. */
 function documentation(): string[] {
-  const below = pagesBelow('docs', 'broker/docs', ...FOLDERS, ...BROKER_FOLDERS)
+  const below = pagesBelow('docs', ...FOLDERS, ...BROKER_FOLDERS)
   return ['README.md', 'CHANGELOG.md', 'broker/README.md', ...below]
 }
 
@@ -467,9 +467,9 @@ test('links in the documentation lead to a file and a heading', () => {
 })
 
 test('every page of the manual is in a table of contents', () => {
-  const contents = ['docs/README.md', 'docs/reference/api/README.md', 'broker/README.md']
+  const contents = ['docs/README.md', 'docs/reference/api/README.md']
   const linked = contents.flatMap(index => linksOf(root, index).map(([page]) => page))
-  const lost = pagesBelow('docs', 'broker/docs').filter(
+  const lost = pagesBelow('docs').filter(
     page => !linked.includes(page) && page !== 'docs/README.md',
   )
   none(lost.map(page => `${page}:1: link it in docs/README.md`))

@@ -25,7 +25,7 @@ export function cachesOf(share: number): Caches {
   }
 }
 
-/** The formula of docs/sizing.md, for a process with one busy shard. */
+/** The formula of docs/run/sizing.md, for a process with one busy shard. */
 export function residentBytesMax(caches: Caches, extents: number): number {
   const tableMemory = Math.min(0.7 * extents, caches.tableMemoryBytesMax)
   return 270 * MB + (2 + 3) * MEMTABLE_BYTES + caches.blockCacheBytesMax + tableMemory

@@ -1,7 +1,7 @@
 /**
  * Lookups and durable commits of attached threads, against those of the main thread. Each case also
  * tells the CPU time of a call by kind of thread, and what a commit asks of the log's disk: the
- * inputs of the model in docs/sizing.md.
+ * inputs of the model in docs/run/sizing.md.
  */
 import { join } from 'node:path'
 import type { Metastore } from '../../src/index.ts'

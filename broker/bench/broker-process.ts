@@ -87,7 +87,7 @@ export class BrokerProcess {
     const startedAt = performance.now()
     const child = fork(PROGRAM, [JSON.stringify({ ...settings, directory })], {
       execArgv: profiling,
-      // The benchmark's huge pages break a limit on memory (docs/memory.md).
+      // The benchmark's huge pages break a limit on memory (docs/broker/options.md).
       ...(settings.memoryBytesMax && { env: { ...process.env, GLIBC_TUNABLES: undefined } }),
     })
     return new BrokerProcess(child, (await answerOf(child)) as string, directory, startedAt)

@@ -21,7 +21,7 @@ const { version } = createRequire(import.meta.url)('waymark/package.json') as { 
 const program = new Command('waymark-broker')
   .description('a Kafka broker that keeps its data in object storage')
   .version(version)
-  .option('-c, --config <file>', 'YAML or JSON: see README.md')
+  .option('-c, --config <file>', 'YAML or JSON: see docs/broker/options.md')
   .option('--port <port>', "instead of the config's; 0 is a free one; default: 9092", parsePort)
   .option('--data-dir <dir>', 'where the data goes; default: ./broker-data', parseDirectory)
   .option('--check', 'only check the config')

@@ -15,7 +15,7 @@ import { freePorts } from '../../test/support/free-ports.ts'
 import { temporaryDirectory } from '../../test/support/temporary-directory.ts'
 
 const TIMEOUT_MS = 60_000
-const PAGES = ['README.md', 'CHANGELOG.md', 'docs', 'deploy', 'broker/README.md', 'broker/docs']
+const PAGES = ['README.md', 'CHANGELOG.md', 'docs', 'deploy', 'broker/README.md']
 
 const run = promisify(execFile)
 const root = join(import.meta.dirname, '../../..')
@@ -40,7 +40,7 @@ async function install(name: string, folder: string): Promise<{ dependencies: ob
   const manifest = JSON.parse(await readFile(join(root, folder, 'package.json'), 'utf8'))
   await writeFile(join(packed, 'package.json'), JSON.stringify({ ...manifest, scripts: {} }))
   if (name === 'waymark') {
-    for (const path of [...PAGES, 'web'].filter(path => existsSync(join(root, path)))) {
+    for (const path of [...PAGES, 'web']) {
       await cp(join(root, path), join(packed, path), { recursive: true })
     }
     await cp(join(root, '.build/broker/src'), join(packed, 'broker/dist'), { recursive: true })

@@ -91,7 +91,7 @@ test('the systemd unit starts three brokers from one config, and knows their exi
 test('the pods of the StatefulSet serve, one is replaced, and all are restored', async () => {
   await using shell = await Shell.open()
   const machines = await Machines.open(shell)
-  const pods = new Pods(machines, 'kubernetes-brokers.yaml', 'broker/docs/deploy.md')
+  const pods = new Pods(machines, 'kubernetes-brokers.yaml')
   const { data, container, initContainer } = pods
   const { listeners, metastore } = parse(data['broker.yaml'])
   const [{ port, advertise }] = listeners

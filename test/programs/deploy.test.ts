@@ -39,7 +39,7 @@ test('the systemd unit starts a node from a config of init, and knows its exit c
 test('the pods of the StatefulSet form a cluster, pass their probes, and one is replaced', async () => {
   await using shell = await Shell.open()
   const machines = await Machines.open(shell)
-  const pods = new Pods(machines, 'kubernetes.yaml', 'docs/deploy.md')
+  const pods = new Pods(machines, 'kubernetes.yaml')
   const { data, container } = pods
   const config = parse(data['waymark.yaml'])
   assert.equal(named(container.ports, 'members').containerPort, config.cluster.listen.port)

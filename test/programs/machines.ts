@@ -99,8 +99,8 @@ export class Pods {
   readonly #name: string
   readonly #secrets: readonly string[]
 
-  /** @param page of the documentation, whose commands make the secrets */
-  constructor(machines: Machines, file: string, page: string) {
+  /** The pods get the secrets that the commands of docs/run/deploy.md make for them. */
+  constructor(machines: Machines, file: string) {
     const objects = parseAllDocuments(readDeployed(file)).map(one => one.toJS())
     const first = (kind: string) => objects.find(one => one.kind === kind)
     const { metadata, spec } = first('StatefulSet')
@@ -111,8 +111,9 @@ export class Pods {
     this.replicas = spec.replicas
     this.#machines = machines
     this.#name = metadata.name
-    const docs = readFileSync(join(ROOT, page), 'utf8')
-    this.#secrets = [...docs.matchAll(/--from-literal=([a-z-]+)=/g)].map(([, name]) => name)
+    const page = readFileSync(join(ROOT, 'docs/run/deploy.md'), 'utf8')
+    const [command] = page.split(`create secret generic ${metadata.name} `)[1].split('kubectl')
+    this.#secrets = [...command.matchAll(/--from-literal=([a-z-]+)=/g)].map(([, name]) => name)
     const members = [...Object.values(this.data).join().matchAll(new RegExp(MEMBER, 'g'))]
     assert.deepEqual(
       members.map(([member]) => member),

@@ -1,7 +1,7 @@
 /**
  * `npm run dev -- test:runners`: packs both packages, installs them in an empty folder with Vitest
  * and Jest, and runs the same tests with both, under real timers and under their fake ones. They
- * also run the examples of broker/docs/testing.md. They are no dependencies of the project, because
+ * also run the examples of docs/broker/testing.md. They are no dependencies of the project, because
  * they would double the time of `npm ci`.
  */
 import { execFile } from 'node:child_process'
@@ -109,7 +109,7 @@ const cwd = await temporaryDirectory()
 
 /** Saves the files of the page, with the one change that it names. @returns the command's flags */
 async function saveExamples(runner: string, module: string): Promise<string[]> {
-  const snippets = snippetsOf(await readFile(join(root, 'broker/docs/testing.md'), 'utf8'))
+  const snippets = snippetsOf(await readFile(join(root, 'docs/broker/testing.md'), 'utf8'))
   const folder = `examples-${runner}`
   await mkdir(join(cwd, folder))
   for (const { file, code } of snippets) {

@@ -6,9 +6,17 @@ import { parse } from 'yaml'
 import { ROOT } from '../main/cli/shell.ts'
 import type { Series } from './prometheus-text.ts'
 
+interface Alert {
+  readonly alert: string
+  readonly expr: string
+  readonly for: string
+  readonly labels: { readonly severity: string }
+  readonly annotations: { readonly description: string }
+}
+
 export class Monitoring {
   readonly alertsFile: string
-  readonly alerts: readonly { alert: string; expr: string }[]
+  readonly alerts: readonly Alert[]
   readonly #panelQueries: readonly string[]
 
   /** Takes the names of two files in deploy/. */

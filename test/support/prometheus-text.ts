@@ -14,6 +14,7 @@ export interface Series {
 export interface Metric {
   readonly name: string
   readonly type: string
+  readonly help: string
   readonly series: Series[]
 }
 
@@ -28,19 +29,19 @@ export function readPrometheusText(text: string): Map<string, Metric> {
   assert.ok(text.endsWith('\n'), 'the last line has no end')
   const metrics = new Map<string, Metric>()
   const seen = new Set<string>()
-  let helped: string | undefined
+  let helped: { name: string; text: string } | undefined
   let metric: Metric | undefined
   for (const line of text.split('\n')) {
     if (line === '') continue
-    const [, help] = HELP.exec(line) ?? []
+    const [, named, help] = HELP.exec(line) ?? []
     const [, typed, type] = TYPE.exec(line) ?? []
     if (help !== undefined) {
-      helped = help
+      helped = { name: named, text: help }
       metric = undefined
     } else if (typed !== undefined) {
-      assert.equal(typed, helped, `${line}: there is no help before it`)
+      assert.ok(typed === helped?.name, `${line}: there is no help before it`)
       assert.ok(!metrics.has(typed), `${typed} comes twice`)
-      metric = { name: typed, type, series: [] }
+      metric = { name: typed, type, help: helped.text, series: [] }
       metrics.set(typed, metric)
     } else {
       assert.ok(metric, `${line}: there is no type before it`)

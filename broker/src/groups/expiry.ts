@@ -1,6 +1,15 @@
 /**
  * Deletes the offsets that have expired (KIP-211), and the groups that have nothing left.
- * docs/groups.md has the rules.
+ *
+ *   an offset                                       goes
+ *   of a deleted topic                              at the next look; on a read replica as others
+ *   that is subscribed to, or in a transaction      never
+ *   of another topic, in a group with members       the retention after its commit. A classic
+ *                                                   group must be stable, and one of consumers
+ *   in a group without members                      the retention after its commit, or after the
+ *                                                   last member has left if that is later
+ *
+ * `retentionTimeMs` of OffsetCommit 2 to 4 replaces the last two times.
  *
  * Invariants
  *  1. A row is deleted only if it is as it was read. So an offset that is committed meanwhile

@@ -1,4 +1,4 @@
-/** Divides `memoryBytesMax` among the parts of a broker: docs/memory.md. */
+/** Divides `memoryBytesMax` among the parts of a broker: docs/broker/options.md. */
 import { type Check, integer, withDefault } from '../base/checks.ts'
 
 const KIB = 1024

@@ -1,6 +1,6 @@
 /**
  * The numbers that a broker keeps about its work. Its parts raise them directly, and only a scrape
- * turns them into metrics. docs/metrics.md explains each.
+ * turns them into metrics. docs/reference/metrics.md has each.
  */
 import type { Certificates } from 'waymark/internal'
 import type { LoginFailure } from '../network/stranger.ts'

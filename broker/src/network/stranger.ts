@@ -15,7 +15,7 @@ const SIZE_BYTES = 4
 /** All connections abort with this error: a new one for each would cost a stack trace. */
 const ENDED = new DOMException('the connection has ended', 'AbortError')
 
-/** The values of the label `reason` in docs/metrics.md. */
+/** The values of the label `reason` in docs/reference/metrics.md. */
 export type LoginFailure = 'credentials' | 'mechanism' | 'protocol' | 'tls' | 'timeout' | 'crowded'
 
 /** The message is for the log. It quotes nothing but the name of a known user. */

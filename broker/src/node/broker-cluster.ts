@@ -1,4 +1,6 @@
-/** Several brokers in this process, which a test can kill, stop and restart: docs/testing.md. */
+/**
+ * Several brokers in this process, which a test can kill, stop and restart: docs/broker/testing.md.
+ */
 import type { Metastore } from 'waymark'
 import { addressText, clock } from 'waymark/internal'
 import { integer, invalid, text } from '../base/checks.ts'

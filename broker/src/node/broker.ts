@@ -63,7 +63,8 @@ export class Broker extends TestCalls implements AsyncDisposable {
 
   /**
    * Makes a new cluster in an empty dataDir from the bucket of another one, with every record that
-   * was acknowledged, and starts its first broker (docs/restore.md). The other one is only read.
+   * was acknowledged, and starts its first broker (docs/run/restore.md). The other one is only
+   * read.
    * @throws as start() and Metastore.restore(); CORRUPTION for a damaged object of records, unless
    *   `from.partial`
    */
@@ -96,8 +97,8 @@ export class Broker extends TestCalls implements AsyncDisposable {
   }
 
   /**
-   * The broker's metrics in the text format of Prometheus: docs/metrics.md. `store.metrics()` has
-   * those of its metastore, and the two texts can share a page.
+   * The broker's metrics in the text format of Prometheus: docs/reference/metrics.md.
+   * `store.metrics()` has those of its metastore, and the two texts can share a page.
    * @throws MetastoreError CLOSED
    */
   metrics(): Promise<string> {

@@ -1,4 +1,4 @@
-/** The parts of a broker for log-acknowledged topics: docs/fast-topics.md. */
+/** The parts of a broker for log-acknowledged topics: docs/broker/features.md. */
 import { isAlone } from '../cluster/leadership.ts'
 import type { Logs } from '../log/logs.ts'
 import type { PendingParts } from '../log/pending/context.ts'

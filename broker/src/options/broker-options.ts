@@ -55,11 +55,11 @@ export interface BrokerOptions {
   listen?: { host?: string; port?: number }
   /** Where clients reach this broker, if that is not where it listens. */
   advertise?: { host: string; port?: number }
-  /** Instead of `listen` and `advertise`: ports that may have TLS and logins (docs/security.md). */
+  /** Instead of `listen` and `advertise`: ports with TLS and logins (docs/broker/security.md). */
   listeners?: readonly ListenerOptions[]
   /** The passwords of users, by their names. They stay in memory. Default: only stored users. */
   users?: Readonly<Record<string, string>>
-  /** Clients may do only what ACLs allow them (docs/acls.md). Default: all may do everything. */
+  /** Clients may do only what ACLs allow them (docs/broker/security.md). Default: no limits. */
   acls?: AclOptions
   /** Topics are created when clients ask for them. Default true; a read replica creates none. */
   autoCreateTopics?: boolean
@@ -122,7 +122,7 @@ export interface BrokerOptions {
   consumerHeartbeatMs?: number
   /** A member of the consumer protocol that is silent so long is removed. Default 45 000 ms. */
   consumerSessionMs?: number
-  /** Offsets that nobody uses are deleted after so long (docs/groups.md). Default: 7 days. */
+  /** Offsets that nobody uses are deleted after so long. Default: 7 days. */
   offsetsRetentionMs?: number
   /** The longest timeout that producers may ask for their transactions. Default: one hour. */
   transactionTimeoutMsMax?: number
@@ -136,7 +136,7 @@ export interface BrokerOptions {
    * was acknowledged. Default 10 000 ms.
    */
   closeTimeoutMs?: number
-  /** Serves the status page (docs/status-page.md), metrics and probes. Default: no. */
+  /** Serves the status page (docs/run/cluster.md), metrics and probes. Default: no. */
   http?: StatusPageOptions
   /** Opens a port for the command `waymark`, as serveAdmin(). Default: no. */
   admin?: AdminOptions

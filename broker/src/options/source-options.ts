@@ -1,4 +1,4 @@
-/** The option `source`, which makes a broker a read replica: docs/replicas.md. */
+/** The option `source`, which makes a broker a read replica: docs/broker/features.md. */
 import { MetastoreError, ReadReplica, type ReadReplicaOptions } from 'waymark'
 import { checkObject, invalid } from '../base/checks.ts'
 

@@ -1,5 +1,5 @@
 /**
- * Answers the requests for the data of the status page: docs/status-page.md.
+ * Answers the requests for the data of the status page: docs/run/cluster.md.
  *
  * Invariants
  *  1. No request changes anything.

@@ -1,5 +1,5 @@
 /**
- * The cluster whose topics a read replica serves, as its bucket shows it: docs/replicas.md.
+ * The cluster whose topics a read replica serves, as its bucket shows it: docs/broker/features.md.
  *
  * Invariants
  *  1. Only what the source has committed and shipped is served. A restore of it keeps all of that.

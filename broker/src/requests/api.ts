@@ -7,7 +7,7 @@ export interface Api<N extends ApiName, Q = RequestOf<N>, A = ResponseOf<N>>
   extends Answerer<Q, A> {
   /**
    * With the option `acls` this runs in place of `handle`, and calls it for what the client may do,
-   * as in Apache Kafka (docs/acls.md). 'open': no right is needed, not even a login.
+   * as in Apache Kafka (docs/broker/security.md). 'open': no right is needed, not even a login.
    */
   readonly rights: ((access: Access<Q, A>, request: Q) => Answering<A>) | 'open'
   /** Faults choose requests by the topics and groups that they name. Absent: it never names one. */

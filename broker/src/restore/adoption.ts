@@ -2,6 +2,9 @@
  * Commits in a restored cluster what its source had uploaded, and may have acknowledged, after its
  * last shipment. The objects of one run cannot contradict each other (log/upload/shard-log.ts), so
  * each extent that continues its partition is right.
+ *
+ * The batches' headers give the sequences of producers. Extents behind a missing upload are left
+ * out. So are the objects of a leader that had not shipped its row `run`: none was committed.
  */
 import { type Metastore, MetastoreError, type Partition } from 'waymark'
 import { inParallel } from 'waymark/internal'

@@ -1,6 +1,6 @@
 /**
- * Makes restored metadata fit for a broker (docs/restore.md). Each shard either gets all records
- * that its source has acknowledged, or a gap in each partition: no offset is used twice. A
+ * Makes restored metadata fit for a broker (docs/run/restore.md). Each shard either gets all
+ * records that its source has acknowledged, or a gap in each partition: no offset is used twice. A
  * log-acknowledged partition always gets a gap.
  *
  * Every step may be done again after a crash; that only makes gaps longer. The row `owner` is last.

@@ -1,4 +1,4 @@
-/** The report of a restore, and its advice to the operator (docs/restore.md). */
+/** The report of a restore, and its advice to the operator (docs/run/restore.md). */
 import type { Logger, Metastore, OffsetRange, RestoreReport } from 'waymark'
 
 export interface PartitionRange extends OffsetRange {

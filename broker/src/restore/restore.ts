@@ -1,4 +1,10 @@
-/** The two ways to data that a broker may serve: a restore, and the look at `owner` at a start. */
+/**
+ * The two ways to data that a broker may serve: a restore, and the look at `owner` at a start.
+ *
+ * A start that finishes the metastore's own restore differs in three ways, and leaves gaps for
+ * each. It goes on after a damaged object. It cannot adopt objects whose ids have expired. And it
+ * does not trust the bucket to be complete once the source is retired.
+ */
 import { Metastore, MetastoreError, type RestoreFrom } from 'waymark'
 import { clock, sleep } from 'waymark/internal'
 import { invalid } from '../base/checks.ts'

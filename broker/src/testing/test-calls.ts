@@ -1,4 +1,7 @@
-/** The calls by which a test fills, reads and disturbs a broker or a cluster: docs/testing.md. */
+/**
+ * The calls by which a test fills, reads and disturbs a broker or a cluster:
+ * docs/broker/testing.md.
+ */
 import { boolean, integer, MS, object, oneOf, optional, withDefault } from '../base/checks.ts'
 import { checkRecords, type NewRecord, topicName } from '../options/topic-options.ts'
 import { MovableClock } from '../upkeep/movable-clock.ts'

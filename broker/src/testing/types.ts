@@ -1,4 +1,4 @@
-/** The arguments and results of the calls for tests: docs/testing.md. */
+/** The arguments and results of the calls for tests: docs/broker/testing.md. */
 
 import type { Header } from '../options/topic-options.ts'
 import type { ApiName } from '../protocol/apis.ts'

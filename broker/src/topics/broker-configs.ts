@@ -1,6 +1,6 @@
 /**
  * The configs of brokers that Kafka lets clients set, and what topics inherit from them.
- * docs/configs.md tells which of them have an effect.
+ * docs/broker/options.md tells which of them have an effect.
  */
 import {
   bool,

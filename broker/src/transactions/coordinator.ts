@@ -1,7 +1,7 @@
 /**
- * The transactions of a broker (docs/transactions.md). The leader of a transactional id's shard is
- * its coordinator: producers talk to it, and it finishes their transactions and watches deadlines.
- * Leaders of partitions and coordinators of groups ask the id's row directly.
+ * The transactions of a broker (docs/broker/features.md). The leader of a transactional id's shard
+ * is its coordinator: producers talk to it, and it finishes their transactions and watches
+ * deadlines. Leaders of partitions and coordinators of groups ask the id's row directly.
  *
  * Nothing runs or is read until the registry tells that a producer has used a transactional id.
  */

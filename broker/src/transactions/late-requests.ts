@@ -6,6 +6,14 @@
  * A connection that may be such a one is closed. A client that still uses it connects and asks
  * again, and a delayed request is never repeated. Connections are known by the time at which the
  * broker has accepted them.
+ *
+ * These delayed requests still get through:
+ *  - A batch, past an abort, joins the next transaction if that has added the partition and not
+ *    written to it yet. Java from 2.5 on and librdkafka prevent this by a new epoch.
+ *  - TxnOffsetCommit joins it if the group's coordinator has seen no newer connection.
+ *  - EndTxn ends it if a proxy connects only after its client has given up, and the client does not
+ *    begin its connections with ApiVersions.
+ *  - AddPartitionsToTxn begins an empty transaction, whose timeout fences an idle producer.
  */
 import { clock } from 'waymark/internal'
 import { ERROR, KafkaError } from '../protocol/errors.ts'

@@ -1,6 +1,6 @@
 /**
- * Runs the rules of upkeep, each by its own period (docs/upkeep.md). Their passes run side by side,
- * and only their jobs take turns: a long compaction does not hold up retention.
+ * Runs the rules of upkeep, each by its own period (docs/broker/features.md). Their passes run side
+ * by side, and only their jobs take turns: a long compaction does not hold up retention.
  */
 import { clock, type Timer } from 'waymark/internal'
 import { JobQueue } from './job-queue.ts'

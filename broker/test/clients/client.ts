@@ -32,7 +32,7 @@ export type Start = 'beginning' | 'end' | { readonly offset: number } | { readon
 
 /** The address of the broker comes first in all calls. Topics have to exist. */
 export interface Client {
-  /** As in broker/docs/clients.md. */
+  /** As in docs/broker/compatibility.md. */
   readonly name: string
   /** Absent: the client is installed. */
   readonly whyMissing?: string

@@ -1,4 +1,4 @@
-/** Goal: broker/docs/clients.md names every client of the tests, with its pinned version. */
+/** Goal: docs/broker/compatibility.md names every client of the tests, with its pinned version. */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
@@ -17,6 +17,7 @@ const PINS: Readonly<Record<string, readonly [file: string, before: string]>> = 
   "Kafka's console tools": KAFKA,
   'Kafka Streams': PROGRAMS,
   'Kafka Connect': PROGRAMS,
+  'MirrorMaker 2': PROGRAMS,
   'franz-go': [`${HERE}/go/go.mod`, 'github.com/twmb/franz-go v'],
   Sarama: [`${HERE}/go/go.mod`, 'github.com/IBM/sarama v'],
   "Debian's Sarama": [`${HERE}/go/old-sarama.txt`, 'sarama-dev='],
@@ -28,7 +29,7 @@ const PINS: Readonly<Record<string, readonly [file: string, before: string]>> = 
   'kafka-python': ['.ci/run', 'python3-kafka='],
 }
 
-const page = readFileSync('broker/docs/clients.md', 'utf8')
+const page = readFileSync('docs/broker/compatibility.md', 'utf8')
 const rows = [...page.matchAll(/^\| (.+?) \| (\d+\.\d+\.\d+) \|/gm)]
 const documented = Object.fromEntries(rows.map(([, name, version]) => [name, version]))
 

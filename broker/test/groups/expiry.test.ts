@@ -1,4 +1,4 @@
-/** Offsets expire by the rules of docs/groups.md. kafka/over-time compares them with Kafka. */
+/** Offsets expire by the rules of groups/expiry.ts. kafka/over-time compares them with Kafka. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { holdKey, holdRow } from '../../src/groups/rows.ts'

@@ -1,5 +1,5 @@
 /**
- * Goal: each metric of requests, reads and writes moves as docs/metrics.md says.
+ * Goal: each metric of requests, reads and writes moves as docs/reference/metrics.md says.
  * Method: clients work with whole brokers, whose text is read strictly.
  */
 import assert from 'node:assert/strict'

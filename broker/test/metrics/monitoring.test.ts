@@ -18,7 +18,7 @@ import { Scene } from '../replica/scene.ts'
 import { PREFIX, Scrape } from './scrape.ts'
 
 const monitoring = new Monitoring('broker-alerts.yaml', 'broker-grafana-dashboard.json')
-const docs = readFileSync(join(ROOT, 'broker/docs/metrics.md'), 'utf8')
+const docs = readFileSync(join(ROOT, 'docs/reference/metrics.md'), 'utf8')
 
 test('alerts, dashboard and docs name only metrics and labels that brokers have', async () => {
   await using scene = await Scene.start()
@@ -30,23 +30,18 @@ test('alerts, dashboard and docs name only metrics and labels that brokers have'
   const series = texts.flatMap(text => new Scrape(text).series)
   monitoring.expectKnown(series, { api: Object.keys(APIS), error: Object.keys(ERROR) })
 
-  const rows = [...docs.matchAll(/^\| `(waymark_\w+)` \|(.*?)\|/gm)]
-  const documented = rows.map(([, name, labels]) => [
-    name,
-    (labels.match(/\w+/g) ?? []).sort().join(', '),
-  ])
-  const real = [...readPrometheusText(texts[0]).keys()].map(name => {
+  const rows = [...docs.matchAll(/^\| `(waymark_broker_\w+)` \| (\w+) \| (.*?) \|/gm)]
+  const documented = rows.map(row => row.slice(1))
+  const real = [...readPrometheusText(texts[0]).values()].map(({ name, type }) => {
     const one = series.find(one => one.name === name || one.name === `${name}_sum`)
     assert.ok(one !== undefined, `${name} has no series`)
-    return [name, namesOf(one.labels)]
+    return [name, type, namesOf(one.labels)]
   })
   assert.deepEqual(documented, real)
   const fixed = ['step', 'cause', 'from', 'rule', 'share', 'purpose', 'outcome']
   for (const value of series.flatMap(({ labels }) => fixed.flatMap(name => labels[name] ?? []))) {
     assert.ok(docs.includes(`\`${value}\``), `the docs lack ${value}`)
   }
-  const alerts = monitoring.alerts.map(({ alert }) => alert)
-  assert.deepEqual(docs.match(/(?<=^\| )WaymarkBroker\w+/gm), alerts)
 })
 
 /** By alert: series, and their start and step per minute on a well and on a sick broker. */

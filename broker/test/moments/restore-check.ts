@@ -1,6 +1,6 @@
 /**
  * Restores a broker from the bucket of one moment, and compares it with what clients had been told
- * by then. It must keep the promises of docs/restore.md:
+ * by then. It must keep the promises of docs/run/restore.md:
  *
  *  1. Each record that was acknowledged or read is at its offset.
  *  2. No offset that a client has seen gets another record.

@@ -1,5 +1,5 @@
 /**
- * Goal: a replica does what docs/replicas.md says when its bucket fails, when the source replaces
+ * Goal: a replica does what docs/broker/features.md says when its bucket fails, when the source replaces
  * objects or is restored, and when one of its own brokers dies.
  * Method: each failure is brought about, and the replica is asked over the wire.
  */

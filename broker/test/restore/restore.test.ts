@@ -2,7 +2,7 @@
  * Goal: after the loss of all disks each acknowledged record is at its offset, and no offset that a
  * client has seen gets another record.
  * Method: a broker that ships nothing by the clock is brought into each of the situations that
- * docs/restore.md lists, and restored from its bucket as it is then.
+ * docs/run/restore.md lists, and restored from its bucket as it is then.
  * @slow
  */
 import assert from 'node:assert/strict'

@@ -101,8 +101,8 @@ async function optionsOf(text: string): Promise<BrokerOptions> {
   return await commandOptions({ config, dataDir: directory, port: 0 }, NO_LOGGER, assert.fail)
 }
 
-test('a broker starts with the config in docs/testing.md', async () => {
-  const page = await readFile(join(import.meta.dirname, '../../../../broker/docs/testing.md'))
+test('a broker starts with the config in docs/broker/testing.md', async () => {
+  const page = await readFile(join(import.meta.dirname, '../../../../docs/broker/testing.md'))
   const [{ code }] = snippetsOf(String(page)).filter(({ language }) => language === 'yaml')
   const options = await optionsOf(code)
   assert.deepEqual(options.topics?.orders.configs, { 'retention.ms': 3_600_000 })

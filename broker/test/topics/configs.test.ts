@@ -164,8 +164,8 @@ test('wrong topicDefaults are refused by name', () => {
   }
 })
 
-test('docs/configs.md names every config', () => {
-  const page = readFileSync(join(import.meta.dirname, '../../../../broker/docs/configs.md'), 'utf8')
+test('docs/broker/options.md names every config', () => {
+  const page = readFileSync(join(import.meta.dirname, '../../../../docs/broker/options.md'), 'utf8')
   const names = [...TOPIC_CONFIGS.keys(), ...BROKER_CONFIGS.keys()]
   assert.deepEqual(
     names.filter(name => !page.includes(`\`${name}\``)),

@@ -1,5 +1,5 @@
 /**
- * Goal: each request of a transaction gets the answer that docs/transactions.md promises.
+ * Goal: each request of a transaction gets the answer that its state calls for.
  * Method: producers at the level of requests, with the old versions and with those of KIP-890.
  */
 import assert from 'node:assert/strict'

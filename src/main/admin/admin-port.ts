@@ -42,7 +42,7 @@ export interface AdminPort {
 }
 
 /**
- * Lets the command `waymark` administer the store and its cluster (docs/command-line.md). The port
+ * Lets the command `waymark` administer the store and its cluster (docs/run/commands.md). The port
  * closes with the store, and keeps the process running until then.
  * @throws INVALID_REQUEST naming an option; UNAVAILABLE when the address is in use; CLOSED
  */

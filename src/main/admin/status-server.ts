@@ -1,5 +1,5 @@
 /**
- * The HTTP port of a node: the status page, metrics and probes (docs/running.md).
+ * The HTTP port of a node: the status page, metrics and probes (docs/run/cluster.md).
  *
  * Invariants:
  *  - No request changes the store, and no answer has rows or secrets. Only a broker's front
@@ -119,7 +119,7 @@ const FIELDS: Fields<CheckedStatusOptions> = {
 
 /**
  * Serves the read-only status page of the store's cluster, and /metrics, /healthz and /livez
- * (docs/running.md). The port closes with the store, and keeps the process running until then.
+ * (docs/run/cluster.md). The port closes with the store, and keeps the process running until then.
  * @param front a page of your own, shown in front of the store's
  * @throws INVALID_REQUEST naming an option; UNAVAILABLE when the address is in use; CLOSED
  */

@@ -109,9 +109,10 @@ export class Metastore extends MetastoreCalls {
 
   /**
    * Makes a new cluster in an empty dataDir, from the copy that another cluster has in the bucket:
-   * its newest state, a checkpoint, or the newest state at or before a timestamp (docs/restore.md).
-   * `restoreReport` tells what was restored. The other cluster may be running; it is not disturbed.
-   * With `cluster`, this node is the only voter until the other members are connected.
+   * its newest state, a checkpoint, or the newest state at or before a timestamp
+   * (docs/run/restore.md). `restoreReport` tells what was restored. The other cluster may be
+   * running; it is not disturbed. With `cluster`, this node is the only voter until the other
+   * members are connected.
    * @throws INVALID_REQUEST when the bucket has no such cluster, details {clusterIds: those there},
    *   no such checkpoint, details {checkpoints}, or no state that old, details {oldestTimestamp};
    *   CORRUPTION, details {file, shard}, for damaged or missing objects, unless `from.partial`;
@@ -536,8 +537,8 @@ export class Metastore extends MetastoreCalls {
   }
 
   /**
-   * All values of this node in the text format of Prometheus; docs/metrics.md explains each. Calls
-   * and times are counted from the first call on, so make one right after open().
+   * All values of this node in the text format of Prometheus; docs/reference/metrics.md has each.
+   * Calls and times are counted from the first call on, so make one right after open().
    */
   async metrics(options?: CallOptions): Promise<string> {
     const limits = checkCallOptions(options)

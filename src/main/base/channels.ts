@@ -1,7 +1,7 @@
 /**
  * The channels of node:diagnostics_channel on which every metastore of the process publishes, and
- * their messages: a contract for programs that trace or log (docs/metrics.md). Without subscribers
- * nothing is published.
+ * their messages: a contract for programs that trace or log (docs/run/metrics.md). Without
+ * subscribers nothing is published.
  */
 import {
   type Channel,

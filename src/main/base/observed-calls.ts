@@ -1,6 +1,6 @@
 /**
  * Calls of the public API, as metrics() counts and times them and as the channel `waymark:call`
- * publishes them (docs/metrics.md).
+ * publishes them (docs/run/metrics.md).
  *
  * observeCalls() puts a function in front of each method. Until the store counts its calls, and
  * while the channel has no subscribers, that only calls the method and lets the event loop turn

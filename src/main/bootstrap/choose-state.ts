@@ -7,6 +7,9 @@
  * timestamp   the newest manifest made by then, and the tail objects made by then. The manifest is
  *             found by following `parent` from the newest committed one. Where a parent was
  *             collected, the checkpoints may still have one
+ *
+ * A manifest that is newer than the pointer's is not used: it may never have been committed. Times
+ * come from the clocks of leaders, and all writes of an object were committed before its time.
  */
 import type { RestorePoint, UnusedPieces } from '../../api.ts'
 import {

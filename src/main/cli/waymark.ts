@@ -1,5 +1,5 @@
 #!/usr/bin/env node
-/** The command `waymark` (docs/command-line.md). Each add...() declares and runs some commands. */
+/** The command `waymark` (docs/run/commands.md). Each add...() declares and runs some commands. */
 import { Command, CommanderError } from 'commander'
 import { invalidRequest } from '../../codec/errors.ts'
 import { addOldVersionFlag } from '../compat/command-line.ts'

@@ -1,5 +1,5 @@
 /**
- * The config file of a node or a broker (docs/config.md): MetastoreOptions, and the sections
+ * The config file of a node or a broker (docs/run/commands.md): MetastoreOptions, and the sections
  * `admin` and `http`. A command reads only the part that it needs, so `waymark status` works
  * without access to the cluster's secret.
  */

@@ -1,7 +1,7 @@
 /**
  * metrics(): the Prometheus registry of one node. A scrape reads most values from status() and from
  * counters that exist anyway. Times, and calls by name, are measured from the first scrape on.
- * docs/metrics.md explains every metric.
+ * docs/reference/metrics.md explains every metric.
  */
 
 import { createRequire } from 'node:module'

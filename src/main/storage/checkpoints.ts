@@ -1,6 +1,6 @@
 /**
- * Checkpoints of a cluster (docs/restore.md). Each is an object that names a committed manifest of
- * each shard. Garbage collection keeps these manifests until the checkpoint expires.
+ * Checkpoints of a cluster (docs/run/restore.md). Each is an object that names a committed manifest
+ * of each shard. Garbage collection keeps these manifests until the checkpoint expires.
  */
 
 import type { Checkpoint } from '../../api.ts'

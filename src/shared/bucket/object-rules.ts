@@ -1,4 +1,4 @@
-/** The rules of all object stores for keys, metadata and ranges (docs/object-stores.md). */
+/** The rules of all object stores for keys, metadata and ranges. */
 import { invalidRequest } from '../../codec/errors.ts'
 import type { GetOptions, ListOptions } from './object-store.ts'
 

@@ -1,22 +1,35 @@
 /**
- * A bucket (docs/object-stores.md): a directory, S3, memory, or an object of the caller's with the
- * first five methods. Keys are ASCII paths of at most 1024 bytes, as 'a/b/c'.
+ * A bucket (docs/run/buckets.md): a directory, S3, memory, or an object of the caller's with the
+ * first five methods. Keys are ASCII paths of at most 1024 bytes, as 'a/b/c'. They have no
+ * backslash, and no segment is '.' or '..', begins with '.tmp', or has over 255 bytes.
  *
  * Every method rejects when the store fails. A missing object is no error. A call that was aborted
- * or failed may still take effect later.
+ * or failed may still take effect later; an aborted one rejects with the signal's reason.
+ *
+ * Waymark repeats a failed call with growing pauses, unless its error is INVALID_REQUEST, CONFLICT,
+ * CLOSED or CORRUPTION, or has `details.isRefusal`. So do not report a passing conflict of the
+ * service, such as S3's 409, as CONFLICT. A call is aborted after 30 s without progress, or 10 s
+ * for tail objects and blocks of tables.
  */
 export interface ObjectStore {
   /**
    * Writes a whole object; readers see all of it or none. The body must not change until the
    * promise settles. With `ifNoneMatch`, the answer is 'exists' when there is an object, which
    * stays. With `ifMatch`, the answer is 'changed' unless the object has that version. Of several
-   * conditional puts at the same time, exactly one is 'created'.
+   * conditional puts at the same time, exactly one is 'created'. When the promise has resolved,
+   * every later call sees the object, with its metadata.
    */
   put(key: string, body: Uint8Array, options?: PutOptions): Promise<PutAnswer>
-  /** The object's bytes, or `length` of them from `offset`; null when there is no such object. */
+  /**
+   * The object's bytes, or `length` of them from `offset`; null when there is no such object. The
+   * bytes belong to the caller.
+   */
   get(key: string, options?: GetOptions): Promise<Uint8Array | null>
   head(key: string, options?: CallOptions): Promise<ObjectInfo | null>
-  /** A page of the objects below `prefix` in ascending key order. */
+  /**
+   * A page of the objects whose keys begin with `prefix`, in ascending byte order: 'a' also matches
+   * 'a-b/c'. A page may be short or empty; only `next: null` marks the end.
+   */
   list(prefix: string, options?: ListOptions): Promise<ObjectPage>
   /** Deletes objects; a missing one is no error. */
   delete(keys: readonly string[], options?: CallOptions): Promise<void>
@@ -42,7 +55,7 @@ export interface PutOptions extends CallOptions {
   ifNoneMatch?: boolean
   /** A version from head(); not together with `ifNoneMatch`. */
   ifMatch?: string
-  /** Small ASCII names and values, kept with the object. */
+  /** Kept with the object: names of `a-z0-9-`, values of printable ASCII, 2048 bytes in all. */
   metadata?: Readonly<Record<string, string>>
 }
 

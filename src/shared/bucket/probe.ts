@@ -1,5 +1,5 @@
 /**
- * Proves that a bucket does what Waymark relies on (docs/s3-services.md). A service may answer 200
+ * Proves that a bucket does what Waymark relies on (docs/run/buckets.md). A service may answer 200
  * to a condition that it ignores, so only a trial tells.
  */
 import { randomUUID } from 'node:crypto'
@@ -264,7 +264,7 @@ class Trial {
   #refusal(): MetastoreError {
     const missing = (Object.keys(NEED) as Need[]).filter(need => this.#missing.includes(need))
     const lacks = missing.map(need => `does not ${NEED[need]}`).join('; it ')
-    const text = `Waymark cannot use the bucket: it ${lacks}. See docs/s3-services.md`
+    const text = `Waymark cannot use the bucket: it ${lacks}. See docs/run/buckets.md`
     return invalidRequest(text, { missing })
   }
 }

@@ -17,7 +17,7 @@ test('bash completes commands and flags, and all commands are documented', async
   assert.equal(await complete('in'), 'init inspect')
   assert.equal(await complete('members ""'), 'list add remove')
   assert.equal(await complete('members add 4 --r'), '--replace')
-  const page = readFileSync(join(ROOT, 'docs/command-line.md'), 'utf8')
+  const page = readFileSync(join(ROOT, 'docs/run/commands.md'), 'utf8')
   for (const name of (await complete('""')).split(' '))
     assert.match(page, new RegExp(`[|,] \`${name}\\b`))
   assert.match(await shell.out('waymark members add --help'), /\nExamples:\n {2}waymark /)

@@ -1,6 +1,6 @@
 /**
- * Goal: metrics() and the diagnostics channels say what docs/metrics.md promises, of every public
- * call, and without a change to what the calls do.
+ * Goal: metrics() and the diagnostics channels say what docs/run/metrics.md promises, of every
+ * public call, and without a change to what the calls do.
  * Method: real stores; a strict reader of the text format.
  */
 import assert from 'node:assert/strict'
@@ -25,10 +25,8 @@ import {
   type TopicPartition,
 } from '../../../src/index.ts'
 import { MetastoreReads } from '../../../src/main/api/metastore-reads.ts'
-import { freePorts } from '../../support/free-ports.ts'
-import { type Metric, namesOf, readPrometheusText } from '../../support/prometheus-text.ts'
+import { type Metric, readPrometheusText } from '../../support/prometheus-text.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
-import { tlsOf } from '../net/members.ts'
 
 const ROOT = join(import.meta.dirname, '../../../..')
 const SHARDS = 4
@@ -92,37 +90,6 @@ function onePerShard(store: Metastore): TopicPartition[] {
   }
   return [...found.values()]
 }
-
-test('docs/metrics.md has every metric with its type and labels, and no other', async () => {
-  const [port] = await freePorts(1)
-  const address = { host: '127.0.0.1', port }
-  // Answers of the worker, connections and a bucket: every metric with labels has a series.
-  await using store = await open({
-    readPath: 'worker',
-    cluster: {
-      nodeId: 1,
-      listen: address,
-      members: [{ nodeId: 1, ...address }],
-      tls: tlsOf('member'),
-    },
-  })
-  await store.metrics()
-  const [tp] = onePerShard(store)
-  await append(store, tp, 0)
-  await store.findByOffset(tp, 3)
-  await store.flush()
-  const metrics = [...(await metricsOf(store)).values()]
-  const real = metrics.map(({ name, type, series }) => {
-    assert.ok(series.length > 0, `${name} has no series`)
-    return `${name} | ${type} | ${namesOf(series[0].labels)}`
-  })
-  const page = await readFile(join(ROOT, 'docs/metrics.md'), 'utf8')
-  const rows = page.matchAll(/^\| `(waymark_\w+)` \| (\w+) \| ([^|]*)\|/gm)
-  const documented = Array.from(rows, ([, name, type, labels]) => {
-    return `${name} | ${type} | ${labels.trim().split(', ').sort().join(', ')}`
-  })
-  assert.deepEqual(real.sort(), documented.sort())
-})
 
 test('the time at work grows for the main thread, and for the worker that has work', async () => {
   await using store = await open({ workers: 2, durability: 'os' })
@@ -310,8 +277,8 @@ test('the channels tell of calls, flushes, compactions and leaders', async () =>
   assert.deepEqual(take(), [])
 })
 
-test('the example in docs/metrics.md makes a span for each call', async () => {
-  const page = await readFile(join(ROOT, 'docs/metrics.md'), 'utf8')
+test('the example in docs/run/metrics.md makes a span for each call', async () => {
+  const page = await readFile(join(ROOT, 'docs/run/metrics.md'), 'utf8')
   const example = /```js\n(import \{ tracingChannel[\s\S]*?)```/.exec(page)?.[1]
   assert.ok(example)
   const script = `

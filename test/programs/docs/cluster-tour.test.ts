@@ -1,17 +1,15 @@
 /**
  * Goal: a new operator gets from one broker through three and a killed one to a restored cluster
- * with all its records, by the commands of broker/docs/cluster-tour.md alone.
+ * with all its records, by the commands of docs/run/tour.md alone.
  * Method: runs the page's `bash` blocks. Each line of an `output` block must have been printed.
  * @slow
  */
 import assert from 'node:assert/strict'
-import { readFileSync } from 'node:fs'
-import { join } from 'node:path'
 import { test } from 'node:test'
 import { skipFor } from '../../../broker/test/peers.ts'
-import { ROOT, Shell, without } from '../../main/cli/shell.ts'
+import { Shell, without } from '../../main/cli/shell.ts'
 import { freeBasePort } from '../../support/free-ports.ts'
-import { runTour } from './tours.ts'
+import { partOfTour, runTour } from './tours.ts'
 
 /** The tour's ports are these, followed by the id of a broker. */
 const PORT_STARTS = ['909', '410', '420', '430']
@@ -29,7 +27,7 @@ test('the tour of a cluster of brokers does what it says', {
 }, async () => {
   await using shell = await Shell.open()
   const tens = await freeTens()
-  const tour = readFileSync(join(ROOT, 'broker/docs/cluster-tour.md'), 'utf8').replace(
+  const tour = partOfTour('brokers').replace(
     new RegExp(`(?<=port: |127\\.0\\.0\\.1:)(${PORT_STARTS.join('|')})`, 'g'),
     start => String(tens + PORT_STARTS.indexOf(start)),
   )

@@ -1,17 +1,15 @@
 /**
  * Goal: a new operator gets from an empty directory to a restored cluster with the commands of
- * docs/operator-tour.md alone, and sees on the status page how a leader dies.
+ * docs/run/tour.md alone, and sees on the status page how a leader dies.
  * Method: runs the page's `bash` blocks. Each line of an `output` block must have been printed.
  * @slow
  */
 import assert from 'node:assert/strict'
-import { readFileSync } from 'node:fs'
-import { join } from 'node:path'
 import { test } from 'node:test'
-import { ROOT, Shell } from '../../main/cli/shell.ts'
+import { Shell } from '../../main/cli/shell.ts'
 import { withoutBrowser, withPage } from '../../support/browser.ts'
 import { freeBasePort } from '../../support/free-ports.ts'
-import { runTour } from './tours.ts'
+import { partOfTour, runTour } from './tours.ts'
 
 async function watchKill(url: string, kill: () => Promise<unknown>): Promise<void> {
   await withPage(url, {}, async page => {
@@ -29,7 +27,7 @@ async function watchKill(url: string, kill: () => Promise<unknown>): Promise<voi
 test('the tour for operators does what it says', async t => {
   await using shell = await Shell.open()
   const port = await freeBasePort([1, 2, 3, 4].flatMap(id => [id, 100 + id, 200 + id]))
-  const tour = readFileSync(join(ROOT, 'docs/operator-tour.md'), 'utf8')
+  const tour = partOfTour('nodes')
     .replace(/127\.0\.0\.1:(4\d{3})/g, (_, shown) => `127.0.0.1:${port + Number(shown) - 4100}`)
     .replaceAll('init --nodes 3', `init --nodes 3 --port ${port}`)
   const [url] = /http:\S+\//.exec(tour) ?? assert.fail('the tour names no status page')

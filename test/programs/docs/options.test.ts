@@ -1,6 +1,6 @@
 /**
  * Goal: docs/store/options.md has every option of the metastore with its default, and
- * broker/README.md those of the broker.
+ * docs/broker/options.md those of the broker.
  * Method: the tables are compared with the types of the options, and with what the checks of the
  * options fill in.
  * @slow
@@ -21,6 +21,7 @@ const root = join(import.meta.dirname, '../../../..')
 const read = (file: string): string => readFileSync(join(root, file), 'utf8')
 const [ofMetastore, ofCluster] = read('docs/store/options.md').split('## Cluster').map(rowsOf)
 const README = read('broker/README.md')
+const [ofBroker] = read('docs/broker/options.md').split('## Configs of topics').map(rowsOf)
 
 /** The default of each option, as the page has it. */
 function rowsOf(text: string): Map<string, string> {
@@ -68,15 +69,15 @@ test('docs/store/options.md has the fields of cluster', () => {
   expectDefaults(ofCluster, checked, [...Object.keys(given), 'members'])
 })
 
-test('broker/README.md has the options of Broker.start()', () => {
-  const rows = rowsOf(README)
+test('docs/broker/options.md has the options of Broker.start()', () => {
+  const rows = ofBroker
   assert.deepEqual(
     [...rows.keys()].sort(),
     fieldsOf('broker/src/options/broker-options.ts', 'BrokerOptions'),
   )
   const defaults = checkBroker({})
   const without = ['metastore', 'advertise', 'logger', 'uploadIntervalMs', 'groupInitialDelayMs']
-  // No topicDefaults means Kafka's, which broker/docs/configs.md lists.
+  // No topicDefaults means Kafka's, which docs/broker/options.md lists.
   assert.equal(defaults.topicDefaults.size, 0)
   // `listen` is the short form of the one listener that is the default.
   const [{ host, port }] = defaults.listeners

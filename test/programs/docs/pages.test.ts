@@ -24,7 +24,7 @@ const execute = promisify(execFile)
 const root = join(import.meta.dirname, '../../../..')
 const build = join(root, '.build')
 const pages = new Map(
-  ['README.md', 'broker/README.md', ...['docs', 'broker/docs'].flatMap(pagesBelow)].map(page => [
+  ['README.md', 'broker/README.md', ...pagesBelow('docs')].map(page => [
     page,
     snippetsOf(readFileSync(join(root, page), 'utf8')),
   ]),
@@ -88,10 +88,10 @@ for (const [page, snippets] of pages) {
   })
 }
 
-test('waymark serve takes the config file in docs/command-line.md', async () => {
+test('waymark serve takes the config file in docs/run/commands.md', async () => {
   const directory = await temporaryDirectory()
   try {
-    const page = pages.get('docs/command-line.md')
+    const page = pages.get('docs/run/commands.md')
     const config = page?.find(({ language }) => language === 'yaml')
     assert.ok(config)
     const file = join(directory, 'waymark.yaml')

@@ -1,8 +1,8 @@
 /**
- * Goal: the sizes and request counts that the formulas of docs/sizing.md begin with are true, and
- * its model for many cores follows from its inputs.
+ * Goal: the sizes and request counts that the formulas of docs/run/sizing.md begin with are true,
+ * and its limit for many cores follows from the measured times.
  * Method: measures them on a real store, and compares them with the page's tables; computes the
- * model anew.
+ * limit anew.
  * @slow
  */
 import assert from 'node:assert/strict'
@@ -16,7 +16,7 @@ import { countText } from '../../../src/main/base/units.ts'
 import { Workload } from '../../../src/main/cli/tuning/workload.ts'
 import { ROOT, Shell } from '../../main/cli/shell.ts'
 
-const page = readFileSync(join(ROOT, 'docs/sizing.md'), 'utf8')
+const page = readFileSync(join(ROOT, 'docs/run/sizing.md'), 'utf8')
 
 function numbersOf(name: string): number[] {
   const row = page.split('\n').find(line => line.startsWith(`| ${name} |`)) ?? assert.fail(name)
@@ -31,29 +31,12 @@ function expectRow(name: string, measured: number[]): void {
   assert.ok(isNear, `${name}: measured ${measured}, written ${written}`)
 }
 
-/** A row of the model, by the formulas of the page. */
-function modelRow(cores: number): string {
-  const diskMb = Number(/assumed to write (\d+) MB a second/.exec(page)?.[1])
-  const ratesOf = (call: string): Record<string, number> => {
-    const [callers, workers, main, rest, logBytes] = numbersOf(call)
-    return {
-      'the cores': (1e6 * cores) / (callers + workers + main + rest),
-      'the main thread': 1e6 / main,
-      'the disk': (1e6 * diskMb) / logBytes,
-    }
-  }
-  const [[full, commits]] = Object.entries(ratesOf('a commit')).sort((a, b) => a[1] - b[1])
-  const lookups = Math.min(...Object.values(ratesOf('a lookup')))
-  const [callers, workers, main, , logMb] = numbersOf('a commit').map(one => (one * commits) / 1e6)
-  const rounded = (rate: number): string => countText(Number(rate.toPrecision(2)))
-  const threads = [Math.ceil(callers), Math.ceil(workers), `${Math.round(100 * main)} %`]
-  const cells = [cores, rounded(commits), ...threads, Math.round(logMb), full, rounded(lookups)]
-  return `| ${cells.join(' | ')} |`
-}
-
-test('the model for 4 to 64 cores follows from the measured inputs', () => {
-  const rows = [4, 8, 16, 32, 64].map(modelRow).join('\n')
-  assert.ok(page.includes(` --- |\n${rows}\n\n`), `the rows must be:\n${rows}`)
+test('the limit of the main thread follows from the measured times', () => {
+  const [callers, workers, main, rest] = numbersOf('a commit')
+  const cores = Math.round((callers + workers + main + rest) / main)
+  const commits = countText(Number((1e6 / main).toPrecision(2)))
+  const claim = `full at about ${cores} cores, with ${commits} commits a second`
+  assert.ok(page.includes(claim), `the page must say: ${claim}`)
 })
 
 test('bytes of a commit in the log, in a memtable and in a table', async () => {

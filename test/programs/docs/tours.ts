@@ -1,6 +1,17 @@
-/** A tour is a page with `bash` blocks, and the main lines of what they print as `output` blocks. */
+/** The tour has `bash` blocks, and the main lines of what they print as `output` blocks. */
 import assert from 'node:assert/strict'
+import { readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { ROOT } from '../../main/cli/shell.ts'
 import { snippetsOf } from './snippets.ts'
+
+/** Each of the page's two parts begins in an empty directory. */
+export function partOfTour(part: 'brokers' | 'nodes'): string {
+  const page = readFileSync(join(ROOT, 'docs/run/tour.md'), 'utf8')
+  const parts = page.split('\n## Nodes without a broker\n')
+  assert.equal(parts.length, 2)
+  return parts[part === 'brokers' ? 0 : 1]
+}
 
 const linesOf = (text: string): string[] =>
   text

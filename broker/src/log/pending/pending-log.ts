@@ -1,6 +1,6 @@
 /**
- * The acknowledger of a log-acknowledged partition (docs/fast-topics.md): a batch is committed when
- * the shard's disks have it as rows, and goes to the bucket afterwards (settler.ts).
+ * The acknowledger of a log-acknowledged partition (docs/broker/features.md): a batch is committed
+ * when the shard's disks have it as rows, and goes to the bucket afterwards (settler.ts).
  *
  * Invariants
  *  1. The rows follow the last extent without a hole. Each write expects the `end` of the one

@@ -1,6 +1,7 @@
 /**
  * The ids of the objects of one run (shard-log.ts). The bucket learns them before their objects are
- * committed, so a restore finds the objects whose commits have not reached it (docs/restore.md).
+ * committed, so a restore finds the objects whose commits have not reached it
+ * (docs/run/restore.md).
  *
  * Invariants
  *  1. Ids are taken in the order in which the row `run` has them, and none is left out.

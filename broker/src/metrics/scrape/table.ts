@@ -1,4 +1,4 @@
-/** All metrics of a broker, and where each gets its values. docs/metrics.md explains them. */
+/** All metrics of a broker, and where each gets its values. docs/reference/metrics.md has them. */
 import { clock, printable } from 'waymark/internal'
 import { nameOfError } from '../../protocol/error-names.ts'
 import { ERROR } from '../../protocol/errors.ts'

@@ -1,4 +1,4 @@
-/** The option `acls`: docs/acls.md. */
+/** The option `acls`: docs/broker/security.md. */
 import { boolean, type Check, invalid, object, show, withDefault } from '../../base/checks.ts'
 import { EVERYBODY } from './codes.ts'
 

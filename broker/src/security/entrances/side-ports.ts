@@ -1,6 +1,6 @@
 /**
- * Keeps the ports beside the listeners from undoing their logins and ACLs: docs/security.md. The
- * HTTP port withholds data. The members' port cannot, so the operator is warned.
+ * Keeps the ports beside the listeners from undoing their logins and ACLs: docs/broker/security.md.
+ * The HTTP port withholds data. The members' port cannot, so the operator is warned.
  */
 import type { X509Certificate } from 'node:crypto'
 import { Metastore, type StatusPageOptions } from 'waymark'

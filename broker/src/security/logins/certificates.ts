@@ -1,4 +1,9 @@
-/** Reads the certificates of a listener, and tells why clients would refuse them. */
+/**
+ * Reads the certificates of a listener, and tells why clients would refuse them.
+ *
+ * A certificate that cannot be read fails everywhere. A grave fault fails `--check`, and only warns
+ * at a start. A reload fails at any new fault, unless a lesser one replaces a grave one.
+ */
 import type { X509Certificate } from 'node:crypto'
 import { isIP } from 'node:net'
 import { domainToASCII } from 'node:url'

@@ -1,4 +1,6 @@
-/** The options `listeners` and `users`: docs/security.md. No error shows a key or a password. */
+/**
+ * The options `listeners` and `users`: docs/broker/security.md. No error shows a key or a password.
+ */
 import { isIPv6 } from 'node:net'
 import { hostname } from 'node:os'
 import { isLoopback, listenHost, pemText, reachableHost } from 'waymark/internal'

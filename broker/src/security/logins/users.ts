@@ -3,6 +3,9 @@
  *
  * Invariant: every name has a credential. That of an unknown user is a decoy, which looks like a
  * real one, is the same on all brokers and after a restart, and fits no password.
+ *
+ * A decoy has 4096 iterations, and a salt as Kafka's tools make it. So a stored user with other
+ * iterations, or with the salt of another tool, can be told from an unknown one.
  */
 import { randomBytes } from 'node:crypto'
 import { MetastoreError } from 'waymark'

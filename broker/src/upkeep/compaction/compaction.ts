@@ -9,6 +9,10 @@
  *     left that it deletes, wherever a compaction was interrupted.
  *  4. The bound lies below all open transactions. An aborted record replaces none, and the row of
  *     its abort goes only when the offsets up to the marker are clean.
+ *
+ * The map of keys has a 32nd of `memoryBytesMax`, a million keys by default. With more, the next
+ * compaction goes on where this one ends. A tombstone's age counts from the compaction that has
+ * first seen it, so an interrupted one brings no deleted key back.
  */
 import type { CleanedRange, CompactionUpdate, Extent, OffsetRange, Partition } from 'waymark'
 import type { Abort } from '../../log/producers/aborted-range.ts'

@@ -1,7 +1,7 @@
 /**
  * The tests of librdkafka's suite that are run. A case is the number of a test, or `number:part`
  * for the parts of it that have this in their names. With `@listener` at its end, it runs on that
- * listener of the brokers in guarded.ts. broker/docs/clients.md says which tests are left out. Read
+ * listener of the brokers in guarded.ts. ../README.md says which tests are left out. Read
  * a test before you add it: some connect to other ports and hosts, such as 0126.
  */
 

@@ -1,6 +1,6 @@
 /**
  * `npm run dev -- test:librdkafka [options] [case...]` runs librdkafka's own tests against brokers
- * that it starts, or against those given. broker/docs/clients.md has the options.
+ * that it starts, or against those given. ../README.md has the options.
  */
 import { setMaxListeners } from 'node:events'
 import { mkdtemp, rm } from 'node:fs/promises'

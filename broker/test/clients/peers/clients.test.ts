@@ -31,7 +31,7 @@ testClients(PEER_CLIENTS, [
 
 test("the docs name the wheel's version of librdkafka", { skip: skipOf(CONFLUENT) }, async () => {
   const script = 'import confluent_kafka; print(confluent_kafka.libversion()[0], end="")'
-  const page = readFileSync('broker/docs/clients.md', 'utf8')
+  const page = readFileSync('docs/broker/compatibility.md', 'utf8')
   const [, documented] = /librdkafka (\S+) from its wheel/.exec(page) ?? []
   assert.equal(documented, await runProgram([PEER_PYTHON, '-B', '-c', script]))
 })

@@ -75,7 +75,7 @@ export const OF_CONSUMER_GROUPS: readonly Known[] = [
     when: 'a member with an epoch, of a group that does not exist',
     kafka: 'GROUP_ID_NOT_FOUND, at which clients give up',
     ours: 'UNKNOWN_MEMBER_ID, at which they join again',
-    reason: 'A [restore](restore.md) may have lost the group',
+    reason: 'A [restore](../run/restore.md) may have lost the group',
     isCommon: true,
     rule: codes(ERROR.GROUP_ID_NOT_FOUND, ERROR.UNKNOWN_MEMBER_ID),
     async example(run) {

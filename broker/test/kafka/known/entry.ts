@@ -6,7 +6,7 @@ export type Rule = (difference: Difference) => boolean
 
 export interface Known {
   readonly apis: readonly ApiName[]
-  /** These four are the entry's row in docs/differences.md. */
+  /** These four are the entry's row in docs/reference/differences.md. */
   readonly when: string
   readonly kafka: string
   readonly ours: string

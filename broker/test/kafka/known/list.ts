@@ -9,7 +9,7 @@ import { OF_SECURITY } from './security.ts'
 import { OF_TOPICS } from './topics.ts'
 import { OF_TRANSACTIONS } from './transactions.ts'
 
-/** By the headings of docs/differences.md. */
+/** By the headings of docs/reference/differences.md. */
 export const SECTIONS: Readonly<Record<string, readonly Known[]>> = {
   'Versions and topics': OF_TOPICS,
   Producing: OF_PRODUCING,
@@ -22,17 +22,3 @@ export const SECTIONS: Readonly<Record<string, readonly Known[]>> = {
 }
 
 export const KNOWN: readonly Known[] = Object.values(SECTIONS).flat()
-
-/** The list, as the page ends with it. */
-export function tables(): string {
-  const sections = Object.entries(SECTIONS).map(([heading, entries]) => {
-    const rows = entries.map(({ apis, when, kafka, ours, reason }) => [
-      `${apis.join(', ')}: ${when}`,
-      ...[kafka, ours, reason],
-    ])
-    const head = [['request', 'Kafka', 'this broker', 'why'], new Array(4).fill('---')]
-    const lines = [...head, ...rows].map(cells => `| ${cells.join(' | ')} |\n`)
-    return `## ${heading}\n\n${lines.join('')}`
-  })
-  return sections.join('\n')
-}

@@ -34,7 +34,7 @@ export const OF_TOPICS: readonly Known[] = [
     when: 'always',
     kafka: 'has more APIs, newer versions, and more features',
     ours: 'has older versions too, and each of its features at one level',
-    reason: 'See the [limits](../README.md#limits). Clients choose by this answer',
+    reason: 'See [what is missing](../broker/compatibility.md#what-is-missing). Clients choose by this answer',
     isCommon: true,
     rule: offersMore,
     async example(run) {
@@ -68,7 +68,7 @@ export const OF_TOPICS: readonly Known[] = [
     ],
     when: 'a version that Kafka 4 has dropped',
     kafka: 'closes the connection',
-    ours: '[answers](requests.md#versions)',
+    ours: '[answers](../broker/compatibility.md#requests)',
     reason: 'Clients that choose versions by their own settings keep working',
     rule: ({ path, kafka, ours }) => path.length === 0 && kafka === 'closed' && ours !== 'waiting',
     async example(run) {

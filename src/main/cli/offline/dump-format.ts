@@ -1,4 +1,4 @@
-/** The lines of a dump (docs/command-line.md): a header, a line of JSON for each row, an end. */
+/** The lines of a dump (docs/run/commands.md): a header, a line of JSON for each row, an end. */
 import { CLUSTER_SHARDS_MAX } from '../../../codec/bucket/cluster-file.ts'
 import { ByteWriter, toHex } from '../../../codec/bytes.ts'
 import { corruption, invalidRequest, unknownVersion } from '../../../codec/errors.ts'

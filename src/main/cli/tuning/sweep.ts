@@ -101,7 +101,7 @@ export function trialCount(plan: Plan): number {
   return plan.rounds * (values.length + 2 + coreCounts(plan).length)
 }
 
-/** Calls per second at which the main thread or all cores are fully busy (docs/sizing.md). */
+/** Calls per second at which the main thread or all cores are fully busy (docs/run/sizing.md). */
 export function rateLimit({ cpuUs, mainCpuUs }: TrialResult, cores: number): number {
   return 1e6 / Math.max(mainCpuUs, cpuUs / cores)
 }

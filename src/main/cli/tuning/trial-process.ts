@@ -97,7 +97,7 @@ async function measure(
     sum(tallies.map((one, i) => (kind && one.kind !== kind ? 0 : one.count[0] - counted[i])))
   const { allUs, byThread, wasBusy } = cpuPer(Math.max(1, countOf()))
   const rowBytes = storage.rowBytes - before.rowBytes
-  // The memtables of a long load (docs/sizing.md).
+  // The memtables of a long load (docs/run/sizing.md).
   const roomBytes = (2 * shards.length + 3) * settings.memtableBytesMax
   const isShort = rowBytes > 0 && rowBytes < roomBytes
   return {

@@ -1,6 +1,6 @@
 /**
  * A bucket in a directory (`file:`), durable and atomic. Each object is a file, and its key is the
- * path below the root (docs/object-stores.md).
+ * path below the root (docs/run/buckets.md).
  *
  * A put writes and syncs a file in `.tmp`, makes it visible by one system call (link() for
  * `ifNoneMatch`, else rename()), and syncs the directory. It syncs before it answers 'exists' too,
@@ -10,6 +10,8 @@
  * Metadata is the extended attribute `user.waymark.metadata`. Nothing else lets body and metadata
  * appear in one step, keeps helper files out of listings, and leaves objects readable for other
  * tools. A delete leaves empty directories, because removing them would race with puts.
+ * So a key cannot be used after a longer key was below it. On a file system that ignores case,
+ * keys must not differ in case only.
  */
 
 import { type Dirent, type Stats, unlinkSync } from 'node:fs'

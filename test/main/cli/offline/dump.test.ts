@@ -1,7 +1,7 @@
 /**
  * Goal: the dump format is the documented one, and load keeps its invariants (cli/offline/load.ts).
- * Method: the example of docs/command-line.md is the golden dump. metastore-property.test.ts dumps and
- * loads random states.
+ * Method: the example of docs/run/commands.md is the golden dump. metastore-property.test.ts dumps
+ * and loads random states.
  */
 import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'
@@ -16,7 +16,7 @@ import { temporaryDirectory } from '../../../support/temporary-directory.ts'
 import { ROOT } from '../shell.ts'
 import { dump, load } from './dumping.ts'
 
-const snippets = snippetsOf(readFileSync(join(ROOT, 'docs/command-line.md'), 'utf8'))
+const snippets = snippetsOf(readFileSync(join(ROOT, 'docs/run/commands.md'), 'utf8'))
 const [example] = snippets.filter(({ language }) => language === 'ndjson')
 const GOLDEN = example.code.trimEnd().split('\n')
 const tp = { topicId: '11111111-1111-4111-8111-111111111111', partition: 0 }

@@ -1,6 +1,6 @@
 /**
  * A bucket of Google Cloud Storage (`gs://`) or of Azure Blob Storage (`azblob://`): the part of
- * the contract (docs/object-stores.md) that is the same for both.
+ * the contract (object-store.ts) that is the same for both.
  *
  * Invariants:
  * - Every request runs under a RequestWatch, so an abort or a stall ends it with its connection.

@@ -1,6 +1,6 @@
 /**
  * A bucket of S3, or of a service with the same protocol (`s3://bucket/prefix`).
- * Requirements: docs/object-stores.md.
+ * Requirements: docs/run/buckets.md.
  *
  * An object of up to 16 MiB is one put with a CRC32. A larger one goes in parts of 8 MiB, four at a
  * time, and its last request checks the condition. S3 has no checksum for a range, so readers
