@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Installs the Kafka clients that npm does not have, and Apache Kafka for its client and its tools.
-# Kafka Streams and Kafka Connect come with them. All go to WAYMARK_PEERS (~/.cache/waymark-peers).
+# Streams, Connect and MirrorMaker come with them. All go to WAYMARK_PEERS (~/.cache/waymark-peers).
 # Needs a JDK 17 with Maven, Go, Python with pip, and Debian's apt-get with its package lists.
 # The parts are installed side by side, and again only when their sources have changed.
 set -euo pipefail

@@ -1,4 +1,4 @@
-/** A process of Kafka Streams or Kafka Connect, which broker/test/clients/install.sh installs. */
+/** A process of Streams, Connect or MirrorMaker, which broker/test/clients/install.sh installs. */
 import { readFileSync } from 'node:fs'
 import { delimiter, join } from 'node:path'
 import { Child } from '../chaos/child.ts'
@@ -9,7 +9,9 @@ import { PEERS, skipFor } from '../peers.ts'
 const CLASS_PATH = [join(PEERS, 'programs/libs/*'), join(PEERS, 'clients/programs')].join(delimiter)
 const LOG_SHOWN = 8000
 
-export const SKIP_PROGRAMS: string | false = skipFor(whyNoPart('Streams or Connect', 'programs'))
+export const SKIP_PROGRAMS: string | false = skipFor(
+  whyNoPart('Streams, Connect or MirrorMaker', 'programs'),
+)
 
 export class JvmProgram extends Child implements AsyncDisposable {
   readonly #logFile: string

@@ -1,5 +1,5 @@
 <?xml version="1.0" encoding="UTF-8"?>
-<!-- Kafka Streams, and Kafka Connect with its connectors for files, as install.sh fetches them. -->
+<!-- Kafka Streams, Kafka Connect with its connectors for files, and MirrorMaker, for install.sh. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>waymark</groupId>
@@ -33,6 +33,17 @@
       <groupId>org.apache.kafka</groupId>
       <artifactId>connect-file</artifactId>
       <version>${kafka.version}</version>
+    </dependency>
+    <dependency>
+      <groupId>org.apache.kafka</groupId>
+      <artifactId>connect-mirror</artifactId>
+      <version>${kafka.version}</version>
+      <exclusions>
+        <exclusion>
+          <groupId>org.apache.logging.log4j</groupId>
+          <artifactId>*</artifactId>
+        </exclusion>
+      </exclusions>
     </dependency>
     <!-- Logs to stderr without a config file. -->
     <dependency>

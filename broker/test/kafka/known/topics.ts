@@ -34,7 +34,8 @@ export const OF_TOPICS: readonly Known[] = [
     when: 'always',
     kafka: 'has more APIs, newer versions, and more features',
     ours: 'has older versions too, and each of its features at one level',
-    reason: 'See [what is missing](../broker/compatibility.md#what-is-missing). Clients choose by this answer',
+    reason:
+      'See [what is missing](../broker/compatibility.md#what-is-missing). Clients choose by this answer',
     isCommon: true,
     rule: offersMore,
     async example(run) {
