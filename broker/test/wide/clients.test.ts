@@ -5,7 +5,7 @@
  */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
-import { Kafka, logLevel, Partitioners } from 'kafkajs'
+import { type ICustomPartitioner, Kafka, logLevel } from 'kafkajs'
 import { WideProducers } from '../../bench/wide-producers.ts'
 import { countAll, createAll, deleteAll, namesOf, placesOf } from '../../bench/wide-topics.ts'
 import { Broker, type BrokerCluster } from '../../src/index.ts'
@@ -13,6 +13,8 @@ import { TIMEOUT } from '../cluster/calls.ts'
 import { until } from '../support/wire-client.ts'
 
 const PARTITIONS = 10_000
+/** The default partitioner chooses the same, after a look at all partitions for each message. */
+const namedPartition: ICustomPartitioner = () => ({ message }) => message.partition as number
 
 let cluster: BrokerCluster
 
@@ -33,7 +35,7 @@ for (const shape of [
       const kafka = new Kafka({ brokers: cluster.addresses, logLevel: logLevel.NOTHING })
       const groupId = `group-${shape.topics}`
       const admin = kafka.admin()
-      const producer = kafka.producer({ createPartitioner: Partitioners.DefaultPartitioner })
+      const producer = kafka.producer({ createPartitioner: namedPartition })
       const consumer = kafka.consumer({ groupId, maxWaitTimeInMs: 100, sessionTimeout: 60_000 })
       const clients = [admin, producer, consumer]
       t.after(() => Promise.all(clients.map(client => client.disconnect())))
