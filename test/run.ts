@@ -11,12 +11,14 @@ import { availableParallelism } from 'node:os'
 import { join } from 'node:path'
 import { run } from 'node:test'
 import { parseArgs } from 'node:util'
+import { fitsBackground, lowerPriorityOf } from './runner/background.ts'
 import { FOLDERS, fitting, type TestFile, testFilesIn } from './runner/choose.ts'
 import { prepareEnvironment } from './runner/environment.ts'
-import { lookAtCores, runPaced } from './runner/pace.ts'
+import { type Look, lookAtCores, runPaced } from './runner/pace.ts'
 import { Report } from './runner/report.ts'
 
 const TIMEOUT_MS = 1_200_000
+const BACKGROUND_TIMEOUT_MS = 3 * TIMEOUT_MS
 /** A file may start several processes, each with some hundred MB. */
 const CORES_MAX = 8
 const root = join(import.meta.dirname, '../..')
@@ -56,22 +58,40 @@ process.setMaxListeners(0)
 const report = new Report(files.length, process.stdout)
 /** Files under way that start brokers, JVMs or servers: they wait at first, and then fill the cores. */
 let heavyFiles = 0
-const jobs = files.map(({ source, isSlow }) => async () => {
-  const weight = Number(isSlow && /^broker\/|s3|servers/.test(source))
+const compiledOf = ({ source }: TestFile) => join(root, '.build', source.replace(/ts$/, 'js'))
+const jobOf = (file: TestFile, timeout: number) => async () => {
+  const weight = Number(file.isSlow && /^broker\/|s3|servers/.test(file.source))
   heavyFiles += weight
   const events = run({
-    files: [join(root, '.build', source.replace(/ts$/, 'js'))],
-    ...(words.length === 0 && { timeout: TIMEOUT_MS }),
+    files: [compiledOf(file)],
+    ...(words.length === 0 && { timeout }),
     ...(values.name !== undefined && { testNamePatterns: [values.name] }),
   })
-  await report.add(source, events)
+  await report.add(file.source, events)
   heavyFiles -= weight
-})
+}
+const background = files.filter(({ source }) => words.length === 0 && fitsBackground(source))
+const foreground = files.filter(file => !background.includes(file))
+lowerPriorityOf(background.map(compiledOf))
+const cores = Math.min(availableParallelism(), CORES_MAX)
+/** Makes the cores count as full, so that no further file begins. */
+const neverIdle: Look = () => lookAtCores().then(() => Number.POSITIVE_INFINITY)
 // A run catches uncaught errors, so a fault of the runner must not look like success.
 process.exitCode = 1
-await runPaced(jobs, Math.min(availableParallelism(), CORES_MAX), async () => {
-  const busyCores = await lookAtCores()
-  return heavyFiles > 0 ? Number.POSITIVE_INFINITY : busyCores
-})
+await Promise.all([
+  runPaced(
+    foreground.map(file => jobOf(file, TIMEOUT_MS)),
+    cores,
+    async () => {
+      const busyCores = await lookAtCores()
+      return heavyFiles > 0 ? Number.POSITIVE_INFINITY : busyCores
+    },
+  ),
+  runPaced(
+    background.map(file => jobOf(file, BACKGROUND_TIMEOUT_MS)),
+    Math.ceil(cores / 2),
+    neverIdle,
+  ),
+])
 report.end()
 process.exitCode = report.hasFailures ? 1 : 0

@@ -10,11 +10,12 @@ import {
   existsSync,
   mkdirSync,
   mkdtempSync,
+  readdirSync,
   rmSync,
   symlinkSync,
   writeFileSync,
 } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { getPriority, tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { type TestContext, test } from 'node:test'
@@ -117,6 +118,27 @@ test('a run sums up its files, fails with one of them, and names places in sourc
   assert.deepEqual(counts, ['tests 4', 'pass 1', 'fail 2', 'skipped 1'])
   assert.match(stdout, /test at test\/sum-b\.test\.ts:5:1\n/)
   assert.match(stdout, /Error: wrong\n.*\/test\/sum-b\.test\.ts:6:9/)
+})
+
+test('a whole run has its simulations in the background, at a lower priority', t => {
+  const { folder, write } = project(t)
+  for (const name of readdirSync(join(folder, 'test/runner'))) {
+    if (name.endsWith('.test.ts')) rmSync(join(folder, 'test/runner', name))
+  }
+  for (const name of ['simulation', 'store']) {
+    write(
+      `test/${name}/a.test.ts`,
+      `import { getPriority } from 'node:os'
+      import { test } from 'node:test'
+      test('${name} at ' + getPriority(), () => {})`,
+    )
+  }
+  const { NODE_TEST_CONTEXT: _, ...env } = process.env
+  const options = { cwd: folder, env, encoding: 'utf8' } as const
+  const { status, stdout } = spawnSync(process.execPath, ['scripts/test-one.js', '--store'], options)
+  assert.equal(status, 0, stdout)
+  assert.ok(stdout.includes(`store at ${getPriority()} `), stdout)
+  assert.ok(stdout.includes(`simulation at ${Math.min(19, getPriority() + 10)} `), stdout)
 })
 
 test('further files begin while cores are idle, up to two for each core', async () => {

@@ -11,15 +11,17 @@ export interface TestFile {
 
 export const FOLDERS = { store: 'test', broker: 'broker/test' } as const
 
-/** These begin first, so that no core is idle at the end. */
+/** These begin first among the slow files or among the quick ones, so that no core is idle at the end. */
 const LONGEST = [
   'broker/test/bench.',
-  ...['test/programs/bench.', 'test/simulation/nodes/', 'test/programs/examples/'],
-  ...['test/store/tail-shipping', 'test/store/metastore-property', 'test/workers/lsm/lsm-property'],
-  ...['test/store/cluster/', 'test/store/recovery/'],
+  'test/programs/bench.',
+  'broker/test/moments/',
+  'test/simulation/nodes/',
+  'test/store/cluster/',
+  'test/store/recovery/',
 ]
 
-/** All test files below these folders: the longest first, then the slow ones, then the others. */
+/** All test files below these folders: the slow ones, then the others. */
 export function testFilesIn(root: string, folders: readonly string[]): TestFile[] {
   const files = folders
     .flatMap(folder => {
@@ -32,7 +34,8 @@ export function testFilesIn(root: string, folders: readonly string[]): TestFile[
       return { source, isSlow: /^ \* @slow$/m.test(head) }
     })
   const longest = LONGEST.flatMap(start => files.filter(({ source }) => source.startsWith(start)))
-  return [...new Set([...longest, ...files.filter(({ isSlow }) => isSlow), ...files])]
+  const ordered = [...new Set([...longest, ...files])]
+  return [...ordered.filter(({ isSlow }) => isSlow), ...ordered.filter(({ isSlow }) => !isSlow)]
 }
 
 /**
