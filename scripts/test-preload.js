@@ -1,6 +1,6 @@
 /**
  * The line with which .build lets the tests' runner load a module before the bundles, in every
- * process and thread (test/runner/code-cache.cts). The packages in dist have no such line.
+ * process and thread (test/runner/preload.cts). The packages in dist have no such line.
  */
 import { resolve, sep } from 'node:path'
 

@@ -135,7 +135,11 @@ test('a whole run has its simulations in the background, at a lower priority', t
   }
   const { NODE_TEST_CONTEXT: _, ...env } = process.env
   const options = { cwd: folder, env, encoding: 'utf8' } as const
-  const { status, stdout } = spawnSync(process.execPath, ['scripts/test-one.js', '--store'], options)
+  const { status, stdout } = spawnSync(
+    process.execPath,
+    ['scripts/test-one.js', '--store'],
+    options,
+  )
   assert.equal(status, 0, stdout)
   assert.ok(stdout.includes(`store at ${getPriority()} `), stdout)
   assert.ok(stdout.includes(`simulation at ${Math.min(19, getPriority() + 10)} `), stdout)

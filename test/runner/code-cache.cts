@@ -3,8 +3,7 @@
  * thousands of them, and each would parse the same megabytes. Node 20 has no such cache.
  *
  * As a program, this file writes the caches of the bundles that it is given. Required, it makes
- * require() use them. The bundling scripts put that require() into .build, and it happens only
- * while WAYMARK_TEST_PRELOAD names this file, so benchmarks measure the starts that users have.
+ * require() use them (preload.cts).
  *
  * V8 compares only the length of a source with its cache. So a cache is named by the inode, size
  * and time of its bundle: a copied or changed bundle has none.

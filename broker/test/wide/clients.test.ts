@@ -14,7 +14,10 @@ import { until } from '../support/wire-client.ts'
 
 const PARTITIONS = 10_000
 /** The default partitioner chooses the same, after a look at all partitions for each message. */
-const namedPartition: ICustomPartitioner = () => ({ message }) => message.partition as number
+const namedPartition: ICustomPartitioner =
+  () =>
+  ({ message }) =>
+    message.partition as number
 
 let cluster: BrokerCluster
 
