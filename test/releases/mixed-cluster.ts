@@ -1,10 +1,10 @@
-/** A cluster of three over a bucket in a directory, whose nodes may run different releases. */
+/** A cluster over a bucket in a directory, whose nodes may run different releases. */
 import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'
 import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { Metastore, MetastoreOptions, ReadReplica } from '../../src/index.ts'
+import type { ClusterOptions, Metastore, MetastoreOptions, ReadReplica } from '../../src/index.ts'
 import type { Overview } from '../../src/main/node/overview.ts'
 import { freePorts } from '../support/free-ports.ts'
 import { temporaryDirectory } from '../support/temporary-directory.ts'
@@ -39,14 +39,19 @@ export class MixedCluster implements AsyncDisposable {
     this.#options = options
   }
 
-  /** @param releases of nodes 1 to 3 */
+  /** @param releases of the nodes, from 1 on */
   static async start(
     releases: readonly Release[],
     options: Partial<MetastoreOptions> = {},
+    settings: Partial<ClusterOptions> = {},
   ): Promise<MixedCluster> {
-    const cluster = new MixedCluster(await temporaryDirectory(), await freePorts(3), options)
+    const cluster = new MixedCluster(
+      await temporaryDirectory(),
+      await freePorts(releases.length),
+      options,
+    )
     try {
-      for (const nodeId of NODE_IDS) await cluster.run(nodeId, releases[nodeId - 1])
+      for (const [i, release] of releases.entries()) await cluster.run(i + 1, release, settings)
     } catch (error) {
       await cluster[Symbol.asyncDispose]()
       throw error
@@ -65,9 +70,13 @@ export class MixedCluster implements AsyncDisposable {
   }
 
   /** Stops the node if it runs, and starts it with the release. */
-  async run(nodeId: number, release: Release): Promise<void> {
+  async run(
+    nodeId: number,
+    release: Release,
+    settings: Partial<ClusterOptions> = {},
+  ): Promise<void> {
     await this.stop(nodeId)
-    const members = NODE_IDS.map(id => ({ nodeId: id, host: HOST, port: this.#ports[id - 1] }))
+    const members = this.#ports.map((port, i) => ({ nodeId: i + 1, host: HOST, port }))
     const node = await release.Metastore.open({
       dataDir: join(this.directory, `node-${nodeId}`),
       objectStore: this.objectStore,
@@ -80,6 +89,7 @@ export class MixedCluster implements AsyncDisposable {
         listen: { host: HOST, port: this.#ports[nodeId - 1] },
         members,
         secret: 'a secret of the tests',
+        ...settings,
       },
     })
     this.nodes.set(nodeId, node)

@@ -10,6 +10,7 @@ import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'
 import { test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { isDeepStrictEqual } from 'node:util'
 import { DATA_FORMAT_MAX, VERSION } from '../../src/codec/versions.ts'
 import type { Metastore, MetastoreError, ReadReplica } from '../../src/index.ts'
 import { appending } from './appending.ts'
@@ -23,6 +24,8 @@ const PARTITIONS = 12
 const WRITES_A_STEP = 5
 /** Between two appends of a client: keeps the store small on a slow machine. */
 const PAUSE_MS = 200
+/** In election timeouts. A leader looks for a shard to hand back after every four. */
+const REST_TIMEOUTS = 6
 
 /** Appends one extent after the other to its partition, and a record for each, by every node. */
 class Client {
@@ -164,4 +167,52 @@ test('nodes of 0.3.0 join a cluster that this release has created', async t => {
   const client = new Client(cluster, 0)
   for (let i = 0; i < WRITES_A_STEP; i++) await client.append()
   for (const node of cluster.nodes.values()) await repeated(() => client.check(node))
+})
+
+test('five nodes of 0.3.0 get racks, and hand no shard back and forth', async t => {
+  const [old, present] = [await releaseOf(COMMIT), await thisRelease()]
+  if (old === undefined) return t.skip(`the checkout has no git history with commit ${COMMIT}`)
+  const ids = [1, 2, 3, 4, 5]
+  const settings = { electionTimeoutMs: 500 }
+  await using cluster = await MixedCluster.start(
+    ids.map(() => old),
+    { shards: 5, durability: 'os' },
+    settings,
+  )
+  const tenures = async () => {
+    const all = await Promise.all(ids.map(id => cluster.node(id).status()))
+    return ids.map((_, shard) =>
+      all.flatMap(({ shards }, i) => {
+        const { role, term } = shards[shard]
+        return role === 'leader' ? [{ nodeId: i + 1, term }] : []
+      }),
+    )
+  }
+  /** Two members that disagree about a shard never let it rest. */
+  const restingLeaders = async () => {
+    for (let looks = 0, before = {}; ; looks++) {
+      const now = await tenures()
+      const isLed = now.every(({ length }) => length === 1)
+      if (isLed && isDeepStrictEqual(now, before)) return now.map(([{ nodeId }]) => nodeId)
+      assert.ok(looks < 20, `the leaders do not come to rest: ${JSON.stringify([before, now])}`)
+      before = now
+      await sleep(REST_TIMEOUTS * settings.electionTimeoutMs)
+    }
+  }
+  const upgrade = (id: number) => cluster.run(id, present, { ...settings, rack: `rack-${id % 3}` })
+  const before = await restingLeaders()
+  assert.ok(new Set(before).size < ids.length, 'in 0.3.0 a member leads nothing')
+  // The releases choose other leaders, so each must meet the other in both roles.
+  for (const some of [
+    [1, 4],
+    [2, 5],
+  ]) {
+    for (const id of some) await upgrade(id)
+    await restingLeaders()
+  }
+  await upgrade(3)
+  await until('each member leads a shard', async () => {
+    return new Set((await tenures()).flat().map(({ nodeId }) => nodeId)).size === ids.length
+  })
+  await restingLeaders()
 })
