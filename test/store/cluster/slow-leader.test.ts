@@ -8,7 +8,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { type Metastore, MetastoreError } from '../../../src/index.ts'
+import { type Metastore, MetastoreError, serveStatusPage } from '../../../src/index.ts'
 import { MemoryObjectStore } from '../../../src/shared/bucket/stores/memory-object-store.ts'
 import { FaultyObjectStore } from '../../support/faulty-object-store.ts'
 import { bytes, expectEqualReplicas, leadBy, PLACES, until } from './calls.ts'
@@ -94,6 +94,13 @@ test("a leader's worker that stands still shows as OVERLOADED, until another nod
   // The next leader gets the writes that wait for the worker, which still stands still.
   await puts.expectSettled(follower)
   assert.notEqual((await follower.status()).shards[0].leader, LEADER)
+  const pages = await Promise.all([leader, follower].map(one => serveStatusPage(one, { port: 0 })))
+  const [sick, well] = pages.map(({ url }) => `${url}healthz`)
+  await until('the probe names the worker', async () => {
+    const answer = await fetch(sick)
+    return /"state":"sick".*"part":"worker"/.test(await answer.text()) && answer.status === 503
+  })
+  assert.equal((await fetch(well)).status, 200)
   await leader.records('k').put(PLACE, 'a', bytes('after'))
   assert.deepEqual(await leader.records('k').get(PLACE, 'a'), bytes('after'))
 
