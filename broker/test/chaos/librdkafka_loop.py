@@ -70,6 +70,11 @@ class Loop:
                     self.transact()
         except KafkaException as error:
             log(error)
+        except SystemError as error:
+            # The binding wraps a fatal error that it meets between two callbacks.
+            if not isinstance(error.__cause__, KafkaException):
+                raise
+            log(error.__cause__)
         self.consumer.close()
 
     def on_assign(self, consumer, _):
