@@ -121,6 +121,7 @@ export class Gather implements Rule {
       }
       progress.unmarkedRows += page.objects.length
       isEnd = page.endOfStream
+      if (!isEnd) await pass.restAfter(page.objects.length)
     }
     return { small, seenUpTo }
   }

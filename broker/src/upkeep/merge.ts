@@ -7,6 +7,7 @@ import type { LevelingInfo } from 'waymark'
 import { orNothing } from '../log/read/time-search.ts'
 import { jobsOf } from './job.ts'
 import { joinable } from './joining.ts'
+import { inLanes } from './lanes.ts'
 import { Levelled } from './levelled.ts'
 import { type LedPartition, MINUTE_MS, scaled, type UpkeepParts } from './parts.ts'
 import type { Pass } from './pass.ts'
@@ -69,13 +70,13 @@ export class Merge implements Rule {
         await this.#join(pass, some, minExtentBytes)
       }
     }
-    await Promise.all(logs.map(log => log.write(this.#broker.store)))
+    await inLanes(logs, log => log.write(this.#broker.store))
   }
 
   async #levelledOf(partitions: readonly LedPartition[]): Promise<Levelled[]> {
     const epochs = await epochsOf(this.#broker, partitions)
-    return await Promise.all(
-      [...epochs].map(([one, epoch]) => Levelled.read(this.#broker, one, epoch, RANGE_BYTES_MAX)),
+    return await inLanes(epochs, ([one, epoch]) =>
+      Levelled.read(this.#broker, one, epoch, RANGE_BYTES_MAX),
     )
   }
 
@@ -97,9 +98,7 @@ export class Merge implements Rule {
           log.rewrites(baseOffset)
         }
       }
-      for (let at = 0; at < ranges.length; at += PARTITIONS_AT_ONCE) {
-        await Promise.all(ranges.slice(at, at + PARTITIONS_AT_ONCE).map(add))
-      }
+      await inLanes(ranges, add)
       await rewrite.commit(false)
     })
   }

@@ -12,6 +12,8 @@ const REFRESH_MS = 5000
 const FRESH_MS_MAX = 10_000
 /** On a disk, levelling rests so many times as long as it has worked. */
 const REST_RATIO = 2
+/** A walk reads a row in about 4 µs, of all threads together. It rests several times as long. */
+const REST_MS_A_ROW = 0.02
 
 /** Times are in milliseconds since 1970, as of the beginning of the pass. */
 interface PassTimes {
@@ -119,6 +121,11 @@ export class Pass implements PassTimes {
    */
   job<T>(work: (job: Job) => Promise<T>): Promise<T> {
     return this.#jobs.run(this.#rule, work)
+  }
+
+  /** Call it between two pages of a walk, which would else take a whole core from clients. */
+  restAfter(rows: number): Promise<void> {
+    return this.#jobs.rest(rows * REST_MS_A_ROW)
   }
 
   /** As job(), with a rest on a disk: there, jobs without a pause halve the rate of producers. */

@@ -133,6 +133,7 @@ export class Repack implements Rule {
         due.push(...page.objects.filter(object => this.#sort(object, pass.now, progress)))
         progress.unmarkedRows += page.rowCount
         left = page.left
+        if (left.length > 0) await pass.restAfter(page.rowCount)
         if (left.length > 0 && due.length < DUE_OBJECTS_MAX) continue
         for (const some of emptyingJobs(due.splice(0), pass)) {
           await emptyObjects(this.#broker, pass, shard, some)

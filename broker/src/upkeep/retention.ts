@@ -15,6 +15,7 @@ import {
 import { OPEN_KEY, TRANSACTION_ROWS } from '../log/producers/transaction-rows.ts'
 import { orNothing, TimeSearch } from '../log/read/time-search.ts'
 import { removeAborts } from './aborted-rows.ts'
+import { inLanes } from './lanes.ts'
 import { type LedPartition, MINUTE_MS, scaled, type UpkeepParts } from './parts.ts'
 import type { Pass } from './pass.ts'
 import type { Rule } from './rule.ts'
@@ -24,7 +25,6 @@ const PRODUCERS_PERIOD_MS = 60 * MINUTE_MS
 const TRANSACTIONS_KEPT_MS = 7 * 24 * 60 * MINUTE_MS
 /** Rows that one write deletes. */
 const DELETIONS_MAX = 500
-const PARTITIONS_AT_ONCE = 32
 
 export class Retention implements Rule {
   readonly name = 'retention'
@@ -49,22 +49,17 @@ export class Retention implements Rule {
       if (transactions === undefined) return lastTimeOf(producer) < silentSince
       return transactions.openedAt < 0 && lastTimeOf(producer) < endedSince
     }
-    // The lanes share this iterator, so each partition is taken once.
-    const partitions = pass.partitions()
-    const lane = async (): Promise<void> => {
-      for (const led of partitions) {
-        await pass.attempt(async () => {
-          const handle = store.partition(led.topicId, led.partition)
-          await this.#removeRecords(pass, led, handle)
-          if (!isProducersTurn) return
-          await removeProducers(handle, led.term, isGone)
-          logs.peek(led.topicId, led.partition)?.producers.forgetIdleProducers()
-          if ((await handle.records(TRANSACTION_ROWS).get(OPEN_KEY)) === undefined) return
-          await removeAborts(this.#broker, led, (await handle.getOffsets()).startOffset)
-        })
-      }
-    }
-    await Promise.all(Array.from({ length: PARTITIONS_AT_ONCE }, lane))
+    await inLanes(pass.partitions(), led =>
+      pass.attempt(async () => {
+        const handle = store.partition(led.topicId, led.partition)
+        await this.#removeRecords(pass, led, handle)
+        if (!isProducersTurn) return
+        await removeProducers(handle, led.term, isGone)
+        logs.peek(led.topicId, led.partition)?.producers.forgetIdleProducers()
+        if ((await handle.records(TRANSACTION_ROWS).get(OPEN_KEY)) === undefined) return
+        await removeAborts(this.#broker, led, (await handle.getOffsets()).startOffset)
+      }),
+    )
   }
 
   #takesProducersTurn(now: number): boolean {

@@ -4,6 +4,7 @@
  */
 import { orNothing } from '../log/read/time-search.ts'
 import { jobsOf } from './job.ts'
+import { inLanes } from './lanes.ts'
 import { keyOf, type LedPartition, type UpkeepParts } from './parts.ts'
 import type { Pass } from './pass.ts'
 import { Rewrite } from './rewrite.ts'
@@ -31,11 +32,9 @@ export class Trimming {
 
   /** @param partitions of one shard @returns those of them that have records */
   async trim(pass: Pass, partitions: readonly LedPartition[]): Promise<LedPartition[]> {
-    const offsets = await Promise.all(
-      partitions.map(partition => orNothing(this.#broker.store.getOffsets(partition))),
-    )
-    const found = await Promise.all(
-      partitions.map((partition, i) => this.#dueIn(partition, offsets[i]?.startOffset ?? 0)),
+    const offsets = await inLanes(partitions, one => orNothing(this.#broker.store.getOffsets(one)))
+    const found = await inLanes(partitions, (one, i) =>
+      this.#dueIn(one, offsets[i]?.startOffset ?? 0),
     )
     const due = found.filter(one => one !== undefined)
     for (const some of jobsOf(due, pass, one => ({ ...one, extentCount: 1 }))) {
@@ -64,7 +63,7 @@ export class Trimming {
         const first = await orNothing(this.#broker.store.findByOffset(partition, startOffset))
         if (first !== undefined) rewrite.add(partition, [first], startOffset)
       }
-      await Promise.all(due.map(add))
+      await inLanes(due, add)
       await rewrite.commit(false)
     })
   }

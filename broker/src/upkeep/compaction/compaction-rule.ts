@@ -3,6 +3,7 @@ import { type CompactionInfo, MetastoreError } from 'waymark'
 import { clock } from 'waymark/internal'
 import { orNothing } from '../../log/read/time-search.ts'
 import { KafkaError } from '../../protocol/errors.ts'
+import { inLanes } from '../lanes.ts'
 import { keyOf, type LedPartition, MINUTE_MS, scaled, type UpkeepParts } from '../parts.ts'
 import type { Pass } from '../pass.ts'
 import type { Rule } from '../rule.ts'
@@ -149,7 +150,7 @@ export class CompactionRule implements Rule {
       if (info === undefined) changed.push(one)
       else if (mayBeDue(info, one.policy)) candidates.push({ ...one, info })
     }
-    await Promise.all(asked.map(judge))
+    await inLanes(asked, judge)
     return changed
   }
 
