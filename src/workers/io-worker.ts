@@ -18,6 +18,9 @@ import { CacheFiles } from './io/cache-files.ts'
 import { ReturnedMemory } from './io/returned-memory.ts'
 import { runIoTask } from './io/run-io-task.ts'
 
+/** Tasks whose result is bytes in memory of their own. */
+const WITH_BYTES: ReadonlySet<string> = new Set(['getCallerObject', 'readLogRows', 'fetchBlocks'])
+
 const returnedMemory = new ReturnedMemory()
 
 /** A loser may end after its task. So each answer reports the requests that have ended so far. */
@@ -53,8 +56,8 @@ async function runTask(request: IoRequest): Promise<IoAnswer> {
     // Main has the lent memory already.
     if ('into' in task) return { value: new Uint8Array(0), requests }
     const answer = { value, requests }
-    const hasBytes = task.type === 'getCallerObject' || task.type === 'readLogRows'
-    return hasBytes && value !== null ? await transferring(answer, value as Uint8Array) : answer
+    const hasBytes = WITH_BYTES.has(task.type) && value !== null
+    return hasBytes ? await transferring(answer, value as Uint8Array) : answer
   } catch (error) {
     // An error that is cloned to another thread loses its own fields.
     if (!(error instanceof MetastoreError)) throw error

@@ -17,6 +17,7 @@ import { getTable, type Manifest, type TableDescription } from '../../codec/buck
 import type { ByteReader, ByteWriter } from '../../codec/bytes.ts'
 import { MetastoreError } from '../../codec/errors.ts'
 import type { BuiltTable } from '../../shared/bucket/io-tasks.ts'
+import { freeBuffer } from '../../shared/bulk-bytes.ts'
 import { needsKeyFilter, servesCommits, wholeBytesOf } from '../../shared/tables/table-forms.ts'
 import { type BlockSource, TableHandle } from '../../shared/tables/table-handle.ts'
 import { TableMemory } from '../../shared/tables/table-memory.ts'
@@ -230,6 +231,8 @@ export class TableStore {
         const isBytes = result instanceof Uint8Array
         if (!isBytes) owner.link.post({ fetch, memory: result })
         answer(out => putAnswer(out, () => isBytes && out.raw(result)))
+        // Left to the collector, fetched bytes cause a full collection every few seconds.
+        if (isBytes) freeBuffer(result.buffer as ArrayBuffer)
       },
       error => answer(out => putErrorAnswer(out, asMetastoreError(error))),
     )
