@@ -1,53 +1,63 @@
 /**
- * Upkeep's work on many partitions, beside clients. Reads that memory answers never let the event
+ * A pass's work on many partitions, beside clients. Reads that memory answers never let the event
  * loop turn, and hundreds of cold ones come back in the same moment. Producers would wait for both.
+ * So a pass begins with few partitions at a time, and takes more only when it turns out to be long.
  */
 import { clock, nextTurn } from 'waymark/internal'
 
-export const LANES = 8
+const LANES_MIN = 3
+const LANES_MAX = 32
+/** A pass gets one more lane after each such time. */
+const WIDENING_MS = 2000
 /** After this time no further item begins before the event loop has turned. */
 const SLICE_MS = 0.5
 
-/**
- * As Promise.all() of `work` for each item, with at most LANES under way.
- * @throws the first failure; then no further item begins
- */
-export async function inLanes<T, R>(
-  items: Iterable<T>,
-  work: (item: T, i: number) => Promise<R>,
-): Promise<R[]> {
-  const results: R[] = []
-  const slice = new Slice()
-  // The lanes share this generator. A lane that fails ends it for all.
-  const left = numbered(items)
-  const lane = async (): Promise<void> => {
-    for (const [item, i] of left) {
-      results[i] = await work(item, i)
-      if (slice.isOver) await slice.next()
+export class Lanes {
+  readonly #begunAt = clock.monotonicMs()
+  #sliceEndsAt = this.#begunAt + SLICE_MS
+  #turn: Promise<void> | undefined
+
+  /**
+   * As Promise.all() of `work` for each item, with few of them under way.
+   * @throws the first failure, when the items under way have ended
+   */
+  async map<T, R>(items: Iterable<T>, work: (item: T, i: number) => Promise<R>): Promise<R[]> {
+    const results: R[] = []
+    const failures: unknown[] = []
+    const lanes: Promise<unknown>[] = []
+    // The lanes share this generator. A lane that fails ends it for all.
+    const left = numbered(items)
+    const lane = async (): Promise<void> => {
+      for (const [item, i] of left) {
+        results[i] = await work(item, i)
+        if (clock.monotonicMs() > this.#sliceEndsAt) await this.#nextSlice()
+        widen()
+      }
     }
+    const widen = (): void => {
+      while (lanes.length < this.#width) lanes.push(lane().catch(error => failures.push(error)))
+    }
+    widen()
+    for (const one of lanes) await one
+    if (failures.length > 0) throw failures[0]
+    return results
   }
-  await Promise.all(Array.from({ length: LANES }, lane))
-  return results
+
+  get #width(): number {
+    const added = Math.floor((clock.monotonicMs() - this.#begunAt) / WIDENING_MS)
+    return Math.min(LANES_MAX, LANES_MIN + added)
+  }
+
+  #nextSlice(): Promise<void> {
+    this.#turn ??= nextTurn().then(() => {
+      this.#turn = undefined
+      this.#sliceEndsAt = clock.monotonicMs() + SLICE_MS
+    })
+    return this.#turn
+  }
 }
 
 function* numbered<T>(items: Iterable<T>): Generator<[T, number]> {
   let i = 0
   for (const item of items) yield [item, i++]
-}
-
-class Slice {
-  #endsAt = clock.monotonicMs() + SLICE_MS
-  #next: Promise<void> | undefined
-
-  get isOver(): boolean {
-    return clock.monotonicMs() > this.#endsAt
-  }
-
-  next(): Promise<void> {
-    this.#next ??= nextTurn().then(() => {
-      this.#next = undefined
-      this.#endsAt = clock.monotonicMs() + SLICE_MS
-    })
-    return this.#next
-  }
 }

@@ -7,7 +7,6 @@ import type { LevelingInfo } from 'waymark'
 import { orNothing } from '../log/read/time-search.ts'
 import { jobsOf } from './job.ts'
 import { joinable } from './joining.ts'
-import { inLanes } from './lanes.ts'
 import { Levelled } from './levelled.ts'
 import { type LedPartition, MINUTE_MS, scaled, type UpkeepParts } from './parts.ts'
 import type { Pass } from './pass.ts'
@@ -54,7 +53,7 @@ export class Merge implements Rule {
 
   /** @param partitions of one shard */
   async #level(pass: Pass, partitions: readonly LedPartition[]): Promise<void> {
-    const logs = await this.#levelledOf(await this.#trimming.trim(pass, partitions))
+    const logs = await this.#levelledOf(pass, await this.#trimming.trim(pass, partitions))
     for (const minExtentBytes of SIZES) {
       const specs = logs.map(({ partition: topicPartition, from: minOffset }) => {
         return { topicPartition, minExtentBytes, maxRangeBytes: RANGE_BYTES_MAX, minOffset }
@@ -70,12 +69,12 @@ export class Merge implements Rule {
         await this.#join(pass, some, minExtentBytes)
       }
     }
-    await inLanes(logs, log => log.write(this.#broker.store))
+    await pass.lanes.map(logs, log => log.write(this.#broker.store))
   }
 
-  async #levelledOf(partitions: readonly LedPartition[]): Promise<Levelled[]> {
+  async #levelledOf(pass: Pass, partitions: readonly LedPartition[]): Promise<Levelled[]> {
     const epochs = await epochsOf(this.#broker, partitions)
-    return await inLanes(epochs, ([one, epoch]) =>
+    return await pass.lanes.map(epochs, ([one, epoch]) =>
       Levelled.read(this.#broker, one, epoch, RANGE_BYTES_MAX),
     )
   }
@@ -98,7 +97,7 @@ export class Merge implements Rule {
           log.rewrites(baseOffset)
         }
       }
-      await inLanes(ranges, add)
+      await pass.lanes.map(ranges, add)
       await rewrite.commit(false)
     })
   }

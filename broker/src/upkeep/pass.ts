@@ -5,6 +5,7 @@ import { ERROR, KafkaError } from '../protocol/errors.ts'
 import type { Topic } from '../topics/registry.ts'
 import type { Job } from './job.ts'
 import type { JobQueue } from './job-queue.ts'
+import { Lanes } from './lanes.ts'
 import type { LedPartition, RuleName, UpkeepParts } from './parts.ts'
 
 /** Configs are read again at the first age, and count as unknown at the second. */
@@ -33,6 +34,7 @@ export class Pass implements PassTimes {
   readonly signal: AbortSignal
   readonly jobBytesMax: number
   readonly jobExtentsMax: number
+  readonly lanes: Lanes = new Lanes()
   readonly failures: unknown[] = []
   /** A write was refused, so work may be left although nothing has failed. */
   wasOvertaken = false

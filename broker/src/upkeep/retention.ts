@@ -15,7 +15,6 @@ import {
 import { OPEN_KEY, TRANSACTION_ROWS } from '../log/producers/transaction-rows.ts'
 import { orNothing, TimeSearch } from '../log/read/time-search.ts'
 import { removeAborts } from './aborted-rows.ts'
-import { inLanes } from './lanes.ts'
 import { type LedPartition, MINUTE_MS, scaled, type UpkeepParts } from './parts.ts'
 import type { Pass } from './pass.ts'
 import type { Rule } from './rule.ts'
@@ -49,7 +48,7 @@ export class Retention implements Rule {
       if (transactions === undefined) return lastTimeOf(producer) < silentSince
       return transactions.openedAt < 0 && lastTimeOf(producer) < endedSince
     }
-    await inLanes(pass.partitions(), led =>
+    await pass.lanes.map(pass.partitions(), led =>
       pass.attempt(async () => {
         const handle = store.partition(led.topicId, led.partition)
         await this.#removeRecords(pass, led, handle)

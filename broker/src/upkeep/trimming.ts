@@ -4,7 +4,6 @@
  */
 import { orNothing } from '../log/read/time-search.ts'
 import { jobsOf } from './job.ts'
-import { inLanes } from './lanes.ts'
 import { keyOf, type LedPartition, type UpkeepParts } from './parts.ts'
 import type { Pass } from './pass.ts'
 import { Rewrite } from './rewrite.ts'
@@ -32,8 +31,10 @@ export class Trimming {
 
   /** @param partitions of one shard @returns those of them that have records */
   async trim(pass: Pass, partitions: readonly LedPartition[]): Promise<LedPartition[]> {
-    const offsets = await inLanes(partitions, one => orNothing(this.#broker.store.getOffsets(one)))
-    const found = await inLanes(partitions, (one, i) =>
+    const offsets = await pass.lanes.map(partitions, one =>
+      orNothing(this.#broker.store.getOffsets(one)),
+    )
+    const found = await pass.lanes.map(partitions, (one, i) =>
       this.#dueIn(one, offsets[i]?.startOffset ?? 0),
     )
     const due = found.filter(one => one !== undefined)
@@ -63,7 +64,7 @@ export class Trimming {
         const first = await orNothing(this.#broker.store.findByOffset(partition, startOffset))
         if (first !== undefined) rewrite.add(partition, [first], startOffset)
       }
-      await inLanes(due, add)
+      await pass.lanes.map(due, add)
       await rewrite.commit(false)
     })
   }

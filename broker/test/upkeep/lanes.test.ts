@@ -1,15 +1,21 @@
 /** Goal: upkeep's work on many partitions leaves room for clients. */
 import assert from 'node:assert/strict'
-import { test } from 'node:test'
+import { beforeEach, type TestContext, test } from 'node:test'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { clock } from 'waymark/internal'
-import { inLanes, LANES } from '../../src/upkeep/lanes.ts'
+import { Lanes } from '../../src/upkeep/lanes.ts'
 
 const ITEMS = Array.from({ length: 100 }, (_, i) => i)
 
+let now = 0
+beforeEach(t => {
+  now = 0
+  ;(t as TestContext).mock.method(clock, 'monotonicMs', () => now)
+})
+
 test('few items are under way, and the results keep their order', async () => {
   let [underWay, most] = [0, 0]
-  const results = await inLanes(ITEMS, async item => {
+  const results = await new Lanes().map(ITEMS, async item => {
     most = Math.max(most, ++underWay)
     for (let turns = item % 3; turns >= 0; turns--) await nextTurn()
     underWay--
@@ -19,20 +25,33 @@ test('few items are under way, and the results keep their order', async () => {
     results,
     ITEMS.map(item => -item),
   )
-  assert.equal(most, LANES)
+  assert.equal(most, 3)
 })
 
-test('items that never wait let the event loop turn', async t => {
-  let [now, done, doneAtTurn] = [0, 0, 0]
-  t.mock.method(clock, 'monotonicMs', () => now)
+test('a long pass gets more lanes, up to 32', async () => {
+  let underWay = 0
+  const widths = await new Lanes().map(ITEMS, async item => {
+    const width = ++underWay
+    await nextTurn()
+    if (item === 10) now = 4000
+    if (item === 50) now = 3_600_000
+    underWay--
+    return width
+  })
+  const widest = (end: number): number => Math.max(...widths.slice(0, end))
+  assert.deepEqual([widest(10), widest(50), widest(100)], [3, 5, 32])
+})
+
+test('items that never wait let the event loop turn', async () => {
+  let [done, doneAtTurn] = [0, 0]
   setImmediate(() => {
     doneAtTurn = done
   })
-  await inLanes(ITEMS, async () => {
+  await new Lanes().map(ITEMS, async () => {
     now += 0.1
     done++
   })
-  assert.equal(doneAtTurn, LANES)
+  assert.equal(doneAtTurn, 6)
 })
 
 test('no item begins after a failure', async () => {
@@ -42,7 +61,7 @@ test('no item begins after a failure', async () => {
     if (item === 0) throw new Error('the first item has failed')
     await nextTurn()
   }
-  await assert.rejects(inLanes(ITEMS, work), /the first item/)
+  await assert.rejects(new Lanes().map(ITEMS, work), /the first item/)
   for (const _ of ITEMS) await nextTurn()
-  assert.equal(begun, LANES)
+  assert.equal(begun, 3)
 })

@@ -3,7 +3,6 @@ import { type CompactionInfo, MetastoreError } from 'waymark'
 import { clock } from 'waymark/internal'
 import { orNothing } from '../../log/read/time-search.ts'
 import { KafkaError } from '../../protocol/errors.ts'
-import { inLanes } from '../lanes.ts'
 import { keyOf, type LedPartition, MINUTE_MS, scaled, type UpkeepParts } from '../parts.ts'
 import type { Pass } from '../pass.ts'
 import type { Rule } from '../rule.ts'
@@ -122,8 +121,8 @@ export class CompactionRule implements Rule {
       const asked = partitions.slice(at, at + ASKED_MAX).map(led => {
         return { led, policy: policyOf(led.configs, pass, scaled(options, RIPE_MS_MAX)) }
       })
-      const changed = await this.#look(asked, candidates)
-      if (changed.length > 0) await this.#look(changed, candidates)
+      const changed = await this.#look(pass, asked, candidates)
+      if (changed.length > 0) await this.#look(pass, changed, candidates)
     }
     return candidates.sort((a, b) => b.info.dirtyRatio - a.info.dirtyRatio)
   }
@@ -132,7 +131,7 @@ export class CompactionRule implements Rule {
    * @param candidates gets those that may be due
    * @returns those that have changed too much for what was known of them, which is forgotten
    */
-  async #look(asked: readonly Asked[], candidates: Candidate[]): Promise<Asked[]> {
+  async #look(pass: Pass, asked: readonly Asked[], candidates: Candidate[]): Promise<Asked[]> {
     const { store } = this.#broker
     const infos = await store.getCompactionInfo(
       asked.map(({ led, policy }) => ({
@@ -150,7 +149,7 @@ export class CompactionRule implements Rule {
       if (info === undefined) changed.push(one)
       else if (mayBeDue(info, one.policy)) candidates.push({ ...one, info })
     }
-    await inLanes(asked, judge)
+    await pass.lanes.map(asked, judge)
     return changed
   }
 
