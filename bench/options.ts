@@ -3,6 +3,19 @@ import { tmpdir } from 'node:os'
 import { parseArgs } from 'node:util'
 import { PEER_NAMES } from './peers/peers.ts'
 
+/**
+ * The head of each workload's file tells how it measures. Those with peers compare this:
+ *
+ * - lookup-memtable, lookup-table: findByOffset() over 1000 partitions. A peer only finds the first
+ *   row at or after a key; findByOffset() also checks, routes and decodes. For lookup-table all
+ *   stores are compacted and opened anew.
+ * - get, miss, scan10, scan100: random keys that exist, or do not; rows from a random key on.
+ * - load: batches of 1000 rows into an empty store. records() has 8 shards and 8 batches in flight;
+ *   waymark/level and the peers have one key space, and one batch at a time.
+ * - commit: one addObjects() with ten extents, which is 11 rows. A peer makes a durable transaction
+ *   of as many rows and bytes.
+ * - cluster-commit, cluster-read: the same calls through three nodes, beside etcd's put and range.
+ */
 export const WORKLOADS = [
   'memtable',
   'lookup-memtable',

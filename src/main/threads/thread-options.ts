@@ -1,6 +1,8 @@
 /**
  * Keeps the host's preloaded modules out of Waymark's threads. Node would run them again in each
  * one, where a module that listens on a port or changes the directory fails.
+ *
+ * Yarn's Plug'n'Play hooks do run there, because no package is found without them.
  */
 
 export interface ThreadOptions {
