@@ -6,6 +6,7 @@
 import { ExtentColumns } from 'waymark'
 import { clock } from 'waymark/internal'
 import { OWN_REPLICA } from '../follower/follower-log.ts'
+import type { AbortedRange } from '../log/producers/aborted-range.ts'
 import { committedBatches } from '../log/producers/committed-batches.ts'
 import { offsetAfter } from '../log/producers/stored-batches.ts'
 import type { Backlog } from '../log/read/backlog.ts'
@@ -17,6 +18,7 @@ import type { RequestRoom } from '../network/request-room.ts'
 import type { RequestOf, ResponseOf } from '../protocol/apis.ts'
 import { ERROR } from '../protocol/errors.ts'
 import { release } from '../protocol/leased-memory.ts'
+import type { BufferCounter } from '../protocol/own-memory.ts'
 import { recordsIn } from '../protocol/record-batch.ts'
 import type { Sketch } from '../protocol/sketch.ts'
 import type { Topic } from '../topics/registry.ts'
@@ -266,10 +268,8 @@ async function read(
     const limits = [Math.min(partitionMaxBytes, left), isFirst] as const
     const backlog = backlogs.get(reading)
     try {
-      // Without its aborted batches, a view may be cut too small for the room to count its piece.
-      const counter = aborted ? undefined : room
       const records = backlog
-        ? backlog.read(...limits, counter)
+        ? backlog.read(...limits, counterOf(room, aborted))
         : log.tail.read(fetchOffset, ...limits)
       const found = records ?? NO_RECORDS
       keep(reading, aborted ? committedBatches(found, fetchOffset, aborted) : found)
@@ -286,6 +286,21 @@ async function read(
   room?.keepAnswer(keptBytes)
   if (backlogs.size > 0) {
     void (broker.source ?? broker.logs).backlogs.readAhead([...backlogs.values()])
+  }
+}
+
+/**
+ * The room counts the piece of a view only if `read_committed` leaves that view whole: a part of it
+ * may be too small for that.
+ */
+function counterOf(
+  room: RequestRoom | undefined,
+  aborted: AbortedRange | undefined,
+): BufferCounter | undefined {
+  if (room === undefined || aborted === undefined) return room
+  if (aborted.aborts.length > 0) return undefined
+  return {
+    countsBuffer: view => offsetAfter(view as Buffer) <= aborted.end && room.countsBuffer(view),
   }
 }
 

@@ -97,6 +97,19 @@ test('an answer holds its piece while half of the room for answers stays free', 
   assert.equal(memory.answers.heldBytes, 0)
 })
 
+test('an answer to read_committed holds its piece too, if nothing is left out', async () => {
+  await using storage = await openStorage()
+  const { broker, batches, gotten } = await fill(storage, 2)
+  const memory = clientMemoryOf(64 * MIB, sharesOf(64 * MIB))
+  const room = new RequestRoom(memory, APIS.Fetch.request.api, 0)
+  const request = { ...requestOf([{ partition: 0, offset: 0, bytes: 1 }], {}), isolationLevel: 1 }
+  const answer = await fetch.handle(broker, request, { ...newClient(11), room })
+  const [records] = answer?.responses[0].partitions[0].records ?? []
+  assert.equal(records.buffer, gotten[0].buffer)
+  assert.ok(batches[0].equals(records))
+  assert.equal(memory.answers.heldBytes, records.buffer.byteLength + records.length)
+})
+
 test("consumers that push out each other's pieces get their bytes", async () => {
   await using storage = await openStorage()
   const { broker, batches, gotten } = await fill(storage, 2)
