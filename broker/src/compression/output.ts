@@ -3,7 +3,7 @@
  * output. Short runs are moved in whole words, so up to SLACK bytes behind the end are overwritten.
  */
 
-const SLACK = 16
+const SLACK = 8
 const FIRST_BYTES = 256 * 1024
 /** From this length on, a call into the engine is faster than a loop. */
 const LONG_RUN = 128
@@ -115,11 +115,9 @@ function moveWords(
   to: number,
   count: number,
 ): void {
-  for (let i = 0; i < count; i += 16) {
+  for (let i = 0; i < count; i += 8) {
     target.setInt32(to + i, source.getInt32(from + i, true), true)
     target.setInt32(to + i + 4, source.getInt32(from + i + 4, true), true)
-    target.setInt32(to + i + 8, source.getInt32(from + i + 8, true), true)
-    target.setInt32(to + i + 12, source.getInt32(from + i + 12, true), true)
   }
 }
 
