@@ -14,11 +14,13 @@ import type { LoadGenerator } from './load.ts'
 import { ownGenerator } from './own-generator.ts'
 import { rdkafka } from './rdkafka.ts'
 import { KAFKA, KafkaPeer } from './subjects.ts'
+import { targetLines } from './targets.ts'
 import { WORKLOADS } from './workloads.ts'
 
 const NAMES = Object.keys(WORKLOADS) as (keyof typeof WORKLOADS)[]
 const USAGE = `npm run dev -- bench:broker [options]
   --only NAMES      of ${NAMES.join(', ')}; default: all of them
+  --cases TEXTS     only the cases whose names end with one of these, as 'directory,as it comes'
   --small           a few messages and one round: shows that it works, measures nothing
   --rounds N        default: 5
   --own             uses the bench's own load generator, even if rdkafka_performance is there
@@ -29,7 +31,7 @@ const USAGE = `npm run dev -- bench:broker [options]
   --directory DIR   where the run makes its folder; default: that for temporary files
   --help
 
-NAMES are separated by commas.
+NAMES and TEXTS are separated by commas.
 `
 const ROUNDS_MAX = 100
 const KAFKA_SETTINGS =
@@ -43,6 +45,7 @@ function parseOptions() {
   const { values } = parseArgs({
     options: {
       only: { type: 'string', default: NAMES.join(',') },
+      cases: { type: 'string', default: '' },
       small: { type: 'boolean', default: false },
       rounds: { type: 'string' },
       own: { type: 'boolean', default: false },
@@ -97,14 +100,17 @@ async function run(options: Options, directory: string): Promise<void> {
   say(setUpBlock(setUp))
   const context = { isSmall, directory, generator, profiles, kafka }
   const figures: Figure[] = []
+  const endings = options.cases.split(',')
   for (const workload of workloads) {
     say(HEADING)
     // These workloads start their own Kafka or need none, and an idle one takes CPU time.
     if (NAMES.indexOf(workload) >= NAMES.indexOf('start')) await kafka?.close()
-    const cases = WORKLOADS[workload](context).map(variant => ({ ...variant, workload }))
+    const cases = WORKLOADS[workload](context)
+      .filter(({ variant }) => endings.some(ending => variant.endsWith(ending)))
+      .map(variant => ({ ...variant, workload }))
     const measured = await measure('broker', rounds, cases)
     figures.push(...measured)
-    for (const figure of measured) say(figureLine(figure))
+    for (const figure of measured) say([figureLine(figure), ...targetLines(figure)].join('\n'))
     say('')
   }
   await kafka?.close()

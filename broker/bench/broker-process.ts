@@ -22,6 +22,7 @@ export interface BrokerSettings
     | 'uploadIntervalMs'
     | 'objectBytesMax'
     | 'memoryBytesMax'
+    | 'checkThreads'
     | 'cacheBytesMax'
     | 'readCacheBytesMax'
     | 'groupInitialDelayMs'
@@ -47,6 +48,8 @@ export interface BrokerSettings
 export interface ProcessStatus {
   /** CPU time of all threads since the process began. */
   readonly cpuMs: number
+  /** The main thread's part of it. Only for this project's broker, on Linux. */
+  readonly mainCpuMs?: number | undefined
   readonly residentBytes: number
   /** The most since the process began. */
   readonly peakResidentBytes: number

@@ -70,7 +70,7 @@ async function measure(broker: Broker, isSmall: boolean): Promise<Round> {
     'MB/s (must: 30)': (records * LARGE.messageBytes) / elapsedMs / 1000,
     "producers' p99 ms": p99Of(meanwhile),
     'without compaction': p99Of(without),
-    'ratio (must: 2)': p99Of(meanwhile) / p99Of(without),
+    'ratio (must: at most 2)': p99Of(meanwhile) / p99Of(without),
   }
   return { operations: records, elapsedMs, answers, details }
 }

@@ -1,7 +1,9 @@
 /** The broker's figures as ratios to those of Apache Kafka in the same workload. */
 import type { Figure } from '../../bench/measure.ts'
 import { RESIDENT } from './starts.ts'
-import { KAFKA } from './subjects.ts'
+import { AS_IT_COMES, KAFKA } from './subjects.ts'
+import { verdictOf } from './targets.ts'
+import { RATE_TARGETS } from './workloads.ts'
 
 export interface Comparison {
   readonly workload: string
@@ -48,5 +50,8 @@ function ratiosOf(own: Figure, peer: Figure): Record<string, number> {
 
 export function comparisonLine({ workload, variant, against, ratios }: Comparison): string {
   const texts = Object.entries(ratios).map(([name, ratio]) => `${name} ${ratio.toFixed(2)}`)
+  const isJudged = variant.endsWith(', directory') && against === AS_IT_COMES
+  const least = isJudged ? RATE_TARGETS[workload] : undefined
+  if (least) texts.push(`the rate must be ${least}: ${verdictOf(ratios.rate >= least)}`)
   return `${workload.padEnd(16)} ${variant.padEnd(46)} ${against.padEnd(18)} ${texts.join(', ')}`
 }

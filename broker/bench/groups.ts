@@ -74,8 +74,8 @@ async function measureJoin(all: readonly ConsumerMember[]): Promise<Round> {
   const answers = new Answers()
   answers.expect(new Set(all.flatMap(({ partitions }) => partitions)).size, all.length * SHARE)
   const details = {
-    'heartbeat intervals (must: 2)': elapsedMs / heartbeatIntervalMs,
-    'partitions that stay and pause (must: 0)': MEMBERS * SHARE - stayed,
+    'heartbeat intervals (must: at most 2)': elapsedMs / heartbeatIntervalMs,
+    'partitions that stay and pause (must: at most 0)': MEMBERS * SHARE - stayed,
   }
   return { operations: 1, elapsedMs, answers, details }
 }
@@ -94,5 +94,5 @@ async function assign(serverAssignor: string): Promise<Round> {
   const elapsedMs = performance.now() - startedAt
   const answers = new Answers()
   for (const { target } of coordinator.stored()) answers.expect(countOf(target), 100)
-  return { operations: 1, elapsedMs, answers, details: { 'ms (must: 50)': elapsedMs } }
+  return { operations: 1, elapsedMs, answers, details: { 'ms (must: at most 50)': elapsedMs } }
 }

@@ -97,6 +97,6 @@ async function writtenBytes({ directory, isSmall }: BenchContext): Promise<Round
   const answers = new Answers()
   answers.expect(await countMessages(topic.address, topic.topic), messages)
   const ratio = written / (messages * LEVELLED.messageBytes)
-  const details = { 'bytes written for one produced (must: 1.2)': ratio }
+  const details = { 'bytes written for one produced (must: at most 1.2)': ratio }
   return { operations: messages, elapsedMs, answers, details }
 }

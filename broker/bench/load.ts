@@ -1,5 +1,6 @@
 /** The interface of load generators: the load that they make, and the figures that they return. */
 import type { Login } from '../test/support/login.ts'
+import type { CodecName } from './buckets/events.ts'
 
 /** A generator that takes longer is ended. */
 export const LOAD_MS_MAX = 300_000
@@ -8,6 +9,8 @@ export const LOAD_MS_MAX = 300_000
 export const LARGE = { messageBytes: 1024, batchMessages: 960, inFlight: 64 }
 export const SMALL = { messageBytes: 100, batchMessages: 9000, inFlight: 64 }
 export const SINGLE = { messageBytes: 100, batchMessages: 1, inFlight: 64 }
+/** Events in JSON, in batches of half a MB before compression. */
+export const EVENTS = { messageBytes: 310, batchMessages: 1600, inFlight: 64 }
 /** Options of a broker that reads all from its bucket. The read cache is that of the defaults. */
 export const NO_TAIL_CACHE = { cacheBytesMax: 0, readCacheBytesMax: 128 * 1024 ** 2 }
 /** Each batch gets an object of its own, as with a producer that writes seldom. */
@@ -33,6 +36,8 @@ export interface ProduceLoad extends Topic {
   /** Only for the bench's own generator. Each partition has one of them. Default 1. */
   readonly connections?: number
   readonly isIdempotent?: boolean
+  /** Only for the bench's own generator: it sends events, which it compresses before the load. */
+  readonly codec?: CodecName
   /** Messages that are sent in a second. Default: as many as the broker takes. */
   readonly perSecond?: number
 }

@@ -55,7 +55,8 @@ export class ProcessCluster implements Running {
   /** The sums of all brokers. */
   async status(): Promise<ProcessStatus> {
     const all = await Promise.all(this.brokers.map(broker => broker.status()))
-    const sum = (name: keyof ProcessStatus): number => all.reduce((n, one) => n + one[name], 0)
+    const sum = (name: keyof ProcessStatus): number =>
+      all.reduce((n, one) => n + (one[name] ?? 0), 0)
     return {
       cpuMs: sum('cpuMs'),
       residentBytes: sum('residentBytes'),

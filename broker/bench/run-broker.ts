@@ -1,4 +1,5 @@
 /** The broker that is measured, in a process of its own: broker-process.ts starts it. */
+import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { DirectoryObjectStore } from '../../src/shared/bucket/stores/directory-object-store.ts'
 import { Broker } from '../src/node/broker.ts'
@@ -34,12 +35,17 @@ const broker = await Broker.start({
   }),
 })
 
+function mainCpuMs(): number {
+  return Number.parseInt(readFileSync('/proc/thread-self/schedstat', 'latin1'), 10) / 1e6
+}
+
 process.on('message', async message => {
   if (message === 'metrics') return void process.send?.(await broker.metrics())
   if (message === 'stop') stoppable.isStopped = true
   const { user, system } = process.cpuUsage()
   const status: BrokerStatus = {
     cpuMs: (user + system) / 1000,
+    mainCpuMs: process.platform === 'linux' ? mainCpuMs() : undefined,
     residentBytes: process.memoryUsage.rss(),
     peakResidentBytes: process.resourceUsage().maxRSS * 1024,
     requests: far.requests,

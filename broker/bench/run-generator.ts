@@ -11,16 +11,28 @@ import {
   produceBatch,
   withSequence,
 } from '../test/support/wire-records.ts'
+import { eventBatch } from './buckets/events.ts'
 import type { ConsumeLoad, LoadResult, ProduceLoad } from './load.ts'
+
+/** A load of events sends so many different batches in turn. */
+const EVENT_BATCHES = 8
 
 async function produce(load: ProduceLoad): Promise<LoadResult> {
   const { topic, partitions, messageBytes, batchMessages, inFlight, perSecond } = load
   const timestamps = new Array<number>(Math.min(batchMessages, load.messages)).fill(Date.now())
-  const batch = batchBytes({ timestamps, value: Buffer.alloc(messageBytes, 'waymark ') })
   const requests = Math.ceil(load.messages / timestamps.length)
+  const { codec } = load
+  const batches =
+    codec === undefined
+      ? [batchBytes({ timestamps, value: Buffer.alloc(messageBytes, 'waymark ') })]
+      : Array.from(
+          { length: Math.min(requests, EVENT_BATCHES) },
+          (_, i) => eventBatch(codec, i * timestamps.length, timestamps.length).bytes,
+        )
   const producerId = load.isIdempotent ? await newProducerId(load.address) : -1
   const clients = await connectToLeaders(load)
   const call = async (i: number): Promise<void> => {
+    const batch = batches[i % batches.length]
     const records = producerId < 0 ? batch : withSequence(batch, producerId, i * timestamps.length)
     const partition = i % partitions
     check((await produceBatch(clients[partition], topic, partition, records)).errorCode)

@@ -21,7 +21,7 @@ export function testCalls(): Variant[] {
     timed('fourth start, no topics', 'startMs', 0, 3),
     timed('fourth start, 10 topics, 1000 records', 'startMs', TOPICS, 3),
     timed('advanceTime() deletes these records', 'advanceMs', TOPICS, 0),
-    timed('advanceTime(0) compacts them (must: 200 ms)', 'advanceMs', TOPICS, 0, 'compact'),
+    timed('advanceTime(0) compacts them (must: at most 200 ms)', 'advanceMs', TOPICS, 0, 'compact'),
   ]
 }
 

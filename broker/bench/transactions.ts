@@ -90,7 +90,7 @@ export function smallTransactions(
     answers.expect(await countMessages(broker.address, topic), 2 * operations + producers)
     return { operations, elapsedMs, answers, latencies }
   }
-  const memory = producers === 1 ? 'memory (must: 100)' : 'memory'
+  const memory = producers === 1 ? 'memory (must: 100 a second)' : 'memory'
   return [
     ownBroker(context, memory, { bucket: 'memory' }),
     ownBroker(context, 'directory', { bucket: 'directory' }),

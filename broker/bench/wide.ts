@@ -75,7 +75,7 @@ function against16(
       const round = await measure(load)
       const ms = round.latencies.percentilesUs([fraction])[0] / 1000
       if (i === 0) narrowMs = ms
-      const ratio = { [`times that of 16 (must: ${must})`]: ms / narrowMs }
+      const ratio = { [`times that of 16 (must: at most ${must})`]: ms / narrowMs }
       return { ...round, details: { [`ms of ${figure}`]: ms, ...ratio, ...round.details } }
     },
   }))
@@ -195,8 +195,8 @@ export function wideIdle(context: BenchContext): Variant[] {
           }),
         )
         const details = {
-          'ms of Metadata (must: 50)': latencies.percentilesUs([0.5])[0] / 1000,
-          '% of a core while idle (must: 3)': 100 * (rest + Math.max(0, hasty - rest) / HASTE),
+          'ms of Metadata (must: at most 50)': latencies.percentilesUs([0.5])[0] / 1000,
+          '% of a core while idle (must: at most 3)': 100 * (rest + Math.max(0, hasty - rest) / HASTE),
           [`with ${HASTE} times the upkeep`]: 100 * hasty,
         }
         return { operations, elapsedMs, answers, latencies, details }

@@ -7,6 +7,7 @@
  *
  * - produce, produce-small: messages of 1 KiB or 100 bytes to 16 partitions, in batches of up to 1
  *   MB, with 64 requests in flight.
+ * - events-lz4, events-zstd, events-gzip: the same with compressed events in JSON.
  * - consume: from the cache of the newest records. backlog: extents of 8 MiB from the bucket.
  *   small-backlog: one message in each object.
  * - requests: one small message in each request, 64 in flight on one connection.
@@ -27,12 +28,14 @@ import type { Case, Round } from '../../bench/measure.ts'
 import { countMessages, createTopic } from '../test/support/wire-client.ts'
 import { acls } from './acls.ts'
 import { BrokerProcess } from './broker-process.ts'
+import type { CodecName } from './buckets/events.ts'
 import { compaction } from './compaction.ts'
 import { killed, stopped } from './failover.ts'
 import { BY_LOG, fastLatency, fastProduce } from './fast-topics.ts'
 import { groups } from './groups.ts'
 import { EAGER_UPKEEP, LEVELLED, levelling } from './levelling.ts'
 import {
+  EVENTS,
   LARGE,
   LONE_BATCHES,
   type LoadGenerator,
@@ -77,10 +80,19 @@ export interface BenchContext extends BenchFolders {
 
 /** A case of a workload, which gives it its name. */
 export type Variant = Omit<Case, 'workload'>
-type Size = Pick<ProduceLoad, 'messageBytes' | 'batchMessages' | 'inFlight'>
+type Size = Pick<ProduceLoad, 'messageBytes' | 'batchMessages' | 'inFlight' | 'codec'>
 
 /** Has room for all that is read from the tail cache. */
 const CACHE_BYTES_MAX = 1024 ** 3
+
+/** The least rate of the broker on a directory, against Apache Kafka as it comes. */
+export const RATE_TARGETS: Readonly<Record<string, number>> = {
+  produce: 1,
+  'produce-small': 0.85,
+  'events-lz4': 0.8,
+  'events-zstd': 0.8,
+  backlog: 0.55,
+}
 
 /** The cases of a workload are compared: each round runs them in turn. */
 export const WORKLOADS = {
@@ -89,7 +101,12 @@ export const WORKLOADS = {
     ...onDisks(context).map(on => produce(context, '1 KiB, 16 partitions', on, 500_000, LARGE)),
   ],
   'produce-small': context =>
-    onDisks(context).map(on => produce(context, '100 bytes, 16 partitions', on, 3_000_000, SMALL)),
+    onDisks(context)
+      .slice(context.isSmall ? 1 : 0)
+      .map(on => produce(context, '100 bytes, 16 partitions', on, 3_000_000, SMALL)),
+  'events-lz4': context => events(context, 'lz4'),
+  'events-zstd': context => events(context, 'zstd'),
+  'events-gzip': context => events(context, 'gzip'),
   consume: context =>
     [
       ownBroker(context, 'from the tail cache', {
@@ -232,6 +249,7 @@ function caseOf(subject: Subject, load: Load): Variant {
       const before = await broker.status()
       const { messages, elapsedMs, latenciesMs, details } = await load.run(...topics)
       const after = await broker.status()
+      const mainMs = (after.mainCpuMs ?? 0) - (before.mainCpuMs ?? 0)
       const answers = new Answers()
       answers.expect(messages, await countMessages(broker.address, topics[0].topic))
       const latencies = new Latencies()
@@ -239,7 +257,11 @@ function caseOf(subject: Subject, load: Load): Variant {
       return {
         ...{ operations: messages, elapsedMs, answers },
         ...(latenciesMs.length > 0 && { latencies }),
-        details: { 'CPU us each': ((after.cpuMs - before.cpuMs) * 1000) / messages, ...details },
+        details: {
+          'CPU us each': ((after.cpuMs - before.cpuMs) * 1000) / messages,
+          ...(mainMs > 0 && { 'on the main thread': (mainMs * 1000) / messages }),
+          ...details,
+        },
         maxima: {
           'its resident MB': after.residentBytes / 1e6,
           'at the peak': after.peakResidentBytes / 1e6,
@@ -265,6 +287,22 @@ function produce(
     generator.produce({ ...size, ...topic, messages })
   const { messageBytes } = size
   return caseOf(subject, { name, partitions, messageBytes, prepare: (_, to) => run(to), run })
+}
+
+/**
+ * rdkafka_performance repeats one phrase, which says nothing about a codec, so the bench's own
+ * generator sends events. The small mode tries one codec.
+ */
+function events(context: BenchContext, codec: CodecName): Variant[] {
+  if (context.isSmall && codec !== 'lz4') return []
+  const own = { ...context, generator: ownGenerator }
+  const subjects = [
+    ownBroker(own, 'directory', { bucket: 'directory' }),
+    ...kafkas(own).slice(0, 1),
+  ]
+  return subjects.map(on =>
+    produce(own, 'JSON, 16 partitions', on, 1_600_000, { ...EVENTS, codec }),
+  )
 }
 
 /** Everything is read once before it is measured. */

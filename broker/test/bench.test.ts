@@ -20,8 +20,9 @@ import { skipFor } from './peers.ts'
 const PROGRAM = fileURLToPath(new URL('../bench/bench.js', import.meta.url))
 /** How many cases each workload has. */
 const CASES = {
-  ...{ produce: 3, 'produce-small': 2, consume: 1, backlog: 2, requests: 2, latency: 5 },
+  ...{ produce: 3, 'produce-small': 1, consume: 1, backlog: 2, requests: 2, latency: 5 },
   ...{ 'small-backlog': 2, 'lone-producer': 1, idempotent: 1, start: 3, idle: 1 },
+  'events-lz4': 1,
   memory: 2,
   ...{ 'levelled-produce': 2, levelling: 2 },
   'memory-limit': 1,

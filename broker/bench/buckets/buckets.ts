@@ -2,6 +2,7 @@
  * `npm run dev -- bench:buckets`: the CPU time and the full collections that bytes cost on their way
  * to and from the bucket, through the AWS SDK and with a directory (docs/run/benchmarks.md).
  */
+import { readFileSync } from 'node:fs'
 import { mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { basename, join } from 'node:path'
@@ -12,7 +13,7 @@ import { machine } from '../../../bench/report.ts'
 import { MockS3 } from '../../../test/s3/mock-s3.ts'
 import { startServer } from '../../../test/s3/servers.ts'
 import { CODECS, type CodecName, eventBatches } from './events.ts'
-import { type Figure, figureLine, figureOf, HEADING, type Round } from './figures.ts'
+import { BASELINE, type Figure, figureLine, figureOf, HEADING, type Round } from './figures.ts'
 import { RecordsLoad } from './records-load.ts'
 import { type Bucket, Subject } from './subject.ts'
 
@@ -63,6 +64,8 @@ const buckets = namesOf(
 const codecs = namesOf('codecs', flags.codecs, Object.keys(CODECS) as CodecName[])
 const builds = flags.builds.split(',')
 const checkouts = builds.map(name => new Build(name === THIS_BUILD ? undefined : name).checkout)
+const firstVersion: string | undefined =
+  checkouts[0] && JSON.parse(readFileSync(join(checkouts[0], 'package.json'), 'utf8')).version
 const roundBytes = MIB * numberOf('mebibytes', flags.mebibytes, flags.small ? 1 : 256)
 const events = numberOf('events', flags.events, flags.small ? 100 : 1600)
 const partitions = numberOf('partitions', flags.partitions, 1)
@@ -135,7 +138,7 @@ async function compare(
   for (const [i, build] of builds.entries()) {
     const figure = figureOf({ ...names, build }, measured[i], measured[0])
     figures.push(figure)
-    console.log(figureLine(figure))
+    console.log(figureLine(figure, i > 0 && firstVersion === BASELINE))
   }
 }
 

@@ -49,14 +49,20 @@ export function eventBatches(codec: CodecName, count: number, events: number): E
   let next = 0
   return Array.from({ length: count }, (_, i) => {
     const length = Math.ceil(events * (0.5 + i / count))
-    const values = Array.from({ length }, () => eventOf(next++))
-    const timestamps = values.map(() => Date.now())
-    return {
-      bytes: batchBytes({ timestamps, values, codec: CODECS[codec] }),
-      events: length,
-      eventBytes: values.reduce((sum, value) => sum + value.length, 0),
-    }
+    next += length
+    return eventBatch(codec, next - length, length)
   })
+}
+
+/** @param first the number of its first event */
+export function eventBatch(codec: CodecName, first: number, events: number): EventBatch {
+  const values = Array.from({ length: events }, (_, i) => eventOf(first + i))
+  const timestamps = values.map(() => Date.now())
+  return {
+    bytes: batchBytes({ timestamps, values, codec: CODECS[codec] }),
+    events,
+    eventBytes: values.reduce((sum, value) => sum + value.length, 0),
+  }
 }
 
 function compressZstd(records: Buffer): Buffer {

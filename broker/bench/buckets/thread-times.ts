@@ -3,7 +3,7 @@ import { readdirSync, readFileSync } from 'node:fs'
 import { stat } from 'node:fs/promises'
 import { getPriority } from 'node:os'
 
-/** `v8`: its helpers, which mostly collect garbage. `other`: shards, and threads that have ended. */
+/** `v8`: its helpers, which mostly collect garbage. `other`: shards, checks, and ended threads. */
 export const KINDS = ['all', 'main', 'io', 'v8', 'libuv', 'other'] as const
 
 /** In milliseconds. On other systems than Linux, all time is `other`. */
