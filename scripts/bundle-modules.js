@@ -22,7 +22,9 @@ const BUNDLE = 'bundle.cjs'
 /** The entries, by the names under which the broker imports those of Waymark. */
 const ENTRIES = { waymark: 'index.ts', 'waymark/internal': 'internal.ts' }
 /** The entries of the broker's threads. Each becomes one file that loads neither bundle. */
-const THREADS = ['upkeep/compaction/cleaner-thread.ts']
+const THREADS = ['upkeep/compaction/cleaner-thread.ts', 'log/check-thread.ts']
+/** The modules of `waymark/internal` from which these threads may import. */
+const THREAD_HELPERS = ['codec/hash.ts', 'shared/clock.ts', 'shared/threads/dropped-memory.ts']
 const WAYMARK_SOURCE = join(import.meta.dirname, '../src')
 
 const [source, target] = process.argv.slice(2).map(folder => resolve(folder))
@@ -80,6 +82,18 @@ const waymarkBundle = {
       const file = `require('node:path').join(require.resolve('waymark'), '../${BUNDLE}')`
       return { contents: exportFrom(`require(${file})`, entry, names) }
     })
+  },
+}
+
+/** A thread gets its own copy of the helpers: Waymark's bundle takes far longer to load. */
+const threadHelpers = {
+  name: 'helpers of threads',
+  setup({ onLoad, onResolve }) {
+    onResolve({ filter: /^waymark\/internal$/ }, ({ path }) => ({ path, namespace: 'helpers' }))
+    onLoad({ filter: /./, namespace: 'helpers' }, () => ({
+      contents: THREAD_HELPERS.map(module => `export * from './${module}'`).join('\n'),
+      resolveDir: WAYMARK_SOURCE,
+    }))
   },
 }
 
@@ -151,7 +165,7 @@ for (const entry of THREADS.filter(entry => existsSync(join(source, entry)))) {
     ...common,
     entryPoints: [entry],
     outfile: join(target, entry.replace(/ts$/, 'cjs')),
-    plugins: [],
+    plugins: [threadHelpers],
     define: { 'import.meta.url': '__filename' },
     banner: { js: "'use strict';" },
     sourcemap: true,

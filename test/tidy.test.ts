@@ -63,6 +63,7 @@ const THREAD_ENTRIES: readonly string[] = [
   'src/workers/shard-thread.cts',
   'src/workers/io-thread.cts',
   'broker/src/upkeep/compaction/cleaner-thread.ts',
+  'broker/src/log/check-thread.ts',
 ]
 const COLUMNS_MAX = 100
 /** Functions of their arguments: clock, random and disk come in from outside. */

@@ -196,7 +196,8 @@ export function wideIdle(context: BenchContext): Variant[] {
         )
         const details = {
           'ms of Metadata (must: at most 50)': latencies.percentilesUs([0.5])[0] / 1000,
-          '% of a core while idle (must: at most 3)': 100 * (rest + Math.max(0, hasty - rest) / HASTE),
+          '% of a core while idle (must: at most 3)':
+            100 * (rest + Math.max(0, hasty - rest) / HASTE),
           [`with ${HASTE} times the upkeep`]: 100 * hasty,
         }
         return { operations, elapsedMs, answers, latencies, details }

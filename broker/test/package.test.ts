@@ -111,12 +111,19 @@ for (const name of ['waymark/broker', 'waymark-broker']) {
 }
 
 for (const name of ['waymark/broker', 'waymark-broker']) {
-  test(`${name} finds the thread of compaction, and the process ends`, async () => {
+  test(`${name} finds the threads of compaction and of checks, and the process ends`, async () => {
     const program = `
       import { Broker } from '${name}'
+      import { Kafka, logLevel } from 'kafkajs'
       const records = [{ key: 'a', value: '1' }, { key: 'a', value: '2' }]
       const topics = { tea: { configs: { 'cleanup.policy': 'compact' }, records } }
-      const broker = await Broker.start({ topics })
+      const broker = await Broker.start({ topics, checkThreads: 1 })
+      const producer = new Kafka({ brokers: [broker.address], logLevel: logLevel.ERROR }).producer()
+      await producer.connect()
+      while ((await broker.metrics()).includes('{thread="pool"} 0\\n')) {
+        await producer.send({ topic: 'large', messages: [{ value: Buffer.alloc(20_000) }] })
+      }
+      await producer.disconnect()
       await broker.advanceTime(0)
       console.log((await broker.records('tea')).map(({ offset }) => offset))
       await broker.close()`

@@ -16,6 +16,40 @@ const GROWTH_MAX = 2
 /** Records that one answer names. */
 const CULPRITS_MAX = 10_000
 
+/** The configs of a topic that the checks need. */
+export type TopicLimits = Pick<
+  TopicConfigs,
+  | 'maxMessageBytes'
+  | 'maxDecompressedBytes'
+  | 'isCompacted'
+  | 'isLogAppendTime'
+  | 'pastMsMax'
+  | 'futureMsMax'
+>
+
+const knownLimits = new WeakMap<TopicConfigs, TopicLimits>()
+
+/** A plain object, and always the same one: a message to a thread then has it once. */
+export function limitsOf(configs: TopicConfigs): TopicLimits {
+  const known = knownLimits.get(configs)
+  if (known !== undefined) return known
+  const limits = {
+    maxMessageBytes: configs.maxMessageBytes,
+    maxDecompressedBytes: configs.maxDecompressedBytes,
+    isCompacted: configs.isCompacted,
+    isLogAppendTime: configs.isLogAppendTime,
+    pastMsMax: configs.pastMsMax,
+    futureMsMax: configs.futureMsMax,
+  }
+  knownLimits.set(configs, limits)
+  return limits
+}
+
+/** A batch may be within its limits, but decodes to more than these checks have room for. */
+export class NoRoomError extends Error {
+  override readonly name = 'NoRoomError'
+}
+
 /** A record that its topic does not take, as the answer of Produce names it. */
 export interface Culprit {
   readonly batchIndex: number
@@ -35,6 +69,7 @@ export class RecordsError extends KafkaError {
 /** The checks of one request. Its batches share the limits, so many small ones cost no more. */
 export class RecordChecks {
   readonly #sizeBytesMax: number
+  readonly #roomBytes: number
   readonly #now: number
   /** The bytes that the batches may still decompress to, beyond their free ratio. */
   #spareBytes: number
@@ -45,8 +80,10 @@ export class RecordChecks {
   /**
    * @param sizeBytesMax the limit of a batch's records, decompressed
    * @param now the time, in milliseconds since 1970
+   * @param roomBytes the memory for a batch's records, decompressed
    */
-  constructor(sizeBytesMax: number, now: number) {
+  constructor(sizeBytesMax: number, now: number, roomBytes: number = sizeBytesMax) {
+    this.#roomBytes = roomBytes
     this.#sizeBytesMax = sizeBytesMax
     this.#spareBytes = sizeBytesMax
     this.#rewritableBytes = sizeBytesMax
@@ -56,9 +93,9 @@ export class RecordChecks {
   /**
    * Checks all records, and makes the time in the batch's header true.
    * @returns the batch to store: the same one, unless only some consumers could read it
-   * @throws KafkaError INVALID_RECORD, INVALID_TIMESTAMP, MESSAGE_TOO_LARGE
+   * @throws KafkaError INVALID_RECORD, INVALID_TIMESTAMP, MESSAGE_TOO_LARGE; NoRoomError
    */
-  admit(batch: RecordBatch, configs: TopicConfigs): RecordBatch {
+  admit(batch: RecordBatch, configs: TopicLimits): RecordBatch {
     const { isCompacted, isLogAppendTime, pastMsMax, futureMsMax } = configs
     const oldest = isLogAppendTime ? Number.NEGATIVE_INFINITY : this.#now - pastMsMax
     const newest = isLogAppendTime ? Number.POSITIVE_INFINITY : this.#now + futureMsMax
@@ -130,15 +167,17 @@ export class RecordChecks {
   #recordsOf(batch: RecordBatch, flaws: Flaws): Buffer {
     const freeBytes = FREE_RATIO * batch.bytes.length
     const sizeBytesMax = Math.min(this.#sizeBytesMax, freeBytes + this.#spareBytes)
+    const roomBytes = Math.min(sizeBytesMax, this.#roomBytes)
     // A decoder that fails may have done all the work that it was allowed.
     let usedBytes = sizeBytesMax
     try {
-      const records = decompress(batch.compression, batch.payload, sizeBytesMax, flaws)
+      const records = decompress(batch.compression, batch.payload, roomBytes, flaws)
       usedBytes = records.length
       if (flaws.fault !== undefined) throw new DamageError(flaws.fault)
       return records
     } catch (error) {
       if (error instanceof TooLargeError) {
+        if (roomBytes < sizeBytesMax) throw new NoRoomError()
         const limit = `${sizeBytesMax} bytes, which is what requestBytesMax leaves them`
         const message = `decompressed, the records of a batch have more than ${limit}`
         throw new KafkaError(ERROR.MESSAGE_TOO_LARGE, message)

@@ -63,6 +63,14 @@ export function defaultRequestBytes(memoryBytesMax: number): number {
   return Math.min(100 * MIB, sharesOf(memoryBytesMax).produceBytes)
 }
 
+/** Below this limit, requests are not in shared memory (leased-memory.ts), which threads need. */
+export const CHECK_THREAD_BYTES: number = 256 * MIB
+
+/** The default of `checkThreads`. A thread takes memory that no share counts. */
+export function defaultCheckThreads(memoryBytesMax: number, cores: number): number {
+  return Math.min(4, cores - 1, Math.floor(memoryBytesMax / CHECK_THREAD_BYTES))
+}
+
 /** The default of `connectionsMax`. A connection takes memory that no share counts. */
 export function defaultConnections(memoryBytesMax: number): number {
   return Math.min(10_000, Math.floor(memoryBytesMax / (64 * KIB)))

@@ -63,6 +63,8 @@ export class Counts {
     ship: new Durations(),
     commit: new Durations(),
   }
+  /** The time for checking requests that are large enough for a check thread, by where it was. */
+  readonly checkMs = { main: 0, pool: 0 }
   /** Runs that have ended, by their cause. */
   readonly endedRuns = { leadership: 0, upload: 0, commit: 0 }
   /** The batches of log-acknowledged topics that are committed, and not in the bucket yet. */

@@ -210,6 +210,7 @@ export class BrokerNode {
     // Answers to what was committed leave before their connections end.
     const answer = [
       () => this.#inTime(this.#settings.beforeClosing?.()),
+      () => this.#inTime(broker.checks.close()),
       () => broker.transactions.close(),
       () => this.#inTime(groups.close()),
       () => broker.source?.close(),

@@ -6,6 +6,8 @@ import { Leadership } from '../cluster/leadership.ts'
 import { withMajority } from '../cluster/majority.ts'
 import { Follower } from '../follower/follower.ts'
 import { GroupCoordinator } from '../groups/coordinator.ts'
+import { BatchChecks } from '../log/batch-checks.ts'
+import { CheckPool } from '../log/check-pool.ts'
 import { Logs } from '../log/logs.ts'
 import { Counts } from '../metrics/counts.ts'
 import { clientMemoryOf } from '../network/client-memory.ts'
@@ -119,10 +121,13 @@ export async function openParts(
     movedMs,
   })
   const rack = source ? undefined : store.members().find(member => member.nodeId === nodeId)?.rack
+  const pool = new CheckPool(options.checkThreads, counts, logger)
+  ends.add(() => pool.close())
   const broker: BrokerContext = {
     ...{ store, nodeId, clusterId, advertised, options, logger, leadership },
     ...{ topics, producerIds, logs, groups, transactions, source, acls },
     follower: rack === undefined ? undefined : new Follower({ store, topics, logger }, rack),
+    checks: new BatchChecks(pool, options.requestBytesMax, counts),
     refusals: new RefusalLog(logger),
     counts,
   }

@@ -1,4 +1,5 @@
 /** The options of a broker, their checks and defaults. */
+import { availableParallelism } from 'node:os'
 import type { AdminOptions, BucketKind, Logger, MetastoreOptions, StatusPageOptions } from 'waymark'
 import { Metastore } from 'waymark'
 import { checkLogger } from 'waymark/internal'
@@ -16,6 +17,8 @@ import {
 } from '../base/checks.ts'
 import { RETENTION_MS } from '../groups/expiry.ts'
 import {
+  CHECK_THREAD_BYTES,
+  defaultCheckThreads,
   defaultConnections,
   defaultRequestBytes,
   MEMORY_BYTES,
@@ -104,6 +107,12 @@ export interface BrokerOptions {
   requestBytesMax?: number
   /** Clients that are connected at a time. Default: one for 64 KiB of memory, up to 10 000. */
   connectionsMax?: number
+  /**
+   * Threads that check and decompress the batches of Produce requests from 16 KiB on. They run only
+   * while such requests come. 0: the main thread does it. Default: the cores less one, at most 4,
+   * and at most one for each 256 MiB of memoryBytesMax; 0 with a bucket in memory.
+   */
+  checkThreads?: number
   /** Retention, compaction, and the rewriting of small and mostly dead objects. */
   upkeep?: {
     /** Retention runs so often. All other periods of upkeep change with it. Default 60 000 ms. */
@@ -192,6 +201,7 @@ const RETENTION_MS_MAX = (2 ** 31 - 1) * 60_000
 /** A test's groups follow a change at once. */
 export const TEST_HEARTBEAT_MS = 100
 const SOME_MS = integer(1, TIMER_MS_MAX)
+const CHECK_THREADS_MAX = 64
 const PARTITIONS = withDefault(1, integer(1))
 const CACHE_BYTES = optional(integer(0))
 const PENDING_BYTES = optional(integer(1))
@@ -210,6 +220,9 @@ export function checkOptions(options: BrokerOptions): CheckedOptions {
     readCacheBytesMax: CACHE_BYTES(options.readCacheBytesMax, 'readCacheBytesMax'),
     pendingBytesMax: PENDING_BYTES(options.pendingBytesMax, 'pendingBytesMax'),
   })
+  const bucketKind = bucketKindOf(metastore)
+  const checkThreads =
+    bucketKind === 'memory' ? 0 : defaultCheckThreads(memoryBytesMax, availableParallelism())
   const checked = object<Omit<CheckedOptions, 'memory'> & Record<'listen' | 'advertise', void>>({
     metastore: () => metastore,
     source: optional(checkSource),
@@ -224,7 +237,7 @@ export function checkOptions(options: BrokerOptions): CheckedOptions {
     topics: optional((value, name) =>
       checkTopics(value, name, PARTITIONS(options.partitions, 'partitions')),
     ),
-    uploadIntervalMs: withDefault(UPLOAD_INTERVALS_MS[bucketKindOf(metastore)], MS),
+    uploadIntervalMs: withDefault(UPLOAD_INTERVALS_MS[bucketKind], MS),
     objectBytesMax: withDefault(8 * MIB, integer(1)),
     memoryBytesMax: () => memoryBytesMax,
     cacheBytesMax: () => memory.tailCacheBytes,
@@ -232,6 +245,7 @@ export function checkOptions(options: BrokerOptions): CheckedOptions {
     pendingBytesMax: () => memory.produceBytes,
     requestBytesMax: withDefault(defaultRequestBytes(memoryBytesMax), integer(1024)),
     connectionsMax: withDefault(defaultConnections(memoryBytesMax), integer(1)),
+    checkThreads: withDefault(checkThreads, integer(0, CHECK_THREADS_MAX)),
     upkeep: object({
       intervalMs: withDefault(60_000, integer(10, UPKEEP_INTERVAL_MS_MAX)),
       levelling: optional(boolean),
@@ -250,6 +264,12 @@ export function checkOptions(options: BrokerOptions): CheckedOptions {
   })(options, 'options')
   if (checked.source !== undefined) checkBesideSource(options, checked.source)
   checkFirstRecords(checked)
+  if (checked.checkThreads > 0 && memoryBytesMax < CHECK_THREAD_BYTES) {
+    const least = `${CHECK_THREAD_BYTES / MIB} MiB`
+    throw invalid(
+      `checkThreads is ${checked.checkThreads}, and needs memoryBytesMax from ${least} on`,
+    )
+  }
   const { consumerHeartbeatMs: heartbeatMs, consumerSessionMs: sessionMs } = checked
   if (heartbeatMs >= sessionMs) {
     const session = `consumerSessionMs is only ${sessionMs}`

@@ -2,7 +2,8 @@
  * Memory for record batches that is used again when its last holder has let go. The holders are a
  * request until it is answered, an object until it is uploaded, the tail cache, a piece that was
  * read from the bucket, and an answer until its socket has sent it. It is usually shared memory,
- * which the metastore's I/O threads read and fill where it is. Copy to and from it by copyBytes().
+ * which the check threads and the metastore's I/O threads use where it is. Copy to and from it by
+ * copyBytes().
  *
  * Invariants
  *  1. Code that keeps a view across an await holds it, or is called by a holder that waits.
@@ -15,7 +16,7 @@
 import { freeBuffer, newSharedMemory, SpareBuffers } from 'waymark/internal'
 
 /** Smaller buffers are cheap to make and to collect. */
-const LEASED_BYTES_MIN = 16 * 1024
+export const LEASED_BYTES_MIN: number = 16 * 1024
 /** A buffer has at most a sixteenth more than is asked for. */
 const spares = new SpareBuffers<ArrayBufferLike>(16, sizeBytes =>
   leasesAreShared() ? newSharedMemory(sizeBytes) : Buffer.allocUnsafeSlow(sizeBytes).buffer,

@@ -4,6 +4,7 @@ import type { Advertised } from '../cluster/brokers.ts'
 import type { Leadership } from '../cluster/leadership.ts'
 import type { Follower } from '../follower/follower.ts'
 import type { GroupCoordinator } from '../groups/coordinator.ts'
+import type { BatchChecks } from '../log/batch-checks.ts'
 import type { Logs } from '../log/logs.ts'
 import type { ReadableLog } from '../log/read/readable-log.ts'
 import type { Counts } from '../metrics/counts.ts'
@@ -26,6 +27,7 @@ export interface BrokerContext {
   readonly leadership: Leadership
   readonly topics: TopicRegistry
   readonly producerIds: ProducerIds
+  readonly checks: BatchChecks
   readonly logs: Logs
   readonly groups: GroupCoordinator
   readonly transactions: TransactionCoordinator
@@ -96,6 +98,8 @@ export interface Client {
   readonly listener: string
   /** The name from the login or certificate, as in `User:alice`; else `User:ANONYMOUS`. */
   readonly principal: string
+  /** The same object for all requests of its connection; undefined: it has none. */
+  readonly connection?: object | undefined
   /** When its connection began to be served, by clock.monotonicMs(); undefined: it has none. */
   readonly connectedAt?: number | undefined
   /** The connection is gone: the answer is not needed any more. */

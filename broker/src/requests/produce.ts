@@ -1,27 +1,24 @@
 /**
- * Produce: checks each batch, gives it to its partition (log/partition-log.ts tells the way from
- * there), and answers when all are committed. A request's `timeoutMs` limits only the wait for
- * followers, as in Kafka, and there are none.
+ * Produce: has each batch checked (log/batch-checks.ts), gives it to its partition
+ * (log/partition-log.ts tells the way from there), and answers when all are committed. A request's
+ * `timeoutMs` limits only the wait for followers, as in Kafka, and there are none.
  */
-import { clock } from 'waymark/internal'
+import type { Candidates, RequestChecks } from '../log/batch-checks.ts'
 import type { PartitionLog } from '../log/partition-log.ts'
 import { isSentAgain } from '../log/producers/refused-batches.ts'
-import { RecordChecks, RecordsError } from '../log/record-checks.ts'
+import { RecordsError } from '../log/record-checks.ts'
 import type { Claim } from '../log/state/admission.ts'
 import type { RequestOf, ResponseOf } from '../protocol/apis.ts'
 import { ERROR, type ErrorCode, KafkaError } from '../protocol/errors.ts'
-import {
-  BATCH_HEADER_BYTES,
-  checkBatch,
-  checkFraming,
-  RecordBatch,
-} from '../protocol/record-batch.ts'
+import { BATCH_HEADER_BYTES, checkFraming, RecordBatch } from '../protocol/record-batch.ts'
+import type { TopicConfigs } from '../topics/configs.ts'
 import { checkNotReserved } from '../topics/topic-checks.ts'
 import type { AccessOf } from './access.ts'
 import type { Api } from './api.ts'
 import type { BrokerContext, Client } from './context.ts'
 import { produceInCluster } from './in-cluster.ts'
 import { refuseWrite } from './on-replica.ts'
+import { hasPartition } from './partitions.ts'
 import type { Refusal } from './refusal-log.ts'
 import type { Answering } from './request.ts'
 
@@ -46,7 +43,7 @@ interface Sender {
   readonly client: Client
   readonly acks: number
   readonly claim: Claim | undefined
-  readonly checks: RecordChecks
+  readonly checks: RequestChecks
 }
 
 export const produce: Api<'Produce'> = {
@@ -59,31 +56,64 @@ export const produce: Api<'Produce'> = {
   }),
   subjects: { topic: request => request.topicData },
   steps: { onReplica: refuseWrite, inCluster: produceInCluster },
-  async handle(broker, request, client) {
-    const { acks, topicData, transactionalId } = request
-    const checks = new RecordChecks(broker.options.requestBytesMax, clock.wallMs())
-    const claim =
-      transactionalId === null
-        ? undefined
-        : { transactionalId, version: client.version, coordinator: broker.transactions }
-    const sender = { client, acks, claim, checks }
-    // All partitions begin at once: offsets are assigned in the order of the requests.
-    const responses = await Promise.all(
-      topicData.map(async ({ name, partitionData }) => ({
-        name,
-        partitionResponses: await Promise.all(
-          partitionData.map(data => append(broker, sender, name, data)),
-        ),
-      })),
-    )
-    if (acks !== 0) return { responses, throttleTimeMs: 0 }
-    const failed = responses
-      .flatMap(({ partitionResponses }) => partitionResponses)
-      .find(({ errorCode }) => errorCode !== ERROR.NONE)
-    // No answer can tell the client. When its connection is closed it looks for the leader again.
-    if (failed !== undefined) throw new KafkaError(failed.errorCode, failed.errorMessage ?? '')
-    return undefined
-  },
+  handle: (broker, request, client) =>
+    broker.checks.inTurn({
+      connection: client.connection,
+      frame: request.topicData[0]?.partitionData[0]?.records[0]?.buffer,
+      candidates: () => candidatesOf(broker, request, client),
+      append: checks => appendAll(broker, request, client, checks),
+    }),
+}
+
+/** The batches that append() would check if it were their turn. It looks at each of them again. */
+function candidatesOf(
+  { topics, logs, store }: BrokerContext,
+  { topicData, acks }: RequestOf<'Produce'>,
+  { version }: Client,
+): Candidates {
+  const candidates = new Map<Buffer, TopicConfigs>()
+  if (version < VERSION_MIN || !ACKS.includes(acks)) return candidates
+  for (const { name, partitionData } of topicData) {
+    const topic = topics.get(name)
+    for (const { index: partition, records } of partitionData) {
+      if (records.length === 0 || !hasPartition(topic, partition)) continue
+      const { topicId, configs } = topic
+      const isLed =
+        logs.peek(topicId, partition) !== undefined ||
+        logs.termOf(store.shardOf({ topicId, partition })) !== undefined
+      if (isLed) candidates.set(records[0] as Buffer, configs)
+    }
+  }
+  return candidates
+}
+
+async function appendAll(
+  broker: BrokerContext,
+  { acks, topicData, transactionalId }: RequestOf<'Produce'>,
+  client: Client,
+  checks: RequestChecks,
+): Answering<ResponseOf<'Produce'>> {
+  const claim =
+    transactionalId === null
+      ? undefined
+      : { transactionalId, version: client.version, coordinator: broker.transactions }
+  const sender = { client, acks, claim, checks }
+  // All partitions begin at once: offsets are assigned in the order of the requests.
+  const responses = await Promise.all(
+    topicData.map(async ({ name, partitionData }) => ({
+      name,
+      partitionResponses: await Promise.all(
+        partitionData.map(data => append(broker, sender, name, data)),
+      ),
+    })),
+  )
+  if (acks !== 0) return { responses, throttleTimeMs: 0 }
+  const failed = responses
+    .flatMap(({ partitionResponses }) => partitionResponses)
+    .find(({ errorCode }) => errorCode !== ERROR.NONE)
+  // No answer can tell the client. When its connection is closed it looks for the leader again.
+  if (failed !== undefined) throw new KafkaError(failed.errorCode, failed.errorMessage ?? '')
+  return undefined
 }
 
 /** @throws KafkaError UNSUPPORTED_VERSION */
@@ -124,7 +154,7 @@ async function append(
     }
     const { topicId, configs } = topic
     log = logs.get(topicId, index) ?? (await logs.open(topicId, index))
-    const batch = checks.admit(checkBatch(bytes, configs.maxMessageBytes), configs)
+    const batch = checks.admit(bytes, configs)
     const mustBeginAtZero =
       logs.refused.holdsBack(client.principal, name, index, batch) ||
       logs.newLeaders.isNew(log.handle.shard, topicId)

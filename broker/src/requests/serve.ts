@@ -69,6 +69,10 @@ class Sender implements Client {
     return this.#connection.principal
   }
 
+  get connection(): object {
+    return this.#connection
+  }
+
   get connectedAt(): number | undefined {
     return this.#connection.connectedAt
   }

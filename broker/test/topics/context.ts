@@ -2,6 +2,8 @@
 
 import { Leadership } from '../../src/cluster/leadership.ts'
 import type { GroupCoordinator } from '../../src/groups/coordinator.ts'
+import { BatchChecks } from '../../src/log/batch-checks.ts'
+import { CheckPool } from '../../src/log/check-pool.ts'
 import { Counts } from '../../src/metrics/counts.ts'
 import { NO_LOGIN } from '../../src/network/identity.ts'
 import { type BrokerOptions, checkOptions } from '../../src/options/broker-options.ts'
@@ -22,12 +24,18 @@ export async function newContext(
   const topics = await TopicRegistry.open(store, checked.topicDefaults)
   const logs = newLogs({ nodeId })
   topics.onDeleted(topicId => logs.remove(topicId))
+  const counts = new Counts()
   return {
     ...{ store, nodeId, clusterId, topics, options: checked, logger: checked.logger },
     ...{ advertised: { host: 'localhost', port: 9092 }, logs },
     leadership: new Leadership(store, nodeId),
     refusals: new RefusalLog(checked.logger),
-    counts: new Counts(),
+    counts,
+    checks: new BatchChecks(
+      new CheckPool(0, counts, checked.logger),
+      checked.requestBytesMax,
+      counts,
+    ),
     producerIds: new ProducerIds(store),
     // No request about topics needs them.
     groups: undefined as unknown as GroupCoordinator,

@@ -19,6 +19,7 @@ import {
 import { openConfig } from './config.ts'
 import { interruption } from './failures.ts'
 import { print, properties, table, withProgress } from './output.ts'
+import { type CheckAdvice, checkAdviceOf, checkAdviceText } from './tuning/check-threads.ts'
 import { type Sweep, sweep, TUNED, trialCount } from './tuning/sweep.ts'
 import * as report from './tuning/sweep-report.ts'
 import {
@@ -58,8 +59,8 @@ interface TuneFlags extends TrialFlags {
   html: string
 }
 
-/** The trial with the config's settings, and the number of the config's nodes. */
-type Base = Trial & { nodes: number }
+/** The trial with the config's settings, the number of its nodes, and what --mix-from advises. */
+type Base = Trial & { nodes: number; checks: CheckAdvice | undefined }
 
 export function addTuningCommands(program: Command): void {
   const benchCommand = command(program, 'bench', 'measure a mix of calls', [
@@ -120,14 +121,16 @@ function parseSweeps(text: string): string[] {
 
 function trialOf(flags: TrialFlags): Base {
   const { partitions, extents, callers, mixFrom, config } = flags
-  const metrics = mixFrom && readBytes(mixFrom, '--mix-from', 'check the path', METRICS_BYTES_MAX)
-  const mix = metrics ? mixOfMetrics(textOf(metrics, '--mix-from')) : flags.mix
+  const bytes = mixFrom && readBytes(mixFrom, '--mix-from', 'check the path', METRICS_BYTES_MAX)
+  const metrics = bytes ? textOf(bytes, '--mix-from') : undefined
+  const mix = metrics === undefined ? flags.mix : mixOfMetrics(metrics)
   if (Object.keys(mix).length === 0) {
     throw invalidRequest('--mix-from has no calls; save the /metrics of a broker that has had load')
   }
   const file = config === undefined ? undefined : openConfig(config)
   return {
     workload: { mix, partitions, extents, callers },
+    checks: checkAdviceOf(metrics ?? '', availableParallelism()),
     settings: { ...(file?.settings() ?? allSettings({})), overload: 'wait' },
     ...{ threads: 0, durationMs: flags.time, directory: flags.dir, nodes: file?.nodeCount() ?? 1 },
   }
@@ -195,9 +198,10 @@ async function tune(flags: TuneFlags): Promise<void> {
     return { cores: point.value, callsPerSecond, predicted }
   })
   const lines = report.configLines(result)
+  const { workload, checks } = trial
   print(
     flags,
-    { version: VERSION, machine: machineText(), workload: trial.workload, ...result },
+    { version: VERSION, machine: machineText(), workload, ...result, checks },
     setUp,
     table(report.choices(result)),
     report.settingsText(result.after),
@@ -208,6 +212,7 @@ async function tune(flags: TuneFlags): Promise<void> {
     report.scalingText(result),
     table(scaling) || (flags.only?.includes('cores') ? 'Fewer cores cannot be tried here.' : ''),
     lines && `For your config:\n${lines}`,
+    checks === undefined ? '' : checkAdviceText(checks),
     `The curves are in ${flags.html}.`,
   )
 }

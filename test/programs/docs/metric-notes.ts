@@ -22,6 +22,8 @@ export const METRIC_NOTES: Readonly<Record<string, string>> = {
   waymark_thread_busy_seconds_total:
     '`main` includes your own code. At a rate above 0.8, raise `workers`, or move work off the ' +
     'main thread',
+  waymark_broker_check_seconds_total:
+    '`thread` is `main` or `pool`. If the rate of `pool` is near `checkThreads`, raise that',
   waymark_compacted_bytes_total:
     'This and the flushed bytes, over the bytes of rows, is the write amplification',
   waymark_cache_evictions_total: 'If many fetches come with it, raise `cacheBytesMax`',

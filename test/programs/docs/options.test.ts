@@ -87,6 +87,7 @@ test('docs/broker/options.md has the options of Broker.start()', () => {
   expectDefaults(rows, { ...defaults, listen: { host, port }, upkeep }, [
     ...without,
     ...[
+      'checkThreads',
       'consumerHeartbeatMs',
       'topicDefaults',
       'readCacheBytesMax',

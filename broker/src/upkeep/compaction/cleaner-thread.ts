@@ -1,6 +1,6 @@
 /**
  * The entry of the thread that looks at records for compaction. scripts/bundle-modules.js makes one
- * CommonJS file of it and its imports, so it must import no value of Waymark.
+ * CommonJS file of it and its imports, and lists the helpers of Waymark that it may import.
  */
 import { getPriority, setPriority } from 'node:os'
 import { type MessagePort, parentPort } from 'node:worker_threads'

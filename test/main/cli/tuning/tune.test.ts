@@ -191,7 +191,15 @@ test('tune advises --threads only if it has not tried them, and nothing after no
 
 test('tune shows progress, and ends with settings, reasons and a page', async t => {
   await using shell = await Shell.open()
-  const { out, err } = await shell.run(`waymark tune ${TINY} --rounds 1 --only readPath`)
+  const metrics = `waymark_calls_total{call="addObjects"} 1
+waymark_calls_total{call="findByOffset"} 20
+waymark_thread_busy_seconds_total{thread="main"} 10
+waymark_broker_check_seconds_total{thread="pool"} 30
+`
+  writeFileSync(shell.path('metrics'), metrics)
+  const flags = '--rounds 1 --only readPath --mix-from metrics'
+  const { out, err } = await shell.run(`waymark tune ${TINY} ${flags}`)
+  assert.match(out, /With 3 threads the main thread is full first.*\ncheckThreads: \d\n/s)
   assert.match(err, /^1\/4 readPath auto\n/)
   assert.match(
     out,
