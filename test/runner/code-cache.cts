@@ -19,9 +19,15 @@ const FOLDER = path.join(__dirname, 'code-cache')
 /** Stands for import(), which cached code cannot call. It is as long, so source maps stay true. */
 const IMPORT = '$mport'
 
-function cacheOf(bundle: string): string {
+function stampOf(bundle: string): string {
   const { ino, size, mtimeMs } = fs.statSync(bundle)
-  return path.join(FOLDER, `${ino}-${size}-${mtimeMs}-${process.version}`)
+  return `${ino}-${size}-${mtimeMs}-${process.version}-`
+}
+
+/** A cache fits only the flags that it was made with (v8-flags.cts). */
+function cacheOf(bundle: string): string {
+  const flags = require('node:worker_threads').getEnvironmentData('waymark-test-flags') ?? 'default'
+  return path.join(FOLDER, stampOf(bundle) + flags)
 }
 
 function functionOf(code: string): string {
@@ -34,8 +40,9 @@ function writeCaches(bundles: readonly string[]): void {
   const { setFlagsFromString } = require('node:v8')
   fs.mkdirSync(FOLDER, { recursive: true })
   const caches = bundles.map(cacheOf)
+  const stamps = bundles.map(stampOf)
   for (const name of fs.readdirSync(FOLDER)) {
-    if (!caches.includes(path.join(FOLDER, name))) fs.rmSync(path.join(FOLDER, name))
+    if (!stamps.some(stamp => name.startsWith(stamp))) fs.rmSync(path.join(FOLDER, name))
   }
   for (const [i, bundle] of bundles.entries()) {
     if (fs.existsSync(caches[i])) continue
@@ -65,5 +72,8 @@ function useCaches(): void {
   }
 }
 
-if (require.main === module) writeCaches(process.argv.slice(2))
-else useCaches()
+if (require.main === module) {
+  writeCaches(process.argv.slice(2))
+  require('./v8-flags.cjs')()
+  writeCaches(process.argv.slice(2))
+} else useCaches()

@@ -10,7 +10,9 @@ test('a bundle is loaded from its cache until its file changes', async t => {
   const folder = await temporaryDirectory()
   t.after(() => rmSync(folder, { recursive: true }))
   const [program, bundle] = ['code-cache.cjs', 'bundle.cjs'].map(name => join(folder, name))
-  copyFileSync(join(import.meta.dirname, 'code-cache.cjs'), program)
+  for (const name of ['code-cache.cjs', 'v8-flags.cjs']) {
+    copyFileSync(join(import.meta.dirname, name), join(folder, name))
+  }
   writeFileSync(join(folder, 'late.mjs'), "export const word = 'imported'")
   const write = (word: string, time: number): void => {
     const later = `const later = async () => '${word} ' + (await import(late)).word`
@@ -18,12 +20,14 @@ test('a bundle is loaded from its cache until its file changes', async t => {
     utimesSync(bundle, time, time)
   }
   const node = (...args: string[]): string =>
-    execFileSync(process.execPath, args, { encoding: 'utf8' })
+    execFileSync(process.execPath, args, { cwd: folder, encoding: 'utf8' })
   write('old', 1)
   node(program, bundle)
   // Only a bundle that hides its change shows that the cache is used.
   write('new', 1)
   assert.equal(node('--require', program, bundle), 'old imported\n')
+  const tuned = "require('./v8-flags.cjs')(); require('./bundle.cjs')"
+  assert.equal(node('--require', program, '--eval', tuned), 'old imported\n')
   write('new', 2)
   assert.equal(node('--require', program, bundle), 'new imported\n')
 })

@@ -4,7 +4,6 @@ import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 
 const CODE_CACHE = join(import.meta.dirname, 'code-cache.cjs')
-const V8_FLAGS = join(import.meta.dirname, 'v8-flags.cjs')
 const PRELOAD = join(import.meta.dirname, 'preload.cjs')
 const BUNDLES = [
   'src/bundle.cjs',
@@ -24,6 +23,6 @@ export function prepareEnvironment(root: string): void {
   delete process.env.NODE_EXTRA_CA_CERTS
   // The run for coverage has no bundles.
   const bundles = BUNDLES.map(name => join(root, '.build', name)).filter(file => existsSync(file))
-  execFileSync(process.execPath, ['-r', V8_FLAGS, CODE_CACHE, ...bundles], { stdio: 'inherit' })
+  execFileSync(process.execPath, [CODE_CACHE, ...bundles], { stdio: 'inherit' })
   process.env.WAYMARK_TEST_PRELOAD = PRELOAD
 }

@@ -3,9 +3,13 @@
  * file into .build, and it happens only while WAYMARK_TEST_PRELOAD names it. So benchmarks measure
  * the starts and the compiler that users have.
  */
-// These two hold for the whole process. The flags come first, since a code cache depends on them.
+
+/** With other flags V8 refuses the bytecode of Node's own modules, so a process first starts up. */
+const TUNE_AFTER_MS = 1000
+
+// Flags and hooks hold for the whole process.
 if (require('node:worker_threads').isMainThread) {
-  require('./v8-flags.cjs')
+  setTimeout(require('./v8-flags.cjs'), TUNE_AFTER_MS).unref()
   require('./plain-promises.cjs')
 }
 require('./code-cache.cjs')

@@ -10,5 +10,10 @@ const FLAGS = [
   '--expose-gc',
 ]
 
-// Later versions have other tiers, and other flags for them.
-if (process.version.startsWith('v20.')) require('node:v8').setFlagsFromString(FLAGS.join(' '))
+module.exports = function tuneV8(): void {
+  // Later versions have other tiers, and other flags for them.
+  if (!process.version.startsWith('v20.')) return
+  require('node:v8').setFlagsFromString(FLAGS.join(' '))
+  // Tells code-cache.cts, also in the threads that start from now on.
+  require('node:worker_threads').setEnvironmentData('waymark-test-flags', 'tuned')
+}
