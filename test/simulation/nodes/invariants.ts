@@ -25,12 +25,14 @@ interface Seen {
   rebuilds: number
 }
 
+const SHARDS_MAX = 1024
 const NOTHING: Seen = { visible: 0, effect: 0, manifest: null, flushed: 0, cut: 0, rebuilds: 0 }
 
 export class Invariants {
   readonly #bucket: Bucket
   readonly #seen = new WeakMap<Engine, Seen[]>()
-  readonly #leaderOf = new Map<string, number>()
+  /** By term * SHARDS_MAX + shard. */
+  readonly #leaderOf = new Map<number, number>()
   readonly #watches = new WeakMap<Engine, LeaderWatch>()
   readonly #seenInTerms: SeenInTerms = []
   manifests = 0
@@ -55,13 +57,11 @@ export class Invariants {
     this.#watchOf(id, running).check()
     for (const [number, shard] of running.shards.entries()) {
       const of = seen[number]
-      const at = `shard ${number} of node ${id}`
+      // This runs after every event, so messages are made only for a breach.
+      const fail = (what: string) => assert.fail(`shard ${number} of node ${id}: ${what}`)
       const { visibleSequence, progress, manifest } = shard
-      assert.ok(
-        visibleSequence >= of.visible,
-        `${at}: visible ${of.visible}, then ${visibleSequence}`,
-      )
-      assert.ok(progress.index >= of.effect, `${at}: effect ${of.effect}, then ${progress.index}`)
+      if (!(visibleSequence >= of.visible)) fail(`visible ${of.visible}, then ${visibleSequence}`)
+      if (!(progress.index >= of.effect)) fail(`effect ${of.effect}, then ${progress.index}`)
       of.visible = visibleSequence
       this.rebuilds += shard.generation - of.rebuilds
       of.rebuilds = shard.generation
@@ -69,7 +69,7 @@ export class Invariants {
       if (manifest !== of.manifest && manifest !== null) {
         of.manifest = manifest
         this.manifests++
-        assert.ok(manifest.lastSequence >= of.flushed, `${at}: a manifest of before`)
+        if (!(manifest.lastSequence >= of.flushed)) fail('a manifest of before')
         of.flushed = manifest.lastSequence
         this.#bucket.guard.wasInstalled(manifest)
       }
@@ -94,10 +94,10 @@ export class Invariants {
   }
 
   #leads(id: number, shard: number, term: number): void {
-    const name = `${shard} in term ${term}`
-    const known = this.#leaderOf.get(name)
-    assert.ok(known === undefined || known === id, `nodes ${known} and ${id} lead shard ${name}`)
-    this.#leaderOf.set(name, id)
+    const key = term * SHARDS_MAX + shard
+    const known = this.#leaderOf.get(key)
+    if (known === undefined) this.#leaderOf.set(key, id)
+    else if (known !== id) assert.fail(`nodes ${known} and ${id} lead shard ${shard} in term ${term}`)
   }
 
   #seenOf(engine: Engine): Seen[] {

@@ -33,8 +33,8 @@ export class LeaderWatch {
   }
 
   check(): void {
-    const changed = new Set(this.#events.map(({ shard }) => shard))
-    for (const { shard, nodeId, term } of this.#events.splice(0)) {
+    const events = this.#events.splice(0)
+    for (const { shard, nodeId, term } of events) {
       const told = this.#told[shard]
       const is = { nodeId, term }
       const what = `node ${this.#id}, shard ${shard}: ${textOf(told)}, then ${textOf(is)}`
@@ -42,9 +42,13 @@ export class LeaderWatch {
       this.#told[shard] = is
     }
     for (const [shard, told] of this.#told.entries()) {
-      const named = textOf(this.#named(shard, told.term))
-      assert.equal(textOf(told), named, `the newest event of shard ${shard} at node ${this.#id}`)
-      if (changed.has(shard) && told.nodeId === this.#id) this.#expectReady(shard, told.term)
+      const named = this.#named(shard, told.term)
+      if (named.nodeId !== told.nodeId || named.term !== told.term) {
+        const what = `the newest event of shard ${shard} at node ${this.#id}`
+        assert.fail(`${what} has ${textOf(told)}, and leaderOf() ${textOf(named)}`)
+      }
+      const hasChanged = events.some(event => event.shard === shard)
+      if (hasChanged && told.nodeId === this.#id) this.#expectReady(shard, told.term)
     }
   }
 
