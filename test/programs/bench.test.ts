@@ -95,6 +95,9 @@ function casesOf(figures: readonly Figure[]): Record<string, Record<string, numb
 }
 
 suite('the bench program', () => {
+  let wholeRun: ReturnType<typeof runForResults> | undefined
+  const runAll = () => (wholeRun ??= runForResults(['--peers', 'none']))
+
   before(async () => {
     directory = await temporaryDirectory()
   })
@@ -104,7 +107,7 @@ suite('the bench program', () => {
   })
 
   test('the small mode runs every case, checks answers and leaves nothing behind', async () => {
-    const { setUp, figures, stdout } = await runForResults(['--peers', 'none'])
+    const { setUp, figures, stdout } = await runAll()
     assert.ok(setUp.isSmall)
     assert.deepEqual(
       setUp.missing.map(({ name }) => name),
@@ -141,7 +144,7 @@ suite('the bench program', () => {
   })
 
   test('attached threads are compared with the main thread, and tell their CPU time', async () => {
-    const { figures } = await runForResults(['--only', 'threads', '--peers', 'none'])
+    const figures = (await runAll()).figures.filter(({ bench }) => bench === 'threads')
     assert.deepEqual(casesOf(figures), { threads: CASES.threads })
     for (const { workload, variant, ratio, bestPeer, details = {} } of figures) {
       assert.equal(bestPeer, undefined)
