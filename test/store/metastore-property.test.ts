@@ -25,7 +25,7 @@ import { inOtherForms } from '../support/model/id-forms.ts'
 import { MetastoreModel } from '../support/model/metastore-model.ts'
 import { type Call, callModel, callStore, type PlainOutcome } from '../support/model/outcome.ts'
 import { ObjectIdPool, partitionNear } from '../support/model/universe.ts'
-import { temporaryDirectory } from '../support/temporary-directory.ts'
+import { directoryInMemory } from '../support/temporary-directory.ts'
 
 const SHARDS = 3
 /** `npm run dev -- test:long` sets the variable to a higher number. */
@@ -81,7 +81,7 @@ class Harness {
   }
 
   static async open(variant: Partial<MetastoreOptions>, attaches: boolean): Promise<Harness> {
-    const directory = await temporaryDirectory()
+    const directory = await directoryInMemory()
     const options: MetastoreOptions = {
       dataDir: directory,
       objectStore: `memory:${randomUUID()}`,

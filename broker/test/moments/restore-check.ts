@@ -11,11 +11,10 @@
  * A compacted topic keeps the last value of each key. A log-acknowledged topic may lose the records
  * in its gaps, unless they were acknowledged before the last shipments.
  */
-import { mkdtemp, rm } from 'node:fs/promises'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
+import { rm } from 'node:fs/promises'
 import { isDeepStrictEqual } from 'node:util'
 import type { MetastoreOptions } from 'waymark'
+import { directoryInMemory } from '../../../test/support/temporary-directory.ts'
 import { Broker } from '../../src/index.ts'
 import { ERROR } from '../../src/protocol/errors.ts'
 import { RecordBatch } from '../../src/protocol/record-batch.ts'
@@ -68,7 +67,7 @@ export interface Verdict {
 export async function quietNode(
   objectStore: NotedBucket,
 ): Promise<{ metastore: MetastoreOptions } & AsyncDisposable> {
-  const dataDir = await mkdtemp(join(tmpdir(), 'waymark-broker-test-'))
+  const dataDir = await directoryInMemory()
   const metastore: MetastoreOptions = {
     ...{ dataDir, objectStore, durability: 'os', workers: 1, ioThreads: { min: 1, max: 1 } },
     ...{ tailIntervalMs: NEVER_MS, flushIntervalMs: NEVER_MS, garbageIntervalMs: null },

@@ -24,7 +24,7 @@ import { ENTRY_KIND } from '../../../src/main/log/replicated-log.ts'
 import { scanSegment } from '../../../src/main/log/segment-reader.ts'
 import { MemoryObjectStore } from '../../../src/shared/bucket/stores/memory-object-store.ts'
 import { singleWrites } from '../../support/single-writes.ts'
-import { temporaryDirectory } from '../../support/temporary-directory.ts'
+import { directoryInMemory } from '../../support/temporary-directory.ts'
 
 export const TP: TopicPartition = {
   topicId: '11111111-1111-4111-8111-111111111111',
@@ -57,7 +57,7 @@ export class ReplicaFixture {
   }
 
   static async open(options: Partial<MetastoreOptions> = {}): Promise<ReplicaFixture> {
-    const [bucket, directory] = [new MemoryObjectStore(), await temporaryDirectory()]
+    const [bucket, directory] = [new MemoryObjectStore(), await directoryInMemory()]
     const store = await openStore(bucket, directory, options)
     return new ReplicaFixture(bucket, directory, options, store)
   }

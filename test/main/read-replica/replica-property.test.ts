@@ -27,6 +27,7 @@ import { ReplicaFixture } from './replica-fixture.ts'
 const SHARDS = 2
 const RUNS = Number(process.env.WAYMARK_PROPERTY_RUNS ?? 4)
 const STEPS_MAX = 40
+const READS_AT_ONCE = 32
 
 type Upheaval =
   | { op: 'flush' }
@@ -107,9 +108,13 @@ class Harness {
     const isRead = ({ method }: Call): boolean => method.split('.')[0] in this.#replica
     const calls = readCalls(this.#model).filter(isRead)
     assert.ok(calls.length > 10)
-    for (const call of calls) {
+    const compare = async (call: Call): Promise<void> => {
       const message = `${call.method} ${JSON.stringify(call.args)}`
       assert.deepEqual(await callStore(this.#replica, call), callModel(this.#model, call), message)
+    }
+    // A lone read, and then several at once: each cold one waits for many turns of other threads.
+    while (calls.length > 0) {
+      for (const count of [1, READS_AT_ONCE]) await Promise.all(calls.splice(0, count).map(compare))
     }
     for (const tp of this.#model.topicPartitions()) {
       assert.deepEqual((await this.#replica.validate(tp)).anomalies, [])

@@ -7,7 +7,7 @@ import { LargeStore } from '../../../bench/cold/large-store.ts'
 import type { Shape } from '../../../bench/cold/shapes.ts'
 import { Metastore, type MetastoreOptions, type ObjectStore } from '../../../src/index.ts'
 import { MemoryObjectStore } from '../../../src/shared/bucket/stores/memory-object-store.ts'
-import { temporaryDirectory } from '../../support/temporary-directory.ts'
+import { directoryInMemory } from '../../support/temporary-directory.ts'
 
 export class Bucket extends MemoryObjectStore {
   gets = 0
@@ -59,7 +59,7 @@ export class Source {
   }
 
   static async write(shape: Shape): Promise<Source> {
-    const directory = await temporaryDirectory()
+    const directory = await directoryInMemory()
     const large = await LargeStore.at(join(directory, 'store'), shape)
     const root = join(directory, 'bucket')
     await large.linkTo(root)
@@ -79,7 +79,7 @@ export class Source {
 
   /** A store of its own with these rows, and with empty caches. */
   async restore(options: Partial<MetastoreOptions> = {}) {
-    const [dataDir, bucket] = [await temporaryDirectory(), await this.bucket()]
+    const [dataDir, bucket] = [await directoryInMemory(), await this.bucket()]
     const { formula, from, rounds } = this.large
     const store = await Metastore.restore({
       dataDir,

@@ -9,7 +9,7 @@ import { readdir, rm } from 'node:fs/promises'
 import { test } from 'node:test'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
-import { temporaryDirectory } from '../../support/temporary-directory.ts'
+import { directoryInMemory } from '../../support/temporary-directory.ts'
 
 const SUITE = fileURLToPath(new URL('suite.js', import.meta.url))
 const OUTPUT_BYTES_MAX = 64 * 1024 * 1024
@@ -19,7 +19,7 @@ const TIMEOUT_MS = 300_000
 const ASSERTIONS_MIN = 5000
 
 test("abstract-level's suite passes, whole", async () => {
-  const directory = await temporaryDirectory()
+  const directory = await directoryInMemory()
   try {
     const { stdout } = await promisify(execFile)(process.execPath, [SUITE], {
       maxBuffer: OUTPUT_BYTES_MAX,

@@ -11,7 +11,7 @@ import { rm } from 'node:fs/promises'
 import { after, before, mock, test } from 'node:test'
 import fc from 'fast-check'
 import { restartWallClock, stopWallClock } from '../../support/mock-clock.ts'
-import { temporaryDirectory } from '../../support/temporary-directory.ts'
+import { directoryInMemory } from '../../support/temporary-directory.ts'
 import { bytes, contentsOf, PLACES } from './restoring.ts'
 import { SourceStore } from './source-store.ts'
 
@@ -125,7 +125,7 @@ async function carryOut(source: SourceStore, step: Step, history: History, time:
 
 let directory: string
 before(async () => {
-  directory = await temporaryDirectory()
+  directory = await directoryInMemory()
   stopWallClock(CREATED_AT)
 })
 after(async () => {
