@@ -97,7 +97,8 @@ export class Invariants {
     const key = term * SHARDS_MAX + shard
     const known = this.#leaderOf.get(key)
     if (known === undefined) this.#leaderOf.set(key, id)
-    else if (known !== id) assert.fail(`nodes ${known} and ${id} lead shard ${shard} in term ${term}`)
+    else if (known !== id)
+      assert.fail(`nodes ${known} and ${id} lead shard ${shard} in term ${term}`)
   }
 
   #seenOf(engine: Engine): Seen[] {
