@@ -15,7 +15,7 @@ import {
   type WorkloadName,
 } from './options.ts'
 import { ETCD, loadPeers, type Peers } from './peers/peers.ts'
-import { figureLine, HEADING, setUpBlock, setUpOf } from './report.ts'
+import { figureLine, HEADING, setUpBlock, setUpOf, targetLine } from './report.ts'
 import { runBucket } from './workloads/bucket.ts'
 import { runBucketCommits } from './workloads/bucket-commits.ts'
 import { runCluster } from './workloads/cluster.ts'
@@ -119,6 +119,7 @@ async function runBenches(options: BenchOptions, folder: string): Promise<void> 
     // several such stores, starting the processes of a cluster can fail with ENOMEM.
     collectGarbage()
   }
+  for (const line of figures.map(targetLine)) if (line !== undefined) say(line)
   if (jsonPath !== undefined) {
     await writeFile(jsonPath, `${JSON.stringify({ setUp, figures }, null, 2)}\n`)
   }

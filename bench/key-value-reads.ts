@@ -1,19 +1,17 @@
 /** Cases of reads through the stores' own calls, one call at a time. */
 import { getU32be } from '../src/codec/keys.ts'
-import { Answers } from './answers.ts'
+import type { Answers } from './answers.ts'
 import { type BenchContext, sized } from './bench-context.ts'
-import { Latencies } from './latencies.ts'
 import type { LoadedStores } from './loaded-stores.ts'
 import type { Case, Round } from './measure.ts'
 import type { Call, Scan, Value } from './peers/key-value-store.ts'
 import { Random } from './random.ts'
 import type { Rows } from './rows.ts'
+import { SHORT_CALLS_A_SAMPLE, timeLoop } from './time-loop.ts'
 
 const SEED = 2_463_534_242
 /** Extents have 100 offsets: this asks for one in the middle. */
 const OFFSETS_BEFORE = 50
-/** Reading a clock takes as long as some of the calls, so only some are timed. */
-const TIMED_EVERY = 16
 const NOT_FOUND = 0xffff_ffff
 const UNITS: Readonly<Record<string, string>> = {
   'lookup-memtable': 'lookups',
@@ -113,8 +111,16 @@ export class KeyValueReads {
     rowsACall = 1,
   ): Case {
     const calls = Math.ceil(queries.length / ('now' in call ? 1 : 4) / Math.sqrt(rowsACall))
-    const asked = queries.slice(0, calls)
-    const run = 'now' in call ? () => readNow(call.now, asked) : () => readLater(call.later, asked)
+    const loop = {
+      calls,
+      callsASample: SHORT_CALLS_A_SAMPLE,
+      check: (value: Value, i: number, answers: Answers) =>
+        answers.expect(numberIn(value), queries[i].row),
+    }
+    const run = (): Promise<Round> =>
+      'now' in call
+        ? timeLoop({ ...loop, now: i => call.now(queries[i].key) })
+        : timeLoop({ ...loop, later: i => call.later(queries[i].key) })
     return { workload, store, variant, unit: UNITS[workload] ?? 'scans', run }
   }
 
@@ -124,47 +130,6 @@ export class KeyValueReads {
     const count = sized(this.#context, 100_000, 400)
     return Array.from({ length: count }, () => queryOf(random.below(rows)))
   }
-}
-
-function readNow(call: (key: Buffer) => Value, queries: readonly Query[]): Round {
-  const answers = new Answers()
-  const latencies = new Latencies()
-  const startedAt = performance.now()
-  for (let i = 0; i < queries.length; i++) {
-    const { key, row } = queries[i]
-    if (i % TIMED_EVERY === 0) {
-      const calledAt = performance.now()
-      const value = call(key)
-      latencies.record(performance.now() - calledAt)
-      answers.expect(numberIn(value), row)
-    } else {
-      answers.expect(numberIn(call(key)), row)
-    }
-  }
-  const elapsedMs = performance.now() - startedAt
-  return { operations: queries.length, elapsedMs, answers, latencies }
-}
-
-async function readLater(
-  call: (key: Buffer) => Promise<Value>,
-  queries: readonly Query[],
-): Promise<Round> {
-  const answers = new Answers()
-  const latencies = new Latencies()
-  const startedAt = performance.now()
-  for (let i = 0; i < queries.length; i++) {
-    const { key, row } = queries[i]
-    if (i % TIMED_EVERY === 0) {
-      const calledAt = performance.now()
-      const value = await call(key)
-      latencies.record(performance.now() - calledAt)
-      answers.expect(numberIn(value), row)
-    } else {
-      answers.expect(numberIn(await call(key)), row)
-    }
-  }
-  const elapsedMs = performance.now() - startedAt
-  return { operations: queries.length, elapsedMs, answers, latencies }
 }
 
 /** The number of the row whose value this is. */

@@ -14,12 +14,11 @@ import type { Case, Round } from './measure.ts'
 import { CACHE_BYTES } from './peers/key-value-store.ts'
 import { Random } from './random.ts'
 import { openStore, SHARDS } from './stores.ts'
+import { SHORT_CALLS_A_SAMPLE, timeLoop } from './time-loop.ts'
 
 const GROUP_PARTITIONS = 10
 const FILL_IN_FLIGHT = 256
 const BATCH = 64
-/** Reading a clock takes a tenth of a lookup, so only some are timed. */
-const TIMED_EVERY = 16
 const SEED = 362_436_069
 
 export interface LookupQuery {
@@ -87,17 +86,12 @@ export class LookupExtents implements AsyncDisposable {
     })
   }
 
-  /** Looks an offset up, and checks the answer. */
-  async check(query: LookupQuery, answers: Answers): Promise<void> {
-    check(await this.store.findByOffset(query.topicPartition, query.offset), query, answers)
-  }
-
   cases(context: BenchContext, workload: string): Case[] {
     const common = { workload, unit: 'lookups' }
     const queries = this.queries(sized(context, 192_000, 640))
     return [
       { ...common, variant: 'findByOffsetSync', run: () => this.#lookUpNow(queries) },
-      { ...common, variant: 'findByOffset, one caller', run: () => this.#lookUpAwaited(queries) },
+      { ...common, variant: 'findByOffset, one caller', run: () => this.lookUpAwaited(queries) },
       { ...common, variant: 'findByOffset, 64 in flight', run: () => this.lookUp(queries, 64) },
       {
         ...common,
@@ -113,40 +107,30 @@ export class LookupExtents implements AsyncDisposable {
   }
 
   /** Through the partitions' handles, which a broker keeps. */
-  #lookUpNow(queries: readonly LookupQuery[]): Round {
+  #lookUpNow(queries: readonly LookupQuery[]): Promise<Round> {
     const partitions = handlesOf(queries, tp => this.store.partition(tp.topicId, tp.partition))
-    const answers = new Answers()
-    const latencies = new Latencies()
-    const startedAt = performance.now()
-    for (let i = 0; i < queries.length; i++) {
-      const { offset } = queries[i]
-      if (i % TIMED_EVERY === 0) {
-        const calledAt = performance.now()
-        const found = partitions[i].findByOffsetSync(offset)
-        latencies.record(performance.now() - calledAt)
-        check(found, queries[i], answers)
-      } else check(partitions[i].findByOffsetSync(offset), queries[i], answers)
-    }
-    const elapsedMs = performance.now() - startedAt
-    return { operations: queries.length, elapsedMs, answers, latencies }
+    return timeLoop({
+      calls: queries.length,
+      callsASample: SHORT_CALLS_A_SAMPLE,
+      now: i => partitions[i].findByOffsetSync(queries[i].offset),
+      check: (found, i, answers) => check(found, queries[i], answers),
+    })
   }
 
-  async #lookUpAwaited(queries: readonly LookupQuery[]): Promise<Round> {
+  /** @param pause called between samples, not measured */
+  lookUpAwaited(
+    queries: readonly LookupQuery[],
+    callsASample: number = SHORT_CALLS_A_SAMPLE,
+    pause?: () => Promise<void>,
+  ): Promise<Round> {
     const { store } = this
-    const answers = new Answers()
-    const latencies = new Latencies()
-    const startedAt = performance.now()
-    for (let i = 0; i < queries.length; i++) {
-      const { topicPartition, offset } = queries[i]
-      if (i % TIMED_EVERY === 0) {
-        const calledAt = performance.now()
-        const found = await store.findByOffset(topicPartition, offset)
-        latencies.record(performance.now() - calledAt)
-        check(found, queries[i], answers)
-      } else check(await store.findByOffset(topicPartition, offset), queries[i], answers)
-    }
-    const elapsedMs = performance.now() - startedAt
-    return { operations: queries.length, elapsedMs, answers, latencies }
+    return timeLoop({
+      calls: queries.length,
+      callsASample,
+      later: i => store.findByOffset(queries[i].topicPartition, queries[i].offset),
+      check: (found, i, answers) => check(found, queries[i], answers),
+      pause,
+    })
   }
 
   async lookUp(queries: readonly LookupQuery[], inFlight: number): Promise<Round> {
@@ -160,20 +144,20 @@ export class LookupExtents implements AsyncDisposable {
   }
 
   /** One caller with batches; latencies are those of whole batches. */
-  async #lookUpBatches(queries: readonly LookupQuery[]): Promise<Round> {
-    const answers = new Answers()
-    const latencies = new Latencies()
-    const count = Math.floor(queries.length / BATCH)
-    const elapsedMs = await callInFlight(count, 1, latencies, async i => {
-      const batch = queries.slice(i * BATCH, (i + 1) * BATCH)
-      const found = await this.store.findByOffsets(batch)
-      for (const [at, location] of found.entries()) check(location, batch[at], answers)
+  #lookUpBatches(queries: readonly LookupQuery[]): Promise<Round> {
+    const { store } = this
+    return timeLoop({
+      calls: Math.floor(queries.length / BATCH),
+      operationsACall: BATCH,
+      later: i => store.findByOffsets(queries.slice(i * BATCH, (i + 1) * BATCH)),
+      check: (found, i, answers) => {
+        for (let row = 0; row < BATCH; row++) check(found[row], queries[i * BATCH + row], answers)
+      },
     })
-    return { operations: count * BATCH, elapsedMs, answers, latencies }
   }
 
   /** As #lookUpBatches(), with routes and columns. Of each id the last 4 bytes are checked. */
-  async #lookUpColumns(queries: readonly LookupQuery[]): Promise<Round> {
+  #lookUpColumns(queries: readonly LookupQuery[]): Promise<Round> {
     const { store } = this
     const routes = handlesOf(queries, tp => store.route(tp))
     const wanted = Float64Array.from(queries, ({ offset }) => offset)
@@ -181,24 +165,25 @@ export class LookupExtents implements AsyncDisposable {
     const partitions = routes.slice(0, BATCH)
     const offsets = new Float64Array(BATCH)
     const found = new ExtentColumns(BATCH)
-    const answers = new Answers()
-    const latencies = new Latencies()
-    const count = Math.floor(queries.length / BATCH)
-    const elapsedMs = await callInFlight(count, 1, latencies, async i => {
-      const first = i * BATCH
-      for (let row = 0; row < BATCH; row++) {
-        partitions[row] = routes[first + row]
-        offsets[row] = wanted[first + row]
-      }
-      await store.findByOffsetsInto(partitions, offsets, found)
-      for (let row = 0; row < BATCH; row++) {
-        const extent = Math.floor(offsets[row] / EXTENT_OFFSETS)
-        answers.expect(found.baseOffsets[row], extent * EXTENT_OFFSETS)
-        const idEnd = getU32be(found.objectIds, (row + 1) * UUID_BYTES - 4)
-        if (idEnd !== idEnds[first + row]) assert.fail('a wrong answer: another object')
-      }
+    return timeLoop({
+      calls: Math.floor(queries.length / BATCH),
+      operationsACall: BATCH,
+      later: i => {
+        for (let row = 0; row < BATCH; row++) {
+          partitions[row] = routes[i * BATCH + row]
+          offsets[row] = wanted[i * BATCH + row]
+        }
+        return store.findByOffsetsInto(partitions, offsets, found)
+      },
+      check: (_, i, answers) => {
+        for (let row = 0; row < BATCH; row++) {
+          const extent = Math.floor(offsets[row] / EXTENT_OFFSETS)
+          answers.expect(found.baseOffsets[row], extent * EXTENT_OFFSETS)
+          const idEnd = getU32be(found.objectIds, (row + 1) * UUID_BYTES - 4)
+          if (idEnd !== idEnds[i * BATCH + row]) assert.fail('a wrong answer: another object')
+        }
+      },
     })
-    return { operations: count * BATCH, elapsedMs, answers, latencies }
   }
 }
 

@@ -1,10 +1,8 @@
 /**
  * Runs cases in rounds and makes figures of them. Cases that are compared take turns in each round,
- * so that whatever else the machine does meets all of them. tinybench drives a round; the case says
- * itself how long it took, so that what it prepares and checks outside of its own clock does not
- * count.
+ * so that whatever else the machine does meets all of them. A case says itself how long its round
+ * took: by tinybench if it is one call in a loop (time-loop.ts), else by its own clock.
  */
-import { Bench } from 'tinybench'
 import type { Answers } from './answers.ts'
 import type { Latencies } from './latencies.ts'
 
@@ -16,11 +14,19 @@ export interface Round {
   answers: Answers
   /** Of single calls, where a round is made of calls. */
   latencies?: Latencies
+  /** In place of `latencies`, where tinybench has timed the round. */
+  statistics?: { p50Us: number; p99Us: number; marginPercent: number }
   /** What else was counted, by name. */
   details?: Record<string, number>
   /** The same, of which the greatest of the rounds counts. */
   maxima?: Record<string, number>
 }
+
+/** The least ratio that a case must reach, and the ratio that it aims at. */
+export type Target = { must: number; aim: number } & (
+  | { /** The ratio is to this store's fastest case. */ peer: string }
+  | { /** This detail of the rounds stands in place of a ratio. */ detail: string }
+)
 
 export interface Case {
   /** A workload of the fixed vocabulary: docs/run/benchmarks.md. */
@@ -35,6 +41,7 @@ export interface Case {
   isBaseline?: boolean
   /** Bytes of keys and values in one operation, where a figure in MB/s says something. */
   operationBytes?: number
+  target?: Target | undefined
   /** Before each round, not measured. */
   prepare?: (round: number) => Promise<void> | void
   run: (round: number) => Promise<Round> | Round
@@ -62,6 +69,10 @@ export interface Figure {
   roundMs: number
   p50Us?: number
   p99Us?: number
+  /** tinybench's margin of error of a round's mean, at 95 % confidence: the median of the rounds. */
+  marginPercent?: number
+  /** `reached` is absent when the target's peer was not measured. */
+  target?: Target & { reached?: number }
   /** Medians, and the greatest of what is a maximum. */
   details?: Record<string, number>
   /** Answers that were checked in all rounds. */
@@ -83,27 +94,18 @@ export async function measure(
   const measured = cases.map((case_): Measured => ({ case_, rounds: [] }))
   for (let round = 0; round < rounds; round++) await runRound(measured, round)
   const best = measured.find(({ case_ }) => case_.isBaseline) ?? bestPeer(measured)
-  return measured.map(one => figureOf(bench, one, best))
+  return measured.map(one => withTarget(figureOf(bench, one, best), one, measured))
 }
 
 async function runRound(measured: readonly Measured[], round: number): Promise<void> {
-  const driver = new Bench({ iterations: 1, time: 0, warmup: false, throws: true })
-  for (const [at, { case_, rounds }] of measured.entries()) {
-    driver.add(
-      `${at} ${case_.variant}`,
-      async () => {
-        const done = await case_.run(round)
-        rounds.push(done)
-        return { overriddenDuration: done.elapsedMs / done.operations }
-      },
-      {
-        async: true,
-        beforeEach: () => case_.prepare?.(round),
-        afterEach: () => case_.finish?.(round),
-      },
-    )
+  for (const { case_, rounds } of measured) {
+    try {
+      await case_.prepare?.(round)
+      rounds.push(await case_.run(round))
+    } finally {
+      await case_.finish?.(round)
+    }
   }
-  await driver.run()
 }
 
 function bestPeer(measured: readonly Measured[]): Measured | undefined {
@@ -112,14 +114,31 @@ function bestPeer(measured: readonly Measured[]): Measured | undefined {
   return peers.toSorted((a, b) => median(b) - median(a))[0]
 }
 
-function figureOf(bench: string, { case_, rounds }: Measured, best?: Measured): Figure {
+function ratioOf({ rounds }: Measured, other: Measured): number {
+  return medianOf(rounds.map((round, i) => rate(round) / rate(other.rounds[i])))
+}
+
+function withTarget(figure: Figure, own: Measured, all: readonly Measured[]): Figure {
+  const { target } = own.case_
+  if (target === undefined) return figure
+  let reached: number | undefined
+  if ('detail' in target) reached = figure.details?.[target.detail]
+  else {
+    const peer = bestPeer(all.filter(({ case_ }) => case_.store === target.peer))
+    reached = peer && ratioOf(own, peer)
+  }
+  return { ...figure, target: reached === undefined ? target : { ...target, reached } }
+}
+
+function figureOf(bench: string, own: Measured, best?: Measured): Figure {
+  const { case_, rounds } = own
   const rates = rounds.map(rate)
   const median = medianOf(rates)
   const { workload, store = WAYMARK, variant, unit, operationBytes } = case_
   return {
     ...{ bench, workload, store, variant, unit, rounds: rounds.length },
     ...{ median, min: Math.min(...rates), max: Math.max(...rates) },
-    ...(best !== undefined && { ratio: medianOf(rates.map((r, i) => r / rate(best.rounds[i]))) }),
+    ...(best !== undefined && { ratio: ratioOf(own, best) }),
     ...(best !== undefined &&
       !best.case_.isBaseline && { bestPeer: `${best.case_.store}, ${best.case_.variant}` }),
     ...(operationBytes !== undefined && { medianMbPerSecond: (median * operationBytes) / 1e6 }),
@@ -135,7 +154,15 @@ function rate({ operations, elapsedMs }: Round): number {
   return (operations / elapsedMs) * 1000
 }
 
-function latencyFigures(rounds: readonly Round[]): { p50Us?: number; p99Us?: number } {
+function latencyFigures(rounds: readonly Round[]): Partial<Round['statistics']> {
+  const timed = rounds.flatMap(({ statistics }) => statistics ?? [])
+  if (timed.length > 0) {
+    return {
+      p50Us: medianOf(timed.map(({ p50Us }) => p50Us)),
+      p99Us: medianOf(timed.map(({ p99Us }) => p99Us)),
+      marginPercent: medianOf(timed.map(({ marginPercent }) => marginPercent)),
+    }
+  }
   const percentiles = rounds.flatMap(({ latencies }) =>
     latencies === undefined ? [] : [latencies.percentilesUs([0.5, 0.99])],
   )

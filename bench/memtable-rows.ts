@@ -5,7 +5,9 @@ import type { Memtable } from '../src/shared/memtable/memtable.ts'
 import { MemtableCursor } from '../src/shared/memtable/memtable-cursor.ts'
 import { SearchKey } from '../src/shared/memtable/row-nodes.ts'
 import { Answers } from './answers.ts'
+import type { Round } from './measure.ts'
 import { Random } from './random.ts'
+import { SHORT_CALLS_A_SAMPLE, timeLoop } from './time-loop.ts'
 import { ValueMaker } from './values.ts'
 
 const PARTITIONS_A_TOPIC = 10
@@ -71,6 +73,19 @@ export class MemtableRows {
       if (i % 1000 === 0 && isStopped()) break
     }
     return answers
+  }
+
+  /** The reads of read(), timed. */
+  timeReads(memtable: Memtable, kind: ReadKind, rows: number, count: number): Promise<Round> {
+    const random = new Random(READ_SEED)
+    const wanted = Uint32Array.from({ length: count }, () => random.below(rows))
+    const readOne = kind === 'gets' ? this.#getter(memtable) : this.#seeker(memtable)
+    return timeLoop({
+      calls: count,
+      callsASample: SHORT_CALLS_A_SAMPLE,
+      now: i => readOne(wanted[i]),
+      check: (row, i, answers) => answers.expect(row, wanted[i]),
+    })
   }
 
   #getter(memtable: Memtable): (row: number) => number {

@@ -80,7 +80,7 @@ export function setUpBlock(setUp: Measured): string {
 /** The columns of figureLine(). */
 export const COLUMNS: readonly string[] = [
   ...['workload', 'store', 'case', 'median', 'min', 'max', 'a second', 'ratio'],
-  ...['MB/s', 'p50 us', 'p99 us', 'checked', 'hash', 'besides'],
+  ...['± %', 'MB/s', 'p50 us', 'p99 us', 'checked', 'hash', 'besides'],
 ]
 /** Those that are text; numbers are aligned at their ends. */
 const WIDTHS = [16, 20, 46]
@@ -89,11 +89,11 @@ const NUMBER_WIDTH = 10
 /** A text for each column. */
 export function figureCells(figure: Figure): string[] {
   const { workload, store, variant, median, min, max, unit, medianMbPerSecond } = figure
-  const { ratio, p50Us, p99Us, checked, hash, details = {} } = figure
+  const { ratio, marginPercent, p50Us, p99Us, checked, hash, details = {} } = figure
   return [
     ...[workload, store, variant, rate(median), rate(min), rate(max), unit],
     ratio === undefined ? '-' : ratio.toFixed(2),
-    ...[medianMbPerSecond, p50Us, p99Us].map(short),
+    ...[marginPercent, medianMbPerSecond, p50Us, p99Us].map(short),
     ...[countText(checked), hash],
     Object.entries(details)
       .map(([name, value]) => `${name} ${value < 100 ? value.toFixed(2) : countText(value)}`)
@@ -105,6 +105,17 @@ export const HEADING: string = line(COLUMNS)
 
 export function figureLine(figure: Figure): string {
   return line(figureCells(figure))
+}
+
+/** Tells whether the figure meets its target; undefined when it has none. */
+export function targetLine({ workload, variant, target }: Figure): string | undefined {
+  if (target === undefined) return undefined
+  const { reached, must, aim } = target
+  const name = 'peer' in target ? `beside ${target.peer}` : target.detail
+  const start = `target of ${workload}, ${variant}, ${name}`
+  if (reached === undefined) return `${start}: NOT MEASURED`
+  const verdict = (bound: number): string => `${bound} ${reached >= bound ? 'met' : 'MISSED'}`
+  return `${start}: ${reached.toFixed(2)}; must ${verdict(must)}, aim ${verdict(aim)}`
 }
 
 function line(cells: readonly string[]): string {

@@ -4,9 +4,9 @@ import { UUID_BYTES } from '../../src/codec/uuid.ts'
 import { Memtable } from '../../src/shared/memtable/memtable.ts'
 import type { FinishedTable } from '../../src/shared/tables/table-output.ts'
 import { type FlushJob, flushTables } from '../../src/workers/io/flush-tables.ts'
-import { Answers } from '../answers.ts'
 import type { BenchContext } from '../bench-context.ts'
 import { ROW_BYTES, recordKey } from '../records.ts'
+import { timeLoop } from '../time-loop.ts'
 import { ValueMaker } from '../values.ts'
 
 const PARTITIONS = 64
@@ -34,21 +34,20 @@ export async function buildBench(context: BenchContext, rows: number): Promise<v
       await flushTables(memtable, job, count, () => undefined)
       return builtRows
     }
-    // A thread compiles the code once, not with each flush.
-    await build()
     await context.measure({
       workload: 'flush',
       variant: `tables in memory, one thread, compression ${compression}`,
       unit: 'rows',
       operationBytes: ROW_BYTES,
-      run: async () => {
-        const startedAt = performance.now()
-        const builtRows = await build()
-        const elapsedMs = performance.now() - startedAt
-        const answers = new Answers()
-        answers.expect(builtRows, rows)
-        return { operations: rows, elapsedMs, answers }
-      },
+      run: round =>
+        timeLoop({
+          calls: 1,
+          operationsACall: rows,
+          // A thread compiles the code once, not with each flush.
+          warmUpSamples: round === 0 ? 1 : 0,
+          later: build,
+          check: (builtRows, _, answers) => answers.expect(builtRows, rows),
+        }),
     })
   }
 }

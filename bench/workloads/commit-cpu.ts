@@ -10,7 +10,7 @@ import { type BenchContext, sized } from '../bench-context.ts'
 import { Committer } from '../committer.ts'
 import { callInFlight } from '../in-flight.ts'
 import { Latencies } from '../latencies.ts'
-import type { Case, Round } from '../measure.ts'
+import type { Case, Round, Target } from '../measure.ts'
 import type { Row } from '../rows.ts'
 import { openStore } from '../stores.ts'
 import {
@@ -23,6 +23,10 @@ import {
 } from './commits.ts'
 
 const RATES_PER_SECOND = [100, 1000] as const
+/** By the rate. */
+const TARGETS: Readonly<Record<number, Target>> = {
+  100: { peer: 'better-sqlite3', must: 0.8, aim: 1.1 },
+}
 const ROUND_SECONDS = 2
 /** Commits before the first round: at these rates V8 would compile during all rounds. */
 const WARM_UP_COMMITS = 5000
@@ -55,6 +59,7 @@ function ownCase(committer: Committer, count: number, rate: number): Case {
   return {
     ...COMMON,
     variant: `per CPU second, at ${rate} a second, fsync`,
+    target: TARGETS[rate],
     prepare: () => committer.preregister(count),
     run: async () => {
       const answers = new Answers()

@@ -6,7 +6,7 @@ import { type BenchContext, sized } from '../bench-context.ts'
 import { Committer } from '../committer.ts'
 import { callInFlight } from '../in-flight.ts'
 import { Latencies } from '../latencies.ts'
-import type { Case } from '../measure.ts'
+import type { Case, Target } from '../measure.ts'
 import type { KeyValueStore } from '../peers/key-value-store.ts'
 import { Records, ROW_BYTES } from '../records.ts'
 import type { Row } from '../rows.ts'
@@ -22,6 +22,8 @@ interface Load {
   inFlight: number
   commits: number
   puts: number
+  /** For durable commits. */
+  target?: Target
 }
 
 /** The peers are slower, and make only one of so many commits: about a second as well. */
@@ -29,9 +31,14 @@ const PEERS_SHARE = 5
 
 /** As many calls as take about two seconds. */
 const LOADS: readonly Load[] = [
-  { inFlight: 1, commits: 3000, puts: 3000 },
+  {
+    inFlight: 1,
+    commits: 3000,
+    puts: 3000,
+    target: { peer: '@nxtedition/rocksdb', must: 0.9, aim: 1.2 },
+  },
   { inFlight: 64, commits: 30_000, puts: 100_000 },
-  { inFlight: 256, commits: 40_000, puts: 200_000 },
+  { inFlight: 256, commits: 40_000, puts: 200_000, target: { peer: 'lmdb', must: 5.5, aim: 8 } },
   { inFlight: 1024, commits: 40_000, puts: 200_000 },
 ]
 const DURABILITIES = ['fsync', 'os'] as const
@@ -60,6 +67,7 @@ async function commits(context: BenchContext, durability: Durability): Promise<v
       workload: 'commit',
       variant: `${inFlight} in flight, ${durability}`,
       unit: 'commits',
+      target: durability === 'fsync' ? load.target : undefined,
       prepare: () => committer.preregister(count),
       run: async () => {
         const answers = new Answers()

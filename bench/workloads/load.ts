@@ -7,7 +7,7 @@ import { Batches } from '../batches.ts'
 import type { BenchContext } from '../bench-context.ts'
 import { callInFlight } from '../in-flight.ts'
 import { Latencies } from '../latencies.ts'
-import { type Case, WAYMARK } from '../measure.ts'
+import { type Case, type Target, WAYMARK } from '../measure.ts'
 import type { KeyValueStore } from '../peers/key-value-store.ts'
 import { Random } from '../random.ts'
 import { BATCH_ROWS } from '../records.ts'
@@ -20,6 +20,8 @@ const SAMPLE_ROWS = 1000
 const WARM_UP_BATCHES = 50
 /** Of a store that takes batches without being waited for: enough to keep its threads busy. */
 const IN_FLIGHT = 8
+
+const IN_KEY_ORDER: Target = { peer: '@nxtedition/rocksdb', must: 1.1, aim: 1.5 }
 
 type Loadable = Pick<KeyValueStore, 'putBatch' | 'gets' | 'close'>
 
@@ -49,6 +51,7 @@ export async function runLoad(context: BenchContext): Promise<void> {
       const variant = `${loader.variant}, ${order} order`
       return loadCase(context, { ...loader, variant }, rows, batches)
     })
+    if (order === 'partition') cases[0].target = IN_KEY_ORDER
     await context.measure(...cases)
   }
 }

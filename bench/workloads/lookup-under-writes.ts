@@ -8,8 +8,7 @@ import { setImmediate as nextTurn } from 'node:timers/promises'
 import { Answers } from '../answers.ts'
 import { type BenchContext, sized } from '../bench-context.ts'
 import { Committer } from '../committer.ts'
-import { Latencies } from '../latencies.ts'
-import { LookupExtents, type LookupQuery } from '../lookup-extents.ts'
+import { LookupExtents } from '../lookup-extents.ts'
 import type { Case, Round } from '../measure.ts'
 
 const LOOKUPS_A_TURN = 64
@@ -33,7 +32,9 @@ export async function runLookupUnderWrites(context: BenchContext): Promise<void>
     const answers = new Answers()
     while (isWriting) await committer.commit(commits++, answers)
   }
-  const quiet: Case = { ...common, variant: 'nothing else', run: () => lookUp(extents, queries) }
+  const lookUp = (): Promise<Round> =>
+    extents.lookUpAwaited(queries, LOOKUPS_A_TURN, () => nextTurn())
+  const quiet: Case = { ...common, variant: 'nothing else', run: lookUp }
   const busy: Case = {
     ...common,
     variant: `${WRITERS} callers commit`,
@@ -44,7 +45,7 @@ export async function runLookupUnderWrites(context: BenchContext): Promise<void>
     },
     run: async () => {
       const [before, startedAt] = [commits, performance.now()]
-      const round = await lookUp(extents, queries)
+      const round = await lookUp()
       const seconds = (performance.now() - startedAt) / 1000
       return { ...round, details: { 'commits a second': (commits - before) / seconds } }
     },
@@ -54,21 +55,4 @@ export async function runLookupUnderWrites(context: BenchContext): Promise<void>
     },
   }
   await context.measure(quiet, busy)
-}
-
-async function lookUp(extents: LookupExtents, queries: readonly LookupQuery[]): Promise<Round> {
-  const answers = new Answers()
-  const latencies = new Latencies()
-  let elapsedMs = 0
-  for (let from = 0; from < queries.length; from += LOOKUPS_A_TURN) {
-    const startedAt = performance.now()
-    for (const query of queries.slice(from, from + LOOKUPS_A_TURN)) {
-      await extents.check(query, answers)
-    }
-    const turnMs = performance.now() - startedAt
-    latencies.record(turnMs / LOOKUPS_A_TURN)
-    elapsedMs += turnMs
-    await nextTurn()
-  }
-  return { operations: queries.length, elapsedMs, answers, latencies }
 }

@@ -1,10 +1,10 @@
 /** Inserts into one memtable, and reads of it by its own thread and by another one. */
 import { Memtable } from '../../src/shared/memtable/memtable.ts'
-import type { Answers } from '../answers.ts'
 import { type BenchContext, sized } from '../bench-context.ts'
 import type { Round } from '../measure.ts'
 import { MemtableReader } from '../memtable-reader.ts'
 import { type InsertOrder, insertOrder, MemtableRows, type ReadKind } from '../memtable-rows.ts'
+import { SHORT_CALLS_A_SAMPLE } from '../time-loop.ts'
 
 const ORDERS: readonly InsertOrder[] = ['random', 'partition', 'round robin']
 const READS: readonly ReadKind[] = ['gets', 'seeks']
@@ -62,7 +62,7 @@ async function inserts(
       memtable = next()
     },
     run: () => {
-      const { elapsedMs } = clocked(() => table.insert(memtable, order, 1))
+      const elapsedMs = msOf(() => table.insert(memtable, order, 1))
       const answers = table.read(memtable, 'gets', rows, rows / 10)
       return { operations: rows, elapsedMs, answers }
     },
@@ -77,7 +77,8 @@ async function reads(
   memory: SharedArrayBuffer,
 ): Promise<void> {
   const { measure } = context
-  const readCount = rows / 4
+  // Whole samples, so that both threads make the same reads.
+  const readCount = Math.floor(rows / 4 / SHORT_CALLS_A_SAMPLE) * SHORT_CALLS_A_SAMPLE
   const extraRows = rows / 10
   const memtable = reusedMemtable(memory)
   table.insert(memtable, insertOrder('random', rows, partitions), 1)
@@ -87,19 +88,14 @@ async function reads(
   /** Rows that are not there yet, in random order. */
   const insertMore = (): number => {
     const order = random.map(row => row + rowCount)
-    const { elapsedMs } = clocked(() => table.insert(memtable, order, rowCount + 1))
+    const elapsedMs = msOf(() => table.insert(memtable, order, rowCount + 1))
     rowCount += extraRows
     return elapsedMs
   }
   const unbounded = Number.MAX_SAFE_INTEGER
   for (const kind of READS) {
     const common = { workload: `memtable-${kind}`, unit: kind }
-    const run = (): Round => {
-      const { result: answers, elapsedMs } = clocked(
-        (): Answers => table.read(memtable, kind, rows, readCount),
-      )
-      return { operations: readCount, elapsedMs, answers }
-    }
+    const run = (): Promise<Round> => table.timeReads(memtable, kind, rows, readCount)
     await measure({ ...common, variant: `${partitions} partitions, owner`, run })
     await measure({
       ...common,
@@ -137,8 +133,9 @@ async function reads(
   await reader.stop()
 }
 
-function clocked<T>(run: () => T): { result: T; elapsedMs: number } {
+/** Inserts change the memtable, so they cannot be warmed up or repeated. */
+function msOf(insert: () => void): number {
   const startedAt = performance.now()
-  const result = run()
-  return { result, elapsedMs: performance.now() - startedAt }
+  insert()
+  return performance.now() - startedAt
 }

@@ -1,14 +1,14 @@
 /** The Raft core alone: three members in one thread, no disk, no network, messages as objects. */
 import type { Proposal } from '../../src/main/raft/entry.ts'
-import { Answers } from '../answers.ts'
 import { type BenchContext, sized } from '../bench-context.ts'
-import type { Round } from '../measure.ts'
 import { RaftMembers } from '../raft-members.ts'
 import { Random } from '../random.ts'
+import { SHORT_CALLS_A_SAMPLE, timeLoop } from '../time-loop.ts'
 
 const PAYLOAD_BYTES = 128
-/** Less than an election timeout. */
-const TICKS = 5
+/** With the one of the warm-up, less than an election timeout. */
+const TICKS = 4
+const TICKS_A_SAMPLE = 100
 const SEED = 42
 
 export async function runRaft(context: BenchContext): Promise<void> {
@@ -32,19 +32,19 @@ async function commits(context: BenchContext, batch: number): Promise<void> {
     variant: `3 members, ${batch} a batch`,
     unit: 'entries',
     operationBytes: PAYLOAD_BYTES,
-    run: (): Round => {
-      const before = members.applied[2]
-      const operations = Math.ceil(entries / batch) * batch
-      const startedAt = performance.now()
-      for (let done = 0; done < operations; done += batch) {
-        members.leader.propose(proposals)
-        members.settle()
-      }
-      const elapsedMs = performance.now() - startedAt
-      const answers = new Answers()
-      answers.expect(members.applied[2] - before, operations)
-      return { operations, elapsedMs, answers }
-    },
+    run: () =>
+      timeLoop({
+        calls: Math.ceil(entries / batch),
+        operationsACall: batch,
+        callsASample: Math.ceil(SHORT_CALLS_A_SAMPLE / batch),
+        now: () => {
+          const before = members.applied[2]
+          members.leader.propose(proposals)
+          members.settle()
+          return members.applied[2] - before
+        },
+        check: (applied, _, answers) => answers.expect(applied, batch),
+      }),
   })
 }
 
@@ -53,21 +53,17 @@ async function ticks(context: BenchContext): Promise<void> {
   const count = sized(context, 10_000, 100)
   const random = new Random(SEED)
   const all = Array.from({ length: count }, () => new RaftMembers(below => random.below(below)))
-  const heartbeats = (): void => {
-    for (const members of all) {
-      members.leader.tick(0)
-      members.settle()
-    }
+  const heartbeats = (members: RaftMembers): void => {
+    members.leader.tick(0)
+    members.settle()
   }
-  const waiting = (): void => {
-    for (const { groups } of all) {
-      groups[1].tick(0)
-      if (groups[1].hasReady()) throw new Error('a follower wants something in a quiet group')
-    }
+  const waiting = ({ groups }: RaftMembers): void => {
+    groups[1].tick(0)
+    if (groups[1].hasReady()) throw new Error('a follower wants something in a quiet group')
   }
   const cases = [
     // To two followers and back.
-    { variant: 'leaders, with heartbeats and answers', tick: heartbeats, messages: 4 * count },
+    { variant: 'leaders, with heartbeats and answers', tick: heartbeats, messages: 4 },
     { variant: 'followers that wait', tick: waiting, messages: 0 },
   ]
   for (const { variant, tick, messages } of cases) {
@@ -76,20 +72,19 @@ async function ticks(context: BenchContext): Promise<void> {
       variant: `${count} groups, ${variant}`,
       unit: 'ticks of a group',
       // Followers that had heard nothing for an election timeout would campaign.
-      prepare: heartbeats,
-      run: (): Round => {
-        const before = sum(all)
-        const startedAt = performance.now()
-        for (let i = 0; i < TICKS; i++) tick()
-        const elapsedMs = performance.now() - startedAt
-        const answers = new Answers()
-        answers.expect(sum(all) - before, messages * TICKS)
-        return { operations: count * TICKS, elapsedMs, answers }
-      },
+      prepare: () => all.forEach(heartbeats),
+      run: () =>
+        timeLoop({
+          calls: count * TICKS,
+          callsASample: TICKS_A_SAMPLE,
+          now: i => {
+            const members = all[i % count]
+            const before = members.messages
+            tick(members)
+            return members.messages - before
+          },
+          check: (sent, _, answers) => answers.expect(sent, messages),
+        }),
     })
   }
-}
-
-function sum(all: readonly RaftMembers[]): number {
-  return all.reduce((total, { messages }) => total + messages, 0)
 }

@@ -7,10 +7,27 @@ import type { BenchContext } from '../bench-context.ts'
 import { KeyValueReads } from '../key-value-reads.ts'
 import { LoadedStores } from '../loaded-stores.ts'
 import { LookupExtents } from '../lookup-extents.ts'
+import type { Case, Target } from '../measure.ts'
 import { Rows } from '../rows.ts'
 
 /** Workloads that read from tables. */
 const SETTLED = ['lookup-table', 'get', 'miss', 'scan10', 'scan100'] as const
+
+/** By workload and variant. */
+const TARGETS: Readonly<Record<string, Target>> = {
+  'lookup-memtable findByOffsetSync': { peer: 'lmdb', must: 3.8, aim: 5 },
+  'lookup-memtable findByOffset, one caller': { peer: 'lmdb', must: 2.7, aim: 4 },
+  'lookup-memtable findByOffsetsInto, batches of 64': { peer: 'lmdb', must: 6.5, aim: 10 },
+  'lookup-table findByOffsetSync': { peer: 'lmdb', must: 3, aim: 4 },
+  'lookup-table findByOffset, one caller': { peer: 'lmdb', must: 2.2, aim: 3 },
+  'lookup-table findByOffsetsInto, batches of 64': { peer: 'lmdb', must: 4.5, aim: 8 },
+  'lookup-table level: seek, next of one iterator': { peer: 'lmdb', must: 1, aim: 1.3 },
+  'get records: getSync, settled': { peer: 'lmdb', must: 1, aim: 1.5 },
+}
+
+function withTarget(case_: Case): Case {
+  return { ...case_, target: TARGETS[`${case_.workload} ${case_.variant}`] }
+}
 
 export async function runReads(context: BenchContext): Promise<void> {
   const rows = new Rows(context.rows)
@@ -22,9 +39,10 @@ export async function runReads(context: BenchContext): Promise<void> {
   const reads = new KeyValueReads(context, rows, stores)
   const run = async (state: string, lookup: 'lookup-memtable' | 'lookup-table'): Promise<void> => {
     if (extents !== undefined && context.wants(lookup)) {
-      await context.measure(...extents.cases(context, lookup), ...reads.seeks(lookup))
+      const cases = [...extents.cases(context, lookup), ...reads.seeks(lookup)]
+      await context.measure(...cases.map(withTarget))
     }
-    if (context.wants('get')) await context.measure(...reads.gets(state))
+    if (context.wants('get')) await context.measure(...reads.gets(state).map(withTarget))
     if (context.wants('miss')) await context.measure(...reads.misses(state))
     if (context.wants('scan10')) await context.measure(...reads.scans(state, 'scan10', 10))
     if (context.wants('scan100')) await context.measure(...reads.scans(state, 'scan100', 100))

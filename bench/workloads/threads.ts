@@ -10,7 +10,7 @@ import { measureCpu, threadIds, workerIds } from '../../src/main/cli/cpu-times.t
 import { Answers } from '../answers.ts'
 import { type BenchContext, sized } from '../bench-context.ts'
 import { LookupExtents } from '../lookup-extents.ts'
-import type { Case, Round } from '../measure.ts'
+import type { Case, Round, Target } from '../measure.ts'
 import { MEMTABLE_BYTES_MAX, openStore } from '../stores.ts'
 import { attachedThreads, type CallingThreads, mainThread } from '../threads/calling-threads.ts'
 import { fillForCommits, type Order } from '../threads/calls.ts'
@@ -18,6 +18,9 @@ import { fillForCommits, type Order } from '../threads/calls.ts'
 const IN_FLIGHT = 256
 /** With these, each round has flushes and compactions. */
 const SMALL_MEMTABLE_BYTES = 4 * 1024 * 1024
+/** The number of busy cores at which the main thread is full, by the model. */
+const CORES = 'cores to fill main'
+const CORES_TARGET: Target = { detail: CORES, must: 16, aim: 32 }
 
 export async function runThreads(context: BenchContext): Promise<void> {
   await lookups(context)
@@ -64,7 +67,8 @@ async function commitsWithFlushes(context: BenchContext): Promise<void> {
   await using _ = store
   await using two = await attachedThreads(store, 2)
   const case_ = commitCase(store, two, workers, sized(context, 120_000, 2 * IN_FLIGHT))
-  await context.measure({ ...case_, variant: `${two.name}, flushes and compactions` })
+  const variant = `${two.name}, flushes and compactions`
+  await context.measure({ ...case_, variant, target: CORES_TARGET })
 }
 
 async function openForCommits(
@@ -118,6 +122,10 @@ async function round(
   const operations = done.reduce((sum, { calls }) => sum + calls, 0)
   const { allUs, byThread } = cpuPer(operations)
   const times = Object.entries(byThread).map(([kind, us]) => [`${kind} us`, us])
-  const details = { 'main %': (100 * byThread.main) / allUs, ...Object.fromEntries(times) }
+  const details = {
+    'main %': (100 * byThread.main) / allUs,
+    ...(byThread.main > 0 && { [CORES]: allUs / byThread.main }),
+    ...Object.fromEntries(times),
+  }
   return { operations, elapsedMs, answers: Answers.from(operations, done[0].hash), details }
 }
