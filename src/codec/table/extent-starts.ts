@@ -42,6 +42,15 @@ export class ExtentStartsBuilder {
     this.#hasPut = !isDelete
   }
 
+  /** Whether the partition of the last add() has its start. Then addLater() may stand for add(). */
+  get hasPut(): boolean {
+    return this.#hasPut
+  }
+
+  addLater(): void {
+    this.#rows++
+  }
+
   /** Returns the section, a view of the builder's memory. */
   finish(): Uint8Array {
     this.#endLine()

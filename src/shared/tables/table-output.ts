@@ -3,7 +3,7 @@ import type { TableDescription } from '../../codec/bucket/manifest.ts'
 import { xxh64 } from '../../codec/hash.ts'
 import { filterPrefixBytes } from '../../codec/keys.ts'
 import { timestampAt } from '../../codec/rows.ts'
-import { TableBuilder } from '../../codec/table/table-builder.ts'
+import { type CopiedBlock, TableBuilder } from '../../codec/table/table-builder.ts'
 import type { TableNaming } from '../bucket/io-tasks.ts'
 
 /** A table is larger only if the versions of a single key are. */
@@ -70,6 +70,17 @@ export class TableOutput {
   ): void {
     this.#builder ??= this.#newBuilder()
     this.#builder.add(key, keyLength, sequence, isDelete, value, valueStart, valueLength)
+  }
+
+  /** As TableBuilder.takesBlock(). */
+  takesBlock(rawBytes: number): boolean {
+    return this.#builder?.takesBlock(rawBytes) === true
+  }
+
+  /** Adds all versions in a block, after takesBlock(). */
+  addBlock(block: CopiedBlock): void {
+    this.#builder ??= this.#newBuilder()
+    this.#builder.addBlock(block)
   }
 
   /** Ends the table, and hands it to `store` if it has any rows. */

@@ -1,6 +1,10 @@
 /**
  * Compacts tables: merges them into new tables of one level, without versions and deletes that no
  * reader can see (version-filter.ts).
+ *
+ * A block that no other input overlaps, and that has nothing to drop, is copied as it is. Most
+ * blocks of extents are such blocks: each table has later extents of a partition than the one
+ * before.
  */
 import type { TableDescription } from '../../codec/bucket/manifest.ts'
 import { compareBytes, copyBytes, sharedLength } from '../../codec/bytes.ts'
@@ -96,27 +100,67 @@ class Merge {
       .map((stream, rank) => ({ stream, rank }))
     order.sort(compareSources)
     while (order.length > 0) {
-      const [source] = order
-      const { row, block } = source.stream
-      if (!this.#isSameKey(row)) {
-        this.#beginKey(row)
-        if (this.#passesCut() || this.#output.isFull) await this.#output.finish(this.#store)
-      }
-      this.#pass(row, block)
-      if (!row.next()) {
-        await source.stream.nextBlock()
+      const [{ stream }] = order
+      if (!stream.row.valid) {
+        await stream.nextBlock()
         await this.#breathe()
-      }
-      if (row.valid) settle(order)
-      else order.shift()
+        if (stream.row.valid) settle(order)
+        else order.shift()
+      } else if (this.#mergeRows(order)) await this.#output.finish(this.#store)
     }
     await this.#output.finish(this.#store)
   }
 
-  #pass(row: BlockCursor, block: DataView): void {
+  /**
+   * Merges rows until the block of the first source ends. V8 makes much faster code of a loop
+   * without `await`.
+   * @returns whether it has stopped earlier, because the table has to end before the next row
+   */
+  #mergeRows(order: Source[]): boolean {
+    for (;;) {
+      const { stream } = order[0]
+      const { row } = stream
+      const isNewKey = !this.#isSameKey(row)
+      if (isNewKey) {
+        this.#beginKey(row)
+        if (this.#passesCut() || this.#output.isFull) return true
+      }
+      if (isNewKey && row.isFirstRow && this.#mayCopy(stream, order.at(1))) this.#copy(stream)
+      else this.#pass(row)
+      if (!row.next()) return false
+      settle(order)
+    }
+  }
+
+  #pass(row: BlockCursor): void {
     if (!this.#filter.keeps(row.sequence, row.isDelete && this.#isBottom())) return
-    const { keyView, keyLength, sequence, isDelete, valueStart, valueLength } = row
-    this.#output.add(keyView, keyLength, sequence, isDelete, block, valueStart, valueLength)
+    const { keyView, keyLength, sequence, isDelete, view, valueStart, valueLength } = row
+    this.#output.add(keyView, keyLength, sequence, isDelete, view, valueStart, valueLength)
+  }
+
+  /**
+   * Whether the merge would write just the rows of the stream's block, one after the other, into
+   * the present table. The stream is at the block's first row, before and afterwards.
+   * @param next the source with the least key of all others
+   */
+  #mayCopy({ row, raw }: TableStream, next: Source | undefined): boolean {
+    if (row.isDelete || !this.#output.takesBlock(raw.length)) return false
+    row.seekLast()
+    const cut = this.#cuts.at(-1)
+    let isPlain =
+      (next === undefined || compareRows(row, next.stream.row) < 0) &&
+      (cut === undefined || row.compareKey(cut) <= 0)
+    row.seekFirst()
+    while (isPlain && row.next()) isPlain = !row.isDelete && row.isFirstVersion
+    row.seekFirst()
+    return isPlain
+  }
+
+  /** Leaves the stream at the block's last row, whose older versions may be in the next block. */
+  #copy(stream: TableStream): void {
+    this.#output.addBlock(stream)
+    this.#beginKey(stream.row)
+    this.#filter.keeps(stream.row.sequence, false)
   }
 
   /** Whether a cut lies between the key before and the present one. */

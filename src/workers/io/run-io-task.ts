@@ -52,7 +52,7 @@ export async function runIoTask(task: IoTask, context: IoTaskContext): Promise<u
       return build(fetching, store => compactTables(fetching, task, store, breathe), cachedBytesMax)
     }
     case 'clearMemory':
-      new Uint8Array(task.memory, 0, task.usedBytes).fill(0)
+      clear(task.memory, task.usedBytes)
       return null
     case 'reach':
     case 'probe':
@@ -94,6 +94,12 @@ export async function runIoTask(task: IoTask, context: IoTaskContext): Promise<u
       return fetchBlocks(fetching, task.table, task.offset, task.length)
     }
   }
+}
+
+/** In shared memory, fill() stores one element at a time: so the elements are large. */
+function clear(memory: SharedArrayBuffer, usedBytes: number): void {
+  const { byteLength } = new Float64Array(memory, 0, Math.floor(usedBytes / 8)).fill(0)
+  new Uint8Array(memory, byteLength, usedBytes - byteLength).fill(0)
 }
 
 /** Stores the tables that `work` makes, one after the other. */

@@ -10,6 +10,8 @@ import { tableKey } from '../../codec/bucket/bucket-layout.ts'
 import type { TableDescription } from '../../codec/bucket/manifest.ts'
 import { isCorruption } from '../../codec/errors.ts'
 import { BlockCursor, wholeBlock } from '../../codec/table/block-cursor.ts'
+import type { CopiedBlock } from '../../codec/table/table-builder.ts'
+import { BLOCK_COMPRESSION, BLOCK_TRAILER_BYTES } from '../../codec/table/table-format.ts'
 import { decodeStoredBlock } from '../../codec/table/table-reader.ts'
 import type { TableMemory } from '../../shared/tables/table-memory.ts'
 import { openCached, readFully } from './cache-files.ts'
@@ -19,11 +21,12 @@ const PIECE_BYTES = 1024 * 1024
 /** For a block that fails its check: a fetched one may have been damaged on its way. */
 const FETCHES_MAX = 2
 
-export class TableStream {
+export class TableStream implements CopiedBlock {
   /** Stands on the present row; invalid after the last one. */
   readonly row: BlockCursor = new BlockCursor()
   /** The block that the row is in. */
-  block: DataView = new DataView(new ArrayBuffer(0))
+  raw: Uint8Array = new Uint8Array(0)
+  compressed: Uint8Array | undefined
   readonly #blocks: AsyncGenerator<Block, undefined>
 
   private constructor(blocks: AsyncGenerator<Block, undefined>) {
@@ -51,9 +54,9 @@ export class TableStream {
       this.row.clear()
       return
     }
-    const whole = wholeBlock(value.bytes)
-    this.block = whole.view
-    this.row.reset(whole, value.file, value.number)
+    this.raw = value.raw
+    this.compressed = value.compressed
+    this.row.reset(wholeBlock(value.raw), value.file, value.number)
     this.row.seekFirst()
   }
 
@@ -62,11 +65,10 @@ export class TableStream {
   }
 }
 
-interface Block {
+/** Good until the next block is read. */
+interface Block extends Omit<CopiedBlock, 'row'> {
   file: string
   number: number
-  /** Good until the next block is read. */
-  bytes: Uint8Array
 }
 
 async function* blocksOf(
@@ -81,7 +83,7 @@ async function* blocksOf(
     try {
       const first = from === undefined ? 0 : memory.findBlock(from)
       for (let number = first; number < memory.blockCount; number++) {
-        yield { file: name, number, bytes: await pieces.block(number) }
+        yield await pieces.block(number)
       }
     } finally {
       pieces.close()
@@ -106,7 +108,7 @@ class Pieces {
     this.#file = file
   }
 
-  async block(number: number): Promise<Uint8Array> {
+  async block(number: number): Promise<Block> {
     const end = this.#memory.index.offset(number + 1)
     if (end > this.#offset + this.#bytes.length && !this.#read(number)) await this.#fetch(number)
     for (let fetches = 0; ; fetches++) {
@@ -123,12 +125,15 @@ class Pieces {
     if (this.#file !== undefined) closeSync(this.#file)
   }
 
-  #decode(number: number): Uint8Array {
+  #decode(number: number): Block {
     const offset = this.#memory.index.offset(number)
     const at = offset - this.#offset
     const stored = this.#bytes.subarray(at, at + this.#memory.index.storedBytes(number))
-    const place = { file: this.#memory.name, block: number, offset }
-    return decodeStoredBlock(stored, this.#memory.index.rawBytes(number), place)
+    const { name: file, index } = this.#memory
+    const raw = decodeStoredBlock(stored, index.rawBytes(number), { file, block: number, offset })
+    const end = stored.length - BLOCK_TRAILER_BYTES
+    const compressed = stored[end] === BLOCK_COMPRESSION.lz4 ? stored.subarray(0, end) : undefined
+    return { file, number, raw, compressed }
   }
 
   /** Length of the piece that begins with a block. */
