@@ -88,7 +88,9 @@ export class ShardThreads {
     this.#links = caches.map((blockCache, worker) => {
       const shards = numbered.filter(({ shard }) => shard % workers === worker)
       const sizes = { memtableBytesMax, cacheDirectory, blockCache, fetchesMax }
-      return new WorkerLink({ worker, shards, doorbells, ...sizes })
+      return new WorkerLink({ worker, shards, doorbells, ...sizes }, () =>
+        this.#pump.expectResponse(),
+      )
     })
     const memtableMemory = new MemtableMemory(io, memtableBytesMax)
     this.#memtableMemory = memtableMemory

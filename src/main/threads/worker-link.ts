@@ -21,14 +21,17 @@ export class WorkerLink extends RingLink {
   /** Until the worker has it. */
   #data: ShardWorkerData | undefined
   readonly #port: MessagePort
+  readonly #onFirstCall: (() => void) | undefined
   #thread: WorkerThread | undefined
 
-  constructor(settings: WorkerSettings) {
+  /** @param onFirstCall called when the link gets a call and had none */
+  constructor(settings: WorkerSettings, onFirstCall?: () => void) {
     const rings = { requests: createRing(RING_BYTES), responses: createRing(RING_BYTES) }
     super(rings, Doorbell.ofWorker(settings.doorbells, settings.worker))
     const { port1, port2 } = new MessageChannel()
     port1.unref()
     this.#port = port1
+    this.#onFirstCall = onFirstCall
     this.#data = { ...settings, ...rings, port: port2 }
   }
 
@@ -40,6 +43,7 @@ export class WorkerLink extends RingLink {
 
   protected override onAwaited(isAwaited: boolean): void {
     this.#thread?.keepAwake(isAwaited)
+    if (isAwaited) this.#onFirstCall?.()
   }
 
   /** @throws OVERLOADED when too much is under way */

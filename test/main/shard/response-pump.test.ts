@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { ResponsePump } from '../../../src/main/shard/response-pump.ts'
-import { nextTurn } from '../../../src/shared/clock.ts'
+import { clock, nextTurn } from '../../../src/shared/clock.ts'
 import { Doorbell } from '../../../src/shared/threads/doorbell.ts'
 import { createRing, RingConsumer, RingProducer } from '../../../src/shared/threads/ring.ts'
 
@@ -67,4 +67,41 @@ test('main takes all responses of one ring of the doorbell, however many they ar
   while (handled === 0) await nextTurn()
   for (let i = 0; i < LATE_TURNS; i++) await nextTurn()
   assert.equal(handled, 5000)
+})
+
+test('main polls for a call that soon follows a response, and still hears every ring', async t => {
+  let nowMs = 0
+  t.mock.method(clock, 'monotonicMs', () => nowMs)
+  const doorbell = Doorbell.ofMain(Doorbell.memoryFor(0))
+  let [responses, looks, isAwaited] = [0, 0, false]
+  const pump = new ResponsePump(doorbell, {
+    isAwaited: () => isAwaited,
+    handleResponses: () => {
+      const count = responses
+      looks++
+      responses = 0
+      if (count > 0) isAwaited = false
+      return count
+    },
+  })
+  pump.start()
+  t.after(() => pump.stop())
+  const looksUntilAnswer = async (pauseMs: number, turns: number): Promise<number> => {
+    nowMs += pauseMs
+    looks = 0
+    isAwaited = true
+    pump.expectResponse()
+    for (let i = 0; i < turns; i++) await nextTurn()
+    const before = looks
+    responses = 1
+    doorbell.ring()
+    while (responses > 0) await nextTurn()
+    for (let i = 0; i < 3; i++) await nextTurn()
+    return before
+  }
+  assert.equal(await looksUntilAnswer(10, 10), 0)
+  assert.ok((await looksUntilAnswer(0.3, 10)) > 5)
+  assert.equal(await looksUntilAnswer(1, 10), 0)
+  assert.ok((await looksUntilAnswer(0.3, LATE_TURNS)) < LATE_TURNS)
+  assert.equal(await looksUntilAnswer(0.3, 10), 0, 'the last poll was in vain')
 })
