@@ -9,6 +9,9 @@ const TWO_32 = 4294967296
 /** A loop copies at most this many bytes faster than set() does. */
 const SHORT_BYTES = 8
 
+/** Optimized code would look the method up in each call, which takes a fifth of a short copy. */
+const setBytes = Uint8Array.prototype.set
+
 const utf8Encoder = new TextEncoder()
 const utf8Decoder = new TextDecoder('utf-8', { fatal: true })
 
@@ -105,7 +108,7 @@ export class ByteWriter {
     const { length } = source
     this.reserve(length)
     const at = this.length
-    if (length > SHORT_BYTES) this.bytes.set(source, at)
+    if (length > SHORT_BYTES) setBytes.call(this.bytes, source, at)
     else for (let i = 0; i < length; i++) this.bytes[at + i] = source[i]
     this.length = at + length
     return this
@@ -349,12 +352,32 @@ function isSetFast(source: DataView, from: number, target: DataView, to: number)
 
 let keyBytes = new Uint8Array(256)
 let keyView = new DataView(keyBytes.buffer)
+/** The last result of joinedKey(), and a view of its memory. */
+let joined = new Uint8Array(0)
+let joinedView = new DataView(new ArrayBuffer(256))
+
+/**
+ * A key of two parts, of which scratchCopyOf() need not make copies. The next call on this thread
+ * overwrites it.
+ */
+export function joinedKey(prefix: Uint8Array, rest: Uint8Array): Uint8Array {
+  const length = prefix.length + rest.length
+  // Most keys of a kind have one length.
+  if (joined.length !== length) {
+    if (length > joinedView.byteLength) joinedView = new DataView(new ArrayBuffer(length * 2))
+    joined = new Uint8Array(joinedView.buffer, 0, length)
+  }
+  joined.set(prefix)
+  joined.set(rest, prefix.length)
+  return joined
+}
 
 /**
  * A copy of a key that can be read four bytes at a time. Copying is faster than making a view.
  * The next call on this thread overwrites it. Bytes past `key.length` are left from earlier keys.
  */
 export function scratchCopyOf(key: Uint8Array): DataView {
+  if (key === joined) return joinedView
   if (key.length > keyBytes.length) {
     keyBytes = new Uint8Array(key.length * 2)
     keyView = new DataView(keyBytes.buffer)

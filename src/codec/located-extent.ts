@@ -81,8 +81,19 @@ function numberAt(bytes: Uint8Array, start: number): number {
   let at = start
   let byte = bytes[at++]
   let value = byte & 127
-  // Not shifts, which would reach the sign bit.
-  for (let scale = 128; byte > 127; scale *= 128) {
+  for (let shift = 7; byte > 127 && shift < 28; shift += 7) {
+    byte = bytes[at++]
+    value |= (byte & 127) << shift
+  }
+  end[0] = at
+  return byte > 127 ? value + highBitsAt(bytes, at) : value
+}
+
+/** The part of a varint behind its first 28 bits. Shifts would reach the sign bit. */
+function highBitsAt(bytes: Uint8Array, start: number): number {
+  let at = start
+  let value = 0
+  for (let scale = 2 ** 28, byte = 128; byte > 127; scale *= 128) {
     byte = bytes[at++]
     value += (byte & 127) * scale
   }

@@ -10,7 +10,9 @@ const SLAB_PART_MAX: number = SLAB_BYTES / 4
  * The shared buffer stays in memory until the last of its copies is gone.
  */
 class Slab {
-  #bytes = newSlab()
+  /** Kept beside its view, whose getter is a call into V8. */
+  #buffer = newSlab()
+  #view = new DataView(this.#buffer)
   #used = 0
 
   copy(source: DataView, start: number, length: number): Uint8Array {
@@ -18,21 +20,22 @@ class Slab {
       return new Uint8Array(new Uint8Array(source.buffer, source.byteOffset + start, length))
     }
     if (this.#used + length > SLAB_BYTES) {
-      this.#bytes = newSlab()
+      this.#buffer = newSlab()
+      this.#view = new DataView(this.#buffer)
       this.#used = 0
     }
     const at = this.#used
     this.#used += length
-    copyBytes(source, start, this.#bytes, at, length)
-    return new Uint8Array(this.#bytes.buffer, at, length)
+    copyBytes(source, start, this.#view, at, length)
+    return new Uint8Array(this.#buffer, at, length)
   }
 }
 
 /** As with Node's pool of Buffers, a transfer of one copy must not take the others away. */
-function newSlab(): DataView {
+function newSlab(): ArrayBuffer {
   const buffer = new ArrayBuffer(SLAB_BYTES)
   markAsUntransferable(buffer)
-  return new DataView(buffer)
+  return buffer
 }
 
 /** Two, so that no write under way lies in a buffer that a caller can reach. */

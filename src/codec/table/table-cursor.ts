@@ -77,9 +77,9 @@ export class TableCursor {
     return this.#cursor.keyLength
   }
 
-  /** Length of the prefix that all keys of the block have. */
-  get prefixLength(): number {
-    return this.#cursor.prefixLength
+  /** As BlockCursor.prefixBeginsWith(), of the current block. */
+  prefixBeginsWith(bytes: Uint8Array): boolean {
+    return this.#cursor.prefixBeginsWith(bytes)
   }
 
   get sequence(): number {

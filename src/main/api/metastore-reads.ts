@@ -175,7 +175,12 @@ export abstract class MetastoreReads implements AsyncDisposable {
       const found = this.#shards[shard].findExtent(place, offset)
       if (found !== undefined) return thread.isOverdue() ? thread.later(found) : found
     }
-    return thread.share(this.#readAt(tp, o, 'findByOffset', ({ place }) => ({ place, offset })))
+    return thread.share(this.#readOffset(tp, offset, o))
+  }
+
+  /** Apart from findByOffset(), whose fast path would allocate the context of the closure. */
+  #readOffset(tp: TopicPartition, offset: number, o?: ReadOptions): Promise<ExtentLocation> {
+    return this.#readAt(tp, o, 'findByOffset', ({ place }) => ({ place, offset }))
   }
 
   /**

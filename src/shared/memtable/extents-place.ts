@@ -14,11 +14,16 @@ const NUMBERS = 5
 export class ExtentsPlace extends ListPlace {
   /** As in keys: topic UUID and partition, 20 bytes. Do not change it. */
   readonly tp: Uint8Array
+  /** Where the last search in a memtable began. Only for loading that memory ahead. */
+  topBlock = 0
   /** The number of the table that was asked last. */
   table = 0
   /** Its blocks that may have extents of the partition; none when first > last. */
   firstBlock = 0
   lastBlock = 0
+  /** Whether these two are known to have no other rows; the blocks between them have none. */
+  #ownsFirst = false
+  #ownsLast = false
   /** Its ExtentStart of the partition; -1 and 0 when it has none. */
   firstPut = -1
   deletedBefore = 0
@@ -33,13 +38,32 @@ export class ExtentsPlace extends ListPlace {
   /** Changes to a table that recall() does not know. */
   setBlocks(table: number, firstBlock: number, lastBlock: number, start?: ExtentStart): void {
     if (this.table !== 0) this.#tables ??= this.#numbers()
-    this.table = table
+    this.#changeTo(table)
     this.firstBlock = firstBlock
     this.lastBlock = lastBlock
     this.firstPut = start?.firstPut ?? -1
     this.deletedBefore = start?.deletedBefore ?? 0
     if (this.#tables?.length === NUMBERS * TABLES_MAX) this.#tables.splice(0, NUMBERS)
     this.#tables?.push(...this.#numbers())
+  }
+
+  #changeTo(table: number): void {
+    this.table = table
+    this.#ownsFirst = false
+    this.#ownsLast = false
+  }
+
+  /** Whether one of the table's blocks is known to have only extents of the partition. */
+  owns(block: number): boolean {
+    return (
+      (block > this.firstBlock || (block === this.firstBlock && this.#ownsFirst)) &&
+      (block < this.lastBlock || (block === this.lastBlock && this.#ownsLast))
+    )
+  }
+
+  noteOwned(block: number): void {
+    if (block === this.firstBlock) this.#ownsFirst = true
+    if (block === this.lastBlock) this.#ownsLast = true
   }
 
   #numbers(): number[] {
@@ -52,7 +76,7 @@ export class ExtentsPlace extends ListPlace {
     if (tables === undefined) return false
     for (let at = tables.length - NUMBERS; at >= 0; at -= NUMBERS) {
       if (tables[at] !== table) continue
-      this.table = table
+      this.#changeTo(table)
       this.firstBlock = tables[at + 1]
       this.lastBlock = tables[at + 2]
       this.firstPut = tables[at + 3]

@@ -139,6 +139,19 @@ export class LaneBlocks {
     return low
   }
 
+  /**
+   * Loads the entry where countBelow() begins its search for a number.
+   * @returns a number that the caller has to keep, or the compiler drops the load
+   */
+  touchNumber(block: number, wanted: number): number {
+    const words = this.#words
+    const first = words[block + BLOCK.first] * TWO_32 + words[block + BLOCK.first + 1]
+    const last = words[block + BLOCK.last] * TWO_32 + words[block + BLOCK.last + 1]
+    if (wanted <= first || wanted > last) return 0
+    const place = (((wanted - first) / (last - first)) * (words[block] - 1)) | 0
+    return words[block + ENTRIES + place * NUMBER_ENTRY_WORDS + 1] | 0
+  }
+
   /** Order of an entry's key against `key`: negative, 0 or positive. */
   compare(block: number, place: number, key: SearchKey, isOfOneLength: boolean): number {
     const words = this.#words

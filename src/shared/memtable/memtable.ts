@@ -325,6 +325,11 @@ export class Memtable {
     return this.#lanes.before(list + LIST.lanes, key)
   }
 
+  /** The block where a search of the list's lanes begins; 0 when it has none. */
+  topBlock(list: number): number {
+    return this.#lanes.top(list + LIST.lanes)
+  }
+
   /** As seekBefore(), but the list's own address when there is none. */
   #before(list: number, key: SearchKey): number {
     const words = this.#words

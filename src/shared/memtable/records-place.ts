@@ -1,4 +1,5 @@
 /** The records of one kind for a topic partition, and where memtables have them. */
+import { joinedKey } from '../../codec/bytes.ts'
 import { KeyBuilder, TP_BYTES } from '../../codec/keys.ts'
 import type { Shape } from '../../codec/shape.ts'
 import { ListPlace } from './list-place.ts'
@@ -10,31 +11,20 @@ export class RecordsPlace extends ListPlace {
   readonly tp: Uint8Array
   /** The prefix of their rows' keys. Do not change it. */
   readonly bytes: Uint8Array
-  #rowKey: Uint8Array
 
   constructor(tp: Uint8Array, kind: Uint8Array) {
     super()
     this.tp = tp
     this.bytes = keys.record(tp, kind)
-    this.#rowKey = this.bytes.slice()
   }
 
   protected prefix(): Uint8Array {
     return this.bytes
   }
 
-  /** The key of a record's row; good until the next call. */
+  /** The key of a record's row; good until the next call, for any place. */
   rowKey(key: Uint8Array): Uint8Array {
-    const { bytes } = this
-    const start = bytes.length
-    const { length } = key
-    // Most records of a kind have keys of one length.
-    if (this.#rowKey.length !== start + length) {
-      this.#rowKey = new Uint8Array(start + length)
-      this.#rowKey.set(bytes)
-    }
-    this.#rowKey.set(key, start)
-    return this.#rowKey
+    return joinedKey(this.bytes, key)
   }
 }
 

@@ -50,6 +50,7 @@ const KEY_LENGTH_MASK = 0xffff
 const HEIGHT_SHIFT = 16
 const HEIGHT_MASK = 0x3f
 const VALUE_LENGTH_MASK = 0x7fffffff
+const LINE_WORDS = 16
 const TWO_32 = 4294967296
 
 /** For longer values, set() is faster than a loop over words. */
@@ -175,6 +176,15 @@ export class RowNodes {
 
   isSuperseded(node: number): boolean {
     return (this.#words[node + NODE.key] & SUPERSEDED_BIT) !== 0
+  }
+
+  /**
+   * Loads the start of a node and the next cache line, which has the rest of an extent. Else the
+   * load of the value would have to wait for the length of the key.
+   * @returns a number that the caller has to keep, or the compiler drops the loads
+   */
+  touch(node: number): number {
+    return this.arena.atomics[node] ^ this.arena.atomics[node + LINE_WORDS]
   }
 
   /** The node after `node`, or the first node of a list; 0 at the end. */

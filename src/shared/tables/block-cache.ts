@@ -6,7 +6,7 @@
  *   holds    a cache line for each seat: the frames + 1 that its reader holds; none without frames
  *   lengths  i32 a frame: bytes of its block
  *   uses     u8 a frame: 0 to 3, how often it was read lately
- *   frames   8 KiB each, aligned to a cache line; larger blocks are not cached
+ *   frames   8 KiB and a cache line each; larger blocks are not cached
  *
  * A table's own memory says which frame has a block (TableMemory.slots).
  *
@@ -35,6 +35,11 @@ import type { TableMemory } from './table-memory.ts'
 
 const FRAME_BYTES = 8192
 const LINE_BYTES = 64
+/**
+ * Every search of a block begins at its head. Heads that are a power of two apart would all compete
+ * for the same few sets of the processor's caches.
+ */
+const FRAME_STRIDE: number = FRAME_BYTES + LINE_BYTES
 const HEADER_WORDS = 64
 const SEATS = 0
 const FRAMES = 1
@@ -85,12 +90,12 @@ class Frames {
   }
 
   blockIn(frame: number): BlockBytes {
-    const start = this.framesAt + frame * FRAME_BYTES
+    const start = this.framesAt + frame * FRAME_STRIDE
     return { bytes: this.#bytes, view: this.#view, start, end: start + this.lengths[frame] }
   }
 
   fill(frame: number, block: Uint8Array): BlockBytes {
-    this.#bytes.set(block, this.framesAt + frame * FRAME_BYTES)
+    this.#bytes.set(block, this.framesAt + frame * FRAME_STRIDE)
     this.lengths[frame] = block.length
     return this.blockIn(frame)
   }
@@ -155,9 +160,9 @@ export class BlockCache {
           `${constants.MAX_LENGTH}: lower it, or use more workers and shards`,
       )
     }
-    let count = Math.floor(Math.max(0, bytesMax - FIXED_BYTES) / (FRAME_BYTES + 5))
-    if (count > 0 && framesOffset(count) + count * FRAME_BYTES > bytesMax) count--
-    const memory = largeSharedMemory(framesOffset(count) + count * FRAME_BYTES)
+    let count = Math.floor(Math.max(0, bytesMax - FIXED_BYTES) / (FRAME_STRIDE + 5))
+    if (count > 0 && framesOffset(count) + count * FRAME_STRIDE > bytesMax) count--
+    const memory = largeSharedMemory(framesOffset(count) + count * FRAME_STRIDE)
     new Int32Array(memory)[FRAMES] = count
     return memory
   }

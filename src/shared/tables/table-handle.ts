@@ -37,6 +37,9 @@ export interface BlockSource {
   block(table: TableHandle, memory: TableMemory, number: number): BlockBytes
 }
 
+/** After find() has had so many keys in a row, the table will probably have the next one too. */
+const FOUND_IN_A_ROW = 8
+
 let lastNumber = 0
 /** Scratch of the thread; lookups never nest. */
 const keys = new KeyBuilder()
@@ -61,6 +64,8 @@ export class TableHandle {
   #memory: TableMemory | undefined
   /** Cursors over #memory for the next requests. */
   #idle: TableRowCursor[] = []
+  /** Calls of find() in a row that have found their key, up to FOUND_IN_A_ROW. */
+  #found = 0
 
   constructor(description: TableDescription, blocks: BlockSource) {
     this.description = description
@@ -113,6 +118,26 @@ export class TableHandle {
    * on it until the next call.
    */
   find(key: Uint8Array, sequence: number): BlockCursor | undefined {
+    if (this.#found === FOUND_IN_A_ROW && this.#findCached(key, sequence)) return cursor
+    const row = this.#findFiltered(key, sequence)
+    this.#found = row === undefined ? 0 : Math.min(this.#found + 1, FOUND_IN_A_ROW)
+    return row
+  }
+
+  /**
+   * Looks into the key's first block if the cache has it. That spares a key that is there the range
+   * and the filter. False says nothing.
+   */
+  #findCached(key: Uint8Array, sequence: number): boolean {
+    const memory = this.#memory
+    if (memory === undefined || memory.isPaged) return false
+    const block = memory.findBlock(key)
+    if (block === memory.blockCount || memory.slots[block] === 0) return false
+    memory.markUsed()
+    return this.#cursorIn(memory, block).seekVersion(key, sequence)
+  }
+
+  #findFiltered(key: Uint8Array, sequence: number): BlockCursor | undefined {
     if (!this.#isInRange(key)) return undefined
     const memory = this.#open()
     // Worth it even when the block is in the cache: a missing key takes a third of the time.
@@ -190,11 +215,18 @@ export class TableHandle {
     if (block === undefined) return NOT_HERE
     const line = lineAtOrBefore(block, lookup.offset)
     const value = line === NEEDS_CURSOR ? line : valueOfLine(block, line, sequence)
-    const isInner =
-      place.table === this.number && blockNumber > place.firstBlock && blockNumber < place.lastBlock
-    return value !== NEEDS_CURSOR && (isInner || isOfPartition(block, place.tp))
+    return value !== NEEDS_CURSOR && this.#isOwned(block, blockNumber, place)
       ? lookup.meetExtent(baseOffsetAt(block.view, line), block.bytes, value)
       : this.#seekExtent(lookup, block, sequence)
+  }
+
+  /** Whether a block whose prefix is as long as a partition's has this partition's. */
+  #isOwned(block: BlockBytes, number: number, place: ExtentsPlace): boolean {
+    const isLocated = place.table === this.number
+    if (isLocated && place.owns(number)) return true
+    if (!isOfPartition(block, place.tp)) return false
+    if (isLocated) place.noteOwned(number)
+    return true
   }
 
   /** As findExtent(), for any block and any row. */

@@ -87,8 +87,8 @@ export class TableRowCursor implements RowCursor {
   hasPrefix(prefix: Uint8Array): boolean {
     const cursor = this.#cursor
     if (cursor.blockNumber === this.#blockWithPrefix) return true
-    if (!hasPrefix(this.key(), prefix)) return false
-    if (prefix.length <= cursor.prefixLength) this.#blockWithPrefix = cursor.blockNumber
+    if (!cursor.prefixBeginsWith(prefix)) return hasPrefix(this.key(), prefix)
+    this.#blockWithPrefix = cursor.blockNumber
     return true
   }
 

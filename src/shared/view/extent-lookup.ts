@@ -37,7 +37,7 @@ const TWO_32 = 4294967296
 /** Scratch; lookups never nest. */
 const after = new SearchKey()
 const keys = new KeyBuilder()
-/** Never read. Writing here keeps the compiler from dropping the loads of the second pass. */
+/** Never read. Writing here keeps the compiler from dropping the loads ahead. */
 const touched = new Int32Array(1)
 
 /** @param memtables newest first */
@@ -48,9 +48,14 @@ export function extentInMemtables(
 ): Outcome {
   for (const memtable of memtables) {
     if (memtable.rowCount === 0) continue
-    const list = lookup.place.listIn(memtable)
+    const { place } = lookup
+    const list = place.listIn(memtable)
     if (list === 0) continue
+    // The processor waits for the list and for its block at once.
+    touched[0] = memtable.arena.atomics[place.topBlock]
+    place.topBlock = memtable.topBlock(list)
     lookup.near = memtable.indexedBefore(list, after.setNumber(lookup.offset + 1))
+    touched[0] = memtable.nodes.touch(lookup.near)
     const outcome = extentInMemtable(memtable, lookup, sequence)
     if (outcome !== NOT_HERE) return outcome
   }

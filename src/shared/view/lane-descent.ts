@@ -4,12 +4,10 @@
  * right in a lane: after a block has overflowed, a node may be too early. It is a hint anyway.
  */
 import { LaneBlocks } from '../memtable/lane-blocks.ts'
-import { LIST, type Memtable } from '../memtable/memtable.ts'
+import type { Memtable } from '../memtable/memtable.ts'
 import { SearchKey } from '../memtable/row-nodes.ts'
 import type { OffsetLookup } from '../tables/offset-lookup.ts'
 
-/** The last word of an extent's node that a lookup is likely to read. */
-const NODE_END = 15
 /** Scratch; lookups never nest. */
 const after = new SearchKey()
 
@@ -24,11 +22,13 @@ export function descendLanes(memtable: Memtable, lookups: readonly OffsetLookup[
   for (const lookup of lookups) {
     const list = lookup.place.listIn(memtable)
     lookup.near = 0
-    // The first word of a list's lanes is the first block of the top lane.
-    lookup.laneBlock = list === 0 ? 0 : words[list + LIST.lanes]
+    lookup.laneBlock = list === 0 ? 0 : memtable.topBlock(list)
   }
   for (let isDown = false; !isDown; ) {
     for (const { laneBlock } of lookups) loaded ^= words[laneBlock]
+    for (const { laneBlock, offset } of lookups) {
+      if (laneBlock !== 0) loaded ^= blocks.touchNumber(laneBlock, offset + 1)
+    }
     isDown = true
     for (const lookup of lookups) {
       const block = lookup.laneBlock
@@ -41,6 +41,6 @@ export function descendLanes(memtable: Memtable, lookups: readonly OffsetLookup[
       else isDown = false
     }
   }
-  for (const { near } of lookups) loaded ^= words[near] ^ words[near + NODE_END]
+  for (const { near } of lookups) loaded ^= memtable.nodes.touch(near)
   return loaded
 }

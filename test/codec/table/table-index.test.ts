@@ -5,7 +5,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
-import { compareBytes, toHex } from '../../../src/codec/bytes.ts'
+import { compareBytes, scratchCopyOf, toHex } from '../../../src/codec/bytes.ts'
+import { SeparatorTrie } from '../../../src/codec/table/separator-trie.ts'
 import { separatorOf, TableIndex, TableIndexBuilder } from '../../../src/codec/table/table-index.ts'
 import { isCorrupt, keyArbitrary } from './table-rows.ts'
 
@@ -40,7 +41,7 @@ function indexOf(separators: readonly Uint8Array[]): Uint8Array {
   return section
 }
 
-test('the search agrees with a linear one', () => {
+test('the binary search and the trie agree with a linear search', () => {
   fc.assert(
     fc.property(
       fc.constantFrom([], [0], [7, 7, 0, 255, 7, 7]),
@@ -50,9 +51,22 @@ test('the search agrees with a linear one', () => {
         const separators = keys.map(key => Uint8Array.from([...common, ...key])).sort(compareBytes)
         const index = TableIndex.decode(indexOf(separators))
         const near = targets.map(key => Uint8Array.from([...common, ...key]))
-        for (const target of [...targets, ...near, ...separators, Uint8Array.from(common)]) {
+        const padded = separators.map(key => Uint8Array.from([...key, 0]))
+        const cut = separators.map(key => key.slice(0, -1))
+        const all = [...targets, ...near, ...separators, ...padded, ...cut, Uint8Array.from(common)]
+        const trie =
+          keys.length === 0
+            ? undefined
+            : new SeparatorTrie(index.parts.keys, index.parts.keyOffsets)
+        for (const target of all) {
           const found = separators.findIndex(key => compareBytes(key, target) >= 0)
-          assert.equal(index.find(target), found < 0 ? keys.length : found, toHex(target))
+          const expected = found < 0 ? keys.length : found
+          assert.equal(index.find(target), expected, toHex(target))
+          assert.equal(
+            trie?.countBefore(target, scratchCopyOf(target)) ?? 0,
+            expected,
+            toHex(target),
+          )
         }
       },
     ),

@@ -24,7 +24,7 @@ const HOLDS_BYTES = 256 * 64
 
 /** Memory for exactly so many frames. */
 function memoryOf(frames: number): SharedArrayBuffer {
-  const memory = BlockCache.create(256 + HOLDS_BYTES + frames * (8192 + 5) + 64)
+  const memory = BlockCache.create(256 + HOLDS_BYTES + frames * (8192 + 64 + 5) + 64)
   assert.equal(new BlockCacheReader(memory).stats.frames, frames)
   return memory
 }

@@ -163,6 +163,23 @@ describe('a table', () => {
     assert.ok(passed < 20, `the filter passes ${passed} of 99 prefixes that are not there`)
   })
 
+  test('that has had the last keys skips its filter, but only for a cached block', () => {
+    const keyOf = (i: number): Uint8Array => Uint8Array.of(4, i)
+    const version = { sequence: 1, isDelete: false, value: Uint8Array.of(1) }
+    let blocks = 0
+    const versions = Array.from({ length: 50 }, (_, i) => ({ ...version, key: keyOf(2 * i) }))
+    const table = tableOf(versions, { onBlock: () => blocks++ })
+    const blocksOfMiss = (hitsBefore: number): number => {
+      for (let i = 0; i < hitsBefore; i++) assert.equal(table.find(keyOf(2 * i), 1)?.sequence, 1)
+      blocks = 0
+      assert.equal(table.find(keyOf(33), 1), undefined)
+      return blocks
+    }
+    assert.equal(blocksOfMiss(50), 0)
+    table.memory?.slots.fill(1)
+    assert.deepEqual([50, 0, 3].map(blocksOfMiss), [1, 0, 0])
+  })
+
   test('without rows shows none', () => {
     const table = tableOf([])
     assert.equal(table.find(keys.extent(TP, 1), 9), undefined)

@@ -29,7 +29,7 @@ async function flushRows(harness: LsmHarness, letter: string): Promise<void> {
 
 async function withHarness(run: (harness: LsmHarness) => Promise<void>): Promise<void> {
   const directory = await temporaryDirectory()
-  const harness = new LsmHarness(directory, BlockCache.create(0).byteLength + FRAMES * 8200)
+  const harness = new LsmHarness(directory, BlockCache.create(0).byteLength + FRAMES * 8264)
   try {
     await run(harness)
   } finally {
