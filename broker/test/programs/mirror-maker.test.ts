@@ -31,6 +31,8 @@ const RETENTION = { name: 'retention.ms', value: '864000000' }
 /** Saves time: Kafka makes fewer partitions, and MirrorMaker scans no jars. */
 const QUICK_KAFKA = { 'offsets.topic.num.partitions': 1, 'transaction.state.log.num.partitions': 1 }
 const QUICK_MIRROR = 'plugin.discovery = service_load\n'
+/** In each partition: 25 orders and a marker. */
+const OFFSETS_OF_A_TRANSACTION = 26
 const NOW = Date.now()
 
 /** 50 orders from this number on, for both partitions. */
@@ -70,10 +72,18 @@ async function withAdmin<T>(address: string, use: (admin: Admin) => Promise<T>):
   return await use(admin).finally(() => admin.disconnect())
 }
 
-/** Commits the ends of the partitions, as a group does that has read all. */
-function readToEnd(address: string): Promise<void> {
+/** Commits the ends of the partitions, as a group does that has read all transactions. */
+function readToEnd(address: string, transactions: number): Promise<void> {
   return withAdmin(address, async admin => {
-    const partitions = await admin.fetchTopicOffsets(TOPIC)
+    // Kafka answers a commit first and writes its markers then. Until that, the ends stay behind.
+    const partitions = await eventually(
+      () => `the markers of ${transactions} transactions`,
+      async () => {
+        const ends = await admin.fetchTopicOffsets(TOPIC)
+        const end = `${transactions * OFFSETS_OF_A_TRANSACTION}`
+        return ends.every(({ offset }) => offset === end) && ends
+      },
+    )
     await admin.setOffsets({ groupId: GROUP, topic: TOPIC, partitions })
   })
 }
@@ -99,7 +109,7 @@ test('MirrorMaker moves a topic and a group from Apache Kafka', OPTIONS, async t
   await withAdmin(kafka.address, admin => admin.createTopics({ topics, waitForLeaders: false }))
   await send(kafka.address, 500, 'abort')
   await send(kafka.address, 0, 'commit')
-  await readToEnd(kafka.address)
+  await readToEnd(kafka.address, 2)
 
   const { config, commands } = readPage(kafka.address, broker.address)
   const [[mirrorMaker, file], [groupTool, ...groupArgs]] = commands
@@ -121,7 +131,7 @@ test('MirrorMaker moves a topic and a group from Apache Kafka', OPTIONS, async t
     )
   await groupArrives(50)
   await send(kafka.address, 50, 'commit')
-  await readToEnd(kafka.address)
+  await readToEnd(kafka.address, 3)
   await groupArrives(100)
 
   const described = await runProgram([...javaCommand(groupTool), ...groupArgs])
