@@ -43,7 +43,10 @@ export class BrokerNode {
 
   /** Resolves when it listens. @throws Error when it cannot start */
   async start(): Promise<void> {
-    using patience = new Patience(() => this.#child?.signal('SIGKILL'))
+    using patience = new Patience(
+      () => `the start of broker ${this.nodeId}`,
+      () => this.#child?.signal('SIGKILL'),
+    )
     while (!this.#isClosed) {
       const failure = await this.#startOnce()
       if (failure === undefined || this.#isClosed) return

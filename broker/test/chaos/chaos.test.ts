@@ -1,17 +1,20 @@
 /**
  * Goal: three brokers keep their promises to real clients under faults, with either kind of bucket.
- * Method: half a minute of the chaos run on each, side by side. npm run dev -- chaos:broker has
+ * Method: half a minute of the chaos run on each, in turn. npm run dev -- chaos:broker has
  * longer runs.
  * @slow
  */
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { withoutServer } from '../../../test/s3/s3-server.ts'
+import { waits } from '../history/patience.ts'
 import { skipFor } from '../peers.ts'
 import { runChaos } from './chaos-run.ts'
 import { PROGRAMS } from './programs.ts'
 
 const DURATION_MS = 30_000
+const LIMIT_MS = 540_000
 const RUNS = [
   { bucket: 'directory', seed: 1, skip: false },
   { bucket: 's3', seed: 2, skip: withoutServer },
@@ -40,16 +43,23 @@ for (const { name, whyMissing } of PROGRAMS) {
   if (skip) test(`${name} takes part in the chaos`, { skip })
 }
 
+/** Unlike the runner's timeout, it says who is stuck. */
+async function failAtLimit(signal: AbortSignal): Promise<never> {
+  await sleep(LIMIT_MS, undefined, { signal })
+  throw new Error(`after ${LIMIT_MS} ms the run still waits for ${waits().join('; ')}`)
+}
+
 // In turn: two runs with real clients overload two cores, and their clients never catch up.
 describe('three brokers under faults', () => {
   for (const { bucket, seed, skip } of RUNS) {
-    test(`the checker finds nothing: ${bucket}`, { skip, timeout: 540_000 }, async t => {
+    test(`the checker finds nothing: ${bucket}`, { skip, timeout: LIMIT_MS + 10_000 }, async t => {
       // A run fails unless it has had every kind of fault, a kill within a job among them, and
       // every client and every rule of upkeep has got work done.
-      const { problems, keptIn, summary } = await runChaos({
+      const run = runChaos({
         ...{ seed, bucket, programs, durationMs: DURATION_MS, legMsMax: DURATION_MS },
         say: () => {},
       })
+      const { problems, keptIn, summary } = await Promise.race([run, failAtLimit(t.signal)])
       t.diagnostic(summary.join('; '))
       assert.equal(problems.length, 0, [`kept in ${keptIn}`, ...problems].join('\n'))
       for (const name of MUST_HAPPEN) {

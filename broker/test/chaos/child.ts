@@ -63,7 +63,10 @@ export class Child {
     this.isEnding = true
     if (how === 'stdin') this.#process.stdin.end()
     else this.signal(how)
-    using _ = new Patience(() => this.signal('SIGKILL'))
+    using _ = new Patience(
+      () => `the end of ${this.#process.spawnargs.join(' ')}`,
+      () => this.signal('SIGKILL'),
+    )
     return await this.ended
   }
 }

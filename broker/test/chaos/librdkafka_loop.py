@@ -5,6 +5,7 @@ import random
 import sys
 import threading
 import time
+from concurrent.futures import Future, wait
 from functools import partial
 
 from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
@@ -45,6 +46,22 @@ def on_delivery(write, error, message):
 
 def dawdle():
     time.sleep(random.random() * SETTINGS["intervalMs"] / 1000)
+
+
+def within_patience(call):
+    """Leaves a call that outlasts its own timeout to its thread, which may never end."""
+    outcome = Future()
+
+    def run():
+        try:
+            outcome.set_result(call())
+        except Exception as error:
+            outcome.set_exception(error)
+
+    threading.Thread(target=run, daemon=True).start()
+    if not wait([outcome], PATIENCE + 1).done:
+        raise KafkaException(f"{call.func.__name__} has outlasted its timeout")
+    return outcome.result()
 
 
 class Loop:
@@ -120,7 +137,9 @@ class Loop:
         dawdle()
         membership = self.membership if IS_CLASSIC else self.consumer.consumer_group_metadata()
         places = [TopicPartition(INPUT, partition, end) for partition, end in ends.items()]
-        producer.send_offsets_to_transaction(places, membership, PATIENCE)
+        # It never returns if Metadata drops the group's coordinator meanwhile: librdkafka's
+        # issues 5456 and 5511. The next producer fences this one.
+        within_patience(partial(producer.send_offsets_to_transaction, places, membership, PATIENCE))
         dawdle()
         if number == 0 or random.random() < 0.2:
             producer.abort_transaction(PATIENCE)

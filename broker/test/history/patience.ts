@@ -5,12 +5,23 @@ import { availableParallelism, loadavg } from 'node:os'
 export const PATIENCE_MS = 180_000
 const TICK_MS = 1000
 
+const RUNNING = new Set<Patience>()
+
+/** What this process is waiting for. */
+export function waits(): string[] {
+  return [...RUNNING].map(({ describe }) => describe())
+}
+
 /** A timer that runs slower by as much as there are more busy threads than processors. */
 export class Patience implements Disposable {
   isOver = false
+  /** Says what is waited for. */
+  readonly describe: () => string
   readonly #timer: NodeJS.Timeout
 
-  constructor(onOver?: () => void) {
+  constructor(describe: () => string, onOver?: () => void) {
+    this.describe = describe
+    RUNNING.add(this)
     let leftMs = PATIENCE_MS
     this.#timer = setInterval(() => {
       leftMs -= TICK_MS / Math.max(1, loadavg()[0] / availableParallelism())
@@ -22,6 +33,7 @@ export class Patience implements Disposable {
   }
 
   [Symbol.dispose](): void {
+    RUNNING.delete(this)
     clearInterval(this.#timer)
   }
 }

@@ -25,12 +25,13 @@ export async function eventually<T>(
   what: string | (() => string),
   attempt: () => Promise<T | undefined | false> | T | undefined | false,
 ): Promise<T> {
-  using patience = new Patience()
+  const describe = typeof what === 'string' ? () => what : what
+  using patience = new Patience(describe)
   for (; !patience.isOver; await sleep(AGAIN_MS)) {
     const result = await attempt()
     if (result !== undefined && result !== false) return result
   }
-  throw new Error(`waited over ${PATIENCE_MS} ms for ${typeof what === 'string' ? what : what()}`)
+  throw new Error(`waited over ${PATIENCE_MS} ms for ${describe()}`)
 }
 
 export class TopicClient implements Disposable {
