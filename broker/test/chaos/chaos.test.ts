@@ -45,7 +45,7 @@ for (const { name, whyMissing } of PROGRAMS) {
 
 /** Unlike the runner's timeout, it says who is stuck. */
 async function failAtLimit(signal: AbortSignal): Promise<never> {
-  await sleep(LIMIT_MS, undefined, { signal })
+  await sleep(LIMIT_MS, undefined, { signal, ref: false })
   throw new Error(`after ${LIMIT_MS} ms the run still waits for ${waits().join('; ')}`)
 }
 
