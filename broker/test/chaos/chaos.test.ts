@@ -43,7 +43,7 @@ for (const { name, whyMissing } of PROGRAMS) {
   if (skip) test(`${name} takes part in the chaos`, { skip })
 }
 
-/** Unlike the runner's timeout, it says who is stuck. */
+/** Rejects with the waits that are under way, which the runner's own timeout would not name. */
 async function failAtLimit(signal: AbortSignal): Promise<never> {
   await sleep(LIMIT_MS, undefined, { signal, ref: false })
   throw new Error(`after ${LIMIT_MS} ms the run still waits for ${waits().join('; ')}`)

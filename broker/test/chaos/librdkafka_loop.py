@@ -49,7 +49,7 @@ def dawdle():
 
 
 def within_patience(call):
-    """Leaves a call that outlasts its own timeout to its thread, which may never end."""
+    """Makes the call on a thread, and abandons that thread if the call outlasts its timeout."""
     outcome = Future()
 
     def run():
@@ -137,8 +137,8 @@ class Loop:
         dawdle()
         membership = self.membership if IS_CLASSIC else self.consumer.consumer_group_metadata()
         places = [TopicPartition(INPUT, partition, end) for partition, end in ends.items()]
-        # It never returns if Metadata drops the group's coordinator meanwhile: librdkafka's
-        # issues 5456 and 5511. The next producer fences this one.
+        # This call never returns if Metadata drops the group's coordinator meanwhile: see
+        # librdkafka's issues 5456 and 5511. The next producer fences the stuck one.
         within_patience(partial(producer.send_offsets_to_transaction, places, membership, PATIENCE))
         dawdle()
         if number == 0 or random.random() < 0.2:

@@ -7,7 +7,7 @@ const TICK_MS = 1000
 
 const RUNNING = new Set<Patience>()
 
-/** What this process is waiting for. */
+/** The descriptions of all waits that are under way in this process. */
 export function waits(): string[] {
   return [...RUNNING].map(({ describe }) => describe())
 }
@@ -15,7 +15,7 @@ export function waits(): string[] {
 /** A timer that runs slower by as much as there are more busy threads than processors. */
 export class Patience implements Disposable {
   isOver = false
-  /** Says what is waited for. */
+  /** Names the awaited event, such as "the start of broker 1". */
   readonly describe: () => string
   readonly #timer: NodeJS.Timeout
 
