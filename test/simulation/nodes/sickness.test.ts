@@ -33,6 +33,8 @@ const SETTINGS: Partial<NodeSettings> = {
   flushIntervalMs: 60_000,
   tailIntervalMs: 1000,
 }
+/** A bad bucket shows only when it is used. A broker uses it for each write. */
+const BUSY_BUCKET: Partial<NodeSettings> = { tailIntervalMs: 100 }
 /** Between two rounds of writes. */
 const ROUND_MS = 250
 
@@ -173,32 +175,36 @@ function expectAnswered(times: readonly number[]): void {
 
 for (const { name, part, problem, turn } of SICKNESSES) {
   test(`a member whose ${name} gives up its shards, and gets them back later`, () =>
-    Scene.play(async scene => {
-      const { nodes, calm } = scene.stage
-      const before = await scene.write(4)
-      turn(nodes[0], true)
-      // A full disk shows when the log needs its next file, a bad bucket with the next tail.
-      await scene.write(part === 'bucket' ? 5 + 2 : 5)
-      assert.deepEqual(scene.leaders, [2, 2, 3])
-      assert.deepEqual(
-        [1, 2, 3].map(id => scene.troublesOf(id)),
-        [[`${part} sick`], [], []],
-      )
-      assert.ok(nodes[0].open?.clusterNode.health.shouldBeAvoided)
-      const problems = await scene.problemsAt(2)
-      assert.match(problems, /^[^\n]*ode 1 [^\n]*$/)
-      assert.match(problems, problem)
+    Scene.play(
+      async scene => {
+        const { nodes, calm } = scene.stage
+        const before = await scene.write(4)
+        turn(nodes[0], true)
+        const sick = await scene.write(5)
+        // A commit needs no bucket.
+        if (part === 'bucket') expectAnswered(sick.slice(0, -SHARDS.length * nodes.length))
+        assert.deepEqual(scene.leaders, [2, 2, 3])
+        assert.deepEqual(
+          [1, 2, 3].map(id => scene.troublesOf(id)),
+          [[`${part} sick`], [], []],
+        )
+        assert.ok(nodes[0].open?.clusterNode.health.shouldBeAvoided)
+        const problems = await scene.problemsAt(2)
+        assert.match(problems, /^[^\n]*ode 1 [^\n]*$/)
+        assert.match(problems, problem)
 
-      const terms = calm.terms()
-      const meanwhile = await scene.write(6)
-      expectAnswered(meanwhile)
-      assert.ok(median(meanwhile) < 1.5 * median(before), `${median(meanwhile)} ms`)
-      turn(nodes[0], false)
-      await scene.stage.pass(9 * TIMEOUT_MS)
-      assert.deepEqual(calm.terms(), terms, 'it gets no shard until it has been well for a while')
-      await begun(scene.stage)
-      assert.deepEqual([scene.leaders, scene.troublesOf(1)], [[1, 2, 3], []])
-    }))
+        const terms = calm.terms()
+        const meanwhile = await scene.write(6)
+        expectAnswered(meanwhile)
+        assert.ok(median(meanwhile) < 1.5 * median(before), `${median(meanwhile)} ms`)
+        turn(nodes[0], false)
+        await scene.stage.pass(9 * TIMEOUT_MS)
+        assert.deepEqual(calm.terms(), terms, 'it gets no shard until it has been well for a while')
+        await begun(scene.stage)
+        assert.deepEqual([scene.leaders, scene.troublesOf(1)], [[1, 2, 3], []])
+      },
+      part === 'bucket' ? BUSY_BUCKET : {},
+    ))
 
   test(`nothing moves when every member's ${name}, nor when that ends`, () =>
     Scene.play(async scene => {
