@@ -28,6 +28,11 @@ export const MATCH_MIN = 4
 /** A block with copies ends with so many literals, and no copy begins in so many last bytes. */
 export const LAST_LITERALS = 5
 export const LAST_BYTES = 12
+/** decodeShortSequences() takes runs up to this length, and moves them in steps of so many bytes. */
+const SHORT_RUN = 128
+const STEP_BYTES = 16
+/** More than such a sequence has, and than its steps reach. */
+const SHORT_SEQUENCE_BYTES = SHORT_RUN + STEP_BYTES
 const LATE_COPY = 'a copy is too near the end of its block'
 
 /** The header of a frame with independent blocks. @param fields from the flags to the checksum */
@@ -113,7 +118,9 @@ function decodeBlock(
   output: Output,
   flaws: Flaws,
 ): number {
-  for (let at = from, copiedBytes = 0; ; ) {
+  output.copyAt = -1
+  for (let at = from; ; ) {
+    at = decodeShortSequences(at, end, output)
     expectUpTo(at + 1, end)
     const token = input[at++]
     let count = token >> 4
@@ -127,9 +134,8 @@ function decodeBlock(
     if (at === end) {
       // Go's decoder looks at the length of the copy that does not follow.
       if ((token & CONTINUED) !== 0) flaws.isUnusual = true
-      if (copiedBytes === 0) return -1
-      if (count < LAST_LITERALS) flaws.fault = LATE_COPY
-      return output.length - count - copiedBytes
+      if (output.copyAt >= 0 && count < LAST_LITERALS) flaws.fault = LATE_COPY
+      return output.copyAt
     }
 
     expectUpTo(at + 2, end)
@@ -140,7 +146,60 @@ function decodeBlock(
       expectUpTo(at + 1, end)
       byte = input[at++]
     }
-    copiedBytes = count + MATCH_MIN
-    output.repeat(distance, copiedBytes)
+    output.repeat(distance, count + MATCH_MIN)
   }
+}
+
+/**
+ * Decodes the common sequences: short, without an overlap within a word, and far from the ends of
+ * the block and of the output's room. It refuses nothing: decodeBlock() judges all others.
+ * @returns where the first other sequence begins
+ */
+function decodeShortSequences(from: number, end: number, output: Output): number {
+  const { inputWords: input, words, floor } = output
+  const atMax = end - SHORT_SEQUENCE_BYTES
+  const lengthMax = output.room - 2 * SHORT_SEQUENCE_BYTES
+  let { length, copyAt } = output
+  let at = from
+  while (at < atMax && length < lengthMax) {
+    const token = input.getUint8(at)
+    let next = (at + 1) | 0
+    let literals = token >> 4
+    if (literals === CONTINUED) literals += input.getUint8(next++)
+    if (literals > SHORT_RUN) break
+    moveSteps(input, next, words, length, literals)
+    next = (next + literals + 2) | 0
+    const distance = input.getUint16(next - 2, true)
+    let count = (token & CONTINUED) + MATCH_MIN
+    if (count === CONTINUED + MATCH_MIN) count += input.getUint8(next++)
+    const to = (length + literals) | 0
+    if (count > SHORT_RUN || distance < 4 || to - distance < floor) break
+    moveSteps(words, to - distance, words, to, count)
+    copyAt = to
+    length = (to + count) | 0
+    at = next
+  }
+  output.length = length
+  output.copyAt = copyAt
+  return at
+}
+
+/** Moves at least `count` bytes. Most runs take one step, so the branch is seldom mispredicted. */
+function moveSteps(
+  source: DataView,
+  from: number,
+  target: DataView,
+  to: number,
+  count: number,
+): void {
+  let i = 0
+  do {
+    const a = (from + i) | 0
+    const b = (to + i) | 0
+    target.setInt32(b, source.getInt32(a, true), true)
+    target.setInt32((b + 4) | 0, source.getInt32((a + 4) | 0, true), true)
+    target.setInt32((b + 8) | 0, source.getInt32((a + 8) | 0, true), true)
+    target.setInt32((b + 12) | 0, source.getInt32((a + 12) | 0, true), true)
+    i = (i + STEP_BYTES) | 0
+  } while (i < count)
 }

@@ -28,21 +28,23 @@ export class Output {
   length = 0
   /** Copies must not reach below this position. */
   floor = 0
+  /** Where the newest copy begins. */
+  copyAt = -1
+  readonly inputWords: DataView
+  words: DataView
+  /** Up to this length nothing has to be checked or grown. */
+  room: number
   readonly #input: Buffer
-  readonly #inputWords: DataView
   readonly #sizeBytesMax: number
   #bytes: Buffer
-  #words: DataView
-  /** Up to this length nothing has to be checked or grown. */
-  #room: number
 
   constructor(input: Buffer, sizeBytesMax: number) {
     this.#input = input
-    this.#inputWords = wordsOf(input)
+    this.inputWords = wordsOf(input)
     this.#sizeBytesMax = sizeBytesMax
     this.#bytes = spare?.deref() ?? allocate(FIRST_BYTES)
-    this.#words = wordsOf(this.#bytes)
-    this.#room = Math.min(this.#bytes.length - SLACK, sizeBytesMax)
+    this.words = wordsOf(this.#bytes)
+    this.room = Math.min(this.#bytes.length - SLACK, sizeBytesMax)
   }
 
   /** The written bytes from `from` on. The next Output overwrites them. */
@@ -58,7 +60,7 @@ export class Output {
     } else if (count >= LONG_RUN || from + count + SLACK > this.#input.length) {
       this.#input.copy(this.#bytes, to, from, from + count)
     } else {
-      moveWords(this.#inputWords, from, this.#words, to, count)
+      moveWords(this.inputWords, from, this.words, to, count)
     }
   }
 
@@ -68,13 +70,14 @@ export class Output {
     if (distance === 0 || from < this.floor) throw new DamageError('a copy has no source')
     const to = this.#extend(count)
     const bytes = this.#bytes
+    this.copyAt = to
     if (count >= LONG_RUN) {
       // Each round doubles the bytes that can be copied at once.
       for (let at = to; at < to + count; at += at - from) {
         bytes.copyWithin(at, from, from + Math.min(at - from, to + count - at))
       }
     } else if (distance >= 4) {
-      moveWords(this.#words, from, this.#words, to, count)
+      moveWords(this.words, from, this.words, to, count)
     } else {
       for (let i = 0; i < count; i++) bytes[to + i] = bytes[from + i]
     }
@@ -83,18 +86,18 @@ export class Output {
   /** @returns where the new bytes begin */
   #extend(count: number): number {
     const at = this.length
-    if (at + count > this.#room) this.#grow(at + count)
+    if (at + count > this.room) this.#grow(at + count)
     this.length = at + count
     return at
   }
 
   #grow(length: number): void {
     if (length > this.#sizeBytesMax) throw new TooLargeError()
-    this.#room = Math.min(Math.max(length, 4 * this.#room), this.#sizeBytesMax)
-    const larger = allocate(this.#room)
+    this.room = Math.min(Math.max(length, 4 * this.room), this.#sizeBytesMax)
+    const larger = allocate(this.room)
     this.#bytes.copy(larger, 0, 0, this.length)
     this.#bytes = larger
-    this.#words = wordsOf(larger)
+    this.words = wordsOf(larger)
   }
 }
 

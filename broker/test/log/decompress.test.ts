@@ -6,7 +6,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
-import { decompress } from '../../src/compression/decompress.ts'
+import { CODEC, decompress } from '../../src/compression/decompress.ts'
+import { lz4Header } from '../../src/compression/lz4.ts'
 import { COMPRESSED, outputOf } from '../compressors.ts'
 
 const MIB = 1024 * 1024
@@ -73,5 +74,25 @@ test('snappy: copies reach no further back than their block, which is as long as
   assert.equal(decode(`${header}00000003010061${header}00000003010062`), 'ab')
   for (const hex of ['070461620f02000000', `${header}00000003010061000000030401 01`, '040100']) {
     assert.throws(() => decode(hex.replace(' ', '')), { name: 'DamageError' })
+  }
+})
+
+test('LZ4: a copy has its source in its block, near the end of the block and far from it', () => {
+  const text = Buffer.from('abcdefghijklmn')
+  const sized = (...bytes: number[]) => [bytes.length, 0, 0, 0, ...bytes]
+  for (const lastBytes of [20, 200]) {
+    const last = Buffer.alloc(lastBytes, 'z')
+    for (let distance = 0; distance <= text.length + 1; distance++) {
+      const first = sized(0xe0, ...text)
+      const second = sized(0xef, ...text, distance, 0, 21, 0xf0, lastBytes - 15, ...last)
+      const header = lz4Header(Uint8Array.of(0, 0x40))
+      const frame = Buffer.from([...header, ...first, ...second, 0, 0, 0, 0])
+      const decode = () => decompress(CODEC.LZ4, frame, MIB)
+      if (distance === 0 || distance > text.length) assert.throws(decode, /a copy has no source/)
+      else {
+        const copy = Buffer.alloc(40, text.subarray(-distance))
+        assert.deepEqual(decode(), Buffer.concat([text, text, copy, last]))
+      }
+    }
   }
 })
