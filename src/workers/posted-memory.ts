@@ -35,8 +35,8 @@ export class PostedMemory {
       else if ('fetch' in message) this.#fetched.set(message.fetch, message.memory)
       else if ('seat' in message) this.#callers.add(message)
       else {
-        const { generation, memtableId: id, memory, sizeBytes } = message
-        const spare = { generation, id, memtable: new Memtable(memory, sizeBytes) }
+        const { generation, memtableId: id, memory, sizeBytes, isReused } = message
+        const spare = { generation, id, isReused, memtable: new Memtable(memory, sizeBytes) }
         const spares = this.#spares.get(message.shard)
         if (spares === undefined) this.#spares.set(message.shard, [spare])
         else spares.push(spare)

@@ -170,7 +170,8 @@ export class ShardMemtables {
     const id = this.#nextId++
     this.#map([{ id, memtable: new Memtable(memory), frozen: undefined }, ...this.#mapped])
     const [shard, generation] = [this.#shard, this.#generation]
-    this.#link.post({ shard, generation, memtableId: id, memory, sizeBytes: this.bytesMax })
+    const [sizeBytes, isReused] = [this.bytesMax, !this.isFresh(memory)]
+    this.#link.post({ shard, generation, memtableId: id, memory, sizeBytes, isReused })
   }
 
   #map(mapped: readonly Mapped[]): void {

@@ -17,9 +17,17 @@ const TABLE_MARGIN_BYTES = 4 * 1024 * 1024
  */
 const lastBuilder: TableBuilder[] = []
 
+/** Less memory for a table is not kept for the next one. */
+const KEPT_BYTES_MIN = 4 * 1024 * 1024
+/**
+ * The memory of the thread's last table, unless it was collected meanwhile. New memory for each
+ * table would cost new pages, and make V8 collect the whole heap once or twice.
+ */
+let spare: WeakRef<ArrayBufferLike> | undefined
+
 export interface FinishedTable {
   description: TableDescription
-  /** The whole file. The next table may overwrite it. */
+  /** The whole file. Once it is stored, the thread's next table may overwrite it. */
   bytes: Uint8Array
 }
 
@@ -29,8 +37,6 @@ export class TableOutput {
   readonly #expectedBytes: number
   readonly #bytesMax: number
   #builder: TableBuilder | undefined
-  /** The memory of the last table, if that was a full one: else two of them would be resident. */
-  #room: Uint8Array | undefined
   #nextId: number
 
   /**
@@ -108,8 +114,8 @@ export class TableOutput {
     }
     await store({ description, bytes })
     // An attempt to put it that still runs finds the name taken, so its bytes do not matter.
-    const isFull = bytes.buffer.byteLength >= TABLE_BYTES_MAX
-    this.#room = isFull ? new Uint8Array(bytes.buffer) : undefined
+    const keptBytes = spare?.deref()?.byteLength ?? KEPT_BYTES_MIN
+    if (bytes.buffer.byteLength >= keptBytes) spare = new WeakRef(bytes.buffer)
   }
 
   #newBuilder(): TableBuilder {
@@ -119,7 +125,16 @@ export class TableOutput {
       prefixLength: filterPrefixBytes,
       timestampOf: timestampAt,
       expectedBytes: this.#expectedBytes,
-      room: this.#room,
+      room: roomFor(this.#expectedBytes),
     })
   }
+}
+
+/** Sizes are powers of two, so that the memory also fits a somewhat larger table. */
+function roomFor(sizeBytes: number): Uint8Array | undefined {
+  if (sizeBytes < KEPT_BYTES_MIN) return undefined
+  const kept = spare?.deref()
+  spare = undefined
+  const isEnough = kept !== undefined && kept.byteLength >= sizeBytes
+  return isEnough ? new Uint8Array(kept) : new Uint8Array(2 ** Math.ceil(Math.log2(sizeBytes)))
 }

@@ -104,6 +104,8 @@ export interface MemtableMessage {
   memory: SharedArrayBuffer
   /** How much of the memory the memtable may fill. */
   sizeBytes: number
+  /** An earlier memtable had this memory. */
+  isReused?: boolean
 }
 
 /** A table's memory (tables/table-memory.ts). It comes before the manifest with the table. */

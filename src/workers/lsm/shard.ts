@@ -32,6 +32,8 @@ const RETRY_AFTER_MS = 250
 export interface NumberedMemtable {
   id: number
   memtable: Memtable
+  /** An earlier memtable had its memory, so dropping it leaves no new garbage. */
+  isReused?: boolean | undefined
 }
 
 interface FrozenMemtable extends NumberedMemtable {
@@ -238,8 +240,9 @@ export class Shard {
     if (before !== null) tables.removeGone(before, manifest)
     this.#manifest = manifest
     this.#manifestBefore = null
-    for (const { memtable, lastSequence } of this.#frozen) {
-      if (lastSequence <= manifest.lastSequence) noteDropped(memtable.memory, memtable.usedBytes)
+    for (const { memtable, lastSequence, isReused } of this.#frozen) {
+      const isDropped = lastSequence <= manifest.lastSequence
+      if (isDropped && !isReused) noteDropped(memtable.memory, memtable.usedBytes)
     }
     this.#frozen = this.#frozen.filter(({ lastSequence }) => lastSequence > manifest.lastSequence)
     this.#memtables = [this.#active.memtable, ...this.#frozen.map(({ memtable }) => memtable)]

@@ -1,4 +1,4 @@
-/** Goal: the full tables of a job share one memory. Method: two tables, built there and apart. */
+/** Goal: a thread's large tables share one memory. Method: tables, built there and apart. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { TableOutput } from '../../../src/shared/tables/table-output.ts'
@@ -30,4 +30,15 @@ test('a large job builds its next table in the memory of the last one', async ()
   const [first, second] = [await tableOf(output, 5000), await tableOf(output, 3000)]
   assert.ok(first.memory === second.memory)
   assert.equal(second.checksum, (await tableOf(new TableOutput(NAMING, 1, 4096), 3000)).checksum)
+})
+
+test('the next job has that memory too, but never while a table in it is being stored', async () => {
+  const large = () => new TableOutput(NAMING, 0, 5_000_000)
+  const first = await tableOf(large(), 100)
+  const storing = large()
+  storing.add(new DataView(new ArrayBuffer(4)), 4, 1, true, new DataView(new ArrayBuffer(0)), 0, 0)
+  await storing.finish(async ({ bytes }) => {
+    assert.ok(bytes.buffer === first.memory)
+    assert.ok((await tableOf(large(), 100)).memory !== first.memory)
+  })
 })
