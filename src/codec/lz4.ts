@@ -10,7 +10,7 @@ import { corruption } from './errors.ts'
 export const LZ4_BYTES_MAX: number = 64 * 1024 * 1024
 
 /**
- * The WebAssembly functions behind compress() of the package. Calling them directly saves a new
+ * The WebAssembly functions behind the package's functions. Calling them directly saves a new
  * array for each block: collecting those arrays took a sixth of the time of a flush.
  */
 interface Lz4Exports {
@@ -20,6 +20,8 @@ interface Lz4Exports {
   __wbindgen_add_to_stack_pointer(change: number): number
   /** Frees the input, and writes address and size of the output to `answer`. */
   compress(answer: number, at: number, sizeBytes: number): void
+  /** As compress(). The fourth word of the answer is not 0 when it has failed. */
+  decompress(answer: number, at: number, sizeBytes: number): void
 }
 
 const wasm = (lz4 as unknown as { __wasm: Lz4Exports }).__wasm
@@ -30,11 +32,20 @@ let outputBytes = 0
 
 /** Returns WebAssembly memory, valid until the next call of a function of this file. */
 export function lz4Compress(bytes: Uint8Array): Uint8Array {
+  wasm.compress(answer, takeInput(bytes), bytes.length)
+  return takeOutput()
+}
+
+/** @returns the address of a copy */
+function takeInput(bytes: Uint8Array): number {
   if (outputAt !== 0) wasm.__wbindgen_free(outputAt, outputBytes)
   outputAt = 0
   const input = wasm.__wbindgen_malloc(bytes.length)
   new Uint8Array(wasm.memory.buffer).set(bytes, input)
-  wasm.compress(answer, input, bytes.length)
+  return input
+}
+
+function takeOutput(): Uint8Array {
   const { buffer } = wasm.memory
   const output = new Uint32Array(buffer, answer, 2)
   outputAt = output[0]
@@ -42,8 +53,11 @@ export function lz4Compress(bytes: Uint8Array): Uint8Array {
   return new Uint8Array(buffer, outputAt, outputBytes)
 }
 
-/** @throws CORRUPTION when the result would not have `sizeBytes`, or when that is too much */
-export function lz4Decompress(bytes: Uint8Array, sizeBytes: number): Uint8Array {
+/**
+ * @param room memory for the result, if that fits; else the result has new memory
+ * @throws CORRUPTION when the result would not have `sizeBytes`, or when that is too much
+ */
+export function lz4Decompress(bytes: Uint8Array, sizeBytes: number, room?: Uint8Array): Uint8Array {
   if (sizeBytes > LZ4_BYTES_MAX) {
     throw corruption(`LZ4 bytes of ${sizeBytes} bytes: at most ${LZ4_BYTES_MAX}`)
   }
@@ -52,7 +66,7 @@ export function lz4Decompress(bytes: Uint8Array, sizeBytes: number): Uint8Array 
   }
   let raw: Uint8Array
   try {
-    raw = lz4.decompress(bytes)
+    raw = room && sizeBytes <= room.length ? decompressInto(room, bytes) : lz4.decompress(bytes)
   } catch (error) {
     throw corruption(`LZ4 bytes do not decompress: ${String(error)}`)
   }
@@ -60,4 +74,13 @@ export function lz4Decompress(bytes: Uint8Array, sizeBytes: number): Uint8Array 
     throw corruption(`LZ4 bytes hold ${raw.length} bytes where ${sizeBytes} were declared`)
   }
   return raw
+}
+
+function decompressInto(room: Uint8Array, bytes: Uint8Array): Uint8Array {
+  wasm.decompress(answer, takeInput(bytes), bytes.length)
+  // Only the package can read the decoder's error, so it tries again and throws that.
+  if (new Uint32Array(wasm.memory.buffer, answer, 4)[3] !== 0) return lz4.decompress(bytes)
+  const raw = takeOutput()
+  room.set(raw)
+  return room.subarray(0, raw.length)
 }

@@ -89,3 +89,26 @@ test('garbage is CORRUPTION or has the size asked for, and the next call works',
     { numRuns: 500 },
   )
 })
+
+test('with room, results and errors are the same, and a result that fits is in the room', () => {
+  const room = new Uint8Array(500)
+  const outcome = (decode: () => Uint8Array): string => {
+    try {
+      return Buffer.from(decode()).toString('hex')
+    } catch (error) {
+      assert.ok(isCorruption(error))
+      return String(error)
+    }
+  }
+  const property = fc.property(repetitive(), fc.nat(), (raw, at) => {
+    const bytes = lz4Compress(raw).slice()
+    const found = lz4Decompress(bytes, raw.length, room)
+    assert.deepEqual([found, found.buffer === room.buffer], [raw, raw.length <= room.length])
+    bytes[at % bytes.length] ^= 0x55
+    assert.equal(
+      outcome(() => lz4Decompress(bytes, raw.length, room)),
+      outcome(() => lz4Decompress(bytes, raw.length)),
+    )
+  })
+  fc.assert(property, { seed: 43 })
+})

@@ -177,24 +177,26 @@ function readExactly(source: TableSource, file: string, offset: number): Uint8Ar
 
 /**
  * Decodes the stored bytes of a block.
- * @returns its raw bytes, in memory of their own
+ * @param room may take the raw bytes, and with it they may also be a part of `bytes`
+ * @returns its raw bytes; without `room`, in memory of their own
  * @throws CORRUPTION naming the place
  */
 export function decodeStoredBlock(
   bytes: Uint8Array,
   rawBytes: number,
   place: CorruptionPlace,
+  room?: Uint8Array,
 ): Uint8Array {
   return located(place, () => {
     const covered = verified(bytes, 'the block')
     const stored = covered.subarray(0, -1)
     const compression = covered.at(-1)
-    if (compression === BLOCK_COMPRESSION.lz4) return lz4Decompress(stored, rawBytes)
+    if (compression === BLOCK_COMPRESSION.lz4) return lz4Decompress(stored, rawBytes, room)
     if (compression !== BLOCK_COMPRESSION.none) {
       const supported = BLOCK_COMPRESSION.lz4
       throw newerFormat({ format: 'block compression', found: compression ?? 0, supported })
     }
     if (stored.length !== rawBytes) throw corruption(`${stored.length} bytes, not ${rawBytes}`)
-    return stored.slice()
+    return room ? stored : stored.slice()
   })
 }

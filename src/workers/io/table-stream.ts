@@ -18,6 +18,8 @@ import { openCached, readFully } from './cache-files.ts'
 import { type FetchContext, getRange, readMemoryOf } from './table-fetch.ts'
 
 const PIECE_BYTES = 1024 * 1024
+/** Only a block with a large row needs more. */
+const BLOCK_ROOM_BYTES = 64 * 1024
 /** For a block that fails its check: a fetched one may have been damaged on its way. */
 const FETCHES_MAX = 2
 
@@ -101,6 +103,8 @@ class Pieces {
   #bytes: Uint8Array = new Uint8Array(0)
   /** Room for a piece from the file; the next piece overwrites it. */
   #room = new Uint8Array(0)
+  /** New memory for each block would make V8 collect the whole heap every few megabytes. */
+  readonly #blockRoom = new Uint8Array(BLOCK_ROOM_BYTES)
 
   constructor(context: FetchContext, memory: TableMemory, file: number | undefined) {
     this.#context = context
@@ -130,7 +134,8 @@ class Pieces {
     const at = offset - this.#offset
     const stored = this.#bytes.subarray(at, at + this.#memory.index.storedBytes(number))
     const { name: file, index } = this.#memory
-    const raw = decodeStoredBlock(stored, index.rawBytes(number), { file, block: number, offset })
+    const place = { file, block: number, offset }
+    const raw = decodeStoredBlock(stored, index.rawBytes(number), place, this.#blockRoom)
     const end = stored.length - BLOCK_TRAILER_BYTES
     const compressed = stored[end] === BLOCK_COMPRESSION.lz4 ? stored.subarray(0, end) : undefined
     return { file, number, raw, compressed }
