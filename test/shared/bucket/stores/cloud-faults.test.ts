@@ -1,6 +1,6 @@
 /**
- * Goal: a request to Google or Azure that hangs is ended with its connection, a failure names its
- * cause and no secret, and each cloud's usual credentials are found.
+ * Goal: a request to Google or Azure that hangs is repeated, or ended with its connection. A failure
+ * names its cause and no secret, and each cloud's usual credentials are found.
  * Method: the real SDKs against a server on loopback whose answers the test writes.
  */
 import assert from 'node:assert/strict'
@@ -14,7 +14,10 @@ import { text } from 'node:stream/consumers'
 import { after, before, beforeEach, describe, test } from 'node:test'
 import { inspect } from 'node:util'
 import { gcpMetadata } from 'google-auth-library'
+import { getCallerObject, putLentObject } from '../../../../src/shared/bucket/caller-objects.ts'
 import type { ObjectStore } from '../../../../src/shared/bucket/object-store.ts'
+import { RepeatingStore } from '../../../../src/shared/bucket/repeating-store.ts'
+import { newPaceWords, RequestPaces } from '../../../../src/shared/bucket/request-paces.ts'
 import { isRetryable } from '../../../../src/shared/bucket/retry.ts'
 import { azureAccount } from '../../../../src/shared/bucket/stores/cloud/azure-account.ts'
 import { remoteStore } from '../../../../src/shared/bucket/stores/remote-store.ts'
@@ -136,6 +139,17 @@ const CLOUDS = {
   },
 }
 const OBJECT = answering(200, 'bytes', { etag: '"1"' })
+const RANGE_HEADERS = { etag: '"1"', 'content-length': '5', 'content-range': 'bytes 0-4/5' }
+const ONE_ATTEMPT = { deadlineMs: 50_000, attemptTimeoutMs: 50_000, attemptsMax: 1 }
+
+function lent(content: string): Buffer {
+  return Buffer.from(new SharedArrayBuffer(BODY.length)).fill(content)
+}
+
+function repeating(store: ObjectStore): [ObjectStore, RequestPaces] {
+  const paces = new RequestPaces(newPaceWords())
+  return [new RepeatingStore(store, paces, 'reads and puts'), paces]
+}
 
 /** Makes the server hang. @returns when a request hangs, the end of its connection */
 function hang(
@@ -191,6 +205,37 @@ for (const [name, cloud] of Object.entries(CLOUDS)) {
         }
         await (await hung).closed
       }
+    })
+
+    test('a get into lent memory is repeated, and its loser is ended', async () => {
+      const [store, paces] = repeating(cloud.store())
+      const into = lent('')
+      const begin: Serve = (_, response) => {
+        response.writeHead(206, RANGE_HEADERS).write('ol')
+        serve = answering(206, 'bytes', RANGE_HEADERS)
+      }
+      const hung = hang(begin)
+      const range = { key: 'k', offset: 0, length: into.length, inParts: false, into }
+      await getCallerObject(store, range, ONE_ATTEMPT)
+      await (await hung).closed
+      assert.deepEqual([into.toString(), paces.repeats > 0], ['bytes', true])
+    })
+
+    test('a put from lent memory is repeated with the same bytes', async () => {
+      const [store, paces] = repeating(cloud.store())
+      const bodies: Promise<string>[] = []
+      const hung = hang(request => {
+        bodies.push(text(request))
+        serve = (repeat, response) => {
+          bodies.push(text(repeat))
+          answering(name === 'gcs' ? 200 : 201, '{"generation":"1"}')(repeat, response)
+        }
+      })
+      const pieces = [{ after: 1, bytes: lent('bytes') }]
+      await putLentObject(store, 'k', Buffer.from('()'), pieces, ONE_ATTEMPT)
+      await (await hung).closed
+      assert.ok(paces.repeats > 0)
+      for (const body of bodies.slice(0, 2)) assert.match(await body, /\(bytes\)/)
     })
 
     test('a put has a checksum, and transfers report their progress', async () => {
