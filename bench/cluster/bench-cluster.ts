@@ -167,7 +167,10 @@ export class BenchCluster implements AsyncDisposable {
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
-    await Promise.all([...this.#nodes.values()].map(node => node.end()))
+    const endings = [...this.#nodes.values()].map(node => node.end())
+    // No node may write to its directory after a failure is reported.
+    await Promise.allSettled(endings)
+    await Promise.all(endings)
   }
 }
 
@@ -194,6 +197,8 @@ class NodeProcess {
     const answer = await new Promise((resolve, reject) => {
       this.#waiter = { resolve, reject }
       this.#child.send({ name, ask })
+    }).finally(() => {
+      this.#waiter = undefined
     })
     return answer as NodeRequests[N]['answer']
   }
@@ -208,7 +213,10 @@ class NodeProcess {
 
   async end(): Promise<void> {
     try {
-      await this.ask('close', undefined)
+      // A request is still under way after another node's has failed, and its answer would be
+      // taken for that of 'close'.
+      if (this.#waiter !== undefined) this.kill()
+      else await this.ask('close', undefined)
     } finally {
       if (this.#child.connected) this.#child.disconnect()
       await this.exited
