@@ -8,6 +8,8 @@ import { BrokerProcess, type ProcessStatus } from './broker-process.ts'
 import type { BenchFolders, Running, Subject } from './subjects.ts'
 
 export const BROKERS = 3
+/** The small mode runs beside other tests, and the load generator fails when a leader changes. */
+const PATIENT = { electionTimeoutMs: 2000 }
 
 export class ProcessCluster implements Running {
   /** In the order of their ids, which count from 1. */
@@ -23,13 +25,13 @@ export class ProcessCluster implements Running {
 
   /** @param bucket far: each request to the directory takes as long as one of S3 */
   static async start(
-    { directory: parent, profiles }: BenchFolders,
+    { directory: parent, profiles, isSmall }: BenchFolders & { readonly isSmall?: boolean },
     bucket: 'directory' | 'far' = 'directory',
   ): Promise<ProcessCluster> {
     const directory = await mkdtemp(join(parent, 'cluster-'))
     const ports = await freePorts(BROKERS)
     const members = ports.map((port, i) => ({ nodeId: i + 1, host: '127.0.0.1', port }))
-    const shared = { members, secret: randomUUID() }
+    const shared = { members, secret: randomUUID(), ...(isSmall && PATIENT) }
     const farDirectory = join(directory, 'bucket')
     await mkdir(farDirectory)
     const near = bucket === 'directory' && { objectStore: `file:${farDirectory}` }
