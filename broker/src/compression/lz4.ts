@@ -28,7 +28,7 @@ export const MATCH_MIN = 4
 /** A block with copies ends with so many literals, and no copy begins in so many last bytes. */
 export const LAST_LITERALS = 5
 export const LAST_BYTES = 12
-/** decodeShortSequences() takes runs up to this length, and moves them in steps of so many bytes. */
+/** The longest run of decodeShortSequences(), and the bytes that it moves in one step. */
 const SHORT_RUN = 128
 const STEP_BYTES = 16
 /** More than such a sequence has, and than its steps reach. */

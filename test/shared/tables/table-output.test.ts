@@ -32,7 +32,7 @@ test('a large job builds its next table in the memory of the last one', async ()
   assert.equal(second.checksum, (await tableOf(new TableOutput(NAMING, 1, 4096), 3000)).checksum)
 })
 
-test('the next job has that memory too, but never while a table in it is being stored', async () => {
+test('the next job has that memory too, but never while a table in it is stored', async () => {
   const large = () => new TableOutput(NAMING, 0, 5_000_000)
   const first = await tableOf(large(), 100)
   const storing = large()
