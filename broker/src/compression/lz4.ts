@@ -31,7 +31,7 @@ export const LAST_BYTES = 12
 /** The longest run of decodeShortSequences(), and the bytes that it moves in one step. */
 const SHORT_RUN = 128
 const STEP_BYTES = 16
-/** More than such a sequence has, and than its steps reach. */
+/** A short sequence reads fewer bytes of the input than this, its steps included. */
 const SHORT_SEQUENCE_BYTES = SHORT_RUN + STEP_BYTES
 const LATE_COPY = 'a copy is too near the end of its block'
 

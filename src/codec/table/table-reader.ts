@@ -177,7 +177,7 @@ function readExactly(source: TableSource, file: string, offset: number): Uint8Ar
 
 /**
  * Decodes the stored bytes of a block.
- * @param room may take the raw bytes, and with it they may also be a part of `bytes`
+ * @param room memory for the result. With it, an uncompressed block is a view on `bytes`
  * @returns its raw bytes; without `room`, in memory of their own
  * @throws CORRUPTION naming the place
  */

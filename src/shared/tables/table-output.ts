@@ -17,7 +17,7 @@ const TABLE_MARGIN_BYTES = 4 * 1024 * 1024
  */
 const lastBuilder: TableBuilder[] = []
 
-/** Less memory for a table is not kept for the next one. */
+/** A table's memory is kept for the next table only from this size on. */
 const KEPT_BYTES_MIN = 4 * 1024 * 1024
 /**
  * The memory of the thread's last table, unless it was collected meanwhile. New memory for each
