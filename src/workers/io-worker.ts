@@ -19,7 +19,7 @@ import { ReturnedMemory } from './io/returned-memory.ts'
 import { runIoTask } from './io/run-io-task.ts'
 
 /** Tasks whose result is bytes in memory of their own. */
-const WITH_BYTES: ReadonlySet<string> = new Set(['getCallerObject', 'readLogRows', 'fetchBlocks'])
+const WITH_BYTES: ReadonlySet<string> = new Set(['getCallerObject', 'fetchBlocks'])
 
 const returnedMemory = new ReturnedMemory()
 

@@ -18,8 +18,9 @@ const VERSION = 1
 const STORED = { plain: 0, lz4: 1 } as const
 /** Limit for the batches of one object before compression. */
 const TAIL_BYTES_MAX: number = 64 * 1024 * 1024
-/** The limit with everything that stands before and behind the batches. */
-export const TAIL_OBJECT_BYTES_MAX: number = TAIL_BYTES_MAX + 1024
+/** Limit for everything that stands before and behind the batches. */
+export const TAIL_FRAME_BYTES_MAX = 1024
+export const TAIL_OBJECT_BYTES_MAX: number = TAIL_BYTES_MAX + TAIL_FRAME_BYTES_MAX
 
 export interface TailName {
   /** UUID. */
@@ -51,18 +52,33 @@ const head: Shape<TailHead> = struct({
   createdAt: count,
 })
 
-export function encodeTail(tail: Tail, compression: 'lz4' | 'none'): Uint8Array {
-  const body = new ByteWriter(tail.batches.reduce((sum, { length }) => sum + 8 + length, 8))
-  for (const batch of tail.batches) body.blob(batch)
-  const raw = body.view()
+/** @param room memory for the object, with any contents. With too little, it gets new memory */
+export function encodeTail(
+  tail: Tail,
+  compression: 'lz4' | 'none',
+  room: Uint8Array = new Uint8Array(TAIL_FRAME_BYTES_MAX + rawBytesOf(tail.batches)),
+): Uint8Array {
+  const out = new ByteWriter(0)
+  out.bytes = room
+  head.put(out.u32(MAGIC).u16(VERSION), tail)
+  const storedAt = out.length
+  const bodyAt = out.u8(STORED.plain).varint(rawBytesOf(tail.batches)).length
+  for (const batch of tail.batches) out.blob(batch)
+  const raw = out.view().subarray(bodyAt)
   const packed = compression === 'lz4' ? lz4Compress(raw) : raw
   // Compressed only when that saves an eighth, as blocks of tables are.
-  const isPacked = packed.length <= raw.length - raw.length / 8
-  const stored = isPacked ? packed : raw
-  const out = new ByteWriter(128 + stored.length).u32(MAGIC).u16(VERSION)
-  head.put(out, tail)
-  out.u8(isPacked ? STORED.lz4 : STORED.plain).varint(raw.length)
-  return putChecksum(out.raw(stored)).take()
+  if (packed !== raw && packed.length <= raw.length - raw.length / 8) {
+    out.bytes[storedAt] = STORED.lz4
+    out.length = bodyAt
+    out.raw(packed)
+  }
+  return putChecksum(out).view()
+}
+
+/** Bytes of the batches, each behind its length as a varint. */
+function rawBytesOf(batches: readonly Uint8Array[]): number {
+  const lengthBytes = (length: number): number => Math.ceil((32 - Math.clz32(length | 1)) / 7)
+  return batches.reduce((sum, { length }) => sum + lengthBytes(length) + length, 0)
 }
 
 /** The batches are views of new memory. @throws CORRUPTION or NEWER_FORMAT, naming `file` */

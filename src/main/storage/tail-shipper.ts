@@ -22,8 +22,9 @@
 import type { TailName } from '../../codec/bucket/tail.ts'
 import { ByteReader } from '../../codec/bytes.ts'
 import { lastSequenceOf, readBatchHeader } from '../../codec/row-batch.ts'
+import type { TailSettings } from '../../shared/bucket/io-tasks.ts'
 import { clock, nextTurn } from '../../shared/clock.ts'
-import { packBatches, unpackBatches } from '../../shared/threads/packed-batches.ts'
+import { packBatches } from '../../shared/threads/packed-batches.ts'
 import { ENTRY_KIND } from '../log/replicated-log.ts'
 import type { Entry } from '../raft/entry.ts'
 import type { LocalShard } from '../shard/local-shard.ts'
@@ -53,13 +54,21 @@ interface Goal {
   readonly sequence: number
 }
 
-interface Gathered {
-  readonly batches: readonly Uint8Array[]
-  /** The batches in one buffer, if an I/O thread has read them. */
-  readonly packed?: Uint8Array<ArrayBuffer>
-  /** The last entry that was read, and the last sequence up to there. */
+/** The last entry that was read, and the last sequence up to there. */
+interface Reach {
   readonly index: number
   readonly sequence: number
+}
+
+interface Gathered extends Reach {
+  readonly batches: readonly Uint8Array[]
+}
+
+interface Put extends Reach {
+  /** The first sequence in the object. */
+  readonly first: number
+  /** Bytes of the object; 0: there were no rows; null: the object before it is gone. */
+  readonly sizeBytes: number | null
 }
 
 export class TailShipper {
@@ -172,20 +181,20 @@ export class TailShipper {
 
   async #shipTowards(goal: Goal): Promise<Shipment> {
     this.#passFlushed()
-    const gathered = (await this.#gatherInPool(goal)) ?? (await this.#gather(goal))
-    const { batches, index, sequence } = gathered
-    if (this.#isClosed) return NOTHING_SHIPPED
-    const sizeBytes = batches.length === 0 ? 0 : await this.#put(gathered, goal.createdAt)
+    const put = (await this.#putInPool(goal)) ?? (await this.#gatherAndPut(goal))
+    if (put === undefined) return NOTHING_SHIPPED
+    const { index, first, sequence, sizeBytes } = put
     if (sizeBytes === null) {
       this.#beginAgain()
       return { sizeBytes: 0, hasMore: true }
     }
+    if (sizeBytes > 0) this.#previous = { ...this.#origin, first, last: sequence }
     // Meanwhile a flush may have passed these positions.
     this.#index = Math.max(this.#index, index)
     this.#sequence = Math.max(this.#sequence, sequence)
     const isReached = this.#index >= goal.index || this.#sequence >= goal.sequence
     // Without batches, a flush has cut the log: the next look() sets a new goal.
-    const hasMore = !isReached && batches.length > 0
+    const hasMore = !isReached && sizeBytes > 0
     if (!hasMore) {
       this.#goal = undefined
       if (this.#sequence >= goal.sequence) this.#reached(goal.takenAt)
@@ -194,10 +203,10 @@ export class TailShipper {
   }
 
   /**
-   * As #gather(), by an I/O thread.
+   * Has an I/O thread read the next object's rows from the log's files, and put it.
    * @returns undefined when there is little to read, or the log has changed meanwhile
    */
-  async #gatherInPool(goal: Goal): Promise<Gathered | undefined> {
+  async #putInPool(goal: Goal): Promise<Put | undefined> {
     const { disk, io } = this.#context
     const [group, firstIndex, after] = [this.#shard.number, this.#index + 1, this.#sequence]
     const places = disk.places(group, {
@@ -205,16 +214,26 @@ export class TailShipper {
       to: goal.index + 1,
       bytesMax: OBJECT_BYTES,
     })
-    if (places.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0) < READ_BYTES) return undefined
-    const task = { group, firstIndex, places, kind: ENTRY_KIND.rows, after }
-    const packed = await io.run({ type: 'readLogRows', ...task })
-    if (packed === null || packed.length === 0) return undefined
-    const batches = unpackBatches(packed)
-    if (readBatchHeader(new ByteReader(batches[0], 'entry of rows')).first !== after + 1) {
-      return undefined
-    }
-    const sequence = lastSequenceOf(batches[batches.length - 1])
-    return { batches, packed, index: firstIndex + places.length - 1, sequence }
+    const logBytes = places.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0)
+    if (logBytes < READ_BYTES || this.#isClosed) return undefined
+    const rows = { group, firstIndex, places, kind: ENTRY_KIND.rows, after }
+    const put = await io.run({ type: 'putLogTail', ...this.#settings(goal), ...this.#origin, rows })
+    if (put === null) return undefined
+    const index = firstIndex + places.length - 1
+    return { index, first: after + 1, sequence: put.last, sizeBytes: put.sizeBytes }
+  }
+
+  /** @returns undefined when the shipper was closed meanwhile */
+  async #gatherAndPut(goal: Goal): Promise<Put | undefined> {
+    const { batches, index, sequence } = await this.#gather(goal)
+    if (this.#isClosed) return undefined
+    if (batches.length === 0) return { index, first: sequence + 1, sequence, sizeBytes: 0 }
+    const { first } = readBatchHeader(new ByteReader(batches[0], 'entry of rows'))
+    const sizeBytes = await this.#context.io.run({
+      ...{ type: 'putTail', ...this.#settings(goal), batches: packBatches(batches) },
+      name: { ...this.#origin, first, last: sequence },
+    })
+    return { index, first, sequence, sizeBytes }
   }
 
   /** Reads the rows after #sequence from the log, as many as one object takes. */
@@ -253,24 +272,16 @@ export class TailShipper {
     })
   }
 
-  /** @returns bytes of the object; null when the object before it is gone, and none was put */
-  async #put(
-    { batches, packed, sequence: last }: Gathered,
-    createdAt: number,
-  ): Promise<number | null> {
-    const { io, clusterId, options } = this.#context
-    const { first } = readBatchHeader(new ByteReader(batches[0], 'entry of rows'))
-    const name = { shard: this.#shard.uuid, epoch: this.#committer.tenure.term, first, last }
+  get #origin(): Pick<TailName, 'shard' | 'epoch'> {
+    return { shard: this.#shard.uuid, epoch: this.#committer.tenure.term }
+  }
+
+  #settings({ createdAt }: Goal): TailSettings {
+    const { clusterId, options } = this.#context
     // An object that a manifest covers may have been collected as garbage.
     const isCovered = (this.#previous?.last ?? 0) <= this.#committer.announcedSequence
-    const sizeBytes = await io.run({
-      type: 'putTail',
-      ...{ name, clusterId, createdAt, compression: options.compression },
-      previous: isCovered ? null : this.#previous,
-      batches: packed ?? packBatches(batches),
-    })
-    if (sizeBytes !== null) this.#previous = name
-    return sizeBytes
+    const previous = isCovered ? null : this.#previous
+    return { clusterId, createdAt, compression: options.compression, previous }
   }
 
   /** The bucket has lost objects that were shipped, or they went to another bucket. */

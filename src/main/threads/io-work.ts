@@ -44,6 +44,7 @@ export function repeatableOf(task: IoTask): Repeatable | undefined {
       return undefined
     case 'putCallerObject':
     case 'putTail':
+    case 'putLogTail':
     case 'flushTables':
     case 'moveCommitted':
       return 'reads and puts'

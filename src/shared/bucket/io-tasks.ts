@@ -96,8 +96,8 @@ interface IoTasks extends ObjectTasks {
    * null: the object before it is gone from the bucket, and nothing was put.
    */
   putTail(task: TailTask): number | null
-  /** Row batches from the log's files, packed; null when one is not at its place any more. */
-  readLogRows(task: LogRowsTask): Uint8Array<ArrayBuffer> | null
+  /** As putTail, with batches from the log's files. null: those do not have them any more. */
+  putLogTail(task: LogTailTask): LogTail | null
   /** null when the tail object is not there. */
   readTail(task: { key: string }): Tail | null
   /** How far a shard's tail objects reach without a gap after a sequence. */
@@ -193,7 +193,7 @@ export interface EntryPlace {
   sizeBytes: number
 }
 
-export interface LogRowsTask {
+export interface LogRows {
   group: number
   /** The places of the entries from `firstIndex` on. */
   firstIndex: number
@@ -203,17 +203,31 @@ export interface LogRowsTask {
   after: number
 }
 
-/** A tail object to put (workers/io/put-tail.ts). */
-export interface TailTask {
-  name: TailName
+/** What a task needs for any tail object (workers/io/put-tail.ts). */
+export interface TailSettings {
   /** The tail object before this one; null when a manifest covers what was before. */
   previous: TailName | null
   clusterId: string
   /** Milliseconds since the epoch: the batches were committed before. */
   createdAt: number
+  compression: 'lz4' | 'none'
+}
+
+export interface TailTask extends TailSettings {
+  name: TailName
   /** packBatches() of those from name.first to name.last. Its memory is transferred. */
   batches: Uint8Array<ArrayBuffer>
-  compression: 'lz4' | 'none'
+}
+
+export interface LogTailTask extends TailSettings, Pick<TailName, 'shard' | 'epoch'> {
+  rows: LogRows
+}
+
+export interface LogTail {
+  /** The last sequence in the object. */
+  last: number
+  /** As the result of putTail. */
+  sizeBytes: number | null
 }
 
 /** A table that is in the bucket, and its memory (tables/table-memory.ts). */

@@ -5,6 +5,7 @@ import { filterPrefixBytes } from '../../codec/keys.ts'
 import { timestampAt } from '../../codec/rows.ts'
 import { type CopiedBlock, TableBuilder } from '../../codec/table/table-builder.ts'
 import type { TableNaming } from '../bucket/io-tasks.ts'
+import { keepMemory, takeMemory } from '../kept-memory.ts'
 
 /** A table is larger only if the versions of a single key are. */
 const TABLE_BYTES_MAX = 64 * 1024 * 1024
@@ -17,17 +18,9 @@ const TABLE_MARGIN_BYTES = 4 * 1024 * 1024
  */
 const lastBuilder: TableBuilder[] = []
 
-/** A table's memory is kept for the next table only from this size on. */
-const KEPT_BYTES_MIN = 4 * 1024 * 1024
-/**
- * The memory of the thread's last table, unless it was collected meanwhile. New memory for each
- * table would cost new pages, and make V8 collect the whole heap once or twice.
- */
-let spare: WeakRef<ArrayBufferLike> | undefined
-
 export interface FinishedTable {
   description: TableDescription
-  /** The whole file. Once it is stored, the thread's next table may overwrite it. */
+  /** The whole file. Once it is stored, the thread's next object may overwrite it. */
   bytes: Uint8Array
 }
 
@@ -113,9 +106,7 @@ export class TableOutput {
       greatestSequence: properties.greatestSequence,
     }
     await store({ description, bytes })
-    // An attempt to put it that still runs finds the name taken, so its bytes do not matter.
-    const keptBytes = spare?.deref()?.byteLength ?? KEPT_BYTES_MIN
-    if (bytes.buffer.byteLength >= keptBytes) spare = new WeakRef(bytes.buffer)
+    keepMemory(bytes.buffer)
   }
 
   #newBuilder(): TableBuilder {
@@ -124,17 +115,7 @@ export class TableOutput {
       version: this.#naming.tableVersion,
       prefixLength: filterPrefixBytes,
       timestampOf: timestampAt,
-      expectedBytes: this.#expectedBytes,
-      room: roomFor(this.#expectedBytes),
+      room: takeMemory(this.#expectedBytes),
     })
   }
-}
-
-/** Sizes are powers of two, so that the memory also fits a somewhat larger table. */
-function roomFor(sizeBytes: number): Uint8Array | undefined {
-  if (sizeBytes < KEPT_BYTES_MIN) return undefined
-  const kept = spare?.deref()
-  spare = undefined
-  const isEnough = kept !== undefined && kept.byteLength >= sizeBytes
-  return isEnough ? new Uint8Array(kept) : new Uint8Array(2 ** Math.ceil(Math.log2(sizeBytes)))
 }

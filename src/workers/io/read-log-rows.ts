@@ -2,16 +2,15 @@
 import { closeSync, openSync, readSync } from 'node:fs'
 import { decodeLogRecord, emptyLogRecord, LOG_ENTRY } from '../../codec/log/log-format.ts'
 import { lastSequenceOf } from '../../codec/row-batch.ts'
-import type { LogRowsTask } from '../../shared/bucket/io-tasks.ts'
-import { packBatches } from '../../shared/threads/packed-batches.ts'
+import type { LogRows } from '../../shared/bucket/io-tasks.ts'
 
 /**
- * @returns packBatches() of the rows; null when an entry is not at its place. The log may have
- *   moved or cut it meanwhile. If it is damaged, the log finds that when it reads it itself
+ * @param bytes room for all places
+ * @returns views of `bytes`; null when an entry is not at its place. The log may have moved or cut
+ *   it meanwhile. If it is damaged, the log finds that when it reads it itself
  */
-export function readLogRows(task: LogRowsTask): Uint8Array<ArrayBuffer> | null {
-  const { places, group, firstIndex } = task
-  const bytes = new Uint8Array(places.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0))
+export function readLogRows(rows: LogRows, bytes: Uint8Array): Uint8Array[] | null {
+  const { places, group, firstIndex } = rows
   const files = new Map<string, number>()
   const record = emptyLogRecord()
   const batches: Uint8Array[] = []
@@ -24,11 +23,11 @@ export function readLogRows(task: LogRowsTask): Uint8Array<ArrayBuffer> | null {
       end += readSync(file, bytes, at, sizeBytes, offset)
       const isWhole = decodeLogRecord(bytes, at, end, record) !== 0 && record.type === LOG_ENTRY
       if (!isWhole || record.group !== group || record.index !== firstIndex + i) return null
-      if (record.kind !== task.kind) continue
+      if (record.kind !== rows.kind) continue
       const batch = bytes.subarray(record.payloadStart, record.payloadStart + record.payloadBytes)
-      if (lastSequenceOf(batch) > task.after) batches.push(batch)
+      if (lastSequenceOf(batch) > rows.after) batches.push(batch)
     }
-    return packBatches(batches)
+    return batches
   } catch {
     // A segment was renamed or removed meanwhile.
     return null

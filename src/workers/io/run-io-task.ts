@@ -20,8 +20,7 @@ import { flushTables } from './flush-tables.ts'
 import { collectGarbage } from './garbage/collect-garbage.ts'
 import { sweepObjects } from './garbage/sweep-objects.ts'
 import { newestNames, tailReach } from './newest-names.ts'
-import { putTail } from './put-tail.ts'
-import { readLogRows } from './read-log-rows.ts'
+import { putLogTail, putTail } from './put-tail.ts'
 import { type FetchContext, fetchBlocks, openTable } from './table-fetch.ts'
 
 /** A flush or compaction gives the thread's other tasks a turn after this time. */
@@ -79,8 +78,8 @@ export async function runIoTask(task: IoTask, context: IoTaskContext): Promise<u
       return sweepObjects(fetchContext(task, context), task)
     case 'putTail':
       return putTail(bucket, task, deadlineMs)
-    case 'readLogRows':
-      return readLogRows(task)
+    case 'putLogTail':
+      return putLogTail(bucket, task, deadlineMs)
     case 'newestNames':
       return newestNames(bucket, task.shards, deadlineMs)
     case 'tailReach':

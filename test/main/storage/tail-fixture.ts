@@ -5,8 +5,10 @@
 
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
+import { writeFileSync } from 'node:fs'
 import { tailOfKey, tailPrefix } from '../../../src/codec/bucket/bucket-layout.ts'
 import { decodeTail, type Tail } from '../../../src/codec/bucket/tail.ts'
+import { encodeLogRecord, LOG_ENTRY, logRecordBytes } from '../../../src/codec/log/log-format.ts'
 import { RowBatchBuilder } from '../../../src/codec/row-batch.ts'
 import { uuidBytes } from '../../../src/codec/uuid.ts'
 import { Slots } from '../../../src/main/base/slots.ts'
@@ -14,7 +16,7 @@ import { ENTRY_KIND } from '../../../src/main/log/replicated-log.ts'
 import type { Entry } from '../../../src/main/raft/entry.ts'
 import { TailShipper } from '../../../src/main/storage/tail-shipper.ts'
 import type { IoRunner } from '../../../src/main/threads/io-pool.ts'
-import type { IoTask } from '../../../src/shared/bucket/io-tasks.ts'
+import type { EntryPlace, IoTask } from '../../../src/shared/bucket/io-tasks.ts'
 import { MemoryObjectStore } from '../../../src/shared/bucket/stores/memory-object-store.ts'
 import { clock } from '../../../src/shared/clock.ts'
 import { runIoTask } from '../../../src/workers/io/run-io-task.ts'
@@ -34,6 +36,8 @@ export function batchOf(sequence: number, valueBytes = 1): Uint8Array {
   batch.put(Uint8Array.of(1), randomBytes(valueBytes))
   return batch.finish().slice()
 }
+
+type Range = { from: number; to: number; bytesMax: number }
 
 interface FakeShard {
   readonly number: number
@@ -80,6 +84,7 @@ export class TailFixture {
   onRead: () => void = () => {}
   readonly #entries: Entry[] = []
   #firstIndex = 1
+  readonly #places: EntryPlace[] = []
 
   constructor(bucket: MemoryObjectStore = new MemoryObjectStore()) {
     this.bucket = new FaultyObjectStore(bucket, () => null)
@@ -119,7 +124,7 @@ export class TailFixture {
     }
     const logger = { debug() {}, info() {}, warn() {}, error() {} }
     const context = {
-      disk: { places: () => [] },
+      disk: { places: (_: number, range: Range) => this.#placesOf(range) },
       ...{ log, io, clusterId: CLUSTER, options: { compression: 'lz4', logger } },
       ...{ claim: { check: () => this.checkClaim() }, slots: { logReads } },
     }
@@ -144,6 +149,28 @@ export class TailFixture {
 
   append(kind: number, payload: Uint8Array): void {
     this.#entries.push({ term: this.term, index: this.#entries.length + 1, kind, payload })
+  }
+
+  /** Writes the entries that have no place yet into a new file, where an I/O thread finds them. */
+  writeLog(path: string): void {
+    let offset = 0
+    const records = this.#entries.slice(this.#places.length).map(entry => {
+      const { kind, term, index, payload } = entry
+      const record = new Uint8Array(logRecordBytes(payload.length))
+      encodeLogRecord(record, 0, LOG_ENTRY, kind, 0, 0, 0, term, index, payload)
+      this.#places.push({ path, offset, sizeBytes: record.length })
+      offset += record.length
+      return record
+    })
+    writeFileSync(path, Buffer.concat(records))
+  }
+
+  #placesOf({ from, to, bytesMax }: Range): EntryPlace[] {
+    let sum = 0
+    return this.#places.slice(from - 1, to - 1).filter(({ sizeBytes }) => {
+      sum += sizeBytes
+      return sum - sizeBytes < bytesMax
+    })
   }
 
   takeEffect(): void {

@@ -5,6 +5,8 @@
  * Method: a shipper over a log and clock of the test's own; objects are decoded and compared.
  */
 import assert from 'node:assert/strict'
+import { rmSync } from 'node:fs'
+import { join } from 'node:path'
 import { describe, test } from 'node:test'
 import fc from 'fast-check'
 import { tailKey } from '../../../src/codec/bucket/bucket-layout.ts'
@@ -13,6 +15,7 @@ import { Slots } from '../../../src/main/base/slots.ts'
 import { ENTRY_KIND } from '../../../src/main/log/replicated-log.ts'
 import { clock } from '../../../src/shared/clock.ts'
 import { scriptedPlan, seededPlan } from '../../support/faulty-object-store.ts'
+import { temporaryDirectory } from '../../support/temporary-directory.ts'
 import { batchOf, CLUSTER, INTERVAL_MS, SHARD, TailFixture } from './tail-fixture.ts'
 
 const MIB = 1024 * 1024
@@ -449,6 +452,47 @@ describe('the recovery point', () => {
     fixture.committer.announced = fixture.shard.manifest
     fixture.committer.isAnnounced = true
     assert.equal(shipper.recoveryPointMs, 0)
+  })
+})
+
+describe('much that is in the files of the log', () => {
+  async function withFile(count: number) {
+    const fixture = new TailFixture()
+    const shipper = fixture.shipper()
+    const path = join(await temporaryDirectory(), 'log')
+    fixture.append(ENTRY_KIND.freeze, new Uint8Array(8))
+    fixture.commit(count, 100 * 1024)
+    fixture.writeLog(path)
+    return { fixture, shipper, path }
+  }
+
+  test('is read and put by one task an object, all in the same memory', async context => {
+    const { fixture, shipper } = await withFile(150)
+    fixture.onRead = () => assert.fail('main reads the log')
+    const put = context.mock.method(fixture.bucket, 'put')
+    assert.equal(await fixture.interval(shipper), 4)
+    assert.deepEqual(fixture.tasks, Array(4).fill('putLogTail'))
+    assert.equal(new Set(put.mock.calls.map(call => call.arguments[1]?.buffer)).size, 1)
+    await fixture.expectWhole()
+  })
+
+  test('is read by main when the file has gone meanwhile', async () => {
+    const { fixture, shipper, path } = await withFile(10)
+    rmSync(path)
+    assert.equal(await fixture.interval(shipper), 1)
+    assert.deepEqual(fixture.tasks, ['putLogTail', 'putTail'])
+    await fixture.expectWhole()
+  })
+
+  test('is shipped again when the object before it is gone', async () => {
+    const { fixture, shipper, path } = await withFile(10)
+    await fixture.interval(shipper)
+    await fixture.bucket.delete([tailKey({ shard: SHARD, epoch: 7, first: 1, last: 10 })])
+    fixture.commit(10, 100 * 1024)
+    fixture.writeLog(`${path}2`)
+    await fixture.interval(shipper)
+    assert.deepEqual(await fixture.ranges(), [[1, 20]])
+    await fixture.expectWhole()
   })
 })
 
