@@ -16,7 +16,7 @@ import { tableKey } from '../../codec/bucket/bucket-layout.ts'
 import { getTable, type Manifest, type TableDescription } from '../../codec/bucket/manifest.ts'
 import type { ByteReader, ByteWriter } from '../../codec/bytes.ts'
 import { MetastoreError } from '../../codec/errors.ts'
-import type { BuiltTable } from '../../shared/bucket/io-tasks.ts'
+import type { BuiltTable, FileRange } from '../../shared/bucket/io-tasks.ts'
 import { freeBuffer } from '../../shared/bulk-bytes.ts'
 import { needsKeyFilter, servesCommits, wholeBytesOf } from '../../shared/tables/table-forms.ts'
 import { type BlockSource, TableHandle } from '../../shared/tables/table-handle.ts'
@@ -27,6 +27,7 @@ import type { Logger } from '../base/logger.ts'
 import type { CheckedOptions } from '../options/options.ts'
 import type { IoRunner } from '../threads/io-pool.ts'
 import type { WorkerLink } from '../threads/worker-link.ts'
+import { CacheFill } from './cache-fill.ts'
 import { Clock, LocalCache } from './local-cache.ts'
 import type { ShardSharing } from './shard-sharing.ts'
 
@@ -42,6 +43,7 @@ export interface TableOwner {
 interface Entry {
   readonly owner: TableOwner
   readonly handle: TableHandle
+  fill?: CacheFill
 }
 
 export class TableStore {
@@ -49,6 +51,7 @@ export class TableStore {
   readonly #io: IoRunner
   readonly #cacheDirectory: string
   readonly #memoryBytesMax: number
+  readonly #cacheBytesMax: number
   readonly #logger: Logger
   /** The tables of all versions, by name. */
   readonly #entries = new Map<string, Entry>()
@@ -58,6 +61,8 @@ export class TableStore {
   readonly #fresh = new Map<string, TableMemory>()
   /** About what all tables would take if they were whole. */
   #wantedBytes = 0
+  /** Bytes of the files of all tables. */
+  #fileBytes = 0
   /** The part of memoryBytes that whole tables have. */
   #wholeBytes = 0
   memoryBytes = 0
@@ -79,6 +84,7 @@ export class TableStore {
     this.#io = io
     this.#cacheDirectory = cacheDirectory
     this.#memoryBytesMax = options.tableMemoryBytesMax
+    this.#cacheBytesMax = options.cacheBytesMax
     this.#logger = options.logger
     this.cache = new LocalCache({
       directory: cacheDirectory,
@@ -107,7 +113,10 @@ export class TableStore {
   #handleOf(owner: TableOwner, table: TableDescription, blocks: BlockSource): TableHandle {
     const name = tableKey(table)
     const entry = this.#entries.get(name) ?? { owner, handle: new TableHandle(table, blocks) }
-    if (!this.#entries.has(name)) this.#wantedBytes += wholeBytesOf(table)
+    if (!this.#entries.has(name)) {
+      this.#wantedBytes += wholeBytesOf(table)
+      this.#fileBytes += table.sizeBytes
+    }
     this.#entries.set(name, entry)
     const fresh = this.#fresh.get(name)
     if (fresh !== undefined) this.#setMemory(entry, fresh)
@@ -155,6 +164,7 @@ export class TableStore {
       if (entry !== undefined) {
         this.#dropMemory(entry)
         this.#wantedBytes -= wholeBytesOf(entry.handle.description)
+        this.#fileBytes -= entry.handle.description.sizeBytes
       }
       this.#entries.delete(name)
       this.cache.remove(name)
@@ -258,10 +268,24 @@ export class TableStore {
 
   async #fetch(table: TableDescription, offset: number, length: number): Promise<Uint8Array> {
     const cacheDirectory = this.#cacheDirectory
-    const bytes = await this.#io.run({ type: 'fetchBlocks', table, offset, length, cacheDirectory })
-    this.fetchedBytes += length
-    this.#cached(table, offset, length)
+    const range = { offset, length }
+    const around = this.#around(table, range)
+    const task = { table, ...range, around, cacheDirectory }
+    const bytes = await this.#io.run({ type: 'fetchBlocks', ...task })
+    this.fetchedBytes += around.length
+    this.#cached(table, around.offset, around.length)
     return bytes
+  }
+
+  /** What is fetched for a range that a worker misses. */
+  #around(table: TableDescription, range: FileRange): FileRange {
+    const entry = this.#entries.get(tableKey(table))
+    const memory = entry?.handle.memory
+    const allFit =
+      this.#fileBytes <= this.#cacheBytesMax && this.#wantedBytes <= this.#memoryBytesMax
+    if (!allFit || entry === undefined || memory?.isPaged !== false) return range
+    entry.fill ??= new CacheFill()
+    return entry.fill.around(memory, range) ?? range
   }
 
   #cached(table: TableDescription, offset: number, length: number): void {

@@ -89,6 +89,8 @@ interface IoTasks extends ObjectTasks {
     table: TableDescription
     offset: number
     length: number
+    /** Whole blocks, with the range among them: all are fetched into the local cache. */
+    around?: FileRange | undefined
     cacheDirectory: string
   }): Uint8Array
   /**
@@ -184,6 +186,11 @@ export interface NewestNames {
   committed: ManifestName | null
   /** The newest tail object of the log's epoch or a later one. */
   tail: TailName | null
+}
+
+export interface FileRange {
+  readonly offset: number
+  readonly length: number
 }
 
 /** A record in a file of the log. */

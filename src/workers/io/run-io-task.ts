@@ -90,7 +90,7 @@ export async function runIoTask(task: IoTask, context: IoTaskContext): Promise<u
       return openTable(fetchContext(task, context), task.table, task.isPaged)
     case 'fetchBlocks': {
       const fetching = fetchContext(task, context)
-      return fetchBlocks(fetching, task.table, task.offset, task.length)
+      return fetchBlocks(fetching, task.table, task.offset, task.length, task.around)
     }
   }
 }

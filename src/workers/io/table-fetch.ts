@@ -9,7 +9,7 @@ import { join } from 'node:path'
 import { tableKey } from '../../codec/bucket/bucket-layout.ts'
 import type { TableDescription } from '../../codec/bucket/manifest.ts'
 import { corruption, isCorruption } from '../../codec/errors.ts'
-import type { OpenedTable } from '../../shared/bucket/io-tasks.ts'
+import type { FileRange, OpenedTable } from '../../shared/bucket/io-tasks.ts'
 import type { ObjectStore } from '../../shared/bucket/object-store.ts'
 import { withRetry } from '../../shared/bucket/retry.ts'
 import { readMemory, wholeBytesOf } from '../../shared/tables/table-forms.ts'
@@ -71,18 +71,24 @@ export async function readMemoryOf(
   })
 }
 
-/** Bytes [offset, offset + length) of the file, in memory of their own. */
+/**
+ * Bytes [offset, offset + length) of the file, in memory of their own.
+ * @param around what is fetched, and written to the local cache
+ */
 export async function fetchBlocks(
   context: FetchContext,
   table: TableDescription,
   offset: number,
   length: number,
+  around: FileRange = { offset, length },
 ): Promise<Uint8Array> {
   const name = tableKey(table)
-  const bytes = await getRange(context, name, offset, length)
-  await context.cache.writeRange(name, table.sizeBytes, offset, bytes)
+  const bytes = await getRange(context, name, around.offset, around.length)
+  await context.cache.writeRange(name, table.sizeBytes, around.offset, bytes)
   // A message takes the whole buffer of a view along.
-  return bytes.buffer.byteLength === length ? bytes : new Uint8Array(bytes)
+  if (bytes.buffer.byteLength === length) return bytes
+  const at = offset - around.offset
+  return new Uint8Array(bytes.subarray(at, at + length))
 }
 
 /** Undefined when the file is missing, has holes there, or is damaged. */

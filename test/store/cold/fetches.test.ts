@@ -52,6 +52,24 @@ for (const rounds of [2500, 25_000]) {
       assert.ok(storage.tableMemoryBytes <= caches.tableMemoryBytesMax)
     })
 
+    test('a store that fits into its caches fetches groups of blocks, each once', async () => {
+      const costWith = async (options: { cacheBytesMax?: number }) => {
+        await using scene = await source.restore({ blockCacheBytesMax: 0, ...options })
+        const queries = queriesOf(rounds / 10)
+        const lookUpAll = async () => {
+          for (const query of queries) await scene.lookUp(...query)
+        }
+        const cost = await scene.bucket.cost(lookUpAll)
+        const { objects } = await scene.bucket.list('')
+        return { ...cost, storedBytes: objects.reduce((sum, one) => sum + one.sizeBytes, 0) }
+      }
+      const fitting = await costWith({})
+      const larger = await costWith({ cacheBytesMax: Math.floor(fitting.storedBytes * 0.9) })
+      assert.ok(fitting.gets * 3 < larger.gets, `${fitting.gets} and ${larger.gets} gets`)
+      assert.ok(fitting.bytes <= fitting.storedBytes * 1.1, `${fitting.bytes} bytes`)
+      assert.ok(larger.bytes <= larger.gets * 16 * KIB, `${larger.bytes} bytes`)
+    })
+
     test('findByOffsets fetches side by side, and no more than single calls', async () => {
       await using single = await source.restore(caches)
       await using batch = await source.restore(caches)
