@@ -83,6 +83,7 @@ export class CachedBlocks implements BlockSource {
     const hasUsedCache = this.#hasBegun
     if (hasUsedCache) this.#cache.end()
     this.#hasBegun = false
+    if (this.hasReadFiles) this.#files.beginRequest(undefined)
     if (this.#mayReadFiles) return
     if (!isAnswered) this.#misses++
     // A read that needed memtables only does not tell whether the cache is warm.

@@ -33,7 +33,7 @@ import { SEATS_MAX } from '../threads/shard-words.ts'
 import { FrameQueue } from './frame-queue.ts'
 import type { TableMemory } from './table-memory.ts'
 
-const FRAME_BYTES = 8192
+export const FRAME_BYTES = 8192
 const LINE_BYTES = 64
 /**
  * Every search of a block begins at its head. Heads that are a power of two apart would all compete

@@ -11,7 +11,7 @@ import { type BlockBytes, wholeBlock } from '../../codec/table/block-cursor.ts'
 import type { BlockPlace } from '../../codec/table/index-page.ts'
 import { BLOCK_TRAILER_BYTES } from '../../codec/table/table-format.ts'
 import { decodeStoredBlock } from '../../codec/table/table-reader.ts'
-import type { BlockCache } from './block-cache.ts'
+import { type BlockCache, FRAME_BYTES } from './block-cache.ts'
 import { blockId, type Carried } from './carried.ts'
 import { ColdRead } from './cold-read.ts'
 import { readMemory } from './table-forms.ts'
@@ -21,6 +21,13 @@ import type { TableMemory } from './table-memory.ts'
 /** When more are open, the one that was opened first is closed. */
 const FILES_OPEN_MAX = 256
 const SCRATCH_BYTES = 16_384
+/**
+ * So many blocks of a request are decoded into memory that the next one uses again. New memory for
+ * each block would make V8 collect the thread's whole heap every thousand blocks.
+ */
+const ROOMS = 8
+/** Takes what touch() reads. Nothing looks at it, so reads may share it. */
+const sink = new Uint8Array(SCRATCH_BYTES)
 
 export class TableFiles implements BlockSource {
   readonly #directory: string
@@ -28,6 +35,8 @@ export class TableFiles implements BlockSource {
   readonly #open = new Map<string, number>()
   #carried: Carried | undefined
   #scratch: Uint8Array = new Uint8Array(SCRATCH_BYTES)
+  readonly #rooms: Uint8Array[] = []
+  #roomsUsed = 0
 
   /**
    * @param directory of the local cache
@@ -42,6 +51,7 @@ export class TableFiles implements BlockSource {
   /** Ends the request before, whose blocks may go. @param carried what was fetched for this one */
   beginRequest(carried: Carried | undefined): void {
     this.#cache?.beginRequest()
+    this.#roomsUsed = 0
     this.#carried = carried
   }
 
@@ -70,6 +80,7 @@ export class TableFiles implements BlockSource {
     throw new ColdRead(table, -1, true)
   }
 
+  /** A block, good until the next beginRequest(). */
   block(table: TableHandle, memory: TableMemory, number: number): BlockBytes {
     const carried = this.#carried?.use(blockId(table, number))
     const cached = this.#cache?.get(memory, number)
@@ -79,8 +90,10 @@ export class TableFiles implements BlockSource {
     if (stored === undefined) throw new ColdRead(table, number, false, place)
     if (carried === undefined) memory.markFileUsed()
     try {
-      const bytes = decode(table.name, number, place, stored)
-      return this.#cache?.put(memory, number, bytes) ?? wholeBlock(bytes)
+      const bytes = this.#decode(table.name, number, place, stored)
+      const block = this.#cache?.put(memory, number, bytes) ?? wholeBlock(bytes)
+      if (block.bytes === bytes) this.#roomsUsed++
+      return block
     } catch (error) {
       if (!isCorruption(error)) throw error
       const mayFetch = carried === undefined || this.#carried?.distrust(blockId(table, number))
@@ -103,7 +116,7 @@ export class TableFiles implements BlockSource {
     if (stored === undefined) return false
     cache.beginRequest()
     try {
-      const bytes = decode(memory.name, number, place, stored)
+      const bytes = this.#decode(memory.name, number, place, stored)
       cache.put(memory, number, bytes, isReplacement)
       // Main was reading, and the frame has to wait for it: mostly there is another one by now.
       if (memory.slots[number] === 0) cache.put(memory, number, bytes, isReplacement)
@@ -124,10 +137,10 @@ export class TableFiles implements BlockSource {
     const file = this.#fileOf(memory.name)
     if (file === undefined) return undefined
     const { offset, storedBytes } = memory.placeOf(number)
-    const bytes = new Uint8Array(storedBytes)
+    const bytes = storedBytes <= sink.length ? sink : new Uint8Array(storedBytes)
     return new Promise(resolve => {
-      read(file, bytes, 0, bytes.length, offset, (error, count) => {
-        const isWhole = error === null && count === bytes.length
+      read(file, bytes, 0, storedBytes, offset, (error, count) => {
+        const isWhole = error === null && count === storedBytes
         if (!isWhole) this.closeFile(memory.name)
         resolve(isWhole)
       })
@@ -150,6 +163,21 @@ export class TableFiles implements BlockSource {
   close(): void {
     for (const file of this.#open.values()) closeSync(file)
     this.#open.clear()
+  }
+
+  /** Into the first room that the request does not use, if the block fits. */
+  #decode(file: string, block: number, place: BlockPlace, stored: Uint8Array): Uint8Array {
+    const { offset, rawBytes } = place
+    const where = { file, block, offset }
+    if (this.#roomsUsed >= ROOMS || rawBytes > FRAME_BYTES) {
+      return decodeStoredBlock(stored, rawBytes, where)
+    }
+    this.#rooms[this.#roomsUsed] ??= new Uint8Array(FRAME_BYTES)
+    const room = this.#rooms[this.#roomsUsed]
+    const raw = decodeStoredBlock(stored, rawBytes, where, room)
+    // A block that is not compressed is still in `stored`, which the next read overwrites.
+    if (raw.buffer !== room.buffer) room.set(raw)
+    return room.subarray(0, rawBytes)
   }
 
   /** A block as it is stored; undefined when the local file does not have it. */
@@ -206,8 +234,4 @@ function isHole(stored: Uint8Array): boolean {
     if (stored[i] !== 0) return false
   }
   return true
-}
-
-function decode(file: string, block: number, place: BlockPlace, stored: Uint8Array): Uint8Array {
-  return decodeStoredBlock(stored, place.rawBytes, { file, block, offset: place.offset })
 }

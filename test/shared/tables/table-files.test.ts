@@ -21,12 +21,12 @@ async function writeTable() {
     ...{ shard: new Uint8Array(16), createdAt: 1, compression: 'none' as const, blockBytes: 64 },
     ...{ prefixLength: () => 0, timestampOf: () => undefined },
   })
-  for (let i = 0; i < 3; i++) {
+  for (let i = 0; i < 12; i++) {
     addRow(builder, {
       key: Uint8Array.of(i),
       sequence: 1,
       isDelete: false,
-      value: new Uint8Array(60),
+      value: new Uint8Array(60).fill(i),
     })
   }
   const { bytes } = builder.finish()
@@ -71,6 +71,20 @@ test('a file that was opened while the cache removed it costs one miss', async (
   assert.equal(files.block(table, memory, 1).end, end)
   await removeAndFetch()
   assert.deepEqual([await files.touch(memory, 1), await files.touch(memory, 1)], [false, true])
+  files.close()
+  await rm(directory, { recursive: true })
+})
+
+test('the blocks of a request stay whole, and the next request has their memory', async () => {
+  const { source, memory, directory, table } = await writeTable()
+  const files = new TableFiles(directory)
+  const blocks = Array.from({ length: 12 }, (_, number) => files.block(table, memory, number))
+  for (const [number, { bytes, start, end }] of blocks.entries()) {
+    const { offset, rawBytes } = memory.placeOf(number)
+    assert.deepEqual(bytes.subarray(start, end), source.read(offset, rawBytes))
+  }
+  files.beginRequest(undefined)
+  assert.ok(files.block(table, memory, 5).bytes.buffer === blocks[0].bytes.buffer)
   files.close()
   await rm(directory, { recursive: true })
 })
