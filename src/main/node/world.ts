@@ -57,6 +57,8 @@ export async function openWorld<T>(
 ): Promise<T & { dataDir: DataDir; io: World['io'] }> {
   const dataDir = await DataDir.open(options.dataDir)
   const io = new IoPool(options.objectStore, options.ioThreads, options.repeatSlowRequests)
+  // Their first read fetches a table, and should not wait for a thread to start.
+  if ('replicaOf' in opener || opener.restore !== undefined) io.startThread()
   try {
     try {
       return { ...(await find(dataDir, io)), dataDir, io }

@@ -104,6 +104,12 @@ export class IoPool {
     }
   }
 
+  /** Has a thread start now, if requests to the bucket need none and so would start none. */
+  startThread(): void {
+    // After a failure, the next task meets the same error and reports it.
+    if (this.#store !== undefined) this.#runOnThread({ type: 'start' }).catch(() => {})
+  }
+
   async #runOnThread<T extends IoTask>(task: T): Promise<IoResults[T['type']]> {
     let store = this.#location as StoreAccess
     let server: { close(): void } | undefined

@@ -22,7 +22,7 @@ const USUAL_PRIORITY: Partial<Record<IoTask['type'], Priority>> = {
 /** Tasks on small files and on names. */
 const LIGHT_TASKS: ReadonlySet<string> = new Set<IoTask['type']>([
   ...(['reach', 'probe', 'recheck', 'read', 'keys', 'newestNames', 'tailReach'] as const),
-  ...(['create', 'overwrite', 'replace', 'moveCommitted'] as const),
+  ...(['create', 'overwrite', 'replace', 'moveCommitted', 'start'] as const),
 ])
 const LIGHT_TAIL_BYTES_MAX = 64 * 1024
 

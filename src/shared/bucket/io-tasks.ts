@@ -76,6 +76,8 @@ interface IoTasks extends ObjectTasks {
       cachedBytesMax?: number
     },
   ): BuiltTable[]
+  /** Does nothing but need a thread. */
+  start(task: object): null
   /** Fills the beginning of a memtable's memory with zeros. */
   clearMemory(task: { memory: SharedArrayBuffer; usedBytes: number }): null
   /** Reads all of a table but its blocks, from the local cache or the bucket. */

@@ -50,6 +50,8 @@ export async function runIoTask(task: IoTask, context: IoTaskContext): Promise<u
       const { cachedBytesMax } = task
       return build(fetching, store => compactTables(fetching, task, store, breathe), cachedBytesMax)
     }
+    case 'start':
+      return null
     case 'clearMemory':
       clear(task.memory, task.usedBytes)
       return null

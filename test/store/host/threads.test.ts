@@ -39,6 +39,13 @@ function newPool(context: TestContext, store = new MemoryObjectStore()) {
 }
 
 describe('I/O threads', () => {
+  test('one starts before the first task, if asked, and then serves it', async context => {
+    const { pool, system, read } = newPool(context)
+    pool.startThread()
+    assert.equal(system.started.length, 1)
+    assert.deepEqual([await read(), system.started.length], [null, 1])
+  })
+
   test('tasks wait while the system has no thread left', async context => {
     const { system, read } = newPool(context)
     system.refusal = 'ERR_WORKER_INIT_FAILED'
