@@ -22,8 +22,8 @@ export function takeMemory(sizeBytes: number): Uint8Array {
 }
 
 /**
- * Call it only when the bucket has the object. An attempt to put it that still runs then finds the
- * name taken, so its bytes do not matter.
+ * Call it only when the bucket has the object, or no put has begun. A put that still runs then
+ * finds the name taken, so its bytes do not matter.
  */
 export function keepMemory(memory: ArrayBufferLike): void {
   const keptBytes = kept?.deref()?.byteLength ?? KEPT_BYTES_MIN

@@ -52,7 +52,7 @@ const head: Shape<TailHead> = struct({
   createdAt: count,
 })
 
-/** @param room memory for the object, with any contents. With too little, it gets new memory */
+/** @param room memory for the object, with any contents. If too small, new memory is used */
 export function encodeTail(
   tail: Tail,
   compression: 'lz4' | 'none',

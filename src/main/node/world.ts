@@ -57,7 +57,7 @@ export async function openWorld<T>(
 ): Promise<T & { dataDir: DataDir; io: World['io'] }> {
   const dataDir = await DataDir.open(options.dataDir)
   const io = new IoPool(options.objectStore, options.ioThreads, options.repeatSlowRequests)
-  // Their first read fetches a table, and should not wait for a thread to start.
+  // The first read of a replica or a restored store fetches a table, which needs an I/O thread.
   if ('replicaOf' in opener || opener.restore !== undefined) io.startThread()
   try {
     try {

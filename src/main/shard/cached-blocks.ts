@@ -83,6 +83,7 @@ export class CachedBlocks implements BlockSource {
     const hasUsedCache = this.#hasBegun
     if (hasUsedCache) this.#cache.end()
     this.#hasBegun = false
+    // Frees the memory of the blocks that came from files, for the next read.
     if (this.hasReadFiles) this.#files.beginRequest(undefined)
     if (this.#mayReadFiles) return
     if (!isAnswered) this.#misses++

@@ -277,7 +277,7 @@ export class TableStore {
     return bytes
   }
 
-  /** What is fetched for a range that a worker misses. */
+  /** The range to fetch: the missed one, or its group of blocks while all tables fit the caches. */
   #around(table: TableDescription, range: FileRange): FileRange {
     const entry = this.#entries.get(tableKey(table))
     const memory = entry?.handle.memory

@@ -104,9 +104,9 @@ export class IoPool {
     }
   }
 
-  /** Has a thread start now, if requests to the bucket need none and so would start none. */
+  /** Starts a thread early for a bucket on this thread. Any other bucket's first request does. */
   startThread(): void {
-    // After a failure, the next task meets the same error and reports it.
+    // No caller waits for this task. If no thread can start, the next task reports that.
     if (this.#store !== undefined) this.#runOnThread({ type: 'start' }).catch(() => {})
   }
 

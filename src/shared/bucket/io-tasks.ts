@@ -76,7 +76,7 @@ interface IoTasks extends ObjectTasks {
       cachedBytesMax?: number
     },
   ): BuiltTable[]
-  /** Does nothing but need a thread. */
+  /** An empty task: it makes the pool start a thread. */
   start(task: object): null
   /** Fills the beginning of a memtable's memory with zeros. */
   clearMemory(task: { memory: SharedArrayBuffer; usedBytes: number }): null
@@ -91,7 +91,7 @@ interface IoTasks extends ObjectTasks {
     table: TableDescription
     offset: number
     length: number
-    /** Whole blocks, with the range among them: all are fetched into the local cache. */
+    /** A wider range of whole blocks, which is fetched into the local cache instead. */
     around?: FileRange | undefined
     cacheDirectory: string
   }): Uint8Array
@@ -100,7 +100,7 @@ interface IoTasks extends ObjectTasks {
    * null: the object before it is gone from the bucket, and nothing was put.
    */
   putTail(task: TailTask): number | null
-  /** As putTail, with batches from the log's files. null: those do not have them any more. */
+  /** As putTail, with batches from the log's files. null: the files lack them, so no put. */
   putLogTail(task: LogTailTask): LogTail | null
   /** null when the tail object is not there. */
   readTail(task: { key: string }): Tail | null
@@ -212,7 +212,7 @@ export interface LogRows {
   after: number
 }
 
-/** What a task needs for any tail object (workers/io/put-tail.ts). */
+/** The fields that both tasks for tail objects have (workers/io/put-tail.ts). */
 export interface TailSettings {
   /** The tail object before this one; null when a manifest covers what was before. */
   previous: TailName | null
@@ -235,7 +235,7 @@ export interface LogTailTask extends TailSettings, Pick<TailName, 'shard' | 'epo
 export interface LogTail {
   /** The last sequence in the object. */
   last: number
-  /** As the result of putTail. */
+  /** Bytes of the object; null: the object before it is gone, and nothing was put. */
   sizeBytes: number | null
 }
 

@@ -26,7 +26,7 @@ const SCRATCH_BYTES = 16_384
  * each block would make V8 collect the thread's whole heap every thousand blocks.
  */
 const ROOMS = 8
-/** Takes what touch() reads. Nothing looks at it, so reads may share it. */
+/** The buffer of touch(). Its bytes are never used, so reads that run together may share it. */
 const sink = new Uint8Array(SCRATCH_BYTES)
 
 export class TableFiles implements BlockSource {
@@ -165,7 +165,7 @@ export class TableFiles implements BlockSource {
     this.#open.clear()
   }
 
-  /** Into the first room that the request does not use, if the block fits. */
+  /** Decodes a block into the first room that the request does not use, if it fits. */
   #decode(file: string, block: number, place: BlockPlace, stored: Uint8Array): Uint8Array {
     const { offset, rawBytes } = place
     const where = { file, block, offset }

@@ -2,7 +2,8 @@
  * Turns the misses of a request into ranges of tables' files. A miss fetches its block alone,
  * unless it borders on an earlier fetch of the table. That is a scan, perhaps page after page, and
  * it gets four times as much each time, in its own direction. A fetch that turns back is no scan:
- * else two neighbours that are read again and again would fetch more each time.
+ * else two neighbours that are read again and again would fetch more each time. Main may
+ * widen a fetch for the local cache (main/shard/cache-fill.ts).
  */
 import type { BlockPlace } from '../../codec/table/index-page.ts'
 import { blockId, type Carried } from '../../shared/tables/carried.ts'

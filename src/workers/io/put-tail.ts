@@ -41,7 +41,8 @@ export async function putLogTail(
 ): Promise<LogTail | null> {
   const { rows, shard, epoch } = task
   const logBytes = rows.places.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0)
-  // The object comes first in it. A batch takes less room there than in its record of the log.
+  // One memory holds the object, and behind it the log's records. A batch takes less room in the
+  // object than in its record.
   const objectBytesMax = logBytes + TAIL_FRAME_BYTES_MAX
   const memory = takeMemory(objectBytesMax + logBytes)
   const batches = readLogRows(rows, memory.subarray(objectBytesMax))

@@ -73,7 +73,7 @@ export async function readMemoryOf(
 
 /**
  * Bytes [offset, offset + length) of the file, in memory of their own.
- * @param around what is fetched, and written to the local cache
+ * @param around the range that is fetched and written to the local cache; it includes those bytes
  */
 export async function fetchBlocks(
   context: FetchContext,

@@ -7,12 +7,14 @@ import assert from 'node:assert/strict'
 import { describe, type TestContext, test } from 'node:test'
 import threads, { type Worker } from 'node:worker_threads'
 import { MetastoreError } from '../../../src/codec/errors.ts'
+import { Metastore, ReadReplica } from '../../../src/index.ts'
 import { IoPool } from '../../../src/main/threads/io-pool.ts'
 import { threadOptions } from '../../../src/main/threads/thread-options.ts'
 import { MemoryObjectStore } from '../../../src/shared/bucket/stores/memory-object-store.ts'
 import { clock } from '../../../src/shared/clock.ts'
 import { until } from '../../main/read-replica/replica-fixture.ts'
 import { REAL_CLOCK } from '../../support/mock-clock.ts'
+import { temporaryDirectory } from '../../support/temporary-directory.ts'
 import { runHost } from './host-process.ts'
 
 /** A pool, the threads that it has started, and what the system says to the next one. */
@@ -44,6 +46,21 @@ describe('I/O threads', () => {
     pool.startThread()
     assert.equal(system.started.length, 1)
     assert.deepEqual([await read(), system.started.length], [null, 1])
+  })
+
+  test('a replica and a restore ask for one at once, and a usual open does not', async context => {
+    const { mock } = context.mock.method(IoPool.prototype, 'startThread')
+    const objectStore = new MemoryObjectStore()
+    const options = async () => ({ objectStore, dataDir: await temporaryDirectory() })
+    const store = await Metastore.open({ ...(await options()), shards: 1 })
+    const { clusterId } = store
+    await store.close()
+    assert.equal(mock.callCount(), 0)
+    await (await ReadReplica.open({ ...(await options()), clusterId })).close()
+    assert.equal(mock.callCount(), 1)
+    const from = { clusterId, at: 'latest' } as const
+    await (await Metastore.restore({ ...(await options()), from })).close()
+    assert.equal(mock.callCount(), 2)
   })
 
   test('tasks wait while the system has no thread left', async context => {
