@@ -21,6 +21,8 @@ const READ_EVERY = 8
 /** Of one node at once; together they have more bytes than may be under way. */
 const PUTS = 12_000
 const PUT_BYTES = 2000
+/** Only the test moves leaders: a node that a busy machine holds up keeps its shard. */
+const PATIENT = { cluster: { electionTimeoutMs: 2000, heartbeatIntervalMs: 100 } }
 
 /** Appends to one topic partition, many at a time, until stop(). */
 class Appends {
@@ -34,8 +36,12 @@ class Appends {
     this.#node = node
   }
 
-  async run(): Promise<number> {
+  /** Call it before leaders move: a registration has no request id, so it is not sent again. */
+  async registerObjects(): Promise<void> {
     this.#ids = await this.#node.preregisterObjects(this.#tp, 10_000)
+  }
+
+  async run(): Promise<number> {
     await Promise.all(Array.from({ length: IN_FLIGHT }, () => this.#appendOn()))
     assert.equal((await this.#node.getOffsets(this.#tp)).nextOffset, this.#next)
     return this.#next
@@ -69,9 +75,10 @@ class Appends {
 }
 
 test('appends keep their order while leadership goes round', { timeout: 120_000 }, async () => {
-  await using cluster = await TestCluster.start(3, { shards: 1 })
+  await using cluster = await TestCluster.start(3, { shards: 1 }, PATIENT)
   await leadBy(cluster.node(1), 1)
   const appends = [1, 2, 3].map(nodeId => new Appends(cluster.node(nodeId)))
+  await Promise.all(appends.map(appends => appends.registerObjects()))
   const counts = Promise.all(appends.map(appends => appends.run()))
   for (let move = 1; move <= MOVES; move++) await leadBy(cluster.node(1), 1 + (move % 3))
   for (const append of appends) append.stop()
@@ -107,8 +114,7 @@ test('puts that wait for room keep their order while leadership moves', {
   timeout: 120_000,
 }, async () => {
   const options = { shards: 1, durability: 'os' } as const
-  const settings = { cluster: { electionTimeoutMs: 2000, heartbeatIntervalMs: 100 } }
-  await using cluster = await TestCluster.start(3, options, settings)
+  await using cluster = await TestCluster.start(3, options, PATIENT)
   await leadBy(cluster.node(1), 1)
   const puts = [1, 3].map(nodeId => putAll(cluster.node(nodeId), `node ${nodeId}`))
   await leadBy(cluster.node(1), 2)
