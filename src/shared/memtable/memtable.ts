@@ -35,7 +35,7 @@ const WORD = { used: 1, rows: 2, lacksKeys: 3 } as const
 export const LIST = { first: 0, last: 1, rows: 2, table: 3, node: 4, lanes: 5 } as const
 const LIST_WORDS: number = LIST.lanes + LANES_WORDS
 const DIRECTORY = 4
-/** Prefixes have the least sequence, so every snapshot sees them. */
+/** Every snapshot sees all prefixes, so searches of the directory ignore their sequence. */
 const PREFIX_SEQUENCE = 1
 export const RESERVED_WORDS: number = DIRECTORY + LIST_WORDS
 
@@ -249,12 +249,19 @@ export class Memtable {
 
   /** The list with exactly this prefix; 0 when there is none. */
   findList(prefix: SearchKey): number {
-    return this.#listOf(this.findIn(DIRECTORY, PREFIX_SEQUENCE, prefix))
+    const table = this.#words[DIRECTORY + LIST.table]
+    if (table !== 0) return this.#listOf(this.#table.find(table, prefix))
+    const list = this.seekList(prefix)
+    return list !== 0 && this.nodes.compare(this.prefixNode(list), prefix) === 0 ? list : 0
   }
 
   /** The first list whose prefix is not below `prefix`; 0 at the end. */
   seekList(prefix: SearchKey): number {
-    return this.#listOf(this.nodes.next(this.#before(DIRECTORY, prefix)))
+    const { nodes } = this
+    let node = nodes.next(this.#before(DIRECTORY, prefix))
+    // The writer may just have linked lesser prefixes here. Unlike rows, no sequence hides them.
+    while (node !== 0 && nodes.compare(node, prefix) < 0) node = nodes.next(node)
+    return this.#listOf(node)
   }
 
   /** The last list whose prefix is below `prefix`; 0 when there is none. */
