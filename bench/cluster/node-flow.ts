@@ -45,7 +45,7 @@ export class NodeFlow {
   /** Resolves when it flows. */
   static async begin(store: Metastore, share: Share, settings: FlowSettings): Promise<NodeFlow> {
     const committer = flowCommitter(store, settings.extents, share)
-    await committer.preregister(settings.commitsMax)
+    await committer.preregister(settings.idsAtOnce)
     return new NodeFlow(store, settings, committer)
   }
 
@@ -72,7 +72,7 @@ export class NodeFlow {
   }
 
   async #flow(): Promise<void> {
-    const { ratePerSecond, inFlight } = this.#settings
+    const { ratePerSecond, inFlight, idsAtOnce } = this.#settings
     const underWay = new Set<Promise<void>>()
     while (!this.#isOver) {
       const elapsedMs = performance.now() - this.#startedAt
@@ -80,10 +80,19 @@ export class NodeFlow {
       while (this.#begun < due && underWay.size < inFlight && !this.#isOver) {
         const call = this.#commit(this.#begun++).finally(() => underWay.delete(call))
         underWay.add(call)
+        if (this.#begun % idsAtOnce === 0) await this.#preregister()
       }
       await sleep(TICK_MS)
     }
     await Promise.all(underWay)
+  }
+
+  async #preregister(): Promise<void> {
+    try {
+      await this.#committer.preregister(this.#settings.idsAtOnce)
+    } catch (error) {
+      this.#failure ??= error
+    }
   }
 
   async #commit(call: number): Promise<void> {

@@ -43,7 +43,8 @@ export interface FlowSettings {
   /** Of this node; null: as fast as it goes. */
   ratePerSecond: number | null
   inFlight: number
-  commitsMax: number
+  /** Object ids are preregistered for so many commits at a time. */
+  idsAtOnce: number
   /** Where it is kept what was acknowledged (acknowledgements.ts). */
   journalPath: string
 }

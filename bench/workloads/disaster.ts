@@ -24,8 +24,8 @@ import { Random } from '../random.ts'
 
 const ELECTION_TIMEOUT_MS = 1000
 const IN_FLIGHT = 1024
-/** Where as many commits as possible are made, ids are there for so many of a node's a second. */
-const COMMITS_A_SECOND_MAX = 10_000
+/** A node's expected rate where it makes as many commits as possible. */
+const FULL_RATE_PER_SECOND = 10_000
 const MEMTABLE_BYTES_MAX: number = 32 * 1024 * 1024
 const LOOK_MS = 5
 const MARK_TIMEOUT_MS = 60_000
@@ -104,15 +104,14 @@ async function flowAndKill(
   const electionTimeoutMs = ELECTION_TIMEOUT_MS
   await using cluster = await BenchCluster.start(folder, { nodes, electionTimeoutMs, options })
   const ratePerSecond = disaster.ratePerSecond === null ? null : disaster.ratePerSecond / nodes
-  // It flows for three intervals at most, and for as long as a mark takes.
-  const commitsMax = Math.ceil(
-    ((ratePerSecond ?? COMMITS_A_SECOND_MAX) * (intervalMs * 4 + 2000)) / 1000,
-  )
+  // The flow lasts three intervals and a mark. It pauses for more ids if it uses these up.
+  const seconds = (intervalMs * 4 + 2000) / 1000
+  const idsAtOnce = sized(context, Math.ceil((ratePerSecond ?? FULL_RATE_PER_SECOND) * seconds), 50)
   const inFlight = Math.floor(sized(context, IN_FLIGHT, 64) / nodes)
   await Promise.all(
     cluster.nodeIds.map((nodeId, index) => {
       const journalPath = journalOf(folder, index)
-      const flow = { extents, ratePerSecond, inFlight, commitsMax, journalPath }
+      const flow = { extents, ratePerSecond, inFlight, idsAtOnce, journalPath }
       return cluster.ask(nodeId, 'beginFlow', flow)
     }),
   )
