@@ -18,6 +18,7 @@ import { keysOf } from '../shared/bucket/stores/contract.ts'
 import { FaultyObjectStore, seededPlan } from '../support/faulty-object-store.ts'
 import { freePorts } from '../support/free-ports.ts'
 import { temporaryDirectory } from '../support/temporary-directory.ts'
+import { until } from '../support/until.ts'
 
 const FAST: RetryOptions = { deadlineMs: 30_000, baseDelayMs: 0 }
 const TOPIC_ID = '0b8a1c9e-52a1-4d0c-9a3e-2f6f0a4f7c11'
@@ -250,6 +251,35 @@ test('no cluster is created, joined, restored or reopened on a store that ignore
   for (const key of keys) assert.deepEqual(await copy.get(key), await bucket.get(key), key)
   await using again = await Metastore.open(options)
   assert.deepEqual([...((await rowsOf(again).get('key')) ?? [])], [7])
+})
+
+test("a restore reads its source during the probe, and reports the probe's error first", async t => {
+  const bucket = new MemoryObjectStore()
+  const options = await optionsOf(t, bucket)
+  const source = await Metastore.open(options)
+  await rowsOf(source).put('key', Uint8Array.of(7))
+  await source.flush()
+  await source.close()
+  const keys = await keysOf(bucket, '')
+
+  // The source looks damaged, and the probe's first call waits until the restore has seen that.
+  const objectStore = ignoringConditions(bucket)
+  let hasRead = false
+  objectStore.get = async (key, range) => {
+    if (!key.startsWith('shard/')) return await bucket.get(key, range)
+    hasRead = true
+    return new Uint8Array(100)
+  }
+  objectStore.delete = async some => {
+    await until('the restore reads a shard', () => hasRead)
+    await bucket.delete(some)
+  }
+  const from = { clusterId: source.clusterId }
+  await assert.rejects(
+    Metastore.restore({ ...options, objectStore, from, dataDir: `${options.dataDir}-restored` }),
+    { code: 'INVALID_REQUEST', details: { missing: ['ifNoneMatch', 'wrongMatch'] } },
+  )
+  assert.deepEqual(await keysOf(bucket, ''), keys)
 })
 
 test('S3 is refused without conditions; with bare ETags and no listing of uploads all works', async t => {

@@ -6,7 +6,8 @@
  * A crash at any step is harmless (docs/inside/storage.md): nothing counts before dataDir has its
  * cluster.json, which is written last.
  *
- * 1. Choose each shard's manifest and tail, and check the size of every table.
+ * 1. Choose each shard's manifest and tail, and check the size of every table. The bucket is
+ *    probed meanwhile.
  * 2. Write the new identity to `cluster.json.creating`, and then the log. A shard's epoch and
  *    manifest version go on above those of its ancestor.
  * 3. Put each shard's origin, then cluster.json, then each shard's manifest and pointer.
@@ -64,12 +65,15 @@ export async function restoreCluster(
   if (options.shards !== undefined && options.shards !== shards.length) {
     throw invalidRequest(`shards is ${options.shards}; cluster ${sourceId} has ${shards.length}`)
   }
-  await probeBucket(io, options)
   // The new cluster names the source's tables, and so has their format.
   const dataFormat = dataFormatOf(source.cluster)
   const wanted = { ...descendantCluster(options, shards.length), dataFormat }
+  const probing = probeBucket(io, options)
   const { found, cluster, groups } = await retrying(io, async () => {
-    const found = await findStates(source, request)
+    const finding = findStates(source, request)
+    // The probe's error goes first: a bucket that answers wrongly makes a source look damaged.
+    await Promise.all([probing, Promise.allSettled([finding])])
+    const found = await finding
     const cluster = await beginCluster(dataDir, io, wanted)
     const groups = found.map((state, i) => groupOf(io, state, cluster, i, request))
     await writeNewLog(groups, dataDir, options)

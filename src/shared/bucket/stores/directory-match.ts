@@ -37,14 +37,20 @@ export async function replaceMatching(
   while (turn === undefined) {
     signal?.throwIfAborted()
     await sleep(LOOK_MS)
+    // A version never comes back, so the losers of a race need no turn.
+    if (!(await hasVersion(path, version))) return false
     turn = await tryLockFile(lock)
   }
   try {
-    const present = await unlessMissing(stat(path))
-    if (present === null || versionOf(present) !== version) return false
+    if (!(await hasVersion(path, version))) return false
     await rename(temporary, path)
     return true
   } finally {
     turn.release()
   }
+}
+
+async function hasVersion(path: string, version: string): Promise<boolean> {
+  const present = await unlessMissing(stat(path))
+  return present !== null && versionOf(present) === version
 }
