@@ -5,6 +5,7 @@
 import type { Priority } from '../../api.ts'
 import { MetastoreError } from '../../codec/errors.ts'
 import type { SmallOutcome, SmallTransfer } from '../../shared/bucket/io-tasks.ts'
+import { markFinal } from '../../shared/bucket/stores/memory-object-store.ts'
 import type { StoreLocation } from '../../shared/bucket/stores/store-location.ts'
 import { joinBytes } from '../../shared/bulk-bytes.ts'
 import { SpareBuffers } from '../../shared/spare-buffers.ts'
@@ -34,13 +35,15 @@ export class ObjectTransfers {
   readonly #spares = new SpareBuffers(4)
   /** A store on this thread gets no lent memory: it may keep a body, or ignore its signal. */
   readonly #isOnThreads: boolean
+  readonly #isInMemory: boolean
   readonly #loans = new Loans()
   readonly #bytesUnderWay: Record<Priority, number> = { write: 0, read: 0, upkeep: 0 }
 
   /** @param ioThreads the most that there are */
   constructor(io: IoRunner, location: StoreLocation, ioThreads: number) {
     this.#io = io
-    this.#isOnThreads = location.type !== 'memory' && location.type !== 'object'
+    this.#isInMemory = location.type === 'memory'
+    this.#isOnThreads = !this.#isInMemory && location.type !== 'object'
     this.#inParts = location.type !== 'directory'
     this.#slots = new PrioritySlots(Math.ceil(tasksAtOnce(location, ioThreads) / 2))
     if (location.type === 'directory') this.#small = new SmallTransfers(io, this.#slots)
@@ -68,6 +71,7 @@ export class ObjectTransfers {
     // Memory from Node's pool of small buffers cannot be transferred.
     const body = isSpared ? this.#spares.take(sizeBytes) : Buffer.allocUnsafeSlow(sizeBytes)
     joinBytes(pieces, body)
+    if (this.#isInMemory) markFinal(body)
     if (
       this.#isSmall(sizeBytes) &&
       (await this.#attempt(priority, { key, body }, sizeBytes)) === 'created'

@@ -32,7 +32,7 @@ const TASK_DEADLINE_MS = 30_000
  * threads of libuv that the log's syncs need as well: there it is two, so that one file is written
  * while another is synced.
  */
-const TASKS_A_THREAD = 16
+const TASKS_A_THREAD = 24
 const TASKS_A_THREAD_OF_DIRECTORIES = 2
 
 /** Runs tasks of the pool; a simulation has its own implementation. */

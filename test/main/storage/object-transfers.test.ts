@@ -10,11 +10,12 @@ import { setImmediate as nextTurn } from 'node:timers/promises'
 import { ObjectTransfers, TRANSFER_BYTES_MAX } from '../../../src/main/storage/object-transfers.ts'
 import type { IoRunner } from '../../../src/main/threads/io-pool.ts'
 import type { IoTask } from '../../../src/shared/bucket/io-tasks.ts'
+import { MemoryObjectStore } from '../../../src/shared/bucket/stores/memory-object-store.ts'
 
 const OVERLOADED = { code: 'OVERLOADED', details: { retryAfterMs: 100 } }
 const THREADS = 2
-/** Of the 16 that each thread has. */
-const TASKS_MAX = 16
+/** Half of the 24 that each thread has. */
+const TASKS_MAX = 24
 
 class HeldPool {
   readonly tasks: { priority: unknown; end(): void; fail(error: Error): void }[] = []
@@ -96,11 +97,29 @@ test('writes start beside all other calls, and a free place goes to reads before
   )
   const started = (from: number): unknown[] => tasks.slice(from).map(({ priority }) => priority)
   const some = (count: number, priority: string): string[] => Array(count).fill(priority)
-  assert.deepEqual(started(0), [...some(8, 'upkeep'), ...some(16, 'read'), ...some(16, 'write')])
-  // Seven of upkeep and two reads end: 31 are left.
-  for (const task of tasks.slice(1, 10)) task.end()
+  assert.deepEqual(started(0), [...some(12, 'upkeep'), ...some(24, 'read'), ...some(24, 'write')])
+  // Eleven of upkeep and two reads end: 47 are left.
+  for (const task of tasks.slice(1, 14)) task.end()
   await nextTurn()
-  assert.deepEqual(started(40), ['read'])
+  assert.deepEqual(started(60), ['read'])
   await pool.endAll()
   await Promise.all(calls)
+})
+
+test("a bucket in memory keeps a put's one copy, which no caller can change", async () => {
+  const bucket = new MemoryObjectStore()
+  const bodies: Uint8Array[] = []
+  const run = async (task: IoTask) => {
+    assert.ok(task.type === 'putCallerObject')
+    bodies.push(task.body)
+    await bucket.put(task.key, task.body)
+    return null
+  }
+  const transfers = new ObjectTransfers({ run } as IoRunner, { type: 'memory', name: 'unused' }, 1)
+  const piece = Uint8Array.of(1, 2)
+  await transfers.put('k', [piece], 2, true)
+  for (const bytes of [piece, await bucket.get('k')]) bytes?.fill(0)
+  assert.deepEqual(await bucket.get('k'), Uint8Array.of(1, 2))
+  bodies[0].fill(7)
+  assert.deepEqual(await bucket.get('k'), Uint8Array.of(7, 7), 'the bucket has made no copy')
 })

@@ -160,23 +160,23 @@ function heldTasks(context: TestContext) {
 test('no priority takes all places, and a free place goes to the most urgent task', async context => {
   const { held, start, end, expectRunning } = heldTasks(context)
   start('upkeep', 20)
-  await expectRunning(0, 0, 8)
-  start('read', 40)
-  await expectRunning(0, 16, 8)
-  start('write', 17)
-  await expectRunning(16, 16, 8)
+  await expectRunning(0, 0, 12)
+  start('read', 60)
+  await expectRunning(0, 24, 12)
+  start('write', 25)
+  await expectRunning(24, 24, 12)
   await end('write/0')
-  await expectRunning(16, 16, 8)
-  // Nothing else starts until fewer than 32 run. Then reads come first, in their order.
-  for (let i = 0; i < 9; i++) await end(`read/${i}`)
-  await expectRunning(16, 8, 8)
-  assert.ok(held.has('read/16'))
-  for (let i = 0; i < 7; i++) await end(`upkeep/${i}`)
-  await expectRunning(16, 15, 1)
+  await expectRunning(24, 24, 12)
+  // Nothing else starts until fewer than 48 run. Then reads come first, in their order.
+  for (let i = 0; i < 13; i++) await end(`read/${i}`)
+  await expectRunning(24, 12, 12)
+  assert.ok(held.has('read/24'))
+  for (let i = 0; i < 11; i++) await end(`upkeep/${i}`)
+  await expectRunning(24, 23, 1)
   // A read takes this place too, but upkeep always has one.
-  await end('upkeep/7')
-  await expectRunning(16, 16, 1)
-  assert.ok(held.has('upkeep/8'))
+  await end('upkeep/11')
+  await expectRunning(24, 24, 1)
+  assert.ok(held.has('upkeep/12'))
 })
 
 test('a task that fails without an answer gives its place to the next', async () => {
@@ -199,7 +199,7 @@ test('a task that fails without an answer gives its place to the next', async ()
 
 test('a thread has two tasks at a time when the bucket is a directory', () => {
   assert.equal(tasksAtOnce({ type: 'directory', root: directory }, 3), 6)
-  assert.equal(tasksAtOnce({ type: 'object', store: new MemoryObjectStore() }, 3), 48)
+  assert.equal(tasksAtOnce({ type: 'object', store: new MemoryObjectStore() }, 3), 72)
 })
 
 test('a read of a small file starts no second thread, and a second table does', async () => {

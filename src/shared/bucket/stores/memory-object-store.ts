@@ -24,6 +24,12 @@ interface StoredObject {
 }
 
 const named = new Map<string, MemoryObjectStore>()
+const finalBodies = new WeakSet<Uint8Array>()
+
+/** Lets a store keep a body without a copy. It must fill its buffer, and never change again. */
+export function markFinal(body: Uint8Array): void {
+  finalBodies.add(body)
+}
 
 /**
  * The store behind `memory:name`, made by the first call. The process keeps it, so a cluster that
@@ -41,7 +47,10 @@ export function dropMemoryObjectStore(name: string): void {
   named.delete(name)
 }
 
-/** Copies bodies in and out. Other threads reach it through a port (serve-object-store.ts). */
+/**
+ * Copies bodies out, and in unless they are final. Other threads reach it through a port
+ * (serve-object-store.ts).
+ */
 export class MemoryObjectStore implements ObjectStore {
   readonly #objects = new Map<string, StoredObject>()
   readonly #now: () => number
@@ -63,7 +72,7 @@ export class MemoryObjectStore implements ObjectStore {
     if (known !== undefined && ifNoneMatch) return 'exists'
     if (ifMatch !== undefined && known?.version !== ifMatch) return 'changed'
     this.#objects.set(key, {
-      body: new Uint8Array(body),
+      body: finalBodies.has(body) ? new Uint8Array(body.buffer) : new Uint8Array(body),
       modifiedAt: this.#now(),
       metadata: { ...metadata },
       version: String(++this.#puts),
