@@ -14,6 +14,7 @@ import { register } from '../cluster/brokers.ts'
 import { withMajority } from '../cluster/majority.ts'
 import { withCacheSizes } from '../memory/store-sizes.ts'
 import { BrokerMetrics, besideUsers } from '../metrics/scrape/broker-metrics.ts'
+import { checkDirectReads } from '../network/direct-check.ts'
 import type { Listener } from '../network/listener.ts'
 import type { CheckedOptions } from '../options/broker-options.ts'
 import { kafkaFront } from '../page/front.ts'
@@ -120,6 +121,9 @@ export class BrokerNode {
       ...bucketInMemory(this.#ends, IN_MEMORY_INTERVAL_MS),
     }
     const opening = Metastore.open(withBrokerDefaults(options, this.#settings.options.memory))
+    // The listener waits for this check, which so runs while the metastore's threads start.
+    const checking = checkDirectReads('plain')
+    this.#ends.add(() => checking)
     this.#settings.whileOpening?.()
     const store = await opening
     this.#ownStore = store

@@ -99,18 +99,19 @@ async function appendAll(
       : { transactionalId, version: client.version, coordinator: broker.transactions }
   const sender = { client, acks, claim, checks }
   // All partitions begin at once: offsets are assigned in the order of the requests.
-  const responses = await Promise.all(
-    topicData.map(async ({ name, partitionData }) => ({
-      name,
-      partitionResponses: await Promise.all(
-        partitionData.map(data => append(broker, sender, name, data)),
-      ),
-    })),
-  )
+  const appends: Promise<Outcome>[] = []
+  for (const { name, partitionData } of topicData) {
+    for (const data of partitionData) appends.push(append(broker, sender, name, data))
+  }
+  // Many clients send one batch in a request, and Promise.all() is slow for that.
+  const outcomes = appends.length === 1 ? [await appends[0]] : await Promise.all(appends)
+  let next = 0
+  const responses = topicData.map(({ name, partitionData }) => ({
+    name,
+    partitionResponses: partitionData.map(() => outcomes[next++]),
+  }))
   if (acks !== 0) return { responses, throttleTimeMs: 0 }
-  const failed = responses
-    .flatMap(({ partitionResponses }) => partitionResponses)
-    .find(({ errorCode }) => errorCode !== ERROR.NONE)
+  const failed = outcomes.find(({ errorCode }) => errorCode !== ERROR.NONE)
   // No answer can tell the client. When its connection is closed it looks for the leader again.
   if (failed !== undefined) throw new KafkaError(failed.errorCode, failed.errorMessage ?? '')
   return undefined
