@@ -476,6 +476,17 @@ test('every page of the manual is in a table of contents', () => {
   none(lost.map(page => `${page}:1: link it in docs/README.md`))
 })
 
+test('no row of a table is cut off from its head', () => {
+  const cutOff = (page: string): string[] =>
+    readFileSync(join(root, page), 'utf8')
+      .split('\n')
+      .flatMap((line, i, lines) => {
+        const isFirst = line.startsWith('| ') && !lines[i - 1]?.startsWith('|')
+        return isFirst && !/^\| :?-/.test(lines[i + 1]) ? `${page}:${i + 1}: it has no head` : []
+      })
+  none(documentation().flatMap(cutOff))
+})
+
 test('no table of the manual has a column for our targets', () => {
   const advice = 'a target belongs in its workload'
   none(
