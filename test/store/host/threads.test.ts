@@ -8,7 +8,7 @@ import { describe, type TestContext, test } from 'node:test'
 import threads, { type Worker } from 'node:worker_threads'
 import { MetastoreError } from '../../../src/codec/errors.ts'
 import { Metastore, ReadReplica } from '../../../src/index.ts'
-import { IoPool } from '../../../src/main/threads/io-pool.ts'
+import { IoPool, tasksAtOnce } from '../../../src/main/threads/io-pool.ts'
 import { threadOptions } from '../../../src/main/threads/thread-options.ts'
 import { MemoryObjectStore } from '../../../src/shared/bucket/stores/memory-object-store.ts'
 import { clock } from '../../../src/shared/clock.ts'
@@ -116,9 +116,10 @@ describe('I/O threads', () => {
     const { system, read } = newPool(context, store)
     await Promise.all([read(), read()])
     const get = context.mock.method(store, 'get', () => new Promise<never>(() => {}))
+    const places = tasksAtOnce({ type: 'object', store }, 2)
     // close() ends the tasks of the other thread.
-    for (let i = 0; i < 32; i++) read().catch(() => {})
-    await until(() => get.mock.callCount() === 32)
+    for (let i = 0; i < places; i++) read().catch(() => {})
+    await until(() => get.mock.callCount() === places)
     get.mock.restore()
     const waiting = read()
     system.refusal = 'ERR_WORKER_INIT_FAILED'
