@@ -121,7 +121,7 @@ export class BrokerNode {
       ...bucketInMemory(this.#ends, IN_MEMORY_INTERVAL_MS),
     }
     const opening = Metastore.open(withBrokerDefaults(options, this.#settings.options.memory))
-    // The listener waits for this check, which so runs while the metastore's threads start.
+    // The listener waits for this check, so run it while the metastore's threads start.
     const checking = checkDirectReads('plain')
     this.#ends.add(() => checking)
     this.#settings.whileOpening?.()
