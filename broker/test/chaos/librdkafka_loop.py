@@ -48,6 +48,11 @@ def dawdle():
     time.sleep(random.random() * SETTINGS["intervalMs"] / 1000)
 
 
+def ends_reading(error):
+    """librdkafka does not repeat an OffsetFetch that a former coordinator refuses: issue 5586."""
+    return error.fatal() or error.str().startswith("Failed to fetch committed offset")
+
+
 def within_patience(call):
     """Makes the call on a thread, and abandons that thread if the call outlasts its timeout."""
     outcome = Future()
@@ -108,7 +113,7 @@ class Loop:
         while (message := self.consumer.poll(seconds)) is not None:
             seconds = 0
             if message.error() is not None:
-                if message.error().fatal():
+                if ends_reading(message.error()):
                     raise KafkaException(message.error())
                 log(message.error())
                 continue
