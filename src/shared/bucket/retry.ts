@@ -21,13 +21,19 @@ export interface RetryOptions {
   readonly signal?: AbortSignal
   /** Default: `isRetryable`. */
   readonly isRetryable?: (error: unknown) => boolean
-  /** Default Math.random; this and the next two are for tests. */
+  /** Default Math.random; this and the next three are for tests. */
   readonly random?: () => number
   /** A monotonic clock in milliseconds; default clock.monotonicMs. */
   readonly now?: () => number
   /** Resolves after `ms`, rejects as soon as the signal aborts; default a timer. */
   readonly sleep?: (ms: number, signal: AbortSignal) => Promise<void>
+  /** Times an attempt; default a timer. */
+  readonly alarm?: Alarm
 }
+
+/** Calls `ring` after `ms`. @returns a function that cancels the alarm */
+type Alarm = (ms: number, ring: () => void) => () => void
+type Call<T> = (signal: AbortSignal, onProgress: () => void) => Promise<T>
 
 /** The longest time that a timer of Node can wait. */
 const TIMER_MS_MAX = 2 ** 31 - 1
@@ -63,95 +69,91 @@ export function isRetryable(error: unknown): boolean {
  * @throws UNAVAILABLE after the deadline or the last attempt (cause: the last failure); the error
  *   itself when it is not retryable; the signal's reason when aborted
  */
-export async function withRetry<T>(
-  options: RetryOptions,
-  call: (signal: AbortSignal, onProgress: () => void) => Promise<T>,
-): Promise<T> {
+export async function withRetry<T>(options: RetryOptions, call: Call<T>): Promise<T> {
   const { deadlineMs, attemptTimeoutMs = Infinity, attemptsMax = Infinity } = options
   const { baseDelayMs = 50, maxDelayMs = 5_000, random = Math.random } = options
-  const { now = () => clock.monotonicMs(), sleep = timer } = options
-  const { signal = new AbortController().signal } = options
+  const { now = () => clock.monotonicMs(), sleep = pause, alarm = realAlarm, signal } = options
   let endsAt = now() + deadlineMs
-  for (let attempt = 1; ; attempt++) {
-    signal.throwIfAborted()
-    const progress = new Progress(now)
+  for (let count = 1; ; count++) {
+    signal?.throwIfAborted()
+    const attempt = new Attempt(now, alarm)
     try {
-      const timeoutMs = Math.min(attemptTimeoutMs, endsAt - progress.startedAt)
-      const stall = (ended: AbortSignal) => progress.stall(timeoutMs, ms => sleep(ms, ended))
-      return await callUntil(stall, signal, attempting => call(attempting, progress.note))
+      return await attempt.run(call, Math.min(attemptTimeoutMs, endsAt - attempt.startedAt), signal)
     } catch (error) {
-      signal.throwIfAborted()
+      signal?.throwIfAborted()
       if (!(options.isRetryable ?? isRetryable)(error)) throw error
-      if (attempt <= UNCOUNTED_ATTEMPTS) endsAt += progress.movedAt - progress.startedAt
-      const pauseMs = random() * Math.min(maxDelayMs, baseDelayMs * 2 ** (attempt - 1))
-      if (attempt >= attemptsMax || now() + pauseMs >= endsAt) {
-        throw givenUp(attempt, deadlineMs, error)
-      }
-      await sleep(pauseMs, signal)
+      if (count <= UNCOUNTED_ATTEMPTS) endsAt += attempt.movedAt - attempt.startedAt
+      const pauseMs = random() * Math.min(maxDelayMs, baseDelayMs * 2 ** (count - 1))
+      if (count >= attemptsMax || now() + pauseMs >= endsAt) throw givenUp(count, deadlineMs, error)
+      await sleep(pauseMs, signal ?? new AbortController().signal)
     }
   }
 }
 
-function timer(ms: number, signal: AbortSignal): Promise<void> {
+function pause(ms: number, signal: AbortSignal): Promise<void> {
   return realSleep(Math.min(ms, TIMER_MS_MAX), { signal })
 }
 
-/** When an attempt began, and when it last moved bytes. */
-class Progress {
+function realAlarm(ms: number, ring: () => void): () => void {
+  const timer = clock.setTimeout(ring, Math.min(ms, TIMER_MS_MAX))
+  return () => clock.clear(timer)
+}
+
+/** One call. It makes a single AbortSignal: they are slow to make and to abort. */
+class Attempt {
   readonly startedAt: number
+  /** When the call last moved bytes. */
   movedAt: number
   readonly #now: () => number
+  readonly #alarm: Alarm
+  readonly #stopping = new AbortController()
+  #reject: ((reason: unknown) => void) | undefined
+  #cancelAlarm: (() => void) | undefined
 
-  constructor(now: () => number) {
+  constructor(now: () => number, alarm: Alarm) {
     this.#now = now
+    this.#alarm = alarm
     this.startedAt = now()
     this.movedAt = this.startedAt
   }
 
-  readonly note = (): void => {
-    this.movedAt = this.#now()
+  /** Rejects at the signal, or after `timeoutMs` without progress, even if the call goes on. */
+  async run<T>(call: Call<T>, timeoutMs: number, signal: AbortSignal | undefined): Promise<T> {
+    // AbortSignal.any would leave an entry in the long-lived signal for every attempt.
+    const onAbort = (): void => this.#stop(signal?.reason)
+    const onProgress = (): void => {
+      this.movedAt = this.#now()
+    }
+    const stopped = new Promise<never>((_resolve, reject) => {
+      this.#reject = reject
+    })
+    signal?.addEventListener('abort', onAbort)
+    try {
+      this.#watch(timeoutMs, timeoutMs)
+      return await Promise.race([call(this.#stopping.signal, onProgress), stopped])
+    } finally {
+      signal?.removeEventListener('abort', onAbort)
+      this.#cancelAlarm?.()
+    }
   }
 
-  /** Resolves, with the error for it, when `timeoutMs` have passed without progress. */
-  async stall(timeoutMs: number, sleep: (ms: number) => Promise<void>): Promise<MetastoreError> {
-    let leftMs = timeoutMs
-    do {
-      const seen = this.movedAt
-      await sleep(leftMs)
-      leftMs = this.movedAt === seen ? 0 : this.movedAt + timeoutMs - this.#now()
-    } while (leftMs > 0)
-    return new MetastoreError('UNAVAILABLE', `no answer within ${Math.ceil(timeoutMs)} ms`)
+  #watch(timeoutMs: number, waitMs: number): void {
+    const seen = this.movedAt
+    this.#cancelAlarm = this.#alarm(waitMs, () => {
+      const leftMs = this.movedAt === seen ? 0 : this.movedAt + timeoutMs - this.#now()
+      if (leftMs > 0) this.#watch(timeoutMs, leftMs)
+      else this.#stop(stalled(timeoutMs))
+    })
+  }
+
+  #stop(reason: unknown): void {
+    this.#reject?.(reason)
+    this.#stopping.abort(reason)
   }
 }
 
-/** One attempt. It ends at the stall or the signal, even if the call ignores them. */
-async function callUntil<T>(
-  stall: (ended: AbortSignal) => Promise<MetastoreError>,
-  signal: AbortSignal,
-  call: (signal: AbortSignal) => Promise<T>,
-): Promise<T> {
-  const attempt = new AbortController()
-  const timeout = new AbortController()
-  // AbortSignal.any would leave an entry in the long-lived signal for every attempt.
-  const stop = (): void => attempt.abort(signal.reason)
-  signal.addEventListener('abort', stop)
-  const stopped = new Promise<never>((_resolve, reject) => {
-    attempt.signal.addEventListener('abort', () => reject(attempt.signal.reason))
-  })
-  void stall(timeout.signal).then(
-    error => attempt.abort(error),
-    (error: unknown) => {
-      // Not aborted: the clock itself has failed.
-      if (!timeout.signal.aborted) attempt.abort(error)
-    },
-  )
-  try {
-    return await Promise.race([call(attempt.signal), stopped])
-  } finally {
-    signal.removeEventListener('abort', stop)
-    // The reason null saves an error with a stack trace for every call.
-    timeout.abort(null)
-  }
+function stalled(timeoutMs: number): MetastoreError {
+  return new MetastoreError('UNAVAILABLE', `no answer within ${Math.ceil(timeoutMs)} ms`)
 }
 
 function givenUp(attempts: number, deadlineMs: number, cause: unknown): MetastoreError {

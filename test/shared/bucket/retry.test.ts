@@ -1,9 +1,10 @@
 /**
  * Goal: retries stop where they must (success, final errors, attempts, deadline, abort) and pause
  * as long as backoff and jitter say.
- * Method: a virtual clock; `sleep` moves it, so no test waits. Two tests use the real defaults.
+ * Method: a virtual clock; `sleep` moves it, so no test waits. Some tests use the real defaults.
  */
 import assert from 'node:assert/strict'
+import { getEventListeners } from 'node:events'
 import { describe, test } from 'node:test'
 import fc from 'fast-check'
 import { type ErrorCode, MetastoreError } from '../../../src/codec/errors.ts'
@@ -40,7 +41,13 @@ function virtualTime() {
     next.wake()
     setImmediate(advance)
   }
-  return { now: () => nowMs, sleep, pauses }
+  function alarm(ms: number, wake: () => void) {
+    const sleeper = { at: nowMs + ms, wake }
+    sleepers.add(sleeper)
+    setImmediate(advance)
+    return () => sleepers.delete(sleeper)
+  }
+  return { now: () => nowMs, sleep, alarm, pauses }
 }
 
 function failing(code: ErrorCode): () => Promise<never> {
@@ -61,22 +68,28 @@ describe('withRetry', () => {
     assert.equal(answer, 4)
   })
 
+  test('a call that succeeds aborts no signal, and leaves no timer or listener', async t => {
+    const abort = t.mock.method(AbortController.prototype, 'abort')
+    const timers = () => process.getActiveResourcesInfo().filter(name => name === 'Timeout')
+    const [{ signal }, before] = [new AbortController(), timers()]
+    await withRetry({ deadlineMs: 60_000, signal }, async () => {})
+    assert.equal(abort.mock.callCount(), 0)
+    assert.deepEqual([timers(), getEventListeners(signal, 'abort')], [before, []])
+  })
+
   test('pauses are full jitter under a doubling ceiling with a top', async () => {
     const time = virtualTime()
     const rolls = [0.5, 0, 0.999, 1 / 4, 0.5]
     const options: RetryOptions = {
       ...time,
       deadlineMs: 100_000,
-      // Longer than any pause, so that the attempts' own timers can be told from the pauses.
-      attemptTimeoutMs: 50_000,
       attemptsMax: 6,
       baseDelayMs: 100,
       maxDelayMs: 1000,
       random: () => rolls.shift() ?? 0,
     }
     await assert.rejects(withRetry(options, failing('UNAVAILABLE')), { code: 'UNAVAILABLE' })
-    const pauses = time.pauses.filter(ms => ms < 50_000)
-    assert.deepEqual(pauses, [50, 0, 0.999 * 400, 200, 500])
+    assert.deepEqual(time.pauses, [50, 0, 0.999 * 400, 200, 500])
   })
 
   test('final errors are not retried', async () => {
