@@ -40,13 +40,15 @@ export function fsExtensions(): FsExtensions | null {
 }
 
 function load(): FsExtensions | null {
+  const direct = process.platform === 'linux' ? loadGlibcBuild() : null
+  if (direct !== null) return direct
   try {
     return createRequire(import.meta.url)(PACKAGE)
   } catch (error) {
     const cause = ((error as Error).cause ?? error) as NodeJS.ErrnoException
     if (isShortage(cause)) throw cause
     const isForbidden = cause.code === 'ERR_DLOPEN_DISABLED' && 'permission' in process
-    if (process.platform === 'linux' && !isForbidden) return loadGlibcBuild()
+    if (process.platform === 'linux' && !isForbidden) return null
     const advice = isForbidden
       ? 'start Node with --allow-addons as well'
       : `it needs a build for ${process.platform} ${process.arch}`
@@ -57,9 +59,9 @@ function load(): FsExtensions | null {
 }
 
 /**
- * On Alpine the package looks for a build for musl, and has none. Its build for glibc works there:
- * it needs only malloc, string functions and system calls, which are the same in both. A test holds
- * that list.
+ * Loads the addon without the package's loader, which takes 10 ms in each thread. On Alpine that
+ * loader also looks for a build for musl, and has none. The build for glibc works there: it needs
+ * only malloc, string functions and system calls, which are the same in both. A test has that list.
  */
 function loadGlibcBuild(): FsExtensions | null {
   let binding: Binding

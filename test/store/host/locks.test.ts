@@ -150,6 +150,15 @@ test('without metadata, a put whose answer is lost knows its object by the bytes
   assert.deepEqual([await put(1), await put(2)], ['created', 'exists'])
 })
 
+test("a lock loads the addon, and none of its package's modules", ON_LINUX, async context => {
+  const script = `
+    await tryLockFile(${JSON.stringify(await lockPath(context))})
+    const { cache } = process.getBuiltinModule('node:module').createRequire('${FILE_LOCK}')
+    console.log(Object.keys(cache).filter(path => path.includes('fs-native-extensions')).join())`
+  const [loaded] = await once(start(context, 'addon', script).stdout, 'data')
+  assert.match(String(loaded), /^[^,]+\.node\n$/)
+})
+
 test("the addon's builds for glibc need only what musl has as well", {
   skip: spawnSync('readelf', ['-v']).status !== 0 && 'readelf is not installed',
 }, () => {
