@@ -116,8 +116,8 @@ export class WireReader {
 
 /** Bytes from this length on are not copied: the chunk list has them as they are. */
 const LENT_BYTES_MIN = 1024
-/** Of the first chunk. The next ones are twice as large each, up to a limit. */
-const CHUNK_BYTES = 1024
+/** The first chunk is small, as most rows and answers are. Each next one is four times as large. */
+const CHUNK_BYTES = 256
 const CHUNK_BYTES_MAX = 64 * 1024
 
 /** Writes one message as a list of chunks. Never change large values before they are sent. */
@@ -153,7 +153,7 @@ export class WireWriter {
   #reserve(length: number): number {
     if (this.#at + length > this.#bytes.length) {
       this.#cut()
-      const size = Math.min(2 * this.#bytes.length, CHUNK_BYTES_MAX)
+      const size = Math.min(4 * this.#bytes.length, CHUNK_BYTES_MAX)
       this.#bytes = Buffer.allocUnsafe(Math.max(size, length))
       this.#from = 0
       this.#at = 0
