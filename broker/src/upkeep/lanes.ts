@@ -16,6 +16,12 @@ export class Lanes {
   readonly #begunAt = clock.monotonicMs()
   #sliceEndsAt = this.#begunAt + SLICE_MS
   #turn: Promise<void> | undefined
+  readonly #firstWidth: number
+
+  /** @param isHurried a caller waits for the pass, so it has all lanes from its beginning */
+  constructor(isHurried = false) {
+    this.#firstWidth = isHurried ? LANES_MAX : LANES_MIN
+  }
 
   /**
    * As Promise.all() of `work` for each item, with few of them under way.
@@ -45,7 +51,7 @@ export class Lanes {
 
   get #width(): number {
     const added = Math.floor((clock.monotonicMs() - this.#begunAt) / WIDENING_MS)
-    return Math.min(LANES_MAX, LANES_MIN + added)
+    return Math.min(LANES_MAX, this.#firstWidth + added)
   }
 
   #nextSlice(): Promise<void> {

@@ -34,7 +34,7 @@ export class Pass implements PassTimes {
   readonly signal: AbortSignal
   readonly jobBytesMax: number
   readonly jobExtentsMax: number
-  readonly lanes: Lanes = new Lanes()
+  readonly lanes: Lanes
   readonly failures: unknown[] = []
   /** A write was refused, so work may be left although nothing has failed. */
   wasOvertaken = false
@@ -47,6 +47,7 @@ export class Pass implements PassTimes {
     this.now = times.now
     this.brokerTime = times.brokerTime
     this.isHurried = times.isHurried
+    this.lanes = new Lanes(times.isHurried)
     this.jobBytesMax = jobs.jobBytesMax
     this.jobExtentsMax = jobs.jobExtentsMax
     this.#broker = broker

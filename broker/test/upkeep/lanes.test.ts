@@ -28,6 +28,13 @@ test('few items are under way, and the results keep their order', async () => {
   assert.equal(most, 3)
 })
 
+test('a pass that a caller waits for has 32 lanes at once', async () => {
+  let begun = 0
+  const pass = new Lanes(true).map(ITEMS, async () => begun++)
+  assert.equal(begun, 32)
+  await pass
+})
+
 test('a long pass gets more lanes, up to 32', async () => {
   let underWay = 0
   const widths = await new Lanes().map(ITEMS, async item => {
