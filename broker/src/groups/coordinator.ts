@@ -161,7 +161,7 @@ export class GroupCoordinator {
 
   /** One partition at a time. @throws the first failure, after all have had their turn */
   async #forLed(
-    work: (partition: GroupsPartition) => Promise<void>,
+    work: (partition: GroupsPartition) => Promise<unknown>,
     partitions: readonly GroupsPartition[] = this.#led(),
   ): Promise<void> {
     const failures: unknown[] = []
@@ -360,8 +360,8 @@ export class GroupCoordinator {
     const isDeleted = (topicId: string): boolean =>
       registry !== undefined && registry.byId(topicId) === undefined
     await this.#forLed(async partition => {
-      await partition.endSessions(true)
-      await expire(partition, { now, retentionMs, source, isDeleted })
+      const groupCount = await partition.endSessions(true)
+      if (groupCount > 0) await expire(partition, { now, retentionMs, source, isDeleted })
     }, partitions)
   }
 

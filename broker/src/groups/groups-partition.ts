@@ -205,10 +205,11 @@ export class GroupsPartition {
    * Empties the groups that nobody has asked for while all their sessions have passed. They are
    * idle as soon as they are read, and so leave the memory when it is needed.
    * @param isForced also if the last call has found no further group with members
+   * @returns how many stored groups it has read
    */
-  async endSessions(isForced = false): Promise<void> {
+  async endSessions(isForced = false): Promise<number> {
     const now = clock.monotonicMs()
-    if (now < this.#sessionsEndAt && !isForced) return
+    if (now < this.#sessionsEndAt && !isForced) return 0
     const since = this.#silentSince
     const due: string[] = []
     const empty = async (): Promise<void> => {
@@ -217,7 +218,9 @@ export class GroupsPartition {
       await Promise.allSettled(this.#saves)
     }
     let next = Number.POSITIVE_INFINITY
+    let groupCount = 0
     for await (const { groupId, row } of this.rows.groups()) {
+      groupCount++
       if (memberCountOf(row) === 0 || this.#groups.has(groupId)) continue
       const endAt = since + this.#longestSessionMs(groupId, row)
       if (endAt > now) next = Math.min(next, endAt)
@@ -226,6 +229,7 @@ export class GroupsPartition {
     await empty()
     // Sessions may have a thousand lengths, and each call reads all groups: so pauses grow.
     if (since === this.#silentSince) this.#sessionsEndAt = Math.max(next, now + (now - since) / 4)
+    return groupCount
   }
 
   #longestSessionMs(groupId: string, { consumer, members }: GroupRow): number {

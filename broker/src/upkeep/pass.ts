@@ -1,6 +1,6 @@
 /** One run of a rule over all that the broker leads: its time, its configs and its failures. */
 import { MetastoreError, type TopicPartition } from 'waymark'
-import { clock } from 'waymark/internal'
+import { clock, nextTurn } from 'waymark/internal'
 import { ERROR, KafkaError } from '../protocol/errors.ts'
 import type { Topic } from '../topics/registry.ts'
 import type { Job } from './job.ts'
@@ -128,7 +128,7 @@ export class Pass implements PassTimes {
 
   /** Call it between two pages of a walk, which would else take a whole core from clients. */
   restAfter(rows: number): Promise<void> {
-    return this.#jobs.rest(rows * REST_MS_A_ROW)
+    return this.isHurried ? nextTurn() : this.#jobs.rest(rows * REST_MS_A_ROW)
   }
 
   /** As job(), with a rest on a disk: there, jobs without a pause halve the rate of producers. */

@@ -1,6 +1,7 @@
 /** Offsets expire by the rules of groups/expiry.ts. kafka/over-time compares them with Kafka. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { PartitionRows } from '../../src/groups/partition-rows.ts'
 import { holdKey, holdRow } from '../../src/groups/rows.ts'
 import { Broker } from '../../src/index.ts'
 import { call, commit, committed } from '../cluster/calls.ts'
@@ -62,6 +63,15 @@ for (const [protocol, join] of Object.entries(JOINS)) {
     assert.deepEqual(await scene.offsets('g'), ['t-0'])
   })
 }
+
+test('a look for expired offsets reads a partition without groups once', async t => {
+  const scene = await Scene.open(t)
+  // After this look, the loop that ends sessions has nothing to read.
+  await pass(scene, 1)
+  const { mock } = t.mock.method(PartitionRows.prototype, 'groups')
+  await pass(scene, 1)
+  assert.equal(mock.callCount(), 64)
+})
 
 test('without members, offsets expire one by one, also by a retention of their own', async t => {
   const scene = await Scene.open(t)
