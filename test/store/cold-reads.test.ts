@@ -21,6 +21,7 @@ import {
   type TopicPartition,
 } from '../../src/index.ts'
 import { MemoryObjectStore } from '../../src/shared/bucket/stores/memory-object-store.ts'
+import { TableFiles } from '../../src/shared/tables/table-files.ts'
 import { noise } from '../support/random.ts'
 import { temporaryDirectory } from '../support/temporary-directory.ts'
 
@@ -386,4 +387,20 @@ test('blocks that synchronous reads take from files are in the block cache soon 
     const { blockHits, blockMisses } = (await store.status()).storage
     counted = blockHits + blockMisses
   }
+})
+
+test('the block cache fills while a loop of synchronous reads holds the main thread', async t => {
+  await using fixture = await Fixture.open()
+  await fixture.fill()
+  await fixture.reopen()
+  const fileReads = t.mock.method(TableFiles.prototype, 'block').mock
+  const pause = new Int32Array(new SharedArrayBuffer(4))
+  let reads = 0
+  while (fileReads.callCount() === reads) {
+    assert.ok(++reads < 2000, 'the block is read from its file again and again')
+    assert.deepEqual(fixture.records.getSync(TP, keyOf(7)), bytesOf(7))
+    Atomics.wait(pause, 0, 0, 10)
+  }
+  assert.ok(reads > 1, 'the first read needs the file')
+  assert.equal(fileReads.callCount(), reads - 1)
 })

@@ -8,7 +8,7 @@
  *
  * Invariants
  *  1. A table's memory is posted to its worker before any record that needs it: the install of a
- *     manifest that names the table, or the answer to a fetch.
+ *     manifest that names the table, the answer to a fetch, or a read that warms the block cache.
  *  2. Every fetch of a worker is answered once, with bytes or with an error, also when the bucket
  *     fails and when the metastore closes: the worker's request waits for that.
  */
@@ -127,9 +127,7 @@ export class TableStore {
   /** A table was written into the bucket and the local cache. */
   add(owner: TableOwner, { description, memory, cachedBytes }: BuiltTable): void {
     const name = tableKey(description)
-    owner.link.post({ table: name, memory, isFlushed: description.level === 0 })
-    owner.link.begin(REQUEST.posted, owner.number, undefined)
-    owner.link.send(undefined)
+    post(owner, name, memory, description.level === 0)
     this.#fresh.set(name, new TableMemory(memory, name))
     if (cachedBytes > 0) this.cache.added(name, cachedBytes)
   }
@@ -145,7 +143,7 @@ export class TableStore {
     const entry = this.#entries.get(name)
     if (entry === undefined) return
     this.#setMemory(entry, memory)
-    entry.owner.link.post({ table: name, memory: memory.memory, isFlushed: false })
+    post(entry.owner, name, memory.memory, false)
   }
 
   /** An attached thread has opened a table. If the table has a memory by now, that one stays. */
@@ -294,6 +292,18 @@ export class TableStore {
     // A read that began before a compaction may still fetch from the tables that it replaced.
     if (!this.#entries.has(name) && !this.#fresh.has(name)) this.cache.remove(name)
   }
+}
+
+/** The worker takes the memory before its next request: main may be too busy to answer a fetch. */
+function post(
+  owner: TableOwner,
+  table: string,
+  memory: SharedArrayBuffer,
+  isFlushed: boolean,
+): void {
+  owner.link.post({ table, memory, isFlushed })
+  owner.link.begin(REQUEST.posted, owner.number, undefined)
+  owner.link.send(undefined)
 }
 
 /** Tells the worker to drop the memory of a table, or to close its file. */

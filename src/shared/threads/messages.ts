@@ -10,7 +10,7 @@
  *   write     a write (writes/parts.ts)
  *   apply     a committed row batch (codec/row-batch.ts), on followers and during recovery
  *   freeze    begin a new memtable, if this one has rows
- *   posted    the memory of a new table was posted: read its blocks ahead
+ *   posted    the memory of a table was posted: take it, and read the blocks of a new one ahead
  *   install   a committed manifest: read its tables, and drop the memtables that they cover
  *   term      varint term: this node is about to take writes in that Raft term
  *   ids       this node leads: read the ids of recent requests, to delete the old ones
