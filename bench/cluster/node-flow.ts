@@ -52,9 +52,11 @@ export class NodeFlow {
   /** @throws what a call has failed with */
   async report(): Promise<FlowReport> {
     if (this.#failure !== undefined) throw this.#failure
+    // Read first: a later time would make the reported age seem smaller than it is.
+    const at = Date.now()
     const { recoveryPointMs } = await this.#store.status()
     return {
-      ...{ recoveryPointMs, at: Date.now() },
+      ...{ recoveryPointMs, at },
       commits: this.#acknowledged.count,
       elapsedMs: performance.now() - this.#startedAt,
       lagMsMax: this.#lagMsMax,

@@ -185,7 +185,9 @@ async function restoreAndCompare(
   const lagMs = Math.max(...reports.map(({ lagMsMax }) => lagMsMax))
   const toldMs = Math.max(...reports.map(told => told.recoveryPointMs + killedAt - told.at))
   // Both are whole milliseconds, cut off.
-  if (tailIntervalMs !== null) answers.expect(Number(lostMs <= toldMs + 1), 1)
+  if (tailIntervalMs !== null && lostMs > toldMs + 1) {
+    throw new Error(`writes of ${lostMs} ms are lost, but status() has told of ${toldMs} ms`)
+  }
   const boundMs = (tailIntervalMs ?? flushIntervalMs ?? 0) + lagMs
   return {
     operations: reports.reduce((sum, { commits }) => sum + commits, 0),
