@@ -66,3 +66,14 @@ test('an option that is undefined has its default', () => {
   const options: unknown = { partitions: undefined, listen: { port: undefined }, other: undefined }
   assert.deepEqual(checkOptions(options as BrokerOptions), checkOptions({}))
 })
+
+test('by default, an object fits four times into the room for unanswered requests', () => {
+  const mib = 1024 * 1024
+  const objectMib = (options: object) => checkOptions(options).objectBytesMax / mib
+  assert.deepEqual(
+    [64, 128, 256, 4096].map(limit => objectMib({ memoryBytesMax: limit * mib })),
+    [2, 4, 8, 8],
+  )
+  assert.equal(objectMib({ pendingBytesMax: 1 }), 1)
+  assert.equal(objectMib({ pendingBytesMax: 1, objectBytesMax: 16 * mib }), 16)
+})

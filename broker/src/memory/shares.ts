@@ -75,3 +75,11 @@ export function defaultCheckThreads(memoryBytesMax: number, cores: number): numb
 export function defaultConnections(memoryBytesMax: number): number {
   return Math.min(10_000, Math.floor(memoryBytesMax / (64 * KIB)))
 }
+
+/**
+ * Requests that are still arriving can hold most of the share `produce`. An object must fill from
+ * the rest, or each upload waits for its interval while producers wait for room.
+ */
+export function defaultObjectBytes({ produceBytes }: { readonly produceBytes: number }): number {
+  return Math.min(8 * MIB, Math.max(MIB, Math.floor(produceBytes / 4)))
+}

@@ -20,6 +20,7 @@ import {
   CHECK_THREAD_BYTES,
   defaultCheckThreads,
   defaultConnections,
+  defaultObjectBytes,
   defaultRequestBytes,
   MEMORY_BYTES,
   type MemoryShares,
@@ -84,7 +85,7 @@ export interface BrokerOptions {
    * your own.
    */
   uploadIntervalMs?: number
-  /** An object is uploaded at once when it has so many bytes. Default 8 MiB. */
+  /** An object of this size is uploaded at once. Default 8 MiB, or less with little memory. */
   objectBytesMax?: number
   /**
    * The memory that the broker divides among its caches, requests, answers and upkeep. The process
@@ -238,7 +239,7 @@ export function checkOptions(options: BrokerOptions): CheckedOptions {
       checkTopics(value, name, PARTITIONS(options.partitions, 'partitions')),
     ),
     uploadIntervalMs: withDefault(UPLOAD_INTERVALS_MS[bucketKind], MS),
-    objectBytesMax: withDefault(8 * MIB, integer(1)),
+    objectBytesMax: withDefault(defaultObjectBytes(memory), integer(1)),
     memoryBytesMax: () => memoryBytesMax,
     cacheBytesMax: () => memory.tailCacheBytes,
     readCacheBytesMax: () => memory.readCacheBytes,
