@@ -14,6 +14,7 @@ import { temporaryDirectory } from '../../test/support/temporary-directory.ts'
 import { keptBatch, Tail, TailCache } from '../src/log/read/tail-cache.ts'
 import { Broker } from '../src/node/broker.ts'
 import type { BrokerOptions } from '../src/options/broker-options.ts'
+import { freeSpares } from '../src/protocol/leased-memory.ts'
 import { RecordBatch } from '../src/protocol/record-batch.ts'
 import { batchBytes } from './batches.ts'
 import {
@@ -43,6 +44,8 @@ async function startOnDisk(t: TestContext, options: BrokerOptions): Promise<Brok
   await objectStore.makeRoot()
   const broker = await Broker.start({
     uploadIntervalMs: 5,
+    // A check thread's garbage would keep requests in memory, and the test cannot collect it.
+    checkThreads: 0,
     ...options,
     metastore: {
       dataDir: join(directory, 'data'),
@@ -102,8 +105,10 @@ test('the tail cache counts what its batches keep of their requests', async () =
   ]
   for (const { bytes, requestBytes, count } of cases) {
     const [cache, tail] = [new TailCache(16 * MIB), new Tail()]
+    freeSpares()
     const before = await heldMib()
-    for (let offset = 0; offset < count; offset++) {
+    // In a function of its own, so that no variable keeps the last request alive.
+    const add = (offset: number): void => {
       const request = Buffer.allocUnsafeSlow(requestBytes)
       const batch = new RecordBatch(request.subarray(0, bytes.copy(request)))
       batch.assign(offset, 1)
@@ -111,6 +116,8 @@ test('the tail cache counts what its batches keep of their requests', async () =
       tail.add(kept)
       cache.count(tail, kept)
     }
+    for (let offset = 0; offset < count; offset++) add(offset)
+    freeSpares()
     await expectGrowthAtMost(17, before)
     assert.equal(tail.read(count - 1, MIB)?.length, 1)
     cache.clear()
