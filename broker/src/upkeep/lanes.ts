@@ -18,9 +18,9 @@ export class Lanes {
   #turn: Promise<void> | undefined
   readonly #firstWidth: number
 
-  /** @param isHurried a caller waits for the pass, so it has all lanes from its beginning */
-  constructor(isHurried = false) {
-    this.#firstWidth = isHurried ? LANES_MAX : LANES_MIN
+  /** @param isUnpaced the pass has all lanes from its beginning */
+  constructor(isUnpaced = false) {
+    this.#firstWidth = isUnpaced ? LANES_MAX : LANES_MIN
   }
 
   /**

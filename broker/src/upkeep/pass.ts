@@ -41,13 +41,16 @@ export class Pass implements PassTimes {
   readonly #broker: UpkeepParts
   readonly #jobs: JobQueue
   readonly #rule: RuleName
+  /** A hurried pass in memory is short. Any other may take minutes, so it must spare clients. */
+  readonly #isUnpaced: boolean
   #refresh: { readonly begunAt: number; readonly done: Promise<void> } | undefined
 
   constructor(broker: UpkeepParts, jobs: JobQueue, rule: RuleName, times: PassTimes) {
     this.now = times.now
     this.brokerTime = times.brokerTime
     this.isHurried = times.isHurried
-    this.lanes = new Lanes(times.isHurried)
+    this.#isUnpaced = times.isHurried && broker.store.bucketKind === 'memory'
+    this.lanes = new Lanes(this.#isUnpaced)
     this.jobBytesMax = jobs.jobBytesMax
     this.jobExtentsMax = jobs.jobExtentsMax
     this.#broker = broker
@@ -128,7 +131,7 @@ export class Pass implements PassTimes {
 
   /** Call it between two pages of a walk, which would else take a whole core from clients. */
   restAfter(rows: number): Promise<void> {
-    return this.isHurried ? nextTurn() : this.#jobs.rest(rows * REST_MS_A_ROW)
+    return this.#isUnpaced ? nextTurn() : this.#jobs.rest(rows * REST_MS_A_ROW)
   }
 
   /** As job(), with a rest on a disk: there, jobs without a pause halve the rate of producers. */

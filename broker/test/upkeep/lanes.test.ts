@@ -4,6 +4,7 @@ import { beforeEach, type TestContext, test } from 'node:test'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { clock } from 'waymark/internal'
 import { Lanes } from '../../src/upkeep/lanes.ts'
+import { Pass } from '../../src/upkeep/pass.ts'
 
 const ITEMS = Array.from({ length: 100 }, (_, i) => i)
 
@@ -28,11 +29,20 @@ test('few items are under way, and the results keep their order', async () => {
   assert.equal(most, 3)
 })
 
-test('a pass that a caller waits for has 32 lanes at once', async () => {
-  let begun = 0
-  const pass = new Lanes(true).map(ITEMS, async () => begun++)
-  assert.equal(begun, 32)
-  await pass
+test('only a hurried pass in memory has all lanes at once and no rest', async () => {
+  const pace = async (isHurried: boolean, bucketKind: string) => {
+    let [begun, rests] = [0, 0]
+    const [broker, jobs] = [{ store: { bucketKind } }, { rest: async () => rests++ }]
+    const times = { now, brokerTime: now, isHurried }
+    const pass = new Pass(broker as never, jobs as never, 'repack', times)
+    const done = pass.lanes.map(ITEMS, async () => begun++)
+    const lanes = begun
+    await Promise.all([done, pass.restAfter(1000)])
+    return { lanes, rests }
+  }
+  assert.deepEqual(await pace(true, 'memory'), { lanes: 32, rests: 0 })
+  assert.deepEqual(await pace(true, 'directory'), { lanes: 3, rests: 1 })
+  assert.deepEqual(await pace(false, 'memory'), { lanes: 3, rests: 1 })
 })
 
 test('a long pass gets more lanes, up to 32', async () => {
