@@ -35,7 +35,8 @@ async function produce(load: ProduceLoad): Promise<LoadResult> {
     const batch = batches[i % batches.length]
     const records = producerId < 0 ? batch : withSequence(batch, producerId, i * timestamps.length)
     const partition = i % partitions
-    check((await produceBatch(clients[partition], topic, partition, records)).errorCode)
+    const answer = await produceBatch(clients[partition], topic, partition, records)
+    check(answer.errorCode, answer.errorMessage)
   }
   const latencies = new Latencies()
   const elapsedMs =

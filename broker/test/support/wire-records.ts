@@ -42,7 +42,7 @@ export async function produceBatch(
   topic: string,
   partition: number,
   batch: Buffer,
-): Promise<{ errorCode: number; baseOffset: number }> {
+): Promise<{ errorCode: number; errorMessage: string | null; baseOffset: number }> {
   const { responses } = await client.call('Produce', 9, {
     ...{ transactionalId: null, acks: -1, timeoutMs: 30_000 },
     topicData: [{ name: topic, partitionData: [{ index: partition, records: [batch] }] }],
@@ -104,6 +104,8 @@ function batchesOf(bytes: Buffer = Buffer.alloc(0)): RecordBatch[] {
   return batches
 }
 
-export function check(errorCode: number): void {
-  if (errorCode !== ERROR.NONE) throw new Error(`the broker has answered error ${errorCode}`)
+export function check(errorCode: number, errorMessage?: string | null): void {
+  if (errorCode === ERROR.NONE) return
+  const reason = errorMessage ? `: ${errorMessage}` : ''
+  throw new Error(`the broker has answered error ${errorCode}${reason}`)
 }
