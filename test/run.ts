@@ -1,31 +1,40 @@
 /**
- * `npm test`: runs the test files but for the slow ones, each in a process of its own, and names
- * those that took longest.
+ * `npm test`: runs the test files but for the slow ones, each in a process of its own. It begins
+ * with the dearest, and records what each has cost.
  *
  *   --all              the slow ones too
+ *   --rest             only the slow ones. Its summary and exit code include those of the last
+ *                      `npm test` since the compilation
  *   --store, --broker  only the tests of that package
  *   <path or word>...  only the files that fit, which may take as long as they like
  *   --name <pattern>   only the tests whose names match
  */
+import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { availableParallelism } from 'node:os'
 import { join } from 'node:path'
 import { run } from 'node:test'
 import { parseArgs } from 'node:util'
 import { fitsBackground, lowerPriorityOf } from './runner/background.ts'
 import { FOLDERS, fitting, type TestFile, testFilesIn } from './runner/choose.ts'
+import { type Cost, recordCosts } from './runner/costs.ts'
 import { prepareEnvironment } from './runner/environment.ts'
 import { type Look, lookAtCores, runPaced } from './runner/pace.ts'
+import { cpuSecondsOf } from './runner/processes.ts'
 import { Report } from './runner/report.ts'
 
 const TIMEOUT_MS = 1_200_000
 const BACKGROUND_TIMEOUT_MS = 3 * TIMEOUT_MS
 /** A file may start several processes, each with some hundred MB. */
 const CORES_MAX = 8
+/** A file with so much work starts brokers, JVMs or servers: it may wait at first, and then fill the cores. */
+const HEAVY_CPU_SECONDS = 20
 const root = join(import.meta.dirname, '../..')
+const firstSummary = join(root, '.build/test-summary.json')
 
 const { values, positionals: words } = parseArgs({
   options: {
     all: { type: 'boolean' },
+    rest: { type: 'boolean' },
     store: { type: 'boolean' },
     broker: { type: 'boolean' },
     name: { type: 'string' },
@@ -39,6 +48,7 @@ function chosenFiles(): TestFile[] {
   const files = testFilesIn(root, folders)
   if (words.length > 0) return fitting(root, files, words)
   if (values.all) return files
+  if (values.rest) return files.filter(({ isSlow }) => isSlow)
   const quick = files.filter(({ isSlow }) => !isSlow)
   const slow = files.length - quick.length
   console.log(`Leaves out ${slow} slow files; npm run test:all runs them too.`)
@@ -55,19 +65,27 @@ try {
 prepareEnvironment(root)
 // Each run listens for the errors of this process.
 process.setMaxListeners(0)
-const report = new Report(files.length, process.stdout)
-/** Files under way that start brokers, JVMs or servers: they wait at first, and then fill the cores. */
-let heavyFiles = 0
+const isContinued = values.rest && existsSync(firstSummary)
+const earlier = isContinued ? JSON.parse(readFileSync(firstSummary, 'utf8')) : undefined
+const report = new Report(files.length, process.stdout, earlier)
 const compiledOf = ({ source }: TestFile) => join(root, '.build', source.replace(/ts$/, 'js'))
+const cpuSeconds = cpuSecondsOf(files.map(compiledOf))
+/** Of the files that have passed: a failure may come early, or after a timeout. */
+const costs = new Map<string, Cost>()
+let heavyFiles = 0
 const jobOf = (file: TestFile, timeout: number) => async () => {
-  const weight = Number(file.isSlow && /^broker\/|s3|servers/.test(file.source))
+  const weight = Number(file.cost.cpuSeconds >= HEAVY_CPU_SECONDS && !background.includes(file))
   heavyFiles += weight
+  const startedAt = performance.now()
   const events = run({
     files: [compiledOf(file)],
     ...(words.length === 0 && { timeout }),
     ...(values.name !== undefined && { testNamePatterns: [values.name] }),
   })
-  await report.add(file.source, events)
+  if (await report.add(file.source, events)) {
+    const wallSeconds = (performance.now() - startedAt) / 1000
+    costs.set(file.source, { cpuSeconds: cpuSeconds.get(compiledOf(file)) ?? 0, wallSeconds })
+  }
   heavyFiles -= weight
 }
 const background = files.filter(({ source }) => words.length === 0 && fitsBackground(source))
@@ -93,5 +111,7 @@ await Promise.all([
     neverIdle,
   ),
 ])
-report.end()
-process.exitCode = report.hasFailures ? 1 : 0
+report.end(costs)
+if (values.name === undefined) recordCosts(root, costs)
+if (process.argv.length === 2) writeFileSync(firstSummary, JSON.stringify(report.summary))
+process.exitCode = report.summary.failed.length > 0 ? 1 : 0

@@ -21,6 +21,7 @@ import { createInterface } from 'node:readline'
 import { type TestContext, test } from 'node:test'
 import { setImmediate } from 'node:timers/promises'
 import { FOLDERS, fitting, testFilesIn } from '../runner/choose.ts'
+import { commitCosts, recordedCosts } from '../runner/costs.ts'
 import { runPaced } from '../runner/pace.ts'
 
 const root = join(import.meta.dirname, '../../..')
@@ -54,6 +55,9 @@ function project(t: TestContext) {
   }
   const copied = ['scripts', 'package.json', 'broker/package.json', 'test/run.ts', 'test/runner']
   for (const path of copied) cpSync(join(root, path), join(folder, path), { recursive: true })
+  for (const name of readdirSync(join(folder, 'test/runner'))) {
+    if (name.endsWith('.test.ts')) rmSync(join(folder, 'test/runner', name))
+  }
   symlinkSync(join(root, 'node_modules'), join(folder, 'node_modules'))
   write('tsconfig.test.json', '{ "include": ["test", "broker/test"] }')
   write('broker/test/other.test.ts', "throw new Error('was not chosen')")
@@ -122,9 +126,6 @@ test('a run sums up its files, fails with one of them, and names places in sourc
 
 test('a whole run has its simulations in the background, at a lower priority', t => {
   const { folder, write } = project(t)
-  for (const name of readdirSync(join(folder, 'test/runner'))) {
-    if (name.endsWith('.test.ts')) rmSync(join(folder, 'test/runner', name))
-  }
   for (const name of ['simulation', 'store']) {
     write(
       `test/${name}/a.test.ts`,
@@ -143,6 +144,54 @@ test('a whole run has its simulations in the background, at a lower priority', t
   assert.equal(status, 0, stdout)
   assert.ok(stdout.includes(`store at ${getPriority()} `), stdout)
   assert.ok(stdout.includes(`simulation at ${Math.min(19, getPriority() + 10)} `), stdout)
+})
+
+test('--rest runs what npm test has left out, and sums up both; each file gets its cost', t => {
+  const { folder, write } = project(t)
+  const head = "import { test } from 'node:test'\n"
+  write('broker/test/other.test.ts', `${head}test('first', () => Promise.reject(new Error()))`)
+  write('test/idle.test.ts', `${head}test('idle', () => {})`)
+  const burn = 'while (process.cpuUsage().user < 600_000);'
+  write(
+    'test/busy.test.ts',
+    `/**\n * @slow\n */\n${head}import { execFileSync } from 'node:child_process'
+    test('busy', () => void execFileSync(process.execPath, ['-e', '${burn}']))`,
+  )
+  const { NODE_TEST_CONTEXT: _, ...env } = process.env
+  const node = (...args: string[]) => {
+    const { status, stdout } = spawnSync(process.execPath, args, { cwd: folder, env })
+    return [
+      status,
+      ...(String(stdout).match(/\b(first|idle|busy)(?= \()|\b(pass|fail) \d+/g) ?? []),
+    ]
+  }
+  assert.deepEqual(node('scripts/test-one.js', 'idle'), [0, 'idle', 'pass 1', 'fail 0'])
+  assert.deepEqual(
+    new Set(node('.build/test/run.js')),
+    new Set([1, 'first', 'idle', 'pass 1', 'fail 1']),
+  )
+  assert.deepEqual(node('.build/test/run.js', '--rest'), [1, 'busy', 'pass 2', 'fail 1'])
+
+  commitCosts(folder)
+  rmSync(join(folder, '.test-costs.txt'))
+  const costs = recordedCosts(folder)
+  assert.deepEqual([...costs.keys()], ['test/busy.test.ts', 'test/idle.test.ts'])
+  // The record counts the process that the file has started.
+  const cpuSeconds = costs.get('test/busy.test.ts')?.cpuSeconds ?? 0
+  if (process.platform === 'linux') assert.ok(cpuSeconds >= 0.6, `${cpuSeconds}`)
+})
+
+test('the dearest files begin, by the record of this checkout before the committed one', t => {
+  const { folder, write } = project(t)
+  for (const name of ['a', 'b', 'c', 'new']) write(`test/${name}.test.ts`, '')
+  const order = () => testFilesIn(folder, ['test']).map(({ source }) => source.slice(5, -8))
+  write(
+    'test/runner/costs.txt',
+    '0.1 0.2 test/a.test.ts\n1.0 8.0 test/b.test.ts\n9.0 5.0 test/c.test.ts\n',
+  )
+  assert.deepEqual(order(), ['c', 'b', 'new', 'a'])
+  write('.test-costs.txt', '9.0 30.0 test/a.test.ts\n')
+  assert.deepEqual(order(), ['a', 'c', 'b', 'new'])
 })
 
 test('further files begin while cores are idle, up to two for each core', async () => {

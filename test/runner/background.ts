@@ -2,9 +2,8 @@
  * Test files that run in the CPU time that the others leave. A simulation has its own clock, so it
  * may be held up at any moment; and at a low priority it hardly disturbs a test with real timeouts.
  */
-import type { ChildProcess } from 'node:child_process'
-import { subscribe } from 'node:diagnostics_channel'
 import { getPriority, setPriority } from 'node:os'
+import { onStartOf } from './processes.ts'
 
 /** A tenth of a busy core. With less, a simulation would starve on a machine that has other work. */
 const NICER_BY = 10
@@ -16,12 +15,7 @@ export function fitsBackground(source: string): boolean {
 
 /** From now on, a process that this one starts for one of these programs gets a low priority. */
 export function lowerPriorityOf(programs: readonly string[]): void {
-  // run() of node:test does not tell its processes.
-  subscribe('child_process', message => {
-    const child = (message as { process: ChildProcess }).process
-    child.once('spawn', () => {
-      if (child.pid === undefined || !child.spawnargs.some(arg => programs.includes(arg))) return
-      setPriority(child.pid, Math.min(NICE_MAX, getPriority() + NICER_BY))
-    })
+  onStartOf(programs, ({ pid }) => {
+    if (pid !== undefined) setPriority(pid, Math.min(NICE_MAX, getPriority() + NICER_BY))
   })
 }

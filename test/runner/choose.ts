@@ -1,29 +1,27 @@
 /** Which test files a run has, and in which order. Files are named by the paths of their sources. */
 import { readdirSync, readFileSync } from 'node:fs'
 import { join, relative, resolve } from 'node:path'
+import { type Cost, recordedCosts } from './costs.ts'
 
 export interface TestFile {
   /** From the project's root, such as test/codec/rows.test.ts. */
   readonly source: string
-  /** The comment at its head has the tag `@slow`: whole programs, long loads or long waits. */
+  /** The comment at its head has the tag `@slow`, so `npm test` leaves it out. */
   readonly isSlow: boolean
+  /** As recorded, or a guess for a file that has never run. */
+  readonly cost: Cost
 }
 
 export const FOLDERS = { store: 'test', broker: 'broker/test' } as const
 
-/** These begin first among the slow files or among the quick ones, so that no core is idle at the end. */
-const LONGEST = [
-  'broker/test/bench.',
-  'test/programs/bench.',
-  'broker/test/moments/',
-  'test/simulation/nodes/',
-  'test/store/cluster/',
-  'test/store/recovery/',
-]
+const GUESS_IF_SLOW: Cost = { cpuSeconds: 20, wallSeconds: 20 }
+const GUESS: Cost = { cpuSeconds: 3, wallSeconds: 3 }
 
-/** All test files below these folders: the slow ones, then the others. */
+/** All test files below these folders. The dearest come first, so that no core is idle at the end. */
 export function testFilesIn(root: string, folders: readonly string[]): TestFile[] {
-  const files = folders
+  const costs = recordedCosts(root)
+  const seconds = ({ cost }: TestFile): number => Math.max(cost.cpuSeconds, cost.wallSeconds)
+  return folders
     .flatMap(folder => {
       const names = readdirSync(join(root, folder), { recursive: true, encoding: 'utf8' })
       return names.filter(name => name.endsWith('.test.ts')).map(name => join(folder, name))
@@ -31,11 +29,10 @@ export function testFilesIn(root: string, folders: readonly string[]): TestFile[
     .sort()
     .map(source => {
       const [head] = readFileSync(join(root, source), 'utf8').split('*/', 1)
-      return { source, isSlow: /^ \* @slow$/m.test(head) }
+      const isSlow = /^ \* @slow$/m.test(head)
+      return { source, isSlow, cost: costs.get(source) ?? (isSlow ? GUESS_IF_SLOW : GUESS) }
     })
-  const longest = LONGEST.flatMap(start => files.filter(({ source }) => source.startsWith(start)))
-  const ordered = [...new Set([...longest, ...files])]
-  return [...ordered.filter(({ isSlow }) => isSlow), ...ordered.filter(({ isSlow }) => !isSlow)]
+    .sort((a, b) => seconds(b) - seconds(a))
 }
 
 /**

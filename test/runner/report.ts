@@ -1,49 +1,61 @@
-/** Joins the events of the files' runs into one report, with the slowest files and one summary. */
+/** Joins the events of the files' runs into one report, with the dearest files and one summary. */
 import { PassThrough } from 'node:stream'
 import { spec, type TestEvent } from 'node:test/reporters'
+import type { Costs } from './costs.ts'
 import { withSourcePlaces } from './source-places.ts'
 
-const SLOWEST_SHOWN = 10
+const DEAREST_SHOWN = 10
 /** A line of the summary of a run. */
 const COUNT = /^(tests|suites|pass|fail|cancelled|skipped|todo|duration_ms) ([\d.]+)$/
 
+export interface Summary {
+  /** The sources of the files that have failed. */
+  readonly failed: string[]
+  readonly counts: Record<string, number>
+}
+
 export class Report {
-  hasFailures = false
+  readonly summary: Summary
   readonly #events = new PassThrough({ objectMode: true })
-  readonly #counts = new Map<string, number>()
-  readonly #durations: { source: string; ms: number }[] = []
   readonly #startedAt = performance.now()
   /** The events of a lone file are printed as they come, those of several when a file ends. */
   readonly #isLive: boolean
 
-  constructor(files: number, output: NodeJS.WritableStream) {
+  /** @param earlier the summary of a run that this one continues */
+  constructor(files: number, output: NodeJS.WritableStream, earlier?: Summary) {
+    this.summary = earlier ?? { failed: [], counts: {} }
     this.#isLive = files === 1
     const texts = this.#events.compose(new spec())
     texts.map((text: unknown) => withSourcePlaces(String(text))).pipe(output)
   }
 
-  /** Resolves when the file's run has ended. */
-  async add(source: string, events: AsyncIterable<TestEvent>): Promise<void> {
-    const startedAt = performance.now()
+  /** Resolves when the file's run has ended. @returns whether the file has passed */
+  async add(source: string, events: AsyncIterable<TestEvent>): Promise<boolean> {
     const held: TestEvent[] = []
+    let hasPassed = true
     for await (const event of events) {
       if (this.#takeSummary(event)) continue
-      if (event.type === 'test:fail') this.hasFailures = true
+      if (event.type === 'test:fail') hasPassed = false
       if (this.#isLive) this.#events.write(event)
       else held.push(event)
     }
     for (const event of held) this.#events.write(event)
-    this.#durations.push({ source, ms: performance.now() - startedAt })
+    if (!hasPassed) this.summary.failed.push(source)
+    return hasPassed
   }
 
-  end(): void {
-    if (this.#durations.length > SLOWEST_SHOWN) {
-      const slowest = this.#durations.toSorted((a, b) => b.ms - a.ms).slice(0, SLOWEST_SHOWN)
-      for (const { source, ms } of slowest)
-        this.#say(`slowest: ${Math.round(ms / 1000)} s ${source}`)
+  end(costs: Costs): void {
+    if (costs.size > DEAREST_SHOWN) {
+      const sorted = [...costs].sort(([, a], [, b]) => b.wallSeconds - a.wallSeconds)
+      for (const [source, { wallSeconds, cpuSeconds }] of sorted.slice(0, DEAREST_SHOWN)) {
+        this.#say(`${Math.round(wallSeconds)} s, ${Math.round(cpuSeconds)} s of CPU: ${source}`)
+      }
     }
-    this.#counts.set('duration_ms', Math.round(performance.now() - this.#startedAt))
-    for (const [name, count] of this.#counts) this.#say(`${name} ${count}`)
+    for (const source of this.summary.failed) this.#say(`failed: ${source}`)
+    const cpuSeconds = [...costs.values()].reduce((sum, cost) => sum + cost.cpuSeconds, 0)
+    this.#count('duration_ms', Math.round(performance.now() - this.#startedAt))
+    this.#count('cpu_ms', Math.round(1000 * cpuSeconds))
+    for (const [name, count] of Object.entries(this.summary.counts)) this.#say(`${name} ${count}`)
     this.#events.end()
   }
 
@@ -54,8 +66,13 @@ export class Report {
     if (event.type !== 'test:diagnostic' || event.data.file !== undefined) return false
     const [, name, count] = COUNT.exec(event.data.message) ?? []
     if (name === undefined) return false
-    this.#counts.set(name, (this.#counts.get(name) ?? 0) + Number(count))
+    // Files run side by side, so their durations do not add up.
+    if (name !== 'duration_ms') this.#count(name, Number(count))
     return true
+  }
+
+  #count(name: string, more: number): void {
+    this.summary.counts[name] = (this.summary.counts[name] ?? 0) + more
   }
 
   #say(message: string): void {
