@@ -13,9 +13,9 @@ import {
 import { PortObjectStore } from '../shared/bucket/stores/port-object-store.ts'
 import { remoteStore } from '../shared/bucket/stores/remote-store.ts'
 import { BLOCKING_CALLS } from '../shared/files/file-calls.ts'
+import { ReturnedMemory } from '../shared/memory/returned-memory.ts'
 import { IO_LANES_AT, type IoThreadWords } from '../shared/threads/worker-data.ts'
 import { CacheFiles } from './io/cache-files.ts'
-import { ReturnedMemory } from './io/returned-memory.ts'
 import { runIoTask } from './io/run-io-task.ts'
 
 /** Tasks whose result is bytes in memory of their own. */

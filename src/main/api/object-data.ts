@@ -3,8 +3,8 @@ import type { AnyId, Priority, TransferOptions } from '../../api.ts'
 import { objectKey } from '../../codec/bucket/bucket-layout.ts'
 import { invalidRequest, MetastoreError, outOfRange } from '../../codec/errors.ts'
 import { formatUuid } from '../../codec/uuid.ts'
-import { copyBytes } from '../../shared/bulk-bytes.ts'
 import { sleep } from '../../shared/clock.ts'
+import { copyBytes } from '../../shared/memory/bulk-bytes.ts'
 import {
   checkBoolean,
   checkBytes,

@@ -17,7 +17,7 @@ import { getTable, type Manifest, type TableDescription } from '../../codec/buck
 import type { ByteReader, ByteWriter } from '../../codec/bytes.ts'
 import { MetastoreError } from '../../codec/errors.ts'
 import type { BuiltTable, FileRange } from '../../shared/bucket/io-tasks.ts'
-import { freeBuffer } from '../../shared/bulk-bytes.ts'
+import { freeBuffer } from '../../shared/memory/bulk-bytes.ts'
 import { needsKeyFilter, servesCommits, wholeBytesOf } from '../../shared/tables/table-forms.ts'
 import { type BlockSource, TableHandle } from '../../shared/tables/table-handle.ts'
 import { TableMemory } from '../../shared/tables/table-memory.ts'

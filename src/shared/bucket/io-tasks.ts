@@ -9,13 +9,13 @@ import type { ManifestName, TableDescription } from '../../codec/bucket/manifest
 import type { Tail, TailName } from '../../codec/bucket/tail.ts'
 import type { ErrorCode } from '../../codec/errors.ts'
 import type { TableVersion } from '../../codec/table/table-format.ts'
+import type { LentPiece } from '../memory/lent-memory.ts'
 import type {
   CollectedGarbage,
   GarbageCollection,
   ObjectSweep,
   SweptObjects,
 } from './garbage-tasks.ts'
-import type { LentPiece } from './lent-memory.ts'
 import type { Repeatable } from './repeating-store.ts'
 import type { BucketRequest } from './stores/measured-object-store.ts'
 import type { RemoteLocation } from './stores/store-location.ts'

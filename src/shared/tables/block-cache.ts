@@ -28,7 +28,7 @@
 import { constants } from 'node:buffer'
 import { invalidRequest } from '../../codec/errors.ts'
 import { type BlockBytes, wholeBlock } from '../../codec/table/block-cursor.ts'
-import { largeSharedMemory } from '../threads/large-memory.ts'
+import { largeSharedMemory } from '../memory/large-memory.ts'
 import { SEATS_MAX } from '../threads/shard-words.ts'
 import { FrameQueue } from './frame-queue.ts'
 import type { TableMemory } from './table-memory.ts'

@@ -5,7 +5,7 @@ import { filterPrefixBytes } from '../../codec/keys.ts'
 import { timestampAt } from '../../codec/rows.ts'
 import { type CopiedBlock, TableBuilder } from '../../codec/table/table-builder.ts'
 import type { TableNaming } from '../bucket/io-tasks.ts'
-import { keepMemory, takeMemory } from '../kept-memory.ts'
+import { keepMemory, takeMemory } from '../memory/kept-memory.ts'
 
 /** A table is larger only if the versions of a single key are. */
 const TABLE_BYTES_MAX = 64 * 1024 * 1024

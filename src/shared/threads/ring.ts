@@ -22,7 +22,7 @@
  * is a SKIP word, and the record is at the start. Payloads longer than a quarter of the ring are
  * cut into fragments. The counters may overflow: only their difference, modulo 2^32, is used.
  */
-import { largeSharedMemory } from './large-memory.ts'
+import { largeSharedMemory } from '../memory/large-memory.ts'
 
 const HEAD = 0
 const CAPACITY = 16

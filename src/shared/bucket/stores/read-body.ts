@@ -2,8 +2,8 @@
 import { IncomingMessage } from 'node:http'
 import type { Readable } from 'node:stream'
 import { finished } from 'node:stream/promises'
-import { freeBuffer } from '../../bulk-bytes.ts'
-import { GetTarget, type LentGetOptions } from '../lent-memory.ts'
+import { freeBuffer } from '../../memory/bulk-bytes.ts'
+import { GetTarget, type LentGetOptions } from '../../memory/lent-memory.ts'
 
 /** Smaller chunks cost more to free than to collect. */
 const FREED_BYTES_MIN = 16 * 1024

@@ -7,8 +7,9 @@
  *  2. A target has one writer at a time, the store of the newest attempt.
  *  3. A store never sees the pieces of a put, only a joined copy.
  */
-import { copyBytes } from '../bulk-bytes.ts'
-import type { GetOptions } from './object-store.ts'
+
+import type { GetOptions } from '../bucket/object-store.ts'
+import { copyBytes } from './bulk-bytes.ts'
 
 /** Bytes of an object that lie in shared memory. */
 export interface LentPiece {

@@ -1,10 +1,10 @@
 /** Goal: dropped shared memory is collected, and memory that is used again costs no collection. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { Loans } from '../../../src/main/storage/loans.ts'
 import { clock } from '../../../src/shared/clock.ts'
+import { Loans } from '../../../src/shared/memory/loans.ts'
+import { ReturnedMemory } from '../../../src/shared/memory/returned-memory.ts'
 import { newSharedMemory } from '../../../src/shared/threads/dropped-memory.ts'
-import { ReturnedMemory } from '../../../src/workers/io/returned-memory.ts'
 import { until } from '../../support/until.ts'
 
 const MIB = 1024 * 1024

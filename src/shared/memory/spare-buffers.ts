@@ -3,8 +3,8 @@
  * and V8 runs a full garbage collection for every few of them.
  */
 import { isArrayBuffer } from 'node:util/types'
+import { clock, type Timer } from '../clock.ts'
 import { freeBuffer } from './bulk-bytes.ts'
-import { clock, type Timer } from './clock.ts'
 
 const SPARE_BYTES_MAX = 96 * 1024 * 1024
 const IDLE_MS = 500

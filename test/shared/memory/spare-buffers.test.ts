@@ -1,8 +1,8 @@
 /** Goal: spare buffers are used again, within their limit, and are freed when nobody takes them. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { clock } from '../../src/shared/clock.ts'
-import { SpareBuffers } from '../../src/shared/spare-buffers.ts'
+import { clock } from '../../../src/shared/clock.ts'
+import { SpareBuffers } from '../../../src/shared/memory/spare-buffers.ts'
 
 const MIB = 1024 * 1024
 

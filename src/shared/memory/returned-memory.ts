@@ -3,8 +3,8 @@
  * no reason for one (dropped-memory.ts). That costs nothing while the lender uses the same buffers
  * again. So the thread collects only when the lender has taken to new ones, and when it falls idle.
  */
-import { clock, type Timer } from '../../shared/clock.ts'
-import { askForCollection, COUNTED_BYTES_MAX } from '../../shared/threads/dropped-memory.ts'
+import { clock, type Timer } from '../clock.ts'
+import { askForCollection, COUNTED_BYTES_MAX } from '../threads/dropped-memory.ts'
 
 const IDLE_MS = 5000
 

@@ -1,7 +1,7 @@
-/** Prepares a caller's shared memory for a task of an I/O thread (bucket/lent-memory.ts). */
+/** Prepares a caller's shared memory for a task of an I/O thread (lent-memory.ts). */
 import { isSharedArrayBuffer } from 'node:util/types'
-import type { LentPiece } from '../../shared/bucket/lent-memory.ts'
-import { joinBytes } from '../../shared/bulk-bytes.ts'
+import { joinBytes } from './bulk-bytes.ts'
+import type { LentPiece } from './lent-memory.ts'
 
 /** Fewer bytes are copied faster than a view on them is posted. */
 const LENT_BYTES_MIN = 4096
@@ -12,7 +12,7 @@ export function isWorthLending({ buffer, length }: Uint8Array): boolean {
 
 export class Loans {
   readonly #everLent = new WeakSet<ArrayBufferLike>()
-  /** Tells the threads when to collect (workers/io/returned-memory.ts). */
+  /** Tells the threads when to collect (returned-memory.ts). */
   #everLentBytes = 0
 
   /** The pieces that are not worth lending are copied to `body`. */
