@@ -24,6 +24,13 @@ export class Build {
     this.#broker = pathToFileURL(join(checkout, 'broker/dist/'))
   }
 
+  /** The order for large stores. An older build has no such option, and would refuse it. */
+  async order(): Promise<{ writeOrder?: 'partition' }> {
+    type Options = Partial<typeof import('../../src/main/options/options.ts')>
+    const { isMetastoreOption } = await this.#import<Options>('main/options/options')
+    return isMetastoreOption?.('writeOrder') ? { writeOrder: 'partition' } : {}
+  }
+
   store(): Promise<typeof import('../../src/index.ts')> {
     return this.#import('index')
   }

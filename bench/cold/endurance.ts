@@ -67,7 +67,7 @@ async function endure(folder: string): Promise<void> {
   if (flags['write-only']) return console.log(large.folder)
   // Collections come four times in a run, and have something to delete.
   const garbage = { garbageIntervalMs: Math.ceil(runMs / 4), garbageDelayMs: Math.ceil(runMs / 8) }
-  const options = { ...caches, ...garbage, workers: 1 }
+  const options = { ...caches, ...garbage, ...(await build.order()), workers: 1 }
   await using members = await Members.restore(large, folder, build.checkout, options, electionMs)
   const load = new SteadyLoad(members, large)
   const ended = new AbortController()

@@ -71,6 +71,7 @@ export class Scene {
   readonly caches: Caches
   readonly isSmall: boolean
   readonly #folder: string
+  #order: Awaited<ReturnType<Build['order']>> = {}
 
   private constructor(large: LargeStore, settings: SceneSettings) {
     this.large = large
@@ -82,7 +83,9 @@ export class Scene {
   }
 
   static async of(settings: SceneSettings): Promise<Scene> {
-    return new Scene(await LargeStore.open(settings.store), settings)
+    const scene = new Scene(await LargeStore.open(settings.store), settings)
+    scene.#order = await scene.build.order()
+    return scene
   }
 
   /** @returns the folder of a new bucket, which has the written cluster */
@@ -98,6 +101,7 @@ export class Scene {
     objectStore.isSlow = false
     return {
       ...this.caches,
+      ...this.#order,
       dataDir: join(this.#folder, randomUUID()),
       objectStore,
       durability: 'os',

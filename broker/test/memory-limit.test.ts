@@ -111,6 +111,12 @@ test('an assignment outlives the answer that has sent it', TIMEOUT, async () => 
   })
 })
 
+test("the broker's own metastore lets writes pass, unless the options say otherwise", () => {
+  const [options, memory] = [{ dataDir: 'd', objectStore: 'memory:' }, sharesOf(1024 * MIB)]
+  assert.equal(withBrokerDefaults(options, memory).writeOrder, 'partition')
+  assert.equal(withBrokerDefaults({ ...options, writeOrder: 'shard' }, memory).writeOrder, 'shard')
+})
+
 test("the metastore's memory follows the limit, unless the options size it", () => {
   const memory = sharesOf(1024 * MIB)
   const sizesOf = (given: object): unknown[] => {

@@ -30,6 +30,8 @@ export class Nodes {
         clusterId: this.clusterId,
         cluster: { nodeId, listen, members },
         shards: 1,
+        // A log awaits each write that another depends on, so a cold one need not hold up the rest.
+        writeOrder: 'partition',
         // No shipment by the timer comes in time, so the restore has to find the last records.
         tailIntervalMs: 3_600_000,
       })

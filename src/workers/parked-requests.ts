@@ -18,12 +18,20 @@ import { MetastoreError } from '../codec/errors.ts'
 import type { Carried } from '../shared/tables/carried.ts'
 import type { ColdRead } from '../shared/tables/cold-read.ts'
 import { REQUEST } from '../shared/threads/messages.ts'
+import type { ShardWorkerData } from '../shared/threads/worker-data.ts'
 import type { ShardView } from '../shared/view/shard-view.ts'
 import type { AttachedCaller } from './attached-callers.ts'
 import { CallOrder, type Turn } from './cold/call-order.ts'
 import { type Fetch, Fetches, URGENCY, type Urgency, type Waiter } from './cold/fetches.ts'
-import { type Footprint, footprintOfRead, footprintOfWrite } from './cold/footprints.ts'
+import {
+  type Footprint,
+  footprintInShardOrder,
+  footprintOfRead,
+  footprintOfWrite,
+  keptInOrder,
+} from './cold/footprints.ts'
 import { Line } from './cold/line.ts'
+import { LookAhead, type Trial } from './cold/look-ahead.ts'
 import type { Shard } from './lsm/shard.ts'
 
 /** The head of a request (threads/messages.ts). */
@@ -35,6 +43,8 @@ export interface Request {
   readonly caller: AttachedCaller | undefined
   /** The gate that it needs (threads/shard-words.ts); 0: none. */
   readonly gate: number
+  /** It comes from a member that keeps the default order, which this node does not. */
+  readonly keepsOrder: boolean
 }
 
 /** A request that was copied out of the ring. */
@@ -59,6 +69,7 @@ export interface RequestRunner {
   shardOf(shard: number): Shard
   /** Runs it, and calls park() if it misses a part. @returns whether it has ended */
   runAgain(request: ParkedRequest, carried: Carried | undefined): boolean
+  readonly tryWrite: Trial<ParkedRequest>
   refuse(request: Request, error: MetastoreError): void
   sendFetch(fetch: Fetch<ParkedRequest>): void
 }
@@ -66,6 +77,8 @@ export interface RequestRunner {
 export class ParkedRequests {
   readonly #runner: RequestRunner
   readonly #fetches: Fetches<ParkedRequest>
+  readonly #ahead: LookAhead<ParkedRequest>
+  readonly #isShardOrder: boolean
   /** By shard, while one of its writes is parked. */
   readonly #orders = new Map<number, CallOrder<ParkedRequest>>()
   /** The reads that a caller waits for, by caller and number. */
@@ -75,10 +88,11 @@ export class ParkedRequests {
   /** Reads that can run. Those that have had a fetch go first, so that few are half done. */
   readonly #backlog = new Line<ParkedRequest>()
 
-  /** @param fetchesMax so many fetches may be under way */
-  constructor(runner: RequestRunner, fetchesMax: number) {
+  constructor(runner: RequestRunner, { fetchesMax, writeOrder }: ShardWorkerData) {
     this.#runner = runner
     this.#fetches = new Fetches(fetch => runner.sendFetch(fetch), fetchesMax)
+    this.#ahead = new LookAhead(this.#fetches, runner.tryWrite)
+    this.#isShardOrder = writeOrder === 'shard'
   }
 
   /** Whether a parked read may still use the memtables that the shard has had so far. */
@@ -122,18 +136,24 @@ export class ParkedRequests {
     if (!footprint.keys.some(key => order.isHeld(key))) return false
     const copy = this.copyOf(request, reader)
     copy.turn = order.enter(copy, footprint)
+    // In partition order a write waits for one that it depends on, and that one has fetched for it.
+    if (request.kind === REQUEST.write && (this.#isShardOrder || request.keepsOrder)) {
+      this.#ahead.add(copy)
+      this.#fetchMore()
+    }
     return true
   }
 
   /** Copies a request that has to wait out of the ring. */
   copyOf(request: Request, reader: ByteReader): ParkedRequest {
-    const { kind, shard, call, caller, gate } = request
+    const { kind, shard, call, caller, gate, keepsOrder } = request
     const copy: ParkedRequest = {
       kind,
       shard,
       call,
       caller,
       gate,
+      keepsOrder,
       generation: this.#runner.shardOf(shard).generation,
       bytes: reader.bytes.slice(reader.position, reader.end),
       view: undefined,
@@ -175,7 +195,9 @@ export class ParkedRequests {
     const isFailure = result instanceof MetastoreError
     const ready = isFailure ? fetches.failed(id, result) : fetches.arrived(id, result)
     const atOnce: ParkedRequest[] = []
-    for (const { request, failure } of ready) {
+    for (const waiter of ready) {
+      if (this.#ahead.onFetched(waiter)) continue
+      const { request, failure } = waiter
       request.isInBacklog = request.view !== undefined && failure === undefined
       if (request.isInBacklog) this.#backlog.add(request, true)
       else atOnce.push(request)
@@ -195,6 +217,7 @@ export class ParkedRequests {
   /** Runs requests whose wait is over, and then those that have waited for them. */
   #runAll(requests: ParkedRequest[]): void {
     for (const request of requests) {
+      this.#ahead.remove(request)
       const { waiter, isCancelled } = request
       const failure = isCancelled ? cancelled() : waiter?.failure
       if (failure !== undefined) this.#runner.refuse(request, failure)
@@ -204,6 +227,11 @@ export class ParkedRequests {
         for (const next of this.#giveUpTurn(request)) requests.push(next)
       }
     }
+    this.#fetchMore()
+  }
+
+  #fetchMore(): void {
+    this.#ahead.goOn()
     this.#fetches.goOn()
   }
 
@@ -224,12 +252,15 @@ export class ParkedRequests {
     return next
   }
 
-  #footprintOf({ kind, shard }: Request, bytes: Uint8Array, order: CallOrder<unknown>): Footprint {
+  #footprintOf(request: Request, bytes: Uint8Array, order: CallOrder<unknown>): Footprint {
+    const { kind, shard, keepsOrder } = request
+    if (this.#isShardOrder) return footprintInShardOrder(bytes, kind === REQUEST.read)
     const of = kind === REQUEST.write ? footprintOfWrite : footprintOfRead
-    return of(bytes, {
+    const footprint = of(bytes, {
       isBeforeEnd: (tp, offset) => this.#runner.shardOf(shard).isBeforeEnd(tp, offset),
       isHeld: key => order.isHeld(key),
     })
+    return keepsOrder ? keptInOrder(footprint) : footprint
   }
 }
 

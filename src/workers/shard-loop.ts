@@ -18,6 +18,7 @@ import { TableFiles } from '../shared/tables/table-files.ts'
 import {
   beginRecord,
   getAnswer,
+  KEEPS_ORDER,
   putErrorAnswer,
   REQUEST,
   RESPONSE,
@@ -81,10 +82,11 @@ export class ShardLoop {
     const runner: RequestRunner = {
       shardOf: shard => this.#shardOf(shard),
       runAgain: (request, carried) => this.#runAgain(request, carried),
+      tryWrite: (request, carried) => this.#tryWrite(request, carried),
       refuse: (request, error) => this.#refuse(request, error),
       sendFetch: fetch => this.#sendFetch(fetch),
     }
-    this.#parked = new ParkedRequests(runner, data.fetchesMax)
+    this.#parked = new ParkedRequests(runner, data)
     for (const { shard, uuid } of data.shards) {
       const active = this.#posted.takeMemtable(shard, 0)
       if (active === undefined) throw new Error(`shard ${shard} has no memtable`)
@@ -151,7 +153,8 @@ export class ShardLoop {
 
   /** @param caller undefined: main */
   #handle(reader: ByteReader, caller: AttachedCaller | undefined): void {
-    const kind = reader.u8()
+    const head = reader.u8()
+    const kind = head & ~KEEPS_ORDER
     const shard = reader.varint()
     const call = reader.varint()
     switch (kind) {
@@ -171,7 +174,8 @@ export class ShardLoop {
         this.#posted.receive()
         return
     }
-    const request = { kind, shard, call, caller, gate: caller === undefined ? 0 : reader.varint() }
+    const gate = caller === undefined ? 0 : reader.varint()
+    const request = { kind, shard, call, caller, gate, keepsOrder: head !== kind }
     if (!this.#parked.holdsBack(request, reader)) this.#run(request, reader)
   }
 
@@ -383,6 +387,20 @@ export class ShardLoop {
     const result = getAnswer(reader, of => of.raw(of.remaining))
     const isMemory = result instanceof Uint8Array && result.length === 0
     this.#parked.onFetched(id, isMemory ? this.#posted.takeFetched(id) : result)
+  }
+
+  #tryWrite({ shard, bytes }: ParkedRequest, carried: Carried | undefined): ColdRead[] {
+    this.#files.beginRequest(carried)
+    misses.begin()
+    try {
+      this.#shardOf(shard).tryWrite(new ByteReader(bytes, 'request'), this.#answer.reset())
+      return []
+    } catch (error) {
+      // Only the run in its turn can refuse the write.
+      return error instanceof ColdRead ? misses.with(error) : []
+    } finally {
+      misses.end()
+    }
   }
 
   #runAgain(request: ParkedRequest, carried: Carried | undefined): boolean {

@@ -180,6 +180,12 @@ const VARIANTS: Readonly<Record<string, Partial<MetastoreOptions>>> = {
   'reads on the worker': { readPath: 'worker' },
   // Every read of a table is cold.
   'nothing kept': { blockCacheBytesMax: 0, tableMemoryBytesMax: 0, cacheBytesMax: 0 },
+  'nothing kept, and writes pass': {
+    blockCacheBytesMax: 0,
+    tableMemoryBytesMax: 0,
+    cacheBytesMax: 0,
+    writeOrder: 'partition',
+  },
 }
 
 const CASES = Object.entries(VARIANTS).flatMap(([name, variant]) => [

@@ -42,7 +42,7 @@ class Fixture implements AsyncDisposable {
       blockCache: BlockCache.create(0),
     }
     const onFailure = (error: Error): number => this.failures.push(error.message)
-    this.link = new WorkerLink({ ...settings, fetchesMax: 4 })
+    this.link = new WorkerLink({ ...settings, fetchesMax: 4, writeOrder: 'shard' })
     for (const id of [1, 2]) this.link.post(memtableOf(0, id))
     this.link.start(startWorkerThread, onFailure)
   }

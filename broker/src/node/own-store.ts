@@ -19,7 +19,9 @@ export function withBrokerDefaults(
   const { shardsIfNew = options.cluster === undefined ? 1 : 3 } = options
   // Waymark refuses a number of shards that is none, and names it.
   const shards = [options.shards, shardsIfNew].find(Number.isSafeInteger) ?? 1
-  return withSizes({ ...options, shardsIfNew }, memory, shards)
+  // The broker awaits a write before it makes one that depends on it.
+  const { writeOrder = 'partition' } = options
+  return withSizes({ ...options, shardsIfNew, writeOrder }, memory, shards)
 }
 
 /** A directory that is removed with `ends`. */

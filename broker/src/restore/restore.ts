@@ -34,8 +34,9 @@ export async function restoreData(
   if (metastore === undefined || metastore instanceof Metastore) {
     throw invalid('a restore needs metastore: the options with an empty dataDir and the bucket')
   }
+  const { writeOrder = 'partition' } = metastore
   // Ids expire only by collection, so those of the last run are valid however late it is.
-  const store = await Metastore.restore({ ...metastore, garbageIntervalMs: null, from })
+  const store = await Metastore.restore({ ...metastore, writeOrder, garbageIntervalMs: null, from })
   try {
     const isPartial = from.partial === true
     return await finishRestore(store, {

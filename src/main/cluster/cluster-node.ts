@@ -179,6 +179,7 @@ export class ClusterNode {
       onLeader: shard => this.leaders.mayHaveChanged(shard),
       report: () => this.#report?.(),
       callTimeoutMs: CALL_TIMEOUT_MS,
+      allowsPassing: nodeOptions.writeOrder === 'partition',
     })
     this.#server = new MemberServer(this.members)
   }

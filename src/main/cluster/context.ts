@@ -28,4 +28,6 @@ export interface ClusterContext {
   readonly onSilence?: (member: number) => void
   /** Milliseconds after which a call is refused if no leader takes it. */
   readonly callTimeoutMs: number
+  /** Whether this node has `writeOrder: 'partition'`. */
+  readonly allowsPassing?: boolean
 }

@@ -51,7 +51,7 @@ import type { CallLimits } from '../threads/call-limits.ts'
 import { Call, unanswered } from '../threads/calls.ts'
 import { AskedMembers } from './asked-members.ts'
 import type { ClusterContext } from './context.ts'
-import { MEMBER_REQUEST } from './member-requests.ts'
+import { FIRST_PASSING_STREAM, MEMBER_REQUEST } from './member-requests.ts'
 import { type PendingWrite, WriteQueue } from './write-queue.ts'
 
 /** How often calls that wait look for a leader. */
@@ -120,7 +120,7 @@ export class LeaderClient {
   /** Number of the newest write that was called. */
   #called = 0
   readonly #queue: WriteQueue
-  #stream: Stream = newStream(0, 0, 0)
+  #stream: Stream
   #request: WriteRequest | undefined
   /** Why the next write in #queue was not sent: the leader or the connection to it is full. */
   #fullness: MetastoreError | undefined
@@ -156,6 +156,7 @@ export class LeaderClient {
     this.#search = search
     this.#afterCalls = afterCalls
     this.#queue = new WriteQueue(local.number)
+    this.#stream = newStream(0, 0, context.allowsPassing ? FIRST_PASSING_STREAM : 0)
   }
 
   // -------------------------------------------------------------- who leads

@@ -32,6 +32,12 @@
  * details {leader, term} (not-leading.ts).
  */
 
+/**
+ * A member with `writeOrder: 'partition'` numbers its streams from here on: its calls may pass each
+ * other. Leaders before 0.5.0 only compare the numbers of streams.
+ */
+export const FIRST_PASSING_STREAM: number = 2 ** 40
+
 /** Numbers on the wire. */
 export const MEMBER_REQUEST = {
   write: 1,

@@ -9,7 +9,12 @@ import { isNotConfirmed, leaderNamedIn, notLeading } from '../shard/not-leading.
 import type { Tenure } from '../shard/tenure.ts'
 import { Call } from '../threads/calls.ts'
 import { decodeChange } from './member-changes.ts'
-import { ADMIN_OPERATIONS, CONSISTENCIES, MEMBER_REQUEST } from './member-requests.ts'
+import {
+  ADMIN_OPERATIONS,
+  CONSISTENCIES,
+  FIRST_PASSING_STREAM,
+  MEMBER_REQUEST,
+} from './member-requests.ts'
 import type { Members } from './members.ts'
 
 const decoder = new TextDecoder()
@@ -92,13 +97,18 @@ export class MemberServer {
     const isStale = consistency === 'stale'
     this.#refuseUnless(isStale ? this.#members.hasReplica(number) : shard.isLeading, number)
     if (consistency === 'linearizable') await this.#members.reads.confirmed(number)
-    const read = shard.reads.readEncoded(reader.raw(reader.remaining))
+    const read = shard.reads.readEncoded(reader.raw(reader.remaining), this.#keepsOrder(stream))
     await read.catch(() => {})
     // If this node has refused an earlier write meanwhile, the read must wait for the next leader.
     if (length > 0) {
       this.#refuseUnless(this.#arriving[number].hasTaken(peer, term, stream, length), number)
     }
     return await read
+  }
+
+  /** Whether the sender of a stream keeps the default order, and this node does not. */
+  #keepsOrder(stream: number): boolean {
+    return this.#members.context.allowsPassing === true && stream < FIRST_PASSING_STREAM
   }
 
   /** Resolves with the answers to all writes of a request, in their order. */
@@ -131,6 +141,7 @@ export class MemberServer {
           this.#refuseUnless(arriving.take(peer, term, stream, first + i), number)
           const call = new Call(settle, refuseTaken, takeRest, true)
           call.waitMs = waitMs
+          call.keepsOrder = this.#keepsOrder(stream)
           shard.commit.admit(call, write)
         } catch (error) {
           refuse(error)

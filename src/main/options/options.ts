@@ -72,6 +72,13 @@ export interface MetastoreOptions extends OldOptions {
    * 'wait' for its turn. Each write can choose by its own option `overload`.
    */
   overload?: 'fail' | 'wait'
+  /**
+   * What a write holds up while it waits for the bucket. 'shard' (default): all later calls to its
+   * shard, so they take effect in their order. 'partition': only those that depend on it; a crash,
+   * snapshot, watch or replica may then have a later write without it. In a cluster a node's calls
+   * pass each other only if both that node and the shard's leader say 'partition'.
+   */
+  writeOrder?: 'shard' | 'partition'
   // ---------------------------------------------------------------- performance
   /** Worker threads for shards. Default: one per core but one, at most `shards`. */
   workers?: number
@@ -158,6 +165,7 @@ const OPTIONS = {
   takeOver: withDefault(false, checkBoolean),
   openTimeoutMs: withDefault(30_000, INTERVAL_MS),
   overload: oneOf('fail', 'wait'),
+  writeOrder: oneOf('shard', 'partition'),
   workers: withDefault(Math.max(1, availableParallelism() - 1), integer(1, CLUSTER_SHARDS_MAX)),
   ioThreads: withDefault({ min: 1, max: 2 }, checkIoThreads),
   repeatSlowRequests: withDefault(true, checkBoolean),

@@ -41,6 +41,7 @@ import {
   getAnswer,
   JOINED_ALIGNMENT,
   JOINED_BYTES_MAX,
+  KEEPS_ORDER,
   REQUEST,
 } from '../../shared/threads/messages.ts'
 import { writeArgumentsAt } from '../../shared/writes/write-kinds.ts'
@@ -137,7 +138,7 @@ export class Commit {
     call.generation = generation
     call.write = write
     call.isSent = true
-    link.begin(REQUEST.write, number, call).raw(write)
+    link.begin(REQUEST.write | (call.keepsOrder ? KEEPS_ORDER : 0), number, call).raw(write)
     link.send(call)
     this.#askedBytes += call.requestBytes
   }

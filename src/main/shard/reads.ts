@@ -13,7 +13,7 @@ import {
   type ReadName,
   type ResultOf,
 } from '../../shared/reads/index.ts'
-import { getAnswer, REQUEST } from '../../shared/threads/messages.ts'
+import { getAnswer, KEEPS_ORDER, REQUEST } from '../../shared/threads/messages.ts'
 import type { CallLimits } from '../threads/call-limits.ts'
 import type { Call } from '../threads/calls.ts'
 import type { CachedBlocks } from './cached-blocks.ts'
@@ -97,8 +97,8 @@ export class ShardReads {
     return await this.#readOnWorker(name, args, sequence)
   }
 
-  /** Answers a read of another node. Both are encoded. */
-  async readEncoded(read: Uint8Array): Promise<Uint8Array> {
+  /** Answers a read of another node. Both are encoded. @param keepsOrder see Call */
+  async readEncoded(read: Uint8Array, keepsOrder = false): Promise<Uint8Array> {
     const given = this.#shard.tenure?.waiting.given()
     if (given !== undefined) await given
     while (this.#shard.rebuilding !== undefined) await this.#shard.rebuilding
@@ -106,6 +106,8 @@ export class ShardReads {
       undefined,
       out => out.raw(read),
       reader => reader.raw(reader.remaining).slice(),
+      undefined,
+      keepsOrder ? REQUEST.read | KEEPS_ORDER : REQUEST.read,
     )
   }
 
@@ -136,6 +138,7 @@ export class ShardReads {
     encode: (out: ByteWriter) => void,
     decode: (reader: ByteReader) => T,
     limits?: CallLimits,
+    kind: number = REQUEST.read,
   ): Promise<T> {
     const { snapshots } = this.#shard
     // The request may wait behind others: until it is answered a snapshot keeps what it is to see.
@@ -146,7 +149,7 @@ export class ShardReads {
     try {
       this.#shard.link.admit()
       const ask = (out: ByteWriter): void => encode(out.varint(at === undefined ? 0 : at + 1))
-      const result = await this.#shard.request(REQUEST.read, ask, decode, limits)
+      const result = await this.#shard.request(kind, ask, decode, limits)
       this.here.counts.worker++
       onWorkerRead?.((clock.monotonicMs() - askedAt) / 1000)
       return result

@@ -63,7 +63,7 @@ export class ShardThreads {
   constructor(options: ShardThreadsOptions) {
     this.#options = options
     const { cluster, cacheDirectory, io, startWorker = startWorkerThread } = options
-    const { memtableBytesMax, blockCacheBytesMax, readPath } = options.options
+    const { memtableBytesMax, blockCacheBytesMax, readPath, writeOrder } = options.options
     const workers = Math.min(options.options.workers, cluster.shards.length)
     const doorbells = Doorbell.memoryFor(workers)
     this.doorbells = doorbells
@@ -88,7 +88,7 @@ export class ShardThreads {
     this.#links = caches.map((blockCache, worker) => {
       const shards = numbered.filter(({ shard }) => shard % workers === worker)
       const sizes = { memtableBytesMax, cacheDirectory, blockCache, fetchesMax }
-      return new WorkerLink({ worker, shards, doorbells, ...sizes }, () =>
+      return new WorkerLink({ worker, shards, doorbells, writeOrder, ...sizes }, () =>
         this.#pump.expectResponse(),
       )
     })

@@ -26,6 +26,8 @@ export class Call {
   tenure: object | undefined
   /** Milliseconds that a write may wait until its shard has room; 0: it is refused instead. */
   waitMs = 0
+  /** A write of a member that keeps the default order, which this node does not. */
+  keepsOrder = false
   /** Whether a write was given to the leader's worker, or sent to the leader: it may be applied. */
   isSent = false
   /** The caller was told that a write is not applied (call-limits.ts): it must not be sent. */

@@ -73,6 +73,9 @@ export const REQUEST = {
   rehearse: 16,
 } as const
 
+/** Added to `read` or `write`: the call keeps the default order, whatever the worker's is. */
+export const KEEPS_ORDER = 0x80
+
 export const RESPONSE = {
   answer: 1,
   proposal: 2,

@@ -14,6 +14,7 @@ export interface ShardWorkerData {
   memtableBytesMax: number
   /** So many fetches of the worker may be under way. */
   fetchesMax: number
+  writeOrder: 'shard' | 'partition'
   cacheDirectory: string
   /** Written by this worker, read by main as well (tables/block-cache.ts). */
   blockCache: SharedArrayBuffer

@@ -1,10 +1,10 @@
 /**
  * The order of one shard's calls while a write waits for the bucket.
  *
- * The rule: a call passes an earlier one that waits only if neither can change the answer or the
- * effect of the other. So all answers, and the state after them, are those of the calls in their
- * order. A footprint (footprints.ts) names what a call depends on or changes, and two calls whose
- * footprints meet keep their order.
+ * Two calls whose footprints (footprints.ts) meet keep their order. By default every footprint is
+ * the whole shard, so nothing passes. With `writeOrder: 'partition'` a footprint names what a call
+ * depends on or changes. Then the final state is that of the calls in their order, but the states
+ * before it, which crashes, snapshots, watches and replicas see, may have only the later call.
  */
 import { type Footprint, isWide, widerThan } from './footprints.ts'
 

@@ -73,6 +73,11 @@ export class Fetches<R> {
     return this.#sent.size > 0
   }
 
+  /** Whether there is room for guesses: half of the budget is left to requests that can run. */
+  get hasRoom(): boolean {
+    return this.#total.sizeBytes < BUDGET_BYTES / 2
+  }
+
   waiterOf(request: R, urgency: Urgency): Waiter<R> {
     return new Waiter(request, urgency, new Carried(this.#total))
   }
@@ -101,12 +106,18 @@ export class Fetches<R> {
 
   /** The waiter's request has ended. Then call goOn(). */
   leave(waiter: Waiter<R>): void {
+    this.stopWaiting(waiter)
+    waiter.carried.dropAll()
+  }
+
+  /** The waiter keeps the parts that have come, and gives up the others. */
+  stopWaiting(waiter: Waiter<R>): void {
     for (const fetch of waiter.awaited) {
       fetch.waiters.delete(waiter)
       if (fetch.waiters.size === 0 && !fetch.isSent) this.#forget(fetch)
     }
     waiter.awaited.clear()
-    waiter.carried.dropAll()
+    waiter.failure = undefined
   }
 
   /** Sends the fetches that may be sent now. */

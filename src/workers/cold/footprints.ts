@@ -5,6 +5,7 @@
  *   the shard ⊃ a topic ⊃ a partition's end:  appends, and records
  *                       ⊃ a partition's body: the extents that it has, and what was cleaned
  *             ⊃ an object's id; a request's id
+ *             ⊃ the calls of members that keep the default order
  *
  * A call that names only offsets which a partition has already needs only its body. So retention
  * and levelling, which read the coldest rows, hold up no append.
@@ -38,6 +39,7 @@ export interface Surroundings {
 }
 
 const SHARD = ''
+const IN_ORDER = 'n'
 const TOPIC_KEY_LENGTH: number = 1 + UUID_BYTES
 const WHOLE_SHARD: Footprint = { keys: [SHARD], holds: true }
 const NOTHING: Footprint = { keys: [], holds: false }
@@ -90,6 +92,17 @@ function partitionKeys(around: Surroundings, tp: Uint8Array, lastOffset?: number
   const isInBody =
     lastOffset !== undefined && !around.isHeld(end) && around.isBeforeEnd(tp, lastOffset)
   return isInBody ? [bodyOf(tp)] : [bodyOf(tp), end]
+}
+
+/** The footprint of any call with `writeOrder: 'shard'`. @param request its arguments */
+export function footprintInShardOrder(request: Uint8Array, isRead: boolean): Footprint {
+  const hasSnapshot = isRead && request[0] !== 0
+  return hasSnapshot ? NOTHING : WHOLE_SHARD
+}
+
+/** For a call of a member that keeps the default order: it meets all other such calls. */
+export function keptInOrder({ keys }: Footprint): Footprint {
+  return { keys: [...keys, IN_ORDER], holds: true }
 }
 
 /** @param request the arguments of REQUEST.read */

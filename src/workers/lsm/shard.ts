@@ -20,7 +20,7 @@ import type { Memtable } from '../../shared/memtable/memtable.ts'
 import { noteDropped } from '../../shared/threads/dropped-memory.ts'
 import { OpenTables } from '../../shared/view/open-tables.ts'
 import { ShardView } from '../../shared/view/shard-view.ts'
-import { PartitionHeads } from '../writes/partition-heads.ts'
+import { PartitionHeads, TrialHeads } from '../writes/partition-heads.ts'
 import { RequestLedger } from '../writes/request-ledger.ts'
 import { executeWrite } from '../writes/state-machine.ts'
 import { TopicRemovals } from '../writes/topic-removals.ts'
@@ -60,6 +60,7 @@ export class Shard {
   readonly #rows = new RowBatchBuilder()
   readonly #batch = new RowBatchReader()
   readonly #heads = new PartitionHeads()
+  readonly #trialHeads = new TrialHeads(this.#heads)
   readonly #removals = new TopicRemovals()
   #ledger = new RequestLedger()
   #openTables = OpenTables.EMPTY
@@ -107,10 +108,28 @@ export class Shard {
    * @throws MetastoreError when the write is refused; nothing is changed then
    */
   write(reader: ByteReader, out: ByteWriter): Uint8Array | undefined {
+    const rows = this.#execute(this.#heads, reader, out)
+    if (rows.count === 0) return undefined
+    const batch = rows.finish()
+    if (batch.length > LOG_PAYLOAD_BYTES_MAX) throw tooLarge(rows.count, batch.length)
+    this.#makeRoom(rows.count, rows.keyBytes, rows.valueBytes)
+    this.#insert(this.#batch.reset(batch))
+    this.#isWritten = true
+    this.#heads.accept()
+    this.#removals.accept()
+    this.#ledger.accept()
+    return batch
+  }
+
+  /** Reads what write() would read now, and changes nothing. @throws as write() */
+  tryWrite(reader: ByteReader, out: ByteWriter): void {
+    this.#execute(this.#trialHeads, reader, out)
+  }
+
+  #execute(heads: PartitionHeads, reader: ByteReader, out: ByteWriter): RowBatchBuilder {
     const rows = this.#rows.begin(this.#options.uuid, this.#sequence + 1)
     const { now, newId } = this.#options
     const view = this.view()
-    const heads = this.#heads
     heads.begin()
     this.#removals.begin()
     this.#ledger.discard()
@@ -131,16 +150,7 @@ export class Shard {
     } finally {
       view.release()
     }
-    if (rows.count === 0) return undefined
-    const batch = rows.finish()
-    if (batch.length > LOG_PAYLOAD_BYTES_MAX) throw tooLarge(rows.count, batch.length)
-    this.#makeRoom(rows.count, rows.keyBytes, rows.valueBytes)
-    this.#insert(this.#batch.reset(batch))
-    this.#isWritten = true
-    heads.accept()
-    this.#removals.accept()
-    this.#ledger.accept()
-    return batch
+    return rows
   }
 
   /** Whether the partition has extents, and its next offset is above `offset`. False if unknown. */

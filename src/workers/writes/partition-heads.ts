@@ -36,6 +36,10 @@ export class PartitionHeads {
   readonly #changed: number[] = []
   #changedCount = 0
 
+  protected get isCleared(): boolean {
+    return this.#mask < 0
+  }
+
   /** The number of a partition's entry; -1 when it has none. */
   find(tp: Uint8Array): number {
     if (this.#mask < 0) return -1
@@ -127,6 +131,36 @@ export class PartitionHeads {
   /** The batch of the write was inserted. */
   accept(): void {
     this.#changedCount = 0
+  }
+}
+
+/**
+ * The heads for a trial of a write (cold/look-ahead.ts). It changes copies: a real entry that it
+ * had changed would be dropped, and would have to be read from the rows again.
+ */
+export class TrialHeads extends PartitionHeads {
+  readonly #real: PartitionHeads
+
+  constructor(real: PartitionHeads) {
+    super()
+    this.#real = real
+  }
+
+  override begin(): void {
+    this.#real.begin()
+    super.begin()
+  }
+
+  override find(tp: Uint8Array): number {
+    const real = this.#real
+    const own = super.find(tp)
+    // After clear() there is no room for a copy.
+    const known = own < 0 && !this.isCleared ? real.find(tp) : -1
+    if (known < 0) return own
+    const copy = this.add(tp)
+    const [nextOffset, sizeBytes] = [real.nextOffset(known), real.sizeBytes(known)]
+    this.set(copy, nextOffset, sizeBytes, real.extentCount(known), real.lastTerm(known))
+    return copy
   }
 }
 

@@ -25,7 +25,9 @@ export function checkedOptions(options: NodeOptions): CheckedOptions {
   const { workers, readPath, durability, flushIntervalMs, tailIntervalMs, garbageDelayMs } =
     settings
   const { logBytesMax, blockCacheBytesMax, tableMemoryBytesMax } = settings
+  const ofNode = nodeId % 2 === 1 ? 'partition' : 'shard'
   const checked = checkOptions({
+    writeOrder: settings.writeOrder === 'mixed' ? ofNode : settings.writeOrder,
     ...{ dataDir: NO_DIRECTORY, objectStore: bucket, logger, workers, readPath, durability },
     ...{ flushIntervalMs, tailIntervalMs, garbageDelayMs },
     ...{ logBytesMax, blockCacheBytesMax, tableMemoryBytesMax },

@@ -1,8 +1,8 @@
 /**
  * A caller that makes a script of calls at once, on one node: appends, truncations and reads of a
  * few partitions of one shard. Their rows are mostly in tables by then, so writes wait for the
- * bucket, and later calls pass them (src/workers/cold/call-order.ts). Each write must answer as if
- * all had taken effect in their order, without those that were refused; a read must see at least
+ * bucket, and later calls wait or pass (src/workers/cold/call-order.ts). Each write must answer as
+ * if all had taken effect in their order, without those that were refused; a read must see at least
  * the writes before it. After a write with an unknown fate the caller goes on with a new topic.
  */
 import assert from 'node:assert/strict'

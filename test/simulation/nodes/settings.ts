@@ -16,6 +16,8 @@ export interface NodeSettings {
   readonly garbageDelayMs: number
   readonly tailIntervalMs: number | null
   readonly readPath: 'auto' | 'worker'
+  /** 'mixed': the nodes with odd ids have 'partition'. */
+  readonly writeOrder: 'shard' | 'partition' | 'mixed'
   readonly blockCacheBytesMax: number
   readonly tableMemoryBytesMax: number
   readonly clients: number
@@ -36,7 +38,7 @@ export interface NodeSettings {
   readonly isWatched: boolean
 }
 
-export function drawSettings(dice: Dice): NodeSettings {
+export function drawSettings(dice: Dice, seed: number): NodeSettings {
   const nodes = dice.pick([1, 3, 3, 3, 3, 4, 5])
   return {
     nodes,
@@ -53,6 +55,7 @@ export function drawSettings(dice: Dice): NodeSettings {
     garbageDelayMs: dice.pick([0, 1000, 3_600_000]),
     tailIntervalMs: dice.pick([1000, 5000, null]),
     readPath: dice.pick(['auto', 'worker']),
+    writeOrder: (['shard', 'partition', 'mixed'] as const)[seed % 3],
     blockCacheBytesMax: dice.pick([0, 65_536, 1_048_576]),
     tableMemoryBytesMax: dice.pick([0, 1_048_576]),
     clients: dice.whole(3, 8),

@@ -159,7 +159,7 @@ class NodeSimulation {
   constructor(seed: number, changed: Partial<NodeSettings>, keepsTranscript: boolean) {
     const dice = new Dice(seed)
     const queue = this.#queue
-    const settings = { ...drawSettings(dice), ...changed }
+    const settings = { ...drawSettings(dice, seed), ...changed }
     this.#settings = settings
     this.transcript = new Transcript(() => queue.nowMs)
     const trace = keepsTranscript ? this.transcript.trace : NO_TRACE

@@ -1,7 +1,7 @@
 /**
- * Goal: a write that waits for the bucket holds up only what depends on it, and all calls answer as
- * if they took effect in their order. Method: a bucket that holds its gets; and random calls, made
- * one after the other on a warm store and all at once on a cold one.
+ * Goal: with `writeOrder: 'partition'` a write that waits for the bucket holds up only what depends
+ * on it; in both orders all calls answer as if they took effect in their order. Method: a bucket
+ * that holds its gets; and random calls, made in turn on a warm store and at once on a cold one.
  * @slow
  */
 import assert from 'node:assert/strict'
@@ -30,7 +30,7 @@ before(async () => {
 })
 
 test('cold retention holds up neither other partitions nor the appends of its own', async () => {
-  await using scene = await source.restore()
+  await using scene = await source.restore({ writeOrder: 'partition' })
   const { store, bucket, formula, commit } = scene
   await commit([0, 1], ROUNDS)
   const release = bucket.hold()
@@ -147,11 +147,17 @@ function callsOf(dice: Dice): Call[] {
   })
 }
 
-async function answersOf(seed: number, how: 'in turn' | 'at once' | 'at once, attached') {
+type How = 'in turn' | 'at once' | 'at once, attached'
+
+async function answersOf(seed: number, how: How, writeOrder: 'shard' | 'partition' = 'shard') {
   const dice = new Dice(seed)
   const calls = callsOf(dice)
   const small = { cacheBytesMax: 0, blockCacheBytesMax: 0, tableMemoryBytesMax: seed % 2 ? 0 : 1e6 }
-  await using scene = await source.restore({ readPath: 'worker', ...(how !== 'in turn' && small) })
+  await using scene = await source.restore({
+    readPath: 'worker',
+    writeOrder,
+    ...(how !== 'in turn' && small),
+  })
   const { bucket, formula, commit } = scene
   const ids = await scene.store.preregisterObjects(formula.tp(0), CALLS)
   // These fail, and leave the heads of some partitions known.
@@ -180,6 +186,9 @@ async function answersOf(seed: number, how: 'in turn' | 'at once' | 'at once, at
 test('calls that are made at once on a cold store answer as in turn on a warm one', async () => {
   for (let seed = 1; seed <= SEEDS; seed++) {
     const how = seed % 3 === 0 ? 'at once, attached' : 'at once'
-    assert.deepEqual(await answersOf(seed, how), await answersOf(seed, 'in turn'), `seed ${seed}`)
+    const expected = await answersOf(seed, 'in turn')
+    for (const order of ['shard', 'partition'] as const) {
+      assert.deepEqual(await answersOf(seed, how, order), expected, `seed ${seed}, ${order}`)
+    }
   }
 })

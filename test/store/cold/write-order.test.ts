@@ -1,0 +1,158 @@
+/**
+ * Goal: `writeOrder` decides whether a write that waits for the bucket is passed, for callers on any
+ * thread and node; and keeping the order costs no further round trips.
+ * Method: a bucket that holds its gets. test/releases/guarantees.test.ts has the states that crashes,
+ * snapshots, watches, replicas and restores see.
+ */
+import assert from 'node:assert/strict'
+import { before, test } from 'node:test'
+import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises'
+import { Formula, OFFSETS } from '../../../bench/cold/formula.ts'
+import { levelled } from '../../../bench/cold/shapes.ts'
+import { type AttachedMetastore, Metastore, MetastoreError } from '../../../src/index.ts'
+import { leadBy, until } from '../cluster/calls.ts'
+import { TestCluster } from '../cluster/test-cluster.ts'
+import { Bucket, Source } from './scene.ts'
+
+const PARTITIONS = 24
+const ROUNDS = 600
+const NOTHING_KEPT = { cacheBytesMax: 0, blockCacheBytesMax: 0 }
+/** A write that passes is awaited. One that must not gets this long to show that it does. */
+const CHANCE_MS = 150
+
+let source: Source
+before(async () => {
+  const runs = levelled(ROUNDS, 100)
+  source = await Source.write({
+    partitions: PARTITIONS,
+    runs,
+    perObject: 3,
+    tableBytesMax: 100_000,
+  })
+})
+
+/** Truncates a cold log, and then writes and reads a row of another partition. */
+async function expectOrder(
+  store: Metastore | AttachedMetastore,
+  { bucket, formula }: { bucket: Bucket; formula: Formula },
+  isPassed: boolean,
+  round = 30,
+): Promise<void> {
+  const [notes, other] = [store.records('notes'), formula.tp(1)]
+  const release = bucket.hold()
+  const ended: string[] = []
+  const trim = store.setStartOffset(formula.tp(0), round * OFFSETS)
+  // A member sends the writes of one turn in one request, which has one answer.
+  await nextTurn()
+  const calls = [notes.put(other, 'key', Uint8Array.of(1)), notes.get(other, 'key')]
+  const later = calls.map(call => call.then(() => ended.push('later')))
+  try {
+    await until('the truncation waits for the bucket', async () => bucket.waiting > 0)
+    if (isPassed) await until('the later calls have ended', async () => ended.length === 2)
+    else await sleep(CHANCE_MS)
+    assert.equal(ended.length, isPassed ? 2 : 0)
+  } finally {
+    release()
+    await Promise.all([trim, ...later])
+  }
+}
+
+for (const writeOrder of [undefined, 'shard', 'partition'] as const) {
+  test(`writeOrder ${writeOrder}, on the main thread and on an attached one`, async () => {
+    await using scene = await source.restore({ ...NOTHING_KEPT, ...(writeOrder && { writeOrder }) })
+    await scene.store.records('notes').put(scene.formula.tp(1), 'key', Uint8Array.of(0))
+    await expectOrder(scene.store, scene, writeOrder === 'partition')
+    await using attached = await Metastore.attach(scene.store.share())
+    await expectOrder(attached, scene, writeOrder === 'partition', 300)
+  })
+}
+
+test('another writeOrder is refused, and the message names the right ones', async () => {
+  const options = { dataDir: 'unused', objectStore: 'memory:', writeOrder: 'topic' as 'shard' }
+  await assert.rejects(Metastore.open(options), {
+    code: 'INVALID_REQUEST',
+    message: /writeOrder must be .*shard.*partition.*topic/,
+  })
+})
+
+test("in a cluster, calls pass only if their node and the leader say 'partition'", async () => {
+  const bucket = new Bucket()
+  const formula = new Formula('11111111-1111-4111-8111-111111111111', 2, 1, 2)
+  const options = { ...NOTHING_KEPT, objectStore: bucket, shards: 1, durability: 'os' } as const
+  const settings = { cluster: { electionTimeoutMs: 2000 } }
+  const partition = { ...options, repeatSlowRequests: false, writeOrder: 'partition' } as const
+  await using cluster = await TestCluster.start(3, partition, settings)
+  await leadBy(cluster.node(1), 1)
+  await cluster.close(3)
+  await cluster.open(3, { writeOrder: 'shard' })
+  const ids = await cluster.node(1).preregisterObjects(formula.tp(0), 50)
+  await Promise.all(ids.map((id, i) => cluster.node(1).addObjects(formula.commit([0, 1], i, id))))
+  await cluster.node(1).flush()
+  const scene = { bucket, formula }
+  for (const [leader, caller, isPassed] of [
+    [1, 2, true],
+    [1, 3, false],
+    [3, 2, false],
+  ] as const) {
+    await leadBy(cluster.node(1), leader)
+    await cluster.node(caller).records('notes').put(formula.tp(1), 'key', Uint8Array.of(0))
+    await expectOrder(cluster.node(caller), scene, isPassed, 10 * leader + 3 * caller)
+  }
+})
+
+/** How often all gets under way are answered until cold writes to `count` partitions have ended. */
+async function roundTripsOf(count: number, writeOrder: 'shard' | 'partition'): Promise<number> {
+  await using scene = await source.restore({ ...NOTHING_KEPT, writeOrder })
+  const { store, bucket, formula } = scene
+  const ids = await store.preregisterObjects(formula.tp(0), count)
+  let release = bucket.hold()
+  const writes = ids.map((id, i) => store.addObjects(formula.commit([i], ROUNDS, id)))
+  let hasEnded = false
+  const all = Promise.all(writes).finally(() => {
+    hasEnded = true
+  })
+  let trips = 0
+  for (let seen = 0; !hasEnded; await sleep(30)) {
+    const isSettled = bucket.waiting > 0 && bucket.waiting === seen
+    seen = isSettled ? 0 : bucket.waiting
+    if (!isSettled) continue
+    trips++
+    const answer = release
+    release = bucket.hold()
+    answer()
+  }
+  release()
+  for (const { correctedNextOffsets } of await all) assert.deepEqual(correctedNextOffsets, [])
+  return trips
+}
+
+test('held writes fetch side by side: their round trips do not grow with their number', async t => {
+  const inOrder = await roundTripsOf(PARTITIONS, 'shard')
+  t.diagnostic(
+    `${inOrder} round trips; ${await roundTripsOf(PARTITIONS, 'partition')} if they pass`,
+  )
+  // Without guesses each write has at least one of its own.
+  assert.ok(inOrder < PARTITIONS / 2, `${inOrder} round trips`)
+})
+
+test('a held write does not fail because a fetch for it has, before its turn', async () => {
+  await using scene = await source.restore(NOTHING_KEPT)
+  const { store, bucket, formula } = scene
+  const [id] = await store.preregisterObjects(formula.tp(0), 1)
+  await Promise.all([0, 20].map(one => store.getOffsets(formula.tp(one))))
+  const release = bucket.hold()
+  const first = store.setStartOffset(formula.tp(0), 30 * OFFSETS)
+  await until('the first write waits', async () => bucket.waiting > 0)
+  await sleep(CHANCE_MS)
+  let refusals = 0
+  bucket.delay = async () => {
+    refusals++
+    throw new MetastoreError('UNAVAILABLE', 'refused', { details: { isRefusal: true } })
+  }
+  const second = store.addObjects(formula.commit([20], ROUNDS, id), { onMisaligned: 'reject' })
+  await until('a guess has failed', async () => refusals > 0)
+  await sleep(CHANCE_MS)
+  bucket.delay = () => undefined
+  release()
+  await Promise.all([first, second])
+})
