@@ -103,7 +103,9 @@ describe('putOnce', () => {
 
   test('a store that stays down is UNAVAILABLE at the deadline, with the cause', async () => {
     const store = new FaultyObjectStore(new MemoryObjectStore(), () => 'throttle')
-    const call = putOnce(store, 'k', bytes(5), { ...FAST, deadlineMs: 60 })
+    // Time passes only with the requests.
+    const now = () => 1000 * store.calls.length
+    const call = putOnce(store, 'k', bytes(5), { ...FAST, now })
     await assert.rejects(call, { code: 'UNAVAILABLE', message: /throttled/ })
     assert.ok(store.calls.length > 2)
   })

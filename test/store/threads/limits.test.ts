@@ -131,7 +131,8 @@ test('close() under load: each write is acknowledged and kept, or CLOSED and abs
     const outcomes: string[] = []
     let next = 0
     const write = async () => {
-      for (let outcome = 'ok'; outcome === 'ok'; ) {
+      // The store may end while each writer has a write under way, so they go on after a doubt.
+      for (let outcome = 'ok'; ['ok', 'INDETERMINATE'].includes(outcome); ) {
         const i = next++
         outcome = await rows.put(tp, `${i}`, Buffer.from('v')).then(
           () => 'ok',
@@ -152,7 +153,9 @@ test('close() under load: each write is acknowledged and kept, or CLOSED and abs
   for (const [i, isThere] of (await store.records('k').hasMany(TP, keys)).entries()) {
     assert.ok([isThere ? 'ok' : 'CLOSED', 'INDETERMINATE'].includes(outcomes[i]), outcomes[i])
   }
-  assert.ok(outcomes.includes('CLOSED'))
+  const count = (code: string) => outcomes.filter(outcome => outcome === code).length
+  assert.equal(count('CLOSED'), 64)
+  assert.ok(count('INDETERMINATE') <= 64)
 })
 
 test('a failure ends the calls under way, watches and later calls', async () => {
