@@ -13,6 +13,7 @@ import { afterEach, beforeEach, test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { Kafka, logLevel } from 'kafkajs'
+import { without } from '../../test/main/cli/shell.ts'
 import { temporaryDirectory } from '../../test/support/temporary-directory.ts'
 import { Broker } from '../src/node/broker.ts'
 import { commandOptions } from '../src/options/command-options.ts'
@@ -176,7 +177,10 @@ test('a port that is in use ends it with 1', { timeout: TIMEOUT_MS }, async () =
   }
 })
 
-test('a disk that fails ends it with 1', { timeout: TIMEOUT_MS }, async () => {
+test('a disk that fails ends it with 1', {
+  timeout: TIMEOUT_MS,
+  skip: without('prlimit'),
+}, async () => {
   const command = startWith(CONFIG)
   const address = await command.address()
   execFileSync('prlimit', ['--pid', String(command.child.pid), '--fsize=0'])

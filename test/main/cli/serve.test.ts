@@ -16,6 +16,7 @@ import { fileURLToPath } from 'node:url'
 import type { MetastoreStatus } from '../../../src/index.ts'
 import { freePorts } from '../../support/free-ports.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
+import { without } from './shell.ts'
 
 const PROGRAM = fileURLToPath(new URL('../../../src/main/cli/waymark.js', import.meta.url))
 /** In the sources: certificates are not compiled. */
@@ -193,7 +194,10 @@ test('three served members with certificates from files elect leaders', {
   for (const node of nodes) assert.equal(await node.stop('SIGTERM'), 0)
 })
 
-test('a member whose disk fails ends with 1', { timeout: TIMEOUT_MS }, async () => {
+test('a member whose disk fails ends with 1', {
+  timeout: TIMEOUT_MS,
+  skip: without('prlimit'),
+}, async () => {
   const [first, second, third] = await startThree()
   execFileSync('prlimit', ['--pid', String(first.child.pid), '--fsize=0'])
   // Of the other two one led something, so this node has to write down a vote.
