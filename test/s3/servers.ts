@@ -115,7 +115,8 @@ async function launchOf(name: ServerName, directory: string, port: number): Prom
         command: [
           process.execPath,
           join(folder, 'node_modules/.bin/azurite-blob'),
-          ...flags(`--blobHost ${HOST} --blobPort ${port} --disableTelemetry
+          // By default it closes a connection after five idle seconds, and loses a request that meets that.
+          ...flags(`--blobHost ${HOST} --blobPort ${port} --blobKeepAliveTimeout 3600 --disableTelemetry
             --inMemoryPersistence --skipApiVersionCheck --silent`),
         ],
         env: { AZURITE_ACCOUNTS: `${AZURE_ACCOUNT.account}:${AZURE_ACCOUNT.accountKey}` },

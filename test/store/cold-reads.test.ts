@@ -365,11 +365,14 @@ test('close() while reads wait for the bucket ends, and answers them', async () 
   await fixture.fill(0, 60)
   await fixture.reopen({}, true)
   fixture.bucket.gate = new Promise(() => {})
+  const { gets } = fixture.bucket
+  gets.length = 0
+  // A fetch that close() had waited for would have ended the read with UNAVAILABLE.
   const waiting = assert.rejects(fixture.records.get(TP, keyOf(3)), { code: 'CLOSED' })
-  const startedAt = performance.now()
+  while (gets.length === 0) await sleep(1)
   await fixture.store.close()
   await waiting
-  assert.ok(performance.now() - startedAt < 8000)
+  assert.equal(gets.length, 1)
   await rm(fixture.directory, { recursive: true })
 })
 

@@ -19,6 +19,7 @@ import {
   type TopicPartition,
 } from '../../src/index.ts'
 import { MemoryObjectStore } from '../../src/shared/bucket/stores/memory-object-store.ts'
+import { watchFailedTasks } from '../support/failed-tasks.ts'
 import { temporaryDirectory } from '../support/temporary-directory.ts'
 
 const TP: TopicPartition = { topicId: '22222222-2222-4222-8222-222222222222', partition: 0 }
@@ -156,7 +157,8 @@ test('a compaction that fails makes no edit, is tried again, and its tables are 
   })
 })
 
-test('close() during a flush or compaction leaves no edit and loses nothing', async () => {
+test('close() during a flush or compaction leaves no edit and loses nothing', async t => {
+  const failedTasks = watchFailedTasks(t)
   const bucket = new Bucket()
   await withStore(bucket, {}, async (opened, reopen) => {
     let store = opened
@@ -164,13 +166,12 @@ test('close() during a flush or compaction leaves no edit and loses nothing', as
       bucket.gate = new Promise(() => {})
       const ended = assert.rejects(begin(), { code: 'CLOSED' })
       await until(async () => bucket.waiting > 0)
-      const startedAt = performance.now()
       const reopened = reopen()
       await ended
       bucket.gate = Promise.resolve()
       bucket.waiting = 0
       store = await reopened
-      assert.ok(performance.now() - startedAt < 10_000)
+      assert.deepEqual(await failedTasks(), new Set(['CLOSED']))
       assert.deepEqual(await levelsOf(store), levels)
       await check(store, 2)
     }

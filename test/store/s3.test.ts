@@ -8,6 +8,7 @@ import { randomUUID } from 'node:crypto'
 import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { afterEach, before, beforeEach, describe, test } from 'node:test'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { Metastore, type MetastoreOptions } from '../../src/index.ts'
 import { linesLogger } from '../../src/main/base/lines-logger.ts'
 import { FaultProxy } from '../s3/fault-proxy.ts'
@@ -124,9 +125,11 @@ describe('a metastore on S3', { skip: withoutServer }, () => {
     await store.records('test').put(TP, 'key', Buffer.from('value'))
     proxy.plan = () => ({ type: 'hang' })
     const flushing = store.flush().catch((error: unknown) => error)
-    const startedAt = performance.now()
+    const tablePuts = () => proxy.requests.filter(({ url }) => url.includes('.sst')).length
+    while (tablePuts() === 0) await sleep(5)
     await store.close()
-    assert.ok(performance.now() - startedAt < 4_000)
+    // A request that stalls is given up and sent again.
+    assert.equal(tablePuts(), 1)
     assert.equal(((await flushing) as { code?: string }).code, 'CLOSED')
     await proxy.close()
   })

@@ -24,6 +24,7 @@ import type { EntryPlace } from '../../src/shared/bucket/io-tasks.ts'
 import type { ObjectStore } from '../../src/shared/bucket/object-store.ts'
 import { MemoryObjectStore } from '../../src/shared/bucket/stores/memory-object-store.ts'
 import { coveringTails } from '../../src/shared/bucket/tail-cover.ts'
+import { watchFailedTasks } from '../support/failed-tasks.ts'
 import { type Fault, FaultyObjectStore, seededRandom } from '../support/faulty-object-store.ts'
 import { temporaryDirectory } from '../support/temporary-directory.ts'
 
@@ -190,15 +191,15 @@ test('with null nothing is shipped, and the recovery point is the age of the row
   await store.close()
 })
 
-test('close() waits for no tail and ships none', async () => {
+test('close() waits for no tail and ships none', async t => {
+  const failedTasks = watchFailedTasks(t)
   const bucket = new FaultyObjectStore(new MemoryObjectStore(), () => null)
   const store = await Metastore.open(options({ objectStore: bucket, tailIntervalMs: 20 }))
   bucket.plan = ({ key }) => (key.includes('/tail/') ? 'hang' : null)
   await put(store, 'a')
   await until('a put hangs', async () => bucket.calls.some(({ key }) => key.includes('/tail/')))
-  const startedAt = performance.now()
   await store.close()
-  assert.ok(performance.now() - startedAt < 5_000)
+  assert.deepEqual(await failedTasks(), new Set(['CLOSED']))
 })
 
 /** How the bucket behaves for a while. */

@@ -47,7 +47,7 @@ async function membersPort(limits: Partial<TransportLimits>, secret?: string): P
     other.transport.setPeers(new Map([[1, through]]))
     await until(() => other.transport.isReachable(1))
     return async text => {
-      assert.equal(await other.ask(1, ECHO, text, 2000), text)
+      assert.equal(await other.ask(1, ECHO, text, 60_000), text)
       assert.deepEqual(other.links, [[1, true]])
     }
   }

@@ -138,7 +138,8 @@ function testStrangers(open: OpenPort, isSecure: boolean): void {
   })
 
   test('a thousand idle connections: clients are answered as before', async t => {
-    await withClient(open({}), async (one, echo) => {
+    // No stranger leaves by a timeout, so a client that had to wait for one would get no answer.
+    await withClient(open({ handshakeTimeoutMs: 3_600_000 }), async (one, echo) => {
       const before = await latencies(echo)
       const strangers: Stranger[] = []
       let isDone = false
@@ -153,14 +154,12 @@ function testStrangers(open: OpenPort, isSecure: boolean): void {
         strangers.push(stranger)
         if (i % 50 === 49) await sleep(1)
       }
-      // With TLS, half a hello is refused at once. On a busy machine some run into the timeout.
-      const refused = (): number =>
-        one.count('crowded') + one.count('tls') + one.count('handshakeTimeout')
+      // With TLS, half a hello is refused at once.
+      const refused = (): number => one.count('crowded') + one.count('tls')
       await until(() => refused() >= 1000 - 256)
       during.push(...(await latencies(echo)))
       isDone = true
       await asking
-      // All requests were answered: a timeout would have made this fail.
       assert.ok(during.length > before.length)
       report(t, 'before', before)
       report(t, 'with a thousand strangers', during)
@@ -171,13 +170,12 @@ function testStrangers(open: OpenPort, isSecure: boolean): void {
   })
 }
 
-/** Milliseconds that requests took, each with a deadline of two seconds. */
+/** Milliseconds that requests took, for the report only. */
 async function latencies(echo: Echo): Promise<number[]> {
   const taken: number[] = []
   for (let i = 0; i < 50; i++) {
     const start = performance.now()
     await echo('x')
-    assert.ok(performance.now() - start < 2000)
     taken.push(performance.now() - start)
   }
   return taken

@@ -293,7 +293,8 @@ describe('a flush', () => {
     fixture.commit(2)
     fixture.shard.manifest = { lastSequence: 2, lastIndex: 2 }
     fixture.committer.isAnnounced = false
-    assert.ok(shipper.recoveryPointMs >= 0)
+    fixture.now += 70
+    assert.equal(shipper.recoveryPointMs, 70)
     assert.equal(await fixture.interval(shipper), 1)
     assert.deepEqual(await fixture.ranges(), [[1, 2]])
   })

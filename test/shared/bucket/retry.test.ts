@@ -187,16 +187,20 @@ describe('withRetry', () => {
     assert.equal(calls, 1)
   })
 
-  test('an abort ends a pause at once, also with real timers', async () => {
+  test('an abort ends a pause at once, also with real timers', { timeout: 60_000 }, async () => {
     const abort = new AbortController()
     const reason = new Error('closing')
-    const options = { deadlineMs: 60_000, baseDelayMs: 30_000, maxDelayMs: 30_000 }
-    const startedAt = performance.now()
-    const random = () => 0.9
+    const dayMs = 86_400_000
+    const options = { deadlineMs: 2 * dayMs, baseDelayMs: dayMs, maxDelayMs: dayMs }
+    let pauses = 0
+    const random = (): number => {
+      pauses++
+      setImmediate(() => abort.abort(reason))
+      return 0.9
+    }
     const call = withRetry({ ...options, random, signal: abort.signal }, failing('UNAVAILABLE'))
-    setTimeout(() => abort.abort(reason), 20)
     await assert.rejects(call, error => error === reason)
-    assert.ok(performance.now() - startedAt < 5_000)
+    assert.equal(pauses, 1)
   })
 
   test('an aborted signal means that nothing is called', async () => {

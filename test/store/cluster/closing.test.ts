@@ -34,7 +34,6 @@ test('a member opens without a majority: it reads its own replica, and its calls
   for (const tp of PLACES) {
     assert.deepEqual(await records.get(tp, 'a', { consistency: 'stale' }), bytes('1'))
   }
-  const startedAt = Date.now()
   const calls = [
     records.get(PLACE, 'a'),
     records.get(PLACE, 'a', { consistency: 'leader' }),
@@ -43,10 +42,10 @@ test('a member opens without a majority: it reads its own replica, and its calls
     alone.transferLeadership(0, 1),
   ]
   const outcomes = await Promise.allSettled(calls)
-  assert.ok(Date.now() - startedAt < 20_000)
   for (const outcome of outcomes) {
     assert.equal(outcome.status, 'rejected')
     assert.equal((outcome.reason as { code: string }).code, 'UNAVAILABLE')
+    assert.match(outcome.reason.message, /^no leader of shard \d+ took the call within 10000 ms/)
   }
   await cluster.open(1)
   await records.put(PLACE, 'b', bytes('2'))
@@ -63,16 +62,19 @@ test('a leader that has lost its majority closes in bounded time, with calls und
   const [leader] = await leadersOf(cluster.node(1))
   cluster.network.cutOff(leader)
   const node = cluster.node(leader)
+  // close() cannot wait for these timeouts, which outlast the test.
+  const patient = { timeoutMs: 3_600_000 }
   const calls = [
-    ...PLACES.map(tp => node.records('k').put(tp, 'b', bytes('2'))),
-    ...PLACES.map(tp => node.records('k').get(tp, 'a')),
-    node.flush(),
+    ...PLACES.map(tp => node.records('k').put(tp, 'b', bytes('2'), patient)),
+    ...PLACES.map(tp => node.records('k').get(tp, 'a', patient)),
+    node.flush(patient),
   ]
   const outcomes = Promise.allSettled(calls)
-  const startedAt = Date.now()
   await cluster.close(leader)
-  await outcomes
-  assert.ok(Date.now() - startedAt < 15_000, `${Date.now() - startedAt} ms`)
+  for (const outcome of await outcomes) {
+    assert.equal(outcome.status, 'rejected')
+    assert.match(outcome.reason.code, /^(INDETERMINATE|UNAVAILABLE|CLOSED)$/)
+  }
 })
 
 test('a process that has closed its nodes ends by itself', { timeout: 60_000 }, async () => {

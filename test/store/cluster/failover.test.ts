@@ -7,7 +7,6 @@
 import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'
 import { test } from 'node:test'
-import { setTimeout as sleep } from 'node:timers/promises'
 import type { Metastore, MetastoreError } from '../../../src/index.ts'
 import {
   bytes,
@@ -55,7 +54,9 @@ test('leaders that are cut off lose no acknowledged write', {
   for (let round = 0; round < 3; round++) {
     const [leader] = await leadersOf(cluster.node(1 + round))
     cluster.network.cutOff(leader)
-    await sleep(1500)
+    const [other] = othersThan(cluster, leader)
+    await until('another node has taken over', async () => (await leadersOf(other))[0] !== leader)
+    await writers.more(50)
     cluster.network.heal()
     await writers.more(50)
   }

@@ -174,8 +174,9 @@ for (const rounds of [2500, 25_000]) {
       assert.ok(diskBytes(join(dataDir, 'cache')) <= cacheBytesMax)
     })
 
-    test('calls that have ended fetch nothing more, and a tail passes those that wait', async () => {
-      await using scene = await source.restore({ ...caches, tailIntervalMs: 600_000 })
+    /** The fetches that begin after hundreds of waiting lookups were aborted. */
+    async function fetchesAfterAborts(readPath: 'auto' | 'worker'): Promise<number> {
+      await using scene = await source.restore({ ...caches, tailIntervalMs: 600_000, readPath })
       const { store, formula, bucket, commit, lookUp } = scene
       await commit([0], rounds)
       for (const query of queriesOf(30, new Dice(2))) await lookUp(...query)
@@ -197,9 +198,17 @@ for (const rounds of [2500, 25_000]) {
       const { fetches } = (await store.status()).storage
       release()
       while (bucket.waiting > 0) await sleep(1)
-      await commit([0], rounds + 3)
-      // The lookups would need hundreds. Commits, and reads that warm the cache, open tables too.
-      const more = (await store.status()).storage.fetches - fetches
+      // This write passes the worker too, but reads no table.
+      await store.records('k').put(formula.tp(0), 'key', Uint8Array.of(1))
+      return (await store.status()).storage.fetches - fetches
+    }
+
+    test('calls that have ended fetch nothing more, and a tail passes those that wait', async () => {
+      assert.equal(await fetchesAfterAborts('worker'), 0)
+    })
+
+    test('beside calls that have ended, only a few reads go on that warm the cache', async () => {
+      const more = await fetchesAfterAborts('auto')
       assert.ok(more <= 8, `${more} more fetches`)
     })
   })

@@ -6,7 +6,6 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { setTimeout as sleep } from 'node:timers/promises'
 import { Broker } from '../../../src/index.ts'
 import { shardOfGroup, shardOfTransaction } from '../../../src/transactions/rows.ts'
 import { hideLeader } from '../../cluster/hidden-leader.ts'
@@ -54,9 +53,12 @@ test("librdkafka's offsets outlast the election of their group", WITH_LIBRDKAFKA
   const copying = CONFLUENT.transactions?.copy(cluster.addresses[0], from, to, true)
   await adding.reached
   const hidden = stores.map(store => hideLeader(store, one => one === shard))
+  // After three refusals the client would give up, so a fourth request shows that it outlasts them.
+  const passing = { until: Promise.resolve(), times: 4, timeoutMs: 120_000 }
+  using finding = cluster.fault({ api: 'FindCoordinator', ...passing })
   adding.end()
-  // The client's three requests for the coordinator take a third of a second.
-  await sleep(3000)
+  await Promise.race([finding.done, copying])
+  assert.equal(finding.count, 4)
   for (const one of hidden) one[Symbol.dispose]()
   await copying
   await cluster.consumed(from, from)

@@ -8,7 +8,6 @@ import { randomUUID } from 'node:crypto'
 import { after, before, describe, test } from 'node:test'
 import { locationOf } from '../../../../src/main/cli/connect.ts'
 import type { ObjectStore } from '../../../../src/shared/bucket/object-store.ts'
-import { withRetry } from '../../../../src/shared/bucket/retry.ts'
 import { remoteStore } from '../../../../src/shared/bucket/stores/remote-store.ts'
 import type { RemoteLocation } from '../../../../src/shared/bucket/stores/store-location.ts'
 import {
@@ -20,23 +19,8 @@ import {
 } from '../../../s3/servers.ts'
 import { bytes, keysOf, objectStoreContract } from './contract.ts'
 
-/** Azurite closes idle connections, and a request that meets that is lost. Waymark's callers retry. */
-const AFTER_RESETS = {
-  deadlineMs: 300_000,
-  attemptsMax: 5,
-  isRetryable: (error: unknown) => /socket hang up|ECONNRESET|EPIPE/.test(String(error)),
-}
-
-function storeOf(options: BucketOptions): ObjectStore {
-  const store = remoteStore(locationOf(options) as RemoteLocation)
-  return {
-    put: (...args) => withRetry(AFTER_RESETS, () => store.put(...args)),
-    get: (...args) => withRetry(AFTER_RESETS, () => store.get(...args)),
-    head: (...args) => withRetry(AFTER_RESETS, () => store.head(...args)),
-    list: (...args) => withRetry(AFTER_RESETS, () => store.list(...args)),
-    delete: (...args) => withRetry(AFTER_RESETS, () => store.delete(...args)),
-  }
-}
+const storeOf = (options: BucketOptions): ObjectStore =>
+  remoteStore(locationOf(options) as RemoteLocation)
 
 for (const name of ['fake-gcs-server', 'azurite'] as const) {
   describe(name, { skip: without(name) }, () => {

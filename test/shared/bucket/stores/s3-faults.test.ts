@@ -22,8 +22,10 @@ import { bytes, keysOf } from './contract.ts'
 const MIB = 1024 * 1024
 /** Of the store that has to give up; nothing else may depend on how long a request takes. */
 const TIMEOUTS = { requestMs: 400, connectMs: 400 }
-/** What ends at once ends long before this, however busy the machine; what waits, long after. */
-const AT_ONCE_MS = 5_000
+const STALLED = { code: 'UNAVAILABLE', message: /no progress for 400 ms/ }
+/** Of the store that never gives up: a call that waits for a request which hangs fails its test. */
+const NO_TIMEOUTS = { requestMs: 2 ** 31 - 1, connectMs: 2 ** 31 - 1 }
+const TIMEOUT = { timeout: 60_000 }
 const FAST: RetryOptions = { deadlineMs: 10_000, baseDelayMs: 2, maxDelayMs: 20 }
 /** More than two parts. */
 const LARGE = new Uint8Array(17 * MIB).map((_, i) => i >>> 8)
@@ -45,20 +47,22 @@ describe('faults between the store and S3', { skip: withoutServer }, () => {
   /** As it is used, with timeouts of many seconds. */
   let store: S3ObjectStore
   let hasty: S3ObjectStore
+  let patient: S3ObjectStore
 
   before(async () => {
     await makeBucket()
     proxy = await FaultProxy.listen(serverEndpoint())
   })
   after(async () => {
-    await Promise.all([store.close(), hasty.close()])
+    await Promise.all([store.close(), hasty.close(), patient.close()])
     await proxy.close()
   })
   beforeEach(async () => {
-    await Promise.all([store?.close(), hasty?.close()])
+    await Promise.all([store?.close(), hasty?.close(), patient?.close()])
     location = freshLocation(proxy.endpoint)
     store = new S3ObjectStore(location)
     hasty = new S3ObjectStore(location, TIMEOUTS)
+    patient = new S3ObjectStore(location, NO_TIMEOUTS)
     proxy.plan = () => null
     proxy.requests.length = 0
   })
@@ -151,19 +155,13 @@ describe('faults between the store and S3', { skip: withoutServer }, () => {
       () => hasty.list(''),
       () => hasty.delete(['k']),
     ]
-    for (const call of calls) {
-      const startedAt = performance.now()
-      await assert.rejects(call, { code: 'UNAVAILABLE' })
-      assert.ok(performance.now() - startedAt < AT_ONCE_MS)
-    }
+    for (const call of calls) await assert.rejects(call, STALLED)
     // By the deadline of the call, when that comes first.
-    const startedAt = performance.now()
     const options = { ...FAST, deadlineMs: 1_000 }
     await assert.rejects(
       withRetry(options, signal => store.get('k', { signal })),
-      { code: 'UNAVAILABLE' },
+      { code: 'UNAVAILABLE', message: /\(deadline 1000 ms\): no answer within/ },
     )
-    assert.ok(performance.now() - startedAt < AT_ONCE_MS)
   })
 
   test('a service that shows life and never answers, or stops in its answer, is given up', async () => {
@@ -171,9 +169,7 @@ describe('faults between the store and S3', { skip: withoutServer }, () => {
     for (const fault of [{ type: 'dawdle' }, { type: 'stall', atByte: 50_000 }] as const) {
       for (const range of [{}, { length: 99_000 }]) {
         proxy.script(isGet, fault)
-        const startedAt = performance.now()
-        await assert.rejects(hasty.get('k', range), { code: 'UNAVAILABLE' })
-        assert.ok(performance.now() - startedAt < AT_ONCE_MS)
+        await assert.rejects(hasty.get('k', range), STALLED)
       }
     }
   })
@@ -199,38 +195,35 @@ describe('faults between the store and S3', { skip: withoutServer }, () => {
     assert.equal(await store.head('k'), null)
   })
 
-  test('when one part is refused the others are not waited for', async () => {
+  test('when one part is refused the others are not waited for', TIMEOUT, async () => {
     proxy.plan = request => {
       if (!isPart(request)) return null
       const isRefused = request.url.includes('partNumber=2')
       return isRefused ? { type: 'answer', status: 403, code: 'AccessDenied' } : { type: 'hang' }
     }
-    const startedAt = performance.now()
-    await assert.rejects(store.put('k', LARGE), { code: 'UNAVAILABLE', message: /AccessDenied/ })
-    assert.ok(performance.now() - startedAt < AT_ONCE_MS)
+    await assert.rejects(patient.put('k', LARGE), { code: 'UNAVAILABLE', message: /AccessDenied/ })
     assert.equal(await unfinishedUploads(location.prefix), 0)
   })
 
-  test('an abort ends every kind of call at once, with its reason', async () => {
+  test('an abort ends every kind of call at once, with its reason', TIMEOUT, async () => {
     proxy.plan = () => ({ type: 'hang' })
     const calls: ((signal: AbortSignal) => Promise<unknown>)[] = [
-      signal => store.put('k', bytes(5), { signal }),
-      signal => store.put('k', LARGE, { signal }),
-      signal => store.get('k', { signal }),
-      signal => store.head('k', { signal }),
-      signal => store.list('', { signal }),
-      signal => store.delete(['k'], { signal }),
-      signal => store.abortUploads('', { before: 0, signal }),
+      signal => patient.put('k', bytes(5), { signal }),
+      signal => patient.put('k', LARGE, { signal }),
+      signal => patient.get('k', { signal }),
+      signal => patient.head('k', { signal }),
+      signal => patient.list('', { signal }),
+      signal => patient.delete(['k'], { signal }),
+      signal => patient.abortUploads('', { before: 0, signal }),
     ]
     for (const call of calls) {
       const abort = new AbortController()
       const reason = new Error('no longer wanted')
+      const before = proxy.requests.length
       const called = call(abort.signal)
-      await sleep(50)
-      const abortedAt = performance.now()
+      while (proxy.requests.length === before) await sleep(5)
       abort.abort(reason)
       await assert.rejects(called, error => error === reason)
-      assert.ok(performance.now() - abortedAt < AT_ONCE_MS)
     }
   })
 
