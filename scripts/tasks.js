@@ -17,6 +17,9 @@ const LONG_TESTS = [
   'broker/test/model/failures',
 ].map(name => `.build/${name}.test.js`)
 
+/** Coverage needs a module to be the same file in every thread. */
+const UNBUNDLED = 'node scripts/build.js unbundled'
+
 export const TASKS = {
   cluster: {
     about: 'the example of a cluster whose processes are killed',
@@ -49,12 +52,18 @@ export const TASKS = {
       'done && knip',
   },
   coverage: {
-    about: 'all tests, and the lines of src that they reach',
+    about: 'the lines of both packages that tests reach; takes the arguments of npm test',
     first: [],
-    // Without bundles, so that a module is the same file in every thread.
+    shell: `${UNBUNDLED} && c8 node .build/test/run.js`,
+  },
+  'check:coverage': {
+    about: 'try coverage on a few files: it must see each kind of thread',
+    first: [],
     shell:
-      'rm -rf .build && tsc -p tsconfig.test.json && node scripts/link-packages.js && ' +
-      'c8 node --enable-source-maps .build/test/run.js --all',
+      `${UNBUNDLED} && c8 --check-coverage --per-file --lines 50 ` +
+      "--include 'src/workers/*-worker.ts' --include 'broker/src/**/*-worker.ts' " +
+      'node .build/test/run.js ' +
+      'broker/test/log/check-threads.test.ts broker/test/compaction/configs.test.ts',
   },
 
   // Tests that `npm run test:all` leaves out

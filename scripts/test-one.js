@@ -7,25 +7,18 @@ import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { isDeepStrictEqual } from 'node:util'
-import { compileChanged, sourceStamps } from './compile-changed.js'
+import { sourceStamps } from './compile.js'
 
 const WATCH_INTERVAL_MS = 300
 
 const isWatching = process.argv.includes('--watch')
 const args = process.argv.slice(2).filter(arg => arg !== '--watch')
-let runner
+let child
 
 /** @returns the exit code */
-async function compileAndRun(stamps) {
-  try {
-    await compileChanged(stamps)
-  } catch (error) {
-    console.error(error.message)
-    return 1
-  }
-  const command = ['.build/test/run.js', ...args]
-  runner = spawn(process.execPath, command, { stdio: 'inherit' })
-  const [code] = await once(runner, 'exit')
+async function node(...command) {
+  child = spawn(process.execPath, command, { stdio: 'inherit' })
+  const [code] = await once(child, 'exit')
   return code ?? 1
 }
 
@@ -34,12 +27,13 @@ if (args.length === 0) {
   process.exit(2)
 }
 process.on('SIGTERM', () => {
-  runner?.kill()
+  child?.kill()
   process.exit(1)
 })
 do {
   const stamps = sourceStamps()
-  process.exitCode = await compileAndRun(stamps)
+  process.exitCode =
+    (await node('scripts/build.js', 'changed')) || (await node('.build/test/run.js', ...args))
   if (isWatching) console.log('Waits for a change of a source. Ctrl-C ends it.')
   while (isWatching && isDeepStrictEqual(sourceStamps(), stamps)) await sleep(WATCH_INTERVAL_MS)
 } while (isWatching)

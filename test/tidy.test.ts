@@ -62,8 +62,8 @@ const BROKER_ENTRIES: readonly string[] = ['broker/src/index.ts', 'broker/src/cl
 const THREAD_ENTRIES: readonly string[] = [
   'src/workers/shard-thread.cts',
   'src/workers/io-thread.cts',
-  'broker/src/upkeep/compaction/cleaner-thread.ts',
-  'broker/src/log/check-thread.ts',
+  'broker/src/upkeep/compaction/cleaner-thread.cts',
+  'broker/src/log/check-thread.cts',
 ]
 const COLUMNS_MAX = 100
 /** Functions of their arguments: clock, random and disk come in from outside. */

@@ -23,6 +23,9 @@ const TIMEOUT_MS = 600_000
 const NOT_SOURCE = /^(node_modules|dist|coverage|broker-data|\.git|\.build.*|\.replay)$/
 const QUIET = ['--no-audit', '--no-fund']
 const PNPM = 'pnpm@10.34.10'
+const S3_CLIENT = '@aws-sdk/client-s3'
+/** Neither the version of the lock file nor the newest. */
+const OTHER_SDK = '3.1182.0'
 
 const root = join(import.meta.dirname, '../../..')
 const manifestOf = (folder: string) =>
@@ -85,6 +88,10 @@ function pnpmAdd(cwd: string, ...packages: string[]): Promise<string> {
 function lockedIn(folder: string): string[] {
   const { packages } = JSON.parse(readFileSync(join(folder, 'package-lock.json'), 'utf8'))
   return Object.keys(packages).map(path => path.replace(/.*node_modules\//, ''))
+}
+
+function twiceIn(folder: string): string[] {
+  return lockedIn(folder).filter((name, i, all) => all.indexOf(name) < i)
 }
 
 /** Runs the program of a README, with the broker imported from `brokerName`. */
@@ -171,12 +178,32 @@ test('from tarballs', options, async t => {
     }
   })
 
-  await t.test('waymark alone, which brings no package twice and none of AWS', async () => {
+  await t.test('waymark alone, which brings the AWS SDK, and no package twice', async () => {
     const folder = await project('alone', tarballOf('waymark'))
     await assertAllWorks(folder)
-    const unwanted = (name: string, i: number, all: string[]): boolean =>
-      /^@(aws|smithy)/.test(name) || all.indexOf(name) < i
-    assert.deepEqual(lockedIn(folder).filter(unwanted), [])
+    assert.ok(lockedIn(folder).includes(S3_CLIENT))
+    assert.deepEqual(twiceIn(folder), [])
+  })
+
+  await t.test("beside the project's own version of the AWS SDK, which it shares", async () => {
+    const folder = await project('own-sdk', tarballOf('waymark'), `${S3_CLIENT}@${OTHER_SDK}`)
+    await assertS3Works(folder)
+    assert.deepEqual(twiceIn(folder), [])
+  })
+
+  await t.test('with an override of the AWS SDK', async () => {
+    const overrides = { [S3_CLIENT]: OTHER_SDK }
+    const folder = await emptyProject('override')
+    await writeFile(join(folder, 'package.json'), JSON.stringify({ overrides }))
+    await run(folder, 'npm', 'install', ...QUIET, tarballOf('waymark'))
+    await assertS3Works(folder)
+    const installed = await run(
+      folder,
+      'node',
+      '-p',
+      `require('${S3_CLIENT}/package.json').version`,
+    )
+    assert.deepEqual([installed.trim(), twiceIn(folder)], [OTHER_SDK, []])
   })
 
   await t.test('with pnpm', async () => {

@@ -7,7 +7,17 @@ import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
 import { randomUUID } from 'node:crypto'
 import { existsSync } from 'node:fs'
-import { cp, mkdir, mkdtemp, readFile, rename, rm, symlink, writeFile } from 'node:fs/promises'
+import {
+  cp,
+  mkdir,
+  mkdtemp,
+  readdir,
+  readFile,
+  rename,
+  rm,
+  symlink,
+  writeFile,
+} from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { after, before, test } from 'node:test'
 import { promisify } from 'node:util'
@@ -19,7 +29,6 @@ const run = promisify(execFile)
 const tp = { topicId: '0b8a1c9e-52a1-4d0c-9a3e-2f6f0a4f7c11', partition: 0 }
 
 const root = join(import.meta.dirname, '../../..')
-const AWS_SDK = 'node_modules/waymark/dist/shared/bucket/stores/s3/aws-sdk'
 const tsc = join(root, 'node_modules/.bin/tsc')
 
 let directory: string
@@ -41,11 +50,7 @@ async function installPacked(): Promise<string> {
   await writeFile(join(packed, 'package.json'), JSON.stringify({ ...manifest, scripts: {} }))
   for (const name of ['web', 'deploy'])
     await cp(join(root, name), join(packed, name), { recursive: true })
-  const dist = join(packed, 'dist')
-  await run(tsc, ['-p', join(root, 'tsconfig.build.json'), '--outDir', dist])
-  await run(process.execPath, [join(root, 'scripts/bundle-threads.js'), dist])
-  await run(process.execPath, [join(root, 'scripts/bundle-modules.js'), join(root, 'src'), dist])
-  await run(process.execPath, [join(root, 'scripts/bundle-aws-sdk.js'), dist])
+  await run(process.execPath, [join(root, 'scripts/build.js'), 'store', packed])
   const folder = await mkdtemp(join(directory, 'app-'))
   const pack = ['pack', '--ignore-scripts', '--silent', '--pack-destination', folder]
   const { stdout: archive } = await run('npm', pack, { cwd: packed })
@@ -154,7 +159,7 @@ test('on Windows open() is refused, and writes nothing', async () => {
   assert.ok(!existsSync(dataDir))
 })
 
-test('the packed package has the AWS SDK in it, and loads it for S3 only', async t => {
+test('the packed package loads the AWS SDK that is installed beside it, for S3 only', async t => {
   const storeIn = async (options: object): Promise<string> => {
     const program = `
       import { Metastore } from 'waymark'
@@ -166,14 +171,16 @@ test('the packed package has the AWS SDK in it, and loads it for S3 only', async
     const arguments_ = ['--input-type=module', '--eval', program]
     return (await run(process.execPath, arguments_, { cwd: app, timeout: TIMEOUT_MS })).stdout
   }
-  const sdk = join(app, `${AWS_SDK}.cjs`)
+  const sdk = join(app, 'node_modules/@aws-sdk')
   await rename(sdk, `${sdk}.away`)
   assert.equal(await storeIn({ dataDir: 'data', objectStore: 'file:bucket' }), 'stored\n')
-  await rename(`${sdk}.away`, sdk)
   const mock = await MockS3.listen()
   t.after(() => mock.close())
   const s3 = mock.options
-  assert.equal(await storeIn({ dataDir: 'other', objectStore: 's3://bucket', s3 }), 'stored\n')
+  const onS3 = { dataDir: 'other', objectStore: 's3://bucket', s3, openTimeoutMs: 10_000 }
+  await assert.rejects(storeIn(onS3), /Cannot find module '@aws-sdk\/client-s3'/)
+  await rename(`${sdk}.away`, sdk)
+  assert.equal(await storeIn(onS3), 'stored\n')
 })
 
 test('without the SDK of Google or Azure, the error says what to install', async () => {
@@ -191,14 +198,32 @@ test('without the SDK of Google or Azure, the error says what to install', async
   assert.match(azure, /^INVALID_REQUEST .*not installed; run "npm install @azure\/storage-blob"/)
 })
 
-test('the AWS SDK runs on Node 20, has each of its parts once, and comes with their licences', async () => {
-  const notices = await readFile(join(app, `${AWS_SDK}.licenses.txt`), 'utf8')
-  const parts = [...notices.matchAll(/^=== (\S+) .*, Node (.*)/gm)]
-  const names = parts.map(([, name]) => name)
-  assert.ok(names.includes('@aws-sdk/client-s3') && names.includes('@smithy/core'))
-  assert.deepEqual(names, [...new Set(names)])
-  for (const [line, , range] of parts) assert.ok(Number(/\d+/.exec(range) ?? 0) <= 20, line)
-  assert.match(notices, /Apache License/)
+test('the AWS SDK of the lock file runs on Node 20, and has each of its parts once', async () => {
+  const lock = JSON.parse(await readFile(join(root, 'package-lock.json'), 'utf8'))
+  const parts = Object.entries<{ dev?: true; engines?: { node: string } }>(lock.packages).filter(
+    ([path]) => /@aws|@smithy/.test(path),
+  )
+  assert.ok(parts.some(([path]) => path === 'node_modules/@aws-sdk/client-s3'))
+  for (const [path, { dev, engines }] of parts) {
+    assert.ok(!dev && path.lastIndexOf('node_modules') === 0, path)
+    assert.ok(Number(/\d+/.exec(engines?.node ?? '0')) <= 20, path)
+  }
+})
+
+test('each file of code has a map with its sources, or is a stub of a bundle', async () => {
+  const dist = join(app, 'node_modules/waymark/dist')
+  const files = (await readdir(dist, { recursive: true })).filter(name => /\.c?js$/.test(name))
+  assert.ok(files.includes('bundle.cjs') && files.includes('level.js'))
+  for (const name of files) {
+    const file = join(dist, name)
+    if (/bundle\.cjs"\)\[.*\n$/.test(await readFile(file, 'utf8'))) continue
+    const { sources, sourcesContent } = JSON.parse(await readFile(`${file}.map`, 'utf8'))
+    for (const [i, source] of (sources as string[]).entries()) {
+      if (source.endsWith('<stdin>')) continue
+      const original = join(root, source.slice(source.lastIndexOf('/src/')))
+      assert.equal(sourcesContent[i], await readFile(original, 'utf8'), source)
+    }
+  }
 })
 
 test('the store in the README runs, and compiles under the strictest options', async () => {

@@ -11,6 +11,7 @@ import {
   mkdirSync,
   mkdtempSync,
   readdirSync,
+  readFileSync,
   rmSync,
   symlinkSync,
   writeFileSync,
@@ -59,7 +60,9 @@ function project(t: TestContext) {
     if (name.endsWith('.test.ts')) rmSync(join(folder, 'test/runner', name))
   }
   symlinkSync(join(root, 'node_modules'), join(folder, 'node_modules'))
-  write('tsconfig.test.json', '{ "include": ["test", "broker/test"] }')
+  cpSync(join(root, 'tsconfig.json'), join(folder, 'tsconfig.json'))
+  const config = JSON.parse(readFileSync(join(root, 'tsconfig.test.json'), 'utf8'))
+  write('tsconfig.test.json', JSON.stringify({ ...config, include: ['test', 'broker/test'] }))
   write('broker/test/other.test.ts', "throw new Error('was not chosen')")
   return { folder, write }
 }
@@ -100,7 +103,7 @@ test('--watch runs a test again after each change, and outlasts bad syntax', asy
     await nextRun()
     write('test/value.ts', 'export const value: number = 22')
     assert.match(await nextRun(), /value is 22[\s\S]*pass 1\n.*fail 0/)
-    assert.match(errors, /value\.ts:1:\d+: ERROR/)
+    assert.match(errors, /value\.ts\(1,\d+\): error/)
     assert.equal(existsSync(join(folder, '.build/broker/test/other.test.js')), false)
   } finally {
     child.kill()

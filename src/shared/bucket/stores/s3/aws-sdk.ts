@@ -1,7 +1,15 @@
 /**
- * All that Waymark runs of the AWS SDK. The build puts the SDK itself into this module
- * (scripts/bundle-aws-sdk.js), so other modules may import only its types.
+ * The one place that loads the AWS SDK; other modules import only its types. It is slow to load,
+ * and other buckets do not need it. The SDK is CommonJS, which import() would have to scan first.
  */
-export * as sdk from '@aws-sdk/client-s3'
-export { Upload } from '@aws-sdk/lib-storage'
-export { loadConfig, NODE_REGION_CONFIG_FILE_OPTIONS } from '@smithy/core/config'
+import { createRequire } from 'node:module'
+
+interface Packages {
+  '@aws-sdk/client-s3': typeof import('@aws-sdk/client-s3')
+  '@aws-sdk/lib-storage': typeof import('@aws-sdk/lib-storage')
+  '@smithy/core/config': typeof import('@smithy/core/config')
+}
+
+export function loadAws<Name extends keyof Packages>(name: Name): Packages[Name] {
+  return createRequire(import.meta.url)(name)
+}

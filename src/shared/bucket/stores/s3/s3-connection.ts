@@ -2,6 +2,7 @@
 import { createHash } from 'node:crypto'
 import type { S3Client } from '@aws-sdk/client-s3'
 import type { S3Options } from '../../s3-options.ts'
+import { loadAws } from './aws-sdk.ts'
 import { agentsFor } from './s3-agents.ts'
 import { isAboutCredentials } from './s3-errors.ts'
 import { droppingDoubtfulConnections } from './s3-reuse.ts'
@@ -30,7 +31,8 @@ const BEGINNINGS: ReadonlySet<unknown> = new Set([
 export async function connectS3(options: S3Options, timeouts: S3Timeouts): Promise<S3Connection> {
   // The SDK would warn in each thread that its later versions need a newer Node.
   process.env.AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED ??= 'true'
-  const { sdk, Upload } = await import('./aws-sdk.ts')
+  const sdk = loadAws('@aws-sdk/client-s3')
+  const { Upload } = loadAws('@aws-sdk/lib-storage')
   const { endpoint, forcePathStyle = false, credentials } = options
   const region = options.region ?? (endpoint === undefined ? undefined : await regionOfEndpoint())
   const config = {
@@ -61,7 +63,7 @@ export async function connectS3(options: S3Options, timeouts: S3Timeouts): Promi
 
 /** As the SDK finds a region, but without asking EC2: its region says nothing about an endpoint. */
 async function regionOfEndpoint(): Promise<string> {
-  const { loadConfig, NODE_REGION_CONFIG_FILE_OPTIONS } = await import('./aws-sdk.ts')
+  const { loadConfig, NODE_REGION_CONFIG_FILE_OPTIONS } = loadAws('@smithy/core/config')
   const find = loadConfig(
     {
       environmentVariableSelector: env => env.AWS_REGION || env.AWS_DEFAULT_REGION || undefined,

@@ -1,7 +1,4 @@
-/**
- * The module that piscina loads into a check thread. scripts/bundle-modules.js makes one CommonJS
- * file of it and its imports.
- */
+/** What a check thread runs. */
 import { askForCollection, clock } from 'waymark/internal'
 import { type CheckAnswer, type CheckTask, verdictsOf } from './check-task.ts'
 

@@ -1,7 +1,4 @@
-/**
- * The entry of the thread that looks at records for compaction. scripts/bundle-modules.js makes one
- * CommonJS file of it and its imports, and lists the helpers of Waymark that it may import.
- */
+/** The thread that looks at records for compaction. */
 import { getPriority, setPriority } from 'node:os'
 import { type MessagePort, parentPort } from 'node:worker_threads'
 import { clean } from './cleaning.ts'

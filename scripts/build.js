@@ -1,0 +1,83 @@
+/**
+ * The steps of every build: `node scripts/build.js <name>`, from any folder, on any system.
+ *
+ *   dist          both packages, for users
+ *   store <home>  only the store's dist, in that folder
+ *   tests         .build: both packages, their tests, benchmarks and examples
+ *   changed       the same, but only the sources that have changed, for `npm run test:one`
+ *   unbundled     .build as tsc writes it, for coverage
+ *
+ * Bundling only makes a start faster. What tsc writes also works without it.
+ */
+import { chmodSync, cpSync, existsSync, mkdirSync, rmSync, symlinkSync } from 'node:fs'
+import { join, resolve } from 'node:path'
+import { bundle } from './bundle.js'
+import { compileFiles, readStamps, sourceStamps, tsc, writeStamps } from './compile.js'
+
+const remove = path => rmSync(path, { recursive: true, force: true })
+
+async function buildPackage(home, target, command) {
+  remove(target)
+  tsc('-p', join(home, 'tsconfig.build.json'), '--outDir', target)
+  await bundle(join(home, 'src'), target)
+  chmodSync(join(target, command), 0o755)
+}
+
+const buildStore = target => buildPackage('.', target, 'main/cli/waymark.js')
+
+/** @param bundled the folders of the sources to bundle */
+async function buildTests(bundled, old = {}) {
+  const stamps = sourceStamps(bundled)
+  if (old.recipe !== stamps.recipe) {
+    remove('.build')
+    old = { files: {} }
+  }
+  linkPackages()
+  const all = Object.keys({ ...old.files, ...stamps.files })
+  const changed = new Set(all.filter(file => old.files[file] !== stamps.files[file]))
+  // The broker's threads have parts of the store in them, and its bundle lists the store's exports.
+  const isStale = folder => [...changed].some(file => isIn(file, folder) || isIn(file, 'src'))
+  const stale = bundled.filter(folder => existsSync(folder) && isStale(folder))
+  // Bundling replaces compiled modules, so a package is compiled as a whole.
+  compileFiles(all.filter(file => changed.has(file) || stale.some(folder => isIn(file, folder))))
+  for (const folder of stale) await bundle(folder, join('.build', folder))
+  writeStamps(stamps)
+}
+
+const isIn = (file, folder) => file.startsWith(`${folder}/`)
+
+/** Lets the tests import the packages by name, as users do, and get the files of .build. */
+function linkPackages() {
+  const link = (path, target) => {
+    const home = join('.build/node_modules', path)
+    const isNew = mkdirSync(home, { recursive: true }) !== undefined
+    if (isNew) symlinkSync(target, join(home, 'dist'), 'junction')
+  }
+  link('waymark', '../../src')
+  link('waymark/broker', '../../../broker/src')
+  link('waymark-broker', '../../broker/src')
+  cpSync('package.json', '.build/node_modules/waymark/package.json')
+  cpSync('broker/package.json', '.build/node_modules/waymark-broker/package.json')
+  // Without it, the broker's files would import the built package of the checkout.
+  cpSync('broker/package.json', '.build/broker/package.json')
+}
+
+const [name, home = '.'] = process.argv.slice(2)
+const storeTarget = resolve(home, 'dist')
+const BUILDS = {
+  async dist() {
+    await buildStore('dist')
+    await buildPackage('broker', 'broker/dist', 'cli.js')
+  },
+  store: () => buildStore(storeTarget),
+  tests: () => buildTests(['src', 'broker/src']),
+  changed: () => buildTests(['src', 'broker/src'], readStamps()),
+  unbundled: () => buildTests([]),
+}
+
+if (!Object.hasOwn(BUILDS, name)) {
+  console.error(`node scripts/build.js ${Object.keys(BUILDS).join(' | ')}`)
+  process.exit(2)
+}
+process.chdir(join(import.meta.dirname, '..'))
+await BUILDS[name]()
