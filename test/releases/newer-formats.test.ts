@@ -18,6 +18,7 @@ import { decodeGroupBase } from '../../src/codec/raft/group-base.ts'
 import { lastSequenceOf } from '../../src/codec/row-batch.ts'
 import { FOOTER_BYTES, TABLE_MAGIC } from '../../src/codec/table/table-format.ts'
 import { sectionsOffset } from '../../src/codec/table/table-reader.ts'
+import { DATA_FORMAT_MAX } from '../../src/codec/versions.ts'
 import { Metastore, type MetastoreOptions, ReadReplica } from '../../src/index.ts'
 import { SILENT } from '../../src/main/base/logger.ts'
 import { describeFile } from '../../src/main/cli/offline/inspect.ts'
@@ -135,17 +136,20 @@ function withRecordByte(record: 'header' | 'entry', at: number, byte: number) {
 }
 
 describe('cluster.json', () => {
-  const changes: [(text: string) => string, object][] = [
-    [text => text.replace('"dataFormat":3', '"dataFormat":4'), newer(4, 3)],
-    [text => text.replace('"version":1', '"version":2'), newer(2, 1)],
-    [() => '{"dataFormat": 14, and no JSON any more', newer(14, 3)],
+  const changes: [object, object][] = [
+    [{ dataFormat: DATA_FORMAT_MAX + 1 }, newer(DATA_FORMAT_MAX + 1, DATA_FORMAT_MAX)],
+    [{ version: 2 }, newer(2, 1)],
+    [{ dataFormat: 14, shards: 'of another kind' }, newer(14, DATA_FORMAT_MAX)],
   ]
 
-  test('is refused before its checksum is checked, and before any file is written', async () => {
+  test('is refused before any file is written', async () => {
     await using stored = await Stored.make()
     for (const place of [/^data.cluster\.json$/, /^bucket.*cluster\.json$/]) {
       for (const [change, refusal] of changes) {
-        const undo = await stored.change(place, bytes => Buffer.from(change(bytes.toString())))
+        const undo = await stored.change(place, bytes => {
+          const { checksum: _, ...fields } = JSON.parse(bytes.toString())
+          return sealed({ ...fields, ...change })
+        })
         const before = await stored.files('.')
         await assert.rejects(Metastore.open(stored.options), refusal)
         assert.deepEqual(await stored.files('.'), before)

@@ -98,7 +98,8 @@ async function read(
       .map(extent => checkExtent(bytes, extent))
     return { objectId, footerPosition, sizeBytes: length, extents }
   } catch (error) {
-    if (!(error instanceof MetastoreError)) return { objectId, damage: (error as Error).message }
+    const isDamage = !(error instanceof MetastoreError) || error.code === 'CORRUPTION'
+    if (isDamage) return { objectId, damage: (error as Error).message }
     if (error.code === 'OUT_OF_RANGE') return undefined
     throw error
   }

@@ -37,14 +37,15 @@ test('the extents come back, also from the end of an object', () => {
   assert.deepEqual(decodeFooter(object), EXTENTS)
 })
 
-test('a damaged or missing footer is an error', () => {
+test('a damaged or missing footer is CORRUPTION', () => {
   const footer = Buffer.from(GOLDEN, 'hex')
-  for (let i = 0; i < footer.length; i++) {
+  const refusal = { code: 'CORRUPTION', message: /footer/ }
+  for (let bit = 0; bit < 8 * footer.length; bit++) {
     const damaged = Buffer.from(footer)
-    damaged[i] ^= 1
-    assert.throws(() => decodeFooter(damaged), /footer/, `byte ${i}`)
+    damaged[bit >> 3] ^= 1 << (bit & 7)
+    assert.throws(() => decodeFooter(damaged), refusal, `bit ${bit}`)
   }
   for (const length of [0, 15, 16, 135]) {
-    assert.throws(() => decodeFooter(footer.subarray(0, length)), /footer/)
+    assert.throws(() => decodeFooter(footer.subarray(0, length)), refusal)
   }
 })

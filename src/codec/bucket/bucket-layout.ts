@@ -6,6 +6,7 @@
  *   cluster/{clusterId}/node/{nodeId}.json
  *   cluster/{clusterId}/checkpoint/{name}.json
  *   cluster/probe-{owner}-{uuid}-{a|b}
+ *   cluster/retired-{shard}.json
  *   shard/{shard}/manifest/{epoch}-{version}
  *   shard/{shard}/committed
  *   shard/{shard}/origin.json
@@ -44,6 +45,21 @@ export function claimKey(clusterId: string, nodeId: number): string {
   return `${CLUSTER_PREFIX}${clusterId}/node/${nodeId}.json`
 }
 
+/** The cluster id in the key of a claim or checkpoint; undefined for other keys. */
+export function memberOfCluster(key: string): string | undefined {
+  const id = /^cluster\/([^/]+)\/(node|checkpoint)\/[^/]+\.json$/.exec(key)?.[1]
+  return isUuid(id) ? id : undefined
+}
+
+/** The key of the note of a retirement (retired-file.ts), by the first of its shards. */
+export function retiredKey(shard: string): string {
+  return `${CLUSTER_PREFIX}retired-${shard}.json`
+}
+
+export function isRetiredKey(key: string): boolean {
+  return isUuid(/^cluster\/retired-([^/]+)\.json$/.exec(key)?.[1])
+}
+
 export function manifestKey({ shard, epoch, version }: ManifestName): string {
   return `${manifestPrefix(shard)}${wide(epoch)}-${wide(version)}`
 }
@@ -76,6 +92,14 @@ export function unusedKey(shard: string): string {
 /** All objects of a shard have this prefix. */
 export function shardPrefix(shard: string): string {
   return `shard/${shard}/`
+}
+
+export const SHARD_PREFIX = 'shard/'
+
+/** The shard whose prefix a key has; undefined for other keys. */
+export function shardOfKey(key: string): string | undefined {
+  const shard = /^shard\/([^/]+)\//.exec(key)?.[1]
+  return isUuid(shard) ? shard : undefined
 }
 
 type TableName = Pick<TableDescription, 'shard' | 'epoch' | 'id'>

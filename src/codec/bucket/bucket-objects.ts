@@ -12,6 +12,7 @@ import {
   leaseKey,
   manifestKey,
   originKey,
+  retiredKey,
   tailKey,
   unusedKey,
 } from './bucket-layout.ts'
@@ -21,6 +22,7 @@ import { decodeCommitted } from './committed-pointer.ts'
 import { decodeLease, type LeaseFile } from './lease-file.ts'
 import { decodeManifest, MANIFEST_BYTES_MAX, type Manifest, type ManifestName } from './manifest.ts'
 import { decodeOrigin, type OriginFile } from './origin-file.ts'
+import { decodeRetired, type RetiredFile } from './retired-file.ts'
 import { decodeTail, TAIL_OBJECT_BYTES_MAX, type Tail } from './tail.ts'
 import { decodeUnused, type UnusedFile } from './unused-file.ts'
 
@@ -55,6 +57,11 @@ export const ORIGIN_OBJECT: ObjectKind<OriginFile> = {
   bytesMax: JSON_FILE_BYTES_MAX,
   decode: decodeOrigin,
   keyOf: ({ shard }) => originKey(shard),
+}
+export const RETIRED_OBJECT: ObjectKind<RetiredFile> = {
+  bytesMax: JSON_FILE_BYTES_MAX,
+  decode: decodeRetired,
+  keyOf: ({ shards }) => retiredKey(shards[0]),
 }
 export const UNUSED_OBJECT: ObjectKind<UnusedFile> = {
   bytesMax: JSON_FILE_BYTES_MAX,

@@ -6,7 +6,14 @@
 
 import { createHash } from 'node:crypto'
 import { newerFormat } from '../errors.ts'
-import { type Check, isCount, type JsonFile, jsonFile, listOf } from '../files/json-file.ts'
+import {
+  type Check,
+  decodeJsonFile,
+  isCount,
+  type JsonFile,
+  jsonFile,
+  listOf,
+} from '../files/json-file.ts'
 import { isUuid } from '../uuid.ts'
 import { DATA_FORMAT_MAX, UNNAMED } from '../versions.ts'
 
@@ -28,7 +35,8 @@ export interface ClusterFile {
 }
 
 const isNodeId: Check<number> = (value): value is number => isCount(value) && value > 0
-const FILE = jsonFile<ClusterFile>('waymark-cluster', {
+const FORMAT = 'waymark-cluster'
+const FILE = jsonFile<ClusterFile>(FORMAT, {
   dataFormat: value => value === undefined || isCount(value),
   clusterId: isUuid,
   hashing: value => value === HASHING,
@@ -40,28 +48,18 @@ const FILE = jsonFile<ClusterFile>('waymark-cluster', {
 })
 export const encodeCluster: JsonFile<ClusterFile>['encode'] = FILE.encode
 
-/** The gate reads these two fields unparsed: every format has them in these first bytes. */
-const GATE_BYTES = 128
-const GATES = [
-  { pattern: /"dataFormat"\s*:\s*(\d+)/, format: 'data format', supported: DATA_FORMAT_MAX },
-  { pattern: /"version"\s*:\s*(\d+)/, format: 'waymark-cluster version', supported: 1 },
-] as const
-
 /**
- * Every opening, restore and read replica begins here. The versions are checked before the
- * checksum, which a newer format may compute in another way.
+ * Every opening, restore and read replica begins here. The checksum is checked first: a file that
+ * fails it is damaged, whatever version it names.
  * @throws NEWER_FORMAT; CORRUPTION naming `file` and the field
  */
 export function decodeCluster(bytes: Uint8Array, file: string): ClusterFile {
-  const start = Buffer.from(bytes.subarray(0, GATE_BYTES)).toString()
-  for (const { pattern, format, supported } of GATES) {
-    const found = Number(pattern.exec(start)?.[1] ?? 0)
-    if (found > supported) throw newerFormat({ format, found, supported }, { file })
+  // Before the other fields, which a newer data format may have changed.
+  const { dataFormat: found } = decodeJsonFile(bytes, FORMAT, 1, file)
+  if (isCount(found) && found > DATA_FORMAT_MAX) {
+    throw newerFormat({ format: 'data format', found, supported: DATA_FORMAT_MAX }, { file })
   }
-  const cluster = FILE.decode(bytes, file)
-  const found = dataFormatOf(cluster)
-  if (found <= DATA_FORMAT_MAX) return cluster
-  throw newerFormat({ format: 'data format', found, supported: DATA_FORMAT_MAX }, { file })
+  return FILE.decode(bytes, file)
 }
 
 export function dataFormatOf({ dataFormat }: ClusterFile): number {

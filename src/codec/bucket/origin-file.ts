@@ -40,6 +40,11 @@ const FILE = jsonFile<OriginFile>('waymark-origin', {
 export const encodeOrigin: JsonFile<OriginFile>['encode'] = FILE.encode
 export const decodeOrigin: JsonFile<OriginFile>['decode'] = FILE.decode
 
+/** The shard and its ancestors. */
+export function lineageOf({ shard, ancestors }: OriginFile): string[] {
+  return [shard, ...ancestors.map(ancestor => ancestor.shard)]
+}
+
 /** The last sequence that two shards have in common; undefined when they are not related. */
 export function sharedHistory(a: OriginFile, b: OriginFile): number | undefined {
   const untilNow = Number.MAX_SAFE_INTEGER

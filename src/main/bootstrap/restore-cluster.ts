@@ -11,7 +11,7 @@
  * 2. Write the new identity to `cluster.json.creating`, and then the log. A shard's epoch and
  *    manifest version go on above those of its ancestor.
  * 3. Put each shard's origin, then cluster.json, then each shard's manifest and pointer.
- * 4. Check the tables again, write node.json, and rename `cluster.json.creating`.
+ * 4. Check the tables and the source again, write node.json, and rename `cluster.json.creating`.
  *
  * After a crash, the next attempt with the same `clusterId` goes on with that cluster.
  */
@@ -39,6 +39,7 @@ import { probeBucket } from './probe-bucket.ts'
 import { readCluster } from './read-cluster.ts'
 import type { RestoreRequest } from './restore-request.ts'
 import { expectTables, type RestoreSource, retrying } from './restore-source.ts'
+import { expectNotCollected, expectNotRetired } from './source-changes.ts'
 import { TailWalk } from './tail-walk.ts'
 
 /** Shards whose tables are looked up at a time: 32 tables of each. */
@@ -51,7 +52,7 @@ type WalkedGroup = RestoredGroup & { readonly tail: TailWalk }
  * Makes the new cluster, or continues a restore into the same dataDir that a crash interrupted.
  * @throws INVALID_REQUEST for a cluster or state that is not in the bucket; CORRUPTION, details
  *   {file, shard}, for damaged or missing objects; CONFLICT when the bucket has another cluster of
- *   the new one's id
+ *   the new one's id; UNAVAILABLE when the source has collected the state meanwhile
  */
 export async function restoreCluster(
   dataDir: DataDir,
@@ -59,8 +60,23 @@ export async function restoreCluster(
   options: CheckedOptions,
   request: RestoreRequest,
 ): Promise<{ cluster: ClusterFile; report: RestoreReport }> {
+  const source = { io, cluster: await readCluster(io, request.sourceId, 'from.clusterId') }
+  try {
+    return await restoreFrom(source, dataDir, options, request)
+  } catch (error) {
+    await expectNotCollected(source, request.at, options.garbageDelayMs, error)
+    throw error
+  }
+}
+
+async function restoreFrom(
+  source: RestoreSource,
+  dataDir: DataDir,
+  options: CheckedOptions,
+  request: RestoreRequest,
+): Promise<{ cluster: ClusterFile; report: RestoreReport }> {
   const { sourceId } = request
-  const source = { io, cluster: await readCluster(io, sourceId, 'from.clusterId') }
+  const { io } = source
   const { shards } = source.cluster
   if (options.shards !== undefined && options.shards !== shards.length) {
     throw invalidRequest(`shards is ${options.shards}; cluster ${sourceId} has ${shards.length}`)
@@ -84,7 +100,7 @@ export async function restoreCluster(
     const isWhole = skipped === null && notUsed.every(({ why }) => why !== 'gap')
     return { clusterId: sourceId, isLatest: request.at === 'latest' && isWhole }
   })
-  await publishCluster(dataDir, io, cluster, groups, shards, sources)
+  await publishCluster(dataDir, io, cluster, groups, shards, { source, sources })
   for (const { skipped, ...shard } of report.shards) {
     const details = { sourceId, clusterId: cluster.clusterId, at: request.at, skipped, ...shard }
     if (skipped === null) options.logger.info(details, 'restored a shard')
@@ -105,7 +121,7 @@ export function descendantCluster(
 /**
  * Puts a new cluster into the bucket, and finishes its dataDir. Its log must be durable.
  * @param ancestors UUIDs of the shards that its shards descend from
- * @param sources of its shards, after a restore
+ * @param restored after a restore: its source, and what each shard was made of
  */
 export async function publishCluster(
   dataDir: DataDir,
@@ -113,19 +129,21 @@ export async function publishCluster(
   cluster: ClusterFile,
   groups: readonly RestoredGroup[],
   ancestors: readonly string[],
-  sources: readonly ShardSource[] = [],
+  restored?: { source: RestoreSource; sources: readonly ShardSource[] },
 ): Promise<void> {
   // Before the cluster: collection must know whose objects the cluster may use
   // (docs/inside/storage.md).
   await inParallel(groups, PUBLISHED_AT_ONCE, ({ shard, tail }, i) =>
-    putOrigin(io, shard, ancestors[i], tail.reached, sources[i]),
+    putOrigin(io, shard, ancestors[i], tail.reached, restored?.sources[i]),
   )
+  if (restored) await expectNotRetired(restored.source)
   await putCluster(dataDir, io, cluster)
   await inParallel(groups, PUBLISHED_AT_ONCE, of => publish(io, of.shard, of.manifest))
   // A running source may have collected tables before it could see the new cluster.
   await inParallel(groups, SHARDS_AT_ONCE, async ({ manifest }) => {
     if (manifest) await expectTables(io, manifest)
   })
+  if (restored) await expectNotRetired(restored.source)
   await dataDir.finishCreation(cluster.founders?.[0] ?? SOLO_NODE_ID)
 }
 

@@ -14,7 +14,7 @@ import {
   type CorruptionPlace,
   corruption,
   invalidRequest,
-  type MetastoreError,
+  MetastoreError,
 } from '../../codec/errors.ts'
 import { readObject } from '../../shared/bucket/bucket-reads.ts'
 import { bucketOf, type IoRunner } from '../threads/io-pool.ts'
@@ -84,9 +84,13 @@ export async function retrying<T>(io: IoRunner, read: () => Promise<T>): Promise
       const { code, details } = error as MetastoreError
       const { file = '' } = (details ?? {}) as CorruptionPlace
       const isObject = code === 'CORRUPTION' && file.startsWith('shard/')
-      if (!isObject || missing.has(file) || missing.size === MISSING_MAX) throw error
+      if (!isObject || missing.has(file)) throw error
       const [sizeBytes] = await io.run({ type: 'sizes', keys: [file] })
       if (sizeBytes !== null) throw error
+      if (missing.size === MISSING_MAX) {
+        const text = `the source deletes objects faster than they are read, last ${file}`
+        throw new MetastoreError('UNAVAILABLE', `${text}; raise its garbageDelayMs`)
+      }
       missing.add(file)
     }
   }

@@ -4,7 +4,8 @@
  */
 
 import { randomUUID } from 'node:crypto'
-import { invalidRequest, type MetastoreError } from '../../codec/errors.ts'
+import { clusterKey } from '../../codec/bucket/bucket-layout.ts'
+import { invalidRequest, isCorruption, MetastoreError } from '../../codec/errors.ts'
 import { clock, sleep } from '../../shared/clock.ts'
 import { Loop } from '../base/loop.ts'
 import { Slots } from '../base/slots.ts'
@@ -50,8 +51,9 @@ export class ReplicaEngine extends Instance<ReplicaWorld> {
       (shard, i) => new ShardFollower({ shard, io, lease: leases[i], logger }),
     )
     this.shards = shards.map(shard => new ReplicaShard(shard, () => this.refresh()))
+    const refresh = onAll(this.#followers, follower => follower.refresh())
     this.#refreshing = new Loop({
-      work: onAll(this.#followers, follower => follower.refresh()),
+      work: () => refresh().catch(error => refuse(parts.world, error)),
       intervalMs: refreshIntervalMs,
       retryMsMax: Math.max(refreshIntervalMs, REFRESH_PAUSE_MS_MAX),
       onFailure: (err, failures) => logger.warn({ err, failures }, 'a refresh has failed'),
@@ -136,6 +138,14 @@ function onAll<T>(items: readonly T[], work: (item: T) => Promise<void>): () => 
     const all = await Promise.allSettled(items.map(item => slots.run(() => work(item))))
     for (const done of all) if (done.status === 'rejected') throw done.reason
   }
+}
+
+/** The objects of a retired cluster are missing, and that is no damage. */
+async function refuse({ io, cluster }: ReplicaWorld, error: unknown): Promise<never> {
+  const key = clusterKey(cluster.clusterId)
+  if (!isCorruption(error) || (await io.run({ type: 'read', key })) !== null) throw error
+  const text = `${key} is not in the bucket: was the cluster retired, or the bucket emptied?`
+  throw new MetastoreError('UNAVAILABLE', text, { cause: error })
 }
 
 function openReplicaWorld({ clusterId, shared }: CheckedReplicaOptions): Promise<ReplicaWorld> {

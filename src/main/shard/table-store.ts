@@ -37,6 +37,7 @@ const WHOLE_SHARE: number = 3 / 4
 /** The shard that has a table, and the link to its worker. */
 export interface TableOwner {
   readonly number: number
+  readonly uuid: string
   readonly link: WorkerLink
 }
 
@@ -234,7 +235,7 @@ export class TableStore {
       put(owner.link.begin(REQUEST.fetched, owner.number, undefined).varint(fetch))
       owner.link.send(undefined)
     }
-    void (length === 0 ? this.#open(table) : this.#fetch(table, offset, length)).then(
+    void (length === 0 ? this.#open(owner, table) : this.#fetch(owner, table, offset, length)).then(
       result => {
         const isBytes = result instanceof Uint8Array
         if (!isBytes) owner.link.post({ fetch, memory: result })
@@ -246,13 +247,13 @@ export class TableStore {
     )
   }
 
-  async #open(table: TableDescription): Promise<SharedArrayBuffer> {
+  async #open({ uuid: reader }: TableOwner, table: TableDescription): Promise<SharedArrayBuffer> {
     const name = tableKey(table)
     const known = this.#entries.get(name)?.handle.memory
     // All threads must share one memory: it says where the block cache has the table's blocks.
     if (known !== undefined) return known.memory
     const [cacheDirectory, isPaged] = [this.#cacheDirectory, this.#opensPaged(table)]
-    const opened = await this.#io.run({ type: 'openTable', table, cacheDirectory, isPaged })
+    const opened = await this.#io.run({ type: 'openTable', reader, table, cacheDirectory, isPaged })
     const { memory, fetchedBytes, cachedBytes } = opened
     this.fetchedBytes += fetchedBytes
     if (cachedBytes > 0) this.#cached(table, table.sizeBytes - cachedBytes, cachedBytes)
@@ -264,11 +265,16 @@ export class TableStore {
     return memory
   }
 
-  async #fetch(table: TableDescription, offset: number, length: number): Promise<Uint8Array> {
+  async #fetch(
+    { uuid: reader }: TableOwner,
+    table: TableDescription,
+    offset: number,
+    length: number,
+  ): Promise<Uint8Array> {
     const cacheDirectory = this.#cacheDirectory
     const range = { offset, length }
     const around = this.#around(table, range)
-    const task = { table, ...range, around, cacheDirectory }
+    const task = { reader, table, ...range, around, cacheDirectory }
     const bytes = await this.#io.run({ type: 'fetchBlocks', ...task })
     this.fetchedBytes += around.length
     this.#cached(table, around.offset, around.length)

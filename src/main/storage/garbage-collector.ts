@@ -3,7 +3,7 @@
  * has two parts. An I/O task deletes the shard's own tables, manifests and the like
  * (workers/io/garbage/). Then the rows of callers' unused objects are read: a preregistration that
  * is too old expires, by a write; an object that is garbage is deleted from the bucket first, and
- * then its row.
+ * then its row. Shard 0 also collects what is left of retired clusters (retired-collector.ts).
  *
  * Invariant: each unused object is in the watch (object-watch.ts), or in what is left of the scan,
  * or its row is newer than the watch's sequence. A scan gives back all that it does not delete.
@@ -11,7 +11,7 @@
 
 import { objectKey } from '../../codec/bucket/bucket-layout.ts'
 import { uuidBytes } from '../../codec/uuid.ts'
-import type { CollectedGarbage } from '../../shared/bucket/garbage-tasks.ts'
+import type { CollectedGarbage, Keeper } from '../../shared/bucket/garbage-tasks.ts'
 import { clock } from '../../shared/clock.ts'
 import { type CollectableObject, SCAN_ROWS_MAX } from '../../shared/reads/object-reads.ts'
 import { encodeWrite } from '../../shared/writes/parts.ts'
@@ -19,8 +19,10 @@ import { OBJECT_IDS_MAX, WRITE_KIND, type WriteKind } from '../../shared/writes/
 import { Slots } from '../base/slots.ts'
 import type { LocalShard } from '../shard/local-shard.ts'
 import { type IdRange, IdRanges } from './id-ranges.ts'
+import { KeeperWatch } from './keeper-watch.ts'
 import type { ManifestCommitter } from './manifest-committer.ts'
 import { ObjectWatch, readObjects } from './object-watch.ts'
+import { RetiredCollector } from './retired-collector.ts'
 import type { StorageContext } from './storage-context.ts'
 import { UnusedMark } from './unused-mark.ts'
 
@@ -33,7 +35,10 @@ const GATHERED_MAX = OBJECT_IDS_MAX - SCAN_ROWS_MAX
 
 /** The result of a round: how much was deleted. */
 export interface ShardGarbage
-  extends Omit<CollectedGarbage, 'objectsUpTo' | 'nextDueAt' | 'sizeBytes' | 'uploadsRefusal'> {
+  extends Omit<
+    CollectedGarbage,
+    'objectsUpTo' | 'nextDueAt' | 'sizeBytes' | 'uploadsRefusal' | 'keepers' | 'hasRemains'
+  > {
   /** Bytes of everything that was deleted. */
   bytes: number
   objects: number
@@ -52,6 +57,8 @@ interface Scan {
   left?: readonly IdRange[]
   /** When the oldest preregistration was made that has not expired. */
   oldestMadeAt: number | null
+  /** Those of its first round: a later one no longer sees what kept the first rows. */
+  keepers?: readonly Keeper[]
 }
 
 interface Round {
@@ -70,6 +77,9 @@ export class GarbageCollector {
   readonly #committer: ManifestCommitter
   readonly #turns = new Slots(1)
   readonly #mark: UnusedMark
+  readonly #keepers: KeeperWatch
+  /** Only for shard 0. */
+  readonly #retired: RetiredCollector | undefined
   /** From the first round on. */
   #watch: ObjectWatch | undefined
   /** The state that the last complete scan began with. */
@@ -86,6 +96,8 @@ export class GarbageCollector {
     this.#shard = shard
     this.#committer = committer
     this.#mark = new UnusedMark(context, shard)
+    this.#keepers = new KeeperWatch(context, shard.number === 0)
+    if (shard.number === 0) this.#retired = new RetiredCollector(context, shard.uuid)
   }
 
   get watch(): ObjectWatch | undefined {
@@ -100,12 +112,22 @@ export class GarbageCollector {
     return isOldEnough || this.#seen !== this.#state()
   }
 
+  /** Whether look() has something to look at. */
+  get wantsLook(): boolean {
+    return this.#keepers.wantsLook
+  }
+
+  /** Makes a round due if something outside the shard has made garbage. */
+  async look(): Promise<void> {
+    if (!this.isDue && (await this.#keepers.look())) this.#seen = undefined
+  }
+
   /** @throws the error that stops the round; the next round finds the rest */
   collect(isDryRun: boolean): Promise<ShardGarbage> {
     return this.#turns.run(() => this.#round(isDryRun))
   }
 
-  /** Changes with everything that makes garbage, except time. */
+  /** Changes with everything that makes garbage, except time and keepers. */
   #state(): string {
     const { manifest, visibleSequence } = this.#shard
     const { isAnnounced, nextNames } = this.#committer
@@ -125,9 +147,10 @@ export class GarbageCollector {
     // If there is a newer leader, this node's state is too old to tell what is garbage.
     await this.#shard.owner.confirmLeading()
     this.#committer.tenure.expectTaking()
-    const { objectsUpTo, nextDueAt, sizeBytes, uploadsRefusal, ...found } =
+    const { objectsUpTo, nextDueAt, sizeBytes, uploadsRefusal, keepers, hasRemains, ...found } =
       await this.#collectBucket(isDryRun)
     this.#warnOfUploads(uploadsRefusal)
+    if (!isDryRun) scan.keepers ??= keepers
     const rows = { objects: 0, expiredPreregistrations: 0, bytes: sizeBytes, isDone: false }
     const report = { ...found, ...rows }
     const madeBy = Math.max(0, clock.wallMs() - options.preregistrationTtlMs)
@@ -146,7 +169,22 @@ export class GarbageCollector {
       await this.#mark.update(watch)
       this.#completed(scan, nextDueAt)
     }
+    if (report.isDone && hasRemains) await this.#collectRetired(isDryRun, report)
     return report
+  }
+
+  /** Last in a round, so that its failure holds up nothing else. */
+  async #collectRetired(isDryRun: boolean, report: ShardGarbage): Promise<void> {
+    if (this.#retired === undefined) return
+    const seen = this.#seen
+    // The shard stays due unless this comes to its end.
+    if (!isDryRun) this.#seen = undefined
+    this.#committer.tenure.expectTaking()
+    const { isDone, nextDueAt } = await this.#retired.collect(isDryRun, report)
+    report.isDone = isDone
+    if (isDryRun || !isDone) return
+    this.#seen = seen
+    this.#nextDueAt = least(this.#nextDueAt, nextDueAt)
   }
 
   #giveUp({ left = [] }: Scan, watch: ObjectWatch): void {
@@ -161,7 +199,10 @@ export class GarbageCollector {
     this.#context.options.logger.warn({ reason }, 'unfinished uploads stay in the bucket')
   }
 
-  #completed({ state, tableId, oldestMadeAt }: Scan, bucketDueAt: number | null): void {
+  #completed(
+    { state, tableId, oldestMadeAt, keepers = [] }: Scan,
+    bucketDueAt: number | null,
+  ): void {
     const { options } = this.#context
     const expiryAt = oldestMadeAt === null ? null : oldestMadeAt + options.preregistrationTtlMs
     // Jobs since the last scan may have left unfinished uploads, which are old enough then.
@@ -169,6 +210,7 @@ export class GarbageCollector {
     this.#nextDueAt = least(least(bucketDueAt, expiryAt), uploadsAt)
     this.#seen = state
     this.#seenTableId = tableId
+    this.#keepers.set(keepers)
   }
 
   #collectBucket(isDryRun: boolean): Promise<CollectedGarbage> {

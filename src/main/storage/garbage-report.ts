@@ -41,7 +41,8 @@ export async function collectEverywhere(options: CollectionOptions): Promise<Gar
     ...(await findUnknownObjects(options)),
   }
   const relatives = new Set<string>()
-  for (const { number } of options.shards) {
+  // Shard 0 last: it deletes the tables of retired clusters that the others have just let go.
+  for (const { number } of options.shards.toReversed()) {
     for (let isDone = false; !isDone; ) {
       const found = await options.collect(number)
       for (const [name, count] of Object.entries(found)) {

@@ -174,7 +174,7 @@ export class ShardStorage {
 
   /** Called once per `garbageIntervalMs`. */
   onGarbageTurn(): void {
-    if (this.collector.isDue) this.#collecting.wake()
+    if (this.collector.isDue || this.collector.wantsLook) this.#collecting.wake()
   }
 
   /** Called once per `tailIntervalMs`. */
@@ -197,6 +197,7 @@ export class ShardStorage {
 
   /** @returns whether another round is to follow at once */
   async #collectGarbage(): Promise<boolean> {
+    await this.collector.look()
     if (!this.collector.isDue) return false
     const round = await this.#context.slots.collections.run(() => this.collector.collect(false))
     return !round.isDone

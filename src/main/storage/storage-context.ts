@@ -6,6 +6,7 @@ import type { CheckedOptions } from '../options/options.ts'
 import type { RaftNode } from '../replication/raft-node.ts'
 import type { TableStore } from '../shard/table-store.ts'
 import type { IoRunner } from '../threads/io-pool.ts'
+import type { ClusterListing } from './keeper-watch.ts'
 
 export interface StorageContext {
   readonly log: RaftNode
@@ -21,6 +22,7 @@ export interface StorageContext {
   readonly cacheDirectory: string
   readonly slots: StorageSlots
   readonly counts: StorageCounts
+  readonly clusterListing: ClusterListing
 }
 
 /** How much all shards together do at a time. */

@@ -13,6 +13,7 @@ import { notLeading } from '../shard/not-leading.ts'
 import type { Tenure } from '../shard/tenure.ts'
 import { tasksAtOnce } from '../threads/io-pool.ts'
 import { FlushSchedule } from './flush-schedule.ts'
+import { ClusterListing } from './keeper-watch.ts'
 import type { NextNames } from './manifest-committer.ts'
 import { ShardStorage } from './shard-storage.ts'
 import { startShardTurns } from './shard-turns.ts'
@@ -23,7 +24,8 @@ import type { TailShipper } from './tail-shipper.ts'
 const SHIPMENTS_MAX = 8
 const HOUR_MS = 3_600_000
 
-export interface StorageOptions extends Omit<StorageContext, 'slots' | 'counts'> {
+export interface StorageOptions
+  extends Omit<StorageContext, 'slots' | 'counts' | 'clusterListing'> {
   readonly shards: readonly LocalShard[]
   /** Asks the node that leads the shard to flush it. */
   readonly flushElsewhere: (shard: number) => Promise<unknown>
@@ -58,7 +60,8 @@ export class Storage {
       shipments: new Slots(Math.max(1, shipments)),
       logReads: new Slots(1),
     }
-    this.#context = { ...storage, slots, counts: this.counts }
+    const clusterListing = new ClusterListing(storage.io, options.garbageIntervalMs)
+    this.#context = { ...storage, slots, counts: this.counts, clusterListing }
     this.#openedAt = clock.monotonicMs()
     this.#shards = shards.map(() => undefined)
     this.#schedule = new FlushSchedule({

@@ -15,6 +15,8 @@ const USUAL_PRIORITY: Partial<Record<IoTask['type'], Priority>> = {
   openTable: 'read',
   compactTables: 'upkeep',
   collectGarbage: 'upkeep',
+  collectRetired: 'upkeep',
+  list: 'upkeep',
   deleteObjects: 'upkeep',
   sweepObjects: 'upkeep',
 }

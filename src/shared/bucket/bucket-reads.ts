@@ -12,7 +12,7 @@ import {
   type ObjectKind,
 } from '../../codec/bucket/bucket-objects.ts'
 import { isNewerManifest, type Manifest, type ManifestName } from '../../codec/bucket/manifest.ts'
-import { corruption } from '../../codec/errors.ts'
+import { corruption, MetastoreError } from '../../codec/errors.ts'
 import type { ObjectStore } from './object-store.ts'
 import { type RetryOptions, withRetry } from './retry.ts'
 
@@ -56,7 +56,8 @@ export async function readObject<T>(
  * The manifest that a shard's committed pointer names. null: the shard never flushed, or the
  * manifest is no newer than `known`.
  * @param known the result of the call before; undefined: this is the first one
- * @throws CORRUPTION for a pointer or manifest that is missing, damaged or another shard's
+ * @throws CORRUPTION for a pointer or manifest that is missing, damaged or another shard's;
+ *   UNAVAILABLE when the pointer moves at every look
  */
 export async function readCommitted(
   bucket: BucketReader,
@@ -75,10 +76,10 @@ export async function readCommitted(
       if (manifest !== null) return manifest
     } else if (known === null || (!known && !(await hasFlushed(bucket, shard)))) return null
     // The pointer may have moved meanwhile, and the old manifest been collected: look again.
-    if (key === missing) break
+    if (key === missing) throw corruption(`${key} is not in the bucket`, { file: key })
     missing = key
   }
-  throw corruption(`${missing} is not in the bucket`, { file: missing as string })
+  throw new MetastoreError('UNAVAILABLE', `${pointer} moves faster than its manifests are read`)
 }
 
 /** The pointer named a manifest before another one was made from it. */

@@ -1,4 +1,5 @@
 /** Parameters and results of the I/O tasks of garbage collection (docs/inside/storage.md). */
+import { clusterIdOf, isRetiredKey, memberOfCluster } from '../../codec/bucket/bucket-layout.ts'
 import type { ManifestName } from '../../codec/bucket/manifest.ts'
 
 /** The state of a shard, from its leader. */
@@ -42,6 +43,52 @@ export interface CollectedGarbage {
   objectsUpTo: number
   /** When the next object becomes garbage if nothing else happens; null: never. */
   nextDueAt: number | null
+  /** There may be more garbage when one of these is gone or has changed. */
+  keepers: Keeper[]
+  /** See hasRemains(). */
+  hasRemains: boolean
+}
+
+/** An object as a listing has shown it. */
+export interface Keeper {
+  key: string
+  modifiedAt: number
+}
+
+/** Whether a listing of `cluster/` shows that something may be left of a retired cluster. */
+export function hasRemains(listed: readonly Keeper[]): boolean {
+  return listed.some(({ key }) => isRetiredKey(key)) || idsWithoutCluster(listed).length > 0
+}
+
+/** The ids in a listing of `cluster/` that have claims or checkpoints, and no cluster.json. */
+export function idsWithoutCluster(listed: readonly Keeper[]): string[] {
+  const ids = new Set(listed.flatMap(({ key }) => memberOfCluster(key) ?? []))
+  for (const { key } of listed) ids.delete(clusterIdOf(key) ?? '')
+  return [...ids]
+}
+
+export interface RetiredCollection
+  extends Pick<GarbageCollection, 'clusterId' | 'shard' | 'delayMs' | 'now' | 'isDryRun'>,
+    Pick<CollectedRetired, 'progress' | 'searched'> {
+  cacheDirectory: string
+}
+
+export type RetiredCounts = Record<
+  'objects' | 'tables' | 'manifests' | 'tails' | 'leases' | 'checkpoints' | 'bytes',
+  number
+>
+
+export interface CollectedRetired extends RetiredCounts {
+  /** When the next retirement is old enough; null: never. */
+  nextDueAt: number | null
+  /** For the next part: the keys of the notes at work, and of the last object that was seen. */
+  progress: { notes: string[]; after: string } | null
+  /** Ids of the clusters without a cluster.json whose shards were searched for. */
+  searched: string[]
+  /** Shards that were found to be retired, and now have a note. */
+  noted: string[]
+  /** Ids of the clusters of which the last object was deleted. */
+  gone: string[]
 }
 
 export interface ObjectSweep {

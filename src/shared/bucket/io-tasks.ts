@@ -12,8 +12,11 @@ import type { TableVersion } from '../../codec/table/table-format.ts'
 import type { LentPiece } from '../memory/lent-memory.ts'
 import type {
   CollectedGarbage,
+  CollectedRetired,
   GarbageCollection,
+  Keeper,
   ObjectSweep,
+  RetiredCollection,
   SweptObjects,
 } from './garbage-tasks.ts'
 import type { Repeatable } from './repeating-store.ts'
@@ -82,12 +85,16 @@ interface IoTasks extends ObjectTasks {
   clearMemory(task: { memory: SharedArrayBuffer; usedBytes: number }): null
   /** Reads all of a table but its blocks, from the local cache or the bucket. */
   openTable(task: {
+    /** UUID of the shard that reads it. Without it, every missing table is CORRUPTION. */
+    reader?: string
     table: TableDescription
     cacheDirectory: string
     isPaged: boolean
   }): OpenedTable
   /** Reads a range of a table's blocks from the bucket, and adds it to the local cache. */
   fetchBlocks(task: {
+    /** As for openTable. */
+    reader?: string
     table: TableDescription
     offset: number
     length: number
@@ -110,6 +117,10 @@ interface IoTasks extends ObjectTasks {
   newestNames(task: { shards: ShardReach[] }): NewestNames[]
   /** Deletes a shard's unused tables, manifests, tails and the like, but no objects of callers. */
   collectGarbage(task: GarbageCollection): CollectedGarbage
+  /** Deletes the next part of what only retired relatives needed. */
+  collectRetired(task: RetiredCollection): CollectedRetired
+  /** The objects below a prefix. */
+  list(task: { prefix: string }): Keeper[]
   /** Deletes objects of callers. */
   deleteObjects(task: { keys: string[] }): null
   /** Looks at a part of the callers' objects for those that no other cluster knows. */

@@ -20,6 +20,15 @@ export class BucketAccess implements BucketReader {
     return readWithin(this.#bucket, key, bytesMax, { deadlineMs: this.#deadlineMs })
   }
 
+  async has(key: string): Promise<boolean> {
+    return (await this.#retry(call => this.#bucket.head(key, call))) !== null
+  }
+
+  /** Puts a small object, whether or not there is one. */
+  async put(key: string, bytes: Uint8Array): Promise<void> {
+    await this.#retry(call => this.#bucket.put(key, bytes, call))
+  }
+
   async keys(prefix: string): Promise<string[]> {
     return (await this.list(prefix)).map(({ key }) => key)
   }

@@ -15,9 +15,11 @@ import { readMemory } from '../../shared/tables/table-forms.ts'
 import type { FinishedTable } from '../../shared/tables/table-output.ts'
 import { BucketAccess } from './bucket-access.ts'
 import type { TableCache } from './cache-files.ts'
+import { withCollected } from './collected-tables.ts'
 import { compactTables } from './compact-tables.ts'
 import { flushTables } from './flush-tables.ts'
 import { collectGarbage } from './garbage/collect-garbage.ts'
+import { collectRetired } from './garbage/collect-retired.ts'
 import { sweepObjects } from './garbage/sweep-objects.ts'
 import { newestNames, tailReach } from './newest-names.ts'
 import { putLogTail, putTail } from './put-tail.ts'
@@ -39,6 +41,8 @@ export interface IoTaskContext {
 export async function runIoTask(task: IoTask, context: IoTaskContext): Promise<unknown> {
   const { bucket, deadlineMs } = context
   const access = new BucketAccess(bucket, deadlineMs)
+  const readFor = <T>(shard: string | undefined, read: () => Promise<T>): Promise<T> =>
+    shard === undefined ? read() : withCollected(access, [shard], read)
   switch (task.type) {
     case 'flushTables':
       return build(fetchContext(task, context), store =>
@@ -48,7 +52,9 @@ export async function runIoTask(task: IoTask, context: IoTaskContext): Promise<u
       const fetching = fetchContext(task, context)
       const breathe = breather(task.isPaced ? PACED_PAUSE_MS : 0)
       const { cachedBytesMax } = task
-      return build(fetching, store => compactTables(fetching, task, store, breathe), cachedBytesMax)
+      return readFor(task.shard, () =>
+        build(fetching, store => compactTables(fetching, task, store, breathe), cachedBytesMax),
+      )
     }
     case 'start':
       return null
@@ -73,6 +79,10 @@ export async function runIoTask(task: IoTask, context: IoTaskContext): Promise<u
       return Promise.all(task.transfers.map(transfer => transferSmall(bucket, transfer)))
     case 'collectGarbage':
       return collectGarbage(bucket, task, deadlineMs)
+    case 'collectRetired':
+      return collectRetired(fetchContext(task, context), task)
+    case 'list':
+      return access.list(task.prefix)
     case 'deleteObjects':
       await access.delete(task.keys)
       return null
@@ -89,10 +99,14 @@ export async function runIoTask(task: IoTask, context: IoTaskContext): Promise<u
     case 'readTail':
       return readObject(access, TAIL_OBJECT, task.key)
     case 'openTable':
-      return openTable(fetchContext(task, context), task.table, task.isPaged)
+      return readFor(task.reader, () =>
+        openTable(fetchContext(task, context), task.table, task.isPaged),
+      )
     case 'fetchBlocks': {
       const fetching = fetchContext(task, context)
-      return fetchBlocks(fetching, task.table, task.offset, task.length, task.around)
+      return readFor(task.reader, () =>
+        fetchBlocks(fetching, task.table, task.offset, task.length, task.around),
+      )
     }
   }
 }

@@ -6,9 +6,12 @@
  *   batches | footer: (16 topic id | u32 partition | u64 base offset | u64 last offset |
  *     u64 max timestamp | u64 position | u64 size) for each extent | u64 XXH64 of these |
  *     u32 extents | u32 magic, whose last byte is the version
+ *
+ * The checksum does not cover the version. So every version has an odd number of one bits (1, 2, 4,
+ * 7, ...), and a flipped bit cannot make one of another.
  */
 
-import type { TopicPartition } from 'waymark'
+import { MetastoreError, type TopicPartition } from 'waymark'
 import { unknownVersion, xxh64 } from 'waymark/internal'
 import { putInt64 } from '../../protocol/record-batch.ts'
 
@@ -52,17 +55,18 @@ export function encodeFooter(extents: readonly ObjectExtent[]): Buffer {
 /**
  * The extents of an object.
  * @param bytes the object, or its end with the whole footer
- * @throws NEWER_FORMAT; Error when it has no footer, or a damaged one
+ * @throws NEWER_FORMAT; CORRUPTION when it has no footer, or a damaged one
  */
 export function decodeFooter(bytes: Buffer): ObjectExtent[] {
   const end = bytes.length - END_BYTES
   const magic = end < 0 ? 0 : bytes.readUInt32BE(end + 12)
-  if (magic >>> 8 !== MAGIC >>> 8) throw new Error('the object has no footer')
+  if (magic >>> 8 !== MAGIC >>> 8) throw damaged('the object has no footer')
+  if (!hasOddParity(magic & 0xff)) throw damaged('the version in the footer is damaged')
   if (magic !== MAGIC) throw unknownVersion('object footer', magic & 0xff, VERSION)
   const count = bytes.readUInt32BE(end + 8)
   const start = end - count * FOOTER_EXTENT_BYTES
   const isWhole = start >= 0 && xxh64(bytes.subarray(start, end)) === bytes.readBigUInt64BE(end)
-  if (!isWhole) throw new Error('the footer of the object is damaged')
+  if (!isWhole) throw damaged('the footer of the object is damaged')
   return Array.from({ length: count }, (_, i) => {
     const at = start + i * FOOTER_EXTENT_BYTES
     const hex = bytes.toString('hex', at, at + 16)
@@ -79,4 +83,12 @@ export function decodeFooter(bytes: Buffer): ObjectExtent[] {
       sizeBytes: number(4),
     }
   })
+}
+
+function hasOddParity(byte: number): boolean {
+  return byte.toString(2).replaceAll('0', '').length % 2 === 1
+}
+
+function damaged(message: string): MetastoreError {
+  return new MetastoreError('CORRUPTION', message, { details: {} })
 }

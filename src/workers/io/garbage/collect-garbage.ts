@@ -16,6 +16,7 @@ import type { ObjectStore } from '../../../shared/bucket/object-store.ts'
 import { isRetryable } from '../../../shared/bucket/retry.ts'
 import { BucketAccess } from '../bucket-access.ts'
 import { decideGarbage, type ShardListing } from './decide.ts'
+import { keepersOf } from './keepers.ts'
 import {
   addTables,
   readCheckpoints,
@@ -59,6 +60,8 @@ export async function collectGarbage(
     relatives: listing.relatives.map(({ clusterId }) => clusterId),
     objectsUpTo,
     nextDueAt,
+    keepers: keepersOf(listing, collection),
+    hasRemains: listing.hasRemains,
   }
 }
 

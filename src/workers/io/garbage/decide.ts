@@ -210,7 +210,7 @@ function flushedSequence({ counted }: Chain, clock: Clock): number {
 }
 
 /** The oldest state that a lease protects. A lease without a manifest protects everything. */
-function leasedSequence(
+export function leasedSequence(
   leases: readonly Found<LeaseFile>[],
   manifests: readonly Found<Manifest>[],
 ): number {
@@ -224,7 +224,10 @@ function leasedSequence(
 }
 
 /** The oldest state of a shard that a checkpoint names. */
-function checkpointedSequence(checkpoints: readonly Found<CheckpointFile>[], of: string): number {
+export function checkpointedSequence(
+  checkpoints: readonly Found<CheckpointFile>[],
+  of: string,
+): number {
   const sequences = checkpoints.flatMap(({ content: { shards } }) =>
     shards.filter(({ shard }) => shard === of).map(({ sequence }) => sequence),
   )

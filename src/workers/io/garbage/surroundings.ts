@@ -26,10 +26,12 @@ import type { ClusterFile } from '../../../codec/bucket/cluster-file.ts'
 import type { LeaseFile } from '../../../codec/bucket/lease-file.ts'
 import type { Manifest } from '../../../codec/bucket/manifest.ts'
 import { type OriginFile, sharedHistory } from '../../../codec/bucket/origin-file.ts'
+import { MetastoreError } from '../../../codec/errors.ts'
 import { format1Key, parseFormat1 } from '../../../codec/files/format-1.ts'
 import { presentJson } from '../../../codec/files/json-file.ts'
 import { readObject } from '../../../shared/bucket/bucket-reads.ts'
-import type { BucketAccess } from '../bucket-access.ts'
+import { hasRemains } from '../../../shared/bucket/garbage-tasks.ts'
+import type { BucketAccess, BucketObject } from '../bucket-access.ts'
 import type { Found, Relative } from './decide.ts'
 
 type Bucket = Pick<BucketAccess, 'read' | 'keys' | 'list'>
@@ -45,12 +47,26 @@ export interface Surroundings {
   relatives: Relative[]
   /** The other shards of the same cluster. Their manifests are not read yet. */
   siblings: string[]
+  foreignShards: ForeignShard[]
+  hasRemains: boolean
+}
+
+/** A shard of another cluster. */
+interface ForeignShard {
+  cluster: Found<FoundCluster>
+  manifests: Found<Manifest>[]
+  relative?: Relative
 }
 
 export async function readSurroundings(bucket: BucketAccess, shard: string): Promise<Surroundings> {
-  const surroundings: Surroundings = { foreignTables: new Set(), relatives: [], siblings: [] }
   const own = await readOrigin(bucket, shard)
-  for (const { clusterId, shards, isOld } of await readClusters(bucket)) {
+  const listed = await bucket.list(CLUSTER_PREFIX)
+  const surroundings: Surroundings = {
+    ...{ foreignTables: new Set(), relatives: [], siblings: [], foreignShards: [] },
+    hasRemains: hasRemains(listed),
+  }
+  for (const cluster of await readClusters(bucket, { listed })) {
+    const { clusterId, shards, isOld } = cluster.content
     if (shards.includes(shard)) {
       surroundings.siblings.push(...shards.filter(other => other !== shard))
       continue
@@ -59,15 +75,16 @@ export async function readSurroundings(bucket: BucketAccess, shard: string): Pro
     for (const other of shards) {
       const manifests = await readManifests(theirs, other)
       addTables(surroundings.foreignTables, manifests)
+      const foreign: ForeignShard = { cluster, manifests }
+      surroundings.foreignShards.push(foreign)
       const sharedUpTo = sharedHistory(own, await readOrigin(theirs, other))
       if (sharedUpTo === undefined) continue
       const leases = await readLeases(theirs, other)
       // Read replicas of this version write their leases in the present format.
       if (isOld) leases.push(...(await readLeases(bucket, other)))
       const checkpoints = await readCheckpoints(theirs, clusterId)
-      surroundings.relatives.push({
-        ...{ clusterId, shard: other, sharedUpTo, manifests, leases, checkpoints },
-      })
+      foreign.relative = { clusterId, shard: other, sharedUpTo, manifests, leases, checkpoints }
+      surroundings.relatives.push(foreign.relative)
     }
   }
   return surroundings
@@ -77,16 +94,25 @@ export function addTables(keys: Set<string>, manifests: readonly Found<Manifest>
   for (const { content } of manifests) for (const table of content.tables) keys.add(tableKey(table))
 }
 
-export async function readClusters(bucket: BucketAccess): Promise<FoundCluster[]> {
-  const isCluster = (key: string): boolean => clusterIdOf(key) !== undefined
-  const found = await readAll<FoundCluster>(bucket, CLUSTER_PREFIX, isCluster, {
+/**
+ * @param options `listed`: a listing of `cluster/` that the caller has
+ * @throws UNAVAILABLE with `isStrict`, for a cluster.json that is listed and then not found
+ */
+export async function readClusters(
+  bucket: BucketAccess,
+  { listed, isStrict }: { listed?: readonly BucketObject[]; isStrict?: boolean } = {},
+): Promise<Found<FoundCluster>[]> {
+  const all = listed ?? (await bucket.list(CLUSTER_PREFIX))
+  const files = all.filter(({ key }) => clusterIdOf(key) !== undefined)
+  const found = await readListed<FoundCluster>(bucket, files, {
     ...CLUSTER_OBJECT,
     decode(bytes, file) {
       const isOld = parseFormat1(bytes) !== undefined
       return { ...CLUSTER_OBJECT.decode(isOld ? presentJson(bytes) : bytes, file), isOld }
     },
   })
-  return found.map(({ content }) => content)
+  if (!isStrict || found.length === files.length) return found
+  throw new MetastoreError('UNAVAILABLE', 'a cluster.json was listed, and then not found')
 }
 
 /**
@@ -132,17 +158,29 @@ async function readAll<T>(
   isOne: (key: string) => boolean,
   kind: ObjectKind<T>,
 ): Promise<Found<T>[]> {
+  const objects = await bucket.list(prefix)
+  return await readListed(
+    bucket,
+    objects.filter(({ key }) => isOne(key)),
+    kind,
+  )
+}
+
+async function readListed<T>(
+  bucket: Bucket,
+  objects: readonly BucketObject[],
+  kind: ObjectKind<T>,
+): Promise<Found<T>[]> {
   const found: Found<T>[] = []
-  for (const object of await bucket.list(prefix)) {
-    const { key } = object
+  for (const object of objects) {
     // Null if its own shard has collected it since it was listed.
-    const content = isOne(key) ? await readObject(bucket, kind, key) : null
+    const content = await readObject(bucket, kind, object.key)
     if (content !== null) found.push({ object, content })
   }
   return found
 }
 
-async function readOrigin(bucket: Bucket, shard: string): Promise<OriginFile> {
+export async function readOrigin(bucket: Bucket, shard: string): Promise<OriginFile> {
   const origin = await readObject(bucket, ORIGIN_OBJECT, originKey(shard))
   return origin ?? { shard, ancestors: [] }
 }

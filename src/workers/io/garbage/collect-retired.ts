@@ -1,0 +1,175 @@
+/**
+ * Deletes what is left of retired clusters, a part at a time (docs/inside/storage.md, "Relatives").
+ *
+ * Invariants
+ *  1. Only shards that a note names are touched (retired-file.ts), and only by a living relative.
+ *     The living clusters are read after the notes; a note that names a living shard does not count.
+ *  2. Nothing goes before the note, and all that its shards wrote, is older than the delay.
+ *  3. Nothing goes before the bucket has all the history that each living shard has in common with
+ *     them. Until then its tables and objects are not known: it may be in the middle of a restore.
+ *  4. A table stays while a manifest of a living shard names it, or one of a retired shard whose
+ *     turn has not come. A caller's object goes only if a retired shard has a row for it, and no
+ *     living one has.
+ *  5. What tells about an object goes after it: callers' objects, then manifests and tails, then
+ *     tables, then origins, and the note last. So any leader can go on after a crash.
+ *  6. A damaged table, manifest or tail of a retired shard stops nothing; the objects that only it
+ *     knew stay.
+ */
+import {
+  CLUSTER_PREFIX,
+  leasePrefix,
+  manifestOfKey,
+  memberOfCluster,
+  originKey,
+  shardPrefix,
+  tableOfKey,
+  tailOfKey,
+} from '../../../codec/bucket/bucket-layout.ts'
+import type { CollectedRetired, RetiredCollection } from '../../../shared/bucket/garbage-tasks.ts'
+import { isRetryable } from '../../../shared/bucket/retry.ts'
+import { BucketAccess, type BucketObject } from '../bucket-access.ts'
+import type { FetchContext } from '../table-fetch.ts'
+import { type Living, readLiving } from './living-shards.ts'
+import { findObjects, type RetiredShard, readRetiredShard } from './retired-shards.ts'
+import { noteOrphans, readNotes } from './retirements.ts'
+import { addTables, readClusters } from './surroundings.ts'
+
+interface Retirement {
+  readonly note: BucketObject
+  readonly clusterIds: readonly string[]
+  readonly shards: readonly RetiredShard[]
+}
+
+/** @throws the error of the bucket; CORRUPTION in a living cluster; NEWER_FORMAT */
+export async function collectRetired(
+  context: FetchContext,
+  collection: RetiredCollection,
+): Promise<CollectedRetired> {
+  const bucket = new BucketAccess(context.bucket, context.deadlineMs)
+  const { clusterId, now, delayMs, isDryRun, progress } = collection
+  const result: CollectedRetired = {
+    ...{ objects: 0, tables: 0, manifests: 0, tails: 0, leases: 0, checkpoints: 0, bytes: 0 },
+    ...{ nextDueAt: null, progress: null, searched: collection.searched, noted: [], gone: [] },
+  }
+  const listed = await bucket.list(CLUSTER_PREFIX)
+  const notes = await readNotes(bucket, listed, collection.shard)
+  const clusters = (await readClusters(bucket, { isStrict: true })).map(({ content }) => content)
+  const own = clusters.find(cluster => cluster.clusterId === clusterId)
+  // The tables of data format 1 cannot be read here, so that cluster may know any object.
+  if (own === undefined || clusters.some(({ isOld }) => isOld)) return result
+  if (!isDryRun && progress === null) {
+    Object.assign(result, await noteOrphans(bucket, own, listed, notes, collection.searched))
+    if (result.noted.length > 0) return result
+  }
+
+  const livingShards = new Set(clusters.flatMap(({ shards }) => shards))
+  const due: Retirement[] = []
+  const kept = new Set<string>()
+  for (const { object: note, content } of notes) {
+    if (content.shards.some(shard => livingShards.has(shard))) continue
+    const shards: RetiredShard[] = []
+    for (const shard of content.shards) shards.push(await readRetiredShard(bucket, shard))
+    const dueAt = lastWriteOf(note, shards) + delayMs
+    // A note that has come since the search for objects began must wait for the next one.
+    const isDue = dueAt <= now && (progress?.notes.includes(note.key) ?? true)
+    if (isDue) due.push({ note, clusterIds: content.clusterIds, shards })
+    else {
+      result.nextDueAt = Math.min(result.nextDueAt ?? dueAt, dueAt)
+      for (const { manifests } of shards) addTables(kept, manifests)
+    }
+  }
+  if (due.length === 0) return result
+
+  const retired = due.flatMap(({ shards }) => shards)
+  const living = await readLiving(bucket, livingShards, retired)
+  if (living === undefined) return result
+  const remove = async (objects: readonly BucketObject[]): Promise<void> => {
+    if (!isDryRun) await bucket.delete(objects.map(({ key }) => key))
+    for (const { sizeBytes } of objects) result.bytes += sizeBytes
+  }
+  const { objects, next } = await findObjects(context, retired, living, progress?.after ?? null)
+  await remove(objects)
+  result.objects = objects.length
+  if (next !== null) {
+    return { ...result, progress: { notes: due.map(({ note }) => note.key), after: next } }
+  }
+
+  const livingIds = new Set(clusters.map(cluster => cluster.clusterId))
+  const rest = restOf(due, listed, livingIds, living, kept)
+  for (const some of [rest.members, rest.states, rest.tables]) await remove(some)
+  const count = (all: BucketObject[], isOne: (key: string) => unknown): number =>
+    all.filter(({ key }) => isOne(key)).length
+  result.checkpoints = count(rest.members, key => key.includes('/checkpoint/'))
+  result.leases = count(rest.states, key => key.includes('/lease/'))
+  result.manifests = count(rest.states, manifestOfKey)
+  result.tails = count(rest.states, tailOfKey)
+  result.tables = rest.tables.length
+  for (const { note, clusterIds, shards } of isDryRun ? [] : rest.emptied) {
+    for (const { shard } of shards) await abortUploads(bucket, shard, now)
+    await bucket.delete(shards.map(({ shard }) => originKey(shard)))
+    await bucket.delete([note.key])
+    result.gone.push(...clusterIds)
+  }
+  return result
+}
+
+/** A read replica may go on renewing its lease: that is no sign of life of the cluster. */
+function lastWriteOf(note: BucketObject, shards: readonly RetiredShard[]): number {
+  let last = note.modifiedAt
+  for (const { shard, objects } of shards) {
+    for (const { key, modifiedAt } of objects) {
+      if (!key.startsWith(leasePrefix(shard))) last = Math.max(last, modifiedAt)
+    }
+  }
+  return last
+}
+
+interface Rest {
+  /** Claims and checkpoints. */
+  members: BucketObject[]
+  /** All that a shard has but its tables and its origin. */
+  states: BucketObject[]
+  tables: BucketObject[]
+  /** No table of these stays. */
+  emptied: Retirement[]
+}
+
+function restOf(
+  due: readonly Retirement[],
+  listed: readonly BucketObject[],
+  livingIds: ReadonlySet<string>,
+  living: Living,
+  kept: ReadonlySet<string>,
+): Rest {
+  const rest: Rest = { members: [], states: [], tables: [], emptied: [] }
+  for (const retirement of due) {
+    const { note, clusterIds, shards } = retirement
+    for (const object of listed) {
+      // A new cluster may have taken the id.
+      const id = memberOfCluster(object.key)
+      const isLeft = id !== undefined && clusterIds.includes(id) && !livingIds.has(id)
+      if (isLeft && object.modifiedAt <= note.modifiedAt) rest.members.push(object)
+    }
+    let isEmptied = true
+    for (const { shard, objects } of shards) {
+      for (const object of objects) {
+        const { key } = object
+        if (key === originKey(shard)) continue
+        if (tableOfKey(key) === undefined) rest.states.push(object)
+        else if (kept.has(key) || living.namedTables.has(key)) isEmptied = false
+        else rest.tables.push(object)
+      }
+    }
+    if (isEmptied) rest.emptied.push(retirement)
+  }
+  return rest
+}
+
+/** Not every service allows it; the rounds of shard 0 warn of that. */
+async function abortUploads(bucket: BucketAccess, shard: string, now: number): Promise<void> {
+  try {
+    await bucket.abortUploads(shardPrefix(shard), now, false)
+  } catch (error) {
+    if (isRetryable(error)) throw error
+  }
+}

@@ -1,0 +1,66 @@
+/** Reads what the living shards of a bucket need of retired ones (collect-retired.ts). */
+import { tableKey, tailKey, tailOfKey, tailPrefix } from '../../../codec/bucket/bucket-layout.ts'
+import { TAIL_OBJECT } from '../../../codec/bucket/bucket-objects.ts'
+import type { TableDescription } from '../../../codec/bucket/manifest.ts'
+import { type OriginFile, sharedHistory } from '../../../codec/bucket/origin-file.ts'
+import { readCommitted, readObject } from '../../../shared/bucket/bucket-reads.ts'
+import { coveringTails } from '../../../shared/bucket/tail-cover.ts'
+import type { BucketAccess } from '../bucket-access.ts'
+import { addObjectIds } from './object-rows.ts'
+import { addTables, readManifests, readOrigin } from './surroundings.ts'
+
+export interface Living {
+  readonly shards: ReadonlySet<string>
+  /** Keys of the tables of all their manifests, also of those that a checkpoint keeps. */
+  readonly namedTables: Set<string>
+  /** Of their committed manifests. */
+  readonly tables: TableDescription[]
+  /** The objects that have rows in the common history behind those manifests. */
+  readonly objectIds: Set<string>
+}
+
+/** @returns undefined while the bucket lacks history that one of them shares with a retired shard */
+export async function readLiving(
+  bucket: BucketAccess,
+  shards: ReadonlySet<string>,
+  retired: readonly { origin: OriginFile }[],
+): Promise<Living | undefined> {
+  const living: Living = { shards, namedTables: new Set(), tables: [], objectIds: new Set() }
+  for (const shard of shards) {
+    const origin = await readOrigin(bucket, shard)
+    const shared = retired.reduce(
+      (most, other) => Math.max(most, sharedHistory(origin, other.origin) ?? 0),
+      0,
+    )
+    // The listing alone may miss a manifest that is replaced meanwhile. A later manifest names no
+    // table of another shard that the committed one does not.
+    const committed = await readCommitted(bucket, shard, undefined)
+    addTables(living.namedTables, await readManifests(bucket, shard))
+    for (const table of committed?.tables ?? []) {
+      living.namedTables.add(tableKey(table))
+      living.tables.push(table)
+    }
+    const flushed = committed?.lastSequence ?? 0
+    if (flushed >= shared) continue
+    if (!(await readTails(bucket, shard, flushed, shared, living.objectIds))) return undefined
+  }
+  return living
+}
+
+/** @returns whether the tail reaches `upTo` */
+async function readTails(
+  bucket: BucketAccess,
+  shard: string,
+  after: number,
+  upTo: number,
+  ids: Set<string>,
+): Promise<boolean> {
+  const names = (await bucket.keys(tailPrefix(shard))).flatMap(key => tailOfKey(key) ?? [])
+  for (const name of coveringTails(names, after)) {
+    const tail = await readObject(bucket, TAIL_OBJECT, tailKey(name))
+    if (tail === null) return false
+    addObjectIds(ids, tail)
+    if (name.last >= upTo) return true
+  }
+  return false
+}
