@@ -7,6 +7,7 @@ import { JSON_FILE_BYTES_MAX } from '../../codec/files/json-file.ts'
 import { readWithin } from './bucket-reads.ts'
 import { getCallerObject, putCallerObject, putLentObject } from './caller-objects.ts'
 import { putOnce, replaceObject } from './conditional-put.ts'
+import { deleteAll } from './delete-keys.ts'
 import type { IoResults, ObjectTask } from './io-tasks.ts'
 import { moveCommitted } from './move-committed.ts'
 import type { ObjectStore } from './object-store.ts'
@@ -57,9 +58,7 @@ export async function runObjectTask(
     case 'read':
       return readWithin(bucket, task.key, task.bytesMax ?? JSON_FILE_BYTES_MAX, options)
     case 'remove':
-      await withRetry(options, (signal, onProgress) =>
-        bucket.delete(task.keys, { signal, onProgress }),
-      )
+      await deleteAll(bucket, task.keys, options)
       return null
     case 'keys':
       return keysBelow(bucket, task.prefix, task.after, options)

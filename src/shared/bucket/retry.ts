@@ -44,6 +44,8 @@ const TIMER_MS_MAX = 2 ** 31 - 1
  */
 const UNCOUNTED_ATTEMPTS = 2
 
+const STEP_ATTEMPTS_MAX = 4
+
 const FINAL_CODES: ReadonlySet<ErrorCode> = new Set([
   'INVALID_REQUEST',
   'CONFLICT',
@@ -88,6 +90,15 @@ export async function withRetry<T>(options: RetryOptions, call: Call<T>): Promis
       await sleep(pauseMs, signal ?? new AbortController().signal)
     }
   }
+}
+
+/** Repeats one of a call's many requests a few times: to begin the call again would cost more. */
+export function withFewRetries<T>(
+  signal: AbortSignal | undefined,
+  step: () => Promise<T>,
+): Promise<T> {
+  const options = { deadlineMs: Number.POSITIVE_INFINITY, attemptsMax: STEP_ATTEMPTS_MAX }
+  return withRetry(signal === undefined ? options : { ...options, signal }, step)
 }
 
 function pause(ms: number, signal: AbortSignal): Promise<void> {

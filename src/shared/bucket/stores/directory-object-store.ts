@@ -43,6 +43,7 @@ import type {
   PutAnswer,
   PutOptions,
 } from '../object-store.ts'
+import { DeleteCall } from '../partial-delete.ts'
 import { replaceMatching, versionOf } from './directory-match.ts'
 import { type FileRefusal, hasCode, isMissing, refusalOf, unlessMissing } from './file-errors.ts'
 import { readMetadata, readRange } from './object-file.ts'
@@ -150,18 +151,22 @@ export class DirectoryObjectStore implements ObjectStore {
     for (const key of keys) checkKey(key)
     const changed = new Set<string>()
     let absent: string | undefined
-    for (const [i, key] of keys.entries()) {
-      if (i % DELETES_A_TURN === 0) await nextTurn()
+    const call = new DeleteCall(keys, options)
+    let count = 0
+    const deleteOne = async (key: string): Promise<void> => {
+      if (count++ % DELETES_A_TURN === 0) await nextTurn()
       await this.#guard('delete', key, options, async () => {
         const path = this.#path(key)
         if (await removeFile(path)) changed.add(dirname(path))
         else absent = key
       })
     }
+    await call.each(call.keys, deleteOne, 1)
     if (absent !== undefined) await this.#guard('delete', absent, options, () => this.#expectRoot())
     for (const directory of changed) {
       await this.#guard('delete', directory, options, () => unlessMissing(syncDirectory(directory)))
     }
+    call.end()
   }
 
   /**

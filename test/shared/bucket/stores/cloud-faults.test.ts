@@ -6,9 +6,13 @@
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { rm, writeFile } from 'node:fs/promises'
-import type { IncomingMessage, ServerResponse } from 'node:http'
+import {
+  createServer as createHttpServer,
+  type IncomingMessage,
+  type ServerResponse,
+} from 'node:http'
 import { createServer, globalAgent } from 'node:https'
-import type { AddressInfo } from 'node:net'
+import { type AddressInfo, connect } from 'node:net'
 import { join } from 'node:path'
 import { text } from 'node:stream/consumers'
 import { after, before, beforeEach, describe, test } from 'node:test'
@@ -20,6 +24,7 @@ import { RepeatingStore } from '../../../../src/shared/bucket/repeating-store.ts
 import { newPaceWords, RequestPaces } from '../../../../src/shared/bucket/request-paces.ts'
 import { isRetryable } from '../../../../src/shared/bucket/retry.ts'
 import { azureAccount } from '../../../../src/shared/bucket/stores/cloud/azure-account.ts'
+import { proxyAgentFor } from '../../../../src/shared/bucket/stores/cloud/proxy-agent.ts'
 import { remoteStore } from '../../../../src/shared/bucket/stores/remote-store.ts'
 import { issue } from '../../../support/authority.ts'
 import { freePorts } from '../../../support/free-ports.ts'
@@ -139,6 +144,16 @@ const CLOUDS = {
   },
 }
 const OBJECT = answering(200, 'bytes', { etag: '"1"' })
+const EMPTY_LISTING: Record<string, Serve> = {
+  gcs: answering(200, '{"kind":"storage#objects"}'),
+  azure: answering(
+    200,
+    '<EnumerationResults ContainerName="bucket"><Blobs/></EnumerationResults>',
+    {
+      'content-type': 'application/xml',
+    },
+  ),
+}
 const RANGE_HEADERS = { etag: '"1"', 'content-length': '5', 'content-range': 'bytes 0-4/5' }
 const ONE_ATTEMPT = { deadlineMs: 50_000, attemptTimeoutMs: 50_000, attemptsMax: 1 }
 
@@ -274,13 +289,55 @@ for (const [name, cloud] of Object.entries(CLOUDS)) {
       assert.ok(isRetryable(await failureOf(store.put('k', BODY))))
     })
 
-    test('the page of a proxy is no stored, absent or listed object', async () => {
+    test("a gateway's answer is a failure that may pass, also after the bucket has answered", async () => {
       const store = cloud.store()
-      for (const status of [200, 302, 404]) {
-        serve = answering(status, '<html></html>', { location: `${endpoint}/login` })
-        for (const what of ['put', 'head', 'list']) await failureOf(CALLS[what](store, NEVER))
+      serve = EMPTY_LISTING[name]
+      await store.list('')
+      const pages = {
+        'text/html': '<html></html>',
+        'text/plain': 'Not Found',
+        'application/json': '{"code":"NotFound","error":{"code":404,"message":"Not Found"}}',
       }
-      await failureOf(store.get('k'))
+      const answers = [200, 302, 403, 404, 412, 416].flatMap(status =>
+        Object.entries(pages).map(([type, body]) => ({ status, type, body })),
+      )
+      for (const { status, type, body } of [...answers, { status: 404, type: '', body: '' }]) {
+        serve = answering(status, body, { 'content-type': type, location: `${endpoint}/login` })
+        for (const [what, call] of Object.entries(CALLS)) {
+          await assert.rejects(call(store, NEVER), isRetryable, `${what} after ${status} ${body}`)
+        }
+      }
+    })
+
+    test('requests through HTTPS_PROXY share a tunnel, and NO_PROXY is followed', async t => {
+      const proxy = createHttpServer()
+      let tunnels = 0
+      proxy.on('connect', (_, socket) => {
+        tunnels++
+        const upstream = connect(Number(new URL(endpoint).port), '127.0.0.1')
+        socket.write('HTTP/1.1 200 OK\r\n\r\n')
+        socket.pipe(upstream).pipe(socket)
+        for (const end of [socket, upstream]) {
+          end.on('error', () => end.destroy())
+          t.after(() => end.destroy())
+        }
+      })
+      await once(proxy.listen(0, '127.0.0.1'), 'listening')
+      process.env.HTTPS_PROXY = `http://127.0.0.1:${(proxy.address() as AddressInfo).port}`
+      t.after(() => {
+        delete process.env.HTTPS_PROXY
+        delete process.env.NO_PROXY
+        proxy.close()
+      })
+      const store = cloud.store()
+      serve = OBJECT
+      await store.get('k')
+      assert.ok(tunnels > 0)
+      tunnels = 0
+      for (let i = 0; i < 10; i++) await store.get('k')
+      assert.equal(tunnels, 0)
+      process.env.NO_PROXY = 'elsewhere, .0.0.1'
+      assert.equal(await proxyAgentFor(endpoint), undefined)
     })
 
     test('a service that cannot be reached is named, and asked again', async () => {
@@ -313,6 +370,28 @@ async function authorizationOf(store: ObjectStore): Promise<string | undefined> 
   return authorization
 }
 
+test("Google's downloads have errors in plain text; metadata or a listing explains them", async () => {
+  const store = CLOUDS.gcs.store()
+  const object = '{"name":"k","size":"5","generation":"1"}'
+  const serving = (download: Serve, metadata = answering(200, object)): void => {
+    serve = (request, response) => {
+      const { url = '' } = request
+      const listing = answering(200, `{"kind":"storage#objects","items":[${object}]}`)
+      const other = url.includes('prefix=') ? listing : metadata
+      ;(url.includes('alt=media') ? download : other)(request, response)
+    }
+  }
+  serving(answering(404, 'No such object: bucket/k', { 'content-type': 'text/html' }))
+  assert.deepEqual([await store.get('k'), requests], [null, 1])
+  serving(answering(404, 'Not Found'))
+  await assert.rejects(store.get('k'), isRetryable)
+  serving(answering(416, 'Request range not satisfiable'))
+  await assert.rejects(store.get('k', { offset: 4 }), isRetryable)
+  assert.equal((await store.get('k', { offset: 5 }))?.length, 0)
+  serving(answering(403, 'no access'), CLOUDS.gcs.failure(403, 'forbidden'))
+  assert.ok(!isRetryable(await failureOf(store.get('k'))))
+})
+
 describe("Google's credentials", { timeout: 60_000 }, () => {
   test('they come from the environment; a token is kept until the service ends it', async t => {
     process.env.GOOGLE_APPLICATION_CREDENTIALS = keyFile
@@ -335,6 +414,8 @@ describe("Google's credentials", { timeout: 60_000 }, () => {
     const refused = await failing({ keyFile })
     assert.match(refused.message, /refuses the credentials: .*invalid_grant/)
     assert.ok(!isRetryable(refused))
+    serveToken = answering(400, '<html></html>')
+    assert.ok(isRetryable(await failing({ keyFile })))
     serveToken = answering(404)
     assert.match((await failing({ keyFile })).message, /no token/)
     assert.equal(requests, 0)
@@ -379,6 +460,29 @@ describe('Azure', { timeout: 60_000 }, () => {
       sasToken: undefined,
     })
     assert.throws(() => azureAccount({}, {}), { message: /set azure\.account/ })
+  })
+
+  test('a 403 names an expiry or a wrong clock, and no signature', async () => {
+    const [start, expiry] = ['Mon, 01 Jan 2024 00:00:00 GMT', 'Tue, 02 Jan 2024 00:00:00 GMT']
+    const reasons = {
+      [`Signature not valid in the specified time frame: Start [${start}] - Expiry [${expiry}]`]:
+        /SAS token has expired.*Expiry \[Tue, 02 Jan 2024/,
+      [`Signed expiry time [${expiry}] must be after signed start time [${start}]`]: /has expired/,
+      [`Request date header too old: '${start}'`]: /clock/,
+      [`The MAC signature found in the HTTP request '${SECRET}' is not the same as any computed`]:
+        /signature is wrong/,
+    }
+    for (const [detail, reason] of Object.entries(reasons)) {
+      serve = answering(
+        403,
+        '<Error><Code>AuthenticationFailed</Code><Message>Make sure</Message>' +
+          `<AuthenticationErrorDetail>${detail}</AuthenticationErrorDetail></Error>`,
+        { 'x-ms-error-code': 'AuthenticationFailed', 'content-type': 'application/xml' },
+      )
+      for (const what of ['put', 'get', 'list', 'delete']) {
+        assert.match((await failureOf(CALLS[what](CLOUDS.azure.store(), NEVER))).message, reason)
+      }
+    }
   })
 
   test('a damaged connection string is refused, and not shown', async () => {

@@ -42,7 +42,7 @@ const closings: [what: string, closesAfter: (status: number) => boolean][] = [
 for (const [what, closesAfter] of closings) {
   test(`a retry gets through when the service closes after ${what}`, async t => {
     const { store } = await connect(t, { closesAfter })
-    assert.equal(await store.head('k'), null)
+    assert.equal(await store.get('k'), null)
     // Each retry asks for the object before it puts it.
     assert.equal(await putOnce(store, 'k', bytes(1), { ...FAST, attemptsMax: 2 }), 'created')
     await probeBucket(store, 'me', { ...FAST, attemptsMax: 20 })
@@ -51,7 +51,7 @@ for (const [what, closesAfter] of closings) {
 
 test('connections are kept again soon after a reset', async t => {
   const { mock, store } = await connect(t, { closesAfter: status => status === 404 })
-  await store.head('k')
+  await store.get('k')
   await assert.rejects(store.put('k', bytes(1)), { code: 'UNAVAILABLE' })
   for (let i = 0; i < 30; i++) await store.put('k', bytes(1))
   assert.equal(mock.connections, 10)

@@ -15,7 +15,14 @@ import {
   type ListQuery,
   loadPeer,
   ServiceError,
+  UnsureAnswer,
 } from './cloud-client.ts'
+import { proxyAgentFor } from './proxy-agent.ts'
+
+interface RestError extends Error {
+  statusCode?: number
+  response?: { headers: { get(name: string): string | undefined }; bodyAsText?: string | null }
+}
 
 type Metadata = Readonly<Record<string, string>>
 
@@ -23,10 +30,23 @@ type Metadata = Readonly<Record<string, string>>
 const PIPELINE = { retryOptions: { maxTries: 1 } }
 /** Only the listings of an account with a hierarchical namespace have this element. */
 const HIERARCHICAL = /<ResourceType>(file|directory)</
+const MESSAGE_LENGTH_MAX = 500
+const NAMED_DATE = /(start|expiry|current)( time)? \[\w{3}, \d\d \w{3} \d{4} [\d:]{8} GMT]/gi
 /** Conflicts that last, although their status is 409. */
-const LASTING = /^(BlobImmutable|BlobArchived|ContainerDisabled|SnapshotsPresent)/
+const LASTING = /^(BlobImmutable|BlobArchived|ContainerDisabled|SnapshotsPresent|Lease)/
 
 export async function connectAzure(container: string, options: AzureOptions): Promise<CloudClient> {
+  const make = await containerMaker(container, options)
+  const direct = make(PIPELINE)
+  // Only the SDK knows the URL of a connection string. It passes the agent on to its pipeline.
+  const agent = await proxyAgentFor(direct.url)
+  return new AzureClient(agent === undefined ? direct : make(Object.assign({ agent }, PIPELINE)))
+}
+
+async function containerMaker(
+  container: string,
+  options: AzureOptions,
+): Promise<(pipeline: typeof PIPELINE) => ContainerClient> {
   const { ContainerClient, StorageSharedKeyCredential } = await loadPeer(
     '@azure/storage-blob',
     'a bucket of azblob://',
@@ -34,22 +54,24 @@ export async function connectAzure(container: string, options: AzureOptions): Pr
   )
   const found = azureAccount(options, process.env)
   if ('connectionString' in found) {
-    try {
-      return new AzureClient(new ContainerClient(found.connectionString, container, PIPELINE))
-    } catch {
-      // The SDK's message may have a piece of the string, and so of the secret.
-      throw invalidRequest(
-        "Azure's connection string is not valid; copy all of it from the account's access keys",
-      )
+    return pipeline => {
+      try {
+        return new ContainerClient(found.connectionString, container, pipeline)
+      } catch {
+        // The SDK's message may have a piece of the string, and so of the secret.
+        throw invalidRequest(
+          "Azure's connection string is not valid; copy all of it from the account's access keys",
+        )
+      }
     }
   }
   const url = `${found.url}/${container}`
   if ('accountKey' in found) {
     const key = new StorageSharedKeyCredential(found.account, found.accountKey)
-    return new AzureClient(new ContainerClient(url, key, PIPELINE))
+    return pipeline => new ContainerClient(url, key, pipeline)
   }
   if (found.sasToken !== undefined) {
-    return new AzureClient(new ContainerClient(`${url}?${found.sasToken}`, undefined, PIPELINE))
+    return pipeline => new ContainerClient(`${url}?${found.sasToken}`, undefined, pipeline)
   }
   if (url.startsWith('http:')) {
     throw invalidRequest('azure.endpoint is plain http, which needs accountKey or sasToken')
@@ -59,7 +81,8 @@ export async function connectAzure(container: string, options: AzureOptions): Pr
     'a bucket of azblob:// without a key or a signature',
     () => import('@azure/identity'),
   )
-  return new AzureClient(new ContainerClient(url, new DefaultAzureCredential(), PIPELINE))
+  const credential = new DefaultAzureCredential()
+  return pipeline => new ContainerClient(url, credential, pipeline)
 }
 
 class AzureClient implements CloudClient {
@@ -109,8 +132,9 @@ class AzureClient implements CloudClient {
       const options = { abortSignal: watch.signal, maxRetryRequests: 0 }
       const answer = await this.#container.getBlobClient(key).download(offset, length, options)
       return { body: answer.readableStreamBody as Readable, sizeBytes: answer.contentLength }
-    } catch (error) {
-      return (error as { statusCode?: number }).statusCode === 416 ? 'empty' : nullIfAbsent(error)
+    } catch (thrown) {
+      const error = failureOf(thrown)
+      return /^Invalid(Page)?Range$/.test(error.name) ? 'empty' : nullIfAbsent(error)
     }
   }
 
@@ -171,17 +195,35 @@ function nullIfAbsent(thrown: unknown): null {
 
 /** A ServiceError if the service has answered. */
 function failureOf(thrown: unknown): Error {
-  type RestError = Error & { statusCode?: number; code?: string; details?: { errorCode?: string } }
   const error = thrown as RestError
-  const { statusCode: status, details } = error
+  const { statusCode: status, response } = error
   if (error.name !== 'RestError' || status === undefined) return error
-  // An answer to HEAD has its code in a header.
-  const code = details?.errorCode ?? error.code ?? ''
   // The other lines have the id and the time of the request.
-  const [message] = error.message.split('\n')
+  const message = error.message.split('\n')[0].slice(0, MESSAGE_LENGTH_MAX)
+  // The SDK also takes a code from any JSON, and makes one up for a body that it cannot parse.
+  const body = response?.bodyAsText ?? ''
+  const code = response?.headers.get('x-ms-error-code') ?? /<Code>(\w+)</.exec(body)?.[1]
+  if (code === undefined) return new UnsureAnswer(status, '')
+  if (code === 'AuthenticationFailed') {
+    const [, detail = ''] = /<AuthenticationErrorDetail>([^<]*)/.exec(body) ?? []
+    return new ServiceError(status, code, reasonIn(detail) ?? message)
+  }
   if (code === 'Md5Mismatch') return new ServiceError(status, code, message, false)
   if (LASTING.test(code)) return new ServiceError(status, code, message, true)
   return new ServiceError(status, code, message)
+}
+
+/** Why Azure refuses a secret. Only dates are quoted: the detail may have a signature. */
+function reasonIn(detail: string): string | undefined {
+  const dates = detail.match(NAMED_DATE)?.join(', ') ?? 'Azure names no time'
+  if (/time frame|signed expiry time/i.test(detail)) {
+    return `the SAS token has expired, or is not valid yet (${dates})`
+  }
+  if (/date header/i.test(detail)) return "this machine's clock differs too much from Azure's"
+  if (/signature.*(not match|not the same|not well formed)/is.test(detail)) {
+    return 'the signature is wrong; check the account key or the SAS token'
+  }
+  return undefined
 }
 
 /**

@@ -6,7 +6,8 @@ import type { RequestWatch } from '../request-watch.ts'
 
 /**
  * Keys include the store's prefix. No request is repeated, and each ends with the watch's signal.
- * A missing object is a value; a missing bucket is a ServiceError.
+ * A missing object is a value; a missing bucket is a ServiceError. An object is missing only when
+ * the service itself says so.
  */
 export interface CloudClient {
   put(key: string, body: Uint8Array, options: PutOptions, watch: RequestWatch): Promise<PutAnswer>
@@ -68,6 +69,14 @@ export class ServiceError extends Error {
     this.name = code
     this.status = status
     this.isRefusal = isRefusal
+  }
+}
+
+/** An error without the service's code. It says nothing about an object, and is never a refusal. */
+export class UnsureAnswer extends ServiceError {
+  constructor(status: number, text: string) {
+    const doubt = 'the answer may be that of a gateway or proxy'
+    super(status, '', text === '' ? doubt : `${text} (${doubt})`, false)
   }
 }
 

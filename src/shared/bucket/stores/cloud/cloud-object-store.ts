@@ -29,9 +29,12 @@ import type {
   PutAnswer,
   PutOptions,
 } from '../../object-store.ts'
+import { DeleteCall } from '../../partial-delete.ts'
+import { isRetryable, withFewRetries } from '../../retry.ts'
 import { readBody } from '../read-body.ts'
 import { RequestWatch, unlessAborted } from '../request-watch.ts'
-import { type CloudClient, ServiceError } from './cloud-client.ts'
+import { type CloudClient, type ListedPage, type ListQuery, ServiceError } from './cloud-client.ts'
+import { PageMarks } from './page-marks.ts'
 
 interface CloudPlace {
   readonly scheme: string
@@ -45,8 +48,6 @@ interface Connection {
   hasWorked: boolean
 }
 
-/** Each listens to the call's signal, and Node warns of more than ten listeners. */
-const DELETES_AT_ONCE = 8
 /** The size of the pages by which a listing skips keys that it does not want. */
 const SKIPPED_PER_PAGE = 1000
 const UNAUTHORIZED = 401
@@ -60,6 +61,8 @@ export class CloudObjectStore implements ObjectStore {
   readonly #connect: () => Promise<CloudClient>
   readonly #stallMs: number
   #connection: Connection | undefined
+  /** From the first listing that has not begun where it was asked to. */
+  #marks: PageMarks | undefined
 
   constructor(place: CloudPlace, connect: () => Promise<CloudClient>, stallMs: number) {
     this.#place = place
@@ -108,11 +111,15 @@ export class CloudObjectStore implements ObjectStore {
     if (after > prefix && !after.startsWith(prefix)) return { objects: [], next: null }
     // Both services begin a listing at a key, not after it.
     const from = after > prefix ? ours + after : undefined
-    for (let token: string | undefined; ; ) {
-      const query = { from, token, limit: token === undefined ? limit + 1 : SKIPPED_PER_PAGE }
-      const page = await this.#request('list', prefix, options, (client, name, watch) =>
-        client.list({ ...query, prefix: name }, watch),
-      )
+    let token = from && this.#marks?.tokenFor(prefix, from)
+    for (;;) {
+      const query = {
+        prefix,
+        from,
+        token,
+        limit: token === undefined ? limit + 1 : SKIPPED_PER_PAGE,
+      }
+      const page = await this.#page(query, options)
       const found = page.objects
         .map(object => ({ ...object, key: object.key.slice(ours.length) }))
         .filter(({ key }) => key > after && isKey(key))
@@ -126,15 +133,33 @@ export class CloudObjectStore implements ObjectStore {
     }
   }
 
+  async #page(query: ListQuery, options: CallOptions): Promise<ListedPage> {
+    const { prefix, from = '', token } = query
+    const send = (): Promise<ListedPage> =>
+      this.#request('list', prefix, options, (client, name, watch) =>
+        client.list({ ...query, prefix: name }, watch),
+      )
+    try {
+      const page = await (token === undefined ? send() : withFewRetries(options.signal, send))
+      const key = page.objects.at(0)?.key
+      if (key !== undefined && key < from) this.#marks ??= new PageMarks()
+      if (key !== undefined && token !== undefined) this.#marks?.add({ prefix, key, token })
+      return page
+    } catch (error) {
+      if (token === undefined || isRetryable(error) || !this.#marks?.has(token)) throw error
+      // The token may have expired.
+      this.#marks = new PageMarks()
+      return await this.#page({ ...query, token: undefined }, options)
+    }
+  }
+
   async delete(keys: readonly string[], options: CallOptions = {}): Promise<void> {
     for (const key of keys) checkKey(key)
-    const all = [...new Set(keys)]
-    for (let at = 0; at < all.length; at += DELETES_AT_ONCE) {
-      const deleteOne = (key: string): Promise<void> =>
-        this.#request('delete', key, options, (client, name, watch) => client.delete(name, watch))
-      await Promise.all(all.slice(at, at + DELETES_AT_ONCE).map(deleteOne))
-      options.onProgress?.()
-    }
+    const call = new DeleteCall(keys, options)
+    await call.each(call.keys, key =>
+      this.#request('delete', key, options, (client, name, watch) => client.delete(name, watch)),
+    )
+    call.end()
   }
 
   /** @param send gets the key with the store's prefix */

@@ -5,6 +5,7 @@
  */
 import { createHash, randomUUID } from 'node:crypto'
 import { readFile } from 'node:fs/promises'
+import type { Agent } from 'node:https'
 import type { Readable } from 'node:stream'
 import { text } from 'node:stream/consumers'
 import type { AuthClient } from 'google-auth-library'
@@ -16,18 +17,29 @@ import {
   type ByteRange,
   type CloudClient,
   type Download,
+  isRefusingStatus,
   type ListedPage,
   type ListQuery,
   loadPeer,
   ServiceError,
+  UnsureAnswer,
 } from './cloud-client.ts'
+import { proxyAgentFor } from './proxy-agent.ts'
 
 const GOOGLE = 'https://storage.googleapis.com'
 const SCOPE = 'https://www.googleapis.com/auth/devstorage.read_write'
+const BYTES = 'application/octet-stream'
 const GENERATION = /^[1-9]\d*$/
 const LISTED_FIELDS = 'kind,nextPageToken,items(name,size,updated)'
+/** Google's own errors of a download, which are plain text. */
+const PLAIN_ERRORS = /^(No such object|The specified bucket does not exist)/
 const MESSAGE_LENGTH_MAX = 500
 
+/** The codes by which OAuth refuses credentials (RFC 6749 and 8693). */
+const OAUTH_REFUSAL =
+  /invalid_(grant|client|request|scope|target)|unauthorized_client|unsupported_grant_type|access_denied|(disabled|deleted)_client/
+
+const OK = 200
 const NOT_FOUND = 404
 const PRECONDITION_FAILED = 412
 const RANGE_NOT_SATISFIABLE = 416
@@ -78,7 +90,7 @@ export async function connectGcs(
   // With workload identity federation, tokens come by a transporter that has no time limit.
   const { stsCredential } = client as { stsCredential?: { transporter: unknown } }
   if (stsCredential !== undefined) stsCredential.transporter = client.transporter
-  return new GcsClient(client, origin, bucket)
+  return new GcsClient(client, origin, bucket, await proxyAgentFor(origin))
 }
 
 /** The variable of Google's SDKs. Some of them want it without a scheme. */
@@ -104,10 +116,11 @@ class GcsClient implements CloudClient {
   readonly #auth: AuthClient
   readonly #objectsUrl: string
   readonly #uploadUrl: string
-  #hasSeenBucket = false
+  readonly #agent: Agent | undefined
 
-  constructor(auth: AuthClient, origin: string, bucket: string) {
+  constructor(auth: AuthClient, origin: string, bucket: string, agent?: Agent) {
     this.#auth = auth
+    this.#agent = agent
     this.#objectsUrl = `${origin}/storage/v1/b/${bucket}/o`
     this.#uploadUrl = `${origin}/upload/storage/v1/b/${bucket}/o`
   }
@@ -124,9 +137,7 @@ class GcsClient implements CloudClient {
     const boundary = randomUUID()
     const partOf = (type: string): string => `--${boundary}\r\nContent-Type: ${type}\r\n\r\n`
     const resource = JSON.stringify({ name: key, metadata, md5Hash })
-    const head = Buffer.from(
-      `${partOf('application/json')}${resource}\r\n${partOf('application/octet-stream')}`,
-    )
+    const head = Buffer.from(`${partOf('application/json')}${resource}\r\n${partOf(BYTES)}`)
     const end = Buffer.from(`\r\n--${boundary}--\r\n`)
     const request: GcsRequest = {
       method: 'POST',
@@ -160,6 +171,11 @@ class GcsClient implements CloudClient {
       return await this.#sendAbout(key, { query: { alt: 'media' }, headers }, watch)
     } catch (error) {
       if (statusOf(error) === RANGE_NOT_SATISFIABLE) return 'empty'
+      if (!(error instanceof UnsureAnswer) || !isRefusingStatus(error.status)) throw error
+      // Google's errors of downloads are plain text, like a gateway's. Those of metadata are not.
+      const found = await this.head(key, watch)
+      if (found === null) return null
+      if (error.status === RANGE_NOT_SATISFIABLE && found.sizeBytes <= offset) return 'empty'
       throw error
     }
   }
@@ -190,7 +206,6 @@ class GcsClient implements CloudClient {
     type Listing = { kind: string; items?: GcsObject[]; nextPageToken?: string }
     const answer = await this.#send({ url: this.#objectsUrl, query }, watch)
     const { items = [], nextPageToken } = await answerWith<Listing>('kind', answer)
-    this.#hasSeenBucket = true
     const objects = items.map(({ name, size, updated }) => ({
       key: name,
       sizeBytes: Number(size ?? 0),
@@ -201,7 +216,9 @@ class GcsClient implements CloudClient {
 
   async delete(key: string, watch: RequestWatch): Promise<void> {
     const answer = await this.#sendAbout(key, { method: 'DELETE' }, watch)
-    if (answer !== null) await textOf(answer)
+    // Google sends no body, and an emulator an empty value.
+    const body = answer === null ? '' : (await textOf(answer)).trim()
+    if (!['', 'null', '{}'].includes(body)) throw new UnsureAnswer(OK, '')
   }
 
   /** A request about one object. @returns null if the object is missing, and not the bucket */
@@ -214,14 +231,19 @@ class GcsClient implements CloudClient {
     try {
       return await this.#send({ ...request, url }, watch)
     } catch (error) {
-      if (statusOf(error) !== NOT_FOUND) throw error
-      // Both have the same status and code. Google's text tells them apart, and so does a listing.
-      const { message } = error as Error
-      if (/bucket does not exist/i.test(message)) throw error
-      if (this.#hasSeenBucket || message.startsWith('No such object')) return null
-      await this.list({ prefix: key, from: undefined, limit: 1, token: undefined }, watch)
-      return null
+      if (!(error instanceof ServiceError) || error.status !== NOT_FOUND) throw error
+      // Object and bucket have the same status and code. Google's text tells them apart.
+      if (error.message.startsWith('No such object')) return null
+      if (/bucket does not exist/i.test(error.message)) throw error
     }
+    // Emulators and gateways have other texts. A listing is the bucket's own word.
+    const query = { prefix: key, from: undefined, limit: 1, token: undefined }
+    const { objects, token } = await this.list(query, watch)
+    if (objects.length > 0 ? objects[0].key !== key : token === undefined) return null
+    // It may have been put meanwhile.
+    return await this.#send({ ...request, url }, watch).catch((error: unknown) => {
+      throw statusOf(error) === NOT_FOUND ? new UnsureAnswer(NOT_FOUND, '') : error
+    })
   }
 
   /** @throws ServiceError unless the status is a success */
@@ -237,6 +259,7 @@ class GcsClient implements CloudClient {
         // The length of the answer must be that of its bytes.
         headers: { ...headers, 'accept-encoding': 'identity' },
         ...(body !== undefined && { data: body }),
+        ...(this.#agent !== undefined && { agent: this.#agent }),
         responseType: 'stream',
         signal: watch.signal,
         timeout: 0,
@@ -247,11 +270,19 @@ class GcsClient implements CloudClient {
       .catch((error: unknown) => {
         throw failureOfToken(error)
       })
-    const length = new Headers(answer.headers).get('content-length')
+    const answered = new Headers(answer.headers)
+    const length = answered.get('content-length')
     const download = { body: answer.data, sizeBytes: length === null ? undefined : Number(length) }
-    if (answer.status < 300) return download
-    throw serviceError(answer.status, await textOf(download))
+    if (answer.status >= 300) throw serviceError(answer.status, await textOf(download))
+    if (query.alt !== 'media' || mayBeObject(answered)) return download
+    await textOf(download)
+    throw new UnsureAnswer(answer.status, '')
   }
+}
+
+/** Waymark's objects have this type. Google names the generation of every object. */
+function mayBeObject(headers: Headers): boolean {
+  return headers.has('x-goog-generation') || (headers.get('content-type') ?? BYTES) === BYTES
 }
 
 /** The library rejects with a status only when it has asked for a token in vain. */
@@ -259,7 +290,7 @@ function failureOfToken(error: unknown): unknown {
   const { status, message } = error as { status?: unknown; message: string }
   if (typeof status !== 'number') return error
   // A status of the tokens' service must not pass for an answer about the object.
-  return status === 400 || status === 401
+  return (status === 400 || status === 401) && OAUTH_REFUSAL.test(message)
     ? new ServiceError(401, 'NoToken', `Google refuses the credentials: ${message}`)
     : new Error(`there is no token for the credentials: ${message}`)
 }
@@ -268,7 +299,8 @@ function serviceError(status: number, body: string): ServiceError {
   type Failure = { error?: { message?: string; errors?: { reason?: string }[] } }
   const { message = body, errors } = jsonOf<Failure>(body)?.error ?? {}
   const shown = String(message).trim().slice(0, MESSAGE_LENGTH_MAX)
-  const code = errors?.[0]?.reason ?? ''
+  const code = errors?.[0]?.reason ?? (PLAIN_ERRORS.test(shown) ? '' : undefined)
+  if (code === undefined) return new UnsureAnswer(status, shown)
   // Bits were flipped on their way.
   if (status === 400 && /MD5/i.test(shown)) return new ServiceError(status, code, shown, false)
   return new ServiceError(status, code, shown)
@@ -295,6 +327,9 @@ function jsonOf<T>(body: string): T | undefined {
   }
 }
 
+/** The status of Google's own error. */
 function statusOf(error: unknown): number | undefined {
-  return error instanceof ServiceError ? error.status : undefined
+  return error instanceof ServiceError && !(error instanceof UnsureAnswer)
+    ? error.status
+    : undefined
 }

@@ -4,6 +4,7 @@
  * on, because it contains the request.
  */
 import { invalidRequest, MetastoreError } from '../../../../codec/errors.ts'
+import { isRetryable } from '../../retry.ts'
 import type { S3Options } from '../../s3-options.ts'
 
 export interface S3Place {
@@ -85,9 +86,29 @@ const OF_CREDENTIALS: ReadonlySet<string> = new Set([
 /** Statuses after which a retry may succeed: time-outs, conflicts, too many requests. */
 const PASSING_STATUSES: ReadonlySet<number> = new Set([408, 409, 412, 423, 425, 429])
 
+const NOT_FOUND = 404
 const NOT_IMPLEMENTED = 501
+const UNSURE = 'UnsureAnswer'
 
-/** The HTTP status of the answer; undefined when there was none. */
+/** An answer that lacks the marks of S3: it may be a gateway's. An error of HEAD always is one. */
+export class UnsureAnswer extends Error {
+  readonly status: number
+
+  constructor(status: number, lacking: string) {
+    super(`the answer has no ${lacking} of S3, and may be that of a gateway or proxy`)
+    this.name = UNSURE
+    this.status = status
+  }
+}
+
+/** Whether S3 or a gateway before it does not take this kind of request. */
+export function isUnsupported(error: unknown): boolean {
+  if (!isRetryable(error)) return true
+  const { code, status } = ((error as MetastoreError).details ?? {}) as Record<string, unknown>
+  return code === UNSURE && isRefusingStatus(status as number)
+}
+
+/** The HTTP status of S3's own error; undefined for any other (s3-answers.ts). */
 export function statusOf(error: unknown): number | undefined {
   const { $metadata } = error as { $metadata?: { httpStatusCode?: number } }
   return $metadata?.httpStatusCode
@@ -95,7 +116,7 @@ export function statusOf(error: unknown): number | undefined {
 
 /** Whether the object is missing, and not the bucket. */
 export function isAbsent(error: unknown): boolean {
-  return statusOf(error) === 404 && ['NoSuchKey', 'NotFound'].includes(nameOf(error))
+  return statusOf(error) === NOT_FOUND && nameOf(error) === 'NoSuchKey'
 }
 
 export function isAboutCredentials(error: unknown): boolean {
@@ -104,7 +125,7 @@ export function isAboutCredentials(error: unknown): boolean {
 
 export function s3Error(error: unknown, place: S3Place): MetastoreError {
   if (error instanceof MetastoreError) return error
-  const status = statusOf(error)
+  const status = error instanceof UnsureAnswer ? error.status : statusOf(error)
   const message = error instanceof Error ? error.message : String(error)
   if (message === 'Region is missing') {
     return invalidRequest('s3.region is not given, and neither environment nor profile has one')
@@ -126,7 +147,7 @@ export function failedCall(
   const reason = [answer, message === name || message === 'UnknownError' ? '' : message]
     .filter(part => part !== '')
     .join(': ')
-  const isRefusal = isRefused(name, status)
+  const isRefusal = isRefused(name, status, what)
   const text = `${what} of 's3://${bucket}/${key}' failed: ${reason}`
   return new MetastoreError('UNAVAILABLE', [text, ...adviceFor(name, place)].join('; '), {
     details: { bucket, key, status: status ?? null, code: name, isRefusal },
@@ -151,9 +172,16 @@ function adviceFor(name: string, { what, options }: S3Place): string[] {
 }
 
 /** Whether an operator must first correct the permissions, the bucket's name or the like. */
-function isRefused(name: string, status: number | undefined): boolean {
+function isRefused(name: string, status: number | undefined, what: string): boolean {
   if (status === undefined) return REFUSING.has(name) || UNTRUSTED.has(name)
-  if (PASSING.has(name) || PASSING_STATUSES.has(status)) return false
+  // A gateway may bar the requests about uploads for good. The next collection asks again.
+  if (name === UNSURE) return what === 'abort uploads' && isRefusingStatus(status)
+  if (status === NOT_FOUND && what !== 'abort uploads') return name === 'NoSuchBucket'
+  return !PASSING.has(name) && isRefusingStatus(status)
+}
+
+export function isRefusingStatus(status: number): boolean {
+  if (PASSING_STATUSES.has(status)) return false
   return (status >= 300 && status < 500) || status === NOT_IMPLEMENTED
 }
 

@@ -7,10 +7,12 @@
  * verify their own. A transfer may take any time while bytes move.
  *
  * The SDK does not retry: it would meet its own conditional put, and report it as somebody else's.
- * withRetry() repeats timeouts, throttling, 409, a 200 with an error, clock skew, an expired token
- * and every 5xx but 501. Other errors are refusals, and fail at once.
+ * withRetry() repeats timeouts, throttling, 409, a 200 with an error, clock skew, an expired token,
+ * every 5xx but 501, and every answer that is not S3's own (s3-answers.ts). Other errors are
+ * refusals, and fail at once.
  */
 import type { PutObjectCommandInput } from '@aws-sdk/client-s3'
+import type { MetastoreError } from '../../../../codec/errors.ts'
 import {
   checkKey,
   checkMetadata,
@@ -31,11 +33,20 @@ import type {
   PutAnswer,
   PutOptions,
 } from '../../object-store.ts'
-import { isRetryable } from '../../retry.ts'
+import { DeleteCall } from '../../partial-delete.ts'
+import { isRetryable, withFewRetries } from '../../retry.ts'
 import type { S3Location } from '../../s3-options.ts'
 import { STALL_MS, unlessAborted } from '../request-watch.ts'
+import { checkingAnswers } from './s3-answers.ts'
 import { connectS3, type S3Connection, type S3Timeouts } from './s3-connection.ts'
-import { failedCall, isAbsent, type S3Place, s3Error, statusOf } from './s3-errors.ts'
+import {
+  failedCall,
+  isAbsent,
+  isUnsupported,
+  type S3Place,
+  s3Error,
+  statusOf,
+} from './s3-errors.ts'
 import { getObject, headObject, type S3Object } from './s3-reads.ts'
 import type { Sending } from './s3-stalls.ts'
 import { listUnfinished } from './s3-unfinished.ts'
@@ -45,7 +56,6 @@ const TIMEOUTS: S3Timeouts = { requestMs: STALL_MS, connectMs: 3_000 }
 
 /** The most that S3 takes in one request. */
 const DELETES_PER_CALL = 1000
-const SINGLE_DELETES_AT_ONCE = 8
 
 const PRECONDITION_FAILED = 412
 
@@ -150,15 +160,19 @@ export class S3ObjectStore implements ObjectStore {
     checkPrefix(prefix)
     const limit = pageLimit(options)
     const { after = '' } = options
-    return await this.#call('list', prefix, options, async ({ connection, sending }) => {
+    return await this.#call('list', prefix, options, async ({ connection, place, sending }) => {
       const { client, sdk } = connection
       const { bucket: Bucket, prefix: ours } = this.#location
       const page = { Bucket, Prefix: ours + prefix, MaxKeys: limit }
       let from: { StartAfter?: string; ContinuationToken?: string | undefined } =
         after === '' ? {} : { StartAfter: ours + after }
       for (;;) {
-        const input = new sdk.ListObjectsV2Command({ ...page, ...from })
-        const answer = await client.send(input, sending)
+        const send = () =>
+          client.send(new sdk.ListObjectsV2Command({ ...page, ...from }), sending).catch(error => {
+            throw s3Error(error, place)
+          })
+        const isFirst = from.ContinuationToken === undefined
+        const answer = await (isFirst ? send() : withFewRetries(options.signal, send))
         // An error with status 200, or the page of a proxy, must not pass for an empty bucket.
         if (
           (answer.IsTruncated ?? answer.Contents ?? answer.KeyCount ?? answer.Name) === undefined
@@ -170,6 +184,8 @@ export class S3ObjectStore implements ObjectStore {
         if (IsTruncated && last === undefined) {
           // An empty page has no last key to go on from.
           from = { ContinuationToken: answer.NextContinuationToken }
+          if (!from.ContinuationToken) throw new Error('the listing breaks off without a token')
+          options.onProgress?.()
           continue
         }
         const objects = Contents.map(({ Key = '', Size = 0, LastModified }) => ({
@@ -184,47 +200,56 @@ export class S3ObjectStore implements ObjectStore {
 
   async delete(keys: readonly string[], options: CallOptions = {}): Promise<void> {
     for (const key of keys) checkKey(key)
-    const all = [...new Set(keys)]
-    for (let at = 0; at < all.length; at += DELETES_PER_CALL) {
-      const some = all.slice(at, at + DELETES_PER_CALL)
-      if (some.length === 1 || !(await this.#deleteTogether(some, options))) {
-        await this.#deleteEach(some, options)
-      }
-      options.onProgress?.()
-    }
-  }
-
-  /** False when DeleteObjects is refused: not every service has it. */
-  async #deleteTogether(keys: readonly string[], options: CallOptions): Promise<boolean> {
-    const { bucket: Bucket, prefix } = this.#location
-    const input = {
-      Bucket,
-      Delete: { Objects: keys.map(key => ({ Key: prefix + key })), Quiet: true },
-    }
-    try {
-      await this.#call('delete', keys[0], options, async ({ connection, place, sending }) => {
-        const { client, sdk } = connection
-        const { Errors = [] } = await client.send(new sdk.DeleteObjectsCommand(input), sending)
-        for (const { Key: key = '', Code = 'InternalError', Message = '' } of Errors) {
-          if (Code !== 'NoSuchKey') throw failedCall({ ...place, key }, Code, Message)
-        }
-      })
-      return true
-    } catch (error) {
-      if (isRetryable(error)) throw error
-      return false
-    }
-  }
-
-  async #deleteEach(keys: readonly string[], options: CallOptions): Promise<void> {
+    const call = new DeleteCall(keys, options)
     const deleteOne = (key: string): Promise<unknown> =>
       this.#call('delete', key, options, ({ connection: { client, sdk }, sending }) =>
         client.send(new sdk.DeleteObjectCommand(this.#object(key)), sending).catch(nullIfAbsent),
       )
-    for (let at = 0; at < keys.length; at += SINGLE_DELETES_AT_ONCE) {
-      await Promise.all(keys.slice(at, at + SINGLE_DELETES_AT_ONCE).map(deleteOne))
-      options.onProgress?.()
+    for (let at = 0; at < call.keys.length && !call.hasStopped; at += DELETES_PER_CALL) {
+      const some = call.keys.slice(at, at + DELETES_PER_CALL)
+      const singles = some.length === 1 ? some : await this.#deleteTogether(some, call, options)
+      await call.each(singles, deleteOne)
     }
+    call.end()
+  }
+
+  /** @returns the keys to delete one by one: not every service has DeleteObjects */
+  async #deleteTogether(
+    keys: readonly string[],
+    call: DeleteCall,
+    options: CallOptions,
+  ): Promise<readonly string[]> {
+    const { bucket: Bucket, prefix } = this.#location
+    const Objects = keys.map(key => ({ Key: prefix + key }))
+    const failures = new Map<string, MetastoreError>()
+    try {
+      await this.#call('delete', keys[0], options, async ({ connection, place, sending }) => {
+        const { client, sdk } = connection
+        const command = new sdk.DeleteObjectsCommand({ Bucket, Delete: { Objects, Quiet: true } })
+        const { Errors = [] } = await client.send(command, sending)
+        const sent = new Set(Objects.map(({ Key }) => Key))
+        for (const { Key: key = '', Code = 'InternalError', Message = '' } of Errors) {
+          if (Code === 'NoSuchKey') continue
+          const failure = failedCall({ ...place, key }, Code, Message)
+          // It may be about any key.
+          if (!sent.has(key)) throw failure
+          failures.set(key.slice(prefix.length), failure)
+        }
+      })
+    } catch (error) {
+      options.signal?.throwIfAborted()
+      if (isUnsupported(error)) return keys
+      for (const key of keys) call.failed(key, error)
+      return []
+    }
+    const refused: string[] = []
+    for (const [key, failure] of failures) {
+      if (isRetryable(failure)) call.failed(key, failure)
+      else refused.push(key)
+    }
+    for (const key of keys) if (!failures.has(key)) call.deleted(key)
+    if (failures.size < keys.length) options.onProgress?.()
+    return refused
   }
 
   async abortUploads(prefix: string, options: AbortUploadsOptions): Promise<AbortedUploads> {
@@ -273,11 +298,14 @@ export class S3ObjectStore implements ObjectStore {
     const { bucket, prefix, options } = this.#location
     const place = { what, bucket, key: prefix + key, options }
     const sending = signal === undefined ? { onProgress } : { abortSignal: signal, onProgress }
-    this.#connection ??= connectS3(options, this.#timeouts).catch((error: unknown) => {
-      // The file of the authorities may be back at the next call.
-      this.#connection = undefined
-      throw error
-    })
+    this.#connection ??= connectS3(options, this.#timeouts).then(
+      checkingAnswers,
+      (error: unknown) => {
+        // The file of the authorities may be back at the next call.
+        this.#connection = undefined
+        throw error
+      },
+    )
     try {
       const connecting = this.#connection
       return await unlessAborted(

@@ -9,7 +9,7 @@ import type { GetTarget, LentGetOptions } from '../../../memory/lent-memory.ts'
 import type { GetOptions } from '../../object-store.ts'
 import { readBody } from '../read-body.ts'
 import type { S3Connection } from './s3-connection.ts'
-import { statusOf } from './s3-errors.ts'
+import { isRefusingStatus, statusOf, UnsureAnswer } from './s3-errors.ts'
 import type { Sending } from './s3-stalls.ts'
 
 export interface S3Object {
@@ -18,27 +18,34 @@ export interface S3Object {
 }
 
 const RANGE_NOT_SATISFIABLE = 416
-/** Statuses whose code decides whether a retry helps. */
-const AMBIGUOUS: readonly (number | undefined)[] = [400, 403]
 
 /** @param range its `length` is not 0 */
 export async function getObject(
-  { client, sdk }: S3Connection,
+  connection: S3Connection,
   object: S3Object,
   range: LentGetOptions,
   sending: Sending,
 ): Promise<Uint8Array> {
+  const { client, sdk } = connection
   try {
     const command = new sdk.GetObjectCommand({ ...object, ...rangeOf(range) })
     const answer = await client.send(uncheckedIfRange(command), sending)
     return await bodyOf(answer, sending, range.into)
   } catch (error) {
     if (statusOf(error) === RANGE_NOT_SATISFIABLE) return new Uint8Array(0)
+    if (error instanceof UnsureAnswer && error.status === RANGE_NOT_SATISFIABLE) {
+      // Not every service gives this error a code.
+      const { ContentLength = 0 } = await headObject(connection, object, sending)
+      if (ContentLength <= (range.offset ?? 0)) return new Uint8Array(0)
+    }
     throw error
   }
 }
 
-/** An answer to HEAD has no body, and so no code of an error. A GET finds out what it lacks. */
+/**
+ * An answer to HEAD has no body, and so no code of an error: its 404 may be about the object, about
+ * the bucket, or from a gateway. A GET finds out what it lacks.
+ */
 export async function headObject(
   connection: S3Connection,
   object: S3Object,
@@ -46,9 +53,9 @@ export async function headObject(
 ): Promise<HeadObjectCommandOutput> {
   const head = () => connection.client.send(new connection.sdk.HeadObjectCommand(object), sending)
   const answer = await head().catch(async error => {
-    if (!AMBIGUOUS.includes(statusOf(error))) throw error
+    if (!(error instanceof UnsureAnswer && isRefusingStatus(error.status))) throw error
     await sizeByGet(connection, object, sending)
-    // The cause has passed: the clock was corrected, or the credentials renewed.
+    // The cause has passed: the clock was corrected, the credentials renewed, or the object put.
     return await head()
   })
   answer.ContentLength ??= await sizeByGet(connection, object, sending)
