@@ -57,8 +57,8 @@ interface Scan {
   left?: readonly IdRange[]
   /** When the oldest preregistration was made that has not expired. */
   oldestMadeAt: number | null
-  /** Those of its first round: a later one no longer sees what kept the first rows. */
-  keepers?: readonly Keeper[]
+  /** Of all its rounds, by key, as they were first seen: one may go after it has kept some rows. */
+  keepers?: ReadonlyMap<string, Keeper>
 }
 
 interface Round {
@@ -147,10 +147,18 @@ export class GarbageCollector {
     // If there is a newer leader, this node's state is too old to tell what is garbage.
     await this.#shard.owner.confirmLeading()
     this.#committer.tenure.expectTaking()
-    const { objectsUpTo, nextDueAt, sizeBytes, uploadsRefusal, keepers, hasRemains, ...found } =
-      await this.#collectBucket(isDryRun)
+    const {
+      objectsUpTo,
+      nextDueAt,
+      sizeBytes,
+      uploadsRefusal,
+      keepers = [],
+      hasRemains,
+      ...found
+    } = await this.#collectBucket(isDryRun)
     this.#warnOfUploads(uploadsRefusal)
-    if (!isDryRun) scan.keepers ??= keepers
+    const seen = keepers.map(one => [one.key, one] as const)
+    scan.keepers = new Map([...seen, ...(scan.keepers ?? [])])
     const rows = { objects: 0, expiredPreregistrations: 0, bytes: sizeBytes, isDone: false }
     const report = { ...found, ...rows }
     const madeBy = Math.max(0, clock.wallMs() - options.preregistrationTtlMs)
@@ -199,10 +207,7 @@ export class GarbageCollector {
     this.#context.options.logger.warn({ reason }, 'unfinished uploads stay in the bucket')
   }
 
-  #completed(
-    { state, tableId, oldestMadeAt, keepers = [] }: Scan,
-    bucketDueAt: number | null,
-  ): void {
+  #completed({ state, tableId, oldestMadeAt, keepers }: Scan, bucketDueAt: number | null): void {
     const { options } = this.#context
     const expiryAt = oldestMadeAt === null ? null : oldestMadeAt + options.preregistrationTtlMs
     // Jobs since the last scan may have left unfinished uploads, which are old enough then.
@@ -210,7 +215,7 @@ export class GarbageCollector {
     this.#nextDueAt = least(least(bucketDueAt, expiryAt), uploadsAt)
     this.#seen = state
     this.#seenTableId = tableId
-    this.#keepers.set(keepers)
+    this.#keepers.set([...(keepers?.values() ?? [])])
   }
 
   #collectBucket(isDryRun: boolean): Promise<CollectedGarbage> {

@@ -15,7 +15,9 @@ import {
   type Manifest,
   type TableDescription,
 } from '../../../src/codec/bucket/manifest.ts'
+import type { MetastoreError } from '../../../src/codec/errors.ts'
 import { collectGarbage } from '../../../src/workers/io/garbage/collect-garbage.ts'
+import { collectRetired } from '../../../src/workers/io/garbage/collect-retired.ts'
 import { describeTable, type SimShard } from './sim-shard.ts'
 import type { World } from './world.ts'
 
@@ -112,6 +114,19 @@ export class SimLeader {
     const ids = this.#shard.garbageAt(found.objectsUpTo)
     const keys = ids.map(objectKey).filter(key => this.#world.store.keys.has(key))
     if (keys.length > 0) await bucket.delete(keys)
+    if (!found.hasRemains) return
+    const cache = { write: async () => false, writeRange: async () => false }
+    const { clusterId, uuid: shard } = this.#shard
+    await collectRetired(
+      { bucket, cache, cacheDirectory: '', deadlineMs: DEADLINE_MS },
+      {
+        ...{ clusterId, shard, now, delayMs: this.#delayMs, isDryRun: false },
+        ...{ progress: null, searched: [], cacheDirectory: '' },
+      },
+    ).catch((error: MetastoreError) => {
+      // A cluster was retired between its listing and its get.
+      if (error.code !== 'UNAVAILABLE') throw error
+    })
   }
 
   /** Moves the pointer to what is committed. */

@@ -10,6 +10,7 @@ import {
   objectIdOf,
   objectKey,
   originKey,
+  retiredKey,
   tableKey,
   tailOfKey,
 } from '../../../src/codec/bucket/bucket-layout.ts'
@@ -31,6 +32,7 @@ export interface GarbageOutcome {
   steps: number
   restores: number
   failovers: number
+  retirements: number
   /** Requests to delete that named something. */
   deleted: number
 }
@@ -48,9 +50,18 @@ class GarbageSimulation {
   readonly #world: World
   readonly #delayMs: number
   #shards: SimShard[] = []
-  readonly #outcome: GarbageOutcome = { steps: 0, restores: 0, failovers: 0, deleted: 0 }
+  readonly #outcome: GarbageOutcome = {
+    steps: 0,
+    restores: 0,
+    failovers: 0,
+    retirements: 0,
+    deleted: 0,
+  }
   readonly #restored = new Set<SimShard>()
-  #restoresUnderWay = 0
+  readonly #retired: SimShard[] = []
+  /** The source of each restore under way. */
+  readonly #sources: SimShard[] = []
+  #root = ''
 
   constructor(seed: number) {
     this.#world = new World(seed)
@@ -61,6 +72,7 @@ class GarbageSimulation {
     const { dice, store } = this.#world
     const first = new SimShard(this.#world, this.#world.uuid())
     await store.put(clusterKey(first.clusterId), encodeCluster(clusterOf(first)))
+    this.#root = first.uuid
     this.#lead(first)
     for (let i = 0; i < ACTIONS; i++) {
       await this.#draw()()
@@ -83,7 +95,7 @@ class GarbageSimulation {
     const shard = dice.pick(this.#shards)
     const { leader } = shard
     const actions: [number, Action][] = [
-      [20, () => shard.add()],
+      [18, () => shard.add()],
       [16, () => shard.drop()],
       [14, () => leader?.begin('flush')],
       [8, () => leader?.begin('compact')],
@@ -92,7 +104,8 @@ class GarbageSimulation {
       [6, () => world.spawn(() => readByLease(world, shard))],
       [4, () => world.spawn(() => makeCheckpoint(world, shard))],
       [3, () => this.#failOver(shard)],
-      [2, () => this.#restore(shard)],
+      [3, () => this.#restore(shard)],
+      [1, () => this.#retire(shard)],
       [
         3,
         () => {
@@ -119,18 +132,28 @@ class GarbageSimulation {
   }
 
   #restore(source: SimShard): void {
-    if (this.#shards.length + this.#restoresUnderWay >= SHARDS_MAX) return
+    if (this.#shards.length + this.#sources.length >= SHARDS_MAX) return
     const world = this.#world
     const bucket = this.#delayMs >= STEPPED_RESTORE_MS ? world.bucket : world.store
-    this.#restoresUnderWay++
+    this.#sources.push(source)
     world.spawn(async () => {
       const shard = await restore(world, bucket, source, this.#delayMs)
-      this.#restoresUnderWay--
+      this.#sources.splice(this.#sources.indexOf(source), 1)
       if (shard === undefined) return
       this.#restored.add(shard)
       this.#outcome.restores++
       this.#lead(shard)
     })
+  }
+
+  /** A restore whose source is retired fails, which the simulated one does not know. */
+  async #retire(shard: SimShard): Promise<void> {
+    if (this.#shards.length === 1 || this.#sources.includes(shard)) return
+    shard.leader = undefined
+    this.#shards = this.#shards.filter(other => other !== shard)
+    this.#retired.push(shard)
+    this.#outcome.retirements++
+    await retire(this.#world, shard, this.#root)
   }
 
   async #step(): Promise<void> {
@@ -157,8 +180,7 @@ class GarbageSimulation {
     const world = this.#world
     if (world.dice.chance(60)) {
       const left = world.dice.pick(this.#shards)
-      for (const shard of this.#shards) if (shard !== left) await retire(world, shard)
-      this.#shards = [left]
+      for (const shard of this.#shards) if (shard !== left) await this.#retire(shard)
     }
     for (let round = 0; round < 3; round++) {
       world.now += 100_000
@@ -169,6 +191,17 @@ class GarbageSimulation {
     }
     for (const shard of this.#shards) this.#expectNothingElse(shard)
     if (this.#shards.length === 1) this.#expectNoGarbage(this.#shards[0])
+    for (const shard of this.#retired) this.#expectOnlyNamedTables(shard)
+  }
+
+  #expectOnlyNamedTables({ uuid }: SimShard): void {
+    const named = this.#shards.flatMap(({ committed }) => committed?.tables.map(tableKey) ?? [])
+    const left = [...this.#world.store.keys].filter(key => key.includes(uuid))
+    const isNeeded = left.some(key => named.includes(key))
+    const expected = isNeeded ? [...named, originKey(uuid), retiredKey(uuid)] : []
+    // A reader may put its lease after the end of the cluster.
+    const extra = left.find(key => !expected.includes(key) && !key.includes('/lease/'))
+    if (extra !== undefined) throw new Error(`${extra} of a retired cluster was left behind`)
   }
 
   /** But what is needed, of the shard's own. */

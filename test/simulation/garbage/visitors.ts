@@ -8,7 +8,7 @@ import {
   committedKey,
   leaseKey,
   manifestKey,
-  originKey,
+  retiredKey,
   tailOfKey,
 } from '../../../src/codec/bucket/bucket-layout.ts'
 import { encodeCheckpoint } from '../../../src/codec/bucket/checkpoint-file.ts'
@@ -20,6 +20,7 @@ import {
   encodeManifest,
   type Manifest,
 } from '../../../src/codec/bucket/manifest.ts'
+import { encodeRetired } from '../../../src/codec/bucket/retired-file.ts'
 import { putOrigin } from '../../../src/main/bootstrap/restore-cluster.ts'
 import type { IoResults, IoTask } from '../../../src/shared/bucket/io-tasks.ts'
 import type { ObjectStore } from '../../../src/shared/bucket/object-store.ts'
@@ -142,7 +143,9 @@ export async function restore(
   return shard
 }
 
-/** The cluster of a shard is gone for good: only what others refer to of it is left. */
-export async function retire(world: World, shard: SimShard): Promise<void> {
-  await world.store.delete([clusterKey(shard.clusterId), originKey(shard.uuid)])
+/** The cluster of a shard is gone for good. @param root the shard that all descend from */
+export async function retire({ store }: World, shard: SimShard, root: string): Promise<void> {
+  const note = { shards: [shard.uuid], clusterIds: [shard.clusterId], family: [root] }
+  await store.put(retiredKey(shard.uuid), encodeRetired(note))
+  await store.delete([clusterKey(shard.clusterId)])
 }

@@ -10,15 +10,17 @@ import {
   type Manifest,
   type TableDescription,
 } from '../../../codec/bucket/manifest.ts'
-import { corruption, invalidRequest } from '../../../codec/errors.ts'
+import { corruption, invalidRequest, MetastoreError } from '../../../codec/errors.ts'
 import { SOLO_NODE_ID } from '../../../codec/files/node-file.ts'
 import { lastSequenceOf } from '../../../codec/row-batch.ts'
+import { readCommitted } from '../../../shared/bucket/bucket-reads.ts'
 import { SILENT } from '../../base/logger.ts'
 import { findPoint, findState } from '../../bootstrap/choose-state.ts'
 import { DataDir } from '../../bootstrap/data-dir.ts'
 import { readCluster } from '../../bootstrap/read-cluster.ts'
 import { recoverGroups } from '../../bootstrap/recover-groups.ts'
 import { retrying } from '../../bootstrap/restore-source.ts'
+import { expectNotCollected } from '../../bootstrap/source-changes.ts'
 import {
   batchRows,
   bucketFile,
@@ -31,7 +33,7 @@ import { TailWalk } from '../../bootstrap/tail-walk.ts'
 import { DiskLog } from '../../log/disk-log.ts'
 import { ENTRY_KIND } from '../../log/replicated-log.ts'
 import { EMPTY_CONF_STATE } from '../../raft/configuration.ts'
-import type { IoRunner } from '../../threads/io-pool.ts'
+import { bucketOf, type IoRunner } from '../../threads/io-pool.ts'
 import { DUMP_END, DUMP_FORMAT, rowToJson } from './dump-format.ts'
 
 export interface ClusterState {
@@ -75,6 +77,9 @@ export async function stateInBucket(
     for (let next = await walk.next(); next; next = await walk.next()) parts.push(next)
     const gap = walk.notUsed().find(({ why }) => why === 'gap')
     if (gap !== undefined) {
+      if ((await readCommitted(bucketOf(io), shard, newest)) !== null) {
+        throw new MetastoreError('UNAVAILABLE', 'the cluster has flushed meanwhile; dump again')
+      }
       const advice = 'run "waymark flush", or restore the cluster and dump the new one'
       throw corruption(`the bucket lacks writes before ${gap.newest}; ${advice}`)
     }
@@ -85,7 +90,12 @@ export async function stateInBucket(
     return { manifest, batches: parts.flat(), epoch }
   }
   const shards = []
-  for (const shard of cluster.shards) shards.push(await retrying(io, () => readShard(shard)))
+  try {
+    for (const shard of cluster.shards) shards.push(await retrying(io, () => readShard(shard)))
+  } catch (error) {
+    await expectNotCollected(source, at, 0, error)
+    throw error
+  }
   return { cluster, shards }
 }
 
