@@ -5,7 +5,8 @@
  *   npm run compile && node .build/test/releases/make-stores.js 24842cc 0.1.0
  *
  * Further arguments name the stores; the default is all that the release can write.
- * The commit is built in a temporary directory, with the packages of this checkout.
+ * The commit is built in a temporary directory, with the packages of this checkout, unless
+ * WAYMARK_RELEASE names a checkout of it that is built.
  */
 import { execFileSync, spawnSync } from 'node:child_process'
 import { existsSync, mkdirSync, readdirSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
@@ -33,11 +34,11 @@ const [commit, version, ...chosen] = process.argv.slice(2)
 if (version === undefined) throw new Error('usage: make-stores.js COMMIT VERSION [STORE...]')
 const work = await temporaryDirectory()
 try {
-  const release = join(work, 'release')
-  build(commit, release)
+  const release = process.env.WAYMARK_RELEASE ?? join(work, 'release')
+  if (!existsSync(release)) build(commit, release)
   const names = ['closed', 'killed', 'bucket', 'cluster', 'level']
   if (version === '0.1.0') names.push('tables')
-  if (existsSync(join(release, 'broker'))) names.push('broker', 'topics')
+  if (existsSync(join(release, 'broker'))) names.push('broker', 'topics', 'expiry')
   if (existsSync(join(release, 'broker/src/transactions'))) names.push('transactions')
   mkdirSync(join(STORES, version), { recursive: true })
   for (const name of chosen.length > 0 ? chosen : names) {

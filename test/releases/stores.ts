@@ -46,6 +46,8 @@ export interface Facts {
   topics: { clusterId: string; writtenAt: number; answers: unknown }
   /** The same, with transactions, of which one is open, and with users and ACLs. */
   transactions: Facts['topics']
+  /** The same, with offsets, groups and records that only later releases would delete. */
+  expiry: { clusterId: string; writtenAt: number }
 }
 
 export interface BrokerFacts {

@@ -7,6 +7,7 @@
 import { cpSync, writeSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { DAY_MS, writeExpiry } from '../../broker/test/releases/expiry-workload.ts'
 import { OPTIONS, writeTransactions } from '../../broker/test/releases/transaction-workload.ts'
 import { writeTopics } from '../../broker/test/releases/workload.ts'
 import type { MetastoreOptions, RestorePoint } from '../../src/index.ts'
@@ -165,6 +166,19 @@ const WRITERS: { [Name in keyof Facts]: () => Promise<Facts[Name]> } = {
     const answers = await writeTopics(broker.address, () => metastore.flush())
     await shipped(metastore)
     return { clusterId: metastore.clusterId, writtenAt: Date.now(), answers }
+  },
+
+  async expiry() {
+    const { Broker } = (await load('broker/dist/index.js')) as typeof import('waymark-broker')
+    const metastore = await open('node', { tailIntervalMs: 100 })
+    const { now } = Date
+    const broker = await Broker.start({ metastore })
+    await writeExpiry(broker.address, day => {
+      Date.now = () => now() + day * DAY_MS
+    })
+    await metastore.flush()
+    await shipped(metastore)
+    return { clusterId: metastore.clusterId, writtenAt: Date.now() }
   },
 
   async transactions() {

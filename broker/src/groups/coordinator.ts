@@ -5,6 +5,7 @@
 
 import type { LeaderChange, Logger, Metastore, Partition } from 'waymark'
 import { clock, Loop, type Timer } from 'waymark/internal'
+import { Deletions } from '../base/deletions.ts'
 import { ERROR, type ErrorCode, KafkaError } from '../protocol/errors.ts'
 import type { ConsumerHeartbeat } from '../protocol/messages/consumer-groups.ts'
 import type {
@@ -15,6 +16,7 @@ import type {
   SyncGroupRequest,
   SyncGroupResponse,
 } from '../protocol/messages/groups.ts'
+import { type Grace, RULES } from '../topics/grace.ts'
 import {
   type AnyGroup,
   checkTransactionalCommit,
@@ -59,6 +61,8 @@ export interface CoordinatorOptions extends GroupSettings {
   readonly groupBytes?: number
   /** The retention of offsets. Default: 7 days. */
   readonly retentionMs?: number
+  /** Default: no earlier release has stored groups. */
+  readonly grace?: Grace | undefined
   /** A topic that it lacks after a refresh is deleted. Default: offsets outlast their topics. */
   readonly registry?: { refresh(): Promise<void>; byId(topicId: string): unknown } | undefined
 }
@@ -352,17 +356,29 @@ export class GroupCoordinator {
 
   /** Deletes expired offsets, and empty groups without any. @param now ms since the epoch */
   async deleteIdle(now: number = timeOf(this.#options)): Promise<void> {
-    const { retentionMs = RETENTION_MS, registry, consumers: source } = this.#options
+    const { retentionMs = RETENTION_MS, registry, consumers: source, grace, logger } = this.#options
     const partitions = this.#led()
     if (partitions.length === 0) return
     // The copy then has the topics of all commits: of former coordinators, and of this one.
     await (registry?.refresh() ?? source.refreshTopics())
     const isDeleted = (topicId: string): boolean =>
       registry !== undefined && registry.byId(topicId) === undefined
-    await this.#forLed(async partition => {
-      const groupCount = await partition.endSessions(true)
-      if (groupCount > 0) await expire(partition, { now, retentionMs, source, isDeleted })
-    }, partitions)
+    await grace?.refresh()
+    const graceFrom = grace?.startOf(RULES.OFFSETS) ?? Number.NEGATIVE_INFINITY
+    const deleted = {
+      offsets: new Deletions('committed offsets have expired, and are deleted', 'groups'),
+      orphans: new Deletions('committed offsets of deleted topics are deleted', 'groups'),
+      groups: new Deletions('groups without members and offsets are deleted', 'groups'),
+    }
+    const rules = { now, retentionMs, graceFrom, source, isDeleted, deleted }
+    try {
+      await this.#forLed(async partition => {
+        const groupCount = await partition.endSessions(true)
+        if (groupCount > 0) await expire(partition, rules)
+      }, partitions)
+    } finally {
+      for (const deletions of Object.values(deleted)) deletions.log(logger)
+    }
   }
 
   #forgetIdle(): void {

@@ -11,6 +11,10 @@
  *
  * `retentionTimeMs` of OffsetCommit 2 to 4 replaces the last two times.
  *
+ * 0.3.0 kept all offsets of a group, and an empty group, until the whole group had rested. So after
+ * an upgrade nothing expires while the way back is open, and the offsets and groups from before its
+ * closing count as used at that time (topics/grace.ts).
+ *
  * Invariants
  *  1. A row is deleted only if it is as it was read. So an offset that is committed meanwhile
  *     stays, and so does a group that a commit, a transaction or a member has used meanwhile.
@@ -19,6 +23,7 @@
  *     goes, so one of the two is seen.
  *  4. No group is kept in memory for this.
  */
+import type { Deletions } from '../base/deletions.ts'
 import { descriptionOf } from './any-group.ts'
 import { loadPatterns } from './consumer/patterns.ts'
 import type { TopicSource } from './consumer/subscriptions.ts'
@@ -52,8 +57,18 @@ export interface ExpiryRules {
   /** Milliseconds since 1970. */
   readonly now: number
   readonly retentionMs: number
+  /** As Grace.startOf(). */
+  readonly graceFrom: number
   readonly source: TopicSource
   isDeleted(topicId: string): boolean
+  /** They count what is deleted, by group. Orphans are the offsets of deleted topics. */
+  readonly deleted: Readonly<Record<'offsets' | 'orphans' | 'groups', Deletions>>
+}
+
+interface ExpiredRow extends ReadRow {
+  readonly groupId: string
+  /** undefined: the row has no data of a user. */
+  readonly deletions?: Deletions | undefined
 }
 
 /** Between two looks at the offsets. */
@@ -71,22 +86,25 @@ export async function expire(partition: GroupsPartition, rules: ExpiryRules): Pr
 /** @returns false: a row has changed. It and the later ones are left */
 async function deleteAll(
   partition: GroupsPartition,
-  rows: AsyncIterable<ReadRow>,
+  rows: AsyncIterable<ExpiredRow>,
 ): Promise<boolean> {
-  const batch: ReadRow[] = []
+  const batch: ExpiredRow[] = []
   let sizeBytes = 0
   const write = async (): Promise<boolean> => {
     sizeBytes = 0
+    const expired = batch.splice(0)
     try {
-      return await partition.rows.deleteUnchanged(batch.splice(0))
+      if (!(await partition.rows.deleteUnchanged(expired))) return false
+      for (const { groupId, deletions } of expired) deletions?.add(groupId)
+      return true
     } finally {
       // An empty group in memory would still count as stored.
       partition.forgetIdle()
     }
   }
-  for await (const { key, value } of rows) {
+  for await (const { key, value, ...rest } of rows) {
     // Views would keep whole pages of the scans in memory.
-    batch.push({ key: Buffer.from(key), value: Buffer.from(value) })
+    batch.push({ key: Buffer.from(key), value: Buffer.from(value), ...rest })
     sizeBytes += key.length + value.length
     const isFull = batch.length === DELETES_PER_WRITE || sizeBytes >= BYTES_PER_WRITE
     if (isFull && !(await write())) return false
@@ -97,7 +115,7 @@ async function deleteAll(
 async function* expiredRows(
   partition: GroupsPartition,
   rules: ExpiryRules,
-): AsyncGenerator<ReadRow> {
+): AsyncGenerator<ExpiredRow> {
   for await (const stored of partition.rows.groups()) {
     if (partition.isDropped) return
     yield* expiredOfGroup(partition, stored, rules)
@@ -107,8 +125,8 @@ async function* expiredRows(
 async function* expiredOfGroup(
   partition: GroupsPartition,
   stored: StoredGroup,
-  { now, retentionMs, source, isDeleted }: ExpiryRules,
-): AsyncGenerator<ReadRow> {
+  { now, retentionMs, graceFrom, source, isDeleted, deleted }: ExpiryRules,
+): AsyncGenerator<ExpiredRow> {
   const { groupId } = stored
   const { held, leftovers } = await holdsOf(partition, groupId, now)
   const group = await partition.peek(groupId)
@@ -121,20 +139,24 @@ async function* expiredOfGroup(
     return (await used)?.has(topicId) ?? true
   }
   const keptFrom = isEmpty ? emptySinceOf(row) : Number.NEGATIVE_INFINITY
+  const isSpared = (usedAt: number): boolean => usedAt <= graceFrom && now < graceFrom + retentionMs
   let isAnyLeft = held.size > 0
   for await (const offset of partition.rows.scan(offsetKeys(groupId), LOCAL)) {
     const { topicId, partition: number } = partitionOfOffsetKey(offset.key)
     const { time, expiresAt = Math.max(time, keptFrom) + retentionMs } = offsetRow.decode(
       offset.value,
     )
-    const isOver = expiresAt <= now && !held.get(topicId)?.has(number)
-    if (isDeleted(topicId) || (isOver && (isEmpty || !(await isInUse(topicId))))) yield offset
-    else isAnyLeft = true
+    const isOver = expiresAt <= now && !isSpared(time) && !held.get(topicId)?.has(number)
+    if (isDeleted(topicId)) yield { ...offset, groupId, deletions: deleted.orphans }
+    else if (isOver && (isEmpty || !(await isInUse(topicId)))) {
+      yield { ...offset, groupId, deletions: deleted.offsets }
+    } else isAnyLeft = true
   }
   // A transaction's hold and the group's row are two writes, which get an interval to arrive.
-  const isAtRest = row.idleSince + expiryIntervalOf(retentionMs) <= now
+  const isAtRest = row.idleSince + expiryIntervalOf(retentionMs) <= now && !isSpared(row.idleSince)
   if (isEmpty && isAtRest && !isAnyLeft && memberCountOf(stored.row) === 0) {
-    yield* [...leftovers, stored]
+    for (const hold of leftovers) yield { ...hold, groupId }
+    yield { key: stored.key, value: stored.value, groupId, deletions: deleted.groups }
   }
 }
 

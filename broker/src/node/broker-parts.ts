@@ -20,10 +20,12 @@ import { RefusalLog } from '../requests/refusal-log.ts'
 import { type OuterSteps, serveRequest } from '../requests/serve.ts'
 import { ACLS } from '../security/acls/acl.ts'
 import { Authorizer } from '../security/acls/authorizer.ts'
+import { Grace } from '../topics/grace.ts'
 import { ProducerIds } from '../topics/producer-ids.ts'
 import { TopicRegistry } from '../topics/registry.ts'
 import { TransactionCoordinator } from '../transactions/coordinator.ts'
 import { rulesOf } from '../upkeep/rules.ts'
+import { warnOfSpared } from '../upkeep/spared.ts'
 import { Upkeep } from '../upkeep/upkeep.ts'
 import { consumerSettingsOf } from './consumer-settings.ts'
 import { FastTopics } from './fast-topics.ts'
@@ -65,6 +67,11 @@ export async function openParts(
   const topics = await withMajority(store, options, async timeoutMs => {
     return await TopicRegistry.open(store, options.topicDefaults, { isRestorable, timeoutMs })
   })
+  const grace = isRestorable
+    ? await withMajority(store, options, () => Grace.open(store, options.logger))
+    : undefined
+  ends.add(() => grace?.close())
+  warnOfSpared({ grace, topics, logger: options.logger }, now())
   const acls = options.acls && new Authorizer(topics.table(ACLS), options.acls)
   const counts = new Counts(topicId => topics.byId(topicId) !== undefined)
   const source =
@@ -100,7 +107,7 @@ export async function openParts(
   topics.onDeleted(topicId => logs.remove(topicId))
   const { groupInitialDelayMs: initialDelayMs, groupSessionMs: sessionMs, logger } = options
   const groups = new GroupCoordinator(store, {
-    ...{ nodeId, initialDelayMs, sessionMs, logger, now },
+    ...{ nodeId, initialDelayMs, sessionMs, logger, now, grace },
     groupBytes: options.memory.groupBytes,
     retentionMs: options.offsetsRetentionMs,
     // A replica that was given a wrong source lacks topics that are not deleted.
@@ -125,7 +132,7 @@ export async function openParts(
   ends.add(() => pool.close())
   const broker: BrokerContext = {
     ...{ store, nodeId, clusterId, advertised, options, logger, leadership },
-    ...{ topics, producerIds, logs, groups, transactions, source, acls },
+    ...{ topics, producerIds, logs, groups, transactions, source, acls, grace },
     follower: rack === undefined ? undefined : new Follower({ store, topics, logger }, rack),
     checks: new BatchChecks(pool, options.requestBytesMax, counts),
     refusals: new RefusalLog(logger),

@@ -11,6 +11,7 @@ import type { Counts } from '../metrics/counts.ts'
 import type { RequestRoom } from '../network/request-room.ts'
 import type { CheckedOptions } from '../options/broker-options.ts'
 import type { Authorizer } from '../security/acls/authorizer.ts'
+import type { Grace } from '../topics/grace.ts'
 import type { ProducerIds } from '../topics/producer-ids.ts'
 import type { Topic, TopicRegistry } from '../topics/registry.ts'
 import type { TransactionCoordinator } from '../transactions/coordinator.ts'
@@ -34,6 +35,8 @@ export interface BrokerContext {
   readonly logger: Logger
   readonly refusals: RefusalLog
   readonly counts: Counts
+  /** Only the data of an earlier release has it. */
+  readonly grace?: Grace | undefined
   /** Only with the option `acls`. Without it, every client may do everything. */
   readonly acls?: Authorizer | undefined
   /** Only a broker with a rack has it, and no read replica. */

@@ -4,9 +4,14 @@
  */
 import type { Metastore, Partition } from 'waymark'
 import { struct, uuid } from '../protocol/schema.ts'
-import { REGISTRY_PARTITION, REGISTRY_ROWS, type RowFormat, rowFormat } from '../topics/rows.ts'
-
-const OWNER_KEY = 'owner'
+import { noteRules } from '../topics/grace.ts'
+import {
+  OWNER_KEY,
+  REGISTRY_PARTITION,
+  REGISTRY_ROWS,
+  type RowFormat,
+  rowFormat,
+} from '../topics/rows.ts'
 
 export const ownerRow: RowFormat<{ clusterId: string }> = rowFormat(struct({ clusterId: uuid }))
 
@@ -23,6 +28,7 @@ export async function readOwner(store: Metastore, timeoutMs?: number): Promise<s
 
 /** Call it only when the bucket has all that no row `run` of this cluster will name. */
 export async function writeOwner(store: Metastore): Promise<void> {
+  await noteRules(store)
   const value = ownerRow.encode({ clusterId: store.clusterId })
   await registryOf(store).records(REGISTRY_ROWS).put(OWNER_KEY, value, { overload: 'wait' })
 }

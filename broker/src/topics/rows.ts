@@ -43,6 +43,8 @@ export const BROKER_KEY = 'broker/'
 export const NODE_KEY = 'node/'
 export const CHANGE_KEY = 'change/'
 export const LEVEL_KEY = 'level'
+/** restore/owner.ts. */
+export const OWNER_KEY = 'owner'
 
 /** The newest set of formats that this release reads: format-level.ts. */
 export const FORMAT_LEVEL = 2

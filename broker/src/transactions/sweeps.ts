@@ -4,6 +4,7 @@
  * looks, so a new leader needs no other step.
  */
 import { clock, inParallel, Loop } from 'waymark/internal'
+import { Deletions } from '../base/deletions.ts'
 import { deadlineOf, EPOCH_MAX, isPrepared, isSame, isUnfinished, timeOut } from './changes.ts'
 import type { Ledger } from './ledger.ts'
 import { NoticeReader } from './notices.ts'
@@ -97,6 +98,10 @@ export class Sweeps {
   async #meetDeadlines(): Promise<void> {
     const { store, leadership } = this.#parts
     let { count, oldestMs } = NONE_OPEN
+    const aborted = new Deletions(
+      'transactions have timed out, and are aborted',
+      'transactionalIds',
+    )
     const steps: (() => Promise<void>)[] = []
     this.#stopwatches.beginSweep()
     for (const shard of leadership.shards) {
@@ -104,7 +109,7 @@ export class Sweeps {
         const { ageMs, mustBeStored } = this.#stopwatches.read(id, due)
         count++
         oldestMs = Math.max(oldestMs, ageMs)
-        if (ageMs >= due.deadline - due.startedAt) steps.push(() => this.#end(id, due))
+        if (ageMs >= due.deadline - due.startedAt) steps.push(() => this.#end(id, due, aborted))
         else if (mustBeStored) steps.push(() => this.#storeAge(shard, id, due, ageMs))
       }
     }
@@ -113,6 +118,7 @@ export class Sweeps {
     // One id that fails must not keep the others from their deadlines.
     const failures: unknown[] = []
     await inParallel(steps, IDS_AT_ONCE, step => step().catch(error => void failures.push(error)))
+    aborted.log(this.#parts.logger)
     if (failures.length > 0) throw failures[0]
   }
 
@@ -123,7 +129,7 @@ export class Sweeps {
     await compareAndWrite(rows, [{ key, value: dueRow.encode(due) }], [put])
   }
 
-  async #end(id: string, { startedAt, deadline }: DueRow): Promise<void> {
+  async #end(id: string, { startedAt, deadline }: DueRow, aborted: Deletions): Promise<void> {
     const { producerIds, now } = this.#parts
     const found = await this.#ledger.read(id)
     if (found === undefined) return
@@ -131,25 +137,38 @@ export class Sweeps {
     // The transaction may have ended since the sweep has read it, and the next one begun.
     const isOverdue = (row: TransactionRow): boolean =>
       isSame(row, found) && row.startedAt === startedAt && deadlineOf(row) === deadline
-    const row = await this.#ledger.change(id, row =>
-      row && isOverdue(row) ? timeOut(row, { now: now(), spareId }) : row,
-    )
+    let isAborted = false
+    const row = await this.#ledger.change(id, row => {
+      const next = row && isOverdue(row) ? timeOut(row, { now: now(), spareId }) : row
+      isAborted = next !== row
+      return next
+    })
+    if (isAborted) aborted.add(id)
     if (row !== undefined && isPrepared(row)) this.#finish(id, row)
   }
 
   async #expire(): Promise<void> {
-    const { store, leadership, now } = this.#parts
+    const { store, leadership, now, logger } = this.#parts
     const since = now() - IDLE_ID_MS
     const isIdle = (row: TransactionRow): boolean => !isUnfinished(row) && row.changedAt <= since
     this.#expiredAt = clock.monotonicMs()
-    for (const shard of leadership.shards) {
-      const ids: string[] = []
-      for await (const [id, row] of scanRows(store, shard, ID_KEY, transactionRow)) {
-        if (isIdle(row)) ids.push(id)
+    const deleted = new Deletions(
+      'transactional ids have expired, and are deleted',
+      'transactionalIds',
+    )
+    try {
+      for (const shard of leadership.shards) {
+        const ids: string[] = []
+        for await (const [id, row] of scanRows(store, shard, ID_KEY, transactionRow)) {
+          if (isIdle(row)) ids.push(id)
+        }
+        await inParallel(ids, IDS_AT_ONCE, async id => {
+          const left = await this.#ledger.change(id, row => (row && isIdle(row) ? undefined : row))
+          if (left === undefined) deleted.add(id)
+        })
       }
-      await inParallel(ids, IDS_AT_ONCE, id =>
-        this.#ledger.change(id, row => (row && isIdle(row) ? undefined : row)),
-      )
+    } finally {
+      deleted.log(logger)
     }
   }
 }

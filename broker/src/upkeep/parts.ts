@@ -5,6 +5,7 @@ import type { Logs } from '../log/logs.ts'
 import type { Counts } from '../metrics/counts.ts'
 import type { CheckedOptions } from '../options/broker-options.ts'
 import type { TopicConfigs } from '../topics/configs.ts'
+import type { Grace } from '../topics/grace.ts'
 import type { TopicRegistry } from '../topics/registry.ts'
 
 export const MINUTE_MS = 60_000
@@ -18,6 +19,7 @@ export interface UpkeepParts {
   readonly logs: Logs
   readonly counts: Counts
   readonly logger: Logger
+  readonly grace?: Grace | undefined
 }
 
 export type RuleName = keyof Counts['upkeep']

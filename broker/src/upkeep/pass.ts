@@ -1,12 +1,14 @@
 /** One run of a rule over all that the broker leads: its time, its configs and its failures. */
 import { MetastoreError, type TopicPartition } from 'waymark'
 import { clock, nextTurn } from 'waymark/internal'
+import { Deletions } from '../base/deletions.ts'
 import { ERROR, KafkaError } from '../protocol/errors.ts'
 import type { Topic } from '../topics/registry.ts'
 import type { Job } from './job.ts'
 import type { JobQueue } from './job-queue.ts'
 import { Lanes } from './lanes.ts'
 import type { LedPartition, RuleName, UpkeepParts } from './parts.ts'
+import { type Cleanup, cleanupOf } from './spared.ts'
 
 /** Configs are read again at the first age, and count as unknown at the second. */
 const REFRESH_MS = 5000
@@ -36,6 +38,13 @@ export class Pass implements PassTimes {
   readonly jobExtentsMax: number
   readonly lanes: Lanes
   readonly failures: unknown[] = []
+  /** Each counts by topic, and is logged when the pass ends. */
+  readonly deleted: Readonly<Record<'byTime' | 'bySize' | 'compacted' | 'producers', Deletions>> = {
+    byTime: new Deletions('retention.ms has deleted records', 'topics'),
+    bySize: new Deletions('retention.bytes has deleted records', 'topics'),
+    compacted: new Deletions('compaction has deleted records', 'topics'),
+    producers: new Deletions('silent producers have expired, and their state is deleted', 'topics'),
+  }
   /** A write was refused, so work may be left although nothing has failed. */
   wasOvertaken = false
   readonly #broker: UpkeepParts
@@ -83,6 +92,17 @@ export class Pass implements PassTimes {
     const term = leadership.termOf(place)
     if (term === undefined) return undefined
     return { topicId, partition, shard: store.shardOf(place), term, configs }
+  }
+
+  /** The rules that may delete a topic's records in this pass. undefined: the topic is deleted. */
+  cleanupOf(topicId: string): Cleanup | undefined {
+    const topic = this.#broker.topics.byId(topicId)
+    return topic && cleanupOf(this.#broker, topic, this.now)
+  }
+
+  /** For the log. A topic that is deleted meanwhile has only its id. */
+  nameOf(topicId: string): string {
+    return this.#broker.topics.byId(topicId)?.name ?? topicId
   }
 
   /**

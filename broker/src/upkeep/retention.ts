@@ -5,6 +5,7 @@
  */
 
 import { MetastoreError, type Partition } from 'waymark'
+import type { Deletions } from '../base/deletions.ts'
 import type { PartitionLog } from '../log/partition-log.ts'
 import {
   decodeProducer,
@@ -18,6 +19,7 @@ import { removeAborts } from './aborted-rows.ts'
 import { type LedPartition, MINUTE_MS, scaled, type UpkeepParts } from './parts.ts'
 import type { Pass } from './pass.ts'
 import type { Rule } from './rule.ts'
+import { producerExpiryMs } from './spared.ts'
 
 const PRODUCERS_PERIOD_MS = 60 * MINUTE_MS
 /** The row of a producer with transactions stays at least so long: it keeps a late marker out. */
@@ -41,7 +43,7 @@ export class Retention implements Rule {
     await pass.refresh()
     if (topics.controller === nodeId) await pass.attempt(() => topics.removeDeleted())
     const isProducersTurn = pass.isHurried || this.#takesProducersTurn(pass.now)
-    const silentSince = pass.brokerTime - Number(topics.configs.get('producer.id.expiration.ms'))
+    const silentSince = pass.brokerTime - producerExpiryMs(this.#broker, pass.brokerTime)
     const endedSince = Math.min(silentSince, pass.brokerTime - TRANSACTIONS_KEPT_MS)
     const isGone = (producer: Producer): boolean => {
       const { transactions } = producer
@@ -53,7 +55,7 @@ export class Retention implements Rule {
         const handle = store.partition(led.topicId, led.partition)
         await this.#removeRecords(pass, led, handle)
         if (!isProducersTurn) return
-        await removeProducers(handle, led.term, isGone)
+        await removeProducers(pass, handle, led.term, isGone)
         logs.peek(led.topicId, led.partition)?.producers.forgetIdleProducers()
         if ((await handle.records(TRANSACTION_ROWS).get(OPEN_KEY)) === undefined) return
         await removeAborts(this.#broker, led, (await handle.getOffsets()).startOffset)
@@ -71,16 +73,25 @@ export class Retention implements Rule {
 
   /** Deletes the records that are too old or too many. */
   async #removeRecords(pass: Pass, led: LedPartition, handle: Partition): Promise<void> {
-    const { retentionMs, retentionBytes } = led.configs
+    const { retentionMs = -1, retentionBytes = -1 } = pass.cleanupOf(led.topicId) ?? {}
     if (retentionMs < 0 && retentionBytes < 0) return
     // These offsets are read first: when no extent is new enough, later appends stay.
     const offsets = await orNothing(handle.getOffsets())
     if (offsets === undefined || offsets.startOffset === offsets.nextOffset) return
     const { logs } = this.#broker
     const open = (): Promise<PartitionLog> => logs.open(led.topicId, led.partition)
+    const cut = async (log: PartitionLog, offset: number, deletions: Deletions): Promise<void> => {
+      // A pass may take long, and a client may have raised the retention meanwhile.
+      await pass.refresh()
+      const fresh = pass.cleanupOf(led.topicId)
+      if (fresh?.retentionMs !== retentionMs || fresh.retentionBytes !== retentionBytes) return
+      const count = offset - log.start
+      await deleteBefore(log, offset)
+      deletions.add(pass.nameOf(led.topicId), count)
+    }
     if (retentionBytes >= 0) {
       const start = (await orNothing(handle.getOffsetForBytes(retentionBytes))) ?? 0
-      if (start > offsets.startOffset) await deleteIfUnchanged(pass, led, await open(), start)
+      if (start > offsets.startOffset) await cut(await open(), start, pass.deleted.bySize)
     }
     if (retentionMs < 0) return
     const time = Math.max(0, pass.now - retentionMs)
@@ -88,20 +99,8 @@ export class Retention implements Rule {
     if (end <= offsets.startOffset) return
     const log = await open()
     const start = await new TimeSearch(logs.extents, log).expiredUpTo(end, time)
-    await deleteIfUnchanged(pass, led, log, start)
+    await cut(log, start, pass.deleted.byTime)
   }
-}
-
-/** A pass may take long, and a client may have raised the retention meanwhile. */
-async function deleteIfUnchanged(
-  pass: Pass,
-  { topicId, configs }: LedPartition,
-  log: PartitionLog,
-  offset: number,
-): Promise<void> {
-  const { retentionMs, retentionBytes } = (await pass.freshTopic(topicId))?.configs ?? {}
-  if (retentionMs !== configs.retentionMs || retentionBytes !== configs.retentionBytes) return
-  await deleteBefore(log, offset)
 }
 
 /**
@@ -115,6 +114,7 @@ export async function deleteBefore(log: PartitionLog, offset: number): Promise<v
 }
 
 async function removeProducers(
+  pass: Pass,
   partition: Partition,
   term: number,
   isGone: (producer: Producer) => boolean,
@@ -125,6 +125,7 @@ async function removeProducers(
     const operations = silent.map(({ key }) => ({ type: 'delete' as const, key }))
     try {
       await rows.batch(operations, { expect: silent, leaderTerm: term })
+      pass.deleted.producers.add(pass.nameOf(partition.topicId), silent.length)
     } catch (error) {
       // One of them has just sent a batch again, or another broker leads. The next run goes on.
       if (!(error instanceof MetastoreError) || error.code !== 'CONFLICT') throw error

@@ -92,7 +92,11 @@ export class Upkeep {
     const pass = new Pass(this.#broker, this.#jobs, rule.name, { now, brokerTime, isHurried })
     const counts = this.#broker.counts.upkeep[rule.name]
     counts.dueSince ??= clock.monotonicMs()
-    await pass.attempt(() => rule.run(pass))
+    await pass.attempt(async () => {
+      await this.#broker.grace?.refresh()
+      await rule.run(pass)
+    })
+    for (const deletions of Object.values(pass.deleted)) deletions.log(this.#broker.logger)
     counts.failures += pass.failures.length
     if (pass.failures.length === 0 && !pass.wasOvertaken) counts.dueSince = undefined
     return pass.failures

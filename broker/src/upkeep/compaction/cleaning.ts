@@ -69,6 +69,7 @@ class Cleaning {
     let [pieceAt, written, read] = [0, 0, 0]
     let maxTimestamp = 0
     let isChanged = false
+    let removedCount = 0
     const keep = (batches: Buffer, timestamp: number): void => {
       maxTimestamp = Math.max(maxTimestamp, timestamp < 0 ? extent.maxTimestamp : timestamp)
       if (written + batches.length <= read) {
@@ -89,6 +90,7 @@ class Cleaning {
       const kept = this.#choose(open)
       const isThinned = kept.count < batch.recordCount
       isChanged ||= isThinned
+      if (!batch.isControl) removedCount += batch.recordCount - kept.count
       if (kept.count > 0) keep(isThinned ? thin(open, kept) : batch.bytes, kept.timestamp)
     }
     const beyondBound = bytes.subarray(read)
@@ -99,6 +101,7 @@ class Cleaning {
       pieces: pieces.filter(({ length }) => length > 0),
       maxTimestamp: Math.min(maxTimestamp, Number.MAX_SAFE_INTEGER),
       isChanged,
+      removedCount,
     }
   }
 

@@ -64,7 +64,7 @@ export class CompactionRule implements Rule {
   async run(pass: Pass): Promise<void> {
     const startedAt = clock.monotonicMs()
     const now = (): number => Math.floor(pass.now + clock.monotonicMs() - startedAt)
-    const compacted = [...pass.partitions()].filter(({ configs }) => configs.isCompacted)
+    const compacted = [...pass.partitions()].filter(led => pass.cleanupOf(led.topicId)?.isCompacted)
     const own = new Set(compacted.map(keyOf))
     for (const key of this.#known.keys())
       if (pass.isHurried || !own.has(key)) this.#known.delete(key)

@@ -249,6 +249,9 @@ export class Compaction {
     const request = { objects, updates: [this.#update([], [])] }
     await store.compactObjects(request, { leaderTerm: term, overload: 'wait' })
     this.#epoch++
+    const { pass } = this.#parts
+    const count = cleaned.reduce((sum, { removedCount }) => sum + removedCount, 0)
+    pass.deleted.compacted.add(pass.nameOf(topicId), count)
   }
 
   /** @throws OvertakenError */

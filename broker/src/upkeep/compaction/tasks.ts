@@ -61,6 +61,8 @@ export interface CleanedExtent {
   /** The greatest time of the records that are left; 0 without any. */
   readonly maxTimestamp: number
   readonly isChanged: boolean
+  /** The records that it has lost, without the markers of transactions. */
+  readonly removedCount: number
 }
 
 export interface Cleaned {

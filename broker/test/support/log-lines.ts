@@ -1,0 +1,25 @@
+/** A logger that keeps its lines from the level info on. */
+import type { Logger } from 'waymark'
+
+export class LogLines implements Logger {
+  readonly lines: { level: string; details: object; message: string }[] = []
+
+  debug(): void {}
+
+  info(details: object, message: string): void {
+    this.lines.push({ level: 'info', details, message })
+  }
+
+  warn(details: object, message: string): void {
+    this.lines.push({ level: 'warn', details, message })
+  }
+
+  error(details: object, message: string): void {
+    this.lines.push({ level: 'error', details, message })
+  }
+
+  /** The details of the lines with such a message. */
+  matching(pattern: RegExp): object[] {
+    return this.lines.filter(({ message }) => pattern.test(message)).map(({ details }) => details)
+  }
+}
