@@ -10,7 +10,13 @@ import {
   show,
 } from 'waymark/internal'
 
-export { type Check, checkBoolean as boolean, optional, show, withDefault } from 'waymark/internal'
+export {
+  type Check,
+  checkBoolean as boolean,
+  optional,
+  show,
+  withDefault,
+} from 'waymark/internal'
 
 /** A longer timer would end at once. */
 export const TIMER_MS_MAX = 2 ** 31 - 1
@@ -50,4 +56,12 @@ export function entriesOf(value: unknown, name: string): [string, unknown][] {
 
 export function invalid(message: string): MetastoreError {
   return new MetastoreError('INVALID_REQUEST', message)
+}
+
+/** Gets a mistake in a config with which an earlier release has served safely. */
+export type OnFlaw = (message: string) => void
+
+/** For `--check`. A start only warns. @throws MetastoreError INVALID_REQUEST */
+export function refuseFlaw(message: string): void {
+  throw invalid(message)
 }

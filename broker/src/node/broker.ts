@@ -3,7 +3,7 @@ import type { Metastore } from 'waymark'
 import { addressText } from 'waymark/internal'
 import { checkObject } from '../base/checks.ts'
 import { type Advertised, addressOfListener } from '../cluster/brokers.ts'
-import { type BrokerOptions, checkOptions } from '../options/broker-options.ts'
+import { type BrokerOptions, checkOptionsToStart } from '../options/broker-options.ts'
 import type { BrokerSource } from '../requests/context.ts'
 import type { BrokerRestoreReport } from '../restore/report.ts'
 import { type BrokerRestoreOptions, restoreData } from '../restore/restore.ts'
@@ -44,7 +44,7 @@ export class Broker extends TestCalls implements AsyncDisposable {
    *   and the errors of Metastore.open(); the error of the system when the port is taken
    */
   static async start(options: BrokerOptions = {}): Promise<Broker> {
-    const checked = checkOptions(options)
+    const checked = checkOptionsToStart(options)
     const state = new TestState()
     const { calls } = state
     const first = new FirstBatches()

@@ -8,7 +8,7 @@ import { freePorts } from '../network/free-ports.ts'
 import {
   type BrokerOptions,
   type CheckedOptions,
-  checkOptions,
+  checkOptionsToStart,
   TEST_HEARTBEAT_MS,
 } from '../options/broker-options.ts'
 import { isGuarded } from '../security/entrances/side-ports.ts'
@@ -73,7 +73,12 @@ export async function planCluster(options: BrokerClusterOptions, ends: Ends): Pr
   const common = { shards: count, workers: 1, durability: 'os' as const, ...bucket, ...settings }
   const { groupInitialDelayMs = 0, consumerHeartbeatMs = TEST_HEARTBEAT_MS } = rest
   const metastore = { ...common, dataDir: await temporaryDirectory(ends) }
-  const shared = checkOptions({ ...rest, groupInitialDelayMs, consumerHeartbeatMs, metastore })
+  const shared = checkOptionsToStart({
+    ...rest,
+    groupInitialDelayMs,
+    consumerHeartbeatMs,
+    metastore,
+  })
   for (const [i, { port, advertise }] of shared.listeners.entries()) {
     if (port !== 0) throw notForAll(`listeners[${i}].port`)
     if (advertise?.port !== undefined) throw notForAll(`listeners[${i}].advertise.port`)

@@ -10,8 +10,10 @@ import {
   integer,
   invalid,
   MS,
+  type OnFlaw,
   object,
   optional,
+  refuseFlaw,
   TIMER_MS_MAX,
   withDefault,
 } from '../base/checks.ts'
@@ -209,11 +211,23 @@ const CACHE_BYTES = optional(integer(0))
 const PENDING_BYTES = optional(integer(1))
 export const NO_LOGGER: Logger = { debug() {}, info() {}, warn() {}, error() {} }
 
+/** As checkOptions(), and only warns of flaws. */
+export function checkOptionsToStart(options: BrokerOptions): CheckedOptions {
+  const flaws: string[] = []
+  const checked = checkOptions(options, flaw => flaws.push(flaw))
+  for (const flaw of flaws) {
+    if (checked.logger !== NO_LOGGER) checked.logger.warn({}, flaw)
+    else process.emitWarning(flaw, { code: 'WAYMARK_CONFIG' })
+  }
+  return checked
+}
+
 /**
  * Checks all options but the fields of `metastore`, `http` and `admin`, which Waymark checks.
+ * @param onFlaw gets the mistakes with which an earlier release has served safely
  * @throws MetastoreError INVALID_REQUEST naming the field and its value
  */
-export function checkOptions(options: BrokerOptions): CheckedOptions {
+export function checkOptions(options: BrokerOptions, onFlaw: OnFlaw = refuseFlaw): CheckedOptions {
   const { metastore } = checkObject(options, 'options') as BrokerOptions
   if (metastore !== undefined) checkObject(metastore, 'metastore')
   const memoryBytesMax = MEMORY_BYTES(options.memoryBytesMax, 'memoryBytesMax')
@@ -230,14 +244,14 @@ export function checkOptions(options: BrokerOptions): CheckedOptions {
     source: optional(checkSource),
     listen: () => {},
     advertise: () => {},
-    listeners: () => checkListeners(options),
+    listeners: () => checkListeners(options, onFlaw),
     users: withDefault(new Map(), checkUsers),
-    acls: optional(checkAcls),
+    acls: optional((value, name) => checkAcls(value, name, onFlaw)),
     autoCreateTopics: withDefault(options.source === undefined, boolean),
     partitions: PARTITIONS,
     topicDefaults: withDefault(new Map(), checkTopicDefaults),
     topics: optional((value, name) =>
-      checkTopics(value, name, PARTITIONS(options.partitions, 'partitions')),
+      checkTopics(value, name, PARTITIONS(options.partitions, 'partitions'), onFlaw),
     ),
     uploadIntervalMs: withDefault(UPLOAD_INTERVALS_MS[bucketKind], MS),
     objectBytesMax: withDefault(defaultObjectBytes(memory), integer(1)),
@@ -305,5 +319,5 @@ function checkTopicDefaults(value: unknown, name: string): ReadonlyMap<string, s
     if (hasBrokerDefault(config)) continue
     throw invalid(`${name}: ${config} is no config that topics inherit`)
   }
-  return topicConfigs(value, name)
+  return topicConfigs(value, name, refuseFlaw)
 }

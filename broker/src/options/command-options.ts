@@ -2,7 +2,7 @@
 import { join } from 'node:path'
 import { type Logger, Metastore, type MetastoreOptions } from 'waymark'
 import { configReader } from 'waymark/internal'
-import { invalid } from '../base/checks.ts'
+import { invalid, refuseFlaw } from '../base/checks.ts'
 import { ListenerCertificates } from '../security/logins/certificates.ts'
 import { advertisedHost } from '../security/logins/listener-options.ts'
 import { type BrokerOptions, checkOptions } from './broker-options.ts'
@@ -32,7 +32,9 @@ export async function commandOptions(
     file === undefined ? check() : file.located(check, section)
   const options = (file?.broker() ?? {}) as BrokerOptions
   located(() => {
-    for (const [i, listener] of checkOptions(options).listeners.entries()) {
+    // The start itself warns of flaws.
+    const { listeners } = checkOptions(options, flags.check ? refuseFlaw : () => {})
+    for (const [i, listener] of listeners.entries()) {
       if (listener.tls === undefined) continue
       const certificates = new ListenerCertificates(listener.tls, `listeners[${i}].tls`)
       // A start only warns, since the other listeners can serve.
@@ -57,7 +59,7 @@ export async function commandOptions(
     metastore.dataDir = hasData(directory, 'dataDir') ? directory : join(directory, 'metadata')
   }
   located(() => Metastore.checkOptions(metastore), 'metastore')
-  if (flags.check) await file?.checkCertificates(metastore.cluster?.tls, 'metastore.cluster.tls')
+  if (flags.check) await file?.checkCluster(metastore.cluster, 'metastore.cluster')
 
   // A temporary directory would stay behind after each crash.
   const hasRoom = metastore.dataDir === join(directory, 'metadata')

@@ -6,16 +6,21 @@ import {
   entriesOf,
   integer,
   invalid,
+  type OnFlaw,
   object,
   optional,
+  refuseFlaw,
   show,
   text,
   withDefault,
 } from '../base/checks.ts'
-import { checkConfigs, TOPIC_CONFIGS } from '../topics/configs.ts'
+import { checkConfigs, TOPIC_CONFIGS, VALUE_BYTES_MAX } from '../topics/configs.ts'
 import { checkName, PARTITIONS_MAX } from '../topics/registry.ts'
+import { whyReserved } from '../topics/topic-checks.ts'
 
 const TOPICS_MAX = 1000
+/** The configs whose values may have any length. They have no effect. */
+const FREE_CONFIGS = /\.throttled\.replicas$|^message\.format\.version$/
 /** Limits of one call of produce(), and of one topic in the option `topics`. */
 const RECORDS_MAX = 100_000
 const DATA_BYTES_MAX = 100 * 1024 * 1024
@@ -67,19 +72,25 @@ export interface CheckedTopic {
 }
 
 /** @param partitions the default for topics that do not say how many */
-export function checkTopics(value: unknown, name: string, partitions: number): CheckedTopic[] {
+export function checkTopics(
+  value: unknown,
+  name: string,
+  partitions: number,
+  onFlaw: OnFlaw = refuseFlaw,
+): CheckedTopic[] {
   const entries = entriesOf(value, name)
   if (entries.length > TOPICS_MAX) {
     throw invalid(`${name} has ${entries.length} topics, and may have ${TOPICS_MAX}`)
   }
   const checkTopic = object<Omit<CheckedTopic, 'name'>>({
     partitions: withDefault(partitions, integer(1, PARTITIONS_MAX)),
-    configs: withDefault(new Map(), topicConfigs),
+    configs: withDefault(new Map(), (configs, at) => topicConfigs(configs, at, onFlaw)),
     records: withDefault([], checkRecords),
   })
   return entries.map(([topic, given]) => {
     const field = `${name}.${topic}`
-    topicName(topic, field)
+    const reason = whyReserved(topicName(topic, field))
+    if (reason !== undefined) onFlaw(`${field}: ${reason}`)
     const checked = checkTopic(given, field)
     checkPartitionsOf(checked.records, `${field}.records`, checked.partitions)
     return { name: topic, ...checked }
@@ -87,11 +98,19 @@ export function checkTopics(value: unknown, name: string, partitions: number): C
 }
 
 /** Configs of a topic, as the texts that Kafka has for them. */
-export function topicConfigs(value: unknown, name: string): ReadonlyMap<string, string> {
+export function topicConfigs(
+  value: unknown,
+  name: string,
+  onFlaw: OnFlaw,
+): ReadonlyMap<string, string> {
   const texts = new Map<string, string>()
   for (const [config, given] of entriesOf(value, name)) {
     if (!['string', 'number', 'boolean'].includes(typeof given)) {
       throw invalid(`${name}: ${config} must be text, a number or a boolean, not ${show(given)}`)
+    }
+    if (FREE_CONFIGS.test(config) && Buffer.byteLength(String(given).trim()) > VALUE_BYTES_MAX) {
+      onFlaw(`${name}: ${config} has more than ${VALUE_BYTES_MAX} bytes, so it cannot be stored`)
+      continue
     }
     // Kafka's "no limit" is the greatest int64, which is rounded up as a number.
     texts.set(config, String(given === 2 ** 63 ? 2n ** 63n - 1n : given))

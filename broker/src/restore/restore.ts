@@ -30,7 +30,8 @@ export async function restoreData(
   options: BrokerOptions,
   from: RestoreFrom,
 ): Promise<BrokerRestoreReport> {
-  const { metastore, logger } = checkOptions(options)
+  // The start that follows warns of flaws.
+  const { metastore, logger } = checkOptions(options, () => {})
   if (metastore === undefined || metastore instanceof Metastore) {
     throw invalid('a restore needs metastore: the options with an empty dataDir and the bucket')
   }

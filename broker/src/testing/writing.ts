@@ -81,7 +81,7 @@ export async function createMissingTopics(
   const missing = wanted.filter(({ name }) => broker.topics.get(name) === undefined)
   const batches = first.take(missing, broker.topics.configs.topicDefaults)
   if (missing.length === 0) return
-  const created = await create(broker, missing)
+  const created = await create(broker, missing, true)
   await brokers.whenCurrent()
   await Promise.all(created.map(topic => append(brokers, topic, batches.get(topic.name) ?? [])))
 }
@@ -120,9 +120,13 @@ async function topicFor(
 }
 
 /** @returns the topics that were missing */
-async function create(broker: BrokerContext, wanted: readonly CheckedTopic[]): Promise<Topic[]> {
+async function create(
+  broker: BrokerContext,
+  wanted: readonly CheckedTopic[],
+  isOfConfig = false,
+): Promise<Topic[]> {
   const settings = wanted.map(({ name, partitions, configs }) => {
-    return [name, { partitions, configs }] as const
+    return [name, { partitions, configs, isOfConfig }] as const
   })
   try {
     const created = await broker.topics.createMissing(new Map(settings))

@@ -19,7 +19,7 @@ export interface ConfigDefinition {
   isValid(text: string): boolean
 }
 
-const VALUE_BYTES_MAX = 32_767
+export const VALUE_BYTES_MAX = 32_767
 const INT_MAX = 2n ** 31n - 1n
 const LONG_MAX = 2n ** 63n - 1n
 /** The greatest size of an array in Java. */

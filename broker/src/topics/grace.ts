@@ -1,6 +1,6 @@
 /**
  * The grace after an upgrade: a rule of deletion spares what a release without that rule has kept.
- * The grace begins when the way back to such a release has closed. Each rule says how long it lasts.
+ * The grace begins when the way back to such a release has closed. Each rule has its own length.
  *
  * Invariants
  *  1. The row is written before the first `owner`, whose absence marks the data of 0.2.0.

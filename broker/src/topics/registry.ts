@@ -49,6 +49,8 @@ export interface TopicSettings {
   readonly replicationFactor?: number
   readonly configs: ReadonlyMap<string, string>
   readonly assignments?: Assignments
+  /** The broker's config names the topic, and the start has warned if that is reserved. */
+  readonly isOfConfig?: boolean
 }
 
 /** Gets a copy of the configs that are set, and changes it. It may be called several times. */
@@ -241,7 +243,7 @@ export class TopicRegistry {
     if (this.#copy.topics.has(name) || (this.#copy.deleting.has(name) && !validateOnly)) {
       throw new KafkaError(ERROR.TOPIC_ALREADY_EXISTS, `there is a topic ${name} already`)
     }
-    checkNotReserved(name)
+    if (!settings.isOfConfig) checkNotReserved(name)
     const { partitions, replicationFactor = 1 } = settings
     checkPartitions(partitions)
     if (replicationFactor < 1) {

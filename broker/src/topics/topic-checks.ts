@@ -24,9 +24,14 @@ export function checkName(name: string): void {
  * @throws KafkaError INVALID_TOPIC_EXCEPTION
  */
 export function checkNotReserved(name: string): void {
-  if (!RESERVED.includes(name)) return
-  const message = `the name ${name} is reserved: it is an internal topic of Kafka`
-  throw new KafkaError(ERROR.INVALID_TOPIC_EXCEPTION, message)
+  const message = whyReserved(name)
+  if (message !== undefined) throw new KafkaError(ERROR.INVALID_TOPIC_EXCEPTION, message)
+}
+
+/** undefined: it is not. */
+export function whyReserved(name: string): string | undefined {
+  if (!RESERVED.includes(name)) return undefined
+  return `the name ${name} is reserved: it is an internal topic of Kafka`
 }
 
 /** @throws KafkaError INVALID_PARTITIONS */

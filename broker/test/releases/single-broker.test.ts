@@ -62,12 +62,13 @@ for (const version of versionsWith('topics')) {
     })
   })
 
-  test(`a bucket of ${version} is restored whole, and new records leave a gap`, async t => {
+  test(`a bucket of ${version} is restored whole, and new records leave a gap only after 0.2.0`, async t => {
     const { directory, clusterId, producerId, ...written } = await sampleOf(t, version)
     const options = { metastore: optionsIn(directory, 'restored'), from: { clusterId } }
     await withClient(Broker.restore(options), async client => {
       const topics = await readTopics(client)
-      // That release may have acknowledged more than its bucket has: each log ends with a marker.
+      // 0.2.0 may have acknowledged more than its bucket has: each log ends with a marker.
+      const hasGaps = version === '0.2.0'
       const withoutGaps = topics.map(({ logs, ...topic }, i) => ({
         ...topic,
         logs: logs.map(({ start, batches }, partition) => {
@@ -75,13 +76,15 @@ for (const version of versionsWith('topics')) {
           return { start, end, batches: batches.slice(0, -1) }
         }),
       }))
-      assert.deepEqual(withoutGaps, written.topics)
+      assert.deepEqual(hasGaps ? withoutGaps : topics, written.topics)
       assert.deepEqual(await commits(client), written.commits)
       const [, orders] = topics
       assert.equal(await send(client, orders, 0, producerId, BATCHES - 1), END - RECORDS)
       const other = await newProducerId(client)
       for (const partition of orders.logs.keys()) {
-        assert.ok((await send(client, orders, partition, other, 0)) >= 2 ** 40)
+        const offset = await send(client, orders, partition, other, 0)
+        if (hasGaps) assert.ok(offset >= 2 ** 40)
+        else assert.equal(offset, orders.logs[partition].end)
       }
     })
   })

@@ -1,4 +1,4 @@
-/** Goal: no way creates a topic with the name of an internal one of Kafka; an existing one stays. */
+/** Goal: only a config creates a topic named as an internal one of Kafka; an existing one stays. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Broker } from '../../src/index.ts'
@@ -34,7 +34,6 @@ test('no request and no call creates a topic with a reserved name', async () => 
   }
   assert.deepEqual((await call(address, 'Metadata', 9, { topics: null })).topics, [])
   assert.equal(await lookUp(address, '__consumer_offsets_2', true), ERROR.NONE)
-  await assert.rejects(Broker.start({ topics: { [NAMES[0]]: {} } }), REFUSED)
 })
 
 test('a topic that has a reserved name already keeps working', async () => {

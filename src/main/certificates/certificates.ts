@@ -20,6 +20,10 @@ export class Certificates {
   readonly chain: readonly X509Certificate[]
   /** Empty without `ca`. */
   readonly authorities: readonly X509Certificate[]
+  /** Names the blocks of `cert` and `ca` that are left out. The others may still serve. */
+  readonly damages: string[] = []
+  /** Says so if `ca` has certificates, and none of them is an authority. */
+  readonly noAuthority: string | undefined
 
   /**
    * @param name of the option, for errors
@@ -35,17 +39,19 @@ export class Certificates {
       `${fieldOf('key')} has no private key without a passphrase in PEM form`,
       () => createPrivateKey({ key, passphrase: '' }),
     )
-    this.chain = certificatesIn(cert, fieldOf('cert')).map(({ x509 }) => x509)
+    const onDamage = (message: string): unknown => this.damages.push(message)
+    this.chain = certificatesIn(cert, fieldOf('cert'), onDamage).map(({ x509 }) => x509)
+    const [unusable = `${name} cannot be used`] = this.damages
     this.#expectKey(privateKey, name, fieldOf('cert'))
     // Node takes any text for `ca`. For an empty one, it trusts all public authorities.
-    const named = ca === undefined ? undefined : certificatesIn(ca, fieldOf('ca'))
+    const named = ca === undefined ? undefined : certificatesIn(ca, fieldOf('ca'), onDamage)
     this.authorities = named?.map(({ x509 }) => x509).filter(isAuthority) ?? []
     if (named !== undefined && this.authorities.length === 0) {
       const advice = `name the authority that has signed it, ${oneLine(named[0].x509.issuer)}`
-      throw invalidRequest(`${fieldOf('ca')} has a certificate that is no authority; ${advice}`)
+      this.noAuthority = `${fieldOf('ca')} has a certificate that is no authority; ${advice}`
     }
     this.options = { key, cert, ...(named && { ca: trustedText(named) }), minVersion: 'TLSv1.2' }
-    explained(`${name} cannot be used`, () => createSecureContext(this.options))
+    explained(unusable, () => createSecureContext(this.options))
   }
 
   #expectKey(key: KeyObject, name: string, certField: string): void {

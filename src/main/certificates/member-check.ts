@@ -4,8 +4,8 @@
  */
 import { Duplex, PassThrough } from 'node:stream'
 import { connect, createServer } from 'node:tls'
-import { invalidRequest } from '../../codec/errors.ts'
 import { clock, nextTurn } from '../../shared/clock.ts'
+import { type OnFlaw, refuseFlaw } from '../base/flaws.ts'
 import { hasSigned } from './authorities.ts'
 import { Certificates, oneLine, type PemTexts, untimely } from './certificates.ts'
 
@@ -15,22 +15,28 @@ const TURNS_MAX = 1000
 
 /**
  * @param tls undefined: there is nothing to check
- * @param warn makes a foreign signer no error: members whose `ca` has only the others' can meet
+ * @param warn gets the flaws with which the node may serve, which are errors without it: a damaged
+ *   block, and a foreign signer, since members whose `ca` has only the others' can meet
+ * @param isAlone the node serves without meeting a member, so no failure to meet one is an error
  * @throws INVALID_REQUEST naming the part that is wrong
  */
 export async function checkMemberCertificates(
   tls: PemTexts | undefined,
   name = 'cluster.tls',
-  warn?: (message: string) => void,
+  warn: OnFlaw = refuseFlaw,
+  isAlone = false,
 ): Promise<void> {
   if (tls === undefined) return
   const certificates = new Certificates(tls, name)
+  for (const damage of certificates.damages) warn(damage)
+  const fail = isAlone ? warn : refuseFlaw
+  if (certificates.noAuthority !== undefined) return fail(certificates.noAuthority)
   const code = await failureOfHandshake(certificates)
   if (code === undefined) return
   const lapse = lapseOf(code, certificates, name)
   const message = `${lapse ?? causeOf(code, certificates, name)} (${code})`
-  if (warn !== undefined && lapse === undefined && UNKNOWN_SIGNER.test(code)) warn(message)
-  else throw invalidRequest(message)
+  if (lapse === undefined && UNKNOWN_SIGNER.test(code)) warn(message)
+  else fail(message)
 }
 
 /** @returns the code of the first error on either side; undefined: there is none */

@@ -1,6 +1,7 @@
 /** PEM as people save it. No error shows a part of the text, which may have a key. */
 import { X509Certificate } from 'node:crypto'
 import { invalidRequest } from '../../codec/errors.ts'
+import { type OnFlaw, refuseFlaw } from '../base/flaws.ts'
 
 const BEGIN = '-----BEGIN '
 const DER_SEQUENCE = 0x30
@@ -30,25 +31,37 @@ export function pemText(given: Uint8Array, name: string): string {
 }
 
 /**
- * All certificates of a text, among keys and comments. OpenSSL alone would stop at the first
- * damaged one, and say nothing.
+ * The certificates of a text, among keys and comments. As OpenSSL does, it passes over an indented
+ * block and stops at a damaged one, so it trusts no authority that OpenSSL has left out.
+ * @param onDamage is told of the first such block, of which OpenSSL says nothing
  * @returns at least one
  * @throws INVALID_REQUEST
  */
-export function certificatesIn(pem: string, name: string): PemCertificate[] {
+export function certificatesIn(
+  pem: string,
+  name: string,
+  onDamage: OnFlaw = refuseFlaw,
+): PemCertificate[] {
   // Files that were joined have a byte order mark each.
   const whole = pem.replace(/^\ufeff/gm, '')
   const blocks = whole.split(/^(?=[ \t]*-----BEGIN )/m).filter(block => FIRST_LINE.test(block))
-  if (blocks.length === 0) throw invalidRequest(`${name} has no certificate in PEM form`)
-  const certificates = blocks.map((text, i) => {
+  const certificates: PemCertificate[] = []
+  let damage: string | undefined
+  for (const [i, text] of blocks.entries()) {
     try {
-      return { text, x509: new X509Certificate(text) }
+      certificates.push({ text, x509: new X509Certificate(text) })
     } catch (error) {
       const place = `number ${i + 1} of ${blocks.length} is cut short, indented or changed`
-      const cause = (error as Error).message
-      throw invalidRequest(`${name} has a damaged certificate: ${place} (${cause})`)
+      damage ??= `${name} has a damaged certificate: ${place} (${(error as Error).message})`
+      if (text.startsWith(BEGIN)) break
     }
-  })
-  if ((whole.match(LAST_LINES)?.length ?? 0) <= blocks.length) return certificates
-  throw invalidRequest(`${name} has a damaged certificate: one lacks its line BEGIN CERTIFICATE`)
+  }
+  if (certificates.length === 0) {
+    throw invalidRequest(damage ?? `${name} has no certificate in PEM form`)
+  }
+  if ((whole.match(LAST_LINES)?.length ?? 0) > blocks.length) {
+    damage ??= `${name} has a damaged certificate: one lacks its line BEGIN CERTIFICATE`
+  }
+  if (damage !== undefined) onDamage(damage)
+  return certificates
 }

@@ -39,7 +39,7 @@ async function serve(flags: ConfigFlags & { check?: true; logLevel: LogLevel }):
   })
   const config = file.all()
   if (flags.check) {
-    await file.checkCertificates(config.options.cluster?.tls, 'cluster.tls')
+    await file.checkCluster(config.options.cluster, 'cluster')
     return print(flags, { isValid: true }, `${file.path} is valid.`)
   }
   try {

@@ -12,7 +12,7 @@ import { checkMemberCertificates } from '../certificates/member-check.ts'
 import { pemText } from '../certificates/pem.ts'
 import { HEALTH, httpOfHealth } from '../compat/command-line.ts'
 import { presentOptions } from '../compat/old-names.ts'
-import type { TlsOptions } from '../net/options.ts'
+import { checkCluster } from '../options/cluster-options.ts'
 import { hasData } from '../options/directories.ts'
 import { readFields } from '../options/fields.ts'
 import { checkOptions, type MetastoreOptions } from '../options/options.ts'
@@ -144,10 +144,11 @@ export class ConfigFile {
     })
   }
 
-  /** For `--check`. @throws INVALID_REQUEST with the line, if no member could connect with them */
-  async checkCertificates(tls: TlsOptions | undefined, name: string): Promise<void> {
+  /** For `--check`. @throws INVALID_REQUEST with the line, also for what a start only warns of */
+  async checkCluster(cluster: MetastoreOptions['cluster'], name: string): Promise<void> {
+    if (cluster === undefined) return
     try {
-      await checkMemberCertificates(tls, name)
+      await checkMemberCertificates(checkCluster(cluster, name).tls, `${name}.tls`)
     } catch (error) {
       this.located(() => {
         throw error

@@ -83,9 +83,11 @@ export async function openNodeWorld(
   options: CheckedOptions,
   restore?: RestoreRequest,
 ): Promise<NodeWorld> {
-  await checkMemberCertificates(options.cluster?.tls, 'cluster.tls', message =>
-    options.logger.warn({}, message),
-  )
+  const { cluster, logger } = options
+  const warn = (message: string): void => logger.warn({}, message)
+  for (const flaw of cluster?.flaws ?? []) warn(flaw)
+  const isAlone = cluster?.members.every(({ nodeId }) => nodeId === cluster.nodeId)
+  await checkMemberCertificates(cluster?.tls, 'cluster.tls', warn, isAlone)
   const world = await openWorld(options, { restore }, (dataDir, io) =>
     openCluster(options, dataDir, io, restore),
   )

@@ -3,11 +3,12 @@
 import { invalidRequest } from '../../codec/errors.ts'
 import { NODE_ID_MAX } from '../../codec/net/handshake-format.ts'
 import { checkBoolean, checkNumber } from '../base/checks.ts'
+import { type OnFlaw, refuseFlaw } from '../base/flaws.ts'
 import { show } from '../base/show.ts'
 import { presentListen } from '../compat/old-names.ts'
 import { isLoopback, type Member, type PeerAddress, type TlsOptions } from '../net/options.ts'
 import { type Check, each, integer, optional, readFields, text, withDefault } from './fields.ts'
-import { listenHost, reachableHost } from './hosts.ts'
+import { flawOfHost, isHost, listenHost, reachableHost } from './hosts.ts'
 
 export interface ClusterOptions {
   /** The number of this node, 1 to 2^31 - 1. Never give it to another node. */
@@ -68,6 +69,8 @@ export interface CheckedCluster {
   readonly electionTimeoutMs: number
   readonly heartbeatIntervalMs: number
   readonly readLeases: boolean
+  /** Of the members' hosts. Absent: there are none. */
+  readonly flaws?: readonly string[]
 }
 
 const MEMBERS_MAX = 64
@@ -91,7 +94,20 @@ const CLUSTER_OPTIONS = {
 
 /** @throws INVALID_REQUEST naming the field and, unless it may be a secret, its value */
 export function checkCluster(cluster: unknown, name = 'cluster'): CheckedCluster {
-  const { insecure, ...checked } = readFields(cluster, name, CLUSTER_OPTIONS)
+  const checked = checkClusterToOpen(cluster, name)
+  if (checked.flaws === undefined) return checked
+  throw invalidRequest(checked.flaws[0])
+}
+
+/** As checkCluster(), but it takes flawed hosts if the node can still reach a majority. */
+export function checkClusterToOpen(cluster: unknown, name: string): CheckedCluster {
+  const flaws: string[] = []
+  const { insecure, ...checked } = readFields(cluster, name, {
+    ...CLUSTER_OPTIONS,
+    members: (value: unknown, at: string) => checkMembers(value, at, flaw => flaws.push(flaw)),
+  })
+  const lost = checked.members.filter(one => one.nodeId !== checked.nodeId && !isHost(one.host))
+  if (2 * lost.length >= checked.members.length) throw invalidRequest(flaws.join('; '))
   const { secret, tls, members, electionTimeoutMs } = checked
   if (!insecure && secret === undefined && tls === undefined) expectLoopback(checked.listen)
   const heartbeatMsMax = Math.floor(electionTimeoutMs / 3)
@@ -100,7 +116,7 @@ export function checkCluster(cluster: unknown, name = 'cluster'): CheckedCluster
   if (checked.replicationFactor !== undefined) {
     checkNumber(replicationFactor, 'cluster.replicationFactor', members.length)
   }
-  return { ...checked, replicationFactor, heartbeatIntervalMs }
+  return { ...checked, replicationFactor, heartbeatIntervalMs, ...(flaws.length > 0 && { flaws }) }
 }
 
 /** An empty text is no rack: a variable for the zone may be empty. */
@@ -111,8 +127,12 @@ function checkRack(value: unknown, name: string): string | undefined {
   )
 }
 
-function checkMembers(value: unknown, name: string): Member[] {
-  const members = each(checkMember)(value, name)
+function checkMembers(value: unknown, name: string, onFlaw: OnFlaw = refuseFlaw): Member[] {
+  const members = each(checkStoredMember)(value, name)
+  for (const [i, { host }] of members.entries()) {
+    const flaw = flawOfHost(host, `${name}[${i}].host`)
+    if (flaw !== undefined) onFlaw(flaw)
+  }
   if (members.length === 0 || members.length > MEMBERS_MAX) {
     throw invalidRequest(`${name} must have 1 to ${MEMBERS_MAX} members, not ${members.length}`)
   }

@@ -16,7 +16,7 @@ import { checkBoolean, checkNumber } from '../base/checks.ts'
 import { type Logger, SILENT } from '../base/logger.ts'
 import { show } from '../base/show.ts'
 import { type OldOptions, presentOptions } from '../compat/old-names.ts'
-import { type CheckedCluster, type ClusterOptions, checkCluster } from './cluster-options.ts'
+import { type CheckedCluster, type ClusterOptions, checkClusterToOpen } from './cluster-options.ts'
 import { dataDirectory } from './directories.ts'
 import {
   type Check,
@@ -161,7 +161,7 @@ const OPTIONS = {
   durability: oneOf('fsync', 'os'),
   clusterId: optional(checkClusterId),
   logger: withDefault(SILENT, checkLogger),
-  cluster: optional(checkCluster),
+  cluster: optional(checkClusterToOpen),
   takeOver: withDefault(false, checkBoolean),
   openTimeoutMs: withDefault(30_000, INTERVAL_MS),
   overload: oneOf('fail', 'wait'),

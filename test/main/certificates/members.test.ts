@@ -169,11 +169,13 @@ test('members of an intermediate authority talk, and one of its sibling stays ou
 test('open() refuses before it writes a file; the metrics tell when certificates end', async () => {
   const [port] = await freePorts(1)
   const listen = { host: '127.0.0.1', port }
-  const open = (tls: TlsOptions): Promise<Metastore> => {
-    const cluster = { nodeId: 1, listen, members: [{ nodeId: 1, ...listen }], tls }
+  const open = (tls: TlsOptions, ids = [1]): Promise<Metastore> => {
+    const cluster = { nodeId: 1, listen, members: ids.map(nodeId => ({ nodeId, ...listen })), tls }
     return Metastore.open({ dataDir, objectStore: 'memory:certificates', shards: 1, cluster })
   }
-  const opening = open(tlsBy(root, { purposes: [SERVER_AUTH] })).then(store => store.close())
+  const opening = open(tlsBy(root, { purposes: [SERVER_AUTH] }), [1, 2]).then(store =>
+    store.close(),
+  )
   await assert.rejects(opening, { code: 'INVALID_REQUEST', message: /^cluster\.tls\.cert cannot/ })
   assert.deepEqual(await readdir(dataDir), [])
 

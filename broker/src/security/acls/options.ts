@@ -1,5 +1,5 @@
 /** The option `acls`: docs/broker/security.md. */
-import { boolean, type Check, invalid, object, show, withDefault } from '../../base/checks.ts'
+import { boolean, invalid, type OnFlaw, object, show, withDefault } from '../../base/checks.ts'
 import { EVERYBODY } from './codes.ts'
 
 export interface AclOptions {
@@ -14,20 +14,23 @@ export interface AclOptions {
 
 export type CheckedAcls = Readonly<Required<AclOptions>>
 
-export const checkAcls: Check<CheckedAcls> = object<CheckedAcls>({
-  superUsers: withDefault([], checkPrincipals),
-  allowIfNoAcls: withDefault(false, boolean),
-})
+export function checkAcls(value: unknown, name: string, onFlaw: OnFlaw): CheckedAcls {
+  return object<CheckedAcls>({
+    superUsers: withDefault([], (users, at) => checkPrincipals(users, at, onFlaw)),
+    allowIfNoAcls: withDefault(false, boolean),
+  })(value, name)
+}
 
 /** As in Kafka's super.users. In a subject, a backslash precedes these signs. */
 const SEVERAL = /(?<!\\)[;,]\s*User:/
 
-function checkPrincipals(value: unknown, name: string): readonly string[] {
+function checkPrincipals(value: unknown, name: string, onFlaw: OnFlaw): readonly string[] {
   if (!Array.isArray(value)) throw invalid(`${name} must be an array, not ${show(value)}`)
   return Array.from(value, (principal, i) => {
     const isUser = typeof principal === 'string' && /^User:./s.test(principal)
     if (isUser && SEVERAL.test(principal)) {
-      throw invalid(`${name}[${i}] names several users; give each an element of the array`)
+      // It stays one name: to split it would make super users of those who were none.
+      onFlaw(`${name}[${i}] names several users; give each an element of the array`)
     }
     if (isUser && principal !== EVERYBODY) return principal
     throw invalid(`${name}[${i}] must name one user, as "User:admin" does, not ${show(principal)}`)

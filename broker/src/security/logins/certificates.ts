@@ -29,8 +29,8 @@ const CURVES = /^(prime256v1|secp384r1|secp521r1|brainpoolP(256|384|512)r1)$/
 
 /** A reason why clients cannot connect, although the certificates can be read. */
 export interface Flaw {
-  readonly kind: 'time' | 'purpose' | 'key' | 'authorities' | 'chain' | 'host'
-  /** true: no client that checks certificates gets in. false: it depends on the client. */
+  readonly kind: 'damage' | 'time' | 'purpose' | 'key' | 'authorities' | 'chain' | 'host'
+  /** true: clients that are meant to get in do not. false: it depends on the client. */
   readonly isGrave: boolean
   readonly message: string
 }
@@ -58,7 +58,9 @@ export class ListenerCertificates extends Certificates {
   flaws(host: string): Flaw[] {
     const [own, ...others] = this.chain
     const now = clock.wallMs()
-    const flaws: Flaw[] = []
+    const flaws: Flaw[] = this.damages.map(message => ({ kind: 'damage', isGrave: true, message }))
+    if (this.noAuthority)
+      flaws.push({ kind: 'authorities', isGrave: true, message: this.noAuthority })
     const add = (kind: Flaw['kind'], part: TlsPart, problem: string | false | undefined): void => {
       const isGrave = kind !== 'chain' && kind !== 'host'
       if (problem) flaws.push({ kind, isGrave, message: `${this.#fieldOf(part)} ${problem}` })

@@ -10,9 +10,11 @@ import {
   entriesOf,
   integer,
   invalid,
+  type OnFlaw,
   object,
   oneOf,
   optional,
+  refuseFlaw,
   text,
   withDefault,
 } from '../../base/checks.ts'
@@ -37,7 +39,7 @@ export interface ListenerTlsOptions {
 export interface ListenerOptions {
   /**
    * The same on all brokers of a cluster. Default: PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL, by
-   * `tls` and `sasl`. It cannot be another of these four.
+   * `tls` and `sasl`. One of these four must not promise more than the listener asks for.
    */
   name?: string
   /** Default: 127.0.0.1. */
@@ -78,7 +80,6 @@ const PLACE = {
   host: withDefault('127.0.0.1', listenHost),
   port: withDefault(0, integer(0, PORT_MAX)),
 }
-const ADVERTISE = optional(object({ host: hostForClients, port: optional(integer(1, PORT_MAX)) }))
 const PEM = optional(pem)
 const PATH = optional(text)
 const TLS = object({ key: PEM, keyFile: PATH, cert: PEM, certFile: PATH, ca: PEM, caFile: PATH })
@@ -90,11 +91,15 @@ interface Given {
 }
 
 /** @returns at least one: `listen` and `advertise` are the short form of a single listener */
-export function checkListeners({ listen, advertise, listeners }: Given): CheckedListener[] {
+export function checkListeners(
+  { listen, advertise, listeners }: Given,
+  onFlaw: OnFlaw = refuseFlaw,
+): CheckedListener[] {
+  const checkAdvertise = advertiseCheck(onFlaw, Array.isArray(listeners) && listeners.length > 1)
   if (listeners === undefined) {
     const place = {
       ...object(PLACE)(listen, 'listen'),
-      advertise: ADVERTISE(advertise, 'advertise'),
+      advertise: checkAdvertise(advertise, 'advertise'),
     }
     return [{ name: PLAIN_LISTENER, ...place, tls: undefined, sasl: undefined }]
   }
@@ -102,7 +107,8 @@ export function checkListeners({ listen, advertise, listeners }: Given): Checked
     const short = listen === undefined ? 'advertise' : 'listen'
     throw invalid(`${short} and listeners are both given; move it into a listener`)
   }
-  const all = listOf(checkListener, LISTENERS_MAX)(listeners, 'listeners')
+  const check: Check<CheckedListener> = (one, at) => checkListener(one, at, checkAdvertise, onFlaw)
+  const all = listOf(check, LISTENERS_MAX)(listeners, 'listeners')
   for (const [i, { name, host, port }] of all.entries()) {
     const before = all.slice(0, i)
     if (before.some(other => other.name === name)) {
@@ -115,11 +121,16 @@ export function checkListeners({ listen, advertise, listeners }: Given): Checked
   return all
 }
 
-function checkListener(value: unknown, at: string): CheckedListener {
+function checkListener(
+  value: unknown,
+  at: string,
+  advertise: Check<CheckedListener['advertise']>,
+  onFlaw: OnFlaw,
+): CheckedListener {
   const { name, insecure, ...listener } = object({
     name: optional(listenerName),
     ...PLACE,
-    advertise: ADVERTISE,
+    advertise,
     tls: optional(checkTls),
     sasl: optional(listOf(oneOf(MECHANISMS), MECHANISMS.length)),
     insecure: withDefault(false, boolean),
@@ -132,15 +143,32 @@ function checkListener(value: unknown, at: string): CheckedListener {
   const protocol = `${sasl ? 'SASL_' : ''}${tls ? 'SSL' : PLAIN_LISTENER}`
   if (name !== undefined && PROTOCOL_NAME.test(name) && name.toUpperCase() !== protocol) {
     const advice = 'only the fields tls and sasl choose the protocol: set them, or change the name'
-    throw invalid(`${at}.name is ${name}, but the listener speaks ${protocol}; ${advice}`)
+    const message = `${at}.name is ${name}, but the listener speaks ${protocol}; ${advice}`
+    // Its owner believes in a protection that is not there.
+    const hasLogin = (sasl ?? tls?.ca ?? tls?.caFile) !== undefined
+    if ((/^SASL/i.test(name) && !hasLogin) || (/SSL$/i.test(name) && !tls)) throw invalid(message)
+    onFlaw(message)
   }
   return { name: name ?? protocol, ...listener }
 }
 
-/** Java's clients take an IPv6 address in brackets, and all clients take it without. */
-function hostForClients(value: unknown, name: string): string {
-  const inner = typeof value === 'string' ? /^\[(.*)\]$/.exec(value)?.[1] : undefined
-  return reachableHost(inner !== undefined && isIPv6(inner) ? inner : value, name)
+/** @param hasOthers other listeners can serve, even if no client finds this one */
+function advertiseCheck(onFlaw: OnFlaw, hasOthers: boolean): Check<CheckedListener['advertise']> {
+  const hostForClients = (value: unknown, name: string): string => {
+    const given = text(value, name)
+    // Java's clients take an IPv6 address in brackets, and all clients take it without.
+    const inner = /^\[(.*)\]$/.exec(given)?.[1]
+    const host = inner !== undefined && isIPv6(inner) ? inner : given
+    if (!hasOthers) listenHost(host, name)
+    try {
+      reachableHost(host, name)
+    } catch (error) {
+      // Clients on the broker's own machine reach 0.0.0.0.
+      onFlaw((error as Error).message)
+    }
+    return host
+  }
+  return optional(object({ host: hostForClients, port: optional(integer(1, PORT_MAX)) }))
 }
 
 /** The host that the clients of this listener are told. */

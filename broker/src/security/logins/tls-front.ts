@@ -114,7 +114,9 @@ export class TlsFront {
 
 /** A flaw that is new. A light one does not count where it replaces grave ones. */
 function worsening(before: readonly Flaw[], after: readonly Flaw[]): Flaw | undefined {
-  const added = after.find(({ kind }) => !before.some(flaw => flaw.kind === kind))
+  // Another damaged block locks out other clients.
+  const keyOf = ({ kind, message }: Flaw): string => (kind === 'damage' ? message : kind)
+  const added = after.find(one => !before.some(flaw => keyOf(flaw) === keyOf(one)))
   const isGrave = (flaw: Flaw): boolean => flaw.isGrave
   return before.some(isGrave) && !after.some(isGrave) ? undefined : added
 }
