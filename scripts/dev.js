@@ -13,7 +13,7 @@ async function run(command, args, env) {
   if (code !== 0) process.exit(code ?? 1)
 }
 
-const [name, ...args] = process.argv.slice(2)
+const [name, ...given] = process.argv.slice(2)
 if (!Object.hasOwn(TASKS, name)) {
   const list = Object.entries(TASKS).map(([task, { about }]) => `  ${task.padEnd(20)}${about}`)
   console.log(`npm run dev -- <name> [arguments]\n\n${list.join('\n')}`)
@@ -22,6 +22,7 @@ if (!Object.hasOwn(TASKS, name)) {
 }
 
 const { first = ['compile'], program, shell, env } = TASKS[name]
+const args = [...(TASKS[name].args ?? []), ...given]
 for (const script of first) await run('npm', ['run', '--silent', script])
 if (program === undefined) await run('sh', ['-c', `${shell} "$@"`, name, ...args], env)
 else await run(process.execPath, ['--enable-source-maps', `.build/${program}`, ...args], env)

@@ -5,6 +5,7 @@
  *   first    the npm scripts to run before it; by default `compile`
  *   program  a compiled file below .build, or
  *   shell    a command
+ *   args     its first arguments
  *   env      variables to add
  */
 const LONG_TESTS = [
@@ -19,6 +20,10 @@ const LONG_TESTS = [
 
 /** Coverage needs a module to be the same file in every thread. */
 const UNBUNDLED = 'node scripts/build.js unbundled'
+
+function suite(line) {
+  return { about: `npm run bench -- ${line}`, program: 'bench/main.js', args: line.split(' ') }
+}
 
 export const TASKS = {
   cluster: {
@@ -156,37 +161,15 @@ export const TASKS = {
     program: 'broker/test/soak/run.js',
   },
 
-  // Benchmarks beside `npm run bench`
-  'bench:broker': {
-    about: 'measure the broker',
-    program: 'broker/bench/bench.js',
-    env: { GLIBC_TUNABLES: 'glibc.malloc.hugetlb=1' },
-  },
-  'bench:buckets': {
-    about: 'measure the CPU time of bytes to and from a real S3 server',
-    program: 'broker/bench/buckets/buckets.js',
-  },
-  'bench:failover': {
-    about: 'measure how long a cluster takes to replace a killed leader',
-    program: 'bench/kill-leaders.js',
-  },
-  'bench:soak': {
-    about: 'measure rates and memory under a long load',
-    program: 'bench/soak/soak.js',
-    env: { MALLOC_ARENA_MAX: '2', MALLOC_MMAP_THRESHOLD_: '1048576' },
-  },
-  'bench:cold': {
-    about: 'count what a store far larger than its caches costs',
-    program: 'bench/cold/cold.js',
-  },
-  'bench:endurance': {
-    about: 'three members on one shard of a billion extents, whose leader is killed',
-    program: 'bench/cold/endurance.js',
-  },
-  'bench:upkeep': {
-    about: "measure a broker's producers through its upkeep, on a large store",
-    program: 'broker/bench/large-store.js',
-  },
+  // `npm run bench`, and the names that its suites had as tasks
+  bench: { about: 'the benchmarks; --help lists their suites', program: 'bench/main.js' },
+  'bench:broker': suite('broker'),
+  'bench:buckets': suite('buckets'),
+  'bench:failover': suite('store --only failover --kills 20 --shards 64 --rows 1000 --peers none'),
+  'bench:soak': suite('soak'),
+  'bench:cold': suite('cold'),
+  'bench:endurance': suite('endurance'),
+  'bench:upkeep': suite('upkeep'),
 
   // Records that tests compare with
   surface: {

@@ -1,11 +1,12 @@
 /** The cases of a new leader: what its first commits have to fetch. */
+
 import { randomUUID } from 'node:crypto'
 import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Metastore } from '../../src/index.ts'
-import { freePorts, HOST } from '../cluster/free-ports.ts'
-import { Random } from '../random.ts'
+import { freePorts } from '../../test/support/free-ports.ts'
+import { Random } from '../harness/random.ts'
 import { MB } from './limits.ts'
 import { commit, type Figures, type Node, nodeOf, type Scene } from './scene.ts'
 
@@ -67,7 +68,11 @@ function commitsOf({ formula, large }: Scene): ((store: Metastore) => Promise<vo
 async function restoreThree(scene: Scene): Promise<Node[]> {
   const { Metastore } = await scene.build.store()
   const [root, clusterId] = [await scene.newBucket(), randomUUID()]
-  const members = (await freePorts(3)).map((port, i) => ({ nodeId: i + 1, host: HOST, port }))
+  const members = (await freePorts(3)).map((port, i) => ({
+    nodeId: i + 1,
+    host: '127.0.0.1',
+    port,
+  }))
   const times = scene.isSmall ? {} : TIMES
   const [first, ...others] = members.map(({ nodeId, ...listen }) => {
     return { ...scene.optionsOn(root), clusterId, cluster: { nodeId, listen, members, ...times } }

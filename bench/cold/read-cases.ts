@@ -1,5 +1,7 @@
 /** The cases that read: single lookups, batches, scans, and the memory of many lookups. */
+
 import assert from 'node:assert/strict'
+import { ratioOf } from '../harness/statistics.ts'
 import { OFFSETS } from './formula.ts'
 import { MB, PeakMemory, residentBytesMax } from './limits.ts'
 import { type Figures, lookupsOf, PATIENT, randomLookups, type Scene } from './scene.ts'
@@ -44,6 +46,7 @@ export async function batch(scene: Scene): Promise<Figures> {
     singleRoundTrips: single.roundTrips,
     singleGets: single.gets,
     singleMB: single.bytes / MB,
+    bytesRatio: ratioOf(together.bytes, single.bytes),
   }
 }
 
@@ -55,6 +58,8 @@ export async function scan(scene: Scene): Promise<Figures> {
     forwardMB: forward.bytes / MB,
     backwardGets: backward.gets,
     backwardMB: backward.bytes / MB,
+    getsRatio: ratioOf(backward.gets, forward.gets),
+    bytesRatio: ratioOf(backward.bytes, forward.bytes),
   }
 }
 
@@ -88,5 +93,6 @@ export async function memory(scene: Scene): Promise<Figures> {
     Promise.all(lookups.map(one => scene.find(node.store, one))),
   )
   const limitMB = residentBytesMax(scene.caches, scene.large.extents) / MB
-  return { peakMB: peak.bytes() / MB, limitMB, openMB, gets, MB: bytes / MB, ms }
+  const peakMB = peak.bytes() / MB
+  return { peakMB, limitMB, shareOfLimit: peakMB / limitMB, openMB, gets, MB: bytes / MB, ms }
 }

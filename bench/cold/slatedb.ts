@@ -5,6 +5,7 @@
  * `seek` finds the last key up to an offset, as a lookup must. `get` is given the extent's exact
  * key, which no caller knows: it shows the least that a read costs.
  */
+
 import assert from 'node:assert/strict'
 import { type ChildProcess, execFile, spawn } from 'node:child_process'
 import { once } from 'node:events'
@@ -21,13 +22,15 @@ import { KeyBuilder, keyNumber } from '../../src/codec/keys.ts'
 import { decodeExtent } from '../../src/codec/rows.ts'
 import { formatUuid } from '../../src/codec/uuid.ts'
 import { MockS3 } from '../../test/s3/mock-s3.ts'
+import { adopt, kill } from '../harness/child.ts'
+import type { Run } from '../harness/suite.ts'
 import { OFFSETS } from './formula.ts'
 import type { LargeStore } from './large-store.ts'
 import { cachesOf } from './limits.ts'
-import { adopt, kill } from './program.ts'
 import { Rows, tpOf } from './rows.ts'
 import { type Figures, type Lookup, lookupsOf, type SceneSettings } from './scene.ts'
 
+export const SLATEDB = 'slatedb'
 const VERSION = '0.17.0'
 const SCRIPT = fileURLToPath(new URL('../../../bench/cold/slatedb_rows.py', import.meta.url))
 /** A table's index is read whole. With smaller blocks the indexes do not fit their cache. */
@@ -38,18 +41,27 @@ const CHUNK_BYTES = 1024 * 1024
 
 type Python = ChildProcess & { stdin: Writable; stdout: Readable }
 
-/** @param stores keeps the virtual environment and SlateDB's tables for later runs */
-export async function slateDbLookups(
-  large: LargeStore,
-  settings: SceneSettings,
-  stores: string,
-): Promise<{ figures: Figures } | { missing: string }> {
+/**
+ * Installs SlateDB, or tells the set-up why it cannot.
+ * @param stores keeps the virtual environment and SlateDB's tables for later runs
+ */
+export async function slateDb(run: Run, stores: string) {
   const python = join(stores, `slatedb-${VERSION}`, 'bin/python')
   try {
     await install(python)
   } catch (error) {
-    return { missing: `NOT MEASURED, slatedb ${VERSION} is not installed: ${error}` }
+    return void run.lacks(SLATEDB, `${VERSION} is not installed: ${error}`)
   }
+  run.uses({ name: SLATEDB, version: VERSION, settings: `blocks of ${BLOCK_KIB} KiB` })
+  return (large: LargeStore, settings: SceneSettings) => lookups(python, large, settings, stores)
+}
+
+async function lookups(
+  python: string,
+  large: LargeStore,
+  settings: SceneSettings,
+  stores: string,
+): Promise<Figures> {
   const tables = join(stores, `slatedb-${VERSION}-${BLOCK_KIB}-of-${basename(large.folder)}`)
   const kept = `${tables}-${large.from.clusterId.slice(0, 8)}`
   if (!existsSync(kept)) await rename(await write(python, large, settings.folder), kept)
@@ -61,7 +73,7 @@ export async function slateDbLookups(
       Object.assign(figures, { [`${name}Gets`]: gets, [`${name}KB`]: kB })
     }
   }
-  return { figures }
+  return figures
 }
 
 async function install(python: string): Promise<void> {

@@ -1,9 +1,10 @@
 /** The cases of work in the background: what it costs, and how it delays commits. */
+
 import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'
 import type { Broker } from 'waymark/broker'
-import { callAtRate } from '../in-flight.ts'
-import { Latencies } from '../latencies.ts'
+import { callAtRate } from '../harness/in-flight.ts'
+import { percentile } from '../harness/statistics.ts'
 import { Formula, OFFSETS, timeOf } from './formula.ts'
 import { MB } from './limits.ts'
 import { LOOKUPS_AT_ONCE } from './read-cases.ts'
@@ -107,9 +108,7 @@ export async function beside(scene: Scene): Promise<Figures> {
   // Upkeep and bursts end with the process: a pass may take longer than anybody would wait.
   const upkeep = keepUp()
   const lookups = randomLookups(large, LOOKUPS_PER_SECOND * seconds, 1, half)
-  const steady = callAtRate(lookups.length, LOOKUPS_PER_SECOND, Infinity, new Latencies(), i =>
-    find(lookups[i]),
-  )
+  const steady = callAtRate(lookups.length, LOOKUPS_PER_SECOND, i => find(lookups[i]))
   const [loaded] = await Promise.race([Promise.all([warm.run(), steady]), upkeep])
   const full = await Promise.race([warm.run(), burst(), upkeep])
   return {
@@ -119,6 +118,8 @@ export async function beside(scene: Scene): Promise<Figures> {
     tailAloneMs: alone.tailMs,
     tailBesideMs: loaded.tailMs,
     tailBurstsMs: full.tailMs,
+    commitRatio: loaded.commitMs / alone.commitMs,
+    tailRatio: loaded.tailMs / alone.tailMs,
     ...done,
   }
 }
@@ -179,10 +180,8 @@ class WarmLoad {
   /** @returns the p99 of both */
   async run(): Promise<{ commitMs: number; tailMs: number }> {
     const p99 = async (rate: number, call: () => Promise<void>): Promise<number> => {
-      const latencies = new Latencies()
-      const count = Math.ceil(rate * this.#seconds)
-      await callAtRate(count, rate, count, latencies, call)
-      return latencies.percentilesUs([0.99])[0] / 1000
+      const { latenciesMs } = await callAtRate(Math.ceil(rate * this.#seconds), rate, call)
+      return percentile(latenciesMs, 0.99)
     }
     const [commitMs, tailMs] = await Promise.all([
       p99(COMMITS_PER_SECOND, () => this.#commit()),

@@ -4,8 +4,8 @@
  */
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises'
 import { type AttachedMetastore, MetastoreError, type TopicPartition } from '../../src/index.ts'
-import { Answers } from '../answers.ts'
-import { Random } from '../random.ts'
+import { Answers } from '../harness/answers.ts'
+import { Random } from '../harness/random.ts'
 import { COUNT, type Log, recordSince, type SoakState } from './soak-state.ts'
 
 /** One thread's part of the writers, with their retention, or of the readers. */

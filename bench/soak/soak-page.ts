@@ -1,11 +1,13 @@
 /** The page of a soak: its summary, and a chart for each kind of figure over the same seconds. */
+
 import { type Chart, chart, reportPage, table, tiles } from '../../src/main/admin/pages.ts'
 import { bytesText, countText, durationText } from '../../src/main/base/units.ts'
+import { type Machine, machineText } from '../harness/report.ts'
 import type { SoakSample } from './soak-samples.ts'
 import { type SoakSummary, verdictOf } from './soak-summary.ts'
 
 export interface SoakReport {
-  setUp: Readonly<Record<string, string | number>>
+  setUp: Machine
   summary: SoakSummary & { loopDelayP99Ms: number; checked: number }
   samples: readonly SoakSample[]
 }
@@ -61,5 +63,5 @@ export function soakPage({ setUp, summary, samples }: SoakReport): string {
     ['Name', 'Value'],
     Object.entries(setUp).map(entry => entry.map(String)),
   )}`
-  return reportPage('Waymark soak', `${setUp.machine}, Node ${setUp.node}`, body)
+  return reportPage('Waymark soak', machineText(setUp), body)
 }

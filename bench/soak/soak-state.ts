@@ -1,7 +1,7 @@
 /** The state that a soak's threads share: each partition's progress, counts and latencies. */
 import { createHistogram, type RecordableHistogram } from 'node:perf_hooks'
 import type { TopicPartition } from '../../src/index.ts'
-import { partitionsByShard, SHARDS } from '../stores.ts'
+import { partitionsByShard, SHARDS } from '../store/support/stores.ts'
 
 /** `refusals` are commits that were refused as OVERLOADED, and made again. */
 export const COUNT = { commits: 0, lookups: 1, drops: 2, refusals: 3, checked: 4 } as const

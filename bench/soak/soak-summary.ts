@@ -1,4 +1,5 @@
 /** A soak in a few figures, to hold against its targets. */
+import { median } from '../harness/statistics.ts'
 import type { SoakSample } from './soak-samples.ts'
 
 export interface SoakSummary {
@@ -19,7 +20,7 @@ export interface SoakSummary {
 
 /** After retention has begun. */
 const START_SECONDS = 5
-const FLAT_GROWTH_MAX = 1.1
+export const FLAT_GROWTH_MAX = 1.1
 
 export function summaryOf(samples: readonly SoakSample[]): SoakSummary {
   const steady = steadyOf(samples)
@@ -56,8 +57,4 @@ function steadyOf(samples: readonly SoakSample[]): readonly SoakSample[] {
   const isShort = samples.length < 4 * START_SECONDS
   const first = samples.findIndex(({ drops }) => drops > 0)
   return isShort || first < 0 ? samples : samples.slice(first + START_SECONDS)
-}
-
-function median(values: readonly number[]): number {
-  return [...values].sort((a, b) => a - b)[values.length >> 1]
 }

@@ -8,8 +8,8 @@ import assert from 'node:assert/strict'
 import { rm } from 'node:fs/promises'
 import { type TestContext, test } from 'node:test'
 import { temporaryDirectory } from '../../test/support/temporary-directory.ts'
-import { BrokerProcess, type BrokerSettings } from '../bench/broker-process.ts'
-import { MemoryLoads, residentBytesMax, type Shares } from '../bench/memory-loads.ts'
+import { BrokerProcess, type BrokerSettings } from '../bench/brokers/broker-process.ts'
+import { MemoryLoads, residentBytesMax, type Shares } from '../bench/clients/memory-loads.ts'
 import { sharesOf } from '../src/memory/shares.ts'
 import { Broker } from '../src/node/broker.ts'
 import { withBrokerDefaults } from '../src/node/own-store.ts'
@@ -31,7 +31,7 @@ async function start(
 ): Promise<(load: keyof MemoryLoads) => Promise<Shares>> {
   const directory = await temporaryDirectory()
   const settings = { bucket, memoryBytesMax, groupInitialDelayMs: 0 }
-  const broker = await BrokerProcess.start(directory, settings, undefined)
+  const broker = await BrokerProcess.start({ directory }, settings)
   t.after(async () => {
     await broker.kill()
     await rm(directory, { recursive: true })

@@ -4,22 +4,15 @@
  * run, never for how fast it was.
  * @slow
  */
+
 import assert from 'node:assert/strict'
-import { execFile } from 'node:child_process'
-import { readdirSync, readFileSync } from 'node:fs'
 import { rm } from 'node:fs/promises'
-import { join } from 'node:path'
 import { after, before, test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { fileURLToPath } from 'node:url'
-import { promisify } from 'node:util'
-import { CASES, judge, TARGETS, type Target } from '../../bench/cold/cases.ts'
-import type { Result } from '../../bench/cold/cold.ts'
-import type { Check } from '../../bench/cold/endurance.ts'
+import { CASES } from '../../bench/cold/cases.ts'
 import { Lockstep } from '../../bench/cold/lockstep.ts'
 import { temporaryDirectory } from '../support/temporary-directory.ts'
-
-const TIMEOUT_MS = 300_000
+import { benchSmall, casesOf, type Results, targetsWithoutValue } from './bench-program.ts'
 
 let directory: string
 
@@ -29,42 +22,26 @@ before(async () => {
 
 after(() => rm(directory, { recursive: true }))
 
-async function run<T>(name: string, ...args: string[]): Promise<T> {
-  const program = fileURLToPath(new URL(`../../bench/cold/${name}.js`, import.meta.url))
-  const json = join(directory, `${name}.json`)
-  const all = [program, '--small', '--stores', directory, '--json', json, ...args]
-  await promisify(execFile)(process.execPath, all, { timeout: TIMEOUT_MS })
-  assert.ok(!readdirSync(directory).some(one => one.startsWith('run-')))
-  return JSON.parse(readFileSync(json, 'utf8'))
+function run(...args: string[]): Promise<Results> {
+  return benchSmall([...args, '--stores', directory])
 }
 
 test('the benchmark runs every case, and gives each target a value', async () => {
-  type Report = { results: Result[]; targets: { verdicts: { value: number | null }[] }[] }
-  const { results, targets } = await run<Report>('cold', '--one-size')
-  assert.deepEqual([...new Set(results.map(({ name }) => name))], Object.keys(CASES))
-  for (const { name, figures = {} } of results) {
-    assert.ok(Object.values(figures).length > 0, name)
-    assert.ok(Object.values(figures).every(Number.isFinite), name)
+  const { figures } = await run('cold', '--one-size')
+  assert.deepEqual(Object.keys(casesOf(figures)), Object.keys(CASES))
+  for (const { workload, details = {} } of figures) {
+    assert.ok(Object.values(details).length > 0, workload)
+    assert.ok(Object.values(details).every(Number.isFinite), workload)
   }
-  assert.equal(targets.length, TARGETS.length)
-  assert.ok(Number(results.find(({ name }) => name === 'empty-cache')?.figures?.roundTrips) > 0)
+  assert.equal(figures.flatMap(({ targets = [] }) => targets).length, 15)
+  assert.deepEqual(targetsWithoutValue(figures), [])
+  assert.ok(Number(figures.find(one => one.workload === 'empty-cache')?.details?.roundTrips) > 0)
 })
 
-test('a case that takes too long misses its targets, and an unknown one is refused', async () => {
-  const { results } = await run<{ results: Result[] }>('cold', '--only', 'scan', '--limit', '0.01')
-  assert.equal(results[0].missing, 'no answer within 0.01 s')
-  await assert.rejects(run('cold', '--only', 'scans'), /--only takes failover, .* not scans/)
-  await assert.rejects(run('cold', '--extents', 'many'), /--extents must be a number above 0/)
-})
-
-test('figures are held against their bounds', () => {
-  const gets: Target = { of: 'lookup', name: '', figure: 'gets', must: 3, aim: 1 }
-  const verdicts = [1, 3, 4].map(value => judge(gets, { gets: value }, undefined).verdict)
-  assert.deepEqual(verdicts, ['meets the aim', 'meets the must', 'MISSES'])
-  assert.equal(judge({ ...gets, figure: ['a', 'b'] }, { a: 6, b: 3 }, undefined).value, 2)
-  const growth = { ...gets, isGrowth: true }
-  assert.equal(judge(growth, { gets: 20 }, { gets: 10 }).value, 2)
-  assert.deepEqual(judge(growth, { gets: 20 }, undefined), { value: null, verdict: 'MISSES' })
+test('a case that takes too long meets none of its targets', async () => {
+  const { figures, stdout } = await run('cold', '--only', 'scan', '--one-size', '--limit', '0.01')
+  assert.deepEqual(figures[0].details, { 'no answer within seconds': 0.01 })
+  assert.match(stdout, /Targets: 0 met, 0 missed, 2 not measured/)
 })
 
 test('round trips are the longest chain, however unequal the gets are', async () => {
@@ -77,9 +54,9 @@ test('round trips are the longest chain, however unequal the gets are', async ()
 })
 
 test('the endurance run goes on after both kills', async () => {
-  type Report = { calls: { count: number }[]; checks: Check[] }
-  const { calls, checks } = await run<Report>('endurance')
-  assert.equal(calls.filter(({ count }) => count > 0).length, 3)
-  assert.equal(checks.filter(({ name }) => name.startsWith('kill')).length, 4)
-  for (const { name, value } of checks) assert.ok(value > 0, name)
+  const [{ details = {}, targets = [] }] = (await run('endurance')).figures
+  for (const kind of ['commits', 'lookups', 'retention', 'tables'])
+    assert.ok(details[kind] > 0, kind)
+  assert.equal(targets.filter(({ detail }) => detail?.startsWith('kill')).length, 4)
+  for (const { detail, reached = 0 } of targets) assert.ok(reached > 0, detail)
 })

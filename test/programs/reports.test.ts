@@ -9,9 +9,9 @@ import { join } from 'node:path'
 import { after, before, suite, test } from 'node:test'
 import { pathToFileURL } from 'node:url'
 import type { Page } from 'playwright-core'
-import { htmlReport } from '../../bench/html-report.ts'
-import type { Figure } from '../../bench/measure.ts'
-import { machine } from '../../bench/report.ts'
+import { htmlReport } from '../../bench/harness/html-report.ts'
+import type { Figure } from '../../bench/harness/measure.ts'
+import { machine } from '../../bench/harness/report.ts'
 import { Metastore, serveStatusPage } from '../../src/index.ts'
 import { sweepPage } from '../../src/main/cli/tuning/sweep-report.ts'
 import { sweepOf } from '../main/cli/tuning/made-up-sweep.ts'
@@ -21,7 +21,7 @@ import { temporaryDirectory } from '../support/temporary-directory.ts'
 /** The cases of one comparison: a peer, and a call of Waymark for each ratio. */
 function comparison(workload: string, state: string, ratios: number[]): Figure[] {
   const figure = (store: string, variant: string, ratio: number): Figure => ({
-    bench: 'reads',
+    title: workload === 'get' ? 'Get a record' : 'Load in batches',
     workload,
     store,
     variant,
@@ -65,7 +65,8 @@ suite('pages in a browser', { skip: withoutBrowser }, () => {
       ...comparison('get', 'settled', [0.76, 0.5]),
       ...comparison('load', 'in order', [0.998]),
     ]
-    const setUp = { ...machine(), stores: [], missing: [], rounds: 1, rows: 1, isSmall: true }
+    const run = { suite: 'store', options: {}, rounds: 1, isSmall: true }
+    const setUp = { ...machine(), ...run, stores: [], missing: [] }
     return withHtml(htmlReport(setUp, figures), async page => {
       const texts = (selector: string): Promise<string[]> => page.locator(selector).allInnerTexts()
       assert.deepEqual(await texts('#ahead strong'), ['1.4×'])

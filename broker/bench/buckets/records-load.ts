@@ -4,7 +4,7 @@ import { batchesOf, isWhole, offsetAfter } from '../../src/log/producers/stored-
 import { ERROR } from '../../src/protocol/errors.ts'
 import { MIB, requestOf } from '../../test/log/fetches.ts'
 import { createTopic, WireClient } from '../../test/support/wire-client.ts'
-import type { EventBatch } from './events.ts'
+import type { EventBatch } from '../clients/events.ts'
 
 /** requestOf() names it. */
 const TOPIC = 'topic'

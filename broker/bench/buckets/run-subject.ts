@@ -1,10 +1,10 @@
 /** The process that is measured: a broker or a metastore of some build. subject.ts starts it. */
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
-import { Build } from '../../../bench/cold/build.ts'
-import { Random } from '../../../bench/random.ts'
+import { Build } from '../../../bench/harness/build.ts'
+import { Random } from '../../../bench/harness/random.ts'
 import type { Metastore, ReadReplica } from '../../../src/index.ts'
-import { eventOf } from './events.ts'
+import { eventOf } from '../clients/events.ts'
 import type { SubjectSettings } from './subject.ts'
 import { threadMeter } from './thread-times.ts'
 

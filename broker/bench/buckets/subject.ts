@@ -1,15 +1,17 @@
 /** A process that is measured (run-subject.ts): its CPU time, and its full collections. */
-import { type ChildProcess, fork } from 'node:child_process'
-import { once } from 'node:events'
-import { open, readFile } from 'node:fs/promises'
+
+import { open, readFile, rm } from 'node:fs/promises'
 import { join } from 'node:path'
-import { fileURLToPath } from 'node:url'
+import { Child } from '../../../bench/harness/child.ts'
+import type { Round } from '../../../bench/harness/measure.ts'
 import type { MetastoreOptions } from '../../../src/index.ts'
-import { answerOf } from '../broker-process.ts'
 import type { SubjectCalls } from './run-subject.ts'
 import { KINDS, type ThreadTimes } from './thread-times.ts'
 
-const PROGRAM = fileURLToPath(new URL('./run-subject.js', import.meta.url))
+const PROGRAM = new URL('./run-subject.js', import.meta.url)
+
+/** The file in which V8 writes a line for each collection. */
+const TRACE = 'collections.txt'
 
 export type Bucket = Pick<MetastoreOptions, 'objectStore' | 's3'>
 
@@ -21,35 +23,30 @@ export interface SubjectSettings {
   readonly bucket: Bucket
 }
 
-/** The cost of a round. */
-export interface Spent {
+/** Since the start of the process. */
+interface Spent {
   readonly cpuMs: ThreadTimes
   /** On all threads. */
   readonly fullCollections: number
 }
 
 export class Subject {
-  readonly #child: ChildProcess
-  readonly #exited: Promise<unknown>
-  /** The file in which V8 writes a line for each collection. */
-  readonly #trace: string
+  readonly #child: Child
+  readonly #directory: string
 
-  private constructor(child: ChildProcess, trace: string) {
+  private constructor(child: Child, directory: string) {
     this.#child = child
-    this.#exited = once(child, 'exit')
-    this.#trace = trace
+    this.#directory = directory
   }
 
   static async start(settings: SubjectSettings): Promise<Subject> {
-    const trace = join(settings.directory, 'collections.txt')
-    await using file = await open(trace, 'a')
-    const child = fork(PROGRAM, [JSON.stringify(settings)], {
+    await using file = await open(join(settings.directory, TRACE), 'a')
+    const child = new Child(PROGRAM, settings, {
       execArgv: ['--trace-gc'],
       stdio: ['ignore', file.fd, 'inherit', 'ipc'],
     })
-    const subject = new Subject(child, trace)
-    await answerOf(child)
-    return subject
+    await child.answer()
+    return new Subject(child, settings.directory)
   }
 
   /** One call at a time. @throws Error when the process ends */
@@ -57,27 +54,31 @@ export class Subject {
     name: N,
     amount = 0,
   ): Promise<Awaited<ReturnType<SubjectCalls[N]>>> {
-    this.#child.send([name, amount])
-    const answer = await answerOf(this.#child)
-    return (answer as { value: Awaited<ReturnType<SubjectCalls[N]>> }).value
+    return (await this.#child.ask<{ value: Awaited<ReturnType<SubjectCalls[N]>> }>([name, amount]))
+      .value
   }
 
-  async measure(work: () => Promise<unknown>): Promise<Spent> {
+  /** @param work resolves with its MB or lookups */
+  async measure(work: () => Promise<number>): Promise<Round> {
     const before = await this.#spent()
-    await work()
+    const operations = await work()
     const { cpuMs, fullCollections } = await this.#spent()
-    for (const kind of KINDS) cpuMs[kind] -= before.cpuMs[kind]
-    return { cpuMs, fullCollections: fullCollections - before.fullCollections }
+    const each = (amount: number): number => (1000 * amount) / operations
+    const details = {
+      ...Object.fromEntries(KINDS.map(of => [`${of} us`, each(cpuMs[of] - before.cpuMs[of])])),
+      'full collections for 1000': each(fullCollections - before.fullCollections),
+    }
+    return { operations, elapsedMs: cpuMs.all - before.cpuMs.all, details }
   }
 
   async close(): Promise<void> {
-    this.#child.kill('SIGKILL')
-    await this.#exited
+    await this.#child.kill()
+    await rm(this.#directory, { recursive: true, force: true })
   }
 
   async #spent(): Promise<Spent> {
     const cpuMs = await this.call('times')
-    const trace = await readFile(this.#trace, 'latin1')
+    const trace = await readFile(join(this.#directory, TRACE), 'latin1')
     return { cpuMs, fullCollections: trace.split('Mark-Compact').length - 1 }
   }
 }

@@ -5,11 +5,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { ConsumerMember } from '../../bench/consumer-member.ts'
 import { Broker } from '../../src/index.ts'
 import { ERROR } from '../../src/protocol/errors.ts'
 import { call, commit, groupAt, TIMEOUT } from '../cluster/calls.ts'
 import { sendTo } from './consumer/calls.ts'
+import { ConsumerMember } from './consumer/consumer-member.ts'
 import { joinRequest } from './fake-group.ts'
 
 const SESSION_MS = 2000

@@ -2,7 +2,7 @@
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { type Certificates, makeCertificates } from '../../bench/certificates.ts'
+import { type Certificates, makeCertificates } from './openssl.ts'
 
 /** Each call makes another authority. */
 export function newCertificates(): Certificates {

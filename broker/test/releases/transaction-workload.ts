@@ -1,10 +1,10 @@
 /** Fills a released broker for the kept store `transactions`, which transactions.test.ts reads. */
 import assert from 'node:assert/strict'
-import { ConsumerMember, settle } from '../../bench/consumer-member.ts'
 import type { Broker, BrokerOptions } from '../../src/index.ts'
 import { ERROR } from '../../src/protocol/errors.ts'
 import { OPERATION, PATTERN, PERMISSION, RESOURCE } from '../../src/security/acls/codes.ts'
 import { call } from '../cluster/calls.ts'
+import { ConsumerMember, settle } from '../groups/consumer/consumer-member.ts'
 import { sasl, storeUser } from '../logins/support.ts'
 import { withClient } from '../support/wire-client.ts'
 import { NEW, offsetOf, WireProducer } from '../transactions/calls.ts'

@@ -6,8 +6,14 @@
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
 import { type ICustomPartitioner, Kafka, logLevel } from 'kafkajs'
-import { WideProducers } from '../../bench/wide-producers.ts'
-import { countAll, createAll, deleteAll, namesOf, placesOf } from '../../bench/wide-topics.ts'
+import { WideProducers } from '../../bench/clients/wide-producers.ts'
+import {
+  countAll,
+  createAll,
+  deleteAll,
+  namesOf,
+  placesOf,
+} from '../../bench/clients/wide-topics.ts'
 import { Broker, type BrokerCluster } from '../../src/index.ts'
 import { TIMEOUT } from '../cluster/calls.ts'
 import { until } from '../support/wire-client.ts'

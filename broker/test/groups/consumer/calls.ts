@@ -1,7 +1,8 @@
 /** The requests that tests send to a whole broker about groups of the consumer protocol. */
-import { ConsumerMember, type HeartbeatFields } from '../../../bench/consumer-member.ts'
+
 import type { ResponseOf } from '../../../src/protocol/apis.ts'
 import { call } from '../../cluster/calls.ts'
+import { ConsumerMember, type HeartbeatFields } from './consumer-member.ts'
 
 export function sendTo(address: string, version = 1): ConsumerMember['send'] {
   return request => call(address, 'ConsumerGroupHeartbeat', version, request)

@@ -4,7 +4,6 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { type ConsumerMember, settle } from '../../../bench/consumer-member.ts'
 import { Broker } from '../../../src/index.ts'
 import { ERROR } from '../../../src/protocol/errors.ts'
 import { call, create, TIMEOUT } from '../../cluster/calls.ts'
@@ -16,6 +15,7 @@ import { Scene as ReplicaScene } from '../../replica/scene.ts'
 import { Scene } from '../../restore/scene.ts'
 import { until } from '../../support/wire-client.ts'
 import { commitAs, describeGroup, sendTo, twoMembers } from './calls.ts'
+import { type ConsumerMember, settle } from './consumer-member.ts'
 
 const topics = { t: { partitions: 4 } }
 

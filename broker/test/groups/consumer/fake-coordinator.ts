@@ -1,11 +1,12 @@
 /** One group of the consumer protocol, with a clock that tests move, and its rows in memory. */
-import { ConsumerMember, type HeartbeatFields } from '../../../bench/consumer-member.ts'
+
 import { ConsumerGroup } from '../../../src/groups/consumer/consumer-group.ts'
 import { type Consumer, memberRow } from '../../../src/groups/consumer/member-rows.ts'
 import { notCoordinator } from '../../../src/groups/groups-partition.ts'
 import { groupRow } from '../../../src/groups/rows.ts'
 import { attempt } from '../../../src/requests/refusal-log.ts'
 import { FakeClock } from '../fake-group.ts'
+import { ConsumerMember, type HeartbeatFields } from './consumer-member.ts'
 import { FakeTopics, fakeSettings, TIMES } from './fake-topics.ts'
 
 const NO_ANSWER = { memberId: null, memberEpoch: 0, heartbeatIntervalMs: 0, assignment: null }

@@ -2,11 +2,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setImmediate } from 'node:timers/promises'
-import { type ConsumerMember, REBALANCE_MS, settle } from '../../../bench/consumer-member.ts'
 import { checkTransactionalCommit } from '../../../src/groups/any-group.ts'
 import { loadPatterns } from '../../../src/groups/consumer/patterns.ts'
 import { REPORT_MS } from '../../../src/groups/consumer/unreported.ts'
 import { ERROR, KafkaError } from '../../../src/protocol/errors.ts'
+import { type ConsumerMember, REBALANCE_MS, settle } from './consumer-member.ts'
 import { FakeCoordinator } from './fake-coordinator.ts'
 import { TIMES } from './fake-topics.ts'
 

@@ -1,7 +1,6 @@
 /** The consumer protocol in a whole broker: its own requests, and those that it shares. */
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'
-import { ConsumerMember, type HeartbeatFields, settle } from '../../../bench/consumer-member.ts'
 import { Broker } from '../../../src/index.ts'
 import { ERROR } from '../../../src/protocol/errors.ts'
 import { call, committed, create, TIMEOUT } from '../../cluster/calls.ts'
@@ -9,6 +8,7 @@ import { columns, startWithPage } from '../../page/scene.ts'
 import { until } from '../../support/wire-client.ts'
 import { joinRequest } from '../fake-group.ts'
 import { commitAs, describeGroup, sendTo, twoMembers } from './calls.ts'
+import { ConsumerMember, type HeartbeatFields, settle } from './consumer-member.ts'
 
 const DAY_MS = 86_400_000
 const GROUP_RESOURCE = 32

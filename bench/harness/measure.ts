@@ -1,0 +1,195 @@
+/**
+ * Runs cases in rounds and makes figures of them. Cases that are compared take turns in each round,
+ * and every other round has them in reverse order: a machine whose speed drifts then favours none.
+ * A ratio is always between two cases of the same round. A case says itself how long its round
+ * took: by tinybench if it is one call in a loop (time-loop.ts), else by its own clock.
+ */
+import { Answers } from './answers.ts'
+import { median, percentile, ratioOf, sum } from './statistics.ts'
+import { BASELINE, FIRST_BUILD, type Outcome, type Target } from './targets.ts'
+
+export const WAYMARK = 'waymark'
+
+export interface Round {
+  operations: number
+  elapsedMs: number
+  /** In place of those that run() was given, if another thread or a loop has checked them. */
+  answers?: Answers
+  /** Of single calls, where a round is made of calls. */
+  latenciesMs?: readonly number[]
+  /** In place of `latenciesMs`, where tinybench has timed the round. */
+  statistics?: Statistics
+  /** What else was counted, by name. The median of the rounds counts. */
+  details?: Record<string, number>
+  /** The same, of which the greatest counts. */
+  maxima?: Record<string, number>
+}
+
+interface Statistics {
+  p50Us: number
+  p99Us: number
+  /** tinybench's margin of error of a round's mean, at 95 % confidence. */
+  marginPercent?: number
+}
+
+export interface Case {
+  /** One of the suite's workloads. */
+  workload: string
+  /** Default: waymark. */
+  store?: string | undefined
+  /** The name of its Build, if several are compared. */
+  build?: string | undefined
+  /** What sets the case apart from others of its workload and store. */
+  variant: string
+  /** What is counted, in plural. Absent: the case has no rate, and only its details count. */
+  unit?: string
+  /** The others of its build are compared with this case, and not with a peer. */
+  isBaseline?: boolean
+  /** Bytes of keys and values in one operation, where a figure in MB/s says something. */
+  operationBytes?: number | undefined
+  targets?: readonly Target[] | undefined
+  /** In place of --rounds. Of cases that take turns, that of the first counts. */
+  roundCount?: number | undefined
+  /** Before each round, not measured. */
+  prepare?: (round: number) => unknown
+  run: (answers: Answers, round: number) => Promise<Round> | Round
+  /** After each round, not measured. */
+  finish?: (round: number) => unknown
+}
+
+/** Rates are operations a second over the rounds, latencies the median of the rounds' own. */
+export interface Figure
+  extends Pick<Case, 'workload' | 'build' | 'variant' | 'unit'>,
+    Partial<Statistics> {
+  title: string
+  store: string
+  rounds: number
+  median: number
+  min: number
+  max: number
+  /** Each round was one operation, such as a start: its time says more than its rate. */
+  isSingle?: boolean
+  /** The rate over the baseline's, or else the best peer's. */
+  ratio?: number
+  /** The store and variant of that peer. */
+  bestPeer?: string
+  /** The rate over that of the same case in the first build. */
+  buildRatio?: number
+  medianMbPerSecond?: number
+  /** The median duration of a round, in milliseconds. */
+  roundMs: number
+  targets?: Outcome[]
+  details?: Record<string, number>
+  /** Answers that were checked in all rounds. */
+  checked: number
+  /** Of the first round's answers, eight hexadecimal digits. */
+  hash: string
+}
+
+interface Measured extends Case {
+  store: string
+  rounds: (Round & { answers: Answers })[]
+}
+
+export async function measure(
+  title: string,
+  rounds: number,
+  cases: readonly Case[],
+): Promise<Figure[]> {
+  const all = cases.map((one): Measured => ({ ...one, store: one.store ?? WAYMARK, rounds: [] }))
+  for (let round = 0; round < rounds; round++) {
+    for (const one of round % 2 === 0 ? all : all.toReversed()) await runRound(one, round)
+  }
+  return all.map(one => ({ title, ...figureOf(one), ...comparisonsOf(one, all) }))
+}
+
+async function runRound({ prepare, run, finish, rounds }: Measured, round: number): Promise<void> {
+  const answers = new Answers()
+  await prepare?.(round)
+  try {
+    rounds.push({ answers, ...(await run(answers, round)) })
+  } finally {
+    await finish?.(round)
+  }
+}
+
+function figureOf(own: Measured): Omit<Figure, 'title'> {
+  const { workload, store, build, variant, unit, operationBytes, rounds } = own
+  const rates = valuesOf(own)
+  const details = detailsOf(own)
+  return {
+    ...{ workload, store, variant, rounds: rounds.length },
+    ...(build && { build }),
+    ...(unit && { unit }),
+    ...{ median: median(rates), min: Math.min(...rates), max: Math.max(...rates) },
+    ...(rounds.every(({ operations }) => operations === 1) && { isSingle: true }),
+    ...(operationBytes && { medianMbPerSecond: (median(rates) * operationBytes) / 1e6 }),
+    roundMs: median(rounds.map(({ elapsedMs }) => elapsedMs)),
+    ...mediansOf(rounds.map(statisticsOf)),
+    ...(Object.keys(details).length > 0 && { details }),
+    checked: sum(rounds.map(({ answers }) => answers.checked)),
+    hash: rounds[0].answers.hash.toString(16).padStart(8, '0'),
+  }
+}
+
+function comparisonsOf(own: Measured, all: readonly Measured[]): Partial<Figure> {
+  const baseline = otherOf(own, all, BASELINE)
+  const best = own.unit && (baseline ?? fastest(all.filter(({ store }) => store !== WAYMARK)))
+  const first = own.unit && otherOf(own, all, FIRST_BUILD)
+  const outcomeOf = (target: Target): Outcome => {
+    const { beside, detail } = target
+    const alone = detail === undefined ? median(valuesOf(own)) : detailsOf(own)[detail]
+    const other = beside && otherOf(own, all, beside)
+    const reached = beside === undefined ? alone : other && medianRatio(own, other, detail)
+    return typeof reached === 'number' && !Number.isNaN(reached) ? { ...target, reached } : target
+  }
+  return {
+    ...(best && { ratio: medianRatio(own, best) }),
+    ...(best && !baseline && { bestPeer: `${best.store}, ${best.variant}` }),
+    ...(first && { buildRatio: medianRatio(own, first) }),
+    ...(own.targets && { targets: own.targets.map(outcomeOf) }),
+  }
+}
+
+/** @param beside as in a Target */
+function otherOf(own: Measured, all: readonly Measured[], beside: string): Measured | undefined {
+  if (beside === BASELINE) return all.find(one => one.isBaseline && one.build === own.build)
+  if (beside !== FIRST_BUILD) return fastest(all.filter(({ store }) => store === beside))
+  return all.find(one => one.build !== undefined && one.variant === own.variant)
+}
+
+function fastest(some: readonly Measured[]): Measured | undefined {
+  return some.toSorted((a, b) => median(valuesOf(b)) - median(valuesOf(a)))[0]
+}
+
+/** The median of the rounds' ratios. */
+function medianRatio(own: Measured, other: Measured, detail?: string): number {
+  const others = valuesOf(other, detail)
+  return median(valuesOf(own, detail).map((one, i) => ratioOf(one, others[i])))
+}
+
+/** For each round a detail, or else the rate. */
+function valuesOf({ rounds }: Measured, detail?: string): number[] {
+  if (detail !== undefined) return rounds.map(({ details }) => details?.[detail] ?? Number.NaN)
+  return rounds.map(({ operations, elapsedMs }) => (operations / elapsedMs) * 1000)
+}
+
+function statisticsOf({ statistics, latenciesMs = [] }: Round): Partial<Statistics> {
+  if (latenciesMs.length === 0) return statistics ?? {}
+  return { p50Us: 1000 * percentile(latenciesMs, 0.5), p99Us: 1000 * percentile(latenciesMs, 0.99) }
+}
+
+function detailsOf({ rounds }: Measured): Record<string, number> {
+  const [details, maxima] = [rounds.map(one => one.details), rounds.map(one => one.maxima)]
+  return { ...mediansOf(details), ...mediansOf(maxima, values => Math.max(...values)) }
+}
+
+/** For each name, the median of the rounds that have it. */
+function mediansOf(
+  rounds: readonly (Readonly<Record<string, number>> | undefined)[],
+  combine: (values: number[]) => number = median,
+): Record<string, number> {
+  const names = new Set(rounds.flatMap(round => Object.keys(round ?? {})))
+  const of = (name: string): number => combine(rounds.flatMap(round => round?.[name] ?? []))
+  return Object.fromEntries([...names].map(name => [name, of(name)]))
+}

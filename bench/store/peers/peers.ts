@@ -1,0 +1,73 @@
+/**
+ * The peers that are installed: bench/package.json is a package of its own, so that those who use
+ * or build waymark need none of them; servers are programs of the machine.
+ */
+
+import { spawnSync } from 'node:child_process'
+import { existsSync, readFileSync } from 'node:fs'
+import { createRequire } from 'node:module'
+import { WAYMARK } from '../../harness/measure.ts'
+import { machine } from '../../harness/report.ts'
+import type { Run } from '../../harness/suite.ts'
+import { betterSqlite3 } from './better-sqlite3.ts'
+import { classicLevel } from './classic-level.ts'
+import type { Contender } from './key-value-store.ts'
+import { lmdb } from './lmdb.ts'
+import { rocksdb } from './rocksdb.ts'
+
+type Load = (require: NodeJS.Require) => Omit<Contender, 'name' | 'version'>
+
+const LOAD: Readonly<Record<string, Load>> = {
+  lmdb,
+  'classic-level': classicLevel,
+  'better-sqlite3': betterSqlite3,
+  '@nxtedition/rocksdb': rocksdb,
+}
+/** Those that are in this process, one caller at a time. */
+export const EMBEDDED_PEER_NAMES: readonly string[] = Object.keys(LOAD)
+/** Those that are replicated over several processes. */
+export const ETCD = 'etcd'
+export const INSTALL_PEERS = 'npm ci --prefix bench'
+/** The folder of bench/package.json, from the compiled copy of this module. */
+const FOLDER = new URL('../../../../bench/', import.meta.url)
+
+const ETCD_SETTINGS = '3 members on loopback, defaults; gRPC, one connection a member'
+
+export function isInstalled(name: string): boolean {
+  return existsSync(manifestOf(name))
+}
+
+/**
+ * The embedded peers among `names` that can be loaded. The set-up names them, and the others.
+ * @param settings Waymark's own
+ */
+export function loadPeers(run: Run, names: readonly string[], settings: string): Contender[] {
+  run.uses({ name: WAYMARK, version: machine().version, settings })
+  const require = createRequire(new URL('package.json', FOLDER))
+  const wanted = EMBEDDED_PEER_NAMES.filter(name => names.includes(name))
+  return wanted.flatMap(name => {
+    try {
+      if (!isInstalled(name)) throw new Error(`\`${INSTALL_PEERS}\` installs it`)
+      const { version } = JSON.parse(readFileSync(manifestOf(name), 'utf8'))
+      const { open, settings } = LOAD[name](require)
+      run.uses({ name, version, settings })
+      return { name, version, settings, open }
+    } catch (error) {
+      run.lacks(name, (error as Error).message.split('\n')[0])
+      return []
+    }
+  })
+}
+
+/** Whether etcd is there. The set-up says so too. */
+export function findEtcd(run: Run): boolean {
+  const { stdout } = spawnSync(ETCD, ['--version'], { encoding: 'utf8' })
+  const version = /etcd Version: (\S+)/.exec(stdout ?? '')?.[1]
+  if (version === undefined) run.lacks(ETCD, 'it is not in the PATH')
+  else run.uses({ name: ETCD, version, settings: ETCD_SETTINGS })
+  return version !== undefined
+}
+
+function manifestOf(name: string): URL {
+  return new URL(`node_modules/${name}/package.json`, FOLDER)
+}

@@ -1,0 +1,93 @@
+/** Commits of one object each, with an extent for every partition of a group of one shard. */
+import type { Metastore, TopicPartition } from '../../../src/index.ts'
+import type { Answers } from '../../harness/answers.ts'
+import { partitionsByShard } from './stores.ts'
+
+export const EXTENT_OFFSETS = 100
+const EXTENT_BYTES = 4096
+const PREREGISTER_MAX = 10_000
+
+/** Partitions of one shard that are committed to together. */
+export interface Group {
+  shard: number
+  partitions: TopicPartition[]
+  /** Of the committed objects: the i-th has the i-th extent of each partition. */
+  objectIds: string[]
+}
+
+export class Committer {
+  readonly groups: Group[]
+  readonly #metastore: Metastore
+  readonly #spareIds: string[][]
+
+  /**
+   * Groups of at most `groupSize`; one after the other they are of different shards.
+   * @param skipped partitions of each shard that are somebody else's
+   */
+  constructor(
+    metastore: Metastore,
+    partitionsPerShard: number,
+    groupSize: number,
+    skipped: number = 0,
+  ) {
+    this.#metastore = metastore
+    const shards = partitionsByShard(partitionsPerShard, skipped)
+    this.#spareIds = shards.map(() => [])
+    this.groups = []
+    for (let from = 0; from < partitionsPerShard; from += groupSize) {
+      for (const [shard, partitions] of shards.entries()) {
+        const own = partitions.slice(from, from + groupSize)
+        this.groups.push({ shard, partitions: own, objectIds: [] })
+      }
+    }
+  }
+
+  /** Gets the object ids for `count` commits from now. */
+  async preregister(count: number): Promise<void> {
+    const wanted = Math.ceil(count / this.#spareIds.length) + this.groups.length
+    for (const [shard, spare] of this.#spareIds.entries()) {
+      const near = this.groups[shard].partitions[0]
+      while (spare.length < wanted) {
+        const missing = Math.min(PREREGISTER_MAX, wanted - spare.length)
+        spare.push(...(await this.#metastore.preregisterObjects(near, missing)))
+      }
+    }
+  }
+
+  /** The i-th commit of a run; calls are to be made in order, and need not wait for one another. */
+  async commit(i: number, answers: Answers): Promise<void> {
+    const { shard, partitions, objectIds } = this.groups[i % this.groups.length]
+    const objectId = this.#spareIds[shard].pop()
+    if (objectId === undefined) throw new Error('there are too few preregistered objects')
+    const baseOffset = objectIds.length * EXTENT_OFFSETS
+    objectIds.push(objectId)
+    const lastOffset = baseOffset + EXTENT_OFFSETS - 1
+    // One literal: V8 makes an object with spreads in it ten times slower, and reads it slower too.
+    const extents = partitions.map((topicPartition, at) => ({
+      topicPartition,
+      baseOffset,
+      lastOffset,
+      maxTimestamp: baseOffset,
+      position: at * EXTENT_BYTES,
+      sizeBytes: EXTENT_BYTES,
+    }))
+    const footerPosition = extents.length * EXTENT_BYTES
+    const terms = [{ term: 1, startOffset: baseOffset }]
+    const { correctedNextOffsets } = await this.#metastore.addObjects({
+      objects: [{ objectId, footerPosition, sizeBytes: footerPosition + 64, extents }],
+      terms: partitions.map(topicPartition => ({ topicPartition, terms })),
+    })
+    answers.expect(correctedNextOffsets.length, 0)
+  }
+
+  /** Every partition ends where the commits have brought it. */
+  async checkOffsets(answers: Answers): Promise<void> {
+    for (const { partitions, objectIds } of this.groups) {
+      for (const topicPartition of partitions) {
+        if (objectIds.length === 0) continue
+        const { nextOffset } = await this.#metastore.getOffsets(topicPartition)
+        answers.expect(nextOffset, objectIds.length * EXTENT_OFFSETS)
+      }
+    }
+  }
+}

@@ -1,0 +1,84 @@
+/** The calls of one thread in the workload `threads`: the same on the main and on other threads. */
+import assert from 'node:assert/strict'
+import type { AttachedMetastore, Partition } from '../../../src/index.ts'
+import { Workload } from '../../../src/main/cli/tuning/workload.ts'
+import { Answers } from '../../harness/answers.ts'
+import { EXTENT_OFFSETS } from '../support/committer.ts'
+import type { LookupQuery } from '../support/lookup-extents.ts'
+
+const PARTITIONS = 800
+const EXTENTS_A_COMMIT = 10
+
+export type Order =
+  | { type: 'prepareLookups'; queries: readonly LookupQuery[] }
+  | { type: 'lookUp'; passes: number }
+  | { type: 'prepareCommits'; thread: number; threads: number }
+  | { type: 'commit'; count: number; inFlight: number }
+
+/** The calls that a thread has made and checked, and the hash of its answers. */
+export interface Done {
+  calls: number
+  hash: number
+}
+
+/** Gives each partition of the commits its first extent. */
+export function fillForCommits(store: AttachedMetastore): Promise<void> {
+  return new Workload(store, PARTITIONS).fill(PARTITIONS)
+}
+
+export class Calls {
+  readonly #store: AttachedMetastore
+  #lookups: { partition: Partition; offset: number; objectId: string }[] = []
+  #workload: Workload | undefined
+  /** In this thread's partitions, before its commits. */
+  #extents = 0
+
+  constructor(store: AttachedMetastore) {
+    this.#store = store
+  }
+
+  async carryOut(order: Order): Promise<Done> {
+    if (order.type === 'lookUp') return this.#lookUp(order.passes)
+    if (order.type === 'commit') return await this.#commit(order.count, order.inFlight)
+    if (order.type === 'prepareLookups') return this.#prepareLookups(order.queries)
+    this.#workload = new Workload(this.#store, PARTITIONS, order.thread, order.threads)
+    this.#extents = await this.#workload.resume()
+    return { calls: 0, hash: 0 }
+  }
+
+  /** One pass warms the code up. */
+  #prepareLookups(queries: readonly LookupQuery[]): Done {
+    const handles = new Map<object, Partition>()
+    this.#lookups = queries.map(({ topicPartition: tp, offset, objectId }) => {
+      const partition = handles.get(tp) ?? this.#store.partition(tp.topicId, tp.partition)
+      handles.set(tp, partition)
+      return { partition, offset, objectId }
+    })
+    return this.#lookUp(1)
+  }
+
+  #lookUp(passes: number): Done {
+    const answers = new Answers()
+    for (let pass = 0; pass < passes; pass++) {
+      for (const { partition, offset, objectId } of this.#lookups) {
+        const found = partition.findByOffsetSync(offset)
+        answers.expect(found.baseOffset, offset - (offset % EXTENT_OFFSETS))
+        if (found.objectId !== objectId) assert.fail('a wrong answer: another object')
+      }
+    }
+    return { calls: answers.checked, hash: answers.hash }
+  }
+
+  /** The store corrects a commit whose offsets do not follow the last ones; commit() then throws. */
+  async #commit(count: number, inFlight: number): Promise<Done> {
+    const workload = this.#workload ?? assert.fail('the commits are not prepared')
+    let begun = 0
+    const caller = async (): Promise<void> => {
+      while (begun++ < count) await workload.commit()
+    }
+    await Promise.all(Array.from({ length: inFlight }, caller))
+    const answers = new Answers()
+    answers.expect((await workload.resume()) - this.#extents, count * EXTENTS_A_COMMIT)
+    return { calls: count, hash: answers.hash }
+  }
+}

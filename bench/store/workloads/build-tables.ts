@@ -1,0 +1,71 @@
+/** Tables made of one memtable, on this thread: the work of a flush without files. */
+
+import { KeyBuilder, putU32be, TP_BYTES } from '../../../src/codec/keys.ts'
+import { UUID_BYTES } from '../../../src/codec/uuid.ts'
+import { Memtable } from '../../../src/shared/memtable/memtable.ts'
+import type { FinishedTable } from '../../../src/shared/tables/table-output.ts'
+import { type FlushJob, flushTables } from '../../../src/workers/io/flush-tables.ts'
+import { timeLoop } from '../../harness/time-loop.ts'
+import type { BenchContext } from '../context.ts'
+import { recordKey } from '../support/records.ts'
+import { ROW_BYTES } from '../support/rows.ts'
+import { ValueMaker } from '../support/values.ts'
+
+const PARTITIONS = 64
+const MEMTABLE_ROW_BYTES = 400
+const COMPRESSIONS = ['lz4', 'none'] as const
+const KIND: Uint8Array = new TextEncoder().encode('bench')
+
+export async function buildBench(context: BenchContext, rows: number): Promise<void> {
+  const memtable = fill(rows)
+  for (const compression of COMPRESSIONS) {
+    const job: FlushJob = {
+      shard: 'be9c4ba0-0000-4000-8000-000000000000',
+      epoch: 1,
+      firstTableId: 1,
+      lastTableId: 64,
+      lastSequence: rows,
+      snapshots: [],
+      compression,
+    }
+    const build = async (): Promise<number> => {
+      let builtRows = 0
+      const count = async ({ description }: FinishedTable): Promise<void> => {
+        builtRows += description.rows
+      }
+      await flushTables(memtable, job, count, () => undefined)
+      return builtRows
+    }
+    await context.measure({
+      workload: 'flush',
+      variant: `tables in memory, one thread, compression ${compression}`,
+      unit: 'rows',
+      operationBytes: ROW_BYTES,
+      run: (_, round) =>
+        timeLoop({
+          calls: 1,
+          operationsACall: rows,
+          // A thread compiles the code once, not with each flush.
+          warmUpSamples: round === 0 ? 1 : 0,
+          later: build,
+          check: (builtRows, _, answers) => answers.expect(builtRows, rows),
+        }),
+    })
+  }
+}
+
+function fill(rows: number): Memtable {
+  const memtable = new Memtable(new SharedArrayBuffer(rows * MEMTABLE_ROW_BYTES + 1024 * 1024))
+  const keys = new KeyBuilder()
+  const values = new ValueMaker()
+  const tp = new Uint8Array(TP_BYTES)
+  for (let row = 0; row < rows; row++) {
+    putU32be(tp, UUID_BYTES, row % PARTITIONS)
+    const key = keys.record(tp, KIND, recordKey(row))
+    const value = values.of(row)
+    if (!memtable.insert(key, 0, key.length, row + 1, false, value, 0, value.length)) {
+      throw new Error('the memtable is too small for the bench')
+    }
+  }
+  return memtable
+}

@@ -1,0 +1,18 @@
+/** All suites: what each measures, and its module. */
+import type { Suite } from './harness/suite.ts'
+
+type Entry = readonly [about: string, load: () => Promise<{ suite: Suite }>]
+
+/** Only the suite that runs is loaded, so that the others add nothing to its heap. */
+// biome-ignore format: a table
+export const SUITES: Readonly<Record<string, Entry>> = {
+  quick: ['a first look at the store and the broker, in about a minute', () => import('./quick/suite.ts')],
+  store: ['reads, writes and failovers, beside lmdb, RocksDB, LevelDB, SQLite and etcd', () => import('./store/suite.ts')],
+  lookups: ['lookups by offset beside lmdb, with small rows and without huge pages', () => import('./lookups/suite.ts')],
+  cold: ['what a store far larger than its caches asks of the bucket', () => import('./cold/suite.ts')],
+  endurance: ['three members on one shard of a billion extents, whose leader is killed', () => import('./endurance/suite.ts')],
+  soak: ["the store's rates and memory under a long load", () => import('./soak/suite.ts')],
+  broker: ['producers, consumers, starts and failovers, beside Apache Kafka', () => import('../broker/bench/suite.ts')],
+  buckets: ['the CPU time of bytes to and from a real S3 server', () => import('../broker/bench/buckets/suite.ts')],
+  upkeep: ["producers' latency through a broker's upkeep, on a large store", () => import('../broker/bench/upkeep/suite.ts')],
+}

@@ -1,0 +1,73 @@
+/** Three brokers as processes on loopback, with one directory as their bucket. */
+import { randomUUID } from 'node:crypto'
+import { mkdir, mkdtemp, rm } from 'node:fs/promises'
+import { join } from 'node:path'
+import { freePorts } from '../../../test/support/free-ports.ts'
+import { createTopic, leadersOf, metadataOf, until } from '../../test/support/wire-client.ts'
+import { BrokerProcess, type Launch } from './broker-process.ts'
+
+export const BROKERS = 3
+/** The small mode runs beside other tests, and the load generator fails when a leader changes. */
+const PATIENT = { electionTimeoutMs: 2000 }
+
+export class ProcessCluster implements AsyncDisposable {
+  /** In the order of their ids, which count from 1. */
+  readonly brokers: readonly BrokerProcess[]
+  readonly address: string
+  readonly #launch: Launch
+
+  private constructor(brokers: readonly BrokerProcess[], launch: Launch) {
+    this.brokers = brokers
+    this.address = brokers[0].address
+    this.#launch = launch
+  }
+
+  /** @param bucket far: each request to the directory takes as long as one of S3 */
+  static async start(
+    launch: Launch & { readonly isSmall: boolean },
+    bucket: 'directory' | 'far' = 'directory',
+  ): Promise<ProcessCluster> {
+    const directory = await mkdtemp(join(launch.directory, 'cluster-'))
+    const ports = await freePorts(BROKERS)
+    const members = ports.map((port, i) => ({ nodeId: i + 1, host: '127.0.0.1', port }))
+    const shared = { members, secret: randomUUID(), ...(launch.isSmall && PATIENT) }
+    const farDirectory = join(directory, 'bucket')
+    await mkdir(farDirectory)
+    const near = bucket === 'directory' && { objectStore: `file:${farDirectory}` }
+    const brokers = await Promise.all(
+      members.map(({ nodeId, ...listen }) => {
+        const metastore = { ...near, cluster: { ...shared, nodeId, listen } }
+        const settings = { bucket, farDirectory, shards: BROKERS, metastore }
+        return BrokerProcess.start({ ...launch, directory }, settings)
+      }),
+    )
+    const cluster = new ProcessCluster(brokers, { ...launch, directory })
+    const isWhole = async (): Promise<boolean> =>
+      (await metadataOf(cluster.address)).brokers.length === BROKERS
+    await until('the brokers know each other', isWhole)
+    return cluster
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    const { directory, profiles } = this.#launch
+    // Brokers without a majority are slow to close, but a killed one writes no profile.
+    const end = (broker: BrokerProcess): Promise<void> =>
+      profiles === undefined ? broker.kill() : broker.close()
+    await Promise.all(this.brokers.map(end))
+    await rm(directory, { recursive: true })
+  }
+}
+
+/** Creates a topic with a replica on each broker, and waits until each leads a part of it. */
+export async function createSpreadTopic(
+  address: string,
+  name: string,
+  partitions: number,
+  configs: Readonly<Record<string, string>> = {},
+): Promise<void> {
+  await createTopic(address, name, partitions, configs, BROKERS)
+  await until(`each broker leads a partition of ${name}`, async () => {
+    const leaders = new Set(await leadersOf(address, name))
+    return leaders.size === BROKERS && !leaders.has(undefined)
+  })
+}

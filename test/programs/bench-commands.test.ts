@@ -1,0 +1,103 @@
+/**
+ * Goal: the benchmark program explains itself, names a wrong option, and takes the commands of the
+ * manual and of earlier releases. Method: its help, and the parser alone.
+ */
+import assert from 'node:assert/strict'
+import { readFileSync } from 'node:fs'
+import { test } from 'node:test'
+import { parseFlags } from '../../bench/harness/flags.ts'
+import { SUITES } from '../../bench/suites.ts'
+import { bench } from './bench-program.ts'
+
+const ROOT = new URL('../../../', import.meta.url)
+const LARGE =
+  '--stores s --write-only --small --json j --extents 9 --partitions 9 --cache-share 0.5'
+/** By task: all its flags in release 0.4.0. */
+const OLD_FLAGS = {
+  'bench:broker':
+    '--only idle,wide --cases S3 --small --rounds 2 --own --alone --no-levelling --json j ' +
+    '--profiles p --directory d',
+  'bench:buckets':
+    '--only flush --buckets mock,ceph --codecs lz4 --builds this --mebibytes 2 --events 5 ' +
+    '--partitions 2 --rounds 2 --small --json j',
+  'bench:failover': '--kills 1000 --shards 1 --frozen',
+  'bench:soak':
+    '--seconds 9 --writers 1 --readers 1 --writer-threads 0 --reader-threads 0 --partitions 9 ' +
+    '--extents 9 --memtable-mib 1 --json j --html h --directory d',
+  'bench:cold': `${LARGE} --only slatedb,scan --one-size --builds this --written-by this --limit 1`,
+  'bench:endurance': `${LARGE} --minutes 1 --rate 1 --election-ms 9 --build this`,
+  'bench:upkeep': `${LARGE} --shards 2 --turns 1 --seconds 1 --interval-ms 9 --rate 1 --build this`,
+}
+
+/** An unknown option ends the process, and so fails this file. */
+async function parse([name, ...args]: readonly string[]): Promise<Record<string, unknown>> {
+  const [about, load] = SUITES[name]
+  return { ...parseFlags<object>(name, about, (await load()).suite, args) }
+}
+
+test("the help lists each suite, and a suite's help its workloads and options", async () => {
+  const { stdout } = await bench(['--help'])
+  for (const name of Object.keys(SUITES)) assert.match(stdout, new RegExp(`^  ${name} +\\w`, 'm'))
+  const ofSoak = (await bench(['soak', '--help'])).stdout
+  assert.match(ofSoak, /--writer-threads <N> [\s\S]*Workloads:\n {2}soak +Commits/)
+})
+
+test('a wrong suite or option is named, without a stack', async () => {
+  const stderr = /^error: the suite must be of quick, .*, not 'stores'\n$/
+  await assert.rejects(bench(['stores']), { code: 1, stderr })
+  // Options without a suite are those of the store.
+  await assert.rejects(bench(['--only', 'everything']), {
+    code: 1,
+    stderr: /^error: --only must be of lookup-memtable, .*, not 'everything'\n$/,
+  })
+  const wrong: [string, RegExp][] = [
+    ['store --rounds 0', /--rounds must be an integer from 1 to 100, not '0'/],
+    ['broker --rounds 0', /--rounds must be an integer from 1 to 100, not '0'/],
+    ['broker --only everything', /--only must be of produce, .*'everything'/],
+    ['cold --only scans', /--only must be of failover, .* not 'scans'/],
+    ['cold --extents many', /--extents must be a number above 0/],
+    ['cold --builds nowhere', /--builds nowhere has no dist\/index.js/],
+  ]
+  for (const [line, message] of wrong) await assert.rejects(parse(line.split(' ')), message)
+})
+
+test('--small changes the defaults, and a given value overrules both', async () => {
+  const of = async (...args: string[]): Promise<unknown[]> => {
+    const { rows, rounds } = await parse(['store', ...args])
+    return [rows, rounds]
+  }
+  assert.deepEqual(await of(), [1_000_000, 5])
+  assert.deepEqual(await of('--small'), [2000, 1])
+  assert.deepEqual(await of('--rows', '5000', '--small'), [5000, 1])
+})
+
+test('the tasks of earlier releases take all their flags', async t => {
+  t.mock.method(console, 'log', () => {})
+  const { TASKS } = await import(new URL('scripts/tasks.js', ROOT).href)
+  const parsed: Record<string, Record<string, unknown>> = {}
+  for (const [task, flags] of Object.entries(OLD_FLAGS)) {
+    assert.equal(TASKS[task].program, 'bench/main.js')
+    parsed[task] = await parse([...TASKS[task].args, ...flags.split(' ')])
+  }
+  const { only, kills, shards, frozen } = parsed['bench:failover']
+  assert.deepEqual([only, kills, shards, frozen], [['failover'], 1000, 1, true])
+  assert.deepEqual(parsed['bench:broker'].only, ['wide-idle', 'wide'])
+  assert.equal(parsed['bench:broker'].noLevelling, true)
+  assert.equal((await parse(['broker'])).noLevelling, false)
+})
+
+test('each former name of a workload leads to a present one', async () => {
+  for (const [, load] of Object.values(SUITES)) {
+    const { formerNames = {}, workloads } = (await load()).suite
+    for (const name of Object.values(formerNames)) assert.ok(name in workloads, name)
+  }
+})
+
+test('the commands of the manual are taken', async () => {
+  const page = readFileSync(new URL('docs/run/benchmarks.md', ROOT), 'utf8')
+  const lines = [...page.matchAll(/^npm run bench -- ([^#\n]*)/gm)].map(([, line]) => line)
+  assert.ok(lines.length >= 8)
+  for (const line of lines.filter(one => !one.includes('--help'))) {
+    await parse((line.match(/'[^']*'|\S+/g) ?? []).map(word => word.replaceAll("'", '')))
+  }
+})
