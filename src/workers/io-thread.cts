@@ -4,10 +4,10 @@
  *    whole process can crash (Node 20.20: FATAL ERROR in InstantiateSync). So this is CommonJS, and
  *    loads the I/O worker with import(), which is safe.
  *  - If a thread is ended while it opens or closes a file, the descriptor stays open. So the pool
- *    first tells its threads to stop (shared/threads/worker-data.ts), and each one does so while no
+ *    first tells its threads to stop (main/threads/thread-pool.ts), and each one does so while no
  *    file operation is under way.
  */
-const stopWords: Int32Array = require('node:worker_threads').workerData
+const stopWords: Int32Array = require('node:worker_threads').getEnvironmentData('waymark.stopWords')
 
 /**
  * Calls have priority over flushes and compactions when processors are few. Only on Linux, where
@@ -27,7 +27,7 @@ function stop(): void {
     setImmediate(stop)
     return
   }
-  Atomics.add(stopWords, 1, 1)
+  Atomics.store(stopWords, 1, 1)
   // Never returns: the pool ends this thread.
   Atomics.wait(stopWords, 0, 1)
 }

@@ -1,7 +1,6 @@
 /** A thread of the I/O pool: opens the bucket and runs tasks (io/run-io-task.ts). */
-import { workerData } from 'node:worker_threads'
 import { MetastoreError } from '../codec/errors.ts'
-import type { IoAnswer, IoMessage, IoRequest, StoreAccess } from '../shared/bucket/io-tasks.ts'
+import type { IoAnswer, IoRequest, StoreAccess } from '../shared/bucket/io-tasks.ts'
 import type { ObjectStore } from '../shared/bucket/object-store.ts'
 import { RepeatingStore } from '../shared/bucket/repeating-store.ts'
 import { RequestPaces } from '../shared/bucket/request-paces.ts'
@@ -14,7 +13,6 @@ import { PortObjectStore } from '../shared/bucket/stores/port-object-store.ts'
 import { remoteStore } from '../shared/bucket/stores/remote-store.ts'
 import { BLOCKING_CALLS } from '../shared/files/file-calls.ts'
 import { ReturnedMemory } from '../shared/memory/returned-memory.ts'
-import { IO_LANES_AT, type IoThreadWords } from '../shared/threads/worker-data.ts'
 import { CacheFiles } from './io/cache-files.ts'
 import { runIoTask } from './io/run-io-task.ts'
 
@@ -27,14 +25,7 @@ const returnedMemory = new ReturnedMemory()
 const endedRequests: BucketRequest[] = []
 let paces: RequestPaces | undefined
 
-export default async function onMessage(message: IoMessage): Promise<IoAnswer | null> {
-  if (message.request === undefined) return null
-  const answered = await runTask(message.request)
-  Atomics.sub(workerData as IoThreadWords, IO_LANES_AT + message.lane, 1)
-  return answered
-}
-
-async function runTask(request: IoRequest): Promise<IoAnswer> {
+export default async function runTask(request: IoRequest): Promise<IoAnswer> {
   const { task, deadlineMs } = request
   const store = openStore(request.store, task.type === 'smallTransfers')
   try {

@@ -11,7 +11,7 @@ import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { pathToFileURL } from 'node:url'
-import { Worker } from 'node:worker_threads'
+import { setEnvironmentData, Worker } from 'node:worker_threads'
 import * as broker from 'waymark-broker'
 import * as waymark from '../../src/index.ts'
 
@@ -64,8 +64,8 @@ test('with --enable-source-maps, the stack trace of a thread names the source fi
   const [shardError] = await once(shard, 'error')
   assert.match(shardError.stack, /\/src\/workers\/shard-worker\.ts:\d+/)
   const program = `require(${JSON.stringify(join(workers, 'io-thread.cjs'))}).then(run => run())`
-  const workerData = new Int32Array(new SharedArrayBuffer(8))
-  const [ioError] = await once(new Worker(program, { eval: true, execArgv, workerData }), 'error')
+  setEnvironmentData('waymark.stopWords', new Int32Array(new SharedArrayBuffer(8)))
+  const [ioError] = await once(new Worker(program, { eval: true, execArgv }), 'error')
   assert.match(ioError.stack, /\/src\/workers\/io-worker\.ts:\d+/)
 })
 

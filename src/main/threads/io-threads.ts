@@ -1,35 +1,24 @@
 /**
- * The piscina of the I/O pool. It holds the threads and the queue (io-queue.ts), and hands tasks to
- * threads. Only the moments at which a thread starts or ends are decided here, for the promises of
- * docs/store/guide.md. Left to itself, piscina would
- *  - start threads inside its own listeners, where a failure is an exception of the host;
- *  - keep tasks for ever after a start has failed;
- *  - end idle threads by the global timers, even while they open a file.
+ * The policy of the I/O pool's threads: how many there are, and which task goes to which one next.
  *
  * Invariants
  *  1. A task goes only to a thread that is ready, so a failed start costs no task.
- *  2. While tasks wait, a thread works, or starts, or the timer for the next start runs.
- *  3. Without a thread that is ready, tasks wait WAIT_MS, and then for one more start.
- *  4. A task is not answered while its thread may still run it: it may use the caller's memory.
- *  5. A thread gives a task's place back before it answers, because piscina hands out the next
- *     tasks before it tells which one has ended.
- *
- * When one more thread cannot start, the others do its work, and the start is tried again. When
- * none can, tasks wait for 10 s and are then UNAVAILABLE.
+ *  2. While tasks wait, a thread works, or starts, or the pause before the next start runs.
+ *  3. When one more thread cannot start, the others do its work, and the start is tried again.
+ *  4. Without a thread that is ready, tasks wait WAIT_MS, and then for one more start.
  */
 
 import type { Transferable, Worker } from 'node:worker_threads'
-import { Piscina, queueOptionsSymbol } from 'piscina'
+import type { Priority } from '../../api.ts'
 import { MetastoreError } from '../../codec/errors.ts'
-import type { IoAnswer, IoMessage, IoRequest } from '../../shared/bucket/io-tasks.ts'
-import { clock, microtask, type Timer } from '../../shared/clock.ts'
+import type { IoAnswer, IoRequest } from '../../shared/bucket/io-tasks.ts'
+import { clock } from '../../shared/clock.ts'
 import { isShortage } from '../../shared/shortage.ts'
 import { backoffMs } from '../base/backoff.ts'
-import { hasPlace, type TakenPlaces } from './io-places.ts'
-import { IoQueue, LANES, type Lane, laneOf } from './io-queue.ts'
-import { IoThread, newThreadWords } from './io-thread.ts'
-import { isLight } from './io-work.ts'
-import { threadOptions } from './thread-options.ts'
+import { Queue } from '../base/queue.ts'
+import { hasPlace, PRIORITIES, type TakenPlaces } from './io-places.ts'
+import { isLight, makesTables, priorityOf } from './io-work.ts'
+import { type PoolThread, ThreadPool } from './thread-pool.ts'
 
 /** How long a thread beyond the minimum waits for a task: loading the S3 client again is slow. */
 const IDLE_MS = 10_000
@@ -39,17 +28,17 @@ const PAUSE_MS_MIN = 100
 const PAUSE_MS_MAX = 1000
 /** Errors of a thread that lacks descriptors, memory or the system's leave to run. */
 const PASSING_CODES: readonly unknown[] = ['ERR_WORKER_INIT_FAILED', 'ERR_WORKER_OUT_OF_MEMORY']
-/** Has a thread collect what its tasks leave behind before it is much. */
-const YOUNG_GENERATION_MB = 12
 
 /** A task from run() to its answer. */
 interface Job {
-  readonly lane: Lane
+  readonly request: IoRequest
+  readonly transferList: Transferable[]
+  readonly priority: Priority
+  readonly makesTables: boolean
+  readonly isLight: boolean
   readonly since: number
-  /** Ends it while it waits in the queue. */
-  readonly refuse: (error: Error) => void
-  /** The thread that runs it. A warm-up has its thread from the start. */
-  thread: IoThread | undefined
+  resolve(answer: IoAnswer): void
+  reject(error: Error): void
 }
 
 /** Loads the bucket's client on a new thread, by a request that `send` takes there. */
@@ -59,150 +48,126 @@ export class IoThreads {
   readonly #limits: { min: number; max: number }
   readonly #tasksAThread: number
   readonly #warmUp: WarmUp | undefined
-  readonly #queue = new IoQueue<Job>(lane => this.#threadFor(lane) !== undefined)
-  readonly #piscina: Piscina<IoMessage, IoAnswer>
-  /** The threads that start or take tasks, oldest first. */
-  readonly #serving = new Set<IoThread>()
-  /** Also the threads that finish their last tasks, or are ending. */
-  readonly #living = new Set<IoThread>()
+  readonly #pool = new ThreadPool<IoRequest, IoAnswer>({
+    entry: new URL('../../workers/io-thread.cjs', import.meta.url),
+    youngGenerationMb: 12,
+    isStoppable: true,
+    idleMs: IDLE_MS,
+    kept: () => this.#threadsWanted,
+    pauseMs: failures => backoffMs(failures, PAUSE_MS_MIN, PAUSE_MS_MAX, Math.random()),
+    onReady: thread => this.#onReady(thread),
+    onFailure: (error, wasReady) => (wasReady ? this.#advance() : this.#notStarted(error)),
+    onPauseEnd: () => this.#advance(),
+  })
+  /**
+   * The most urgent first. Each priority has two, so that a job that makes tables holds up no other
+   * while it waits.
+   */
+  readonly #queues = PRIORITIES.flatMap(() => [new Queue<Job>(), new Queue<Job>()])
+  readonly #taken: TakenPlaces = { write: 0, read: 0, upkeep: 0 }
+  /** The thread of each job that is making tables. */
+  readonly #makingTables: PoolThread[] = []
+  /** Threads that are still loading the bucket's client. */
+  readonly #warming = new Set<PoolThread>()
   /** Jobs that wait or run, and those of them that are not light. */
   #jobs = 0
   #heavyJobs = 0
-  /** Starts that have failed in a row. */
-  #failures = 0
-  #pause: Timer | undefined
-  #isStartingOne = false
   #hasWorked = false
   #isClosed = false
 
-  /** @param tasksAThread a priority's share of the places grows by so many with each thread */
+  /** @param tasksAThread the most tasks of one priority, for each thread that the pool may have */
   constructor(limits: { min: number; max: number }, tasksAThread: number, warmUp?: WarmUp) {
     this.#warmUp = warmUp
     this.#limits = limits
     this.#tasksAThread = tasksAThread
-    this.#piscina = new Piscina({
-      ...threadOptions(),
-      filename: new URL('../../workers/io-thread.cjs', import.meta.url).href,
-      minThreads: 0,
-      idleTimeout: Infinity,
-      taskQueue: this.#queue,
-      loadBalancer: (task, workers) => {
-        const thread = this.#assign(task[queueOptionsSymbol] as Job | null)
-        return workers.find(({ id }) => id === thread?.worker.threadId) ?? null
-      },
-      resourceLimits: { maxYoungGenerationSizeMb: YOUNG_GENERATION_MB },
-      recordTiming: false,
-      // Tasks wait for ports and files: the thread's event loop has to run between them.
-      atomics: 'disabled',
-    })
-    // Piscina may start a thread only within #start().
-    this.#piscina.options.maxThreads = 0
-    // IoThread hears a thread's own error; any other is about an answer that came after its end.
-    this.#piscina.on('error', () => {})
-    this.#piscina.on('workerCreate', ({ id }: { id: number }) => this.#onReady(id))
   }
 
   get workers(): Worker[] {
-    return Array.from(this.#serving, ({ worker }) => worker)
+    return Array.from(this.#pool.serving, ({ worker }) => worker)
   }
 
-  /** @throws UNAVAILABLE when no thread starts, or the task's thread fails */
-  run(request: IoRequest, transferList: Transferable[]): Promise<IoAnswer> {
-    return this.#run(request, transferList, undefined)
-  }
-
-  #run(
-    request: IoRequest,
-    transferList: Transferable[],
-    thread: IoThread | undefined,
-  ): Promise<IoAnswer> {
-    const heavy = isLight(request.task) ? 0 : 1
-    this.#jobs++
-    this.#heavyJobs += heavy
-    return new Promise<IoAnswer>((resolve, refuse) => {
-      const lane = laneOf(request.task)
-      const job: Job = { lane, since: clock.monotonicMs(), refuse, thread }
-      const message = { request, lane: lane.number, [queueOptionsSymbol]: job }
-      this.#answerOf(job, this.#piscina.run(message, { transferList })).then(resolve, refuse)
-      this.#grow()
-    }).finally(() => {
-      this.#jobs--
-      this.#heavyJobs -= heavy
+  /**
+   * @param thread gets the task at once; default: the task waits for its turn
+   * @throws UNAVAILABLE when no thread starts, or the task's thread fails
+   */
+  run(request: IoRequest, transferList: Transferable[], thread?: PoolThread): Promise<IoAnswer> {
+    return new Promise((resolve, reject) => {
+      const { task } = request
+      const job: Job = {
+        request,
+        transferList,
+        priority: priorityOf(task),
+        makesTables: makesTables(task),
+        isLight: isLight(task),
+        since: clock.monotonicMs(),
+        resolve,
+        reject,
+      }
+      this.#count(job, 1)
+      if (thread !== undefined) this.#send(job, thread)
+      else this.#queues[2 * PRIORITIES.indexOf(job.priority) + (job.makesTables ? 0 : 1)].push(job)
+      this.#advance()
     })
   }
 
   /** All tasks fail. Resolves when the threads have exited. */
-  async close(reason: Error): Promise<void> {
+  close(reason: Error): Promise<void> {
     this.#isClosed = true
-    clock.clear(this.#pause)
-    for (const { refuse } of this.#queue.takeOut(() => true)) refuse(reason)
-    await Promise.all(Array.from(this.#living, thread => this.#end(thread)))
+    this.#refuse(reason, Infinity)
+    return this.#pool.close()
   }
 
-  async #answerOf(job: Job, running: Promise<IoAnswer>): Promise<IoAnswer> {
-    try {
-      const answer = await running
-      this.#onEnd(job, 'error' in answer ? answer.error : undefined)
-      return answer
-    } catch (cause) {
-      // A thread gives a place back only with an answer.
-      job.thread?.addPlaces(job.lane, -1)
-      if (job.thread?.isOver) await job.thread.exited
-      this.#onEnd(job, cause)
-      throw unavailable('a task of an I/O thread has failed', cause)
+  #count(job: Job, change: number): void {
+    this.#jobs += change
+    if (!job.isLight) this.#heavyJobs += change
+  }
+
+  /** Sends the jobs that may begin, and starts the threads that are lacking. */
+  #advance(): void {
+    if (this.#isClosed || this.#jobs === 0) return
+    for (const queue of this.#queues) {
+      while (queue.length > 0) {
+        const thread = this.#threadFor(queue.peek() as Job)
+        if (thread === undefined) break
+        this.#send(queue.shift() as Job, thread)
+      }
     }
+    this.#pool.grow(this.#threadsWanted)
   }
 
-  #onEnd({ thread }: Job, failure: unknown): void {
-    if (thread === undefined) return
-    thread.tasks--
-    if (failure !== undefined) {
-      // Node remembers an import that has failed as long as the thread lives.
-      if (mayBeFailedImport(failure)) this.#serving.delete(thread)
-      this.#recover()
-    }
-    this.#rest(thread)
+  #send(job: Job, thread: PoolThread): void {
+    this.#taken[job.priority]++
+    if (job.makesTables) this.#makingTables.push(thread)
+    this.#pool.run(thread, job.request, job.transferList).then(
+      answer => {
+        job.resolve(answer)
+        this.#onEnd(job, thread, 'error' in answer ? answer.error : undefined)
+      },
+      cause => {
+        job.reject(unavailable('a task of an I/O thread has failed', cause))
+        this.#onEnd(job, thread, cause)
+      },
+    )
   }
 
-  /** The load balancer. A message without a job takes no place. */
-  #assign(job: Job | null): IoThread | undefined {
-    if (job === null) return this.#isStartingOne ? undefined : this.#leastBusy(false)
-    const thread = job.thread ?? this.#threadFor(job.lane)
-    if (thread === undefined) return undefined
-    job.thread = thread
-    thread.tasks++
-    thread.addPlaces(job.lane, 1)
-    clock.clear(thread.idleTimer)
-    return thread
+  #onEnd(job: Job, thread: PoolThread, failure: unknown): void {
+    this.#count(job, -1)
+    this.#taken[job.priority]--
+    if (job.makesTables) this.#makingTables.splice(this.#makingTables.indexOf(thread), 1)
+    // Node remembers an import that has failed as long as the thread lives.
+    if (failure !== undefined && mayBeFailedImport(failure)) this.#pool.end(thread)
+    this.#advance()
   }
 
-  /** The thread for the next task of a lane; undefined while that task has to wait. */
-  #threadFor({ priority, makesTables }: Lane): IoThread | undefined {
+  /** undefined: the job has to wait. */
+  #threadFor({ priority, makesTables }: Job): PoolThread | undefined {
     const { max } = this.#limits
-    const taken: TakenPlaces = { write: 0, read: 0, upkeep: 0 }
-    let tables = 0
-    for (const thread of this.#living) {
-      for (const lane of LANES) taken[lane.priority] += thread.placesIn(lane)
-      if (makesTables) tables += thread.tables
-    }
-    if (!hasPlace(priority, taken, max * this.#tasksAThread) || tables >= max) return undefined
-    const thread = this.#leastBusy(makesTables)
-    const wouldShare = makesTables && thread !== undefined && thread.tables > 0
+    if (!hasPlace(priority, this.#taken, max * this.#tasksAThread)) return undefined
+    if (!makesTables) return this.#pool.leastBusy(thread => Number(this.#warming.has(thread)))
+    if (this.#makingTables.length >= max) return undefined
+    const thread = this.#pool.leastBusy(one => this.#makingTables.filter(at => at === one).length)
+    const wouldShare = thread !== undefined && this.#makingTables.includes(thread)
     return wouldShare && this.#isThreadComing() ? undefined : thread
-  }
-
-  /** A task that makes tables avoids others of its kind first. Any other avoids a cold thread. */
-  #leastBusy(makesTables: boolean): IoThread | undefined {
-    let least: IoThread | undefined
-    for (const thread of this.#serving) {
-      if (!thread.isReady) continue
-      least ??= thread
-      const worse = makesTables
-        ? thread.tables - least.tables
-        : Number(thread.isWarming) - Number(least.isWarming)
-      if ((worse || thread.tasks - least.tasks) < 0) least = thread
-    }
-    return least
   }
 
   /** One thread for each job that is not light, and enough for all jobs. */
@@ -211,127 +176,45 @@ export class IoThreads {
     return Math.min(max, Math.max(min, this.#heavyJobs, Math.ceil(this.#jobs / this.#tasksAThread)))
   }
 
-  #mayGrow(): boolean {
-    if (this.#isClosed || this.#jobs === 0 || this.#pause !== undefined) return false
-    return this.#serving.size < this.#threadsWanted
-  }
-
   #isThreadComing(): boolean {
-    return this.#mayGrow() || [...this.#serving].some(({ isReady }) => !isReady)
-  }
-
-  #grow(): void {
-    while (this.#mayGrow()) this.#start()
-  }
-
-  /**
-   * After a failure, tasks may lack a thread, or be free to start. Piscina looks at its queue when
-   * an answer comes, so a thread gets an empty message.
-   */
-  #recover(): void {
-    this.#grow()
-    if (this.#queue.size > 0) this.#queue.bypass(() => this.#sendEmpty())
-  }
-
-  #sendEmpty(): void {
-    // It fails only with its thread, whose exit calls #recover() again.
-    this.#piscina.run({}).catch(() => {})
-  }
-
-  /** Piscina starts a thread for a message that no thread takes. */
-  #start(): void {
-    const { options } = this.#piscina
-    const known = new Set(this.#piscina.threads)
-    const words = newThreadWords()
-    try {
-      Object.assign(options, { maxThreads: Infinity, workerData: words })
-      this.#isStartingOne = true
-      try {
-        this.#sendEmpty()
-      } finally {
-        options.maxThreads = 0
-        this.#isStartingOne = false
-      }
-    } catch (error) {
-      this.#notStarted(error)
-      this.#recover()
-      return
-    }
-    const worker = this.#piscina.threads.find(one => !known.has(one)) as Worker
-    const thread: IoThread = new IoThread(worker, words, error => {
-      this.#dismiss(thread)
-      if (!thread.isReady) this.#notStarted(error)
-    })
-    this.#serving.add(thread)
-    this.#living.add(thread)
-    void thread.exited.then(() => {
-      this.#living.delete(thread)
-      this.#recover()
-    })
-  }
-
-  #onReady(threadId: number): void {
-    const thread = [...this.#serving].find(({ worker }) => worker.threadId === threadId)
-    if (thread === undefined) return
-    if (this.#warmUp !== undefined && this.#leastBusy(false) !== undefined) {
-      thread.isWarming = true
-      // Piscina counts the thread as ready only after this event.
-      microtask(() => this.#warm(thread, this.#warmUp as WarmUp))
-    }
-    thread.isReady = true
-    this.#hasWorked = true
-    this.#failures = 0
-    this.#rest(thread)
+    const pool = this.#pool
+    return pool.mayGrow(this.#threadsWanted) || [...pool.serving].some(({ isReady }) => !isReady)
   }
 
   /** While other threads are warm, no caller has to wait for a new one to load its client. */
-  #warm(thread: IoThread, warmUp: WarmUp): void {
-    if (!this.#serving.has(thread)) return
-    const end = (): void => {
-      thread.isWarming = false
+  #onReady(thread: PoolThread): void {
+    this.#hasWorked = true
+    const hasOthers = [...this.#pool.serving].some(one => one.isReady && one !== thread)
+    if (this.#warmUp !== undefined && hasOthers) {
+      this.#warming.add(thread)
+      const end = (): boolean => this.#warming.delete(thread)
+      // After a failure, the thread's tasks meet the same error, and report it.
+      this.#warmUp(request => this.run(request, [], thread)).then(end, end)
     }
-    // After a failure, the thread's tasks meet the same error, and report it.
-    this.#queue.bypass(() => warmUp(request => this.#run(request, [], thread)).then(end, end))
+    this.#advance()
   }
 
   #notStarted(cause: unknown): void {
-    clock.clear(this.#pause)
-    const pauseMs = backoffMs(++this.#failures, PAUSE_MS_MIN, PAUSE_MS_MAX, Math.random())
-    this.#pause = clock.setTimeout(() => {
-      this.#pause = undefined
-      this.#grow()
-    }, pauseMs)
-    if (this.#leastBusy(false) !== undefined) return
-    // Once a thread has run, nothing is wrong with the installation or the permissions.
-    const mayPass =
-      this.#hasWorked || isShortage(cause) || PASSING_CODES.includes((cause as Coded)?.code)
-    const error = unavailable('no I/O thread can start', cause, !mayPass)
-    const dueSince = mayPass ? clock.monotonicMs() - WAIT_MS : Infinity
-    for (const { refuse } of this.#queue.takeOut(({ since }) => since <= dueSince)) refuse(error)
-  }
-
-  /** Ends the thread if it has no task: now if it is retired, else when it has been idle. */
-  #rest(thread: IoThread): void {
-    if (thread.tasks > 0 || this.#isClosed) return
-    if (!this.#serving.has(thread)) void this.#end(thread)
-    else if (this.#limits.max > this.#limits.min) {
-      const endSurplus = (): void => {
-        if (this.#serving.size > this.#threadsWanted) void this.#end(thread)
-        else if (this.#serving.size > this.#limits.min) this.#rest(thread)
-      }
-      clock.clear(thread.idleTimer)
-      thread.idleTimer = clock.setTimeout(endSurplus, IDLE_MS).unref()
+    if (this.#pool.leastBusy() === undefined) {
+      // Once a thread has run, nothing is wrong with the installation or the permissions.
+      const mayPass =
+        this.#hasWorked || isShortage(cause) || PASSING_CODES.includes((cause as Coded)?.code)
+      const error = unavailable('no I/O thread can start', cause, !mayPass)
+      this.#refuse(error, mayPass ? clock.monotonicMs() - WAIT_MS : Infinity)
     }
+    // A job that makes tables may have waited for this thread.
+    this.#advance()
   }
 
-  #end(thread: IoThread): Promise<void> {
-    this.#dismiss(thread)
-    return thread.end()
-  }
-
-  #dismiss(thread: IoThread): void {
-    this.#serving.delete(thread)
-    clock.clear(thread.idleTimer)
+  /** Fails the jobs that have waited since `time` or longer. */
+  #refuse(error: Error, time: number): void {
+    for (const queue of this.#queues) {
+      for (let job = queue.peek(); job !== undefined && job.since <= time; job = queue.peek()) {
+        queue.shift()
+        this.#count(job, -1)
+        job.reject(error)
+      }
+    }
   }
 }
 

@@ -282,9 +282,6 @@ export interface IoRequest {
   repeats?: { repeatable: Repeatable; paceWords: Int32Array }
 }
 
-/** A request with the number of its lane in the pool's queue. An empty message is only answered. */
-export type IoMessage = { request: IoRequest; lane: number } | { request?: undefined }
-
 /** `details` is plain data. `requests`: those of the I/O thread to the bucket. */
 export type IoAnswer = { requests: BucketRequest[] } & (
   | { value: unknown }

@@ -1,4 +1,4 @@
-/** The data that threads get from main at their start. */
+/** The data that a shard worker gets from main at its start. */
 import type { MessagePort } from 'node:worker_threads'
 
 export interface ShardWorkerData {
@@ -19,11 +19,3 @@ export interface ShardWorkerData {
   /** Written by this worker, read by main as well (tables/block-cache.ts). */
   blockCache: SharedArrayBuffer
 }
-
-/**
- * The words that main shares with an I/O thread. Main sets [0] to 1 to stop it; the thread adds 1
- * to [1] when it has stopped, and then waits until main ends it. From IO_LANES_AT on, a word counts
- * the thread's tasks of each lane: main adds a task, and the thread subtracts it when it answers.
- */
-export type IoThreadWords = Int32Array
-export const IO_LANES_AT = 2

@@ -267,8 +267,8 @@ test('close() ends tasks that run, wait for a thread or wait for their turn', as
 
 test('close() waits for an idle thread that is ending, and starts no other', async context => {
   // The pool ends an idle thread after 10 s; here at once.
-  context.mock.method(clock, 'setTimeout', (task: () => void, ms: number) =>
-    setTimeout(task, ms === 10_000 ? 1 : ms),
+  context.mock.method(clock, 'setInterval', (task: () => void, ms: number) =>
+    setInterval(task, ms === 10_000 ? 1 : ms),
   )
   const threads: Worker[] = []
   let ends = 0

@@ -114,6 +114,8 @@ describe('I/O threads', () => {
   test('tasks that wait for a place go on when the thread that held it dies', async context => {
     const store = new MemoryObjectStore()
     const { system, read } = newPool(context, store)
+    // The first thread is ready before the second, so it gets some of the tasks that hang.
+    await read()
     await Promise.all([read(), read()])
     const get = context.mock.method(store, 'get', () => new Promise<never>(() => {}))
     const places = tasksAtOnce({ type: 'object', store }, 2)
