@@ -62,7 +62,15 @@ test('a port is tried without listening there, and a taken one is found', TIMEOU
 
 for (const kind of ['plain', 'tls'] as const) {
   test(`${kind}: the check of direct reads notices a changed meaning`, TIMEOUT, async () => {
-    assert.equal(await readsRightly(kind, readingInto), true)
+    let rooms = 0
+    const counting = (room: () => Buffer) => (): Buffer => {
+      rooms++
+      return room()
+    }
+    const counted: typeof readingInto = (socket, { room, onRead }) =>
+      readingInto(socket, { room: counting(room), onRead })
+    assert.equal(await readsRightly(kind, counted), true)
+    assert.ok(rooms > 0, 'this Node has no direct reads')
     const changes: ((sizeBytes: number, room: Buffer) => unknown[])[] = [
       (sizeBytes, room) => [room, sizeBytes],
       (sizeBytes, room) => [sizeBytes, Buffer.alloc(room.length)],
