@@ -5,6 +5,7 @@
  *
  * Cold reads come in thousands, and a write must not wait behind them in its ring. So while one
  * request waits for a fetch, a new read only takes its view, and is run when the rings are empty.
+ * A long read goes there after each page (shared/reads/long-reads.ts).
  *
  * Invariants
  *  1. A request keeps the parts that were fetched for it as long as it uses them. So each run gets
@@ -109,9 +110,10 @@ export class ParkedRequests {
     return !this.#backlog.isEmpty
   }
 
-  /** Puts a new read into the backlog. @param view the state that it is to see */
+  /** Puts a new read, or a long one after a page, into the backlog. @param view its state */
   defer(request: ParkedRequest, view: ShardView): void {
-    this.#keepView(request, view)
+    if (request.view === undefined) this.#keepView(request, view)
+    request.waiter?.carried.dropAll()
     request.isInBacklog = true
     this.#backlog.add(request, false)
   }

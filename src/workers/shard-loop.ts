@@ -11,6 +11,7 @@ import { corruption, MetastoreError } from '../codec/errors.ts'
 import { uuidBytes } from '../codec/uuid.ts'
 import { clock } from '../shared/clock.ts'
 import { answerRead } from '../shared/reads/index.ts'
+import { Pause } from '../shared/reads/long-reads.ts'
 import { BlockCache } from '../shared/tables/block-cache.ts'
 import type { Carried } from '../shared/tables/carried.ts'
 import { ColdRead, misses } from '../shared/tables/cold-read.ts'
@@ -213,6 +214,11 @@ export class ShardLoop {
         this.#parked.park(parked ?? this.#parked.copyOf(request, reader), view, misses.with(error))
         return false
       }
+      if (error instanceof Pause && view !== undefined) {
+        reader.position = start
+        this.#parked.defer(parked ?? this.#parked.copyOf(request, reader), view)
+        return false
+      }
       this.#fail(request, error)
     } finally {
       misses.end()
@@ -222,6 +228,7 @@ export class ShardLoop {
   }
 
   #read(view: ShardView, request: Request, reader: ByteReader): void {
+    view.mayPause = true
     answerRead(view, reader, this.#beginAnswer(RESPONSE.answer, request, view.sequence))
     this.#respond(request)
   }

@@ -19,6 +19,7 @@ import type {
   ValidationReport,
 } from '../../api.ts'
 import { invalidRequest, type MetastoreError } from '../../codec/errors.ts'
+import { PAGE_EXTENTS } from '../../shared/reads/extent-reads.ts'
 import type { ArgumentsOf, ReadName, ResultOf } from '../../shared/reads/index.ts'
 import {
   checkBoolean,
@@ -35,7 +36,7 @@ import { type CallLimits, within } from '../threads/call-limits.ts'
 import { limitsOf } from './call-options.ts'
 import type { ExtentColumns } from './extent-columns.ts'
 import { iterated } from './iterated.ts'
-import { LogWalks, PAGE_EXTENTS } from './log-walks.ts'
+import { LogWalks } from './log-walks.ts'
 import { listObjects } from './object-list.ts'
 import { OffsetBatches, type OffsetQuery } from './offset-batches.ts'
 import { type Consistency, checkReadOptions, READ_FIELDS } from './read-options.ts'
@@ -238,7 +239,7 @@ export abstract class MetastoreReads implements AsyncDisposable {
    */
   async getOffsetForBytes(tp: TopicPartition, bytes: number, o?: ReadOptions): Promise<number> {
     checkNumber(bytes, 'bytes')
-    return this.#walkAt(tp, o, (walks, tp) => walks.offsetForBytes({ tp, bytes }))
+    return this.#readAt(tp, o, 'getOffsetForBytes', ({ tp }) => ({ tp, bytes }))
   }
 
   /**

@@ -40,6 +40,7 @@ import type { WritesUnderWay } from './writes-under-way.ts'
 const IN_BACKGROUND: ReadonlySet<ReadName> = new Set([
   ...(['scanCollectable', 'getObjectStates', 'validatePage', 'scanPartitions'] as const),
   ...(['scanObjects', 'walkDirt', 'walkSmallRuns'] as const),
+  ...(['getCompactionInfo', 'getLevelingInfo'] as const),
 ])
 /** Reads of a row or two: for those, blocks that the cache lacks are read from local files. */
 const LOOKUPS: ReadonlySet<ReadName> = new Set(['findByOffset', 'getRecord'])

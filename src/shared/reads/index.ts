@@ -7,13 +7,7 @@ import type { ByteReader, ByteWriter } from '../../codec/bytes.ts'
 import { newerFormat } from '../../codec/errors.ts'
 import { putAnswer, putErrorAnswer } from '../threads/messages.ts'
 import type { ShardView } from '../view/shard-view.ts'
-import {
-  findByOffset,
-  findByOffsets,
-  findByTimestamp,
-  getOffsetForBytes,
-  listExtents,
-} from './extent-reads.ts'
+import { findByOffset, findByOffsets, findByTimestamp, listExtents } from './extent-reads.ts'
 import { walkBytes, walkDirt, walkSmallRuns } from './log-walks.ts'
 import { getObjectStates, scanCollectable, scanObjects } from './object-reads.ts'
 import {
@@ -27,7 +21,7 @@ import {
 import type { Read } from './read.ts'
 import { getRecord, getRecords, scanRecords } from './record-reads.ts'
 import { validatePage } from './validation-reads.ts'
-import { getCompactionInfo, getLevelingInfo } from './whole-walks.ts'
+import { getCompactionInfo, getLevelingInfo, getOffsetForBytes } from './whole-walks.ts'
 
 /** Every read that a request can name. */
 class Reads {
@@ -114,7 +108,12 @@ export function answerRead(view: ShardView, reader: ByteReader, out: ByteWriter)
     return
   }
   const { args, result, run } = BY_NUMBER[found]
-  putAnswer(out, answer => result.put(answer, run(view, args.get(reader))))
+  putAnswer(out, answer => {
+    const { longRead } = view
+    // A read that goes on has a copy of its request: its queries are decoded once for all pages.
+    if (longRead !== undefined) longRead.args ??= args.get(reader)
+    result.put(answer, run(view, longRead?.args ?? args.get(reader)))
+  })
 }
 
 /** Reads what putRead() wrote on this node. */

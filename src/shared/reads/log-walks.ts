@@ -1,55 +1,62 @@
 /**
- * Reads that may pass any number of extents, in pages (main/api/log-walks.ts puts them together).
- * A page takes queries in their order until it has visited PAGE_ROWS rows. Its last answer may be
- * unfinished: then it has `resume`, with which the next page goes on.
+ * Walks through logs, in pages (long-reads.ts). A step reads one query until its page is over. Its
+ * part of the answer then has `resume`, with which the next step goes on.
  *
- * Invariants
- *  1. Each page gets further by an extent or a query, or begins anew because the log has changed.
- *  2. Extents that are appended after the first page of a query do not count.
+ * All steps of a request see one state. But a member of 0.4.0 may send a `resume` that a former
+ * leader gave it: so a step checks that the log still has that place.
  */
 import type { CompactionInfo, LevelingInfo, OffsetRange } from '../../api.ts'
-import { type MetastoreError, outOfRange } from '../../codec/errors.ts'
+import { MetastoreError, outOfRange } from '../../codec/errors.ts'
 import type { PartitionRow } from '../../codec/rows.ts'
 import { count, flag, list, nullable, optional, type Shape, struct } from '../../codec/shape.ts'
-import { rowVisits } from '../memtable/row-visits.ts'
-import { ColdRead } from '../tables/cold-read.ts'
 import { clipBelow, mergeAdjacent, subtractRanges } from '../view/offset-ranges.ts'
 import type { ShardView } from '../view/shard-view.ts'
 import { cleaningOf } from './cleaning-reads.ts'
 import { ExtentScan } from './extent-scan.ts'
+import { inPages } from './long-reads.ts'
 import { attempt, describeTp, outcome, partitionOf, type Read, topicPartition } from './read.ts'
 
-/** Other calls of the thread wait while it reads a page. */
-const PAGE_ROWS = 1000
+/** A page ends after so many queries, however few rows they have. */
+const PAGE_QUERIES = 256
 
-/** `isOver` tells that the page should end. */
-type Step<Query, Part> = (view: ShardView, query: Query, isOver: () => boolean) => Part
 export type Walk<Query, Part> = Read<Query[], (Part | MetastoreError)[]>
 
-function walk<Query, Part>(
+interface Steps<Query, Part> {
+  /** `isOver` tells that the page should end. */
+  step(view: ShardView, query: Query, isOver: () => boolean): Part
+  /** Adds a later part of an answer to its first one. */
+  join(whole: Part, part: Part): void
+}
+
+function walk<Query, Part extends { resume: unknown }>(
   query: Shape<Query>,
   part: Shape<Part>,
-  step: Step<Query, Part>,
+  { step, join }: Steps<Query, Part>,
 ): Walk<Query, Part> {
+  const begin = (): { answers: (Part | MetastoreError)[]; open?: Part | undefined } => ({
+    answers: [],
+  })
   return {
     args: list(query),
     result: list(outcome(part)),
-    run(view, queries) {
-      const endsAt = rowVisits.count + PAGE_ROWS
-      const isOver = (): boolean => rowVisits.count >= endsAt
-      const parts: (Part | MetastoreError)[] = []
-      for (const one of queries) {
-        try {
-          parts.push(attempt(() => step(view, one, isOver)))
-        } catch (error) {
-          // A page that waits runs again from its first query, so only that one may wait.
-          if (error instanceof ColdRead && parts.length > 0) break
-          throw error
+    run: (view, queries) =>
+      inPages(view, begin, (progress, isOver) => {
+        const { answers } = progress
+        while (answers.length < queries.length) {
+          const { open } = progress
+          const next = queries[answers.length]
+          const found = attempt(() =>
+            step(view, open ? { ...next, resume: open.resume } : next, isOver),
+          )
+          const isError = found instanceof MetastoreError
+          if (!isError && open !== undefined) join(open, found)
+          progress.open = isError || found.resume === undefined ? undefined : (open ?? found)
+          if (progress.open !== undefined) break
+          answers.push(isError ? found : (open ?? found))
+          if (isOver() || answers.length % PAGE_QUERIES === 0) break
         }
-        if (isOver()) break
-      }
-      return parts
-    },
+        return answers.length === queries.length
+      }).answers,
   }
 }
 
@@ -62,7 +69,7 @@ export const offsetRanges: Shape<OffsetRange[]> = list(
 export interface DirtQuery {
   tp: Uint8Array
   tombstoneRemovalBound: number
-  minOffset: number
+  minOffset?: number
   /** The dirty ranges that are left. */
   resume?: OffsetRange[] | undefined
 }
@@ -75,7 +82,7 @@ export interface DirtPart extends Omit<CompactionInfo, 'dirtyRatio'> {
 }
 
 export const walkDirt: Walk<DirtQuery, DirtPart> = walk(
-  struct<DirtQuery>({
+  struct<DirtQuery & { minOffset: number }>({
     tp: topicPartition,
     tombstoneRemovalBound: count,
     minOffset: count,
@@ -91,11 +98,19 @@ export const walkDirt: Walk<DirtQuery, DirtPart> = walk(
     dirtyBytes: count,
     resume: optional(offsetRanges),
   }),
-  measureDirt,
+  { step: measureDirt, join: joinDirt },
 )
 
+export function joinDirt(whole: DirtPart, part: DirtPart): void {
+  whole.resume = part.resume
+  whole.dirtyBytes += part.dirtyBytes
+  const time = part.earliestDirtyTimestamp
+  if (time === null) return
+  whole.earliestDirtyTimestamp = Math.min(whole.earliestDirtyTimestamp ?? time, time)
+}
+
 /** Sums up the extents that have dirty offsets. The clean ones between them are not read. */
-export function measureDirt(view: ShardView, query: DirtQuery, isOver: () => boolean): DirtPart {
+function measureDirt(view: ShardView, query: DirtQuery, isOver: () => boolean): DirtPart {
   const partition = partitionOf(view, query.tp)
   const { startOffset, nextOffset } = partition
   const { cleaned, tombstones } = cleaningOf(view, query.tp)
@@ -111,7 +126,7 @@ export function measureDirt(view: ShardView, query: DirtQuery, isOver: () => boo
     resume: undefined,
   }
   const ranges = query.resume ?? part.dirtyRanges
-  let from = Math.max(query.minOffset, startOffset)
+  let from = Math.max(query.minOffset ?? 0, startOffset)
   const scan = new ExtentScan(view, query.tp, partition)
   for (const { baseOffset, lastOffset } of ranges) {
     if (from > lastOffset) continue
@@ -132,7 +147,7 @@ export function compactionInfoOf(part: DirtPart): CompactionInfo {
   return {
     dirtyRanges: part.dirtyRanges,
     removableTombstoneRanges: part.removableTombstoneRanges,
-    // Extents that were joined between two pages count twice.
+    // In the pages of a member of 0.4.0, extents that were joined meanwhile count twice.
     dirtyRatio: part.logBytes === 0 ? 0 : Math.min(1, part.dirtyBytes / part.logBytes),
     earliestDirtyTimestamp: part.earliestDirtyTimestamp,
     epoch: part.epoch,
@@ -163,7 +178,7 @@ export interface RunsQuery {
   tp: Uint8Array
   minExtentBytes: number
   maxRangeBytes: number
-  minOffset: number
+  minOffset?: number
   resume?: RunsPlace | undefined
 }
 
@@ -176,7 +191,7 @@ const runsPlace = optional(
 )
 
 export const walkSmallRuns: Walk<RunsQuery, RunsPart> = walk(
-  struct<RunsQuery>({
+  struct<RunsQuery & { minOffset: number }>({
     tp: topicPartition,
     minExtentBytes: count,
     maxRangeBytes: count,
@@ -184,11 +199,16 @@ export const walkSmallRuns: Walk<RunsQuery, RunsPart> = walk(
     resume: runsPlace,
   }),
   struct<RunsPart>({ ranges: list(smallRun), epoch: count, resume: runsPlace }),
-  findSmallRuns,
+  { step: findSmallRuns, join: joinRuns },
 )
 
+export function joinRuns(whole: RunsPart, { ranges, resume }: RunsPart): void {
+  whole.resume = resume
+  for (const range of ranges) whole.ranges.push(range)
+}
+
 /** Runs of neighbouring extents that are smaller than the minimum. */
-export function findSmallRuns(view: ShardView, query: RunsQuery, isOver: () => boolean): RunsPart {
+function findSmallRuns(view: ShardView, query: RunsQuery, isOver: () => boolean): RunsPart {
   const { tp, minExtentBytes, maxRangeBytes, resume } = query
   const partition = partitionOf(view, tp)
   const part: RunsPart = { ranges: [], epoch: partition.cleaningEpoch, resume: undefined }
@@ -196,7 +216,7 @@ export function findSmallRuns(view: ShardView, query: RunsQuery, isOver: () => b
   if (minExtentBytes === 0) return part
   const endOffset = resume?.endOffset ?? partition.nextOffset
   const scan = new ExtentScan(view, tp, partition)
-  scan.seekOffset(resume?.offset ?? query.minOffset)
+  scan.seekOffset(resume?.offset ?? query.minOffset ?? 0)
   // Else the extents before were replaced or removed since the last page.
   const isSeamless = scan.valid && scan.extent().baseOffset === resume?.offset
   let open = isSeamless && resume.open ? { ...resume.open } : undefined
@@ -254,7 +274,7 @@ const bytesPlace = optional(
 export const walkBytes: Walk<BytesQuery, BytesPart> = walk(
   struct<BytesQuery>({ tp: topicPartition, bytes: count, resume: bytesPlace }),
   struct<BytesPart>({ offset: count, resume: bytesPlace }),
-  countBytes,
+  { step: countBytes, join: Object.assign },
 )
 
 function countBytes(view: ShardView, query: BytesQuery, isOver: () => boolean): BytesPart {

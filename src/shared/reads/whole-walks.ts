@@ -1,21 +1,21 @@
-/** The walks of log-walks.ts in one step, as members of 0.3.0 and before ask and answer them. */
+/** The walks of log-walks.ts over whole logs, in the form that members of all releases know. */
 import type { CompactionInfo, LevelingInfo } from '../../api.ts'
+import { MetastoreError } from '../../codec/errors.ts'
 import { count, double, list, nullable, struct } from '../../codec/shape.ts'
 import {
   compactionInfoOf,
   type DirtQuery,
-  findSmallRuns,
-  measureDirt,
   offsetRanges,
   type RunsQuery,
   smallRun,
   type Walk,
+  walkBytes,
+  walkDirt,
+  walkSmallRuns,
 } from './log-walks.ts'
-import { attempt, outcome, topicPartition } from './read.ts'
+import { outcome, type Read, topicPartition } from './read.ts'
 
 type Whole<Query> = Omit<Query, 'minOffset' | 'resume'>
-
-const never = (): boolean => false
 
 export const getCompactionInfo: Walk<Whole<DirtQuery>, CompactionInfo> = {
   args: list(struct({ tp: topicPartition, tombstoneRemovalBound: count })),
@@ -32,19 +32,28 @@ export const getCompactionInfo: Walk<Whole<DirtQuery>, CompactionInfo> = {
     ),
   ),
   run: (view, specs) =>
-    specs.map(spec =>
-      attempt(() => compactionInfoOf(measureDirt(view, { ...spec, minOffset: 0 }, never))),
-    ),
+    walkDirt
+      .run(view, specs)
+      .map(part => (part instanceof MetastoreError ? part : compactionInfoOf(part))),
 }
 
 export const getLevelingInfo: Walk<Whole<RunsQuery>, LevelingInfo> = {
   args: list(struct({ tp: topicPartition, minExtentBytes: count, maxRangeBytes: count })),
   result: list(outcome(struct<LevelingInfo>({ ranges: list(smallRun), epoch: count }))),
   run: (view, specs) =>
-    specs.map(spec =>
-      attempt(() => {
-        const { ranges, epoch } = findSmallRuns(view, { ...spec, minOffset: 0 }, never)
-        return { ranges, epoch }
-      }),
-    ),
+    walkSmallRuns
+      .run(view, specs)
+      .map(part =>
+        part instanceof MetastoreError ? part : { ranges: part.ranges, epoch: part.epoch },
+      ),
+}
+
+export const getOffsetForBytes: Read<{ tp: Uint8Array; bytes: number }, number> = {
+  args: struct({ tp: topicPartition, bytes: count }),
+  result: count,
+  run(view, query) {
+    const [part] = walkBytes.run(view, [query])
+    if (part instanceof MetastoreError) throw part
+    return part.offset
+  },
 }

@@ -71,7 +71,7 @@ export class Carried {
     this.#used.clear()
   }
 
-  /** The request has ended. */
+  /** The request has ended, or one of its pages. */
   dropAll(): void {
     for (const id of this.#blocks.keys()) this.#drop(id)
   }

@@ -39,6 +39,9 @@ export class ShardView {
   readonly sequence: number
   /** The results that a read of many has so far. A parked read keeps its view, and so these. */
   partial: unknown[] | undefined
+  /** Whether a long read may pause after a page, and how far it is (reads/long-reads.ts). */
+  mayPause = false
+  longRead: { progress: unknown; args?: unknown } | undefined
   readonly #memtables: readonly Memtable[]
   readonly #tables: OpenTables
   /** Undefined until a scan borrows a cursor: lookups need no array. */

@@ -50,12 +50,15 @@ const READS_OF_ALL: ReadonlySet<ReadName> = new Set([
   'scanPartitions',
   'getObjectStates',
 ])
-/** Pages of walks through logs. */
+/** Walks through logs, which upkeep makes: they hold up no append. */
 const WALKS: ReadonlySet<ReadName> = new Set([
   'validatePage',
   'walkDirt',
   'walkSmallRuns',
   'walkBytes',
+  'getCompactionInfo',
+  'getLevelingInfo',
+  'getOffsetForBytes',
 ])
 const READS_OF_RECORDS: ReadonlySet<ReadName> = new Set(['getRecord', 'getRecords', 'scanRecords'])
 

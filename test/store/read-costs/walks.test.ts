@@ -4,10 +4,20 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { newerFormat } from '../../../src/codec/errors.ts'
+import { ByteReader, ByteWriter } from '../../../src/codec/bytes.ts'
+import { invalidRequest, newerFormat } from '../../../src/codec/errors.ts'
 import { LogWalks } from '../../../src/main/api/log-walks.ts'
 import { SteppedCalls } from '../../../src/main/base/stepped-calls.ts'
-import { type ArgumentsOf, READ_NUMBER, type ReadName } from '../../../src/shared/reads/index.ts'
+import {
+  type ArgumentsOf,
+  answerRead,
+  decodeRead,
+  putRead,
+  READ_NUMBER,
+  type ReadName,
+} from '../../../src/shared/reads/index.ts'
+import { Pause } from '../../../src/shared/reads/long-reads.ts'
+import { getAnswer } from '../../../src/shared/threads/messages.ts'
 import { compactObjectsPart } from '../../../src/shared/writes/parts.ts'
 import { WRITE_KIND } from '../../../src/shared/writes/write-kinds.ts'
 import { CountedShard } from './counted-shard.ts'
@@ -18,8 +28,11 @@ class Log extends CountedShard {
   /** Called once, after the next page. */
   between: (() => void) | undefined
   lastRead = Number.POSITIVE_INFINITY
+  /** As a member of 0.4.0, it answers a walk with its first page. */
+  sendsPages = false
+  answerBytesMax = Number.POSITIVE_INFINITY
   readonly walks = new LogWalks(
-    { read: (name, args) => this.#page(name, args) },
+    { read: (name, args) => this.#answer(name, args) },
     new SteppedCalls(),
   )
   readonly runs = { tp: this.tp, minExtentBytes: 101, maxRangeBytes: 700, minOffset: 0 }
@@ -59,23 +72,45 @@ class Log extends CountedShard {
     return this.costs
   }
 
-  async #page<N extends ReadName>(name: N, args: ArgumentsOf<N>): Promise<never> {
+  /** Answers as a worker does, through the bytes of request and answer. */
+  async #answer<N extends ReadName>(name: N, args: ArgumentsOf<N>): Promise<never> {
     const found = READ_NUMBER[name]
     if (found > this.lastRead) throw newerFormat({ format: 'read', found, supported: 19 })
-    let result: unknown
-    this.costs.push(
-      this.costOf(() => {
-        result = this.read(name, args)
-      }),
-    )
-    const { between } = this
-    this.between = undefined
-    between?.()
-    return result as never
+    const [request, out, view] = [new ByteWriter(), new ByteWriter(), this.shard.view()]
+    putRead(request, name, args)
+    view.mayPause = true
+    for (let isPaused = true; isPaused; ) {
+      const page = (): void => {
+        try {
+          answerRead(view, new ByteReader(request.view(), 'read'), out.reset())
+          isPaused = false
+        } catch (error) {
+          if (!(error instanceof Pause)) throw error
+        }
+      }
+      this.costs.push(this.costOf(page))
+      view.release()
+      const { between } = this
+      this.between = undefined
+      between?.()
+      if (isPaused && this.sendsPages && name.startsWith('walk')) {
+        const progress = view.longRead?.progress
+        const { answers, open } = progress as { answers: unknown[]; open: unknown }
+        return [...answers, ...(open === undefined ? [] : [open])] as never
+      }
+    }
+    if (out.length > this.answerBytesMax) throw invalidRequest('a frame is too large')
+    const answer = getAnswer(new ByteReader(out.view(), 'answer'), of => decodeRead(name, of))
+    if (answer instanceof Error) throw answer
+    return answer as never
+  }
+
+  offsetForBytes(bytes: number): Promise<number> {
+    return this.#answer('getOffsetForBytes', { tp: this.tp, bytes })
   }
 }
 
-test('pages give the answers of one step, also with a member that has no pages', async () => {
+test('pages give the answers of one step, also with members of earlier releases', async () => {
   const log = new Log(4500)
   const { tp, walks } = log
   log.replace(20_000, 21_999)
@@ -85,17 +120,29 @@ test('pages give the answers of one step, also with a member that has no pages',
   const runs = [log.runs, { ...log.runs, tp: missing }, { ...log.runs, maxRangeBytes: 1e9 }]
   const dirt = [log.dirt, { ...log.dirt, tp: missing }, log.dirt]
   const { sizeBytes } = log.read('getSize', tp)
+  const newestFirst = log.read('listExtents', { ...log.all, reverse: true }).extents
   const [info] = log.read('getCompactionInfo', dirt)
   assert.equal('dirtyRatio' in info && info.dirtyRatio, (sizeBytes - 85_000) / sizeBytes)
+  for (const sendsPages of [false, true]) {
+    log.sendsPages = sendsPages
+    const from1 = <T>(queries: T[]): T[] => queries.map(query => ({ ...query, minOffset: 1 }))
+    assert.deepEqual(await walks.levelingInfos(from1(runs)), log.read('getLevelingInfo', runs))
+    assert.deepEqual(await walks.compactionInfos(from1(dirt)), log.read('getCompactionInfo', dirt))
+  }
   for (const lastRead of [Number.POSITIVE_INFINITY, 19]) {
     log.lastRead = lastRead
     assert.deepEqual(await walks.levelingInfos(runs), log.read('getLevelingInfo', runs))
     assert.deepEqual(await walks.compactionInfos(dirt), log.read('getCompactionInfo', dirt))
     for (const bytes of [0, 1, 100, 101, 200_000, 250_000, 250_001, sizeBytes - 100, sizeBytes]) {
-      const expected = log.read('getOffsetForBytes', { tp, bytes })
-      assert.equal(await walks.offsetForBytes({ tp, bytes }), expected, `${bytes} bytes`)
+      let sum = 0
+      const reached = newestFirst.find(({ sizeBytes }) => {
+        sum += sizeBytes
+        return sum >= bytes
+      })
+      const expected = bytes === 0 ? 45_000 : Math.max(1234, reached?.baseOffset ?? Number.NaN)
+      assert.equal(await log.offsetForBytes(bytes), expected, `${bytes} bytes`)
     }
-    const tooMany = walks.offsetForBytes({ tp, bytes: sizeBytes + 1 })
+    const tooMany = log.offsetForBytes(sizeBytes + 1)
     await assert.rejects(tooMany, { code: 'OUT_OF_RANGE' })
   }
   const later = walks.levelingInfos([{ ...log.runs, minOffset: 1 }])
@@ -111,12 +158,12 @@ test('pages give the answers of one step, also with a member that has no pages',
 test('no page grows with the log, and the cost of a read at one of its ends neither', async () => {
   const measure = async (size: number): Promise<number[]> => {
     const log = new Log(size)
-    const { tp, walks } = log
+    const { walks } = log
     const costs: number[] = []
     for (const call of [
       () => walks.levelingInfos([log.runs]),
       () => walks.compactionInfos([log.dirt]),
-      () => walks.offsetForBytes({ tp, bytes: size * 50 }),
+      () => log.offsetForBytes(size * 50),
       () => walks.extents(log.all),
     ]) {
       costs.push(Math.max(...(await log.pageCosts(call))))
@@ -125,8 +172,8 @@ test('no page grows with the log, and the cost of a read at one of its ends neit
     for (const call of [
       () => walks.levelingInfos([{ ...log.runs, minOffset }]),
       () => walks.compactionInfos([{ ...log.dirt, minOffset }]),
-      () => walks.offsetForBytes({ tp, bytes: (size - 100) * 100 }),
-      () => walks.offsetForBytes({ tp, bytes: 100 * 100 }),
+      () => log.offsetForBytes((size - 100) * 100),
+      () => log.offsetForBytes(100 * 100),
       () => {
         log.clean([0, minOffset - 1])
         return walks.compactionInfos([log.dirt])
@@ -140,20 +187,35 @@ test('no page grows with the log, and the cost of a read at one of its ends neit
   for (const [i, cost] of large.entries()) assert.ok(cost <= 1.1 * small[i], `${small}; ${large}`)
 })
 
-test('what changes between two pages leads to no answer that never was right', async () => {
+test('what changes between two pages does not change the answer', async () => {
+  const calls: ((log: Log) => Promise<unknown>)[] = [
+    log => log.offsetForBytes(200_000),
+    log => log.offsetForBytes(300_000),
+    log => log.walks.levelingInfos([log.runs, log.runs]),
+    log => log.walks.levelingInfos([{ ...log.runs, minOffset: 1 }, log.runs]),
+    log => log.walks.compactionInfos([log.dirt, log.dirt]),
+    log => log.walks.compactionInfos([{ ...log.dirt, minOffset: 1 }, log.dirt]),
+    log => log.walks.extents(log.all),
+    log => log.walks.extents({ ...log.all, reverse: true }),
+  ]
   const log = new Log(4500)
-  const { tp, walks } = log
-  log.between = () => log.append(4500, 50)
-  assert.equal(await walks.offsetForBytes({ tp, bytes: 300_000 }), 15_000)
-  // The extents around the end of the first page become one.
-  log.between = () => log.replace(9000, 10_999)
-  assert.equal(await walks.offsetForBytes({ tp, bytes: 300_000 }), 15_500)
-  log.between = () => log.replace(11_000, 12_999)
-  const [info] = await walks.levelingInfos([log.runs])
-  assert.ok('ranges' in info && info.ranges.at(-1)?.lastOffset === 45_499)
-  assert.ok(info.ranges.slice(1).every((one, i) => one.baseOffset > info.ranges[i].lastOffset))
-  log.between = () => log.replace(23_000, 24_999)
-  assert.deepEqual(await walks.extents(log.all), log.read('listExtents', log.all))
-  log.between = () => log.truncate(40_000)
-  assert.equal(await walks.offsetForBytes({ tp, bytes: 150_000 }), 40_000)
+  for (const [i, call] of calls.entries()) {
+    const expected = await call(log)
+    log.between = () => {
+      log.append(4500 + 50 * i, 50)
+      for (const from of [12_000, 21_000, 30_000]) log.replace(from + 100 * i, from + 100 * i + 99)
+      log.truncate(100 * (i + 1))
+    }
+    assert.deepEqual(await call(log), expected, `call ${i}`)
+    assert.notDeepEqual(await call(log), expected, `call ${i} does not show the change`)
+  }
+})
+
+test('a list that fits into no frame comes in parts, which leave no gap', async () => {
+  const log = new Log(9000)
+  log.answerBytesMax = 100_000
+  for (const reverse of [false, true]) {
+    const query = { ...log.all, reverse }
+    assert.deepEqual(await log.walks.extents(query), log.read('listExtents', query))
+  }
 })
