@@ -29,10 +29,22 @@ export function inPages<Progress>(
   view.longRead ??= { progress: begin() }
   const progress = view.longRead.progress as Progress
   for (;;) {
-    const endsAt = view.mayPause ? rowVisits.count + PAGE_ROWS : Number.POSITIVE_INFINITY
-    if (page(progress, () => rowVisits.count >= endsAt)) break
+    if (page(progress, view.mayPause ? endOfPage() : () => false)) break
     if (view.mayPause) throw new Pause()
   }
   view.longRead = undefined
   return progress
+}
+
+/**
+ * The seek at the start of a page may pass many rows that were written after the view. The page
+ * then reads as many again: else each page would repeat that seek for a single row.
+ */
+function endOfPage(): () => boolean {
+  const start = rowVisits.count
+  let endsAt: number | undefined
+  return () => {
+    endsAt ??= rowVisits.count + Math.max(PAGE_ROWS, rowVisits.count - start)
+    return rowVisits.count >= endsAt
+  }
 }

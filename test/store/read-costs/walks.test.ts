@@ -20,7 +20,7 @@ import { Pause } from '../../../src/shared/reads/long-reads.ts'
 import { getAnswer } from '../../../src/shared/threads/messages.ts'
 import { compactObjectsPart } from '../../../src/shared/writes/parts.ts'
 import { WRITE_KIND } from '../../../src/shared/writes/write-kinds.ts'
-import { CountedShard } from './counted-shard.ts'
+import { CountedShard, type Home } from './counted-shard.ts'
 
 /** Extent n has 100 bytes, and the offsets from 10 n on. */
 class Log extends CountedShard {
@@ -46,8 +46,8 @@ class Log extends CountedShard {
     includeObject: false,
   }
 
-  constructor(size: number) {
-    super('a memtable')
+  constructor(size: number, home: Home = 'a memtable') {
+    super(home)
     this.append(0, size)
   }
 
@@ -209,6 +209,19 @@ test('what changes between two pages does not change the answer', async () => {
     assert.deepEqual(await call(log), expected, `call ${i}`)
     assert.notDeepEqual(await call(log), expected, `call ${i} does not show the change`)
   }
+})
+
+test('rows that are deleted during a walk do not multiply its cost', async () => {
+  const log = new Log(4500, 'a table')
+  const costOfWalk = async (): Promise<number> => {
+    const costs = await log.pageCosts(() => log.walks.compactionInfos([log.dirt]))
+    return costs.reduce((sum, cost) => sum + cost)
+  }
+  log.settle()
+  const quiet = await costOfWalk()
+  log.between = () => log.truncate(40_000)
+  const busy = await costOfWalk()
+  assert.ok(busy < 5 * quiet, `${busy} rows against ${quiet}`)
 })
 
 test('a list that fits into no frame comes in parts, which leave no gap', async () => {
