@@ -19,6 +19,8 @@ const PAGES = ['README.md', 'CHANGELOG.md', 'docs', 'deploy', 'broker/README.md'
 
 const run = promisify(execFile)
 const root = join(import.meta.dirname, '../../..')
+/** The build for coverage is not, and needs the modules that the package leaves out. */
+const isBundled = existsSync(join(root, '.build/src/bundle.cjs'))
 
 let directory: string
 before(async () => {
@@ -38,7 +40,8 @@ async function install(name: string, folder: string): Promise<{ dependencies: ob
   const packed = await mkdtemp(join(directory, 'packed-'))
   // Without scripts: npm 10 runs `prepare` in spite of --ignore-scripts.
   const manifest = JSON.parse(await readFile(join(root, folder, 'package.json'), 'utf8'))
-  await writeFile(join(packed, 'package.json'), JSON.stringify({ ...manifest, scripts: {} }))
+  const files = manifest.files.filter((path: string) => isBundled || !path.startsWith('!dist/'))
+  await writeFile(join(packed, 'package.json'), JSON.stringify({ ...manifest, files, scripts: {} }))
   if (name === 'waymark') {
     for (const path of [...PAGES, 'web']) {
       await cp(join(root, path), join(packed, path), { recursive: true })
@@ -157,7 +160,7 @@ test('a program that imports waymark loads nothing of the broker', async () => {
   assert.doesNotMatch(loaded, /broker\/dist|@node-rs|zstddec/)
 })
 
-test('the broker is loaded from three files of the package', async () => {
+test('the broker is loaded from three files of the package', { skip: !isBundled }, async () => {
   const loaded = await loadedBy('waymark/broker')
   const files = loaded.match(/(?<=node_modules\/waymark\/).*dist\/.*/g)?.sort()
   assert.deepEqual(files, ['broker/dist/bundle.cjs', 'broker/dist/index.js', 'dist/bundle.cjs'])

@@ -15,7 +15,7 @@ import { leaderAt, PATIENT, send, TIMEOUT } from '../cluster/calls.ts'
 import { Members } from '../cluster/members.ts'
 import { eventually } from '../history/topic-client.ts'
 import { NO_LOGGER } from '../log/storage.ts'
-import { mutantOf } from '../moments/mutants.ts'
+import { MUTANT, mutantOf } from '../moments/mutants.ts'
 import { FastScene, newTopic, numbered, RefusingBucket, whenSettled } from './scene.ts'
 
 type Batch = PartitionRecords['batch']
@@ -84,7 +84,7 @@ async function behindLostWrite(t: TestContext, kind: typeof Broker): Promise<num
   return [await scene.send('b'), (await behind) ?? Number.NaN, await scene.send('d')]
 }
 
-test('the write behind a lost one is refused, because it expects its end', TIMEOUT, async t => {
+test('the write behind a lost one is refused, because it expects its end', MUTANT, async t => {
   const [lost, refused] = [-ERROR.REQUEST_TIMED_OUT, -ERROR.NOT_LEADER_OR_FOLLOWER]
   assert.deepEqual(await behindLostWrite(t, Broker), [lost, refused, 1])
   const mutant = mutantOf([
@@ -145,7 +145,7 @@ test('the successors of a killed and of a stopped leader have its batches', TIME
   assert.equal(await whenSettled(handle), 2, 'no client has asked the new leader')
 })
 
-test('the last release does not start on data that may have pending rows', TIMEOUT, async () => {
+test('the last release does not start on data that may have pending rows', MUTANT, async () => {
   await using scene = await FastScene.start()
   await scene.restart({}, lastRelease())
   assert.equal(await scene.send('a'), 0)
@@ -156,7 +156,7 @@ test('the last release does not start on data that may have pending rows', TIMEO
   await assert.rejects(scene.restore(lastRelease()), { code: 'NEWER_FORMAT' })
 })
 
-test('the bucket acknowledges while a member runs the last release', TIMEOUT, async () => {
+test('the bucket acknowledges while a member runs the last release', MUTANT, async () => {
   await using members = await Members.open()
   const warnings: string[] = []
   const logger = { ...NO_LOGGER, warn: (_: object, text: string) => void warnings.push(text) }

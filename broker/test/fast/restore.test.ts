@@ -12,7 +12,7 @@ import { ERROR } from '../../src/protocol/errors.ts'
 import { REGISTRY_PARTITION } from '../../src/topics/rows.ts'
 import { call, TIMEOUT } from '../cluster/calls.ts'
 import { eventually } from '../history/topic-client.ts'
-import { type Edit, mutantOf } from '../moments/mutants.ts'
+import { type Edit, MUTANT, mutantOf } from '../moments/mutants.ts'
 import { BY_LOG, FastScene, hasPendingBatches, newTopic, numbered, whenSettled } from './scene.ts'
 
 test('a restore has the uploaded and the shipped batches, then a gap', TIMEOUT, async () => {
@@ -63,7 +63,7 @@ test('a single broker that was stopped is restored without a gap', TIMEOUT, asyn
 
 /** @param play ends with a restore, and returns whether its promise was kept */
 function barrier(name: string, leftOut: Edit, play: (scene: FastScene) => Promise<boolean>): void {
-  test(name, TIMEOUT, async () => {
+  test(name, MUTANT, async () => {
     for (const kind of [Broker, mutantOf(leftOut)]) {
       await using scene = await FastScene.start({ topicDefaults: BY_LOG }, kind, 2)
       assert.equal(await play(scene), kind === Broker)

@@ -11,10 +11,10 @@ import { objectIdOf } from '../../../src/codec/bucket/bucket-layout.ts'
 import { Broker } from '../../src/index.ts'
 import { ERROR } from '../../src/protocol/errors.ts'
 import { eventually, TopicClient } from '../history/topic-client.ts'
-import { mutantOf } from './mutants.ts'
+import { MUTANT, mutantOf } from './mutants.ts'
 import { NotedBucket } from './noted-bucket.ts'
 import { quietNode } from './restore-check.ts'
-import { scenario, TIMEOUT } from './scenario.ts'
+import { mutantScenario, scenario, TIMEOUT } from './scenario.ts'
 import type { Scene } from './scene.ts'
 import { FIRST_PARTITIONS, type TopicLife } from './topic-life.ts'
 
@@ -217,7 +217,7 @@ scenario(
   },
 )
 
-scenario(
+mutantScenario(
   'a broker starts on data of a release without runs',
   async scene => {
     const earlier = mutantOf(
@@ -252,7 +252,8 @@ async function commitAfterStop(kind: typeof Broker): Promise<number | undefined>
   return await eventually('the offset', () => reader.committed('group', 0))
 }
 
-test('the commits of groups outlast a stopped broker, because it ships them', TIMEOUT, async () => {
+const SHIPS = { ...MUTANT, ...TIMEOUT }
+test('the commits of groups outlast a stopped broker, because it ships them', SHIPS, async () => {
   assert.equal(await commitAfterStop(Broker), 7)
   assert.equal(
     await commitAfterStop(mutantOf([/mustShip && shipAtEnd\(/, 'false && shipAtEnd('])),

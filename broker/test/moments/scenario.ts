@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
 import { Broker } from '../../src/index.ts'
-import { type Edit, mutantOf } from './mutants.ts'
+import { type Edit, MUTANT, mutantOf } from './mutants.ts'
 import { Scene } from './scene.ts'
 
 export const TIMEOUT = { timeout: 240_000 }
@@ -28,9 +28,12 @@ export function scenario(
       assert.equal(await breachesOf(Broker), '')
     })
     for (const { name, leftOut, breach } of barriers) {
-      test(`it has one unless ${name}`, TIMEOUT, async () => {
+      test(`it has one unless ${name}`, { ...MUTANT, ...TIMEOUT }, async () => {
         assert.match(await breachesOf(mutantOf(leftOut)), breach)
       })
     }
   })
 }
+
+/** For a scenario that starts a mutant itself. */
+export const mutantScenario: typeof scenario = MUTANT.skip ? name => void test.skip(name) : scenario

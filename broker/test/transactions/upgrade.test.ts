@@ -2,14 +2,14 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ERROR } from '../../src/protocol/errors.ts'
-import { call, TIMEOUT } from '../cluster/calls.ts'
+import { call } from '../cluster/calls.ts'
 import { Members } from '../cluster/members.ts'
-import { mutantOf } from '../moments/mutants.ts'
+import { MUTANT, mutantOf } from '../moments/mutants.ts'
 import { until } from '../support/wire-client.ts'
 
 import { WireProducer } from './calls.ts'
 
-test('a transactional producer waits until the last broker is upgraded', TIMEOUT, async () => {
+test('a transactional producer waits until the last broker is upgraded', MUTANT, async () => {
   await using members = await Members.open()
   const earlier = mutantOf([/\bFORMAT_LEVEL = 2;/, 'FORMAT_LEVEL = 1;'])
   const [old, ...others] = await Promise.all([
