@@ -15,7 +15,6 @@ import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { dirname, join, relative, resolve, sep } from 'node:path'
 import { build, transform } from 'esbuild'
 import { sourcesIn } from './compile.js'
-import { preloadLine } from './test-preload.js'
 
 const BUNDLE = 'bundle.cjs'
 /** The entries, by the names under which the broker imports those of the store. */
@@ -56,8 +55,7 @@ async function bundleModules(source, target) {
     const file = join(target, withEnding(module, '.js'))
     const path = quoted(specifierOf(dirname(file), join(target, BUNDLE)))
     const stub = exportFrom(`createRequire(import.meta.url)(${path})`, module, names)
-    const preload = preloadLine(target, 'createRequire(import.meta.url)')
-    writeFileSync(file, `import { createRequire } from 'node:module'\n${preload}${stub}`)
+    writeFileSync(file, `import { createRequire } from 'node:module'\n${stub}`)
     rmSync(`${file}.map`, { force: true })
   }
 }
@@ -78,7 +76,6 @@ async function bundleThreads(source, target) {
     ...options,
     entryPoints: entries,
     plugins: [plugin(keepWorkerApart)],
-    banner: { js: `'use strict';\n${preloadLine(target, 'require')}` },
     supported: { 'dynamic-import': false },
   })
 }

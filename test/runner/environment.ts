@@ -1,16 +1,5 @@
 /** The environment of the tests, which all processes that they start inherit. */
-import { execFileSync } from 'node:child_process'
-import { existsSync } from 'node:fs'
 import { join } from 'node:path'
-
-const CODE_CACHE = join(import.meta.dirname, 'code-cache.cjs')
-const PRELOAD = join(import.meta.dirname, 'preload.cjs')
-const BUNDLES = [
-  'src/bundle.cjs',
-  'src/workers/shard-worker.cjs',
-  'src/workers/io-worker.cjs',
-  'broker/src/bundle.cjs',
-]
 
 export function prepareEnvironment(root: string): void {
   // glibc fills smaller blocks with zeros itself, up to 32 MiB after a while. A test with many small
@@ -21,8 +10,7 @@ export function prepareEnvironment(root: string): void {
   // With this variable Node parses all root certificates when it starts, which triples the time of
   // an empty program. Tests use loopback only, with certificates of their own.
   delete process.env.NODE_EXTRA_CA_CERTS
-  // The run for coverage has no bundles.
-  const bundles = BUNDLES.map(name => join(root, '.build', name)).filter(file => existsSync(file))
-  execFileSync(process.execPath, [CODE_CACHE, ...bundles], { stdio: 'inherit' })
-  process.env.WAYMARK_TEST_PRELOAD = PRELOAD
+  // Thousands of processes and threads load the same bundles. Node 20 ignores this variable, and
+  // cached code makes coverage less precise.
+  if (!process.env.NODE_V8_COVERAGE) process.env.NODE_COMPILE_CACHE = join(root, '.build/cache')
 }
