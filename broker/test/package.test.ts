@@ -2,6 +2,7 @@
  * Goal: the broker works for those who install it, as `waymark/broker` and as `waymark-broker`.
  * Method: both packages are packed and unpacked into a folder with nothing but what `waymark`
  * depends on. Programs there use them.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'

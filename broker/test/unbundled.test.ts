@@ -1,6 +1,7 @@
 /**
  * Goal: bundling only makes a start faster.
  * Method: tsc alone compiles both packages into a folder. A program there uses each kind of thread.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'

@@ -2,6 +2,7 @@
  * Goal: tinybench warms up and times a loop, cases take turns, and the report tells rightly of
  * margins and targets.
  * Method: loops that note their calls, and cases with made-up times.
+ * @slow
  */
 
 import assert from 'node:assert/strict'

@@ -1,6 +1,7 @@
 /**
  * Goal: a store whose tables were written directly is one that commits could have made. Method: a
  * small one with many tables in four levels is restored, read against the formula, and changed.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { readdirSync, statSync } from 'node:fs'

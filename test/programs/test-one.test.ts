@@ -1,6 +1,7 @@
 /**
  * Goal: `npm run test:one` runs the files that a developer means, as they are now.
  * Method: chooses among this checkout's tests; compiles a made-up project in a temporary folder.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { spawn, spawnSync } from 'node:child_process'

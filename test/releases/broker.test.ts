@@ -1,6 +1,7 @@
 /**
  * Goal: a broker opens what a released broker has stored: messages, offsets of groups, producers.
  * Method: kafkajs reads a kept store (stores.ts).
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'

@@ -2,6 +2,7 @@
  * Goal: what a newer release has written is NEWER_FORMAT, and nothing repairs, skips, overwrites or
  * collects it.
  * Method: a real store; one file at a time gets a greater version under a right checksum.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { readdir, readFile, rm, writeFile } from 'node:fs/promises'

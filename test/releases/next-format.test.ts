@@ -2,6 +2,7 @@
  * Goal: a release with a new data format and new protocols works beside this one, and raises the
  * format only when all members and read replicas can read it. Then this release keeps out.
  * Method: the next release is a copy of this one with greater numbers.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { readFile } from 'node:fs/promises'

@@ -3,6 +3,7 @@
  * is back, everything is flushed.
  * Method: replaces the bucket of an open store by an empty one, for a long time, and for a few
  * calls at every point of a flush.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { mkdir, readdir, rename, rm } from 'node:fs/promises'

@@ -2,6 +2,7 @@
  * Goal: open() refuses a bucket that does not do what Waymark needs, names what is missing, and
  * leaves nothing behind; a good bucket passes, also with faults and with several nodes at a time.
  * Method: the probe against a mock of S3 with one quirk at a time; then whole stores.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { rm } from 'node:fs/promises'

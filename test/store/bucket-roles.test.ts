@@ -4,6 +4,7 @@
  * cluster that was restored from it.
  * Method: runs all of them for a while over one bucket in memory. Compares the replica with what
  * was in the bucket before its refresh, and the rest with what was written.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'

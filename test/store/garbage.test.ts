@@ -3,6 +3,7 @@
  * before: with flushes, expiries, leases, checkpoints, related clusters and failures of the bucket.
  * It reports unknown objects. It runs by itself, and makes no requests while nothing changes.
  * Method: metastores without a delay, over a bucket that counts requests and fails on demand.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'

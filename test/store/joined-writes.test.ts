@@ -3,6 +3,7 @@
  * when memtables fill up between them.
  * Method: many puts at once into small memtables. Counts the entries of the log, and reads
  * everything again after a restart.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { rm } from 'node:fs/promises'

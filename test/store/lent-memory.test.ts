@@ -2,6 +2,7 @@
  * Goal: objects.put() with `lend` and objects.get() with `into` move the right bytes with every kind
  * of bucket, and leave the memory alone once they have settled.
  * Method: the memory is overwritten after each call.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { randomBytes, randomUUID } from 'node:crypto'

@@ -3,6 +3,7 @@
  * rows are, and keep their promises about errors and the caller's arrays.
  * Method: seeded histories of appends, replacements, truncations, flushes and compactions. The
  * answers are also compared with listExtents, which shares no search with them.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'

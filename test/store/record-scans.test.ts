@@ -2,6 +2,7 @@
  * Goal: a scan of records gives the same rows, whether it follows one memtable's list, reads tables
  * that do not overlap as one level, or merges its sources.
  * Method: seeded puts and deletes, compared with a Map at the newest state and at a snapshot.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { rm } from 'node:fs/promises'

@@ -2,6 +2,7 @@
  * Goal: a metastore flushes to S3, restores from there without its disk, and never shows
  * credentials.
  * Method: a real server, and a logger that keeps all lines.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'

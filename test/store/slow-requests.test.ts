@@ -2,6 +2,7 @@
  * Goal: every call that waits for the bucket gets past a request that hangs, on the main thread and
  * on the I/O threads.
  * Method: a store of the caller's, and an S3, that never answer one request of each kind.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'

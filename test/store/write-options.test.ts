@@ -2,6 +2,7 @@
  * Goal: the options of writes mean what the API reference says, in the cases that the random
  * operations of test/support/model do not show by themselves.
  * Method: cases by hand, on one store with one shard, and one with several.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'

@@ -1,4 +1,7 @@
-/** Goal: ACLs reach every broker of a cluster, outlast a restore, and a replica has its own. */
+/**
+ * Goal: ACLs reach every broker of a cluster, outlast a restore, and a replica has its own.
+ * @slow
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Broker } from '../../src/index.ts'

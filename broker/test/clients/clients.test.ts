@@ -1,4 +1,7 @@
-/** Goal: the clients of npm and of Debian pass the checks that all clients have to pass. */
+/**
+ * Goal: the clients of npm and of Debian pass the checks that all clients have to pass.
+ * @slow
+ */
 import { testClients } from './checks/all.ts'
 import { CLIENTS } from './clients.ts'
 

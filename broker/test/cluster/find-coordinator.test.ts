@@ -1,4 +1,7 @@
-/** Goal: FindCoordinator waits for an election, and never tells a group that there is no broker. */
+/**
+ * Goal: FindCoordinator waits for an election, and never tells a group that there is no broker.
+ * @slow
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ERROR } from '../../src/protocol/errors.ts'

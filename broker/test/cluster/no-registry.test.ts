@@ -1,6 +1,7 @@
 /**
  * Goal: while the registry's shard has no leader, known topics work, and nothing is called unknown.
  * Method: each shard has one replica, and the broker that has the registry's is killed.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

@@ -1,4 +1,7 @@
-/** Goal: operators can start, stop, add and replace brokers, and are told what is wrong. */
+/**
+ * Goal: operators can start, stop, add and replace brokers, and are told what is wrong.
+ * @slow
+ */
 import assert from 'node:assert/strict'
 import { existsSync } from 'node:fs'
 import { readdir, rm } from 'node:fs/promises'

@@ -2,6 +2,7 @@
  * Goal: each broker of a cluster, and a read replica, answer the smaller requests of tools.
  * Method: pages are joined and compared with Metadata; shards lose their only replica; and the admin
  * clients of kafkajs and @platformatic/kafka ask. test/kafka compares the answers with Kafka's.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

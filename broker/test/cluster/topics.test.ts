@@ -1,4 +1,7 @@
-/** What clients such as librdkafka expect of topics when there are several brokers. */
+/**
+ * What clients such as librdkafka expect of topics when there are several brokers.
+ * @slow
+ */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
 import { sleep } from 'waymark/internal'

@@ -1,6 +1,7 @@
 /**
  * Goal: compaction removes what the configs of a topic allow, when they say so.
  * Method: small logs whose records have chosen times, and single looks of upkeep.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'

@@ -1,4 +1,7 @@
-/** Offsets expire by the rules of groups/expiry.ts. kafka/over-time compares them with Kafka. */
+/**
+ * Offsets expire by the rules of groups/expiry.ts. kafka/over-time compares them with Kafka.
+ * @slow
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { PartitionRows } from '../../src/groups/partition-rows.ts'

@@ -1,6 +1,7 @@
 /**
  * Goal: the checker's rules hold at their edges, and it can take the history of an hour.
  * Method: made-up histories. defects.test.ts has those of real brokers.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

@@ -3,6 +3,7 @@
  * and nothing in that of a sound one.
  * Method: the wire clients play one script against a broker in this process, whose handlers get one
  * defect at a time. The sound broker, too, loses answers and refuses batches.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { after, before, type TestContext, test } from 'node:test'

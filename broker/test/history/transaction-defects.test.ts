@@ -3,6 +3,7 @@
  * defect, and nothing in that of a sound one.
  * Method: as in defects.test.ts. One script has overlapping transactions, an abort, a loop, a fenced
  * producer and a dead one.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { after, before, type TestContext, test } from 'node:test'

@@ -1,6 +1,7 @@
 /**
  * Goal: a backlog costs fetches, round trips and bytes by its size, not by how it was written.
  * Method: Fetch over logs that have just started, and a bucket that counts and holds its reads.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

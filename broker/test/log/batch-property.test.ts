@@ -3,6 +3,7 @@
  * its header tells its time.
  * Method: batches of every codec are mutated before compression, after it, or in the header, and get
  * a right length and checksum. kafkajs reads those that are taken.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { createRequire } from 'node:module'

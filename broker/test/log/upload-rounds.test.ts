@@ -1,6 +1,7 @@
 /**
  * Goal: a busy disk gets fewer and larger objects instead of more, and no shard waits for ever.
  * Method: rounds on a clock that the test moves; logs over a bucket whose puts the test holds.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { readdir, rm, stat } from 'node:fs/promises'

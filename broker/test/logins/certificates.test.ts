@@ -2,6 +2,7 @@
  * Goal: a listener trusts exactly the authorities of its `ca`, says why clients would refuse its
  * certificate, and takes no worse one at a reload.
  * Method: brokers with certificates that are wrong in one way each, and Node's client.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

@@ -2,6 +2,7 @@
  * Goal: wrong listeners and users are named without their secrets, an open port is reported, and
  * the command takes files for keys and passwords.
  * Method: options that are wrong in one place each; the command as a process.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { copyFileSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs'

@@ -2,6 +2,7 @@
  * Goal: ACLs and super users match a certificate by Kafka's spelling of its subject and by the old
  * one, and no spelling gives it the rights of another certificate.
  * Method: clients with the subjects of subjects.ts, and one ACL at a time.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { X509Certificate } from 'node:crypto'

@@ -2,6 +2,7 @@
  * Goal: stored users can log in, be changed and be deleted, outlast the disk, and have no password
  * in the bucket.
  * Method: Kafka's requests about users, then logins.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'

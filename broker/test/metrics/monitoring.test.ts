@@ -1,6 +1,7 @@
 /**
  * Goal: alerts, dashboard and docs fit the real metrics, and each alert fires for its cause only.
  * Method: compares them with the text of a source and its replica; promtool runs the rules.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { readFileSync, writeFileSync } from 'node:fs'

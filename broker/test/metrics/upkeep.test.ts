@@ -2,6 +2,7 @@
  * Goal: the metrics of upkeep and of log-acknowledged topics move as docs/reference/metrics.md says. The
  * tests of compaction have that of partitions which cannot be compacted.
  * Method: a broker on a bucket that the test holds up or fails; advanceTime() runs the rules.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

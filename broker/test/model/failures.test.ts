@@ -3,6 +3,7 @@
  * its offset, once, and in the order of its producer.
  * Method: idempotent producers write and send again, with lost answers, while the broker is killed
  * at random moments, or its bucket fails and is slow. WAYMARK_BROKER_RUNS sets how often.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { mkdtemp, rm } from 'node:fs/promises'

@@ -4,6 +4,7 @@
  * Method: random requests, many at a time on several connections, to a broker and to a model. What
  * depends on the order in which the broker has taken them is compared when all are answered.
  * WAYMARK_BROKER_RUNS sets the number of runs.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'

@@ -1,6 +1,7 @@
 /**
  * Goal: the memory of batches is used again, but never while an answer or an upload needs it.
  * Method: each batch is filled with its own number, and later ones push it out of the tail cache.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'

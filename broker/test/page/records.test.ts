@@ -1,6 +1,7 @@
 /**
  * Goal: the page finds the newest records of a topic, or those from a start, within its limits, and says what it has left
  * out. Method: one broker, and requests for the page's data.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'

@@ -2,6 +2,7 @@
  * Goal: the broker reads what clients write, and they read what it answers.
  * Method: the codecs of two clients, for every API and version that they and the broker have, with
  * random contents.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { createRequire } from 'node:module'

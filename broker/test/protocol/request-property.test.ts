@@ -3,6 +3,7 @@
  * of the broker that closes it.
  * Method: random requests of every API and version, about a topic that exists, are mutated and sent
  * to a broker. A request of ApiVersions follows each, since Produce may want no answer.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { connect } from 'node:net'

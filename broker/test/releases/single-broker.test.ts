@@ -3,6 +3,7 @@
  * a replica.
  * Method: a dataDir and a bucket that the release wrote until it was killed (workload.ts) must give
  * the topics, configs, batches and commits that the release gave, byte for byte.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'

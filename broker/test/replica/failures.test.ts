@@ -2,6 +2,7 @@
  * Goal: a replica does what docs/broker/features.md says when its bucket fails, when the source replaces
  * objects or is restored, and when one of its own brokers dies.
  * Method: each failure is brought about, and the replica is asked over the wire.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { join } from 'node:path'

@@ -1,4 +1,7 @@
-/** Goal: a position beyond a replica's end waits if the source has it, and else is out of range. */
+/**
+ * Goal: a position beyond a replica's end waits if the source has it, and else is out of range.
+ * @slow
+ */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
 import { clock } from 'waymark/internal'

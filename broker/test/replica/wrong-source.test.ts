@@ -1,6 +1,7 @@
 /**
  * Goal: a wrong source, bucket or option gets an error that names it, and changes nothing.
  * Method: Broker.start() and the command's config, with a look at directories and bucket afterwards.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { existsSync, readFileSync, writeFileSync } from 'node:fs'

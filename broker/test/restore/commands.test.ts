@@ -2,6 +2,7 @@
  * Goal: `waymark-broker restore` brings a broker back, each start says what still holds the bucket's
  * space, and `waymark-broker retire` frees it.
  * Method: the compiled program, on the bucket of a broker that has not shipped its last commit.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'

@@ -1,6 +1,7 @@
 /**
  * Goal: a gateway's 404 during a restore loses no acknowledged record.
  * Method: a mock of S3 answers as a gateway without a route, for the first reads of each object.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

@@ -1,4 +1,7 @@
-/** Goal: the kit does what other tests rely on. Method: one broker and one cluster. */
+/**
+ * Goal: the kit does what other tests rely on. Method: one broker and one cluster.
+ * @slow
+ */
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { ERROR } from '../../src/protocol/errors.ts'

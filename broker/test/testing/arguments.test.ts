@@ -1,6 +1,7 @@
 /**
  * Goal: a wrong argument is named, and a config file's topics mean what is written there.
  * Method: calls that are wrong in one place each; configs as people write them.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { readFile, rm, writeFile } from 'node:fs/promises'

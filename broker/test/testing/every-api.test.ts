@@ -2,6 +2,7 @@
  * Goal: each action of a fault works for each API, and an error has the right form in each version.
  * Method: requests with one element in each list, made from the schemas. The answer must have the
  * code, and name what the request has named.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'

@@ -1,6 +1,7 @@
 /**
  * Goal: a fault meets the requests that it should, does what it says, and keeps their order.
  * Method: the wire client, which sends nothing by itself; records() shows what was carried out.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

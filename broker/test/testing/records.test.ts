@@ -2,6 +2,7 @@
  * Goal: topics, produce(), records() and consumed() agree with what clients write and read, and
  * their waits end.
  * Method: whole brokers, with kafkajs and the wire client on the other side.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { rm } from 'node:fs/promises'

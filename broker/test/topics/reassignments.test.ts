@@ -1,4 +1,7 @@
-/** Goal: a reassignment reads back, and one that is refused changes nothing. */
+/**
+ * Goal: a reassignment reads back, and one that is refused changes nothing.
+ * @slow
+ */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
 import { Broker } from '../../src/index.ts'

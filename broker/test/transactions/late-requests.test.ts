@@ -2,6 +2,7 @@
  * Goal: a request that was delayed does not change its producer's next transaction.
  * Method: a fault holds the request on a connection that the producer gives up, and lets it go on
  * in the middle of the next transaction.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { after, test } from 'node:test'

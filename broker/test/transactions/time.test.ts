@@ -1,4 +1,7 @@
-/** Goal: no transaction outlasts its timeout, idle ids go, and metrics tell of both. */
+/**
+ * Goal: no transaction outlasts its timeout, idle ids go, and metrics tell of both.
+ * @slow
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { PartitionRecords } from 'waymark'

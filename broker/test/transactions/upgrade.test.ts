@@ -1,4 +1,7 @@
-/** Goal: transactions begin only when no broker of the cluster runs a release without them. */
+/**
+ * Goal: transactions begin only when no broker of the cluster runs a release without them.
+ * @slow
+ */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ERROR } from '../../src/protocol/errors.ts'

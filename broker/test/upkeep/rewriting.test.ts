@@ -3,6 +3,7 @@
  * whatever comes between their steps.
  * Method: the rules run on a metastore whose calls fail or are overtaken. Then a broker without
  * caches reads the logs.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

@@ -1,6 +1,7 @@
 /**
  * Goal: a request about a thousand topics takes few writes, and changes that share a write end as
  * they would one after the other. Method: the handlers and registries over a metastore in memory.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

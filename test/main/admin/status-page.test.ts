@@ -1,6 +1,7 @@
 /**
  * Goal: the status page shows a store at work, in light and dark and on a phone; its port keeps the
  * invariants of status-server.ts. Method: HTTP requests, and a real Chromium.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'

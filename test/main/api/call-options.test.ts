@@ -3,6 +3,7 @@
  * refused, in the order in which they were called.
  * Method: a store whose bucket stands still when a test wants, and more writes at once than a shard
  * takes.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'

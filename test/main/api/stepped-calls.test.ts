@@ -1,6 +1,7 @@
 /**
  * Goal: a call that was made before close() is finished, however many steps it takes.
  * Method: calls over some thousand rows, with close() right behind them.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { rm } from 'node:fs/promises'

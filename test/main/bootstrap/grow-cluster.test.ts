@@ -1,6 +1,7 @@
 /**
  * Goal: a cluster of one becomes three with one restart; a crash after any write of that step loses
  * nothing, and a mistake changes nothing. Method: real stores on a bucket whose calls can fail.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'

@@ -2,6 +2,7 @@
  * Goal: a store opens only when its dataDir, its bucket and its node belong together, and a refusal
  * changes nothing: with the mistake undone, everything is there.
  * Method: real stores; parts of dataDir and of the bucket are lost, exchanged, copied or set back.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'

@@ -1,6 +1,7 @@
 /**
  * Goal: certificates that pass the check can serve members, and the others are refused by name.
  * Method: certificates that are wrong in one way each; files as editors save them; real members.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'

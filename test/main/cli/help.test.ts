@@ -1,6 +1,7 @@
 /**
  * Goal: shells complete commands and flags, and the documentation has every command.
  * Method: the completion scripts in real shells.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'

@@ -1,6 +1,7 @@
 /**
  * Goal: the command takes what people type and pipe, also as they did for 0.1.0, and shows their
  * text as text. Method: the compiled command in a shell, with one node.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { readFile, writeFile } from 'node:fs/promises'

@@ -4,6 +4,7 @@
  * failure, and every failed sync, ends the log.
  * Method: a fake disk that becomes full at every possible page, with retries started by hand; once
  * a small real file system, where the user may mount one.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'

@@ -3,6 +3,7 @@
  * without them, an attacker can neither read nor add a byte.
  * Method: transports with equal and with different secrets; a proxy between two of them that
  * records the traffic, and damages, adds and repeats bytes.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { connect, createServer, type Socket } from 'node:net'

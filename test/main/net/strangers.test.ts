@@ -3,6 +3,7 @@
  * the node.
  * Method: sockets that do each thing that a stranger can do, while a client sends requests. The
  * members' port and the admin port get the same tests.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import test, { afterEach, describe, type TestContext } from 'node:test'

@@ -2,6 +2,7 @@
  * Goal: metrics() and the diagnostics channels say what docs/run/metrics.md promises, of every
  * public call, and without a change to what the calls do.
  * Method: real stores; a strict reader of the text format.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'

@@ -2,6 +2,7 @@
  * Goal: the format between members leaves out nothing that the core says.
  * Method: simulated clusters whose every message goes through its bytes, and must come
  * back as it was.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'

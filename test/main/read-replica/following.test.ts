@@ -2,6 +2,7 @@
  * Goal: a replica takes over all that the bucket has, and never goes back, whatever the bucket
  * answers. Method: a live metastore over a bucket in memory, tail objects written from its log, and
  * buckets that fail or lie.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'

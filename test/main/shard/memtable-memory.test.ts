@@ -1,6 +1,7 @@
 /**
  * Goal: memtables of shards with equal load fill up at different times, and their memory is cleared
  * and used again. Method: a metastore over a bucket in memory; an I/O pool of the test's own.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { rm } from 'node:fs/promises'

@@ -4,6 +4,7 @@
  * comes to an end with every level within its target.
  * Method: a model of tables as lists of (key, sequence); random flushes, after each of which jobs
  * are picked and carried out on the model until there are none; examples for each rule.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'

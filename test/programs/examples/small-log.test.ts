@@ -1,6 +1,7 @@
 /**
  * Goal: the example for broker authors loses no acknowledged record, and needs only the public API.
  * Method: runs it as it is; then its writer and its restore on one node, with a failed upload.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'

@@ -3,6 +3,7 @@
  * Method: a reader's loads from the arena are counted. Each read runs once for each of its loads,
  * and the writer inserts new lists, keys and versions all around just before that load. Real
  * threads meet such a moment once in many runs.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

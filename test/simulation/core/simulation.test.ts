@@ -4,6 +4,7 @@
  * Method: whole clusters in virtual time, each from a seed, with invariants after every step and a
  * check of the clients' histories. A failure names its seed and shows the end of its transcript;
  * npm run dev -- sim --from SEED --count 1 shows all of it.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'

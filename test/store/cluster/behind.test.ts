@@ -3,6 +3,7 @@
  * the rest of the log. After that it is a member like any other: after a restart, and as the
  * leader.
  * Method: a cluster of three with small memtables. The log is cut while one node is closed.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

@@ -1,6 +1,7 @@
 /**
  * Goal: every node answers every read as its consistency promises, and replicas are equal.
  * Method: clusters of three and of five nodes, whose shards have three voters each.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

@@ -2,6 +2,7 @@
  * Goal: garbage is collected by the leader, whichever node is asked. A new leader also collects
  * objects that the former one has flushed.
  * Method: a cluster of three over one bucket, without a delay.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

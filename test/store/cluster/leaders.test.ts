@@ -2,6 +2,7 @@
  * Goal: all nodes know who leads each shard, also a shard of which they have no replica; and who
  * follows the event 'leader' knows what leaderOf() says.
  * Method: clusters in one process, whose leaders are moved, closed and cut off.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'

@@ -2,6 +2,7 @@
  * Goal: after a flush, the log on each node's disk is less than twice `logBytesMax`, even if some
  * shards are idle, led elsewhere or have left the node; also after a restart.
  * Method: small limits, many times as many bytes written, and the sizes of the files.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { readdir, rm, stat } from 'node:fs/promises'

@@ -3,6 +3,7 @@
  * node becomes three, which continue without the node that restored; three become one; and a
  * cluster that was lost under writes comes back up to its newest tail object.
  * Method: whole clusters in one process, over loopback. Tail objects are made from a node's log.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'

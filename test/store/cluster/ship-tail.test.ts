@@ -3,6 +3,7 @@
  * that closes abruptly ends as in a crash.
  * Method: clusters of three that ship nothing by themselves; a restore and a read replica look at
  * the bucket.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'

@@ -2,6 +2,7 @@
  * Goal: a snapshot on any node shows the rows of the moment when it was taken, or says that it no
  * longer can: other nodes flush and compact without knowing of it.
  * Method: a snapshot on each node of a cluster of three, before rows are replaced and compacted.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

@@ -2,6 +2,7 @@
  * Goal: members know each other by their certificates. A node with other certificates, or of
  * another cluster, takes no part and disturbs no member.
  * Method: a cluster of three with mutual TLS, and nodes that do not belong to it.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

@@ -1,6 +1,7 @@
 /**
  * Goal: the leader ships the tail, and the next leader continues where it stopped.
  * Method: clusters of three over one bucket in memory, whose tail objects are decoded.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

@@ -3,6 +3,7 @@
  * as it has one.
  * Method: clusters in one process, with writers at all nodes while leadership goes round. Readers
  * that are slow at times keep a copy of the records, which is compared with a scan.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

@@ -1,4 +1,7 @@
-/** Goal: where OpenSSL refuses what a secret needs, the error names the way out. */
+/**
+ * Goal: where OpenSSL refuses what a secret needs, the error names the way out.
+ * @slow
+ */
 import { test } from 'node:test'
 import { runHost } from './host-process.ts'
 

@@ -1,6 +1,7 @@
 /**
  * Goal: in Kubernetes a restore runs where no probe can end it, only on request, and only once.
  * Method: the command of the init container, with a `waymark` that prints what it is asked.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'

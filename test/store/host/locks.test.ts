@@ -2,6 +2,7 @@
  * Goal: a store opens on Alpine, and where no addon loads; and its locks exclude all others there
  * too, whichever kind of lock those have, until their holder dies.
  * Method: processes that seem to run on Alpine, or have --no-addons.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { execFileSync, spawn, spawnSync } from 'node:child_process'

@@ -1,6 +1,7 @@
 /**
  * Goal: a shortage of descriptors or memory delays writes, and ends nothing.
  * Method: programs that take all descriptors of their process, or refuse its allocations.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { constants } from 'node:buffer'

@@ -2,6 +2,7 @@
  * Goal: no failure of a thread becomes an exception of the host, the pool works again when threads
  * can start, and the host's preloaded modules stay out of the threads.
  * Method: pools whose threads the test refuses or ends; programs in processes of their own.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { describe, type TestContext, test } from 'node:test'

@@ -1,6 +1,7 @@
 /**
  * Goal: setting the machine's time changes no interval, age or gauge.
  * Method: the test moves the wall clock and the monotonic clock of open stores, each by itself.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { describe, type TestContext, test } from 'node:test'

@@ -3,6 +3,7 @@
  * and seeks.
  * Method: fast-check makes short keys of few letters, so that bounds often equal keys, and commands
  * for all kinds of iterators. Each run begins with an empty database.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { rm } from 'node:fs/promises'

@@ -2,6 +2,7 @@
  * Goal: a read of records costs what it returns. Deletes and newer rows outside its range, and
  * other versions of its keys, cost no more than a search.
  * Method: counts of rows visited and blocks read, at one size and at ten times that size.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'

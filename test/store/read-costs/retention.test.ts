@@ -1,6 +1,7 @@
 /**
  * Goal: extents and terms that retention has dropped cost no read and no write more than a search.
  * Method: counts of rows visited and blocks read, after one number of them and ten times as many.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'

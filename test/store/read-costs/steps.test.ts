@@ -1,6 +1,7 @@
 /**
  * Goal: work in steps goes on where it ended, so that ten times the rows cost ten times as much.
  * Method: counts of rows visited and blocks read, for all steps together and for the dearest one.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'

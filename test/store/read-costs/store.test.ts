@@ -2,6 +2,7 @@
  * Goal: a long read leaves the calling thread, a synchronous one still answers, and a store gets
  * rid of tables of deletes by itself.
  * Method: real stores; the count of rows that this thread visits, and the levels in status().
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { rm } from 'node:fs/promises'

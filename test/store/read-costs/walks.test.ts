@@ -1,6 +1,7 @@
 /**
  * Goal: long reads give in pages what they give in one step, and no page grows with the log.
  * Method: a shard on this thread that counts each page, and may change between two of them.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

@@ -3,6 +3,7 @@
  * that of a time; what is damaged is named, or left out when that is wished; and what was not used
  * is told. Method: a live source over a bucket in memory, whose tail objects the tests make of its
  * log, and whose objects they damage.
+ * @slow
  */
 
 import assert from 'node:assert/strict'

@@ -2,6 +2,7 @@
  * Goal: a source and a cluster restored from it write into one bucket for a while, with flushes,
  * compactions and collections, and neither sees or loses anything of the other.
  * Method: both at once in one process, then a look at both, and at what can be restored of each.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { rm } from 'node:fs/promises'

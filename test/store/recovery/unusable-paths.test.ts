@@ -2,6 +2,7 @@
  * Goal: where open() cannot write to dataDir or to the bucket's directory, it says why at once.
  * Method: file systems that are read-only or full, mounted where only a child process sees them, and
  * a directory without write permission. The child has no right to ignore permissions, as root has.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { execFile, spawnSync } from 'node:child_process'

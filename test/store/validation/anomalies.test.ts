@@ -1,6 +1,7 @@
 /**
  * Goal: validate() finds each kind of damage, names its place, and reports nothing else.
  * Method: a sound log, and in each case rows that no write would leave.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'

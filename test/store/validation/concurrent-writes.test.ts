@@ -2,6 +2,7 @@
  * Goal: what writes change while validate() reads is never reported, and damage is all the same.
  * Method: a log of several pages; before each read of a page come random writes of every kind that
  * changes extents or sizes.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

@@ -3,6 +3,7 @@
  * it refuses, and gives up at its limits rather than guess. Method: small histories from the
  * literature and our own; histories of a simulation that is linearizable by construction; their
  * mutations, compared with the definition by brute force.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'

@@ -2,6 +2,7 @@
  * Goal: the checker agrees with what is known of histories recorded by others. Method: 102 runs of
  * Jepsen against etcd and 6 of a key-value store, with their verdicts, from the test data of
  * porcupine; they lie beside the project, and the test is skipped where they do not.
+ * @slow
  */
 
 import assert from 'node:assert/strict'

@@ -6,6 +6,7 @@
  *  - a member gets a new epoch only when it owns nothing outside its assignment;
  *  - each answer is in the rows when the member gets it;
  *  - after the last change the group becomes stable, and each partition has a member.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

@@ -2,6 +2,7 @@
  * Goal: a request to Google or Azure that hangs is repeated, or ended with its connection.
  * A failure names its cause and no secret, and each cloud's usual credentials are found.
  * Method: the real SDKs against a server on loopback whose answers the test writes.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'

@@ -1,6 +1,7 @@
 /**
  * Goal: whatever goes wrong between the S3 store and the service ends as it should: retried, told
  * as the right error, or in time. Method: a proxy before a real server does wrong once, or always.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { after, before, beforeEach, describe, test } from 'node:test'

@@ -1,6 +1,7 @@
 /**
  * Goal: the S3 store keeps the contract, and what S3 does differently stays inside of it.
  * Method: the contract suite and a few calls more against a real server.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { after, before, describe, test } from 'node:test'

@@ -2,6 +2,7 @@
  * Goal: a transfer that makes progress is not timed out, and one that stalls is.
  * Method: withRetry on a clock that the test moves; the S3 store, with small limits, against a mock
  * whose link is so slow that each transfer takes several times these limits.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { rm } from 'node:fs/promises'
