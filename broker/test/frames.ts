@@ -266,6 +266,34 @@ function copyingZstd(distance: number, copied: number): Pack {
   }
 }
 
+/**
+ * Raw blocks around compressed ones, each of which repeats the last byte so many times.
+ * @param fields as for rawZstd(), by the length of the records
+ * @param sizes each 3 to 34, or 65 539 to 131 074
+ */
+function repeatingZstd(fields: (length: number) => Buffer, ...sizes: number[]): Pack {
+  // As in copyingZstd(). The distance is 1, and a long copy has 16 further bits.
+  const blockOf = (size: number): Buffer =>
+    size <= 34
+      ? joined('000154', Buffer.of(0, 2, size - 3, 4))
+      : joined('000154', Buffer.of(0, 2, 52), littleEndian(4 * 65_536 + size - 65_539, 3))
+  return records => {
+    const first = records.subarray(0, -sizes.reduce((sum, size) => sum + size) - 1)
+    const blocks = sizes.map(size => zstdBlock(blockOf(size), false, true))
+    const last = zstdBlock(records.subarray(-1), true)
+    return joined('28b52ffd', fields(records.length), zstdBlock(first, false), ...blocks, last)
+  }
+}
+
+const WINDOWS = {
+  'a window of 2 MiB': () => joined('0058'),
+  'a window of 128 KiB': () => joined('0038'),
+  'a single segment': (length: number) => joined('a0', littleEndian(length, 4)),
+}
+const fullAmongSmall = (window: keyof typeof WINDOWS, excess: number): Pack =>
+  repeatingZstd(WINDOWS[window], 10, 10, 128 * KIB + excess, 10)
+const REPEATED = { value: 'a'.repeat(129 * KIB) }
+
 const SKIPPABLE = '502a4d18020000000102'
 const FAR = { value: noise(8 * KIB) + noise(8 * KIB).slice(0, 600) }
 const WIDE = { value: 'a'.repeat(2 * KIB) }
@@ -288,6 +316,11 @@ const ZSTD = framesOf('zstd', 4, [
   ],
   ['a block larger than the window', 'refused', rawZstd(), WIDE],
   ['a block that grows beyond the window', 'refused', copyingZstd(5, 1026), WIDE],
+  ['a full block among small ones', 'kept', fullAmongSmall('a window of 2 MiB', 0), REPEATED],
+  ['such blocks in one segment', 'kept', fullAmongSmall('a single segment', 0), REPEATED],
+  ['one byte more among small blocks', 'refused', fullAmongSmall('a window of 2 MiB', 1), REPEATED],
+  ['one byte more in one segment', 'refused', fullAmongSmall('a single segment', 1), REPEATED],
+  ['one byte more than the window', 'refused', fullAmongSmall('a window of 128 KiB', 1), REPEATED],
   ['a dictionary', 'refused', rawZstd('010007')],
   ['a wrong length', 'refused', rawZstd('2070')],
   ['a wrong checksum', 'refused', records => joined(rawZstd('0400')(records), '01020304')],

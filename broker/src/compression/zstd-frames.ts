@@ -1,6 +1,6 @@
 /**
- * The limits of zstd that only a decoder of streams enforces, such as Java's. One that has all its
- * output in memory, as ours, needs no window. Numbers are little-endian.
+ * The limits of zstd that only a decoder of streams enforces, such as Java's. Ours has all its
+ * output in memory, and ignores the window of a frame. Numbers are little-endian.
  *
  *   frame       u32 magic | u8 flags | [u8 window] | [dictionary id] | [decoded length] | blocks |
  *               [u32 checksum]
@@ -24,7 +24,7 @@ const COMPRESSED = 2
 
 const WINDOW_BITS_MIN = 10
 /** The default limit of the reference decoder. */
-const WINDOW_BYTES_MAX = 128 * 1024 * 1024
+export const WINDOW_BYTES_MAX: number = 128 * 1024 * 1024
 const BLOCK_BYTES_MAX = 128 * 1024
 const LARGE_BLOCK = 'a block is larger than its frame allows'
 
@@ -36,8 +36,23 @@ interface Frame {
   readonly hasCopies: boolean
 }
 
-/** @param input was decoded without an error, so its fields are all there */
-export function findFlaws(input: Buffer, decodedBytes: number, flaws: Flaws): void {
+/** Gives the first frame a window of at least `windowBytes`, in place. */
+export function openWindow(input: Buffer, windowBytes: number): void {
+  const hasWindow =
+    input.length > WINDOW_AT && input.readUInt32LE(0) === MAGIC && !(input[4] & IS_SINGLE_SEGMENT)
+  if (hasWindow) input[WINDOW_AT] = windowCodeFor(windowBytes)
+}
+
+/**
+ * @param input was decoded without an error, so its fields are all there
+ * @param isStream a decoder of streams has read it, so no block is above BLOCK_BYTES_MAX
+ */
+export function findFlaws(
+  input: Buffer,
+  decodedBytes: number,
+  isStream: boolean,
+  flaws: Flaws,
+): void {
   let decodedBytesMax = 0
   for (let at = 0; at < input.length; ) {
     if (input.readUInt32LE(at) !== MAGIC) {
@@ -53,6 +68,8 @@ export function findFlaws(input: Buffer, decodedBytes: number, flaws: Flaws): vo
     at = frame.end
   }
   if (decodedBytes > decodedBytesMax) flaws.fault = LARGE_BLOCK
+  // Records that are compressed again lose their blocks.
+  if (!isStream && !flaws.isUnusual && decodedBytes <= WINDOW_BYTES_MAX) flaws.fault ??= LARGE_BLOCK
 }
 
 function frameAt(input: Buffer, from: number, flaws: Flaws): Frame {
@@ -85,6 +102,12 @@ function windowOf(code: number): number {
   return 2 ** (WINDOW_BITS_MIN + (code >> 3)) * (1 + (code & 7) / 8)
 }
 
+function windowCodeFor(sizeBytes: number): number {
+  let code = 8 * Math.max(0, 31 - Math.clz32(sizeBytes) - WINDOW_BITS_MIN)
+  while (windowOf(code) < sizeBytes) code++
+  return code
+}
+
 /** Our decoder does not tell whether a copy reaches beyond the window. In a wider one, none can. */
 function widen(input: Buffer, decodedBytes: number, flaws: Flaws): void {
   if (decodedBytes > WINDOW_BYTES_MAX) {
@@ -92,7 +115,6 @@ function widen(input: Buffer, decodedBytes: number, flaws: Flaws): void {
     return
   }
   const header = Buffer.from(input.subarray(0, WINDOW_AT + 1))
-  header[WINDOW_AT] = 0
-  while (windowOf(header[WINDOW_AT]) < decodedBytes) header[WINDOW_AT]++
+  header[WINDOW_AT] = windowCodeFor(decodedBytes)
   flaws.header = header
 }
