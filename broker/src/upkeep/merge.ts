@@ -3,7 +3,7 @@
  * about once for each. A pass begins where the last one has left a log level (levelled.ts). It also
  * cuts deleted records off the first extent of a log.
  */
-import type { LevelingInfo } from 'waymark'
+import type { LevelingInfo, OffsetRange } from 'waymark'
 import { orNothing } from '../log/read/time-search.ts'
 import { jobsOf } from './job.ts'
 import { joinable } from './joining.ts'
@@ -84,11 +84,13 @@ export class Merge implements Rule {
     return pass.pacedJob(async job => {
       const partitions = [...new Set(ranges.map(({ log }) => log.partition))]
       const rewrite = await Rewrite.begin(this.#broker, pass, job, partitions)
-      const add = async ({ log, baseOffset, lastOffset }: Range): Promise<void> => {
+      const add = async (range: Range): Promise<void> => {
+        const { log, baseOffset, lastOffset } = range
         const { partition } = log
         const query = { minOffset: baseOffset, maxOffset: lastOffset, limit: pass.jobExtentsMax }
         const { extents = [] } = (await orNothing(store.listExtents(partition, query))) ?? {}
-        const groups = joinable(extents, partition.configs, options)
+        const own = extents.filter(extent => isWithin(extent, range))
+        const groups = joinable(own, partition.configs, options)
         // The part after the last cut may still grow, and would be rewritten in every pass.
         const lastBytes = groups.at(-1)?.reduce((sum, extent) => sum + extent.sizeBytes, 0) ?? 0
         if (groups.length > 1 && lastBytes < sizeBytes) groups.pop()
@@ -101,4 +103,12 @@ export class Merge implements Rule {
       await rewrite.commit(false)
     })
   }
+}
+
+/**
+ * Another job may have joined extents across the border of two ranges since they were found. Both
+ * ranges would rewrite that extent. The first range may begin within an extent, at the log's start.
+ */
+function isWithin({ baseOffset, lastOffset }: OffsetRange, range: Range): boolean {
+  return lastOffset <= range.lastOffset && (baseOffset >= range.baseOffset || range.nth === 0)
 }

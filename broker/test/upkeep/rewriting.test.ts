@@ -8,7 +8,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
-import type { Metastore } from 'waymark'
+import type { LevelingInfo, Metastore } from 'waymark'
 import type { BrokerContext } from '../../src/requests/context.ts'
 import type { Topic } from '../../src/topics/registry.ts'
 import { deleteBefore } from '../../src/upkeep/retention.ts'
@@ -289,5 +289,31 @@ test('gather lets clients in between its lookups of many extents', TIMEOUT, asyn
     lookups,
     [1000, 1000, 500].map(count => [count, true]),
   )
+  await scene.expectWhole(topic)
+})
+
+test('merge leaves an extent that has come to lie in two of its ranges', TIMEOUT, async () => {
+  await using scene = await Scene.open()
+  const { store } = scene
+  const topic = await scene.topic()
+  for (let i = 0; i < 8; i++) {
+    await scene.upload([topic, 0, newBatch({ values: [String(i).repeat(280_000)] })])
+  }
+  const withRanges = (change: (info: LevelingInfo) => Promise<LevelingInfo>): BrokerContext => {
+    const getLevelingInfo: Metastore['getLevelingInfo'] = async specs => {
+      const [info] = (await store.getLevelingInfo(specs)) as LevelingInfo[]
+      return [info.ranges.length === 2 ? await change(info) : info]
+    }
+    return { ...scene.broker, store: withCalls(store, { getLevelingInfo }) }
+  }
+  const across = { baseOffset: 3, lastOffset: 4, sizeBytes: 560_000, extentCount: 2 }
+  const other = withRanges(async info => ({ ...info, ranges: [across] }))
+  const overtaken = withRanges(async info => {
+    await scene.apply('merge', other)
+    return info
+  })
+  await scene.apply('merge', overtaken)
+  const ranges = (await scene.extents(topic)).map(one => `${one.baseOffset}-${one.lastOffset}`)
+  assert.deepEqual(ranges, ['0-2', '3-4', '5-7'])
   await scene.expectWhole(topic)
 })
