@@ -163,13 +163,17 @@ export function partitionsOf(
     const leader = store.leaderOf(shard)
     const isKnown = leader !== undefined && listed.includes(leader.nodeId)
     const replicaNodes = replicas.of(topic, partitionIndex, shard)
+    const isrNodes = replicaNodes.filter(id => online.includes(id))
+    // Tools rely on Kafka's rule that the leader is in the ISR. Ours need not be a replica.
+    const isOnline = isKnown && online.includes(leader.nodeId)
+    if (isOnline && !isrNodes.includes(leader.nodeId)) isrNodes.push(leader.nodeId)
     return {
       errorCode: isKnown ? ERROR.NONE : ERROR.LEADER_NOT_AVAILABLE,
       partitionIndex,
       leaderId: isKnown ? leader.nodeId : -1,
       leaderEpoch: isKnown && hasEpochs ? leader.term : -1,
       replicaNodes,
-      isrNodes: replicaNodes.filter(id => online.includes(id)),
+      isrNodes,
       offlineReplicas: replicaNodes.filter(id => !online.includes(id)),
     }
   }

@@ -23,8 +23,9 @@ async function expectOnline(address: string, online: number[]): Promise<void> {
   const { topics } = await call(address, 'Metadata', 12, { topics: null })
   const page = await call(address, 'DescribeTopicPartitions', 0, { responsePartitionLimit: 100 })
   const all = [...topics, ...page.topics].flatMap(({ partitions }) => partitions)
-  for (const { replicaNodes, isrNodes, offlineReplicas } of all) {
+  for (const { leaderId, replicaNodes, isrNodes, offlineReplicas } of all) {
     const up = replicaNodes.filter(id => online.includes(id))
+    if (leaderId !== -1 && !up.includes(leaderId)) up.push(leaderId)
     const down = replicaNodes.filter(id => !online.includes(id))
     assert.deepEqual([isrNodes, offlineReplicas], [up, down])
   }
