@@ -5,6 +5,9 @@
  *   line 0   the shard that it reads | the version of its view, 0 between reads
  *   line 1   messages received | whether it waits for a commit | slots of snapshots used
  *   then     64 bits for each snapshot: its sequence and shard, plus 1; 0 while the slot is free
+ *
+ * Memory order: the thread stores and the owner loads each word by Atomics. So the loads of a read
+ * come before its end, and its end before the shard and the version of the next read.
  */
 import { CLUSTER_SHARDS_MAX } from '../../codec/bucket/cluster-file.ts'
 
@@ -38,7 +41,7 @@ export class SeatWords {
 
   /** The thread must then find that this is still the shard's version, before it reads a row. */
   beginRead(shard: number, version: number): void {
-    this.#words[READ_SHARD] = shard
+    if (this.#words[READ_SHARD] !== shard) Atomics.store(this.#words, READ_SHARD, shard)
     Atomics.store(this.#words, READ_VERSION, version)
   }
 

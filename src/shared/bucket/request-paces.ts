@@ -4,6 +4,7 @@
  * uploads, and many small requests do not pay for large repeats.
  *
  * All threads of a store share the memory. When two of them learn at once, one lesson may be lost.
+ * No word leads to another, so their order in memory does not matter.
  */
 
 /** A request of up to this size takes the time of a request, whatever its bytes. */

@@ -13,6 +13,10 @@
  *  2. A slot's hash is written before its node, and never changes. The node is put into the list
  *     before it is put into the slot, so that older versions of the key follow it.
  *  3. A table that was replaced by a larger one stays as it was: threads may be reading it.
+ *
+ * Memory order: a node's words come before its address in a slot, and a table's words before its
+ * address in the list, both by Atomics.store. Nothing orders a reader's load of a hash behind that
+ * of the node: an old hash hides only a key above the reader's snapshot.
  */
 import type { Arena } from './arena.ts'
 import type { RowNodes, SearchKey } from './row-nodes.ts'

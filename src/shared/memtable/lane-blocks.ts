@@ -14,6 +14,10 @@
  * Threads: the writer changes blocks in place while any thread reads them. A reader may therefore
  * count wrongly. But it stays within the block's room, and the first word of an entry is always 0
  * or a complete target of the right lane.
+ *
+ * Memory order: a target's words come before the first store of its address, by Atomics.store. Only
+ * a later insert moves that entry, by plain stores, and RowNodes.link() lies between the two.
+ * Nothing orders counts, ends and the words of keys: they are hints, also when they are torn.
  */
 import type { Arena } from './arena.ts'
 import type { RowNodes, SearchKey } from './row-nodes.ts'

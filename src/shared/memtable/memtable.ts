@@ -7,6 +7,10 @@
  *
  * Threads: the shard's worker inserts; any thread reads meanwhile.
  *
+ * Memory order: a list's words come before its link in the directory, and a node's words before the
+ * store of `last`, both by RowNodes.link(). A reader may find an old `last`, and follows the chain
+ * from there. A hash table's words come before its address, by Atomics.store.
+ *
  *   word  0      never used: address 0 means "nothing"
  *   word  1      words used (arena.ts). Readers may see an old number
  *   word  2      rows inserted. Readers may see an old number

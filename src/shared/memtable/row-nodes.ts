@@ -10,10 +10,15 @@
  *  3. SUPERSEDED is set on a node before a newer version of its key is linked in front of it. A
  *     reader that does not find it set has found the newest version that its snapshot can see.
  *
- * Readers follow links with plain loads: an atomic load costs seven times as much, and each load's
- * address depends on the one before, an order that every processor V8 runs on keeps. Rows at or
- * below a reader's snapshot are complete: the worker inserts a batch before it stores the tail of
- * its ring (ring.ts), and main loads that tail before it makes the batch visible.
+ * Memory order
+ *  - A node's words come before its link, by the release of Atomics.store.
+ *  - They also come before each later store of its address, such as a list's last node or a moved
+ *    entry of a block, by the Atomics.load after the link. So these stores may be plain.
+ *  - Readers follow addresses with plain loads, since an atomic load costs seven times as much. The
+ *    load of a node's word comes after the load of its address, by the address dependency.
+ *  - Rows at or below a reader's snapshot come before all its loads: the worker inserts a batch
+ *    before it stores the tail of its ring (ring.ts), and main loads that tail before it makes the
+ *    batch visible.
  *
  * A node, at word address P:
  *
@@ -343,6 +348,8 @@ export class RowNodes {
     }
     words[node] = next
     Atomics.store(atomics, before, node)
+    // On ARM a later plain store may overtake that store, but not this load, which waits for it.
+    Atomics.load(atomics, before)
   }
 
   /** @returns the node's height; 1 is always right, and needs no word of the arena */

@@ -18,6 +18,9 @@
  * Threads: one writer adds keys while any thread searches. Each move of a search goes right or
  * down, so it ends. Beside the writer it may give 0 or a wrong node, but always one of the list.
  * The reader compares that node's own key, and goes on along the chain of rows (memtable.ts).
+ *
+ * Memory order: a block's words come before its address in `top`, by Atomics.store. Only the writer
+ * reads the last block. The length of keys is a hint.
  */
 import {
   blockWords,

@@ -20,6 +20,10 @@
  *  4. A reader holds at most HOLDS frames, and copies further blocks. So one that stalls or is
  *     terminated keeps no other frame from being used.
  *
+ * Memory order: a frame's bytes and length come before its slot, by Atomics.store, and a reader's
+ * loads of them after its Atomics.load of the slot. These loads come before the Atomics.store that
+ * ends the hold, and the worker's next bytes after its Atomics.load of the holds.
+ *
  * Eviction is S3-FIFO (Yang et al., "FIFO queues are all you need for cache eviction", SOSP 2023).
  * A new block goes into a small queue. At its end, a block that was read again moves to the main
  * queue, and any other is evicted; if it comes back soon, it goes straight to the main queue. So a

@@ -3,6 +3,9 @@
  * the sleeper. The sleeper reads the count *before* it looks for work, and sleeps only while the
  * count is still the same: a ring between looking and sleeping is never lost.
  *
+ * Memory order: the stores before a ring come before the sleeper's look, by Atomics.add and
+ * Atomics.load of the count.
+ *
  * A second word holds the time for which the sleeper has worked, for the metrics.
  *
  * All doorbells of a Metastore are in one SharedArrayBuffer: main's, then those of the workers.

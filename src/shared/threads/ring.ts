@@ -9,9 +9,10 @@
  *   word 48    1 when the producer has found no room; the consumer clears it when it wakes that
  *   byte 256   data, a power of two in size
  *
- * Both are written by Atomics.store and read by Atomics.load. So what the producer wrote before
- * publish() is complete for a consumer that has the record: that is how the rows of a memtable
- * become readable on other threads (row-nodes.ts).
+ * Memory order: head and tail are written by Atomics.store and read by Atomics.load. So what the
+ * producer wrote before publish() comes before the consumer's loads of the record: that is how the
+ * rows of a memtable become readable on other threads (row-nodes.ts). And these loads come before
+ * the producer's next stores to that space.
  *
  *        consumed          pushed, unpublished
  *   ····|▓▓▓▓▓▓▓▓▓▓▓▓▓▓▓▓▓|░░░░░░░░|···············

@@ -6,8 +6,9 @@
  *   a shard    a line: version of its view | low word of its visible sequence | gate
  *              then a word for each seat: bytes of calls that its thread has under way
  *
- * Main stores a new version before a visible sequence that needs it. So a thread that loads the
- * sequence first, and then finds the version of its own view, may read at that sequence.
+ * Memory order: main stores a new version before a visible sequence that needs it, and Atomics keep
+ * that order. So a thread that loads the sequence first, and then finds the version of its own view,
+ * may read at that sequence.
  *
  * While the gate is not 0, attached threads send their calls straight to the worker, each with that
  * number. The worker returns a call whose number is not the gate's. Each opening has a new number:

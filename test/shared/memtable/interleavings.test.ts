@@ -12,6 +12,7 @@ import { Memtable } from '../../../src/shared/memtable/memtable.ts'
 import { MemtableCursor } from '../../../src/shared/memtable/memtable-cursor.ts'
 import { SearchKey } from '../../../src/shared/memtable/row-nodes.ts'
 import { topicPartition } from '../../support/rows/row-keys.ts'
+import { withWatchedWords } from './watched-words.ts'
 
 type KeyOf = (list: number, rank: number) => Uint8Array
 
@@ -25,24 +26,11 @@ const KINDS: Record<string, KeyOf> = {
 
 /** A reader that calls `beforeLoad` whenever it loads a word of the memory. */
 function watchedMemtable(memory: SharedArrayBuffer, beforeLoad: () => void): Memtable {
-  const real = { Uint32Array, Int32Array }
   const get = (words: object, at: string | symbol) => {
     beforeLoad()
     return Reflect.get(words, at)
   }
-  const watched = (type: typeof Uint32Array | typeof Int32Array) =>
-    new Proxy(type, {
-      construct(target, args) {
-        const words = Reflect.construct(target, args)
-        return args[0] === memory ? new Proxy(words, { get }) : words
-      },
-    })
-  Object.assign(globalThis, { Uint32Array: watched(Uint32Array), Int32Array: watched(Int32Array) })
-  try {
-    return new Memtable(memory)
-  } finally {
-    Object.assign(globalThis, real)
-  }
+  return withWatchedWords(memory, { get }, () => new Memtable(memory))
 }
 
 function insertAll(memtable: Memtable, keyOf: KeyOf, numbers: number[], sequence: number): void {
