@@ -33,7 +33,13 @@ async function withClient(
   run: (one: Port, echo: Echo) => Promise<void>,
 ): Promise<void> {
   const one = await opening
-  const echo = await one.connect()
+  // On a busy machine a short handshakeTimeoutMs may end the client's own handshake.
+  const connect = (timeouts = one.count('handshakeTimeout')): Promise<Echo> =>
+    one.connect().catch(error => {
+      if (one.count('handshakeTimeout') === timeouts) throw error
+      return connect()
+    })
+  const echo = await connect()
   await echo('here')
   await run(one, echo)
   await echo('still there')
@@ -104,6 +110,7 @@ function testStrangers(open: OpenPort, isSecure: boolean): void {
 
   test('idle, half a handshake, byte by byte: over after the timeout', async () => {
     await withClient(open({ handshakeTimeoutMs: 500 }), async one => {
+      const before = one.count('handshakeTimeout')
       const [idle, half, slow] = [0, 1, 2].map(() => new Stranger(one.address.port))
       half.socket.write(greeting.subarray(0, 30))
       for (let at = 0; at < greeting.length && !slow.isClosed; at++) {
@@ -111,7 +118,7 @@ function testStrangers(open: OpenPort, isSecure: boolean): void {
         await sleep(20)
       }
       await Promise.all([idle, half, slow].map(stranger => stranger.closed()))
-      assert.equal(one.count('handshakeTimeout'), 3)
+      assert.equal(one.count('handshakeTimeout'), before + 3)
       assert.deepEqual(
         [idle, half, slow].map(({ receivedBytes }) => receivedBytes),
         [0, 0, 0],

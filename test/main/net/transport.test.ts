@@ -136,14 +136,17 @@ test('a request without a connection is UNAVAILABLE, to oneself INVALID_REQUEST'
 })
 
 test('a deadline that passes is INDETERMINATE once the request was sent', async () => {
-  const members = [await Member.start(1), await Member.start(2)]
+  const clock = new ManualClock()
+  const members = [await Member.start(1, { clock }), await Member.start(2)]
   const [one, two] = members
   await connectAll(members)
-  await assert.rejects(one.ask(2, HELD, '', 30), {
+  const asked = one.ask(2, HELD, '', 30)
+  await until(() => two.held.length === 1)
+  clock.advance(50)
+  await assert.rejects(asked, {
     code: 'INDETERMINATE',
     message: /was sent and was not answered within 30 ms/,
   })
-  await until(() => two.held.length === 1)
   // The request has ended: the answer is ignored.
   two.held[0].respond(new Uint8Array(1))
   assert.equal(await one.ask(2, ECHO, 'next'), 'next')
@@ -220,13 +223,15 @@ test('too many requests, or bytes of them, are OVERLOADED at the sender', async 
 })
 
 test('too many requests are OVERLOADED at the receiver', async () => {
-  const one = await Member.start(1)
+  const clock = new ManualClock()
+  const one = await Member.start(1, { clock })
   const two = await Member.start(2, { limits: { requestsMax: 2 } })
   await connectAll([one, two])
   // The sender has given up, but the receiver does not know.
   const given = [one.ask(2, HELD, '', 10), one.ask(2, HELD, '', 10)]
-  for (const asked of given) await assert.rejects(asked, { code: 'INDETERMINATE' })
   await until(() => two.held.length === 2)
+  clock.advance(50)
+  for (const asked of given) await assert.rejects(asked, { code: 'INDETERMINATE' })
   await assert.rejects(one.ask(2, ECHO), { code: 'OVERLOADED', details: { retryAfterMs: 50 } })
   two.held[0].respond(new Uint8Array(0))
   // A second answer makes no more room.
@@ -350,9 +355,10 @@ function requestFrame(id: number): Uint8Array {
 }
 
 test('the connection to a silent peer ends, unless the peer answers pings', async () => {
+  const clock = new ManualClock()
   const limits = { ...QUICK, pingIntervalMs: 20, silentPingsMax: 3 }
-  const one = await Member.start(1, { limits })
-  const three = await Member.start(3)
+  const one = await Member.start(1, { clock, limits })
+  const three = await Member.start(3, { clock: new ManualClock() })
   const pings: number[] = []
   const { server, address } = await listenRaw(2, member => {
     const frames = framesOf(member)
@@ -361,15 +367,32 @@ test('the connection to a silent peer ends, unless the peer answers pings', asyn
       pings.push(frames.filter(({ type }) => type === FRAME_PING).length)
     })
   })
-  one.transport.setPeers(
+  const { transport } = one
+  transport.setPeers(
     new Map([
       [2, address],
       [3, three.address],
     ]),
   )
-  await until(() => one.count('silent') >= 2 && pings.length >= 2)
-  // After an interval in which something came there is no ping.
-  assert.deepEqual(pings.slice(0, 2), [4, 4])
+  await until(() => transport.isReachable(3))
+  let ticks = 0
+  /** After an interval in which something came there is no ping, so node 3 gets every other one. */
+  const tick = async (): Promise<void> => {
+    clock.advance(20)
+    ticks++
+    await new Promise(setImmediate)
+    await until(() => transport.pongsFrom(3) === Math.ceil(ticks / 2))
+  }
+  for (const connections of [1, 2]) {
+    await until(() => transport.isReachable(2))
+    await tick()
+    await until(() => transport.pongsFrom(2) === 1)
+    while (one.count('silent') < connections) await tick()
+    await until(() => pings.length === connections)
+    // The wait before the next attempt passes.
+    await tick()
+  }
+  assert.deepEqual(pings, [4, 4])
   assert.deepEqual(
     one.links.filter(([peer]) => peer === 3),
     [[3, true]],
