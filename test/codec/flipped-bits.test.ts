@@ -2,6 +2,7 @@
  * Goal: one flipped bit anywhere in a stored file is CORRUPTION, and never NEWER_FORMAT.
  * Method: every bit of every file that a small store, a restore and a replica have written. Of the
  * log, only the used part; a flip in its last append looks like a torn write, and is no error here.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { readdir, readFile, rm } from 'node:fs/promises'

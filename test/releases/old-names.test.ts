@@ -1,6 +1,7 @@
 /**
  * Goal: a program that was written for version 0.1.0 gets the answers that it expects.
  * Method: the calls of such a program, with the names of that version.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { rm } from 'node:fs/promises'

@@ -2,6 +2,7 @@
  * Goal: a wrong argument makes the call reject with a MetastoreError that names the field, never
  * with a TypeError, and never throws.
  * Method: one call for each kind of mistake, on an open store.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { rm } from 'node:fs/promises'

@@ -3,6 +3,7 @@
  * partly used objects, the room of a write, and waiting for a transfer. The deprecated names of
  * `waymark/internal` give their old answers.
  * Method: small stores with buckets in memory.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'

@@ -3,6 +3,7 @@
  * of the other in the bucket nor move the committed pointer to its own state.
  * Method: copies a dataDir while the store is open, and lets the copy take over; with a bucket in
  * memory, in a directory, and on a real S3 server.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'

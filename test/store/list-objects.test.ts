@@ -2,6 +2,7 @@
  * Goal: listObjects() gives each object that has extents once, in id order, with the bytes in use.
  * Method: one store whose objects lie between many preregistrations, from memory and from tables,
  * also as an attached store and a read replica see it.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'

@@ -2,6 +2,7 @@
  * Goal: what callers put is what they get, under every id one object; the memory that they pass in
  * stays theirs; and garbage collection deletes what was never committed.
  * Method: metastores over a directory and over memory; test/store/s3.test.ts does the same over S3.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'

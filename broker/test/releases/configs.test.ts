@@ -2,6 +2,7 @@
  * Goal: a config with which an earlier release served safely starts with a warning, and fails
  * `--check`. One that could not serve, or was unsafe, does not start.
  * Method: each config is checked as the command does, started, and asked by a client.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'

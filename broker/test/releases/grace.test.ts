@@ -2,6 +2,7 @@
  * Goal: an upgrade deletes nothing that the release before kept, until the way back has closed and
  * the new rule has had its whole time. Restarts and restores neither end nor renew that grace.
  * Method: brokers that the releases wrote (expiry-workload.ts), under a clock that jumps by days.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'

@@ -2,6 +2,7 @@
  * Goal: callers hardly notice that one of 100 requests takes 1 to 5 s, or that others read slowly.
  * Method: the real transfers and pool over a store with the times of S3, on a simulated clock. The
  * same seed runs with and without the slow requests.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'

@@ -4,6 +4,7 @@
  * Method: the reader makes the writer's batches from the same seed, so it knows what must be there
  * and what is being inserted at the moment. The writer stays a few hundred batches ahead at most,
  * so that the two meet in the same places from the first list to the last.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'

@@ -1,6 +1,7 @@
 /**
  * Goal: what the simulator says can be relied on: a seed decides everything, and what breaks is seen.
  * Method: seeds that are run twice; disks that say that they have synced and have not.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'

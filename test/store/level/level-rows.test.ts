@@ -2,6 +2,7 @@
  * Goal: LevelRows keeps its invariants when reads fail, hang or are aborted, and reads about as
  * many rows as are needed.
  * Method: a store whose pages come from the test.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

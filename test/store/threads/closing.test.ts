@@ -1,6 +1,7 @@
 /**
  * Goal: nothing of sharing is left after close(), even if the caller keeps both stores.
  * Method: counts the descriptors of the process, and the memory after a full collection.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { readdirSync } from 'node:fs'

@@ -1,6 +1,7 @@
 /**
  * Goal: with checkStorage the bucket is asked once for each object, by a node and by a read replica,
  * and what it lacks is reported. Method: a log of two pages; one of its objects was not put.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

@@ -3,6 +3,7 @@
  * tables tell that were built row by row. Method: tables with whole blocks of extents and objects,
  * among which some rows are replaced, deleted or kept for a snapshot; the output is compared with a
  * table of the rows that are seen.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

@@ -3,6 +3,7 @@
  * cross the port, and an idle port keeps no thread alive.
  * Method: the contract against a memory store in a worker; a worker as the client of a store
  * here; and stores made for one purpose at both ends of a channel within this thread.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
