@@ -203,7 +203,7 @@ export class Metastore extends MetastoreCalls {
 
   /**
    * Gives up a relative for good: it can no longer be opened or restored, and after
-   * `garbageDelayMs` collection deletes what only it needed. Stop its nodes and read replicas first.
+   * `garbageDelayMs` collection deletes what only it needed. Stop its nodes and replicas first.
    * @param options of a node of the cluster that stays, which may be running
    * @returns the relatives that are left
    * @throws INVALID_REQUEST for a cluster that is no relative, above all the dataDir's own

@@ -9,7 +9,6 @@ import { CLUSTER_PREFIX } from '../../codec/bucket/bucket-layout.ts'
 import { hasRemains, type Keeper } from '../../shared/bucket/garbage-tasks.ts'
 import { clock } from '../../shared/clock.ts'
 import type { IoRunner } from '../threads/io-pool.ts'
-import type { StorageContext } from './storage-context.ts'
 
 /** Shard 0 looks for retired clusters in every so many turns, within these bounds. */
 const REMAINS_LOOK = { turns: 50, msMin: 5_000, msMax: 3_600_000 }
@@ -36,15 +35,21 @@ export class ClusterListing {
   }
 }
 
+export interface WatchContext {
+  readonly io: IoRunner
+  readonly clusterListing: ClusterListing
+  readonly options: { readonly garbageIntervalMs: number | null }
+}
+
 export class KeeperWatch {
-  readonly #context: StorageContext
+  readonly #context: WatchContext
   readonly #isFirst: boolean
   #keepers: readonly Keeper[] = []
   /** By the monotonic clock: when the keepers were set, and when `cluster/` was looked at. */
   #setAt = 0
   #lookedAt = 0
 
-  constructor(context: StorageContext, isFirst: boolean) {
+  constructor(context: WatchContext, isFirst: boolean) {
     this.#context = context
     this.#isFirst = isFirst
   }

@@ -1,7 +1,7 @@
 /**
- * Tells a table that was rightly collected from one that is lost. A reader may have an old manifest:
- * it was cut off or stopped, or its read took long. A missing table is damage only if the bucket's
- * committed manifest names it.
+ * Tells a table that was rightly collected from one that is lost. A reader may have an old
+ * manifest: it was cut off or stopped, or its read took long. A missing table is damage only if the
+ * bucket's committed manifest names it.
  */
 import { tableKey, tableOfKey } from '../../codec/bucket/bucket-layout.ts'
 import { type CorruptionPlace, isCorruption, MetastoreError } from '../../codec/errors.ts'

@@ -7,7 +7,6 @@ import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { retiredKey } from '../../../src/codec/bucket/bucket-layout.ts'
 import { ClusterListing, KeeperWatch } from '../../../src/main/storage/keeper-watch.ts'
-import type { StorageContext } from '../../../src/main/storage/storage-context.ts'
 import type { IoRunner } from '../../../src/main/threads/io-pool.ts'
 import type { Keeper } from '../../../src/shared/bucket/garbage-tasks.ts'
 import { clock } from '../../../src/shared/clock.ts'
@@ -32,10 +31,7 @@ class Node {
     const io = { run } as IoRunner
     const options = { garbageIntervalMs: INTERVAL_MS }
     const context = { io, options, clusterListing: new ClusterListing(io, INTERVAL_MS) }
-    this.#watches = Array.from(
-      { length: 64 },
-      (_, i) => new KeeperWatch(context as StorageContext, i === 0),
-    )
+    this.#watches = Array.from({ length: 64 }, (_, i) => new KeeperWatch(context, i === 0))
     for (const watch of this.#watches) watch.set(keepers)
   }
 

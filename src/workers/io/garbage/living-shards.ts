@@ -19,7 +19,7 @@ export interface Living {
   readonly objectIds: Set<string>
 }
 
-/** @returns undefined while the bucket lacks history that one of them shares with a retired shard */
+/** @returns undefined while the bucket lacks history that one shares with a retired shard */
 export async function readLiving(
   bucket: BucketAccess,
   shards: ReadonlySet<string>,

@@ -4,8 +4,8 @@
  *
  * Such a cluster has left claims without a cluster.json, and only then `shard/` is searched. A
  * related shard is an orphan if it is shown to have had a cluster.json, and none names it *after*
- * that. An ancestor had one. So had a shard with a manifest or a tail: a restore or a load puts only
- * origins and tables before its cluster.json.
+ * that. An ancestor had one. So had a shard with a manifest or a tail: a restore or a load puts
+ * only origins and tables before its cluster.json.
  */
 import {
   isRetiredKey,
@@ -43,7 +43,7 @@ export async function readNotes(
   return notes
 }
 
-/** @param searched the ids for which an earlier call has searched: strangers would cost each time */
+/** @param searched the ids that an earlier call has searched for: strangers cost only once */
 export async function noteOrphans(
   bucket: BucketAccess,
   own: ClusterFile,
