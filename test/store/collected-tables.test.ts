@@ -13,7 +13,6 @@ import { TestBucket } from '../support/test-bucket.ts'
 
 const TP = { topicId: '33333333-3333-4333-8333-333333333333', partition: 0 }
 const VALUE = Uint8Array.of(7)
-const BEHIND = { code: 'UNAVAILABLE', retryable: true, message: /reader is behind/ }
 const LOST = { code: 'CORRUPTION', message: /\.sst is not in the bucket/ }
 
 /** A restored store, whose one table has its source's name and is in no cache, and its replica. */
@@ -60,9 +59,21 @@ test('a read that was parked, and a replica without its lease, may try again', a
   assert.ok(!(outcome instanceof Error) || (outcome as { retryable?: boolean }).retryable, outcome)
   assert.ok(await store.records('r').get(TP, 'old'))
 
-  await assert.rejects(replica.records('r').get(TP, 'old'), BEHIND)
-  await replica.refresh()
+  // The replica refreshes by itself, and reads again.
   assert.ok(await replica.records('r').get(TP, 'old'))
+})
+
+test('a replica that cannot catch up is UNAVAILABLE', async t => {
+  const { bucket, store, replica, remove } = await cold(t)
+  await remove('/lease/')
+  await store.records('r').put(TP, 'new', VALUE)
+  await store.compact()
+  await store.collectGarbage()
+  // The read asks for the pointer first, and then the refresh does.
+  bucket.delay(0, { method: 'get', key: /committed$/, times: 1 })
+  bucket.fail({ method: 'get', key: /committed$/, times: 1 })
+  const behind = { code: 'UNAVAILABLE', retryable: true, message: /reader is behind/ }
+  await assert.rejects(replica.records('r').get(TP, 'old'), behind)
 })
 
 test('a missing table that the committed manifest names is CORRUPTION', async t => {

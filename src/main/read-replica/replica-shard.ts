@@ -76,7 +76,8 @@ export class ReplicaShard implements ApiShard {
 }
 
 function isAboutTable(error: unknown): boolean {
-  if (!(error instanceof MetastoreError) || error.code !== 'CORRUPTION') return false
+  if (!(error instanceof MetastoreError)) return false
+  if (error.code !== 'CORRUPTION' && error.code !== 'UNAVAILABLE') return false
   const { file } = (error.details ?? {}) as CorruptionPlace
   return file !== undefined && tableOfKey(file) !== undefined
 }

@@ -31,6 +31,7 @@ export async function withCollected<T>(
       'UNAVAILABLE',
       `${file} is not in the bucket, and the bucket's newest state does not use it: the reader ` +
         'is behind, or its cluster was retired',
+      { details: { file } },
     )
   }
 }

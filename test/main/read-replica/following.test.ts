@@ -320,8 +320,9 @@ describe('a table that is gone', () => {
       return true
     })
     const calls = bucket.calls.slice(before)
-    // Two tries, each of which asks once more for what fails its check.
-    assert.equal(calls.filter(({ key }) => key === table).length, 4)
-    assert.equal(calls.filter(({ key }) => key === committedKey(uuid)).length, 1)
+    // Two tries, each of which asks once more for what fails its check, and then whether the
+    // table is there and committed. The refresh is between them.
+    assert.equal(calls.filter(({ key }) => key === table).length, 2 * 3)
+    assert.equal(calls.filter(({ key }) => key === committedKey(uuid)).length, 2 + 1)
   })
 })
