@@ -114,9 +114,11 @@ async function launchOf(name: ServerName, directory: string, port: number): Prom
       return {
         command: [
           process.execPath,
-          join(folder, 'node_modules/.bin/azurite-blob'),
+          join(folder, 'node_modules/.bin/azurite'),
           // By default it closes a connection after five idle seconds, and loses a request that meets that.
+          // The program azurite-blob ignores the flag.
           ...flags(`--blobHost ${HOST} --blobPort ${port} --blobKeepAliveTimeout 3600 --disableTelemetry
+            --queueHost ${HOST} --queuePort ${port + 1} --tableHost ${HOST} --tablePort ${port + 2}
             --inMemoryPersistence --skipApiVersionCheck --silent`),
         ],
         env: { AZURITE_ACCOUNTS: `${AZURE_ACCOUNT.account}:${AZURE_ACCOUNT.accountKey}` },

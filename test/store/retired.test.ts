@@ -190,10 +190,12 @@ test('a collection that breaks off at any delete is finished later, also past da
     await assert.rejects(scene.retire(drill, source))
   }
   const steps = ['^object', '/node/', `${shard}/manifest`, `${shard}/table`, 'origin', 'retired']
-  for (const step of steps) {
-    using rule = scene.bucket.fail({ method: 'delete', key: new RegExp(step) })
-    await source.collectGarbage().catch(() => {})
-    assert.ok(rule.count > 0, step)
+  // Collection goes on past a failed delete, so the later steps must fail too.
+  const rules = steps.map(step => scene.bucket.fail({ method: 'delete', key: new RegExp(step) }))
+  for (const [i, rule] of rules.entries()) {
+    await assert.rejects(source.collectGarbage())
+    assert.ok(rule.count > 0, steps[i])
+    rule.end()
   }
   await source.collectGarbage()
   assert.deepEqual(await scene.keys(ofDrill), [])
@@ -278,3 +280,17 @@ for (const keeper of ['checkpoint', 'lease', 'relative']) {
     await until('the keeper has left nothing', async () => (await scene.keys(pattern)).length === 0)
   })
 }
+
+test("a retired cluster's object that cannot be deleted is not forgotten, and stops no other", async t => {
+  const scene = await Scene.of(t)
+  const { source, drill, shared } = await scene.drill()
+  const ofDrill = await scene.patternOf(drill)
+  const [stuck] = (await scene.keys(OBJECTS)).filter(key => !shared.includes(key))
+  await scene.retire(drill, source)
+  const held = scene.bucket.fail({ method: 'delete', key: stuck })
+  await assert.rejects(source.collectGarbage(), { message: new RegExp(`such as ${stuck}`) })
+  assert.deepEqual(await scene.keys(OBJECTS), [...shared, stuck].sort())
+  held.end()
+  await source.collectGarbage()
+  assert.deepEqual([await scene.keys(OBJECTS), await scene.keys(ofDrill)], [shared, []])
+})

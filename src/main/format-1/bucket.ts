@@ -20,7 +20,6 @@ import { hasFormat1, withOldClusters } from './view.ts'
 export const KEPT = 'format-1'
 /** Other programs may have objects below `domain/`, too. */
 const OLD_KEY = /^domain\/[\da-f-]{36}\/(committed$|origin\.json$|(manifest|table|tail|lease)\/)/
-const DELETES_AT_ONCE = 1000
 
 /** @returns how many manifests and tail objects were not copied before */
 export async function copyCluster(options: CopyOptions, { shards }: ClusterFile): Promise<number> {
@@ -106,11 +105,7 @@ export async function removeOldObjects(io: IoRunner, logger: Logger): Promise<nu
   // The pointers first: a member that migrates later then sees that nothing is left to copy.
   const isPointer = (key: string): boolean => key.endsWith('/committed')
   const all = [keys.filter(isPointer), keys.filter(key => !isPointer(key)), kept]
-  for (const some of [...all, [mark]]) {
-    for (let at = 0; at < some.length; at += DELETES_AT_ONCE) {
-      await io.run({ type: 'remove', keys: some.slice(at, at + DELETES_AT_ONCE) })
-    }
-  }
+  for (const some of [...all, [mark]]) await io.run({ type: 'remove', keys: some })
   return all.flat().length
 }
 

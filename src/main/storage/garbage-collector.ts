@@ -7,11 +7,14 @@
  *
  * Invariant: each unused object is in the watch (object-watch.ts), or in what is left of the scan,
  * or its row is newer than the watch's sequence. A scan gives back all that it does not delete.
+ * An object that cannot be deleted keeps its row. The scan goes on, and its last round fails.
  */
 
 import { objectKey } from '../../codec/bucket/bucket-layout.ts'
 import { uuidBytes } from '../../codec/uuid.ts'
 import type { CollectedGarbage, Keeper } from '../../shared/bucket/garbage-tasks.ts'
+import { isRetryable } from '../../shared/bucket/retry.ts'
+import { type StuckGarbage, stuckError, stuckIn } from '../../shared/bucket/stuck-garbage.ts'
 import { clock } from '../../shared/clock.ts'
 import { type CollectableObject, SCAN_ROWS_MAX } from '../../shared/reads/object-reads.ts'
 import { encodeWrite } from '../../shared/writes/parts.ts'
@@ -32,12 +35,20 @@ import { UnusedMark } from './unused-mark.ts'
 const ROUND_MS = 3_000
 /** With so much garbage, one more page still fits into one write, and one request to S3. */
 const GATHERED_MAX = OBJECT_IDS_MAX - SCAN_ROWS_MAX
+/** When so many objects all outlast the retries, the bucket takes no deletes: the scan ends. */
+const OUTAGE_OBJECTS = 100
 
 /** The result of a round: how much was deleted. */
 export interface ShardGarbage
   extends Omit<
     CollectedGarbage,
-    'objectsUpTo' | 'nextDueAt' | 'sizeBytes' | 'uploadsRefusal' | 'keepers' | 'hasRemains'
+    | 'objectsUpTo'
+    | 'nextDueAt'
+    | 'sizeBytes'
+    | 'uploadsRefusal'
+    | 'keepers'
+    | 'hasRemains'
+    | 'stuck'
   > {
   /** Bytes of everything that was deleted. */
   bytes: number
@@ -57,6 +68,8 @@ interface Scan {
   left?: readonly IdRange[]
   /** When the oldest preregistration was made that has not expired. */
   oldestMadeAt: number | null
+  /** The first garbage that stays. */
+  stuck?: StuckGarbage | undefined
   /** Of all its rounds, by key, as they were first seen: one may go after it has kept some rows. */
   keepers?: ReadonlyMap<string, Keeper>
 }
@@ -154,9 +167,11 @@ export class GarbageCollector {
       uploadsRefusal,
       keepers = [],
       hasRemains,
+      stuck,
       ...found
     } = await this.#collectBucket(isDryRun)
     this.#warnOfUploads(uploadsRefusal)
+    scan.stuck ??= stuck
     const seen = keepers.map(one => [one.key, one] as const)
     scan.keepers = new Map([...seen, ...(scan.keepers ?? [])])
     const rows = { objects: 0, expiredPreregistrations: 0, bytes: sizeBytes, isDone: false }
@@ -176,8 +191,11 @@ export class GarbageCollector {
       this.#scan = undefined
       await this.#mark.update(watch)
       this.#completed(scan, nextDueAt)
+      // The shard stays due.
+      if (scan.stuck !== undefined) this.#seen = undefined
     }
     if (report.isDone && hasRemains) await this.#collectRetired(isDryRun, report)
+    if (report.isDone && scan.stuck !== undefined) throw stuckError(scan.stuck)
     return report
   }
 
@@ -262,7 +280,7 @@ export class GarbageCollector {
         garbage.push(...page.objects.filter(one => !one.isPreregistered))
         left = page.left
       } while (left.length > 0 && garbage.length <= GATHERED_MAX && goesOn())
-      await this.#deleteGarbage(garbage, round)
+      await this.#deleteGarbage(garbage, scan, round)
       scan.left = left
       if (!goesOn()) break
     }
@@ -286,6 +304,7 @@ export class GarbageCollector {
   /** Deletes objects that were garbage at `objectsUpTo` already: no reader uses an older state. */
   async #deleteGarbage(
     garbage: readonly CollectableObject[],
+    scan: Scan,
     { isDryRun, watch, objectsUpTo, report }: Round,
   ): Promise<void> {
     if (garbage.length === 0) return
@@ -295,14 +314,32 @@ export class GarbageCollector {
       if (!isDryRun && states[i] !== 'garbage') watch.ids.add(objectId)
     }
     const old = garbage.filter((_, i) => states[i] === 'garbage')
-    if (old.length > 0 && !isDryRun) {
-      this.#committer.tenure.expectTaking()
-      const keys = old.map(({ objectId }) => objectKey(objectId))
-      await this.#context.io.run({ type: 'deleteObjects', keys })
-      await this.#write(WRITE_KIND.forgetObjects, idsOf(old))
+    const gone = isDryRun || old.length === 0 ? old : await this.#remove(old, scan, watch)
+    report.objects += gone.length
+    report.bytes += gone.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0)
+  }
+
+  /** Deletes objects, and then the rows of those that are gone. @returns these objects */
+  async #remove(
+    objects: readonly CollectableObject[],
+    scan: Scan,
+    watch: ObjectWatch,
+  ): Promise<CollectableObject[]> {
+    this.#committer.tenure.expectTaking()
+    const keys = objects.map(({ objectId }) => objectKey(objectId))
+    const stuck = await this.#context.io.run({ type: 'deleteObjects', keys }).catch(stuckIn)
+    const staying = new Set(stuck?.keys)
+    if (stuck !== null && staying.size >= Math.max(keys.length, OUTAGE_OBJECTS)) {
+      const error = stuckError(stuck)
+      if (isRetryable(error)) throw error
     }
-    report.objects += old.length
-    report.bytes += old.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0)
+    scan.stuck ??= stuck ?? undefined
+    for (const [i, { objectId }] of objects.entries()) {
+      if (staying.has(keys[i])) watch.ids.add(objectId)
+    }
+    const gone = objects.filter((_, i) => !staying.has(keys[i]))
+    if (gone.length > 0) await this.#write(WRITE_KIND.forgetObjects, idsOf(gone))
+    return gone
   }
 
   /** @returns how many rows were changed */

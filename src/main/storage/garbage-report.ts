@@ -5,6 +5,7 @@
  */
 import type { GarbageReport } from '../../api.ts'
 import { uuidBytes } from '../../codec/uuid.ts'
+import { isStuckError } from '../../shared/bucket/stuck-garbage.ts'
 import type { ArgumentsOf, ResultOf } from '../../shared/reads/index.ts'
 import { OBJECT_IDS_MAX } from '../../shared/writes/write-kinds.ts'
 import type { IoRunner } from '../threads/io-pool.ts'
@@ -33,6 +34,7 @@ export interface CollectionOptions {
   collect: (shard: number) => Promise<ShardGarbage>
 }
 
+/** @throws for garbage that cannot be deleted, only after all shards have had their turn */
 export async function collectEverywhere(options: CollectionOptions): Promise<GarbageReport> {
   const report: GarbageReport = {
     ...{ objects: 0, tables: 0, manifests: 0, tails: 0, uploads: 0, leases: 0, checkpoints: 0 },
@@ -41,10 +43,15 @@ export async function collectEverywhere(options: CollectionOptions): Promise<Gar
     ...(await findUnknownObjects(options)),
   }
   const relatives = new Set<string>()
+  let stuck: unknown
   // Shard 0 last: it deletes the tables of retired clusters that the others have just let go.
   for (const { number } of options.shards.toReversed()) {
     for (let isDone = false; !isDone; ) {
-      const found = await options.collect(number)
+      const found = await options.collect(number).catch((error: unknown) => {
+        if (!isStuckError(error)) throw error
+        stuck ??= error
+      })
+      if (found === undefined) break
       for (const [name, count] of Object.entries(found)) {
         if (typeof count === 'number') report[name as 'objects'] += count
       }
@@ -52,6 +59,7 @@ export async function collectEverywhere(options: CollectionOptions): Promise<Gar
       isDone = found.isDone
     }
   }
+  if (stuck !== undefined) throw stuck
   return { ...report, relatives: [...relatives].sort() }
 }
 

@@ -3,6 +3,7 @@
  * are in workers/io/garbage/collect-retired.ts; this keeps its place between the parts.
  */
 import type { CollectedRetired, RetiredCounts } from '../../shared/bucket/garbage-tasks.ts'
+import { stuckError } from '../../shared/bucket/stuck-garbage.ts'
 import { clock } from '../../shared/clock.ts'
 import type { StorageContext } from './storage-context.ts'
 
@@ -28,7 +29,10 @@ export class RetiredCollector {
     this.#shard = shard
   }
 
-  /** Does the next part, or all of a dry run, and adds what it deletes to `counts`. */
+  /**
+   * Does the next part, or all of a dry run, and adds what it deletes to `counts`.
+   * @throws after the last part, if garbage stays
+   */
   async collect(
     isDryRun: boolean,
     counts: RetiredCounts,
@@ -50,6 +54,7 @@ export class RetiredCollector {
       this.#searched = found.searched
       this.#tell(found)
     }
+    if (found.stuck !== undefined) throw stuckError(found.stuck)
     return { isDone: progress === null && found.noted.length === 0, nextDueAt: found.nextDueAt }
   }
 

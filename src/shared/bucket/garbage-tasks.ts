@@ -1,6 +1,7 @@
 /** Parameters and results of the I/O tasks of garbage collection (docs/inside/storage.md). */
 import { clusterIdOf, isRetiredKey, memberOfCluster } from '../../codec/bucket/bucket-layout.ts'
 import type { ManifestName } from '../../codec/bucket/manifest.ts'
+import type { StuckGarbage } from './stuck-garbage.ts'
 
 /** The state of a shard, from its leader. */
 export interface GarbageCollection {
@@ -31,6 +32,8 @@ export interface CollectedGarbage {
   uploads: number
   /** Why the bucket refuses to list or abort unfinished uploads, if it does. */
   uploadsRefusal?: string
+  /** Garbage that stays. The counts are without it. */
+  stuck?: StuckGarbage | undefined
   leases: number
   checkpoints: number
   sizeBytes: number
@@ -82,7 +85,9 @@ export interface CollectedRetired extends RetiredCounts {
   /** When the next retirement is old enough; null: never. */
   nextDueAt: number | null
   /** For the next part: the keys of the notes at work, and of the last object that was seen. */
-  progress: { notes: string[]; after: string } | null
+  progress: { notes: string[]; after: string; stuck: StuckGarbage | undefined } | null
+  /** In the last part: garbage that stays, also of the parts before. */
+  stuck?: StuckGarbage | undefined
   /** Ids of the clusters without a cluster.json whose shards were searched for. */
   searched: string[]
   /** Shards that were found to be retired, and now have a note. */

@@ -1,9 +1,8 @@
 /** The bucket for I/O tasks: retries each call within a deadline, and lists all pages. */
 import { type BucketReader, readWithin } from '../../shared/bucket/bucket-reads.ts'
+import { deleteAll, deleteKeys, type Undeleted } from '../../shared/bucket/delete-keys.ts'
 import type { CallOptions, ObjectPage, ObjectStore } from '../../shared/bucket/object-store.ts'
 import { withRetry } from '../../shared/bucket/retry.ts'
-
-const DELETES_PER_CALL = 1000
 
 export type BucketObject = ObjectPage['objects'][number]
 
@@ -50,11 +49,14 @@ export class BucketAccess implements BucketReader {
     )
   }
 
-  async delete(keys: readonly string[]): Promise<void> {
-    for (let at = 0; at < keys.length; at += DELETES_PER_CALL) {
-      const some = keys.slice(at, at + DELETES_PER_CALL)
-      await this.#retry(call => this.#bucket.delete(some, call))
-    }
+  /** @throws why an object stays, after it has deleted all that it can */
+  delete(keys: readonly string[]): Promise<void> {
+    return deleteAll(this.#bucket, keys, { deadlineMs: this.#deadlineMs })
+  }
+
+  /** @returns the objects that stay; null when all are gone */
+  tryDelete(keys: readonly string[]): Promise<Undeleted | null> {
+    return deleteKeys(this.#bucket, keys, { deadlineMs: this.#deadlineMs })
   }
 
   /** Aborts unfinished uploads that began before a time; a dry run only counts them. */

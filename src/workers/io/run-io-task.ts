@@ -9,6 +9,7 @@ import { putOnce } from '../../shared/bucket/conditional-put.ts'
 import type { BuiltTable, IoTask } from '../../shared/bucket/io-tasks.ts'
 import type { ObjectStore } from '../../shared/bucket/object-store.ts'
 import { runObjectTask } from '../../shared/bucket/object-tasks.ts'
+import { expectDeleted } from '../../shared/bucket/stuck-garbage.ts'
 import { clock, nextTurn, sleep } from '../../shared/clock.ts'
 import { Memtable } from '../../shared/memtable/memtable.ts'
 import { readMemory } from '../../shared/tables/table-forms.ts'
@@ -84,7 +85,7 @@ export async function runIoTask(task: IoTask, context: IoTaskContext): Promise<u
     case 'list':
       return access.list(task.prefix)
     case 'deleteObjects':
-      await access.delete(task.keys)
+      expectDeleted(await access.tryDelete(task.keys))
       return null
     case 'sweepObjects':
       return sweepObjects(fetchContext(task, context), task)

@@ -92,6 +92,7 @@ class Fixture {
     const io = {
       run: async ({ type }: { type: string }) => {
         ask(type)
+        if (type === 'deleteObjects') return null
         const counts = { tables: 0, manifests: 0, tails: 0, uploads: 0, leases: 0, checkpoints: 0 }
         return { ...counts, relatives: [], sizeBytes: 0, objectsUpTo: 3, nextDueAt: this.nextDueAt }
       },

@@ -1,7 +1,7 @@
 /**
  * Deletes a shard's objects that nothing refers to any more: tables, manifests, tail objects,
  * leases, checkpoints and unfinished uploads. decide.ts relies on the order in which they are
- * listed. They are deleted in such an order that the next round finds the rest after a failure.
+ * listed. One that cannot be deleted stops no other: the next round lists it again.
  */
 import {
   manifestKey,
@@ -17,6 +17,7 @@ import { isRetryable } from '../../../shared/bucket/retry.ts'
 import { BucketAccess } from '../bucket-access.ts'
 import { decideGarbage, type ShardListing } from './decide.ts'
 import { keepersOf } from './keepers.ts'
+import { Remover } from './remover.ts'
 import {
   addTables,
   readCheckpoints,
@@ -46,17 +47,16 @@ export async function collectGarbage(
     listing,
     collection,
   )
-  // Manifests after tables: the next round after a failure reads them again, and finds the rest.
-  const all = [tables, tails, manifests, leases, checkpoints]
-  if (!isDryRun) for (const some of all) await bucket.delete(some.map(({ key }) => key))
+  const remover = new Remover(bucket, isDryRun)
   return {
-    tables: tables.length,
-    manifests: manifests.length,
-    tails: tails.length,
-    leases: leases.length,
-    checkpoints: checkpoints.length,
+    tables: (await remover.remove(tables)).length,
+    tails: (await remover.remove(tails)).length,
+    manifests: (await remover.remove(manifests)).length,
+    leases: (await remover.remove(leases)).length,
+    checkpoints: (await remover.remove(checkpoints)).length,
     ...(await abortUploads(bucket, collection)),
-    sizeBytes: all.flat().reduce((sum, { sizeBytes }) => sum + sizeBytes, 0),
+    sizeBytes: remover.sizeBytes,
+    ...(remover.stuck !== undefined && { stuck: remover.stuck }),
     relatives: listing.relatives.map(({ clusterId }) => clusterId),
     objectsUpTo,
     nextDueAt,

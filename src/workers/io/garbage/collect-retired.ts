@@ -14,6 +14,8 @@
  *     tables, then origins, and the note last. So any leader can go on after a crash.
  *  6. A damaged table, manifest or tail of a retired shard stops nothing; the objects that only it
  *     knew stay.
+ *  7. An object that cannot be deleted keeps only what tells about it: a caller's object the
+ *     shards' states and tables, and any object the origins and the note.
  */
 import {
   CLUSTER_PREFIX,
@@ -30,6 +32,7 @@ import { isRetryable } from '../../../shared/bucket/retry.ts'
 import { BucketAccess, type BucketObject } from '../bucket-access.ts'
 import type { FetchContext } from '../table-fetch.ts'
 import { type Living, readLiving } from './living-shards.ts'
+import { Remover } from './remover.ts'
 import { findObjects, type RetiredShard, readRetiredShard } from './retired-shards.ts'
 import { noteOrphans, readNotes } from './retirements.ts'
 import { addTables, readClusters } from './surroundings.ts'
@@ -83,27 +86,33 @@ export async function collectRetired(
   const retired = due.flatMap(({ shards }) => shards)
   const living = await readLiving(bucket, livingShards, retired)
   if (living === undefined) return result
-  const remove = async (objects: readonly BucketObject[]): Promise<void> => {
-    if (!isDryRun) await bucket.delete(objects.map(({ key }) => key))
-    for (const { sizeBytes } of objects) result.bytes += sizeBytes
-  }
+  const remover = new Remover(bucket, isDryRun)
   const { objects, next } = await findObjects(context, retired, living, progress?.after ?? null)
-  await remove(objects)
-  result.objects = objects.length
+  result.objects = (await remover.remove(objects)).length
+  const stuck = progress?.stuck ?? remover.stuck
   if (next !== null) {
-    return { ...result, progress: { notes: due.map(({ note }) => note.key), after: next } }
+    const noteKeys = due.map(({ note }) => note.key)
+    return {
+      ...result,
+      bytes: remover.sizeBytes,
+      progress: { notes: noteKeys, after: next, stuck },
+    }
   }
 
   const livingIds = new Set(clusters.map(cluster => cluster.clusterId))
   const rest = restOf(due, listed, livingIds, living, kept)
-  for (const some of [rest.members, rest.states, rest.tables]) await remove(some)
+  const members = await remover.remove(rest.members)
+  const states = await remover.remove(stuck === undefined ? rest.states : [])
+  const tables = await remover.remove(stuck === undefined ? rest.tables : [])
+  result.bytes = remover.sizeBytes
   const count = (all: BucketObject[], isOne: (key: string) => unknown): number =>
     all.filter(({ key }) => isOne(key)).length
-  result.checkpoints = count(rest.members, key => key.includes('/checkpoint/'))
-  result.leases = count(rest.states, key => key.includes('/lease/'))
-  result.manifests = count(rest.states, manifestOfKey)
-  result.tails = count(rest.states, tailOfKey)
-  result.tables = rest.tables.length
+  result.checkpoints = count(members, key => key.includes('/checkpoint/'))
+  result.leases = count(states, key => key.includes('/lease/'))
+  result.manifests = count(states, manifestOfKey)
+  result.tails = count(states, tailOfKey)
+  result.tables = tables.length
+  if (stuck ?? remover.stuck) return { ...result, stuck: stuck ?? remover.stuck }
   for (const { note, clusterIds, shards } of isDryRun ? [] : rest.emptied) {
     for (const { shard } of shards) await abortUploads(bucket, shard, now)
     await bucket.delete(shards.map(({ shard }) => originKey(shard)))
