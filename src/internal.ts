@@ -6,15 +6,17 @@
 
 // biome-ignore-all assist/source/organizeImports: the order is for readers
 
-// Time, loops and memory
+// Time, loops, memory and threads
 export { clock, microtask, nextTurn, sleep, type Timer } from './shared/clock.ts'
 export { Loop } from './main/base/loop.ts'
 export { Queue } from './main/base/queue.ts'
 export { inParallel } from './main/base/slots.ts'
 export { SpareBuffers } from './shared/memory/spare-buffers.ts'
-export { askForCollection, newSharedMemory } from './shared/threads/dropped-memory.ts'
+export { askForCollection, newSharedMemory } from './shared/memory/dropped-memory.ts'
 export { copyBytes, freeBuffer, joinBytes } from './shared/memory/bulk-bytes.ts'
 export { type IdRange, IdRanges } from './main/storage/id-ranges.ts'
+export { LoanCounter, ReturnedMemory } from './shared/memory/returned-memory.ts'
+export { type PoolThread, ThreadPool } from './main/threads/thread-pool.ts'
 export { threadOptions } from './main/threads/thread-options.ts'
 export { makeTemporaryDirectory } from './shared/files/temporary-directory.ts'
 

@@ -3,18 +3,22 @@
  * Method: brokers in this process. Memory is measured after a full garbage collection.
  * @slow
  */
+
 import assert from 'node:assert/strict'
 import { rm } from 'node:fs/promises'
+import { availableParallelism } from 'node:os'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
+import type { Worker } from 'node:worker_threads'
+import { ThreadPool } from 'waymark/internal'
 import { DirectoryObjectStore } from '../../src/shared/bucket/stores/directory-object-store.ts'
 import { expectGrowthAtMost, heldMib } from '../../test/support/held-memory.ts'
 import { temporaryDirectory } from '../../test/support/temporary-directory.ts'
-import { keptBatch, Tail, TailCache } from '../src/log/read/tail-cache.ts'
+import { until } from '../../test/support/until.ts'
+import { Tail, TailCache } from '../src/log/read/tail-cache.ts'
 import { Broker } from '../src/node/broker.ts'
 import type { BrokerOptions } from '../src/options/broker-options.ts'
-import { freeSpares } from '../src/protocol/leased-memory.ts'
 import { RecordBatch } from '../src/protocol/record-batch.ts'
 import { batchBytes } from './batches.ts'
 import {
@@ -25,6 +29,7 @@ import {
   produce,
   type Topic,
 } from './model/calls.ts'
+import { newBuffers } from './support/buffers.ts'
 import { WireClient } from './support/wire-client.ts'
 
 const MIB = 1024 * 1024
@@ -44,8 +49,6 @@ async function startOnDisk(t: TestContext, options: BrokerOptions): Promise<Brok
   await objectStore.makeRoot()
   const broker = await Broker.start({
     uploadIntervalMs: 5,
-    // A check thread's garbage would keep requests in memory, and the test cannot collect it.
-    checkThreads: 0,
     ...options,
     metastore: {
       dataDir: join(directory, 'data'),
@@ -78,11 +81,31 @@ async function fill(
   }
 }
 
+/** Resolves when a check thread has had a request. A machine with one core has none by default. */
+async function checkThreadsOf(t: TestContext, client: WireClient): Promise<Set<Worker>> {
+  const threads = new Set<Worker>()
+  // A mock would keep the requests among its arguments.
+  const { run } = ThreadPool.prototype
+  t.after(() => Object.assign(ThreadPool.prototype, { run }))
+  ThreadPool.prototype.run = function (thread, task, transferList) {
+    if ('requests' in task) threads.add(thread.worker)
+    return run.call(this, thread, task, transferList)
+  }
+  const topic = await createTopic(client, 'filler', 1)
+  const bytes = batchBytes({ value: Buffer.alloc(20_000), timestamps: [Date.now()] })
+  await until('a thread gets a request', async () => {
+    await produce(client, 9, [{ topic, partition: 0, bytes }])
+    return threads.size > 0 || availableParallelism() === 1
+  })
+  return threads
+}
+
 for (const partitions of [4, 80]) {
   test(`the caches hold their limits with ${partitions} partitions`, TIMEOUT, async t => {
     const broker = await startOnDisk(t, { cacheBytesMax: 4 * MIB, readCacheBytesMax: 6 * MIB })
     const client = await connect(t, broker)
     const topic = await createTopic(client, 'topic', partitions)
+    await checkThreadsOf(t, client)
     const before = await heldMib()
     await fill(client, topic, partitions, 40)
     await expectGrowthAtMost(4 + 4, before)
@@ -95,6 +118,20 @@ for (const partitions of [4, 80]) {
   })
 }
 
+test('a check thread lets go of the requests that the broker has dropped', TIMEOUT, async t => {
+  const client = await connect(t, await startOnDisk(t, {}))
+  const topic = await createTopic(client, 'topic', 1)
+  const threads = await checkThreadsOf(t, client)
+  const before = await heldMib()
+  // The tail cache keeps each request, so each has a buffer of its own.
+  for (let i = 0; i < 64; i++) await produce(client, 9, [{ topic, partition: 0, bytes: BATCH }])
+  assert.ok((await heldMib()) - before > 30)
+  await deleteTopic(client, topic)
+  await expectGrowthAtMost(8, before)
+  // The end of an idle thread would free its memory too.
+  for (const { threadId } of threads) assert.notEqual(threadId, -1)
+})
+
 test('the tail cache counts what its batches keep of their requests', async () => {
   const small = batchBytes()
   const cases = [
@@ -104,20 +141,20 @@ test('the tail cache counts what its batches keep of their requests', async () =
     { bytes: small, requestBytes: small.length + 50, count: 40_000 },
   ]
   for (const { bytes, requestBytes, count } of cases) {
-    const [cache, tail] = [new TailCache(16 * MIB), new Tail()]
-    freeSpares()
+    const buffers = newBuffers()
+    const [cache, tail] = [new TailCache(16 * MIB, buffers), new Tail()]
     const before = await heldMib()
     // In a function of its own, so that no variable keeps the last request alive.
     const add = (offset: number): void => {
       const request = Buffer.allocUnsafeSlow(requestBytes)
       const batch = new RecordBatch(request.subarray(0, bytes.copy(request)))
       batch.assign(offset, 1)
-      const kept = keptBatch(batch)
+      const kept = cache.kept(batch)
       tail.add(kept)
       cache.count(tail, kept)
     }
     for (let offset = 0; offset < count; offset++) add(offset)
-    freeSpares()
+    buffers.close()
     await expectGrowthAtMost(17, before)
     assert.equal(tail.read(count - 1, MIB)?.length, 1)
     cache.clear()

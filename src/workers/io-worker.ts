@@ -19,7 +19,8 @@ import { runIoTask } from './io/run-io-task.ts'
 /** Tasks whose result is bytes in memory of their own. */
 const WITH_BYTES: ReadonlySet<string> = new Set(['getCallerObject', 'fetchBlocks'])
 
-const returnedMemory = new ReturnedMemory()
+/** A full collection is dear on a thread that has loaded a bucket's client. */
+const returnedMemory = new ReturnedMemory(5000)
 
 /** A loser may end after its task. So each answer reports the requests that have ended so far. */
 const endedRequests: BucketRequest[] = []

@@ -19,8 +19,9 @@ export async function heldMib(): Promise<number> {
 /** @param before an earlier heldMib() */
 export async function expectGrowthAtMost(mib: number, before: number): Promise<void> {
   let grown = (await heldMib()) - before
-  // Spare buffers are freed when they have been idle for a second (spare-buffers.ts).
-  for (let i = 0; i < 3 && grown > mib; i++) {
+  // Spare buffers are freed when they have been idle for a second (spare-buffers.ts), and a
+  // check thread lets go of them a second after its last task (returned-memory.ts).
+  for (let i = 0; i < 10 && grown > mib; i++) {
     await sleep(500)
     grown = (await heldMib()) - before
   }

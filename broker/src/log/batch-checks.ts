@@ -14,8 +14,8 @@
  */
 import { isSharedArrayBuffer } from 'node:util/types'
 import { clock, Queue } from 'waymark/internal'
+import { LEASED_BYTES_MIN } from '../memory/buffer-pool.ts'
 import type { Counts } from '../metrics/counts.ts'
-import { LEASED_BYTES_MIN } from '../protocol/leased-memory.ts'
 import { checkBatch, type RecordBatch } from '../protocol/record-batch.ts'
 import type { TopicConfigs } from '../topics/configs.ts'
 import type { CheckPool } from './check-pool.ts'

@@ -1,16 +1,14 @@
 /**
- * Gives requests to the check threads. These start at the first need, and end when they are idle or
- * one has failed. While none is ready the main thread checks, so nothing waits for a start.
+ * Gives requests to the check threads. These start at the first need, and end when all are idle.
+ * While none is ready the main thread checks, so no request waits for a start or fails with one.
  */
 import type { Logger } from 'waymark'
-import { clock, microtask, type Timer } from 'waymark/internal'
+import { clock, type LoanCounter, microtask, ThreadPool } from 'waymark/internal'
 import type { Counts } from '../metrics/counts.ts'
-import type { RequestToCheck, Verdicts } from './check-task.ts'
-import { CheckThreads } from './check-threads.ts'
+import type { CheckAnswer, CheckTask, RequestToCheck, Verdicts } from './check-task.ts'
 
 /** The requests of a turn share a task until it has so many bytes. */
 const TASK_BYTES = 256 * 1024
-/** Threads that have had no task for one or two of these times end. */
 const IDLE_MS = 10_000
 /** The pause after a start that has failed. */
 const PAUSE_MS = 10_000
@@ -23,33 +21,44 @@ export interface Checking {
 }
 
 export class CheckPool {
-  readonly #size: number
+  #size: number
+  readonly #loans: LoanCounter
   readonly #counts: Counts
-  readonly #logger: Logger
-  #threads: CheckThreads | undefined
-  #idleTimer: Timer | undefined
+  readonly #threads: ThreadPool<CheckTask, CheckAnswer>
   #isUsed = false
-  /** No threads start before this time of clock.monotonicMs(). */
-  #pausedUntil = Number.NEGATIVE_INFINITY
   /** The requests of the next task. */
   #gathered: Checking[] = []
   #gatheredBytes = 0
-  /** Resolves when all threads have exited that were told to. */
-  #ended: Promise<unknown> = Promise.resolve()
 
-  constructor(size: number, counts: Counts, logger: Logger) {
+  constructor(size: number, loans: LoanCounter, counts: Counts, logger: Logger) {
     this.#size = size
+    this.#loans = loans
     this.#counts = counts
-    this.#logger = logger
+    this.#threads = new ThreadPool({
+      entry: new URL('./check-thread.cjs', import.meta.url),
+      name: 'check',
+      // The views and readers that a thread makes for a batch do not outlive it.
+      youngGenerationMb: 4,
+      idleMs: IDLE_MS,
+      kept: () => {
+        const kept = this.#isUsed ? size : 0
+        this.#isUsed = false
+        return kept
+      },
+      pauseMs: () => PAUSE_MS,
+      onFailure: (err, wasReady) =>
+        logger.warn({ err }, `a check thread ${wasReady ? 'has ended' : 'could not start'}`),
+    })
   }
 
-  /** Whether add() may be called now. If there are no threads, it starts them. */
+  /** Whether add() may be called now. It starts the threads that are lacking. */
   isReady(): boolean {
-    if (this.#threads === undefined && this.#size > 0) this.#start()
-    return this.#threads?.isReady ?? false
+    this.#threads.grow(this.#size)
+    return this.#threads.leastBusy() !== undefined
   }
 
   add(checking: Checking): void {
+    this.#loans.count(checking.request.memory)
     this.#gathered.push(checking)
     this.#gatheredBytes += checking.request.memory.byteLength
     if (this.#gatheredBytes >= TASK_BYTES) this.#send()
@@ -57,25 +66,30 @@ export class CheckPool {
   }
 
   /** Resolves when all requests have their verdicts, and all threads have exited. */
-  async close(): Promise<void> {
-    this.#pausedUntil = Number.POSITIVE_INFINITY
+  close(): Promise<void> {
+    this.#size = 0
     this.#send()
-    this.#retire()
-    await this.#ended
+    return this.#threads.close()
   }
 
+  /**
+   * Tasks wait at their thread, which so goes on while the main thread is busy. The memory for
+   * Produce requests bounds them.
+   */
   readonly #send = (): void => {
     const task = this.#gathered
     if (task.length === 0) return
     this.#gathered = []
     this.#gatheredBytes = 0
     this.#isUsed = true
-    if (this.#threads?.isReady !== true) {
+    const thread = this.#threads.leastBusy()
+    if (thread === undefined) {
       // The threads have gone within this turn, so the main thread checks.
       for (const checking of task) microtask(() => checking.onVerdicts([]))
       return
     }
-    this.#threads.run(task.map(({ request }) => request)).then(
+    const requests = task.map(({ request }) => request)
+    this.#threads.run(thread, { requests, everLentBytes: this.#loans.everLentBytes }).then(
       ({ verdicts, busyMs }) => {
         this.#counts.checkMs.pool += busyMs
         for (const [i, checking] of task.entries()) checking.onVerdicts(verdicts[i])
@@ -85,31 +99,5 @@ export class CheckPool {
         for (const checking of task) checking.onFailure(error)
       },
     )
-  }
-
-  #start(): void {
-    if (clock.monotonicMs() < this.#pausedUntil) return
-    const threads: CheckThreads = new CheckThreads(err => {
-      if (this.#threads !== threads) return
-      const { isReady } = threads
-      this.#retire()
-      if (!isReady) this.#pausedUntil = clock.monotonicMs() + PAUSE_MS
-      this.#logger.warn({ err }, `a check thread ${isReady ? 'has ended' : 'could not start'}`)
-    })
-    this.#threads = threads
-    this.#idleTimer = clock.setInterval(() => this.#retireIfIdle(), IDLE_MS).unref()
-    threads.start(this.#size)
-  }
-
-  #retireIfIdle(): void {
-    if (!this.#isUsed && !this.#threads?.isBusy) this.#retire()
-    this.#isUsed = false
-  }
-
-  #retire(): void {
-    clock.clear(this.#idleTimer)
-    const [before, ended] = [this.#ended, this.#threads?.end()]
-    this.#threads = undefined
-    this.#ended = before.then(() => ended)
   }
 }

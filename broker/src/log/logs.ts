@@ -8,6 +8,7 @@
 
 import type { LeaderChange, Logger, Metastore, Partition } from 'waymark'
 import { clock, type Timer } from 'waymark/internal'
+import type { BufferPool } from '../memory/buffer-pool.ts'
 import { ERROR, KafkaError } from '../protocol/errors.ts'
 import { shardsOf } from '../topics/home.ts'
 import { PartitionLog } from './partition-log.ts'
@@ -32,6 +33,7 @@ import { Uploads } from './upload/uploads.ts'
 const IDLE_MS = 600_000
 
 export interface LogsOptions extends RunOptions {
+  readonly buffers: BufferPool
   readonly uploadIntervalMs: number
   /** The bucket is a directory. */
   readonly isBucketOnDisk: boolean
@@ -65,6 +67,7 @@ interface Place {
 }
 
 export class Logs {
+  readonly buffers: BufferPool
   readonly extents: ExtentReader
   readonly backlogs: BacklogReader
   /** Batches that later ones of their producers must not overtake. */
@@ -88,12 +91,13 @@ export class Logs {
     this.#store = store
     this.#options = options
     this.#uploads = new Uploads(store)
-    const { logger, now = () => clock.wallMs() } = options
-    const cache = new TailCache(options.cacheBytesMax)
+    const { buffers, logger, now = () => clock.wallMs() } = options
+    this.buffers = buffers
+    const cache = new TailCache(options.cacheBytesMax, buffers)
     const producers = new KnownProducers(options.memory?.producerBytes ?? Number.POSITIVE_INFINITY)
     this.#shared = { cache, producers, now, logger }
     options.counts?.memory.set('producers', producers)
-    this.#pieces = new PieceCache(store, options.readCacheBytesMax, options.counts)
+    this.#pieces = new PieceCache(store, options.readCacheBytesMax, buffers, options.counts)
     const usedBytes = (): number => cache.sizeBytes
     options.counts?.memory.set('tail_cache', { bytesMax: options.cacheBytesMax, usedBytes })
     this.extents = new ExtentReader(this.#pieces, logger)

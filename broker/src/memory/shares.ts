@@ -1,5 +1,6 @@
 /** Divides `memoryBytesMax` among the parts of a broker: docs/broker/options.md. */
 import { type Check, integer, withDefault } from '../base/checks.ts'
+import { SHARING_BYTES_MIN } from './buffer-pool.ts'
 
 const KIB = 1024
 const MIB = 1024 * KIB
@@ -63,8 +64,8 @@ export function defaultRequestBytes(memoryBytesMax: number): number {
   return Math.min(100 * MIB, sharesOf(memoryBytesMax).produceBytes)
 }
 
-/** Below this limit, requests are not in shared memory (leased-memory.ts), which threads need. */
-export const CHECK_THREAD_BYTES: number = 256 * MIB
+/** Below this limit, requests are not in shared memory, which threads need. */
+export const CHECK_THREAD_BYTES: number = SHARING_BYTES_MIN
 
 /** The default of `checkThreads`. A thread takes memory that no share counts. */
 export function defaultCheckThreads(memoryBytesMax: number, cores: number): number {

@@ -3,6 +3,7 @@
  * that one which is stuck does not hold up the others: a bucket that has stopped fills `produce`
  * and `backlogs`, and consumers that have stopped fill `answers`.
  */
+import type { BufferPool } from '../memory/buffer-pool.ts'
 import type { MemoryShares } from '../memory/shares.ts'
 import { MemoryBudget } from './memory-budget.ts'
 import { RequestBudget } from './request-budget.ts'
@@ -12,6 +13,8 @@ const BYTES_AN_ELEMENT = 4096
 const ELEMENTS_LEAST = 32_768
 
 export interface ClientMemory {
+  /** Requests are read into these. */
+  readonly buffers: BufferPool
   /** Produce requests, until they are answered. */
   readonly produce: RequestBudget
   /** Other requests that are not small, until they are answered. */
@@ -31,8 +34,13 @@ type Shares = Pick<
   'produceBytes' | 'requestBytes' | 'answerBytes' | 'descriptionBytes'
 >
 
-export function clientMemoryOf(memoryBytesMax: number, shares: Shares): ClientMemory {
+export function clientMemoryOf(
+  memoryBytesMax: number,
+  shares: Shares,
+  buffers: BufferPool,
+): ClientMemory {
   return {
+    buffers,
     produce: new RequestBudget(shares.produceBytes),
     requests: new RequestBudget(shares.requestBytes),
     answers: new MemoryBudget(shares.answerBytes),

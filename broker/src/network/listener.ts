@@ -3,7 +3,6 @@
 import { once } from 'node:events'
 import { type AddressInfo, createServer, type Server, type Socket } from 'node:net'
 import { clock, nextTurn } from 'waymark/internal'
-import { freeSpares } from '../protocol/leased-memory.ts'
 import { ProtocolError } from '../protocol/wire.ts'
 import { Connection, type ConnectionOptions, type Origin } from './connection.ts'
 import { checkDirectReads } from './direct-check.ts'
@@ -165,7 +164,6 @@ export class Listener {
     }
     await Promise.all(this.#closed)
     clock.clear(timer)
-    freeSpares()
   }
 }
 

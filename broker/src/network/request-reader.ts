@@ -7,7 +7,7 @@
  *  2. While `isWaiting`, the connection reads no more, so #rest has about one read at most.
  */
 import { copyBytes } from 'waymark/internal'
-import { lease, release } from '../protocol/leased-memory.ts'
+import { release } from '../memory/buffer-pool.ts'
 import { ProtocolError } from '../protocol/wire.ts'
 import type { ClientMemory } from './client-memory.ts'
 import type { MemoryBudget } from './memory-budget.ts'
@@ -175,7 +175,7 @@ export class RequestReader {
     if (sizeBytes === undefined) return false
     this.#waitFor(undefined)
     // A handler that keeps bytes beyond its answer holds or copies them.
-    const larger = lease(sizeBytes)
+    const larger = this.#limits.memory.buffers.lease(sizeBytes)
     if (this.#filled > 0) {
       copyBytes(this.#frame, larger)
       release(this.#frame)

@@ -9,11 +9,11 @@ import { GroupCoordinator } from '../groups/coordinator.ts'
 import { BatchChecks } from '../log/batch-checks.ts'
 import { CheckPool } from '../log/check-pool.ts'
 import { Logs } from '../log/logs.ts'
+import { BufferPool } from '../memory/buffer-pool.ts'
 import { Counts } from '../metrics/counts.ts'
 import { clientMemoryOf } from '../network/client-memory.ts'
 import { Listener } from '../network/listener.ts'
 import type { CheckedOptions } from '../options/broker-options.ts'
-import { limitSpares } from '../protocol/leased-memory.ts'
 import { Source } from '../replica/source.ts'
 import type { BrokerContext } from '../requests/context.ts'
 import { RefusalLog } from '../requests/refusal-log.ts'
@@ -32,8 +32,6 @@ import { FastTopics } from './fast-topics.ts'
 
 /** A broker of a cluster looks so often for changes that others have made to the registry. */
 const POLL_MS = 250
-/** Spare buffers may take this part of memoryBytesMax, besides the shares. */
-const SPARE_SHARE = 3 / 32
 /** For so much of memoryBytesMax, one connection may be before its login. */
 const BYTES_FOR_A_STRANGER = 1024 * 1024
 
@@ -74,6 +72,11 @@ export async function openParts(
   warnOfSpared({ grace, topics, logger: options.logger }, now())
   const acls = options.acls && new Authorizer(topics.table(ACLS), options.acls)
   const counts = new Counts(topicId => topics.byId(topicId) !== undefined)
+  const buffers = new BufferPool(options.memoryBytesMax, {
+    // The test runner sets this for the brokers of all its processes.
+    overwritesReleased: process.env.WAYMARK_OVERWRITE_RELEASED === '1',
+  })
+  ends.add(() => buffers.close())
   const source =
     options.source &&
     replica &&
@@ -85,6 +88,7 @@ export async function openParts(
       nodeId,
       topics,
       counts,
+      buffers,
     }))
   const leadership = new Leadership(store, nodeId)
   const isBucketOnDisk = store.bucketKind === 'directory'
@@ -95,6 +99,7 @@ export async function openParts(
     ...options,
     nodeId,
     now,
+    buffers,
     isBucketOnDisk,
     isRestorable,
     topicsShipped,
@@ -128,7 +133,7 @@ export async function openParts(
     movedMs,
   })
   const rack = source ? undefined : store.members().find(member => member.nodeId === nodeId)?.rack
-  const pool = new CheckPool(options.checkThreads, counts, logger)
+  const pool = new CheckPool(options.checkThreads, buffers.loans, counts, logger)
   ends.add(() => pool.close())
   const broker: BrokerContext = {
     ...{ store, nodeId, clusterId, advertised, options, logger, leadership },
@@ -154,7 +159,7 @@ export async function openParts(
 /** The result has no ports yet. */
 export function listenerOf(broker: BrokerContext, outer: OuterSteps): Listener {
   const { connectionsMax, requestBytesMax, memoryBytesMax } = broker.options
-  const memory = clientMemoryOf(memoryBytesMax, broker.options.memory)
+  const memory = clientMemoryOf(memoryBytesMax, broker.options.memory, broker.logs.buffers)
   for (const share of ['produce', 'requests', 'answers', 'descriptions'] as const) {
     const budget = memory[share]
     broker.counts.memory.set(share, {
@@ -162,7 +167,6 @@ export function listenerOf(broker: BrokerContext, outer: OuterSteps): Listener {
       usedBytes: () => budget.heldBytes,
     })
   }
-  limitSpares(memoryBytesMax * SPARE_SHARE)
   return new Listener({
     ...{ connectionsMax, frameBytesMax: requestBytesMax, memory },
     strangersMax: Math.floor(memoryBytesMax / BYTES_FOR_A_STRANGER),

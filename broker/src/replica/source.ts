@@ -14,6 +14,7 @@ import { BacklogReader } from '../log/read/backlog-reader.ts'
 import { ExtentReader } from '../log/read/extent-reader.ts'
 import { PieceCache } from '../log/read/piece-cache.ts'
 import type { ReadableLog } from '../log/read/readable-log.ts'
+import type { BufferPool } from '../memory/buffer-pool.ts'
 import type { Counts } from '../metrics/counts.ts'
 import { aboutSource } from '../options/source-options.ts'
 import type { ServedSource } from '../requests/context.ts'
@@ -30,6 +31,7 @@ export interface SourceParts extends Owner {
   readonly topics: TopicRegistry
   readonly refreshIntervalMs: number
   readonly readCacheBytesMax: number
+  readonly buffers: BufferPool
   readonly logger: Logger
   readonly counts: Counts
 }
@@ -55,6 +57,7 @@ export class Source implements ServedSource {
     this.#pieces = new PieceCache(
       { objects: { get: this.#get } },
       parts.readCacheBytesMax,
+      parts.buffers,
       parts.counts,
     )
     this.extents = new ExtentReader(this.#pieces, logger)

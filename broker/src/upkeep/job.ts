@@ -4,8 +4,8 @@ import { MetastoreError, type NewObject } from 'waymark'
 import { inParallel } from 'waymark/internal'
 import { type JoinedRange, joinRanges, type Wanted } from '../log/read/joined-ranges.ts'
 import type { ObjectRange } from '../log/read/piece-cache.ts'
+import { adopt, release } from '../memory/buffer-pool.ts'
 import type { RuleCounts } from '../metrics/counts.ts'
-import { adopt, release } from '../protocol/leased-memory.ts'
 import type { RuleName, UpkeepParts } from './parts.ts'
 import { layOut, type WrittenExtent } from './rewritten-objects.ts'
 
@@ -85,7 +85,7 @@ export class Job {
     for (const [i, { rank }] of range.parts.entries()) found[rank] = parts[i]
   }
 
-  /** The job releases memory that the caller has held (leased-memory.ts) at its end. */
+  /** The job releases memory that the caller has held (buffer-pool.ts) at its end. */
   keep(pieces: readonly Uint8Array[]): void {
     for (const piece of pieces) this.#held.push(piece)
     this.heldBytes += bytesOf(pieces)

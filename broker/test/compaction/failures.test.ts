@@ -6,8 +6,9 @@
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { type TestContext, test } from 'node:test'
-import { Worker } from 'node:worker_threads'
+import type { Worker } from 'node:worker_threads'
 import { Metastore } from 'waymark'
+import { ThreadPool } from 'waymark/internal'
 import { Broker } from '../../src/index.ts'
 import { batchBytes } from '../batches.ts'
 import { TIMEOUT } from '../cluster/calls.ts'
@@ -61,14 +62,13 @@ function beforeReplacement(t: TestContext, work: () => Promise<unknown>): void {
 
 /** Calls `onTask` with the thread of compaction, before each task is sent to it. */
 function watchThread(t: TestContext, onTask: (thread: Worker) => void): void {
-  const { postMessage } = Worker.prototype
-  t.mock.method(Worker.prototype, 'postMessage', function (this: Worker, ...call: [Message]) {
-    if (call[0]?.kind === 'map') onTask(this)
-    postMessage.apply(this, call)
-  })
+  const { run } = ThreadPool.prototype
+  ThreadPool.prototype.run = function (thread, task, transferList) {
+    if (task.kind === 'map') onTask(thread.worker)
+    return run.call(this, thread, task, transferList)
+  }
+  t.after(() => Object.assign(ThreadPool.prototype, { run }))
 }
-
-type Message = { kind?: string } | null
 
 async function uncompactable(broker: Broker): Promise<number> {
   return Number(/^waymark_broker_uncompactable\w* (\d+)/m.exec(await broker.metrics())?.[1])
@@ -124,11 +124,10 @@ test('when the thread dies, the failure is logged and the partition waits', asyn
   await write(broker, 'a=1 a=2', EARLIER)
   let tasks = 0
   watchThread(t, thread => {
-    // The thread fails on a task without extents.
-    if (++tasks === 1) thread.postMessage({})
+    if (++tasks === 1) void thread.terminate()
   })
   await upkeep.run()
-  assert.match(problems.join(), /the thread of compaction has ended/)
+  assert.match(problems.join(), /the thread of compaction has failed/)
   await upkeep.run()
   assert.deepEqual([tasks, await textOf(broker)], [1, '0:a=1 1:a=2'])
   await broker.advanceTime(0)

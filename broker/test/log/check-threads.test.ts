@@ -1,16 +1,16 @@
 /**
  * Goal: check threads change no answer and no stored byte. Their death loses, doubles and reorders
  * no record, and they leave nothing behind.
- * Method: real brokers with real threads, which the test finds by watching piscina's tasks.
+ * Method: real brokers with real threads, which the test finds by watching the pool's tasks.
  * WAYMARK_BROKER_RUNS=100 terminates a hundred threads.
  */
+
 import assert from 'node:assert/strict'
 import { availableParallelism } from 'node:os'
 import { type TestContext, test } from 'node:test'
 import workerThreads, { type Worker } from 'node:worker_threads'
 import fc from 'fast-check'
-import { Piscina } from 'piscina'
-import { clock } from 'waymark/internal'
+import { clock, ThreadPool } from 'waymark/internal'
 import { checkAdviceOf } from '../../../src/main/cli/tuning/check-threads.ts'
 import { decompress } from '../../src/compression/decompress.ts'
 import { CheckPool } from '../../src/log/check-pool.ts'
@@ -21,6 +21,7 @@ import { ERROR } from '../../src/protocol/errors.ts'
 import { batchBytes, withChecksum } from '../batches.ts'
 import { CODECS } from '../compressors.ts'
 import { MUTATIONS, mutated, parameters } from '../mutations.ts'
+import { newBuffers } from '../support/buffers.ts'
 import { type BrokerKit, startBroker, until } from '../support/kit.ts'
 import { WireClient, withClient } from '../support/wire-client.ts'
 import { fetchBatches, newProducerId, produceBatch } from '../support/wire-records.ts'
@@ -33,25 +34,22 @@ interface Watch {
   /** The requests that check threads were given. */
   requests: number
   readonly threads: Set<Worker>
-  /** Called when a task is on its way to one of these threads. */
-  onTask?(threads: Worker[]): void
+  /** Called before a task is sent to this thread. */
+  onTask?(thread: Worker): void
 }
 
 function watchThreads(t: TestContext): Watch {
   const watch: Watch = { requests: 0, threads: new Set() }
-  const { run } = Piscina.prototype
-  Piscina.prototype.run = function (task, options) {
-    const running = run.call(this, task, options)
-    if (this.options.name !== 'check') return running
-    for (const thread of this.threads) watch.threads.add(thread)
-    const { length } = (task as CheckTask).requests
-    watch.requests += length
-    if (length > 0) watch.onTask?.(this.threads)
-    return running
+  const { run } = ThreadPool.prototype
+  ThreadPool.prototype.run = function (thread, task, transferList) {
+    if ('requests' in task) {
+      for (const { worker } of this.serving) watch.threads.add(worker)
+      watch.requests += (task as CheckTask).requests.length
+      watch.onTask?.(thread.worker)
+    }
+    return run.call(this, thread, task, transferList)
   }
-  t.after(() => {
-    Piscina.prototype.run = run
-  })
+  t.after(() => Object.assign(ThreadPool.prototype, { run }))
   return watch
 }
 
@@ -162,10 +160,8 @@ test('threads are terminated under load: no record is lost, doubled or out of or
   const { numRuns: deaths } = parameters(5)
   const terminated = new Set<Worker>()
   let [tasks, closed] = [0, 0]
-  watch.onTask = threads => {
+  watch.onTask = thread => {
     if (++tasks % 7 !== 0 || terminated.size === deaths) return
-    // The first thread gets a task whenever it has none.
-    const [thread] = threads
     terminated.add(thread)
     void thread.terminate()
   }
@@ -224,8 +220,9 @@ test('close() answers the requests that threads have, and ends the threads', asy
   const watch = watchThreads(t)
   await using kit = await startBroker({ checkThreads: 1 })
   await kit.createTopic('tea')
+  const asked = t.mock.method(CheckPool.prototype, 'isReady')
   await kit.produce('tea')
-  assert.equal(watch.threads.size, 0, 'a small request has started a thread')
+  assert.equal(asked.mock.callCount(), 0, 'a small request has started a thread')
   await warmUp(kit, watch)
   let closing: Promise<void> | undefined
   watch.onTask = () =>
@@ -239,19 +236,24 @@ test('close() answers the requests that threads have, and ends the threads', asy
 })
 
 test('idle threads end, and a start that fails is logged and tried again later', async t => {
-  const watch = watchThreads(t)
+  const started = t.mock.method(ThreadPool.prototype, 'start')
   const interval = t.mock.method(clock, 'setInterval')
   const warn = t.mock.fn((_: object, _message: string) => {})
-  const pool = new CheckPool(1, new Counts(), { ...NO_LOGGER, warn })
+  const pool = new CheckPool(1, newBuffers().loans, new Counts(), { ...NO_LOGGER, warn })
   t.after(() => pool.close())
   await until('the thread is ready', () => pool.isReady())
-  interval.mock.calls[0].arguments[0]()
-  await until('the idle thread has ended', () => living(watch) === 0)
+  const [endIdle] = interval.mock.calls[0].arguments
+  endIdle()
+  assert.ok(pool.isReady(), 'a thread has ended before it was idle for a whole interval')
+  endIdle()
+  await until('it has ended', () => started.mock.calls[0].result?.worker.threadId === -1)
   assert.equal(warn.mock.callCount(), 0)
 
-  let aheadMs = 0
-  const { monotonicMs } = clock
-  t.mock.method(clock, 'monotonicMs', () => monotonicMs() + aheadMs)
+  let endPause = (): void => {}
+  t.mock.method(clock, 'setTimeout', (task: () => void) => {
+    endPause = task
+    return {}
+  })
   const RealWorker = workerThreads.Worker
   const failures = [
     function refused(): never {
@@ -268,9 +270,21 @@ test('idle threads end, and a start that fails is logged and tried again later',
     assert.equal(warn.mock.calls[i].arguments[1], 'a check thread could not start')
     assert.deepEqual([pool.isReady(), starts.mock.callCount()], [false, 1])
     starts.mock.restore()
-    aheadMs += 10_000
+    endPause()
   }
   await until('a new thread is ready', () => pool.isReady())
+})
+
+test('a small broker in the process takes no work from the threads of another', async t => {
+  const watch = watchThreads(t)
+  await using large = await startBroker({ checkThreads: 1 })
+  await warmUp(large, watch)
+  await using _small = await startBroker({ memoryBytesMax: 64 * 1024 * 1024 })
+  const before = watch.requests
+  // No spare buffer of this size is left from the warm-up.
+  const batch = batchBytes({ timestamps: [NOW], value: Buffer.alloc(50_000, 'tea') })
+  await withClient(large.broker.address, client => produceBatch(client, 'filler', 0, batch))
+  assert.equal(watch.requests, before + 1)
 })
 
 test('checkThreads follows the bucket and the memory, and needs shared memory', () => {

@@ -3,6 +3,7 @@
  * they ask for; and reads of the bucket are few.
  * Method: Fetch over logs that have just started, so that only the bucket has the batches.
  */
+
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type ExtentColumns, type Metastore, Partition } from 'waymark'
@@ -13,6 +14,7 @@ import { ERROR } from '../../src/protocol/errors.ts'
 import { fetch } from '../../src/requests/fetch.ts'
 import { newBatch } from '../batches.ts'
 import { until } from '../network/server.ts'
+import { newBuffers } from '../support/buffers.ts'
 import {
   type Answer,
   append,
@@ -274,7 +276,7 @@ test('the cache has a limit, and a failed read is repeated', async () => {
   await append(storage.newLogs(), 0, 3, MIB)
   const logs = storage.newLogs()
   const log = await logs.open(TOPIC_ID, 0)
-  const reader = new ExtentReader(new PieceCache(storage.store, 2.5 * MIB), NO_LOGGER)
+  const reader = new ExtentReader(new PieceCache(storage.store, 2.5 * MIB, newBuffers()), NO_LOGGER)
   const load = async (offset: number): Promise<number> =>
     (await reader.load(log, await log.handle.findByOffset(offset))).bytes.length
   const { gets } = storage.bucket

@@ -3,21 +3,21 @@
  * an answer needs it.
  * Method: large extents and a cache for only one of them. Freed memory is overwritten.
  */
+
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Metastore } from 'waymark'
+import { release } from '../../src/memory/buffer-pool.ts'
 import { sharesOf } from '../../src/memory/shares.ts'
 import { clientMemoryOf } from '../../src/network/client-memory.ts'
 import { RequestRoom } from '../../src/network/request-room.ts'
 import { APIS } from '../../src/protocol/apis.ts'
-import { release } from '../../src/protocol/leased-memory.ts'
 import type { BrokerContext } from '../../src/requests/context.ts'
 import { fetch } from '../../src/requests/fetch.ts'
 import { newBatch } from '../batches.ts'
+import { newBuffers } from '../support/buffers.ts'
 import { fetchAll, MIB, requestOf } from './fetches.ts'
 import { newBroker, newClient, openStorage, type Storage, TOPIC_ID, withCalls } from './storage.ts'
-
-process.env.WAYMARK_OVERWRITE_RELEASED = '1'
 
 const EXTENTS = 8
 
@@ -74,7 +74,11 @@ test('a piece that has left the cache is freed when its answer is sent', async (
 test('an answer holds its piece while half of the room for answers stays free', async () => {
   await using storage = await openStorage()
   const { broker, batches, gotten } = await fill(storage, 2)
-  const memory = clientMemoryOf(64 * MIB, { ...sharesOf(64 * MIB), answerBytes: 4 * MIB })
+  const memory = clientMemoryOf(
+    64 * MIB,
+    { ...sharesOf(64 * MIB), answerBytes: 4 * MIB },
+    newBuffers(),
+  )
   const answerAt = async (offset: number) => {
     const room = new RequestRoom(memory, APIS.Fetch.request.api, 0)
     const request = requestOf([{ partition: 0, offset, bytes: 1 }], {})
@@ -100,7 +104,7 @@ test('an answer holds its piece while half of the room for answers stays free', 
 test('an answer to read_committed holds its piece too, if nothing is left out', async () => {
   await using storage = await openStorage()
   const { broker, batches, gotten } = await fill(storage, 2)
-  const memory = clientMemoryOf(64 * MIB, sharesOf(64 * MIB))
+  const memory = clientMemoryOf(64 * MIB, sharesOf(64 * MIB), newBuffers())
   const room = new RequestRoom(memory, APIS.Fetch.request.api, 0)
   const request = { ...requestOf([{ partition: 0, offset: 0, bytes: 1 }], {}), isolationLevel: 1 }
   const answer = await fetch.handle(broker, request, { ...newClient(11), room })

@@ -21,6 +21,7 @@ import { NO_LOGIN } from '../../src/network/identity.ts'
 import type { BrokerContext, Client } from '../../src/requests/context.ts'
 import { RefusalLog } from '../../src/requests/refusal-log.ts'
 import { TopicConfigs } from '../../src/topics/configs.ts'
+import { newBuffers } from '../support/buffers.ts'
 
 export const TOPIC_ID = '11111111-1111-4111-8111-111111111111'
 
@@ -138,6 +139,7 @@ export function withCalls<T extends object>(target: T, calls: Partial<T>): T {
 const LOGS_OPTIONS: LogsOptions = {
   ...{ nodeId: 1, uploadIntervalMs: 0, objectBytesMax: 8 * 2 ** 20, cacheBytesMax: 2 ** 28 },
   readCacheBytesMax: 2 ** 27,
+  buffers: newBuffers(),
   isBucketOnDisk: false,
   logger: NO_LOGGER,
 }

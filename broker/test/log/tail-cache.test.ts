@@ -2,11 +2,13 @@
  * Goal: a tail gives whole batches from any offset that it has, and says when it has it no more.
  * Method: batches of known sizes, in caches with room for some of them.
  */
+
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { keptBatch, Tail, TailCache } from '../../src/log/read/tail-cache.ts'
+import { Tail, TailCache } from '../../src/log/read/tail-cache.ts'
 import type { RecordBatch } from '../../src/protocol/record-batch.ts'
 import { newBatch } from '../batches.ts'
+import { newBuffers } from '../support/buffers.ts'
 
 /** Two records from this offset on. */
 function pairAt(baseOffset: number): RecordBatch {
@@ -16,7 +18,7 @@ function pairAt(baseOffset: number): RecordBatch {
 }
 
 function add(cache: TailCache, tail: Tail, batch: RecordBatch): void {
-  const kept = keptBatch(batch)
+  const kept = cache.kept(batch)
   tail.add(kept)
   cache.count(tail, kept)
 }
@@ -27,7 +29,7 @@ const ROOM = 500
 test('reads whole batches from the one with the offset on', () => {
   const tail = new Tail()
   const batches = [10, 12, 14].map(pairAt)
-  const cache = new TailCache(1_000_000)
+  const cache = new TailCache(1_000_000, newBuffers())
   for (const batch of batches) add(cache, tail, batch)
   const bytes = batches.map(batch => batch.bytes)
   assert.equal(tail.baseOffset, 10)
@@ -43,7 +45,7 @@ test('reads whole batches from the one with the offset on', () => {
 })
 
 test('the oldest batch of all partitions goes first', () => {
-  const cache = new TailCache(3 * (SIZE + ROOM))
+  const cache = new TailCache(3 * (SIZE + ROOM), newBuffers())
   const [one, other] = [new Tail(), new Tail()]
   add(cache, one, pairAt(0))
   add(cache, other, pairAt(0))
@@ -56,7 +58,7 @@ test('the oldest batch of all partitions goes first', () => {
 })
 
 test('a tail that was cleared takes nothing from the others', () => {
-  const cache = new TailCache(2 * (SIZE + ROOM))
+  const cache = new TailCache(2 * (SIZE + ROOM), newBuffers())
   const [cleared, other] = [new Tail(), new Tail()]
   add(cache, cleared, pairAt(0))
   add(cache, other, pairAt(0))
@@ -67,7 +69,7 @@ test('a tail that was cleared takes nothing from the others', () => {
 })
 
 test('a long history is forgotten again', () => {
-  const cache = new TailCache(10 * (SIZE + ROOM))
+  const cache = new TailCache(10 * (SIZE + ROOM), newBuffers())
   const tail = new Tail()
   for (let i = 0; i < 5000; i++) add(cache, tail, pairAt(2 * i))
   assert.equal(tail.baseOffset, 2 * 4990)

@@ -6,7 +6,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { AbortedRange } from '../../src/log/producers/aborted-range.ts'
 import { committedBatches } from '../../src/log/producers/committed-batches.ts'
-import { adopt, release } from '../../src/protocol/leased-memory.ts'
+import { adopt, release } from '../../src/memory/buffer-pool.ts'
 import { newBatch } from '../batches.ts'
 
 test('each part that is left of a piece holds its memory', () => {

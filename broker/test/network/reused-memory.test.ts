@@ -3,17 +3,19 @@
  * Method: each batch is filled with its own number, and later ones push it out of the tail cache.
  * @slow
  */
+
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net'
 import { type TestContext, test } from 'node:test'
 import { batchesOf } from '../../src/log/producers/stored-batches.ts'
 import { ObjectBody } from '../../src/log/upload/object-body.ts'
+import { BufferPool, release } from '../../src/memory/buffer-pool.ts'
 import { Broker } from '../../src/node/broker.ts'
-import { freeSpares, lease, limitSpares, release } from '../../src/protocol/leased-memory.ts'
 import { batchBytes } from '../batches.ts'
 import { requestOf } from '../log/fetches.ts'
 import { createTopic, produce } from '../model/calls.ts'
+import { newBuffers } from '../support/buffers.ts'
 import { WireClient } from '../support/wire-client.ts'
 import { Peer, withSizes } from './peer.ts'
 import { echo, MIB, open, until } from './server.ts'
@@ -76,20 +78,20 @@ test('an answer that waits for its client keeps its batches', { timeout: 60_000 
 })
 
 test('an upload keeps the batches of a request that was refused meanwhile', async () => {
-  const bytes = lease(MIB)
+  const buffers = newBuffers()
+  const bytes = buffers.lease(MIB)
   const topicPartition = { topicId: '11111111-1111-4111-8111-111111111111', partition: 0 }
   const numbers = { baseOffset: 0, lastOffset: 0, maxTimestamp: 0, sizeBytes: MIB }
   const body = new ObjectBody([{ ...numbers, topicPartition, batches: [{ bytes }] } as never])
   await body.holding(async () => {
     release(bytes)
-    assert.notEqual(lease(MIB).buffer, bytes.buffer)
+    assert.notEqual(buffers.lease(MIB).buffer, bytes.buffer)
   })
-  assert.equal(lease(MIB).buffer, bytes.buffer)
-  freeSpares()
+  assert.equal(buffers.lease(MIB).buffer, bytes.buffer)
 })
 
 test('an answer that its client never reads is released when the connection closes', async () => {
-  const chunk = lease(32 * MIB)
+  const chunk = newBuffers().lease(32 * MIB)
   let isAnswered = false
   await using server = await open(async () => {
     isAnswered = true
@@ -100,15 +102,32 @@ test('an answer that its client never reads is released when the connection clos
   await until(() => isAnswered)
   socket.destroy()
   await until(() => chunk.toString('latin1', 0, 8) === 'released')
-  freeSpares()
 })
 
 test('leases are shared memory, except with a limit below 256 MiB', async t => {
-  t.after(() => limitSpares(96 * MIB))
-  for (const mebibytes of [255, 256]) {
-    await using _broker = await Broker.start({ memoryBytesMax: mebibytes * MIB })
-    assert.equal(lease(MIB).buffer instanceof SharedArrayBuffer, mebibytes === 256)
+  const { mock } = t.mock.method(BufferPool.prototype, 'lease')
+  await using large = await Broker.start({ memoryBytesMax: 256 * MIB })
+  await using small = await Broker.start({ memoryBytesMax: 255 * MIB })
+  for (const broker of [large, small]) {
+    using client = await WireClient.connect(broker.address)
+    const topic = await createTopic(client, 'topic', 1)
+    const bytes = batchBytes({ value: Buffer.alloc(VALUE_BYTES), timestamps: [Date.now()] })
+    await produce(client, 9, [{ topic, partition: 0, bytes }])
+    assert.equal(mock.calls.at(-1)?.result?.buffer instanceof SharedArrayBuffer, broker === large)
   }
+})
+
+test('a buffer goes back to its own pool, and is overwritten only if that pool is told to', () => {
+  const [usual, overwriting] = [new BufferPool(1024 * MIB), newBuffers()]
+  const leases = [usual, overwriting].map(pool => pool.lease(MIB).fill('teatimes'))
+  leases.forEach(release)
+  const texts = leases.map(bytes => bytes.toString('latin1', 0, 8))
+  assert.deepEqual(texts, ['teatimes', 'released'])
+  assert.equal(usual.lease(MIB).buffer, leases[0].buffer)
+  usual.close()
+  release(leases[0])
+  assert.notEqual(usual.lease(MIB).buffer, leases[0].buffer, 'a closed pool has kept a spare')
+  assert.equal(overwriting.lease(MIB).buffer, leases[1].buffer)
 })
 
 test('large requests of several clients arrive whole, in few buffers', async () => {

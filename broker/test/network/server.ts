@@ -1,8 +1,10 @@
 /** A listener over the loopback interface whose requests the test answers. */
+
 import { setTimeout } from 'node:timers/promises'
 import { type ClientMemory, clientMemoryOf } from '../../src/network/client-memory.ts'
 import { Listener, type ListenerOptions } from '../../src/network/listener.ts'
 import type { MemoryBudget } from '../../src/network/memory-budget.ts'
+import { newBuffers } from '../support/buffers.ts'
 import { Peer, withSizes } from './peer.ts'
 
 /** Numbers of APIs. The connection has rules of its own for the first two. */
@@ -35,7 +37,7 @@ export interface Limits {
 /** @param requestBytes for Produce requests, and as much for others @param answerBytes likewise */
 export function memoryOf(requestBytes: number, answerBytes: number): ClientMemory {
   const shares = { produceBytes: requestBytes, requestBytes, answerBytes }
-  return clientMemoryOf(64 * MIB, { ...shares, descriptionBytes: answerBytes })
+  return clientMemoryOf(64 * MIB, { ...shares, descriptionBytes: answerBytes }, newBuffers())
 }
 
 export async function open(

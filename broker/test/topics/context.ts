@@ -14,6 +14,7 @@ import { RefusalLog } from '../../src/requests/refusal-log.ts'
 import { ProducerIds } from '../../src/topics/producer-ids.ts'
 import { TopicRegistry } from '../../src/topics/registry.ts'
 import type { Storage } from '../log/storage.ts'
+import { newBuffers } from '../support/buffers.ts'
 
 export async function newContext(
   { store, newLogs }: Storage,
@@ -32,7 +33,7 @@ export async function newContext(
     refusals: new RefusalLog(checked.logger),
     counts,
     checks: new BatchChecks(
-      new CheckPool(0, counts, checked.logger),
+      new CheckPool(0, newBuffers().loans, counts, checked.logger),
       checked.requestBytesMax,
       counts,
     ),

@@ -3,6 +3,7 @@
  * rewrites at that moment, and upkeep's reads wait for theirs.
  * Method: brokers without caches read extents with holes, and extents whose objects go meanwhile.
  */
+
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { Metastore, TransferOptions } from 'waymark'
@@ -15,6 +16,7 @@ import { Job } from '../../src/upkeep/job.ts'
 import { newBatch } from '../batches.ts'
 import { offsetsOf } from '../log/fetches.ts'
 import { withCalls } from '../log/storage.ts'
+import { newBuffers } from '../support/buffers.ts'
 import { fetchFrom, Scene, TIMEOUT } from './scene.ts'
 
 /** The record at each offset has the time 1000 + offset, and an object of its own. */
@@ -121,7 +123,7 @@ test('upkeep reads only while consumers leave room, and takes none of theirs', a
     begun.push(objectId)
     return new Promise(resolve => ends.push(() => resolve(new Uint8Array(1))))
   }
-  const pieces = new PieceCache({ objects: { get } } as Metastore, 0)
+  const pieces = new PieceCache({ objects: { get } } as Metastore, 0, newBuffers())
   const range = { position: 0, sizeBytes: 1 }
   const readLast = (): unknown =>
     pieces.readLast({ ...range, objectId: 'upkeep' }, new AbortController().signal)

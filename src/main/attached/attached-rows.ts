@@ -10,10 +10,10 @@
  */
 import { tableKey } from '../../codec/bucket/bucket-layout.ts'
 import { MetastoreError } from '../../codec/errors.ts'
+import { noteDropped } from '../../shared/memory/dropped-memory.ts'
 import { Memtable } from '../../shared/memtable/memtable.ts'
 import { TableHandle } from '../../shared/tables/table-handle.ts'
 import { TableMemory } from '../../shared/tables/table-memory.ts'
-import { noteDropped } from '../../shared/threads/dropped-memory.ts'
 import type { ShardWords } from '../../shared/threads/shard-words.ts'
 import { OpenTables } from '../../shared/view/open-tables.ts'
 import type { CachedBlocks } from '../shard/cached-blocks.ts'

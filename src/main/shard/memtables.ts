@@ -8,9 +8,9 @@
 
 import type { Manifest } from '../../codec/bucket/manifest.ts'
 import { clock, type Timer } from '../../shared/clock.ts'
+import { noteDropped } from '../../shared/memory/dropped-memory.ts'
 import { fitsEmptyMemtable, Memtable } from '../../shared/memtable/memtable.ts'
 import { isShortage, SHORTAGE_PAUSE_MS } from '../../shared/shortage.ts'
-import { noteDropped } from '../../shared/threads/dropped-memory.ts'
 import type { WorkerLink } from '../threads/worker-link.ts'
 import type { MemtableMemory } from './memtable-memory.ts'
 import type { ShardSharing } from './shard-sharing.ts'

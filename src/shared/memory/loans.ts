@@ -2,6 +2,7 @@
 import { isSharedArrayBuffer } from 'node:util/types'
 import { joinBytes } from './bulk-bytes.ts'
 import type { LentPiece } from './lent-memory.ts'
+import { LoanCounter } from './returned-memory.ts'
 
 /** Fewer bytes are copied faster than a view on them is posted. */
 const LENT_BYTES_MIN = 4096
@@ -11,9 +12,7 @@ export function isWorthLending({ buffer, length }: Uint8Array): boolean {
 }
 
 export class Loans {
-  readonly #everLent = new WeakSet<ArrayBufferLike>()
-  /** Tells the threads when to collect (returned-memory.ts). */
-  #everLentBytes = 0
+  readonly #counter = new LoanCounter()
 
   /** The pieces that are not worth lending are copied to `body`. */
   ofPut(pieces: readonly Uint8Array[]): {
@@ -27,7 +26,7 @@ export class Loans {
     for (const bytes of pieces) {
       if (isWorthLending(bytes)) {
         lent.push({ after, bytes })
-        this.#count(bytes)
+        this.#counter.count(bytes.buffer)
       } else {
         others.push(bytes)
         after += bytes.length
@@ -36,17 +35,11 @@ export class Loans {
     // Memory from Node's pool of small buffers cannot be transferred.
     const body = Buffer.allocUnsafeSlow(after)
     joinBytes(others, body)
-    return { body, lent, everLentBytes: this.#everLentBytes }
+    return { body, lent, everLentBytes: this.#counter.everLentBytes }
   }
 
   ofGet(into: Uint8Array): { into: Uint8Array; everLentBytes: number } {
-    this.#count(into)
-    return { into, everLentBytes: this.#everLentBytes }
-  }
-
-  #count({ buffer }: Uint8Array): void {
-    if (this.#everLent.has(buffer)) return
-    this.#everLent.add(buffer)
-    this.#everLentBytes += buffer.byteLength
+    this.#counter.count(into.buffer)
+    return { into, everLentBytes: this.#counter.everLentBytes }
   }
 }

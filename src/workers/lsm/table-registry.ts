@@ -2,10 +2,10 @@
 import { tableKey } from '../../codec/bucket/bucket-layout.ts'
 import type { Manifest, TableDescription } from '../../codec/bucket/manifest.ts'
 import { ROW_TYPE } from '../../codec/keys.ts'
+import { noteDropped } from '../../shared/memory/dropped-memory.ts'
 import type { TableFiles } from '../../shared/tables/table-files.ts'
 import { TableHandle } from '../../shared/tables/table-handle.ts'
 import { TableMemory } from '../../shared/tables/table-memory.ts'
-import { noteDropped } from '../../shared/threads/dropped-memory.ts'
 import { OpenTables } from '../../shared/view/open-tables.ts'
 
 /** Blocks of a new table that are read at a time: requests wait for it some 50 µs. */

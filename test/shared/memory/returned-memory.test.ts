@@ -2,21 +2,21 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { clock } from '../../../src/shared/clock.ts'
+import { newSharedMemory } from '../../../src/shared/memory/dropped-memory.ts'
 import { Loans } from '../../../src/shared/memory/loans.ts'
 import { ReturnedMemory } from '../../../src/shared/memory/returned-memory.ts'
-import { newSharedMemory } from '../../../src/shared/threads/dropped-memory.ts'
 import { until } from '../../support/until.ts'
 
 const MIB = 1024 * 1024
 
-test('a thread collects for each 64 MiB of new buffers, and when it is idle', t => {
-  let whenIdle = (): void => {}
+test('a thread collects for each 64 MiB of new buffers, and a while after a task', t => {
+  const timers: (() => void)[] = []
   t.mock.method(clock, 'setTimeout', (task: () => void) => {
-    whenIdle = task
-    return { unref: () => undefined }
+    timers.push(task)
+    return { unref: () => ({}) }
   })
   let collections = 0
-  const [loans, returned] = [new Loans(), new ReturnedMemory(() => collections++)]
+  const [loans, returned] = [new Loans(), new ReturnedMemory(1000, () => collections++)]
   const lend = (memory: SharedArrayBuffer): void =>
     returned.note(loans.ofGet(new Uint8Array(memory)).everLentBytes)
   const same = new SharedArrayBuffer(8 * MIB)
@@ -24,8 +24,11 @@ test('a thread collects for each 64 MiB of new buffers, and when it is idle', t 
   assert.equal(collections, 0)
   for (let i = 0; i < 15; i++) lend(new SharedArrayBuffer(8 * MIB))
   assert.equal(collections, 2)
-  whenIdle()
+  assert.equal(timers.length, 1, 'later tasks have put the collection off')
+  timers[0]()
   assert.equal(collections, 3)
+  lend(same)
+  assert.equal(timers.length, 2)
 })
 
 test('new shared memory brings about the collection of what was dropped', async () => {

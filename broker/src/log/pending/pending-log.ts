@@ -13,7 +13,6 @@ import { MetastoreError, type PartitionRecords } from 'waymark'
 import { clock } from 'waymark/internal'
 import { ERROR, KafkaError } from '../../protocol/errors.ts'
 import type { RecordBatch } from '../../protocol/record-batch.ts'
-import { keptBatch } from '../read/tail-cache.ts'
 import type { PartitionState } from '../state/partition-state.ts'
 import { notWritten, type ShardLog } from '../upload/shard-log.ts'
 import type { PendingContext } from './context.ts'
@@ -122,7 +121,7 @@ export class PendingLog {
       // Batches that come in the same turn share a write.
       clock.setImmediate(this.#writeOpen)
     }
-    const kept = keptBatch(batch)
+    const kept = this.#state.shared.cache.kept(batch)
     this.#unsettled.take(kept)
     this.#unsettled.addWriting(kept.bytes.length)
     this.#open.batches.push(kept)

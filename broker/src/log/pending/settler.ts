@@ -6,8 +6,9 @@
  *  1. One write adds an extent, writes its producers' rows and deletes the rows of its batches.
  *  2. No run gets an offset twice: an attempt ends only with its run, or with its topic.
  */
+
+import { hold, release } from '../../memory/buffer-pool.ts'
 import { ERROR, type KafkaError } from '../../protocol/errors.ts'
-import { hold, release } from '../../protocol/leased-memory.ts'
 import type { RecordBatch } from '../../protocol/record-batch.ts'
 import { orNothing } from '../read/time-search.ts'
 import type { PartitionState } from '../state/partition-state.ts'

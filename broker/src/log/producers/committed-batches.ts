@@ -3,7 +3,7 @@
  * leaves aborted batches out itself, because the filters of kafkajs and @platformatic/kafka let
  * some of them through.
  */
-import { hold, release } from '../../protocol/leased-memory.ts'
+import { hold, release } from '../../memory/buffer-pool.ts'
 import {
   batchBytesAt,
   lastOffsetAt,
@@ -17,7 +17,7 @@ import { markerAt } from './markers.ts'
  * The batches below the range's end that were not aborted. If offsets without such a batch follow
  * them, a marker at the last of these offsets moves the consumer on.
  * @param pieces the log's batches from the one with `offset` on. The caller holds the result
- *   instead of them (leased-memory.ts)
+ *   instead of them (buffer-pool.ts)
  */
 export function committedBatches(
   pieces: readonly Uint8Array[],

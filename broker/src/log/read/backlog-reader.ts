@@ -72,7 +72,9 @@ export class BacklogReader {
     sizeBytesMax: number,
     patienceMs: number,
   ): Promise<Backlog[]> {
-    const backlogs = wishes.map(({ log, offset }) => new Backlog(log, offset, this.#reader))
+    const backlogs = wishes.map(
+      ({ log, offset }) => new Backlog(log, offset, this.#reader, this.#pieces.buffers),
+    )
     const extents = Math.ceil(EXTENTS_MAX / wishes.length)
     let left = sizeBytesMax
     for (const [i, wish] of wishes.entries()) {
@@ -113,7 +115,12 @@ export class BacklogReader {
       const sizeBytes = Math.min(2 * streak.servedBytes, shareBytes)
       const isDue = streak.aheadBytes < sizeBytes * (1 - REFILL_SHARE)
       if (!isDue || !this.#pieces.hasRoomAhead(0)) continue
-      const backlog = new Backlog(served[i].log, served[i].nextOffset, this.#reader)
+      const backlog = new Backlog(
+        served[i].log,
+        served[i].nextOffset,
+        this.#reader,
+        this.#pieces.buffers,
+      )
       await backlog.plan(this.#pieces, { sizeBytes, extents, missing: GETS_MAX / 16 })
       ahead.set(backlog, streak)
     }

@@ -1,7 +1,7 @@
 /** The extents of one partition that a fetch reads from the bucket, in their order. */
 import type { ExtentLocation } from 'waymark'
+import type { BufferCounter, BufferPool } from '../../memory/buffer-pool.ts'
 import { ERROR, KafkaError } from '../../protocol/errors.ts'
-import { type BufferCounter, inOwnMemory } from '../../protocol/own-memory.ts'
 import { cutBatches, offsetAfter, type Run } from '../producers/stored-batches.ts'
 import type { ExtentReader } from './extent-reader.ts'
 import type { Piece, PieceCache } from './piece-cache.ts'
@@ -32,16 +32,18 @@ export class Backlog {
   /** The fetch has waited for the bucket. */
   hasWaited = false
   readonly #reader: ExtentReader
+  readonly #buffers: BufferPool
   /** Set by loadFirst(). */
   #first: Run | KafkaError | undefined
   /** The planned extents before this one are served. */
   #nextIndex = 0
 
-  constructor(log: ReadableLog, offset: number, reader: ExtentReader) {
+  constructor(log: ReadableLog, offset: number, reader: ExtentReader, buffers: BufferPool) {
     this.log = log
     this.offset = offset
     this.nextOffset = offset
     this.#reader = reader
+    this.#buffers = buffers
   }
 
   /**
@@ -123,7 +125,7 @@ export class Backlog {
       const { batches, isEnd } = cutBatches(run.bytes, this.nextOffset, left, !mustFit)
       if (batches.length === 0 && !isEnd) break
       // An answer that waits for a slow client may outlive the piece.
-      if (batches.length > 0) found.push(inOwnMemory(batches, counter))
+      if (batches.length > 0) found.push(this.#buffers.inOwnMemory(batches, counter))
       this.servedBytes += batches.length
       this.nextOffset = isEnd ? run.lastOffset + 1 : offsetAfter(batches)
       if (!isEnd) break

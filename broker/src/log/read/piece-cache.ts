@@ -7,9 +7,8 @@
 
 import type { ByteRange, ReadReplica } from 'waymark'
 import { Queue } from 'waymark/internal'
+import { adopt, type BufferPool, release } from '../../memory/buffer-pool.ts'
 import { Counts } from '../../metrics/counts.ts'
-import { adopt, lease, leasesAreShared, release } from '../../protocol/leased-memory.ts'
-import { inOwnMemory } from '../../protocol/own-memory.ts'
 
 /** The memory that a cached piece takes besides its bytes. */
 const PIECE_BYTES = 1000
@@ -41,6 +40,7 @@ export interface Piece extends ObjectRange {
 
 export class PieceCache {
   readonly sizeBytesMax: number
+  readonly buffers: BufferPool
   readonly #store: Pick<ReadReplica, 'objects'>
   readonly #counts: Counts
   /** The piece that was used last comes last. */
@@ -55,8 +55,14 @@ export class PieceCache {
   readonly #waitingLast: (() => void)[] = []
   #isClosed = false
 
-  constructor(store: Pick<ReadReplica, 'objects'>, sizeBytesMax: number, counts = new Counts()) {
+  constructor(
+    store: Pick<ReadReplica, 'objects'>,
+    sizeBytesMax: number,
+    buffers: BufferPool,
+    counts = new Counts(),
+  ) {
     this.#store = store
+    this.buffers = buffers
     this.sizeBytesMax = sizeBytesMax
     this.#counts = counts
     counts.memory.set('extent_cache', {
@@ -193,15 +199,17 @@ export class PieceCache {
     }
   }
 
-  /** The caller holds the result (leased-memory.ts). */
+  /** The caller holds the result (buffer-pool.ts). */
   async #getHeld(objectId: string, range: ByteRange): Promise<Buffer> {
     const { objects } = this.#store
-    if (!leasesAreShared()) {
-      const bytes = inOwnMemory(await objects.get(objectId, range, { overload: 'wait' }))
+    if (!this.buffers.isShared) {
+      const bytes = this.buffers.inOwnMemory(
+        await objects.get(objectId, range, { overload: 'wait' }),
+      )
       adopt(bytes)
       return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
     }
-    const into = lease(range.sizeBytes)
+    const into = this.buffers.lease(range.sizeBytes)
     try {
       await objects.get(objectId, range, { into, overload: 'wait' })
       return into

@@ -4,8 +4,7 @@
  * Unsettled batches stay: no extent has them, and they have a limit of their own (unsettled.ts).
  */
 import { Queue } from 'waymark/internal'
-import { hold, release } from '../../protocol/leased-memory.ts'
-import { inOwnMemory } from '../../protocol/own-memory.ts'
+import { type BufferPool, hold, release } from '../../memory/buffer-pool.ts'
 import { RecordBatch } from '../../protocol/record-batch.ts'
 
 /** The memory that a cached batch takes besides its bytes. */
@@ -48,7 +47,7 @@ export class Tail {
   }
 
   /**
-   * Whole batches from the one with `offset` on. The caller holds them (leased-memory.ts).
+   * Whole batches from the one with `offset` on. The caller holds them (buffer-pool.ts).
    * @param sizeBytesMax the limit of all batches together
    * @param atLeastOne the first batch comes whatever its size
    * @returns none at the end of the log; undefined when the batch of this offset is gone
@@ -76,12 +75,6 @@ export class Tail {
   }
 }
 
-/** The batch in memory that nothing larger shares. The caller holds it (leased-memory.ts). */
-export function keptBatch(batch: RecordBatch): RecordBatch {
-  const bytes = inOwnMemory(batch.bytes)
-  return bytes === batch.bytes ? batch : new RecordBatch(bytes)
-}
-
 interface Added {
   readonly tail: Tail
   readonly nextOffset: number
@@ -91,12 +84,20 @@ interface Added {
 
 export class TailCache {
   readonly #sizeBytesMax: number
+  readonly #buffers: BufferPool
   /** In the order in which they were committed. A tail may have removed its batch already. */
   readonly #added = new Queue<Added>()
   sizeBytes = 0
 
-  constructor(sizeBytesMax: number) {
+  constructor(sizeBytesMax: number, buffers: BufferPool) {
     this.#sizeBytesMax = sizeBytesMax
+    this.#buffers = buffers
+  }
+
+  /** The batch in memory that nothing larger shares. The caller holds it (buffer-pool.ts). */
+  kept(batch: RecordBatch): RecordBatch {
+    const bytes = this.#buffers.inOwnMemory(batch.bytes)
+    return bytes === batch.bytes ? batch : new RecordBatch(bytes)
   }
 
   /** The batch is in its tail already. From now on it counts, and may be evicted. */

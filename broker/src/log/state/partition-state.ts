@@ -20,7 +20,7 @@ import type { KafkaError } from '../../protocol/errors.ts'
 import type { RecordBatch } from '../../protocol/record-batch.ts'
 import type { Aborts } from '../producers/aborts.ts'
 import type { KnownProducers } from '../producers/known-producers.ts'
-import { keptBatch, Tail, type TailCache } from '../read/tail-cache.ts'
+import { Tail, type TailCache } from '../read/tail-cache.ts'
 import { OPEN_ROOM, producerRoomOf } from '../upload/commit-room.ts'
 import type { ExtentOwner } from '../upload/extent-owner.ts'
 import { PartitionProducers } from './partition-producers.ts'
@@ -59,7 +59,7 @@ export class PartitionState implements ExtentOwner {
   end: number
   /** Why this state is not used any more. */
   dropped: KafkaError | undefined
-  protected readonly shared: Shared
+  readonly shared: Shared
 
   /** @param before the state that was dropped, if this broker had one */
   constructor(stored: Stored, term: number, shared: Shared, before?: PartitionState) {
@@ -104,7 +104,7 @@ export class PartitionState implements ExtentOwner {
 
   /** The bucket acknowledges: an extent commits and settles its batches at once. */
   onExtent(batches: readonly RecordBatch[]): void {
-    const kept = batches.map(keptBatch)
+    const kept = batches.map(batch => this.shared.cache.kept(batch))
     this.onCommitted(kept)
     this.onSettled(kept)
   }

@@ -1,8 +1,8 @@
 /** The bytes of an object, from the batches that were gathered for it. */
 import type { TopicPartition } from 'waymark'
 import { clock } from 'waymark/internal'
+import { hold, release } from '../../memory/buffer-pool.ts'
 import type { KafkaError } from '../../protocol/errors.ts'
-import { hold, release } from '../../protocol/leased-memory.ts'
 import type { RecordBatch } from '../../protocol/record-batch.ts'
 import type { ExtentOwner } from './extent-owner.ts'
 import { encodeFooter, type ObjectExtent } from './object-format.ts'

@@ -1,2 +1,2 @@
-/** The first module of the cleaner's thread. It is CommonJS, as shard-thread.cts is. */
-void import('./cleaner-worker.ts')
+/** The module that piscina loads for the cleaner. src/workers/io-thread.cts tells why CommonJS. */
+module.exports = { obey: import('./cleaner-worker.ts').then(worker => worker.obey) }

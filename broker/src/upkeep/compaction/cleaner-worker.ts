@@ -1,6 +1,6 @@
 /** The thread that looks at records for compaction. */
 import { getPriority, setPriority } from 'node:os'
-import { type MessagePort, parentPort } from 'node:worker_threads'
+import { move, transferableSymbol, valueSymbol } from 'piscina'
 import { clean } from './cleaning.ts'
 import { KeyMap } from './key-map.ts'
 import { mapKeys } from './mapping.ts'
@@ -12,18 +12,18 @@ const NICE_MAX = 19
 // Clients come first when processors are few. Only Linux has a priority for each thread.
 if (process.platform === 'linux') setPriority(Math.min(NICE_MAX, getPriority() + NICER_BY))
 
-const port = parentPort as MessagePort
 const maps = new Map<number, KeyMap>()
 
-port.on('message', (order: Order) => {
-  if (order === null) port.close()
-  else if (order.kind === 'open') maps.set(order.mapId, new KeyMap(order))
+export function obey(order: Order): unknown {
+  if (order.kind === 'open') maps.set(order.mapId, new KeyMap(order))
   else if (order.kind === 'forget') maps.delete(order.mapId)
-  else work(order, maps.get(order.mapId) as KeyMap)
-})
+  else return work(order, maps.get(order.mapId) as KeyMap)
+  return null
+}
 
-function work(task: Task, map: KeyMap): void {
+function work(task: Task, map: KeyMap): unknown {
   const result = task.kind === 'map' ? mapKeys(task, map) : clean(task, map)
   const answer: Answer = { result, memory: memoryOf(task) }
-  port.postMessage(answer, answer.memory)
+  // If the store has another copy of piscina, that one clones the answer's own fields instead.
+  return move({ ...answer, [transferableSymbol]: answer.memory, [valueSymbol]: answer } as never)
 }

@@ -18,7 +18,7 @@ import type { CleanedRange, CompactionUpdate, Extent, OffsetRange, Partition } f
 import type { Abort } from '../../log/producers/aborted-range.ts'
 import { readAborts } from '../../log/producers/aborts.ts'
 import { TRANSACTION_ROWS } from '../../log/producers/transaction-rows.ts'
-import { adopt, release } from '../../protocol/leased-memory.ts'
+import { adopt, release } from '../../memory/buffer-pool.ts'
 import { removeAborts } from '../aborted-rows.ts'
 import type { Job } from '../job.ts'
 import { joinable, joinedRange } from '../joining.ts'

@@ -76,10 +76,12 @@ export interface Cleaned {
 export type Task = MapTask | CleanTask
 export type ResultOf<T extends Task> = T extends MapTask ? Mapped : Cleaned
 
-/** A message to the thread. Only tasks are answered; null ends the thread. */
-export type Order =
-  | ({ readonly mapId: number } & (Task | ({ kind: 'open' } & MapSize) | { kind: 'forget' }))
-  | null
+/** A message to the thread. */
+export type Order = { readonly mapId: number } & (
+  | Task
+  | ({ kind: 'open' } & MapSize)
+  | { kind: 'forget' }
+)
 
 export interface Answer<T extends Task = Task> {
   readonly result: ResultOf<T>
