@@ -24,7 +24,7 @@ const GUARANTEES: Record<string, [since: string, ...tests: string[]]> = {
   ],
   Linearizable: [
     '0.1.0',
-    'store/cluster/consistency: a linearizable read at any node sees the write that was acknowledged',
+    'store/cluster/consistency: a linearizable read at any node sees the write',
     'store/cluster/failover: no reader sees rows of a leader without a majority',
   ],
   'Quick to fail over': [

@@ -47,7 +47,7 @@ async function open(t: TestContext, isCold: boolean) {
   const [log, other, journal] = [0, 1, 2].map(one => formula.tp(one))
   const ids = await store.preregisterObjects(log, 3)
   await store.records('journal').put(journal, 'end', Uint8Array.of(0))
-  for (const tp of isCold ? [] : [log, other]) await store.listExtents(tp, { limit: ROUNDS })
+  for (const tp of isCold ? [] : [log, other]) await store.validate(tp)
   return { store, bucket, formula, log, other, journal, ids, placeOf, kept }
 }
 

@@ -28,7 +28,7 @@ function objectOf(objectId: string, round: number, maxTimestamp: number, sizeByt
   return { objectId, footerPosition: 2 * sizeBytes, sizeBytes: 2 * sizeBytes + 1, extents }
 }
 
-/** The timestamps tell the write. It moves bytes between the first two extents, and keeps their sum. */
+/** The timestamps tell the write. It moves bytes between the first two extents. */
 async function change(store: Metastore, write: number): Promise<void> {
   const ids = await store.preregisterObjects(BOTH[0], CHANGED.length, PATIENT)
   const moved = write % 900

@@ -49,8 +49,8 @@ export interface BrokerOptions {
   /**
    * Where the data goes: the options of a metastore, which the broker opens and closes, or an open
    * one, which stays open. Default: everything in memory and in a temporary directory, gone after
-   * close(). In options, `writeOrder` defaults to 'partition'. An open one keeps its own: the broker
-   * is right with both, but with 'shard' one cold partition holds up the others of its shard.
+   * close(). In options, `writeOrder` defaults to 'partition'. An open one keeps its own. Both
+   * work, but with 'shard' one cold partition holds up the others of its shard.
    */
   metastore?: MetastoreOptions | Metastore
   /**

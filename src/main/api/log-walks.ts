@@ -134,7 +134,7 @@ function hasMinOffset({ minOffset = 0 }: { minOffset?: number }): boolean {
   return minOffset > 0
 }
 
-/** The arguments were checked: so INVALID_REQUEST is of a member whose answer fits into no frame. */
+/** The arguments were checked, so INVALID_REQUEST means that a member's answer fits no frame. */
 function unlessTooLarge(error: unknown): undefined {
   if (error instanceof MetastoreError && error.code === 'INVALID_REQUEST') return undefined
   throw error

@@ -1,7 +1,7 @@
 /**
  * Reads that may pass any number of rows. On a worker such a read pauses after each page, so that
- * other calls go on. It keeps its view meanwhile, as a parked read does (workers/parked-requests.ts).
- * So all pages see one state, whichever node or thread has asked, and whoever flushes.
+ * other calls go on. Meanwhile it is parked with its view (workers/parked-requests.ts). So all
+ * pages see one state, whichever node or thread has asked, and whoever flushes.
  *
  * Invariants
  *  1. A page changes the read's progress only by steps that are complete: a miss loses none.

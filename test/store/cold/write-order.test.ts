@@ -1,8 +1,8 @@
 /**
- * Goal: `writeOrder` decides whether a write that waits for the bucket is passed, for callers on any
- * thread and node; and keeping the order costs no further round trips.
- * Method: a bucket that holds its gets. test/releases/guarantees.test.ts has the states that crashes,
- * snapshots, watches, replicas and restores see.
+ * Goal: `writeOrder` decides whether a write that waits for the bucket is passed, for callers on
+ * any thread and node; and keeping the order costs few round trips.
+ * Method: a bucket that holds its gets. test/releases/guarantees.test.ts has the states that
+ * crashes, snapshots, watches, replicas and restores see.
  */
 import assert from 'node:assert/strict'
 import { before, test } from 'node:test'
