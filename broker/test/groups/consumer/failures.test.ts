@@ -9,7 +9,7 @@ import { ERROR } from '../../../src/protocol/errors.ts'
 import { call, create, TIMEOUT } from '../../cluster/calls.ts'
 import { Members } from '../../cluster/members.ts'
 import { eventually } from '../../history/topic-client.ts'
-import { mutantOf } from '../../moments/mutants.ts'
+import { MUTANT, mutantOf } from '../../moments/mutants.ts'
 import { PageClient } from '../../page/scene.ts'
 import { Scene as ReplicaScene } from '../../replica/scene.ts'
 import { Scene } from '../../restore/scene.ts'
@@ -109,7 +109,7 @@ test("a read replica assigns its source's topics, also new ones", TIMEOUT, async
   )
 })
 
-test('the protocol is refused while a broker runs an earlier release', TIMEOUT, async () => {
+test('the protocol is refused while a broker runs an earlier release', MUTANT, async () => {
   await using members = await Members.open()
   const earlier = mutantOf([/\bFORMAT_LEVEL = 2;/, 'FORMAT_LEVEL = 1;'])
   const [old, ...others] = await Promise.all([
