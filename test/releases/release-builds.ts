@@ -2,10 +2,21 @@
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
 import { existsSync } from 'node:fs'
-import { cp, mkdir, mkdtemp, readdir, readFile, rename, rm, writeFile } from 'node:fs/promises'
+import {
+  cp,
+  mkdir,
+  mkdtemp,
+  readdir,
+  readFile,
+  rename,
+  rm,
+  symlink,
+  writeFile,
+} from 'node:fs/promises'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { promisify } from 'node:util'
+import type * as BrokerApi from 'waymark-broker'
 import type * as Api from '../../src/index.ts'
 import type { AdminClient } from '../../src/main/admin/admin-client.ts'
 
@@ -14,6 +25,10 @@ const ROOT = join(BUILD, '..')
 /** Below the root, so that a build finds the dependencies in node_modules. */
 const CACHE = join(ROOT, 'node_modules/.cache/waymark-releases')
 const STEP_MS = 300_000
+const TSC = join(ROOT, 'node_modules/.bin/tsc')
+
+/** The commits of the releases whose nodes can share a cluster with this one. */
+export const COMMITS = { '0.4.0': '7ac6730b', '0.3.0': 'f50167c0' } as const
 
 export type Release = typeof Api & { AdminClient: typeof AdminClient }
 
@@ -47,13 +62,31 @@ export async function releaseOf(commit: string): Promise<Release | undefined> {
     try {
       await run(ROOT, 'git', 'archive', '--output', join(building, 'source.tar'), commit)
       await run(building, 'tar', '-xf', 'source.tar')
-      await run(building, join(ROOT, 'node_modules/.bin/tsc'), '-p', 'tsconfig.build.json')
-      await rename(building, built)
+      await run(building, TSC, '-p', 'tsconfig.build.json', '--noCheck')
+      await rename(building, built).catch(error => {
+        // Another test file may have been quicker.
+        if (!existsSync(built)) throw error
+      })
     } finally {
       await rm(building, { recursive: true, force: true })
     }
   }
   return await load(join(built, 'dist'))
+}
+
+/** As releaseOf(), for the broker. */
+export async function brokerOf(commit: string): Promise<typeof BrokerApi | undefined> {
+  if ((await releaseOf(commit)) === undefined) return undefined
+  const broker = join(CACHE, commit, 'broker')
+  if (!existsSync(join(broker, 'dist'))) {
+    // The release's broker must import the release's metastore.
+    await rm(join(broker, 'node_modules'), { recursive: true, force: true })
+    await mkdir(join(broker, 'node_modules'))
+    await symlink('../..', join(broker, 'node_modules/waymark'))
+    await run(broker, TSC, '-p', 'tsconfig.build.json', '--noCheck', '--outDir', 'building')
+    await rename(join(broker, 'building'), join(broker, 'dist'))
+  }
+  return await import(pathToFileURL(join(broker, 'dist/index.js')).href)
 }
 
 /**

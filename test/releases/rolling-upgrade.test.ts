@@ -1,23 +1,22 @@
 /**
- * Goal: a cluster of 0.3.0 is upgraded node by node while clients write, and loses nothing. Each
- * release reads what the other one writes and sends. The data format rises when the last older
- * reader has gone, and then keeps that release out.
- * Method: 0.3.0 is built from its commit. At every step each node leads a shard, and takes writes
- * and reads for all shards; the shards are flushed, compacted and collected.
+ * Goal: a cluster of 0.4.0 or 0.3.0 is upgraded node by node while clients write, and loses
+ * nothing. Each release reads what the other one writes and sends. The data format rises when the
+ * last reader of 0.3.0 has gone, and then keeps that release out. 0.4.0 can always come back.
+ * Method: a release is built from its commit. At every step each node leads a shard, and takes
+ * writes and reads for all shards; the shards are flushed, compacted and collected.
  * @slow
  */
 import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'
-import { test } from 'node:test'
+import { type TestContext, test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { isDeepStrictEqual } from 'node:util'
 import { DATA_FORMAT_MAX, VERSION } from '../../src/codec/versions.ts'
 import type { Metastore, MetastoreError, ReadReplica } from '../../src/index.ts'
 import { appending } from './appending.ts'
 import { MixedCluster, NODE_IDS, until } from './mixed-cluster.ts'
-import { releaseOf, thisRelease } from './release-builds.ts'
+import { COMMITS, releaseOf, thisRelease } from './release-builds.ts'
 
-const COMMIT = 'f50167c0'
 const TOPIC_ID = '00112233-4455-4677-8899-aabbccddeeff'
 /** Enough to have some in every shard. */
 const PARTITIONS = 12
@@ -87,9 +86,15 @@ async function repeated<T>(call: () => Promise<T>): Promise<T> {
   }
 }
 
-test('0.3.0 is upgraded node by node under load, and a node can go back', async t => {
-  const [old, present] = [await releaseOf(COMMIT), await thisRelease()]
-  if (old === undefined) return t.skip(`the checkout has no git history with commit ${COMMIT}`)
+for (const [version, commit] of Object.entries(COMMITS)) {
+  test(`${version} is upgraded node by node under load, and a node can go back`, t =>
+    upgradeUnderLoad(t, version, commit))
+  test(`nodes of ${version} join a cluster that this release has created`, t => join(t, commit))
+}
+
+async function upgradeUnderLoad(t: TestContext, version: string, commit: string): Promise<void> {
+  const [old, present] = [await releaseOf(commit), await thisRelease()]
+  if (old === undefined) return t.skip(`the checkout has no git history with commit ${commit}`)
   await using cluster = await MixedCluster.start([old, old, old], {
     tailIntervalMs: 1000,
     durability: 'os',
@@ -120,7 +125,7 @@ test('0.3.0 is upgraded node by node under load, and a node can go back', async 
     await work()
     await cluster.run(1, present)
     await work()
-    assert.deepEqual(await versions(), [VERSION, '0.3.0', '0.3.0'])
+    assert.deepEqual(await versions(), [VERSION, version, version])
     await cluster.run(2, present)
     await work()
     await cluster.run(2, old)
@@ -155,23 +160,28 @@ test('0.3.0 is upgraded node by node under load, and a node can go back', async 
   await repeated(() => cluster.node(1).flush())
   await replicas[1].refresh()
   await Promise.all(clients.map(client => repeated(() => client.check(replicas[1]))))
-  const refusal = { code: 'NEWER_FORMAT', message: /data format 3 is newer than 2/ }
-  await assert.rejects(cluster.readReplica(old), refusal)
-})
+  if (version === '0.3.0') {
+    const refusal = { code: 'NEWER_FORMAT', message: /data format 3 is newer than 2/ }
+    return await assert.rejects(cluster.readReplica(old), refusal)
+  }
+  await cluster.run(1, old)
+  await Promise.all(clients.map(client => repeated(() => client.check(cluster.node(1)))))
+}
 
-test('nodes of 0.3.0 join a cluster that this release has created', async t => {
-  const [old, present] = [await releaseOf(COMMIT), await thisRelease()]
-  if (old === undefined) return t.skip(`the checkout has no git history with commit ${COMMIT}`)
+async function join(t: TestContext, commit: string): Promise<void> {
+  const [old, present] = [await releaseOf(commit), await thisRelease()]
+  if (old === undefined) return t.skip(`the checkout has no git history with commit ${commit}`)
   await using cluster = await MixedCluster.start([present, old, old])
   await until('all is well', async () => (await cluster.overview(2, present)).health === 'healthy')
   const client = new Client(cluster, 0)
   for (let i = 0; i < WRITES_A_STEP; i++) await client.append()
   for (const node of cluster.nodes.values()) await repeated(() => client.check(node))
-})
+}
 
 test('five nodes of 0.3.0 get racks, and hand no shard back and forth', async t => {
-  const [old, present] = [await releaseOf(COMMIT), await thisRelease()]
-  if (old === undefined) return t.skip(`the checkout has no git history with commit ${COMMIT}`)
+  const commit = COMMITS['0.3.0']
+  const [old, present] = [await releaseOf(commit), await thisRelease()]
+  if (old === undefined) return t.skip(`the checkout has no git history with commit ${commit}`)
   const ids = [1, 2, 3, 4, 5]
   const settings = { electionTimeoutMs: 500 }
   await using cluster = await MixedCluster.start(
