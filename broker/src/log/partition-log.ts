@@ -18,8 +18,8 @@
  * refuses all of them: with REQUEST_TIMED_OUT if they may be written. Stage 6 tries again.
  *
  * Invariants
- *  1. A batch that was refused comes again before later ones of its producer are taken. So does one
- *     that may still be with the leader before.
+ *  1. A batch that was refused comes again before later ones of its producer are taken. The same
+ *     holds for a batch that the previous leader may still hold.
  *  2. The acknowledger changes only while all of the partition is settled.
  */
 

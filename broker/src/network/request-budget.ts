@@ -7,7 +7,7 @@
  *     requests that the broker works on.
  *  2. Outside the lane `advance`, a request holds less than twice the bytes that have come.
  *  3. A request may grow while the others of its lane hold less than a limit, which rises as it
- *     grows. So the one that has grown last can always finish, and none wait in a ring.
+ *     grows. So the one that has grown last can always finish, and there is no deadlock.
  *  4. A lane is overdrawn by one request at most.
  */
 import { clock } from 'waymark/internal'
