@@ -4,8 +4,8 @@
  * Invariants
  *  1. A key counts as deleted only when the store has said so.
  *  2. Only keys that are left are sent again, and those that have failed go last.
- *  3. A store of the caller's does not say which key has failed. Its failed call is split in halves,
- *     until the key stands alone.
+ *  3. A store of the caller's does not say which key has failed. Its failed call is split in
+ *     halves, until the key stands alone.
  *  4. The deadline and the pauses begin anew whenever keys were deleted or refused.
  */
 import { setMaxListeners } from 'node:events'

@@ -37,7 +37,7 @@ const MESSAGE_LENGTH_MAX = 500
 
 /** The codes by which OAuth refuses credentials (RFC 6749 and 8693). */
 const OAUTH_REFUSAL =
-  /invalid_(grant|client|request|scope|target)|unauthorized_client|unsupported_grant_type|access_denied|(disabled|deleted)_client/
+  /invalid_(grant|request|scope|target)|[a-z]_client|unsupported_grant_type|access_denied/
 
 const OK = 200
 const NOT_FOUND = 404
