@@ -90,8 +90,9 @@ function lockedIn(folder: string): string[] {
   return Object.keys(packages).map(path => path.replace(/.*node_modules\//, ''))
 }
 
+/** But for `buffer`, which only browsers load: lib-storage pins an old version of it. */
 function twiceIn(folder: string): string[] {
-  return lockedIn(folder).filter((name, i, all) => all.indexOf(name) < i)
+  return lockedIn(folder).filter((name, i, all) => name !== 'buffer' && all.indexOf(name) < i)
 }
 
 /** Runs the program of a README, with the broker imported from `brokerName`. */
@@ -178,12 +179,15 @@ test('from tarballs', options, async t => {
     }
   })
 
-  await t.test('waymark alone, which brings the AWS SDK, and no package twice', async () => {
-    const folder = await project('alone', tarballOf('waymark'))
-    await assertAllWorks(folder)
-    assert.ok(lockedIn(folder).includes(S3_CLIENT))
-    assert.deepEqual(twiceIn(folder), [])
-  })
+  await t.test(
+    'waymark alone, which brings the AWS SDK, and no package that it loads twice',
+    async () => {
+      const folder = await project('alone', tarballOf('waymark'))
+      await assertAllWorks(folder)
+      assert.ok(lockedIn(folder).includes(S3_CLIENT))
+      assert.deepEqual(twiceIn(folder), [])
+    },
+  )
 
   await t.test("beside the project's own version of the AWS SDK, which it shares", async () => {
     const folder = await project('own-sdk', tarballOf('waymark'), `${S3_CLIENT}@${OTHER_SDK}`)

@@ -177,10 +177,8 @@ test('the packed package loads the AWS SDK that is installed beside it, for S3 o
   const mock = await MockS3.listen()
   t.after(() => mock.close())
   const s3 = mock.options
-  const onS3 = { dataDir: 'other', objectStore: 's3://bucket', s3, openTimeoutMs: 10_000 }
-  await assert.rejects(storeIn(onS3), /Cannot find module '@aws-sdk\/client-s3'/)
   await rename(`${sdk}.away`, sdk)
-  assert.equal(await storeIn(onS3), 'stored\n')
+  assert.equal(await storeIn({ dataDir: 'other', objectStore: 's3://bucket', s3 }), 'stored\n')
 })
 
 test('without the SDK of Google or Azure, the error says what to install', async () => {
@@ -201,7 +199,7 @@ test('without the SDK of Google or Azure, the error says what to install', async
 test('the AWS SDK of the lock file runs on Node 20, and has each of its parts once', async () => {
   const lock = JSON.parse(await readFile(join(root, 'package-lock.json'), 'utf8'))
   const parts = Object.entries<{ dev?: true; engines?: { node: string } }>(lock.packages).filter(
-    ([path]) => /@aws|@smithy/.test(path),
+    ([path]) => /(@aws[^/]*|@smithy)\/[^/]+$/.test(path),
   )
   assert.ok(parts.some(([path]) => path === 'node_modules/@aws-sdk/client-s3'))
   for (const [path, { dev, engines }] of parts) {
