@@ -20,6 +20,7 @@ import {
   serverEndpoint,
   withoutServer,
 } from '../s3/s3-server.ts'
+import { watchFailedTasks } from '../support/failed-tasks.ts'
 import { temporaryDirectory } from '../support/temporary-directory.ts'
 import { goWholeRound } from './object-round.ts'
 
@@ -120,19 +121,19 @@ describe('a metastore on S3', { skip: withoutServer }, () => {
     await proxy.close()
   })
 
-  test('close does not wait for a bucket that hangs', async () => {
+  test('close does not wait for a bucket that hangs', async t => {
+    const failedTasks = watchFailedTasks(t)
     const proxy = await FaultProxy.listen(serverEndpoint())
+    t.after(() => proxy.close())
     const store = await Metastore.open(options({ s3: s3Options(proxy.endpoint) }))
     await store.records('test').put(TP, 'key', Buffer.from('value'))
     proxy.plan = () => ({ type: 'hang' })
+    proxy.requests.length = 0
     const flushing = store.flush().catch((error: unknown) => error)
-    const tablePuts = () => proxy.requests.filter(({ url }) => url.includes('.sst')).length
-    while (tablePuts() === 0) await sleep(5)
+    while (proxy.requests.length === 0) await sleep(5)
     await store.close()
-    // A request that stalls is given up and sent again.
-    assert.equal(tablePuts(), 1)
+    assert.deepEqual(await failedTasks(), new Set(['CLOSED']))
     assert.equal(((await flushing) as { code?: string }).code, 'CLOSED')
-    await proxy.close()
   })
 
   test('a bucket that is not there fails the open at once, by its name', async () => {

@@ -25,7 +25,7 @@ const MIB = 1024 * 1024
 const TIMEOUTS = { requestMs: 400, connectMs: 400 }
 const STALLED = { code: 'UNAVAILABLE', message: /no progress for 400 ms/ }
 /** Of the store that never gives up: a call that waits for a request which hangs fails its test. */
-const NO_TIMEOUTS = { requestMs: 2 ** 31 - 1, connectMs: 2 ** 31 - 1 }
+const NO_TIMEOUTS = { requestMs: 3_600_000, connectMs: 3_600_000 }
 const TIMEOUT = { timeout: 60_000 }
 const FAST: RetryOptions = { deadlineMs: 10_000, baseDelayMs: 2, maxDelayMs: 20 }
 /** More than two parts. */
