@@ -5,10 +5,11 @@
  */
 import assert from 'node:assert/strict'
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
-import { dirname, join, posix } from 'node:path'
+import { join, posix } from 'node:path'
 import test from 'node:test'
 import { ERROR_CODES } from '../src/codec/errors.ts'
 import { brokenLinksIn, linksOf, pagesIn } from './programs/docs/links.ts'
+import { projectRoot as root } from './support/project-root.ts'
 
 /** What each part of src may import; index.ts and level.ts may import all of it. */
 const LAYERS: Readonly<Record<string, readonly string[]>> = {
@@ -81,7 +82,6 @@ interface Import {
   line: number
 }
 
-const root = projectRoot(import.meta.dirname)
 const FOLDERS = ['src', 'test', 'bench', 'examples']
 const BROKER_FOLDERS = ['broker/src', 'broker/test', 'broker/bench']
 const files = [...FOLDERS, ...BROKER_FOLDERS].flatMap(sourcesIn)
@@ -90,10 +90,6 @@ const isBroker = (file: string): boolean => file.startsWith('broker/src/')
 const isSource = (file: string): boolean => file.startsWith('src/')
 /** Part of one of the packages. */
 const isShipped = (file: string): boolean => isSource(file) || isBroker(file)
-
-function projectRoot(from: string): string {
-  return existsSync(join(from, 'package.json')) ? from : projectRoot(dirname(from))
-}
 
 function sourcesIn(folder: string): string[] {
   if (!existsSync(join(root, folder))) return []

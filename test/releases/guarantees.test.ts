@@ -14,9 +14,9 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { EXTENT_BYTES, OFFSETS } from '../../bench/cold/formula.ts'
 import { levelled } from '../../bench/cold/shapes.ts'
 import { Metastore, ReadReplica } from '../../src/index.ts'
-import { until } from '../store/cluster/calls.ts'
 import { Source } from '../store/cold/scene.ts'
 import { temporaryDirectory } from '../support/temporary-directory.ts'
+import { until } from '../support/until.ts'
 
 const ROUNDS = 2500
 const END = ROUNDS * OFFSETS

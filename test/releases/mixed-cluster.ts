@@ -3,7 +3,6 @@ import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'
 import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
-import { setTimeout as sleep } from 'node:timers/promises'
 import type { ClusterOptions, Metastore, MetastoreOptions, ReadReplica } from '../../src/index.ts'
 import type { Overview } from '../../src/main/node/overview.ts'
 import { freePorts } from '../support/free-ports.ts'
@@ -13,14 +12,6 @@ import type { Release } from './release-builds.ts'
 export const NODE_IDS: readonly number[] = [1, 2, 3]
 const HOST = '127.0.0.1'
 const TOKEN = 'a token of the tests, and long enough'
-const LOOKS_MAX = 3000
-
-export async function until(what: string, holds: () => unknown): Promise<void> {
-  for (let looks = 0; !(await holds()); looks++) {
-    assert.ok(looks < LOOKS_MAX, `waited in vain until ${what}`)
-    await sleep(20)
-  }
-}
 
 export class MixedCluster implements AsyncDisposable {
   readonly clusterId: string = randomUUID()

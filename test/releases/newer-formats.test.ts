@@ -28,8 +28,8 @@ import { scanSegment } from '../../src/main/log/segment-reader.ts'
 import { sealed } from '../codec/refuses-file.ts'
 import { load } from '../main/cli/offline/dumping.ts'
 import { temporaryDirectory } from '../support/temporary-directory.ts'
+import { until } from '../support/until.ts'
 import { filesIn } from './files-in.ts'
-import { until } from './mixed-cluster.ts'
 
 const TP = { topicId: '00112233-4455-4677-8899-aabbccddeeff', partition: 0 }
 const VALUE = Uint8Array.of(7)

@@ -10,8 +10,9 @@ import { join } from 'node:path'
 import { test } from 'node:test'
 import { DATA_FORMAT_MAX, VERSION } from '../../src/codec/versions.ts'
 import { SILENT } from '../../src/main/base/logger.ts'
+import { until } from '../support/until.ts'
 import { filesIn } from './files-in.ts'
-import { MixedCluster, NODE_IDS, until } from './mixed-cluster.ts'
+import { MixedCluster, NODE_IDS } from './mixed-cluster.ts'
 import { changedRelease, thisRelease } from './release-builds.ts'
 
 const NEXT = DATA_FORMAT_MAX + 1

@@ -9,7 +9,6 @@ import { statSync } from 'node:fs'
 import { readdir, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { setTimeout as sleep } from 'node:timers/promises'
 import { decodeManifest } from '../../src/codec/bucket/manifest.ts'
 import {
   Metastore,
@@ -21,6 +20,7 @@ import {
 import { MemoryObjectStore } from '../../src/shared/bucket/stores/memory-object-store.ts'
 import { watchFailedTasks } from '../support/failed-tasks.ts'
 import { temporaryDirectory } from '../support/temporary-directory.ts'
+import { until } from '../support/until.ts'
 
 const TP: TopicPartition = { topicId: '22222222-2222-4222-8222-222222222222', partition: 0 }
 
@@ -73,14 +73,6 @@ async function withStore(
 async function levelsOf(store: Metastore): Promise<number[]> {
   const [{ levels }] = (await store.status()).shards
   return levels.flatMap(({ level, tables }) => new Array<number>(tables).fill(level))
-}
-
-async function until(condition: () => Promise<boolean>): Promise<void> {
-  for (let i = 0; i < 3000; i++) {
-    if (await condition()) return
-    await sleep(5)
-  }
-  assert.fail('it does not come about')
 }
 
 /** The same 50 keys in every round, one in ten deleted. */

@@ -9,7 +9,7 @@ import { join } from 'node:path'
 import { test } from 'node:test'
 import { Formula, OFFSETS } from '../../bench/cold/formula.ts'
 import { type AttachedMetastore, Metastore, ReadReplica } from '../../src/index.ts'
-import { until } from './cluster/calls.ts'
+import { until } from '../support/until.ts'
 import { TestCluster } from './cluster/test-cluster.ts'
 
 const ROUNDS = 2600

@@ -13,7 +13,8 @@ import { Metastore, type MetastoreOptions, ReadReplica } from '../../src/index.t
 import { MemoryObjectStore } from '../../src/shared/bucket/stores/memory-object-store.ts'
 import { FaultyObjectStore } from '../support/faulty-object-store.ts'
 import { temporaryDirectory } from '../support/temporary-directory.ts'
-import { bytes, PLACES, until } from './cluster/calls.ts'
+import { until } from '../support/until.ts'
+import { bytes, PLACES } from './cluster/calls.ts'
 
 const [TP] = PLACES
 

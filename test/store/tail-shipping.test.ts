@@ -27,10 +27,10 @@ import { coveringTails } from '../../src/shared/bucket/tail-cover.ts'
 import { watchFailedTasks } from '../support/failed-tasks.ts'
 import { type Fault, FaultyObjectStore, seededRandom } from '../support/faulty-object-store.ts'
 import { temporaryDirectory } from '../support/temporary-directory.ts'
+import { until } from '../support/until.ts'
 
 const TP: TopicPartition = { topicId: '11111111-1111-4111-8111-111111111111', partition: 0 }
 const INTERVAL_MS = 40
-const PATIENCE_MS = 30_000
 
 let directory: string
 before(async () => {
@@ -43,14 +43,6 @@ function options(more: Partial<MetastoreOptions> = {}): MetastoreOptions {
     ...{ dataDir: join(directory, randomUUID()), objectStore: new MemoryObjectStore() },
     ...{ shards: 1, workers: 1, tailIntervalMs: INTERVAL_MS, durability: 'os' },
     ...more,
-  }
-}
-
-async function until(what: string, isSo: () => Promise<boolean>): Promise<void> {
-  const endsAt = performance.now() + PATIENCE_MS
-  while (!(await isSo())) {
-    assert.ok(performance.now() < endsAt, `waited in vain: ${what}`)
-    await sleep(5)
   }
 }
 

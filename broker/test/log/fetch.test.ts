@@ -7,13 +7,13 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type ExtentColumns, type Metastore, Partition } from 'waymark'
+import { until } from '../../../test/support/until.ts'
 import type { Logs } from '../../src/log/logs.ts'
 import { ExtentReader } from '../../src/log/read/extent-reader.ts'
 import { PieceCache } from '../../src/log/read/piece-cache.ts'
 import { ERROR } from '../../src/protocol/errors.ts'
 import { fetch } from '../../src/requests/fetch.ts'
 import { newBatch } from '../batches.ts'
-import { until } from '../network/server.ts'
 import { newBuffers } from '../support/buffers.ts'
 import {
   type Answer,

@@ -11,10 +11,10 @@ import { setImmediate as nextTurn } from 'node:timers/promises'
 import type { Metastore } from 'waymark'
 import { mockClock } from '../../../test/support/mock-clock.ts'
 import { temporaryDirectory } from '../../../test/support/temporary-directory.ts'
+import { until } from '../../../test/support/until.ts'
 import { UploadRounds } from '../../src/log/upload/upload-rounds.ts'
 import { Broker } from '../../src/node/broker.ts'
 import { newBatch } from '../batches.ts'
-import { until } from '../network/server.ts'
 import { openStorage, TOPIC_ID, withCalls } from './storage.ts'
 
 /** A shard whose uploads end when the test says so. */

@@ -5,13 +5,13 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
+import { until } from '../../../test/support/until.ts'
 import { Broker } from '../../src/node/broker.ts'
 import { KafkaError } from '../../src/protocol/errors.ts'
 import { NO_UUID } from '../../src/protocol/schema.ts'
 import { ProtocolError, WireWriter } from '../../src/protocol/wire.ts'
 import { contentOf, MESSAGES, type MessageVersion, messageOf } from '../protocol/contents.ts'
 import { Peer } from './peer.ts'
-import { until } from './server.ts'
 
 const TIMEOUT = { timeout: 60_000 }
 const [API_VERSIONS, FETCH] = [18, 1]

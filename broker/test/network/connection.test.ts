@@ -7,11 +7,12 @@ import type { Socket } from 'node:net'
 import { Duplex } from 'node:stream'
 import { test } from 'node:test'
 import { setImmediate } from 'node:timers/promises'
+import { until } from '../../../test/support/until.ts'
 import { Connection } from '../../src/network/connection.ts'
 import { NO_LOGIN } from '../../src/network/identity.ts'
 import { ProtocolError } from '../../src/protocol/wire.ts'
 import { frameOf, withSizes } from './peer.ts'
-import { echo, FETCH, headOf, LARGE, METADATA, memoryOf, open, PRODUCE, until } from './server.ts'
+import { echo, FETCH, headOf, LARGE, METADATA, memoryOf, open, PRODUCE } from './server.ts'
 
 const TIMEOUT = { timeout: 30_000 }
 const INVALID = 99

@@ -5,8 +5,9 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { until } from '../../../test/support/until.ts'
 import { frameOf, withSizes } from './peer.ts'
-import { echo, FETCH, headOf, LARGE, METADATA, open, PRODUCE, until } from './server.ts'
+import { echo, FETCH, headOf, LARGE, METADATA, open, PRODUCE } from './server.ts'
 
 const TIMEOUT = { timeout: 30_000 }
 

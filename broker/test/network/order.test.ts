@@ -8,9 +8,10 @@ import { connect as connectPlain, type Socket } from 'node:net'
 import { buffer } from 'node:stream/consumers'
 import { test } from 'node:test'
 import { connect as connectTls, createServer } from 'node:tls'
+import { until } from '../../../test/support/until.ts'
 import type { Guard } from '../../src/network/listener.ts'
 import { frameOf, withSizes } from './peer.ts'
-import { echo, FETCH, headOf, METADATA, open, PRODUCE, type Server, until } from './server.ts'
+import { echo, FETCH, headOf, METADATA, open, PRODUCE, type Server } from './server.ts'
 
 const TIMEOUT = { timeout: 30_000 }
 const psk = Buffer.alloc(32, 1)

@@ -1,6 +1,5 @@
 /** A listener over the loopback interface whose requests the test answers. */
 
-import { setTimeout } from 'node:timers/promises'
 import { type ClientMemory, clientMemoryOf } from '../../src/network/client-memory.ts'
 import { Listener, type ListenerOptions } from '../../src/network/listener.ts'
 import type { MemoryBudget } from '../../src/network/memory-budget.ts'
@@ -70,8 +69,4 @@ export function headOf(frame: Buffer): [api: number, id: number] {
 /** Answers a request with its own first bytes. */
 export async function echo(frame: Buffer): Promise<readonly Uint8Array[]> {
   return [withSizes(frame.subarray(0, 8))]
-}
-
-export async function until(condition: () => boolean): Promise<void> {
-  while (!condition()) await setTimeout(1)
 }

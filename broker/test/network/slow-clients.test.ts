@@ -5,6 +5,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { until } from '../../../test/support/until.ts'
 import { Pace, type Round } from '../../src/network/pace.ts'
 import { RequestRoom } from '../../src/network/request-room.ts'
 import { frameOf, type Peer, withSizes } from './peer.ts'
@@ -19,7 +20,6 @@ import {
   open,
   PRODUCE,
   type Server,
-  until,
 } from './server.ts'
 
 const TIMEOUT = { timeout: 30_000 }

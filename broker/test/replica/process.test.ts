@@ -8,13 +8,13 @@ import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { after, before, test } from 'node:test'
 import { temporaryDirectory } from '../../../test/support/temporary-directory.ts'
+import { until } from '../../../test/support/until.ts'
 import { Broker } from '../../src/index.ts'
 import { BrokerProcess } from '../clients/broker-process.ts'
 import { CLIENTS, KCAT, skipOf } from '../clients/clients.ts'
 import { GroupMember, type MemberEvent } from '../clients/group-member.ts'
 import { kafkajsClient, waitForCommits } from '../clients/kafkajs-client.ts'
 import { JAVA } from '../clients/peers/peer-clients.ts'
-import { until } from '../network/server.ts'
 
 const VALUES = ['a', 'b', 'c', 'd']
 

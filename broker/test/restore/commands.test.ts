@@ -11,8 +11,8 @@ import { existsSync } from 'node:fs'
 import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { test } from 'node:test'
+import { until } from '../../../test/support/until.ts'
 import { NO_LOGGER } from '../log/storage.ts'
-import { until } from '../network/server.ts'
 import { contentsOf, put, Scene } from './scene.ts'
 
 const PROGRAM = join(import.meta.dirname, '../../src/cli.js')

@@ -8,8 +8,8 @@
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { test } from 'node:test'
+import { until } from '../../../test/support/until.ts'
 import { ERROR } from '../../src/protocol/errors.ts'
-import { until } from '../network/server.ts'
 import { create, describeTopics, grow, remove } from '../topic-calls.ts'
 import { contentsOf, GAP, OBJECTS, put, Scene } from './scene.ts'
 

@@ -5,9 +5,9 @@ import { join } from 'node:path'
 import type { TestContext } from 'node:test'
 import type { MetastoreOptions, PutAnswer, PutOptions, RestoreFrom } from 'waymark'
 import { temporaryDirectory } from '../../../test/support/temporary-directory.ts'
+import { until } from '../../../test/support/until.ts'
 import { Broker, type BrokerOptions, type BrokerRestoreReport } from '../../src/index.ts'
 import { Bucket } from '../log/storage.ts'
-import { until } from '../network/server.ts'
 import { WireClient } from '../support/wire-client.ts'
 
 export const GAP = 2 ** 40

@@ -9,9 +9,9 @@ import { randomUUID } from 'node:crypto'
 import { test } from 'node:test'
 import { Metastore, type MetastoreOptions, type RestorePoint } from 'waymark'
 import { freePorts } from '../../../test/support/free-ports.ts'
+import { until } from '../../../test/support/until.ts'
 import { Broker, type BrokerRestoreOptions } from '../../src/index.ts'
 import { NO_LOGGER } from '../log/storage.ts'
-import { until } from '../network/server.ts'
 import { contentsOf, GAP, HeldBucket, put, Scene } from './scene.ts'
 
 const TIMEOUT = { timeout: 120_000 }

@@ -6,6 +6,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { clock, nextTurn } from 'waymark/internal'
+import { until } from '../../../test/support/until.ts'
 import { decodeFooter } from '../../src/log/upload/object-format.ts'
 import { type BrokerOptions, checkOptions } from '../../src/options/broker-options.ts'
 import type { BrokerContext } from '../../src/requests/context.ts'
@@ -17,7 +18,6 @@ import { rulesOf } from '../../src/upkeep/rules.ts'
 import { Upkeep } from '../../src/upkeep/upkeep.ts'
 import { newBatch } from '../batches.ts'
 import { TOPIC_ID, withCalls } from '../log/storage.ts'
-import { until } from '../network/server.ts'
 import { HOUR_MS, Scene, TIMEOUT } from './scene.ts'
 
 function upkeepOf(

@@ -23,7 +23,8 @@ import {
 } from '../../support/authority.ts'
 import { freePorts } from '../../support/free-ports.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
-import { cleanUp, closeAll, connectAll, ECHO, Member, until } from '../net/members.ts'
+import { until } from '../../support/until.ts'
+import { cleanUp, closeAll, connectAll, ECHO, Member } from '../net/members.ts'
 
 afterEach(cleanUp)
 const dataDir = await temporaryDirectory()

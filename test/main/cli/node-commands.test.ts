@@ -9,7 +9,7 @@ import { type Checkpoint, type Metastore, serveAdmin } from '../../../src/index.
 import { Workload } from '../../../src/main/cli/tuning/workload.ts'
 import type { Overview } from '../../../src/main/node/overview.ts'
 import { TestCluster } from '../../store/cluster/test-cluster.ts'
-import { until } from '../net/members.ts'
+import { until } from '../../support/until.ts'
 import { Shell, TOKEN, without } from './shell.ts'
 
 const tp = { topicId: 'be9c4ba0-0000-4000-8000-000000000000', partition: 0 }

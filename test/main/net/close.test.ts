@@ -9,6 +9,7 @@ import { createServer } from 'node:net'
 import { join } from 'node:path'
 import test, { afterEach } from 'node:test'
 import type { MetastoreError } from '../../../src/codec/errors.ts'
+import { until } from '../../support/until.ts'
 import { ManualClock } from './manual-clock.ts'
 import {
   cleanUp,
@@ -19,7 +20,6 @@ import {
   HOST,
   Member,
   Stranger,
-  until,
 } from './members.ts'
 
 afterEach(cleanUp)
@@ -35,7 +35,7 @@ test('close rejects what waits, and leaves no socket, server or timer', async ()
   const rejections = waiting.map(asked => assert.rejects(asked, isClosedOrLost))
   await closeAll(members)
   await Promise.all([...rejections, one.transport.close()])
-  await until(() => handles().join() === before.join(), 'the end of all handles')
+  await until('the end of all handles', () => handles().join() === before.join())
   await assert.rejects(waiting[0], { code: 'CLOSED' })
   one.transport.setPeers(new Map([[2, two.address]]))
   assert.equal(one.say(2, 1), false)
@@ -77,7 +77,7 @@ test('close ends attempts and waits of links to peers that are not there', async
   await until(() => connected === 1 && one.count('unreachable') > 0)
   await one.transport.close()
   await new Promise(resolve => server.close(resolve))
-  await until(() => handles().join() === before.join(), 'the end of all handles')
+  await until('the end of all handles', () => handles().join() === before.join())
 })
 
 test('each timer ends with its request or connection, and all end with the transport', async () => {

@@ -11,7 +11,8 @@ import { FrameReader } from '../../../src/main/net/frame-reader.ts'
 import type { Refusal } from '../../../src/main/net/incidents.ts'
 import type { TransportOptions } from '../../../src/main/net/options.ts'
 import { helloOfVersion } from '../../codec/net/hello-of-version.ts'
-import { CLUSTER, cleanUp, FINGERPRINT, HOST, Member, Stranger, until } from './members.ts'
+import { until } from '../../support/until.ts'
+import { CLUSTER, cleanUp, FINGERPRINT, HOST, Member, Stranger } from './members.ts'
 
 afterEach(cleanUp)
 

@@ -1,9 +1,8 @@
 /** Transports on loopback for tests, which keep what they are given; and sockets of strangers. */
 import assert from 'node:assert/strict'
-import { existsSync, readFileSync } from 'node:fs'
+import { readFileSync } from 'node:fs'
 import { connect, createServer, type Server, type Socket } from 'node:net'
-import { dirname, join } from 'node:path'
-import { setTimeout as sleep } from 'node:timers/promises'
+import { join } from 'node:path'
 import { FRAME_BYTES_MAX, type Frame } from '../../../src/codec/net/frame-format.ts'
 import type { GroupMessage } from '../../../src/codec/raft/raft-messages.ts'
 import type { IncomingRequest } from '../../../src/main/net/context.ts'
@@ -13,6 +12,8 @@ import type { Incident } from '../../../src/main/net/incidents.ts'
 import type { PeerAddress, TlsOptions, TransportOptions } from '../../../src/main/net/options.ts'
 import { Transport } from '../../../src/main/net/transport.ts'
 import { message } from '../../../src/main/raft/message.ts'
+import { projectRoot } from '../../support/project-root.ts'
+import { until } from '../../support/until.ts'
 
 export const CLUSTER = '00112233-4455-4677-8899-aabbccddeeff'
 export const FINGERPRINT: Uint8Array = new Uint8Array(16).fill(7)
@@ -114,15 +115,6 @@ function linksUp({ links }: Member): number {
   return [...new Map(links).values()].filter(isUp => isUp).length
 }
 
-/** Waits for what must come; a test that waits in vain fails. */
-export async function until(isSo: () => boolean, what = 'what is waited for'): Promise<void> {
-  const endsAtMs = performance.now() + 20_000
-  while (!isSo()) {
-    assert.ok(performance.now() < endsAtMs, `${what} does not come: ${isSo}`)
-    await sleep(2)
-  }
-}
-
 /** A socket of somebody who is no member. */
 export class Stranger {
   readonly socket: Socket
@@ -144,7 +136,7 @@ export class Stranger {
   }
 
   closed(): Promise<void> {
-    return until(() => this.isClosed, 'the end of the connection')
+    return until('the end of the connection', () => this.isClosed)
   }
 }
 
@@ -221,10 +213,5 @@ export function tlsOf(name: 'member' | 'other-member'): TlsOptions {
 }
 
 function pem(file: string): string {
-  return readFileSync(join(projectRoot(import.meta.dirname), CERTIFICATES, file), 'utf8')
-}
-
-/** The compiled tests are in a folder of their own, the certificates are not. */
-function projectRoot(from: string): string {
-  return existsSync(join(from, 'package.json')) ? from : projectRoot(dirname(from))
+  return readFileSync(join(projectRoot, CERTIFICATES, file), 'utf8')
 }

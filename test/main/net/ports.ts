@@ -10,7 +10,8 @@ import { SILENT } from '../../../src/main/base/logger.ts'
 import type { Incident } from '../../../src/main/net/incidents.ts'
 import type { PeerAddress, TransportLimits } from '../../../src/main/net/options.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
-import { CLUSTER, ECHO, HOST, Member, onCleanUp, until } from './members.ts'
+import { until } from '../../support/until.ts'
+import { CLUSTER, ECHO, HOST, Member, onCleanUp } from './members.ts'
 
 export const SECRET = 'a secret of the tests'
 

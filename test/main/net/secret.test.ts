@@ -10,17 +10,8 @@ import { connect, createServer, type Socket } from 'node:net'
 import test, { afterEach } from 'node:test'
 import { encodeRequest } from '../../../src/codec/net/request-format.ts'
 import type { PeerAddress, TransportOptions } from '../../../src/main/net/options.ts'
-import {
-  cleanUp,
-  connectAll,
-  ECHO,
-  HELD,
-  HOST,
-  Member,
-  onCleanUp,
-  tlsOf,
-  until,
-} from './members.ts'
+import { until } from '../../support/until.ts'
+import { cleanUp, connectAll, ECHO, HELD, HOST, Member, onCleanUp, tlsOf } from './members.ts'
 import { PORTS, SECRET } from './ports.ts'
 
 afterEach(cleanUp)
@@ -178,7 +169,7 @@ for (const { name, open } of PORTS.filter(({ isSecure }) => isSecure)) {
       await echo(marker)
       tap.inject(attack(tap.lastChunk))
       await assert.rejects(echo(marker))
-      await until(() => port.count('lost') > i, 'the port counts the lost connection')
+      await until('the port counts the lost connection', () => port.count('lost') > i)
       const heard = Buffer.concat(tap.heard)
       assert.ok(!heard.includes(marker) && !heard.includes(SECRET))
     }

@@ -17,7 +17,8 @@ import {
 } from '../../../src/codec/net/frame-format.ts'
 import type { Refusal } from '../../../src/main/net/incidents.ts'
 import { helloOfVersion } from '../../codec/net/hello-of-version.ts'
-import { CLUSTER, cleanUp, FINGERPRINT, Stranger, until } from './members.ts'
+import { until } from '../../support/until.ts'
+import { CLUSTER, cleanUp, FINGERPRINT, Stranger } from './members.ts'
 import { type Echo, type OpenPort, PORTS, type Port } from './ports.ts'
 
 afterEach(cleanUp)

@@ -8,17 +8,8 @@ import assert from 'node:assert/strict'
 import test, { afterEach } from 'node:test'
 import { type ConnectionOptions, connect as connectTls } from 'node:tls'
 import { message } from '../../../src/main/raft/message.ts'
-import {
-  cleanUp,
-  closeAll,
-  connectAll,
-  ECHO,
-  HOST,
-  Member,
-  Stranger,
-  tlsOf,
-  until,
-} from './members.ts'
+import { until } from '../../support/until.ts'
+import { cleanUp, closeAll, connectAll, ECHO, HOST, Member, Stranger, tlsOf } from './members.ts'
 
 afterEach(cleanUp)
 

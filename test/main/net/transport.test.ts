@@ -22,6 +22,7 @@ import { decodeClose, encodeRequest } from '../../../src/codec/net/request-forma
 import { decodeRaftBatch } from '../../../src/codec/raft/raft-batch-reader.ts'
 import type { TransportLimits } from '../../../src/main/net/options.ts'
 import { message } from '../../../src/main/raft/message.ts'
+import { until } from '../../support/until.ts'
 import { ManualClock } from './manual-clock.ts'
 import {
   cleanUp,
@@ -34,7 +35,6 @@ import {
   listenRaw,
   Member,
   type RawMember,
-  until,
 } from './members.ts'
 
 afterEach(cleanUp)

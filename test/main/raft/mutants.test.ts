@@ -5,8 +5,9 @@
  */
 import assert from 'node:assert/strict'
 import { existsSync, readFileSync } from 'node:fs'
-import { dirname, join } from 'node:path'
+import { join } from 'node:path'
 import test from 'node:test'
+import { projectRoot } from '../../support/project-root.ts'
 import { referenceData } from '../../support/reference-data.ts'
 import { type Mutant, mutated } from './mutants/mutant.ts'
 import { mutantPage, survivors } from './mutants/mutant-table.ts'
@@ -16,12 +17,8 @@ import type { Ending } from './mutants/workshop.ts'
 
 const mutants = CHAPTERS.flatMap(chapter => chapter.mutants)
 
-function projectRoot(from: string): string {
-  return existsSync(join(from, 'package.json')) ? from : projectRoot(dirname(from))
-}
-
 test('each mutant changes the core at exactly one place and has a name of its own', () => {
-  const core = join(projectRoot(import.meta.dirname), 'src/main/raft')
+  const core = join(projectRoot, 'src/main/raft')
   for (const mutant of mutants) {
     const text = readFileSync(join(core, mutant.file), 'utf8')
     assert.notEqual(mutated(text, mutant), text, mutant.name)
@@ -30,8 +27,7 @@ test('each mutant changes the core at exactly one place and has a name of its ow
 })
 
 test("all suites try the mutants; the reference's transcripts do if they are there", () => {
-  const root = projectRoot(import.meta.dirname)
-  const names = suitesIn(root, join(root, '.build')).map(({ name }) => name)
+  const names = suitesIn(projectRoot, join(projectRoot, '.build')).map(({ name }) => name)
   const reference = existsSync(referenceData('raft-conformance')) ? ['reference'] : []
   assert.deepEqual(names, ['unit', ...reference, 'transcripts', 'simulator'])
 })

@@ -1,18 +1,13 @@
 /** Runs a script, and compares its output with the recorded answers. */
-import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs'
-import { dirname, join } from 'node:path'
+import { readdirSync, readFileSync, statSync } from 'node:fs'
+import { join } from 'node:path'
+import { projectRoot } from '../../support/project-root.ts'
 import { ClusterCommands } from './cluster-commands.ts'
 import { ConfchangeCommands } from './confchange-commands.ts'
 import { runQuorumCommand } from './quorum-commands.ts'
 import { type Command, parseScript } from './script.ts'
 
-/** The folder of package.json. Compiled tests are in another folder than scripts. */
-export const projectRoot: string = rootFrom(import.meta.dirname)
 export const ownTranscripts: string = join(projectRoot, 'test/main/raft/transcripts')
-
-function rootFrom(folder: string): string {
-  return existsSync(join(folder, 'package.json')) ? folder : rootFrom(dirname(folder))
-}
 
 export interface Failure {
   readonly line: number

@@ -12,7 +12,8 @@ import { committedKey, tablePrefix, tailKey } from '../../../src/codec/bucket/bu
 import { encodeTail } from '../../../src/codec/bucket/tail.ts'
 import type { MetastoreError } from '../../../src/index.ts'
 import { FaultyObjectStore, seededPlan } from '../../support/faulty-object-store.ts'
-import { code, ReplicaFixture, TP, until, valueIn } from './replica-fixture.ts'
+import { until } from '../../support/until.ts'
+import { code, ReplicaFixture, TP, valueIn } from './replica-fixture.ts'
 
 let fixture: ReplicaFixture
 beforeEach(async () => {

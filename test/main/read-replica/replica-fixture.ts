@@ -197,11 +197,3 @@ export function code(expected: ErrorCode, text: RegExp = /./): (error: unknown) 
     return true
   }
 }
-
-export async function until(isTrue: () => Promise<boolean> | boolean): Promise<void> {
-  const endsAt = performance.now() + 20_000
-  while (!(await isTrue())) {
-    assert.ok(performance.now() < endsAt, 'it did not come true')
-    await new Promise(resolve => setTimeout(resolve, 5))
-  }
-}

@@ -22,6 +22,7 @@ import { clock } from '../../../src/shared/clock.ts'
 import { Memtable } from '../../../src/shared/memtable/memtable.ts'
 import { MockS3 } from '../../s3/mock-s3.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
+import { until } from '../../support/until.ts'
 
 const THREADS = { min: 1, max: 2 }
 /** The tests hold requests, and count them. */
@@ -63,14 +64,6 @@ before(async () => {
   directory = await temporaryDirectory()
 })
 after(() => rm(directory, { recursive: true }))
-
-async function until(what: string, isSo: () => boolean): Promise<void> {
-  const endsAt = performance.now() + 30_000
-  while (!isSo()) {
-    assert.ok(performance.now() < endsAt, `waited in vain: ${what}`)
-    await sleep(5)
-  }
-}
 
 function read(pool: IoPool): Promise<unknown> {
   return pool.run({ type: 'readTail', key: 'absent' })

@@ -7,7 +7,8 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { bytes, expectEqualReplicas, leadersOf, PLACES, until, Writers } from './calls.ts'
+import { until } from '../../support/until.ts'
+import { bytes, expectEqualReplicas, leadersOf, PLACES, Writers } from './calls.ts'
 import { TestCluster } from './test-cluster.ts'
 
 test('a node far behind gets a snapshot, restarts from its disk alone, and leads', {

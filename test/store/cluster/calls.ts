@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { type Metastore, MetastoreError, type TopicPartition } from '../../../src/index.ts'
+import { until } from '../../support/until.ts'
 
 const topicId = '22222222-2222-2222-2222-222222222222'
 /** Partitions in both shards of a cluster with two, and in most shards of a cluster with five. */
@@ -11,14 +12,6 @@ export const PLACES: readonly TopicPartition[] = Array.from({ length: 8 }, (_, p
 }))
 
 export const bytes = (text: string): Uint8Array => new TextEncoder().encode(text)
-
-export async function until(what: string, isDone: () => Promise<boolean>): Promise<void> {
-  const deadline = Date.now() + 50_000
-  while (!(await isDone())) {
-    assert.ok(Date.now() < deadline, `it does not come about: ${what}`)
-    await sleep(20)
-  }
-}
 
 /** The leader of each shard, as soon as the node knows all of them. */
 export async function leadersOf(node: Metastore): Promise<number[]> {

@@ -9,7 +9,8 @@ import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { bytes, leadersOf, PLACES, settledLeadersOf, until } from './calls.ts'
+import { until } from '../../support/until.ts'
+import { bytes, leadersOf, PLACES, settledLeadersOf } from './calls.ts'
 import { TestCluster } from './test-cluster.ts'
 
 const [PLACE] = PLACES

@@ -5,7 +5,8 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { bytes, expectEqualReplicas, PLACES, until, Writers } from './calls.ts'
+import { until } from '../../support/until.ts'
+import { bytes, expectEqualReplicas, PLACES, Writers } from './calls.ts'
 import { TestCluster } from './test-cluster.ts'
 
 for (const size of [3, 5]) {

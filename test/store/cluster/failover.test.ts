@@ -7,6 +7,7 @@ import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'
 import { test } from 'node:test'
 import type { Metastore, MetastoreError } from '../../../src/index.ts'
+import { until } from '../../support/until.ts'
 import {
   bytes,
   expectEqualReplicas,
@@ -14,7 +15,6 @@ import {
   leadersOf,
   PLACES,
   settledLeadersOf,
-  until,
   Writers,
 } from './calls.ts'
 import { TestCluster } from './test-cluster.ts'

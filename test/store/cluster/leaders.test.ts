@@ -10,7 +10,8 @@ import { rm } from 'node:fs/promises'
 import { test } from 'node:test'
 import { type LeaderChange, Metastore } from '../../../src/index.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
-import { bytes, until } from './calls.ts'
+import { until } from '../../support/until.ts'
+import { bytes } from './calls.ts'
 import { TestCluster } from './test-cluster.ts'
 
 /** Resolves when the node names a leader of the shard that is as wanted. */

@@ -10,7 +10,8 @@ import { join } from 'node:path'
 import { test } from 'node:test'
 import { Metastore, type TopicPartition } from '../../../src/index.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
-import { bytes, PLACES, until } from './calls.ts'
+import { until } from '../../support/until.ts'
+import { bytes, PLACES } from './calls.ts'
 import { TestCluster } from './test-cluster.ts'
 
 const MIB = 1024 * 1024

@@ -6,22 +6,14 @@
 import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'
 import { test } from 'node:test'
-import { setTimeout as sleep } from 'node:timers/promises'
 import { Metastore } from '../../../src/index.ts'
+import { until } from '../../support/until.ts'
 import { settledLeadersOf } from './calls.ts'
 import { TestCluster } from './test-cluster.ts'
 
 const topicId = randomUUID()
 const places = Array.from({ length: 8 }, (_, partition) => ({ topicId, partition }))
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text)
-
-async function until(what: string, isDone: () => Promise<boolean>): Promise<void> {
-  const deadline = Date.now() + 50_000
-  while (!(await isDone())) {
-    assert.ok(Date.now() < deadline, what)
-    await sleep(50)
-  }
-}
 
 async function putAll(node: Metastore, key: string): Promise<void> {
   await Promise.all(places.map(tp => node.records('k').put(tp, key, bytes(key))))

@@ -16,8 +16,9 @@ import { Metastore, type MetastoreOptions } from '../../../src/index.ts'
 import { MemoryObjectStore } from '../../../src/shared/bucket/stores/memory-object-store.ts'
 import { freePorts } from '../../support/free-ports.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
+import { until } from '../../support/until.ts'
 import { batchesIn, shipTail } from '../recovery/restoring.ts'
-import { expectEqualReplicas, PLACES, until, Writers } from './calls.ts'
+import { expectEqualReplicas, PLACES, Writers } from './calls.ts'
 import { TestCluster } from './test-cluster.ts'
 
 /** Ships the entries of a node's log after `after`, by shard. @returns the last ones shipped */

@@ -10,7 +10,8 @@ import { randomUUID } from 'node:crypto'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { Metastore, type MetastoreError, ReadReplica } from '../../../src/index.ts'
-import { bytes, leadBy, PLACES, until, Writers } from './calls.ts'
+import { until } from '../../support/until.ts'
+import { bytes, leadBy, PLACES, Writers } from './calls.ts'
 import { TestCluster } from './test-cluster.ts'
 
 const [TP] = PLACES

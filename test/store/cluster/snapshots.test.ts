@@ -7,7 +7,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { MetastoreError } from '../../../src/index.ts'
-import { bytes, expectEqualReplicas, PLACES, settledLeadersOf, until } from './calls.ts'
+import { until } from '../../support/until.ts'
+import { bytes, expectEqualReplicas, PLACES, settledLeadersOf } from './calls.ts'
 import { TestCluster } from './test-cluster.ts'
 
 const [PLACE] = PLACES

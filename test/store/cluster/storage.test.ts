@@ -9,14 +9,8 @@ import { test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { MetastoreError, type ObjectStore } from '../../../src/index.ts'
 import { MemoryObjectStore } from '../../../src/shared/bucket/stores/memory-object-store.ts'
-import {
-  expectEqualReplicas,
-  leadersOf,
-  PLACES,
-  settledLeadersOf,
-  until,
-  Writers,
-} from './calls.ts'
+import { until } from '../../support/until.ts'
+import { expectEqualReplicas, leadersOf, PLACES, settledLeadersOf, Writers } from './calls.ts'
 import { TestCluster } from './test-cluster.ts'
 
 /** Uploads of tables wait while it is closed. */

@@ -9,7 +9,7 @@ import { tailPrefix } from '../../../src/codec/bucket/bucket-layout.ts'
 import { decodeTail, type Tail } from '../../../src/codec/bucket/tail.ts'
 import type { Metastore, TopicPartition } from '../../../src/index.ts'
 import { memoryObjectStore } from '../../../src/shared/bucket/stores/memory-object-store.ts'
-import { until } from './calls.ts'
+import { until } from '../../support/until.ts'
 import { TestCluster } from './test-cluster.ts'
 
 const TP: TopicPartition = { topicId: '11111111-1111-4111-8111-111111111111', partition: 0 }

@@ -9,7 +9,8 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import type { Metastore, RecordWatch } from '../../../src/index.ts'
-import { bytes, leadBy, PLACES, until } from './calls.ts'
+import { until } from '../../support/until.ts'
+import { bytes, leadBy, PLACES } from './calls.ts'
 import { TestCluster } from './test-cluster.ts'
 
 const [PLACE] = PLACES

@@ -10,7 +10,8 @@ import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promi
 import { Formula, OFFSETS } from '../../../bench/cold/formula.ts'
 import { levelled } from '../../../bench/cold/shapes.ts'
 import { type AttachedMetastore, Metastore, MetastoreError } from '../../../src/index.ts'
-import { leadBy, until } from '../cluster/calls.ts'
+import { until } from '../../support/until.ts'
+import { leadBy } from '../cluster/calls.ts'
 import { TestCluster } from '../cluster/test-cluster.ts'
 import { Bucket, Source } from './scene.ts'
 

@@ -13,9 +13,9 @@ import { IoPool, tasksAtOnce } from '../../../src/main/threads/io-pool.ts'
 import { threadOptions } from '../../../src/main/threads/thread-options.ts'
 import { MemoryObjectStore } from '../../../src/shared/bucket/stores/memory-object-store.ts'
 import { clock } from '../../../src/shared/clock.ts'
-import { until } from '../../main/read-replica/replica-fixture.ts'
 import { REAL_CLOCK } from '../../support/mock-clock.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
+import { until } from '../../support/until.ts'
 import { runHost } from './host-process.ts'
 
 /** A pool, the threads that it has started, and what the system says to the next one. */

@@ -10,8 +10,9 @@ import { decodeLease } from '../../../src/codec/bucket/lease-file.ts'
 import type { MetastoreOptions } from '../../../src/index.ts'
 import { IoPool } from '../../../src/main/threads/io-pool.ts'
 import { clock } from '../../../src/shared/clock.ts'
-import { NEVER_MS, ReplicaFixture, TP, until } from '../../main/read-replica/replica-fixture.ts'
+import { NEVER_MS, ReplicaFixture, TP } from '../../main/read-replica/replica-fixture.ts'
 import { REAL_CLOCK } from '../../support/mock-clock.ts'
+import { until } from '../../support/until.ts'
 
 const MINUTE_MS = 60_000
 const DAY_MS = 86_400_000

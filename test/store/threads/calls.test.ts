@@ -14,7 +14,7 @@ import { ExtentColumns, Metastore, ReadReplica } from '../../../src/index.ts'
 import { engineOf } from '../../../src/main/api/metastore.ts'
 import { Commit } from '../../../src/main/shard/commit.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
-import { until } from '../cluster/calls.ts'
+import { until } from '../../support/until.ts'
 import { Actor, openStore, TP, text } from './actor.ts'
 
 test('a thread puts an object, commits it, finds its offsets and gets it', async () => {

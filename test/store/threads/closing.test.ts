@@ -8,7 +8,7 @@ import { readdirSync } from 'node:fs'
 import { test } from 'node:test'
 import { Metastore } from '../../../src/index.ts'
 import { expectGrowthAtMost, heldMib } from '../../support/held-memory.ts'
-import { until } from '../cluster/calls.ts'
+import { until } from '../../support/until.ts'
 import { openStore, TP, text } from './actor.ts'
 
 const descriptors = () => readdirSync('/dev/fd').length

@@ -18,7 +18,8 @@ import {
   type KeyValueOutput,
   keyValue,
 } from '../../support/linearizability/key-value.ts'
-import { leadBy, until } from '../cluster/calls.ts'
+import { until } from '../../support/until.ts'
+import { leadBy } from '../cluster/calls.ts'
 import { TestCluster } from '../cluster/test-cluster.ts'
 import { Actor, openStore, outcomeOf, type Stage, sharedWords, TP, text } from './actor.ts'
 

@@ -12,7 +12,7 @@ import { Metastore, MetastoreError } from '../../../src/index.ts'
 import { engineOf } from '../../../src/main/api/metastore.ts'
 import { MemoryObjectStore } from '../../../src/shared/bucket/stores/memory-object-store.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
-import { until } from '../cluster/calls.ts'
+import { until } from '../../support/until.ts'
 import { WorkerGate } from '../cluster/worker-gate.ts'
 import { Actor, openStore, outcomeOf, TP, text } from './actor.ts'
 

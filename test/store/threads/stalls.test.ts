@@ -7,7 +7,8 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { engineOf } from '../../../src/main/api/metastore.ts'
-import { leadBy, until } from '../cluster/calls.ts'
+import { until } from '../../support/until.ts'
+import { leadBy } from '../cluster/calls.ts'
 import { TestCluster } from '../cluster/test-cluster.ts'
 import { Actor, openStore, sharedWords, TP, text } from './actor.ts'
 

@@ -3,10 +3,10 @@
  *   --write       also writes the results as tables, to .build/mutants.md
  *   --only words  only mutants with these words in their names
  */
-import { existsSync } from 'node:fs'
 import { writeFile } from 'node:fs/promises'
-import { dirname, join } from 'node:path'
+import { join } from 'node:path'
 import { parseArgs } from 'node:util'
+import { projectRoot } from '../../../support/project-root.ts'
 import type { Mutant } from './mutant.ts'
 import { mutantPage, survivors } from './mutant-table.ts'
 import { CHAPTERS } from './mutants.ts'
@@ -17,10 +17,6 @@ const PROCESSES_MAX = 2
 /** A program may take this long, and this many times as long as on the unchanged core. */
 const LIMIT_MS = 20_000
 const LIMIT_FACTOR = 5
-
-function projectRoot(from: string): string {
-  return existsSync(join(from, 'package.json')) ? from : projectRoot(dirname(from))
-}
 
 function say(line: string): void {
   process.stdout.write(`${line}\n`)
@@ -82,8 +78,7 @@ async function runMutants(root: string, workshop: Workshop): Promise<void> {
   process.exitCode = alive.length > 0 ? 1 : 0
 }
 
-const root = projectRoot(import.meta.dirname)
-const workshop = new Workshop(root)
+const workshop = new Workshop(projectRoot)
 for (const signal of ['SIGINT', 'SIGTERM'] as const) {
   process.once(signal, () => {
     workshop.abandon()
@@ -91,7 +86,7 @@ for (const signal of ['SIGINT', 'SIGTERM'] as const) {
   })
 }
 try {
-  await runMutants(root, workshop)
+  await runMutants(projectRoot, workshop)
 } finally {
   await workshop.close()
 }
