@@ -1,6 +1,7 @@
 /**
  * Goal: a broker runs on real time, whatever a test does with the timers.
  * Method: under-fake-timers.ts as a process, which must do all its steps and end by itself.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'

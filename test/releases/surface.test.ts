@@ -2,6 +2,7 @@
  * Goal: what a release offered to programs and operators is offered by every later one.
  * Method: surface/ has a record of each release, which is compared with what this checkout offers.
  * The comparison is tried on made-up losses, so that it is known to find them.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'

@@ -3,6 +3,7 @@
  * only waits for writes that could change its answer.
  * Method: a log whose extents are in tables of several levels and in memtables, some of them
  * replaced or removed; and lookups right after a write.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'

@@ -1,6 +1,7 @@
 /**
  * Goal: nothing that a client sends can harm the broker. Method: requests of all kinds with random
  * contents and with random bytes, each over a connection of its own, to a whole broker.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

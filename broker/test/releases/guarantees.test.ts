@@ -3,6 +3,7 @@
  * for the first release that gave its promise.
  * Method: brokers on a bucket that holds or fails puts, and whose time is moved. grace.test.ts and
  * configs.test.ts have the promises about old data and old configs.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { rm } from 'node:fs/promises'

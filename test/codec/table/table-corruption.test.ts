@@ -2,6 +2,7 @@
  * Goal: damaged bytes are CORRUPTION, never another error, a wrong row, an endless loop or a large
  * allocation. Method: every single-byte flip and every truncation of small files; then damage under
  * right checksums, as a faulty writer would leave it, where reading must end by itself.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

@@ -2,6 +2,7 @@
  * Goal: a cursor over a memtable shows, at any snapshot and whichever way it moves, the newest
  * version of each key that the snapshot sees, in key order over all lists.
  * Method: random rows of all types and random walks, compared with the sorted array of versions.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'

@@ -2,6 +2,7 @@
  * Goal: a read at a snapshot is right on a weakly ordered processor, beside the writer.
  * Method: the real writer's stores are recorded. The real reader then runs once for each
  * combination of old and new values that ARMv8 may give its loads (weak-memory.ts).
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'

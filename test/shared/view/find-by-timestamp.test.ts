@@ -3,6 +3,7 @@
  * have replaced or deleted, and reads few blocks of a long partition.
  * Method: random versions cut into memtables and levels, against the sorted array; a partition of
  * 100 000 extents over several levels, where the blocks that each query reads are counted.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'

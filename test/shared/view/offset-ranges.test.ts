@@ -2,6 +2,7 @@
  * Goal: the operations on ranges are those on the sets of offsets that they stand for, and their
  * results are sorted, disjoint and joined where they touch.
  * Method: properties against sets of numbers.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'

@@ -2,6 +2,7 @@
  * Goal: several nodes are one metastore: a write that one node acknowledges can be read at all
  * nodes, whichever leads.
  * Method: whole clusters in one process, over loopback.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'

@@ -2,6 +2,7 @@
  * Goal: fake timers of the host's tests change nothing, whether they came before the import or after.
  * Method: a program that fakes all timers and clocks, never lets their time pass, and uses a store,
  * a read replica and a cluster. `npm run dev -- test:runners` does the like in Jest and Vitest.
+ * @slow
  */
 import { test } from 'node:test'
 import { freePorts } from '../../support/free-ports.ts'

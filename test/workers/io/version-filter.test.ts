@@ -3,6 +3,7 @@
  * else, and describes its tables as they are.
  * Method: the filter, the walk over a memtable and the whole flush, each over random versions and
  * snapshots, against the definition of what is seen; examples of deletes at the bottom.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'

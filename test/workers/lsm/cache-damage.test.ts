@@ -2,6 +2,7 @@
  * Goal: whichever byte of a cached table is flipped, and wherever the file is cut short, every read
  * gives the right answer. Method: a small table, every byte and every length in turn, over the real
  * read path (lsm-harness.ts) with nothing kept in memory.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { readFileSync, writeFileSync } from 'node:fs'

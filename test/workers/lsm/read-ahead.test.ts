@@ -1,6 +1,7 @@
 /**
  * Goal: a compaction changes nothing about which shards are in the block cache. Method: the real
  * shard and tables (lsm-harness.ts), and a cache that does not hold old and new tables together.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { rm } from 'node:fs/promises'
