@@ -147,7 +147,7 @@ for (const { name, open } of PORTS.filter(({ isSecure }) => isSecure)) {
     for (const [what, options] of REFUSED) {
       const stranger = await Member.start(2, { clusterId: port.clusterId, ...options })
       stranger.transport.setPeers(new Map([[1, port.address]]))
-      await until(() => stranger.transport.whyUnreachable(1) !== undefined, what)
+      await until(what, () => stranger.transport.whyUnreachable(1) !== undefined)
       await stranger.transport.close()
       assert.deepEqual(stranger.links, [], what)
     }

@@ -89,7 +89,7 @@ function testStrangers(open: OpenPort, isSecure: boolean): void {
         if (isSecure) stranger.socket.end()
         await stranger.closed()
         assert.ok(stranger.receivedBytes <= (isSecure ? TLS_ALERT_BYTES : 0), what)
-        await until(() => one.count(refusal) === before + 1, what)
+        await until(what, () => one.count(refusal) === before + 1)
         assert.match(one.warnings.find(({ incident }) => incident === refusal)?.why ?? '', /./)
       }
     })
