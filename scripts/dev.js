@@ -21,8 +21,9 @@ if (!Object.hasOwn(TASKS, name)) {
   process.exit(name === undefined ? 0 : 2)
 }
 
-const { first = ['compile'], program, shell, env } = TASKS[name]
+const { first = ['compile'], build, program, shell, env } = TASKS[name]
 const args = [...(TASKS[name].args ?? []), ...given]
 for (const script of first) await run('npm', ['run', '--silent', script])
+if (build !== undefined) await run(process.execPath, ['scripts/build.js', build])
 if (program === undefined) await run('sh', ['-c', `${shell} "$@"`, name, ...args], env)
 else await run(process.execPath, ['--enable-source-maps', `.build/${program}`, ...args], env)

@@ -3,6 +3,7 @@
  *
  *   about    one line for the list that `npm run dev` prints
  *   first    the npm scripts to run before it; by default `compile`
+ *   build    a build of build.js to make before it
  *   program  a compiled file below .build, or
  *   shell    a command
  *   args     its first arguments
@@ -21,8 +22,10 @@ const LONG_TESTS = [
 /** Coverage needs a module to be the same file in every thread. */
 const UNBUNDLED = 'node scripts/build.js unbundled'
 
+const BENCH = { first: [], build: 'changed', program: 'bench/main.js' }
+
 function suite(line) {
-  return { about: `npm run bench -- ${line}`, program: 'bench/main.js', args: line.split(' ') }
+  return { ...BENCH, about: `npm run bench -- ${line}`, args: line.split(' ') }
 }
 
 export const TASKS = {
@@ -162,7 +165,7 @@ export const TASKS = {
   },
 
   // `npm run bench`, and the names that its suites had as tasks
-  bench: { about: 'the benchmarks; --help lists their suites', program: 'bench/main.js' },
+  bench: { ...BENCH, about: 'the benchmarks; --help lists their suites' },
   'bench:broker': suite('broker'),
   'bench:buckets': suite('buckets'),
   'bench:failover': suite('store --only failover --kills 20 --shards 64 --rows 1000 --peers none'),

@@ -161,7 +161,7 @@ export function parseFlags<Values extends object>(
 function optionOf(key: string, { about, value, byDefault }: Flag<unknown>): Option {
   const long = `--${key.replace(/[A-Z]/g, letter => `-${letter.toLowerCase()}`)}`
   if (value === undefined) return new Option(long, about)
-  const shown = key === 'only' ? 'see below' : String(byDefault ?? '')
+  const shown = key === 'only' ? 'see below' : [byDefault ?? []].flat().join(', ')
   return new Option(`${long} <${value}>`, shown === '' ? about : `${about} (default: ${shown})`)
 }
 

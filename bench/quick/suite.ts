@@ -24,7 +24,8 @@ export const suite = defineSuite({
   rounds: 3,
   env: HUGE_PAGES,
   flags: {},
-  notes: `It downloads nothing, and compares with lmdb if \`${INSTALL_PEERS}\` has installed that.`,
+  notes: `It downloads nothing, and needs about 1 GB in --directory.
+It compares with lmdb if \`${INSTALL_PEERS}\` has installed that.`,
   closing: `All answers were right. To go on:
   ${INSTALL_PEERS.padEnd(44)}installs lmdb, RocksDB, LevelDB and SQLite as peers
   npm run bench -- store --only get,commit    more cases and rows, beside these peers

@@ -6,7 +6,7 @@
  * without compaction and then with it.
  */
 
-import { mkdtemp } from 'node:fs/promises'
+import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { Answers } from '../../../bench/harness/answers.ts'
 import type { Round } from '../../../bench/harness/measure.ts'
@@ -28,15 +28,16 @@ const WARM_UP_MESSAGES = PER_SECOND / 2
 const UPKEEP = { intervalMs: 3_600_000, levelling: false }
 
 export function compaction({ directory, isSmall }: BenchContext): Variant[] {
+  const home = join(directory, 'compaction')
   const run = async (answers: Answers): Promise<Round> => {
-    const home = await mkdtemp(join(directory, 'compaction-'))
     const metastore = { dataDir: join(home, 'data'), objectStore: `file:${join(home, 'bucket')}` }
     await using broker = await Broker.start({ metastore, upkeep: UPKEEP })
     return await measure(broker, isSmall, answers)
   }
+  const finish = (): Promise<void> => rm(home, { recursive: true, force: true })
   const variant = '1 KiB, half are replaced, directory'
   const targets = [atLeast('MB/s', 30), atMost('times as long', 2)]
-  return [{ variant, unit: 'records', operationBytes: LARGE.messageBytes, targets, run }]
+  return [{ variant, unit: 'records', operationBytes: LARGE.messageBytes, targets, run, finish }]
 }
 
 async function measure(broker: Broker, isSmall: boolean, answers: Answers): Promise<Round> {

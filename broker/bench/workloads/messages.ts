@@ -10,7 +10,6 @@
  * - events-lz4, events-zstd: the same with compressed events in JSON.
  * - consume: from the cache of the newest records. backlog: extents of 8 MiB from the bucket.
  *   small-backlog: one message in each object.
- 
  * - latency, producers: 1000 requests a second on one connection or on eight. The bench's own
  *   generator sends them: rdkafka_performance spins while it waits.
  * - levelled-produce: small batches with upkeep every second, against `levelling: false`.
