@@ -13,7 +13,9 @@ import { SHARDS } from '../support/stores.ts'
 import type { NodeRequests, NodeResponse, RequestName } from './node-requests.ts'
 
 const PROGRAM = fileURLToPath(new URL('./cluster-node.js', import.meta.url))
-export const ELECTION_TIMEOUT_MS = 1000
+const ELECTION_TIMEOUT_MS = 1000
+/** The small mode runs beside other tests, and a load fails when a leader changes. */
+const PATIENT_MS = 4000
 const HOST = '127.0.0.1'
 const CLUSTER_ID = '5b1f2c3d-0000-4000-8000-000000000001'
 /** Large enough that nothing is flushed. */
@@ -23,6 +25,7 @@ const TRANSFER_ATTEMPTS = 10
 const SETTLE_TIMEOUT_MS = 60_000
 
 export class BenchCluster implements AsyncDisposable {
+  readonly electionTimeoutMs: number
   readonly #directory: string
   readonly #ports: readonly number[]
   readonly #settings: Partial<MetastoreOptions>
@@ -33,7 +36,9 @@ export class BenchCluster implements AsyncDisposable {
     directory: string,
     ports: readonly number[],
     settings: Partial<MetastoreOptions>,
+    isSmall: boolean,
   ) {
+    this.electionTimeoutMs = isSmall ? PATIENT_MS : ELECTION_TIMEOUT_MS
     this.#directory = directory
     this.#ports = ports
     this.#settings = settings
@@ -45,12 +50,13 @@ export class BenchCluster implements AsyncDisposable {
    * @param nodes one is no cluster
    */
   static async start(
+    { isSmall }: { readonly isSmall: boolean },
     directory: string,
     settings: Partial<MetastoreOptions> = {},
     nodes = 3,
   ): Promise<BenchCluster> {
     const ports = await freePorts(nodes)
-    const cluster = new BenchCluster(directory, ports, settings)
+    const cluster = new BenchCluster(directory, ports, settings, isSmall)
     try {
       await Promise.all(cluster.nodeIds.map(nodeId => cluster.open(nodeId)))
       await cluster.spreadLeaders()
@@ -90,7 +96,7 @@ export class BenchCluster implements AsyncDisposable {
           nodeId,
           listen: { host: HOST, port: this.#ports[nodeId - 1] },
           members,
-          electionTimeoutMs: ELECTION_TIMEOUT_MS,
+          electionTimeoutMs: this.electionTimeoutMs,
         },
       }),
     }

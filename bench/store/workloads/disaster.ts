@@ -105,7 +105,7 @@ async function flowAndKill(
     ...(flushIntervalMs !== undefined && { flushIntervalMs }),
   }
 
-  await using cluster = await BenchCluster.start(folder, options, nodes)
+  await using cluster = await BenchCluster.start(context, folder, options, nodes)
   const ratePerSecond = disaster.ratePerSecond === null ? null : disaster.ratePerSecond / nodes
   // The flow lasts three intervals and a mark. It pauses for more ids if it uses these up.
   const seconds = (intervalMs * 4 + 2000) / 1000

@@ -8,7 +8,7 @@ import { Answers } from '../../harness/answers.ts'
 import type { Round } from '../../harness/measure.ts'
 import { msOf, sum } from '../../harness/statistics.ts'
 import { atMost } from '../../harness/targets.ts'
-import { BenchCluster, ELECTION_TIMEOUT_MS } from '../cluster/bench-cluster.ts'
+import { BenchCluster } from '../cluster/bench-cluster.ts'
 import { type BenchContext, sized } from '../context.ts'
 import { BATCH_ROWS } from '../support/records.ts'
 
@@ -22,7 +22,9 @@ export async function runFailover(context: BenchContext): Promise<void> {
   const { shards, frozen, kills } = context
   const few = Math.round(context.rows * FEW)
   for (const rows of few > BATCH_ROWS ? [few, context.rows] : [context.rows]) {
-    await using cluster = await BenchCluster.start(join(context.directory, `${rows}`), { shards })
+    await using cluster = await BenchCluster.start(context, join(context.directory, `${rows}`), {
+      shards,
+    })
     await cluster.askAll('fill', { kind: 'records', rows })
     await context.measure({
       workload: 'failover',
@@ -66,7 +68,7 @@ async function killOne(
     ...{ operations: 1, elapsedMs, answers, latenciesMs },
     details: { 'shards it led': shards.length, 'ms until it is back with all rows': backMs },
     maxima: {
-      [TIMEOUTS]: elapsedMs / ELECTION_TIMEOUT_MS,
+      [TIMEOUTS]: elapsedMs / cluster.electionTimeoutMs,
       'elections without a winner, most': elections - shards.length,
     },
   }

@@ -15,6 +15,7 @@ export async function runIdle(context: BenchContext): Promise<void> {
   const shards = sized(context, 512, 8)
   for (const nodes of [1, 3]) {
     await using cluster = await BenchCluster.start(
+      context,
       join(context.directory, `${nodes}`),
       { shards },
       nodes,
