@@ -190,6 +190,14 @@ export const TASKS = {
     about: 'write the pages of all metrics and alerts, and of the differences from Kafka',
     program: 'test/programs/docs/write-reference.js',
   },
+  'reference:kafka': {
+    about: "fetch Kafka's message definitions from Maven Central",
+    program: 'broker/test/protocol/fetch-definitions.js',
+  },
+  'test:costs': {
+    about: "copy this checkout's times of the test files into the committed record",
+    program: 'test/runner/commit-costs.js',
+  },
   'transcripts:record': {
     about: "record the answers in Raft's transcripts",
     program: 'test/main/raft/record-transcripts.js',
