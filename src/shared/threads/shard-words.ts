@@ -7,8 +7,8 @@
  *              then a word for each seat: bytes of calls that its thread has under way
  *
  * Memory order: main stores a new version before a visible sequence that needs it, and Atomics keep
- * that order. So a thread that loads the sequence first, and then finds the version of its own view,
- * may read at that sequence.
+ * that order. So a thread that loads the sequence first, and then finds the version of its own
+ * view, may read at that sequence.
  *
  * While the gate is not 0, attached threads send their calls straight to the worker, each with that
  * number. The worker returns a call whose number is not the gate's. Each opening has a new number:

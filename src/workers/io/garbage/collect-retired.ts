@@ -3,7 +3,7 @@
  *
  * Invariants
  *  1. Only shards that a note names are touched (retired-file.ts), and only by a living relative.
- *     The living clusters are read after the notes; a note that names a living shard does not count.
+ *     The living clusters are read after the notes; a note of a living shard does not count.
  *  2. Nothing goes before the note, and all that its shards wrote, is older than the delay.
  *  3. Nothing goes before the bucket has all the history that each living shard has in common with
  *     them. Until then its tables and objects are not known: it may be in the middle of a restore.
