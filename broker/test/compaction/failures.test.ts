@@ -251,3 +251,26 @@ test('a deposed leader replaces nothing', TIMEOUT, async t => {
   await cluster.advanceTime(0)
   assert.deepEqual([outcomes, await textOf(cluster)], [['CONFLICT'], '1:a=2'])
 })
+
+test('a batch above requestBytesMax stops compaction, and a higher limit loses nothing', async t => {
+  const scene = await Scene.of(t)
+  const problems: string[] = []
+  const logger = { ...NO_LOGGER, error: (_: object, message = '') => void problems.push(message) }
+  const options = { ...ON_DEMAND, metastore: scene.metastore(), topics: compacted(EAGER), logger }
+  const generous = { ...options, requestBytesMax: 110 * 1024 ** 2 }
+  const first = await scene.start(generous)
+  const huge = { keys: ['a'], value: Buffer.alloc(101 * 1024 ** 2), codec: CODECS.zstd }
+  const batch = { topic: await topicOf(first), partition: 0, bytes: batchBytes(huge) }
+  await produce(await scene.connect(first), 9, [batch])
+  await write(first, 'b=1 a=2')
+  await first.close()
+
+  const second = await scene.start(options)
+  await second.advanceTime(0)
+  assert.match(problems.splice(0).join(), /over 104857600 bytes.*raise requestBytesMax/)
+  await second.close()
+
+  const third = await scene.start(generous)
+  await third.advanceTime(0)
+  assert.deepEqual([problems, await textOf(third)], [[], '1:b=1 2:a=2'])
+})
