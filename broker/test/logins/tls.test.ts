@@ -1,6 +1,7 @@
 /**
  * Goal: TLS carries records whole, refuses clients without a good certificate, and takes new ones.
  * Method: Node's client against brokers with certificates of two authorities.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
