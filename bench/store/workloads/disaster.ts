@@ -68,7 +68,7 @@ function disasterCase(context: BenchContext, disaster: Disaster): Case {
   return {
     ...{ workload: 'disaster', unit: 'commits' },
     variant: `${nodes} ${nodes === 1 ? 'node' : 'nodes'}, ${flow}, ${kept}`,
-    targets: [atMost(OF_BOUND, 1)],
+    targets: tailIntervalMs === null ? undefined : [atMost(OF_BOUND, 1)],
     run: async (_, round) => {
       const flowed = await flowAndKill(context, folder, disaster, new Random(round + 1))
       return restoreAndCompare(folder, disaster, flowed)
