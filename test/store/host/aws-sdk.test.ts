@@ -73,12 +73,9 @@ test('on S3, commits and a failover go on while new threads load the SDK', async
     assert.ok(!threads('loaded').includes('loaded-0'), 'the main thread has loaded the SDK')
 
     // Several puts at once make a node start more threads.
-    for (const node of nodes) {
-      const held = threads('held').length
-      await produce(node)
-      await until(() => threads('held').length > held)
-      await produce(node)
-    }
+    for (const node of nodes) await produce(node)
+    await until(() => threads('held').length >= nodes.length)
+    for (const node of nodes) await produce(node)
     cluster.network.cutOff(1)
     for (const node of nodes.slice(1)) {
       await until(async () => (await leaderAt(node)) > 1)
