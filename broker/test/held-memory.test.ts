@@ -10,6 +10,7 @@ import { availableParallelism } from 'node:os'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { setFlagsFromString } from 'node:v8'
 import type { Worker } from 'node:worker_threads'
 import { ThreadPool } from 'waymark/internal'
 import { DirectoryObjectStore } from '../../src/shared/bucket/stores/directory-object-store.ts'
@@ -31,6 +32,9 @@ import {
 } from './model/calls.ts'
 import { newBuffers } from './support/buffers.ts'
 import { WireClient } from './support/wire-client.ts'
+
+// V8 collects a new thread's heap once by itself, after 8 s, which would hide its garbage.
+setFlagsFromString('--no-memory-reducer')
 
 const MIB = 1024 * 1024
 const TIMEOUT = { timeout: 60_000 }
