@@ -72,6 +72,10 @@ test('on S3, commits and a failover go on while new threads load the SDK', async
     fs.writeFileSync('closed', '')
     assert.ok(!threads('loaded').includes('loaded-0'), 'the main thread has loaded the SDK')
 
+    // An idle thread ends after 10 s, and this test may hold the others up for longer.
+    const [none] = await retried(() => nodes[0].preregisterObjects(tp, 1))
+    const use = setInterval(() => nodes.map(node => node.objects.get(none).catch(() => {})), 1000)
+
     // Several puts at once make a node start more threads.
     for (const node of nodes) await produce(node)
     await until(() => threads('held').length >= nodes.length)
@@ -82,6 +86,7 @@ test('on S3, commits and a failover go on while new threads load the SDK', async
       await produce(node)
     }
     console.log((await retried(() => nodes[1].getOffsets(tp))).nextOffset)
+    clearInterval(use)
     fs.rmSync('closed')
     cluster.network.heal()
     await cluster[Symbol.asyncDispose]()`
