@@ -1,6 +1,11 @@
 /**
  * Lookups of many offsets in a call. Each shard answers what this thread finds in memory, in one
  * go. The rest is left to the read 'findByOffsets', which also makes the errors.
+ *
+ * Invariant: all answers of a shard are from one state. The read comes later than the look at
+ * memory, and another thread's or node's write may lie in between. So unless this thread is the
+ * only writer, memory answers all lookups of a shard, or the read does. It is made at once: a
+ * second try could see a write that was called after it.
  */
 import type { ExtentLocation, ReadOptions, TopicPartition } from '../../api.ts'
 import { invalidRequest, MetastoreError } from '../../codec/errors.ts'
@@ -109,7 +114,8 @@ export class OffsetBatches {
       const isHere = o === undefined && from.isCurrent()
       if (isHere && from.local.here.findExtents(lookups, onFound) === lookups.length) continue
       for (const { outcome, place, offset, row } of lookups) {
-        if (outcome !== FOUND) open.push({ shard, args: { place, offset }, row })
+        if (outcome === FOUND && from.isOnlyWriter) continue
+        open.push({ shard, args: { place, offset }, row })
       }
     }
     return open

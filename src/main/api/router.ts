@@ -27,6 +27,8 @@ type ShardCalls = Pick<
 
 /** A shard for the API: of a node or a read replica, on the main thread or on an attached one. */
 export interface ApiShard extends ShardCalls {
+  /** See ClusterShard. Never so for a read replica or an attached thread. */
+  readonly isOnlyWriter?: boolean
   /** This node's own replica. */
   readonly local: Pick<LocalShard, 'here' | 'takeSnapshot'> & {
     readonly watches: Pick<LocalShard['watches'], 'remove'>

@@ -139,6 +139,11 @@ export class ClusterShard {
     return this.#members === undefined || this.#members.isCurrent(this.number)
   }
 
+  /** Whether only this thread can write to the shard: there is no other member or thread. */
+  get isOnlyWriter(): boolean {
+    return this.#members === undefined && this.local.sharing === undefined
+  }
+
   /** See ReadsHere.readSync(). @throws UNAVAILABLE when this node has no replica of the shard */
   readSync<N extends ReadName>(name: N, args: ArgumentsOf<N>, sequence?: number): ResultOf<N> {
     this.expectReplica()
