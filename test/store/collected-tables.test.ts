@@ -7,7 +7,7 @@ import assert from 'node:assert/strict'
 import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { type TestContext, test } from 'node:test'
-import { Metastore, ReadReplica } from '../../src/index.ts'
+import { Metastore, type MetastoreError, ReadReplica } from '../../src/index.ts'
 import { temporaryDirectory } from '../support/temporary-directory.ts'
 import { TestBucket } from '../support/test-bucket.ts'
 
@@ -62,6 +62,34 @@ test('a read that was parked, and a replica without its lease, may try again', a
   // The replica refreshes by itself, and reads again.
   assert.ok(await replica.records('r').get(TP, 'old'))
 })
+
+for (const hasSnapshot of [false, true]) {
+  for (const isAttached of hasSnapshot ? [false, true] : [true]) {
+    const who = `${isAttached ? 'an attached' : 'the main'} thread`
+    const how = hasSnapshot ? 'with a snapshot' : 'without a snapshot'
+    test(`a parked read of ${who} ${how} may try again, and gets its state`, async t => {
+      const { bucket, store, remove } = await cold(t)
+      await remove('/lease/')
+      await using attached = await Metastore.attach(store.share())
+      const records = (isAttached ? attached : store).records('r')
+      using snapshot = hasSnapshot ? records.snapshot(TP) : undefined
+      const read = () => records.get(TP, 'old', snapshot && { snapshot })
+      const held = bucket.hold({ method: 'get', key: /\.sst$/, times: 1 })
+      const parked = read().catch((error: MetastoreError) => error)
+      await held.reached()
+      const [oldTable] = bucket.calls.findLast(({ keys }) => keys[0].endsWith('.sst'))?.keys ?? []
+      await store.records('r').put(TP, hasSnapshot ? 'old' : 'new', Uint8Array.of(8))
+      await store.compact()
+      await store.collectGarbage()
+      assert.equal(await bucket.inner.head(oldTable), null)
+      held.end()
+      const outcome = await parked
+      if (outcome instanceof Error) assert.equal(outcome.code, 'UNAVAILABLE')
+      else assert.deepEqual([...(outcome ?? [])], [...VALUE])
+      assert.deepEqual([...((await read()) ?? [])], [...VALUE])
+    })
+  }
+}
 
 test('a replica that cannot catch up is UNAVAILABLE', async t => {
   const { bucket, store, replica, remove } = await cold(t)
