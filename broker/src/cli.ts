@@ -8,6 +8,7 @@ import { Command, InvalidArgumentError, Option } from 'commander'
 import { type Logger, MetastoreError } from 'waymark'
 import { configReader, type RestoreFlags } from 'waymark/internal'
 import { TIMER_MS_MAX } from './base/checks.ts'
+import { quietLogger } from './base/deletions.ts'
 import { Broker } from './node/broker.ts'
 import type { BrokerOptions } from './options/broker-options.ts'
 import { commandOptions, type Flags } from './options/command-options.ts'
@@ -67,11 +68,8 @@ async function execute(task?: (options: BrokerOptions) => Promise<string>): Prom
     process.stderr.write(`waymark-broker: ${printable(message)}\n`)
   }
   const isServing = task === undefined && !flags.check
-  const least = isServing && flags.config !== undefined ? 'debug' : 'warn'
-  const logger = streamLogger(isServing ? process.stdout : process.stderr, {
-    least,
-    hasStacks: true,
-  })
+  const lines = streamLogger(isServing ? process.stdout : process.stderr, { hasStacks: true })
+  const logger = isServing && flags.config !== undefined ? lines : quietLogger(lines)
   const warn = (message: string): void =>
     isServing ? logger.warn({}, message) : tell(`warning: ${message}`)
   try {

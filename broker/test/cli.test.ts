@@ -163,6 +163,25 @@ test('without a config it listens on port 9092 and says how to try it', {
   assert.equal(command.stdout, '')
 })
 
+test('without a config it logs what its rules delete, and nothing else', {
+  timeout: TIMEOUT_MS,
+}, async () => {
+  const command = start('--port', '0')
+  const address = await command.until(() => /listens on (\S+)\. /.exec(command.stderr)?.[1])
+  await produce(address, 'x')
+  const kafka = new Kafka({ brokers: [address], logLevel: logLevel.NOTHING })
+  const producer = kafka.producer({ transactionalId: 'slow', transactionTimeout: 1000 })
+  await producer.connect()
+  const transaction = await producer.transaction()
+  // On a busy machine the transaction may time out before its record has arrived.
+  await transaction.send({ topic: 'test', messages: [{ value: 'y' }] }).catch(() => {})
+  await producer.disconnect()
+  await command.until(() => command.lines[0])
+  assert.equal(await command.stop('SIGINT'), 0)
+  const messages = new Set(command.lines.map(({ msg }) => msg))
+  assert.deepEqual([...messages], ['transactions have timed out, and are aborted'])
+})
+
 test('a port that is in use ends it with 1', { timeout: TIMEOUT_MS }, async () => {
   const taken = createServer().listen(0, '127.0.0.1')
   try {

@@ -12,6 +12,7 @@ import { type TestContext, test } from 'node:test'
 import { clusterKey, leaseKey, objectKey } from '../../src/codec/bucket/bucket-layout.ts'
 import { decodeCluster } from '../../src/codec/bucket/cluster-file.ts'
 import { encodeLease } from '../../src/codec/bucket/lease-file.ts'
+import { SILENT } from '../../src/main/base/logger.ts'
 import { Metastore, type MetastoreOptions, ReadReplica } from '../../src/index.ts'
 import { temporaryDirectory } from '../support/temporary-directory.ts'
 import { TestBucket } from '../support/test-bucket.ts'
@@ -293,4 +294,38 @@ test("a retired cluster's object that cannot be deleted is not forgotten, and st
   held.end()
   await source.collectGarbage()
   assert.deepEqual([await scene.keys(OBJECTS), await scene.keys(ofDrill)], [shared, []])
+})
+
+test('the log counts what a retired cluster has lost, also if its last object stays', async t => {
+  const scene = await Scene.of(t)
+  const lines: { objects?: number; checkpoints?: number }[] = []
+  const info = (details: object, message: string): void => {
+    if (message.includes('retired')) lines.push(details)
+  }
+  const { source, drill } = await scene.drill({ logger: { ...SILENT, info } })
+  const other = await scene.open({}, source)
+  const patterns = [await scene.shardOf(drill), await scene.shardOf(other)].map(one => RegExp(one))
+  await scene.retire(drill, source)
+  await scene.retire(other, source)
+  scene.bucket.fail({ method: 'delete', key: /origin/, times: 1 })
+  await assert.rejects(source.collectGarbage())
+  assert.deepEqual(
+    lines.map(({ objects }) => objects),
+    [2],
+  )
+  const left = await Promise.all(patterns.map(pattern => scene.keys(pattern)))
+  assert.equal(left.filter(keys => keys.length === 0).length, 1, 'the other cluster is gone')
+})
+
+test('an object of shard 0 that cannot be deleted keeps no retired cluster', async t => {
+  const scene = await Scene.of(t)
+  const { source, drill } = await scene.drill()
+  const ofDrill = await scene.patternOf(drill)
+  const stuck = await scene.add(source, 2)
+  await source.setStartOffset(TP, 3)
+  await source.flush()
+  await scene.retire(drill, source)
+  scene.bucket.fail({ method: 'delete', key: stuck })
+  await assert.rejects(source.collectGarbage(), { message: new RegExp(`such as ${stuck}`) })
+  assert.deepEqual([await scene.keys(OBJECTS), await scene.keys(ofDrill)], [[stuck], []])
 })

@@ -5,6 +5,21 @@ import type { Logger } from 'waymark'
 const NAMES_MAX = 100
 const NAME_LENGTH_MAX = 256
 
+/** The word by which the lines of the broker's rules, and of the store's, are found in a log. */
+type Message = `${string}${'deleted' | 'aborted'}${string}`
+
+/** A logger that takes warnings, errors and the lines of deletions. */
+export function quietLogger(logger: Logger): Logger {
+  return {
+    debug() {},
+    info(details, message) {
+      if (/deleted|aborted/.test(message)) logger.info(details, message)
+    },
+    warn: (details, message) => logger.warn(details, message),
+    error: (details, message) => logger.error(details, message),
+  }
+}
+
 export class Deletions {
   readonly #message: string
   readonly #field: string
@@ -12,7 +27,7 @@ export class Deletions {
   #count = 0
 
   /** @param field of the log line that lists the names, such as `topics` */
-  constructor(message: string, field: string) {
+  constructor(message: Message, field: string) {
     this.#message = message
     this.#field = field
   }

@@ -183,10 +183,15 @@ export class GarbageCollector {
     try {
       await this.#collectObjects(scan, { isDryRun, watch, objectsUpTo, madeBy, report })
     } catch (error) {
+      if (isDryRun) throw error
       // The next round begins a new scan, so that it also finds what comes until then.
-      if (!isDryRun) this.#giveUp(scan, watch)
+      this.#giveUp(scan, watch)
+      this.#logDeletions(report)
+      // Retired clusters do not depend on this shard's objects. The first error is reported.
+      if (hasRemains) await this.#collectRetired(false, report).catch(() => {})
       throw error
     }
+    if (!isDryRun) this.#logDeletions(report)
     if (!isDryRun && report.isDone) {
       this.#scan = undefined
       await this.#mark.update(watch)
@@ -211,6 +216,14 @@ export class GarbageCollector {
     if (isDryRun || !isDone) return
     this.#seen = seen
     this.#nextDueAt = least(this.#nextDueAt, nextDueAt)
+  }
+
+  /** Only users' data counts: tables and the like are replaced, and nothing is lost with them. */
+  #logDeletions({ objects, expiredPreregistrations, checkpoints, uploads }: ShardGarbage): void {
+    const counts = { objects, expiredPreregistrations, checkpoints, uploads }
+    if (Object.values(counts).every(count => count === 0)) return
+    const details = { shard: this.#shard.number, ...counts }
+    this.#context.options.logger.info(details, 'deleted what was unused or had expired')
   }
 
   #giveUp({ left = [] }: Scan, watch: ObjectWatch): void {

@@ -7,6 +7,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ByteReader } from '../../../src/codec/bytes.ts'
+import { SILENT } from '../../../src/main/base/logger.ts'
 import { notLeading } from '../../../src/main/shard/not-leading.ts'
 import { GarbageCollector } from '../../../src/main/storage/garbage-collector.ts'
 import { clock } from '../../../src/shared/clock.ts'
@@ -38,6 +39,7 @@ class Fixture {
   number = 0
   nextTableId = 1
   nextDueAt: number | null = null
+  hasRemains = false
   found: Partial<CollectableObjects> = {}
   /** What the bucket and the shard were asked for, in order. */
   readonly asked: string[] = []
@@ -94,12 +96,16 @@ class Fixture {
         ask(type)
         if (type === 'deleteObjects') return null
         const counts = { tables: 0, manifests: 0, tails: 0, uploads: 0, leases: 0, checkpoints: 0 }
-        return { ...counts, relatives: [], sizeBytes: 0, objectsUpTo: 3, nextDueAt: this.nextDueAt }
+        const { nextDueAt, hasRemains } = this
+        if (type === 'collectRetired') {
+          return { ...counts, objects: 0, bytes: 0, nextDueAt, progress: null, noted: [], gone: [] }
+        }
+        return { ...counts, relatives: [], sizeBytes: 0, objectsUpTo: 3, nextDueAt, hasRemains }
       },
     }
     const context = {
       ...{ clusterId: SHARD_UUID, io, log: { term: () => 2 }, claim: { check: async () => {} } },
-      options: { garbageDelayMs: DELAY_MS, preregistrationTtlMs: TTL_MS },
+      options: { garbageDelayMs: DELAY_MS, preregistrationTtlMs: TTL_MS, logger: SILENT },
     }
     Object.assign(clock, { wallMs: () => this.now, monotonicMs: () => this.now })
     const parts = [context, shard, committer] as unknown
@@ -140,6 +146,20 @@ test('a leader that is deposed in between deletes nothing more', async () => {
     const isDeleted = fixture.asked.includes('deleteObjects')
     assert.equal(isDeleted, moment === 'deleteObjects')
     assert.ok(!fixture.asked.includes('forgetObjects') && fixture.collector.isDue)
+  }
+})
+
+test('a round that fails among the objects still collects retired clusters', async () => {
+  for (const moment of ['scanCollectable', 'deleteObjects', 'forgetObjects']) {
+    const fixture = new Fixture()
+    fixture.hasRemains = true
+    fixture.found = { objects: [GARBAGE] }
+    fixture.before = asked => {
+      if (asked === moment) throw new Error(moment)
+    }
+    await assert.rejects(fixture.collector.collect(false), { message: moment })
+    assert.equal(fixture.asked.at(-1), 'collectRetired')
+    assert.ok(fixture.collector.isDue)
   }
 })
 

@@ -54,7 +54,7 @@ export async function collectGarbage(
     manifests: (await remover.remove(manifests)).length,
     leases: (await remover.remove(leases)).length,
     checkpoints: (await remover.remove(checkpoints)).length,
-    ...(await abortUploads(bucket, collection)),
+    ...(await abortUploads(bucket, collection, remover)),
     sizeBytes: remover.sizeBytes,
     ...(remover.stuck !== undefined && { stuck: remover.stuck }),
     relatives: listing.relatives.map(({ clusterId }) => clusterId),
@@ -69,16 +69,18 @@ export async function collectGarbage(
 async function abortUploads(
   bucket: BucketAccess,
   { shard, now, delayMs, isDryRun, isFirst }: GarbageCollection,
+  remover: Remover,
 ): Promise<Pick<CollectedGarbage, 'uploads' | 'uploadsRefusal'>> {
   let uploads = 0
-  try {
-    uploads += await bucket.abortUploads(shardPrefix(shard), now - delayMs, isDryRun)
-    if (isFirst) uploads += await bucket.abortUploads(OBJECT_PREFIX, now - delayMs, isDryRun)
-    return { uploads }
-  } catch (error) {
-    if (isRetryable(error)) throw error
-    return { uploads, uploadsRefusal: (error as Error).message }
+  for (const prefix of isFirst ? [shardPrefix(shard), OBJECT_PREFIX] : [shardPrefix(shard)]) {
+    try {
+      uploads += await bucket.abortUploads(prefix, now - delayMs, isDryRun)
+    } catch (error) {
+      if (!isRetryable(error)) return { uploads, uploadsRefusal: (error as Error).message }
+      remover.failed(prefix, error)
+    }
   }
+  return { uploads }
 }
 
 /** If the committed manifest is missing, the bucket was emptied or is an older copy. */

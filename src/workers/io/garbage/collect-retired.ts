@@ -114,12 +114,16 @@ export async function collectRetired(
   result.tables = tables.length
   if (stuck ?? remover.stuck) return { ...result, stuck: stuck ?? remover.stuck }
   for (const { note, clusterIds, shards } of isDryRun ? [] : rest.emptied) {
-    for (const { shard } of shards) await abortUploads(bucket, shard, now)
-    await bucket.delete(shards.map(({ shard }) => originKey(shard)))
-    await bucket.delete([note.key])
-    result.gone.push(...clusterIds)
+    try {
+      for (const { shard } of shards) await abortUploads(bucket, shard, now)
+      await bucket.delete(shards.map(({ shard }) => originKey(shard)))
+      await bucket.delete([note.key])
+      result.gone.push(...clusterIds)
+    } catch (error) {
+      remover.failed(note.key, error)
+    }
   }
-  return result
+  return { ...result, ...(remover.stuck !== undefined && { stuck: remover.stuck }) }
 }
 
 /** A read replica may go on renewing its lease: that is no sign of life of the cluster. */

@@ -26,4 +26,9 @@ export class Remover {
     for (const { sizeBytes } of gone) this.sizeBytes += sizeBytes
     return gone
   }
+
+  /** Notes that the garbage at this key or prefix stays. */
+  failed(key: string, error: unknown): void {
+    this.stuck ??= stuckGarbage({ keys: [key], error })
+  }
 }
