@@ -1,10 +1,11 @@
 /** Puts and gets callers' objects. They may be large, and never change once they are there. */
 import { conflict, outOfRange } from '../../codec/errors.ts'
 import { copyBytes } from '../memory/bulk-bytes.ts'
-import { joinLent, type LentGetOptions, type LentPiece, TargetLoan } from '../memory/lent-memory.ts'
+import { joinLent, type LentPiece, TargetLoan } from '../memory/lent-memory.ts'
 import { SpareBuffers } from '../memory/spare-buffers.ts'
 import { putOnce } from './conditional-put.ts'
 import type { ObjectRange, SmallOutcome, SmallTransfer } from './io-tasks.ts'
+import type { LentGetOptions } from './lent-get.ts'
 import type { ObjectStore } from './object-store.ts'
 import { hasRepeatedPut } from './repeating-store.ts'
 import { type RetryOptions, withRetry } from './retry.ts'

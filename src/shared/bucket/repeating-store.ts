@@ -14,7 +14,7 @@
  * change.
  */
 import { clock, type Timer } from '../clock.ts'
-import type { LentGetOptions } from '../memory/lent-memory.ts'
+import type { LentGetOptions } from './lent-get.ts'
 import type {
   CallOptions,
   ListOptions,

@@ -8,7 +8,6 @@
  *  3. A store never sees the pieces of a put, only a joined copy.
  */
 
-import type { GetOptions } from '../bucket/object-store.ts'
 import { copyBytes } from './bulk-bytes.ts'
 
 /** Bytes of an object that lie in shared memory. */
@@ -16,12 +15,6 @@ export interface LentPiece {
   /** The piece follows so many of the object's other bytes. */
   readonly after: number
   readonly bytes: Uint8Array
-}
-
-/** The options of a get on an I/O thread. A store that ignores `into` only costs a copy. */
-export interface LentGetOptions extends GetOptions {
-  /** Has `length` bytes. A store that fills it returns filled(). */
-  into?: GetTarget | undefined
 }
 
 /** The memory of a get, for one attempt. */

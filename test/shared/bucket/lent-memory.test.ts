@@ -8,9 +8,10 @@ import { PassThrough } from 'node:stream'
 import { test } from 'node:test'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import { getCallerObject, putLentObject } from '../../../src/shared/bucket/caller-objects.ts'
+import type { LentGetOptions } from '../../../src/shared/bucket/lent-get.ts'
 import type { ObjectStore } from '../../../src/shared/bucket/object-store.ts'
 import { readBody } from '../../../src/shared/bucket/stores/read-body.ts'
-import type { GetTarget, LentGetOptions } from '../../../src/shared/memory/lent-memory.ts'
+import type { GetTarget } from '../../../src/shared/memory/lent-memory.ts'
 
 const MIB = 1024 * 1024
 const SIZE = 64 * 1024

@@ -3,8 +3,9 @@
 import { invalidRequest } from '../../../codec/errors.ts'
 import type { OpenFile } from '../../files/file-calls.ts'
 import { fsExtensions } from '../../files/fs-extensions.ts'
-import { GetTarget, type LentGetOptions } from '../../memory/lent-memory.ts'
+import { GetTarget } from '../../memory/lent-memory.ts'
 import { PUT_ID_NAME } from '../conditional-put.ts'
+import type { LentGetOptions } from '../lent-get.ts'
 import type { CallOptions } from '../object-store.ts'
 import { hasCode } from './file-errors.ts'
 

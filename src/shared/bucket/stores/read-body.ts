@@ -3,7 +3,8 @@ import { IncomingMessage } from 'node:http'
 import type { Readable } from 'node:stream'
 import { finished } from 'node:stream/promises'
 import { freeBuffer } from '../../memory/bulk-bytes.ts'
-import { GetTarget, type LentGetOptions } from '../../memory/lent-memory.ts'
+import { GetTarget } from '../../memory/lent-memory.ts'
+import type { LentGetOptions } from '../lent-get.ts'
 
 /** Smaller chunks cost more to free than to collect. */
 const FREED_BYTES_MIN = 16 * 1024

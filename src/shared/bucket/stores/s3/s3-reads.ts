@@ -5,7 +5,8 @@ import type {
   GetObjectCommandOutput,
   HeadObjectCommandOutput,
 } from '@aws-sdk/client-s3'
-import type { GetTarget, LentGetOptions } from '../../../memory/lent-memory.ts'
+import type { GetTarget } from '../../../memory/lent-memory.ts'
+import type { LentGetOptions } from '../../lent-get.ts'
 import type { GetOptions } from '../../object-store.ts'
 import { readBody } from '../read-body.ts'
 import type { S3Connection } from './s3-connection.ts'
