@@ -84,6 +84,11 @@ export const TASKS = {
     first: ['build', 'compile'],
     program: 'test/programs/versions.js',
   },
+  'test:arm': {
+    about: "the README's examples and the tests of shared memory on arm64, under qemu-user",
+    first: ['build', 'compile'],
+    program: 'test/programs/arm.js',
+  },
   'test:runners': {
     about: 'the packages in Jest and Vitest',
     first: ['build', 'compile'],

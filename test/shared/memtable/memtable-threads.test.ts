@@ -25,7 +25,8 @@ const MEMORY_BYTES = 64 * 1024 * 1024
 /** The sequence's low word overflows in the middle of the run. */
 const FIRST_SEQUENCE: number = 2 ** 32 - BATCHES / 2
 const SEED = 20_240_607
-const DEADLINE_MS = 30_000
+/** Only ends a hang. Under qemu-user a run takes minutes. */
+const DEADLINE_MS = 600_000
 
 /** @param signal aborted when nobody reads any more */
 async function write(

@@ -15,7 +15,8 @@ import { BatchProducer, drainInto, RecordVerifier, type RingThreadData } from '.
 
 const RECORDS = 200_000
 const ROUNDS = 20_000
-const DEADLINE_MS = 30_000
+/** Only ends a hang. Under qemu-user a run takes minutes. */
+const DEADLINE_MS = 600_000
 
 class Peer {
   readonly doorbells: SharedArrayBuffer = Doorbell.memoryFor(1)
