@@ -13,11 +13,12 @@ import { type TestContext, test } from 'node:test'
 import { fileURLToPath } from 'node:url'
 import { Metastore, type MetastoreOptions } from 'waymark'
 import { temporaryDirectory } from '../../test/support/temporary-directory.ts'
+import { TestBucket } from '../../test/support/test-bucket.ts'
 import { Broker } from '../src/node/broker.ts'
 import { NO_UUID } from '../src/protocol/schema.ts'
 import { batchBytes } from './batches.ts'
 import { commitOffset, fetchOffset } from './groups/calls.ts'
-import { Bucket, NO_LOGGER } from './log/storage.ts'
+import { NO_LOGGER } from './log/storage.ts'
 import {
   createTopic,
   fetch,
@@ -156,7 +157,7 @@ for (const signal of ['SIGTERM', 'SIGINT'] as const) {
 }
 
 test('a bucket that does not answer is given up, and dataDir has everything', TIMEOUT, async t => {
-  const bucket = new Bucket()
+  const bucket = new TestBucket()
   const metastore = { ...(await newPlace(t)), objectStore: bucket }
   const logged: string[] = []
   const logger = { ...NO_LOGGER, error: (_: object, message: string) => void logged.push(message) }
@@ -169,17 +170,15 @@ test('a bucket that does not answer is given up, and dataDir has everything', TI
   const written = await write(broker.address)
 
   const client = await WireClient.connect(broker.address)
-  const isStuck = new Promise<void>(resolve => {
-    bucket.beforePut = () => new Promise(() => resolve())
-  })
+  const stuck = bucket.intercept({ method: 'put' }, () => new Promise(() => {}))
   const unanswered = produce(client, 9, [
     { topic: written.topic, partition: 0, bytes: batchBytes() },
   ])
   const refused = assert.rejects(unanswered, /closed the connection/)
-  await isStuck
+  await stuck.reached()
   await broker.close()
   await refused
   assert.deepEqual(logged, ['the bucket may lack the newest writes: keep dataDir'])
-  bucket.beforePut = async () => {}
+  stuck.end()
   await expectWritten(metastore, written)
 })

@@ -5,13 +5,13 @@ import { rm } from 'node:fs/promises'
 import { test } from 'node:test'
 import { Metastore, type MetastoreOptions } from 'waymark'
 import { temporaryDirectory } from '../../test/support/temporary-directory.ts'
+import { TestBucket } from '../../test/support/test-bucket.ts'
 import { checkOptions } from '../src/options/broker-options.ts'
-import { Bucket } from './log/storage.ts'
 
 const BUCKETS: [string, number, (directory: string) => MetastoreOptions['objectStore']][] = [
   ['in memory', 0, () => `memory:${randomUUID()}`],
   ['in a directory', 1, directory => `file:${directory}/bucket`],
-  ['of your own', 250, () => new Bucket()],
+  ['of your own', 250, () => new TestBucket()],
 ]
 
 for (const [kind, expected, bucketIn] of BUCKETS) {

@@ -14,7 +14,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { EXTENT_BYTES, OFFSETS } from '../../bench/cold/formula.ts'
 import { levelled } from '../../bench/cold/shapes.ts'
 import { Metastore, ReadReplica } from '../../src/index.ts'
-import { Source } from '../store/cold/scene.ts'
+import { Source, TABLE_ANSWERS } from '../store/cold/scene.ts'
 import { temporaryDirectory } from '../support/temporary-directory.ts'
 import { until } from '../support/until.ts'
 
@@ -53,18 +53,18 @@ async function open(t: TestContext, isCold: boolean) {
 
 /**
  * Appends to a log, and notes that in a row of another partition. Neither call is awaited. On cold
- * rows the append waits for the bucket until `release` is called.
+ * rows the append waits for the bucket until `held` ends.
  */
 async function appendAndNote(scene: Awaited<ReturnType<typeof open>>) {
   const { store, bucket, formula, journal, ids } = scene
-  const release = bucket.hold()
+  const held = bucket.hold(TABLE_ANSWERS)
   const append = store.addObjects(formula.commit([0], ROUNDS, ids[0]))
   const note = store.records('journal').put(journal, 'end', Uint8Array.of(1))
   const both = Promise.allSettled([append, note])
   await Promise.race([note, sleep(CHANCE_MS)])
   // Later gets are answered: only the append's own are held.
-  bucket.delay = () => undefined
-  return { release, both }
+  held.takeNoMore()
+  return { held, both }
 }
 
 async function expectNoNoteWithoutAppend(
@@ -80,9 +80,9 @@ for (const isCold of [false, true]) {
   describe(isCold ? 'cold rows' : 'warm rows', () => {
     test('a crash leaves no write without those that were called before it', async t => {
       const scene = await open(t, isCold)
-      const { release, both } = await appendAndNote(scene)
+      const { held, both } = await appendAndNote(scene)
       const closing = scene.store.close({ abrupt: true })
-      release()
+      held.end()
       await Promise.all([closing, both])
       await expectNoNoteWithoutAppend(
         scene.kept(await Metastore.open(scene.placeOf('data'))),
@@ -93,7 +93,7 @@ for (const isCold of [false, true]) {
     test('a replica and a restore have no write without those before it', async t => {
       const scene = await open(t, isCold)
       const { store, placeOf, kept } = scene
-      const { release, both } = await appendAndNote(scene)
+      const { held, both } = await appendAndNote(scene)
       try {
         await store.shipTail()
         const { clusterId } = store
@@ -102,7 +102,7 @@ for (const isCold of [false, true]) {
         const restored = await Metastore.restore({ ...placeOf('restored'), from: { clusterId } })
         await expectNoNoteWithoutAppend(kept(restored), scene)
       } finally {
-        release()
+        held.end()
         await both
       }
     })
@@ -119,26 +119,26 @@ for (const isCold of [false, true]) {
         }
         return 0
       })
-      const release = bucket.hold()
+      const held = bucket.hold(TABLE_ANSWERS)
       const operations = [{ type: 'put' as const, key: 'end', value: Uint8Array.of(1) }]
       const records = [{ topicPartition: log, kind: 'journal', operations }]
       const append = store.addObjects({ ...formula.commit([0], ROUNDS, ids[0]), records })
       const note = rows.put(journal, 'end', Uint8Array.of(1))
       await Promise.race([watching[1], sleep(CHANCE_MS)])
-      release()
+      held.end()
       await Promise.all([append, note, ...watching])
       assert.deepEqual(seen, [1, 1])
     })
 
     test('a read is answered when the writes that were called before it are committed', async t => {
       const { store, bucket, formula, log, ids } = await open(t, isCold)
-      const release = bucket.hold()
+      const held = bucket.hold(TABLE_ANSWERS)
       const append = store.addObjects(formula.commit([0], ROUNDS, ids[0]))
       const trim = store.setStartOffset(log, 90 * OFFSETS)
       const read = store.listPartitions(randomUUID()).then(() => store.partition(log.topicId, 0))
       const first = read.then(handle => handle.findByOffsetSync(0).baseOffset)
       await Promise.race([first.catch(() => {}), sleep(CHANCE_MS)])
-      release()
+      held.end()
       await Promise.all([append, trim])
       assert.equal(await first, 90 * OFFSETS)
     })
@@ -206,17 +206,17 @@ for (const isCold of [false, true]) {
 
 test('a long read keeps its state while its tables are compacted away', async t => {
   const { store, bucket, log, journal } = await open(t, true)
-  const release = bucket.hold()
+  const held = bucket.hold(TABLE_ANSWERS)
   const list = store.listExtents(log, { limit: 2 * ROUNDS, minOffset: 100 * OFFSETS })
-  await until('the read waits for the bucket', async () => bucket.waiting > 0)
-  bucket.delay = () => undefined
+  await until('the read waits for the bucket', async () => held.waiting > 0)
+  held.takeNoMore()
   try {
     await store.records('journal').put(journal, 'end', Uint8Array.of(1))
     await store.compact()
     await store.setStartOffset(log, 200 * OFFSETS)
     await store.compact()
   } finally {
-    release()
+    held.end()
   }
   assert.equal((await list).extents.length, ROUNDS - 100)
 })

@@ -20,45 +20,23 @@ import {
   type RecordStore,
   type TopicPartition,
 } from '../../src/index.ts'
-import { MemoryObjectStore } from '../../src/shared/bucket/stores/memory-object-store.ts'
 import { TableFiles } from '../../src/shared/tables/table-files.ts'
 import { noise } from '../support/random.ts'
 import { temporaryDirectory } from '../support/temporary-directory.ts'
+import { type BucketCall, TABLE_GETS, TestBucket } from '../support/test-bucket.ts'
 
 const TOPIC = '11111111-1111-4111-8111-111111111111'
 const TP: TopicPartition = { topicId: TOPIC, partition: 0 }
 const ROWS = 2000
 const VALUE_BYTES = 1000
 
-interface Get {
-  key: string
-  offset: number
-  length: number
-}
-
-class Bucket extends MemoryObjectStore {
-  readonly gets: Get[] = []
-  /** Table reads wait for it. */
-  gate: Promise<void> = Promise.resolve()
-  spoil: (bytes: Uint8Array, get: Get) => Uint8Array | null = bytes => bytes
-
-  override async get(...[key, options]: Parameters<ObjectStore['get']>) {
-    const bytes = await super.get(key, options)
-    if (!key.endsWith('.sst') || bytes === null) return bytes
-    const get = { key, offset: options?.offset ?? 0, length: bytes.length }
-    this.gets.push(get)
-    await this.gate
-    return this.spoil(bytes, get)
-  }
-}
-
 class Fixture {
-  readonly bucket = new Bucket()
+  readonly bucket: TestBucket
   readonly directory: string
   store: Metastore
   records: RecordStore
 
-  private constructor(directory: string, bucket: Bucket, store: Metastore) {
+  private constructor(directory: string, bucket: TestBucket, store: Metastore) {
     this.directory = directory
     this.bucket = bucket
     this.store = store
@@ -67,7 +45,7 @@ class Fixture {
 
   static async open(options: Partial<MetastoreOptions> = {}): Promise<Fixture> {
     const directory = await temporaryDirectory()
-    const bucket = new Bucket()
+    const bucket = new TestBucket()
     const store = await Metastore.open(optionsOf(directory, bucket, options))
     return new Fixture(directory, bucket, store)
   }
@@ -86,7 +64,7 @@ class Fixture {
   async reopen(options: Partial<MetastoreOptions> = {}, losesCache = false): Promise<void> {
     await this.store.close()
     if (losesCache) rmSync(this.cacheDirectory, { recursive: true })
-    this.bucket.gets.length = 0
+    this.bucket.calls.length = 0
     this.store = await Metastore.open(optionsOf(this.directory, this.bucket, options))
     this.records = this.store.records('cold')
   }
@@ -94,6 +72,11 @@ class Fixture {
   async check(row: number): Promise<void> {
     const value = await this.records.get(TP, keyOf(row))
     assert.equal(Buffer.compare(value ?? new Uint8Array(0), bytesOf(row)), 0, `row ${row}`)
+  }
+
+  /** The gets of tables since the store was opened. */
+  get gets(): BucketCall[] {
+    return this.bucket.callsOf(TABLE_GETS)
   }
 
   get cacheDirectory(): string {
@@ -138,20 +121,20 @@ test('a lookup without a local cache fetches ranges, not tables, and the next on
   await using fixture = await Fixture.open()
   await fixture.fill()
   await fixture.reopen({}, true)
-  assert.deepEqual(fixture.bucket.gets, [])
+  assert.deepEqual(fixture.gets, [])
   await fixture.check(1234)
-  const bytes = fixture.bucket.gets.reduce((sum, { length }) => sum + length, 0)
-  assert.equal(fixture.bucket.gets.length, 2, 'the end of the file, and a range of blocks')
+  const bytes = fixture.gets.reduce((sum, { sizeBytes = 0 }) => sum + sizeBytes, 0)
+  assert.equal(fixture.gets.length, 2, 'the end of the file, and a range of blocks')
   assert.ok(bytes < 700_000, `${bytes} bytes of ${ROWS * VALUE_BYTES}`)
   await fixture.check(1234)
   await fixture.check(1235)
-  assert.equal(fixture.bucket.gets.length, 2)
+  assert.equal(fixture.gets.length, 2)
   const { storage } = await fixture.store.status()
   assert.equal(storage.fetchedBytes, bytes)
   // The next instance uses a partial file too.
   await fixture.reopen()
   await fixture.check(1234)
-  assert.deepEqual(fixture.bucket.gets, [])
+  assert.deepEqual(fixture.gets, [])
   for (let row = 0; row < ROWS; row += 37) await fixture.check(row)
 })
 
@@ -165,17 +148,14 @@ test('a scan over cold blocks reads ahead in growing ranges', async () => {
   }
   assert.equal(row, ROWS)
   // With blocks of 8 KiB there would be more than 250 requests.
-  assert.ok(fixture.bucket.gets.length < 20, `${fixture.bucket.gets.length} gets`)
+  assert.ok(fixture.gets.length < 20, `${fixture.gets.length} gets`)
 })
 
 test('a parked read blocks neither reads nor writes, and sees what was there when it was called', async () => {
   await using fixture = await Fixture.open({ readPath: 'worker' })
   await fixture.fill()
   await fixture.reopen({ readPath: 'worker' }, true)
-  let open = (): void => {}
-  fixture.bucket.gate = new Promise(resolve => {
-    open = resolve
-  })
+  const held = fixture.bucket.hold(TABLE_GETS)
   const cold = fixture.records.get(TP, keyOf(7))
   await fixture.records.put(TP, keyOf(7), Uint8Array.of(1))
   await fixture.records.put(TP, 'other', Uint8Array.of(2))
@@ -183,7 +163,7 @@ test('a parked read blocks neither reads nor writes, and sees what was there whe
   // This read finds the row in the memtable; the older read still waits for the bucket.
   assert.deepEqual(await fixture.records.get(TP, keyOf(7)), Uint8Array.of(1))
   assert.equal(await Promise.race([cold.then(() => 'done'), sleep(20, 'waits')]), 'waits')
-  open()
+  held.end()
   assert.equal(Buffer.compare((await cold) ?? new Uint8Array(0), bytesOf(7)), 0)
 })
 
@@ -209,10 +189,7 @@ test('a parked write holds back its own partition in order, and other shards not
   }
   await store.flush()
   await fixture.reopen(options, true)
-  let open = (): void => {}
-  bucket.gate = new Promise(resolve => {
-    open = resolve
-  })
+  const held = bucket.hold(TABLE_GETS)
   const order: string[] = []
   const note = (name: string) => (): void => {
     order.push(name)
@@ -232,7 +209,7 @@ test('a parked write holds back its own partition in order, and other shards not
   ])
   assert.equal(outcomes, undefined, 'the other shard waits, too')
   assert.deepEqual(order, [])
-  open()
+  held.end()
   await Promise.all([write, later])
   assert.deepEqual(await read, { startOffset: 4, nextOffset: 10 })
   assert.deepEqual([...order].sort(), ['later', 'read', 'write'])
@@ -288,13 +265,10 @@ test('damage in the bucket as well is CORRUPTION naming file, block and offset',
   await fixture.reopen({}, true)
   await fixture.check(0)
   await fixture.reopen({}, true)
-  fixture.bucket.spoil = (bytes, { offset }) => {
+  fixture.bucket.damage(TABLE_GETS, (bytes, { offset }) => {
     // Damages only the first block.
-    if (offset > 0) return bytes
-    const spoilt = bytes.slice()
-    spoilt[100] ^= 1
-    return spoilt
-  }
+    if (offset === 0) bytes[100] ^= 1
+  })
   await assert.rejects(fixture.records.get(TP, keyOf(0)), (error: unknown) => {
     assert.ok(isCorruption(error))
     const { file, block, offset } = (error as MetastoreError).details as Record<string, unknown>
@@ -302,10 +276,10 @@ test('damage in the bucket as well is CORRUPTION naming file, block and offset',
     assert.deepEqual([block, offset], [0, 0])
     return true
   })
-  assert.equal(fixture.bucket.gets.length, 3, 'the whole small table, then its first block twice')
+  assert.equal(fixture.gets.length, 3, 'the whole small table, then its first block twice')
   await fixture.check(59)
   // The local cache has the damaged block now. The next read must fetch it again.
-  fixture.bucket.spoil = bytes => bytes
+  fixture.bucket.heal()
   await fixture.check(0)
 })
 
@@ -319,12 +293,9 @@ test('damage on the way from the bucket is fetched once more, whatever part it m
   ]) {
     await fixture.reopen({}, true)
     let gets = 0
-    fixture.bucket.spoil = bytes => {
-      if (gets++ !== part) return bytes
-      const spoilt = bytes.slice()
-      spoilt[(at + bytes.length) % bytes.length] ^= 1
-      return spoilt
-    }
+    using _ = fixture.bucket.damage(TABLE_GETS, bytes => {
+      if (gets++ === part) bytes[(at + bytes.length) % bytes.length] ^= 1
+    })
     for (let row = 0; row < 60; row++) await fixture.check(row)
     assert.ok(gets > part, `${gets} gets`)
   }
@@ -364,15 +335,13 @@ test('close() while reads wait for the bucket ends, and answers them', async () 
   const fixture = await Fixture.open()
   await fixture.fill(0, 60)
   await fixture.reopen({}, true)
-  fixture.bucket.gate = new Promise(() => {})
-  const { gets } = fixture.bucket
-  gets.length = 0
+  const held = fixture.bucket.hold({ ...TABLE_GETS, ignoresAbort: true })
   // A fetch that close() had waited for would have ended the read with UNAVAILABLE.
   const waiting = assert.rejects(fixture.records.get(TP, keyOf(3)), { code: 'CLOSED' })
-  while (gets.length === 0) await sleep(1)
+  await held.reached()
   await fixture.store.close()
   await waiting
-  assert.equal(gets.length, 1)
+  assert.equal(held.count, 1)
   await rm(fixture.directory, { recursive: true })
 })
 

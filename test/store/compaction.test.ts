@@ -14,44 +14,26 @@ import {
   Metastore,
   MetastoreError,
   type MetastoreOptions,
-  type ObjectStore,
   type TopicPartition,
 } from '../../src/index.ts'
-import { MemoryObjectStore } from '../../src/shared/bucket/stores/memory-object-store.ts'
 import { watchFailedTasks } from '../support/failed-tasks.ts'
 import { temporaryDirectory } from '../support/temporary-directory.ts'
+import { type BucketRule, TABLE_PUTS, TestBucket } from '../support/test-bucket.ts'
 import { until } from '../support/until.ts'
 
 const TP: TopicPartition = { topicId: '22222222-2222-4222-8222-222222222222', partition: 0 }
 
-class Bucket extends MemoryObjectStore {
-  /** Refuses manifests with levels below 0: those of compactions. */
-  refusesCompactions = false
-  refused = 0
-
-  /** Tables are put once it resolves. */
-  gate: Promise<void> = Promise.resolve()
-  waiting = 0
-
-  override async put(...[key, body, options]: Parameters<ObjectStore['put']>) {
-    if (key.endsWith('.sst')) {
-      this.waiting++
-      await this.gate
-      this.waiting--
-    }
-    if (this.refusesCompactions && key.includes('/manifest/')) {
-      if (decodeManifest(body, key).tables.some(({ level }) => level > 0)) {
-        this.refused++
-        // A refusal: withRetry() does not repeat it.
-        throw new MetastoreError('CONFLICT', 'refused by the test')
-      }
-    }
-    return super.put(key, body, options)
-  }
+/** Refuses manifests with levels below 0: those of compactions. */
+function refuseCompactions(bucket: TestBucket): BucketRule {
+  // A refusal: withRetry() does not repeat it.
+  const refusal = new MetastoreError('CONFLICT', 'refused by the test')
+  const body = (bytes: Uint8Array): boolean =>
+    decodeManifest(bytes, 'manifest').tables.some(({ level }) => level > 0)
+  return bucket.fail({ method: 'put', key: /\/manifest\//, body }, refusal)
 }
 
 async function withStore(
-  bucket: Bucket,
+  bucket: TestBucket,
   options: Partial<MetastoreOptions>,
   run: (store: Metastore, reopen: () => Promise<Metastore>) => Promise<void>,
 ): Promise<void> {
@@ -96,7 +78,7 @@ async function check(store: Metastore, last: number): Promise<void> {
 }
 
 test('level 0 is compacted by itself, and everything into one level on request', async () => {
-  await withStore(new Bucket(), {}, async (store, reopen) => {
+  await withStore(new TestBucket(), {}, async (store, reopen) => {
     for (let number = 0; number < 13; number++) {
       await round(store, number)
       await store.flush()
@@ -120,19 +102,18 @@ test('level 0 is compacted by itself, and everything into one level on request',
 })
 
 test('a compaction that fails makes no edit, is tried again, and its tables are collected', async () => {
-  const bucket = new Bucket()
+  const bucket = new TestBucket()
   await withStore(bucket, { garbageDelayMs: 0 }, async (store, reopen) => {
-    bucket.refusesCompactions = true
+    const refusing = refuseCompactions(bucket)
     for (let number = 0; number < 5; number++) {
       await round(store, number)
       await store.flush()
     }
     // The compaction under way may not have the fifth table; the next one has all five.
-    const { refused } = bucket
-    await until(async () => bucket.refused >= refused + 2)
+    await refusing.reached(refusing.count + 2)
     assert.deepEqual(await levelsOf(store), [0, 0, 0, 0, 0])
     await check(store, 4)
-    bucket.refusesCompactions = false
+    bucket.heal()
     await until(async () => !(await levelsOf(store)).includes(0))
     await check(store, 4)
     const { objects } = await bucket.list('shard/')
@@ -151,17 +132,16 @@ test('a compaction that fails makes no edit, is tried again, and its tables are 
 
 test('close() during a flush or compaction leaves no edit and loses nothing', async t => {
   const failedTasks = watchFailedTasks(t)
-  const bucket = new Bucket()
+  const bucket = new TestBucket()
   await withStore(bucket, {}, async (opened, reopen) => {
     let store = opened
     const breakOff = async (begin: () => Promise<void>, levels: number[]): Promise<void> => {
-      bucket.gate = new Promise(() => {})
+      const stuck = bucket.intercept(TABLE_PUTS, () => new Promise(() => {}))
       const ended = assert.rejects(begin(), { code: 'CLOSED' })
-      await until(async () => bucket.waiting > 0)
+      await stuck.reached()
       const reopened = reopen()
       await ended
-      bucket.gate = Promise.resolve()
-      bucket.waiting = 0
+      stuck.end()
       store = await reopened
       assert.deepEqual(await failedTasks(), new Set(['CLOSED']))
       assert.deepEqual(await levelsOf(store), levels)
@@ -183,7 +163,7 @@ test('close() during a flush or compaction leaves no edit and loses nothing', as
 })
 
 test('nothing younger than the delay is collected', async () => {
-  await withStore(new Bucket(), {}, async store => {
+  await withStore(new TestBucket(), {}, async store => {
     for (let number = 0; number < 5; number++) {
       await round(store, number)
       await store.flush()
@@ -195,7 +175,7 @@ test('nothing younger than the delay is collected', async () => {
 })
 
 test('a restored cluster keeps the tables of its ancestor from collection', async () => {
-  const bucket = new Bucket()
+  const bucket = new TestBucket()
   await withStore(bucket, { garbageDelayMs: 0 }, async store => {
     await round(store, 0)
     await store.flush()
@@ -219,9 +199,9 @@ test('a restored cluster keeps the tables of its ancestor from collection', asyn
 })
 
 test('with compactions stuck, writes slow, then are refused, and go on when they can', async () => {
-  const bucket = new Bucket()
+  const bucket = new TestBucket()
   await withStore(bucket, {}, async store => {
-    bucket.refusesCompactions = true
+    refuseCompactions(bucket)
     let number = 0
     for (; number < 16; number++) {
       await round(store, number)
@@ -233,7 +213,7 @@ test('with compactions stuck, writes slow, then are refused, and go on when they
       return true
     })
     await check(store, 15)
-    bucket.refusesCompactions = false
+    bucket.heal()
     await until(async () => (await levelsOf(store)).filter(level => level === 0).length < 4)
     await round(store, 16)
     await check(store, 16)
@@ -243,7 +223,7 @@ test('with compactions stuck, writes slow, then are refused, and go on when they
 test('a log past its bytes is cut by flushing the partition that holds it', async () => {
   const logBytesMax = 8 * 1024 * 1024
   const options = { shards: 2, logBytesMax, flushIntervalMs: 2 ** 30 }
-  await withStore(new Bucket(), options, async store => {
+  await withStore(new TestBucket(), options, async store => {
     const records = store.records('big')
     const places = Array.from({ length: 16 }, (_, partition) => ({ ...TP, partition }))
     const value = new Uint8Array(512 * 1024).fill(7)
@@ -258,7 +238,7 @@ test('a log past its bytes is cut by flushing the partition that holds it', asyn
 })
 
 test('the tables of a job under way take no more than half of the local cache', async () => {
-  const bucket = new Bucket()
+  const bucket = new TestBucket()
   const dataDir = await temporaryDirectory()
   const options = { cacheBytesMax: 500_000, compression: 'none', dataDir } as const
   await withStore(bucket, options, async store => {
@@ -267,7 +247,7 @@ test('the tables of a job under way take no more than half of the local cache', 
       await store.records('r').put(TP, `key ${part}`, value)
       await store.flush()
     }
-    bucket.refusesCompactions = true
+    refuseCompactions(bucket)
     await assert.rejects(store.compact(), { code: 'CONFLICT' })
     const names = await readdir(join(dataDir, 'cache'), { recursive: true })
     const files = names.filter(name => name.endsWith('.sst'))

@@ -35,41 +35,16 @@ import {
   type MetastoreOptions,
   type TopicPartition,
 } from '../../src/index.ts'
-import { MemoryObjectStore } from '../../src/shared/bucket/stores/memory-object-store.ts'
 import { temporaryDirectory } from '../support/temporary-directory.ts'
+import { TestBucket } from '../support/test-bucket.ts'
 
 const TP: TopicPartition = { topicId: '33333333-3333-4333-8333-333333333333', partition: 0 }
 const HOUR_MS = 3_600_000
 
-class Bucket extends MemoryObjectStore {
-  requests = 0
-  /** How the bucket answers deletes of callers' objects. */
-  deletes: 'done' | 'refused' | 'answer lost' = 'done'
+/** Has unfinished uploads, and reads the metastore's own objects. */
+class UploadsBucket extends TestBucket {
   /** Unfinished ones, of tables and the like, and of callers' objects. */
   uploads = { shard: 0, object: 0 }
-
-  override put(...args: Parameters<MemoryObjectStore['put']>) {
-    this.requests++
-    return super.put(...args)
-  }
-
-  override get(...args: Parameters<MemoryObjectStore['get']>) {
-    this.requests++
-    return super.get(...args)
-  }
-
-  override list(...args: Parameters<MemoryObjectStore['list']>) {
-    this.requests++
-    return super.list(...args)
-  }
-
-  override async delete(...[keys, options]: Parameters<MemoryObjectStore['delete']>) {
-    this.requests++
-    const isFaulty = keys.some(key => key.startsWith('object/')) && this.deletes !== 'done'
-    if (!isFaulty || this.deletes === 'answer lost') await super.delete(keys, options)
-    // A refusal: withRetry() does not repeat it.
-    if (isFaulty) throw new MetastoreError('CONFLICT', 'refused by the test')
-  }
 
   async abortUploads(prefix: string, { before, dryRun }: { before: number; dryRun?: boolean }) {
     assert.match(prefix, /^(shard\/[^/]+|object)\/$/)
@@ -109,7 +84,7 @@ after(() => rm(directory, { recursive: true }))
 const open: Metastore[] = []
 after(() => Promise.all(open.map(store => store.close())))
 
-function options(bucket: Bucket, more: Partial<MetastoreOptions> = {}): MetastoreOptions {
+function options(bucket: UploadsBucket, more: Partial<MetastoreOptions> = {}): MetastoreOptions {
   return {
     ...{ dataDir: join(directory, randomUUID()), objectStore: bucket, shards: 1, workers: 1 },
     ...{ durability: 'os', garbageDelayMs: 0, garbageIntervalMs: null },
@@ -117,13 +92,16 @@ function options(bucket: Bucket, more: Partial<MetastoreOptions> = {}): Metastor
   }
 }
 
-async function opened(bucket: Bucket, more: Partial<MetastoreOptions> = {}): Promise<Metastore> {
+async function opened(
+  bucket: UploadsBucket,
+  more: Partial<MetastoreOptions> = {},
+): Promise<Metastore> {
   const store = await Metastore.open(options(bucket, more))
   open.push(store)
   return store
 }
 
-async function restored(bucket: Bucket, source: Metastore): Promise<Metastore> {
+async function restored(bucket: UploadsBucket, source: Metastore): Promise<Metastore> {
   const from = { clusterId: source.clusterId }
   const store = await Metastore.restore({ ...options(bucket), from })
   open.push(store)
@@ -131,7 +109,7 @@ async function restored(bucket: Bucket, source: Metastore): Promise<Metastore> {
 }
 
 /** Preregisters and uploads. */
-async function uploaded(store: Metastore, bucket: Bucket): Promise<string> {
+async function uploaded(store: Metastore, bucket: UploadsBucket): Promise<string> {
   const [id] = await store.preregisterObjects(TP, 1)
   await bucket.put(objectKey(id), new Uint8Array(564))
   return id
@@ -149,21 +127,21 @@ function additionOf(id: string, at: number): Parameters<Metastore['addObjects']>
 }
 
 /** The object that holds one offset of the log. */
-async function added(store: Metastore, bucket: Bucket, at: number): Promise<string> {
+async function added(store: Metastore, bucket: UploadsBucket, at: number): Promise<string> {
   const id = await uploaded(store, bucket)
   await store.addObjects(additionOf(id, at))
   return id
 }
 
 /** An object that is garbage. */
-async function dropped(store: Metastore, bucket: Bucket, at: number): Promise<string> {
+async function dropped(store: Metastore, bucket: UploadsBucket, at: number): Promise<string> {
   const id = await added(store, bucket, at)
   await store.setStartOffset(TP, at + 1)
   return id
 }
 
 test('an object without extents goes once that is flushed, and then its row', async () => {
-  const bucket = new Bucket()
+  const bucket = new UploadsBucket()
   const store = await opened(bucket)
   const gone = await dropped(store, bucket, 0)
   const live = await added(store, bucket, 1)
@@ -183,7 +161,7 @@ test('an object without extents goes once that is flushed, and then its row', as
 })
 
 test('within the delay of that flush it stays', async () => {
-  const bucket = new Bucket()
+  const bucket = new UploadsBucket()
   const store = await opened(bucket, { garbageDelayMs: HOUR_MS })
   const id = await dropped(store, bucket, 0)
   await store.flush()
@@ -192,7 +170,7 @@ test('within the delay of that flush it stays', async () => {
 })
 
 test('a preregistration expires, and cannot be committed from then on', async () => {
-  const bucket = new Bucket()
+  const bucket = new UploadsBucket()
   const store = await opened(bucket, { preregistrationTtlMs: 0 })
   const late = await uploaded(store, bucket)
   const early = await added(store, bucket, 0)
@@ -215,7 +193,7 @@ test('a preregistration expires, and cannot be committed from then on', async ()
 })
 
 test('more preregistrations than a step takes expire all', async () => {
-  const bucket = new Bucket()
+  const bucket = new UploadsBucket()
   const store = await opened(bucket, { preregistrationTtlMs: 0 })
   await store.preregisterObjects(TP, 5000)
   assert.equal((await store.collectGarbage()).expiredPreregistrations, 5000)
@@ -225,25 +203,29 @@ test('more preregistrations than a step takes expire all', async () => {
 })
 
 test('an error of the bucket stops the round and loses nothing', async () => {
-  const bucket = new Bucket()
+  const bucket = new UploadsBucket()
   const store = await opened(bucket)
   const id = await dropped(store, bucket, 0)
   await store.flush()
-  bucket.deletes = 'refused'
+  const deletes = { method: 'delete', key: 'object/' } as const
+  // A refusal: withRetry() does not repeat it.
+  const refusal = new MetastoreError('CONFLICT', 'refused by the test')
+  bucket.fail(deletes, refusal)
   await assert.rejects(store.collectGarbage(), { code: 'CONFLICT' })
   assert.ok(await bucket.has(objectKey(id)))
   assert.equal((await store.collectGarbage({ dryRun: true })).objects, 1)
   // The object is gone and its row is not: the next round removes the row.
-  bucket.deletes = 'answer lost'
+  bucket.heal()
+  bucket.fail({ ...deletes, after: true }, refusal)
   await assert.rejects(store.collectGarbage(), { code: 'CONFLICT' })
   assert.equal(await bucket.has(objectKey(id)), false)
-  bucket.deletes = 'done'
+  bucket.heal()
   assert.equal((await store.collectGarbage()).objects, 1)
   assert.equal((await store.collectGarbage()).objects, 0)
 })
 
 test('a checkpoint keeps its manifest, its tables and the objects of then until it expires', async () => {
-  const bucket = new Bucket()
+  const bucket = new UploadsBucket()
   const store = await opened(bucket)
   const before = await dropped(store, bucket, 0)
   await store.flush()
@@ -278,7 +260,7 @@ test('a checkpoint keeps its manifest, its tables and the objects of then until 
 })
 
 test('a lease keeps what its reader stands on, and tail objects behind that', async () => {
-  const bucket = new Bucket()
+  const bucket = new UploadsBucket()
   const store = await opened(bucket)
   await added(store, bucket, 0)
   await store.flush()
@@ -316,7 +298,7 @@ test('a lease keeps what its reader stands on, and tail objects behind that', as
 })
 
 test('relatives keep the objects that another one may refer to', async () => {
-  const bucket = new Bucket()
+  const bucket = new UploadsBucket()
   const source = await opened(bucket)
   const early = await dropped(source, bucket, 0)
   const shared = await added(source, bucket, 1)
@@ -354,7 +336,7 @@ test('relatives keep the objects that another one may refer to', async () => {
 })
 
 test('a cluster that is no relative keeps nothing', async () => {
-  const bucket = new Bucket()
+  const bucket = new UploadsBucket()
   const other = await opened(bucket)
   await added(other, bucket, 0)
   await other.flush()
@@ -366,7 +348,7 @@ test('a cluster that is no relative keeps nothing', async () => {
 })
 
 test('objects that no cluster of the bucket knows are named and stay', async () => {
-  const bucket = new Bucket()
+  const bucket = new UploadsBucket()
   const store = await opened(bucket, { shards: 3, workers: 2 })
   const other = await opened(bucket, { clusterId: randomUUID() })
   for (let partition = 0; partition < 8; partition++) {
@@ -389,7 +371,7 @@ test('objects that no cluster of the bucket knows are named and stay', async () 
 
 test('a directory loses what uploads have left whose process was killed', async () => {
   const root = join(directory, randomUUID())
-  const store = await opened(new Bucket(), { objectStore: `file:${root}` })
+  const store = await opened(new UploadsBucket(), { objectStore: `file:${root}` })
   const [cluster] = await readdir(join(root, 'cluster'))
   const bytes = await readFile(join(root, clusterKey(cluster)))
   const [shard] = decodeCluster(bytes, 'cluster').shards
@@ -402,7 +384,7 @@ test('a directory loses what uploads have left whose process was killed', async 
 })
 
 test('unfinished uploads of tables and objects are aborted by a store that can', async () => {
-  const bucket = new Bucket()
+  const bucket = new UploadsBucket()
   const store = await opened(bucket)
   bucket.uploads = { shard: 3, object: 2 }
   assert.equal((await store.collectGarbage({ dryRun: true })).uploads, 5)
@@ -411,7 +393,7 @@ test('unfinished uploads of tables and objects are aborted by a store that can',
 })
 
 test('it goes on by itself, and asks nothing of the bucket while nothing happens', async () => {
-  const bucket = new Bucket()
+  const bucket = new UploadsBucket()
   const store = await opened(bucket, { garbageIntervalMs: 5, preregistrationTtlMs: HOUR_MS })
   const gone = await dropped(store, bucket, 0)
   const young = await uploaded(store, bucket)
@@ -420,11 +402,11 @@ test('it goes on by itself, and asks nothing of the bucket while nothing happens
   assert.equal(await bucket.has(objectKey(gone)), false)
   // The last rows are flushed, and the last round has seen them.
   await store.flush()
-  let [requests, quiet] = [bucket.requests, 0]
+  let [requests, quiet] = [bucket.count(), 0]
   for (let i = 0; quiet < 20 && i < 2000; i++) {
     await sleep(10)
-    quiet = requests === bucket.requests ? quiet + 1 : 0
-    requests = bucket.requests
+    quiet = requests === bucket.count() ? quiet + 1 : 0
+    requests = bucket.count()
   }
   assert.equal(quiet, 20, 'it does not come to rest')
   assert.ok(await bucket.has(objectKey(young)))

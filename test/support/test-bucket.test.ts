@@ -41,3 +41,25 @@ test('a delayed call is overtaken, until the bucket is healed', async () => {
   await bucket.put('b', BODY)
   assert.equal(slow.count, 1)
 })
+
+test('a held call that ignores its abort takes effect late', async () => {
+  const bucket = new TestBucket()
+  const held = bucket.hold({ key: key => key.endsWith('1'), ignoresAbort: true })
+  const late = bucket.put('a1', BODY, { signal: AbortSignal.abort() })
+  await bucket.put('a2', BODY)
+  const copy = await bucket.copy()
+  assert.equal(held.waiting, 1)
+  held.end()
+  assert.deepEqual([await late, held.waiting], ['created', 0])
+  assert.deepEqual([await bucket.storedKeys(), await copy.storedKeys()], [['a1', 'a2'], ['a2']])
+})
+
+test('damage changes an answer and not the object', async () => {
+  const bucket = new TestBucket()
+  await bucket.put('a', Uint8Array.of(1, 2))
+  bucket.damage({ times: 1 }, (bytes, { offset = 0 }) => bytes.fill(10 + offset))
+  assert.deepEqual(await bucket.get('a', { offset: 1 }), Uint8Array.of(11))
+  assert.deepEqual(await bucket.get('a'), Uint8Array.of(1, 2))
+  const sizes = bucket.callsOf({ method: 'get' }).map(({ sizeBytes }) => sizeBytes)
+  assert.deepEqual(sizes, [1, 2])
+})

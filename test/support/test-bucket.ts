@@ -1,5 +1,5 @@
 /**
- * The bucket for tests: it counts calls, and holds, delays or fails those that a rule picks.
+ * The bucket for tests: it counts calls, and its rules hold, delay, fail or damage some of them.
  *
  *   const bucket = new TestBucket()
  *   const held = bucket.hold({ method: 'put', key: 'object/' })
@@ -31,29 +31,54 @@ export interface BucketCall {
   readonly method: 'put' | 'get' | 'head' | 'list' | 'delete'
   /** The call's key, the prefix of a list, or all keys of a delete. */
   readonly keys: readonly string[]
+  /** Where a get begins. */
+  readonly offset?: number
+  /** The bytes that a get has read. */
+  sizeBytes?: number
 }
 
 /** Picks calls. A field that is absent fits every call. */
 export interface CallFilter {
   readonly method?: BucketCall['method']
-  /** The start of a key, or a pattern. */
-  readonly key?: string | RegExp
+  /** The start of a key, a pattern, or a predicate. */
+  readonly key?: string | RegExp | ((key: string) => boolean)
 }
 
+export const TABLE_GETS: CallFilter = { method: 'get', key: /\.sst$/ }
+export const TABLE_PUTS: CallFilter = { method: 'put', key: /\.sst$/ }
+/** The objects of callers, in which the broker keeps its records. */
+export const RECORD_GETS: CallFilter = { method: 'get', key: 'object/' }
+export const RECORD_PUTS: CallFilter = { method: 'put', key: 'object/' }
+
 export interface RuleOptions extends CallFilter {
+  /** The rule takes only puts whose body this accepts. */
+  readonly body?: (body: Uint8Array) => boolean
   /** The rule takes so many calls. Default: all until end(). */
   readonly times?: number
   /** The bucket does the call first, and the rule acts on the answer. Default false. */
   readonly after?: boolean
+  /** The call goes on if its caller aborts, like a request on its way. Default false. */
+  readonly ignoresAbort?: boolean
+}
+
+interface TakenCall {
+  readonly call: BucketCall
+  /** With `after`. */
+  readonly answer: unknown
+  readonly ended: AbortSignal
+  readonly caller: AbortSignal | undefined
 }
 
 /** Resolves when the call may go on, or rejects to fail it. */
-type Action = (ended: AbortSignal, caller: AbortSignal | undefined) => Promise<unknown>
+type Action = (taken: TakenCall) => unknown
+type Perform<T> = (signal: AbortSignal | undefined) => Promise<T>
 
 export class BucketRule implements Disposable {
   /** The calls that the rule has acted on, or is acting on. */
   count = 0
-  #taken = 0
+  /** The calls that it is acting on now. */
+  waiting = 0
+  #left: number
   readonly #options: RuleOptions
   readonly #action: Action
   readonly #end = new AbortController()
@@ -61,6 +86,7 @@ export class BucketRule implements Disposable {
   constructor(options: RuleOptions, action: Action) {
     this.#options = options
     this.#action = action
+    this.#left = options.times ?? Number.POSITIVE_INFINITY
   }
 
   /** Waits until the rule has acted on so many calls. It may still hold them. */
@@ -73,21 +99,33 @@ export class BucketRule implements Disposable {
     this.#end.abort()
   }
 
+  /** The rule takes no further calls, but keeps those that it holds. */
+  takeNoMore(): void {
+    this.#left = 0
+  }
+
   [Symbol.dispose](): void {
     this.end()
   }
 
-  wants(call: BucketCall): boolean {
-    const { times = Number.POSITIVE_INFINITY } = this.#options
-    return !this.#end.signal.aborted && this.#taken < times && fits(call, this.#options)
+  wants(call: BucketCall, body: Uint8Array | undefined): boolean {
+    const { body: accepts } = this.#options
+    if (this.#end.signal.aborted || this.#left <= 0 || !fits(call, this.#options)) return false
+    return accepts === undefined || (body !== undefined && accepts(body))
   }
 
-  async take<T>(perform: () => Promise<T>, caller: AbortSignal | undefined): Promise<T> {
-    this.#taken++
-    const answer = this.#options.after ? [await perform()] : []
+  async take<T>(call: BucketCall, perform: Perform<T>, signal?: AbortSignal): Promise<T> {
+    this.#left--
+    const caller = this.#options.ignoresAbort ? undefined : signal
+    const answers = this.#options.after ? [await perform(caller)] : []
     this.count++
-    await this.#action(this.#end.signal, caller)
-    return answer.length > 0 ? answer[0] : await perform()
+    this.waiting++
+    try {
+      await this.#action({ call, answer: answers[0], ended: this.#end.signal, caller })
+    } finally {
+      this.waiting--
+    }
+    return answers.length > 0 ? answers[0] : await perform(caller)
   }
 }
 
@@ -105,12 +143,42 @@ export class TestBucket implements ObjectStore {
 
   /** How many such calls have begun. */
   count(filter: CallFilter = {}): number {
-    return this.calls.filter(call => fits(call, filter)).length
+    return this.callsOf(filter).length
+  }
+
+  callsOf(filter: CallFilter): BucketCall[] {
+    return this.calls.filter(call => fits(call, filter))
+  }
+
+  /** The keys that such calls have named, in their order. */
+  keysOf(filter: CallFilter): string[] {
+    return this.callsOf(filter).flatMap(({ keys }) => keys)
+  }
+
+  /** The keys of the objects that the bucket has. */
+  async storedKeys(prefix = ''): Promise<string[]> {
+    const keys: string[] = []
+    for (let after: string | null = ''; after !== null; ) {
+      const page: ObjectPage = await this.inner.list(prefix, { after })
+      keys.push(...page.objects.map(({ key }) => key))
+      after = page.next
+    }
+    return keys
+  }
+
+  /** A new bucket with the objects of this moment: in memory, no I/O comes between the steps. */
+  async copy(): Promise<TestBucket> {
+    const copy = new TestBucket()
+    for (const key of await this.storedKeys()) {
+      const [body, info] = [await this.inner.get(key), await this.inner.head(key)]
+      if (body && info) await copy.inner.put(key, body, { metadata: info.metadata })
+    }
+    return copy
   }
 
   /** Calls wait until the rule ends. A caller that aborts gets its reason. */
   hold(options: RuleOptions = {}): BucketRule {
-    return this.#add(options, async (ended, caller) => {
+    return this.#add(options, async ({ ended, caller }) => {
       const either = AbortSignal.any(caller === undefined ? [ended] : [ended, caller])
       if (!either.aborted) await once(either, 'abort')
       if (!ended.aborted) caller?.throwIfAborted()
@@ -119,7 +187,7 @@ export class TestBucket implements ObjectStore {
 
   /** Calls take so much longer, in real time. */
   delay(ms: number, options: RuleOptions = {}): BucketRule {
-    return this.#add(options, async (_ended, caller) => {
+    return this.#add(options, async ({ caller }) => {
       await sleep(ms)
       caller?.throwIfAborted()
     })
@@ -130,29 +198,49 @@ export class TestBucket implements ObjectStore {
     return this.#add(options, () => Promise.reject(error))
   }
 
+  /** Calls wait for `act`, and fail if it throws. */
+  intercept(options: RuleOptions, act: (call: BucketCall) => unknown): BucketRule {
+    return this.#add(options, ({ call }) => act(call))
+  }
+
+  /** `change` may alter the bytes that gets answer with. The objects stay as they are. */
+  damage(options: RuleOptions, change: (bytes: Uint8Array, call: BucketCall) => void): BucketRule {
+    return this.#add({ ...options, method: 'get', after: true }, ({ call, answer }) => {
+      if (answer instanceof Uint8Array) change(answer, call)
+    })
+  }
+
   /** Ends all rules. */
   heal(): void {
     for (const rule of this.#rules.splice(0)) rule.end()
   }
 
   put(key: string, body: Uint8Array, options?: PutOptions): Promise<PutAnswer> {
-    return this.#call('put', [key], options, () => this.inner.put(key, body, options))
+    const call = { method: 'put', keys: [key] } as const
+    return this.#call(call, options, given => this.inner.put(key, body, given), body)
   }
 
   get(key: string, options?: GetOptions): Promise<Uint8Array | null> {
-    return this.#call('get', [key], options, () => this.inner.get(key, options))
+    const call: BucketCall = { method: 'get', keys: [key], offset: options?.offset ?? 0 }
+    return this.#call(call, options, async given => {
+      const bytes = await this.inner.get(key, given)
+      call.sizeBytes = bytes?.length ?? 0
+      return bytes
+    })
   }
 
   head(key: string, options?: CallOptions): Promise<ObjectInfo | null> {
-    return this.#call('head', [key], options, () => this.inner.head(key, options))
+    const call = { method: 'head', keys: [key] } as const
+    return this.#call(call, options, given => this.inner.head(key, given))
   }
 
   list(prefix: string, options?: ListOptions): Promise<ObjectPage> {
-    return this.#call('list', [prefix], options, () => this.inner.list(prefix, options))
+    const call = { method: 'list', keys: [prefix] } as const
+    return this.#call(call, options, given => this.inner.list(prefix, given))
   }
 
   delete(keys: readonly string[], options?: CallOptions): Promise<void> {
-    return this.#call('delete', keys, options, () => this.inner.delete(keys, options))
+    return this.#call({ method: 'delete', keys }, options, given => this.inner.delete(keys, given))
   }
 
   #add(options: RuleOptions, action: Action): BucketRule {
@@ -161,23 +249,24 @@ export class TestBucket implements ObjectStore {
     return rule
   }
 
-  #call<T>(
-    method: BucketCall['method'],
-    keys: readonly string[],
-    options: CallOptions | undefined,
-    perform: () => Promise<T>,
+  #call<T, O extends CallOptions>(
+    call: BucketCall,
+    options: O | undefined,
+    perform: (options: O | undefined) => Promise<T>,
+    body?: Uint8Array,
   ): Promise<T> {
-    const call = { method, keys }
     this.calls.push(call)
-    const rule = this.#rules.find(one => one.wants(call))
-    return rule === undefined ? perform() : rule.take(perform, options?.signal)
+    const rule = this.#rules.find(one => one.wants(call, body))
+    if (rule === undefined) return perform(options)
+    return rule.take(call, signal => perform(options && { ...options, signal }), options?.signal)
   }
 }
 
 function fits(call: BucketCall, { method, key }: CallFilter): boolean {
   if (method !== undefined && method !== call.method) return false
   if (key === undefined) return true
-  return call.keys.some(one => (typeof key === 'string' ? one.startsWith(key) : key.test(one)))
+  if (typeof key === 'string') return call.keys.some(one => one.startsWith(key))
+  return call.keys.some(one => (key instanceof RegExp ? key.test(one) : key(one)))
 }
 
 function refusal(): MetastoreError {

@@ -6,10 +6,10 @@
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
 import { Kafka, logLevel, Partitioners } from 'kafkajs'
+import { RECORD_PUTS, TestBucket } from '../../../test/support/test-bucket.ts'
 import { Broker, type BrokerCluster } from '../../src/index.ts'
 import { ERROR } from '../../src/protocol/errors.ts'
 import { joinRequest } from '../groups/fake-group.ts'
-import { Bucket } from '../log/storage.ts'
 import { newProducerId } from '../model/calls.ts'
 import { until, withClient } from '../support/wire-client.ts'
 import {
@@ -28,7 +28,7 @@ import {
 
 const IDS = [1, 2, 3]
 
-const bucket = new Bucket()
+const bucket = new TestBucket()
 let cluster: BrokerCluster
 let addresses: string[]
 
@@ -37,21 +37,6 @@ before(async () => {
   addresses = cluster.addresses
 })
 after(() => cluster.close())
-
-/** Makes all puts wait until release(). */
-function holdPuts(): { isReached: Promise<void>; release(): void } {
-  let open = (): void => {}
-  const isOpen = new Promise<void>(resolve => {
-    open = resolve
-  })
-  const isReached = new Promise<void>(resolve => {
-    bucket.beforePut = () => {
-      resolve()
-      return isOpen
-    }
-  })
-  return { isReached, release: () => open() }
-}
 
 async function countOf(name: string): Promise<number> {
   return (await cluster.records(name, PATIENT)).length
@@ -100,14 +85,14 @@ test('a leader that moves during an upload answers with a timeout', TIMEOUT, asy
   const producer = { producerId: await withClient(addresses[0], newProducerId), producerEpoch: 0 }
   await send(addresses[id - 1], topic, 0, { ...producer, baseSequence: 0 })
   const second = { ...producer, baseSequence: 1 }
-  const puts = holdPuts()
+  const puts = bucket.hold({ method: 'put', ignoresAbort: true })
   const sending = send(addresses[id - 1], topic, 0, second)
-  await puts.isReached
+  await puts.reached()
   // The broker has taken the batch when it has answered a request that came later.
   await read(addresses[id - 1], topic, 0)
   const store = cluster.storeOf(id)
   await store.transferLeadership(store.shardOf({ ...topic, partition: 0 }), (id % 3) + 1)
-  puts.release()
+  puts.end()
   assert.equal((await sending).errorCode, ERROR.REQUEST_TIMED_OUT)
   assert.equal(await countOf('moved'), 1)
   await until('the batch is taken', async () => {
@@ -153,11 +138,11 @@ test('a rolling restart loses and repeats no record of a producer', TIMEOUT, asy
 test('produce() writes each record once while its leader is killed', TIMEOUT, async () => {
   await cluster.produce('called', [{ value: 'a' }])
   const id = await cluster.leaderOf('called', 0)
-  const puts = holdPuts()
+  const puts = bucket.hold({ method: 'put', ignoresAbort: true })
   const producing = cluster.produce('called', [{ value: 'b' }])
-  await puts.isReached
+  await puts.reached()
   const killing = cluster.kill(id)
-  puts.release()
+  puts.end()
   await killing
   assert.deepEqual(await producing, [{ partition: 0, offset: 1 }])
   await cluster.restart(id)
@@ -198,21 +183,21 @@ test('while the bucket fails writes time out, and reads and groups go on', TIMEO
   assert.equal((await send(leader, topic)).errorCode, ERROR.NONE)
   const group = await groupAt(cluster, id, 'bucket')
 
-  const puts = holdPuts()
+  const puts = bucket.hold({ method: 'put', ignoresAbort: true })
   try {
     const topics = [{ name: 'not-shipped', numPartitions: 1, replicationFactor: 1 }]
     const creating = call(leader, 'CreateTopics', 7, { topics })
-    await puts.isReached
+    await puts.reached()
     assert.equal((await read(leader, topic, 0)).records.length, 1)
     assert.equal(await commit(leader, group, 'bucket', 1), ERROR.NONE)
     assert.deepEqual(await committed(leader, group, 'bucket'), { offset: 1 })
     assert.equal((await creating).topics[0].errorCode, ERROR.REQUEST_TIMED_OUT)
   } finally {
-    puts.release()
+    puts.end()
   }
-  bucket.putFailures = Number.POSITIVE_INFINITY
+  bucket.fail(RECORD_PUTS)
   const { errorCode } = await send(leader, topic)
-  bucket.putFailures = 0
+  bucket.heal()
   assert.equal(errorCode, ERROR.REQUEST_TIMED_OUT)
   assert.deepEqual(await send(leader, topic), { errorCode: 0, baseOffset: 1 })
 })

@@ -5,15 +5,15 @@ import type { ClusterOptions, MetastoreOptions } from 'waymark'
 import { FAIR, TcpProxy } from '../../../test/programs/chaos/tcp-proxy.ts'
 import { freePorts } from '../../../test/support/free-ports.ts'
 import { temporaryDirectory } from '../../../test/support/temporary-directory.ts'
+import { TestBucket } from '../../../test/support/test-bucket.ts'
 import { Broker, type BrokerOptions } from '../../src/index.ts'
-import { Bucket } from '../log/storage.ts'
 
 const HOST = '127.0.0.1'
 const FOUNDERS = [1, 2, 3]
 const IDS_MAX = 5
 
 export class Members implements AsyncDisposable {
-  readonly bucket: Bucket = new Bucket()
+  readonly bucket: TestBucket = new TestBucket()
   readonly directory: string
   /** By id, from 1 on. */
   readonly #ports: readonly number[]

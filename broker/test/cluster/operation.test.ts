@@ -38,25 +38,16 @@ test('a broker waits for a majority, and stops in order', TIMEOUT, async () => {
   const topic = await create(first.address, 'topic')
   assert.equal((await send(first.address, topic)).errorCode, ERROR.NONE)
 
-  let release = (): void => {}
-  const isOpen = new Promise<void>(resolve => {
-    release = resolve
-  })
-  const isReached = new Promise<void>(resolve => {
-    members.bucket.beforePut = () => {
-      resolve()
-      return isOpen
-    }
-  })
+  const puts = members.bucket.hold({ method: 'put', ignoresAbort: true })
   const taken = send(first.address, topic)
-  await isReached
+  await puts.reached()
   await read(first.address, topic, 0)
   const closing = first.close()
   try {
     assert.equal(await healthAt(port), 503)
     assert.equal((await send(first.address, topic)).errorCode, ERROR.NOT_LEADER_OR_FOLLOWER)
   } finally {
-    release()
+    puts.end()
   }
   assert.deepEqual(await taken, { errorCode: 0, baseOffset: 1 })
   await closing

@@ -9,6 +9,7 @@ import { type TestContext, test } from 'node:test'
 import type { Worker } from 'node:worker_threads'
 import { Metastore } from 'waymark'
 import { ThreadPool } from 'waymark/internal'
+import { RECORD_GETS } from '../../../test/support/test-bucket.ts'
 import { Broker } from '../../src/index.ts'
 import { batchBytes } from '../batches.ts'
 import { TIMEOUT } from '../cluster/calls.ts'
@@ -77,16 +78,16 @@ async function uncompactable(broker: Broker): Promise<number> {
 test('a damaged batch ends the compaction before it, so its key stays deleted', async t => {
   const { scene, broker, problems, upkeep } = await start(t)
   for (const text of ['a=1 a=2', 'b=damaged', 'b a=3', 'c=1']) await write(broker, text, EARLIER)
-  scene.bucket.afterGet = bytes => {
+  scene.bucket.damage(RECORD_GETS, bytes => {
     const at = Buffer.from(bytes).indexOf('damaged')
     if (at >= 0) bytes[at]++
-  }
+  })
   await broker.advanceTime(0)
   await broker.advanceTime(2 * DAY_MS)
   assert.deepEqual(new Set(problems), new Set(['compaction stops before a batch: it is damaged']))
   assert.equal(await uncompactable(broker), 1)
 
-  scene.bucket.afterGet = () => {}
+  scene.bucket.heal()
   await upkeep.run()
   assert.equal(await textOf(broker), '1:a=2 2:b=damaged 3:b 4:a=3 5:c=1', 'the partition waits')
   assert.equal(await uncompactable(broker), 1)
@@ -100,11 +101,11 @@ test('damage in the clean part keeps later tombstones from growing old', async t
   await write(broker, 'b=damaged')
   await broker.advanceTime(0)
   await write(broker, 'b c=1')
-  scene.bucket.afterGet = bytes => {
+  scene.bucket.damage(RECORD_GETS, bytes => {
     if (Buffer.from(bytes).includes('damaged')) bytes[bytes.length - 2]++
-  }
+  })
   for (let i = 0; i < 2; i++) await broker.advanceTime(2 * DAY_MS)
-  scene.bucket.afterGet = () => {}
+  scene.bucket.heal()
   assert.equal(await textOf(broker), '0:b=damaged 1:b 2:c=1')
 })
 
@@ -181,9 +182,7 @@ test('the topic is deleted between upload and replacement', async t => {
 test('a topic that stops being compacted during a compaction loses nothing', async t => {
   const { scene, broker, client } = await start(t)
   await write(broker, 'a=1 a=2')
-  scene.bucket.beforeGet = async () => {
-    await configure(client, 'topic', 'cleanup.policy', 'delete')
-  }
+  scene.bucket.intercept(RECORD_GETS, () => configure(client, 'topic', 'cleanup.policy', 'delete'))
   await broker.advanceTime(0)
   assert.equal(await textOf(broker), '0:a=1 1:a=2')
 })
@@ -193,22 +192,13 @@ test('a consumer whose read began before a replacement gets the old records', as
   for (const text of ['a=1', 'a=2']) await write(broker, text)
   const before = await extentsOf(broker)
   let reading: Promise<string> | undefined
-  let resume = (): void => {}
-  const resumed = new Promise<void>(resolve => {
-    resume = resolve
-  })
   beforeReplacement(t, () => {
     reading = textOf(broker)
-    return new Promise<void>(begun => {
-      scene.bucket.beforeGet = () => {
-        begun()
-        return resumed
-      }
-    })
+    return scene.bucket.hold(RECORD_GETS).reached()
   })
   await broker.advanceTime(0)
   assert.notDeepEqual(await extentsOf(broker), before)
-  resume()
+  scene.bucket.heal()
   assert.deepEqual([await reading, await textOf(broker)], ['0:a=1 1:a=2', '1:a=2'])
 })
 

@@ -8,6 +8,7 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { MetastoreError, PartitionRecords } from 'waymark'
+import { RECORD_PUTS, TestBucket } from '../../../test/support/test-bucket.ts'
 import { Broker } from '../../src/index.ts'
 import { END_KEY } from '../../src/log/pending/pending-rows.ts'
 import { ERROR } from '../../src/protocol/errors.ts'
@@ -16,7 +17,7 @@ import { Members } from '../cluster/members.ts'
 import { eventually } from '../history/topic-client.ts'
 import { NO_LOGGER } from '../log/storage.ts'
 import { MUTANT, mutantOf } from '../moments/mutants.ts'
-import { FastScene, newTopic, numbered, RefusingBucket, whenSettled } from './scene.ts'
+import { FastScene, newTopic, numbered, whenSettled } from './scene.ts'
 
 type Batch = PartitionRecords['batch']
 
@@ -47,11 +48,11 @@ function lastRelease(): typeof Broker {
 
 test('a start uploads what no client asks for, whatever the config says', TIMEOUT, async () => {
   await using scene = await FastScene.start()
-  scene.bucket.isAway = true
+  scene.bucket.fail(RECORD_PUTS)
   for (const i of [0, 1]) await scene.send(`v${i}`, numbered(i))
   await scene.acknowledgeBy('bucket')
   await scene.restart()
-  scene.bucket.isAway = false
+  scene.bucket.heal()
   assert.equal(await whenSettled(scene.handle), 2)
   await scene.restart()
   assert.equal(await scene.send('v1', numbered(1)), 1, 'the row of the producer has it')
@@ -117,7 +118,7 @@ test('a commit that fails after it was applied is not made again', TIMEOUT, asyn
 })
 
 test('the successors of a killed and of a stopped leader have its batches', TIMEOUT, async () => {
-  const objectStore = new RefusingBucket()
+  const objectStore = new TestBucket()
   await using cluster = await Broker.startCluster({
     brokers: 3,
     metastore: { objectStore },
@@ -129,7 +130,7 @@ test('the successors of a killed and of a stopped leader have its batches', TIME
       const answer = await send(await leaderAt(cluster, 'topic'), topic, 0, numbered(sequence))
       return answer.errorCode === ERROR.NONE && answer
     })
-  objectStore.isAway = true
+  objectStore.fail(RECORD_PUTS)
   for (const [i, end] of (['kill', 'stop'] as const).entries()) {
     assert.equal((await sendAt(i)).baseOffset, i)
     const id = await cluster.leaderOf('topic', 0)
@@ -140,7 +141,7 @@ test('the successors of a killed and of a stopped leader have its batches', TIME
   }
   const id = await cluster.leaderOf('topic', 0)
   await cluster.kill(id)
-  objectStore.isAway = false
+  objectStore.heal()
   const handle = cluster.storeOf((id % 3) + 1).partition(topic.topicId, 0)
   assert.equal(await whenSettled(handle), 2, 'no client has asked the new leader')
 })
@@ -150,7 +151,7 @@ test('the last release does not start on data that may have pending rows', MUTAN
   await scene.restart({}, lastRelease())
   assert.equal(await scene.send('a'), 0)
   await scene.restart()
-  scene.bucket.isAway = true
+  scene.bucket.fail(RECORD_PUTS)
   assert.equal(await scene.send('b'), 1)
   await assert.rejects(scene.restart({}, lastRelease()), { code: 'NEWER_FORMAT' })
   await assert.rejects(scene.restore(lastRelease()), { code: 'NEWER_FORMAT' })

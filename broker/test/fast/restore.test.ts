@@ -6,12 +6,12 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { RECORD_PUTS } from '../../../test/support/test-bucket.ts'
 import { Broker } from '../../src/index.ts'
 import { GAP_OFFSETS } from '../../src/log/pending/pending-log.ts'
 import { ERROR } from '../../src/protocol/errors.ts'
 import { REGISTRY_PARTITION } from '../../src/topics/rows.ts'
 import { call, TIMEOUT } from '../cluster/calls.ts'
-import { eventually } from '../history/topic-client.ts'
 import { type Edit, MUTANT, mutantOf } from '../moments/mutants.ts'
 import { BY_LOG, FastScene, hasPendingBatches, newTopic, numbered, whenSettled } from './scene.ts'
 
@@ -21,14 +21,14 @@ test('a restore has the uploaded and the shipped batches, then a gap', TIMEOUT, 
   await scene.send('kept', {}, plain)
   await scene.send('a', numbered(0))
   await whenSettled(scene.handle)
-  scene.bucket.isAway = true
+  const away = scene.bucket.fail(RECORD_PUTS)
   await scene.send('b', numbered(1))
   await scene.broker.store.shipTail()
-  await eventually('a failed upload', () => scene.bucket.refusals > 0)
-  const shipped = scene.bucket.changes.length
+  await away.reached()
+  const shipped = scene.noted.changes.length
   await scene.send('lost', numbered(2))
   // The next run ships the rows too.
-  scene.bucket.changes.length = shipped
+  scene.noted.changes.length = shipped
   await scene.restore()
   const gap = { topic: 'topic', partition: 0, baseOffset: 2, lastOffset: GAP_OFFSETS + 1 }
   assert.deepEqual(scene.broker.restored?.gaps, [gap])
@@ -78,7 +78,7 @@ barrier(
     await scene.acknowledgeBy('bucket')
     await scene.send('a')
     await scene.acknowledgeBy('log')
-    scene.bucket.beforePut = key => (key.startsWith('object/') ? new Promise(() => {}) : undefined)
+    scene.bucket.hold({ ...RECORD_PUTS, ignoresAbort: true })
     const lost = await scene.send('lost')
     await scene.restore()
     return (await scene.send('next')) > lost
@@ -92,9 +92,9 @@ barrier(
     const { bucket } = scene
     await scene.acknowledgeBy('bucket')
     await scene.send('a')
-    bucket.losesAnswers = true
+    bucket.fail({ ...RECORD_PUTS, after: true })
     assert.equal(await scene.send('failed'), -ERROR.REQUEST_TIMED_OUT)
-    bucket.losesAnswers = false
+    bucket.heal()
     await scene.acknowledgeBy('log')
     // The disk is lost before the upload's run has shipped anything.
     const { store } = scene.broker
@@ -102,7 +102,7 @@ barrier(
     store.shipTail = async options => {
       if (!(await hasPendingBatches(scene.handle))) await shipTail(options)
     }
-    bucket.isAway = true
+    bucket.fail(RECORD_PUTS)
     assert.equal(await scene.send('b'), 1)
     await scene.restore()
     return !(await scene.contents()).includes('1=failed')
@@ -114,7 +114,7 @@ barrier(
   [/await topics\d*\.shipped\(\);(\s+\}\s+onAbandoned)/, '$1'],
   async scene => {
     const { address, store } = scene.broker
-    scene.bucket.beforePut = key => (key.startsWith('object/') ? new Promise(() => {}) : undefined)
+    scene.bucket.hold({ ...RECORD_PUTS, ignoresAbort: true })
     for (let i = 0; scene.topic.name === 'topic'; i++) {
       const request = { topics: [{ name: `new${i}` }], allowAutoTopicCreation: true }
       const [{ topicId }] = (await call(address, 'Metadata', 12, request)).topics

@@ -3,8 +3,8 @@
  * metadata that the broker ships.
  */
 import assert from 'node:assert/strict'
-import { Metastore, MetastoreError, type Partition } from 'waymark'
-import { objectIdOf } from '../../../src/codec/bucket/bucket-layout.ts'
+import { Metastore, type Partition } from 'waymark'
+import { TestBucket } from '../../../test/support/test-bucket.ts'
 import { Broker, type BrokerOptions } from '../../src/index.ts'
 import { BATCH_KEYS, PENDING_ROWS } from '../../src/log/pending/pending-rows.ts'
 import { ERROR } from '../../src/protocol/errors.ts'
@@ -19,22 +19,6 @@ import { configure, create, describeTopics } from '../topic-calls.ts'
 
 export const ACKNOWLEDGE = 'waymark.acknowledge'
 export const BY_LOG = { [ACKNOWLEDGE]: 'log' }
-
-export class RefusingBucket extends NotedBucket {
-  /** Puts of records fail. */
-  isAway = false
-  /** Puts of records arrive, and are answered with a failure. */
-  losesAnswers = false
-  refusals = 0
-
-  override async put(...call: Parameters<NotedBucket['put']>): ReturnType<NotedBucket['put']> {
-    const hasRecords = objectIdOf(call[0]) !== undefined
-    if (!hasRecords || !(this.isAway || this.losesAnswers)) return await super.put(...call)
-    if (this.losesAnswers) await super.put(...call)
-    this.refusals++
-    throw new MetastoreError('UNAVAILABLE', 'no access', { details: { isRefusal: true } })
-  }
-}
 
 export async function newTopic(
   address: string,
@@ -60,7 +44,8 @@ export async function whenSettled(handle: Partition): Promise<number> {
 }
 
 export class FastScene implements AsyncDisposable {
-  readonly bucket = new RefusingBucket()
+  readonly noted = new NotedBucket()
+  readonly bucket = new TestBucket(this.noted)
   // start() sets these three.
   broker!: Broker
   topic!: Topic
@@ -120,7 +105,7 @@ export class FastScene implements AsyncDisposable {
 
   /** The disk is lost now. The scene goes on with a broker that is restored from the bucket. */
   async restore(kind: typeof Broker = Broker): Promise<void> {
-    const node = await quietNode(await NotedBucket.after(this.bucket.changes))
+    const node = await quietNode(await NotedBucket.after(this.noted.changes))
     this.#ends.push(() => node[Symbol.asyncDispose]())
     const from = { clusterId: this.broker.store.clusterId }
     const broker = await kind.restore({ metastore: node.metastore, from })

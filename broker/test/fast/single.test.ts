@@ -6,6 +6,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { RECORD_PUTS } from '../../../test/support/test-bucket.ts'
 import { GAP_OFFSETS } from '../../src/log/pending/pending-log.ts'
 import { batchRows, decodeEnd, encodeEnd } from '../../src/log/pending/pending-rows.ts'
 import { FastTopics } from '../../src/node/fast-topics.ts'
@@ -56,11 +57,11 @@ test(
     }
     await sendNext()
     await whenSettled(scene.handle)
-    bucket.isAway = true
-    while (bucket.refusals < 2) await sendNext()
+    const away = bucket.fail(RECORD_PUTS)
+    while (away.count < 2) await sendNext()
     assert.deepEqual(await scene.contents(), values)
     assert.equal((await scene.handle.getOffsets()).nextOffset, 1)
-    bucket.isAway = false
+    bucket.heal()
     assert.equal(await whenSettled(scene.handle), values.length)
     assert.deepEqual(await scene.contents(), values, 'they come from the bucket now')
   },
@@ -73,7 +74,7 @@ test('brokers have a default, and unused it leaves the format level alone', TIME
   assert.equal(await scene.acknowledgeBy('disk'), ERROR.INVALID_CONFIG)
   assert.equal(await scene.send('a', {}, plain), 0)
   assert.equal(await registryOf(store).records(REGISTRY_ROWS).get(LEVEL_KEY), undefined)
-  scene.bucket.isAway = true
+  scene.bucket.fail(RECORD_PUTS)
   assert.equal(await scene.send('b', {}, plain), -ERROR.REQUEST_TIMED_OUT)
   const configs = [{ name: 'waymark.acknowledge', value: 'log' }]
   const resources = [{ resourceType: 4, resourceName: '', configs }]
@@ -124,15 +125,14 @@ test(
     const overfill = async (): Promise<{ waiting: Promise<number> }> => {
       let isAnswered = false
       const waiting = scene.send('last').finally(() => (isAnswered = true))
-      const { refusals } = bucket
-      await eventually('more uploads', () => bucket.refusals > refusals + 1)
+      await away.reached(away.count + 2)
       assert.equal(isAnswered, false)
       return { waiting }
     }
     // A partition's first batch needs its shard's run, which fails while the bucket is away.
     assert.equal(await scene.send('first'), 0)
     await whenSettled(scene.handle)
-    bucket.isAway = true
+    const away = bucket.fail(RECORD_PUTS)
     for (let i = 0; i < 5; i++) assert.equal(await scene.send(large, {}, other), i)
     const first = await overfill()
     await withClient(scene.broker.address, client => remove(client, other.name))
@@ -142,7 +142,7 @@ test(
 
     for (let i = 2; i <= 6; i++) assert.equal(await scene.send(large), i)
     const second = await overfill()
-    bucket.isAway = false
+    bucket.heal()
     assert.equal(await second.waiting, 7)
     assert.equal(await whenSettled(scene.handle), 8)
   },
@@ -152,7 +152,7 @@ test('a partition has fewer unsettled offsets than the gap of a restore', TIMEOU
   await using storage = await openStorage()
   const fast = new FastTopics(await newContext(storage), 64 * MIB)
   const log = await storage.newLogs({ fast }).open(TOPIC_ID, 0)
-  storage.bucket.putFailures = Number.POSITIVE_INFINITY
+  storage.bucket.fail(RECORD_PUTS)
   const count = 2 ** 30
   const appends = Array.from({ length: GAP_OFFSETS / count }, () =>
     log.append(newBatch({ count }), { isLogAcknowledged: true }),
@@ -160,7 +160,7 @@ test('a partition has fewer unsettled offsets than the gap of a restore', TIMEOU
   await appends.at(-2)
   assert.deepEqual([log.settled, log.end], [0, GAP_OFFSETS - count])
   assert.equal(log.isIdle, false)
-  storage.bucket.putFailures = 0
+  storage.bucket.heal()
   assert.equal(await appends.at(-1), GAP_OFFSETS - count)
   await log.whenSettled(log.end)
   assert.deepEqual([fast.unsettled.sizeBytes, fast.unsettled.oldestMs], [0, 0])
@@ -171,13 +171,13 @@ test('a batch of 4 MiB outlasts a crash, and the bucket takes a larger one', TIM
   const configs = { ...BY_LOG, 'max.message.bytes': String(8 * MIB) }
   scene.topic = await newTopic(scene.broker.address, 'large', configs)
   const values = ['ab'.repeat(2 * MIB - 50), 'c'.repeat(5 * MIB), 'd']
-  scene.bucket.isAway = true
+  scene.bucket.fail(RECORD_PUTS)
   assert.equal(await scene.send(values[0]), 0)
   await scene.restart(SMALL)
-  scene.bucket.isAway = false
+  scene.bucket.heal()
   assert.equal(await scene.send(values[1]), 1)
   assert.equal((await scene.handle.getOffsets()).nextOffset, 2)
-  scene.bucket.isAway = true
+  scene.bucket.fail(RECORD_PUTS)
   assert.equal(await scene.send(values[2]), 2)
   assert.ok(String(await scene.contents()) === String(values.map((one, i) => `${i}=${one}`)))
 })
@@ -195,12 +195,12 @@ test('lookups by time and epoch are the same before and after the upload', TIMEO
     const [end] = answer.topics[0].partitions
     return [end.leaderEpoch, end.endOffset]
   }
-  scene.bucket.isAway = true
+  scene.bucket.fail(RECORD_PUTS)
   await scene.send('a', { timestamps: [1000, 3000] })
   assert.equal((await ask(TIME.GREATEST)).offset, 1, 'the partition has no extent')
-  scene.bucket.isAway = false
+  scene.bucket.heal()
   await whenSettled(scene.handle)
-  scene.bucket.isAway = true
+  scene.bucket.fail(RECORD_PUTS)
   await scene.send('b', { timestamps: [2000, 5000] })
   const first = (await ask(TIME.LATEST)).leaderEpoch
   await scene.restart()
@@ -217,7 +217,7 @@ test('lookups by time and epoch are the same before and after the upload', TIMEO
     assert.deepEqual(await endOfEpoch(second), [second, 7])
   }
   await check()
-  scene.bucket.isAway = false
+  scene.bucket.heal()
   await whenSettled(scene.handle)
   await check()
   await scene.restore()
@@ -231,15 +231,14 @@ test('DeleteRecords waits for the upload, and retention leaves it alone', TIMEOU
     (await endOf(broker.address, 'topic', TIME.EARLIEST)).offset
   await scene.send('a')
   await whenSettled(scene.handle)
-  bucket.isAway = true
+  const away = bucket.fail(RECORD_PUTS)
   for (const value of 'bcd') await scene.send(value)
   await broker.advanceTime(8 * DAY_MS)
   assert.deepEqual(await scene.contents(), ['1=b', '2=c', '3=d'])
   const deleting = withClient(broker.address, client => deleteRecords(client, topic, 0, 3))
-  const { refusals } = bucket
-  await eventually('the next upload', () => bucket.refusals > refusals)
+  await away.reached(away.count + 1)
   assert.equal(await startOf(), 1)
-  bucket.isAway = false
+  bucket.heal()
   assert.equal(await deleting, 3)
   assert.deepEqual(await scene.contents(), ['3=d'])
   await whenSettled(scene.handle)

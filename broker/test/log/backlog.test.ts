@@ -7,6 +7,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import fc from 'fast-check'
+import { RECORD_GETS } from '../../../test/support/test-bucket.ts'
 import { until } from '../../../test/support/until.ts'
 import { joinRanges } from '../../src/log/read/joined-ranges.ts'
 import { ERROR } from '../../src/protocol/errors.ts'
@@ -23,9 +24,9 @@ function range(from: number, to: number): number[] {
 /** Counts the bytes that come from the bucket from now on. */
 function countBytes({ bucket }: Storage): { bytes: number } {
   const count = { bytes: 0 }
-  bucket.afterGet = ({ length }) => {
-    count.bytes += length
-  }
+  bucket.intercept({ ...RECORD_GETS, after: true }, ({ sizeBytes = 0 }) => {
+    count.bytes += sizeBytes
+  })
   return count
 }
 
@@ -34,16 +35,14 @@ test('a fetch reads hundreds of small objects, sixteen at a time', async () => {
   const { bucket, store } = storage
   await append(storage.newLogs(), 0, 300)
   const broker = newBroker(store, storage.newLogs(), 1)
-  const held: (() => void)[] = []
-  bucket.beforeGet = () => new Promise(resolve => held.push(resolve))
+  const held = bucket.hold(RECORD_GETS)
   const first = fetchAll(broker, [{ partition: 0, offset: 0 }], PATIENT)
-  await until(() => held.length === 16)
-  bucket.beforeGet = async () => {}
-  for (const letGo of held) letGo()
+  await until(() => held.count === 16)
+  held.end()
   assert.deepEqual(offsetsOf((await first)[0]), range(0, 256))
   const [second] = await fetchAll(broker, [{ partition: 0, offset: 256 }], PATIENT)
   assert.deepEqual(offsetsOf(second), range(256, 300))
-  assert.equal(bucket.gets.length, 300)
+  assert.equal(bucket.count(RECORD_GETS), 300)
 })
 
 test('a slow object ends the answer, and is not read twice', async () => {
@@ -51,27 +50,22 @@ test('a slow object ends the answer, and is not read twice', async () => {
   const { bucket, store } = storage
   await append(storage.newLogs(), 0, 5)
   const broker = newBroker(store, storage.newLogs(), 1)
-  let letGo = () => {}
-  bucket.beforeGet = async () => {
-    if (bucket.gets.length !== 2) return
-    await new Promise<void>(resolve => {
-      letGo = resolve
-    })
-  }
+  const isSecond = (): boolean => bucket.count(RECORD_GETS) === 2
+  const held = bucket.hold({ method: 'get', key: key => key.startsWith('object/') && isSecond() })
   assert.deepEqual((await fetchAll(broker, [{ partition: 0, offset: 0 }])).map(offsetsOf), [[0]])
   const next = fetchAll(broker, [{ partition: 0, offset: 1 }], PATIENT)
-  letGo()
+  held.end()
   assert.deepEqual((await next).map(offsetsOf), [[1, 2, 3, 4]])
-  assert.equal(bucket.gets.length, 5)
+  assert.equal(bucket.count(RECORD_GETS), 5)
 })
 
 test('a damaged object ends the answer, and the fetch that begins with it fails', async () => {
   await using storage = await openStorage()
   await append(storage.newLogs(), 0, 5)
   const broker = newBroker(storage.store, storage.newLogs(), 1)
-  storage.bucket.afterGet = bytes => {
+  storage.bucket.damage(RECORD_GETS, bytes => {
     if (bytes[7] === 3) bytes[SIZE - 1] ^= 1
-  }
+  })
   const [before] = await fetchAll(broker, [{ partition: 0, offset: 0 }], PATIENT)
   assert.deepEqual([before.errorCode, offsetsOf(before)], [ERROR.NONE, [0, 1, 2]])
   const [at] = await fetchAll(broker, [{ partition: 0, offset: 3 }], PATIENT)
@@ -117,7 +111,7 @@ test('every other partition of many objects costs one GET for each object', asyn
   for (const answer of await fetchAll(broker, wanted, PATIENT)) {
     assert.deepEqual(offsetsOf(answer), range(0, 10))
   }
-  assert.equal(storage.bucket.gets.length, 10)
+  assert.equal(storage.bucket.count(RECORD_GETS), 10)
 })
 
 test('joined ranges cover each extent once, and are in proportion to them', () => {

@@ -7,6 +7,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type ExtentColumns, type Metastore, Partition } from 'waymark'
+import { RECORD_GETS } from '../../../test/support/test-bucket.ts'
 import { until } from '../../../test/support/until.ts'
 import type { Logs } from '../../src/log/logs.ts'
 import { ExtentReader } from '../../src/log/read/extent-reader.ts'
@@ -42,7 +43,7 @@ test('the tail and the bucket give the same batches', async () => {
     assert.deepEqual(offsetsOf(second), [1])
     assert.equal(offsetsOf(answer)[0], 0)
   }
-  assert.equal(storage.bucket.gets.length, 3)
+  assert.equal(storage.bucket.count(RECORD_GETS), 3)
   // The extents that follow are in memory now, and the last batch is in the tail.
   await append(started, 0, 1)
   const broker = newBroker(storage.store, started, 1)
@@ -149,7 +150,7 @@ test('a fetch reads only some of many large extents', async () => {
   const limits = { maxWaitMs: 1_000_000, minBytes: 50 * MIB }
   const answers = await fetchAll(broker, wanted, limits)
   assert.deepEqual(answers.map(offsetsOf), [[0], [0], [0], [0], [], []])
-  const objects = new Set(storage.bucket.gets.map(get => get.split('@')[0]))
+  const objects = new Set(storage.bucket.keysOf(RECORD_GETS))
   assert.equal(objects.size, 4)
 })
 
@@ -245,7 +246,7 @@ test('partitions that share an object are read with one request', async () => {
   for (const answer of answers) {
     assert.ok(answer.every(one => offsetsOf(one).length === 1))
   }
-  assert.equal(storage.bucket.gets.length, 1)
+  assert.equal(storage.bucket.count(RECORD_GETS), 1)
 })
 
 test('a consumer that reads on finds the next extents in memory', async () => {
@@ -279,11 +280,10 @@ test('the cache has a limit, and a failed read is repeated', async () => {
   const reader = new ExtentReader(new PieceCache(storage.store, 2.5 * MIB, newBuffers()), NO_LOGGER)
   const load = async (offset: number): Promise<number> =>
     (await reader.load(log, await log.handle.findByOffset(offset))).bytes.length
-  const { gets } = storage.bucket
   for (const offset of [0, 1, 0, 2, 0]) await load(offset)
-  assert.equal(gets.length, 3, 'the one that was used last stays')
+  assert.equal(storage.bucket.count(RECORD_GETS), 3, 'the one that was used last stays')
   await load(1)
-  assert.equal(gets.length, 4)
+  assert.equal(storage.bucket.count(RECORD_GETS), 4)
 
   const extent = await log.handle.findByOffset(0)
   const replaced = { ...extent, objectId: TOPIC_ID }
@@ -357,22 +357,20 @@ test('a damaged batch is read once more, and is neither served nor kept', async 
     const broker = newBroker(store, storage.newLogs({ logger: { ...NO_LOGGER, error } }), 1)
     const read = async (offset: number): Promise<Answer> =>
       (await fetchAll(broker, [{ partition: 0, offset }]))[0]
-    let damagedGets = Number.POSITIVE_INFINITY
-    bucket.afterGet = bytes => {
-      if (damagedGets-- > 0) bytes[SIZE + place] ^= 1
-    }
+    const damage = bucket.damage(RECORD_GETS, bytes => {
+      bytes[SIZE + place] ^= 1
+    })
     for (let i = 0; i < 2; i++) assert.equal((await read(1)).errorCode, ERROR.KAFKA_STORAGE_ERROR)
     assert.deepEqual(logged, ['records could not be read from the bucket'])
     if (place === SIZE - 1) assert.deepEqual(offsetsOf(await read(2)), [2])
     assert.deepEqual(offsetsOf(await read(0)), [0], `byte ${place}`)
-    damagedGets = 0
+    damage.end()
     assert.deepEqual(Buffer.concat((await read(0)).records), intact)
   }
   const broker = newBroker(store, storage.newLogs(), 1)
-  bucket.afterGet = bytes => {
+  bucket.damage({ ...RECORD_GETS, times: 1 }, bytes => {
     bytes[SIZE - 1] ^= 1
-    bucket.afterGet = () => {}
-  }
+  })
   const [answer] = await fetchAll(broker, [{ partition: 0, offset: 0 }])
   assert.deepEqual(Buffer.concat(answer.records), intact, 'the second read is intact')
 })

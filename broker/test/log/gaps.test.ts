@@ -4,6 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import { after, before, test } from 'node:test'
+import { RECORD_GETS } from '../../../test/support/test-bucket.ts'
 import { Broker } from '../../src/index.ts'
 import { ERROR } from '../../src/protocol/errors.ts'
 import { appendGaps } from '../../src/restore/gaps.ts'
@@ -70,12 +71,10 @@ test('a marker is no record, and is not found by its time', async () => {
 
 test('a marker at another offset is damage', async t => {
   await leaveGaps(0)
-  t.after(() => {
-    storage.bucket.afterGet = () => {}
-  })
-  storage.bucket.afterGet = bytes => {
+  t.after(() => storage.bucket.heal())
+  storage.bucket.damage(RECORD_GETS, bytes => {
     bytes[7] ^= 1
-  }
+  })
   assert.equal(await read({ client }, topic, 1), ERROR.KAFKA_STORAGE_ERROR)
 })
 

@@ -6,6 +6,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type LeaderChange, type Metastore, MetastoreError } from 'waymark'
+import { RECORD_PUTS } from '../../../test/support/test-bucket.ts'
 import type { Logs } from '../../src/log/logs.ts'
 import { decodeFooter } from '../../src/log/upload/object-format.ts'
 import { ERROR } from '../../src/protocol/errors.ts'
@@ -75,7 +76,7 @@ test('after a failed upload all partitions of the shard begin anew', async () =>
   const logs = storage.newLogs(LONE)
   await append(logs, 0)
   await logs.open(TOPIC_ID, 1)
-  storage.bucket.putFailures = 1
+  storage.bucket.fail({ ...RECORD_PUTS, times: 1 })
   const outcomes = await Promise.all(
     [append(logs, 0), append(logs, 0), append(logs, 1)].map(outcomeOf),
   )
@@ -87,12 +88,9 @@ test('after a failed upload all partitions of the shard begin anew', async () =>
 test('an upload that hangs is sent a second time', async () => {
   await using storage = await openStorage(1, { repeatSlowRequests: true })
   const { bucket } = storage
-  const put = bucket.put.bind(bucket)
-  let puts = 0
-  bucket.put = (key, ...rest) =>
-    key.startsWith('object/') && ++puts === 1 ? new Promise(() => {}) : put(key, ...rest)
+  bucket.hold({ ...RECORD_PUTS, times: 1, ignoresAbort: true })
   assert.equal(await append(storage.newLogs(), 0), 0)
-  assert.equal(puts, 2)
+  assert.equal(bucket.count(RECORD_PUTS), 2)
 })
 
 test('a timestamp that is no safe integer is committed too', async () => {

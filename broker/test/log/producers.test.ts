@@ -6,6 +6,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { type Metastore, MetastoreError, type Partition } from 'waymark'
+import { RECORD_PUTS } from '../../../test/support/test-bucket.ts'
 import type { Logs } from '../../src/log/logs.ts'
 import { ERROR } from '../../src/protocol/errors.ts'
 import type { RecordBatch } from '../../src/protocol/record-batch.ts'
@@ -107,7 +108,7 @@ test('batches wait for the row of a producer, in their order', async () => {
 test('after a refusal, later batches do not overtake those that must come again', async () => {
   await using storage = await openStorage()
   const logs = storage.newLogs({ objectBytesMax: 1 })
-  storage.bucket.putFailures = 1
+  storage.bucket.fail({ ...RECORD_PUTS, times: 1 })
   const refused = await Promise.all([pair(0), pair(2)].map(batch => send(logs, batch)))
   const failure = { code: ERROR.REQUEST_TIMED_OUT }
   assert.deepEqual(refused, [failure, failure])

@@ -3,17 +3,8 @@
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import {
-  type GetOptions,
-  type Logger,
-  Metastore,
-  MetastoreError,
-  type ObjectInfo,
-  type ObjectPage,
-  type ObjectStore,
-  type PutAnswer,
-  type PutOptions,
-} from 'waymark'
+import { type Logger, Metastore } from 'waymark'
+import { TestBucket } from '../../../test/support/test-bucket.ts'
 import { Leadership } from '../../src/cluster/leadership.ts'
 import { Logs, type LogsOptions } from '../../src/log/logs.ts'
 import { Counts } from '../../src/metrics/counts.ts'
@@ -27,72 +18,10 @@ export const TOPIC_ID = '11111111-1111-4111-8111-111111111111'
 
 export const NO_LOGGER: Logger = { debug() {}, info() {}, warn() {}, error() {} }
 
-const DATA_PREFIX = 'object/'
-
-/** Objects in memory. */
-export class Bucket implements ObjectStore {
-  readonly #objects = new Map<string, { body: Uint8Array; info: ObjectInfo }>()
-  /** The next puts of record batches fail. */
-  putFailures = 0
-  /** Keys and positions of the record batches that were read. */
-  readonly gets: string[] = []
-  /** Called before record batches are read. */
-  beforeGet: () => Promise<void> = async () => {}
-  /** May change the record batches that a get returns. */
-  afterGet: (bytes: Uint8Array) => void = () => {}
-  /** Called before anything is put. */
-  beforePut: () => Promise<void> = async () => {}
-
-  async put(key: string, body: Uint8Array, options: PutOptions = {}): Promise<PutAnswer> {
-    await this.beforePut()
-    if (key.startsWith(DATA_PREFIX) && this.putFailures > 0) {
-      this.putFailures--
-      throw new MetastoreError('UNAVAILABLE', 'no access', { details: { isRefusal: true } })
-    }
-    const { ifNoneMatch, ifMatch, metadata = {} } = options
-    const present = this.#objects.get(key)
-    if (ifNoneMatch === true && present !== undefined) return 'exists'
-    if (ifMatch !== undefined && present?.info.version !== ifMatch) return 'changed'
-    const version = String(Number(present?.info.version ?? 0) + 1)
-    const info = { sizeBytes: body.length, modifiedAt: Date.now(), metadata, version }
-    this.#objects.set(key, { body: Uint8Array.from(body), info })
-    return 'created'
-  }
-
-  async get(key: string, { offset = 0, length }: GetOptions = {}): Promise<Uint8Array | null> {
-    if (key.startsWith(DATA_PREFIX)) {
-      this.gets.push(`${key}@${offset}`)
-      await this.beforeGet()
-    }
-    const body = this.#objects.get(key)?.body
-    const bytes = body?.slice(offset, length === undefined ? undefined : offset + length) ?? null
-    if (bytes !== null && key.startsWith(DATA_PREFIX)) this.afterGet(bytes)
-    return bytes
-  }
-
-  async head(key: string): Promise<ObjectInfo | null> {
-    return this.#objects.get(key)?.info ?? null
-  }
-
-  async list(prefix: string, { after = '', limit = 1000 } = {}): Promise<ObjectPage> {
-    const keys = [...this.#objects.keys()].filter(key => key.startsWith(prefix) && key > after)
-    const page = keys.sort().slice(0, limit)
-    const objects = page.map(key => {
-      const { sizeBytes = 0, modifiedAt = 0 } = this.#objects.get(key)?.info ?? {}
-      return { key, sizeBytes, modifiedAt }
-    })
-    return { objects, next: keys.length > limit ? (page.at(-1) ?? null) : null }
-  }
-
-  async delete(keys: readonly string[]): Promise<void> {
-    for (const key of keys) this.#objects.delete(key)
-  }
-}
-
 /** Ends with `await using`. */
 export interface Storage extends AsyncDisposable {
   readonly store: Metastore
-  readonly bucket: Bucket
+  readonly bucket: TestBucket
   /**
    * New logs, as a broker that has just started has them.
    * @param calls replace those of the metastore
@@ -106,7 +35,7 @@ export async function openStorage(
   { repeatSlowRequests = false } = {},
 ): Promise<Storage> {
   const dataDir = await mkdtemp(join(tmpdir(), 'waymark-broker-test-'))
-  const bucket = new Bucket()
+  const bucket = new TestBucket()
   const options = { dataDir, objectStore: bucket, shards, workers: 1, durability: 'os' } as const
   const store = await Metastore.open({ ...options, repeatSlowRequests })
   const logs: Logs[] = []

@@ -5,6 +5,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { RECORD_PUTS } from '../../../test/support/test-bucket.ts'
 import { endOf, PATIENT, TIMEOUT } from '../cluster/calls.ts'
 import { FastScene } from '../fast/scene.ts'
 import { until, withClient } from '../support/wire-client.ts'
@@ -17,15 +18,17 @@ test('a transaction waits for the bucket, and its abort holds at once', TIMEOUT,
   const untilEnd = (end: number): Promise<void> =>
     until('the log has a batch', async () => (await endOf(broker.address, 'topic')).offset === end)
   await first.send('aborted')
-  bucket.isAway = true
+  bucket.fail(RECORD_PUTS)
+  let isAway = true
   const aborting = first.end(false)
   await untilEnd(2)
   await scene.send('plain')
-  const sending = second.send('open').then(() => bucket.isAway)
+  const sending = second.send('open').then(() => isAway)
   await untilEnd(4)
   const read = await withClient(broker.address, one => readCommitted(one, 'topic', 0, 10_000))
   assert.deepEqual([read.entries.map(({ value }) => value), read.next], [['plain'], 3])
-  bucket.isAway = false
+  isAway = false
+  bucket.heal()
   assert.equal(await sending, false)
   await aborting
   await second.end(true)
@@ -38,11 +41,11 @@ test('a commit that consumers have seen outlasts the loss of its marker', TIMEOU
   const { broker, bucket } = scene
   const writer = await Writer.open(placeAt(broker))
   await writer.send('seen')
-  bucket.isAway = true
+  bucket.fail(RECORD_PUTS)
   const committing = writer.end(true)
   await broker.records('topic', { ...PATIENT, count: 1 })
   await scene.restore()
-  bucket.isAway = false
+  bucket.heal()
   await committing
   assert.deepEqual(await scene.contents(), ['0=seen'])
 })

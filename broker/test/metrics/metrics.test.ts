@@ -5,6 +5,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { freePorts } from '../../../test/support/free-ports.ts'
+import { RECORD_PUTS } from '../../../test/support/test-bucket.ts'
 import { Broker } from '../../src/index.ts'
 import { ERROR } from '../../src/protocol/errors.ts'
 import { batchBytes } from '../batches.ts'
@@ -13,7 +14,7 @@ import { commitOffset, joinAlone } from '../groups/calls.ts'
 import { createTopic, deleteRecords, fetch as fetchFrom, produce } from '../model/calls.ts'
 import { Scene } from '../replica/scene.ts'
 import { WireClient } from '../support/wire-client.ts'
-import { Gate, Scrape } from './scrape.ts'
+import { Scrape } from './scrape.ts'
 
 const THREE = { timestamps: [1, 2, 3] }
 const BYTES = batchBytes(THREE).length
@@ -97,20 +98,20 @@ test('a slow bucket shows in its step and in the memory, and failures end runs',
   assert.deepEqual(steps, { seal: 1, upload: 1, ship: 1, commit: 1 })
   assert.equal(before.sum('ended_runs_total'), 0)
 
-  using gate = new Gate(scene.bucket)
+  using held = scene.bucket.hold({ method: 'put' })
   const sending = send(broker.address, topic, 0, { value: Buffer.alloc(100_000) })
   const hasPut = (now: Scrape): boolean => now.sum('bucket_requests_total') > 1
   assert.ok((await Scrape.when(broker, hasPut)).sum('memory_bytes', { share: 'produce' }) > 1e5)
-  setTimeout(gate.open, 300)
+  setTimeout(() => held.end(), 300)
   await sending
   const slow = await Scrape.of(broker)
   assert.ok(slow.sum('write_step_duration_seconds_sum', { step: 'upload' }) > 0.25)
 
-  scene.bucket.putFailures = Number.POSITIVE_INFINITY
+  scene.bucket.fail(RECORD_PUTS)
   assert.notEqual((await send(broker.address, topic)).errorCode, ERROR.NONE)
   const failed = (await Scrape.of(broker)).by('cause', 'ended_runs_total')
   assert.deepEqual(failed, { leadership: 0, upload: 1, commit: 0 })
-  scene.bucket.putFailures = 0
+  scene.bucket.heal()
   t.mock.method(broker.store, 'addObjects', () => Promise.reject(new Error('no commit')))
   assert.notEqual((await send(broker.address, topic)).errorCode, ERROR.NONE)
   assert.equal((await Scrape.of(broker)).sum('ended_runs_total', { cause: 'commit' }), 1)

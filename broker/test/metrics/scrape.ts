@@ -3,7 +3,6 @@
 import assert from 'node:assert/strict'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { readPrometheusText, type Series } from '../../../test/support/prometheus-text.ts'
-import type { Bucket } from '../log/storage.ts'
 
 export const PREFIX = 'waymark_broker_'
 const PATIENCE_MS = 30_000
@@ -47,21 +46,5 @@ export class Scrape {
   /** The values by one of their labels. */
   by(label: string, name: string, labels?: Labels): Record<string, number> {
     return Object.fromEntries(this.all(name, labels).map(one => [one.labels[label], one.value]))
-  }
-}
-
-/** Holds all puts of a bucket until it is opened, at the latest when the test ends. */
-export class Gate implements Disposable {
-  open: () => void = () => {}
-
-  constructor(bucket: Bucket) {
-    const opened = new Promise<void>(resolve => {
-      this.open = resolve
-    })
-    bucket.beforePut = () => opened
-  }
-
-  [Symbol.dispose](): void {
-    this.open()
   }
 }

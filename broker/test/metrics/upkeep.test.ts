@@ -6,11 +6,12 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { RECORD_PUTS } from '../../../test/support/test-bucket.ts'
 import { Broker } from '../../src/index.ts'
 import { createTopic, deleteRecords } from '../model/calls.ts'
 import { Scene } from '../replica/scene.ts'
 import { create as createWith } from '../topic-calls.ts'
-import { Gate, Scrape } from './scrape.ts'
+import { Scrape } from './scrape.ts'
 
 const HOUR_MS = 3_600_000
 const value = 'x'.repeat(2000)
@@ -24,16 +25,16 @@ test('gather and repack show their bytes, their wait, their failures, and what t
   const before = await Scrape.of(broker)
   assert.deepEqual([before.sum('objects'), before.sum('upkeep_wait_seconds')], [4, 0])
 
-  scene.bucket.putFailures = Number.POSITIVE_INFINITY
+  scene.bucket.fail(RECORD_PUTS)
   await assert.rejects(broker.advanceTime(HOUR_MS))
-  scene.bucket.putFailures = 0
+  scene.bucket.heal()
   assert.ok((await Scrape.of(broker)).sum('upkeep_failures_total', { rule: 'gather' }) > 0)
 
-  using gate = new Gate(scene.bucket)
+  using held = scene.bucket.hold({ method: 'put' })
   const gathering = broker.advanceTime(0)
   const busy = await Scrape.when(broker, now => now.sum('memory_bytes', { share: 'upkeep' }) > 0)
   assert.ok(busy.sum('upkeep_wait_seconds', { rule: 'gather' }) > 0)
-  gate.open()
+  held.end()
   await gathering
   const gathered = await Scrape.of(broker)
   const bytes = before.sum('object_bytes')
@@ -73,11 +74,11 @@ test('acknowledged batches are unsettled while the bucket is away', async () => 
   await broker.produce('fast', [{ value }])
   const isSettled = (now: Scrape): boolean => now.sum('unsettled_bytes') === 0
   await Scrape.when(broker, isSettled)
-  using gate = new Gate(scene.bucket)
+  using held = scene.bucket.hold({ method: 'put' })
   await broker.produce('fast', [{ value }])
   const waiting = await Scrape.when(broker, now => now.sum('unsettled_age_seconds') > 0.1)
   assert.ok(waiting.sum('unsettled_bytes') > value.length)
   assert.equal(waiting.sum('memory_bytes', { share: 'unsettled' }), waiting.sum('unsettled_bytes'))
-  gate.open()
+  held.end()
   assert.equal((await Scrape.when(broker, isSettled)).sum('unsettled_age_seconds'), 0)
 })

@@ -13,9 +13,9 @@ import { test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { MetastoreError, type PutAnswer, type PutOptions } from 'waymark'
 import { Random } from '../../../test/support/random.ts'
+import { TestBucket } from '../../../test/support/test-bucket.ts'
 import { Broker } from '../../src/node/broker.ts'
 import { BrokerProcess } from '../clients/broker-process.ts'
-import { Bucket } from '../log/storage.ts'
 import { WireClient } from '../support/wire-client.ts'
 import { createTopic, newProducerId, type Topic } from './calls.ts'
 import { Reader, Writer } from './writer.ts'
@@ -83,7 +83,7 @@ test('kills of the broker lose nothing', LIMITS, async () => {
 })
 
 /** While `isStormy`, puts of records are slow, fail, or are done although they fail. */
-class StormyBucket extends Bucket {
+class StormyBucket extends TestBucket {
   isStormy = false
   refusals = 0
 

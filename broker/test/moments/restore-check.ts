@@ -13,7 +13,7 @@
  */
 import { rm } from 'node:fs/promises'
 import { isDeepStrictEqual } from 'node:util'
-import type { MetastoreOptions } from 'waymark'
+import type { MetastoreOptions, ObjectStore } from 'waymark'
 import { directoryInMemory } from '../../../test/support/temporary-directory.ts'
 import { Broker } from '../../src/index.ts'
 import { ERROR } from '../../src/protocol/errors.ts'
@@ -65,7 +65,7 @@ export interface Verdict {
 
 /** A node with a temporary dataDir that brings only to its bucket what it is told to. */
 export async function quietNode(
-  objectStore: NotedBucket,
+  objectStore: ObjectStore,
 ): Promise<{ metastore: MetastoreOptions } & AsyncDisposable> {
   const dataDir = await directoryInMemory()
   const metastore: MetastoreOptions = {

@@ -183,7 +183,7 @@ test('a read replica shows the topics of its source, and its own groups', TIMEOU
     assert.ok(sizeBytes > 0)
   })
 
-  scene.view.isFailing = true
+  scene.view.fail()
   const { records, problems } = await page.get('records', { name: 't' })
   assert.deepEqual([records, problems.length], [[], 1])
   assert.match(problems[0], /^The offsets 3 to 3 of partition 0 were not read from the bucket: /)

@@ -27,7 +27,7 @@ test('while the bucket fails, cached records are served and groups go on', async
   assert.deepEqual(await read(replica, cached, 0), [0])
   const unseen = await scene.topic('unseen', 'c')
 
-  scene.view.isFailing = true
+  scene.view.fail()
   const lagOf = (): number => replica.broker.source?.lagMs() ?? Number.NaN
   const lagBefore = lagOf()
   await until(() => lagOf() > lagBefore)
@@ -41,7 +41,7 @@ test('while the bucket fails, cached records are served and groups go on', async
   const [errorCode] = await committed(replica, 'group', unseen)
   assert.equal(errorCode, ERROR.COORDINATOR_LOAD_IN_PROGRESS)
 
-  scene.view.isFailing = false
+  scene.view.heal()
   await replica.refresh()
   for (const topic of [other, unseen]) assert.deepEqual(await read(replica, topic, 0), [0])
 })
@@ -73,11 +73,11 @@ test('a lease keeps replaced objects; without one, a fetch finds the new ones', 
   const keys = [await replaceObject(store, topics[0]), await replaceObject(store, topics[1])]
   await store.collectGarbage()
   assert.deepEqual(await read(replica, topics[0], 0), [0])
-  assert.ok(bucket.gets.some(get => get.startsWith(keys[0])))
+  assert.ok(bucket.count({ method: 'get', key: keys[0] }) > 0)
   assert.notEqual(await bucket.head(keys[1]), null)
 
   // To the source, a lease that has expired is as good as none.
-  await bucket.delete([...scene.view.written])
+  await bucket.delete(scene.written)
   while ((await bucket.head(keys[1])) !== null) {
     await store.collectGarbage()
     await sleep(10)

@@ -82,6 +82,6 @@ test('while the bucket fails, a position beyond the end waits', async () => {
   const topic = await scene.topic('failing', 'a')
   const own = await scene.startReplica()
   assert.deepEqual(await read(own, topic, 0), [0])
-  scene.view.isFailing = true
+  scene.view.fail()
   assert.deepEqual(await read(own, topic, 9), [])
 })

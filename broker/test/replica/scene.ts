@@ -2,47 +2,16 @@
 import assert from 'node:assert/strict'
 import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
-import { MetastoreError, type MetastoreOptions, type ObjectStore } from 'waymark'
+import type { MetastoreOptions, ObjectStore } from 'waymark'
 import { temporaryDirectory } from '../../../test/support/temporary-directory.ts'
+import { TestBucket } from '../../../test/support/test-bucket.ts'
 import { Broker, type BrokerOptions, type SourceOptions } from '../../src/index.ts'
 import { offsetsOf } from '../log/fetches.ts'
-import { Bucket } from '../log/storage.ts'
 import { createTopic, fetch, type Topic } from '../model/calls.ts'
 import { WireClient } from '../support/wire-client.ts'
 
 /** Longer than any test. */
 export const NEVER_MS = 3_600_000
-
-/** The source's bucket as replicas reach it. */
-class BucketView implements ObjectStore {
-  readonly #bucket: Bucket
-  /** The keys that were put or deleted. */
-  readonly written = new Set<string>()
-  isFailing = false
-
-  constructor(bucket: Bucket) {
-    this.#bucket = bucket
-  }
-
-  get #reached(): Bucket {
-    if (!this.isFailing) return this.#bucket
-    throw new MetastoreError('UNAVAILABLE', 'no access', { details: { isRefusal: true } })
-  }
-
-  put: ObjectStore['put'] = async (key, ...rest) => {
-    this.written.add(key)
-    return await this.#reached.put(key, ...rest)
-  }
-
-  delete: ObjectStore['delete'] = async keys => {
-    for (const key of keys) this.written.add(key)
-    await this.#reached.delete(keys)
-  }
-
-  get: ObjectStore['get'] = async (...call) => await this.#reached.get(...call)
-  head: ObjectStore['head'] = async key => await this.#reached.head(key)
-  list: ObjectStore['list'] = async (...call) => await this.#reached.list(...call)
-}
 
 export interface Connected {
   readonly broker: Broker
@@ -55,8 +24,9 @@ export interface Replica extends Connected {
 
 export class Scene implements AsyncDisposable {
   readonly directory: string
-  readonly bucket = new Bucket()
-  readonly view = new BucketView(this.bucket)
+  readonly bucket = new TestBucket()
+  /** The source's bucket as replicas reach it. */
+  readonly view = new TestBucket(this.bucket)
   source!: Connected
   readonly #brokers: Broker[] = []
 
@@ -81,6 +51,11 @@ export class Scene implements AsyncDisposable {
       objectStore: bucket ?? `file:${join(this.directory, `${name}-bucket`)}`,
       ...{ workers: 1, durability: 'os', tailIntervalMs: NEVER_MS, garbageIntervalMs: null },
     }
+  }
+
+  /** The keys that replicas have put or deleted. */
+  get written(): string[] {
+    return [...this.view.keysOf({ method: 'put' }), ...this.view.keysOf({ method: 'delete' })]
   }
 
   /** The broker ends with the scene. */
@@ -122,7 +97,7 @@ export class Scene implements AsyncDisposable {
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
-    this.view.isFailing = false
+    this.view.heal()
     for (const broker of this.#brokers.reverse()) await broker.close()
     await rm(this.directory, { recursive: true })
   }

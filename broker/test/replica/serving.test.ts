@@ -151,8 +151,8 @@ test('requests that write are refused, and only leases reach the bucket', async 
   assert.equal(topics[0].errorCode, ERROR.UNKNOWN_TOPIC_OR_PARTITION)
   assert.deepEqual(await describeTopics(client), topicsBefore)
   assert.deepEqual(await read(replica, topic, 0), [0])
-  assert.ok(scene.view.written.size > 0)
-  for (const key of scene.view.written) assert.match(key, /^shard\/[\w-]+\/lease\//)
+  assert.ok(scene.written.length > 0)
+  for (const key of scene.written) assert.match(key, /^shard\/[\w-]+\/lease\//)
 })
 
 test('groups belong to the replica, and know a topic that it has not seen yet', async () => {

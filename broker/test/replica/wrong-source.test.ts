@@ -62,7 +62,7 @@ test('a source that is not there leaves no directory and no object', async () =>
   for (const name of ['own', 'own-bucket', 'cache', 'missing']) {
     assert.equal(existsSync(join(directory, name)), false, name)
   }
-  assert.deepEqual([...scene.view.written], [])
+  assert.deepEqual(scene.written, [])
 })
 
 test('a wrong id does not cost the cache, nor does a second broker', async () => {

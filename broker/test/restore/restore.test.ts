@@ -8,13 +8,14 @@
 import assert from 'node:assert/strict'
 import { join } from 'node:path'
 import { test } from 'node:test'
+import { RECORD_PUTS } from '../../../test/support/test-bucket.ts'
 import { until } from '../../../test/support/until.ts'
 import { ERROR } from '../../src/protocol/errors.ts'
 import { create, describeTopics, grow, remove } from '../topic-calls.ts'
 import { contentsOf, GAP, OBJECTS, put, Scene } from './scene.ts'
 
 const TIMEOUT = { timeout: 120_000 }
-const isTail = (key: string): boolean => key.includes('/tail/')
+const TAIL_PUTS = { method: 'put', key: /\/tail\// } as const
 
 test('a restored cluster that has written nothing is restored whole', TIMEOUT, async t => {
   const scene = await Scene.of(t)
@@ -51,19 +52,20 @@ test('what follows a missing upload in its partition is left out', TIMEOUT, asyn
   const source = await scene.start({ metastore: scene.metastore({ shards: 1 }), ...options })
   await put(source, 'a')
   let missing: string | undefined
-  bucket.isHeld = key => {
+  const isMissing = (key: string): boolean => {
     if (key.startsWith(OBJECTS)) missing ??= key
     return key === missing
   }
+  const held = bucket.hold({ method: 'put', key: isMissing })
   const waiting = [put(source, 'missing')]
-  await until(() => missing !== undefined)
+  await held.reached()
   waiting.push(put(source, 'behind'), put(source, 'beside', 1))
-  await bucket.untilObjects(3)
+  await until(async () => (await bucket.storedKeys(OBJECTS)).length >= 3)
   const [restored, { leftOut, gaps }] = await scene.restore(source, { shards: 1 })
   assert.deepEqual([await contentsOf(restored), gaps], [['0@0=a', '1@0=beside'], []])
   const ranges = leftOut.map(({ objectId: _, ...range }) => range)
   assert.deepEqual(ranges, [{ topic: 'topic', partition: 0, baseOffset: 2, lastOffset: 2 }])
-  bucket.isHeld = () => false
+  bucket.heal()
   assert.deepEqual(await Promise.all(waiting), [1, 2, 0])
 })
 
@@ -75,14 +77,14 @@ test('the objects of a run whose row is not shipped stay unknown', TIMEOUT, asyn
   await put(before, 'a')
   await before.close()
   const source = await scene.start({ metastore })
-  bucket.isHeld = isTail
+  bucket.hold(TAIL_PUTS)
   const waiting = put(source, 'b')
-  await bucket.untilObjects(2)
+  await until(async () => (await bucket.storedKeys(OBJECTS)).length >= 2)
   const [restored, { adopted }] = await scene.restore(source, { garbageDelayMs: 0 })
   assert.deepEqual(await contentsOf(source), ['0@0=a'])
   assert.deepEqual([await contentsOf(restored), adopted.objects], [['0@0=a'], 0])
   assert.equal((await restored.store.collectGarbage()).unknownObjectCount, 1)
-  bucket.isHeld = () => false
+  bucket.heal()
   assert.equal(await waiting, 1)
 })
 
@@ -107,12 +109,11 @@ test('a topic that is being deleted is whole, or gone with its records', TIMEOUT
     await until(() => goesOn)
     return await removeTopics(ids)
   })
-  bucket.isHeld = isTail
-  bucket.begun.length = 0
+  const held = bucket.hold(TAIL_PUTS)
   const removing = remove(await scene.connect(source), 'topic')
-  await until(() => bucket.begun.some(isTail))
+  await held.reached()
   const unshipped = await bucket.copy()
-  bucket.isHeld = () => false
+  bucket.heal()
   await until(() => removal.mock.callCount() > 0)
   const shipped = await bucket.copy()
   goesOn = true
@@ -131,7 +132,7 @@ test('objects that were collected do not hide those behind them', TIMEOUT, async
   const source = await scene.start({ metastore, uploadIntervalMs: 0 })
   for (let i = 0; i < 70; i++) await put(source, 'old')
   await source.advanceTime(8 * 86_400_000)
-  while ((await scene.bucket.keys(OBJECTS)).length > 0) {
+  while ((await scene.bucket.storedKeys(OBJECTS)).length > 0) {
     await source.store.flush()
     await source.store.collectGarbage()
   }
@@ -144,7 +145,7 @@ test('a damaged object fails the restore; with partial its shard gets gaps', TIM
   const scene = await Scene.of(t)
   const source = await scene.start({ partitions: 32 })
   for (const value of ['a', 'b']) await put(source, value)
-  const key = scene.bucket.begun.findLast(begun => begun.startsWith(OBJECTS)) ?? ''
+  const key = scene.bucket.keysOf(RECORD_PUTS).at(-1) ?? ''
   const bucket = await scene.bucket.copy()
   const bytes = (await bucket.get(key)) as Uint8Array
   bytes[62] ^= 1

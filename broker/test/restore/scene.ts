@@ -3,52 +3,19 @@ import assert from 'node:assert/strict'
 import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { TestContext } from 'node:test'
-import type { MetastoreOptions, PutAnswer, PutOptions, RestoreFrom } from 'waymark'
+import type { MetastoreOptions, RestoreFrom } from 'waymark'
 import { temporaryDirectory } from '../../../test/support/temporary-directory.ts'
-import { until } from '../../../test/support/until.ts'
+import { RECORD_PUTS, TestBucket } from '../../../test/support/test-bucket.ts'
 import { Broker, type BrokerOptions, type BrokerRestoreReport } from '../../src/index.ts'
-import { Bucket } from '../log/storage.ts'
 import { WireClient } from '../support/wire-client.ts'
 
 export const GAP = 2 ** 40
 export const OBJECTS = 'object/'
 const HOUR_MS = 3_600_000
 
-export class HeldBucket extends Bucket {
-  /** Puts of these keys wait. */
-  isHeld: (key: string) => boolean = () => false
-  /** The keys of all puts that have begun. */
-  readonly begun: string[] = []
-
-  override async put(key: string, body: Uint8Array, options?: PutOptions): Promise<PutAnswer> {
-    this.begun.push(key)
-    await until(() => !this.isHeld(key))
-    return await super.put(key, body, options)
-  }
-
-  async keys(prefix = ''): Promise<string[]> {
-    const { objects } = await this.list(prefix, { limit: Number.POSITIVE_INFINITY })
-    return objects.map(({ key }) => key)
-  }
-
-  /** The bucket at this moment: no put comes between these steps. */
-  async copy(): Promise<HeldBucket> {
-    const copy = new HeldBucket()
-    for (const key of await this.keys()) {
-      const [body, info] = [await this.get(key), await this.head(key)]
-      if (body !== null && info !== null) await copy.put(key, body, { metadata: info.metadata })
-    }
-    return copy
-  }
-
-  async untilObjects(count: number): Promise<void> {
-    while ((await this.keys(OBJECTS)).length < count) await new Promise(setImmediate)
-  }
-}
-
 /** Closes and removes all that it has made when the test ends. */
 export class Scene {
-  readonly bucket: HeldBucket = new HeldBucket()
+  readonly bucket: TestBucket = new TestBucket()
   readonly directory: string
   readonly #ends: (() => unknown)[] = []
   #dataDirs = 0
@@ -60,11 +27,18 @@ export class Scene {
   static async of(t: TestContext): Promise<Scene> {
     const scene = new Scene(await temporaryDirectory())
     t.after(async () => {
-      scene.bucket.isHeld = () => false
+      scene.bucket.heal()
       for (const end of scene.#ends.reverse()) await end()
       await rm(scene.directory, { recursive: true })
     })
     return scene
+  }
+
+  /** From the next upload of records on, all puts wait. Resolves when that upload has begun. */
+  holdFromNextUpload(): Promise<void> {
+    const before = this.bucket.count(RECORD_PUTS)
+    const hasBegun = (): boolean => this.bucket.count(RECORD_PUTS) > before
+    return this.bucket.hold({ method: 'put', key: hasBegun, ignoresAbort: true }).reached()
   }
 
   /** With an empty dataDir. */

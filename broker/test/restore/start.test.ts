@@ -9,10 +9,11 @@ import { randomUUID } from 'node:crypto'
 import { test } from 'node:test'
 import { Metastore, type MetastoreOptions, type RestorePoint } from 'waymark'
 import { freePorts } from '../../../test/support/free-ports.ts'
+import { TestBucket } from '../../../test/support/test-bucket.ts'
 import { until } from '../../../test/support/until.ts'
 import { Broker, type BrokerRestoreOptions } from '../../src/index.ts'
 import { NO_LOGGER } from '../log/storage.ts'
-import { contentsOf, GAP, HeldBucket, put, Scene } from './scene.ts'
+import { contentsOf, GAP, put, Scene } from './scene.ts'
 
 const TIMEOUT = { timeout: 120_000 }
 
@@ -52,7 +53,7 @@ test('a start leaves gaps after a restore of an earlier state', TIMEOUT, async t
   const store = await Metastore.open(metastore)
   await store.flush()
   await store.close()
-  const copy = scene.metastore({ objectStore: await (metastore.objectStore as HeldBucket).copy() })
+  const copy = scene.metastore({ objectStore: await (metastore.objectStore as TestBucket).copy() })
   const from = { clusterId: store.clusterId }
   for (const broker of [
     await scene.start({ metastore }),
@@ -122,7 +123,7 @@ test('a wrong config, source or bucket is refused, and changes nothing', TIMEOUT
   const source = await scene.start({ metastore: used })
   await put(source, 'a')
   await source.close()
-  const keys = await scene.bucket.keys()
+  const keys = await scene.bucket.storedKeys()
   const metastore = scene.metastore()
   const from = { clusterId: source.store.clusterId }
   const wrong: [object, RegExp][] = [
@@ -135,7 +136,7 @@ test('a wrong config, source or bucket is refused, and changes nothing', TIMEOUT
       new RegExp(`not in the bucket; it has ${from.clusterId}`),
     ],
     [{ from: { ...from, at: { checkpoint: 'none' } } }, /has no checkpoint/],
-    [{ metastore: { ...metastore, objectStore: new HeldBucket() } }, /it has no cluster/],
+    [{ metastore: { ...metastore, objectStore: new TestBucket() } }, /it has no cluster/],
     [{ metastore: { ...metastore, shards: 5 } }, /shards is 5/],
     [{ metastore: { ...metastore, ...from } }, /the bucket already has cluster/],
     [{ metastore: used }, /already has cluster/],
@@ -143,7 +144,7 @@ test('a wrong config, source or bucket is refused, and changes nothing', TIMEOUT
   for (const [options, message] of wrong) {
     const all = { metastore, from, ...options } as BrokerRestoreOptions
     await assert.rejects(Broker.restore(all), { name: 'MetastoreError', message })
-    assert.deepEqual(await scene.bucket.keys(), keys)
+    assert.deepEqual(await scene.bucket.storedKeys(), keys)
   }
   const restored = await scene.keep(Broker.restore({ metastore, from }))
   assert.deepEqual(await contentsOf(restored), ['0@0=a'])

@@ -10,11 +10,11 @@ import { join } from 'node:path'
 import { test } from 'node:test'
 import fc from 'fast-check'
 import { temporaryDirectory } from '../../../test/support/temporary-directory.ts'
+import { RECORD_PUTS, TestBucket } from '../../../test/support/test-bucket.ts'
 import { Broker, type NewRecord } from '../../src/index.ts'
 import { PRODUCER_ROWS } from '../../src/log/producers/producers.ts'
 import { kafkajsClient } from '../clients/kafkajs-client.ts'
 import { commitOffset } from '../groups/calls.ts'
-import { Bucket } from '../log/storage.ts'
 import { createTopic, deleteRecords, deleteTopic } from '../model/calls.ts'
 import { parameters } from '../mutations.ts'
 import { connect, groupsOf, send, valuesOf } from './support.ts'
@@ -153,12 +153,12 @@ test('produce() creates no topic if clients cannot', async () => {
 test('produce() tells of a bucket that fails', async t => {
   const dataDir = await temporaryDirectory()
   t.after(() => rm(dataDir, { recursive: true }))
-  const objectStore = new Bucket()
+  const objectStore = new TestBucket()
   await using broker = await Broker.start({ metastore: { dataDir, objectStore } })
-  objectStore.putFailures = 1
+  objectStore.fail({ ...RECORD_PUTS, times: 1 })
   await assert.rejects(broker.produce('topic', [{ value: 'a' }]), {
     code: 'INDETERMINATE',
-    message: /^topic-0 has the error REQUEST_TIMED_OUT \(.*no access/,
+    message: /^topic-0 has the error REQUEST_TIMED_OUT \(.*the test refuses this call/,
   })
   assert.deepEqual(await broker.produce('topic', [{}]), [{ partition: 0, offset: 0 }])
 })

@@ -5,28 +5,27 @@
  */
 import assert from 'node:assert/strict'
 import { after, afterEach, test } from 'node:test'
+import { RECORD_PUTS, TestBucket } from '../../../test/support/test-bucket.ts'
 import { Broker } from '../../src/index.ts'
 import { producerKey } from '../../src/log/producers/producers.ts'
 import { ERROR } from '../../src/protocol/errors.ts'
 import { noticeRow, noticesOf } from '../../src/transactions/rows.ts'
 import { call, groupAt, PATIENT, TIMEOUT } from '../cluster/calls.ts'
-import { HeldBucket, OBJECTS } from '../restore/scene.ts'
+import { OBJECTS } from '../restore/scene.ts'
 import { createTopic, until } from '../support/wire-client.ts'
 import { CLOSED_CONNECTION } from '../testing/support.ts'
 import { endsOf, NEW, OLD, offsetOf, WireProducer } from './calls.ts'
 
 /** Broker 1 never fails. The others coordinate the transaction, and lead its partition and group. */
 const [COORDINATOR, LEADER] = [2, 3]
-const bucket = new HeldBucket()
+const bucket = new TestBucket()
 const cluster = await Broker.startCluster({
   metastore: { objectStore: bucket },
   uploadIntervalMs: 5,
 })
 const [address] = cluster.addresses
 
-afterEach(() => {
-  bucket.isHeld = () => false
-})
+afterEach(() => bucket.heal())
 after(() => cluster.close())
 
 /** A transaction with a record in each of three partitions, and an offset. */
@@ -116,11 +115,11 @@ for (const [step, held] of Object.entries({ 'its shipment': '', 'its markers': O
     using play = await Play.begin(NEW)
     const { producer } = play
     const { identity } = producer
-    bucket.isHeld = key => key.startsWith(held)
+    bucket.hold({ method: 'put', key: held, ignoresAbort: true })
     await play.decide()
     if (held === OBJECTS) await until('the leader has a notice', () => play.hasNotice())
     const killed = cluster.kill(COORDINATOR)
-    bucket.isHeld = () => false
+    bucket.heal()
     await killed
     await producer.reaches('CompleteCommit')
     await play.expect(['1'], 1)
@@ -133,11 +132,11 @@ for (const [step, held] of Object.entries({ 'its shipment': '', 'its markers': O
 
 test('the successor of a leader applies the notice that it finds', TIMEOUT, async () => {
   using play = await Play.begin()
-  bucket.isHeld = key => key.startsWith(OBJECTS)
+  bucket.hold({ ...RECORD_PUTS, ignoresAbort: true })
   await play.decide()
   await until('the leader has a notice', () => play.hasNotice())
   const killed = cluster.kill(LEADER)
-  bucket.isHeld = () => false
+  bucket.heal()
   await killed
   await play.producer.reaches('CompleteCommit')
   await play.expect(['1'], 1)
@@ -149,13 +148,13 @@ test('a notice that comes again, in the next transaction, changes nothing', TIME
   const { producer } = play
   const notices = noticesOf(cluster.storeOf(1), LEADER - 1)
   const key = producerKey(producer.producerId)
-  bucket.isHeld = key => key.startsWith(OBJECTS)
+  bucket.hold({ ...RECORD_PUTS, ignoresAbort: true })
   await play.decide()
   await until('the leader has a notice', () => play.hasNotice())
   const notice = (await notices.get(key)) as Uint8Array
   const { topics, groups } = noticeRow.decode(notice)
   assert.deepEqual([topics.length, groups[0].offsets.length], [1, 1])
-  bucket.isHeld = () => false
+  bucket.heal()
   await play.fill(2)
   await notices.put(key, notice)
   await until('the notice is gone', async () => !(await play.hasNotice()))
@@ -170,7 +169,7 @@ test('without the bucket a commit has no effect and no success, and stays', TIME
   const { producer, topic } = play
   using adder = Object.assign(new WireProducer(address, topic), producer.identity)
   using successor = new WireProducer(address, topic)
-  bucket.isHeld = () => true
+  bucket.hold({ method: 'put', ignoresAbort: true })
   await play.decide()
   assert.deepEqual(await Promise.all([producer.end(true), adder.add(topic), successor.init()]), [
     ERROR.COORDINATOR_NOT_AVAILABLE,
@@ -180,7 +179,7 @@ test('without the bucket a commit has no effect and no success, and stays', TIME
   assert.equal(await play.hasNotice(), false)
   assert.equal(await offsetOf(address, play.group, topic), 'held')
   assert.equal(await offsetOf(address, play.group, topic, false), -1)
-  bucket.isHeld = () => false
+  bucket.heal()
   await producer.reaches('CompleteCommit')
   await play.expect(['1'], 1)
 })

@@ -5,12 +5,12 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { RECORD_PUTS } from '../../../test/support/test-bucket.ts'
 import { ERROR } from '../../src/protocol/errors.ts'
 import { shardsOf } from '../../src/topics/home.ts'
 import { DUE_KEY, dueRow, groupRowsOf, scanRows } from '../../src/transactions/rows.ts'
 import { call, TIMEOUT } from '../cluster/calls.ts'
 import { OBJECTS, Scene } from '../restore/scene.ts'
-import { until } from '../support/wire-client.ts'
 import { valuesOf } from '../testing/support.ts'
 import { endsOf, NEW, offsetOf, WireProducer } from './calls.ts'
 
@@ -29,13 +29,10 @@ test('a restore finishes commits, and aborts what is open', TIMEOUT, async t => 
     if (producer === open) await source.store.shipTail()
   }
   // The bucket gets the decision, but neither markers nor offsets.
-  const { begun } = scene.bucket
-  const before = begun.length
-  const hasMarkers = (): boolean => begun.slice(before).some(key => key.startsWith(OBJECTS))
-  scene.bucket.isHeld = hasMarkers
+  const uploading = scene.holdFromNextUpload()
   // The source ends with the test, maybe before it answers.
   decided.end(true, decided.identity).catch(() => {})
-  await until('markers are uploaded', async () => hasMarkers())
+  await uploading
 
   const [restored] = await scene.restore(source)
   const { address, store } = restored
@@ -77,10 +74,11 @@ test(
     const source = await scene.start({ topics: { topic: {} } })
     using producer = await WireProducer.start(source.address, undefined, NEW)
     await producer.write('topic', 'kept')
-    scene.bucket.isHeld = key => !key.startsWith(OBJECTS)
+    scene.bucket.hold({ method: 'put', key: key => !key.startsWith(OBJECTS), ignoresAbort: true })
     assert.equal(await producer.end(true), ERROR.NONE)
     await producer.write('topic', 'undecided')
-    scene.bucket.isHeld = key => key.startsWith(OBJECTS)
+    scene.bucket.heal()
+    scene.bucket.hold({ ...RECORD_PUTS, ignoresAbort: true })
     assert.equal(await producer.end(true), ERROR.COORDINATOR_NOT_AVAILABLE)
     const [restored] = await scene.restore(source)
     assert.deepEqual(await valuesOf(restored, 'topic'), ['kept'])

@@ -12,8 +12,7 @@ import { Ledger } from '../../src/transactions/ledger.ts'
 import { batchBytes, type NewBatch } from '../batches.ts'
 import { call, TIMEOUT } from '../cluster/calls.ts'
 import { Scrape } from '../metrics/scrape.ts'
-import { OBJECTS, Scene } from '../restore/scene.ts'
-import { until } from '../support/wire-client.ts'
+import { Scene } from '../restore/scene.ts'
 import { endsOf, NEW, offsetOf, WireProducer } from './calls.ts'
 
 const SMALL = { shards: 1, memtableBytesMax: 65_536 }
@@ -137,13 +136,10 @@ test('a restore finishes such a commit', TIMEOUT, async t => {
   const [broker, scene] = await start(t)
   using producer = await overfull(broker)
   await producer.write('topic', 'value')
-  const { begun } = scene.bucket
-  const before = begun.length
-  const hasMarker = (): boolean => begun.slice(before).some(key => key.startsWith(OBJECTS))
-  scene.bucket.isHeld = hasMarker
+  const uploading = scene.holdFromNextUpload()
   // The source ends with the test, maybe before it answers.
   producer.end(true).catch(() => {})
-  await until('the marker is uploaded', async () => hasMarker())
+  await uploading
   const [restored] = await scene.restore(broker, SMALL)
   assert.deepEqual(await committedOf(restored), Array(PARTITIONS).fill(7))
 })

@@ -9,6 +9,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { type CompactionInfo, Metastore } from 'waymark'
+import { TestBucket } from '../../../test/support/test-bucket.ts'
 import { homeOf } from '../../src/topics/home.ts'
 import type { Topic } from '../../src/topics/registry.ts'
 import { CompactionRule } from '../../src/upkeep/compaction/compaction-rule.ts'
@@ -20,7 +21,6 @@ import { Repack } from '../../src/upkeep/repack.ts'
 import { deleteBefore, Retention } from '../../src/upkeep/retention.ts'
 import { Upkeep } from '../../src/upkeep/upkeep.ts'
 import { newBatch } from '../batches.ts'
-import { Bucket } from '../log/storage.ts'
 import { HOUR_MS, Scene, TIMEOUT } from './scene.ts'
 
 const EXTENT_BYTES = 600_000
@@ -187,7 +187,7 @@ test('the extents of a job fit into one write, however small the memtables are',
   const dataDir = await mkdtemp(join(tmpdir(), 'waymark-broker-test-'))
   t.after(() => rm(dataDir, { recursive: true }))
   const options = { shards: 1, memtableBytesMax: 2 ** 21, overload: 'wait' } as const
-  await using store = await Metastore.open({ dataDir, objectStore: new Bucket(), ...options })
+  await using store = await Metastore.open({ dataDir, objectStore: new TestBucket(), ...options })
   const { jobExtentsMax } = new JobQueue({ ...scene.broker, store })
   await append({ store }, topic, 0, jobExtentsMax)
   const topicPartition = { topicId: topic.topicId, partition: 0 }

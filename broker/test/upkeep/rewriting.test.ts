@@ -9,6 +9,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
 import type { LevelingInfo, Metastore } from 'waymark'
+import { RECORD_GETS } from '../../../test/support/test-bucket.ts'
 import type { BrokerContext } from '../../src/requests/context.ts'
 import type { Topic } from '../../src/topics/registry.ts'
 import { deleteBefore } from '../../src/upkeep/retention.ts'
@@ -219,10 +220,9 @@ test('merge cuts deleted records off the first extent, and reads it once', TIMEO
   assert.deepEqual([extent.baseOffset, extent.lastOffset], [7, 9])
   assert.ok(extent.sizeBytes < 3 * 2100)
   await scene.expectWhole(topic)
-  const { gets } = scene.storage.bucket
-  const before = gets.length
+  const before = scene.storage.bucket.count(RECORD_GETS)
   await scene.apply('merge')
-  assert.equal(gets.length, before)
+  assert.equal(scene.storage.bucket.count(RECORD_GETS), before)
 })
 
 test('damaged bytes are not copied, and do not hold up their neighbours', TIMEOUT, async () => {
@@ -230,11 +230,11 @@ test('damaged bytes are not copied, and do not hold up their neighbours', TIMEOU
   const topic = await scene.topic()
   await fill(scene, 5, topic)
   const { bucket } = scene.storage
-  bucket.afterGet = bytes => {
+  bucket.damage(RECORD_GETS, bytes => {
     if (bytes[7] === 2) bytes[100] ^= 1
-  }
+  })
   await assert.rejects(scene.apply('gather'), /the extent at offset 2 in object\/.* is damaged/)
-  bucket.afterGet = () => {}
+  bucket.heal()
   const offsets = (await scene.extents(topic)).map(({ baseOffset }) => baseOffset)
   assert.deepEqual(offsets, [0, 2, 3])
   await scene.expectWhole(topic)

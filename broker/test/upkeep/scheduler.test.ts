@@ -6,6 +6,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { clock, nextTurn } from 'waymark/internal'
+import { RECORD_GETS } from '../../../test/support/test-bucket.ts'
 import { until } from '../../../test/support/until.ts'
 import { decodeFooter } from '../../src/log/upload/object-format.ts'
 import { type BrokerOptions, checkOptions } from '../../src/options/broker-options.ts'
@@ -52,17 +53,15 @@ test('close() does not wait for a bucket that hangs', TIMEOUT, async () => {
   const topic = await scene.topic()
   await scene.upload([topic, 0, newBatch()])
   const extents = await scene.extents(topic)
-  let letGo: (() => void) | undefined
-  scene.storage.bucket.beforeGet = () => new Promise(resolve => (letGo = resolve))
+  using held = scene.storage.bucket.hold({ ...RECORD_GETS, ignoresAbort: true })
   const upkeep = upkeepOf(scene.broker, HOUR_MS, async pass => {
     await pass.job(job => job.read(extents))
   })
   const running = upkeep.run()
-  await until(() => letGo !== undefined)
+  await held.reached()
   await upkeep.close()
   await running
   assert.equal(scene.broker.counts.upkeep.merge.failures, 0)
-  letGo?.()
 })
 
 test('a long pass reads the configs again, and goes on only if that succeeds', TIMEOUT, async t => {

@@ -8,6 +8,7 @@ import assert from 'node:assert/strict'
 import { createHook } from 'node:async_hooks'
 import { test } from 'node:test'
 import type { Metastore } from 'waymark'
+import { RECORD_PUTS } from '../../../test/support/test-bucket.ts'
 import type { Logs } from '../../src/log/logs.ts'
 import type { PartitionLog } from '../../src/log/partition-log.ts'
 import { ERROR, KafkaError } from '../../src/protocol/errors.ts'
@@ -167,7 +168,7 @@ test('a partition stays while it is loaded, has a batch under way, or a fetch wa
 test('a refused batch is expected first, however long its partition is idle', async () => {
   await using storage = await openStorage()
   const logs = storage.newLogs()
-  storage.bucket.putFailures = 1
+  storage.bucket.fail({ ...RECORD_PUTS, times: 1 })
   await assert.rejects(send(logs, 0), { code: ERROR.REQUEST_TIMED_OUT })
   for (let i = 0; i < 2; i++) {
     letTimePass(logs)

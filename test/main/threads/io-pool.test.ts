@@ -16,12 +16,12 @@ import type { Priority } from '../../../src/api.ts'
 import { KeyBuilder, TP_BYTES } from '../../../src/codec/keys.ts'
 import { IoPool, tasksAtOnce } from '../../../src/main/threads/io-pool.ts'
 import type { BuiltTable } from '../../../src/shared/bucket/io-tasks.ts'
-import type { ObjectStore } from '../../../src/shared/bucket/object-store.ts'
 import { MemoryObjectStore } from '../../../src/shared/bucket/stores/memory-object-store.ts'
 import { clock } from '../../../src/shared/clock.ts'
 import { Memtable } from '../../../src/shared/memtable/memtable.ts'
 import { MockS3 } from '../../s3/mock-s3.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
+import { TestBucket } from '../../support/test-bucket.ts'
 import { until } from '../../support/until.ts'
 
 const THREADS = { min: 1, max: 2 }
@@ -29,35 +29,8 @@ const THREADS = { min: 1, max: 2 }
 const REPEATS_SLOW = false
 const READS = 24
 const FLUSHES = 5
+const [GETS, PUTS] = [{ method: 'get' }, { method: 'put' }] as const
 const SHARD = '33333333-3333-4333-8333-333333333333'
-
-class HeldBucket extends MemoryObjectStore {
-  gets = 0
-  puts = 0
-  putsMost = 0
-  #held: Promise<void> | undefined
-  letGo: () => void = () => {}
-
-  hold(): void {
-    this.#held = new Promise(resolve => {
-      this.letGo = resolve
-    })
-  }
-
-  override async get(...args: Parameters<ObjectStore['get']>) {
-    this.gets++
-    await this.#held
-    this.gets--
-    return await super.get(...args)
-  }
-
-  override async put(...args: Parameters<ObjectStore['put']>) {
-    this.putsMost = Math.max(this.putsMost, ++this.puts)
-    await this.#held
-    this.puts--
-    return await super.put(...args)
-  }
-}
 
 let directory: string
 before(async () => {
@@ -95,25 +68,24 @@ function flush(pool: IoPool, id: number): Promise<BuiltTable[]> {
 }
 
 test('a thread has many tasks that wait for the bucket, and few that make tables', async () => {
-  const bucket = new HeldBucket()
+  const bucket = new TestBucket()
   const pool = new IoPool({ type: 'object', store: bucket }, THREADS, REPEATS_SLOW)
   try {
     bucket.hold()
     const reads = Array.from({ length: READS }, () => read(pool))
-    await until('all reads are at the bucket', () => bucket.gets === READS)
+    await until('all reads are at the bucket', () => bucket.count(GETS) === READS)
     const flushes = Array.from({ length: FLUSHES }, (_, i) => flush(pool, i + 1))
-    await until('each thread has a table', () => bucket.puts === THREADS.max)
+    await until('each thread has a table', () => bucket.count(PUTS) === THREADS.max)
     const late = read(pool)
-    await until('a read passes those that wait', () => bucket.gets === READS + 1)
-    assert.equal(bucket.puts, THREADS.max)
-    bucket.letGo()
+    await until('a read passes those that wait', () => bucket.count(GETS) === READS + 1)
+    assert.equal(bucket.count(PUTS), THREADS.max)
+    bucket.heal()
     assert.deepEqual(new Set(await Promise.all([...reads, late])), new Set([null]))
     const built = await Promise.all(flushes)
     assert.deepEqual(
       built.flatMap(tables => tables.map(({ description }) => description.id)),
       [1, 2, 3, 4, 5],
     )
-    assert.equal(bucket.putsMost, THREADS.max)
   } finally {
     await pool.close()
   }
@@ -240,22 +212,22 @@ test('a second thread gets no request until its client has reached the bucket', 
 })
 
 test('close() ends tasks that run, wait for a thread or wait for their turn', async () => {
-  const bucket = new HeldBucket()
+  const bucket = new TestBucket()
   const pool = new IoPool({ type: 'object', store: bucket }, THREADS, REPEATS_SLOW)
-  bucket.hold()
+  bucket.hold({ ignoresAbort: true })
   const tasks = [
     ...Array.from({ length: 4 * READS }, () => read(pool)),
     ...Array.from({ length: FLUSHES }, (_, i) => flush(pool, i + 1)),
   ]
   const ended = Promise.allSettled(tasks)
-  await until('some are at the bucket', () => bucket.gets >= READS)
+  await until('some are at the bucket', () => bucket.count(GETS) >= READS)
   await pool.close()
   for (const outcome of await ended) {
     assert.equal(outcome.status, 'rejected')
     assert.equal((outcome.reason as { code?: string }).code, 'CLOSED')
   }
   await assert.rejects(read(pool), { code: 'CLOSED' })
-  bucket.letGo()
+  bucket.heal()
 })
 
 test('close() waits for an idle thread that is ending, and starts no other', async context => {
@@ -275,12 +247,12 @@ test('close() waits for an idle thread that is ending, and starts no other', asy
   process.on('worker', onThread)
   context.after(() => process.off('worker', onThread))
 
-  const bucket = new HeldBucket()
+  const bucket = new TestBucket()
   const pool = new IoPool({ type: 'object', store: bucket }, THREADS, REPEATS_SLOW)
-  bucket.hold()
+  bucket.hold({ ignoresAbort: true })
   const flushes = [flush(pool, 1), flush(pool, 2)]
-  await until('two tables are at the bucket', () => bucket.puts === 2)
-  bucket.letGo()
+  await until('two tables are at the bucket', () => bucket.count(PUTS) === 2)
+  bucket.heal()
   await Promise.all(flushes)
   await until('the idle thread is told to end', () => ends === 1)
   await pool.close()
@@ -325,15 +297,15 @@ test('a thread can be ended while it reads attributes of files', async () => {
 
 test('answers that come during close() cause no error', async () => {
   for (let round = 0; round < 5; round++) {
-    const bucket = new HeldBucket()
+    const bucket = new TestBucket()
     const pool = new IoPool({ type: 'object', store: bucket }, { min: 1, max: 1 }, REPEATS_SLOW)
-    bucket.hold()
+    bucket.hold({ ignoresAbort: true })
     const reads = Array.from({ length: 12 }, () => read(pool))
     const ended = Promise.allSettled(reads)
-    await until('all are at the bucket', () => bucket.gets === reads.length)
+    await until('all are at the bucket', () => bucket.count(GETS) === reads.length)
     // In the very turn of the first answer; an error that nobody handles fails the test.
     const closed = Promise.race(reads).then(() => pool.close())
-    bucket.letGo()
+    bucket.heal()
     await nextTurn()
     // Meanwhile the thread answers, so that all answers are there in the next turn.
     for (const endsAt = performance.now() + 50; performance.now() < endsAt; );

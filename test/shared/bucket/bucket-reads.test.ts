@@ -13,26 +13,13 @@ import { encodeLease } from '../../../src/codec/bucket/lease-file.ts'
 import { encodeManifest, type Manifest, manifestName } from '../../../src/codec/bucket/manifest.ts'
 import { encodeTail } from '../../../src/codec/bucket/tail.ts'
 import { readCommitted, readObject } from '../../../src/shared/bucket/bucket-reads.ts'
-import { MemoryObjectStore } from '../../../src/shared/bucket/stores/memory-object-store.ts'
 import { BucketAccess } from '../../../src/workers/io/bucket-access.ts'
+import { TestBucket } from '../../support/test-bucket.ts'
 
 const SHARD = '11111111-2222-4333-8444-555555555555'
 const NUMBER = Number.MAX_SAFE_INTEGER
 
-/** Tells the most bytes that one call has given, and lets a test act before a key is read. */
-class WatchedStore extends MemoryObjectStore {
-  bytesMost = 0
-  beforeGet: (key: string) => Promise<void> = async () => {}
-
-  override async get(...args: Parameters<MemoryObjectStore['get']>): Promise<Uint8Array | null> {
-    await this.beforeGet(args[0])
-    const bytes = await super.get(...args)
-    this.bytesMost = Math.max(this.bytesMost, bytes?.length ?? 0)
-    return bytes
-  }
-}
-
-const store = new WatchedStore()
+const store = new TestBucket()
 const bucket = new BucketAccess(store, 5_000)
 
 async function putManifest(version: number, before: Manifest | null): Promise<Manifest> {
@@ -49,12 +36,13 @@ async function putManifest(version: number, before: Manifest | null): Promise<Ma
 test('of an object that is too large no more is read than its kind may have', async () => {
   for (const kind of [objects.CLUSTER_OBJECT, objects.MANIFEST_OBJECT]) {
     await store.put('large', new Uint8Array(kind.bytesMax + 1_000_000))
-    store.bytesMost = 0
+    store.calls.length = 0
     await assert.rejects(readObject(bucket, kind as objects.ObjectKind<unknown>, 'large'), {
       code: 'CORRUPTION',
       message: `large is larger than ${kind.bytesMax} bytes`,
     })
-    assert.equal(store.bytesMost, kind.bytesMax + 1)
+    const sizes = store.calls.map(({ sizeBytes = 0 }) => sizeBytes)
+    assert.equal(Math.max(...sizes), kind.bytesMax + 1)
   }
   await store.delete(['large'])
 })
@@ -93,11 +81,10 @@ test('the pointer is followed while it moves, and what stays missing is CORRUPTI
 
   // The source flushes and collects between the two reads.
   const second = await putManifest(2, first)
-  store.beforeGet = async key => {
-    if (key !== manifestKey(first)) return
+  store.intercept({ method: 'get', key: manifestKey(first) }, async () => {
     await store.put(pointer, encodeCommitted(second))
     await store.delete([manifestKey(first)])
-  }
+  })
   assert.deepEqual(await readCommitted(bucket, SHARD, undefined), second)
 
   await store.delete([pointer])
@@ -105,9 +92,9 @@ test('the pointer is followed while it moves, and what stays missing is CORRUPTI
   await assert.rejects(readCommitted(bucket, SHARD, undefined), lost)
   await assert.rejects(readCommitted(bucket, SHARD, second), lost)
   // The pointer is put just after it was looked for.
-  store.beforeGet = async key => {
-    if (key === manifestKey(second)) await store.put(pointer, encodeCommitted(second))
-  }
+  store.intercept({ method: 'get', key: manifestKey(second) }, () =>
+    store.put(pointer, encodeCommitted(second)),
+  )
   assert.deepEqual(await readCommitted(bucket, SHARD, undefined), second)
 
   await store.delete([manifestKey(second)])

@@ -7,37 +7,11 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { MetastoreError, type ObjectStore } from '../../../src/index.ts'
-import { MemoryObjectStore } from '../../../src/shared/bucket/stores/memory-object-store.ts'
+import { MetastoreError } from '../../../src/index.ts'
+import { TABLE_PUTS, TestBucket } from '../../support/test-bucket.ts'
 import { until } from '../../support/until.ts'
 import { expectEqualReplicas, leadersOf, PLACES, settledLeadersOf, Writers } from './calls.ts'
 import { TestCluster } from './test-cluster.ts'
-
-/** Uploads of tables wait while it is closed. */
-class Bucket extends MemoryObjectStore {
-  #opened = Promise.resolve()
-  #open: () => void = () => {}
-  waiting = 0
-
-  hold(): void {
-    this.#opened = new Promise(resolve => {
-      this.#open = resolve
-    })
-  }
-
-  release(): void {
-    this.#open()
-  }
-
-  override async put(...[key, body, options]: Parameters<ObjectStore['put']>) {
-    if (key.endsWith('.sst')) {
-      this.waiting++
-      await this.#opened
-      this.waiting--
-    }
-    return await super.put(key, body, options)
-  }
-}
 
 async function expectEqualStorage(cluster: TestCluster): Promise<void> {
   await until('all nodes have the same levels, and no memtable waits', async () => {
@@ -113,7 +87,7 @@ test('no write fails when leadership is handed over under load', {
 test("a flush whose leader is deposed in the middle of it undoes nothing of the next one's", {
   timeout: 60_000,
 }, async () => {
-  const bucket = new Bucket()
+  const bucket = new TestBucket()
   const options = { memtableBytesMax: 65_536, shards: 1, objectStore: bucket }
   await using cluster = await TestCluster.start(3, options, { hasWires: true })
   const writers = new Writers(500)
@@ -121,17 +95,17 @@ test("a flush whose leader is deposed in the middle of it undoes nothing of the 
   await writers.more(30)
   await writers.stop()
   const [leader] = await settledLeadersOf(cluster.node(1))
-  bucket.hold()
+  const held = bucket.hold({ ...TABLE_PUTS, ignoresAbort: true })
   const flushing = cluster
     .node(leader)
     .flush()
     .catch((error: MetastoreError) => error.code)
-  await until('its table is on its way', async () => bucket.waiting > 0)
+  await held.reached()
   cluster.network.cutOff(leader)
   const others = [1, 2, 3].filter(id => id !== leader)
   writers.start(6, writer => cluster.node(others[writer % 2]))
   await writers.more(60)
-  bucket.release()
+  held.end()
   await cluster.node(others[0]).flush()
   cluster.network.heal()
   await writers.more(60)
@@ -146,7 +120,7 @@ test("a flush whose leader is deposed in the middle of it undoes nothing of the 
 test('a bucket that stands still shows as OVERLOADED, and never as an election', {
   timeout: 60_000,
 }, async () => {
-  const bucket = new Bucket()
+  const bucket = new TestBucket()
   const options = { memtableBytesMax: 65_536, objectStore: bucket }
   // A busy machine alone does not reach this election timeout.
   const settings = { cluster: { electionTimeoutMs: 2000, heartbeatIntervalMs: 100 } }
@@ -156,7 +130,7 @@ test('a bucket that stands still shows as OVERLOADED, and never as an election',
   const terms = async (): Promise<number[]> =>
     (await cluster.node(2).status()).shards.map(({ term }) => term)
   const before = await terms()
-  bucket.hold()
+  const held = bucket.hold({ ...TABLE_PUTS, ignoresAbort: true })
   // Each value fills a memtable. No put waits for the one before.
   const value = new Uint8Array(1024 * 1024)
   const codes: unknown[] = []
@@ -173,7 +147,7 @@ test('a bucket that stands still shows as OVERLOADED, and never as an election',
   assert.equal(codes[0], 'OVERLOADED')
   assert.ok((await cluster.node(3).records('k').get(PLACES[0], 'a')) !== undefined)
   assert.deepEqual(await terms(), before)
-  bucket.release()
+  held.end()
   await Promise.all(puts)
   assert.deepEqual([...new Set(codes)], ['OVERLOADED'])
   await until('writes go on', async () => {

@@ -8,10 +8,11 @@ import { test } from 'node:test'
 import { Formula } from '../../../bench/cold/formula.ts'
 import type { Metastore } from '../../../src/index.ts'
 import { SILENT } from '../../../src/main/base/logger.ts'
+import { TABLE_GETS, TestBucket } from '../../support/test-bucket.ts'
 import { until } from '../../support/until.ts'
 import { leadBy } from '../cluster/calls.ts'
 import { TestCluster } from '../cluster/test-cluster.ts'
-import { Bucket } from './scene.ts'
+import { costOf } from './scene.ts'
 
 const PARTITIONS = 200
 const formula = new Formula('11111111-1111-4111-8111-111111111111', PARTITIONS, 1, PARTITIONS)
@@ -28,7 +29,7 @@ async function commit(store: Metastore, partitions: readonly number[], round: nu
 
 for (const rounds of [40, 400]) {
   test(`the first commits after a failover make no get, with ${rounds} extents a partition`, async () => {
-    const bucket = new Bucket()
+    const bucket = new TestBucket()
     let rehearsals = 0
     const debug = (_: object, message?: string): void => {
       if (message?.includes('first commits')) rehearsals++
@@ -39,7 +40,8 @@ for (const rounds of [40, 400]) {
     for (let round = 0; round < rounds; round++) await commit(cluster.node(1), ALL, round)
     await cluster.node(1).flush()
     await until('both followers are ready', async () => rehearsals >= 2)
-    assert.ok(bucket.gets > 0 && bucket.gets < 40, `the followers made ${bucket.gets} gets`)
+    const warming = bucket.count(TABLE_GETS)
+    assert.ok(warming > 0 && warming < 40, `the followers made ${warming} gets`)
 
     await cluster.node(1).close({ abrupt: true })
     await until(
@@ -47,7 +49,7 @@ for (const rounds of [40, 400]) {
       async () => (cluster.node(2).leaderOf(0)?.nodeId ?? 1) !== 1,
     )
     const leader = cluster.node(cluster.node(2).leaderOf(0)?.nodeId ?? 2)
-    const { gets } = await bucket.cost(async () => {
+    const { gets } = await costOf(bucket, async () => {
       for (const partition of ALL) await commit(leader, [partition], rounds)
     })
     assert.equal(gets, 0)

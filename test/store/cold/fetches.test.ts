@@ -12,15 +12,16 @@ import { diskBytes } from '../../../bench/cold/limits.ts'
 import { Lockstep } from '../../../bench/cold/lockstep.ts'
 import { levelled } from '../../../bench/cold/shapes.ts'
 import { Dice } from '../../support/dice.ts'
-import { type Bucket, Source } from './scene.ts'
+import type { TestBucket } from '../../support/test-bucket.ts'
+import { costOf, Source, TABLE_ANSWERS } from './scene.ts'
 
 const PARTITIONS = 40
 const ALL = Array.from({ length: PARTITIONS }, (_, partition) => partition)
 const KIB = 1024
 
-async function roundTrips(bucket: Bucket, work: () => Promise<unknown>): Promise<number> {
+async function roundTrips(bucket: TestBucket, work: () => Promise<unknown>): Promise<number> {
   const lockstep = new Lockstep()
-  bucket.delay = () => lockstep.join(Promise.resolve())
+  using _ = bucket.intercept(TABLE_ANSWERS, () => lockstep.join(Promise.resolve()))
   await work()
   return lockstep.roundTrips
 }
@@ -39,12 +40,12 @@ for (const rounds of [2500, 25_000]) {
 
     test('a node without peers fetches nothing before it is asked', async () => {
       await using scene = await source.restore(caches)
-      assert.equal((await scene.bucket.cost(() => sleep(500))).gets, 0)
+      assert.equal((await costOf(scene.bucket, () => sleep(500))).gets, 0)
     })
 
     test('a lookup fetches a page and a block, and no block of a newer level', async () => {
       await using scene = await source.restore(caches)
-      const { gets, bytes } = await scene.bucket.cost(async () => {
+      const { gets, bytes } = await costOf(scene.bucket, async () => {
         for (const query of queriesOf(100)) await scene.lookUp(...query)
       })
       assert.ok(gets <= 200 && bytes <= 100 * 32 * KIB, `${gets} gets of ${bytes} bytes`)
@@ -59,7 +60,7 @@ for (const rounds of [2500, 25_000]) {
         const lookUpAll = async () => {
           for (const query of queries) await scene.lookUp(...query)
         }
-        const cost = await scene.bucket.cost(lookUpAll)
+        const cost = await costOf(scene.bucket, lookUpAll)
         const { objects } = await scene.bucket.list('')
         return { ...cost, storedBytes: objects.reduce((sum, one) => sum + one.sizeBytes, 0) }
       }
@@ -86,7 +87,7 @@ for (const rounds of [2500, 25_000]) {
         for (const [i, query] of queries.entries()) formula.expect(found[i], ...query)
       })
       assert.ok(trips <= 8, `${trips} round trips`)
-      const ratio = batch.bucket.bytes / single.bucket.bytes
+      const ratio = (await costOf(batch.bucket)).bytes / (await costOf(single.bucket)).bytes
       assert.ok(ratio <= 1.2, `${ratio} times the bytes`)
     })
 
@@ -95,7 +96,7 @@ for (const rounds of [2500, 25_000]) {
         [false, true].map(async reverse => {
           await using scene = await source.restore(caches)
           let count = 0
-          const cost = await scene.bucket.cost(async () => {
+          const cost = await costOf(scene.bucket, async () => {
             for await (const _ of scene.store.extents(scene.formula.tp(20), { reverse })) count++
           })
           assert.equal(count, rounds)
@@ -124,7 +125,7 @@ for (const rounds of [2500, 25_000]) {
         await roundTrips(bucket, () => store.setStartOffset(formula.tp(3), 900 * OFFSETS)),
       ]
       assert.ok(Math.max(...trips) <= 12, `${trips} round trips`)
-      assert.equal((await bucket.cost(() => commit(ALL, rounds + 1))).gets, 0)
+      assert.equal((await costOf(bucket, () => commit(ALL, rounds + 1))).gets, 0)
     })
 
     test('a replacement in all partitions does so too', async () => {
@@ -169,7 +170,8 @@ for (const rounds of [2500, 25_000]) {
         })),
       )
       for (const [i, query] of queries.entries()) formula.expect(found[i], ...query)
-      assert.ok(bucket.gets <= 2 * queries.length, `${bucket.gets} gets`)
+      const { gets } = await costOf(bucket)
+      assert.ok(gets <= 2 * queries.length, `${gets} gets`)
       await store.close()
       assert.ok(diskBytes(join(dataDir, 'cache')) <= cacheBytesMax)
     })
@@ -180,14 +182,14 @@ for (const rounds of [2500, 25_000]) {
       const { store, formula, bucket, commit, lookUp } = scene
       await commit([0], rounds)
       for (const query of queriesOf(30, new Dice(2))) await lookUp(...query)
-      const release = bucket.hold()
+      const held = bucket.hold(TABLE_ANSWERS)
       const abort = new AbortController()
       const lookups = queriesOf(500).map(([one, round]) =>
         store
           .findByOffset(formula.tp(one), round * OFFSETS, { signal: abort.signal })
           .catch(() => {}),
       )
-      while (bucket.waiting < 4) await sleep(1)
+      await held.reached(4)
       await commit([0], rounds + 1)
       await store.shipTail()
       await store.flush()
@@ -196,8 +198,8 @@ for (const rounds of [2500, 25_000]) {
       // The worker has heard of the ends when it answers this.
       await commit([0], rounds + 2)
       const { fetches } = (await store.status()).storage
-      release()
-      while (bucket.waiting > 0) await sleep(1)
+      held.end()
+      while (held.waiting > 0) await sleep(1)
       // This write passes the worker too, but reads no table.
       await store.records('k').put(formula.tp(0), 'key', Uint8Array.of(1))
       return (await store.status()).storage.fetches - fetches

@@ -11,7 +11,7 @@ import { EXTENT_BYTES, OFFSETS } from '../../../bench/cold/formula.ts'
 import { levelled } from '../../../bench/cold/shapes.ts'
 import { type AttachedMetastore, Metastore, type MetastoreError } from '../../../src/index.ts'
 import { Dice } from '../../support/dice.ts'
-import { Source } from './scene.ts'
+import { Source, TABLE_ANSWERS } from './scene.ts'
 
 const PARTITIONS = 5
 const ROUNDS = 3000
@@ -33,7 +33,7 @@ test('cold retention holds up neither other partitions nor the appends of its ow
   await using scene = await source.restore({ writeOrder: 'partition' })
   const { store, bucket, formula, commit } = scene
   await commit([0, 1], ROUNDS)
-  const release = bucket.hold()
+  const held = bucket.hold(TABLE_ANSWERS)
   const ended: string[] = []
   const noted = <T>(name: string, call: Promise<T>) => call.finally(() => ended.push(name))
   const trim = noted('trim', store.setStartOffset(formula.tp(0), 500 * OFFSETS))
@@ -42,7 +42,7 @@ test('cold retention holds up neither other partitions nor the appends of its ow
   await store.records('notes').put(formula.tp(0), 'key', Uint8Array.of(1))
   assert.equal((await store.getOffsets(formula.tp(1))).nextOffset, (ROUNDS + 2) * OFFSETS)
   assert.deepEqual(ended, [])
-  release()
+  held.end()
   await trim
   formula.expect(await lookup, 0, 500)
   await commit([0], ROUNDS + 2)
@@ -56,9 +56,9 @@ test('a write does not wait behind the reads that come while a fetch is under wa
   await commit([0], ROUNDS)
   const [objectId] = await store.preregisterObjects(formula.tp(0), 1)
   await store.getOffsets(formula.tp(0))
-  const release = bucket.hold()
+  const held = bucket.hold(TABLE_ANSWERS)
   const cold = lookUp(3, 700)
-  while (bucket.waiting === 0) await sleep(1)
+  await held.reached()
   let answered = 0
   const reads = Array.from({ length: 300 }, () =>
     store.getOffsets(formula.tp(0)).finally(() => answered++),
@@ -69,7 +69,7 @@ test('a write does not wait behind the reads that come while a fetch is under wa
     .catch(() => answered)
   const added = store.addObjects(formula.commit([0], ROUNDS + 1, objectId))
   const offsets = await Promise.all(reads)
-  release()
+  held.end()
   await Promise.all([cold, added])
   assert.ok(((await refused) as number) < 100, `${await refused} reads came first`)
   for (const { nextOffset } of offsets) assert.equal(nextOffset, (ROUNDS + 1) * OFFSETS)
@@ -79,13 +79,13 @@ test('a write whose fetch fails is refused, and the calls behind it go on', asyn
   await using scene = await source.restore()
   const { store, bucket, formula, commit } = scene
   await commit([0], ROUNDS)
-  const release = bucket.hold()
+  const held = bucket.hold(TABLE_ANSWERS)
   const trim = store.setStartOffset(formula.tp(0), (ROUNDS + 1) * OFFSETS)
   const behind = commit([0], ROUNDS + 1)
-  while (bucket.waiting === 0) await sleep(1)
+  await held.reached()
   const { objects } = await bucket.list('shard/')
   await bucket.delete(objects.map(({ key }) => key).filter(key => key.endsWith('.sst')))
-  release()
+  held.end()
   await assert.rejects(trim, { code: 'CORRUPTION' })
   await behind
 })
@@ -164,7 +164,7 @@ async function answersOf(seed: number, how: How, writeOrder: 'shard' | 'partitio
   for (let one = 0; one < seed % PARTITIONS; one++) await commit([one], 0).catch(() => {})
   const store =
     how === 'at once, attached' ? await Metastore.attach(scene.store.share()) : scene.store
-  if (how !== 'in turn') bucket.delay = () => sleep(dice.below(4))
+  if (how !== 'in turn') bucket.intercept(TABLE_ANSWERS, () => sleep(dice.below(4)))
   const answers: Promise<unknown>[] = []
   for (const [i, call] of calls.entries()) {
     answers.push(call(store, ids[i]).catch(({ code }: MetastoreError) => code))

@@ -5,47 +5,22 @@ import { join } from 'node:path'
 import { OFFSETS } from '../../../bench/cold/formula.ts'
 import { LargeStore } from '../../../bench/cold/large-store.ts'
 import type { Shape } from '../../../bench/cold/shapes.ts'
-import { Metastore, type MetastoreOptions, type ObjectStore } from '../../../src/index.ts'
-import { MemoryObjectStore } from '../../../src/shared/bucket/stores/memory-object-store.ts'
+import { Metastore, type MetastoreOptions } from '../../../src/index.ts'
 import { directoryInMemory } from '../../support/temporary-directory.ts'
+import { type RuleOptions, TABLE_GETS, TestBucket } from '../../support/test-bucket.ts'
 
-export class Bucket extends MemoryObjectStore {
-  gets = 0
-  bytes = 0
-  /** Gets that are under way. */
-  waiting = 0
-  /** Each get of a table waits for its result. */
-  delay: () => Promise<unknown> | undefined = () => undefined
+/** For rules that keep the answers of tables back, whether or not the store still wants them. */
+export const TABLE_ANSWERS: RuleOptions = { ...TABLE_GETS, after: true, ignoresAbort: true }
 
-  override async get(...[key, options]: Parameters<ObjectStore['get']>) {
-    const bytes = await super.get(key, options)
-    if (!key.endsWith('.sst')) return bytes
-    this.gets++
-    this.bytes += bytes?.length ?? 0
-    this.waiting++
-    try {
-      await this.delay()
-    } finally {
-      this.waiting--
-    }
-    return bytes
-  }
-
-  /** Holds all gets of tables until the result is called. */
-  hold(): () => void {
-    let release = (): void => {}
-    const held = new Promise<void>(resolve => {
-      release = resolve
-    })
-    this.delay = () => held
-    return release
-  }
-
-  async cost(work: () => Promise<unknown>): Promise<{ gets: number; bytes: number }> {
-    const { gets, bytes } = this
-    await work()
-    return { gets: this.gets - gets, bytes: this.bytes - bytes }
-  }
+/** The gets of tables, and their bytes: during `work`, or else since the start. */
+export async function costOf(
+  bucket: TestBucket,
+  work?: () => Promise<unknown>,
+): Promise<{ gets: number; bytes: number }> {
+  const before = work === undefined ? 0 : bucket.count(TABLE_GETS)
+  await work?.()
+  const gets = bucket.callsOf(TABLE_GETS).slice(before)
+  return { gets: gets.length, bytes: gets.reduce((sum, { sizeBytes = 0 }) => sum + sizeBytes, 0) }
 }
 
 /** The files of a large store, read once for all tests of a file. */
@@ -71,9 +46,9 @@ export class Source {
     return new Source(large, files)
   }
 
-  async bucket(): Promise<Bucket> {
-    const bucket = new Bucket()
-    for (const [key, bytes] of this.#files) await bucket.put(key, bytes)
+  async bucket(): Promise<TestBucket> {
+    const bucket = new TestBucket()
+    for (const [key, bytes] of this.#files) await bucket.inner.put(key, bytes)
     return bucket
   }
 

@@ -9,11 +9,12 @@ import { before, test } from 'node:test'
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises'
 import { Formula, OFFSETS } from '../../../bench/cold/formula.ts'
 import { levelled } from '../../../bench/cold/shapes.ts'
-import { type AttachedMetastore, Metastore, MetastoreError } from '../../../src/index.ts'
+import { type AttachedMetastore, Metastore } from '../../../src/index.ts'
+import { TestBucket } from '../../support/test-bucket.ts'
 import { until } from '../../support/until.ts'
 import { leadBy } from '../cluster/calls.ts'
 import { TestCluster } from '../cluster/test-cluster.ts'
-import { Bucket, Source } from './scene.ts'
+import { Source, TABLE_ANSWERS } from './scene.ts'
 
 const PARTITIONS = 24
 const ROUNDS = 600
@@ -35,12 +36,12 @@ before(async () => {
 /** Truncates a cold log, and then writes and reads a row of another partition. */
 async function expectOrder(
   store: Metastore | AttachedMetastore,
-  { bucket, formula }: { bucket: Bucket; formula: Formula },
+  { bucket, formula }: { bucket: TestBucket; formula: Formula },
   isPassed: boolean,
   round = 30,
 ): Promise<void> {
   const [notes, other] = [store.records('notes'), formula.tp(1)]
-  const release = bucket.hold()
+  const held = bucket.hold(TABLE_ANSWERS)
   const ended: string[] = []
   const trim = store.setStartOffset(formula.tp(0), round * OFFSETS)
   // A member sends the writes of one turn in one request, which has one answer.
@@ -48,12 +49,12 @@ async function expectOrder(
   const calls = [notes.put(other, 'key', Uint8Array.of(1)), notes.get(other, 'key')]
   const later = calls.map(call => call.then(() => ended.push('later')))
   try {
-    await until('the truncation waits for the bucket', async () => bucket.waiting > 0)
+    await until('the truncation waits for the bucket', async () => held.waiting > 0)
     if (isPassed) await until('the later calls have ended', async () => ended.length === 2)
     else await sleep(CHANCE_MS)
     assert.equal(ended.length, isPassed ? 2 : 0)
   } finally {
-    release()
+    held.end()
     await Promise.all([trim, ...later])
   }
 }
@@ -77,7 +78,7 @@ test('another writeOrder is refused, and the message names the right ones', asyn
 })
 
 test("in a cluster, calls pass only if their node and the leader say 'partition'", async () => {
-  const bucket = new Bucket()
+  const bucket = new TestBucket()
   const formula = new Formula('11111111-1111-4111-8111-111111111111', 2, 1, 2)
   const options = { ...NOTHING_KEPT, objectStore: bucket, shards: 1, durability: 'os' } as const
   const settings = { cluster: { electionTimeoutMs: 2000 } }
@@ -106,7 +107,7 @@ async function roundTripsOf(count: number, writeOrder: 'shard' | 'partition'): P
   await using scene = await source.restore({ ...NOTHING_KEPT, writeOrder })
   const { store, bucket, formula } = scene
   const ids = await store.preregisterObjects(formula.tp(0), count)
-  let release = bucket.hold()
+  let held = bucket.hold(TABLE_ANSWERS)
   const writes = ids.map((id, i) => store.addObjects(formula.commit([i], ROUNDS, id)))
   let hasEnded = false
   const all = Promise.all(writes).finally(() => {
@@ -114,15 +115,14 @@ async function roundTripsOf(count: number, writeOrder: 'shard' | 'partition'): P
   })
   let trips = 0
   for (let seen = 0; !hasEnded; await sleep(30)) {
-    const isSettled = bucket.waiting > 0 && bucket.waiting === seen
-    seen = isSettled ? 0 : bucket.waiting
+    const isSettled = held.waiting > 0 && held.waiting === seen
+    seen = isSettled ? 0 : held.waiting
     if (!isSettled) continue
     trips++
-    const answer = release
-    release = bucket.hold()
-    answer()
+    held.end()
+    held = bucket.hold(TABLE_ANSWERS)
   }
-  release()
+  held.end()
   for (const { correctedNextOffsets } of await all) assert.deepEqual(correctedNextOffsets, [])
   return trips
 }
@@ -141,19 +141,16 @@ test('a held write does not fail because a fetch for it has, before its turn', a
   const { store, bucket, formula } = scene
   const [id] = await store.preregisterObjects(formula.tp(0), 1)
   await Promise.all([0, 20].map(one => store.getOffsets(formula.tp(one))))
-  const release = bucket.hold()
+  const held = bucket.hold(TABLE_ANSWERS)
   const first = store.setStartOffset(formula.tp(0), 30 * OFFSETS)
-  await until('the first write waits', async () => bucket.waiting > 0)
+  await until('the first write waits', async () => held.waiting > 0)
   await sleep(CHANCE_MS)
-  let refusals = 0
-  bucket.delay = async () => {
-    refusals++
-    throw new MetastoreError('UNAVAILABLE', 'refused', { details: { isRefusal: true } })
-  }
+  held.takeNoMore()
+  const refusing = bucket.fail(TABLE_ANSWERS)
   const second = store.addObjects(formula.commit([20], ROUNDS, id), { onMisaligned: 'reject' })
-  await until('a guess has failed', async () => refusals > 0)
+  await refusing.reached()
   await sleep(CHANCE_MS)
-  bucket.delay = () => undefined
-  release()
+  refusing.end()
+  held.end()
   await Promise.all([first, second])
 })

@@ -21,6 +21,7 @@ import { encodeManifest, type Manifest } from '../../../src/codec/bucket/manifes
 import { type ErrorCode, Metastore, MetastoreError } from '../../../src/index.ts'
 import { restartWallClock, stopWallClock } from '../../support/mock-clock.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
+import { TABLE_GETS } from '../../support/test-bucket.ts'
 import { bytes, contentsOf, PLACES } from './restoring.ts'
 import { SourceStore } from './source-store.ts'
 
@@ -133,12 +134,9 @@ describe('latest', () => {
     await using source = await SourceStore.open(directory)
     await source.putAll('a')
     await source.store.flush()
-    source.bucket.gets.length = 0
+    source.bucket.calls.length = 0
     await source.restore()
-    assert.deepEqual(
-      source.bucket.gets.filter(key => key.endsWith('.sst')),
-      [],
-    )
+    assert.deepEqual(source.bucket.keysOf(TABLE_GETS), [])
   })
 })
 
@@ -148,15 +146,10 @@ describe('a source that is alive', () => {
       await using source = await SourceStore.open(directory, { shards: 1 })
       await source.putAll('a')
       const key = await source.ship(0, [1, 8])
-      const get = source.bucket.get.bind(source.bucket)
-      source.bucket.get = async (...args) => {
-        if (args[0] === key) {
-          source.bucket.get = get
-          await source.store.flush()
-          await source.bucket.delete([key])
-        }
-        return get(...args)
-      }
+      source.bucket.intercept({ method: 'get', key, times: 1 }, async () => {
+        await source.store.flush()
+        await source.bucket.delete([key])
+      })
       const restored = await source.restore({ partial })
       assert.deepEqual(await contentsOf(restored), await contentsOf(source.store))
       const [{ skipped, tables }] = restored.restoreReport?.shards ?? []
@@ -443,17 +436,11 @@ describe('options and repetition', () => {
     for (const [method, end] of [
       ['put', '/committed'],
       ['head', '.sst'],
-    ]) {
-      // The first look at tables is before anything is made.
-      let isMade = false
-      source.bucket.breaksAt = (called, key) => {
-        if (called === 'put' && key === clusterKey(clusterId)) isMade = true
-        return isMade && called === method && key.endsWith(end)
-      }
+    ] as const) {
+      using _ = breakOff(source, clusterId, method, end)
       const broken = source.restore({}, { clusterId, dataDir })
       await assert.rejects(broken, refusal('CLOSED', /broke off/))
     }
-    source.bucket.breaksAt = () => false
     const elsewhere = source.restore({}, { clusterId })
     await assert.rejects(elsewhere, refusal('CONFLICT', /already has cluster/))
     const restored = await source.restore({}, { clusterId, dataDir })
@@ -466,15 +453,28 @@ describe('options and repetition', () => {
     await source.putAll('a')
     await source.store.flush()
     const [clusterId, dataDir] = [randomUUID(), join(directory, randomUUID())]
-    let isMade = false
-    source.bucket.breaksAt = (method, key) => {
-      if (method === 'put' && key === clusterKey(clusterId)) isMade = true
-      return isMade && method === 'head' && key.endsWith('.sst')
-    }
+    breakOff(source, clusterId, 'head', '.sst')
     await assert.rejects(source.restore({}, { clusterId, dataDir }), refusal('CLOSED', /broke/))
-    source.bucket.breaksAt = () => false
+    source.bucket.heal()
     await source.bucket.delete([manifestKey(await source.committed(1))])
     const part = source.restore({ partial: true }, { clusterId, dataDir })
     await assert.rejects(part, refusal('CONFLICT', /a restore that broke off was of another state/))
   })
 })
+
+/**
+ * Such calls fail for good once the cluster's object is put: the first look at tables is before
+ * anything is made.
+ */
+function breakOff(
+  { bucket }: SourceStore,
+  clusterId: string,
+  method: 'put' | 'head',
+  keyEnd: string,
+): Disposable {
+  const made = { method: 'put', key: clusterKey(clusterId) } as const
+  const before = bucket.count(made)
+  const key = (one: string): boolean => one.endsWith(keyEnd) && bucket.count(made) > before
+  // A code that is not tried again.
+  return bucket.fail({ method, key }, new MetastoreError('CLOSED', `the ${method} broke off`))
+}

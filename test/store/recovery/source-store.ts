@@ -6,45 +6,13 @@ import { clusterKey, committedKey, manifestKey } from '../../../src/codec/bucket
 import { decodeCluster } from '../../../src/codec/bucket/cluster-file.ts'
 import { decodeCommitted } from '../../../src/codec/bucket/committed-pointer.ts'
 import { decodeManifest, type Manifest } from '../../../src/codec/bucket/manifest.ts'
-import {
-  Metastore,
-  MetastoreError,
-  type MetastoreOptions,
-  type ObjectInfo,
-} from '../../../src/index.ts'
+import { Metastore, type MetastoreOptions } from '../../../src/index.ts'
 import type { RestoreFrom } from '../../../src/main/bootstrap/restore-request.ts'
-import type { PutAnswer } from '../../../src/shared/bucket/object-store.ts'
-import { MemoryObjectStore } from '../../../src/shared/bucket/stores/memory-object-store.ts'
+import { TestBucket } from '../../support/test-bucket.ts'
 import { batchesIn, bytes, PLACES, shipTail } from './restoring.ts'
 
-/** Counts what is read, and fails for good where a test says so. */
-class TestStore extends MemoryObjectStore {
-  readonly gets: string[] = []
-  breaksAt: (method: 'put' | 'head', key: string) => boolean = () => false
-
-  override async get(...args: Parameters<MemoryObjectStore['get']>): Promise<Uint8Array | null> {
-    this.gets.push(args[0])
-    return await super.get(...args)
-  }
-
-  override async put(...args: Parameters<MemoryObjectStore['put']>): Promise<PutAnswer> {
-    this.#check('put', args[0])
-    return await super.put(...args)
-  }
-
-  override async head(...args: Parameters<MemoryObjectStore['head']>): Promise<ObjectInfo | null> {
-    this.#check('head', args[0])
-    return await super.head(...args)
-  }
-
-  #check(method: 'put' | 'head', key: string): void {
-    // A code that is not tried again.
-    if (this.breaksAt(method, key)) throw new MetastoreError('CLOSED', `${method} ${key} broke off`)
-  }
-}
-
 export class SourceStore implements AsyncDisposable {
-  readonly bucket: TestStore
+  readonly bucket: TestBucket
   readonly store: Metastore
   readonly shards: string[]
   readonly #directory: string
@@ -56,7 +24,7 @@ export class SourceStore implements AsyncDisposable {
   private constructor(
     directory: string,
     dataDir: string,
-    bucket: TestStore,
+    bucket: TestBucket,
     store: Metastore,
     shards: string[],
   ) {
@@ -69,7 +37,7 @@ export class SourceStore implements AsyncDisposable {
 
   static async open(directory: string, more: Partial<MetastoreOptions> = {}): Promise<SourceStore> {
     const dataDir = join(directory, randomUUID())
-    const bucket = new TestStore()
+    const bucket = new TestBucket()
     const given = { dataDir, objectStore: bucket, shards: 2, workers: 1, ...QUIET, ...more }
     const store = await Metastore.open(given)
     const key = clusterKey(store.clusterId)

@@ -10,28 +10,11 @@ import { test } from 'node:test'
 import { Worker } from 'node:worker_threads'
 import { Metastore, MetastoreError } from '../../../src/index.ts'
 import { engineOf } from '../../../src/main/api/metastore.ts'
-import { MemoryObjectStore } from '../../../src/shared/bucket/stores/memory-object-store.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
+import { TABLE_PUTS, TestBucket } from '../../support/test-bucket.ts'
 import { until } from '../../support/until.ts'
 import { WorkerGate } from '../cluster/worker-gate.ts'
 import { Actor, openStore, outcomeOf, TP, text } from './actor.ts'
-
-/** Puts of tables wait while it is held. */
-class HeldBucket extends MemoryObjectStore {
-  held: Promise<unknown> | undefined
-  letGo = () => {}
-
-  hold(): void {
-    this.held = new Promise<void>(resolve => {
-      this.letGo = resolve
-    })
-  }
-
-  override async put(...args: Parameters<MemoryObjectStore['put']>) {
-    if (args[0].endsWith('.sst')) await this.held
-    return await super.put(...args)
-  }
-}
 
 async function openGated() {
   let own!: Awaited<ReturnType<typeof openStore>>
@@ -75,11 +58,11 @@ test('all threads together have no more under way than one, and each has a littl
 })
 
 test('while the bucket hangs, writes are refused or wait, and keep their order', async () => {
-  const bucket = new HeldBucket()
+  const bucket = new TestBucket()
   await using own = await openStore({ objectStore: bucket, memtableBytesMax: 65_536 })
   await using actor = await Actor.attach(own.store)
   await using other = await Metastore.attach(own.store.share())
-  bucket.hold()
+  bucket.hold(TABLE_PUTS)
   // Each write expects the one before it, and each read must see just that one.
   const chain = actor.run(async ({ rows, tp, text }) => {
     const numbered = (i: number) => (i < 0 ? null : Buffer.from(`${i}`))
@@ -98,7 +81,7 @@ test('while the bucket hangs, writes are refused or wait, and keep their order',
   const refused = other.records('k').put(TP, 'b', Buffer.from('1'))
   await assert.rejects(refused, { code: 'OVERLOADED' })
   assert.ok(shard.memtables.newestFirst.length <= 5)
-  bucket.letGo()
+  bucket.heal()
   assert.deepEqual(await chain, [...Array(150).keys()])
 })
 
