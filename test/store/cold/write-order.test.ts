@@ -90,6 +90,12 @@ test("in a cluster, calls pass only if their node and the leader say 'partition'
   const ids = await cluster.node(1).preregisterObjects(formula.tp(0), 50)
   await Promise.all(ids.map((id, i) => cluster.node(1).addObjects(formula.commit([0, 1], i, id))))
   await cluster.node(1).flush()
+  await until('no node has these rows in a memtable', async () => {
+    const statuses = await Promise.all([...cluster.nodes.values()].map(node => node.status()))
+    return statuses.every(
+      ({ shards: [shard] }) => shard.flushedSequence > 0 && shard.frozenMemtables === 0,
+    )
+  })
   const scene = { bucket, formula }
   for (const [leader, caller, isPassed] of [
     [1, 2, true],
@@ -141,10 +147,14 @@ test('a held write does not fail because a fetch for it has, before its turn', a
   const { store, bucket, formula } = scene
   const [id] = await store.preregisterObjects(formula.tp(0), 1)
   await Promise.all([0, 20].map(one => store.getOffsets(formula.tp(one))))
+  // Every call begins in the same table. If that were held, the guess would join the held fetch.
+  const [shared] = bucket.keysOf(TABLE_ANSWERS)
+  const passing = bucket.intercept({ method: 'get', key: shared }, () => {})
   const held = bucket.hold(TABLE_ANSWERS)
   const first = store.setStartOffset(formula.tp(0), 30 * OFFSETS)
-  await until('the first write waits', async () => held.waiting > 0)
+  await until('the first write waits', () => passing.count > 0 && held.waiting > 0)
   await sleep(CHANCE_MS)
+  passing.end()
   held.takeNoMore()
   const refusing = bucket.fail(TABLE_ANSWERS)
   const second = store.addObjects(formula.commit([20], ROUNDS, id), { onMisaligned: 'reject' })
