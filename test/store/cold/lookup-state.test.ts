@@ -9,7 +9,7 @@ import { OFFSETS } from '../../../bench/cold/formula.ts'
 import { levelled } from '../../../bench/cold/shapes.ts'
 import { type AttachedMetastore, ExtentColumns, Metastore } from '../../../src/index.ts'
 import { until } from '../../support/until.ts'
-import { Source } from './scene.ts'
+import { Source, TABLE_ANSWERS } from './scene.ts'
 
 type Store = Metastore | AttachedMetastore
 type Query = Parameters<Store['findByOffsets']>[0][number]
@@ -51,14 +51,14 @@ for (const [name, lookUp] of Object.entries(OBJECT_IDS)) {
         const range = { baseOffset: offset, lastOffset: offset + OFFSETS - 1 }
         return { topicPartition, ...range, maxTimestamp: 1, position, sizeBytes: 1 }
       })
-      const release = bucket.hold()
+      const held = bucket.hold(TABLE_ANSWERS)
       const writing = writer.replaceObjects({
         objects: [{ objectId, footerPosition: 2, sizeBytes: 3, extents }],
         expectedEpochs: queries.map(({ topicPartition }) => ({ topicPartition, epoch: 0 })),
       })
-      await until('the write waits for the bucket', () => bucket.waiting > 0)
+      await until('the write waits for the bucket', () => held.waiting > 0)
       const reading = lookUp(reader, queries)
-      release()
+      held.end()
       const [found] = await Promise.all([reading, writing])
       assert.deepEqual(found, found.includes(objectId) ? [objectId, objectId] : old)
     })
