@@ -67,7 +67,7 @@ test('on S3, commits and a failover go on while new threads load the SDK', async
     await cluster.close(3)
     await cluster.open(3)
     const leaderAt = async node => (await node.status()).shards[0].leader
-    const nodes = [...cluster.nodes.values()]
+    const nodes = [1, 2, 3].map(id => cluster.node(id))
     await until(async () => (await Promise.all(nodes.map(leaderAt))).every(id => id === 1))
     fs.writeFileSync('closed', '')
     assert.ok(!threads('loaded').includes('loaded-0'), 'the main thread has loaded the SDK')
