@@ -6,8 +6,8 @@
  */
 import assert from 'node:assert/strict'
 import { rm } from 'node:fs/promises'
-import { describe, type TestContext, test } from 'node:test'
-import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises'
+import { after, before, describe, type TestContext, test } from 'node:test'
+import { setImmediate as nextTurn } from 'node:timers/promises'
 import { MessageChannel } from 'node:worker_threads'
 import { readWithin } from '../../../../src/shared/bucket/bucket-reads.ts'
 import { getCallerObject } from '../../../../src/shared/bucket/caller-objects.ts'
@@ -19,9 +19,11 @@ import { MemoryObjectStore } from '../../../../src/shared/bucket/stores/memory-o
 import { PortObjectStore } from '../../../../src/shared/bucket/stores/port-object-store.ts'
 import { S3ObjectStore } from '../../../../src/shared/bucket/stores/s3/s3-object-store.ts'
 import { serveObjectStore } from '../../../../src/shared/bucket/stores/serve-object-store.ts'
+import { clock, sleep } from '../../../../src/shared/clock.ts'
 import { type FetchContext, getRange } from '../../../../src/workers/io/table-fetch.ts'
 import { MockS3, type Quirks } from '../../../s3/mock-s3.ts'
 import { mockClock } from '../../../support/mock-clock.ts'
+import { stepClock } from '../../../support/stepped-clock.ts'
 import { temporaryDirectory } from '../../../support/temporary-directory.ts'
 
 const MIB = 1024 * 1024
@@ -75,6 +77,11 @@ describe('S3', { concurrency: true }, () => {
   const ONCE = { deadlineMs: 2 * LIMIT_MS, attemptsMax: 1 }
   /** Each transfer takes at least so long. */
   const TRANSFER_MS = 4 * LIMIT_MS
+  let restoreClock: () => void
+  before(() => {
+    restoreClock = stepClock()
+  })
+  after(() => restoreClock())
 
   async function connect(t: TestContext) {
     const mock = await MockS3.listen()
@@ -92,8 +99,8 @@ describe('S3', { concurrency: true }, () => {
   function linkFor(sizeBytes: number): Quirks {
     let freeAt = 0
     const link = (bytes: number): Promise<void> => {
-      freeAt = Math.max(freeAt, performance.now() - 20) + (bytes / sizeBytes) * TRANSFER_MS
-      return sleep(Math.max(0, freeAt - performance.now()))
+      freeAt = Math.max(freeAt, clock.monotonicMs() - 20) + (bytes / sizeBytes) * TRANSFER_MS
+      return sleep(Math.max(0, freeAt - clock.monotonicMs()))
     }
     return { link }
   }
@@ -118,7 +125,7 @@ describe('S3', { concurrency: true }, () => {
   test('slow downloads of objects, ranges and blocks arrive', async t => {
     const { mock, store } = await connect(t)
     const body = Buffer.alloc(MIB, 'abcdefg')
-    mock.objects.set('k', { bytes: body, headers: {}, at: new Date() })
+    mock.objects.set('k', { bytes: body, headers: { etag: '"k"' }, at: new Date() })
     mock.quirks = linkFor(3 * MIB)
     const found = await Promise.all([
       readWithin(store, 'k', MIB, ONCE),
@@ -142,7 +149,7 @@ describe('S3', { concurrency: true }, () => {
   for (const [kind, call] of stalls) {
     test(`${kind} that stalls is ended`, async t => {
       const { mock, store } = await connect(t)
-      mock.objects.set('k', { bytes: Buffer.alloc(MIB), headers: {}, at: new Date() })
+      mock.objects.set('k', { bytes: Buffer.alloc(MIB), headers: { etag: '"k"' }, at: new Date() })
       mock.quirks = { link: () => new Promise(() => {}) }
       await assert.rejects(call(store), { code: 'UNAVAILABLE', message: /no progress for/ })
     })
