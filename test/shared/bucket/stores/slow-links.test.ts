@@ -127,6 +127,7 @@ describe('S3', { concurrency: true }, () => {
     const body = Buffer.alloc(MIB, 'abcdefg')
     mock.objects.set('k', { bytes: body, headers: { etag: '"k"' }, at: new Date() })
     mock.quirks = linkFor(3 * MIB)
+    mock.calls.length = 0
     const found = await Promise.all([
       readWithin(store, 'k', MIB, ONCE),
       getCallerObject(store, { key: 'k', offset: 0, length: MIB, inParts: true }, ONCE),
