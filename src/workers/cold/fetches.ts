@@ -1,6 +1,7 @@
 /**
  * The fetches that a worker's parked requests wait for. The worker keeps them in its own queues,
- * and gives main only as many as the I/O pool can have under way.
+ * and gives main at most as many as the I/O pool can have under way. Each worker does so, and the
+ * pool takes all fetches in their order: so invariant 2 holds only within one worker.
  *
  * Invariants
  *  1. No part of a table is fetched twice at the same time: all that need it wait for one fetch.
