@@ -5,12 +5,14 @@
  * crashes, snapshots, watches, replicas and restores see.
  */
 import assert from 'node:assert/strict'
+import { rm } from 'node:fs/promises'
 import { before, test } from 'node:test'
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises'
 import { Formula, OFFSETS } from '../../../bench/cold/formula.ts'
 import { levelled } from '../../../bench/cold/shapes.ts'
 import { type AttachedMetastore, Metastore } from '../../../src/index.ts'
-import { TestBucket } from '../../support/test-bucket.ts'
+import { temporaryDirectory } from '../../support/temporary-directory.ts'
+import { TABLE_PUTS, TestBucket } from '../../support/test-bucket.ts'
 import { until } from '../../support/until.ts'
 import { leadBy } from '../cluster/calls.ts'
 import { TestCluster } from '../cluster/test-cluster.ts'
@@ -142,25 +144,32 @@ test('held writes fetch side by side: their round trips do not grow with their n
   assert.ok(inOrder < PARTITIONS / 2, `${inOrder} round trips`)
 })
 
-test('a held write does not fail because a fetch for it has, before its turn', async () => {
-  await using scene = await source.restore(NOTHING_KEPT)
-  const { store, bucket, formula } = scene
-  const [id] = await store.preregisterObjects(formula.tp(0), 1)
-  await Promise.all([0, 20].map(one => store.getOffsets(formula.tp(one))))
-  // Every call begins in the same table. If that were held, the guess would join the held fetch.
-  const [shared] = bucket.keysOf(TABLE_ANSWERS)
-  const passing = bucket.intercept({ method: 'get', key: shared }, () => {})
-  const held = bucket.hold(TABLE_ANSWERS)
-  const first = store.setStartOffset(formula.tp(0), 30 * OFFSETS)
-  await until('the first write waits', () => passing.count > 0 && held.waiting > 0)
-  await sleep(CHANCE_MS)
-  passing.end()
-  held.takeNoMore()
-  const refusing = bucket.fail(TABLE_ANSWERS)
-  const second = store.addObjects(formula.commit([20], ROUNDS, id), { onMisaligned: 'reject' })
-  await refusing.reached()
-  await sleep(CHANCE_MS)
+test('a held write does not fail because a fetch for it has, before its turn', async t => {
+  const [dataDir, bucket] = [await temporaryDirectory(), new TestBucket()]
+  t.after(() => rm(dataDir, { recursive: true }))
+  await using store = await Metastore.open({
+    ...{ ...NOTHING_KEPT, dataDir, objectStore: bucket, durability: 'os', shards: 2 },
+    ...{ workers: 1, ioThreads: { min: 1, max: 1 }, repeatSlowRequests: false },
+  })
+  const topicId = '11111111-1111-4111-8111-111111111111'
+  const partitions = Array.from({ length: 20 }, (_, partition) => ({ topicId, partition }))
+  const [own, other] = [0, 1].map(shard => partitions.filter(tp => store.shardOf(tp) === shard))
+  const [notes, value] = [store.records('notes'), Uint8Array.of(1)]
+  // Each row has a table of its own, so no call joins the fetch of another.
+  const tables: string[] = []
+  for (const tp of [own[0], own[1], other[0]]) {
+    await notes.put(tp, 'key', value)
+    await store.flush()
+    tables.push(bucket.keysOf(TABLE_PUTS).at(-1) as string)
+  }
+  const held = bucket.hold({ method: 'get', key: tables[0] })
+  const refusing = bucket.fail({ method: 'get', key: tables[1] })
+  const writes = own.slice(0, 2).map(tp => notes.batch(tp, [], { expect: [{ key: 'key', value }] }))
+  await Promise.all([held.reached(), refusing.reached()])
+  // This read takes the same way as the refusal, which has reached the worker when it ends.
+  await notes.get(other[0], 'key')
+  assert.ok(bucket.count({ method: 'get', key: tables[2] }) > 0)
   refusing.end()
   held.end()
-  await Promise.all([first, second])
+  await Promise.all(writes)
 })
