@@ -129,7 +129,7 @@ class Endurance {
     return pauses
   }
 
-  /** Of the shard, as its leader has it. */
+  /** The sizes of the shard on its leader. */
   async #sizes(): Promise<Record<string, number>> {
     const { storage, shards } = await (await this.#members.leader()).call('status')
     return {

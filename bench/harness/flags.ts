@@ -76,7 +76,7 @@ export function defaultsOf<Values>(flags: Flags<Values>, isSmall: boolean): Valu
   return Object.fromEntries(values)
 }
 
-/** What the command line needs to know of a suite. */
+/** A suite's name, workloads and flags, for the command line. */
 export interface Usage<Values> {
   /** By name: what each measures, as the title of its figures. */
   readonly workloads: Readonly<Record<string, string>>

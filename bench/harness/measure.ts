@@ -15,11 +15,11 @@ export interface Round {
   elapsedMs: number
   /** In place of those that run() was given, if another thread or a loop has checked them. */
   answers?: Answers
-  /** Of single calls, where a round is made of calls. */
+  /** The times of single calls, if a round is made of calls. */
   latenciesMs?: readonly number[]
   /** In place of `latenciesMs`, where tinybench has timed the round. */
   statistics?: Statistics
-  /** What else was counted, by name. The median of the rounds counts. */
+  /** Further counts, by name. The median of the rounds counts. */
   details?: Record<string, number>
   /** The same, of which the greatest counts. */
   maxima?: Record<string, number>
@@ -39,9 +39,9 @@ export interface Case {
   store?: string | undefined
   /** The name of its Build, if several are compared. */
   build?: string | undefined
-  /** What sets the case apart from others of its workload and store. */
+  /** This text sets the case apart from others of its workload and store. */
   variant: string
-  /** What is counted, in plural. Absent: the case has no rate, and only its details count. */
+  /** The counted thing, in plural. Absent: the case has no rate, and only its details count. */
   unit?: string
   /** The others of its build are compared with this case, and not with a peer. */
   isBaseline?: boolean
@@ -82,7 +82,7 @@ export interface Figure
   details?: Record<string, number>
   /** Answers that were checked in all rounds. */
   checked: number
-  /** Of the first round's answers, eight hexadecimal digits. */
+  /** The hash of the first round's answers, eight hexadecimal digits. */
   hash: string
 }
 

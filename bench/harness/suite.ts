@@ -11,12 +11,12 @@ import { figureLines, machine, type SetUp, setUpHead, type Tool, targetSummary }
 export interface Suite<Values extends object = object> extends Usage<Values> {
   /** Variables that the process needs from its start. */
   readonly env?: Readonly<Record<string, string>>
-  /** What the report says at its end. */
+  /** The last words of the report. */
   readonly closing?: string
   run(run: Run, flags: CommonValues & Values): Promise<void>
 }
 
-/** What a suite is given. */
+/** One run of a suite. */
 export interface Run {
   /** Sizes for the tests. */
   readonly isSmall: boolean

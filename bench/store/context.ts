@@ -1,4 +1,4 @@
-/** What a workload of the store is run with. */
+/** The context in which a workload of the store runs. */
 import type { Run } from '../harness/suite.ts'
 import type { Contender } from './peers/key-value-store.ts'
 

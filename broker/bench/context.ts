@@ -1,4 +1,4 @@
-/** What a workload of the broker is run with, and what it gives. */
+/** The context in which a workload of the broker runs, and the workload's type. */
 import type { Case } from '../../bench/harness/measure.ts'
 import type { Launch } from './brokers/broker-process.ts'
 import type { KafkaPeer } from './brokers/subjects.ts'

@@ -8,7 +8,7 @@ import type { BrokerOptions } from '../../src/options/broker-options.ts'
 
 const PROGRAM = new URL('./run-broker.js', import.meta.url)
 
-/** What all brokers of a run are started with. */
+/** The settings that all brokers of a run share. */
 export interface Launch {
   /** In which each broker gets a directory, which goes with it. */
   readonly directory: string

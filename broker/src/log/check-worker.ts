@@ -1,4 +1,4 @@
-/** What a check thread runs. */
+/** The code of a check thread. */
 import { clock, ReturnedMemory } from 'waymark/internal'
 import { type CheckAnswer, type CheckTask, verdictsOf } from './check-task.ts'
 

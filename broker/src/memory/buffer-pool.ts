@@ -46,7 +46,7 @@ export interface BufferCounter {
 
 export class BufferPool {
   readonly isShared: boolean
-  /** Of the frames that check threads were given. */
+  /** Counts the frames that check threads were given. */
   readonly loans: LoanCounter = new LoanCounter()
   /** A buffer has at most a sixteenth more than is asked for. */
   readonly #spares = new SpareBuffers<ArrayBufferLike>(16, sizeBytes =>

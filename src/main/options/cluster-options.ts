@@ -69,7 +69,7 @@ export interface CheckedCluster {
   readonly electionTimeoutMs: number
   readonly heartbeatIntervalMs: number
   readonly readLeases: boolean
-  /** Of the members' hosts. Absent: there are none. */
+  /** The flaws of the members' hosts. Absent: there are none. */
   readonly flaws?: readonly string[]
 }
 
