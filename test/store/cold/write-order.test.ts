@@ -35,26 +35,31 @@ before(async () => {
   })
 })
 
-/** Truncates a cold log, and then writes and reads a row of another partition. */
-async function expectOrder(
+/**
+ * Truncates a cold log, and then writes and reads a row of another partition.
+ * @returns how many of these two pass the truncation; undefined if that has not had to wait
+ */
+async function passingCalls(
   store: Metastore | AttachedMetastore,
   { bucket, formula }: { bucket: TestBucket; formula: Formula },
-  isPassed: boolean,
-  round = 30,
-): Promise<void> {
+  mayPass: boolean,
+  round: number,
+): Promise<number | undefined> {
   const [notes, other] = [store.records('notes'), formula.tp(1)]
   const held = bucket.hold(TABLE_ANSWERS)
-  const ended: string[] = []
-  const trim = store.setStartOffset(formula.tp(0), round * OFFSETS)
+  let [isTrimmed, ended] = [false, 0]
+  const trim = store.setStartOffset(formula.tp(0), round * OFFSETS).then(() => {
+    isTrimmed = true
+  })
   // A member sends the writes of one turn in one request, which has one answer.
   await nextTurn()
   const calls = [notes.put(other, 'key', Uint8Array.of(1)), notes.get(other, 'key')]
-  const later = calls.map(call => call.then(() => ended.push('later')))
+  const later = calls.map(call => call.then(() => ended++))
   try {
-    await until('the truncation waits for the bucket', async () => held.waiting > 0)
-    if (isPassed) await until('the later calls have ended', async () => ended.length === 2)
-    else await sleep(CHANCE_MS)
-    assert.equal(ended.length, isPassed ? 2 : 0)
+    await until('the truncation waits for the bucket', () => isTrimmed || held.waiting > 0)
+    if (mayPass) await until('the later calls have ended', () => ended === 2)
+    await sleep(CHANCE_MS)
+    return isTrimmed ? undefined : ended
   } finally {
     held.end()
     await Promise.all([trim, ...later])
@@ -65,9 +70,10 @@ for (const writeOrder of [undefined, 'shard', 'partition'] as const) {
   test(`writeOrder ${writeOrder}, on the main thread and on an attached one`, async () => {
     await using scene = await source.restore({ ...NOTHING_KEPT, ...(writeOrder && { writeOrder }) })
     await scene.store.records('notes').put(scene.formula.tp(1), 'key', Uint8Array.of(0))
-    await expectOrder(scene.store, scene, writeOrder === 'partition')
+    const isPassed = writeOrder === 'partition'
+    assert.equal(await passingCalls(scene.store, scene, isPassed, 30), isPassed ? 2 : 0)
     await using attached = await Metastore.attach(scene.store.share())
-    await expectOrder(attached, scene, writeOrder === 'partition', 300)
+    assert.equal(await passingCalls(attached, scene, isPassed, 300), isPassed ? 2 : 0)
   })
 }
 
@@ -79,7 +85,7 @@ test('another writeOrder is refused, and the message names the right ones', asyn
   })
 })
 
-test("in a cluster, calls pass only if their node and the leader say 'partition'", async () => {
+test("in a cluster, calls pass only if their node and the leader say 'partition'", async t => {
   const bucket = new TestBucket()
   const formula = new Formula('11111111-1111-4111-8111-111111111111', 2, 1, 2)
   const options = { ...NOTHING_KEPT, objectStore: bucket, shards: 1, durability: 'os' } as const
@@ -99,14 +105,30 @@ test("in a cluster, calls pass only if their node and the leader say 'partition'
     )
   })
   const scene = { bucket, formula }
+  let round = 0
   for (const [leader, caller, isPassed] of [
     [1, 2, true],
     [1, 3, false],
     [3, 2, false],
   ] as const) {
-    await leadBy(cluster.node(1), leader)
-    await cluster.node(caller).records('notes').put(formula.tp(1), 'key', Uint8Array.of(0))
-    await expectOrder(cluster.node(caller), scene, isPassed, 10 * leader + 3 * caller)
+    const node = cluster.node(caller)
+    const termOf = () => (node.leaderOf(0)?.nodeId === leader ? node.leaderOf(0)?.term : undefined)
+    // A try shows nothing if the shard goes back to its usual leader meanwhile, or if the
+    // truncation needs no get of its own. The held gets may be those of other nodes.
+    let passed: number | undefined
+    while (passed === undefined) {
+      assert.ok(++round < ids.length, 'no truncation has waited')
+      await leadBy(cluster.node(1), leader)
+      await node.records('notes').put(formula.tp(1), 'key', Uint8Array.of(0))
+      const term = termOf()
+      if (term === undefined) continue
+      passed = await passingCalls(node, scene, isPassed, round)
+      if (passed === undefined) t.diagnostic('the truncation has not waited')
+      if (termOf() === term) continue
+      t.diagnostic('the leader has changed')
+      passed = undefined
+    }
+    assert.equal(passed, isPassed ? 2 : 0, `node ${caller} calls, and node ${leader} leads`)
   }
 })
 
