@@ -184,7 +184,12 @@ export class Logs {
   #contextOf({ shard, term, writeRoom }: ShardLog): PendingContext | undefined {
     const { fast: parts } = this.#options
     const isLed = (): boolean => this.termOf(shard) === term
-    return parts && { parts, writeRoom, isLed, run: () => this.#runOf(shard, term) }
+    const run = (): ShardLog => this.#runOf(shard, term)
+    return parts && { parts, writeRoom, isLed, run, hurryAll: this.#hurryAll }
+  }
+
+  readonly #hurryAll = (): void => {
+    for (const run of this.#shards.values()) run.hurry()
   }
 
   /** The shard's run in this term; a new one if the last has ended. @throws KafkaError */

@@ -85,7 +85,8 @@ export interface BrokerOptions {
   /**
    * Milliseconds between two uploads of a shard. Longer is cheaper; a write takes that much longer.
    * Default: 0 with a bucket in memory, 1 with a directory, 250 with S3 or an object store of
-   * your own.
+   * your own. Unless it is set, log-acknowledged batches wait at least 100 ms for their upload,
+   * except in memory.
    */
   uploadIntervalMs?: number
   /** An object of this size is uploaded at once. Default 8 MiB, or less with little memory. */
@@ -173,12 +174,17 @@ export interface CheckedOptions extends Readonly<Pick<Given, Plain>> {
   readonly topics: readonly CheckedTopic[] | undefined
   /** The shares of memoryBytesMax, with the options that overrule them. */
   readonly memory: MemoryShares
+  /** How long an object that has only log-acknowledged batches waits for its round. */
+  readonly settleDelayMs: number
   readonly upkeep: { readonly intervalMs: number; readonly levelling: boolean | undefined }
   readonly groupSessionMs: { readonly min: number; readonly max: number }
   readonly http: object | undefined
   readonly admin: object | undefined
   readonly logger: Logger
 }
+
+/** The fields that no option of the same name sets. */
+type Derived = 'memory' | 'settleDelayMs'
 
 const MIB = 1024 * 1024
 /** A bucket in memory costs nothing for each upload, and a cloud some 5 dollars for a million. */
@@ -190,6 +196,8 @@ const UPLOAD_INTERVALS_MS = {
   azure: 250,
   custom: 250,
 } as const
+/** Less than a cloud's interval, so the delay does not widen the window of loss there. */
+const SETTLE_DELAY_MS = 100
 const KIND_OF_SCHEME: ReadonlyMap<string, BucketKind> = new Map([
   ['memory', 'memory'],
   ['s3', 's3'],
@@ -239,7 +247,7 @@ export function checkOptions(options: BrokerOptions, onFlaw: OnFlaw = refuseFlaw
   const bucketKind = bucketKindOf(metastore)
   const checkThreads =
     bucketKind === 'memory' ? 0 : defaultCheckThreads(memoryBytesMax, availableParallelism())
-  const checked = object<Omit<CheckedOptions, 'memory'> & Record<'listen' | 'advertise', void>>({
+  const checked = object<Omit<CheckedOptions, Derived> & Record<'listen' | 'advertise', void>>({
     metastore: () => metastore,
     source: optional(checkSource),
     listen: () => {},
@@ -293,12 +301,13 @@ export function checkOptions(options: BrokerOptions, onFlaw: OnFlaw = refuseFlaw
   }
   expectLoginFor(checked.users, checked.listeners)
   const { min, max } = checked.groupSessionMs
-  if (min <= max) return { ...checked, memory }
+  const isDelayed = options.uploadIntervalMs === undefined && bucketKind !== 'memory'
+  if (min <= max) return { ...checked, memory, settleDelayMs: isDelayed ? SETTLE_DELAY_MS : 0 }
   throw invalid(`groupSessionMs.min is ${min}, and groupSessionMs.max is only ${max}`)
 }
 
 /** A broker appends only to partitions that it leads, and cannot choose which those are. */
-function checkFirstRecords({ metastore, topics }: Omit<CheckedOptions, 'memory'>): void {
+function checkFirstRecords({ metastore, topics }: Omit<CheckedOptions, Derived>): void {
   const filled = topics?.find(({ records }) => records.length > 0)
   const members = metastore instanceof Metastore ? metastore.members() : metastore?.cluster?.members
   if (filled === undefined || !Array.isArray(members) || members.length < 2) return

@@ -23,4 +23,6 @@ export interface PendingContext {
   isLed(): boolean
   /** The shard's run, a new one if the last has failed. @throws KafkaError in another term */
   run(): ShardLog
+  /** Someone waits for the unsettled batches of all shards. */
+  hurryAll(): void
 }

@@ -94,6 +94,7 @@ export class PendingLog {
   resume(batches: readonly RecordBatch[]): void {
     for (const batch of batches) this.#unsettled.take(batch)
     if (batches.length > 0) this.#commit(batches)
+    this.#settler.hurry()
   }
 
   get failure(): KafkaError | undefined {
@@ -103,10 +104,13 @@ export class PendingLog {
   /** Resolves when there may be room for the batch; undefined: there is. */
   whenRoom({ offsetCount }: RecordBatch): Promise<void> | undefined {
     const isCovered = this.#state.end + offsetCount - this.#state.settled < GAP_OFFSETS
-    return isCovered && this.#unsettled.hasRoom ? undefined : this.progress()
+    if (!isCovered) return this.progress()
+    if (this.#unsettled.isFull) this.#context.hurryAll()
+    return this.#unsettled.hasRoom ? undefined : this.#unsettled.nextChange()
   }
 
   progress(): Promise<void> {
+    this.#settler.hurry()
     return this.#unsettled.nextChange()
   }
 

@@ -43,7 +43,12 @@ export class Settler {
       hold(batch.bytes)
       this.#batches.push(batch)
     }
-    hand(attempt ?? this.#begin(), batches)
+    hand(attempt ?? this.#begin(), batches, false)
+  }
+
+  /** Someone waits for the batches so far. */
+  hurry(): void {
+    if (this.#batches.length > 0) this.#attempt?.run.hurry()
   }
 
   #begin(): Attempt {
@@ -89,7 +94,7 @@ export class Settler {
     if (applied.length > 0) this.#settle(applied)
     if (this.#batches.length === 0) return
     const { baseOffset } = this.#batches[0]
-    if (baseOffset === nextOffset) hand(this.#begin(), this.#batches)
+    if (baseOffset === nextOffset) hand(this.#begin(), this.#batches, true)
     else throw new Error(`the extents of the partition end at ${nextOffset}, not at ${baseOffset}`)
   }
 
@@ -108,10 +113,10 @@ export class Settler {
   }
 }
 
-function hand(attempt: Attempt, batches: readonly RecordBatch[]): void {
+function hand(attempt: Attempt, batches: readonly RecordBatch[], isAwaited: boolean): void {
   const { run } = attempt
   if (run.dropped !== undefined) attempt.onDropped(run.dropped)
   if (attempt.dropped !== undefined) return
   // A run that refuses a batch also drops its attempt, which tries again.
-  for (const batch of batches) run.write(attempt, batch).catch(() => {})
+  for (const batch of batches) run.write(attempt, batch, isAwaited).catch(() => {})
 }

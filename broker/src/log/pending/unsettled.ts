@@ -27,8 +27,12 @@ export class Unsettled {
 
   /** One more batch may be taken, whatever its size. */
   get hasRoom(): boolean {
-    if (this.#takenAt.size >= BATCHES_MAX || this.writingBytes >= WRITING_BYTES_MAX) return false
-    return this.sizeBytes < this.sizeBytesMax
+    return !this.isFull && this.writingBytes < WRITING_BYTES_MAX
+  }
+
+  /** Only uploads can make room. */
+  get isFull(): boolean {
+    return this.#takenAt.size >= BATCHES_MAX || this.sizeBytes >= this.sizeBytesMax
   }
 
   /** The age of the oldest batch; 0 without one. */

@@ -14,13 +14,14 @@
  *  5. Each extent has one outcome: committed, or refused with a KafkaError. For a sealed one that
  *     is REQUEST_TIMED_OUT, "it may be written", because a restore may adopt its object.
  *  6. The rows of a commit fit one write. An object is full before they would not.
- *
- * Log-acknowledged batches come here when their producers have their answers (settler.ts).
+ *  7. Log-acknowledged batches come here when their producers have their answers (settler.ts). An
+ *     object with no others joins a round after `settleDelayMs`, or as soon as someone waits for
+ *     it. The round's interval runs meanwhile, so the two waits do not add up.
  */
 
 import { randomUUID } from 'node:crypto'
 import type { AddObjectsResult, Metastore, NewObject, TopicPartition } from 'waymark'
-import { clock } from 'waymark/internal'
+import { clock, type Timer } from 'waymark/internal'
 import { Counts } from '../../metrics/counts.ts'
 import { ERROR, KafkaError } from '../../protocol/errors.ts'
 import type { RecordBatch } from '../../protocol/record-batch.ts'
@@ -38,6 +39,8 @@ const COMMIT_OBJECTS_MAX = 16
 
 export interface RunOptions {
   readonly objectBytesMax: number
+  /** How long an object gathers batches while nobody waits for it. Default 0. */
+  readonly settleDelayMs?: number
   /** Whether the bucket outlives the broker, so that runs ship their ids. Default false. */
   readonly isRestorable?: boolean
   /** Resolves when the bucket has all topics that this broker knows. */
@@ -83,6 +86,8 @@ export class ShardLog implements Run {
   /** The last one takes batches until it is full. The others wait for their upload. */
   readonly #open: OpenObject[] = []
   readonly #sealed: SealedObject[] = []
+  /** Runs while nobody waits for the last open object. */
+  #delay: Timer | undefined
   #uploadsUnderWay = 0
   #committing: Promise<void> | undefined
 
@@ -105,8 +110,13 @@ export class ShardLog implements Run {
     this.#counts = options.counts ?? new Counts()
   }
 
-  /** Resolves when an extent has the batch. Not after drop(). @throws KafkaError */
-  write(log: ExtentOwner, batch: RecordBatch): Promise<void> {
+  /**
+   * Resolves when an extent has the batch. Not after drop().
+   * @param isAwaited false: its producer has its answer already
+   * @throws KafkaError
+   */
+  write(log: ExtentOwner, batch: RecordBatch, isAwaited = true): Promise<void> {
+    const { objectBytesMax, settleDelayMs = 0 } = this.#options
     let object = this.#open.at(-1)
     let extent = object?.extents.get(log)
     let room = extent === undefined ? roomOfFirst(log, batch) : log.roomFor(batch, false)
@@ -115,6 +125,10 @@ export class ShardLog implements Run {
       const begunAt = clock.monotonicMs()
       object = { extents: new Map(), begunAt, sizeBytes: 0, room: OBJECT_ROOM, isFull: false }
       this.#open.push(object)
+      this.#endDelay()
+      if (!isAwaited && settleDelayMs > 0) {
+        this.#delay = clock.setTimeout(() => this.hurry(), settleDelayMs)
+      }
       extent = undefined
       room = roomOfFirst(log, batch)
     }
@@ -125,9 +139,22 @@ export class ShardLog implements Run {
     extent.add(batch)
     object.room += room
     object.sizeBytes += batch.bytes.length
-    object.isFull = object.sizeBytes >= this.#options.objectBytesMax
+    object.isFull = object.sizeBytes >= objectBytesMax
+    if (isAwaited) this.#endDelay()
     this.#sealSoon()
     return extent.committing
+  }
+
+  /** Someone waits for the batches so far: the next round takes them. */
+  hurry(): void {
+    if (this.#delay === undefined) return
+    this.#endDelay()
+    this.#sealSoon()
+  }
+
+  #endDelay(): void {
+    clock.clear(this.#delay)
+    this.#delay = undefined
   }
 
   /**
@@ -147,7 +174,7 @@ export class ShardLog implements Run {
       this.#sealNow()
       this.#rounds.restart(this.#seal)
     }
-    if (this.#canUpload) this.#rounds.join(this.#seal)
+    if (this.#canUpload && this.#delay === undefined) this.#rounds.join(this.#seal)
     else this.#rounds.leave(this.#seal)
   }
 
@@ -159,6 +186,7 @@ export class ShardLog implements Run {
     const extents: Extent[] = []
     const object = this.#open.shift()
     if (object === undefined) return undefined
+    if (this.#open.length === 0) this.#endDelay()
     this.#counts.steps.seal.addSince(object.begunAt)
     for (const [log, extent] of object.extents) {
       if (log.dropped === undefined) extents.push(extent)
@@ -287,6 +315,7 @@ export class ShardLog implements Run {
     if (this.dropped !== undefined) return
     if (cause !== 'close') this.#counts.endedRuns[cause]++
     this.dropped = error
+    this.#endDelay()
     this.#rounds.leave(this.#seal)
     for (const { extents } of this.#sealed.splice(0)) refuseSealed(extents, error)
     for (const { extents } of this.#open.splice(0)) {
