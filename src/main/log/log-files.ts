@@ -9,6 +9,7 @@ import { callbackify, promisify } from 'node:util'
 import { makeDirectories, syncDirectory } from '../../shared/files/durable-file.ts'
 import { HAS_PERMISSION_MODEL } from '../../shared/files/syncs.ts'
 import { PoolBypass } from './pool-bypass.ts'
+import { createZeros } from './small-zeros.ts'
 import type { SpareThread } from './spare-thread.ts'
 
 /**
@@ -41,6 +42,8 @@ export interface LogFiles {
   list(): Promise<string[]>
   /** Opens for reading and writing, creating the file when it does not exist. */
   open(name: string): Promise<LogFile>
+  /** Makes a synced file of zeros (small-zeros.ts). Absent where writeZeros() is as good. */
+  createZeros?(name: string, sizeBytes: number, roundBytes: number): Promise<void>
   /** Replaces `to` if it exists. Open files stay usable. */
   rename(from: string, to: string): Promise<void>
   remove(name: string): Promise<void>
@@ -56,7 +59,7 @@ export interface LogLogger {
   warn(details: object, message: string): void
 }
 
-/** As large as a segment of a durable log, so that one write, with one sync, fills it. */
+/** As large as a segment of a durable log, so that one write fills it. */
 export const ZEROS: Uint8Array = new Uint8Array(8388608)
 
 /**
@@ -83,6 +86,9 @@ export async function openLogFiles(
   return {
     list: () => fs.promises.readdir(directory),
     open: name => openLogFile(pathOf(name), syncsWrites, bypass),
+    createZeros: syncsWrites
+      ? (name, sizeBytes, roundBytes) => createZeros(pathOf(name), sizeBytes, roundBytes, bypass)
+      : undefined,
     rename: (from, to) =>
       bypass.once(
         () => fs.promises.rename(pathOf(from), pathOf(to)),

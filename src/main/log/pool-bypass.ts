@@ -83,6 +83,17 @@ export class PoolBypass {
     return await (this.#bypass === undefined ? inPool() : onThread(this.#bypass))
   }
 
+  /** Starts the thread, which lives until close(). Undefined if there is none: use the pool. */
+  async thread(): Promise<SpareThread | undefined> {
+    if (this.#isClosed) return undefined
+    this.#thread ??= SpareThread.start().catch(() => {
+      // The next call tries again.
+      this.#thread = undefined
+      return undefined
+    })
+    return await this.#thread
+  }
+
   /** Resolves when the pool has ended the calls that were made again. Files may be closed then. */
   async settled(): Promise<void> {
     await Promise.all(Array.from(this.#repeated.values(), ({ ended }) => ended))
@@ -126,12 +137,7 @@ export class PoolBypass {
 
   async #bypassIfJammed(): Promise<void> {
     if (this.#isClosed || !(await isPoolJammed()) || this.#isClosed) return
-    this.#thread ??= SpareThread.start().catch(() => {
-      // The log waits for the pool, and the next look tries again.
-      this.#thread = undefined
-      return undefined
-    })
-    const thread = await this.#thread
+    const thread = await this.thread()
     if (thread === undefined || this.#isClosed) return
     this.#bypass = thread
     this.#onJam()

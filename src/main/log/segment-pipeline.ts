@@ -149,15 +149,9 @@ export class SegmentPipeline {
 
   async #makeBlank(sequence: number, sizeBytes: number): Promise<void> {
     const name = `${segmentName(sequence)}.new`
-    const file = await this.#options.files.open(name)
-    try {
-      // An attempt before a crash, or on a full disk, may have left a longer file.
-      await settled(done => writeZeros(file, 0, Math.max(file.sizeBytes, sizeBytes), done))
-      await neverRepeated(settled(done => file.sync(done)))
-    } catch (error) {
-      await file.close().catch(() => undefined)
-      throw error
-    }
+    const { files, segments } = this.#options
+    const filling = segments.all().findLast(({ file }) => file !== null)
+    const file = await openZeros(files, name, sizeBytes, filling?.roundBytes ?? Infinity)
     this.#blank = { file, name, sizeBytes }
     this.#isBlankWanted = false
   }
@@ -224,6 +218,29 @@ export class SegmentPipeline {
     this.#isFull = false
     const { newest } = this.#options.segments
     this.#options.logger?.info({ file: newest.name }, 'the disk of the log has room again')
+  }
+}
+
+/** Makes a synced file of at least `sizeBytes` zeros, for rounds of about `roundBytes`. */
+async function openZeros(
+  files: LogFiles,
+  name: string,
+  sizeBytes: number,
+  roundBytes: number,
+): Promise<LogFile> {
+  if (files.createZeros !== undefined) {
+    await files.createZeros(name, sizeBytes, roundBytes)
+    return await files.open(name)
+  }
+  const file = await files.open(name)
+  try {
+    // An attempt before a crash, or on a full disk, may have left a longer file.
+    await settled(done => writeZeros(file, 0, Math.max(file.sizeBytes, sizeBytes), done))
+    await neverRepeated(settled(done => file.sync(done)))
+    return file
+  } catch (error) {
+    await file.close().catch(() => undefined)
+    throw error
   }
 }
 

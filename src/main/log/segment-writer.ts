@@ -261,6 +261,7 @@ export class SegmentWriter {
     this.#isWriting = false
     this.durableTicket = round.lastTicket
     this.pendingBytes -= round.length
+    round.segment.rounds++
     if (
       !round.isHeld &&
       round.bytes.length <= SPARE_BYTES_MAX &&

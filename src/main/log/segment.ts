@@ -35,6 +35,8 @@ export class Segment {
   end = 0
   /** Bytes before this offset were on disk when the log was opened or the segment created. */
   syncedEnd = 0
+  /** Rounds that were written behind `syncedEnd`. */
+  rounds = 0
   liveEntries = 0
   /** Ticket of the last record that made an entry in here dead. */
   lastDropTicket = 0
@@ -42,6 +44,11 @@ export class Segment {
   constructor(sequence: number, sizeBytes: number) {
     this.sequence = sequence
     this.sizeBytes = sizeBytes
+  }
+
+  /** The mean size of its rounds; Infinity before the first. */
+  get roundBytes(): number {
+    return this.rounds === 0 ? Infinity : (this.end - this.syncedEnd) / this.rounds
   }
 
   get name(): string {

@@ -5,9 +5,15 @@ import { threadOptions } from '../threads/thread-options.ts'
 /** Runs as a script or as a module, whichever the host's options make of it. */
 const SOURCE = `
 Promise.all([import('node:fs'), import('node:worker_threads')]).then(([fs, { parentPort }]) => {
+  const zeros = (fd, sizeBytes, pieceBytes) => {
+    const piece = new Uint8Array(pieceBytes)
+    for (let at = 0; at < sizeBytes; ) {
+      at += fs.writeSync(fd, piece, 0, Math.min(pieceBytes, sizeBytes - at), at)
+    }
+  }
   parentPort.on('message', ([name, args]) => {
     try {
-      parentPort.postMessage({ value: fs[name + 'Sync'](...args) })
+      parentPort.postMessage({ value: (name === 'zeros' ? zeros : fs[name + 'Sync'])(...args) })
     } catch (error) {
       const { message, code, errno, syscall } = error
       parentPort.postMessage({ error: { message, code, errno, syscall } })
@@ -16,7 +22,7 @@ Promise.all([import('node:fs'), import('node:worker_threads')]).then(([fs, { par
   parentPort.postMessage({})
 })`
 
-type CallName = 'open' | 'close' | 'write' | 'fdatasync' | 'fsync' | 'rename'
+type CallName = 'open' | 'close' | 'write' | 'fdatasync' | 'fsync' | 'rename' | 'zeros'
 
 interface Answer {
   readonly value?: number
@@ -52,7 +58,7 @@ export class SpareThread {
     return thread
   }
 
-  /** Calls `fs.{name}Sync()`. @throws its error */
+  /** Calls `fs.{name}Sync()`, or zeros(fd, sizeBytes, pieceBytes). @throws its error */
   call(name: CallName, ...args: unknown[]): Promise<number> {
     this.#worker.postMessage([name, args])
     return this.#nextAnswer()
