@@ -1,8 +1,9 @@
-/** The build of Waymark that is measured: this one, or that of another checkout. */
+/** A build of Waymark that is measured: this one, that of another checkout, or that of a commit. */
 
 import { existsSync } from 'node:fs'
 import { join, resolve } from 'node:path'
-import { pathToFileURL } from 'node:url'
+import { brokerModule, storeModule } from './build-modules.ts'
+import { Commit } from './commits.ts'
 import { type Flag, UsageError } from './flags.ts'
 import type { Case } from './measure.ts'
 
@@ -13,70 +14,69 @@ export class Build {
   readonly name: string
   /** A checkout after `npm run build`; undefined: this build. */
   readonly checkout: string | undefined
-  readonly #store: URL
-  readonly #broker: URL
+  readonly #commit: Commit | undefined
 
-  /** @throws UsageError when the checkout is not built */
-  constructor(checkout: string = THIS_BUILD) {
-    this.name = checkout
-    this.checkout = checkout === THIS_BUILD ? undefined : resolve(checkout)
-    if (checkout === THIS_BUILD) {
-      this.#store = new URL('../../src/', import.meta.url)
-      this.#broker = new URL('../../broker/src/', import.meta.url)
+  /** @throws UsageError when the name is neither a built checkout nor a commit */
+  constructor(name: string = THIS_BUILD) {
+    this.name = name
+    if (name === THIS_BUILD) return
+    if (existsSync(join(name, 'dist/index.js'))) {
+      this.checkout = resolve(name)
       return
     }
-    if (!existsSync(join(checkout, 'dist/index.js'))) {
-      throw new UsageError(`${checkout} has no dist/index.js: run \`npm run build\` there`)
+    this.#commit = Commit.find(name)
+    if (this.#commit === undefined) {
+      throw new UsageError(`${name} has no dist/index.js (\`npm run build\`), and is no commit`)
     }
-    this.#store = pathToFileURL(join(checkout, 'dist/'))
-    this.#broker = pathToFileURL(join(checkout, 'broker/dist/'))
+    this.checkout = this.#commit.folder
+  }
+
+  /** Builds a commit, unless that was done before. */
+  async prepare(): Promise<void> {
+    await this.#commit?.make()
   }
 
   /** The order for large stores. An older build has no such option, and would refuse it. */
   async order(): Promise<{ writeOrder?: 'partition' }> {
     type Options = Partial<typeof import('../../src/main/options/options.ts')>
-    const { isMetastoreOption } = await this.#import<Options>('main/options/options')
+    const { isMetastoreOption } = await storeModule<Options>(this.checkout, 'main/options/options')
     return isMetastoreOption?.('writeOrder') ? { writeOrder: 'partition' } : {}
   }
 
   store(): Promise<typeof import('../../src/index.ts')> {
-    return this.#import('index')
+    return storeModule(this.checkout, 'index')
   }
 
   broker(): Promise<typeof import('waymark/broker')> {
-    return import(new URL('index.js', this.#broker).href)
+    return brokerModule(this.checkout, 'index')
   }
 
   versions(): Promise<typeof import('../../src/codec/versions.ts')> {
-    return this.#import('codec/versions')
+    return storeModule(this.checkout, 'codec/versions')
   }
 
   tableOutput(): Promise<typeof import('../../src/shared/tables/table-output.ts')> {
-    return this.#import('shared/tables/table-output')
+    return storeModule(this.checkout, 'shared/tables/table-output')
   }
 
   manifest(): Promise<typeof import('../../src/codec/bucket/manifest.ts')> {
-    return this.#import('codec/bucket/manifest')
+    return storeModule(this.checkout, 'codec/bucket/manifest')
   }
 
   toString(): string {
     return this.name
   }
-
-  #import<T>(name: string): Promise<T> {
-    return import(new URL(`${name}.js`, this.#store).href)
-  }
 }
 
 export const BUILD_FLAG: Flag<Build> = {
-  about: 'a checkout after `npm run build`',
-  value: 'PATH',
+  about: 'a commit, or a checkout after `npm run build`',
+  value: 'BUILD',
   byDefault: new Build(),
   parse: name => new Build(name),
 }
 
 export const BUILDS_FLAG: Flag<readonly Build[]> = {
-  about: 'checkouts after `npm run build`: they take turns, and are compared with the first',
+  about: 'commits or built checkouts: they take turns, and are compared with the first',
   value: 'LIST',
   byDefault: [BUILD_FLAG.byDefault],
   parse: text => text.split(',').map(BUILD_FLAG.parse),

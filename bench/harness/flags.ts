@@ -1,6 +1,9 @@
 /** The command line of a suite: kinds of flags, those that all suites have, and the help. */
 import { Command, Option } from 'commander'
 
+/** With --against: three builds have each order twice, and an interval leaves out four rounds. */
+export const ROUNDS_AGAINST = 12
+
 /** A mistake on the command line, which needs no stack trace. */
 export class UsageError extends Error {}
 
@@ -155,6 +158,8 @@ export function parseFlags<Values extends object>(
       throw new UsageError(`${options[i].long} ${(error as Error).message}`)
     }
   }
+  const isUsual = given.rounds === undefined && given.small !== true
+  if (given.against !== undefined && isUsual) values.rounds = ROUNDS_AGAINST
   return values as CommonValues & Values
 }
 

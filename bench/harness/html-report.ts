@@ -3,6 +3,7 @@ import { escaped, reportPage, table, tiles } from '../../src/main/admin/pages.ts
 import { durationText, plural } from '../../src/main/base/units.ts'
 import { type Figure, WAYMARK } from './measure.ts'
 import {
+  buildsLegend,
   COLUMNS,
   detailTexts,
   machineText,
@@ -23,7 +24,7 @@ ${headlines(figures)}
 <p>Blue is Waymark, grey are its peers; longer is more a second. A bar is the median of the rounds, and the
 line is their range. × is the ratio to the best peer in the same round, or for
 attached threads to the main thread. Rows are in memory
-<i>as loaded</i>, and in compacted files when <i>settled</i>.</p>
+<i>as loaded</i>, and in compacted files when <i>settled</i>. ${escaped(buildsLegend(figures))}</p>
 ${sections.join('\n')}
 <h2 id="set-up">Set-up</h2>${table(['Name', 'Value'], setUpRows(setUp))}`
   return reportPage('Waymark benchmarks', subtitle, body)
@@ -82,25 +83,27 @@ function section(figures: readonly Figure[]): string {
     const bars = own.map(figure => bar(figure, most)).join('\n')
     return `<div class="card"><h3>${escaped(units)} per second</h3>${bars}</div>`
   })
+  const columns = Object.entries(COLUMNS).filter(([, cellOf]) => figures.some(cellOf))
   const rows = figures.map(figure => [
-    ...Object.values(COLUMNS).map(cellOf => cellOf(figure)),
+    ...columns.map(([, cellOf]) => cellOf(figure)),
     [...detailTexts(figure), ...(figure.targets ?? []).map(targetLine)].join('; '),
   ])
-  const details = table([...Object.keys(COLUMNS), 'besides'], rows)
+  const details = table([...columns.map(([heading]) => heading), 'besides'], rows)
+  const isOpen = rated.length === 0 || figures.some(({ build }) => build !== undefined)
   return `<h2 id="${escaped(workload)}">${escaped(title)}</h2>
 <div class="stack">${cards.join('')}</div>
-<details${rated.length === 0 ? ' open' : ''}><summary>Latencies and all figures of ${escaped(workload)}</summary>${details}</details>`
+<details${isOpen ? ' open' : ''}><summary>Latencies and all figures of ${escaped(workload)}</summary>${details}</details>`
 }
 
 function bar(figure: Figure, most: number): string {
-  const { store, variant, median, min, max, ratio, p99Us } = figure
+  const { store, build, variant, median, min, max, ratio, p99Us } = figure
   const x = (rate: number): string => `${((100 * rate) / most).toFixed(1)}%`
   const isOwn = store === WAYMARK
   const tone = (ratio ?? 0) >= 1 ? 'good' : 'warn'
   const badge = isOwn && ratio ? `<span class="badge ${tone}">${ratioText(ratio)}</span>` : ''
   const tip = p99Us === undefined ? '' : ` title="p99 ${durationText(p99Us / 1000)}"`
   return `<div class="bar${isOwn ? ' own' : ''}"${tip}>
-<span><b>${escaped(store)}</b> <span class="muted">${escaped(variant)}</span></span>
+<span><b>${escaped(build ?? store)}</b> <span class="muted">${escaped(variant)}</span></span>
 <svg><rect width="${x(median)}" height="14" rx="3"/><line x1="${x(min)}" x2="${x(max)}" y1="7" y2="7"/></svg>
 <span>${badge}${medianText(figure).replace(` ${figure.unit}/s`, '')}</span></div>`
 }

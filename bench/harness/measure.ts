@@ -5,10 +5,12 @@
  * took: by tinybench if it is one call in a loop (time-loop.ts), else by its own clock.
  */
 import { Answers } from './answers.ts'
-import { median, percentile, ratioOf, sum } from './statistics.ts'
+import { type Estimate, estimateOf, median, percentile, ratioOf, sum } from './statistics.ts'
 import { BASELINE, FIRST_BUILD, type Outcome, type Target } from './targets.ts'
 
 export const WAYMARK = 'waymark'
+export const RATE = 'rate'
+export const P50 = 'p50'
 
 export interface Round {
   operations: number
@@ -75,6 +77,8 @@ export interface Figure
   bestPeer?: string
   /** The rate over that of the same case in the first build. */
   buildRatio?: number
+  /** The same with its interval, by name: RATE, P50 and each detail. Not in the first build. */
+  buildRatios?: Record<string, Estimate>
   medianMbPerSecond?: number
   /** The median duration of a round, in milliseconds. */
   roundMs: number
@@ -86,9 +90,11 @@ export interface Figure
   hash: string
 }
 
+type CheckedRound = Round & { answers: Answers }
+
 interface Measured extends Case {
   store: string
-  rounds: (Round & { answers: Answers })[]
+  rounds: CheckedRound[]
 }
 
 export async function measure(
@@ -98,16 +104,30 @@ export async function measure(
 ): Promise<Figure[]> {
   const all = cases.map((one): Measured => ({ ...one, store: one.store ?? WAYMARK, rounds: [] }))
   for (let round = 0; round < rounds; round++) {
-    for (const one of round % 2 === 0 ? all : all.toReversed()) await runRound(one, round)
+    for (const one of turnsOf(all, round)) one.rounds.push(await runRound(one, round))
   }
   return all.map(one => ({ title, ...figureOf(one), ...comparisonsOf(one, all) }))
 }
 
-async function runRound({ prepare, run, finish, rounds }: Measured, round: number): Promise<void> {
+/** The builds of a case also move on by one place after every two rounds: each has each place. */
+function turnsOf(all: readonly Measured[], round: number): Measured[] {
+  const turns = all.map(one => {
+    const builds = all.filter(other => isSameCase(one, other))
+    return builds[(builds.indexOf(one) + (round >> 1)) % builds.length] ?? one
+  })
+  return round % 2 === 0 ? turns : turns.toReversed()
+}
+
+function isSameCase(one: Measured, other: Measured): boolean {
+  return one.build !== undefined && other.build !== undefined && one.variant === other.variant
+}
+
+export async function runRound(one: Case, round: number): Promise<CheckedRound> {
+  const { prepare, run, finish } = one
   const answers = new Answers()
   await prepare?.(round)
   try {
-    rounds.push({ answers, ...(await run(answers, round)) })
+    return { answers, ...(await run(answers, round)) }
   } finally {
     await finish?.(round)
   }
@@ -135,7 +155,7 @@ function figureOf(own: Measured): Omit<Figure, 'title'> {
 function comparisonsOf(own: Measured, all: readonly Measured[]): Partial<Figure> {
   const baseline = otherOf(own, all, BASELINE)
   const best = own.unit && (baseline ?? fastest(all.filter(({ store }) => store !== WAYMARK)))
-  const first = own.unit && otherOf(own, all, FIRST_BUILD)
+  const first = otherOf(own, all, FIRST_BUILD)
   const outcomeOf = (target: Target): Outcome => {
     const { beside, detail } = target
     const alone = detail === undefined ? median(valuesOf(own)) : detailsOf(own)[detail]
@@ -146,16 +166,31 @@ function comparisonsOf(own: Measured, all: readonly Measured[]): Partial<Figure>
   return {
     ...(best && { ratio: medianRatio(own, best) }),
     ...(best && !baseline && { bestPeer: `${best.store}, ${best.variant}` }),
-    ...(first && { buildRatio: medianRatio(own, first) }),
+    ...(first && own.unit && { buildRatio: medianRatio(own, first) }),
+    ...(first && first !== own && { buildRatios: buildRatiosOf(own, first) }),
     ...(own.targets && { targets: own.targets.map(outcomeOf) }),
   }
+}
+
+function buildRatiosOf(own: Measured, first: Measured): Record<string, Estimate> {
+  const p50sOf = ({ rounds }: Measured): number[] =>
+    rounds.map(round => statisticsOf(round).p50Us ?? Number.NaN)
+  const ratios = {
+    ...(own.unit && { [RATE]: ratiosOf(valuesOf(own), valuesOf(first)) }),
+    [P50]: ratiosOf(p50sOf(own), p50sOf(first)),
+  } as Record<string, number[]>
+  for (const detail of Object.keys(detailsOf(own))) {
+    ratios[detail] = ratiosOf(valuesOf(own, detail), valuesOf(first, detail))
+  }
+  const known = Object.entries(ratios).filter(([, values]) => values.every(Number.isFinite))
+  return Object.fromEntries(known.map(([name, values]) => [name, estimateOf(values)]))
 }
 
 /** @param beside as in a Target */
 function otherOf(own: Measured, all: readonly Measured[], beside: string): Measured | undefined {
   if (beside === BASELINE) return all.find(one => one.isBaseline && one.build === own.build)
   if (beside !== FIRST_BUILD) return fastest(all.filter(({ store }) => store === beside))
-  return all.find(one => one.build !== undefined && one.variant === own.variant)
+  return all.find(one => isSameCase(one, own))
 }
 
 function fastest(some: readonly Measured[]): Measured | undefined {
@@ -164,8 +199,11 @@ function fastest(some: readonly Measured[]): Measured | undefined {
 
 /** The median of the rounds' ratios. */
 function medianRatio(own: Measured, other: Measured, detail?: string): number {
-  const others = valuesOf(other, detail)
-  return median(valuesOf(own, detail).map((one, i) => ratioOf(one, others[i])))
+  return median(ratiosOf(valuesOf(own, detail), valuesOf(other, detail)))
+}
+
+function ratiosOf(values: readonly number[], others: readonly number[]): number[] {
+  return values.map((value, round) => ratioOf(value, others[round]))
 }
 
 /** For each round a detail, or else the rate. */

@@ -2,7 +2,8 @@
 import { readFileSync } from 'node:fs'
 import { availableParallelism, cpus, totalmem } from 'node:os'
 import { countText, durationText, plural } from '../../src/main/base/units.ts'
-import { type Figure, WAYMARK } from './measure.ts'
+import { type Figure, P50, RATE, WAYMARK } from './measure.ts'
+import type { Estimate } from './statistics.ts'
 import { isMet, type Outcome } from './targets.ts'
 
 /** Details are wrapped to this width. */
@@ -83,7 +84,12 @@ function rangeText({ unit, isSingle, rounds, min, max }: Figure): string {
   return `${numberText(min)} to ${numberText(max)}`
 }
 
-function textOf(value: number | undefined, format: (value: number) => string): string {
+function estimateText({ median, interval }: Estimate): string {
+  const ends = interval?.map(end => end.toFixed(2)).join(' to ')
+  return ends === undefined ? median.toFixed(2) : `${median.toFixed(2)} [${ends}]`
+}
+
+function textOf<T>(value: T | undefined, format: (value: T) => string): string {
   return value === undefined ? '' : format(value)
 }
 
@@ -94,10 +100,11 @@ export const COLUMNS: Readonly<Record<string, (figure: Figure) => string>> = {
   median: medianText,
   'MB/s': ({ medianMbPerSecond }) => textOf(medianMbPerSecond, numberText),
   ratio: ({ ratio }) => textOf(ratio, ratioText),
-  'of first build': ({ buildRatio }) => textOf(buildRatio, ratio => ratio.toFixed(2)),
+  'of first build': ({ buildRatios }) => textOf(buildRatios?.[RATE], estimateText),
   range: rangeText,
   '± %': ({ marginPercent }) => textOf(marginPercent, percent => percent.toFixed(1)),
   p50: ({ p50Us }) => textOf(p50Us, us => durationText(us / 1000)),
+  'p50 of first': ({ buildRatios }) => textOf(buildRatios?.[P50], estimateText),
   p99: ({ p99Us }) => textOf(p99Us, us => durationText(us / 1000)),
 }
 
@@ -120,8 +127,13 @@ export function figureLines(figures: readonly Figure[]): string[] {
   return columns.length > 1 ? [row(0), ...rows] : rows
 }
 
-export function detailTexts({ details = {} }: Figure): string[] {
-  return Object.entries(details).map(([name, value]) => `${name}: ${numberText(value)}`)
+/** In brackets: the ratio to the first build. */
+export function detailTexts({ details = {}, buildRatios = {} }: Figure): string[] {
+  const ratioOf = (name: string): string =>
+    textOf(buildRatios[name], ratio => ` (${estimateText(ratio)})`)
+  return Object.entries(details).map(
+    ([name, value]) => `${name}: ${numberText(value)}${ratioOf(name)}`,
+  )
 }
 
 function wrapped(texts: readonly string[]): string[] {
@@ -142,6 +154,14 @@ export function targetLine(outcome: Outcome): string {
     `${isMost ? '≤' : '≥'} ${bound} ${isMet(outcome, bound) ? 'met' : 'MISSED'}`
   const ofAim = aim === undefined ? '' : `, aim ${verdict(aim)}`
   return `${name}: ${numberText(reached)}; must ${verdict(must)}${ofAim}`
+}
+
+/** Empty if no builds are compared. */
+export function buildsLegend(figures: readonly Figure[]): string {
+  if (figures.every(({ buildRatios }) => buildRatios === undefined)) return ''
+  return `Ratios to the first build are medians of the rounds' ratios; those of details are in ( ).
+[ ] is the interval with 95 % confidence, which needs 6 rounds. A build that runs again shows
+how much two processes of the same code differ.`
 }
 
 /** Empty if no figure has a target. */

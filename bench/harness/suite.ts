@@ -2,11 +2,21 @@
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { dirname, join } from 'node:path'
+import { runAgainst } from './against.ts'
+import { Build } from './build.ts'
 import { killChildren } from './child.ts'
 import { type CommonValues, type Usage, UsageError } from './flags.ts'
 import { htmlReport } from './html-report.ts'
 import { type Case, type Figure, measure, WAYMARK } from './measure.ts'
-import { figureLines, machine, type SetUp, setUpHead, type Tool, targetSummary } from './report.ts'
+import {
+  buildsLegend,
+  figureLines,
+  machine,
+  type SetUp,
+  setUpHead,
+  type Tool,
+  targetSummary,
+} from './report.ts'
 
 export interface Suite<Values extends object = object> extends Usage<Values> {
   /** Variables that the process needs from its start. */
@@ -22,6 +32,8 @@ export interface Run {
   readonly isSmall: boolean
   /** The run's own folder, which is deleted at its end. */
   readonly directory: string
+  /** False where builds are compared: each is to have the same process. */
+  readonly hasPeers: boolean
   wants(workload: string): boolean
   /** Names a store or a tool in the set-up. */
   uses(tool: Tool): void
@@ -43,7 +55,7 @@ export function defineSuite<Values extends object>(suite: Suite<Values>): Suite<
 export async function runSuite(
   name: string,
   suite: Suite,
-  flags: CommonValues & { stores?: string },
+  flags: CommonValues & { stores?: string; against?: readonly Build[] },
 ): Promise<void> {
   const { only, cases: endings, rounds, small: isSmall, json, html, directory, ...own } = flags
   // Now, so that a wrong path does not cost the figures of a long run.
@@ -61,6 +73,7 @@ export async function runSuite(
     isSmall,
     // Beside the large stores of a suite that has any, because hard links stay in a file system.
     directory: folderUntilExit(directory ?? flags.stores ?? tmpdir()),
+    hasPeers: true,
     wants: workload => only.includes(workload),
     uses(tool) {
       setUp.stores.push(tool)
@@ -87,13 +100,16 @@ export async function runSuite(
     },
   }
   console.log(setUpHead(setUp))
-  await suite.run(run, flags)
+  for (const value of Object.values(own).flat()) if (value instanceof Build) await value.prepare()
+  const { against = [], ...plain } = flags
+  if (against.length > 0) await runAgainst(run, against, { suite: name, flags: plain })
+  else await suite.run(run, flags)
   if (figures.length === 0 && endings.length > 0) {
     throw new UsageError(`--cases fits no case of ${only.join(', ')}`)
   }
 
   const closing = suite.closing ?? targetSummary(figures)
-  if (closing !== '') console.log(`\n${closing}`)
+  for (const text of [buildsLegend(figures), closing]) if (text !== '') console.log(`\n${text}`)
   const results = { setUp, figures, ...attached?.fields }
   if (json !== undefined) writeFileSync(json, `${JSON.stringify(results, null, 2)}\n`)
   if (html !== undefined) writeFileSync(html, attached?.page ?? htmlReport(setUp, figures))

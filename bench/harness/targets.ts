@@ -34,3 +34,7 @@ export function atMost(detail: string, must: number, aim?: number): Target {
 export function isMet({ reached, isMost, must }: Outcome, bound: number = must): boolean {
   return reached !== undefined && (isMost ? reached <= bound : reached >= bound)
 }
+
+export function needsNoPeer({ beside }: Target): boolean {
+  return beside === undefined || beside === BASELINE || beside === FIRST_BUILD
+}

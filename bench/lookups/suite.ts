@@ -5,6 +5,7 @@
  */
 import { mkdir } from 'node:fs/promises'
 import { join } from 'node:path'
+import { AGAINST_FLAG } from '../harness/against.ts'
 import { integer } from '../harness/flags.ts'
 import { defineSuite } from '../harness/suite.ts'
 import type { KeyValueStore } from '../store/peers/key-value-store.ts'
@@ -24,7 +25,10 @@ const WORKLOADS = {
 export const suite = defineSuite({
   workloads: WORKLOADS,
   rounds: 5,
-  flags: { rows: integer('extents of 1000 partitions', [1000, 20_000_000], 300_000, 2000) },
+  flags: {
+    rows: integer('extents of 1000 partitions', [1000, 20_000_000], 300_000, 2000),
+    against: AGAINST_FLAG,
+  },
   notes: `\`${INSTALL_PEERS}\` installs lmdb.`,
 
   async run(run, flags) {

@@ -16,6 +16,7 @@ import { mkdir, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
+import { AGAINST_FLAG } from '../harness/against.ts'
 import { integer, list, toggle } from '../harness/flags.ts'
 import { defineSuite, HUGE_PAGES } from '../harness/suite.ts'
 import type { BenchContext } from './context.ts'
@@ -86,6 +87,7 @@ export const suite = defineSuite({
   flags: {
     rows: integer('of the workloads that compare', [1000, 20_000_000], 1_000_000, 2000),
     peers: list('the stores to compare with, or none', PEERS, [...PEERS, 'none']),
+    against: AGAINST_FLAG,
     shards: integer('of the cluster of failover', [1, 64], SHARDS),
     frozen: toggle('failover stops the leader, so no connection ends, as after a power cut'),
     kills: integer('the rounds of failover, if they differ from --rounds', [1, 1000], undefined),
@@ -93,12 +95,14 @@ export const suite = defineSuite({
   notes: `\`${INSTALL_PEERS}\` installs the embedded peers. etcd must be in the PATH.
 restore also runs on S3 if WAYMARK_TEST_S3 names a server.
 
-Example: npm run bench -- store --only get,commit --rows 300000 --rounds 3`,
+Examples:
+  npm run bench -- store --only get,commit --rows 300000 --rounds 3
+  npm run bench -- store --only commit --cases '256 in flight, fsync' --against HEAD`,
 
   async run(run, flags) {
     const peers = loadPeers(run, flags.peers, SETTINGS)
     const hasCluster = run.wants('cluster-commit') || run.wants('cluster-read')
-    const hasEtcd = flags.peers.includes(ETCD) && hasCluster && findEtcd(run)
+    const hasEtcd = run.hasPeers && flags.peers.includes(ETCD) && hasCluster && findEtcd(run)
     for (const [runBench, titles] of BENCHES) {
       if (!Object.keys(titles).some(run.wants)) continue
       const directory = join(run.directory, 'store')

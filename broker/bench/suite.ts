@@ -1,4 +1,5 @@
 /** The suite `broker`. The head of each workload's file tells how it measures. */
+import { AGAINST_FLAG } from '../../bench/harness/against.ts'
 import { path, toggle } from '../../bench/harness/flags.ts'
 import { machine } from '../../bench/harness/report.ts'
 import { defineSuite, HUGE_PAGES, type Run } from '../../bench/harness/suite.ts'
@@ -90,6 +91,7 @@ export const suite = defineSuite({
   flags: {
     own: toggle("uses the suite's own load generator, even if rdkafka_performance is there"),
     alone: toggle('leaves out Apache Kafka, even if it is installed'),
+    against: AGAINST_FLAG,
     noLevelling: toggle('turns levelling off in the brokers that are processes'),
     profiles: path('a folder in which each broker writes a CPU profile'),
   },
@@ -100,7 +102,7 @@ Example: npm run bench -- broker --only produce,consume --cases 'directory,cache
   async run(run, flags) {
     run.uses({ name: 'waymark-broker', version: machine().version, settings: SETTINGS })
     const generator = flags.own ? ownGenerator : await findGenerator(run)
-    const kafka = flags.alone ? undefined : findKafka(run)
+    const kafka = flags.alone || !run.hasPeers ? undefined : findKafka(run)
     const context = { ...flags, ...run, generator, kafka }
     try {
       for (const [workload, [, casesOf]] of WORKLOADS.filter(([name]) => run.wants(name))) {

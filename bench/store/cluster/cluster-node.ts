@@ -2,7 +2,8 @@
  * One node of a cluster: a process of its own, as a broker is, which makes its share of the calls
  * itself. It is driven by the process that forked it, and ends with it.
  */
-import { Metastore, type MetastoreOptions } from '../../../src/index.ts'
+import type { MetastoreOptions } from '../../../src/index.ts'
+import { Metastore } from '../../harness/measured-store.ts'
 import { SHARDS } from '../support/stores.ts'
 import { NodeFlow } from './node-flow.ts'
 import { NodeLoads, type Share } from './node-loads.ts'

@@ -3,8 +3,9 @@
  * A put that was refused or lost is made again, so they tell how long nobody took anything.
  */
 import { setTimeout as sleep } from 'node:timers/promises'
-import { type Metastore, MetastoreError, type TopicPartition } from '../../../src/index.ts'
+import type { Metastore, TopicPartition } from '../../../src/index.ts'
 import { Answers } from '../../harness/answers.ts'
+import { MetastoreError } from '../../harness/measured-store.ts'
 import { recordKey } from '../support/records.ts'
 import { partitionsByShard } from '../support/stores.ts'
 import { ValueMaker } from '../support/values.ts'

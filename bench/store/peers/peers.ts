@@ -44,7 +44,7 @@ export function isInstalled(name: string): boolean {
 export function loadPeers(run: Run, names: readonly string[], settings: string): Contender[] {
   run.uses({ name: WAYMARK, version: machine().version, settings })
   const require = createRequire(new URL('package.json', FOLDER))
-  const wanted = EMBEDDED_PEER_NAMES.filter(name => names.includes(name))
+  const wanted = EMBEDDED_PEER_NAMES.filter(name => run.hasPeers && names.includes(name))
   return wanted.flatMap(name => {
     try {
       if (!isInstalled(name)) throw new Error(`\`${INSTALL_PEERS}\` installs it`)

@@ -1,12 +1,13 @@
 /** Waymark as a key-value store among the others: through waymark/level, in one partition. */
 import { join } from 'node:path'
 import type { AbstractIterator } from 'abstract-level'
-import { Metastore } from '../../../src/index.ts'
-import { WaymarkLevel } from '../../../src/level.ts'
+import type * as Level from '../../../src/level.ts'
+import { MEASURED, storeModule } from '../../harness/build-modules.ts'
+import { Metastore } from '../../harness/measured-store.ts'
 import { MEMTABLE_BYTES_MAX } from '../support/stores.ts'
 import { CACHE_BYTES, type KeyValueStore, type Read, scanned } from './key-value-store.ts'
 
-type Database = WaymarkLevel<Buffer, Buffer>
+type Database = Level.WaymarkLevel<Buffer, Buffer>
 
 /** A call that not every version has. */
 interface MaybeSync {
@@ -14,6 +15,7 @@ interface MaybeSync {
 }
 
 export async function openWaymarkLevel(directory: string): Promise<KeyValueStore> {
+  const { WaymarkLevel } = await storeModule<typeof Level>(MEASURED, 'level')
   const location = join(directory, 'waymark-level')
   const db: Database = new WaymarkLevel(location, {
     ...{ keyEncoding: 'buffer', valueEncoding: 'buffer', durability: 'os' },

@@ -9,10 +9,10 @@ import type {
   MetastoreOptions,
   TopicPartition,
 } from '../../../src/index.ts'
-import { ExtentColumns, MetastoreError } from '../../../src/index.ts'
 import { Answers } from '../../harness/answers.ts'
 import { callInFlight } from '../../harness/in-flight.ts'
 import type { Case, Round } from '../../harness/measure.ts'
+import { ExtentColumns, MetastoreError } from '../../harness/measured-store.ts'
 import { Random } from '../../harness/random.ts'
 import type { Run } from '../../harness/suite.ts'
 import { SHORT_CALLS_A_SAMPLE, timeLoop } from '../../harness/time-loop.ts'

@@ -1,7 +1,8 @@
 /** Metastores for benches: in a folder, with a directory as the bucket. */
 import { join } from 'node:path'
-import { Metastore, type MetastoreOptions, type TopicPartition } from '../../../src/index.ts'
+import type { MetastoreOptions, TopicPartition } from '../../../src/index.ts'
 import { Router } from '../../../src/main/api/router.ts'
+import { Metastore } from '../../harness/measured-store.ts'
 
 export const SHARDS = 8
 /** Large enough that nothing is flushed unless a bench says so. */

@@ -1,7 +1,7 @@
 /** An attached thread that carries out the orders of calling-threads.ts. A failure ends it. */
 import { parentPort, workerData } from 'node:worker_threads'
-import { Metastore } from '../../../src/index.ts'
 import { ownThreadId } from '../../../src/main/cli/cpu-times.ts'
+import { Metastore } from '../../harness/measured-store.ts'
 import { Calls, type Order } from './calls.ts'
 
 const calls = new Calls(await Metastore.attach(workerData))

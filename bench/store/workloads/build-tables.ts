@@ -2,9 +2,10 @@
 
 import { KeyBuilder, putU32be, TP_BYTES } from '../../../src/codec/keys.ts'
 import { UUID_BYTES } from '../../../src/codec/uuid.ts'
-import { Memtable } from '../../../src/shared/memtable/memtable.ts'
+import type * as Memtables from '../../../src/shared/memtable/memtable.ts'
 import type { FinishedTable } from '../../../src/shared/tables/table-output.ts'
-import { type FlushJob, flushTables } from '../../../src/workers/io/flush-tables.ts'
+import type * as Flushes from '../../../src/workers/io/flush-tables.ts'
+import { MEASURED, storeModule } from '../../harness/build-modules.ts'
 import { timeLoop } from '../../harness/time-loop.ts'
 import type { BenchContext } from '../context.ts'
 import { recordKey } from '../support/records.ts'
@@ -17,9 +18,10 @@ const COMPRESSIONS = ['lz4', 'none'] as const
 const KIND: Uint8Array = new TextEncoder().encode('bench')
 
 export async function buildBench(context: BenchContext, rows: number): Promise<void> {
-  const memtable = fill(rows)
+  const { flushTables } = await storeModule<typeof Flushes>(MEASURED, 'workers/io/flush-tables')
+  const memtable = await fill(rows)
   for (const compression of COMPRESSIONS) {
-    const job: FlushJob = {
+    const job: Flushes.FlushJob = {
       shard: 'be9c4ba0-0000-4000-8000-000000000000',
       epoch: 1,
       firstTableId: 1,
@@ -54,7 +56,8 @@ export async function buildBench(context: BenchContext, rows: number): Promise<v
   }
 }
 
-function fill(rows: number): Memtable {
+async function fill(rows: number): Promise<Memtables.Memtable> {
+  const { Memtable } = await storeModule<typeof Memtables>(MEASURED, 'shared/memtable/memtable')
   const memtable = new Memtable(new SharedArrayBuffer(rows * MEMTABLE_ROW_BYTES + 1024 * 1024))
   const keys = new KeyBuilder()
   const values = new ValueMaker()

@@ -7,14 +7,10 @@
 import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
-import {
-  Metastore,
-  MetastoreError,
-  type MetastoreOptions,
-  type TopicPartition,
-} from '../../../src/index.ts'
+import type { MetastoreOptions, TopicPartition } from '../../../src/index.ts'
 import { Answers } from '../../harness/answers.ts'
 import type { Case, Round } from '../../harness/measure.ts'
+import { Metastore, MetastoreError } from '../../harness/measured-store.ts'
 import { Random } from '../../harness/random.ts'
 import { atMost } from '../../harness/targets.ts'
 import { type Acknowledgement, readAcknowledgements } from '../cluster/acknowledgements.ts'

@@ -6,10 +6,10 @@
 import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { Metastore } from '../../../src/index.ts'
 import { FarObjectStore } from '../../harness/far-object-store.ts'
 import { callInFlight } from '../../harness/in-flight.ts'
 import type { Case } from '../../harness/measure.ts'
+import { Metastore } from '../../harness/measured-store.ts'
 import { Random } from '../../harness/random.ts'
 import { type BenchContext, sized } from '../context.ts'
 import {

@@ -6,9 +6,10 @@
 
 import { join } from 'node:path'
 import type { Metastore } from '../../../src/index.ts'
-import { engineOf } from '../../../src/main/api/metastore.ts'
+import type * as Internal from '../../../src/main/api/metastore.ts'
 import { measureCpu, threadIds, workerIds } from '../../../src/main/cli/cpu-times.ts'
 import { Answers } from '../../harness/answers.ts'
+import { MEASURED, storeModule } from '../../harness/build-modules.ts'
 import type { Case, Round } from '../../harness/measure.ts'
 import { atLeast } from '../../harness/targets.ts'
 import { type BenchContext, sized } from '../context.ts'
@@ -100,6 +101,7 @@ function commitCase(
     },
     run: async () => {
       let syncs = 0
+      const { engineOf } = await storeModule<typeof Internal>(MEASURED, 'main/api/metastore')
       engineOf(store).disk.timeRounds(() => syncs++)
       const before = await rowBytes()
       const done = await round(threads, workers, { type: 'commit', count: own, inFlight })

@@ -1,10 +1,12 @@
 /** A broker on simulated S3 in the bench's own process, where others can share its bucket. */
 import { mkdtemp, rm } from 'node:fs/promises'
 import { join } from 'node:path'
-import { Metastore, type ObjectStore } from 'waymark'
-import { Broker, type BrokerOptions } from '../../src/index.ts'
+import type { ObjectStore } from 'waymark'
+import { Metastore } from '../../../bench/harness/measured-store.ts'
+import type { BrokerOptions } from '../../src/index.ts'
 import { createTopic } from '../../test/support/wire-client.ts'
 import type { Topic } from '../clients/load.ts'
+import { Broker } from './measured-broker.ts'
 import { simulatedS3 } from './simulated-s3.ts'
 
 /** A `tailIntervalMs` with which only the shipments that the broker asks for take place. */

@@ -1,9 +1,8 @@
 /** The broker that is measured, in a process of its own: broker-process.ts starts it. */
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { DirectoryObjectStore } from '../../../src/shared/bucket/stores/directory-object-store.ts'
-import { Broker } from '../../src/node/broker.ts'
 import type { BrokerSettings, ProcessStatus } from './broker-process.ts'
+import { Broker, DirectoryObjectStore } from './measured-broker.ts'
 import { simulatedS3 } from './simulated-s3.ts'
 import { StoppableObjectStore } from './stoppable-object-store.ts'
 

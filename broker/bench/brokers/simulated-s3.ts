@@ -1,7 +1,7 @@
 /** A bucket whose requests take as long as those of S3. */
 import { FarObjectStore } from '../../../bench/harness/far-object-store.ts'
 import type { ObjectStore } from '../../../src/shared/bucket/object-store.ts'
-import { MemoryObjectStore } from '../../../src/shared/bucket/stores/memory-object-store.ts'
+import { MemoryObjectStore } from './measured-broker.ts'
 
 export const PUT_MS = 80
 /** The delay of GET and of all requests other than PUT. */

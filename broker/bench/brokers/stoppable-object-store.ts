@@ -1,6 +1,6 @@
 /** A directory whose puts can be made to hang, as those of a bucket that does not answer. */
 import type { PutAnswer, PutOptions } from '../../../src/shared/bucket/object-store.ts'
-import { DirectoryObjectStore } from '../../../src/shared/bucket/stores/directory-object-store.ts'
+import { DirectoryObjectStore } from './measured-broker.ts'
 
 export class StoppableObjectStore extends DirectoryObjectStore {
   isStopped = false

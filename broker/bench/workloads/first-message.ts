@@ -1,5 +1,5 @@
 /** Starts a broker in this process, and passes one message. */
-import { Broker } from '../../src/node/broker.ts'
+import { Broker } from '../brokers/measured-broker.ts'
 import { passMessage } from './kafkajs-message.ts'
 
 export interface FirstMessage {

@@ -9,7 +9,6 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { Answers } from '../../../bench/harness/answers.ts'
 import type { Round } from '../../../bench/harness/measure.ts'
 import { sum } from '../../../bench/harness/statistics.ts'
-import { Broker } from '../../src/index.ts'
 import { batchBytes } from '../../test/batches.ts'
 import {
   countMessages,
@@ -19,6 +18,7 @@ import {
 } from '../../test/support/wire-client.ts'
 import { check, fetchBatches, produceBatch } from '../../test/support/wire-records.ts'
 import { FarBroker } from '../brokers/far-broker.ts'
+import { Broker } from '../brokers/measured-broker.ts'
 import { LARGE, LOAD_MS_MAX, NO_TAIL_CACHE, type Topic } from '../clients/load.ts'
 import { ownGenerator } from '../clients/own-generator.ts'
 import type { BenchContext, Variant } from '../context.ts'

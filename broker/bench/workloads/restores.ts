@@ -3,12 +3,12 @@
  * crash of a source that has shipped nothing of its last 5 s.
  */
 import { join } from 'node:path'
-import { Metastore } from 'waymark'
 import type { Answers } from '../../../bench/harness/answers.ts'
 import type { Round } from '../../../bench/harness/measure.ts'
-import { Broker } from '../../src/index.ts'
+import { Metastore } from '../../../bench/harness/measured-store.ts'
 import { countMessages } from '../../test/support/wire-client.ts'
 import { FarBroker, NO_TIMED_SHIPMENTS } from '../brokers/far-broker.ts'
+import { Broker } from '../brokers/measured-broker.ts'
 import { LARGE } from '../clients/load.ts'
 import { ownGenerator } from '../clients/own-generator.ts'
 import type { BenchContext, Variant } from '../context.ts'

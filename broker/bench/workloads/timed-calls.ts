@@ -2,7 +2,8 @@
  * Times a start, with or without topics, and advanceTime(). Its arguments are the number of topics,
  * the number of brokers that warm the process up before, and the topics' cleanup.policy.
  */
-import { Broker, type BrokerOptions } from '../../src/index.ts'
+import type { BrokerOptions } from '../../src/index.ts'
+import { Broker } from '../brokers/measured-broker.ts'
 
 export interface TimedCalls {
   readonly startMs: number
