@@ -116,7 +116,7 @@ function commonFlags(usage: Usage<object>): Flags<CommonValues> {
   }
   return {
     only: { ...only, parse: text => only.parse(text.split(',').map(presentName).join()) },
-    cases: list('only the cases whose names end with one of these texts', []),
+    cases: list('only the cases whose names end with one of these texts; * is any text', []),
     rounds: integer('how often each case runs; the median counts', [1, 100], rounds, 1),
     small: toggle('tiny sizes: shows that it works, measures nothing'),
     json: path('writes the set-up and all figures'),

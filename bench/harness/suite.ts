@@ -67,7 +67,7 @@ export async function runSuite(
   const figures: Figure[] = []
   let attached: { fields: object; page: string } | undefined
   const isChosen = ({ variant }: Case): boolean =>
-    endings.length === 0 || endings.some(ending => variant.endsWith(ending))
+    endings.length === 0 || endings.some(ending => endsLike(variant, ending))
 
   const run: Run = {
     isSmall,
@@ -113,6 +113,12 @@ export async function runSuite(
   const results = { setUp, figures, ...attached?.fields }
   if (json !== undefined) writeFileSync(json, `${JSON.stringify(results, null, 2)}\n`)
   if (html !== undefined) writeFileSync(html, attached?.page ?? htmlReport(setUp, figures))
+}
+
+/** @param ending `*` in it stands for any text, such as the commas that a LIST cannot have */
+export function endsLike(text: string, ending: string): boolean {
+  const parts = ending.split('*').map(part => part.replace(/\W/g, '\\$&'))
+  return new RegExp(`${parts.join('.*')}$`).test(text)
 }
 
 /** The folder and all children go when the process ends, also by an error or by Ctrl-C. */

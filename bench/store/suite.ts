@@ -97,7 +97,7 @@ restore also runs on S3 if WAYMARK_TEST_S3 names a server.
 
 Examples:
   npm run bench -- store --only get,commit --rows 300000 --rounds 3
-  npm run bench -- store --only commit --cases '256 in flight, fsync' --against HEAD`,
+  npm run bench -- store --only commit --cases '256*fsync' --against HEAD`,
 
   async run(run, flags) {
     const peers = loadPeers(run, flags.peers, SETTINGS)
