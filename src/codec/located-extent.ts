@@ -2,7 +2,8 @@
  * Decodes the row of an extent (rows.ts) straight into the answer of a lookup: an object, or a row
  * of columns. Nothing is checked here: that was done when the row was written or read from a table.
  */
-import { formatUuid, UUID_BYTES } from './uuid.ts'
+import { keepShape } from './kept-shapes.ts'
+import { formatUuidAt, UUID_BYTES } from './uuid.ts'
 
 /** An extent with the data of its object, as callers get it. */
 export interface LocatedExtent {
@@ -29,25 +30,44 @@ export interface LocatedExtents {
   readonly objectSizesBytes: Float64Array
 }
 
-/** The row of an extent in a memtable or a block. */
-export interface ExtentBytes {
-  readonly bytes: Uint8Array
-  readonly valueStart: number
-  readonly baseOffset: number
+/** Where the varint ends that numberAt() has read last. */
+const end = new Int32Array(1)
+
+export function lastOffsetAt(view: DataView, valueStart: number): number {
+  return numberAt(view, valueStart + 1)
 }
 
-export function lastOffsetAt(bytes: Uint8Array, valueStart: number): number {
-  return numberAt(bytes, valueStart + 1)
+export function locateExtent(view: DataView, valueStart: number, base: number): LocatedExtent {
+  const lastOffset = numberAt(view, valueStart + 1)
+  const maxTimestamp = numberAt(view, end[0])
+  const position = numberAt(view, end[0])
+  const sizeBytes = numberAt(view, end[0])
+  const objectId = formatUuidAt(view, end[0])
+  const footerPosition = numberAt(view, end[0] + UUID_BYTES)
+  const objectSizeBytes = lastNumberAt(view, end[0])
+  return locatedExtent(
+    objectId,
+    base,
+    lastOffset,
+    maxTimestamp,
+    position,
+    sizeBytes,
+    footerPosition,
+    objectSizeBytes,
+  )
 }
 
-export function locateExtent({ bytes, valueStart, baseOffset }: ExtentBytes): LocatedExtent {
-  const lastOffset = numberAt(bytes, valueStart + 1)
-  const maxTimestamp = numberAt(bytes, end[0])
-  const position = numberAt(bytes, end[0])
-  const sizeBytes = numberAt(bytes, end[0])
-  const objectId = formatUuid(bytes, end[0])
-  const footerPosition = numberAt(bytes, end[0] + UUID_BYTES)
-  const objectSizeBytes = numberAt(bytes, end[0])
+/** All answers of lookups are made here, so that they have one shape. */
+export function locatedExtent(
+  objectId: string,
+  baseOffset: number,
+  lastOffset: number,
+  maxTimestamp: number,
+  position: number,
+  sizeBytes: number,
+  footerPosition: number,
+  objectSizeBytes: number,
+): LocatedExtent {
   return {
     objectId,
     baseOffset,
@@ -59,44 +79,54 @@ export function locateExtent({ bytes, valueStart, baseOffset }: ExtentBytes): Lo
     objectSizeBytes,
   }
 }
+keepShape(locatedExtent)
 
-export function locateExtentInto(extent: ExtentBytes, columns: LocatedExtents, row: number): void {
-  const { bytes } = extent
-  columns.baseOffsets[row] = extent.baseOffset
-  columns.lastOffsets[row] = numberAt(bytes, extent.valueStart + 1)
-  columns.maxTimestamps[row] = numberAt(bytes, end[0])
-  columns.positions[row] = numberAt(bytes, end[0])
-  columns.sizesBytes[row] = numberAt(bytes, end[0])
-  const { objectIds } = columns
+/**
+ * Fills a row of all columns but that of the base offsets.
+ * @param idWords the memory of the columns' ids
+ */
+export function locateExtentInto(
+  view: DataView,
+  valueStart: number,
+  columns: LocatedExtents,
+  idWords: Int32Array,
+  row: number,
+): void {
+  columns.lastOffsets[row] = numberAt(view, valueStart + 1)
+  columns.maxTimestamps[row] = numberAt(view, end[0])
+  columns.positions[row] = numberAt(view, end[0])
+  columns.sizesBytes[row] = numberAt(view, end[0])
   const id = end[0]
-  for (let i = 0; i < UUID_BYTES; i++) objectIds[row * UUID_BYTES + i] = bytes[id + i]
-  columns.footerPositions[row] = numberAt(bytes, id + UUID_BYTES)
-  columns.objectSizesBytes[row] = numberAt(bytes, end[0])
+  idWords[4 * row] = view.getInt32(id, true)
+  idWords[4 * row + 1] = view.getInt32(id + 4, true)
+  idWords[4 * row + 2] = view.getInt32(id + 8, true)
+  idWords[4 * row + 3] = view.getInt32(id + 12, true)
+  columns.footerPositions[row] = numberAt(view, id + UUID_BYTES)
+  columns.objectSizesBytes[row] = lastNumberAt(view, end[0])
 }
 
-/** Where the varint ends that numberAt() has read last. */
-const end = new Uint32Array(1)
-
-function numberAt(bytes: Uint8Array, start: number): number {
-  let at = start
-  let byte = bytes[at++]
-  let value = byte & 127
-  for (let shift = 7; byte > 127 && shift < 28; shift += 7) {
-    byte = bytes[at++]
-    value |= (byte & 127) << shift
-  }
-  end[0] = at
-  return byte > 127 ? value + highBitsAt(bytes, at) : value
-}
-
-/** The part of a varint behind its first 28 bits. Shifts would reach the sign bit. */
-function highBitsAt(bytes: Uint8Array, start: number): number {
-  let at = start
+/** Reads a varint four bytes at a time. The row must have three more bytes behind it. */
+function numberAt(view: DataView, start: number): number {
   let value = 0
-  for (let scale = 2 ** 28, byte = 128; byte > 127; scale *= 128) {
-    byte = bytes[at++]
-    value += (byte & 127) * scale
+  for (let at = start, scale = 1; ; at += 4, scale *= 2 ** 28) {
+    const word = view.getInt32(at, true)
+    const ends = ~word & 0x80808080
+    // All bits up to the first end.
+    const mask = ends ^ (ends - 1)
+    const pairs = (word & mask & 0x007f007f) | ((word & mask & 0x7f007f00) >>> 1)
+    value += ((pairs & 0x3fff) | ((pairs >>> 16) << 14)) * scale
+    if (ends === 0) continue
+    end[0] = at + 4 - (Math.clz32(mask) >>> 3)
+    return value
   }
-  end[0] = at
-  return value
+}
+
+/** As numberAt(), for a varint that may have only two bytes behind it. */
+function lastNumberAt(view: DataView, start: number): number {
+  let value = 0
+  for (let at = start, scale = 1; ; at++, scale *= 128) {
+    const byte = view.getUint8(at)
+    value += (byte & 127) * scale
+    if (byte < 128) return value
+  }
 }

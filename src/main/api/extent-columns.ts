@@ -1,6 +1,7 @@
 /** The answers of many lookups in typed arrays, which the caller owns and uses again. */
 import type { ExtentLocation, ObjectId } from '../../api.ts'
 import { invalidRequest, type MetastoreError } from '../../codec/errors.ts'
+import { locatedExtent } from '../../codec/located-extent.ts'
 import { formatUuid, UUID_BYTES } from '../../codec/uuid.ts'
 import { checkNumber } from '../base/checks.ts'
 
@@ -52,15 +53,15 @@ export class ExtentColumns {
 
   /** A row as findByOffset() answers it. @throws as objectId() */
   location(row: number): ExtentLocation {
-    return {
-      objectId: this.objectId(row),
-      baseOffset: this.baseOffsets[row],
-      lastOffset: this.lastOffsets[row],
-      maxTimestamp: this.maxTimestamps[row],
-      position: this.positions[row],
-      sizeBytes: this.sizesBytes[row],
-      footerPosition: this.footerPositions[row],
-      objectSizeBytes: this.objectSizesBytes[row],
-    }
+    return locatedExtent(
+      this.objectId(row),
+      this.baseOffsets[row],
+      this.lastOffsets[row],
+      this.maxTimestamps[row],
+      this.positions[row],
+      this.sizesBytes[row],
+      this.footerPositions[row],
+      this.objectSizesBytes[row],
+    )
   }
 }

@@ -1,6 +1,6 @@
 /**
- * Lookups of many offsets in a call. Each shard answers what this thread finds in memory, in one
- * go. The rest is left to the read 'findByOffsets', which also makes the errors.
+ * Lookups of many offsets in a call. This thread answers what it finds in memory, in one go
+ * (batch-lookups.ts). The rest is left to the read 'findByOffsets', which also makes the errors.
  *
  * Invariant: all answers of a shard are from one state. The read comes later than the look at
  * memory, and another thread's or node's write may lie in between. So unless this thread is the
@@ -9,14 +9,14 @@
  */
 import type { ExtentLocation, ReadOptions, TopicPartition } from '../../api.ts'
 import { invalidRequest, MetastoreError } from '../../codec/errors.ts'
-import { locateExtent, locateExtentInto } from '../../codec/located-extent.ts'
 import { parseUuid, UUID_BYTES } from '../../codec/uuid.ts'
-import { FOUND, OffsetLookup } from '../../shared/tables/offset-lookup.ts'
+import { FOUND } from '../../shared/tables/offset-lookup.ts'
+import { LookupBatch, WINDOW } from '../../shared/view/lookup-batch.ts'
 import { checkArray, checkNumber, checkObject, isNumber } from '../base/checks.ts'
 import { show } from '../base/show.ts'
-import type { OnFound } from '../shard/reads-here.ts'
+import { type BatchHere, findExtents } from '../shard/batch-lookups.ts'
 import { ExtentColumns } from './extent-columns.ts'
-import type { RoutedPartition, Router } from './router.ts'
+import type { ApiShard, RoutedPartition, Router } from './router.ts'
 import type { ShardQueries, ShardQuery } from './shard-queries.ts'
 
 export interface OffsetQuery {
@@ -25,13 +25,15 @@ export interface OffsetQuery {
 }
 
 type Answer = ExtentLocation | MetastoreError
-/** By the number of the shard, with gaps. */
-type LookupsByShard = (OffsetLookup[] | undefined)[]
 /** A query that memory has not answered. */
 type OpenQuery = ShardQuery<'findByOffsets'> & { row: number }
 
 /** Columns whose call waits for answers: another call would mix its own with them. */
 const waiting = new WeakSet<ExtentColumns>()
+/** The ids of columns as words. */
+const idWords = new WeakMap<ExtentColumns, Int32Array>()
+/** The state of a longer batch is not kept for the next call. */
+const KEPT_ROWS_MAX = 4096
 const NO_EXTENT: ExtentLocation = {
   ...{ objectId: '00000000-0000-0000-0000-000000000000', baseOffset: NaN, lastOffset: NaN },
   ...{ maxTimestamp: NaN, position: NaN, sizeBytes: NaN, footerPosition: NaN },
@@ -41,6 +43,8 @@ const NO_EXTENT: ExtentLocation = {
 export class OffsetBatches {
   readonly #router: Router
   readonly #queries: ShardQueries
+  /** Undefined while a call fills it: a getter of the caller's may make another call. */
+  #idle: BatchHere | undefined
 
   constructor(router: Router, queries: ShardQueries) {
     this.#router = router
@@ -49,16 +53,16 @@ export class OffsetBatches {
 
   async find(queries: readonly OffsetQuery[], o: ReadOptions | undefined): Promise<Answer[]> {
     const { length } = checkArray(queries, 'queries')
-    const byShard: LookupsByShard = []
+    const batch = this.#batchFor(length)
     for (let row = 0; row < length; row++) {
       const query = queries[row]
       const known = isNumber(query?.offset) ? this.#router.quick(query.topicPartition) : undefined
-      add(byShard, known ?? this.#check(query, `queries[${row}]`), query.offset, row)
+      const { shard, place } = known ?? this.#check(query, `queries[${row}]`)
+      batch.set(row, shard, place, query.offset)
     }
     const found: Answer[] = new Array(length)
-    const open = this.#findHere(byShard, o, lookup => {
-      found[lookup.row] = locateExtent(lookup)
-    })
+    batch.answerAs(found)
+    const open = this.#findHere(batch, length, o)
     if (open.length === 0 && o === undefined) return found
     const answers = await this.#queries.readEach('findByOffsets', open, o)
     for (const [i, { row }] of open.entries()) found[row] = answers[i]
@@ -82,15 +86,16 @@ export class OffsetBatches {
     const { length } = checkArray(partitions, 'partitions')
     checkSizes(length, offsets, columns)
     const router = this.#router
-    const byShard: LookupsByShard = []
+    const batch = this.#batchFor(length)
     for (let row = 0; row < length; row++) {
       const partition = partitions[row]
       const routed = router.quick(partition) ?? router.route(partition, `partitions[${row}]`)
       const offset = offsets[row]
       if (!isNumber(offset)) checkNumber(offset, `offsets[${row}]`)
-      add(byShard, routed, offset, row)
+      batch.set(row, routed.shard, routed.place, offset)
     }
-    const open = this.#findHere(byShard, o, lookup => locateExtentInto(lookup, columns, lookup.row))
+    batch.answerInto(columns, idWordsOf(columns))
+    const open = this.#findHere(batch, length, o)
     if (open.length > 0 || o !== undefined) {
       waiting.add(columns)
       try {
@@ -103,30 +108,48 @@ export class OffsetBatches {
     columns.length = length
   }
 
+  #batchFor(length: number): BatchHere {
+    const idle = this.#idle
+    this.#idle = undefined
+    return idle !== undefined && idle.capacity >= length
+      ? idle
+      : new LookupBatch(Math.max(length, WINDOW))
+  }
+
   /** A call with options is left to the read, which checks them and knows their consistency. */
-  #findHere(byShard: LookupsByShard, o: ReadOptions | undefined, onFound: OnFound): OpenQuery[] {
+  #findHere(batch: BatchHere, length: number, o: ReadOptions | undefined): OpenQuery[] {
     const shards = this.#queries.openShards()
-    const open: OpenQuery[] = []
-    for (let shard = 0; shard < byShard.length; shard++) {
-      const lookups = byShard[shard]
-      if (lookups === undefined) continue
-      const from = shards[shard]
-      const isHere = o === undefined && from.isCurrent()
-      if (isHere && from.local.here.findExtents(lookups, onFound) === lookups.length) continue
-      for (const { outcome, place, offset, row } of lookups) {
-        if (outcome === FOUND && from.isOnlyWriter) continue
-        open.push({ shard, args: { place, offset }, row })
-      }
-    }
-    return open
+    const isAll = o === undefined && findExtents(batch, length, shards)
+    batch.end()
+    if (batch.capacity <= KEPT_ROWS_MAX) this.#idle = batch
+    return isAll ? [] : openQueries(batch, length, shards)
   }
 }
 
-function add(byShard: LookupsByShard, routed: RoutedPartition, offset: number, row: number): void {
-  const lookup = new OffsetLookup(routed.place, offset, row)
-  const lookups = byShard[routed.shard]
-  if (lookups === undefined) byShard[routed.shard] = [lookup]
-  else lookups.push(lookup)
+function openQueries(batch: BatchHere, length: number, shards: readonly ApiShard[]): OpenQuery[] {
+  const { shardOf, outcomes, places, offsets } = batch
+  const askedWhole = new Set<number>()
+  for (let row = 0; row < length; row++) {
+    const shard = shardOf[row]
+    if (outcomes[row] !== FOUND && !shards[shard].isOnlyWriter) askedWhole.add(shard)
+  }
+  const open: OpenQuery[] = []
+  for (let row = 0; row < length; row++) {
+    const shard = shardOf[row]
+    if (outcomes[row] === FOUND && !askedWhole.has(shard)) continue
+    open.push({ shard, args: { place: places[row], offset: offsets[row] }, row })
+  }
+  return open
+}
+
+function idWordsOf(columns: ExtentColumns): Int32Array {
+  let words = idWords.get(columns)
+  if (words === undefined) {
+    const { buffer, byteOffset, length } = columns.objectIds
+    words = new Int32Array(buffer, byteOffset, length / 4)
+    idWords.set(columns, words)
+  }
+  return words
 }
 
 function clear(columns: ExtentColumns): void {

@@ -1,5 +1,6 @@
 /** A topic partition whose id was checked and hashed once, by Metastore.partition(). */
 import type { ExtentLocation, TopicId } from '../../api.ts'
+import type { ExtentsPlace } from '../../shared/memtable/extents-place.ts'
 import { checkNumber } from '../base/checks.ts'
 import { observeCalls } from '../base/observed-calls.ts'
 import type { MetastoreWrites, WriteEngine } from './metastore-writes.ts'
@@ -36,6 +37,8 @@ export class Partition extends PartitionCalls {
   readonly shard: number
   readonly #store: MetastoreWrites
   readonly #routed: RoutedPartition
+  /** That of #routed: a lookup has one load less to wait for. */
+  readonly #place: ExtentsPlace
   readonly #shard: ApiShard
   readonly #engine: WriteEngine
 
@@ -54,6 +57,7 @@ export class Partition extends PartitionCalls {
     this.shard = routed.shard
     this.#store = store
     this.#routed = routed
+    this.#place = routed.place
     this.#shard = engine.clusterShards[routed.shard]
     this.#engine = engine
   }
@@ -67,7 +71,7 @@ export class Partition extends PartitionCalls {
   findByOffsetSync(offset: number): ExtentLocation {
     checkNumber(offset, 'offset')
     this.#engine.expectOpen()
-    const { place } = this.#routed
+    const place = this.#place
     const { here } = this.#shard.local
     return here.findExtent(place, offset) ?? this.#shard.readSync('findByOffset', { place, offset })
   }

@@ -64,14 +64,14 @@ export class AttachedRows implements ShardRows {
       this.#seat.beginRead(this.#number, this.version)
       const isNewest = this.#look()
       if (isNewest && !this.facts.isRebuilding) return true
-      this.#seat.endRead()
+      this.#seat.endRead(this.#number)
       if (isNewest || !this.#receive()) break
     }
     return false
   }
 
   leave(): void {
-    this.#seat.endRead()
+    this.#seat.endRead(this.#number)
   }
 
   /**
@@ -126,7 +126,7 @@ export class AttachedRows implements ShardRows {
     return new MetastoreError('UNAVAILABLE', `shard ${this.#number}: ${why}`)
   }
 
-  /** Takes a new view. No read of this thread may be under way. */
+  /** Takes a new view. A batch that has entered the shard keeps the old one, which the seat names. */
   take({ version, facts, memtables, tables, memories }: View): void {
     // A file that is fetched again is another file.
     if (facts.evictions !== this.facts?.evictions) this.#closeFiles(this.#tables.keys())

@@ -11,7 +11,6 @@
 
 import type { ExtentLocation } from '../../api.ts'
 import type { MetastoreError } from '../../codec/errors.ts'
-import { locateExtent } from '../../codec/located-extent.ts'
 import { ExtentsPlace } from '../../shared/memtable/extents-place.ts'
 import type { Memtable } from '../../shared/memtable/memtable.ts'
 import { RecordsPlace } from '../../shared/memtable/records-place.ts'
@@ -23,17 +22,11 @@ import {
   runRead,
 } from '../../shared/reads/index.ts'
 import { ColdRead } from '../../shared/tables/cold-read.ts'
-import { FOUND, NOT_HERE, OffsetLookup, UNCLEAR } from '../../shared/tables/offset-lookup.ts'
-import type { TableHandle } from '../../shared/tables/table-handle.ts'
-import {
-  extentInMemtables,
-  extentInTables,
-  extentsInMemtable,
-  extentsInRun,
-} from '../../shared/view/extent-lookup.ts'
-import { OpenTables } from '../../shared/view/open-tables.ts'
+import { ALL_HIDDEN, extentInMemtables } from '../../shared/view/memtable-lookup.ts'
+import type { OpenTables } from '../../shared/view/open-tables.ts'
 import { ShardView } from '../../shared/view/shard-view.ts'
 import type { CachedBlocks } from './cached-blocks.ts'
+import { type CachedShard, extentInCachedTables } from './table-lookups.ts'
 import type { WritesUnderWay } from './writes-under-way.ts'
 
 /** Reads of many rows by callers that are in no hurry: never on this thread. */
@@ -48,16 +41,18 @@ const LOOKUPS: ReadonlySet<ReadName> = new Set(['findByOffset', 'getRecord'])
 const ROWS_HERE_MAX = 5000
 /** Reads under way that only warm the cache. */
 const WARMING_MAX = 4096
-/** A batch takes so many blocks from the cache at a time: further ones would be copied. */
-const BLOCKS_AT_A_TIME = 8
 /**
  * In place of a result: the worker has to answer, because the read needs more than this thread has,
  * or because a write under way may change the result.
  */
 export const ASK_WORKER: unique symbol = Symbol('ask the worker')
 type Answer<N extends ReadName> = ResultOf<N> | typeof ASK_WORKER
-/** Gets a lookup that has found its extent, whose bytes are good until this returns. */
-export type OnFound = (lookup: OffsetLookup) => void
+
+/** A shard whose memory a batch of lookups keeps (batch-lookups.ts). */
+export interface EnteredShard extends CachedShard {
+  /** Undefined when this thread has no write under way. */
+  readonly writes: WritesUnderWay | undefined
+}
 
 /** Where the reads of all shards were answered. Those that have thrown are not in it. */
 export class ReadCounts {
@@ -99,6 +94,8 @@ export interface ReadsHereOptions {
   readonly warm: <N extends ReadName>(name: N, args: ArgumentsOf<N>) => Promise<unknown>
 }
 
+const hasRows = ({ rowCount }: Memtable): boolean => rowCount > 0
+
 export class ReadsHere {
   readonly counts: ReadCounts
   readonly #source: ShardRows
@@ -124,100 +121,41 @@ export class ReadsHere {
   findExtent(place: ExtentsPlace, offset: number): ExtentLocation | undefined {
     const source = this.#source
     if (!this.#readsHere || this.#mayReplace(place, offset) || !source.enter()) return undefined
-    const lookup = new OffsetLookup(place, offset)
-    const outcome = extentInMemtables(source.memtables.newestFirst, lookup, source.visibleSequence)
-    let found: ExtentLocation | undefined
-    if (outcome === FOUND) found = locateExtent(lookup)
-    else if (outcome === NOT_HERE) found = this.#extentInTables(lookup)
+    const sequence = source.visibleSequence
+    let found: ExtentLocation | number | undefined = extentInMemtables(
+      source.memtables.newestFirst,
+      place,
+      offset,
+      sequence,
+    )
+    if (typeof found === 'number') {
+      found =
+        found === ALL_HIDDEN
+          ? undefined
+          : extentInCachedTables(source.openTables, this.#blocks, place, offset, sequence, found)
+    }
     source.leave()
     if (found !== undefined) this.counts.memory++
     return found
   }
 
-  #extentInTables(lookup: OffsetLookup): ExtentLocation | undefined {
-    const { openTables, visibleSequence } = this.#source
-    const blocks = this.#blocks
-    if (openTables === OpenTables.EMPTY || !blocks.isWorthTrying) return undefined
-    let isCold = false
-    blocks.begin(false)
-    try {
-      const outcome = extentInTables(openTables, lookup, visibleSequence)
-      return outcome === FOUND ? locateExtent(lookup) : undefined
-    } catch (error) {
-      // The read that follows meets the same error, and deals with it.
-      isCold = error instanceof ColdRead
-      return undefined
-    } finally {
-      blocks.end(!isCold)
-    }
-  }
-
-  /**
-   * As findExtent(), for many offsets at one sequence.
-   * @returns how many lookups onFound() got; just these have the outcome FOUND
-   */
-  findExtents(lookups: readonly OffsetLookup[], onFound: OnFound): number {
+  /** The shard's newest state, until leave(). Undefined: this thread cannot answer now. */
+  enter(): EnteredShard | undefined {
     const source = this.#source
-    if (!this.#readsHere || !source.enter()) return 0
-    const { counts } = this
-    const answered = counts.memory
-    try {
-      const { memtables, openTables, visibleSequence } = source
-      let open = lookups
-      if (this.#writes.count > 0)
-        open = open.filter(one => !this.#mayReplace(one.place, one.offset))
-      for (const memtable of memtables.newestFirst) {
-        if (memtable.rowCount === 0) continue
-        extentsInMemtable(memtable, open, visibleSequence)
-        open = this.#handOver(open, onFound, [])
-      }
-      for (const run of openTables.runs) open = this.#extentsInRun(run, open, onFound)
-    } finally {
-      source.leave()
+    if (!this.#readsHere || !source.enter()) return undefined
+    return {
+      memtables: source.memtables.newestFirst.filter(hasRows),
+      tables: source.openTables,
+      sequence: source.visibleSequence,
+      blocks: this.#blocks,
+      writes: this.#writes.count > 0 ? this.#writes : undefined,
     }
-    return counts.memory - answered
   }
 
-  /** @returns the lookups that go on to the next run */
-  #extentsInRun(
-    run: readonly TableHandle[],
-    lookups: readonly OffsetLookup[],
-    onFound: OnFound,
-  ): OffsetLookup[] {
-    const blocks = this.#blocks
-    const open: OffsetLookup[] = []
-    for (let at = 0; at < lookups.length && blocks.isWorthTrying; at += BLOCKS_AT_A_TIME) {
-      const isAll = lookups.length <= BLOCKS_AT_A_TIME
-      const part = isAll ? lookups : lookups.slice(at, at + BLOCKS_AT_A_TIME)
-      let isCold = false
-      blocks.begin(false)
-      try {
-        extentsInRun(run, part, this.#source.visibleSequence)
-        this.#handOver(part, onFound, open)
-      } catch (error) {
-        // The read that follows meets the same error, and deals with it.
-        isCold = error instanceof ColdRead
-        for (const lookup of part) lookup.outcome = UNCLEAR
-      } finally {
-        blocks.end(!isCold)
-      }
-    }
-    return open
-  }
-
-  /** Gives onFound() what a source has found. @returns `open`, with the lookups that go on */
-  #handOver(
-    lookups: readonly OffsetLookup[],
-    onFound: OnFound,
-    open: OffsetLookup[],
-  ): OffsetLookup[] {
-    for (const lookup of lookups) {
-      if (lookup.outcome === NOT_HERE) open.push(lookup)
-      if (lookup.outcome !== FOUND) continue
-      onFound(lookup)
-      this.counts.memory++
-    }
-    return open
+  /** @param answered how many lookups memory has answered since enter() */
+  leave(answered: number): void {
+    this.#source.leave()
+    this.counts.memory += answered
   }
 
   /** The count spares most lookups the load of their partition's bytes. */

@@ -2,24 +2,24 @@
  * The words that an attached thread writes and the owner reads. None is a lock: a thread that stops
  * at any instruction only keeps the memory that they name.
  *
- *   line 0   the shard that it reads | the version of its view, 0 between reads
- *   line 1   messages received | whether it waits for a commit | slots of snapshots used
+ *   a line   messages received | whether it waits for a commit | slots of snapshots used
+ *   then     for each shard the version of the view that it reads, 0 between reads. A batch of
+ *            lookups reads many shards at once
  *   then     64 bits for each snapshot: its sequence and shard, plus 1; 0 while the slot is free
  *
  * Memory order: the thread stores and the owner loads each word by Atomics. So the loads of a read
- * come before its end, and its end before the shard and the version of the next read.
+ * come before its end.
  */
 import { CLUSTER_SHARDS_MAX } from '../../codec/bucket/cluster-file.ts'
 
 /** Different states that the snapshots of one attached thread may keep at a time. */
 export const SNAPSHOTS_MAX = 16_384
 
-const READ_SHARD = 0
-const READ_VERSION = 1
-const RECEIVED = 32
-const IS_WAITING = 33
-const SLOTS_USED = 34
-const WORDS = 64
+const RECEIVED = 0
+const IS_WAITING = 1
+const SLOTS_USED = 2
+const READ_VERSIONS = 32
+const WORDS: number = READ_VERSIONS + CLUSTER_SHARDS_MAX
 const SHARDS = BigInt(CLUSTER_SHARDS_MAX)
 
 export class SeatWords {
@@ -41,19 +41,17 @@ export class SeatWords {
 
   /** The thread must then find that this is still the shard's version, before it reads a row. */
   beginRead(shard: number, version: number): void {
-    if (this.#words[READ_SHARD] !== shard) Atomics.store(this.#words, READ_SHARD, shard)
-    Atomics.store(this.#words, READ_VERSION, version)
+    Atomics.store(this.#words, READ_VERSIONS + shard, version)
   }
 
-  endRead(): void {
-    Atomics.store(this.#words, READ_VERSION, 0)
+  endRead(shard: number): void {
+    Atomics.store(this.#words, READ_VERSIONS + shard, 0)
   }
 
   /** Whether the thread reads the shard with a version in [from, to). */
   isReading(shard: number, from: number, to: number): boolean {
-    const version = Atomics.load(this.#words, READ_VERSION)
-    // If the shard is that of a later read, this one has ended.
-    return version >= from && version < to && Atomics.load(this.#words, READ_SHARD) === shard
+    const version = Atomics.load(this.#words, READ_VERSIONS + shard)
+    return version >= from && version < to
   }
 
   /** Modulo 2^32. */

@@ -1,21 +1,18 @@
 /** A topic partition, and where one thread found its extents last. */
-import { KeyBuilder, TP_BYTES } from '../../codec/keys.ts'
+import { TP_BYTES } from '../../codec/keys.ts'
 import type { Shape } from '../../codec/shape.ts'
 import type { ExtentStart } from '../../codec/table/extent-starts.ts'
-import { ListPlace } from './list-place.ts'
-
-const keys = new KeyBuilder()
+import { ExtentHints } from './extent-hints.ts'
 
 /** A lookup asks a table of each level, and all of level 0. */
 const TABLES_MAX = 16
 /** The numbers that a place keeps about a table. */
 const NUMBERS = 5
 
-export class ExtentsPlace extends ListPlace {
+/** It is itself the hints for the newest memtable, which spares a lookup a load. */
+export class ExtentsPlace extends ExtentHints {
   /** As in keys: topic UUID and partition, 20 bytes. Do not change it. */
   readonly tp: Uint8Array
-  /** Where the last search in a memtable began. Only for loading that memory ahead. */
-  topBlock = 0
   /** The number of the table that was asked last. */
   table = 0
   /** Its blocks that may have extents of the partition; none when first > last. */
@@ -99,10 +96,6 @@ export class ExtentsPlace extends ListPlace {
       else low = middle + 1
     }
     return low
-  }
-
-  protected prefix(): Uint8Array {
-    return keys.extentPrefix(this.tp)
   }
 }
 

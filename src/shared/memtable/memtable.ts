@@ -8,14 +8,15 @@
  * Threads: the shard's worker inserts; any thread reads meanwhile.
  *
  * Memory order: a list's words come before its link in the directory, and a node's words before the
- * store of `last`, both by RowNodes.link(). A reader may find an old `last`, and follows the chain
- * from there. A hash table's words come before its address, by Atomics.store.
+ * stores of `last` and word 4, all by RowNodes.link(). A reader may find an old `last`, and follows
+ * the chain from there. A hash table's words come before its address, by Atomics.store.
  *
  *   word  0      never used: address 0 means "nothing"
  *   word  1      words used (arena.ts). Readers may see an old number
  *   word  2      rows inserted. Readers may see an old number
  *   word  3      1 when the arena had no room to enter a key into the lanes of its list
- *   words 4..    the directory's list
+ *   word  4      the node of an extent that was last put at the front of its list
+ *   words 5..    the directory's list
  *   then         arena
  *
  * A list is { first node, last node, rows, address of its hash table or 0, its prefix's node in the
@@ -35,10 +36,10 @@ import { nodeWords, RowNodes, SearchKey } from './row-nodes.ts'
 import { RowSource } from './row-source.ts'
 import { GROWTH_WORDS_MAX, LANES_WORDS, SkipList } from './skip-list.ts'
 
-const WORD = { used: 1, rows: 2, lacksKeys: 3 } as const
+const WORD = { used: 1, rows: 2, lacksKeys: 3, front: 4 } as const
 export const LIST = { first: 0, last: 1, rows: 2, table: 3, node: 4, lanes: 5 } as const
 const LIST_WORDS: number = LIST.lanes + LANES_WORDS
-const DIRECTORY = 4
+const DIRECTORY = 5
 /** Every snapshot sees all prefixes, so searches of the directory ignore their sequence. */
 const PREFIX_SEQUENCE = 1
 export const RESERVED_WORDS: number = DIRECTORY + LIST_WORDS
@@ -104,6 +105,11 @@ export class Memtable {
   /** Other threads may see an old number. */
   get usedBytes(): number {
     return this.arena.usedBytes
+  }
+
+  /** Changes whenever a partition's extents get another first node (extent-hints.ts). */
+  get frontNode(): number {
+    return this.arena.atomics[WORD.front]
   }
 
   // -------------------------------------------------------------- writer
@@ -172,6 +178,8 @@ export class Memtable {
     const taken = wordsFor(1, this.#prefix.length + key.length + valueLength)
     this.arena.promisedWords = Math.max(0, this.arena.promisedWords - taken)
     this.#link(list, node, key)
+    const isExtent = this.#prefix.words[0] >>> 24 === ROW_TYPE.extent
+    if (isExtent && this.#words[list] === node) this.#words[WORD.front] = node
     this.#words[WORD.rows]++
     return true
   }

@@ -136,6 +136,19 @@ export function nodeWords(keyLength: number, valueLength: number): number {
   return NODE.keyWords + ((keyLength + 3) >>> 2) + ((valueLength + 3) >>> 2)
 }
 
+/** RowNodes.valueStart() in a list of numbers, without a load. */
+export function numberValueStart(node: number): number {
+  return (node + NODE.keyWords + 2) * 4
+}
+
+/**
+ * Loads the start of a node and the next cache line, which has the rest of an extent.
+ * @returns a number that the caller has to keep, or the compiler drops the loads
+ */
+export function touchNode(words: Int32Array, node: number): number {
+  return words[node] ^ words[node + LINE_WORDS]
+}
+
 export class RowNodes {
   readonly arena: Arena
   readonly #words: Uint32Array
@@ -183,13 +196,17 @@ export class RowNodes {
     return (this.#words[node + NODE.key] & SUPERSEDED_BIT) !== 0
   }
 
-  /**
-   * Loads the start of a node and the next cache line, which has the rest of an extent. Else the
-   * load of the value would have to wait for the length of the key.
-   * @returns a number that the caller has to keep, or the compiler drops the loads
-   */
-  touch(node: number): number {
-    return this.arena.atomics[node] ^ this.arena.atomics[node + LINE_WORDS]
+  /** Whether a node is no delete, and the newest version of its key, which `sequence` sees. */
+  isNewestPut(node: number, sequence: number): boolean {
+    const { atomics } = this.arena
+    // Both flags are sign bits.
+    const flags = atomics[node + NODE.value] | atomics[node + NODE.key]
+    return flags >= 0 && this.sequenceOf(node) <= sequence
+  }
+
+  /** The key of a node in a list of numbers. */
+  numberKey(node: number): number {
+    return this.#words[node + NODE.keyWords] * TWO_32 + this.#words[node + NODE.keyWords + 1]
   }
 
   /** The node after `node`, or the first node of a list; 0 at the end. */

@@ -1,8 +1,8 @@
 /**
- * One lookup of an offset on its way through memtables and tables (view/extent-lookup.ts). It names
+ * One lookup of an offset on its way through tables (view/extent-lookup.ts). It names
  * their memory, so it is good only as long as that is, and nobody keeps it.
  */
-import { type ExtentBytes, lastOffsetAt } from '../../codec/located-extent.ts'
+import { lastOffsetAt } from '../../codec/located-extent.ts'
 import type { BlockBytes } from '../../codec/table/block-cursor.ts'
 import type { ExtentsPlace } from '../memtable/extents-place.ts'
 
@@ -13,25 +13,19 @@ export const UNCLEAR = 1
 export const FOUND = 2
 export type Outcome = typeof NOT_HERE | typeof UNCLEAR | typeof FOUND
 
-const NO_BYTES: Uint8Array = new Uint8Array(0)
+const NO_BYTES: DataView = new DataView(new ArrayBuffer(0))
 
-export class OffsetLookup implements ExtentBytes {
+export class OffsetLookup {
   readonly place: ExtentsPlace
   readonly offset: number
-  /** The position in its batch. */
-  readonly row: number
-  /** Kept up to date only in a batch. */
-  outcome: Outcome = NOT_HERE
   /**
    * The base offset of the last deleted extent that the lookup has met, or -1. Older sources may
    * still have the extents up to there; later ones are not deleted.
    */
-  deletedAt = -1
+  deletedAt: number
 
-  /** Where the search of a source goes on: a node of a memtable, or a table of a level. */
+  /** Where the search of a source goes on: a table of a level. */
   near = 0
-  /** On the way to that node, the block of the skip list (view/lane-descent.ts). */
-  laneBlock = 0
   /** The block of the table `near` that should have the extent; undefined when no block may. */
   block: BlockBytes | undefined = undefined
   blockNumber = 0
@@ -39,21 +33,21 @@ export class OffsetLookup implements ExtentBytes {
   isLikely = false
 
   /** The extent, when it is FOUND. */
-  bytes: Uint8Array = NO_BYTES
+  view: DataView = NO_BYTES
   valueStart = 0
   baseOffset = 0
 
-  constructor(place: ExtentsPlace, offset: number, row = 0) {
+  constructor(place: ExtentsPlace, offset: number, deletedAt: number) {
     this.place = place
     this.offset = offset
-    this.row = row
+    this.deletedAt = deletedAt
   }
 
   /** A source's last row at or before the offset is this extent. */
-  meetExtent(baseOffset: number, bytes: Uint8Array, valueStart: number): Outcome {
-    if (lastOffsetAt(bytes, valueStart) < this.offset) return NOT_HERE
+  meetExtent(baseOffset: number, view: DataView, valueStart: number): Outcome {
+    if (lastOffsetAt(view, valueStart) < this.offset) return NOT_HERE
     if (baseOffset <= this.deletedAt) return UNCLEAR
-    this.bytes = bytes
+    this.view = view
     this.valueStart = valueStart
     this.baseOffset = baseOffset
     return FOUND

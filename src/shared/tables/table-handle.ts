@@ -216,7 +216,7 @@ export class TableHandle {
     const line = lineAtOrBefore(block, lookup.offset)
     const value = line === NEEDS_CURSOR ? line : valueOfLine(block, line, sequence)
     return value !== NEEDS_CURSOR && this.#isOwned(block, blockNumber, place)
-      ? lookup.meetExtent(baseOffsetAt(block.view, line), block.bytes, value)
+      ? lookup.meetExtent(baseOffsetAt(block.view, line), block.view, value)
       : this.#seekExtent(lookup, block, sequence)
   }
 
@@ -251,7 +251,7 @@ export class TableHandle {
       (cursor.isFirstRow && (block === 0 || cursor.compareKey(index.separator(block - 1)) !== 0))
     if (!isNewest || cursor.sequence > sequence) return UNCLEAR
     if (cursor.isDelete) return lookup.meetDelete(baseOffset)
-    return lookup.meetExtent(baseOffset, cursor.bytes, cursor.valueStart)
+    return lookup.meetExtent(baseOffset, cursor.view, cursor.valueStart)
   }
 
   /** Tells the place which blocks may have extents of its partition, and where these begin. */

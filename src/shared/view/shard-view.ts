@@ -19,9 +19,10 @@ import { type ColdRead, misses } from '../tables/cold-read.ts'
 import { FOUND, OffsetLookup } from '../tables/offset-lookup.ts'
 import { TableHandle } from '../tables/table-handle.ts'
 import type { TableRowCursor } from '../tables/table-row-cursor.ts'
-import { extentInMemtables, extentInTables } from './extent-lookup.ts'
+import { extentInTables } from './extent-lookup.ts'
 import { type AppendSearch, LastAppend, NEEDS_MERGE } from './last-append.ts'
 import { LevelCursor } from './level-cursor.ts'
+import { ALL_HIDDEN, extentInMemtables } from './memtable-lookup.ts'
 import { MergedScan } from './merged-scan.ts'
 import { findTable, OpenTables, type TableSource } from './open-tables.ts'
 import {
@@ -135,11 +136,12 @@ export class ShardView {
    */
   findExtent(place: ExtentsPlace, offset: number): ExtentLocation | undefined {
     const { sequence } = this
-    const lookup = new OffsetLookup(place, offset)
-    const outcome =
-      extentInMemtables(this.#memtables, lookup, sequence) ||
-      extentInTables(this.#tables, lookup, sequence)
-    return outcome === FOUND ? locateExtent(lookup) : undefined
+    const found = extentInMemtables(this.#memtables, place, offset, sequence)
+    if (typeof found !== 'number') return found
+    const lookup = new OffsetLookup(place, offset, found)
+    if (found === ALL_HIDDEN || extentInTables(this.#tables, lookup, sequence) !== FOUND)
+      return undefined
+    return locateExtent(lookup.view, lookup.valueStart, lookup.baseOffset)
   }
 
   /**

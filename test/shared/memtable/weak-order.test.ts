@@ -7,7 +7,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { KeyBuilder } from '../../../src/codec/keys.ts'
-import { SeatWords } from '../../../src/main/sharing/seat-words.ts'
 import { Memtable } from '../../../src/shared/memtable/memtable.ts'
 import { MemtableCursor } from '../../../src/shared/memtable/memtable-cursor.ts'
 import { SearchKey } from '../../../src/shared/memtable/row-nodes.ts'
@@ -122,20 +121,3 @@ for (const [scene, { visible, written, isDrawn }] of Object.entries(SCENES)) {
     })
   }
 }
-
-test('the shard of a read is ordered behind the end of the read before', () => {
-  const { memory } = new SeatWords()
-  const SHARD = 77
-  const stores = storesOf(
-    memory,
-    () => new SeatWords(memory),
-    seat => {
-      seat.beginRead(1, 9)
-      seat.endRead()
-      seat.beginRead(SHARD, 9)
-    },
-  )
-  const end = stores.find(({ value }) => value === 0)
-  const shard = stores.find(({ value }) => value === SHARD)
-  assert.ok(end && shard && shard.orderedUpTo >= end.time)
-})

@@ -1,0 +1,109 @@
+/**
+ * The lookups of one call, in all shards, with their state in typed arrays. They ask memtables
+ * (memtable-lookup.ts) and then tables in short passes, a window of rows at a time. A pass loads
+ * what the next one needs, so the processor waits for the cache misses of all rows at once.
+ */
+import {
+  type LocatedExtent,
+  type LocatedExtents,
+  lastOffsetAt,
+  locateExtent,
+  locateExtentInto,
+} from '../../codec/located-extent.ts'
+import type { ExtentsPlace } from '../memtable/extents-place.ts'
+import type { Memtable } from '../memtable/memtable.ts'
+import { FOUND, NOT_HERE, type Outcome, UNCLEAR } from '../tables/offset-lookup.ts'
+import type { OpenTables } from './open-tables.ts'
+
+/** What so many rows load stays in the first cache until the next pass. */
+export const WINDOW = 64
+
+const NO_WORDS = new Int32Array(0)
+
+/** One state of a shard. */
+export interface BatchShard {
+  /** Newest first, without empty ones. */
+  readonly memtables: readonly Memtable[]
+  readonly tables: OpenTables
+  readonly sequence: number
+}
+
+export class LookupBatch<Shard extends BatchShard = BatchShard> {
+  readonly capacity: number
+  /** By row. */
+  readonly places: ExtentsPlace[]
+  readonly offsets: Float64Array
+  readonly shardOf: Int32Array
+  readonly outcomes: Uint8Array
+  /** See OffsetLookup.deletedAt. */
+  readonly deletedAt: Float64Array
+  /** By number; only those that the rows name. */
+  readonly shards: Shard[] = []
+  /** The rows of the window that go on to the next source. */
+  readonly open: Int32Array = new Int32Array(WINDOW)
+  openCount = 0
+  /** The answers go into one of these two. */
+  #objects: unknown[] | undefined = undefined
+  #columns: LocatedExtents | undefined = undefined
+  #idWords: Int32Array = NO_WORDS
+
+  constructor(capacity: number) {
+    this.capacity = capacity
+    this.places = new Array(capacity)
+    this.offsets = new Float64Array(capacity)
+    this.shardOf = new Int32Array(capacity)
+    this.outcomes = new Uint8Array(capacity)
+    this.deletedAt = new Float64Array(capacity)
+  }
+
+  set(row: number, shard: number, place: ExtentsPlace, offset: number): void {
+    this.places[row] = place
+    this.offsets[row] = offset
+    this.shardOf[row] = shard
+    this.outcomes[row] = NOT_HERE
+    this.deletedAt[row] = -1
+  }
+
+  answerAs(objects: (LocatedExtent | unknown)[]): void {
+    this.#objects = objects
+  }
+
+  /** @param idWords the memory of the columns' ids */
+  answerInto(columns: LocatedExtents, idWords: Int32Array): void {
+    this.#columns = columns
+    this.#idWords = idWords
+  }
+
+  /** Lets go of the caller's answers. */
+  end(): void {
+    this.#objects = undefined
+    this.#columns = undefined
+    this.#idWords = NO_WORDS
+  }
+
+  /** A source's last row at or before the row's offset is this extent. Answers if it is FOUND. */
+  meetExtent(row: number, baseOffset: number, view: DataView, valueStart: number): Outcome {
+    if (lastOffsetAt(view, valueStart) < this.offsets[row]) return NOT_HERE
+    return this.meetHolder(row, baseOffset, view, valueStart)
+  }
+
+  /** As meetExtent(), for an extent that is known to hold the offset. */
+  meetHolder(row: number, baseOffset: number, view: DataView, valueStart: number): Outcome {
+    if (baseOffset <= this.deletedAt[row]) return UNCLEAR
+    const objects = this.#objects
+    if (objects !== undefined) objects[row] = locateExtent(view, valueStart, baseOffset)
+    else {
+      const columns = this.#columns as LocatedExtents
+      columns.baseOffsets[row] = baseOffset
+      locateExtentInto(view, valueStart, columns, this.#idWords, row)
+    }
+    this.outcomes[row] = FOUND
+    return FOUND
+  }
+
+  /** A source's last row at or before the row's offset is a delete. */
+  meetDelete(row: number, baseOffset: number): Outcome {
+    if (baseOffset > this.deletedAt[row]) this.deletedAt[row] = baseOffset
+    return NOT_HERE
+  }
+}

@@ -1,0 +1,260 @@
+/**
+ * Lookups of offsets in memtables, by the rules of extent-lookup.ts: one, or a batch in passes.
+ *
+ * A lookup mostly waits for memory, so it counts the loads whose address another load gives. A
+ * load that only decides a branch is not among them: the processor guesses, and goes on.
+ *
+ *   1. the partition's place, which has its hints (extent-hints.ts)
+ *   2. in a list of more than one block, an entry of each upper lane
+ *   3. the entry of lane 0, at a guessed address, together with the head of its block
+ *   4. the node, both cache lines at once
+ *
+ * An offset in or right behind the extent that was found last needs only 1 and 4, and a memtable
+ * that has only later extents only 1.
+ *
+ * Invariant: hints and lanes only name a node of the list. It is the answer if its own key, flags,
+ * sequence and last offset say so. Else the chain of nodes tells which row is the last one.
+ */
+import { type LocatedExtent, lastOffsetAt, locateExtent } from '../../codec/located-extent.ts'
+import type { ExtentHints } from '../memtable/extent-hints.ts'
+import type { ExtentsPlace } from '../memtable/extents-place.ts'
+import {
+  isLaneAboveLowest,
+  isLowestLane,
+  keyOfEntry,
+  numberEntry,
+} from '../memtable/lane-blocks.ts'
+import type { Memtable } from '../memtable/memtable.ts'
+import { numberValueStart, SearchKey, touchNode } from '../memtable/row-nodes.ts'
+import { type LookupBatch, WINDOW } from './lookup-batch.ts'
+
+/** As `deletedAt`: no older source may answer, and only a merging scan can tell. */
+export const ALL_HIDDEN: number = Number.POSITIVE_INFINITY
+
+/** Scratch; lookups never nest. */
+const after = new SearchKey()
+/** Never read. Writing here keeps the compiler from dropping the loads ahead. */
+const touched = new Int32Array(1)
+
+/**
+ * @param memtables newest first
+ * @returns the extent; else the `deletedAt` with which the lookup goes on to the tables
+ */
+export function extentInMemtables(
+  memtables: readonly Memtable[],
+  place: ExtentsPlace,
+  offset: number,
+  sequence: number,
+): LocatedExtent | number {
+  let deletedAt = -1
+  let hints: ExtentHints | undefined
+  for (let at = 0; at < memtables.length && deletedAt !== ALL_HIDDEN; at++) {
+    const memtable = memtables[at]
+    if (memtable.rowCount === 0) continue
+    hints = hints === undefined ? place : hints.older
+    if (hints.isAbove(memtable, place, offset, sequence)) continue
+    const { nodes, arena } = memtable
+    const near = hints.recent(arena.atomics, offset) || descend(arena.atomics, hints, offset)
+    touched[0] = touchNode(arena.atomics, near)
+    const node = holderOf(memtable, hints, near, offset, sequence)
+    if (node > 0) {
+      const baseOffset = nodes.numberKey(node)
+      if (baseOffset <= deletedAt) return ALL_HIDDEN
+      return locateExtent(arena.data, numberValueStart(node), baseOffset)
+    }
+    deletedAt = Math.max(deletedAt, hiddenBy(memtable, -node | 0, sequence))
+  }
+  return deletedAt
+}
+
+/** @returns the node that the lanes have for the offset, or 0 */
+function descend(words: Int32Array, hints: ExtentHints, offset: number): number {
+  let block = hints.top
+  let ahead = hints.entryAhead(block, hints.firstKey, offset)
+  while (block !== 0) {
+    touched[0] = words[ahead < words.length ? ahead : 0]
+    const entry = numberEntry(words, block, offset, hints)
+    if (isLowestLane(words, block)) return words[entry]
+    ahead = aheadOf(words, hints, block, entry, offset)
+    block = words[entry]
+  }
+  return 0
+}
+
+/** What the search will load in the block that an entry of an upper lane leads to. */
+function aheadOf(
+  words: Int32Array,
+  hints: ExtentHints,
+  block: number,
+  entry: number,
+  offset: number,
+): number {
+  const below = words[entry]
+  if (!isLaneAboveLowest(words, block)) return below
+  return hints.entryAhead(below, keyOfEntry(words, block, entry, hints.firstKey), offset)
+}
+
+/**
+ * @param near a node of the list, or 0
+ * @returns the node of the extent that holds the offset; else the last row at or before the offset,
+ *   negated, or 0
+ */
+function holderOf(
+  memtable: Memtable,
+  hints: ExtentHints,
+  near: number,
+  offset: number,
+  sequence: number,
+): number {
+  if (holds(memtable, hints, near, offset, sequence)) return near
+  const node = lastRow(memtable, hints, near, offset)
+  return node !== near && holds(memtable, hints, node, offset, sequence) ? node : -node | 0
+}
+
+function holds(
+  { nodes, arena }: Memtable,
+  hints: ExtentHints,
+  node: number,
+  offset: number,
+  sequence: number,
+): boolean {
+  if (node === 0 || !nodes.isNewestPut(node, sequence)) return false
+  const baseOffset = nodes.numberKey(node)
+  const lastOffset = lastOffsetAt(arena.data, numberValueStart(node))
+  if (offset < baseOffset || offset > lastOffset) return false
+  hints.noteFound(arena.atomics, node, baseOffset, lastOffset)
+  return true
+}
+
+/** The oldest version of the last key at or before the offset; 0 when there is none. */
+function lastRow(memtable: Memtable, hints: ExtentHints, near: number, offset: number): number {
+  const { nodes } = memtable
+  if (near !== 0 && nodes.numberKey(near) <= offset) {
+    const next = nodes.next(near)
+    if (next === 0 || nodes.numberKey(next) > offset) return near
+  }
+  // The list may have got lanes, a larger block or another lane.
+  hints.top = memtable.topBlock(hints.list)
+  return memtable.seekBefore(hints.list, after.setNumber(offset + 1))
+}
+
+/** Up to which base offset a last row that does not hold the offset hides older sources. */
+function hiddenBy({ nodes }: Memtable, node: number, sequence: number): number {
+  if (node === 0) return -1
+  if (nodes.isSuperseded(node) || nodes.sequenceOf(node) > sequence) return ALL_HIDDEN
+  return nodes.isDelete(node) ? nodes.numberKey(node) : -1
+}
+
+// ---------------------------------------------------------------- batches
+
+/** The searches of a round, in which each open row asks one memtable. */
+const rows = new Int32Array(WINDOW)
+/** The block that a search has come to; 0 when it has its node. */
+const blocks = new Int32Array(WINDOW)
+/** The address that it will load next: an entry, and at last the node. */
+const aheads = new Int32Array(WINDOW)
+const hintsOf: ExtentHints[] = new Array(WINDOW)
+/** Cleared after each window: they would keep the memory of memtables. */
+const wordsOf: (Int32Array | undefined)[] = new Array(WINDOW).fill(undefined)
+
+/** Answers the open rows of a batch that memtables have, and leaves open those for the tables. */
+export function extentsInMemtables(batch: LookupBatch): void {
+  const { shards, shardOf, open } = batch
+  let rounds = 0
+  for (let at = 0; at < batch.openCount; at++) {
+    rounds = Math.max(rounds, shards[shardOf[open[at]]].memtables.length)
+  }
+  for (let age = 0; age < rounds && batch.openCount > 0; age++) {
+    const count = beginSearches(batch, age)
+    while (descendOneLane(batch, count));
+    endSearches(batch, age, count)
+  }
+}
+
+/** Takes the open rows that their shard's memtable of this age may have. @returns how many */
+function beginSearches(batch: LookupBatch, age: number): number {
+  const { shards, shardOf, places, offsets, open, openCount } = batch
+  let count = 0
+  let passed = 0
+  for (let at = 0; at < openCount; at++) {
+    const row = open[at]
+    const { memtables, sequence } = shards[shardOf[row]]
+    if (age >= memtables.length) {
+      open[passed++] = row
+      continue
+    }
+    const memtable = memtables[age]
+    const place = places[row]
+    const offset = offsets[row]
+    let hints: ExtentHints = place
+    for (let newer = 0; newer < age; newer++) hints = hints.older
+    if (hints.isAbove(memtable, place, offset, sequence)) {
+      open[passed++] = row
+      continue
+    }
+    const words = memtable.arena.atomics
+    const recent = hints.recent(words, offset)
+    const block = recent === 0 ? hints.top : 0
+    rows[count] = row
+    blocks[count] = block
+    aheads[count] = block === 0 ? recent : hints.entryAhead(block, hints.firstKey, offset)
+    hintsOf[count] = hints
+    wordsOf[count++] = words
+  }
+  batch.openCount = passed
+  return count
+}
+
+/** @returns whether a search is still above lane 0 */
+function descendOneLane({ offsets }: LookupBatch, count: number): boolean {
+  let loaded = 0
+  for (let at = 0; at < count; at++) {
+    const words = wordsOf[at] as Int32Array
+    const ahead = aheads[at]
+    loaded ^= words[blocks[at]] ^ words[ahead < words.length ? ahead : 0]
+  }
+  touched[0] = loaded
+  let isAbove = false
+  for (let at = 0; at < count; at++) {
+    const block = blocks[at]
+    if (block === 0) continue
+    const words = wordsOf[at] as Int32Array
+    const offset = offsets[rows[at]]
+    const entry = numberEntry(words, block, offset, hintsOf[at])
+    const target = words[entry]
+    if (target === 0 || isLowestLane(words, block)) {
+      blocks[at] = 0
+      aheads[at] = target
+    } else {
+      blocks[at] = target
+      aheads[at] = aheadOf(words, hintsOf[at], block, entry, offset)
+      isAbove = true
+    }
+  }
+  return isAbove
+}
+
+/** Lets the nodes decide. Rows that go on to an older source are open again. */
+function endSearches(batch: LookupBatch, age: number, count: number): void {
+  const { shards, shardOf, offsets, open } = batch
+  let loaded = 0
+  for (let at = 0; at < count; at++) {
+    loaded ^= touchNode(wordsOf[at] as Int32Array, aheads[at])
+    wordsOf[at] = undefined
+  }
+  touched[0] = loaded
+  for (let at = 0; at < count; at++) {
+    const row = rows[at]
+    const { memtables, sequence } = shards[shardOf[row]]
+    const memtable = memtables[age]
+    const node = holderOf(memtable, hintsOf[at], aheads[at], offsets[row], sequence)
+    if (node > 0) {
+      const { nodes, arena } = memtable
+      batch.meetHolder(row, nodes.numberKey(node), arena.data, numberValueStart(node))
+      continue
+    }
+    const hidden = hiddenBy(memtable, -node | 0, sequence)
+    batch.meetDelete(row, hidden)
+    if (hidden !== ALL_HIDDEN) open[batch.openCount++] = row
+  }
+}
