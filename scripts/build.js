@@ -7,10 +7,20 @@
  *   changed       the same, but only the sources that have changed, for `npm run test:one`
  *   unbundled     .build as tsc writes it, for coverage
  *
- * Bundling only makes a start faster. What tsc writes also works without it.
+ * Bundling only makes a start faster, and the broker's AssemblyScript only its checks of batches.
+ * What tsc writes also works without them.
  */
-import { chmodSync, cpSync, existsSync, mkdirSync, rmSync, symlinkSync } from 'node:fs'
+import {
+  chmodSync,
+  cpSync,
+  existsSync,
+  mkdirSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs'
 import { join, resolve } from 'node:path'
+import { assemble } from './assemble.js'
 import { bundle } from './bundle.js'
 import { compileFiles, readStamps, sourceStamps, tsc, writeStamps } from './compile.js'
 
@@ -19,7 +29,7 @@ const remove = path => rmSync(path, { recursive: true, force: true })
 async function buildPackage(home, target, command) {
   remove(target)
   tsc('-p', join(home, 'tsconfig.build.json'), '--outDir', target)
-  await bundle(join(home, 'src'), target)
+  await bundle(join(home, 'src'), target, assemble(join(home, 'src')))
   chmodSync(join(target, command), 0o755)
 }
 
@@ -40,8 +50,17 @@ async function buildTests(bundled, old = {}) {
   const stale = bundled.filter(folder => existsSync(folder) && isStale(folder))
   // Bundling replaces compiled modules, so a package is compiled as a whole.
   compileFiles(all.filter(file => changed.has(file) || stale.some(folder => isIn(file, folder))))
-  for (const folder of stale) await bundle(folder, join('.build', folder))
+  for (const folder of stale) await bundle(folder, join('.build', folder), assemble(folder))
+  if (!bundled.includes('broker/src')) writeAssembled('broker/src')
   writeStamps(stamps)
+}
+
+function writeAssembled(folder) {
+  for (const [module, code] of Object.entries(assemble(folder))) {
+    const file = join('.build', folder, module.replace(/ts$/, 'js'))
+    writeFileSync(file, code)
+    remove(`${file}.map`)
+  }
 }
 
 const isIn = (file, folder) => file.startsWith(`${folder}/`)

@@ -12,7 +12,7 @@
  * starts without Node's loader of ES modules.
  */
 import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
-import { dirname, join, relative, resolve, sep } from 'node:path'
+import { basename, dirname, join, relative, resolve, sep } from 'node:path'
 import { build, transform } from 'esbuild'
 import { sourcesIn } from './compile.js'
 
@@ -36,14 +36,19 @@ const specifierOf = (folder, file) => `./${relative(folder, file).split(sep).joi
 const withEnding = (file, ending) => file.slice(0, file.lastIndexOf('.')) + ending
 const plugin = (setup, ...more) => ({ name: setup.name, setup: build => setup(build, ...more) })
 
-/** @param source the folder of a package's sources @param target where tsc has compiled them to */
-export async function bundle(source, target) {
-  await bundleModules(resolve(source), resolve(target))
-  await bundleThreads(resolve(source), resolve(target))
+/**
+ * @param source the folder of a package's sources
+ * @param target where tsc has compiled them to
+ * @param generated the code that replaces some of its modules, by their paths in `source`
+ */
+export async function bundle(source, target, generated) {
+  const replacing = plugin(useGenerated, resolve(source), generated)
+  await bundleModules(resolve(source), resolve(target), replacing)
+  await bundleThreads(resolve(source), resolve(target), replacing)
 }
 
-async function bundleModules(source, target) {
-  const plugins = [plugin(keepPlaces, source), plugin(requireStore)]
+async function bundleModules(source, target, replacing) {
+  const plugins = [replacing, plugin(keepPlaces, source), plugin(requireStore)]
   const options = { ...COMMON, absWorkingDir: source, plugins }
   const entryPoints = Object.values(ENTRIES).filter(entry => existsSync(join(source, entry)))
   const { inputs } = await metafileOf({ ...options, entryPoints, sourcemap: false })
@@ -60,7 +65,7 @@ async function bundleModules(source, target) {
   }
 }
 
-async function bundleThreads(source, target) {
+async function bundleThreads(source, target, replacing) {
   const entries = sourcesIn(source).filter(file => file.endsWith('-thread.cts'))
   const workers = entries.map(file => `${file.slice(0, -'thread.cts'.length)}worker.ts`)
   const options = {
@@ -70,7 +75,7 @@ async function bundleThreads(source, target) {
     outExtension: { '.js': '.cjs' },
     define: { 'import.meta.url': '__filename' },
   }
-  const plugins = source === STORE ? [] : [plugin(copyHelpers)]
+  const plugins = source === STORE ? [replacing] : [replacing, plugin(copyHelpers)]
   await build({ ...options, entryPoints: workers, plugins })
   await build({
     ...options,
@@ -110,6 +115,14 @@ function tableOf(modules) {
 /** Code that exports a module's part of a bundle. */
 function exportFrom(bundle, module, names) {
   return `export const { ${names.join(', ')} } = ${bundle}[${quoted(module)}]()\n`
+}
+
+function useGenerated({ onLoad }, source, generated) {
+  for (const [module, contents] of Object.entries(generated)) {
+    onLoad({ filter: new RegExp(basename(module)) }, ({ path }) =>
+      path === join(source, module) ? { contents } : undefined,
+    )
+  }
 }
 
 /** A module in the bundle has the URL of its compiled file, and import() loads compiled files. */

@@ -7,13 +7,18 @@ import { join } from 'node:path'
 const TSC = join(createRequire(import.meta.url).resolve('typescript/package.json'), '../bin/tsc')
 const STAMPS = '.build/stamps.json'
 /** A change to one of these outdates all of .build. */
-const RECIPE = ['scripts/build.js', 'scripts/bundle.js', 'tsconfig.json', 'tsconfig.test.json']
+const RECIPE = [
+  ...['scripts/assemble.js', 'scripts/build.js', 'scripts/bundle.js'],
+  ...['tsconfig.json', 'tsconfig.test.json', 'broker/assembly/loops.ts'],
+]
 
-/** Ends this process if tsc fails. */
-export function tsc(...args) {
-  const { status } = spawnSync(process.execPath, [TSC, ...args], { stdio: ['ignore', 2, 2] })
+/** Ends this process if the program fails. */
+export function runNode(...args) {
+  const { status } = spawnSync(process.execPath, args, { stdio: ['ignore', 2, 2] })
   if (status !== 0) process.exit(status ?? 1)
 }
+
+export const tsc = (...args) => runNode(TSC, ...args)
 
 /** Compiles these sources into .build. What is left of a deleted one is removed. */
 export function compileFiles(sources) {

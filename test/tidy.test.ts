@@ -83,7 +83,7 @@ interface Import {
 }
 
 const FOLDERS = ['src', 'test', 'bench', 'examples']
-const BROKER_FOLDERS = ['broker/src', 'broker/test', 'broker/bench']
+const BROKER_FOLDERS = ['broker/src', 'broker/assembly', 'broker/test', 'broker/bench']
 const files = [...FOLDERS, ...BROKER_FOLDERS].flatMap(sourcesIn)
 const textOf = new Map(files.map(file => [file, readFileSync(join(root, file), 'utf8')]))
 const isBroker = (file: string): boolean => file.startsWith('broker/src/')

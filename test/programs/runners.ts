@@ -8,6 +8,8 @@ import { execFile } from 'node:child_process'
 import { mkdir, readFile, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { promisify } from 'node:util'
+import { batchBytes } from '../../broker/test/batches.ts'
+import { COMPRESSED } from '../../broker/test/compressors.ts'
 import { temporaryDirectory } from '../support/temporary-directory.ts'
 import { snippetsOf } from './docs/snippets.ts'
 
@@ -29,13 +31,18 @@ const STORE_TEST = `
     await store.close()
   }, 60_000)
 `
+/** In hex, each behind its length. */
+const BATCHES = [COMPRESSED.lz4, COMPRESSED.snappy].map(codec => {
+  const bytes = batchBytes({ values: ['tea'.repeat(20)], timestamps: [Date.now()], codec })
+  return bytes.length.toString(16).padStart(8, '0') + bytes.toString('hex')
+})
 /** A plain socket is its client: those of Kafka libraries need real timers themselves. */
 const BROKER_TEST = `
   import { once } from 'node:events'
   import { connect } from 'node:net'
   import { Broker } from 'waymark-broker'
 
-  test('a broker creates a topic, and ends a fetch that waits', async () => {
+  test('a broker creates a topic, ends a fetch that waits, and decodes batches', async () => {
     const broker = await Broker.start()
     const [host, port] = broker.address.split(':')
     const socket = connect(Number(port), host)
@@ -52,6 +59,19 @@ const BROKER_TEST = `
     const partition = '00000001 00000000 0000000000000000 00100000'
     const fetched = await ask('0001 0004 00000002 ffff', limits, '00000001', topic, partition)
     expect(fetched).toMatch(/74656100000001000000000000/)
+    // Produce 3, of LZ4 and of snappy. Their loops in WebAssembly begin by growing their memory.
+    const { grow } = WebAssembly.Memory.prototype
+    let hasGrown = false
+    WebAssembly.Memory.prototype.grow = function (pages) {
+      hasGrown = true
+      return grow.call(this, pages)
+    }
+    for (const batch of ${JSON.stringify(BATCHES)}) {
+      const head = '0000 0003 00000003 ffff ffff ffff 00007530 00000001'
+      await ask(head, topic, '00000001 00000000', batch)
+    }
+    const values = (await broker.records('tea')).map(({ value }) => String(value))
+    expect([hasGrown, ...values]).toEqual([true, 'tea'.repeat(20), 'tea'.repeat(20)])
     socket.destroy()
     await broker.close()
   }, 60_000)

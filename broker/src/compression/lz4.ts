@@ -120,7 +120,9 @@ function decodeBlock(
 ): number {
   output.copyAt = -1
   for (let at = from; ; ) {
-    at = decodeShortSequences(at, end, output)
+    at = output.hasLoops
+      ? output.decodePlain('lz4', at, end)
+      : decodeShortSequences(at, end, output)
     expectUpTo(at + 1, end)
     const token = input[at++]
     let count = token >> 4
@@ -151,8 +153,9 @@ function decodeBlock(
 }
 
 /**
- * Decodes the common sequences: short, without an overlap within a word, and far from the ends of
- * the block and of the output's room. It refuses nothing: decodeBlock() judges all others.
+ * Where the loops cannot run, decodes the common sequences: short, without an overlap within a
+ * word, and far from the ends of the block and of the output's room. It refuses nothing:
+ * decodeBlock() judges all others.
  * @returns where the first other sequence begins
  */
 function decodeShortSequences(from: number, end: number, output: Output): number {

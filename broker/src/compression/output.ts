@@ -1,9 +1,11 @@
 /**
  * Where snappy and LZ4 put what they decode. Both consist of literals, and of copies of earlier
  * output. Short runs are moved in whole words, so up to SLACK bytes behind the end are overwritten.
+ * The bytes lie in the memory of the loops (loops.ts), where these can run.
  */
+import { Loops, SLACK, WINDOW_BYTES } from './loops.ts'
 
-const SLACK = 8
+const WORD_BYTES = 8
 const FIRST_BYTES = 256 * 1024
 /** From this length on, a call into the engine is faster than a loop. */
 const LONG_RUN = 128
@@ -20,7 +22,7 @@ export class TooLargeError extends Error {
   override readonly name = 'TooLargeError'
 }
 
-/** The last decoder's memory. The next one uses it again, unless it was collected meanwhile. */
+/** Without loops: the last decoder's memory. The next one uses it, unless it was collected. */
 let spare: WeakRef<Buffer> | undefined
 
 export class Output {
@@ -37,12 +39,16 @@ export class Output {
   readonly #input: Buffer
   readonly #sizeBytesMax: number
   #bytes: Buffer
+  #loops = Loops.spare(FIRST_BYTES)
+  /** The part of the input that the loops have. */
+  #windowAt = 0
+  #windowEnd = 0
 
   constructor(input: Buffer, sizeBytesMax: number) {
     this.#input = input
     this.inputWords = wordsOf(input)
     this.#sizeBytesMax = sizeBytesMax
-    this.#bytes = spare?.deref() ?? allocate(FIRST_BYTES)
+    this.#bytes = this.#loops?.output ?? spare?.deref() ?? allocate(FIRST_BYTES)
     this.words = wordsOf(this.#bytes)
     this.room = Math.min(this.#bytes.length - SLACK, sizeBytesMax)
   }
@@ -52,12 +58,32 @@ export class Output {
     return this.#bytes.subarray(from, this.length)
   }
 
+  get hasLoops(): boolean {
+    return this.#loops !== undefined
+  }
+
+  /**
+   * Lets a loop decode what is plain in a block. `from` must not fall from call to call.
+   * @returns where it has stopped: at `from`, if there are no loops
+   */
+  decodePlain(codec: 'lz4' | 'snappy', from: number, end: number): number {
+    const loops = this.#loops
+    if (loops === undefined || from === end) return from
+    if (from >= this.#windowEnd) {
+      this.#windowAt = from
+      this.#windowEnd = Math.min(from + WINDOW_BYTES, this.#input.length)
+      loops.load(this.#input.subarray(from, this.#windowEnd))
+    }
+    const base = this.#windowAt
+    return base + loops[codec](from - base, Math.min(end, this.#windowEnd) - base, this)
+  }
+
   /** Appends bytes of the input. The caller has checked that it has them. */
   literal(from: number, count: number): void {
     const to = this.#extend(count)
     if (count >= FILLED_RUN) {
       this.#bytes.fill(this.#input.subarray(from, from + count), to, to + count)
-    } else if (count >= LONG_RUN || from + count + SLACK > this.#input.length) {
+    } else if (count >= LONG_RUN || from + count + WORD_BYTES > this.#input.length) {
       this.#input.copy(this.#bytes, to, from, from + count)
     } else {
       moveWords(this.inputWords, from, this.words, to, count)
@@ -94,10 +120,14 @@ export class Output {
   #grow(length: number): void {
     if (length > this.#sizeBytesMax) throw new TooLargeError()
     this.room = Math.min(Math.max(length, 4 * this.room), this.#sizeBytesMax)
-    const larger = allocate(this.room)
-    this.#bytes.copy(larger, 0, 0, this.length)
-    this.#bytes = larger
-    this.words = wordsOf(larger)
+    if (this.#loops?.grow(this.room)) this.#bytes = this.#loops.output
+    else {
+      const larger = allocate(this.room)
+      this.#bytes.copy(larger, 0, 0, this.length)
+      this.#bytes = larger
+      this.#loops = undefined
+    }
+    this.words = wordsOf(this.#bytes)
   }
 }
 
@@ -118,7 +148,7 @@ function moveWords(
   to: number,
   count: number,
 ): void {
-  for (let i = 0; i < count; i += 8) {
+  for (let i = 0; i < count; i += WORD_BYTES) {
     target.setInt32(to + i, source.getInt32(from + i, true), true)
     target.setInt32(to + i + 4, source.getInt32(from + i + 4, true), true)
   }

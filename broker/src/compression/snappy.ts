@@ -54,7 +54,9 @@ function decodeBlock(input: Buffer, from: number, end: number, output: Output): 
     sizeBytes += (byte & 0x7f) * 2 ** shift
   }
   output.floor = output.length
-  while (at < end) {
+  for (;;) {
+    at = output.decodePlain('snappy', at, end)
+    if (at === end) break
     const tag = input[at++]
     const kind = tag & 3
     let count = (tag >> 2) + 1

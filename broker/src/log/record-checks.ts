@@ -2,6 +2,7 @@
 import { gzipSync } from 'node:zlib'
 import { CODEC, decompress } from '../compression/decompress.ts'
 import { Flaws } from '../compression/flaws.ts'
+import { Loops } from '../compression/loops.ts'
 import { encodeLz4 } from '../compression/lz4-encoder.ts'
 import { DamageError, TooLargeError } from '../compression/output.ts'
 import { ERROR, type ErrorCode, KafkaError } from '../protocol/errors.ts'
@@ -96,14 +97,37 @@ export class RecordChecks {
    * @throws KafkaError INVALID_RECORD, INVALID_TIMESTAMP, MESSAGE_TOO_LARGE; NoRoomError
    */
   admit(batch: RecordBatch, configs: TopicLimits): RecordBatch {
+    const flaws = new Flaws()
+    const records = this.#recordsOf(batch, flaws)
+    const greatest = this.#checkRecords(batch, records, configs)
+    if (configs.isLogAppendTime) batch.setAppendTime(this.#now)
+    else batch.setCreateTime(greatest)
+    if (flaws.isUnusual) return this.#compressAgain(batch, records, configs.maxMessageBytes)
+    if (flaws.header === undefined) return batch
+    batch.payload.set(flaws.header)
+    return seal(batch, batch.compression)
+  }
+
+  /** @returns the greatest timestamp */
+  #checkRecords(batch: RecordBatch, records: Buffer, configs: TopicLimits): number {
     const { isCompacted, isLogAppendTime, pastMsMax, futureMsMax } = configs
     const oldest = isLogAppendTime ? Number.NEGATIVE_INFINITY : this.#now - pastMsMax
     const newest = isLogAppendTime ? Number.POSITIVE_INFINITY : this.#now + futureMsMax
-    const flaws = new Flaws()
-    const records = this.#recordsOf(batch, flaws)
-    const reader = new RecordReader(batch, records)
     const recordBytesMax =
       batch.compression === 0 ? batch.bytes.length : configs.maxDecompressedBytes
+    const deltas = Loops.holding(records)?.walk(
+      records,
+      batch.recordCount,
+      recordBytesMax,
+      isCompacted,
+    )
+    if (deltas !== undefined) {
+      const first = batch.firstTimestamp
+      const isInRange = first + deltas.min >= oldest && first + deltas.max <= newest
+      if (isInRange) return Math.max(NO_TIMESTAMP, first + deltas.max)
+    }
+
+    const reader = new RecordReader(batch, records)
     const culprits: Culprit[] = []
     let greatest = NO_TIMESTAMP
     let lacksKey = false
@@ -129,12 +153,7 @@ export class RecordChecks {
       const message = 'a compacted topic takes no record without a key'
       throw new RecordsError(ERROR.INVALID_RECORD, message, culprits)
     }
-    if (isLogAppendTime) batch.setAppendTime(this.#now)
-    else batch.setCreateTime(greatest)
-    if (flaws.isUnusual) return this.#compressAgain(batch, records, configs.maxMessageBytes)
-    if (flaws.header === undefined) return batch
-    batch.payload.set(flaws.header)
-    return seal(batch, batch.compression)
+    return greatest
   }
 
   /** LZ4 stays LZ4. The others become gzip, which every client reads. */
