@@ -20,6 +20,7 @@ import {
   BATCH_MESSAGES_MAX,
   type GroupMessage,
   type Message,
+  PATIENT,
   WIRE_MESSAGE_TYPES,
 } from '../../src/codec/raft/raft-messages.ts'
 import { batches, FROM, ONE_OF_EACH, SNAPSHOT, TO, wireMessage } from './wire-messages.ts'
@@ -77,6 +78,13 @@ test('there is one of each type, and they have their golden bytes', () => {
     [...WIRE_MESSAGE_TYPES].sort(),
   )
   assert.equal(toHex(encoded(ONE_OF_EACH)), GOLDEN.map(line => line.replaceAll(' ', '')).join(''))
+})
+
+test('the acknowledgement of a patient follower has its golden bytes', () => {
+  const patient = wireMessage('appendResponse', { term: 6, index: 101, context: PATIENT })
+  const bytes = encoded([[3, patient]])
+  assert.equal(toHex(bytes), '06 03 00 06 00 65 00 00 00 01  00'.replaceAll(' ', ''))
+  assert.deepEqual(decodeRaftBatch(bytes, FROM, TO), grouped([[3, patient]]))
 })
 
 test('one of each type comes back as it was', () => {

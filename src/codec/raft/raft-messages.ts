@@ -8,7 +8,7 @@
  * | vote, preVote | voters | index, logTerm: where the candidate's log ends; transfer |
  * | voteResponse, preVoteResponse | candidate | reject |
  * | append | follower | index, logTerm: the entry before; entries; commit |
- * | appendResponse | leader | index; when reject: rejectHint, logTerm: where to try next |
+ * | appendResponse | leader | index; context; if reject: rejectHint, logTerm: where to try next |
  * | heartbeat, heartbeatResponse | follower, leader | commit; round (main/raft/reads.ts) |
  * | snapshot | follower | snapshot |
  * | timeoutNow | target of a transfer | |
@@ -75,7 +75,7 @@ export interface Message {
   readonly rejectHint: number
   /** Heartbeats are sent in numbered rounds; a response names the round that it answers. */
   readonly round: number
-  /** The number that the caller gave to a read. */
+  /** The number that the caller gave to a read. In an appendResponse: 0 or PATIENT. */
   readonly context: number
   /** A vote that the leader itself asked for: it overrides leases. */
   readonly transfer: boolean
@@ -90,6 +90,9 @@ export interface GroupMessage {
 export const TYPE_MASK = 0x0f
 export const REJECT = 0x40
 export const TRANSFER = 0x80
+
+/** The follower needs no message for a new commit index alone (main/raft/lazy-commit.ts). */
+export const PATIENT = 1
 
 /** Limits of one batch, so that a few bytes cannot become millions of objects. */
 export const BATCH_MESSAGES_MAX = 65_536

@@ -91,7 +91,7 @@ export class ClusterShard {
   ): Promise<ResultOf<N>> {
     const isStale = consistency === 'stale'
     const isHere = isStale
-      ? members.hasReplica(this.number)
+      ? members.usesReplica(this.number)
       : consistency === 'linearizable' && (await members.reads.isConfirmedHere(this.number))
     if (isHere) return this.local.reads.read(name, args, undefined, limits)
     const encode = (): Uint8Array => {
@@ -164,9 +164,9 @@ export class ClusterShard {
     return this.#members?.hasReplica(this.number) ?? true
   }
 
-  /** @throws UNAVAILABLE when this node has no replica of the shard */
+  /** Call it before each use of the replica. @throws UNAVAILABLE when this node has none */
   expectReplica(): void {
-    if (!this.hasReplica()) throw noReplica(this.number)
+    if (this.#members?.usesReplica(this.number) === false) throw noReplica(this.number)
   }
 
   /**

@@ -95,7 +95,7 @@ export class MemberServer {
     const [term, stream, length] = [reader.varint(), reader.varint(), reader.varint()]
     const consistency = CONSISTENCIES[reader.u8()]
     const isStale = consistency === 'stale'
-    this.#refuseUnless(isStale ? this.#members.hasReplica(number) : shard.isLeading, number)
+    this.#refuseUnless(isStale ? this.#members.usesReplica(number) : shard.isLeading, number)
     if (consistency === 'linearizable') await this.#members.reads.confirmed(number)
     const read = shard.reads.readEncoded(reader.raw(reader.remaining), this.#keepsOrder(stream))
     await read.catch(() => {})

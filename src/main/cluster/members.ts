@@ -89,6 +89,12 @@ export class Members {
     return this.context.node.isMember(shard)
   }
 
+  /** As hasReplica(), for a caller that goes on to read or watch it without asking the leader. */
+  usesReplica(shard: number): boolean {
+    this.context.node.replicaRead(shard)
+    return this.hasReplica(shard)
+  }
+
   /** Has another member answer a stale read from its replica. The leader is asked first. */
   async readReplica(shard: number, read: Uint8Array, limits?: CallLimits): Promise<Uint8Array> {
     const { nodeId, callTimeoutMs, transport } = this.context

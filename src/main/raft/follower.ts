@@ -1,6 +1,7 @@
 /** Followers and candidates: how they handle messages, above all those of a leader. */
 import { campaignForTransfer, handleVote } from './election.ts'
 import { NOBODY, type Snapshot } from './entry.ts'
+import { commitForRead, patienceOf } from './lazy-commit.ts'
 import { restoredMembership } from './membership.ts'
 import type { Message } from './message.ts'
 import type { Raft } from './raft.ts'
@@ -19,8 +20,10 @@ export function stepFollower(raft: Raft, received: Message): void {
   const { type, context, index } = received
   if (isFromLeader(received)) followLeader(raft, received)
   else if (type === 'timeoutNow') campaignForTransfer(raft)
-  else if (type === 'readIndexResponse') raft.reads.release(context, index)
-  else if (raft.lead !== NOBODY && (type === 'transferLeader' || type === 'readIndex')) {
+  else if (type === 'readIndexResponse') {
+    commitForRead(raft, received)
+    raft.reads.release(context, index)
+  } else if (raft.lead !== NOBODY && (type === 'transferLeader' || type === 'readIndex')) {
     raft.send(type, raft.lead, received)
   }
 }
@@ -61,7 +64,7 @@ function handleAppend(raft: Raft, received: Message): void {
   }
   const last = log.appendAfter({ term: logTerm, index }, entries, commit)
   if (last !== undefined) {
-    raft.send('appendResponse', from, { index: last })
+    raft.send('appendResponse', from, { index: last, context: patienceOf(raft) })
     return
   }
   const hint = log.lastWithTermAtMost(Math.min(index, log.lastIndex), logTerm)

@@ -2,6 +2,7 @@
 import { decodeConfigChange } from '../../codec/raft/config-change.ts'
 import { isJoint } from './configuration.ts'
 import { CONFIG_KIND, NOBODY, type Proposal, REFUSED_KIND } from './entry.ts'
+import { isToldAtOnce, notePatience } from './lazy-commit.ts'
 import type { Message } from './message.ts'
 import type { Progress } from './progress.ts'
 import type { Raft } from './raft.ts'
@@ -11,6 +12,7 @@ import {
   advanceCommit,
   appendOwn,
   broadcastAppend,
+  broadcastCommit,
   broadcastHeartbeat,
   sendAppend,
   sendTimeoutNow,
@@ -98,11 +100,18 @@ export function stepLeader(raft: Raft, received: Message): void {
 
 function handleAppendResponse(raft: Raft, progress: Progress, received: Message): void {
   progress.isActive = true
+  const beginsToWait = notePatience(raft, progress, received)
   if (received.reject) backtrack(raft, progress, received)
   else if (progress.acknowledge(received.index)) feed(raft, progress, received)
   else if (progress.match === received.index && progress.state === 'probe') {
     feed(raft, progress, received)
-  }
+  } else if (beginsToWait) tellCommit(raft, progress, received.from)
+}
+
+/** Sends the follower the commit index, if that is news which it needs now. */
+function tellCommit(raft: Raft, progress: Progress, to: number): void {
+  const isDue = progress.canLearnCommit(raft.log.committed) && isToldAtOnce(raft, progress)
+  if (isDue) sendAppend(raft, to, true)
 }
 
 /**
@@ -128,8 +137,8 @@ function feed(raft: Raft, progress: Progress, { from, index }: Message): void {
     progress.becomeReplicate()
   }
   const isOther = from !== raft.id
-  if (advanceCommit(raft)) broadcastAppend(raft)
-  else if (isOther && progress.canLearnCommit(raft.log.committed)) sendAppend(raft, from, true)
+  if (advanceCommit(raft)) broadcastCommit(raft)
+  else if (isOther) tellCommit(raft, progress, from)
   if (!isOther) return
   while (sendAppend(raft, from, false)) {
     // Messages are limited in size, so several may be needed to fill the window.

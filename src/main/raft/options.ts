@@ -61,6 +61,11 @@ export interface RaftOptions extends RaftLimits {
    * append everything in a ready before they apply anything. Default off.
    */
   readonly applyBeforeAppend: boolean
+  /**
+   * Followers that do not wait for it learn the commit of entries of this kind only with the next
+   * append or heartbeat (lazy-commit.ts). Default: none.
+   */
+  readonly lazyKind: number | undefined
   /** The newest entry that the state machine has. Default 0: all that was cut off the log. */
   readonly applied: number
   /** The size of an entry for the limits, except for those that count payload. */
@@ -86,6 +91,7 @@ export const RAFT_DEFAULTS: Omit<RaftOptions, 'id' | 'electionTicks' | 'random'>
   forwardProposals: false,
   skipChangeChecks: false,
   applyBeforeAppend: false,
+  lazyKind: undefined,
   applied: 0,
   entryBytes,
 }

@@ -71,6 +71,8 @@ export class Progress {
   snapshotAge = 0
   /** Nothing is sent until the follower answers an append or a heartbeat. */
   flowPaused = false
+  /** It needs no message for a new commit index alone (lazy-commit.ts). */
+  isPatient = false
   readonly inflights: Inflights
   /** The newest commit index that was sent; see canLearnCommit(). */
   #sentCommit = 0
@@ -124,6 +126,10 @@ export class Progress {
 
   sentCommit(commit: number): void {
     this.#sentCommit = commit
+  }
+
+  wasSentCommit(commit: number): boolean {
+    return this.#sentCommit >= commit
   }
 
   /** Whether this commit index is news to the follower. It commits at most up to next - 1. */

@@ -12,6 +12,7 @@ import {
 import { type ConfState, confStateOf } from './configuration.ts'
 import { campaignNow, leaderLost } from './election.ts'
 import { CONFIG_KIND, type Entry, NOBODY, type Proposal } from './entry.ts'
+import { awaitCommits } from './lazy-commit.ts'
 import { reportSnapshot, reportUnreachable } from './leader.ts'
 import type { LogStorage } from './log-storage.ts'
 import { type Message, message } from './message.ts'
@@ -153,6 +154,11 @@ export class RaftGroup {
    */
   applyAhead(isOn: boolean): void {
     this.#raft.log.appliesAhead = isOn
+  }
+
+  /** While it is on, this member is told of each commit at once, in spite of `lazyKind`. */
+  awaitCommits(isOn: boolean): void {
+    awaitCommits(this.#raft, isOn)
   }
 
   /** Asks the leader to hand over to `target`, a voter. It tries for one election timeout. */

@@ -55,6 +55,10 @@ export class Raft {
   /** The configuration includes all changes up to this index. */
   configurationIndex: number
   uncommittedBytes = 0
+  /** Set by the caller while this member wants to learn of each commit at once (lazy-commit.ts). */
+  awaitsCommits = false
+  /** At a leader: the newest entry whose commit all followers are told at once. */
+  urgentIndex = 0
   /** Messages to send now. */
   messages: Message[] = []
   /** Messages to send when all that the next ready appends is durable. */

@@ -1,5 +1,6 @@
 /** Replication: how a leader appends entries, sends them to its followers, and commits them. */
 import { type Entry, NOBODY, type Proposal, payloadBytes } from './entry.ts'
+import { isToldAtOnce } from './lazy-commit.ts'
 import type { Progress } from './progress.ts'
 import type { Raft } from './raft.ts'
 import { answerRead, confirmReads } from './read-index.ts'
@@ -20,6 +21,9 @@ export function appendOwn(raft: Raft, proposals: readonly Proposal[]): boolean {
     ({ kind, payload }, i): Entry => ({ term, index: first + i, kind, payload }),
   )
   raft.log.append(entries)
+  for (const { kind, index } of entries) {
+    if (kind !== raft.options.lazyKind) raft.urgentIndex = index
+  }
   raft.send('appendResponse', raft.id, { index: raft.log.lastIndex })
   return true
 }
@@ -28,6 +32,13 @@ export function appendOwn(raft: Raft, proposals: readonly Proposal[]): boolean {
 export function broadcastAppend(raft: Raft): void {
   for (const id of raft.tracker.progress.keys()) {
     if (id !== raft.id) sendAppend(raft, id, true)
+  }
+}
+
+/** As broadcastAppend(), for a new commit index, which not every follower needs now. */
+export function broadcastCommit(raft: Raft): void {
+  for (const [id, progress] of raft.tracker.progress) {
+    if (id !== raft.id) sendAppend(raft, id, isToldAtOnce(raft, progress))
   }
 }
 

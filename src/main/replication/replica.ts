@@ -116,6 +116,12 @@ export class Replica implements GroupOwner, ShardOwner {
     return this.#isCatchingUp
   }
 
+  /** Attached threads read without the main thread's knowledge. */
+  get isAwaited(): boolean {
+    const { watches, progress, sharing } = this.#shard
+    return watches.isActive || progress.isAwaited || sharing !== undefined
+  }
+
   close(): void {
     this.#isClosed = true
     clock.clear(this.#abandoning)

@@ -12,6 +12,10 @@ export class Progress {
   #failure: Error | undefined
   index = 0
 
+  get isAwaited(): boolean {
+    return this.#waiters.length > 0
+  }
+
   /**
    * Resolves when the entry at `index` has taken effect.
    * @param caller names this wait for forget()

@@ -51,6 +51,7 @@ class Node implements AsyncDisposable {
       get isBehind() {
         return isBehind()
       },
+      isAwaited: false,
       onCommitted: entries => {
         this.committed.push(...entries)
         this.onCommitted()
@@ -116,7 +117,8 @@ test('a message that proves a lost disk ends the node, not the process', async (
 test('a quiet leader without other members gets no ticks, and goes on when it has some', async () => {
   await using one = await Node.start([1])
   await one.until(() => one.committed.length === 1)
-  await sleep(50 * TICK_MS)
+  // Once for that entry, and in each tick of an election timeout.
+  await one.until(() => one.asked >= 11)
   const { asked } = one
   await sleep(20 * TICK_MS)
   assert.equal(one.asked, asked)

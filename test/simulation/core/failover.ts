@@ -238,6 +238,7 @@ class FailoverNode {
   #ownerOf(group: number): GroupOwner {
     return {
       isBehind: false,
+      isAwaited: false,
       onCommitted: entries => {
         if (!this.node?.isLeader(group)) return
         this.#commits[group].push({

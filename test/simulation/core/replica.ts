@@ -81,6 +81,7 @@ export class Replica {
   read(key: string, nowMs: number, answer: ReadAnswer): void {
     const context = ++this.#context
     const { committedIndex: committedBefore } = this.#invariants
+    this.core.awaitCommits(context % 3 === 0)
     const isTaken = this.core.readIndex(context, nowMs)
     if (isTaken) this.#asked.set(context, { key, answer, committedBefore })
   }

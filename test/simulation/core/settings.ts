@@ -62,6 +62,7 @@ export function drawSettings(dice: Dice): ClusterSettings {
       applyingBytesMax: dice.pick([1, 5, 1000]) * BYTES,
       uncommittedBytesMax: dice.pick([10, 1000, 1000]) * BYTES,
       snapshotTicks: 20,
+      lazyKind: dice.chance(50) ? 1 : undefined,
     },
     showsHandedOver: dice.chance(50),
     keepsCommit: dice.chance(50),

@@ -35,8 +35,8 @@ export const LOG_MUTANTS: readonly Mutant[] = [
     name: 'acknowledges its whole log, not what the append agrees with',
     rule: '5.3, figure 2',
     file: 'follower.ts',
-    find: "raft.send('appendResponse', from, { index: last })",
-    replacement: "raft.send('appendResponse', from, { index: log.lastIndex })",
+    find: '{ index: last, context',
+    replacement: '{ index: log.lastIndex, context',
   },
   {
     name: 'acknowledges its whole log on a late append',
