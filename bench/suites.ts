@@ -14,5 +14,6 @@ export const SUITES: Readonly<Record<string, Entry>> = {
   soak: ["the store's rates and memory under a long load", () => import('./soak/suite.ts')],
   broker: ['producers, consumers, starts and failovers, beside Apache Kafka', () => import('../broker/bench/suite.ts')],
   buckets: ['the CPU time of bytes to and from a real S3 server', () => import('../broker/bench/buckets/suite.ts')],
+  peers: ['the broker beside Tansu on S3, and beside kfake in memory', () => import('../broker/bench/peers/suite.ts')],
   upkeep: ["producers' latency through a broker's upkeep, on a large store", () => import('../broker/bench/upkeep/suite.ts')],
 }
