@@ -43,7 +43,9 @@ export interface LogFiles {
   /** Opens for reading and writing, creating the file when it does not exist. */
   open(name: string): Promise<LogFile>
   /** Makes a synced file of zeros (small-zeros.ts). Absent where writeZeros() is as good. */
-  createZeros?(name: string, sizeBytes: number, roundBytes: number): Promise<void>
+  readonly createZeros?:
+    | ((name: string, sizeBytes: number, roundBytes: number) => Promise<void>)
+    | undefined
   /** Replaces `to` if it exists. Open files stay usable. */
   rename(from: string, to: string): Promise<void>
   remove(name: string): Promise<void>
