@@ -25,6 +25,8 @@ const returnedMemory = new ReturnedMemory(5000)
 /** A loser may end after its task. So each answer reports the requests that have ended so far. */
 const endedRequests: BucketRequest[] = []
 let paces: RequestPaces | undefined
+/** Kept, because each import() resolves the name again. */
+let piscina: typeof import('piscina') | undefined
 
 export default async function runTask(request: IoRequest): Promise<IoAnswer> {
   const { task, deadlineMs } = request
@@ -72,7 +74,8 @@ function repeating(store: ObjectStore, { repeats }: IoRequest): ObjectStore {
  * @param bytes have memory of their own
  */
 async function transferring(answer: IoAnswer, { buffer }: Uint8Array): Promise<IoAnswer> {
-  const { move, transferableSymbol, valueSymbol } = await import('piscina')
+  piscina ??= await import('piscina')
+  const { move, transferableSymbol, valueSymbol } = piscina
   // The package does not export the type of this argument.
   const moved = { [transferableSymbol]: buffer, [valueSymbol]: answer } as never
   return move(moved) as unknown as IoAnswer

@@ -5,6 +5,7 @@ import type { S3Options } from '../../s3-options.ts'
 import { loadAws } from './aws-sdk.ts'
 import { agentsFor } from './s3-agents.ts'
 import { isAboutCredentials } from './s3-errors.ts'
+import { S3Ranges } from './s3-ranges.ts'
 import { droppingDoubtfulConnections } from './s3-reuse.ts'
 import { endingStalls } from './s3-stalls.ts'
 
@@ -12,6 +13,7 @@ export interface S3Connection {
   readonly sdk: typeof import('@aws-sdk/client-s3')
   readonly Upload: typeof import('@aws-sdk/lib-storage').Upload
   readonly client: S3Client
+  readonly ranges: S3Ranges
 }
 
 export interface S3Timeouts {
@@ -58,7 +60,7 @@ export async function connectS3(options: S3Options, timeouts: S3Timeouts): Promi
   addMd5ToDeletes(client)
   addOwnerAndEncryption(client, options)
   if (credentials === undefined) renewRefusedCredentials(client)
-  return { sdk, Upload, client }
+  return { sdk, Upload, client, ranges: new S3Ranges(sdk, client) }
 }
 
 /** As the SDK finds a region, but without asking EC2: its region says nothing about an endpoint. */

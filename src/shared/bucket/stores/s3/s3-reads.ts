@@ -1,16 +1,13 @@
 /** Reads objects of S3 and their headers, in the forms in which services answer. */
 import { Readable } from 'node:stream'
-import type {
-  GetObjectCommand,
-  GetObjectCommandOutput,
-  HeadObjectCommandOutput,
-} from '@aws-sdk/client-s3'
+import type { HeadObjectCommandOutput } from '@aws-sdk/client-s3'
 import type { GetTarget } from '../../../memory/lent-memory.ts'
 import type { LentGetOptions } from '../../lent-get.ts'
 import type { GetOptions } from '../../object-store.ts'
 import { readBody } from '../read-body.ts'
 import type { S3Connection } from './s3-connection.ts'
 import { isRefusingStatus, statusOf, UnsureAnswer } from './s3-errors.ts'
+import type { Download } from './s3-ranges.ts'
 import type { Sending } from './s3-stalls.ts'
 
 export interface S3Object {
@@ -27,10 +24,12 @@ export async function getObject(
   range: LentGetOptions,
   sending: Sending,
 ): Promise<Uint8Array> {
-  const { client, sdk } = connection
+  const { client, sdk, ranges } = connection
+  const Range = rangeOf(range)
   try {
-    const command = new sdk.GetObjectCommand({ ...object, ...rangeOf(range) })
-    const answer = await client.send(uncheckedIfRange(command), sending)
+    const answer = await (Range === undefined
+      ? client.send(new sdk.GetObjectCommand(object), sending)
+      : ranges.get({ ...object, Range }, sending))
     return await bodyOf(answer, sending, range.into)
   } catch (error) {
     if (statusOf(error) === RANGE_NOT_SATISFIABLE) return new Uint8Array(0)
@@ -64,13 +63,12 @@ export async function headObject(
 }
 
 async function sizeByGet(
-  { client, sdk }: S3Connection,
+  { ranges }: S3Connection,
   object: S3Object,
   sending: Sending,
 ): Promise<number> {
   try {
-    const command = new sdk.GetObjectCommand({ ...object, Range: 'bytes=0-0' })
-    const answer = await client.send(uncheckedIfRange(command), sending)
+    const answer = await ranges.get({ ...object, Range: 'bytes=0-0' }, sending)
     const { length } = await bodyOf(answer, sending)
     return Number(/\/(\d+)$/.exec(answer.ContentRange ?? '')?.[1] ?? length)
   } catch (error) {
@@ -79,31 +77,16 @@ async function sizeByGet(
   }
 }
 
-/**
- * A range has no checksum, but some services send that of the whole object when they are asked for
- * one. The SDK asks in every get, and can be told not to only for a whole client.
- */
-function uncheckedIfRange(command: GetObjectCommand): GetObjectCommand {
-  if (command.input.Range === undefined) return command
-  command.middlewareStack.add(
-    next => call => {
-      delete (call.request as { headers: Record<string, string> }).headers['x-amz-checksum-mode']
-      return next({ ...call, input: { ...call.input, ChecksumMode: undefined } })
-    },
-    { step: 'build' },
-  )
-  return command
-}
-
-function rangeOf({ offset = 0, length }: GetOptions): { Range?: string } {
+/** undefined: the whole object. */
+function rangeOf({ offset = 0, length }: GetOptions): string | undefined {
   const end = length === undefined ? Number.MAX_SAFE_INTEGER : offset + length - 1
-  if (end < Number.MAX_SAFE_INTEGER) return { Range: `bytes=${offset}-${end}` }
-  return offset === 0 ? {} : { Range: `bytes=${offset}-` }
+  if (end < Number.MAX_SAFE_INTEGER) return `bytes=${offset}-${end}`
+  return offset === 0 ? undefined : `bytes=${offset}-`
 }
 
 /** @throws when the connection ends too early, the checksum is wrong, or the signal aborts */
 async function bodyOf(
-  { Body: body, ContentLength: sizeBytes }: GetObjectCommandOutput,
+  { Body: body, ContentLength: sizeBytes }: Download,
   { abortSignal: signal }: Sending,
   into?: GetTarget,
 ): Promise<Uint8Array> {
