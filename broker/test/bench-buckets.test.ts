@@ -11,8 +11,8 @@ import { eventBatches } from '../bench/clients/events.ts'
 
 test('each load gets its figures', async () => {
   const { figures } = await benchSmall(['buckets', '--codecs', 'lz4'])
-  assert.deepEqual(casesOf(figures), { produce: 1, backlog: 1, flush: 1, lookups: 1 })
-  for (const { details = {} } of figures) {
+  assert.deepEqual(casesOf(figures), { produce: 1, backlog: 1, flush: 1, lookups: 1, gets: 3 })
+  for (const { details = {} } of figures.filter(({ store }) => store === 'waymark')) {
     assert.ok(details['all us'] > 0)
     assert.ok(process.platform !== 'linux' || (details['main us'] > 0 && details['io us'] > 0))
   }

@@ -5,6 +5,7 @@ import { Build } from '../../../bench/harness/build.ts'
 import { Random } from '../../../bench/harness/random.ts'
 import type { Metastore, ReadReplica } from '../../../src/index.ts'
 import { eventOf } from '../clients/events.ts'
+import { Ranges, type Way } from './ranges.ts'
 import type { SubjectSettings } from './subject.ts'
 import { threadMeter } from './thread-times.ts'
 
@@ -21,6 +22,7 @@ const random = new Random(1)
 let store: Metastore | undefined
 let replica: ReadReplica | undefined
 let rows = 0
+const ranges = new Map<Way, Ranges>()
 
 const keyOf = (row: number): string => `event/${String(row).padStart(10, '0')}`
 
@@ -81,12 +83,23 @@ const CALLS = {
     }
     await Promise.all(Array.from({ length: LOOKUPS_AT_ONCE }, lookUp))
   },
+
+  /** Puts the object whose ranges getRanges() reads. */
+  async putObject(way: Way, sizeBytes: number): Promise<void> {
+    if (way === 'bare') return void ranges.set(way, await Ranges.bare(bucket, sizeBytes))
+    store ??= await (await build.store()).Metastore.open(options)
+    ranges.set(way, await Ranges.ofStore(store, sizeBytes, way === 'into'))
+  },
+
+  async getRanges(way: Way, count: number, sizeBytes: number): Promise<void> {
+    await (ranges.get(way) as Ranges).read(count, sizeBytes)
+  },
 }
 
 export type SubjectCalls = typeof CALLS
 
-process.on('message', async ([name, amount]: [keyof SubjectCalls, number]) => {
-  process.send?.({ value: await CALLS[name](amount) })
+process.on('message', async ([name, ...given]: [keyof SubjectCalls, ...unknown[]]) => {
+  process.send?.({ value: await Reflect.apply(CALLS[name], CALLS, given) })
 })
 process.on('disconnect', () => process.exit())
 process.send?.('ready')

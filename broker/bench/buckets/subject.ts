@@ -52,13 +52,14 @@ export class Subject {
   /** One call at a time. @throws Error when the process ends */
   async call<N extends keyof SubjectCalls>(
     name: N,
-    amount = 0,
+    ...given: Parameters<SubjectCalls[N]>
   ): Promise<Awaited<ReturnType<SubjectCalls[N]>>> {
-    return (await this.#child.ask<{ value: Awaited<ReturnType<SubjectCalls[N]>> }>([name, amount]))
-      .value
+    return (
+      await this.#child.ask<{ value: Awaited<ReturnType<SubjectCalls[N]>> }>([name, ...given])
+    ).value
   }
 
-  /** @param work resolves with its MB or lookups */
+  /** @param work resolves with its MB, lookups or gets */
   async measure(work: () => Promise<number>): Promise<Round> {
     const before = await this.#spent()
     const operations = await work()

@@ -16,6 +16,7 @@ import { atMost, FIRST_BUILD } from '../../../bench/harness/targets.ts'
 import { MockS3 } from '../../../test/s3/mock-s3.ts'
 import { startServer } from '../../../test/s3/servers.ts'
 import { CODECS, type CodecName, eventBatches } from '../clients/events.ts'
+import { measureGets, SIZES_FLAG } from './gets.ts'
 import { RecordsLoad } from './records-load.ts'
 import { type Bucket, Subject } from './subject.ts'
 
@@ -33,6 +34,7 @@ interface Settings {
   readonly events: number
   readonly partitions: number
   readonly rounds: number
+  readonly sizes: readonly number[]
 }
 
 export const suite = defineSuite({
@@ -41,6 +43,7 @@ export const suite = defineSuite({
     backlog: 'Consume a backlog, per second of CPU time',
     flush: 'Flush a memtable, per second of CPU time',
     lookups: 'Look up without caches, per second of CPU time',
+    gets: 'Get ranges of an object from S3, per second of CPU time',
   },
   rounds: 5,
   flags: {
@@ -52,10 +55,11 @@ export const suite = defineSuite({
     mebibytes: amount('of batches in a round', 256, 1),
     events: amount('in a batch, on average', 1600, 100),
     partitions: amount('of the topic', 1),
+    sizes: SIZES_FLAG,
     builds: BUILDS_FLAG,
   },
   notes: `test/s3/install.sh installs servers; mock is the S3 of the tests. MB are those of the events
-before compression. The details are CPU time by kind of thread, for a MB or a lookup.`,
+before compression. The details are CPU time by kind of thread, for a MB, a lookup or a get.`,
 
   async run(run, flags) {
     for (const name of flags.buckets) {
@@ -64,6 +68,11 @@ before compression. The details are CPU time by kind of thread, for a MB or a lo
         await using scene = new Scene(run, flags, `${name}, ${codec}`)
         await scene.start(place)
         await scene.measureBroker(codec)
+      }
+      if (run.wants('gets') && name !== 'directory') {
+        await using scene = new Scene(run, flags, name)
+        await scene.start(place)
+        await scene.measureGets(place)
       }
       if (!run.wants('flush') && !run.wants('lookups')) continue
       await using scene = new Scene(run, flags, name)
@@ -107,11 +116,21 @@ class Scene implements AsyncDisposable {
   }
 
   async start(place: Place): Promise<void> {
-    for (const { checkout } of this.#settings.builds) {
-      const directory = await mkdtemp(join(this.#run.directory, 'subject-'))
-      const bucket = place.bucketOf(directory)
-      this.#subjects.push(await Subject.start({ checkout, directory, bucket }))
-    }
+    for (const { checkout } of this.#settings.builds) await this.#add(place, checkout)
+  }
+
+  async #add(place: Place, checkout?: string): Promise<Subject> {
+    const directory = await mkdtemp(join(this.#run.directory, 'subject-'))
+    const subject = await Subject.start({ checkout, directory, bucket: place.bucketOf(directory) })
+    this.#subjects.push(subject)
+    return subject
+  }
+
+  async measureGets(place: Place): Promise<void> {
+    const { builds, sizes } = this.#settings
+    const subjects = [...this.#subjects]
+    const bare = await this.#add(place)
+    await measureGets(this.#run, { builds, sizes, subjects, bare, bucket: this.#variant })
   }
 
   async measureBroker(codec: CodecName): Promise<void> {
