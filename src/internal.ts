@@ -17,6 +17,7 @@ export { copyBytes, freeBuffer, joinBytes } from './shared/memory/bulk-bytes.ts'
 export { type IdRange, IdRanges } from './main/storage/id-ranges.ts'
 export { LoanCounter, ReturnedMemory } from './shared/memory/returned-memory.ts'
 export { type PoolThread, ThreadPool } from './main/threads/thread-pool.ts'
+export { placesOfRead } from './main/threads/io-places.ts'
 export { threadOptions } from './main/threads/thread-options.ts'
 export { makeTemporaryDirectory } from './shared/files/temporary-directory.ts'
 

@@ -30,14 +30,14 @@ function countBytes({ bucket }: Storage): { bytes: number } {
   return count
 }
 
-test('a fetch reads hundreds of small objects, sixteen at a time', async () => {
+test('a fetch reads hundreds of small objects, 128 at a time', async () => {
   await using storage = await openStorage()
   const { bucket, store } = storage
   await append(storage.newLogs(), 0, 300)
   const broker = newBroker(store, storage.newLogs(), 1)
   const held = bucket.hold(RECORD_GETS)
   const first = fetchAll(broker, [{ partition: 0, offset: 0 }], PATIENT)
-  await until(() => held.count === 16)
+  await until(() => held.count === 128)
   held.end()
   assert.deepEqual(offsetsOf((await first)[0]), range(0, 256))
   const [second] = await fetchAll(broker, [{ partition: 0, offset: 256 }], PATIENT)

@@ -65,7 +65,7 @@ export function withCalls<T extends object>(target: T, calls: Partial<T>): T {
   })
 }
 
-const LOGS_OPTIONS: LogsOptions = {
+export const LOGS_OPTIONS: LogsOptions = {
   ...{ nodeId: 1, uploadIntervalMs: 0, objectBytesMax: 8 * 2 ** 20, cacheBytesMax: 2 ** 28 },
   readCacheBytesMax: 2 ** 27,
   buffers: newBuffers(),

@@ -129,10 +129,10 @@ test('upkeep reads only while consumers leave room, and takes none of theirs', a
     pieces.readLast({ ...range, objectId: 'upkeep' }, new AbortController().signal)
   const read = (): unknown => pieces.read({ ...range, objectId: 'consumer' }, 'topic', false)
   readLast()
-  for (let i = 0; i < 16; i++) read()
+  for (let i = 0; i < 128; i++) read()
   readLast()
   read()
-  assert.deepEqual(begun.splice(0), ['upkeep', ...new Array(16).fill('consumer')])
+  assert.deepEqual(begun.splice(0), ['upkeep', ...new Array(128).fill('consumer')])
   for (const [i, next] of ['consumer', 'upkeep'].entries()) {
     ends[1 + i]()
     await nextTurn()

@@ -11,6 +11,7 @@ import { joinBytes } from '../../shared/memory/bulk-bytes.ts'
 import { isWorthLending, Loans } from '../../shared/memory/loans.ts'
 import { SpareBuffers } from '../../shared/memory/spare-buffers.ts'
 import { type IoRunner, tasksAtOnce } from '../threads/io-pool.ts'
+import { placesOf } from '../threads/io-work.ts'
 import { keepingAwake } from '../threads/worker-thread.ts'
 import { PrioritySlots } from './priority-slots.ts'
 import { SMALL_BYTES_MAX, SmallTransfers } from './small-transfers.ts'
@@ -107,10 +108,12 @@ export class ObjectTransfers {
       length,
       inParts: this.#inParts,
     } as const
+    const places = placesOf(task)
     if (into === undefined || !this.#lends(length) || !isWorthLending(into)) {
-      return await this.#run(priority, length, () => this.#io.run(task))
+      return await this.#run(priority, length, () => this.#io.run(task), places)
     }
-    await this.#run(priority, length, () => this.#io.run({ ...task, ...this.#loans.ofGet(into) }))
+    const fill = (): Promise<unknown> => this.#io.run({ ...task, ...this.#loans.ofGet(into) })
+    await this.#run(priority, length, fill, places)
     return into
   }
 
@@ -163,8 +166,9 @@ export class ObjectTransfers {
     )
   }
 
-  #run<T>(priority: Priority, sizeBytes: number, task: () => Promise<T>): Promise<T> {
-    return this.#counting(priority, sizeBytes, keepingAwake(this.#slots.run(priority, task)))
+  #run<T>(priority: Priority, sizeBytes: number, task: () => Promise<T>, places = 1): Promise<T> {
+    const running = this.#slots.run(priority, task, places)
+    return this.#counting(priority, sizeBytes, keepingAwake(running))
   }
 
   /** @param sizeBytes memory that the work needs */

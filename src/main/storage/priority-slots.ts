@@ -3,10 +3,15 @@ import type { Priority } from '../../api.ts'
 import { Queue } from '../base/queue.ts'
 import { hasPlace, PRIORITIES, type TakenPlaces } from '../threads/io-places.ts'
 
+interface Waiting {
+  readonly places: number
+  begin(): void
+}
+
 export class PrioritySlots {
   readonly #share: number
   readonly #taken: TakenPlaces = { write: 0, read: 0, upkeep: 0 }
-  readonly #waiting: Record<Priority, Queue<() => void>> = {
+  readonly #waiting: Record<Priority, Queue<Waiting>> = {
     write: new Queue(),
     read: new Queue(),
     upkeep: new Queue(),
@@ -17,14 +22,14 @@ export class PrioritySlots {
     this.#share = share
   }
 
-  async run<T>(priority: Priority, work: () => Promise<T>): Promise<T> {
+  async run<T>(priority: Priority, work: () => Promise<T>, places = 1): Promise<T> {
     // A task waits only while its priority has no place, so a new one overtakes none of its own.
-    if (hasPlace(priority, this.#taken, this.#share)) this.#taken[priority]++
-    else await new Promise<void>(resolve => this.#waiting[priority].push(resolve))
+    if (hasPlace(priority, this.#taken, this.#share)) this.#taken[priority] += places
+    else await new Promise<void>(begin => this.#waiting[priority].push({ places, begin }))
     try {
       return await work()
     } finally {
-      this.#taken[priority]--
+      this.#taken[priority] -= places
       this.#startWaiting()
     }
   }
@@ -33,8 +38,9 @@ export class PrioritySlots {
     for (const priority of PRIORITIES) {
       const waiting = this.#waiting[priority]
       while (waiting.length > 0 && hasPlace(priority, this.#taken, this.#share)) {
-        this.#taken[priority]++
-        waiting.shift()?.()
+        const { places, begin } = waiting.shift() as Waiting
+        this.#taken[priority] += places
+        begin()
       }
     }
   }

@@ -27,10 +27,10 @@ import { repeatableOf } from './io-work.ts'
 
 const TASK_DEADLINE_MS = 30_000
 /**
- * Writes, and reads, that run at a time for each thread. With one, and 30 ms from request to
- * answer, it would get 33 a second. A directory answers at once, and its calls go through the four
- * threads of libuv that the log's syncs need as well: there it is two, so that one file is written
- * while another is synced.
+ * The places of writes, and of reads, for each thread (io-places.ts). With one, and 30 ms from
+ * request to answer, it would get 33 a second. A directory answers at once, and its calls go
+ * through the four threads of libuv that the log's syncs need as well: there it is two, so that one
+ * file is written while another is synced.
  */
 const TASKS_A_THREAD = 24
 const TASKS_A_THREAD_OF_DIRECTORIES = 2
@@ -188,7 +188,7 @@ function storeHere(location: StoreLocation): ObjectStore | undefined {
   return location.type === 'object' ? location.store : undefined
 }
 
-/** How many writes are carried out at the same time, at most; and how many reads. */
+/** How many writes are carried out at the same time, at most; and how many large reads. */
 export function tasksAtOnce({ type }: StoreLocation, threadsMax: number): number {
   return threadsMax * (type === 'directory' ? TASKS_A_THREAD_OF_DIRECTORIES : TASKS_A_THREAD)
 }

@@ -17,7 +17,7 @@ import { isShortage } from '../../shared/shortage.ts'
 import { backoffMs } from '../base/backoff.ts'
 import { Queue } from '../base/queue.ts'
 import { hasPlace, PRIORITIES, type TakenPlaces } from './io-places.ts'
-import { isLight, makesTables, priorityOf } from './io-work.ts'
+import { isLight, makesTables, placesOf, priorityOf } from './io-work.ts'
 import { type PoolThread, ThreadPool } from './thread-pool.ts'
 
 /** How long a thread beyond the minimum waits for a task: loading the S3 client again is slow. */
@@ -34,6 +34,7 @@ interface Job {
   readonly request: IoRequest
   readonly transferList: Transferable[]
   readonly priority: Priority
+  readonly places: number
   readonly makesTables: boolean
   readonly isLight: boolean
   readonly since: number
@@ -75,7 +76,7 @@ export class IoThreads {
   #hasWorked = false
   #isClosed = false
 
-  /** @param tasksAThread the most tasks of one priority, for each thread that the pool may have */
+  /** @param tasksAThread the places of one priority, for each thread that the pool may have */
   constructor(limits: { min: number; max: number }, tasksAThread: number, warmUp?: WarmUp) {
     this.#warmUp = warmUp
     this.#limits = limits
@@ -97,6 +98,7 @@ export class IoThreads {
         request,
         transferList,
         priority: priorityOf(task),
+        places: placesOf(task),
         makesTables: makesTables(task),
         isLight: isLight(task),
         since: clock.monotonicMs(),
@@ -136,7 +138,7 @@ export class IoThreads {
   }
 
   #send(job: Job, thread: PoolThread): void {
-    this.#taken[job.priority]++
+    this.#taken[job.priority] += job.places
     if (job.makesTables) this.#makingTables.push(thread)
     this.#pool.run(thread, job.request, job.transferList).then(
       answer => {
@@ -152,7 +154,7 @@ export class IoThreads {
 
   #onEnd(job: Job, thread: PoolThread, failure: unknown): void {
     this.#count(job, -1)
-    this.#taken[job.priority]--
+    this.#taken[job.priority] -= job.places
     if (job.makesTables) this.#makingTables.splice(this.#makingTables.indexOf(thread), 1)
     // Node remembers an import that has failed as long as the thread lives.
     if (failure !== undefined && mayBeFailedImport(failure)) this.#pool.end(thread)

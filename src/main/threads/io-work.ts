@@ -7,6 +7,7 @@ import type { Priority } from '../../api.ts'
 import { manifestOfKey } from '../../codec/bucket/bucket-layout.ts'
 import type { IoTask } from '../../shared/bucket/io-tasks.ts'
 import type { Repeatable } from '../../shared/bucket/repeating-store.ts'
+import { placesOfRead } from './io-places.ts'
 
 /** Any other task counts as a write: tails, flushes, manifests, and a replica's refresh. */
 const USUAL_PRIORITY: Partial<Record<IoTask['type'], Priority>> = {
@@ -30,6 +31,12 @@ const LIGHT_TAIL_BYTES_MAX = 64 * 1024
 
 export function priorityOf(task: IoTask): Priority {
   return task.priority ?? USUAL_PRIORITY[task.type] ?? 'write'
+}
+
+/** The places of a directory stand for the threads of libuv, so each of its tasks takes one. */
+export function placesOf(task: IoTask): number {
+  const isFarRead = task.type === 'getCallerObject' && task.inParts && priorityOf(task) === 'read'
+  return isFarRead ? placesOfRead(task.length) : 1
 }
 
 /**

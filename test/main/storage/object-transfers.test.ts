@@ -73,6 +73,18 @@ test('small calls have a limit too, and take half of the tasks at most', async (
   assert.equal(tasks.length, Math.floor(TRANSFER_BYTES_MAX / (sizeBytes + 4096)))
 })
 
+test('eight small reads share a place, and other small calls do not', async () => {
+  const pool = new HeldPool()
+  const { transfers, tasks } = pool
+  const calls = (['upkeep', 'read', 'write'] as const).flatMap(priority =>
+    Array.from({ length: 200 }, () => transfers.get('k', 0, 100, undefined, priority)),
+  )
+  const started = (wanted: string): number => tasks.filter(task => task.priority === wanted).length
+  assert.deepEqual(['upkeep', 'read', 'write'].map(started), [12, 8 * TASKS_MAX, TASKS_MAX])
+  await pool.endAll()
+  await Promise.all(calls)
+})
+
 test('upkeep leaves memory to reads, and reads leave memory to writes', async () => {
   const pool = new HeldPool()
   const { transfers } = pool
@@ -93,7 +105,7 @@ test('writes start beside all other calls, and a free place goes to reads before
   const pool = new HeldPool()
   const { transfers, tasks } = pool
   const calls = (['upkeep', 'read', 'write'] as const).flatMap(priority =>
-    Array.from({ length: 30 }, () => transfers.get('k', 0, 1, undefined, priority)),
+    Array.from({ length: 30 }, () => transfers.get('k', 0, 1024 * 1024, undefined, priority)),
   )
   const started = (from: number): unknown[] => tasks.slice(from).map(({ priority }) => priority)
   const some = (count: number, priority: string): string[] => Array(count).fill(priority)

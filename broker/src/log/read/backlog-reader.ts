@@ -121,7 +121,7 @@ export class BacklogReader {
         this.#reader,
         this.#pieces.buffers,
       )
-      await backlog.plan(this.#pieces, { sizeBytes, extents, missing: GETS_MAX / 16 })
+      await backlog.plan(this.#pieces, { sizeBytes, extents, missing: GETS_MAX / 2 })
       ahead.set(backlog, streak)
     }
     for (const range of this.#missingRanges([...ahead.keys()])) {

@@ -16,7 +16,7 @@ export interface PlannedExtent {
 export interface PlanLimits {
   readonly sizeBytes: number
   readonly extents: number
-  /** The most extents that are not in the cache. */
+  /** The most extents that have yet to come from the bucket. */
   readonly missing: number
 }
 
@@ -59,7 +59,7 @@ export class Backlog {
       if (extent === undefined || extent.baseOffset > offset) return
       const piece = pieces.find(extent)
       planned.push({ extent, piece })
-      if (piece === undefined) missing++
+      if (piece?.bytes === undefined) missing++
       const { baseOffset, lastOffset, sizeBytes } = extent
       this.plannedBytes += (sizeBytes * (lastOffset + 1 - offset)) / (lastOffset + 1 - baseOffset)
       const isLong = planned.length >= limits.extents || missing >= limits.missing

@@ -6,16 +6,12 @@
  */
 
 import type { ByteRange, ReadReplica } from 'waymark'
-import { Queue } from 'waymark/internal'
 import { adopt, type BufferPool, release } from '../../memory/buffer-pool.ts'
 import { Counts } from '../../metrics/counts.ts'
+import { ReadPlaces } from './read-places.ts'
 
 /** The memory that a cached piece takes besides its bytes. */
 const PIECE_BYTES = 1000
-/** Reads that run side by side. Uploads share the bucket's threads with them. */
-const READS_MAX = 16
-/** Reads ahead leave room for those that a consumer waits for. */
-const READS_AHEAD_MAX = 12
 
 /** The bytes [position, position + sizeBytes) of an object. */
 export interface ObjectRange {
@@ -48,11 +44,7 @@ export class PieceCache {
   readonly #byObject = new Map<string, Set<Piece>>()
   #cachedBytes = 0
   #unusedBytes = 0
-  /** Reads that run or wait. */
-  #reads = 0
-  readonly #waiting = new Queue<() => void>()
-  /** Reads of upkeep that wait until consumers leave room. */
-  readonly #waitingLast: (() => void)[] = []
+  readonly #places = new ReadPlaces()
   #isClosed = false
 
   constructor(
@@ -88,8 +80,8 @@ export class PieceCache {
 
   /** Whether so many bytes may be read ahead now. */
   hasRoomAhead(sizeBytes: number): boolean {
-    const fits = this.#unusedBytes + sizeBytes <= this.sizeBytesMax / 2
-    return fits && this.#reads < READS_AHEAD_MAX && !this.#isClosed
+    const fits = this.#unusedBytes + sizeBytes + PIECE_BYTES <= this.sizeBytesMax / 2
+    return fits && this.#places.hasRoomAhead
   }
 
   /** Begins to read a range. The newest piece stays in the cache whatever its size. */
@@ -117,7 +109,7 @@ export class PieceCache {
     this.#pieces.add(piece)
     this.#byObject.set(objectId, (this.#byObject.get(objectId) ?? new Set<Piece>()).add(piece))
     this.#cachedBytes += sizeBytes + PIECE_BYTES
-    if (isAhead) this.#unusedBytes += sizeBytes
+    if (isAhead) this.#unusedBytes += sizeBytes + PIECE_BYTES
     for (const oldest of this.#pieces) {
       if (this.#cachedBytes <= this.sizeBytesMax || oldest === piece) break
       this.remove(oldest)
@@ -129,13 +121,13 @@ export class PieceCache {
   use(piece: Piece): void {
     if (!this.#pieces.delete(piece)) return
     this.#pieces.add(piece)
-    if (piece.isUnused) this.#unusedBytes -= piece.sizeBytes
+    if (piece.isUnused) this.#unusedBytes -= piece.sizeBytes + PIECE_BYTES
     piece.isUnused = false
   }
 
   remove(piece: Piece): void {
     if (!this.#pieces.delete(piece)) return
-    if (piece.isUnused) this.#unusedBytes -= piece.sizeBytes
+    if (piece.isUnused) this.#unusedBytes -= piece.sizeBytes + PIECE_BYTES
     this.#cachedBytes -= piece.sizeBytes + PIECE_BYTES
     const siblings = this.#byObject.get(piece.objectId) as Set<Piece>
     siblings.delete(piece)
@@ -163,40 +155,27 @@ export class PieceCache {
   /** Frees everything, and keeps nothing that is read from now on. */
   close(): void {
     this.#isClosed = true
-    this.#wakeLast()
+    this.#places.close()
     for (const piece of this.#pieces) this.remove(piece)
   }
 
-  /**
-   * Reads a range that is not kept. It begins only while consumers leave room in the queue, and
-   * takes none of theirs.
-   */
+  /** Reads a range that is not kept, after the reads of consumers. */
   async readLast(range: ObjectRange, signal: AbortSignal): Promise<Buffer> {
-    while (this.#reads >= READS_MAX && !this.#isClosed) {
-      await new Promise<void>(resolve => this.#waitingLast.push(resolve))
-    }
     const { objectId, position, sizeBytes } = range
     const options = { signal, overload: 'wait', priority: 'upkeep' } as const
-    const bytes = await this.#store.objects.get(objectId, { position, sizeBytes }, options)
+    const bytes = await this.#places.runLast(() =>
+      this.#store.objects.get(objectId, { position, sizeBytes }, options),
+    )
     return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
   }
 
-  #wakeLast(): void {
-    for (const wake of this.#waitingLast.splice(0)) wake()
-  }
-
-  async #get({ objectId, position, sizeBytes }: ObjectRange): Promise<Buffer> {
+  #get({ objectId, position, sizeBytes }: ObjectRange): Promise<Buffer> {
     // Compaction leaves extents without bytes.
-    if (sizeBytes === 0) return Buffer.alloc(0)
-    if (++this.#reads > READS_MAX) await new Promise<void>(resolve => this.#waiting.push(resolve))
-    this.#counts.bucketRequests.fetch++
-    try {
-      return await this.#getHeld(objectId, { position, sizeBytes })
-    } finally {
-      this.#reads--
-      this.#waiting.shift()?.()
-      if (this.#waitingLast.length > 0 && this.#reads < READS_MAX) this.#wakeLast()
-    }
+    if (sizeBytes === 0) return Promise.resolve(Buffer.alloc(0))
+    return this.#places.run(sizeBytes, () => {
+      this.#counts.bucketRequests.fetch++
+      return this.#getHeld(objectId, { position, sizeBytes })
+    })
   }
 
   /** The caller holds the result (buffer-pool.ts). */

@@ -9,8 +9,11 @@ import type { S3Options } from '../../s3-options.ts'
 
 type Trust = { secureContext?: SecureContext }
 
-/** More than the parts that a thread sends at a time: a wait for a socket counts as connecting. */
-const POOL = { keepAlive: true, maxSockets: 128 }
+/**
+ * The I/O pool's places limit the requests. A limit on sockets would let an upload wait behind
+ * reads, and that wait would count as connecting.
+ */
+const POOL = { keepAlive: true, maxSockets: Number.POSITIVE_INFINITY }
 
 /** @param connectMs how long a proxy may take to open a tunnel */
 export async function agentsFor(
