@@ -3,7 +3,7 @@
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { parseFlags, UsageError } from './harness/flags.ts'
-import { runSuite } from './harness/suite.ts'
+import { runSuite } from './harness/run-suite.ts'
 import { SUITES } from './suites.ts'
 
 const HELP = `Usage: npm run bench -- <suite> [options]

@@ -13,7 +13,7 @@ import { BUILD_FLAG, Build } from './build.ts'
 import { CHECKOUT_VARIABLE } from './build-modules.ts'
 import { Child } from './child.ts'
 import { type Flag, ROUNDS_AGAINST } from './flags.ts'
-import type { Case, Figure, Round } from './measure.ts'
+import { type Case, type Figure, LIMIT, type Round } from './measure.ts'
 import type { Run } from './suite.ts'
 import { needsNoPeer } from './targets.ts'
 
@@ -91,7 +91,7 @@ function casesOf(sides: readonly Side[], stops: readonly Stop[]): Case[] {
     (stops[i].cases ?? []).map(
       (outline, at): Case => ({
         ...outline,
-        build: side.name,
+        build: outline.store === LIMIT ? undefined : side.name,
         // Targets are for this build, and those beside a peer cannot be judged.
         targets: side === sides.at(-1) ? outline.targets?.filter(needsNoPeer) : undefined,
         async run(_, round) {
@@ -102,7 +102,9 @@ function casesOf(sides: readonly Side[], stops: readonly Stop[]): Case[] {
     ),
   )
   const variants = cases.map(({ variant }) => variant)
-  return cases.sort((a, b) => variants.indexOf(a.variant) - variants.indexOf(b.variant))
+  // A limit is the same for all builds.
+  const once = cases.filter((one, at) => one.build || variants.indexOf(one.variant) === at)
+  return once.sort((a, b) => variants.indexOf(a.variant) - variants.indexOf(b.variant))
 }
 
 async function answerOf<T>({ name, child }: Side, order: Order): Promise<T> {

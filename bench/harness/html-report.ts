@@ -21,7 +21,7 @@ export function htmlReport(setUp: SetUp, figures: readonly Figure[]): string {
   )
   const body = `${contents(workloads)}
 ${headlines(figures)}
-<p>Blue is Waymark, grey are its peers; longer is more a second. A bar is the median of the rounds, and the
+<p>Blue is Waymark, grey are its peers and the machine's limit; longer is more a second. A bar is the median of the rounds, and the
 line is their range. × is the ratio to the best peer in the same round, or for
 attached threads to the main thread. Rows are in memory
 <i>as loaded</i>, and in compacted files when <i>settled</i>. ${escaped(buildsLegend(figures))}</p>

@@ -9,6 +9,8 @@ import { type Estimate, estimateOf, median, percentile, ratioOf, sum } from './s
 import { BASELINE, FIRST_BUILD, type Outcome, type Target } from './targets.ts'
 
 export const WAYMARK = 'waymark'
+/** As the store of a case: it shows what the machine can do at best, and is no peer. */
+export const LIMIT = 'limit'
 export const RATE = 'rate'
 export const P50 = 'p50'
 
@@ -73,8 +75,12 @@ export interface Figure
   isSingle?: boolean
   /** The rate over the baseline's, or else the best peer's. */
   ratio?: number
+  /** Its interval with 95 % confidence, as in an Estimate. */
+  ratioInterval?: Estimate['interval']
   /** The store and variant of that peer. */
   bestPeer?: string
+  /** The rate over that of the limit. */
+  limitRatio?: number
   /** The rate over that of the same case in the first build. */
   buildRatio?: number
   /** The same with its interval, by name: RATE, P50 and each detail. Not in the first build. */
@@ -154,7 +160,10 @@ function figureOf(own: Measured): Omit<Figure, 'title'> {
 
 function comparisonsOf(own: Measured, all: readonly Measured[]): Partial<Figure> {
   const baseline = otherOf(own, all, BASELINE)
-  const best = own.unit && (baseline ?? fastest(all.filter(({ store }) => store !== WAYMARK)))
+  const peers = all.filter(({ store }) => store !== WAYMARK && store !== LIMIT)
+  const best = own.unit && (baseline ?? fastest(peers))
+  const { interval } = (best && estimateOf(ratiosOf(valuesOf(own), valuesOf(best)))) || {}
+  const limit = own.unit && all.find(({ store }) => store === LIMIT)
   const first = otherOf(own, all, FIRST_BUILD)
   const outcomeOf = (target: Target): Outcome => {
     const { beside, detail } = target
@@ -165,6 +174,8 @@ function comparisonsOf(own: Measured, all: readonly Measured[]): Partial<Figure>
   }
   return {
     ...(best && { ratio: medianRatio(own, best) }),
+    ...(interval && best !== own && { ratioInterval: interval }),
+    ...(limit && limit !== own && { limitRatio: medianRatio(own, limit) }),
     ...(best && !baseline && { bestPeer: `${best.store}, ${best.variant}` }),
     ...(first && own.unit && { buildRatio: medianRatio(own, first) }),
     ...(first && first !== own && { buildRatios: buildRatiosOf(own, first) }),

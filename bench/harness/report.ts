@@ -1,23 +1,14 @@
 /** The report as text: the set-up, a table for the cases that are compared, and their targets. */
-import { readFileSync } from 'node:fs'
-import { availableParallelism, cpus, totalmem } from 'node:os'
 import { countText, durationText, plural } from '../../src/main/base/units.ts'
+import type { Machine } from './machine.ts'
 import { type Figure, P50, RATE, WAYMARK } from './measure.ts'
 import type { Estimate } from './statistics.ts'
 import { isMet, type Outcome } from './targets.ts'
 
+export { machine } from './machine.ts'
+
 /** Details are wrapped to this width. */
 const LINE_COLUMNS = 100
-
-export interface Machine {
-  date: string
-  version: string
-  machine: string
-  cores: number
-  memoryGib: number
-  node: string
-  platform: string
-}
 
 export interface Tool {
   name: string
@@ -35,20 +26,6 @@ export interface SetUp extends Machine {
   stores: Tool[]
   /** Peers that are not measured, and why. */
   missing: { name: string; reason: string }[]
-}
-
-export function machine(): Machine {
-  // This module is compiled into a folder below the package's root.
-  const manifest = readFileSync(new URL('../../../package.json', import.meta.url), 'utf8')
-  return {
-    date: new Date().toISOString(),
-    version: JSON.parse(manifest).version,
-    machine: cpus()[0]?.model.trim() ?? 'unknown',
-    cores: availableParallelism(),
-    memoryGib: Math.round(totalmem() / 1024 ** 3),
-    node: process.version,
-    platform: `${process.platform} ${process.arch}`,
-  }
 }
 
 export function machineText({ cores, machine, memoryGib, node, platform }: Machine): string {
@@ -99,7 +76,9 @@ export const COLUMNS: Readonly<Record<string, (figure: Figure) => string>> = {
     [store !== WAYMARK && store, build, variant].filter(Boolean).join(': '),
   median: medianText,
   'MB/s': ({ medianMbPerSecond }) => textOf(medianMbPerSecond, numberText),
-  ratio: ({ ratio }) => textOf(ratio, ratioText),
+  ratio: ({ ratio, ratioInterval: interval }) =>
+    textOf(ratio, median => (interval ? estimateText({ median, interval }) : ratioText(median))),
+  'of limit': ({ limitRatio }) => textOf(limitRatio, ratio => ratio.toPrecision(2)),
   'of first build': ({ buildRatios }) => textOf(buildRatios?.[RATE], estimateText),
   range: rangeText,
   '± %': ({ marginPercent }) => textOf(marginPercent, percent => percent.toFixed(1)),
@@ -127,10 +106,10 @@ export function figureLines(figures: readonly Figure[]): string[] {
   return columns.length > 1 ? [row(0), ...rows] : rows
 }
 
-/** In brackets: the ratio to the first build. */
+/** In parentheses: the ratio to the first build. */
 export function detailTexts({ details = {}, buildRatios = {} }: Figure): string[] {
   const ratioOf = (name: string): string =>
-    textOf(buildRatios[name], ratio => ` (${estimateText(ratio)})`)
+    details[name] === 0 ? '' : textOf(buildRatios[name], ratio => ` (${estimateText(ratio)})`)
   return Object.entries(details).map(
     ([name, value]) => `${name}: ${numberText(value)}${ratioOf(name)}`,
   )

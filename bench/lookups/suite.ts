@@ -6,6 +6,7 @@
 import { mkdir } from 'node:fs/promises'
 import { join } from 'node:path'
 import { AGAINST_FLAG } from '../harness/against.ts'
+import { tellUncounted } from '../harness/counts.ts'
 import { integer } from '../harness/flags.ts'
 import { defineSuite } from '../harness/suite.ts'
 import type { KeyValueStore } from '../store/peers/key-value-store.ts'
@@ -32,6 +33,7 @@ export const suite = defineSuite({
   notes: `\`${INSTALL_PEERS}\` installs lmdb.`,
 
   async run(run, flags) {
+    tellUncounted(run)
     const rows = new Rows(flags.rows, ROW)
     const peers: { name: string; store: KeyValueStore }[] = []
     for (const { name, open } of loadPeers(run, ['lmdb'], 'one worker, no tail')) {
@@ -47,6 +49,7 @@ export const suite = defineSuite({
     for (const workload of Object.keys(WORKLOADS).filter(run.wants)) {
       if (workload === 'tables') await extents.settle()
       await run.measure(...extents.cases(run, workload), ...reads.seeks(workload))
+      await run.measure(...extents.consumerCases(run, workload))
     }
     for (const { store } of peers) await store.close()
   },

@@ -2,18 +2,18 @@
 import { suite as broker } from '../../broker/bench/suite.ts'
 import { defaultsOf } from '../harness/flags.ts'
 import type { Case } from '../harness/measure.ts'
-import { defineSuite, HUGE_PAGES, type Run } from '../harness/suite.ts'
+import { defineSuite, endsLike, HUGE_PAGES, type Run } from '../harness/suite.ts'
 import { INSTALL_PEERS, isInstalled } from '../store/peers/peers.ts'
 import { suite as store } from '../store/suite.ts'
 
-/** By workload: the beginnings of the names of its cases. */
+/** By workload: its cases, as --cases names them. */
 const CASES: Readonly<Record<string, readonly string[]>> = {
-  'lookup-memtable': ['findByOffsetSync', 'findByOffset, one', 'findByOffsetsInto', 'getRange'],
-  get: ['records: getSync', 'getBinaryFast'],
-  commit: [1, 256].flatMap(calls => [`${calls} in flight, fsync`, `${calls} in flight, durable`]),
+  'lookup-memtable': ['findByOffsetSync', 'one caller', 'findByOffsetsInto*64', 'getRange*'],
+  get: ['records: getSync*', 'getBinaryFast*'],
+  commit: [1, 256].flatMap(calls => [`${calls} in flight, fsync`, `${calls} in flight, durable*`]),
   failover: [''],
   produce: ['1 KiB, 16 partitions, directory'],
-  start: ['Broker.start()'],
+  start: ['Broker.start()*'],
 }
 const TITLES = { ...broker.workloads, ...store.workloads }
 const ROWS = 100_000
@@ -35,7 +35,7 @@ docs/run/benchmarks.md has figures to compare with.`,
 
   async run(run, flags) {
     const isChosen = ({ workload, variant }: Case): boolean =>
-      CASES[workload].some(beginning => variant.startsWith(beginning))
+      CASES[workload].some(ending => endsLike(variant, ending))
     const part: Run = {
       ...run,
       // The targets are for the sizes of the full suites.

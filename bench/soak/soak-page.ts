@@ -2,7 +2,8 @@
 
 import { type Chart, chart, reportPage, table, tiles } from '../../src/main/admin/pages.ts'
 import { bytesText, countText, durationText } from '../../src/main/base/units.ts'
-import { type Machine, machineText } from '../harness/report.ts'
+import type { Machine } from '../harness/machine.ts'
+import { machineText } from '../harness/report.ts'
 import type { SoakSample } from './soak-samples.ts'
 import { type SoakSummary, verdictOf } from './soak-summary.ts'
 

@@ -10,13 +10,17 @@
  *   waymark/level and the peers have one key space, and one batch at a time.
  * - commit: one addObjects() with ten extents, which is 11 rows. A peer makes a durable transaction
  *   of as many rows and bytes.
- * - cluster-commit, cluster-read: the same calls through three nodes, beside etcd's put and range.
+ * - cluster-commit, cluster-read: the same calls through three nodes, beside etcd's transaction, put
+ *   and range.
+ *
+ * A peer whose writes block the event loop is also measured on a thread (peers/on-thread.ts).
  */
 import { mkdir, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { setFlagsFromString } from 'node:v8'
 import { runInNewContext } from 'node:vm'
 import { AGAINST_FLAG } from '../harness/against.ts'
+import { tellUncounted } from '../harness/counts.ts'
 import { integer, list, toggle } from '../harness/flags.ts'
 import { defineSuite, HUGE_PAGES } from '../harness/suite.ts'
 import type { BenchContext } from './context.ts'
@@ -31,6 +35,7 @@ import { runFlush } from './workloads/flush.ts'
 import { runIdle } from './workloads/idle.ts'
 import { runLoad } from './workloads/load.ts'
 import { runLookupUnderWrites } from './workloads/lookup-under-writes.ts'
+import { runMixed } from './workloads/mixed.ts'
 import { runReads } from './workloads/reads.ts'
 import { runRestore } from './workloads/restore.ts'
 import { runThreads } from './workloads/threads.ts'
@@ -49,6 +54,7 @@ const BENCHES: readonly [(context: BenchContext) => Promise<void>, Record<string
     },
   ],
   [runLookupUnderWrites, { 'lookup-under-writes': 'Look up while others commit' }],
+  [runMixed, { mixed: 'A call in a program that mixes all kinds, against alone' }],
   [runLoad, { load: 'Load in batches' }],
   [runFlush, { flush: 'Flush a memtable', recover: 'Recover from the log' }],
   [runCommits, { put: 'Put a record', commit: 'Commit ten extents' }],
@@ -101,6 +107,7 @@ Examples:
 
   async run(run, flags) {
     const peers = loadPeers(run, flags.peers, SETTINGS)
+    tellUncounted(run)
     const hasCluster = run.wants('cluster-commit') || run.wants('cluster-read')
     const hasEtcd = run.hasPeers && flags.peers.includes(ETCD) && hasCluster && findEtcd(run)
     for (const [runBench, titles] of BENCHES) {

@@ -57,6 +57,7 @@ test('a wrong suite or option is named, without a stack', async () => {
     ['cold --only scans', /--only must be of failover, .* not 'scans'/],
     ['cold --extents many', /--extents must be a number above 0/],
     ['cold --builds nowhere', /--builds nowhere has no dist\/index.js/],
+    ['store --against this,nowhere', /--against nowhere has no dist.*, and is no commit/],
   ]
   for (const [line, message] of wrong) await assert.rejects(parse(line.split(' ')), message)
 })
@@ -68,6 +69,9 @@ test('--small changes the defaults, and a given value overrules both', async () 
   }
   assert.deepEqual(await of(), [1_000_000, 5])
   assert.deepEqual(await of('--small'), [2000, 1])
+  assert.deepEqual(await of('--against', 'this'), [1_000_000, 12])
+  assert.deepEqual(await of('--against', 'this', '--small'), [2000, 1])
+  assert.deepEqual(await of('--against', 'this', '--rounds', '6'), [1_000_000, 6])
   assert.deepEqual(await of('--rows', '5000', '--small'), [5000, 1])
 })
 

@@ -14,16 +14,20 @@ import type { SoakReport } from '../../bench/soak/soak-page.ts'
 import type { SoakSample } from '../../bench/soak/soak-samples.ts'
 import { summaryOf, verdictOf } from '../../bench/soak/soak-summary.ts'
 import { EMBEDDED_PEER_NAMES, ETCD, isInstalled } from '../../bench/store/peers/peers.ts'
+import { suite as store } from '../../bench/store/suite.ts'
 import { expectCharts, withoutBrowser, withPage } from '../support/browser.ts'
 import { temporaryDirectory } from '../support/temporary-directory.ts'
 import { benchSmall, casesOf, type Results, targetsWithoutValue } from './bench-program.ts'
 
 const CASES = {
-  ...{ 'lookup-memtable': 7, 'lookup-table': 7, get: 8, miss: 8, scan10: 4, scan100: 4 },
-  ...{ 'lookup-under-writes': 2, load: 4, flush: 4, recover: 1, put: 8, commit: 8 },
-  ...{ 'commit-cpu': 2, threads: 7, 'cluster-commit': 4, 'cluster-read': 4, failover: 1 },
+  ...{ 'lookup-memtable': 11, 'lookup-table': 11, get: 8, miss: 8, scan10: 4, scan100: 4 },
+  ...{ 'lookup-under-writes': 2, load: 4, flush: 4, recover: 1, put: 8, commit: 12 },
+  ...{ 'commit-cpu': 4, threads: 7, 'cluster-commit': 5, 'cluster-read': 4, failover: 1 },
   ...{ idle: 2, disaster: 2, restore: 3 },
 }
+
+/** `mixed` starts twelve processes; bench-against.test.ts runs two of them. */
+const WORKLOADS = Object.keys(store.workloads).filter(name => name !== 'mixed')
 
 /** The server of S3 has a test of its own: bench-s3.test.ts. */
 function runForResults(args: string[]): Promise<Results> {
@@ -32,7 +36,8 @@ function runForResults(args: string[]): Promise<Results> {
 
 suite('the bench program', () => {
   let wholeRun: Promise<Results> | undefined
-  const runAll = () => (wholeRun ??= runForResults(['--peers', 'none']))
+  const runAll = () =>
+    (wholeRun ??= runForResults(['--peers', 'none', '--only', WORKLOADS.join()]))
 
   test('the small mode runs every case, checks answers and leaves nothing behind', async () => {
     const { setUp, figures, stdout } = await runAll()
@@ -59,16 +64,21 @@ suite('the bench program', () => {
       for (const kind of kinds) assert.ok(Number.isFinite(details[kind]), `${variant}: ${kind}`)
     }
     assert.deepEqual(targetsWithoutValue(figures), [])
+    // A majority needs an append and its answer.
+    assert.ok(Number(figures.find(({ variant }) => variant.endsWith('lone'))?.details?.frames) >= 2)
   })
 
   test('--only runs one workload, and all calls of a lookup find the same', async () => {
     const { figures } = await runForResults(['lookups', '--only', 'tables', '--rounds', '2'])
     const own = figures.filter(({ store }) => store === 'waymark')
-    assert.deepEqual(casesOf(own), { tables: 5 })
+    assert.deepEqual(casesOf(own), { tables: 7 })
     // With 64 in flight the answers may come in another order.
-    const inOrder = own.filter(({ variant }) => !variant.endsWith('in flight'))
+    const inOrder = own.filter(({ variant }) => !/(in flight|read on)$/.test(variant))
     assert.equal(new Set(inOrder.map(({ hash }) => hash)).size, 1)
-    assert.equal(figures.length - own.length, isInstalled('lmdb') ? 2 : 0)
+    assert.equal(
+      figures.filter(({ store }) => store === 'lmdb').length,
+      isInstalled('lmdb') ? 2 : 0,
+    )
     for (const { rounds } of figures) assert.equal(rounds, 2)
   })
 

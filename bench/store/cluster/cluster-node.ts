@@ -3,11 +3,18 @@
  * itself. It is driven by the process that forked it, and ends with it.
  */
 import type { MetastoreOptions } from '../../../src/index.ts'
+import { ownCountsWithCpu } from '../../harness/counts.ts'
 import { Metastore } from '../../harness/measured-store.ts'
 import { SHARDS } from '../support/stores.ts'
 import { NodeFlow } from './node-flow.ts'
 import { NodeLoads, type Share } from './node-loads.ts'
-import type { NodeRequest, NodeRequests, NodeResponse, RequestName } from './node-requests.ts'
+import {
+  FRAMES,
+  type NodeRequest,
+  type NodeRequests,
+  type NodeResponse,
+  type RequestName,
+} from './node-requests.ts'
 import { NodeWriters } from './node-writers.ts'
 
 type Handlers = {
@@ -75,6 +82,10 @@ const HANDLERS: Handlers = {
   cpuUs: async () => {
     const { user, system } = process.cpuUsage()
     return user + system
+  },
+  counts: async () => {
+    const { network } = await opened().store.status()
+    return { [FRAMES]: network?.framesSent ?? 0, ...ownCountsWithCpu() }
   },
   close: async () => {
     await node?.flow?.end()

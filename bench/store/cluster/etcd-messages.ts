@@ -2,7 +2,10 @@
  * The few messages of etcd's v3 API that the benches need, as protobuf: a field is a varint of
  * number * 8 + type (0 varint, 2 bytes with their length before them), then the value.
  */
-import { ByteReader, ByteWriter } from '../../../src/codec/bytes.ts'
+import type * as Bytes from '../../../src/codec/bytes.ts'
+import { measuredModule } from '../../harness/measured-store.ts'
+
+const { ByteReader, ByteWriter } = await measuredModule<typeof Bytes>('codec/bytes')
 
 const VARINT = 0
 const BYTES = 2
@@ -33,7 +36,7 @@ export function firstValue(response: Uint8Array): Uint8Array | undefined {
   return row === undefined ? undefined : field(row, 5)
 }
 
-function bytesField(out: ByteWriter, number: number, bytes: Uint8Array): ByteWriter {
+function bytesField(out: Bytes.ByteWriter, number: number, bytes: Uint8Array): Bytes.ByteWriter {
   return out.varint(number * 8 + BYTES).blob(bytes)
 }
 
@@ -52,6 +55,6 @@ function field(message: Uint8Array, wanted: number): Uint8Array | undefined {
 }
 
 /** Ids of clusters and members are of 64 bits: more than varint() takes. */
-function skipVarint(reader: ByteReader): void {
+function skipVarint(reader: Bytes.ByteReader): void {
   while (reader.u8() >= 0x80);
 }

@@ -5,6 +5,7 @@ import { callInFlight } from '../../harness/in-flight.ts'
 import { Random } from '../../harness/random.ts'
 import { Committer, EXTENT_OFFSETS } from '../support/committer.ts'
 import { BATCH_ROWS, Records } from '../support/records.ts'
+import { SHARDS } from '../support/stores.ts'
 import type { LoadKind } from './node-requests.ts'
 import { type Load, type LoadReport, runLoad } from './timed-load.ts'
 
@@ -75,7 +76,8 @@ export class NodeLoads {
   }
 
   run(kind: LoadKind, load: Load): Promise<LoadReport> {
-    if (kind === 'commits') return this.#runCommits(load)
+    if (kind === 'commits') return this.#runCommits(load, 1)
+    if (kind === 'lone commits') return this.#runCommits(load, SHARDS)
     if (kind === 'puts') return this.#runPuts(load)
     const answers = new Answers()
     const call =
@@ -85,9 +87,10 @@ export class NodeLoads {
     return runLoad(load, answers, call)
   }
 
-  async #runCommits(load: Load): Promise<LoadReport> {
+  /** @param step from one group to the next, whose shards follow each other */
+  async #runCommits(load: Load, step: number): Promise<LoadReport> {
     const answers = new Answers()
-    const report = await runLoad(load, answers, i => this.#commits.commit(i, answers))
+    const report = await runLoad(load, answers, i => this.#commits.commit(i * step, answers))
     await this.#commits.checkOffsets(answers)
     return { ...report, checked: answers.checked, hash: answers.hash }
   }

@@ -1,9 +1,15 @@
 /** What the bench asks of a node's process (cluster-node.ts), and what it is answered. */
 import type { MetastoreOptions } from '../../../src/index.ts'
+import type { Counts } from '../../harness/counts.ts'
 import type { Load, LoadReport } from './timed-load.ts'
 
-/** Calls of one kind; the like-for-like ones beside etcd are `puts` and `gets`. */
-export type LoadKind = 'commits' | 'puts' | 'lookups' | 'gets'
+/**
+ * Calls of one kind; the like-for-like ones beside etcd are `puts` and `gets`.
+ * Lone commits all go to shard 0.
+ */
+export type LoadKind = 'commits' | 'lone commits' | 'puts' | 'lookups' | 'gets'
+
+export const FRAMES = 'frames'
 
 /** Where the answer is unknown there is none: only that it is done. */
 export interface NodeRequests {
@@ -34,6 +40,8 @@ export interface NodeRequests {
   flowReport: { ask: undefined; answer: FlowReport }
   /** CPU time of the process so far, in microseconds. */
   cpuUs: { ask: undefined; answer: number }
+  /** What the system has counted of the process, and the frames that the node has sent. */
+  counts: { ask: undefined; answer: Counts }
   close: { ask: undefined; answer: unknown }
 }
 

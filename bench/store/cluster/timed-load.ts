@@ -4,6 +4,7 @@
  */
 
 import { Answers } from '../../harness/answers.ts'
+import { CPU_US } from '../../harness/counts.ts'
 import type { Round } from '../../harness/measure.ts'
 import { sum } from '../../harness/statistics.ts'
 
@@ -75,6 +76,6 @@ export function roundOf(reports: readonly LoadReport[]): Round {
       reports.reduce((hash, report) => hash ^ report.hash, 0),
     ),
     latenciesMs: reports.flatMap(({ latenciesMs }) => [...latenciesMs]),
-    details: { 'CPU us a call': total(({ cpuUs }) => cpuUs) / total(({ calls }) => calls) },
+    details: { [CPU_US]: total(({ cpuUs }) => cpuUs) / total(({ calls }) => calls) },
   }
 }

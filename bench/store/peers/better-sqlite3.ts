@@ -26,6 +26,7 @@ export function betterSqlite3(require: NodeJS.Require): Omit<Contender, 'name' |
   new Database(':memory:').close()
   return {
     settings: 'journal_mode wal, synchronous off, cache 256 MiB, mmap 1 GiB, without rowid',
+    blocks: () => true,
     open: async (directory, isDurable = false) => {
       const db = new Database(join(directory, 'sqlite'))
       db.pragma('journal_mode = wal')

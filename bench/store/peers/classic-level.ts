@@ -39,6 +39,7 @@ export function classicLevel(require: NodeJS.Require): Omit<Contender, 'name' | 
   const { ClassicLevel } = require('classic-level') as Module
   return {
     settings: 'sync: false, cacheSize and writeBufferSize 256 MiB, chained batches',
+    blocks: () => false,
     open: async (directory, isDurable = false) => {
       const db = new ClassicLevel(join(directory, 'classic-level'), {
         ...{ keyEncoding: 'buffer', valueEncoding: 'buffer' },

@@ -37,12 +37,17 @@ export interface KeyValueStore {
   close(): Promise<void>
 }
 
+/** As much of a store as a workload of writes needs. */
+export type Writable = Pick<KeyValueStore, 'putBatch' | 'gets' | 'close'>
+
 /** A store that there is, and how it is set. */
 export interface Contender {
   name: string
   version: string
   /** Not the defaults. */
   settings: string
+  /** Whether putBatch() does its work on the calling thread. */
+  blocks(isDurable: boolean): boolean
   open(directory: string, isDurable?: boolean): Promise<KeyValueStore>
 }
 

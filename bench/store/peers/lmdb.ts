@@ -31,6 +31,7 @@ export function lmdb(require: NodeJS.Require): Omit<Contender, 'name' | 'version
   const { open } = require('lmdb') as Module
   return {
     settings: 'noSync, binary keys and values, transactionSync a batch; durable: transaction',
+    blocks: isDurable => !isDurable,
     open: async (directory, isDurable = false) =>
       storeOf(
         open({

@@ -6,8 +6,8 @@
 import { spawnSync } from 'node:child_process'
 import { existsSync, readFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
+import { machine } from '../../harness/machine.ts'
 import { WAYMARK } from '../../harness/measure.ts'
-import { machine } from '../../harness/report.ts'
 import type { Run } from '../../harness/suite.ts'
 import { betterSqlite3 } from './better-sqlite3.ts'
 import { classicLevel } from './classic-level.ts'
@@ -43,20 +43,23 @@ export function isInstalled(name: string): boolean {
  */
 export function loadPeers(run: Run, names: readonly string[], settings: string): Contender[] {
   run.uses({ name: WAYMARK, version: machine().version, settings })
-  const require = createRequire(new URL('package.json', FOLDER))
   const wanted = EMBEDDED_PEER_NAMES.filter(name => run.hasPeers && names.includes(name))
   return wanted.flatMap(name => {
     try {
-      if (!isInstalled(name)) throw new Error(`\`${INSTALL_PEERS}\` installs it`)
-      const { version } = JSON.parse(readFileSync(manifestOf(name), 'utf8'))
-      const { open, settings } = LOAD[name](require)
-      run.uses({ name, version, settings })
-      return { name, version, settings, open }
+      const peer = loadPeer(name)
+      run.uses({ name, version: peer.version, settings: peer.settings })
+      return peer
     } catch (error) {
       run.lacks(name, (error as Error).message.split('\n')[0])
       return []
     }
   })
+}
+
+export function loadPeer(name: string): Contender {
+  if (!isInstalled(name)) throw new Error(`\`${INSTALL_PEERS}\` installs it`)
+  const { version } = JSON.parse(readFileSync(manifestOf(name), 'utf8'))
+  return { name, version, ...LOAD[name](createRequire(new URL('package.json', FOLDER))) }
 }
 
 /** Whether etcd is there. The set-up says so too. */

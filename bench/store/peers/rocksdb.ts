@@ -1,6 +1,7 @@
 /**
  * @nxtedition/rocksdb: RocksDB, tuned. Of its calls those that run on the calling thread are the
- * fastest by far; some of them are in its API with an underscore.
+ * fastest by far; some of them are in its API with an underscore. A write and its sync always
+ * run there, although write() returns a promise.
  */
 import { join } from 'node:path'
 import {
@@ -38,6 +39,7 @@ export function rocksdb(require: NodeJS.Require): Omit<Contender, 'name' | 'vers
   const { RocksLevel } = require('@nxtedition/rocksdb') as Module
   return {
     settings: 'sync: false, cache and each memtable 256 MiB, compaction level, parallelism 2',
+    blocks: () => true,
     open: async (directory, isDurable = false) => {
       const db = new RocksLevel(join(directory, 'rocksdb'), {
         ...BINARY,

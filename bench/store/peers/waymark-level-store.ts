@@ -2,8 +2,7 @@
 import { join } from 'node:path'
 import type { AbstractIterator } from 'abstract-level'
 import type * as Level from '../../../src/level.ts'
-import { MEASURED, storeModule } from '../../harness/build-modules.ts'
-import { Metastore } from '../../harness/measured-store.ts'
+import { Metastore, measuredModule } from '../../harness/measured-store.ts'
 import { MEMTABLE_BYTES_MAX } from '../support/stores.ts'
 import { CACHE_BYTES, type KeyValueStore, type Read, scanned } from './key-value-store.ts'
 
@@ -15,7 +14,7 @@ interface MaybeSync {
 }
 
 export async function openWaymarkLevel(directory: string): Promise<KeyValueStore> {
-  const { WaymarkLevel } = await storeModule<typeof Level>(MEASURED, 'level')
+  const { WaymarkLevel } = await measuredModule<typeof Level>('level')
   const location = join(directory, 'waymark-level')
   const db: Database = new WaymarkLevel(location, {
     ...{ keyEncoding: 'buffer', valueEncoding: 'buffer', durability: 'os' },

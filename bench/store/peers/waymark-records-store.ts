@@ -4,14 +4,12 @@
  */
 import type { TopicPartition } from '../../../src/index.ts'
 import { openStore, partitionsByShard } from '../support/stores.ts'
-import type { KeyValueStore, Value } from './key-value-store.ts'
+import type { Value, Writable } from './key-value-store.ts'
 
 const PARTITIONS_PER_SHARD = 8
 
 /** With the defaults, but for durability. */
-export async function openWaymarkRecords(
-  directory: string,
-): Promise<Pick<KeyValueStore, 'putBatch' | 'gets' | 'close'>> {
+export async function openWaymarkRecords(directory: string): Promise<Writable> {
   const metastore = await openStore(directory, {
     durability: 'os',
     memtableBytesMax: 32 * 1024 * 1024,

@@ -9,10 +9,16 @@ import { join } from 'node:path'
 import { CreateBucketCommand, DeleteBucketCommand, S3Client } from '@aws-sdk/client-s3'
 import type { ObjectStore } from '../../../src/shared/bucket/object-store.ts'
 import type { S3Options } from '../../../src/shared/bucket/s3-options.ts'
-import { DirectoryObjectStore } from '../../../src/shared/bucket/stores/directory-object-store.ts'
-import { S3ObjectStore } from '../../../src/shared/bucket/stores/s3/s3-object-store.ts'
+import type * as Directory from '../../../src/shared/bucket/stores/directory-object-store.ts'
+import type * as S3 from '../../../src/shared/bucket/stores/s3/s3-object-store.ts'
 import { callInFlight } from '../../harness/in-flight.ts'
+import { measuredModule } from '../../harness/measured-store.ts'
 import type { Run } from '../../harness/suite.ts'
+
+const { DirectoryObjectStore } = await measuredModule<typeof Directory>(
+  'shared/bucket/stores/directory-object-store',
+)
+const { S3ObjectStore } = await measuredModule<typeof S3>('shared/bucket/stores/s3/s3-object-store')
 
 // The SDK would warn of versions of Node that later versions of it need.
 process.env.AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED ??= 'true'

@@ -5,6 +5,8 @@ import { partitionsByShard } from './stores.ts'
 
 export const EXTENT_OFFSETS = 100
 const EXTENT_BYTES = 4096
+/** Real timestamps are too large for V8's small integers, and take six bytes of a row. */
+const FIRST_TIMESTAMP = 1.7e12
 const PREREGISTER_MAX = 10_000
 
 /** Partitions of one shard that are committed to together. */
@@ -67,7 +69,7 @@ export class Committer {
       topicPartition,
       baseOffset,
       lastOffset,
-      maxTimestamp: baseOffset,
+      maxTimestamp: FIRST_TIMESTAMP + baseOffset,
       position: at * EXTENT_BYTES,
       sizeBytes: EXTENT_BYTES,
     }))

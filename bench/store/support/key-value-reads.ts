@@ -1,8 +1,8 @@
 /** Cases of reads through the stores' own calls, one call at a time. */
 
-import { getU32be } from '../../../src/codec/keys.ts'
 import type { Answers } from '../../harness/answers.ts'
 import type { Case, Round } from '../../harness/measure.ts'
+import { getU32be } from '../../harness/measured-store.ts'
 import { Random } from '../../harness/random.ts'
 import type { Run } from '../../harness/suite.ts'
 import { SHORT_CALLS_A_SAMPLE, timeLoop } from '../../harness/time-loop.ts'

@@ -1,8 +1,6 @@
 /** A metastore with as many extents as there are rows, and findByOffset cases over them. */
 
 import assert from 'node:assert/strict'
-import { getU32be } from '../../../src/codec/keys.ts'
-import { UUID_BYTES } from '../../../src/codec/uuid.ts'
 import type {
   ExtentLocation,
   Metastore,
@@ -10,19 +8,27 @@ import type {
   TopicPartition,
 } from '../../../src/index.ts'
 import { Answers } from '../../harness/answers.ts'
+import { counted } from '../../harness/counts.ts'
 import { callInFlight } from '../../harness/in-flight.ts'
-import type { Case, Round } from '../../harness/measure.ts'
-import { ExtentColumns, MetastoreError } from '../../harness/measured-store.ts'
+import { type Case, LIMIT, type Round } from '../../harness/measure.ts'
+import {
+  ExtentColumns,
+  getU32be,
+  MetastoreError,
+  UUID_BYTES,
+} from '../../harness/measured-store.ts'
 import { Random } from '../../harness/random.ts'
 import type { Run } from '../../harness/suite.ts'
 import { SHORT_CALLS_A_SAMPLE, timeLoop } from '../../harness/time-loop.ts'
 import { sized } from '../context.ts'
 import { CACHE_BYTES } from '../peers/key-value-store.ts'
 import { Committer, EXTENT_OFFSETS, type Group } from './committer.ts'
+import { plainLookups } from './limits.ts'
 import { openStore, SHARDS } from './stores.ts'
 
 const GROUP_PARTITIONS = 10
 const FILL_IN_FLIGHT = 256
+const QUERIES = 192_000
 const BATCH = 64
 const SEED = 362_436_069
 
@@ -35,8 +41,8 @@ export interface LookupQuery {
 }
 
 export class LookupExtents implements AsyncDisposable {
+  readonly groups: readonly Group[]
   readonly #folder: string
-  readonly #groups: readonly Group[]
   readonly #options: Partial<MetastoreOptions>
   #store!: Metastore
 
@@ -46,7 +52,7 @@ export class LookupExtents implements AsyncDisposable {
     options: Partial<MetastoreOptions>,
   ) {
     this.#folder = folder
-    this.#groups = groups
+    this.groups = groups
     this.#options = { blockCacheBytesMax: CACHE_BYTES, ...options }
   }
 
@@ -77,33 +83,41 @@ export class LookupExtents implements AsyncDisposable {
   }
 
   queries(count: number): LookupQuery[] {
-    const random = new Random(SEED)
-    return Array.from({ length: count }, () => {
-      const { partitions, objectIds } = this.#groups[random.below(this.#groups.length)]
-      const extent = random.below(objectIds.length)
-      return {
-        topicPartition: partitions[random.below(partitions.length)],
-        offset: extent * EXTENT_OFFSETS + random.below(EXTENT_OFFSETS),
-        objectId: objectIds[extent],
-      }
-    })
+    return uniformQueries(this.groups, count)
   }
 
+  /** Lookups of any offset of any partition, and their limit. */
   cases(context: Run, workload: string): Case[] {
-    const queries = this.queries(sized(context, 192_000, 640))
-    const runs: Record<string, Case['run']> = {
+    const queries = this.queries(sized(context, QUERIES, 640))
+    return this.#casesOf(workload, queries, {
       findByOffsetSync: () => this.#lookUpNow(queries),
       'findByOffset, one caller': () => this.lookUpAwaited(queries),
       'findByOffset, 64 in flight': answers => this.#lookUpInFlight(queries, answers),
       [`findByOffsets, batches of ${BATCH}`]: () => this.#lookUpBatches(queries),
       [`findByOffsetsInto, batches of ${BATCH}`]: () => this.#lookUpColumns(queries),
-    }
-    return Object.entries(runs).map(([variant, run]) => ({
-      workload,
-      variant,
-      unit: 'lookups',
-      run,
-    }))
+    })
+  }
+
+  /** Lookups of consumers that read on, and their limit. Peers are not asked for these. */
+  consumerCases(context: Run, workload: string): Case[] {
+    const queries = consumerQueries(this.groups, sized(context, QUERIES, 640))
+    const cases = this.#casesOf(workload, queries, {
+      findByOffsetSync: () => this.#lookUpNow(queries),
+      [`findByOffsetsInto, batches of ${BATCH}`]: () => this.#lookUpColumns(queries),
+    })
+    return cases.map(one => ({ ...one, variant: `${one.variant}, consumers read on` }))
+  }
+
+  #casesOf(workload: string, queries: LookupQuery[], runs: Record<string, Case['run']>): Case[] {
+    const common = { workload, unit: 'lookups' }
+    const own = Object.entries(runs).map(
+      ([variant, run]): Case => ({
+        ...{ ...common, variant },
+        run: (answers, round) => counted(() => run(answers, round)),
+      }),
+    )
+    const run = plainLookups(this.groups, queries)
+    return [...own, { ...common, store: LIMIT, variant: 'plain arrays', run }]
   }
 
   /** Through the partitions' handles, which a broker keeps. */
@@ -184,8 +198,43 @@ export class LookupExtents implements AsyncDisposable {
   }
 }
 
+export function uniformQueries(groups: readonly Group[], count: number): LookupQuery[] {
+  const random = new Random(SEED)
+  return Array.from({ length: count }, () => {
+    const { partitions, objectIds } = groups[random.below(groups.length)]
+    const extent = random.below(objectIds.length)
+    return {
+      topicPartition: partitions[random.below(partitions.length)],
+      offset: extent * EXTENT_OFFSETS + random.below(EXTENT_OFFSETS),
+      objectId: objectIds[extent],
+    }
+  })
+}
+
+/**
+ * Each partition has a consumer, which begins anywhere and then asks for the offset behind its last
+ * extent. At the end it begins anew. The consumers come in random order.
+ */
+export function consumerQueries(groups: readonly Group[], count: number): LookupQuery[] {
+  const random = new Random(SEED)
+  const consumers = groups.flatMap(({ partitions, objectIds }) =>
+    partitions.map(topicPartition => {
+      return { topicPartition, objectIds, next: random.below(objectIds.length) }
+    }),
+  )
+  return Array.from({ length: count }, () => {
+    const consumer = consumers[random.below(consumers.length)]
+    const { topicPartition, objectIds } = consumer
+    const extent = consumer.next++ % objectIds.length
+    return { topicPartition, offset: extent * EXTENT_OFFSETS, objectId: objectIds[extent] }
+  })
+}
+
 /** The handle of each query's partition; there is one for a partition. */
-function handlesOf<H>(queries: readonly LookupQuery[], make: (tp: TopicPartition) => H): H[] {
+export function handlesOf<H>(
+  queries: readonly LookupQuery[],
+  make: (tp: TopicPartition) => H,
+): H[] {
   const handles = new Map<TopicPartition, H>()
   return queries.map(({ topicPartition }) => {
     const handle = handles.get(topicPartition) ?? make(topicPartition)

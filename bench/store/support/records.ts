@@ -1,8 +1,8 @@
 /** Rows of a caller's own: keys of 32 bytes, values of 100, spread over partitions. */
 
-import { putU32be } from '../../../src/codec/keys.ts'
 import type { Metastore, RecordStore, TopicPartition } from '../../../src/index.ts'
 import type { Answers } from '../../harness/answers.ts'
+import { putU32be } from '../../harness/measured-store.ts'
 import { Random } from '../../harness/random.ts'
 import { KEY_BYTES } from './rows.ts'
 import { partitionsByShard } from './stores.ts'

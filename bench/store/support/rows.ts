@@ -3,7 +3,7 @@
  * a partition (4), the last offset of an extent (8) and zeros; so the first key at or after an
  * offset is that of the extent with this offset. Row numbers are in key order.
  */
-import { putU32be, putU64be } from '../../../src/codec/keys.ts'
+import { putU32be, putU64be } from '../../harness/measured-store.ts'
 import { Random } from '../../harness/random.ts'
 import { VALUE_BYTES, ValueMaker } from './values.ts'
 

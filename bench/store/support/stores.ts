@@ -1,8 +1,10 @@
 /** Metastores for benches: in a folder, with a directory as the bucket. */
 import { join } from 'node:path'
 import type { MetastoreOptions, TopicPartition } from '../../../src/index.ts'
-import { Router } from '../../../src/main/api/router.ts'
-import { Metastore } from '../../harness/measured-store.ts'
+import type * as Routing from '../../../src/main/api/router.ts'
+import { Metastore, measuredModule } from '../../harness/measured-store.ts'
+
+const { Router } = await measuredModule<typeof Routing>('main/api/router')
 
 export const SHARDS = 8
 /** Large enough that nothing is flushed unless a bench says so. */

@@ -3,7 +3,7 @@
  * whose they are, and about half of the others are random: rows that LZ4 halves, as it does real
  * ones.
  */
-import { putU32be } from '../../../src/codec/keys.ts'
+import { putU32be } from '../../harness/measured-store.ts'
 import { Random } from '../../harness/random.ts'
 
 export const VALUE_BYTES = 100

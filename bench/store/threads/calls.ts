@@ -1,10 +1,13 @@
 /** The calls of one thread in the workload `threads`: the same on the main and on other threads. */
 import assert from 'node:assert/strict'
 import type { AttachedMetastore, Partition } from '../../../src/index.ts'
-import { Workload } from '../../../src/main/cli/tuning/workload.ts'
+import type * as Tuning from '../../../src/main/cli/tuning/workload.ts'
 import { Answers } from '../../harness/answers.ts'
+import { measuredModule } from '../../harness/measured-store.ts'
 import { EXTENT_OFFSETS } from '../support/committer.ts'
 import type { LookupQuery } from '../support/lookup-extents.ts'
+
+const { Workload } = await measuredModule<typeof Tuning>('main/cli/tuning/workload')
 
 const PARTITIONS = 800
 const EXTENTS_A_COMMIT = 10
@@ -29,7 +32,7 @@ export function fillForCommits(store: AttachedMetastore): Promise<void> {
 export class Calls {
   readonly #store: AttachedMetastore
   #lookups: { partition: Partition; offset: number; objectId: string }[] = []
-  #workload: Workload | undefined
+  #workload: Tuning.Workload | undefined
   /** In this thread's partitions, before its commits. */
   #extents = 0
 

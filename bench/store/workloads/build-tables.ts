@@ -1,16 +1,17 @@
 /** Tables made of one memtable, on this thread: the work of a flush without files. */
 
-import { KeyBuilder, putU32be, TP_BYTES } from '../../../src/codec/keys.ts'
-import { UUID_BYTES } from '../../../src/codec/uuid.ts'
+import type * as Keys from '../../../src/codec/keys.ts'
 import type * as Memtables from '../../../src/shared/memtable/memtable.ts'
 import type { FinishedTable } from '../../../src/shared/tables/table-output.ts'
 import type * as Flushes from '../../../src/workers/io/flush-tables.ts'
-import { MEASURED, storeModule } from '../../harness/build-modules.ts'
+import { measuredModule, UUID_BYTES } from '../../harness/measured-store.ts'
 import { timeLoop } from '../../harness/time-loop.ts'
 import type { BenchContext } from '../context.ts'
 import { recordKey } from '../support/records.ts'
 import { ROW_BYTES } from '../support/rows.ts'
 import { ValueMaker } from '../support/values.ts'
+
+const { KeyBuilder, putU32be, TP_BYTES } = await measuredModule<typeof Keys>('codec/keys')
 
 const PARTITIONS = 64
 const MEMTABLE_ROW_BYTES = 400
@@ -18,7 +19,7 @@ const COMPRESSIONS = ['lz4', 'none'] as const
 const KIND: Uint8Array = new TextEncoder().encode('bench')
 
 export async function buildBench(context: BenchContext, rows: number): Promise<void> {
-  const { flushTables } = await storeModule<typeof Flushes>(MEASURED, 'workers/io/flush-tables')
+  const { flushTables } = await measuredModule<typeof Flushes>('workers/io/flush-tables')
   const memtable = await fill(rows)
   for (const compression of COMPRESSIONS) {
     const job: Flushes.FlushJob = {
@@ -57,7 +58,7 @@ export async function buildBench(context: BenchContext, rows: number): Promise<v
 }
 
 async function fill(rows: number): Promise<Memtables.Memtable> {
-  const { Memtable } = await storeModule<typeof Memtables>(MEASURED, 'shared/memtable/memtable')
+  const { Memtable } = await measuredModule<typeof Memtables>('shared/memtable/memtable')
   const memtable = new Memtable(new SharedArrayBuffer(rows * MEMTABLE_ROW_BYTES + 1024 * 1024))
   const keys = new KeyBuilder()
   const values = new ValueMaker()

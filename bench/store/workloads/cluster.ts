@@ -5,21 +5,27 @@
  *
  * So the CPU time of a call counts all processes of a side, callers included. Two of three writes
  * are forwarded to another node. Reads have 10 000 rows, since more would slow etcd 3.4 down.
+ * A put of one record is compared with etcd's put, and a commit with a transaction of its rows.
  */
 
 import { mkdir } from 'node:fs/promises'
 import { join } from 'node:path'
 import { Answers } from '../../harness/answers.ts'
+import { type Counts, counted } from '../../harness/counts.ts'
 import { callInFlight } from '../../harness/in-flight.ts'
-import type { Case } from '../../harness/measure.ts'
+import type { Case, Round } from '../../harness/measure.ts'
 import { Random } from '../../harness/random.ts'
+import { sum } from '../../harness/statistics.ts'
+import { atMost } from '../../harness/targets.ts'
 import { BenchCluster } from '../cluster/bench-cluster.ts'
 import { EtcdCluster } from '../cluster/etcd-cluster.ts'
-import type { LoadKind } from '../cluster/node-requests.ts'
+import { FRAMES, type LoadKind } from '../cluster/node-requests.ts'
 import { type Load, type LoadReport, roundOf, runLoad } from '../cluster/timed-load.ts'
 import type { BenchContext } from '../context.ts'
 import { ETCD } from '../peers/peers.ts'
 import { ROW_BYTES } from '../support/rows.ts'
+import { SHARDS } from '../support/stores.ts'
+import { ROWS_A_COMMIT } from './commits.ts'
 
 const IN_FLIGHT = [64, 1024] as const
 
@@ -28,8 +34,6 @@ const IN_FLIGHT = [64, 1024] as const
  * rows at half the rate.
  */
 const READ_ROWS_MAX = 10_000
-/** A commit of ten extents is 21 rows: extents, partitions, and the object. */
-const ROWS_A_COMMIT = 21
 /** For a round at the highest rate that a node may have; what is left over is for the next one. */
 const COMMITS_A_SECOND_MAX = 10_000
 const ETCD_CHECKED_ROWS = 200
@@ -40,7 +44,11 @@ const ETCD_PUT_ROWS_FROM: number = 2 ** 28
 
 export async function runCluster(context: BenchContext): Promise<void> {
   if (context.wants('cluster-commit')) {
-    await withClusters(context, 'commit', cases => context.measure(...cases.writes()))
+    await withClusters(context, 'commit', async cases => {
+      await context.measure(cases.loneCommits())
+      await context.measure(...cases.commits())
+      await context.measure(...cases.puts())
+    })
   }
   if (context.wants('cluster-read')) {
     await withClusters(context, 'read', async cases => {
@@ -84,13 +92,40 @@ class ClusterCases {
     this.#readRows = readRows
   }
 
-  writes(): Case[] {
+  /** One caller on the node that leads the shard, so that nothing is forwarded. */
+  loneCommits(): Case {
+    const cluster = this.#cluster
+    const load = { kind: 'lone commits', durationMs: this.#durationMs / 2, inFlight: 1 } as const
+    let leader: number
+    return {
+      ...{ workload: 'cluster-commit', variant: 'addObjects, 10 extents, lone', unit: 'commits' },
+      targets: [atMost(FRAMES, 5, 4)],
+      prepare: async () => {
+        ;[leader] = await cluster.spreadLeaders()
+        const commits = SHARDS * Math.ceil((COMMITS_A_SECOND_MAX * load.durationMs) / 1000)
+        await cluster.ask(leader, 'preregister', { commits })
+      },
+      run: () =>
+        counted(
+          // The followers' CPU time is among the counts.
+          async () => roundOf([await cluster.ask(leader, 'load', load)]),
+          () => this.#counts(),
+        ),
+    }
+  }
+
+  commits(): Case[] {
     return [
       ...IN_FLIGHT.map(inFlight => this.#own('commits', 'addObjects, 10 extents', inFlight)),
-      ...IN_FLIGHT.map(inFlight => this.#own('puts', 'records().put', inFlight)),
-      ...IN_FLIGHT.flatMap(inFlight => this.#etcdPuts('put', inFlight, 1)),
       // With 1024 in flight they are no more a second, and some take longer than etcd waits.
       ...this.#etcdPuts(`txn of ${ROWS_A_COMMIT} puts`, IN_FLIGHT[0], ROWS_A_COMMIT),
+    ]
+  }
+
+  puts(): Case[] {
+    return [
+      ...IN_FLIGHT.map(inFlight => this.#own('puts', 'records().put', inFlight)),
+      ...IN_FLIGHT.flatMap(inFlight => this.#etcdPuts('put', inFlight, 1)),
     ]
   }
 
@@ -119,6 +154,13 @@ class ClusterCases {
     const { nodeIds } = this.#cluster
     const load = { kind, durationMs: this.#durationMs, inFlight: 0 }
     const isRead = kind === 'lookups' || kind === 'gets'
+    const run = async (): Promise<Round> => {
+      const reports = nodeIds.map((nodeId, i) => {
+        const share = Math.floor((inFlight + i) / nodeIds.length)
+        return this.#cluster.ask(nodeId, 'load', { ...load, inFlight: share })
+      })
+      return roundOf(await Promise.all(reports))
+    }
     return {
       workload: isRead ? 'cluster-read' : 'cluster-commit',
       variant: `${call}, ${inFlight} in flight`,
@@ -129,16 +171,15 @@ class ClusterCases {
         const commits = Math.ceil((COMMITS_A_SECOND_MAX * this.#durationMs) / 1000) + inFlight
         await this.#cluster.askAll('preregister', { commits })
       },
-      run: async () => {
-        const reports = await Promise.all(
-          nodeIds.map((nodeId, i) => {
-            const share = Math.floor((inFlight + i) / nodeIds.length)
-            return this.#cluster.ask(nodeId, 'load', { ...load, inFlight: share })
-          }),
-        )
-        return roundOf(reports)
-      },
+      run: () => counted(run, () => this.#counts()),
     }
+  }
+
+  /** Of all nodes together. */
+  async #counts(): Promise<Counts> {
+    const all = await this.#cluster.askAll('counts', undefined)
+    const totals = Object.keys(all[0]).map(name => [name, sum(all.map(counts => counts[name]))])
+    return Object.fromEntries(totals)
   }
 
   #etcdPuts(call: string, inFlight: number, rows: number): Case[] {

@@ -7,19 +7,22 @@
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { Answers } from '../../harness/answers.ts'
+import { CPU_US, counted } from '../../harness/counts.ts'
 import { callInFlight } from '../../harness/in-flight.ts'
-import type { Case, Round } from '../../harness/measure.ts'
+import { type Case, LIMIT, type Round } from '../../harness/measure.ts'
 import type { Target } from '../../harness/targets.ts'
 import { type BenchContext, sized } from '../context.ts'
 import { Committer } from '../support/committer.ts'
+import { BareLog } from '../support/limits.ts'
 import { openStore } from '../support/stores.ts'
 import {
+  COMMIT_BYTES,
   EXTENTS_A_COMMIT,
   openPeers,
   PARTITIONS_PER_SHARD,
   type Peer,
-  peerCommits,
   rowsOfCommit,
+  withCommits,
 } from './commits.ts'
 
 const RATES_PER_SECOND = [100, 1000] as const
@@ -35,17 +38,21 @@ const COMMON = { workload: 'commit-cpu', unit: 'commits' } as const
 export async function runCommitCpu(context: BenchContext): Promise<void> {
   await using store = await openStore(join(context.directory, 'waymark'), { durability: 'fsync' })
   const committer = new Committer(store, PARTITIONS_PER_SHARD, EXTENTS_A_COMMIT)
+  await using log = await BareLog.open(join(context.directory, 'bare'))
   const peers = await openPeers(context)
   await warmUp(committer, peers, sized(context, WARM_UP_COMMITS, 2))
   for (const rate of RATES_PER_SECOND) {
     const count = sized(context, rate * ROUND_SECONDS, 5)
     await context.measure(
       ownCase(committer, count, rate),
-      ...peers.map(peer => ({
-        ...COMMON,
-        variant: `per CPU second, at ${rate} a second, durable`,
-        ...peerCommits(peer, count, commit => callEvenly(count, rate, commit)),
-      })),
+      ...peers.map(
+        (peer): Case => ({
+          ...{ ...COMMON, store: peer.name },
+          variant: `per CPU second, at ${rate} a second, durable ${peer.way}`,
+          run: answers => withCommits(peer, count, answers, one => callEvenly(count, rate, one)),
+        }),
+      ),
+      limitCase(log, Math.ceil(count / 4), rate),
     )
   }
   for (const { store: peer } of peers) await peer.close()
@@ -73,11 +80,29 @@ function ownCase(committer: Committer, count: number, rate: number): Case {
   }
 }
 
+function limitCase(log: BareLog, count: number, rate: number): Case {
+  return {
+    ...{ ...COMMON, store: LIMIT, variant: `bare synced writes, at ${rate} a second` },
+    run: answers =>
+      callEvenly(count, rate, async () => {
+        answers.expect(await log.write(COMMIT_BYTES), COMMIT_BYTES)
+      }),
+  }
+}
+
+function callEvenly(
+  count: number,
+  rate: number,
+  call: (i: number) => Promise<void>,
+): Promise<Round> {
+  return counted(() => timeEvenCalls(count, rate, call))
+}
+
 /**
  * Begins each call at its time, and sleeps until the next one. callAtRate() wakes every
  * millisecond: that would take more CPU time than the calls, and bring every ratio near 1.
  */
-async function callEvenly(
+async function timeEvenCalls(
   count: number,
   ratePerSecond: number,
   call: (i: number) => Promise<void>,
@@ -94,6 +119,6 @@ async function callEvenly(
   }
   await Promise.all(calls)
   const { user, system } = process.cpuUsage(cpuBefore)
-  const details = { 'CPU us a call': (user + system) / count }
+  const details = { [CPU_US]: (user + system) / count }
   return { operations: count, elapsedMs: (user + system) / 1000, latenciesMs, details }
 }

@@ -1,14 +1,18 @@
 /** Durable writes: commits of ten extents, and puts of one row, with 1, 64 and 1024 in flight. */
 
-import { mkdir } from 'node:fs/promises'
+import { mkdtemp } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { Answers } from '../../harness/answers.ts'
+import { counted, DIRTY_KIB, ownCountsWithCpu } from '../../harness/counts.ts'
+import { longestStopMs, withStop } from '../../harness/event-loop.ts'
 import { callInFlight } from '../../harness/in-flight.ts'
-import type { Case, Round } from '../../harness/measure.ts'
-import type { Target } from '../../harness/targets.ts'
+import { type Case, LIMIT, type Round } from '../../harness/measure.ts'
+import { atMost, type Target } from '../../harness/targets.ts'
 import { type BenchContext, sized } from '../context.ts'
-import type { KeyValueStore } from '../peers/key-value-store.ts'
+import type { Writable } from '../peers/key-value-store.ts'
+import { ON_THREAD, openOnThread } from '../peers/on-thread.ts'
 import { Committer } from '../support/committer.ts'
+import { BareLog } from '../support/limits.ts'
 import { Records } from '../support/records.ts'
 import type { Row } from '../support/rows.ts'
 import { ROW_BYTES } from '../support/rows.ts'
@@ -19,6 +23,11 @@ export const PARTITIONS_PER_SHARD = 100
 /** About what an extent's row has. */
 const EXTENT_KEY_BYTES = 29
 const EXTENT_VALUE_BYTES = 45
+export const ROWS_A_COMMIT: number = EXTENTS_A_COMMIT + 1
+export const COMMIT_BYTES: number = ROWS_A_COMMIT * (EXTENT_KEY_BYTES + EXTENT_VALUE_BYTES)
+/** After a round: so many show how long the event loop stops. */
+const WATCHED_COMMITS = 500
+const COMMON = { workload: 'commit', unit: 'commits' } as const
 
 interface Load {
   inFlight: number
@@ -37,7 +46,7 @@ const LOADS: readonly Load[] = [
     inFlight: 1,
     commits: 3000,
     puts: 3000,
-    targets: [{ beside: '@nxtedition/rocksdb', must: 0.9, aim: 1.2 }],
+    targets: [{ beside: '@nxtedition/rocksdb', must: 0.9, aim: 1.2 }, atMost(DIRTY_KIB, 32, 8)],
   },
   { inFlight: 64, commits: 30_000, puts: 100_000 },
   {
@@ -64,48 +73,78 @@ async function commits(context: BenchContext, durability: Durability): Promise<v
   await using store = await openStore(join(context.directory, `commits-${durability}`), {
     durability,
   })
+  await using log = await BareLog.open(join(context.directory, `bare-${durability}`))
   const committer = new Committer(store, PARTITIONS_PER_SHARD, EXTENTS_A_COMMIT)
+  const isDurable = durability === 'fsync'
   // Without a sync the peers have a workload of their own: load.
-  const peers = durability === 'fsync' ? await openPeers(context) : []
+  const peers = isDurable ? await openPeers(context) : []
   for (const load of LOADS) {
     const { inFlight } = load
     const count = sized(context, load.commits, inFlight * 2)
+    const watched = Math.max(inFlight, sized(context, WATCHED_COMMITS, 1))
     const ofWaymark: Case = {
-      workload: 'commit',
+      ...COMMON,
       variant: `${inFlight} in flight, ${durability}`,
-      unit: 'commits',
-      targets: durability === 'fsync' ? load.targets : undefined,
-      prepare: () => committer.preregister(count),
+      targets: isDurable ? load.targets : undefined,
+      prepare: () => committer.preregister(count + watched),
       run: async answers => {
-        const round = await callInFlight(count, inFlight, i => committer.commit(i, answers))
+        const commit = (i: number): Promise<void> => committer.commit(i, answers)
+        const round = await counted(() => callInFlight(count, inFlight, commit), ownCountsWithCpu)
         await committer.checkOffsets(answers)
-        return round
+        if (!context.hasPeers) return round
+        return withStop(round, await longestStopMs(watched, inFlight, commit))
       },
     }
-    const peersCount = sized(context, load.commits / PEERS_SHARE, inFlight * 2)
-    const ofPeers = peers.map(peer => ({
-      ...{ workload: 'commit', unit: 'commits' },
-      variant: `${inFlight} in flight, durable transactions`,
-      ...peerCommits(peer, peersCount, commit => callInFlight(peersCount, inFlight, commit)),
-    }))
-    await context.measure(ofWaymark, ...ofPeers)
+    const ofPeers = peers.map((peer): Case => {
+      const calls = sized(context, load.commits / PEERS_SHARE, inFlight * 2)
+      return {
+        ...{ ...COMMON, store: peer.name, variant: `${inFlight} in flight, durable ${peer.way}` },
+        run: answers =>
+          withCommits(peer, calls + watched, answers, async commit => {
+            const timed = (): Promise<Round> => callInFlight(calls, inFlight, commit)
+            const round = await counted(timed, ownCountsWithCpu)
+            return withStop(round, await longestStopMs(watched, inFlight, i => commit(calls + i)))
+          }),
+      }
+    })
+    const limits = isDurable ? [limitCase(log, count, inFlight)] : []
+    await context.measure(ofWaymark, ...ofPeers, ...limits)
   }
   for (const { store: peer } of peers) await peer.close()
 }
 
+/** All commits in flight share a write. */
+function limitCase(log: BareLog, count: number, inFlight: number): Case {
+  const writes = Math.ceil(count / inFlight / PEERS_SHARE)
+  const bytes = inFlight * COMMIT_BYTES
+  return {
+    ...{ ...COMMON, store: LIMIT, variant: `a bare synced write for ${inFlight}` },
+    run: answers =>
+      counted(async () => {
+        const write = async (): Promise<void> => answers.expect(await log.write(bytes), bytes)
+        return { ...(await callInFlight(writes, 1, write)), operations: writes * inFlight }
+      }, ownCountsWithCpu),
+  }
+}
+
 export interface Peer {
   name: string
-  store: KeyValueStore
+  /** The end of its cases' names. */
+  way: 'transactions' | typeof ON_THREAD
+  store: Writable
   /** Commits made. */
   committed: number
 }
 
-export async function openPeers({ directory, peers }: BenchContext): Promise<Peer[]> {
+export async function openPeers({ directory: parent, peers }: BenchContext): Promise<Peer[]> {
   const opened: Peer[] = []
-  for (const { name, open } of peers) {
-    const folder = join(directory, 'durable', name)
-    await mkdir(folder, { recursive: true })
-    opened.push({ name, store: await open(folder, true), committed: 0 })
+  const newFolder = (): Promise<string> => mkdtemp(join(parent, 'durable-'))
+  for (const { name, open, blocks } of peers) {
+    const store = await open(await newFolder(), true)
+    opened.push({ name, way: 'transactions', store, committed: 0 })
+    if (!blocks(true)) continue
+    const onThread = await openOnThread({ name, directory: await newFolder(), isDurable: true })
+    opened.push({ name, way: ON_THREAD, store: onThread, committed: 0 })
   }
   return opened
 }
@@ -115,29 +154,27 @@ export async function openPeers({ directory, peers }: BenchContext): Promise<Pee
  * the last is read afterwards.
  * @param callAll makes the `count` commits
  */
-export function peerCommits(
+export async function withCommits(
   peer: Peer,
   count: number,
+  answers: Answers,
   callAll: (commit: (i: number) => Promise<void>) => Promise<Round>,
-): Pick<Case, 'store' | 'run'> {
-  const run = async (answers: Answers): Promise<Round> => {
-    const commits = Array.from({ length: count }, () => rowsOfCommit(peer.committed++))
-    const round = await callAll(async i => {
-      await peer.store.putBatch(commits[i])
-    })
-    const [get] = peer.store.gets()
-    for (const [{ key, value }] of [commits[0], commits[count - 1]]) {
-      const found = 'now' in get ? get.now(key) : await get.later(key)
-      answers.expect(found?.length ?? 0, value.length)
-    }
-    return round
+): Promise<Round> {
+  const commits = Array.from({ length: count }, () => rowsOfCommit(peer.committed++))
+  const round = await callAll(async i => {
+    await peer.store.putBatch(commits[i])
+  })
+  const [get] = peer.store.gets()
+  for (const [{ key, value }] of [commits[0], commits[count - 1]]) {
+    const found = 'now' in get ? get.now(key) : await get.later(key)
+    answers.expect(found?.length ?? 0, value.length)
   }
-  return { store: peer.name, run }
+  return round
 }
 
 /** The i-th commit: an extent at the end of each of ten partitions in turn, and an object. */
 export function rowsOfCommit(i: number): Row[] {
-  return Array.from({ length: EXTENTS_A_COMMIT + 1 }, (_, at) => {
+  return Array.from({ length: ROWS_A_COMMIT }, (_, at) => {
     const key = Buffer.alloc(EXTENT_KEY_BYTES, at)
     key.writeUInt32BE(i % PARTITIONS_PER_SHARD, 1)
     key.writeUInt32BE(i, EXTENT_KEY_BYTES - 4)
@@ -158,7 +195,8 @@ async function puts(context: BenchContext, durability: Durability): Promise<void
       unit: 'rows',
       operationBytes: ROW_BYTES,
       run: async answers => {
-        const round = await callInFlight(count, inFlight, i => records.put(firstRow + i))
+        const put = (i: number): Promise<void> => records.put(firstRow + i)
+        const round = await counted(() => callInFlight(count, inFlight, put), ownCountsWithCpu)
         await records.checkPuts(firstRow, firstRow + count, answers)
         firstRow += count
         return round

@@ -1,15 +1,18 @@
-/** Loading rows into empty stores, in batches of 1000, no fsync. */
+/** Loading rows into empty stores, in batches of 1000, no fsync. Counts are for a batch. */
 
 import { mkdir, rm } from 'node:fs/promises'
 import { join } from 'node:path'
-import { getU32be } from '../../../src/codec/keys.ts'
 import { Answers } from '../../harness/answers.ts'
-import { type Calls, callInFlight } from '../../harness/in-flight.ts'
+import { counted } from '../../harness/counts.ts'
+import { longestStopMs, withStop } from '../../harness/event-loop.ts'
+import { callInFlight } from '../../harness/in-flight.ts'
 import { type Case, WAYMARK } from '../../harness/measure.ts'
+import { getU32be } from '../../harness/measured-store.ts'
 import { Random } from '../../harness/random.ts'
 import type { Target } from '../../harness/targets.ts'
 import type { BenchContext } from '../context.ts'
-import type { KeyValueStore } from '../peers/key-value-store.ts'
+import type { Writable } from '../peers/key-value-store.ts'
+import { ON_THREAD, openOnThread } from '../peers/on-thread.ts'
 import { openWaymarkLevel } from '../peers/waymark-level-store.ts'
 import { openWaymarkRecords } from '../peers/waymark-records-store.ts'
 import { Batches } from '../support/batches.ts'
@@ -24,13 +27,11 @@ const IN_FLIGHT = 8
 
 const IN_KEY_ORDER: Target = { beside: '@nxtedition/rocksdb', must: 1.1, aim: 1.5 }
 
-type Loadable = Pick<KeyValueStore, 'putBatch' | 'gets' | 'close'>
-
 interface Loader {
   store: string
   variant: string
   inFlight: number
-  open: (directory: string) => Promise<Loadable>
+  open: (directory: string) => Promise<Writable>
 }
 
 export async function runLoad(context: BenchContext): Promise<void> {
@@ -45,6 +46,12 @@ export async function runLoad(context: BenchContext): Promise<void> {
     ...context.peers.map(({ name, open }) => ({
       ...{ store: name, variant: awaited, inFlight: 1, open },
     })),
+    ...context.peers
+      .filter(peer => peer.blocks(false))
+      .map(({ name }) => ({
+        ...{ store: name, variant: `${ON_THREAD}, ${IN_FLIGHT} in flight`, inFlight: IN_FLIGHT },
+        open: (directory: string) => openOnThread({ name, directory, isDurable: false }),
+      })),
   ]
   for (const order of ROW_ORDERS) {
     const batches = new Batches(rows, rows.order(order), BATCH_ROWS)
@@ -61,22 +68,23 @@ function loadCase(context: BenchContext, loader: Loader, rows: Rows, batches: Ba
   const { store: name, variant, inFlight, open } = loader
   const directory = join(context.directory, 'store')
   const warmUp = Math.min(WARM_UP_BATCHES, batches.count >> 1)
-  let store: Loadable
-  const load = (from: number, to: number): Promise<Calls> => {
-    const put = (i: number): Promise<void> => batches.give(from + i, batch => store.putBatch(batch))
-    return callInFlight(to - from, inFlight, put)
-  }
+  let store: Writable
+  const put = (i: number): Promise<void> => batches.give(i, batch => store.putBatch(batch))
   return {
     ...{ workload: 'load', store: name, variant, unit: 'rows', operationBytes: ROW_BYTES },
     prepare: async () => {
       await mkdir(directory)
       store = await open(directory)
-      await load(0, warmUp)
+      await callInFlight(warmUp, inFlight, put)
     },
     run: async () => {
-      const { elapsedMs } = await load(warmUp, batches.count)
-      const operations = (batches.count - warmUp) * BATCH_ROWS
-      return { operations, elapsedMs, answers: await sample(store, rows) }
+      const count = batches.count - warmUp
+      const { elapsedMs, details = {} } = await counted(() =>
+        callInFlight(count, inFlight, i => put(warmUp + i)),
+      )
+      const answers = await sample(store, rows)
+      const round = { operations: count * BATCH_ROWS, elapsedMs, details, answers }
+      return context.hasPeers ? withStop(round, await longestStopMs(warmUp, inFlight, put)) : round
     },
     finish: async () => {
       await store.close()
@@ -85,7 +93,7 @@ function loadCase(context: BenchContext, loader: Loader, rows: Rows, batches: Ba
   }
 }
 
-async function sample(store: Loadable, rows: Rows): Promise<Answers> {
+async function sample(store: Writable, rows: Rows): Promise<Answers> {
   const random = new Random(123_456_789)
   const answers = new Answers()
   const [get] = store.gets()

@@ -44,6 +44,7 @@ export async function runReads(context: BenchContext): Promise<void> {
     if (extents !== undefined && context.wants(lookup)) {
       const cases = [...extents.cases(context, lookup), ...reads.seeks(lookup)]
       await context.measure(...cases.map(withTarget))
+      await context.measure(...extents.consumerCases(context, lookup))
     }
     if (context.wants('get')) await context.measure(...reads.gets(state).map(withTarget))
     if (context.wants('miss')) await context.measure(...reads.misses(state))

@@ -7,16 +7,20 @@
 import { join } from 'node:path'
 import type { Metastore } from '../../../src/index.ts'
 import type * as Internal from '../../../src/main/api/metastore.ts'
-import { measureCpu, threadIds, workerIds } from '../../../src/main/cli/cpu-times.ts'
+import type * as CpuTimes from '../../../src/main/cli/cpu-times.ts'
 import { Answers } from '../../harness/answers.ts'
-import { MEASURED, storeModule } from '../../harness/build-modules.ts'
 import type { Case, Round } from '../../harness/measure.ts'
+import { measuredModule } from '../../harness/measured-store.ts'
 import { atLeast } from '../../harness/targets.ts'
 import { type BenchContext, sized } from '../context.ts'
 import { LookupExtents } from '../support/lookup-extents.ts'
 import { MEMTABLE_BYTES_MAX, openStore } from '../support/stores.ts'
 import { attachedThreads, type CallingThreads, mainThread } from '../threads/calling-threads.ts'
 import { fillForCommits, type Order } from '../threads/calls.ts'
+
+const { engineOf } = await measuredModule<typeof Internal>('main/api/metastore')
+const { measureCpu, threadIds, workerIds } =
+  await measuredModule<typeof CpuTimes>('main/cli/cpu-times')
 
 const IN_FLIGHT = 256
 /** With these, each round has flushes and compactions. */
@@ -101,7 +105,6 @@ function commitCase(
     },
     run: async () => {
       let syncs = 0
-      const { engineOf } = await storeModule<typeof Internal>(MEASURED, 'main/api/metastore')
       engineOf(store).disk.timeRounds(() => syncs++)
       const before = await rowBytes()
       const done = await round(threads, workers, { type: 'commit', count: own, inFlight })

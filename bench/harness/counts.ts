@@ -1,0 +1,56 @@
+/**
+ * What the system counts for a process, over all its threads. Unlike a time, a count hardly depends
+ * on what else the machine does.
+ */
+import { existsSync, readFileSync } from 'node:fs'
+import type { Round } from './measure.ts'
+import type { Run } from './suite.ts'
+
+export const DIRTY_KIB = 'dirty KiB'
+export const CPU_US = 'CPU us a call'
+const IO_FILE = '/proc/self/io'
+const HAS_IO = existsSync(IO_FILE)
+
+/** Totals, by the name of their detail. */
+export type Counts = Readonly<Record<string, number>>
+
+/**
+ * A sleep is a voluntary context switch. Of system calls, Linux counts only the kinds of read() and
+ * write(). Dirty bytes are those of the pages, or larger pieces, that a write changes in the cache.
+ */
+export function ownCounts(): Counts {
+  const sleeps = process.resourceUsage().voluntaryContextSwitches
+  if (!HAS_IO) return process.platform === 'win32' ? {} : { sleeps }
+  const text = readFileSync(IO_FILE, 'latin1')
+  const field = (name: string): number =>
+    Number(new RegExp(`^${name}: (\\d+)`, 'm').exec(text)?.[1])
+  return {
+    sleeps,
+    'I/O system calls': field('syscr') + field('syscw'),
+    [DIRTY_KIB]: field('write_bytes') / 1024,
+  }
+}
+
+export function ownCountsWithCpu(): Counts {
+  const { user, system } = process.cpuUsage()
+  return { [CPU_US]: user + system, ...ownCounts() }
+}
+
+/** Says in the set-up what this system does not count. */
+export function tellUncounted(run: Run): void {
+  if (!HAS_IO) run.lacks('system calls and dirty bytes', `there is no ${IO_FILE}, as Linux has`)
+}
+
+/** Adds to a round's details how much each count has grown for one of its operations. */
+export async function counted(
+  work: () => Promise<Round> | Round,
+  read: () => Promise<Counts> | Counts = ownCounts,
+): Promise<Round> {
+  const before = await read()
+  const round = await work()
+  const each = Object.entries(await read()).map(([name, total]) => {
+    // Less than a hundredth is the counting itself, or a timer.
+    return [name, Math.round((100 * (total - before[name])) / round.operations) / 100]
+  })
+  return { ...round, details: { ...round.details, ...Object.fromEntries(each) } }
+}
