@@ -65,7 +65,7 @@ const HANDLERS: Handlers = {
   },
   flushedBytes: async () => (await opened().store.status()).storage.flushedBytes,
   fill: ask => opened().loads.fill(ask.kind, ask.rows),
-  preregister: ask => opened().loads.preregister(ask.commits),
+  preregister: ask => opened().loads.preregister(ask.commits, ask.isLone),
   load: ask => opened().loads.run(ask.kind, ask),
   beginWriting: async ask => opened().writers.begin(ask.shards),
   endWriting: ask => opened().writers.end(ask.since),

@@ -71,13 +71,13 @@ export class NodeLoads {
     await callInFlight(commits, FILL_IN_FLIGHT, i => this.#extents.commit(i, answers))
   }
 
-  async preregister(commits: number): Promise<void> {
-    await this.#commits.preregister(commits)
+  async preregister(commits: number, isLone = false): Promise<void> {
+    await (isLone ? this.#commits.preregisterIn(0, commits) : this.#commits.preregister(commits))
   }
 
   run(kind: LoadKind, load: Load): Promise<LoadReport> {
-    if (kind === 'commits') return this.#runCommits(load, 1)
-    if (kind === 'lone commits') return this.#runCommits(load, SHARDS)
+    if (kind === 'commits') return this.#runCommits(load)
+    if (kind === 'lone commits') return this.#runLoneCommits(load)
     if (kind === 'puts') return this.#runPuts(load)
     const answers = new Answers()
     const call =
@@ -87,10 +87,15 @@ export class NodeLoads {
     return runLoad(load, answers, call)
   }
 
-  /** @param step from one group to the next, whose shards follow each other */
-  async #runCommits(load: Load, step: number): Promise<LoadReport> {
+  /** No offsets are read afterwards: that takes frames. Each commit checks those of the last. */
+  #runLoneCommits(load: Load): Promise<LoadReport> {
     const answers = new Answers()
-    const report = await runLoad(load, answers, i => this.#commits.commit(i * step, answers))
+    return runLoad(load, answers, i => this.#commits.commit(i * SHARDS, answers))
+  }
+
+  async #runCommits(load: Load): Promise<LoadReport> {
+    const answers = new Answers()
+    const report = await runLoad(load, answers, i => this.#commits.commit(i, answers))
     await this.#commits.checkOffsets(answers)
     return { ...report, checked: answers.checked, hash: answers.hash }
   }

@@ -24,7 +24,7 @@ export interface NodeRequests {
   /** This node's share of so many rows, as records or as extents: for `gets` or `lookups`. */
   fill: { ask: { kind: 'records' | 'extents'; rows: number }; answer: unknown }
   /** Before a load of commits, outside of its clock. */
-  preregister: { ask: { commits: number }; answer: unknown }
+  preregister: { ask: { commits: number; isLone?: boolean }; answer: unknown }
   load: { ask: { kind: LoadKind } & Load; answer: LoadReport }
   /** Puts one row after the other to each of these shards, until told to end. */
   beginWriting: { ask: { shards: number[] }; answer: unknown }

@@ -47,12 +47,16 @@ export class Committer {
   /** Gets the object ids for `count` commits from now. */
   async preregister(count: number): Promise<void> {
     const wanted = Math.ceil(count / this.#spareIds.length) + this.groups.length
-    for (const [shard, spare] of this.#spareIds.entries()) {
-      const near = this.groups[shard].partitions[0]
-      while (spare.length < wanted) {
-        const missing = Math.min(PREREGISTER_MAX, wanted - spare.length)
-        spare.push(...(await this.#metastore.preregisterObjects(near, missing)))
-      }
+    for (const shard of this.#spareIds.keys()) await this.preregisterIn(shard, wanted)
+  }
+
+  /** Gets the object ids for `count` commits to one shard. */
+  async preregisterIn(shard: number, count: number): Promise<void> {
+    const spare = this.#spareIds[shard]
+    const near = this.groups[shard].partitions[0]
+    while (spare.length < count) {
+      const missing = Math.min(PREREGISTER_MAX, count - spare.length)
+      spare.push(...(await this.#metastore.preregisterObjects(near, missing)))
     }
   }
 

@@ -24,7 +24,6 @@ import { type Load, type LoadReport, roundOf, runLoad } from '../cluster/timed-l
 import type { BenchContext } from '../context.ts'
 import { ETCD } from '../peers/peers.ts'
 import { ROW_BYTES } from '../support/rows.ts'
-import { SHARDS } from '../support/stores.ts'
 import { ROWS_A_COMMIT } from './commits.ts'
 
 const IN_FLIGHT = [64, 1024] as const
@@ -36,6 +35,8 @@ const IN_FLIGHT = [64, 1024] as const
 const READ_ROWS_MAX = 10_000
 /** For a round at the highest rate that a node may have; what is left over is for the next one. */
 const COMMITS_A_SECOND_MAX = 10_000
+/** Rounds before the first: V8 needs some thousand commits to compile their way. */
+const LONE_WARM_UPS = 4
 const ETCD_CHECKED_ROWS = 200
 const ETCD_FILL_ROWS = 100
 const ETCD_FILL_IN_FLIGHT = 16
@@ -96,14 +97,19 @@ class ClusterCases {
   loneCommits(): Case {
     const cluster = this.#cluster
     const load = { kind: 'lone commits', durationMs: this.#durationMs / 2, inFlight: 1 } as const
+    const ids = { commits: (COMMITS_A_SECOND_MAX * load.durationMs) / 1000, isLone: true }
     let leader: number
     return {
       ...{ workload: 'cluster-commit', variant: 'addObjects, 10 extents, lone', unit: 'commits' },
       targets: [atMost(FRAMES, 5, 4)],
-      prepare: async () => {
-        ;[leader] = await cluster.spreadLeaders()
-        const commits = SHARDS * Math.ceil((COMMITS_A_SECOND_MAX * load.durationMs) / 1000)
-        await cluster.ask(leader, 'preregister', { commits })
+      prepare: async round => {
+        leader = (await cluster.spreadLeaders())[0]
+        for (let i = 0; i < (round === 0 ? LONE_WARM_UPS : 0); i++) {
+          await cluster.ask(leader, 'preregister', ids)
+          await cluster.ask(leader, 'load', load)
+        }
+        await cluster.ask(leader, 'preregister', ids)
+        await cluster.settled()
       },
       run: () =>
         counted(
