@@ -33,6 +33,7 @@ const BESIDE_KAFKA: Workloads = {
   produce: ['Produce messages of 1 KiB', messages.produceLarge],
   'produce-small': ['Produce messages of 100 bytes', messages.produceSmall],
   'events-lz4': ['Produce JSON events with lz4', context => messages.events(context, 'lz4')],
+  'events-snappy': ['The same with snappy', context => messages.events(context, 'snappy')],
   'events-zstd': ['Produce JSON events with zstd', context => messages.events(context, 'zstd')],
   consume: ['Consume the newest records', messages.consumeNewest],
   backlog: ['Consume a backlog of large batches', messages.backlog],
@@ -45,6 +46,7 @@ const BESIDE_KAFKA: Workloads = {
 /** These start their own Kafka, or need none. */
 const OTHERS: Workloads = {
   start: ['From a start to the first message consumed', starts],
+  codecs: ["The broker's CPU time for each codec", messages.codecs],
   'txn-produce': ['Produce in transactions', txn.produce],
   'txn-commit': ['Commit a transaction', txn.commit],
   'txn-consume': ['Consume only what is committed', txn.consume],
@@ -74,7 +76,7 @@ const KAFKA_SETTINGS =
 export const suite = defineSuite({
   workloads: Object.fromEntries(WORKLOADS.map(([name, [title]]) => [name, title])),
   formerNames: {
-    'events-gzip': 'events-lz4',
+    'events-gzip': 'codecs',
     requests: 'latency',
     'lone-producer': 'latency',
     idempotent: 'txn-produce',

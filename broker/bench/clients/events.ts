@@ -4,16 +4,20 @@ import { Random } from '../../../bench/harness/random.ts'
 import { CODEC } from '../../src/compression/decompress.ts'
 import { encodeLz4 } from '../../src/compression/lz4-encoder.ts'
 import { batchBytes } from '../../test/batches.ts'
-import { type Codec, outputOf } from '../../test/compressors.ts'
+import { COMPRESSED, type Codec, framedSnappy, outputOf } from '../../test/compressors.ts'
 
 const TYPES = ['page_view', 'search', 'add_to_cart', 'checkout', 'payment', 'review']
 const COUNTRIES = ['DE', 'US', 'BR', 'IN', 'JP', 'FR', 'NG', 'GB']
 const AGENTS = ['Firefox/141.0 (X11; Linux)', 'Chrome/139.0 (Windows NT)', 'Safari/18.6 (iPhone)']
 const FIRST_TIME = 1_750_000_000_000
+const JAVA_BLOCK_BYTES = 32 * 1024
 
 export const CODECS = {
   none: [CODEC.NONE, records => records],
   lz4: [CODEC.LZ4, encodeLz4],
+  /** One block, as librdkafka writes it. */
+  snappy: COMPRESSED.snappy,
+  'framed snappy': [CODEC.SNAPPY, records => framedSnappy(records, JAVA_BLOCK_BYTES)],
   zstd: [CODEC.ZSTD, compressZstd],
   gzip: [CODEC.GZIP, zlib.gzipSync],
 } satisfies Record<string, Codec>

@@ -7,7 +7,8 @@
  *
  * - produce, produce-small: messages of 1 KiB or 100 bytes to 16 partitions, in batches of up to 1
  *   MB, with 64 requests in flight.
- * - events-lz4, events-zstd: the same with compressed events in JSON.
+ * - events-lz4, events-snappy, events-zstd: the same with compressed events in JSON. codecs: the
+ *   broker's CPU time for such events, against gzip. Java's clients write framed snappy.
  * - consume: from the cache of the newest records. backlog: extents of 8 MiB from the bucket.
  *   small-backlog: one message in each object.
  * - latency, producers: 1000 requests a second on one connection or on eight. The bench's own
@@ -16,7 +17,7 @@
  */
 
 import type { Round } from '../../../bench/harness/measure.ts'
-import { BASELINE } from '../../../bench/harness/targets.ts'
+import { atMost, BASELINE } from '../../../bench/harness/targets.ts'
 import { countMessages } from '../../test/support/wire-client.ts'
 import type { BrokerSettings } from '../brokers/broker-process.ts'
 import { KAFKA, ownBroker, type Running, type Subject, syncDisks } from '../brokers/subjects.ts'
@@ -43,6 +44,7 @@ type Size = Pick<ProduceLoad, 'messageBytes' | 'batchMessages' | 'inFlight' | 'c
 
 /** Has room for all that is read from the tail cache. */
 const CACHE_BYTES_MAX = 1024 ** 3
+const CPU_TIME = 'CPU us each'
 
 export function produceLarge(context: BenchContext): Variant[] {
   const cases = onDisks(context).map(on => produce(context, '1 KiB', on, 500_000, LARGE))
@@ -64,6 +66,15 @@ export function events(context: BenchContext, codec: CodecName): Variant[] {
   const subjects = [onDirectory(context), ...kafkas(context).slice(0, 1)]
   const cases = subjects.map(on => produce(own, 'JSON', on, 1_600_000, { ...EVENTS, codec }))
   return besideKafka(cases, 0, 0.8)
+}
+
+export function codecs(context: BenchContext): Variant[] {
+  const own = { ...context, generator: ownGenerator }
+  const [gzip, ...others] = (['gzip', 'lz4', 'snappy', 'framed snappy'] as const).map(codec =>
+    produce(own, 'JSON', onDirectory(context, `, ${codec}`), 800_000, { ...EVENTS, codec }),
+  )
+  const targets = [{ ...atMost(CPU_TIME, 0.75, 0.55), beside: BASELINE }]
+  return [{ ...gzip, isBaseline: true }, ...others.map(one => ({ ...one, targets }))]
 }
 
 export function levelledProduce(context: BenchContext): Variant[] {
@@ -186,7 +197,7 @@ function caseOf(subject: Subject, load: Load): Variant {
       return {
         ...{ operations: messages, elapsedMs, latenciesMs },
         details: {
-          'CPU us each': ((after.cpuMs - before.cpuMs) * 1000) / messages,
+          [CPU_TIME]: ((after.cpuMs - before.cpuMs) * 1000) / messages,
           ...(mainMs > 0 && { 'on the main thread': (mainMs * 1000) / messages }),
         },
         maxima: {
