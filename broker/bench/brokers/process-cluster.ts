@@ -2,8 +2,9 @@
 import { randomUUID } from 'node:crypto'
 import { mkdir, mkdtemp, rm } from 'node:fs/promises'
 import { join } from 'node:path'
+import { addressText } from '../../../src/main/net/options.ts'
 import { freePorts } from '../../../test/support/free-ports.ts'
-import { createTopic, leadersOf, metadataOf, until } from '../../test/support/wire-client.ts'
+import { createTopic, metadataOf, until } from '../../test/support/wire-client.ts'
 import { BrokerProcess, type Launch } from './broker-process.ts'
 
 export const BROKERS = 3
@@ -58,7 +59,7 @@ export class ProcessCluster implements AsyncDisposable {
   }
 }
 
-/** Creates a topic with a replica on each broker, and waits until each leads a part of it. */
+/** Creates a topic with a replica on each broker, and waits until its leaders stay. */
 export async function createSpreadTopic(
   address: string,
   name: string,
@@ -66,8 +67,23 @@ export async function createSpreadTopic(
   configs: Readonly<Record<string, string>> = {},
 ): Promise<void> {
   await createTopic(address, name, partitions, configs, BROKERS)
-  await until(`each broker leads a partition of ${name}`, async () => {
-    const leaders = new Set(await leadersOf(address, name))
-    return leaders.size === BROKERS && !leaders.has(undefined)
+  await untilLedAsPreferred(address, [name])
+}
+
+/**
+ * Waits until all brokers say that each partition is led by its first replica. Any other leader
+ * would hand it over within seconds, and then answer NOT_LEADER_OR_FOLLOWER. So does a leader that
+ * the others name before it takes writes.
+ */
+export async function untilLedAsPreferred(address: string, names: string[]): Promise<void> {
+  const isPreferredAt = async (broker: string): Promise<boolean> =>
+    (await metadataOf(broker, ...names)).topics.every(
+      ({ partitions }) =>
+        partitions.length > 0 && partitions.every(one => one.leaderId === one.replicaNodes[0]),
+    )
+  await until('each partition has its preferred leader', async () => {
+    const { brokers } = await metadataOf(address)
+    const answers = await Promise.all(brokers.map(broker => isPreferredAt(addressText(broker))))
+    return brokers.length === BROKERS && !answers.includes(false)
   })
 }

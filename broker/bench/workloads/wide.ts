@@ -13,16 +13,16 @@ import { type Calls, callInFlight } from '../../../bench/harness/in-flight.ts'
 import type { Round } from '../../../bench/harness/measure.ts'
 import { median, msOf, percentile, sum } from '../../../bench/harness/statistics.ts'
 import { atMost, BASELINE } from '../../../bench/harness/targets.ts'
-import { metadataOf, until, withClient } from '../../test/support/wire-client.ts'
+import { metadataOf, withClient } from '../../test/support/wire-client.ts'
 import { BrokerProcess } from '../brokers/broker-process.ts'
-import { BROKERS, ProcessCluster } from '../brokers/process-cluster.ts'
+import { BROKERS, ProcessCluster, untilLedAsPreferred } from '../brokers/process-cluster.ts'
 import { TURNS_PER_SECOND, WideProducers } from '../clients/wide-producers.ts'
 import {
   countAll,
   createAll,
   deleteAll,
   metadataOfAll,
-  placesOf,
+  namesOf,
   type Shape,
 } from '../clients/wide-topics.ts'
 import type { BenchContext, Variant } from '../context.ts'
@@ -118,10 +118,7 @@ export function wideKilled(context: BenchContext): Variant[] {
   return against16(context, judged, async (shape, answers) => {
     await using cluster = await ProcessCluster.start(context, 'far')
     await createAll(cluster.address, shape)
-    await until('each broker leads a shard', async () => {
-      const leaders = new Set((await placesOf(cluster.address)).map(({ leader }) => leader))
-      return leaders.size === BROKERS && !leaders.has(undefined)
-    })
+    await untilLedAsPreferred(cluster.address, namesOf(shape))
     const { controllerId } = await metadataOf(cluster.address)
     const { address } = cluster.brokers[controllerId % BROKERS]
     const turns = [turnsOf(context, 1), turnsOf(context, 1.5)]
