@@ -121,6 +121,8 @@ export class ClusterNode {
       },
     })
     this.health = health
+    const usualLeaderOf = (shard: number): number | undefined =>
+      this.usualLeader(shard, this.node.status(shard).configuration.voters)
     const node = new RaftNode({
       ...{ nodeId, disk, logs, health, logger, onFailure },
       shards: shards.map(({ uuid }) => uuid),
@@ -129,6 +131,10 @@ export class ClusterNode {
       hasLeases: cluster?.readLeases ?? false,
       random: below => Math.floor(Math.random() * below),
       others: () => book.list.members.map(other => other.nodeId).filter(id => id !== nodeId),
+      isOtherPreferred: group => {
+        const usual = usualLeaderOf(group) ?? nodeId
+        return usual !== nodeId && transport?.isReachable(usual) === true
+      },
       now: () => clock.monotonicMs(),
       send: (group, message) => {
         health.sent(group, message)
@@ -162,8 +168,6 @@ export class ClusterNode {
       }
       return new Replica(replicaOptions, node, groups[i].manifest)
     })
-    const usualLeaderOf = (shard: number): number | undefined =>
-      this.usualLeader(shard, node.status(shard).configuration.voters)
     this.leadership = new Leadership({
       ...{ nodeId, node, shards, electionTimeoutMs, usualLeaderOf },
       isReachable: member => transport?.isReachable(member) === true,
