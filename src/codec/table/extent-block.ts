@@ -1,94 +1,153 @@
 /**
- * Searches a block that has only extents of one partition, as most blocks with extents do. There
- * the heads of the keys are the base offsets (block-builder.ts), so the search needs no key. It
- * knows the common case only, and leaves all others, damage included, to a BlockCursor.
+ * Reads the extents of one partition in a block (block-builder.ts) by their row numbers, without
+ * making or comparing keys. The caller knows which rows these are. Damage is no error here: the
+ * lookup is left to a BlockCursor, which reports it.
+ *
+ * The functions take a block as its memory, where it starts there, and its shape. A shape is one
+ * integer with what the block's head tells, so a reader that keeps it need not load the head.
  */
 import { ROW_TYPE, TP_BYTES } from '../keys.ts'
-import { type BlockBytes, rowNear } from './block-cursor.ts'
+import type { BlockBytes } from './block-cursor.ts'
 import { BLOCK_HEAD_BYTES, BLOCK_LINE_BYTES, KEY_HEAD_BYTES } from './table-format.ts'
 
+/** The prefix of a block that has only one partition's extents. Its heads are base offsets. */
 const PREFIX_BYTES: number = 1 + TP_BYTES
-const LINES: number = (BLOCK_HEAD_BYTES + PREFIX_BYTES + 3) & ~3
 const TWO_32 = 4294967296
-/** In place of a line or a value: a cursor has to search. */
-export const NEEDS_CURSOR = -1
+const ROWS_SHIFT = 5
+const REST_MASK: number = (1 << ROWS_SHIFT) - 1
 
-/** Whether the prefix of the block's keys begins as the keys of the partition's extents do. */
-export function isOfPartition({ bytes, start }: BlockBytes, tp: Uint8Array): boolean {
+/** In place of a value: the row is a delete. */
+export const IS_DELETE = -1
+/** In place of a value: the row is above the sequence, or is damaged. */
+export const NEEDS_CURSOR = -2
+
+export type BlockMemory = Pick<BlockBytes, 'bytes' | 'view'>
+
+/**
+ * The number of rows, and how many bytes of an extent's key are in its row, behind prefix and head.
+ * It is 0 for a block that can have no extent, or whose head is damaged.
+ */
+export function shapeOf({ view, start, end }: BlockBytes): number {
+  if (end - start < BLOCK_HEAD_BYTES) return 0
+  const count = view.getUint32(start, true)
+  const restBytes = PREFIX_BYTES - view.getUint32(start + 4, true)
+  const isSane = restBytes >= 0 && start + lineOf(restBytes, count) <= end
+  return isSane ? (count << ROWS_SHIFT) | restBytes : 0
+}
+
+export function rowCountOf(shape: number): number {
+  return shape >> ROWS_SHIFT
+}
+
+/** Whether base offsets are partly in the rows, as in a block with several partitions. */
+export function isMixed(shape: number): boolean {
+  return (shape & REST_MASK) !== 0
+}
+
+/** Whether all rows of the block are extents of the partition. */
+export function isOfPartition(
+  { bytes, start }: BlockBytes,
+  shape: number,
+  tp: Uint8Array,
+): boolean {
+  if (shape === 0 || isMixed(shape)) return false
   const prefix = start + BLOCK_HEAD_BYTES
   for (let i = TP_BYTES - 1; i >= 0; i--) if (bytes[prefix + 1 + i] !== tp[i]) return false
   return bytes[prefix] === ROW_TYPE.extent
 }
 
-/**
- * Loads the bytes that a search for `offset` is likely to need, without waiting for them.
- * @returns a number that the caller has to keep, or the compiler drops the loads
- */
-export function touchExtent(block: BlockBytes, offset: number): number {
-  const count = extentCount(block)
-  if (count === 0) return 0
-  const { bytes, start, end } = block
-  const row = guess(block, count, offset)
-  const rows = start + LINES + count * BLOCK_LINE_BYTES
-  const rowBytes = (end - rows) / count
-  const at = rows + Math.floor(row * rowBytes)
-  const line = start + LINES + row * BLOCK_LINE_BYTES
-  const around = bytes[line - BLOCK_LINE_BYTES] ^ bytes[line + BLOCK_LINE_BYTES + KEY_HEAD_BYTES]
-  return around ^ bytes[at] ^ bytes[at + Math.floor(rowBytes) - 1]
+/** Where a row's line is in the block. */
+export function lineOf(shape: number, row: number): number {
+  const lines = (BLOCK_HEAD_BYTES + PREFIX_BYTES + 3 - (shape & REST_MASK)) & ~3
+  return lines + row * BLOCK_LINE_BYTES
 }
 
-/** The line of the last row at or before `offset`, if that is the only version of its key. */
-export function lineAtOrBefore(block: BlockBytes, offset: number): number {
-  const count = extentCount(block)
-  if (count === 0) return NEEDS_CURSOR
-  const { view } = block
-  const lines = block.start + LINES
-  // Row `before` is at or before the offset, row `after` is past it. Steps double from the guess.
-  let before = -1
-  let after = count
-  let row = guess(block, count, offset)
-  for (let step = 1; after - before > 1; step *= 2) {
-    const isBefore = baseOffsetAt(view, lines + row * BLOCK_LINE_BYTES) <= offset
-    if (isBefore) before = row
-    else after = row
-    const next = isBefore ? row + step : row - step
-    row = next > before && next < after ? next : (before + after) >>> 1
+/** Where a row begins in the memory. */
+export function rowStartOf(view: DataView, start: number, shape: number, row: number): number {
+  return start + view.getUint32(start + lineOf(shape, row) + KEY_HEAD_BYTES, true)
+}
+
+/** The last 8 bytes of a row's key. */
+export function baseOffsetOf(
+  memory: BlockMemory,
+  start: number,
+  shape: number,
+  row: number,
+): number {
+  if (isMixed(shape)) return splitOffsetOf(memory, start, shape, row)
+  const line = start + lineOf(0, row)
+  return memory.view.getUint32(line, true) * TWO_32 + memory.view.getUint32(line + 4, true)
+}
+
+function splitOffsetOf(
+  { bytes, view }: BlockMemory,
+  start: number,
+  shape: number,
+  row: number,
+): number {
+  const line = start + lineOf(shape, row)
+  let high = view.getInt32(line, true)
+  let low = view.getInt32(line + 4, true)
+  // The key goes on in the row, behind a byte with its length.
+  const restBytes = shape & REST_MASK
+  const end = rowStartOf(view, start, shape, row) + 1 + restBytes
+  for (let at = end - Math.min(restBytes, 8); at < end; at++) {
+    high = (high << 8) | (low >>> 24)
+    low = (low << 8) | bytes[at]
   }
-  // The first row may have a newer version in the block before.
-  if (before < 1) return NEEDS_CURSOR
-  const line = lines + before * BLOCK_LINE_BYTES
-  const isOnly = baseOffsetAt(view, line - BLOCK_LINE_BYTES) !== baseOffsetAt(view, line)
-  return isOnly ? line : NEEDS_CURSOR
+  return (high >>> 0) * TWO_32 + (low >>> 0)
 }
 
-export function baseOffsetAt(view: DataView, line: number): number {
-  return view.getUint32(line, true) * TWO_32 + view.getUint32(line + 4, true)
+/**
+ * The last of the rows [first, end) whose base offset is at or before `offset`; else first - 1.
+ * @param guess the search begins there, and goes on in steps that double
+ */
+export function rowAtOrBefore(
+  memory: BlockMemory,
+  start: number,
+  shape: number,
+  first: number,
+  end: number,
+  guess: number,
+  offset: number,
+): number {
+  let before = first - 1
+  let after = end
+  let row = guess
+  for (let step = 1; after - before > 1; step <<= 1) {
+    if (row <= before || row >= after) row = (before + after) >> 1
+    if (baseOffsetOf(memory, start, shape, row) <= offset) {
+      before = row
+      row += step
+    } else {
+      after = row
+      row -= step
+    }
+  }
+  return before
 }
 
-/** Where the value of a line's row begins, unless the row is a delete or above `sequence`. */
-export function valueOfLine(block: BlockBytes, line: number, sequence: number): number {
-  const { bytes, end } = block
-  let at = block.start + block.view.getUint32(line + KEY_HEAD_BYTES, true)
-  if (at + 2 >= end || bytes[at++] !== KEY_HEAD_BYTES) return NEEDS_CURSOR
+/**
+ * Where the value of a row begins; IS_DELETE; or NEEDS_CURSOR.
+ * @param end of the block
+ */
+export function valueStartOf(
+  bytes: Uint8Array,
+  rowStart: number,
+  end: number,
+  shape: number,
+  sequence: number,
+): number {
+  const restBytes = shape & REST_MASK
+  let at = rowStart + 1 + restBytes
+  if (at + 1 >= end || bytes[rowStart] !== KEY_HEAD_BYTES + restBytes) return NEEDS_CURSOR
   const valueLength = bytes[at++] - 1
-  if (valueLength < 0 || valueLength >= 127) return NEEDS_CURSOR
   let byte = bytes[at++]
   let written = byte & 127
   for (let scale = 128; byte > 127 && at < end; scale *= 128) {
     byte = bytes[at++]
     written += (byte & 127) * scale
   }
-  return written <= sequence && at + valueLength <= end ? at : NEEDS_CURSOR
-}
-
-/** The number of rows; 0 for a block with another length of the prefix, or a damaged head. */
-function extentCount({ view, start, end }: BlockBytes): number {
-  if (end - start < LINES || view.getUint32(start + 4, true) !== PREFIX_BYTES) return 0
-  const count = view.getUint32(start, true)
-  return start + LINES + count * BLOCK_LINE_BYTES <= end ? count : 0
-}
-
-function guess({ view, start }: BlockBytes, count: number, offset: number): number {
-  const last = baseOffsetAt(view, start + 8)
-  return rowNear(baseOffsetAt(view, start + LINES), last, count - 1, offset)
+  if (written > sequence || valueLength >= 127 || at + valueLength > end) return NEEDS_CURSOR
+  return valueLength < 0 ? IS_DELETE : at
 }

@@ -26,7 +26,8 @@ const MISSES_MAX = 8
 const TRIED_ONE_IN = 32
 
 export class CachedBlocks implements BlockSource {
-  #cache: BlockCacheReader
+  /** Direct lookups use it between reads. */
+  cache: BlockCacheReader
   readonly #files: TableFiles
   readonly #tables: Pick<TableStore, 'opened'>
   /** Whether the read under way may read files. */
@@ -44,13 +45,13 @@ export class CachedBlocks implements BlockSource {
    * @param files of this thread; they keep no blocks longer than a read takes
    */
   constructor(cache: BlockCacheReader, files: TableFiles, tables: Pick<TableStore, 'opened'>) {
-    this.#cache = cache
+    this.cache = cache
     this.#files = files
     this.#tables = tables
   }
 
   get stats(): BlockCacheStats {
-    return this.#cache.stats
+    return this.cache.stats
   }
 
   /** Whether a read here is likely to find all its blocks. Ask once for each read. */
@@ -59,6 +60,11 @@ export class CachedBlocks implements BlockSource {
     if (++this.#skipped < TRIED_ONE_IN) return false
     this.#skipped = 0
     return true
+  }
+
+  /** A direct lookup has found its block. */
+  noteHit(): void {
+    this.#misses = 0
   }
 
   /** Blocks are good until end(). Never nested. */
@@ -81,7 +87,7 @@ export class CachedBlocks implements BlockSource {
   /** @param isAnswered whether the read had all it needs */
   end(isAnswered: boolean): void {
     const hasUsedCache = this.#hasBegun
-    if (hasUsedCache) this.#cache.end()
+    if (hasUsedCache) this.cache.end()
     this.#hasBegun = false
     // Frees the memory of the blocks that came from files, for the next read.
     if (this.hasReadFiles) this.#files.beginRequest(undefined)
@@ -100,7 +106,7 @@ export class CachedBlocks implements BlockSource {
 
   block(table: TableHandle, memory: TableMemory, number: number): BlockBytes {
     this.#hasBegun = true
-    const block = this.#cache.get(memory, number)
+    const block = this.cache.get(memory, number)
     if (block !== undefined) return block
     if (this.#mayReadFiles) {
       this.hasReadFiles = true
@@ -122,7 +128,7 @@ export class CachedBlocks implements BlockSource {
 
   /** Frees the cache. Nothing is read afterwards. */
   release(): void {
-    this.#cache = new BlockCacheReader(BlockCache.create(0))
+    this.cache = new BlockCacheReader(BlockCache.create(0))
     forgetLastLookup()
     this.#missed = undefined
   }

@@ -4,7 +4,7 @@
  *
  *   header   64 words: seats of readers, frames, hits, misses, evictions
  *   holds    a cache line for each seat: the frames + 1 that its reader holds; none without frames
- *   lengths  i32 a frame: bytes of its block
+ *   sizes    u16 u16 a frame: the bytes of its block, and its shape (extent-block.ts)
  *   uses     u8 a frame: 0 to 3, how often it was read lately
  *   frames   8 KiB and a cache line each; larger blocks are not cached
  *
@@ -20,7 +20,7 @@
  *  4. A reader holds at most HOLDS frames, and copies further blocks. So one that stalls or is
  *     terminated keeps no other frame from being used.
  *
- * Memory order: a frame's bytes and length come before its slot, by Atomics.store, and a reader's
+ * Memory order: a frame's bytes and sizes come before its slot, by Atomics.store, and a reader's
  * loads of them after its Atomics.load of the slot. These loads come before the Atomics.store that
  * ends the hold, and the worker's next bytes after its Atomics.load of the holds.
  *
@@ -32,6 +32,7 @@
 import { constants } from 'node:buffer'
 import { invalidRequest } from '../../codec/errors.ts'
 import { type BlockBytes, wholeBlock } from '../../codec/table/block-cursor.ts'
+import { shapeOf } from '../../codec/table/extent-block.ts'
 import { largeSharedMemory } from '../memory/large-memory.ts'
 import { SEATS_MAX } from '../threads/shard-words.ts'
 import { FrameQueue } from './frame-queue.ts'
@@ -51,11 +52,12 @@ const HITS = 2
 const MISSES = 3
 const EVICTIONS = 4
 
-/** The last one is used only while a block is copied. */
-const HOLDS = 9
+/** A reader has one more hold, which it uses only while a block is copied. */
+export const HOLDS_KEPT = 8
+const HOLDS: number = HOLDS_KEPT + 1
 const LINE_WORDS: number = LINE_BYTES / 4
 const HOLDS_WORDS: number = (1 + SEATS_MAX) * LINE_WORDS
-/** Bytes before the lengths, in a cache that has frames. */
+/** Bytes before the sizes, in a cache that has frames. */
 const FIXED_BYTES: number = (HEADER_WORDS + HOLDS_WORDS) * 4
 
 const USES_MAX = 3
@@ -71,37 +73,52 @@ export interface BlockCacheStats {
   evictions: number
 }
 
-class Frames {
+export class Frames {
   readonly words: Int32Array
   readonly holds: Int32Array
-  readonly lengths: Int32Array
   readonly uses: Uint8Array
   readonly count: number
-  readonly framesAt: number
-  readonly #bytes: Uint8Array
-  readonly #view: DataView
+  /** Both are the whole memory. */
+  readonly bytes: Uint8Array
+  readonly view: DataView
+  readonly #sizes: Uint16Array
+  readonly #framesAt: number
 
   constructor(memory: SharedArrayBuffer) {
-    this.#bytes = new Uint8Array(memory)
-    this.#view = new DataView(memory)
+    this.bytes = new Uint8Array(memory)
+    this.view = new DataView(memory)
     this.words = new Int32Array(memory, 0, HEADER_WORDS)
     this.count = this.words[FRAMES]
-    const lengthsAt = this.count === 0 ? HEADER_WORDS * 4 : FIXED_BYTES
-    this.holds = new Int32Array(memory, HEADER_WORDS * 4, lengthsAt / 4 - HEADER_WORDS)
-    this.lengths = new Int32Array(memory, lengthsAt, this.count)
-    this.uses = new Uint8Array(memory, lengthsAt + this.count * 4, this.count)
-    this.framesAt = framesOffset(this.count)
+    const sizesAt = this.count === 0 ? HEADER_WORDS * 4 : FIXED_BYTES
+    this.holds = new Int32Array(memory, HEADER_WORDS * 4, sizesAt / 4 - HEADER_WORDS)
+    this.#sizes = new Uint16Array(memory, sizesAt, this.count * 2)
+    this.uses = new Uint8Array(memory, sizesAt + this.count * 4, this.count)
+    this.#framesAt = framesOffset(this.count)
+  }
+
+  startOf(frame: number): number {
+    return this.#framesAt + frame * FRAME_STRIDE
+  }
+
+  lengthOf(frame: number): number {
+    return this.#sizes[2 * frame]
+  }
+
+  shapeOf(frame: number): number {
+    return this.#sizes[2 * frame + 1]
   }
 
   blockIn(frame: number): BlockBytes {
-    const start = this.framesAt + frame * FRAME_STRIDE
-    return { bytes: this.#bytes, view: this.#view, start, end: start + this.lengths[frame] }
+    const start = this.startOf(frame)
+    return { bytes: this.bytes, view: this.view, start, end: start + this.lengthOf(frame) }
   }
 
-  fill(frame: number, block: Uint8Array): BlockBytes {
-    this.#bytes.set(block, this.framesAt + frame * FRAME_STRIDE)
-    this.lengths[frame] = block.length
-    return this.blockIn(frame)
+  fill(frame: number, bytes: Uint8Array): BlockBytes {
+    this.bytes.set(bytes, this.startOf(frame))
+    this.#sizes[2 * frame] = bytes.length
+    const block = this.blockIn(frame)
+    this.#sizes[2 * frame + 1] = shapeOf(block)
+    return block
   }
 
   isHeld(frame: number): boolean {
@@ -230,7 +247,7 @@ export class BlockCache {
     this.#queueOf(frame).push(frame)
     this.#requests[frame] = 0
     this.#pin(frame)
-    // Publishes the frame: a reader finds its bytes and length complete.
+    // Publishes the frame: a reader finds its bytes and sizes complete.
     Atomics.store(table.slots, block, frame + 1)
     return copy
   }
@@ -316,14 +333,14 @@ export class BlockCache {
 
 /** The side of the main thread, or of an attached thread. */
 export class BlockCacheReader {
-  readonly #frames: Frames
+  readonly frames: Frames
   /** Its holds are [#first, #next). */
   readonly #first: number
   #next: number
 
   constructor(memory: SharedArrayBuffer, seat = 0) {
-    this.#frames = new Frames(memory)
-    const { words } = this.#frames
+    this.frames = new Frames(memory)
+    const { words } = this.frames
     this.#first = seat * LINE_WORDS
     this.#next = this.#first
     for (let seats = 0; seats <= seat; ) {
@@ -332,7 +349,7 @@ export class BlockCacheReader {
   }
 
   get stats(): BlockCacheStats {
-    return statsOf(this.#frames)
+    return statsOf(this.frames)
   }
 
   /** Lets go of the frames that a seat's reader held when it was terminated. */
@@ -342,28 +359,33 @@ export class BlockCacheReader {
 
   /** The blocks from get() are not used any more. */
   end(): void {
-    while (this.#next > this.#first) Atomics.store(this.#frames.holds, --this.#next, 0)
+    while (this.#next > this.#first) Atomics.store(this.frames.holds, --this.#next, 0)
   }
 
   /** A block, good until end(); undefined when it is not cached. */
   get(table: TableMemory, block: number): BlockBytes | undefined {
-    const frames = this.#frames
-    const slot = table.slots[block]
-    if (slot === 0) return undefined
-    const hold = this.#next
-    Atomics.store(frames.holds, hold, slot)
-    if (Atomics.load(table.slots, block) !== slot) {
-      Atomics.store(frames.holds, hold, 0)
-      return undefined
-    }
-    frames.noteUse(slot - 1)
-    const found = frames.blockIn(slot - 1)
-    if (hold + 1 < this.#first + HOLDS) {
-      this.#next = hold + 1
-      return found
-    }
-    const copy = wholeBlock(found.bytes.slice(found.start, found.end))
-    Atomics.store(frames.holds, hold, 0)
+    const nth = this.#next - this.#first
+    const frame = this.hold(nth, table, block)
+    const found = frame < 0 ? undefined : this.frames.blockIn(frame)
+    if (found !== undefined && nth < HOLDS_KEPT) return found
+    const copy = found && wholeBlock(found.bytes.slice(found.start, found.end))
+    if (this.#next > this.#first + nth) Atomics.store(this.frames.holds, --this.#next, 0)
     return copy
+  }
+
+  /**
+   * Holds a block until end(), in place of the one that hold `nth` has. Not between calls of get().
+   * @returns its frame; -1 when it is not cached
+   */
+  hold(nth: number, table: TableMemory, block: number): number {
+    const { slots } = table
+    const slot = slots[block]
+    if (slot === 0) return -1
+    const hold = this.#first + nth
+    if (hold >= this.#next) this.#next = hold + 1
+    Atomics.store(this.frames.holds, hold, slot)
+    if (Atomics.load(slots, block) !== slot) return -1
+    this.frames.noteUse(slot - 1)
+    return slot - 1
   }
 }

@@ -1,10 +1,17 @@
 /**
- * One lookup of an offset on its way through tables (view/extent-lookup.ts). It names
- * their memory, so it is good only as long as that is, and nobody keeps it.
+ * The rules by which a lookup finds the extent that holds an offset, without merging the sources.
+ * Each is asked for its last row at or before the offset, the newest source first: memtables
+ * (view/memtable-lookup.ts), then tables (view/table-search.ts).
+ *
+ *  - An extent that holds the offset is the answer. Extents of a partition never overlap, and a
+ *    write that replaces extents covers their offsets in the same batch.
+ *  - After an extent that ends before the offset, the next source is asked.
+ *  - After a delete, too; but then an older source may only answer with a later extent. So a lookup
+ *    keeps `deletedAt`: the base offset of the last deleted extent that it has met, or -1. For
+ *    example, retention deletes extents 0 to 9, which leaves deletes in the memtable. A lookup of
+ *    extent 12 finds the delete of 9 there, and then extent 12 in a table.
+ *  - A key with several versions, or a row above the sequence, is UNCLEAR.
  */
-import { lastOffsetAt } from '../../codec/located-extent.ts'
-import type { BlockBytes } from '../../codec/table/block-cursor.ts'
-import type { ExtentsPlace } from '../memtable/extents-place.ts'
 
 /** The lookup goes on to the next source. */
 export const NOT_HERE = 0
@@ -12,50 +19,3 @@ export const NOT_HERE = 0
 export const UNCLEAR = 1
 export const FOUND = 2
 export type Outcome = typeof NOT_HERE | typeof UNCLEAR | typeof FOUND
-
-const NO_BYTES: DataView = new DataView(new ArrayBuffer(0))
-
-export class OffsetLookup {
-  readonly place: ExtentsPlace
-  readonly offset: number
-  /**
-   * The base offset of the last deleted extent that the lookup has met, or -1. Older sources may
-   * still have the extents up to there; later ones are not deleted.
-   */
-  deletedAt: number
-
-  /** Where the search of a source goes on: a table of a level. */
-  near = 0
-  /** The block of the table `near` that should have the extent; undefined when no block may. */
-  block: BlockBytes | undefined = undefined
-  blockNumber = 0
-  /** Whether that table has extents at or before the offset: then it mostly has the answer. */
-  isLikely = false
-
-  /** The extent, when it is FOUND. */
-  view: DataView = NO_BYTES
-  valueStart = 0
-  baseOffset = 0
-
-  constructor(place: ExtentsPlace, offset: number, deletedAt: number) {
-    this.place = place
-    this.offset = offset
-    this.deletedAt = deletedAt
-  }
-
-  /** A source's last row at or before the offset is this extent. */
-  meetExtent(baseOffset: number, view: DataView, valueStart: number): Outcome {
-    if (lastOffsetAt(view, valueStart) < this.offset) return NOT_HERE
-    if (baseOffset <= this.deletedAt) return UNCLEAR
-    this.view = view
-    this.valueStart = valueStart
-    this.baseOffset = baseOffset
-    return FOUND
-  }
-
-  /** A source's last row at or before the offset is a delete. */
-  meetDelete(baseOffset: number): Outcome {
-    if (baseOffset > this.deletedAt) this.deletedAt = baseOffset
-    return NOT_HERE
-  }
-}

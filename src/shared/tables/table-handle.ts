@@ -5,26 +5,10 @@
 import { tableKey } from '../../codec/bucket/bucket-layout.ts'
 import type { TableDescription } from '../../codec/bucket/manifest.ts'
 import { compareBytes, compareKeys, scratchCopyOf } from '../../codec/bytes.ts'
-import {
-  filterPrefixBytes,
-  getU64be,
-  hasPrefix,
-  isExtentKey,
-  KeyBuilder,
-  TP_BYTES,
-} from '../../codec/keys.ts'
+import { filterPrefixBytes, getU64be, hasPrefix, isExtentKey, TP_BYTES } from '../../codec/keys.ts'
 import { type BlockBytes, BlockCursor } from '../../codec/table/block-cursor.ts'
-import {
-  baseOffsetAt,
-  isOfPartition,
-  lineAtOrBefore,
-  NEEDS_CURSOR,
-  valueOfLine,
-} from '../../codec/table/extent-block.ts'
 import { blockOfVersion, TableCursor } from '../../codec/table/table-cursor.ts'
-import type { ExtentsPlace } from '../memtable/extents-place.ts'
 import { ScanBounds } from '../memtable/scan-bounds.ts'
-import { NOT_HERE, type OffsetLookup, type Outcome, UNCLEAR } from './offset-lookup.ts'
 import { PagedIndex } from './paged-index.ts'
 import type { BlockIndex, TableMemory } from './table-memory.ts'
 import { TableRowCursor } from './table-row-cursor.ts'
@@ -42,10 +26,7 @@ const FOUND_IN_A_ROW = 8
 
 let lastNumber = 0
 /** Scratch of the thread; lookups never nest. */
-const keys = new KeyBuilder()
 const cursor = new BlockCursor()
-/** An extent's key with a zero behind it: the next possible key. */
-const keyBehind = new Uint8Array(1 + TP_BYTES + 8 + 1)
 
 /** The last lookup of this thread keeps the whole cache that its block is in, until this call. */
 export function forgetLastLookup(): void {
@@ -110,7 +91,7 @@ export class TableHandle {
   mayHoldPrefix(prefix: Uint8Array): boolean {
     if (!this.#spans(prefix)) return false
     const filtered = filterPrefixBytes(prefix[0], prefix.length)
-    return filtered === 0 || this.#open().prefixFilter.mayContain(prefix.subarray(0, filtered))
+    return filtered === 0 || this.open().prefixFilter.mayContain(prefix.subarray(0, filtered))
   }
 
   /**
@@ -139,7 +120,7 @@ export class TableHandle {
 
   #findFiltered(key: Uint8Array, sequence: number): BlockCursor | undefined {
     if (!this.#isInRange(key)) return undefined
-    const memory = this.#open()
+    const memory = this.open()
     // Worth it even when the block is in the cache: a missing key takes a third of the time.
     if (!mayContain(memory, key)) return undefined
     const index = this.indexOf(memory)
@@ -182,104 +163,14 @@ export class TableHandle {
     )
   }
 
-  /** Gives a lookup the block where findExtent() begins. @throws ColdRead */
-  aim(lookup: OffsetLookup): void {
-    const { place, offset } = lookup
-    lookup.block = undefined
-    lookup.isLikely = false
-    const memory = this.#open()
-    this.#locate(place, memory)
-    if (offset < place.firstPut) {
-      lookup.meetDelete(place.deletedBefore - 1)
-      return
-    }
-    if (place.firstBlock > place.lastBlock) return
-    lookup.isLikely = place.firstPut >= 0
-    const number = memory.isPaged
-      ? this.#pagedBlockFor(memory, lookup)
-      : place.blockFor(offset, memory.separatorOffsets)
-    if (number > place.firstBlock + 1 && !memory.isPaged) lookup.isLikely = true
-    lookup.blockNumber = number
-    lookup.block = this.#blocks.block(this, memory, number)
-  }
-
-  /** As ExtentsPlace.blockFor(). */
-  #pagedBlockFor(memory: TableMemory, { place, offset }: OffsetLookup): number {
-    keyBehind.set(keys.extent(place.tp, offset))
-    return Math.min(this.indexOf(memory).findBlock(keyBehind), place.lastBlock)
-  }
-
-  /** Looks for the extent that holds an offset, after aim() (extent-lookup.ts). @throws ColdRead */
-  findExtent(lookup: OffsetLookup, sequence: number): Outcome {
-    const { block, blockNumber, place } = lookup
-    if (block === undefined) return NOT_HERE
-    const line = lineAtOrBefore(block, lookup.offset)
-    const value = line === NEEDS_CURSOR ? line : valueOfLine(block, line, sequence)
-    return value !== NEEDS_CURSOR && this.#isOwned(block, blockNumber, place)
-      ? lookup.meetExtent(baseOffsetAt(block.view, line), block.view, value)
-      : this.#seekExtent(lookup, block, sequence)
-  }
-
-  /** Whether a block whose prefix is as long as a partition's has this partition's. */
-  #isOwned(block: BlockBytes, number: number, place: ExtentsPlace): boolean {
-    const isLocated = place.table === this.number
-    if (isLocated && place.owns(number)) return true
-    if (!isOfPartition(block, place.tp)) return false
-    if (isLocated) place.noteOwned(number)
-    return true
-  }
-
-  /** As findExtent(), for any block and any row. */
-  #seekExtent(lookup: OffsetLookup, aimed: BlockBytes, sequence: number): Outcome {
-    const { place } = lookup
-    const memory = this.#open()
-    this.#locate(place, memory)
-    const key = keys.extent(place.tp, lookup.offset + 1)
-    const index = this.indexOf(memory)
-    let block = lookup.blockNumber
-    cursor.reset(aimed, this.name, block)
-    while (!cursor.seekLT(key)) {
-      if (--block < place.firstBlock) return NOT_HERE
-      if (compareBytes(index.separator(block), keys.extentPrefix(place.tp)) <= 0) return NOT_HERE
-      this.#cursorIn(memory, block)
-    }
-    const baseOffset = cursor.numberBehind(key, 1 + TP_BYTES)
-    if (baseOffset < 0) return NOT_HERE
-    // A newer version may be at the end of the block before: then the key separates the two.
-    const isNewest =
-      cursor.isFirstVersion ||
-      (cursor.isFirstRow && (block === 0 || cursor.compareKey(index.separator(block - 1)) !== 0))
-    if (!isNewest || cursor.sequence > sequence) return UNCLEAR
-    if (cursor.isDelete) return lookup.meetDelete(baseOffset)
-    return lookup.meetExtent(baseOffset, cursor.view, cursor.valueStart)
-  }
-
-  /** Tells the place which blocks may have extents of its partition, and where these begin. */
-  #locate(place: ExtentsPlace, memory: TableMemory): void {
-    // A place that has met one form of the memory must not take its blocks for the other's.
-    const table = memory.isPaged ? -this.number : this.number
-    if (place.table !== table && !place.recall(table)) this.#findBlocks(place, memory, table)
-  }
-
-  #findBlocks(place: ExtentsPlace, memory: TableMemory, table: number): void {
-    const prefix = keys.extentPrefix(place.tp)
-    if (!this.mayHoldPrefix(prefix)) {
-      place.setBlocks(table, 0, -1)
-      return
-    }
-    const start = memory.extentStarts.of(place.tp)
-    const lastOfAll = memory.blockCount - 1
-    // To learn more of a paged table would cost two pages.
-    if (memory.isPaged) place.setBlocks(table, 0, lastOfAll, start)
-    else {
-      const last = memory.findBlock(keys.extent(place.tp, Number.MAX_SAFE_INTEGER))
-      place.setBlocks(table, memory.findBlock(prefix), Math.min(last, lastOfAll), start)
-    }
+  /** Good until the end of the request. @throws ColdRead */
+  block(memory: TableMemory, number: number): BlockBytes {
+    return this.#blocks.block(this, memory, number)
   }
 
   /** A cursor to be given back: its buffers serve the next one. */
   borrowCursor(sequence: number, bounds: ScanBounds = ScanBounds.ALL): TableRowCursor {
-    const memory = this.#open()
+    const memory = this.open()
     const cursor = this.#idle.pop() ?? new TableRowCursor(this.#newCursor(memory), memory)
     cursor.begin(sequence, bounds)
     return cursor
@@ -292,11 +183,12 @@ export class TableHandle {
 
   /** A new cursor over all versions of all rows, and the index that says which blocks to read. */
   versions(): { cursor: TableCursor; index: BlockIndex } {
-    const memory = this.#open()
+    const memory = this.open()
     return { cursor: this.#newCursor(memory), index: this.indexOf(memory) }
   }
 
-  #open(): TableMemory {
+  /** The memory for a read. @throws ColdRead */
+  open(): TableMemory {
     const memory = this.#memory ?? this.#blocks.memoryOf(this)
     memory.markUsed()
     return memory

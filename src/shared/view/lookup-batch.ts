@@ -35,7 +35,7 @@ export class LookupBatch<Shard extends BatchShard = BatchShard> {
   readonly offsets: Float64Array
   readonly shardOf: Int32Array
   readonly outcomes: Uint8Array
-  /** See OffsetLookup.deletedAt. */
+  /** See offset-lookup.ts. */
   readonly deletedAt: Float64Array
   /** By number; only those that the rows name. */
   readonly shards: Shard[] = []

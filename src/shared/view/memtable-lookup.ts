@@ -1,5 +1,5 @@
 /**
- * Lookups of offsets in memtables, by the rules of extent-lookup.ts: one, or a batch in passes.
+ * Lookups of offsets in memtables, by the rules of offset-lookup.ts: one, or a batch in passes.
  *
  * A lookup mostly waits for memory, so it counts the loads whose address another load gives. A
  * load that only decides a branch is not among them: the processor guesses, and goes on.

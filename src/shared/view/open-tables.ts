@@ -14,14 +14,20 @@ export type TableSource = TableHandle | readonly TableHandle[]
 /** More tables take too long to sort for a scan. */
 const JOINED_MAX = 16
 
+let lastNumber = 0
+
 export class OpenTables {
   static readonly EMPTY: OpenTables = new OpenTables([], [])
+  /** Unique on this thread; from 1 on. */
+  readonly number: number = ++lastNumber
   /** Newest first. */
   readonly level0: readonly TableHandle[]
   /** From level 1 on, each in key order; levels without tables are left out. */
   readonly levels: readonly (readonly TableHandle[])[]
   /** Both, newest first: each table of level 0 is a run of its own. */
   readonly runs: readonly (readonly TableHandle[])[]
+  /** The tables of all runs, in that order. */
+  readonly all: readonly TableHandle[]
   /** The last answer of sourcesOfRecords(): a scan asks for the same place page after page. */
   #last: { place: RecordsPlace; sources: readonly TableSource[] } | undefined
 
@@ -29,6 +35,7 @@ export class OpenTables {
     this.level0 = level0
     this.levels = levels
     this.runs = [...level0.map(table => [table]), ...levels]
+    this.all = this.runs.flat()
   }
 
   /** @param tables in the manifest's order: by level, level 0 newest first, the others by key */

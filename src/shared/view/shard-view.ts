@@ -5,7 +5,6 @@
  */
 import type { ExtentLocation } from '../../api.ts'
 import { listPrefixBytes } from '../../codec/keys.ts'
-import { locateExtent } from '../../codec/located-extent.ts'
 import { recordIn } from '../../codec/rows.ts'
 import type { BlockCursor } from '../../codec/table/block-cursor.ts'
 import type { ExtentsPlace } from '../memtable/extents-place.ts'
@@ -16,15 +15,14 @@ import type { RowCursor } from '../memtable/row-cursor.ts'
 import { SearchKey } from '../memtable/row-nodes.ts'
 import { ScanBounds } from '../memtable/scan-bounds.ts'
 import { type ColdRead, misses } from '../tables/cold-read.ts'
-import { FOUND, OffsetLookup } from '../tables/offset-lookup.ts'
 import { TableHandle } from '../tables/table-handle.ts'
 import type { TableRowCursor } from '../tables/table-row-cursor.ts'
-import { extentInTables } from './extent-lookup.ts'
 import { type AppendSearch, LastAppend, NEEDS_MERGE } from './last-append.ts'
 import { LevelCursor } from './level-cursor.ts'
 import { ALL_HIDDEN, extentInMemtables } from './memtable-lookup.ts'
 import { MergedScan } from './merged-scan.ts'
 import { findTable, OpenTables, type TableSource } from './open-tables.ts'
+import { TableSearch } from './table-search.ts'
 import {
   type FoundRow,
   firstReaching,
@@ -138,10 +136,8 @@ export class ShardView {
     const { sequence } = this
     const found = extentInMemtables(this.#memtables, place, offset, sequence)
     if (typeof found !== 'number') return found
-    const lookup = new OffsetLookup(place, offset, found)
-    if (found === ALL_HIDDEN || extentInTables(this.#tables, lookup, sequence) !== FOUND)
-      return undefined
-    return locateExtent(lookup.view, lookup.valueStart, lookup.baseOffset)
+    if (found === ALL_HIDDEN || this.#tables === OpenTables.EMPTY) return undefined
+    return new TableSearch(this.#tables, place, offset, sequence, found).find()
   }
 
   /**

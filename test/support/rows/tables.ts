@@ -4,6 +4,7 @@ import type { TableDescription } from '../../../src/codec/bucket/manifest.ts'
 import { filterPrefixBytes } from '../../../src/codec/keys.ts'
 import { wholeBlock } from '../../../src/codec/table/block-cursor.ts'
 import { TableBuilder } from '../../../src/codec/table/table-builder.ts'
+import type { TableSource } from '../../../src/codec/table/table-reader.ts'
 import { TableHandle } from '../../../src/shared/tables/table-handle.ts'
 import { TableMemory } from '../../../src/shared/tables/table-memory.ts'
 import { OpenTables } from '../../../src/shared/view/open-tables.ts'
@@ -23,8 +24,11 @@ export interface TableOptions {
 }
 
 /** @param versions sorted: keys ascending, of one key the newest first */
-export function tableOf(versions: readonly Version[], options: TableOptions = {}): TableHandle {
-  const { blockBytes = 100, level = 0, timestampOf = () => undefined, onBlock } = options
+export function tableFileOf(
+  versions: readonly Version[],
+  options: TableOptions = {},
+): { description: TableDescription; source: TableSource } {
+  const { blockBytes = 100, level = 0, timestampOf = () => undefined } = options
   const builder = new TableBuilder({
     compression: 'lz4',
     blockBytes,
@@ -52,6 +56,13 @@ export function tableOf(versions: readonly Version[], options: TableOptions = {}
     smallestSequence: properties.smallestSequence,
     greatestSequence: properties.greatestSequence,
   }
+  return { description, source }
+}
+
+/** A handle of tableFileOf(). */
+export function tableOf(versions: readonly Version[], options: TableOptions = {}): TableHandle {
+  const { description, source } = tableFileOf(versions, options)
+  const { onBlock } = options
   const reader = TableReader.open(source, 'table')
   const memory = TableMemory.open(source, 'table')
   const handle = new TableHandle(description, {
