@@ -30,6 +30,7 @@ import { remoteStore } from '../../../../src/shared/bucket/stores/remote-store.t
 import { issue } from '../../../support/authority.ts'
 import { freePorts } from '../../../support/free-ports.ts'
 import { temporaryDirectory } from '../../../support/temporary-directory.ts'
+import { until } from '../../../support/until.ts'
 
 type Serve = (request: IncomingMessage, response: ServerResponse) => void
 
@@ -201,6 +202,21 @@ for (const [name, cloud] of Object.entries(CLOUDS)) {
         await assert.rejects(called, { message: 'enough' })
         await closed
       }
+    })
+
+    test('the 128 gets of a backlog and a put are under way together', async () => {
+      const store = cloud.store(60_000)
+      const held: (() => void)[] = []
+      serve = (request, response) => {
+        if (request.method !== 'GET') return answering(201, '{}')(request, response)
+        held.push(() => answering(206, 'bytes', RANGE_HEADERS)(request, response))
+      }
+      const gets = Array.from({ length: 128 }, () => store.get('k', { offset: 0, length: 5 }))
+      await until(() => held.length === 128)
+      await Promise.allSettled([store.put('k', BODY)])
+      assert.equal(requests, 129)
+      for (const answer of held) answer()
+      for (const bytes of await Promise.all(gets)) assert.ok(bytes !== null && BODY.equals(bytes))
     })
 
     test('a request that stands still is ended, also in the middle of its answer', async () => {
