@@ -1,14 +1,15 @@
 /**
  * Reads from the bucket for consumers that are behind the tail cache. A fetch reads as many extents
  * as its answer has room for, side by side. While a consumer reads on, the next extents are read
- * before it asks: at most twice the bytes that it has had.
+ * before it asks: at most twice the bytes that it has had. The next one is checked while the
+ * consumer is busy with its answer.
  *
  * An extent is read whole, because only its batches tell where they end. A fetch waits for the
  * bucket for a second, or for its `maxWaitMs` if that is longer. Then it answers with what has
  * come, and at least each partition's first extent.
  */
 import type { ExtentLocation } from 'waymark'
-import { clock } from 'waymark/internal'
+import { clock, nextTurn } from 'waymark/internal'
 import { Backlog, type PlannedExtent } from './backlog.ts'
 import type { ExtentReader } from './extent-reader.ts'
 import { type JoinedRange, joinRanges } from './joined-ranges.ts'
@@ -24,6 +25,8 @@ const GETS_MAX = 256
 const EXTENTS_MAX = 16_384
 /** Reading ahead begins again when consumers have had this share of what was read ahead. */
 const REFILL_SHARE = 1 / 4
+/** After a smaller answer, a check ahead saves less than its lookup costs. */
+const CHECK_AHEAD_BYTES_MIN = 64 * 1024
 /** The positions of so many consumers of a partition are remembered. */
 const STREAKS_MAX = 8
 
@@ -107,6 +110,7 @@ export class BacklogReader {
   /** Call it once, after read() of the backlogs: it ends their use of pieces. Never rejects. */
   async readAhead(served: readonly Backlog[]): Promise<void> {
     this.#done(served)
+    void this.#checkAhead(served)
     const shareBytes = Math.min(READ_BYTES_MAX, this.#pieces.sizeBytesMax / 2) / served.length
     const extents = Math.ceil(EXTENTS_MAX / served.length)
     const ahead = new Map<Backlog, Streak>()
@@ -135,6 +139,15 @@ export class BacklogReader {
       )
     }
     this.#done(ahead.keys())
+  }
+
+  async #checkAhead(served: readonly Backlog[]): Promise<void> {
+    const large = served.filter(({ servedBytes }) => servedBytes >= CHECK_AHEAD_BYTES_MIN)
+    if (large.length === 0) return
+    // The connection sends the answer in the next turn.
+    await nextTurn()
+    await nextTurn()
+    if (!this.#pieces.isClosed) for (const backlog of large) backlog.checkAhead()
   }
 
   #done(backlogs: Iterable<Backlog>): void {

@@ -138,6 +138,15 @@ export class Backlog {
     return isLost ? undefined : found
   }
 
+  /** Checks the extent behind the planned ones, so that no fetch has to wait for that. */
+  checkAhead(): void {
+    const { log } = this
+    const offset = (this.planned.at(-1)?.extent.lastOffset ?? log.committed) + 1
+    if (offset >= (log.tail.baseOffset ?? log.committed)) return
+    const next = extentInMemory(log, offset)
+    if (next !== undefined) this.#reader.checkAhead(next)
+  }
+
   /** The extent at `nextOffset`. undefined also after a damaged one, of which a part was served. */
   #nextRun(): Run | undefined {
     const { planned, nextOffset } = this

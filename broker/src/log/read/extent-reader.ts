@@ -1,8 +1,8 @@
 /**
  * Reads batches from the bucket that are not in the tail cache any more. Extents are read whole, so
- * that the next fetches of a consumer find them in memory. An extent is checked at its first use. A
- * damaged one is read once more, and never kept. Upkeep may replace an extent after its lookup, and
- * its object may then be gone: it is looked up again.
+ * that the next fetches of a consumer find them in memory. An extent is checked once, at its first
+ * use at the latest. A damaged one is read once more, and never kept. Upkeep may replace an extent
+ * after its lookup, and its object may then be gone: it is looked up again.
  */
 import { type ExtentLocation, type Logger, MetastoreError } from 'waymark'
 import { clock } from 'waymark/internal'
@@ -16,6 +16,8 @@ import type { ReadableLog } from './readable-log.ts'
 const LOG_INTERVAL_MS = 10_000
 
 export class ExtentReader {
+  /** The bytes of all checks so far. */
+  checkedBytes = 0
   readonly #pieces: PieceCache
   readonly #logger: Logger
   #loggedAt = Number.NEGATIVE_INFINITY
@@ -82,17 +84,30 @@ export class ExtentReader {
   /** undefined: the piece is not there yet; or the extent is damaged, and the piece was removed. */
   runOf(piece: Piece, extent: ExtentLocation): Run | undefined {
     if (piece.bytes === undefined) return undefined
-    const { baseOffset, lastOffset, position, sizeBytes } = extent
     const bytes = cutExtent(piece.bytes, piece, extent)
-    // An empty extent has the position of the next one.
-    if (sizeBytes > 0 && !piece.checked.has(position)) {
-      if (!isWhole(bytes, extent)) {
-        this.#pieces.remove(piece)
-        return undefined
-      }
-      piece.checked.add(position)
+    if (this.#check(piece, extent, bytes)) {
+      return { baseOffset: extent.baseOffset, lastOffset: extent.lastOffset, bytes }
     }
-    return { baseOffset, lastOffset, bytes }
+    this.#pieces.remove(piece)
+    return undefined
+  }
+
+  /** Checks an extent if it is in memory. If it is damaged, its first use finds that again. */
+  checkAhead(extent: ExtentLocation): void {
+    const piece = this.#pieces.find(extent)
+    if (piece === undefined) return
+    if (piece.bytes !== undefined) this.#check(piece, extent, cutExtent(piece.bytes, piece, extent))
+    this.#pieces.done(piece)
+  }
+
+  /** @returns whether the extent is intact */
+  #check(piece: Piece, extent: ExtentLocation, bytes: Buffer): boolean {
+    // An empty extent has the position of the next one.
+    if (extent.sizeBytes === 0 || piece.checked.has(extent.position)) return true
+    this.checkedBytes += bytes.length
+    if (!isWhole(bytes, extent)) return false
+    piece.checked.add(extent.position)
+    return true
   }
 
   /** Searches by time and second attempts are rare, so they never end their use of a piece. */

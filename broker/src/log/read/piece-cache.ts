@@ -12,6 +12,9 @@ import { ReadPlaces } from './read-places.ts'
 
 /** The memory that a cached piece takes besides its bytes. */
 const PIECE_BYTES = 1000
+const CACHE_LINE_BYTES = 64
+/** glibc puts a large buffer so far behind the start of a page. */
+const MALLOC_HEADER_BYTES = 16
 
 /** The bytes [position, position + sizeBytes) of an object. */
 export interface ObjectRange {
@@ -188,7 +191,8 @@ export class PieceCache {
       adopt(bytes)
       return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
     }
-    const into = this.buffers.lease(range.sizeBytes)
+    const skew = skewOf(range)
+    const into = this.buffers.lease(skew + range.sizeBytes).subarray(skew)
     try {
       await objects.get(objectId, range, { into, overload: 'wait' })
       return into
@@ -197,4 +201,13 @@ export class PieceCache {
       throw error
     }
   }
+}
+
+/**
+ * Where a range begins in its buffer, so that its bytes lie in their cache lines as in the file.
+ * AMD's Zen 3 copies four times slower to an address that is, within a page, 1 to 31 bytes above
+ * the source. Without this, the first extent of every object would be read to such an address.
+ */
+function skewOf({ position }: ByteRange): number {
+  return (position + CACHE_LINE_BYTES - MALLOC_HEADER_BYTES) % CACHE_LINE_BYTES
 }
