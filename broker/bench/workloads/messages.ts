@@ -102,14 +102,18 @@ export function backlog(context: BenchContext): Variant[] {
   return besideKafka(cases, 0, 0.55)
 }
 
-/** Nothing is read before, and the time begins with the first fetch. */
+/** A longer backlog of another topic warms the broker. The time begins with the first fetch. */
 export function smallBacklog(context: BenchContext): Variant[] {
-  const messages = context.isSmall ? 10 : 500
+  const [messages, warmUps] = context.isSmall ? [10, 10] : [1000, 4000]
   return withoutTailCache(context, LONE_BATCHES).map(subject =>
     caseOf(subject, {
       name: 'batches of 1 message',
       partitions: 1,
-      prepare: topic => ownGenerator.produce({ ...SINGLE, ...topic, messages }),
+      async prepare(topic, warmUp) {
+        await ownGenerator.produce({ ...SINGLE, ...warmUp, messages: warmUps })
+        await ownGenerator.produce({ ...SINGLE, ...topic, messages })
+        await ownGenerator.consume({ ...warmUp, messages: warmUps })
+      },
       run: topic => ownGenerator.consume({ ...topic, messages }),
     }),
   )
