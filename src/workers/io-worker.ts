@@ -26,7 +26,8 @@ const returnedMemory = new ReturnedMemory(5000)
 const endedRequests: BucketRequest[] = []
 let paces: RequestPaces | undefined
 /** Kept, because each import() resolves the name again. */
-let piscina: typeof import('piscina') | undefined
+let piscina: ReturnType<typeof importPiscina> | undefined
+const importPiscina = () => import('piscina')
 
 export default async function runTask(request: IoRequest): Promise<IoAnswer> {
   const { task, deadlineMs } = request
@@ -74,8 +75,8 @@ function repeating(store: ObjectStore, { repeats }: IoRequest): ObjectStore {
  * @param bytes have memory of their own
  */
 async function transferring(answer: IoAnswer, { buffer }: Uint8Array): Promise<IoAnswer> {
-  piscina ??= await import('piscina')
-  const { move, transferableSymbol, valueSymbol } = piscina
+  piscina ??= importPiscina()
+  const { move, transferableSymbol, valueSymbol } = await piscina
   // The package does not export the type of this argument.
   const moved = { [transferableSymbol]: buffer, [valueSymbol]: answer } as never
   return move(moved) as unknown as IoAnswer

@@ -265,8 +265,9 @@ test('a consumer that reads on finds the next extents in memory', async () => {
   for (let offset = 0; offset < 12; offset++) {
     const [answer] = await fetchAll(broker, [{ partition: 0, offset, bytes: 1 }])
     assert.deepEqual(offsetsOf(answer), [offset])
+    // Reading ahead waits until a large answer is sent.
+    for (let turn = 0; turn < 3; turn++) await new Promise(setImmediate)
     await Promise.all(reads)
-    await new Promise(setImmediate)
     counts.push(reads.length)
   }
   assert.deepEqual(counts, [3, 6, 9, 12, 12, 12, 12, 12, 12, 12, 12, 12])

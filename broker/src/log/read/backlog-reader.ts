@@ -25,8 +25,8 @@ const GETS_MAX = 256
 const EXTENTS_MAX = 16_384
 /** Reading ahead begins again when consumers have had this share of what was read ahead. */
 const REFILL_SHARE = 1 / 4
-/** After a smaller answer, a check ahead saves less than its lookup costs. */
-const CHECK_AHEAD_BYTES_MIN = 64 * 1024
+/** A consumer is busy with such an answer for long enough to prepare the next one meanwhile. */
+const LARGE_BYTES_MIN = 64 * 1024
 /** The positions of so many consumers of a partition are remembered. */
 const STREAKS_MAX = 8
 
@@ -110,11 +110,17 @@ export class BacklogReader {
   /** Call it once, after read() of the backlogs: it ends their use of pieces. Never rejects. */
   async readAhead(served: readonly Backlog[]): Promise<void> {
     this.#done(served)
-    void this.#checkAhead(served)
     const shareBytes = Math.min(READ_BYTES_MAX, this.#pieces.sizeBytesMax / 2) / served.length
     const extents = Math.ceil(EXTENTS_MAX / served.length)
     const ahead = new Map<Backlog, Streak>()
     const streaks = served.map(backlog => this.#continued(backlog))
+    const large = served.filter(({ servedBytes }) => servedBytes >= LARGE_BYTES_MIN)
+    if (large.length > 0) {
+      // The answer goes first: its connection sends it in the next turn.
+      await nextTurn()
+      await nextTurn()
+      for (const backlog of large) backlog.checkAhead()
+    }
     for (const [i, streak] of streaks.entries()) {
       const sizeBytes = Math.min(2 * streak.servedBytes, shareBytes)
       const isDue = streak.aheadBytes < sizeBytes * (1 - REFILL_SHARE)
@@ -139,15 +145,6 @@ export class BacklogReader {
       )
     }
     this.#done(ahead.keys())
-  }
-
-  async #checkAhead(served: readonly Backlog[]): Promise<void> {
-    const large = served.filter(({ servedBytes }) => servedBytes >= CHECK_AHEAD_BYTES_MIN)
-    if (large.length === 0) return
-    // The connection sends the answer in the next turn.
-    await nextTurn()
-    await nextTurn()
-    if (!this.#pieces.isClosed) for (const backlog of large) backlog.checkAhead()
   }
 
   #done(backlogs: Iterable<Backlog>): void {
