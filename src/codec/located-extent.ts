@@ -30,30 +30,30 @@ export interface LocatedExtents {
   readonly objectSizesBytes: Float64Array
 }
 
-/** Where the varint ends that numberAt() has read last. */
-const end = new Int32Array(1)
+/** A byte without this bit ends a varint. `ends ^ (ends - 1)` has all bits up to the first end. */
+const ENDS = 0x80808080 | 0
+/** The numbers of the row that decode() has read last, in their order. */
+const numbers = new Float64Array(6)
+/** The object's id comes before this number. */
+const FOOTER_POSITION = 4
 
 export function lastOffsetAt(view: DataView, valueStart: number): number {
-  return numberAt(view, valueStart + 1)
+  const word = view.getInt32(valueStart + 1, true)
+  const ends = ~word & ENDS
+  return ends !== 0 ? bitsOf(word & (ends ^ (ends - 1))) : longNumberAt(view, valueStart + 1)
 }
 
 export function locateExtent(view: DataView, valueStart: number, base: number): LocatedExtent {
-  const lastOffset = numberAt(view, valueStart + 1)
-  const maxTimestamp = numberAt(view, end[0])
-  const position = numberAt(view, end[0])
-  const sizeBytes = numberAt(view, end[0])
-  const objectId = formatUuidAt(view, end[0])
-  const footerPosition = numberAt(view, end[0] + UUID_BYTES)
-  const objectSizeBytes = lastNumberAt(view, end[0])
+  const objectId = formatUuidAt(view, decode(view, valueStart))
   return locatedExtent(
     objectId,
     base,
-    lastOffset,
-    maxTimestamp,
-    position,
-    sizeBytes,
-    footerPosition,
-    objectSizeBytes,
+    numbers[0],
+    numbers[1],
+    numbers[2],
+    numbers[3],
+    numbers[4],
+    numbers[5],
   )
 }
 
@@ -79,7 +79,16 @@ export function locatedExtent(
     objectSizeBytes,
   }
 }
-keepShape(locatedExtent)
+keepShape<LocatedExtent>({
+  objectId: null,
+  baseOffset: null,
+  lastOffset: null,
+  maxTimestamp: null,
+  position: null,
+  sizeBytes: null,
+  footerPosition: null,
+  objectSizeBytes: null,
+})
 
 /**
  * Fills a row of all columns but that of the base offsets.
@@ -92,41 +101,62 @@ export function locateExtentInto(
   idWords: Int32Array,
   row: number,
 ): void {
-  columns.lastOffsets[row] = numberAt(view, valueStart + 1)
-  columns.maxTimestamps[row] = numberAt(view, end[0])
-  columns.positions[row] = numberAt(view, end[0])
-  columns.sizesBytes[row] = numberAt(view, end[0])
-  const id = end[0]
+  const id = decode(view, valueStart)
+  columns.lastOffsets[row] = numbers[0]
+  columns.maxTimestamps[row] = numbers[1]
+  columns.positions[row] = numbers[2]
+  columns.sizesBytes[row] = numbers[3]
+  columns.footerPositions[row] = numbers[4]
+  columns.objectSizesBytes[row] = numbers[5]
   idWords[4 * row] = view.getInt32(id, true)
   idWords[4 * row + 1] = view.getInt32(id + 4, true)
   idWords[4 * row + 2] = view.getInt32(id + 8, true)
   idWords[4 * row + 3] = view.getInt32(id + 12, true)
-  columns.footerPositions[row] = numberAt(view, id + UUID_BYTES)
-  columns.objectSizesBytes[row] = lastNumberAt(view, end[0])
 }
 
-/** Reads a varint four bytes at a time. The row must have three more bytes behind it. */
-function numberAt(view: DataView, start: number): number {
-  let value = 0
-  for (let at = start, scale = 1; ; at += 4, scale *= 2 ** 28) {
-    const word = view.getInt32(at, true)
-    const ends = ~word & 0x80808080
-    // All bits up to the first end.
-    const mask = ends ^ (ends - 1)
-    const pairs = (word & mask & 0x007f007f) | ((word & mask & 0x7f007f00) >>> 1)
-    value += ((pairs & 0x3fff) | ((pairs >>> 16) << 14)) * scale
-    if (ends === 0) continue
-    end[0] = at + 4 - (Math.clz32(mask) >>> 3)
-    return value
+/**
+ * Fills `numbers`, four bytes at a time. A safe integer has at most eight.
+ * @returns where the object's id is
+ */
+function decode(view: DataView, valueStart: number): number {
+  let at = valueStart + 1
+  let id = 0
+  for (let field = 0; field < 5; field++) {
+    if (field === FOOTER_POSITION) {
+      id = at
+      at += UUID_BYTES
+    }
+    let word = view.getInt32(at, true)
+    let ends = ~word & ENDS
+    if (ends !== 0) numbers[field] = bitsOf(word & (ends ^ (ends - 1)))
+    else {
+      const low = bitsOf(word)
+      at += 4
+      word = view.getInt32(at, true)
+      ends = ~word & ENDS
+      numbers[field] = bitsOf(word & (ends ^ (ends - 1))) * 2 ** 28 + low
+    }
+    at += 4 - (Math.clz32(ends & -ends) >>> 3)
   }
+  // Only two bytes are sure to follow the last number: a word might end behind the memory.
+  let last = 0
+  for (let scale = 1, byte = 128; byte > 127; scale *= 128) {
+    byte = view.getUint8(at++)
+    last += (byte & 127) * scale
+  }
+  numbers[5] = last
+  return id
 }
 
-/** As numberAt(), for a varint that may have only two bytes behind it. */
-function lastNumberAt(view: DataView, start: number): number {
-  let value = 0
-  for (let at = start, scale = 1; ; at++, scale *= 128) {
-    const byte = view.getUint8(at)
-    value += (byte & 127) * scale
-    if (byte < 128) return value
-  }
+/** Joins the seven low bits of four bytes. */
+function bitsOf(word: number): number {
+  const pairs = (word & 0x007f007f) | ((word & 0x7f007f00) >>> 1)
+  return (pairs & 0x3fff) | ((pairs >>> 16) << 14)
+}
+
+/** A varint of five to eight bytes. */
+function longNumberAt(view: DataView, at: number): number {
+  const high = view.getInt32(at + 4, true)
+  const ends = ~high & ENDS
+  return bitsOf(high & (ends ^ (ends - 1))) * 2 ** 28 + bitsOf(view.getInt32(at, true))
 }

@@ -126,7 +126,7 @@ export class AttachedRows implements ShardRows {
     return new MetastoreError('UNAVAILABLE', `shard ${this.#number}: ${why}`)
   }
 
-  /** Takes a new view. A batch that has entered the shard keeps the old one, which the seat names. */
+  /** Takes a new view. A batch under way keeps the old one, which the seat names. */
   take({ version, facts, memtables, tables, memories }: View): void {
     // A file that is fetched again is another file.
     if (facts.evictions !== this.facts?.evictions) this.#closeFiles(this.#tables.keys())

@@ -47,104 +47,6 @@ export function blockWords(room: number, entryWords: number): number {
   return 2 * ENTRIES - 1 + room * entryWords
 }
 
-// ---------------------------------------------------------------- lookups in lists of numbers
-
-/** No block of numbers has more entries. */
-const NUMBER_ROOM_MAX = 333
-
-/** What a search tells its caller for the next one. */
-export interface SearchNotes {
-  /** A block of lane 0 has so many entries for each number. */
-  noteDensity(entries: number): void
-  noteStepRight(words: Int32Array): void
-}
-
-export function isLowestLane(words: Int32Array, block: number): boolean {
-  return (words[block + BLOCK.shape] & (NIBBLE << LANE_SHIFT)) === 0
-}
-
-export function isLaneAboveLowest(words: Int32Array, block: number): boolean {
-  return (words[block + BLOCK.shape] & (NIBBLE << LANE_SHIFT)) === 1 << LANE_SHIFT
-}
-
-/** The address of an entry, without a load. It may be past the block's end. */
-export function entryNear(block: number, place: number): number {
-  return block + ENTRIES + Math.min(place, NUMBER_ROOM_MAX) * NUMBER_ENTRY_WORDS
-}
-
-/** The low word of the key of a result of numberEntry(). @param firstKey that of the list */
-export function keyOfEntry(
-  words: Int32Array,
-  block: number,
-  entry: number,
-  firstKey: number,
-): number {
-  return entry === block + BLOCK.below ? firstKey : words[entry + 2]
-}
-
-function numberAt(words: Int32Array, at: number): number {
-  return words[at] * TWO_32 + (words[at + 1] >>> 0)
-}
-
-/**
- * Searches a lane, from a block on, for the last key at or below a number.
- * @returns the address of the word with its target, as LaneBlocks.targetBefore() gives it
- */
-export function numberEntry(
-  words: Int32Array,
-  start: number,
-  wanted: number,
-  hints: SearchNotes,
-): number {
-  let block = start
-  let last = numberAt(words, block + BLOCK.last)
-  while (wanted >= last) {
-    const next = words[block + BLOCK.next]
-    if (next === 0 || numberAt(words, next + BLOCK.first) > wanted) break
-    hints.noteStepRight(words)
-    block = next
-    last = numberAt(words, block + BLOCK.last)
-  }
-  const first = numberAt(words, block + BLOCK.first)
-  const high = words[block] - 1
-  if (wanted < first || high < 0) return block + BLOCK.below
-  const entries = block + ENTRIES
-  if (wanted >= last) return entries + high * NUMBER_ENTRY_WORDS
-  const density = high / (last - first)
-  if (isLowestLane(words, block)) hints.noteDensity(density)
-  const place = Math.min(((wanted + 0.5 - first) * density) | 0, high)
-  const entry = entries + place * NUMBER_ENTRY_WORDS
-  const key = numberAt(words, entry + 1)
-  if (place < high && key <= wanted && wanted < numberAt(words, entry + NUMBER_ENTRY_WORDS + 1))
-    return entry
-  const better = Math.max(0, Math.min(Math.floor(place + (wanted - key) * density), high)) | 0
-  return entries + placeFrom(words, entries, better, high, wanted) * NUMBER_ENTRY_WORDS
-}
-
-/** The last place below `end` with a key at or below a number: by growing steps, then bisection. */
-function placeFrom(
-  words: Int32Array,
-  entries: number,
-  guess: number,
-  end: number,
-  wanted: number,
-): number {
-  let low = 0
-  let high = end
-  for (let place = guess, step = 1; high - low > 1; step <<= 1) {
-    if (place < low || place > high) step = 0
-    if (step === 0) place = (low + high) >> 1
-    if (numberAt(words, entries + place * NUMBER_ENTRY_WORDS + 1) <= wanted) {
-      low = place
-      place += step
-    } else {
-      high = place
-      place -= step
-    }
-  }
-  return low
-}
-
 export class LaneBlocks {
   readonly #nodes: RowNodes
   readonly #arena: Arena
@@ -176,6 +78,20 @@ export class LaneBlocks {
 
   next(block: number): number {
     return this.#words[block + BLOCK.next]
+  }
+
+  /** The address of the first entry. */
+  entries(block: number): number {
+    return block + ENTRIES
+  }
+
+  /** The first and the last key of a block of numbers. */
+  firstNumber(block: number): number {
+    return this.#words[block + BLOCK.first] * TWO_32 + this.#words[block + BLOCK.first + 1]
+  }
+
+  lastNumber(block: number): number {
+    return this.#words[block + BLOCK.last] * TWO_32 + this.#words[block + BLOCK.last + 1]
   }
 
   target(block: number, place: number): number {

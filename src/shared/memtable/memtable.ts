@@ -45,7 +45,7 @@ const PREFIX_SEQUENCE = 1
 export const RESERVED_WORDS: number = DIRECTORY + LIST_WORDS
 
 /** Shorter lists are searched as fast without lanes. */
-const LANES_ROWS_MIN = 9
+export const LANES_ROWS_MIN = 9
 /** After so many nodes a search asks the lanes again, which may have changed meanwhile. */
 const STEPS_MAX = 16
 /** The last try follows the list to the end: the lanes may lack the keys there. */

@@ -31,7 +31,7 @@ import {
 } from './lane-blocks.ts'
 import type { RowNodes, SearchKey } from './row-nodes.ts'
 
-export const LANES = { top: 0, lastBlock: 1, keyLength: 2 } as const
+const LANES = { top: 0, lastBlock: 1, keyLength: 2 } as const
 /** The words that a list keeps for its lanes. They are 0 while it has none. */
 export const LANES_WORDS = 3
 const VARIED = 0xffffffff

@@ -1,6 +1,8 @@
 /** Reads of the object rows, for garbage collection and listObjects(). */
+
 import type { ListedObject } from '../../api.ts'
 import { compareBytes } from '../../codec/bytes.ts'
+import { keepShape } from '../../codec/kept-shapes.ts'
 import { keyId, ROW_TYPE } from '../../codec/keys.ts'
 import { decodeObject, OBJECT_STATE, type ObjectRow } from '../../codec/rows.ts'
 import {
@@ -100,6 +102,16 @@ export const scanCollectable: Read<CollectableScan, CollectableObjects> = {
 function isPartlyUsed(row: ObjectRow): boolean {
   return row.liveExtents > 0 && row.totalDataBytes - row.removedDataBytes < row.footerPosition
 }
+
+keepShape<ListedObject>({
+  objectId: null,
+  sizeBytes: null,
+  footerPosition: null,
+  dataBytes: null,
+  usedBytes: null,
+  extentCount: null,
+  updatedAt: null,
+})
 
 function listedOf(key: Uint8Array, row: ObjectRow): ListedObject {
   return {

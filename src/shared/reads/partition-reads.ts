@@ -1,11 +1,16 @@
 /** Reads of a partition's own rows: offsets, size, terms. And the partitions of a topic. */
+
 import type { TopicPartition } from '../../api.ts'
 import { outOfRange } from '../../codec/errors.ts'
+import { keepShape } from '../../codec/kept-shapes.ts'
 import { getU32be, keyNumber, keyTopicPartition, ROW_TYPE, TP_BYTES } from '../../codec/keys.ts'
 import { bytes, count, list, optional, struct, uuid } from '../../codec/shape.ts'
 import { UUID_BYTES } from '../../codec/uuid.ts'
 import { describeTp, parseTp, partitionOf, type Read, readKeys, topicPartition } from './read.ts'
 import { scanTerms, termAt, termStart } from './term-scan.ts'
+
+keepShape({ startOffset: null, nextOffset: null })
+keepShape({ sizeBytes: null, extentCount: null })
 
 export const getOffsets: Read<Uint8Array, { startOffset: number; nextOffset: number }> = {
   args: topicPartition,

@@ -5,25 +5,20 @@
  * load that only decides a branch is not among them: the processor guesses, and goes on.
  *
  *   1. the partition's place, which has its hints (extent-hints.ts)
- *   2. in a list of more than one block, an entry of each upper lane
- *   3. the entry of lane 0, at a guessed address, together with the head of its block
+ *   2. unless the offset is in the list's last block, the place's map of the list (list-map.ts)
+ *   3. the entry of lane 0, at a guessed address
  *   4. the node, both cache lines at once
  *
- * An offset in or right behind the extent that was found last needs only 1 and 4, and a memtable
- * that has only later extents only 1.
+ * Only 3 and 4 are in the memtable. An offset in or right behind the extent that was found last
+ * needs only 1 and 4, and a memtable that has only later extents only 1.
  *
- * Invariant: hints and lanes only name a node of the list. It is the answer if its own key, flags,
+ * Invariant: hints only name a node of the list. It is the answer if its own key, flags,
  * sequence and last offset say so. Else the chain of nodes tells which row is the last one.
  */
 import { type LocatedExtent, lastOffsetAt, locateExtent } from '../../codec/located-extent.ts'
 import type { ExtentHints } from '../memtable/extent-hints.ts'
 import type { ExtentsPlace } from '../memtable/extents-place.ts'
-import {
-  isLaneAboveLowest,
-  isLowestLane,
-  keyOfEntry,
-  numberEntry,
-} from '../memtable/lane-blocks.ts'
+import { touchEntry } from '../memtable/list-map.ts'
 import type { Memtable } from '../memtable/memtable.ts'
 import { numberValueStart, SearchKey, touchNode } from '../memtable/row-nodes.ts'
 import { type LookupBatch, WINDOW } from './lookup-batch.ts'
@@ -54,7 +49,8 @@ export function extentInMemtables(
     hints = hints === undefined ? place : hints.older
     if (hints.isAbove(memtable, place, offset, sequence)) continue
     const { nodes, arena } = memtable
-    const near = hints.recent(arena.atomics, offset) || descend(arena.atomics, hints, offset)
+    const entry = hints.guess(arena.atomics, offset)
+    const near = entry > 0 ? hints.nodeFrom(arena.atomics, entry, offset) : -entry | 0
     touched[0] = touchNode(arena.atomics, near)
     const node = holderOf(memtable, hints, near, offset, sequence)
     if (node > 0) {
@@ -65,33 +61,6 @@ export function extentInMemtables(
     deletedAt = Math.max(deletedAt, hiddenBy(memtable, -node | 0, sequence))
   }
   return deletedAt
-}
-
-/** @returns the node that the lanes have for the offset, or 0 */
-function descend(words: Int32Array, hints: ExtentHints, offset: number): number {
-  let block = hints.top
-  let ahead = hints.entryAhead(block, hints.firstKey, offset)
-  while (block !== 0) {
-    touched[0] = words[ahead < words.length ? ahead : 0]
-    const entry = numberEntry(words, block, offset, hints)
-    if (isLowestLane(words, block)) return words[entry]
-    ahead = aheadOf(words, hints, block, entry, offset)
-    block = words[entry]
-  }
-  return 0
-}
-
-/** What the search will load in the block that an entry of an upper lane leads to. */
-function aheadOf(
-  words: Int32Array,
-  hints: ExtentHints,
-  block: number,
-  entry: number,
-  offset: number,
-): number {
-  const below = words[entry]
-  if (!isLaneAboveLowest(words, block)) return below
-  return hints.entryAhead(below, keyOfEntry(words, block, entry, hints.firstKey), offset)
 }
 
 /**
@@ -133,8 +102,7 @@ function lastRow(memtable: Memtable, hints: ExtentHints, near: number, offset: n
     const next = nodes.next(near)
     if (next === 0 || nodes.numberKey(next) > offset) return near
   }
-  // The list may have got lanes, a larger block or another lane.
-  hints.top = memtable.topBlock(hints.list)
+  hints.noteMiss(memtable)
   return memtable.seekBefore(hints.list, after.setNumber(offset + 1))
 }
 
@@ -149,24 +117,26 @@ function hiddenBy({ nodes }: Memtable, node: number, sequence: number): number {
 
 /** The searches of a round, in which each open row asks one memtable. */
 const rows = new Int32Array(WINDOW)
-/** The block that a search has come to; 0 when it has its node. */
-const blocks = new Int32Array(WINDOW)
-/** The address that it will load next: an entry, and at last the node. */
-const aheads = new Int32Array(WINDOW)
+/** The entry where each goes on, or 0; and its node, when it has one. */
+const entries = new Int32Array(WINDOW)
+const nears = new Int32Array(WINDOW)
 const hintsOf: ExtentHints[] = new Array(WINDOW)
 /** Cleared after each window: they would keep the memory of memtables. */
 const wordsOf: (Int32Array | undefined)[] = new Array(WINDOW).fill(undefined)
 
 /** Answers the open rows of a batch that memtables have, and leaves open those for the tables. */
 export function extentsInMemtables(batch: LookupBatch): void {
-  const { shards, shardOf, open } = batch
+  const { shards, shardOf, places, open } = batch
+  let loaded = 0
+  for (let at = 0; at < batch.openCount; at++) loaded ^= places[open[at]].touch()
+  touched[0] = loaded
   let rounds = 0
   for (let at = 0; at < batch.openCount; at++) {
     rounds = Math.max(rounds, shards[shardOf[open[at]]].memtables.length)
   }
   for (let age = 0; age < rounds && batch.openCount > 0; age++) {
     const count = beginSearches(batch, age)
-    while (descendOneLane(batch, count));
+    findNodes(batch, count)
     endSearches(batch, age, count)
   }
 }
@@ -193,11 +163,10 @@ function beginSearches(batch: LookupBatch, age: number): number {
       continue
     }
     const words = memtable.arena.atomics
-    const recent = hints.recent(words, offset)
-    const block = recent === 0 ? hints.top : 0
+    const entry = hints.guess(words, offset)
     rows[count] = row
-    blocks[count] = block
-    aheads[count] = block === 0 ? recent : hints.entryAhead(block, hints.firstKey, offset)
+    entries[count] = Math.max(entry, 0)
+    nears[count] = -entry | 0
     hintsOf[count] = hints
     wordsOf[count++] = words
   }
@@ -205,49 +174,29 @@ function beginSearches(batch: LookupBatch, age: number): number {
   return count
 }
 
-/** @returns whether a search is still above lane 0 */
-function descendOneLane({ offsets }: LookupBatch, count: number): boolean {
+function findNodes({ offsets }: LookupBatch, count: number): void {
   let loaded = 0
+  for (let at = 0; at < count; at++) loaded ^= touchEntry(wordsOf[at] as Int32Array, entries[at])
   for (let at = 0; at < count; at++) {
+    if (entries[at] === 0) continue
     const words = wordsOf[at] as Int32Array
-    const ahead = aheads[at]
-    loaded ^= words[blocks[at]] ^ words[ahead < words.length ? ahead : 0]
+    nears[at] = hintsOf[at].nodeFrom(words, entries[at], offsets[rows[at]])
+  }
+  for (let at = 0; at < count; at++) {
+    loaded ^= touchNode(wordsOf[at] as Int32Array, nears[at])
+    wordsOf[at] = undefined
   }
   touched[0] = loaded
-  let isAbove = false
-  for (let at = 0; at < count; at++) {
-    const block = blocks[at]
-    if (block === 0) continue
-    const words = wordsOf[at] as Int32Array
-    const offset = offsets[rows[at]]
-    const entry = numberEntry(words, block, offset, hintsOf[at])
-    const target = words[entry]
-    if (target === 0 || isLowestLane(words, block)) {
-      blocks[at] = 0
-      aheads[at] = target
-    } else {
-      blocks[at] = target
-      aheads[at] = aheadOf(words, hintsOf[at], block, entry, offset)
-      isAbove = true
-    }
-  }
-  return isAbove
 }
 
 /** Lets the nodes decide. Rows that go on to an older source are open again. */
 function endSearches(batch: LookupBatch, age: number, count: number): void {
   const { shards, shardOf, offsets, open } = batch
-  let loaded = 0
-  for (let at = 0; at < count; at++) {
-    loaded ^= touchNode(wordsOf[at] as Int32Array, aheads[at])
-    wordsOf[at] = undefined
-  }
-  touched[0] = loaded
   for (let at = 0; at < count; at++) {
     const row = rows[at]
     const { memtables, sequence } = shards[shardOf[row]]
     const memtable = memtables[age]
-    const node = holderOf(memtable, hintsOf[at], aheads[at], offsets[row], sequence)
+    const node = holderOf(memtable, hintsOf[at], nears[at], offsets[row], sequence)
     if (node > 0) {
       const { nodes, arena } = memtable
       batch.meetHolder(row, nodes.numberKey(node), arena.data, numberValueStart(node))

@@ -9,6 +9,7 @@
  * ordered before the store of that address. A word keeps its value for the rest of a read, unless
  * that rule demands a newer one; interleavings.test.ts has words that change during a read.
  */
+import { Memtable } from '../../../src/shared/memtable/memtable.ts'
 import { withWatchedWords } from './watched-words.ts'
 
 export interface Store {
@@ -123,6 +124,11 @@ export class WeakMemory {
     }
   }
 
+  /** For the rest of this run the reader has a later snapshot, and sees all stores. */
+  catchUp(): void {
+    for (const [at, history] of this.#histories) this.#seen.set(at, history.length - 1)
+  }
+
   #nextChoices(): boolean {
     for (let last = this.#choices.pop(); last !== undefined; last = this.#choices.pop()) {
       if (++last.taken < last.count) return this.#choices.push(last) > 0
@@ -153,4 +159,28 @@ export class WeakMemory {
     this.#choices[this.#choice] ??= { taken: 0, count }
     return this.#choices[this.#choice++].taken
   }
+}
+
+/** Runs `write` on a memtable. @returns what a reader whose snapshot is from before may see */
+export function besideWriter(memory: SharedArrayBuffer, write: (memtable: Memtable) => void) {
+  const before = new Int32Array(memory).slice()
+  const allocations: [from: number, to: number][] = []
+  const stores = storesOf(
+    memory,
+    () => new Memtable(memory),
+    memtable => {
+      const { arena } = memtable
+      const allocate = arena.allocate.bind(arena)
+      arena.allocate = count => {
+        const from = allocate(count)
+        // One word is the jump at the end of the last node.
+        if (count === 1) allocations[allocations.length - 1][1]++
+        else allocations.push([from, from + count])
+        return from
+      }
+      write(memtable)
+    },
+  )
+  const objectAt = (at: number) => allocations.findIndex(([from, to]) => from <= at && at < to)
+  return new WeakMemory(memory, before, stores, objectAt)
 }

@@ -12,7 +12,7 @@ import { MemtableCursor } from '../../../src/shared/memtable/memtable-cursor.ts'
 import { SearchKey } from '../../../src/shared/memtable/row-nodes.ts'
 import { Random } from '../../support/random.ts'
 import { topicPartition } from '../../support/rows/row-keys.ts'
-import { storesOf, WeakMemory } from './weak-memory.ts'
+import { besideWriter } from './weak-memory.ts'
 
 type KeyOf = (list: number, rank: number) => Uint8Array
 type Row = [list: number, rank: number]
@@ -42,33 +42,12 @@ const READS: Record<string, (memtable: Memtable, key: Uint8Array) => unknown> = 
 /** @returns how many runs the reads of these keys took */
 function readBesideWriter([visible, written, asked]: Uint8Array[][], random?: Random) {
   const memory = new SharedArrayBuffer(128 * 1024)
-  const insert = (memtable: Memtable, keys: Uint8Array[], sequence: number) => {
-    for (const key of keys) {
-      assert.ok(memtable.insert(key, 0, key.length, sequence, false, key, 0, 0))
-    }
-  }
   const build = () => new Memtable(memory)
   insert(build(), visible, SNAPSHOT)
-  const before = new Int32Array(memory).slice()
   const questions = Object.entries(READS).flatMap(([name, read]) =>
     asked.map(key => ({ name, key, read, expected: read(build(), key) })),
   )
-
-  const allocations: [from: number, to: number][] = []
-  const stores = storesOf(memory, build, memtable => {
-    const { arena } = memtable
-    const allocate = arena.allocate.bind(arena)
-    arena.allocate = count => {
-      const from = allocate(count)
-      // One word is the jump at the end of the last node.
-      if (count === 1) allocations[allocations.length - 1][1]++
-      else allocations.push([from, from + count])
-      return from
-    }
-    insert(memtable, written, SNAPSHOT + 1)
-  })
-  const objectAt = (at: number) => allocations.findIndex(([from, to]) => from <= at && at < to)
-  const weak = new WeakMemory(memory, before, stores, objectAt)
+  const weak = besideWriter(memory, memtable => insert(memtable, written, SNAPSHOT + 1))
 
   let runs = 0
   for (const { name, key, read, expected } of questions) {
@@ -79,6 +58,12 @@ function readBesideWriter([visible, written, asked]: Uint8Array[][], random?: Ra
     runs += weak.explore(build, check, random && (count => random.below(count)))
   }
   return runs - questions.length
+}
+
+function insert(memtable: Memtable, keys: Uint8Array[], sequence: number): void {
+  for (const key of keys) {
+    assert.ok(memtable.insert(key, 0, key.length, sequence, false, key, 0, 0))
+  }
 }
 
 const ranks = (count: number): Row[] => Array.from({ length: count }, (_, i) => [2, 4 * i])
