@@ -43,6 +43,7 @@ const BROKER_LAYERS: readonly (readonly string[])[] = [
   ['transactions'],
   ['security/logins'],
   ['security/acls'],
+  ['quotas'],
   ['options'],
   ['upkeep', 'upkeep/compaction'],
   ['restore'],

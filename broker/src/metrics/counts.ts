@@ -6,6 +6,7 @@ import type { Certificates } from 'waymark/internal'
 import type { LoginFailure } from '../network/stranger.ts'
 import type { ApiName } from '../protocol/apis.ts'
 import { Durations } from './durations.ts'
+import { Throttles } from './throttles.ts'
 
 /** So many topics, and as many groups, are named in labels. The others share one label. */
 export const LABELS_MAX = 1000
@@ -102,6 +103,7 @@ export class Counts {
   }
   /** By the name of a listener with TLS. */
   readonly certificateEnds: Map<string, () => Certificates['ends']> = new Map()
+  readonly throttles: Throttles = new Throttles()
   readonly apis: Map<ApiName, ApiCounts> = new Map()
 
   readonly #hasTopic: (topicId: string) => boolean

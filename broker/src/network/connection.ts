@@ -5,7 +5,8 @@
  *  1. Produce requests that follow each other are worked on side by side. Any other request begins
  *     when all before it are done, and is done before the next begins. Answers leave in that order.
  *  2. After a frame that is no valid request the connection is closed, and nothing else happens.
- *  3. While a request waits for its turn or for room, nothing more is read.
+ *  3. While a request waits for its turn, for room or for the end of a mute, nothing more is
+ *     read.
  *  4. A whole request that was read is worked on, also if the client has gone since. Only close()
  *     and end() drop requests.
  *  5. A client that holds memory which others wait for keeps the least rate, or is closed.
@@ -13,7 +14,7 @@
 
 import type { Socket } from 'node:net'
 import type { Writable } from 'node:stream'
-import { clock } from 'waymark/internal'
+import { clock, type Timer } from 'waymark/internal'
 import { release } from '../memory/buffer-pool.ts'
 import { APIS } from '../protocol/apis.ts'
 import { readingInto, sentBytesOf } from './direct-socket.ts'
@@ -87,6 +88,8 @@ export class Connection implements Paced {
   #isStopped = false
   #isSocketClosed = false
   #isOver = false
+  /** Ends the mute; undefined: requests may begin. */
+  #unmuting: Timer | undefined
 
   readonly #sending = new Pace()
   readonly #reading = new Pace()
@@ -178,6 +181,7 @@ export class Connection implements Paced {
     if (this.#isOver) return
     this.#isOver = true
     this.#isStopped = true
+    clock.clear(this.#unmuting)
     this.#reader.close()
     this.#options.onClose(this)
   }
@@ -207,6 +211,17 @@ export class Connection implements Paced {
   }
 
   // ---------------------------------------------------------------- requests
+
+  /** Begins no further request for so long. Those that have begun get their answers. */
+  mute(durationMs: number): void {
+    if (this.#isStopped) return
+    clock.clear(this.#unmuting)
+    const unmute = (): void => {
+      this.#unmuting = undefined
+      this.#read()
+    }
+    this.#unmuting = clock.setTimeout(unmute, durationMs).unref()
+  }
 
   #onRead(sizeBytes: number, room: Buffer): void {
     if (this.#isStopped) return
@@ -239,7 +254,8 @@ export class Connection implements Paced {
 
   /** If not, #read() is called when that may have changed. */
   #mayBegin(api: number): boolean {
-    if (this.#isStopped || this.#unreadBytes >= UNREAD_BYTES_MAX) return false
+    if (this.#isStopped || this.#unmuting !== undefined) return false
+    if (this.#unreadBytes >= UNREAD_BYTES_MAX) return false
     if (Math.max(this.#working, this.#requests.length) >= REQUESTS_MAX) return false
     if (api === PRODUCE) return this.#working === 0 || this.#isProducing
     // Other answers can be large, so none is made while the client is not reading.

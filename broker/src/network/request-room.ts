@@ -19,7 +19,7 @@ const DESCRIBING: ReadonlySet<number> = new Set(
   [
     ...[APIS.Metadata, APIS.OffsetFetch, APIS.DescribeGroups, APIS.ListGroups],
     ...[APIS.DescribeConfigs, APIS.DescribeLogDirs, APIS.ConsumerGroupDescribe],
-    ...[APIS.DescribeTransactions, APIS.ListTransactions],
+    ...[APIS.DescribeTransactions, APIS.ListTransactions, APIS.DescribeClientQuotas],
   ].map(({ request }) => request.api),
 )
 

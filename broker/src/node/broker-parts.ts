@@ -14,6 +14,8 @@ import { Counts } from '../metrics/counts.ts'
 import { clientMemoryOf } from '../network/client-memory.ts'
 import { Listener } from '../network/listener.ts'
 import type { CheckedOptions } from '../options/broker-options.ts'
+import { QUOTAS } from '../quotas/quota.ts'
+import { Quotas } from '../quotas/quotas.ts'
 import { Source } from '../replica/source.ts'
 import type { BrokerContext } from '../requests/context.ts'
 import { RefusalLog } from '../requests/refusal-log.ts'
@@ -71,6 +73,7 @@ export async function openParts(
   ends.add(() => grace?.close())
   warnOfSpared({ grace, topics, logger: options.logger }, now())
   const acls = options.acls && new Authorizer(topics.table(ACLS), options.acls)
+  const quotas = new Quotas(topics.table(QUOTAS), options.quotas)
   const counts = new Counts(topicId => topics.byId(topicId) !== undefined)
   const buffers = new BufferPool(options.memoryBytesMax, {
     // The test runner sets this for the brokers of all its processes.
@@ -137,7 +140,7 @@ export async function openParts(
   ends.add(() => pool.close())
   const broker: BrokerContext = {
     ...{ store, nodeId, clusterId, advertised, options, logger, leadership },
-    ...{ topics, producerIds, logs, groups, transactions, source, acls, grace },
+    ...{ topics, producerIds, logs, groups, transactions, source, acls, quotas, grace },
     follower: rack === undefined ? undefined : new Follower({ store, topics, logger }, rack),
     checks: new BatchChecks(pool, options.requestBytesMax, counts),
     refusals: new RefusalLog(logger),

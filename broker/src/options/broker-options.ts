@@ -28,6 +28,8 @@ import {
   type MemoryShares,
   sharesOf,
 } from '../memory/shares.ts'
+import { checkQuotas, type QuotaOptions } from '../quotas/options.ts'
+import type { Quota } from '../quotas/quota.ts'
 import { type AclOptions, type CheckedAcls, checkAcls } from '../security/acls/options.ts'
 import {
   type CheckedListener,
@@ -68,6 +70,11 @@ export interface BrokerOptions {
   users?: Readonly<Record<string, string>>
   /** Clients may do only what ACLs allow them (docs/broker/security.md). Default: no limits. */
   acls?: AclOptions
+  /**
+   * Limits for users and client ids (docs/broker/features.md). A value that a client stores for the
+   * same entity overrules the one here. Default: only stored quotas.
+   */
+  quotas?: readonly QuotaOptions[]
   /** Topics are created when clients ask for them. Default true; a read replica creates none. */
   autoCreateTopics?: boolean
   /** Partitions of topics whose creator does not say how many. Default 1. */
@@ -170,6 +177,7 @@ export interface CheckedOptions extends Readonly<Pick<Given, Plain>> {
   readonly listeners: readonly CheckedListener[]
   readonly users: ReadonlyMap<string, string>
   readonly acls: CheckedAcls | undefined
+  readonly quotas: ReadonlyMap<string, Quota> | undefined
   readonly topicDefaults: ReadonlyMap<string, string>
   readonly topics: readonly CheckedTopic[] | undefined
   /** The shares of memoryBytesMax, with the options that overrule them. */
@@ -255,6 +263,7 @@ export function checkOptions(options: BrokerOptions, onFlaw: OnFlaw = refuseFlaw
     listeners: () => checkListeners(options, onFlaw),
     users: withDefault(new Map(), checkUsers),
     acls: optional((value, name) => checkAcls(value, name, onFlaw)),
+    quotas: optional(checkQuotas),
     autoCreateTopics: withDefault(options.source === undefined, boolean),
     partitions: PARTITIONS,
     topicDefaults: withDefault(new Map(), checkTopicDefaults),

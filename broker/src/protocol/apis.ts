@@ -103,6 +103,10 @@ export const APIS = {
     request: tools.describeClientQuotasRequest,
     response: tools.describeClientQuotasResponse,
   },
+  AlterClientQuotas: {
+    request: tools.alterClientQuotasRequest,
+    response: tools.alterClientQuotasResponse,
+  },
   DescribeTopicPartitions: {
     request: tools.describeTopicPartitionsRequest,
     response: tools.describeTopicPartitionsResponse,

@@ -10,6 +10,7 @@ import type { ReadableLog } from '../log/read/readable-log.ts'
 import type { Counts } from '../metrics/counts.ts'
 import type { RequestRoom } from '../network/request-room.ts'
 import type { CheckedOptions } from '../options/broker-options.ts'
+import type { Quotas } from '../quotas/quotas.ts'
 import type { Authorizer } from '../security/acls/authorizer.ts'
 import type { Grace } from '../topics/grace.ts'
 import type { ProducerIds } from '../topics/producer-ids.ts'
@@ -35,6 +36,7 @@ export interface BrokerContext {
   readonly logger: Logger
   readonly refusals: RefusalLog
   readonly counts: Counts
+  readonly quotas: Quotas
   /** Only the data of an earlier release has it. */
   readonly grace?: Grace | undefined
   /** Only with the option `acls`. Without it, every client may do everything. */

@@ -1,23 +1,129 @@
-/** DescribeClientQuotas. The broker has no quotas, so a valid filter finds none. */
+/** DescribeClientQuotas and AlterClientQuotas. Any broker takes them. */
 import type { RequestOf } from '../protocol/apis.ts'
 import { ERROR, KafkaError } from '../protocol/errors.ts'
+import {
+  checkEntity,
+  checkValue,
+  type Entity,
+  invalid,
+  keyOf,
+  QUOTAS_MAX,
+  type Quota,
+  quoted,
+} from '../quotas/quota.ts'
+import type { Quotas } from '../quotas/quotas.ts'
 import { type Api, NO_STEPS } from './api.ts'
+import { whenShipped } from './current-topics.ts'
+import { DONE, type Refusal } from './refusal-log.ts'
 
 type Filter = RequestOf<'DescribeClientQuotas'>['components']
+type Alteration = RequestOf<'AlterClientQuotas'>['entries'][number]
+type Row = readonly [key: string, quota: Quota | undefined]
 
 const ENTITY_TYPES: readonly string[] = ['user', 'client-id', 'ip']
 const MATCH = { NAME: 0, DEFAULT: 1, ANY: 2 } as const
+/** The entities of one request. They are one write. */
+const CHANGED_MAX = 1000
 
 export const describeClientQuotas: Api<'DescribeClientQuotas'> = {
   rights: access => access.unless(access.cluster('DESCRIBE_CONFIGS')),
   refuse: (_, failure) => failure,
   subjects: {},
   steps: NO_STEPS,
-  async handle({ refusals }, { components }, client) {
-    const check = async (): Promise<void> => checkFilter(components)
-    const outcome = await refusals.attempt('DescribeClientQuotas', client, '', check)
-    return { throttleTimeMs: 0, ...outcome, entries: outcome.errorCode === ERROR.NONE ? [] : null }
+  async handle({ refusals, topics, quotas }, { components, strict }, client) {
+    let entries: Quota[] | null = null
+    const outcome = await refusals.attempt('DescribeClientQuotas', client, '', async () => {
+      checkFilter(components)
+      await topics.refresh()
+      entries = quotas.all().filter(({ entity }) => matches(components, strict, entity))
+    })
+    return { throttleTimeMs: 0, ...outcome, entries }
   },
+}
+
+export const alterClientQuotas: Api<'AlterClientQuotas'> = {
+  rights: access => access.unless(access.cluster('ALTER_CONFIGS')),
+  refuse: ({ entries }, failure) => ({
+    entries: entries.map(({ entity }) => ({ entity, ...failure })),
+  }),
+  subjects: {},
+  steps: NO_STEPS,
+  async handle(broker, { entries, validateOnly }, client) {
+    const { quotas, refusals } = broker
+    let results: (Refusal & { entity: Entity })[] = []
+    const outcome = await refusals.attempt('AlterClientQuotas', client, '', async () => {
+      if (entries.length > CHANGED_MAX) refuse(`a request changes at most ${CHANGED_MAX} entities`)
+      await quotas.stored.change(() => {
+        const plan = planOf(quotas, entries)
+        results = plan.results
+        return validateOnly ? [] : plan.rows
+      })
+    })
+    if (outcome.errorCode !== ERROR.NONE) {
+      return { throttleTimeMs: 0, entries: entries.map(({ entity }) => ({ entity, ...outcome })) }
+    }
+    for (const result of results) refusals.add('AlterClientQuotas', client, result)
+    return { throttleTimeMs: 0, entries: await whenShipped(broker, results, validateOnly) }
+  },
+}
+
+/** Judges each entity by itself: one that is refused gets no row, and stops no other. */
+function planOf(
+  quotas: Quotas,
+  entries: readonly Alteration[],
+): { rows: Row[]; results: (Refusal & { entity: Entity })[] } {
+  const byEntity = new Map<string, Alteration[]>()
+  for (const entry of entries) {
+    const key = keyOf(entry.entity)
+    if (!byEntity.get(key)?.push(entry)) byEntity.set(key, [entry])
+  }
+  const rows: Row[] = []
+  let count = quotas.stored.rows.size
+  const results = Array.from(byEntity, ([key, [alteration, again]]) => {
+    const { entity } = alteration
+    try {
+      if (again !== undefined) refuse('a request can change an entity only once')
+      const before = quotas.stored.rows.get(key)
+      const after = altered(alteration, before, quotas.given.get(key))
+      const added = Number(after !== undefined) - Number(before !== undefined)
+      if (added > 0 && count >= QUOTAS_MAX) refuse(`at most ${QUOTAS_MAX} entities have quotas`)
+      count += added
+      if (before !== after) rows.push([key, after])
+      return { entity, ...DONE }
+    } catch (error) {
+      if (!(error instanceof KafkaError)) throw error
+      return { entity, errorCode: error.code, errorMessage: error.message }
+    }
+  })
+  return { rows, results }
+}
+
+/** @param given by the config @returns undefined: no value is left @throws KafkaError */
+function altered({ entity, ops }: Alteration, stored?: Quota, given?: Quota): Quota | undefined {
+  checkEntity(entity)
+  const values = new Map(stored?.values.map(({ key, value }) => [key, value]))
+  const seen = new Set<string>()
+  for (const { key, value, remove } of ops) {
+    if (seen.has(key)) refuse(`the request has ${quoted(key)} more than once for this entity`)
+    seen.add(key)
+    if (!remove) {
+      checkValue(key, value)
+      values.set(key, value)
+    } else if (!values.delete(key) && given?.values.some(one => one.key === key)) {
+      refuse(`this ${key} comes from the broker's option quotas; remove it there`)
+    }
+  }
+  if (values.size === 0) return undefined
+  return { entity, values: Array.from(values, ([key, value]) => ({ key, value })) }
+}
+
+/** @param isStrict the entity may have no part that the filter lacks */
+function matches(filter: Filter, isStrict: boolean, entity: Entity): boolean {
+  if (isStrict && entity.length !== filter.length) return false
+  return filter.every(({ entityType, matchType, match }) => {
+    const part = entity.find(one => one.entityType === entityType)
+    return part !== undefined && (matchType === MATCH.ANY || part.entityName === match)
+  })
 }
 
 /** @throws KafkaError with the code that Kafka has for the first fault */
@@ -27,7 +133,7 @@ function checkFilter(filter: Filter): void {
     if (entityType === '') refuse('a part of the filter has no entity type')
     if (types.has(entityType)) refuse(`the filter names ${entityType} more than once`)
     if (!ENTITY_TYPES.includes(entityType)) {
-      const message = `the entity types are ${ENTITY_TYPES.join(', ')}, not ${entityType}`
+      const message = `the entity types are ${ENTITY_TYPES.join(', ')}, not ${quoted(entityType)}`
       throw new KafkaError(ERROR.UNSUPPORTED_VERSION, message)
     }
     if (matchType < MATCH.NAME || matchType > MATCH.ANY) refuse(`no match has type ${matchType}`)
@@ -40,5 +146,5 @@ function checkFilter(filter: Filter): void {
 }
 
 function refuse(message: string): never {
-  throw new KafkaError(ERROR.INVALID_REQUEST, message)
+  throw invalid(message)
 }

@@ -11,12 +11,13 @@
  * Between the two, a request meets these steps from the top. Each calls the next one, or answers.
  * The last four come from the object of its API (api.ts, table.ts).
  *
- *   faults            while a test has some    holds, drops or refuses it     testing/faults.ts
- *     login           before a SASL login      answers the requests of SASL   sasl-login.ts
- *       onReplica     on a read replica        refuses writes                 on-replica.ts
- *         inCluster   with several brokers     reads the newest topics        in-cluster.ts
- *           rights    with the option acls     refuses what is not allowed    access.ts
- *             handle  always                   does the work
+ *   quotas              if its client has some   mutes the connection           throttling.ts
+ *     faults            while a test has some    holds, drops or refuses it     testing/faults.ts
+ *       login           before a SASL login      answers the requests of SASL   sasl-login.ts
+ *         onReplica     on a read replica        refuses writes                 on-replica.ts
+ *           inCluster   with several brokers     reads the newest topics        in-cluster.ts
+ *             rights    with the option acls     refuses what is not allowed    access.ts
+ *               handle  always                   does the work
  */
 import { clock } from 'waymark/internal'
 import type { RequestRoom } from '../network/request-room.ts'
@@ -30,6 +31,7 @@ import { offeredVersions } from './api-versions.ts'
 import type { BrokerContext, Client } from './context.ts'
 import type { Answering, Request, Step } from './request.ts'
 import { API_TABLE } from './table.ts'
+import { type Mutable, Throttling } from './throttling.ts'
 
 const NAMES = new Map(
   Object.entries(APIS).map(([name, { request }]) => [request.api, name as ApiName]),
@@ -38,6 +40,8 @@ const NAMES = new Map(
 interface Origin extends Pick<Client, 'listener' | 'principal' | 'connectedAt' | 'isClosed'> {
   readonly remoteAddress: string
   close(): void
+  /** Absent before a login: the user is not known yet, so no quota holds. */
+  mute?(durationMs: number): void
 }
 
 /** A class, because a literal with a getter gives each request a shape of its own in V8. */
@@ -125,11 +129,19 @@ export function serveRequest(
   const client = new Sender(version, clientId, connection, room)
   const hasTags = isFlexible && name !== 'ApiVersions'
   const api = API_TABLE[name] as Api<ApiName>
-  return answer({ name, api, content, broker, client, connection }, api, outer).then(
+  const asked: Request = { name, api, content, broker, client, connection }
+  const limits = connection.mute && broker.quotas.limitsOf(connection, clientId)
+  const throttling = limits && new Throttling(asked, connection as Mutable, limits)
+  const answering = throttling
+    ? throttling.answer(answer.bind(null, asked, api, outer), frame.length, begunAt)
+    : answer(asked, api, outer)
+  return answering.then(
     result => {
+      const answeredAt = throttling ? clock.monotonicMs() : 0
       const isRefused = name === 'ApiVersions' && refusesVersion(result)
       const writer =
         result && encode(response, result, isRefused ? 0 : version, correlationId, hasTags)
+      if (writer) throttling?.onEncoded(writer.length, answeredAt)
       broker.counts.addRequest(name, writer?.errorCode ?? ERROR.NONE, begunAt)
       return writer?.takeFrame()
     },

@@ -18,7 +18,7 @@ import * as metadata from './metadata.ts'
 import * as offsets from './offsets.ts'
 import { produce } from './produce.ts'
 import { initProducerId } from './producer-ids.ts'
-import { describeClientQuotas } from './quotas.ts'
+import { alterClientQuotas, describeClientQuotas } from './quotas.ts'
 import * as reassignments from './reassignments.ts'
 import { describeTopicPartitions } from './topic-pages.ts'
 import * as topics from './topics.ts'
@@ -67,6 +67,7 @@ export const API_TABLE: { readonly [N in ApiName]: Api<N> } = {
   AlterPartitionReassignments: reassignments.alterPartitionReassignments,
   ListPartitionReassignments: reassignments.listPartitionReassignments,
   DescribeClientQuotas: describeClientQuotas,
+  AlterClientQuotas: alterClientQuotas,
   DescribeTopicPartitions: describeTopicPartitions,
   AddPartitionsToTxn: transactions.addPartitionsToTxn,
   AddOffsetsToTxn: transactions.addOffsetsToTxn,

@@ -326,6 +326,16 @@ export const CASES: { readonly [N in ApiName]: readonly Case<N>[] } = {
   ],
   ListPartitionReassignments: [{ needs: [['DESCRIBE', 'cluster']], request: () => ({}) }],
   DescribeClientQuotas: [{ needs: [['DESCRIBE_CONFIGS', 'cluster']], request: () => ({}) }],
+  AlterClientQuotas: [
+    {
+      needs: [['ALTER_CONFIGS', 'cluster']],
+      changes,
+      request({ user }) {
+        const entity = [{ entityType: 'user', entityName: user }]
+        return { entries: [{ entity, ops: [{ key: 'producer_byte_rate', value: 1000 }] }] }
+      },
+    },
+  ],
   DescribeTopicPartitions: [
     { needs: [['DESCRIBE', 'topic']], request: ({ topic: name }) => ({ topics: [{ name }] }) },
     { needs: [['DESCRIBE', 'topic', 'topic']], request: () => ({ responsePartitionLimit: 2000 }) },

@@ -123,5 +123,6 @@ export function stateOf(admin: WireClient, names: Names): Promise<unknown[]> {
     ask(admin, 'DescribeTransactions', { transactionalIds: [transactionalId] }),
     ask(admin, 'DescribeAcls', { ...ANY_ACL, principalFilter: `User:${user}` }),
     ask(admin, 'DescribeUserScramCredentials', { users: [{ name: user }] }),
+    ask(admin, 'DescribeClientQuotas', {}),
   ])
 }

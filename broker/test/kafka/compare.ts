@@ -6,7 +6,7 @@ import { isStruct } from './names.ts'
 const KEYS = [
   ...['key', 'groupId', 'resourceType', 'resourceName', 'name', 'topic', 'memberId', 'apiKey'],
   ...['index', 'partitionIndex', 'partition', 'batchIndex', 'partitionId'],
-  ...['transactionalId', 'user', 'mechanism'],
+  ...['transactionalId', 'user', 'mechanism', 'entityType', 'entityName'],
   ...['patternType', 'principal', 'operation', 'permissionType'],
 ]
 /** Lists whose order means something. They are compared as a whole. */
@@ -57,6 +57,7 @@ function byKey(items: readonly Struct[]): Record<string, Struct> {
     // The host of a rule tells it from others. That of a broker does not.
     const fields = 'principal' in item ? [...KEYS, 'host'] : KEYS
     const parts = fields.map(field => item[field] ?? '').filter(part => part !== '')
+    if (isItems(item.entity)) parts.push(...Object.keys(byKey(item.entity)).sort())
     let key = parts.join(' ') || String(item.topicId ?? item.producerId ?? '')
     const before = keyed[key]?.partitions
     if (Array.isArray(before) && !('errorCode' in item)) {

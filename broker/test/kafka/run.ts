@@ -12,7 +12,7 @@ import { type Outcome, type Request, type Sent, Wire } from './wire.ts'
 const CHANGES_METADATA: readonly ApiName[] = [
   ...(['CreateTopics', 'DeleteTopics', 'CreatePartitions'] as const),
   ...(['AlterConfigs', 'IncrementalAlterConfigs'] as const),
-  ...(['CreateAcls', 'DeleteAcls', 'AlterUserScramCredentials'] as const),
+  ...(['CreateAcls', 'DeleteAcls', 'AlterUserScramCredentials', 'AlterClientQuotas'] as const),
 ]
 /** Brokers may answer these before the group's new state is stored and shown. */
 const CHANGES_GROUPS: readonly ApiName[] = [

@@ -16,6 +16,7 @@ import { ERROR } from '../../src/protocol/errors.ts'
 import { commitOffset } from '../groups/calls.ts'
 import { CERTIFICATES } from '../logins/certificates.ts'
 import { Scene } from '../replica/scene.ts'
+import { metadataOf } from '../support/wire-client.ts'
 import { PREFIX, Scrape } from './scrape.ts'
 
 const monitoring = new Monitoring('broker-alerts.yaml', 'broker-grafana-dashboard.json')
@@ -27,7 +28,12 @@ test('alerts, dashboard and docs name only metrics and labels that brokers have'
   await commitOffset(scene.source.client, 'group', 'orders', 0)
   const { broker: replica } = await scene.startReplica()
   await using secure = await Broker.start({ listeners: [{ tls: CERTIFICATES.broker }] })
-  const texts = await Promise.all([scene.source.broker, replica, secure].map(one => one.metrics()))
+  await using limited = await Broker.start({
+    quotas: [{ user: 'ANONYMOUS', requestPercentage: 1e-9 }],
+  })
+  await metadataOf(limited.address)
+  const brokers = [scene.source.broker, replica, secure, limited]
+  const texts = await Promise.all(brokers.map(one => one.metrics()))
   const series = texts.flatMap(text => new Scrape(text).series)
   monitoring.expectKnown(series, { api: Object.keys(APIS), error: Object.keys(ERROR) })
 

@@ -205,6 +205,9 @@ const PLATFORMATIC: ArgumentsOf = {
   },
   ListPartitionReassignments: ({ timeoutMs, topics }) => [timeoutMs, topics],
   DescribeClientQuotas: ({ components, strict }) => [components, strict],
+  AlterClientQuotas: ({ entries, validateOnly }) => {
+    return [entries.map(({ entity, ops }) => ({ entities: entity, ops })), validateOnly]
+  },
   DescribeTopicPartitions: ({ topics, responsePartitionLimit, cursor }) => {
     return [topics, responsePartitionLimit, cursor]
   },

@@ -64,7 +64,7 @@ async function checkResponse(codec: ClientCodec): Promise<void> {
 
 for (const [client, codecs, count] of [
   ['kafkajs', kafkajsCodecs, 107],
-  ['@platformatic/kafka', platformaticCodecs, 87],
+  ['@platformatic/kafka', platformaticCodecs, 88],
 ] as const) {
   test(`${client} and the broker understand each other`, TIMEOUT, async () => {
     assert.equal(codecs.length, count)

@@ -13,8 +13,8 @@ import { isIn, MESSAGES } from './contents.ts'
 
 const FILE = referenceData('kafka-messages/messages-4.json')
 const skip = existsSync(FILE) ? false : `${FILE} is absent`
-/** The file lacks it. test/kafka compares its answers with Kafka's, in all versions. */
-const NOT_DEFINED = 'AlterPartitionReassignments'
+/** The file lacks these. test/kafka compares their answers with Kafka's, in all versions. */
+const NOT_DEFINED = ['AlterPartitionReassignments', 'AlterClientQuotas']
 
 interface Definition {
   readonly apiKey: number
@@ -105,7 +105,7 @@ function written(fields: Fields, version: number, isFlexible: boolean): Field[] 
 test('the schemas have the fields that Kafka defines, in all versions', { skip }, () => {
   const definitions: Record<string, Definition> = JSON.parse(readFileSync(FILE, 'utf8'))
   for (const { api, kind, message, version } of MESSAGES) {
-    if (api === NOT_DEFINED) continue
+    if (NOT_DEFINED.includes(api)) continue
     const name = `${api}${kind === 'request' ? 'Request' : 'Response'}`
     const definition = definitions[name]
     const label = `${name} ${version}`

@@ -15,6 +15,7 @@ import { freePorts } from '../../../test/support/free-ports.ts'
 import { temporaryDirectory } from '../../../test/support/temporary-directory.ts'
 import { Broker } from '../../src/index.ts'
 import { commit, committed } from '../cluster/calls.ts'
+import { alter, change, described, entityOf } from '../quotas/support.ts'
 import { createTopic, until } from '../support/wire-client.ts'
 import { DAY_MS } from './expiry-workload.ts'
 
@@ -87,6 +88,8 @@ for (const [version, release] of Object.entries(COMMITS)) {
     await brokers.asLeader(1, ({ address }) => commit(address, 'reports', 'orders', 7))
 
     await brokers.run(1, Broker)
+    // The older brokers pass over this row, as they run and when they start.
+    await alter(brokers.at(1).address, change(entityOf('alice'), { producer_byte_rate: 1000 }))
     // 0.4.0 has the same rule, so only the way back to 0.3.0 holds the grace up.
     assert.deepEqual(await brokers.offsetAt(1, version === '0.3.0' ? 30 : 6), { offset: 7 })
     await brokers.run(1, old)
@@ -97,6 +100,8 @@ for (const [version, release] of Object.entries(COMMITS)) {
       const { store } = brokers.at(id)
       await until('the format is raised', async () => (await store.status()).dataFormat >= 3)
     }
+    const quotas = await described(brokers.at(3).address)
+    assert.deepEqual(quotas, ['user=alice: producer_byte_rate=1000'])
     assert.deepEqual(await brokers.offsetAt(2, 6.9), { offset: 7 })
     assert.deepEqual(await brokers.offsetAt(3, 7.1), { offset: -1 })
   })

@@ -21,6 +21,8 @@ interface Waiting {
 }
 
 export class WireClient implements Disposable {
+  /** Of the requests from now on. */
+  clientId: string | null = null
   readonly #socket: Socket
   /** In the order of their requests, which is that of the answers. */
   readonly #waiting: Waiting[] = []
@@ -77,7 +79,8 @@ export class WireClient implements Disposable {
     writer.int16(request.api)
     writer.int16(version)
     writer.int32(0)
-    writer.int16(-1)
+    writer.int16(this.clientId === null ? -1 : Buffer.byteLength(this.clientId))
+    if (this.clientId) writer.raw(Buffer.from(this.clientId))
     if (isFlexible) writer.varint(0)
     ;(request as Message<unknown>).write(writer, content, version)
     const size = Buffer.alloc(4)

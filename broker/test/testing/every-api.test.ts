@@ -39,6 +39,11 @@ const FIXED = {
   validateOnly: true,
   allowAutoTopicCreation: false,
 }
+/** In these requests, `groups` and `key` mean something else. */
+const OWN_FIXED: Partial<Record<ApiName, Record<string, unknown>>> = {
+  DescribeGroups: { groups: [GROUP] },
+  AlterClientQuotas: { validateOnly: true },
+}
 
 /** The answers of these APIs repeat the topics, partitions or groups that they refuse. */
 const NAMES_TOPIC =
@@ -53,7 +58,7 @@ const broker = await Broker.start()
 after(() => broker.close())
 
 function requestOf(api: ApiName, version: number): unknown {
-  const fixed = api === 'DescribeGroups' ? { groups: [GROUP] } : FIXED
+  const fixed = OWN_FIXED[api] ?? FIXED
   const content = contentOf(messageOf(api, version, 'request'), fixed, true)
   return fc.sample(content, { numRuns: 1, seed: 1 })[0]
 }

@@ -8,6 +8,8 @@ import { Counts } from '../../src/metrics/counts.ts'
 import { NO_LOGIN } from '../../src/network/identity.ts'
 import { type BrokerOptions, checkOptions } from '../../src/options/broker-options.ts'
 import type { ApiName, RequestOf, ResponseOf } from '../../src/protocol/apis.ts'
+import { QUOTAS } from '../../src/quotas/quota.ts'
+import { Quotas } from '../../src/quotas/quotas.ts'
 import type { Api } from '../../src/requests/api.ts'
 import type { BrokerContext, Client } from '../../src/requests/context.ts'
 import { RefusalLog } from '../../src/requests/refusal-log.ts'
@@ -37,6 +39,7 @@ export async function newContext(
       checked.requestBytesMax,
       counts,
     ),
+    quotas: new Quotas(topics.table(QUOTAS)),
     producerIds: new ProducerIds(store),
     // No request about topics needs them.
     groups: undefined as unknown as GroupCoordinator,

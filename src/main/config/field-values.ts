@@ -17,9 +17,10 @@ const TEXT = /(^|\.)(dataDir|objectStore|host|region|endpoint|clusterId|compress
 const TEXT_OF_BUCKET = /(^|\.)(azure\.account|s3\.(kmsKeyId|expectedBucketOwner))$/
 const RACK = /(^|\.)cluster\.rack$/
 const LISTENER_NAME = /^listeners\[\d+\]\.name$/
+const NAME_IN_QUOTA = /^quotas\[\d+\]\.(user|clientId)$/
 const FILE = /File$/
 const DURATION = /(Ms|Ms\.(min|max)|\.ms)$/
-const SIZE = /(Bytes(Max|Min)?|\.bytes)$/
+const SIZE = /(Bytes(Max|Min)?|ByteRate|\.bytes)$/
 /** The key, value and headers of a record in a broker's `topics` are taken letter by letter. */
 const RECORD_DATA = /^topics\..+\.records\[\d+\]\.(key$|value$|headers\.)/
 const PRICE = /\.prices\./
@@ -59,7 +60,7 @@ export function valueOfField(leaf: Leaf, name: string, warn: Warn): unknown {
   if (isData) return leaf.text
   const text = withVariables(leaf.text, name, isSecret, warn)
   if (isSecret || TEXT.test(name) || FILE.test(name) || LISTENER_NAME.test(name)) return text
-  if (TEXT_OF_BUCKET.test(name) || RACK.test(name)) return text
+  if (TEXT_OF_BUCKET.test(name) || RACK.test(name) || NAME_IN_QUOTA.test(name)) return text
   if (hasTwoReadings(text) && !PRICE.test(name)) {
     throw invalidRequest(
       `${name} has a "." or "," that may mark thousands or decimals; write it without`,

@@ -114,6 +114,12 @@ test('every option with a default of a number takes it with a unit or in quotes'
   }
 })
 
+test("a quota's names stay text, and its rates take units", () => {
+  const saved = 'quotas: [{ user: 007, clientId: on, producerByteRate: 2 MiB }]'
+  const quotas = [{ user: '007', clientId: 'on', producerByteRate: 2 * 1024 * 1024 }]
+  assert.deepEqual(config(saved).broker(), { quotas })
+})
+
 test("Kafka's configs take units, and keep all digits", () => {
   const saved = 'topicDefaults: { retention.ms: 7d, retention.bytes: 9223372036854775807 }'
   const topicDefaults = { 'retention.ms': 604_800_000, 'retention.bytes': '9223372036854775807' }

@@ -14,7 +14,7 @@ import {
 import { METRICS, type Sample } from './table.ts'
 
 const PREFIX = 'waymark_broker_'
-const NAMING_LABELS: ReadonlySet<string> = new Set(['topic', 'group'])
+const NAMING_LABELS: ReadonlySet<string> = new Set(['topic', 'group', 'user', 'client_id'])
 /** As in table.ts, for the topics and groups without a label of their own. */
 const OTHER = '(other)'
 
@@ -56,7 +56,7 @@ export class BrokerMetrics {
     return this.#surveys
   }
 
-  /** @param hasNames false: all topics and groups are added up under one label */
+  /** @param hasNames false: all topics, groups and clients are added up under one label */
   async text(hasNames = true): Promise<string> {
     const registry = new (promClient().Registry)()
     const { groups, objects } = this.#currentSurveys()
@@ -94,9 +94,14 @@ function withoutNames(
   samples: readonly Sample[],
 ): readonly Sample[] {
   if (!labelNames.some(label => NAMING_LABELS.has(label))) return samples
-  const values = samples.map(([value]) => value).filter(value => typeof value === 'number')
-  if (values.length === 0) return []
-  return [[values.reduce((sum, value) => sum + value), ...labelNames.map(() => OTHER)]]
+  const sums = new Map<string, [number, ...string[]]>()
+  for (const [value, ...texts] of samples) {
+    if (typeof value !== 'number') continue
+    const labels = texts.map((text, i) => (NAMING_LABELS.has(labelNames[i]) ? OTHER : text))
+    const key = labels.join()
+    sums.set(key, [(sums.get(key)?.[0] ?? 0) + value, ...labels])
+  }
+  return [...sums.values()]
 }
 
 function typeOf(name: string): string {

@@ -5,6 +5,7 @@ import { ERROR } from '../../protocol/errors.ts'
 import type { BrokerContext } from '../../requests/context.ts'
 import type { RuleCounts, TopicCounts } from '../counts.ts'
 import type { Durations } from '../durations.ts'
+import type { Throttled } from '../throttles.ts'
 import type { GroupLags, ObjectUse } from './surveys.ts'
 
 /** The label of the topics and groups that have none of their own. No topic can have this name. */
@@ -42,6 +43,14 @@ export const METRICS: Readonly<Record<string, Definition>> = {
     labels: ['api'],
     read: ({ counts }) => Array.from(counts.apis, ([api, { durations }]) => [durations, api]),
   },
+  throttled_requests_total: byThrottled(
+    'Requests after which a quota has made the client wait',
+    ({ requests }) => requests,
+  ),
+  throttled_seconds_total: byThrottled(
+    'Time for which a quota has muted connections',
+    ({ waitMs }) => waitMs / 1000,
+  ),
   connections: single('Clients that are connected', ({ counts }) => counts.connections()),
   connections_max: single('The limit of connections', ({ options }) => options.connectionsMax),
   failed_logins_total: byKey(
@@ -193,6 +202,17 @@ function byRule(help: string, read: (rule: RuleCounts) => number): Definition {
   }
 }
 
+function byThrottled(help: string, read: (throttled: Throttled) => number): Definition {
+  return {
+    help,
+    labels: ['quota', 'user', 'client_id'],
+    read: ({ counts }) =>
+      counts.throttles
+        .all()
+        .map(one => [read(one), one.quota, labelOf(one.user), labelOf(one.clientId)]),
+  }
+}
+
 function byTopic(help: string, field: Exclude<keyof TopicCounts, 'hasLabel' | 'add'>): Definition {
   return {
     help,
@@ -211,8 +231,8 @@ function byTopic(help: string, field: Exclude<keyof TopicCounts, 'hasLabel' | 'a
 
 /**
  * Escapes the characters that steer, because people read metrics in terminals. A backslash that
- * looks like such an escape is escaped too: two groups never get the same label.
+ * looks like such an escape is escaped too: two names never get the same label.
  */
-function labelOf(groupId: string): string {
-  return printable(groupId.replace(/\\(?=x[0-9a-f]{2}|u[0-9a-f]{4})/g, '\\x5c'))
+function labelOf(name: string): string {
+  return printable(name.replace(/\\(?=x[0-9a-f]{2}|u[0-9a-f]{4})/g, '\\x5c'))
 }

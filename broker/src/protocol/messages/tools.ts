@@ -85,6 +85,7 @@ export const listPartitionReassignmentsResponse = message(listPartitionReassignm
 })
 
 const describeClientQuotas = { api: 48, versions: [0, 1], flexibleFrom: 1 } as const
+const entity = structs({ entityType: string, entityName: nullable(string) })
 
 export const describeClientQuotasRequest = message(describeClientQuotas, {
   components: structs({ entityType: string, matchType: int8, match: nullable(string) }),
@@ -97,10 +98,22 @@ export const describeClientQuotasResponse = message(describeClientQuotas, {
   errorMessage: nullable(string),
   entries: nullable(
     structs({
-      entity: structs({ entityType: string, entityName: nullable(string) }),
+      entity,
       values: structs({ key: string, value: float64 }),
     }),
   ),
+})
+
+const alterClientQuotas = { api: 49, versions: [0, 1], flexibleFrom: 1 } as const
+
+export const alterClientQuotasRequest = message(alterClientQuotas, {
+  entries: structs({ entity, ops: structs({ key: string, value: float64, remove: bool }) }),
+  validateOnly: bool,
+})
+
+export const alterClientQuotasResponse = message(alterClientQuotas, {
+  throttleTimeMs: int32,
+  entries: structs({ errorCode: int16, errorMessage: nullable(string), entity }),
 })
 
 const describeTopicPartitions = { api: 75, versions: [0, 0], flexibleFrom: 0 } as const

@@ -167,7 +167,12 @@ test('the tools for pages, elections, reassignments and quotas', OPTIONS, async 
   const election = 'leader-election --election-type preferred --topic b --partition 0'
   assert.match(await tool(broker, election), /^Valid replica already elected for partitions b-0/)
   assert.match(await tool(broker, 'reassign-partitions --list'), /^No partition reassignments/)
-  assert.equal(await tool(broker, 'configs --describe --entity-type clients'), '')
+  const entity = '--entity-type users --entity-name alice --entity-type clients --entity-default'
+  await tool(broker, `configs --alter ${entity} --add-config producer_byte_rate=1024`)
+  assert.match(
+    await tool(broker, `configs --describe ${entity}`),
+    /user-principal 'alice', the default client-id are producer_byte_rate=1024\.0/,
+  )
 })
 
 test('reassign-partitions changes replicas; find-hanging asks a replica', OPTIONS, async t => {

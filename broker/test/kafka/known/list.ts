@@ -4,6 +4,7 @@ import { OF_CONSUMER_GROUPS } from './consumer-groups.ts'
 import type { Known } from './entry.ts'
 import { OF_GROUPS } from './groups.ts'
 import { OF_PRODUCING } from './producing.ts'
+import { OF_QUOTAS } from './quotas.ts'
 import { OF_READING } from './reading.ts'
 import { OF_SECURITY } from './security.ts'
 import { OF_TOPICS } from './topics.ts'
@@ -18,6 +19,7 @@ export const SECTIONS: Readonly<Record<string, readonly Known[]>> = {
   Groups: OF_GROUPS,
   'Groups of KIP-848': OF_CONSUMER_GROUPS,
   'Logins and rights': OF_SECURITY,
+  Quotas: OF_QUOTAS,
   Configs: OF_CONFIGS,
 }
 

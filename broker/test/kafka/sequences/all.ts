@@ -9,6 +9,7 @@ import { groupTimers, groupVotes } from './group-scenes.ts'
 import { groups } from './groups.ts'
 import { logins, users } from './logins.ts'
 import { offsets } from './offsets.ts'
+import { quotas, throttles } from './quotas.ts'
 import { records, waitingFetch } from './records.ts'
 import { rights } from './rights.ts'
 import { tools } from './tools.ts'
@@ -37,4 +38,6 @@ export const SEQUENCES: Readonly<Record<string, Sequence>> = {
   rules,
   rights,
   tools,
+  quotas,
+  'throttle times of quotas': throttles,
 }

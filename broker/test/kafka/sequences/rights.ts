@@ -166,6 +166,7 @@ function requestsOf(
     ],
     ListPartitionReassignments: [{ timeoutMs }],
     DescribeClientQuotas: [{}],
+    AlterClientQuotas: [{ entries: [{ entity: [{ entityType: 'user', entityName: 'bob' }] }] }],
     CreateAcls: [{ creations: [ofBob] }],
     DescribeAcls: [ANY_RULE],
     DeleteAcls: [{ filters: [{ ...ANY_RULE, resourceNameFilter: 'other' }] }],
