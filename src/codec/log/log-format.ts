@@ -26,6 +26,14 @@ export const LOG_CONFIGURATION = 5
 export const LOG_CUT_KEEPS_SUFFIX = 0
 export const LOG_CUT_DROPS_SUFFIX = 1
 
+/** Kinds of a segment header: zeros follow the records, or leftovers of an earlier segment. */
+export const LOG_OVER_ZEROS = 0
+export const LOG_OVER_LEFTOVERS = 1
+
+/** Where a record has its *type word*: a known type, any kind, and two zeros. */
+export const TYPE_WORD_AT = 8
+const FILE_BYTES_AT = 20
+
 const HARD_STATE_BYTES = 8
 /** The greatest upper half of a safe integer. */
 const HIGH_HALF_MAX = 0x1fffff
@@ -143,6 +151,26 @@ export function newerLogRecord(bytes: Uint8Array, at: number): NewerFormat | und
   return type > LOG_CONFIGURATION
     ? { format: 'log record type', found: type, supported: LOG_CONFIGURATION }
     : { format: 'log record flags', found: flags, supported: 0 }
+}
+
+/** The first multiple of 8 from `from` on that has a type word; `to` if there is none. */
+export function nextTypeWord(bytes: Uint8Array, from: number, to: number): number {
+  for (let at = from; at + 4 <= to; at += LOG_ALIGNMENT_BYTES) {
+    if (bytes[at + 3] !== 0 || bytes[at + 2] !== 0) continue
+    if (bytes[at] >= LOG_SEGMENT_HEADER && bytes[at] <= LOG_CONFIGURATION) return at
+  }
+  return to
+}
+
+/**
+ * Whether the bytes from `at` on are more than leftovers: they have a type word, or begin with a
+ * header that has lost only that.
+ * @param fileBytes as the segment's records name it
+ */
+export function hasTraceOfRecord(bytes: Uint8Array, at: number, fileBytes: number): boolean {
+  if (bytes.length - at < LOG_RECORD_HEADER_BYTES) return false
+  if (getU32(bytes, at + FILE_BYTES_AT) === fileBytes) return true
+  return nextTypeWord(bytes, at, bytes.length) < bytes.length
 }
 
 /** The payload of a hard state record. Its term is in the record's header. */

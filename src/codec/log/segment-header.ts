@@ -14,7 +14,11 @@
 import { ByteReader, ByteWriter } from '../bytes.ts'
 import { corruption, located, unknownVersion } from '../errors.ts'
 import {
+  decodeLogRecord,
+  emptyLogRecord,
   encodeLogRecord,
+  LOG_OVER_LEFTOVERS,
+  LOG_OVER_ZEROS,
   LOG_SEGMENT_HEADER,
   type LogRecord,
   logRecordBytes,
@@ -78,8 +82,28 @@ export function encodeSegmentHeader(header: LogSegmentHeader): Uint8Array {
     while (out.length % 8 !== 0) out.u8(0)
   }
   const record = new Uint8Array(logRecordBytes(out.length))
-  encodeLogRecord(record, 0, LOG_SEGMENT_HEADER, 0, 0, 0, fileBytesMin, 0, 0, out.view())
+  encodeLogRecord(
+    record,
+    0,
+    LOG_SEGMENT_HEADER,
+    LOG_OVER_ZEROS,
+    0,
+    0,
+    fileBytesMin,
+    0,
+    0,
+    out.view(),
+  )
   return record
+}
+
+/** Notes in the header at the beginning of `start` that its file has leftovers. */
+export function markLeftovers(start: Uint8Array): void {
+  const record = emptyLogRecord()
+  decodeLogRecord(start, 0, start.length, record)
+  const { type, fileBytesMin, payloadStart, payloadBytes } = record
+  const payload = start.slice(payloadStart, payloadStart + payloadBytes)
+  encodeLogRecord(start, 0, type, LOG_OVER_LEFTOVERS, 0, 0, fileBytesMin, 0, 0, payload)
 }
 
 /** @throws CORRUPTION or NEWER_FORMAT, naming `file` */

@@ -32,6 +32,7 @@ import { recoverSegments } from './recovery.ts'
 import { type Segment, SegmentTable, segmentBytesFor } from './segment.ts'
 import { mayRepeatSync, type Schedule } from './segment-pipeline.ts'
 import { SegmentWriter } from './segment-writer.ts'
+import { SpareSegments } from './spare-segments.ts'
 
 const LOG_BYTES_MAX = 1073741824
 const NO_PAYLOAD: Uint8Array = new Uint8Array(0)
@@ -70,6 +71,7 @@ export class DiskLog {
   readonly #segments: SegmentTable
   readonly #groups: GroupTable
   readonly #writer: SegmentWriter
+  readonly #spares: SpareSegments
   #reportedTicket = 0
   #waiters: Waiter[] = []
   #fatal: Error | null = null
@@ -86,12 +88,14 @@ export class DiskLog {
     segments: SegmentTable,
     groups: GroupTable,
     writer: SegmentWriter,
+    spares: SpareSegments,
   ) {
     this.#options = options
     this.#files = files
     this.#segments = segments
     this.#groups = groups
     this.#writer = writer
+    this.#spares = spares
     this.#copyForward = new CopyForward({
       ...{ segments, groups, writer, logBytesMax: options.logBytesMax ?? LOG_BYTES_MAX },
       // A replay would miss entries that were copied meanwhile.
@@ -116,15 +120,17 @@ export class DiskLog {
     try {
       await recoverSegments(files, segments, groups, logger)
       groups.checkWhole()
+      const { segmentBytesMax = segmentBytesFor(logBytesMax, durability) } = options
+      const spares = new SpareSegments(files, segmentBytesMax, logBytesMax)
+      await spares.clear()
       const writer = await SegmentWriter.start({
-        ...{ files, segments, durability, logger },
-        segmentBytesMax: options.segmentBytesMax ?? segmentBytesFor(logBytesMax, durability),
+        ...{ files, segments, spares, segmentBytesMax, durability, logger },
         schedule: options.schedule ?? scheduleTimer,
         baseState: () => groups.all(),
         onProgress: () => log.#progressed(),
         onFailure: (file, error) => log.#fail(file, error),
       })
-      const log = new DiskLog(options, files, segments, groups, writer)
+      const log = new DiskLog(options, files, segments, groups, writer, spares)
       log.#removeSegments()
       return log
     } catch (error) {
@@ -415,8 +421,15 @@ export class DiskLog {
       if (file) await settled(done => file.sync(done))
     }
     await segment.file?.close()
-    await this.#patiently(() => this.#files.remove(segment.name), isShortage)
-    await this.#patiently(() => this.#files.syncDirectory(), mayRepeatSync)
+    const files = this.#files
+    const spare = this.#writer.isFull ? undefined : this.#spares.spareOf(segment)
+    await this.#patiently(
+      () => (spare ? files.rename(segment.name, spare.name) : files.remove(segment.name)),
+      isShortage,
+    )
+    await this.#patiently(() => files.syncDirectory(), mayRepeatSync)
+    // After close() a step may have been left out.
+    if (spare !== undefined && this.#closing === null) this.#spares.add(spare)
   }
 
   /** Repeats a step of a removal during a shortage. After close(), recovery does the rest. */
@@ -462,6 +475,7 @@ export class DiskLog {
     await this.#removal
     await this.#copyForward.idle()
     await this.#writer.close()
+    await this.#spares.clear()
     // With 'os' the newest segment alone is not synced yet.
     const { file } = this.#segments.newest
     if (this.#options.durability === 'os' && file !== null) {

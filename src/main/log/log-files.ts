@@ -46,6 +46,11 @@ export interface LogFiles {
   readonly createZeros?:
     | ((name: string, sizeBytes: number, roundBytes: number) => Promise<void>)
     | undefined
+  /**
+   * Writes zeros over parts of a closed file, and syncs it. Absent: no file is used again.
+   * @param ranges the beginning of a range, its end, the next beginning
+   */
+  zeroRanges?: ((name: string, ranges: readonly number[]) => Promise<void>) | undefined
   /** Replaces `to` if it exists. Open files stay usable. */
   rename(from: string, to: string): Promise<void>
   remove(name: string): Promise<void>
@@ -91,6 +96,9 @@ export async function openLogFiles(
     createZeros: syncsWrites
       ? (name, sizeBytes, roundBytes) => createZeros(pathOf(name), sizeBytes, roundBytes, bypass)
       : undefined,
+    zeroRanges: HAS_PERMISSION_MODEL
+      ? undefined
+      : (name, ranges) => zeroRanges(pathOf(name), ranges, bypass),
     rename: (from, to) =>
       bypass.once(
         () => fs.promises.rename(pathOf(from), pathOf(to)),
@@ -106,6 +114,23 @@ export async function openLogFiles(
         },
       ),
     close: () => bypass.close(),
+  }
+}
+
+/** On the log's own thread, since it takes many small writes. */
+async function zeroRanges(
+  file: string,
+  ranges: readonly number[],
+  bypass: PoolBypass,
+): Promise<void> {
+  const thread = await bypass.thread()
+  if (thread === undefined) throw new Error('the log has no thread of its own')
+  const fd = await thread.call('open', file, 'r+')
+  try {
+    await thread.call('zeroRanges', fd, ranges)
+    await thread.call('fdatasync', fd)
+  } finally {
+    await thread.call('close', fd)
   }
 }
 

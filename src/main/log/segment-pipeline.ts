@@ -3,19 +3,21 @@
  * file in two steps:
  *
  *   1. `{name}.new` is filled with zeros up to the segment's size, and synced. This happens in the
- *      background when the newest segment is half full.
+ *      background when the newest segment is half full. A spare file is only scrubbed instead
+ *      (spare-segments.ts).
  *   2. When the first round of the segment is due, its start is written and synced, and the file
  *      gets the segment's name.
  *
- * So a file with a segment's name has its full size on disk, and records only overwrite zeros: they
+ * So a file with a segment's name has its full size on disk, and records only overwrite it: they
  * need no more room. Only these two steps can find the disk full. Nothing is lost by that, so a
  * step that finds no room is repeated until it succeeds, and so is one that finds no descriptor or
  * no memory. Any other error ends the log.
  */
-import { segmentName } from '../../codec/log/segment-header.ts'
+import { markLeftovers, segmentName } from '../../codec/log/segment-header.ts'
 import { isShortage } from '../../shared/shortage.ts'
 import { type LogFile, type LogFiles, type LogLogger, settled, writeZeros } from './log-files.ts'
 import { nextSegmentBytes, type Segment, type SegmentTable } from './segment.ts'
+import { Scrub, type SpareSegments } from './spare-segments.ts'
 
 const RETRY_MS_MIN = 100
 const RETRY_MS_MAX = 2000
@@ -26,18 +28,21 @@ export type Schedule = (task: () => void, delayMs: number) => () => void
 export interface SegmentPipelineOptions {
   readonly files: LogFiles
   readonly segments: SegmentTable
+  readonly spares: SpareSegments
   readonly durability: 'fsync' | 'os'
   readonly segmentBytesMax: number
   readonly schedule: Schedule
   readonly logger: LogLogger | undefined
 }
 
-/** A file of zeros that is to become a segment. */
+/** A file that is to become a segment. */
 interface BlankFile {
   readonly file: LogFile
   /** The segment's own, if the step has failed after the rename. */
   name: string
   readonly sizeBytes: number
+  /** false: it has only zeros. */
+  readonly hasLeftovers: boolean
 }
 
 export class SegmentPipeline {
@@ -148,19 +153,22 @@ export class SegmentPipeline {
   }
 
   async #makeBlank(sequence: number, sizeBytes: number): Promise<void> {
-    const name = `${segmentName(sequence)}.new`
-    const { files, segments } = this.#options
+    const { files, segments, spares } = this.#options
+    const spare = spares.has(sizeBytes) ? await spares.take() : undefined
+    const name = spare?.name ?? `${segmentName(sequence)}.new`
     const filling = segments.all().findLast(({ file }) => file !== null)
-    const file = await openZeros(files, name, sizeBytes, filling?.roundBytes ?? Infinity)
-    this.#blank = { file, name, sizeBytes }
+    const file =
+      spare?.file ?? (await openZeros(files, name, sizeBytes, filling?.roundBytes ?? Infinity))
+    this.#blank = { file, name, sizeBytes, hasLeftovers: spare !== undefined }
     this.#isBlankWanted = false
   }
 
   async #nameBlank(segment: Segment): Promise<void> {
-    const { files, segments, durability } = this.#options
+    const { files, segments, spares, durability } = this.#options
     const { start, sequence } = segment
     if (this.#blank === null || start === null) throw new Error(`${segment.name} has no start`)
-    const { file, name, sizeBytes } = this.#blank
+    const { file, name, sizeBytes, hasLeftovers } = this.#blank
+    if (hasLeftovers) markLeftovers(start)
     const previous = segment === segments.oldest ? undefined : segments.get(sequence - 1)
     // With 'os' no round is synced, but recovery relies on all of a segment that has a successor.
     const previousFile = previous?.file
@@ -177,6 +185,7 @@ export class SegmentPipeline {
       throw mayRepeatSync(error) ? error : failedSync(error)
     })
     if (previous !== undefined) await endSegment(files, previous)
+    if (spares.suits(segment.sizeBytes)) segment.scrub = new Scrub(start.length, segment.sizeBytes)
     segment.start = null
     segment.file = file
     this.#blank = null

@@ -6,9 +6,11 @@ import { newerFormat } from '../../codec/errors.ts'
 import {
   decodeLogRecord,
   emptyLogRecord,
+  hasTraceOfRecord,
   LOG_ALIGNMENT_BYTES,
   LOG_CUT,
   LOG_CUT_DROPS_SUFFIX,
+  LOG_OVER_LEFTOVERS,
   LOG_SEGMENT_HEADER,
   type LogRecord,
   newerLogRecord,
@@ -20,7 +22,7 @@ const SMALL_BLOCK_BYTES = 1024
 export interface SegmentScan {
   /** Where the last good record ends. */
   end: number
-  /** Where the last byte ends that is not zero. */
+  /** Where the last byte ends that is not zero; `end` if only leftovers follow. */
   contentEnd: number
   /** The greatest append start of the valid records after `end`; -1 if there are none. */
   laterAppendStartMax: number
@@ -37,6 +39,7 @@ export function scanSegment(
 ): SegmentScan {
   const record = emptyLogRecord()
   let end = 0
+  let header: LogRecord | undefined
   for (;;) {
     const sizeBytes = recordAt(bytes, end, record)
     if (sizeBytes === 0) break
@@ -44,10 +47,16 @@ export function scanSegment(
       const cut = { format: 'log cut kind', found: record.kind, supported: LOG_CUT_DROPS_SUFFIX }
       throw newerFormat(cut, { file, offset: end })
     }
+    header ??= { ...record }
     visit(record, end, sizeBytes)
     end += sizeBytes
   }
-  const newer = newerLogRecord(bytes, end)
+  const hasLeftovers = header?.kind === LOG_OVER_LEFTOVERS
+  if (hasLeftovers && !hasTraceOfRecord(bytes, end, header?.fileBytesMin ?? 0)) {
+    return { end, contentEnd: end, laterAppendStartMax: -1 }
+  }
+  // Leftovers are payloads of any content, so a right checksum proves nothing there.
+  const newer = hasLeftovers ? undefined : newerLogRecord(bytes, end)
   if (newer !== undefined) throw newerFormat(newer, { file, offset: end })
   const content = contentEnd(bytes)
   return {

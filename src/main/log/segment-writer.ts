@@ -26,7 +26,8 @@ const ROUND_BYTES_MIN = 65536
 const NOTHING = new Uint8Array(0)
 /** Larger buffers are not kept for reuse. */
 const SPARE_BYTES_MAX = 8388608
-const SPARES_MAX = 2
+/** One round is in flight, one is sealed and one fills. */
+const SPARES_MAX = 3
 
 export interface SegmentWriterOptions extends SegmentPipelineOptions {
   /** The groups' state after all records appended so far, for the header of a new segment. */
@@ -159,6 +160,7 @@ export class SegmentWriter {
     const { segments, segmentBytesMax, baseState } = this.#options
     const previous = this.#filling
     if (previous.length > 0) this.#sealed.push(previous)
+    else this.#keepSpare(previous)
     const groups = baseState()
     const segment = newSegment(previous.segment, groups, copied, recordBytes, segmentBytesMax)
     segments.add(segment)
@@ -254,6 +256,9 @@ export class SegmentWriter {
       else file.sync(ended)
     }
     file.write(round.bytes, round.length, round.start, written, true)
+    if (segment.scrub?.add(round.bytes, round.length, round.start) === false) {
+      segment.scrub = undefined
+    }
   }
 
   #complete(round: Round): void {
@@ -262,19 +267,18 @@ export class SegmentWriter {
     this.durableTicket = round.lastTicket
     this.pendingBytes -= round.length
     round.segment.rounds++
-    if (
-      !round.isHeld &&
-      round.bytes.length <= SPARE_BYTES_MAX &&
-      this.#spares.length < SPARES_MAX
-    ) {
-      this.#spares.push(round.bytes)
-    }
+    this.#keepSpare(round)
     this.#pipeline.advance()
     // Callers that waited for this round may append at once. Their records belong in the next
     // round: if it started first, callers would split into two halves that each pay for a sync.
     this.#options.onProgress()
     this.#startRound()
     this.#wake()
+  }
+
+  #keepSpare({ bytes, isHeld }: Round): void {
+    if (isHeld || bytes.length > SPARE_BYTES_MAX || this.#spares.length >= SPARES_MAX) return
+    this.#spares.push(bytes)
   }
 
   #fail(file: string, error: Error): void {
@@ -294,7 +298,8 @@ export class SegmentWriter {
 }
 
 function growRound(round: Round, bytesMin: number): void {
-  const grown = new Uint8Array(Math.max(bytesMin, round.bytes.length * 2))
+  // A power of two, so that a round which fills a segment is still small enough to be kept.
+  const grown = new Uint8Array(2 ** Math.ceil(Math.log2(bytesMin)))
   grown.set(round.bytes.subarray(0, round.length))
   round.bytes = grown
 }

@@ -9,6 +9,7 @@ import {
   segmentName,
 } from '../../codec/log/segment-header.ts'
 import type { LogFile } from './log-files.ts'
+import type { Scrub } from './spare-segments.ts'
 
 /** The first segment is small, since many logs stay small. */
 const FIRST_SEGMENT_BYTES = 1048576
@@ -37,6 +38,8 @@ export class Segment {
   syncedEnd = 0
   /** Rounds that were written behind `syncedEnd`. */
   rounds = 0
+  /** Undefined if its file cannot be used again. */
+  scrub: Scrub | undefined
   liveEntries = 0
   /** Ticket of the last record that made an entry in here dead. */
   lastDropTicket = 0

@@ -11,9 +11,18 @@ Promise.all([import('node:fs'), import('node:worker_threads')]).then(([fs, { par
       at += fs.writeSync(fd, piece, 0, Math.min(pieceBytes, sizeBytes - at), at)
     }
   }
+  const zeroRanges = (fd, ranges) => {
+    const piece = new Uint8Array(4096)
+    for (let i = 0; i < ranges.length; i += 2) {
+      for (let at = ranges[i]; at < ranges[i + 1]; ) {
+        at += fs.writeSync(fd, piece, 0, Math.min(piece.length, ranges[i + 1] - at), at)
+      }
+    }
+  }
+  const own = { zeros, zeroRanges }
   parentPort.on('message', ([name, args]) => {
     try {
-      parentPort.postMessage({ value: (name === 'zeros' ? zeros : fs[name + 'Sync'])(...args) })
+      parentPort.postMessage({ value: (own[name] ?? fs[name + 'Sync'])(...args) })
     } catch (error) {
       const { message, code, errno, syscall } = error
       parentPort.postMessage({ error: { message, code, errno, syscall } })
@@ -22,7 +31,15 @@ Promise.all([import('node:fs'), import('node:worker_threads')]).then(([fs, { par
   parentPort.postMessage({})
 })`
 
-type CallName = 'open' | 'close' | 'write' | 'fdatasync' | 'fsync' | 'rename' | 'zeros'
+type CallName =
+  | 'open'
+  | 'close'
+  | 'write'
+  | 'fdatasync'
+  | 'fsync'
+  | 'rename'
+  | 'zeros'
+  | 'zeroRanges'
 
 interface Answer {
   readonly value?: number
@@ -58,7 +75,7 @@ export class SpareThread {
     return thread
   }
 
-  /** Calls `fs.{name}Sync()`, or zeros(fd, sizeBytes, pieceBytes). @throws its error */
+  /** Calls `fs.{name}Sync()`, zeros() or zeroRanges(). @throws its error */
   call(name: CallName, ...args: unknown[]): Promise<number> {
     this.#worker.postMessage([name, args])
     return this.#nextAnswer()

@@ -18,6 +18,7 @@ import {
   decodeSegmentHeader,
   encodeSegmentHeader,
   type LogSegmentHeader,
+  markLeftovers,
   parseSegmentName,
   segmentHeaderBytes,
   segmentName,
@@ -54,6 +55,13 @@ function recordOf(payload: Uint8Array): Uint8Array {
   encodeLogRecord(bytes, 0, LOG_SEGMENT_HEADER, 0, 0, 0, 1048576, 0, 0, payload)
   return bytes
 }
+
+test('the header of a file with leftovers has the kind 1', () => {
+  const bytes = encodeSegmentHeader(HEADER)
+  markLeftovers(bytes)
+  assert.equal(toHex(bytes), `8800000065c870120101${GOLDEN.slice(20)}`)
+  assert.deepEqual(decoded(bytes), HEADER)
+})
 
 test('a header has its golden bytes and gives the state of the groups back', () => {
   const bytes = encodeSegmentHeader(HEADER)
