@@ -65,6 +65,7 @@ export {
 export type { RecordBatchOperation, RecordKey } from './main/api/record-batch.ts'
 export type { ExpectedRecord, RecordWriteOptions } from './main/api/record-writes.ts'
 export type { NewRecords } from './main/api/added-records.ts'
+export type { DeletedRecords, TransientRecords } from './main/api/transient-records.ts'
 export { RecordSnapshot } from './main/api/record-snapshot.ts'
 export { PartitionRecords } from './main/api/partition-records.ts'
 export {

@@ -40,6 +40,9 @@ export function putBatchHeader(
 export class RowBatchBuilder {
   readonly #out = new ByteWriter(4096)
   #whole: Uint8Array | undefined
+  /** The argument of the last putEncoded(), and where it ends in the batch. */
+  #encoded: Uint8Array | undefined
+  #encodedEnd = 0
   count = 0
   /** Size of all keys, and of all values. After take(), keyBytes is the size of the batch. */
   keyBytes = 0
@@ -48,6 +51,7 @@ export class RowBatchBuilder {
   begin(shard: Uint8Array, sequence: number): this {
     putBatchHeader(this.#out.reset(), shard, sequence, 0)
     this.#whole = undefined
+    this.#encoded = undefined
     this.count = 0
     this.keyBytes = 0
     this.valueBytes = 0
@@ -79,9 +83,15 @@ export class RowBatchBuilder {
 
   /** Adds rows that were encoded elsewhere. They all count as keys. */
   putEncoded(rows: Uint8Array, count: number): void {
-    this.#out.raw(rows)
+    this.#encoded = rows
+    this.#encodedEnd = this.#out.raw(rows).length
     this.count += count
     this.keyBytes += rows.length
+  }
+
+  /** The rows with which the batch ends, if they came from putEncoded(). */
+  get encodedEnd(): Uint8Array | undefined {
+    return this.#encodedEnd === this.#out.length ? this.#encoded : undefined
   }
 
   delete(key: Uint8Array): void {
@@ -214,6 +224,36 @@ export class RowBatchReader {
     this.valueStart = reader.need(this.valueLength)
     return true
   }
+}
+
+/** A batch with the same writes, and only the rows that `keeps` wants. `batch` if it wants all. */
+export function filterBatch(
+  batch: Uint8Array,
+  keeps: (row: RowBatchReader) => boolean,
+): Uint8Array {
+  const row = new RowBatchReader().reset(batch)
+  let isWhole = true
+  while (isWhole && row.next()) isWhole = keeps(row)
+  if (isWhole) return batch
+  const out = new ByteWriter().raw(batch.subarray(0, HEADER_BYTES))
+  const { first, last } = row.reset(batch).header
+  let allRows = 0
+  let hasRow = row.next()
+  for (let sequence = first; sequence <= last; sequence++) {
+    const countAt = out.length
+    let rows = 0
+    for (out.u32(0); hasRow && row.sequence === sequence; hasRow = row.next()) {
+      if (!keeps(row)) continue
+      rows++
+      out.u8(row.isDelete ? ROW_OPERATION.delete : ROW_OPERATION.put)
+      out.blob(batch.subarray(row.keyStart, row.keyStart + row.keyLength))
+      if (!row.isDelete) out.blob(batch.subarray(row.valueStart, row.valueStart + row.valueLength))
+    }
+    putU32(out.bytes, countAt, rows)
+    allRows += rows
+  }
+  putU32(out.bytes, ROWS_AT, allRows)
+  return out.view()
 }
 
 /** The sequence of the last write. @throws CORRUPTION when the header is damaged */

@@ -185,10 +185,11 @@ export class Logs {
     const { fast: parts } = this.#options
     const isLed = (): boolean => this.termOf(shard) === term
     const run = (): ShardLog => this.#runOf(shard, term)
-    return parts && { parts, writeRoom, isLed, run, hurryAll: this.#hurryAll }
+    return parts && { parts, writeRoom, isLed, run, hurryAll: () => this.hurry() }
   }
 
-  readonly #hurryAll = (): void => {
+  /** Someone waits for the unsettled batches of all shards. */
+  hurry(): void {
     for (const run of this.#shards.values()) run.hurry()
   }
 

@@ -2,6 +2,7 @@
 import { isAlone } from '../cluster/leadership.ts'
 import type { Logs } from '../log/logs.ts'
 import type { PendingParts } from '../log/pending/context.ts'
+import { TransientBatches } from '../log/pending/transient-batches.ts'
 import { Unsettled } from '../log/pending/unsettled.ts'
 import { PendingSweep, type SweepParts } from '../log/pending-sweep.ts'
 import type { Counts } from '../metrics/counts.ts'
@@ -10,14 +11,18 @@ type Parts = Omit<SweepParts, 'logs'> & { readonly counts: Counts }
 
 export class FastTopics implements PendingParts {
   readonly unsettled: Unsettled
+  readonly transient: TransientBatches
   readonly #parts: Parts
   readonly #isAlone: boolean
+  #logs: Logs | undefined
+  #endTransient: (() => void) | undefined
   #sweep: PendingSweep | undefined
   #hasWarned = false
 
   constructor(parts: Parts, unsettledBytes: number) {
     const unsettled = new Unsettled(unsettledBytes)
     this.unsettled = unsettled
+    this.transient = new TransientBatches(unsettled, () => this.#logs?.hurry())
     this.#parts = parts
     this.#isAlone = isAlone(parts.store)
     const usedBytes = (): number => unsettled.sizeBytes
@@ -25,8 +30,10 @@ export class FastTopics implements PendingParts {
     parts.counts.memory.set('unsettled', { bytesMax: unsettledBytes, usedBytes })
   }
 
-  /** Begins to look for the batches that former leaders have left. */
+  /** Begins to look for the batches that former leaders have left, and to spare the flushes. */
   watch(logs: Logs): void {
+    this.#logs = logs
+    this.#endTransient = this.#parts.store.addTransientRecords(this.transient)
     this.#sweep = new PendingSweep({ ...this.#parts, logs }, this.#isAlone)
   }
 
@@ -52,6 +59,7 @@ export class FastTopics implements PendingParts {
   }
 
   async close(): Promise<void> {
+    this.#endTransient?.()
     this.#sweep?.close()
     // In a cluster the next leader goes on at once, and must not wait for the bucket.
     if (this.#isAlone) await this.#sweep?.leaveSettled()

@@ -48,6 +48,7 @@ import { listClusters, readOrigin, relativesIn, retireRelative } from './lineage
 import { AttachedMetastore, MetastoreCalls } from './metastore-calls.ts'
 import { partlyUsedChanges, partlyUsedPage } from './partly-used.ts'
 import { caughtUp, isInSync, sequenceReached } from './replica-progress.ts'
+import { type TransientRecords, transientSource } from './transient-records.ts'
 import { writeRoomMax } from './write-room.ts'
 
 /** A thousand years: the sum with the clock is still a safe integer. */
@@ -404,6 +405,20 @@ export class Metastore extends MetastoreCalls {
   async shipTail(options: { shard?: number } & CallOptions = {}): Promise<void> {
     const checked = this.#checkShard(options)
     await this.#administer(checked, limits => this.#engine.shipTail(checked.shard, limits))
+  }
+
+  /**
+   * Keeps short-lived records out of the bucket: while this node leads a shard, its flushes and
+   * tails leave out the records that you have deleted by then. Reads of a leader see no difference.
+   * A restore or a read replica may lack such a record although it also lacks the delete, so keep
+   * the content elsewhere before you delete it. flush() and checkpoints leave out no live record.
+   * @returns a function that ends this
+   */
+  addTransientRecords(records: TransientRecords): () => void {
+    const { clusterNode, options } = this.#engine
+    const source = transientSource(records, this.router, options.logger)
+    this.#engine.expectOpen()
+    return clusterNode.storage.transient.add(source)
   }
 
   /**

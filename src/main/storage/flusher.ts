@@ -3,6 +3,9 @@
  * failure the memtable is still there, and the next attempt builds all its tables again, because a
  * bucket that was away may have lost them.
  *
+ * A flush leaves out transient rows that are deleted already, and waits a moment for that
+ * (transient-rows.ts).
+ *
  * The constructor takes the memtables that are frozen already, and the tenure passes on later ones.
  */
 import { clock, sleep } from '../../shared/clock.ts'
@@ -25,6 +28,10 @@ export class Flusher {
   readonly #onFlushing: (() => void) | undefined
   readonly #loop: Loop
   readonly #queue: FrozenMemtable[] = []
+  /** Calls of flush() that have not ended. */
+  #callers = 0
+  /** Ends the wait for the deletes of transient rows; undefined until the oldest memtable waits. */
+  #wait: AbortController | undefined
   /** When the last flush was committed, or this flusher began, by the monotonic clock. */
   lastFlushAt: number
 
@@ -62,6 +69,16 @@ export class Flusher {
    * @throws the error of the next attempt; the flush is retried all the same
    */
   async flush(): Promise<void> {
+    this.#callers++
+    this.#wait?.abort()
+    try {
+      await this.#flushAll()
+    } finally {
+      this.#callers--
+    }
+  }
+
+  async #flushAll(): Promise<void> {
     const committer = this.#committer
     const target = await this.#freeze()
     // Without new rows nothing else would notice that the bucket is gone.
@@ -85,6 +102,8 @@ export class Flusher {
    * @param reason for callers of flush() that still wait
    */
   close(reason: Error): Promise<void> {
+    this.#wait ??= new AbortController()
+    this.#wait.abort()
     return this.#loop.close(reason)
   }
 
@@ -100,6 +119,7 @@ export class Flusher {
   /** Flushes a memtable when its turn comes. */
   enqueue(frozen: FrozenMemtable): void {
     this.#queue.push(frozen)
+    this.#wait?.abort()
     this.#loop.wake()
   }
 
@@ -109,12 +129,17 @@ export class Flusher {
     const frozen = this.#queue.at(0)
     if (frozen !== undefined) {
       await this.#committer.tenure.inEffect(frozen.index)
+      if (this.#wait === undefined && this.#callers === 0 && this.#queue.length === 1) {
+        this.#wait = new AbortController()
+        await this.#context.transient.whenDeleted(this.#shard.number, this.#wait)
+      }
       this.#onFlushing?.()
       const { clusterId, counts } = this.#context
       const message = { clusterId, shard: this.#shard.number, lastSequence: frozen.lastSequence }
       const sizeBytes = await FLUSHES.tracePromise(() => this.#flush(frozen), message)
       counts.flushedBytes += sizeBytes
       this.#queue.shift()
+      this.#wait = undefined
       this.lastFlushAt = clock.monotonicMs()
       this.#onFlushed()
     }
@@ -124,13 +149,14 @@ export class Flusher {
 
   /** @returns bytes of the tables */
   async #flush({ memory, lastSequence, index }: FrozenMemtable): Promise<number> {
-    const { io, cacheDirectory, counts } = this.#context
+    const { io, cacheDirectory, counts, transient } = this.#context
     counts.flushesUnderWay++
     try {
       return await this.#committer.buildAndCommit(TABLE_IDS, async naming => {
         // All rows are committed by now: a later snapshot sees the newest version of each key.
         const snapshots = this.#shard.snapshots.sequences()
-        const task = { memory, lastSequence, snapshots, cacheDirectory }
+        const omitted = this.#callers === 0 ? transient.deletedIn(this.#shard.number) : undefined
+        const task = { memory, lastSequence, snapshots, omitted, cacheDirectory }
         const tables = await io.run({ type: 'flushTables', ...task, ...naming })
         return { tables, lastSequence, lastIndex: index }
       })

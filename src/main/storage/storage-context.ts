@@ -7,6 +7,7 @@ import type { RaftNode } from '../replication/raft-node.ts'
 import type { TableStore } from '../shard/table-store.ts'
 import type { IoRunner } from '../threads/io-pool.ts'
 import type { ClusterListing } from './keeper-watch.ts'
+import type { TransientRows } from './transient-rows.ts'
 
 export interface StorageContext {
   readonly log: RaftNode
@@ -23,6 +24,7 @@ export interface StorageContext {
   readonly slots: StorageSlots
   readonly counts: StorageCounts
   readonly clusterListing: ClusterListing
+  readonly transient: TransientRows
 }
 
 /** How much all shards together do at a time. */

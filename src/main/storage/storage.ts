@@ -19,13 +19,14 @@ import { ShardStorage } from './shard-storage.ts'
 import { startShardTurns } from './shard-turns.ts'
 import type { StorageContext, StorageCounts } from './storage-context.ts'
 import type { TailShipper } from './tail-shipper.ts'
+import { TransientRows } from './transient-rows.ts'
 
 /** Each has some 20 MiB at most, on the main thread and on its I/O thread. */
 const SHIPMENTS_MAX = 8
 const HOUR_MS = 3_600_000
 
 export interface StorageOptions
-  extends Omit<StorageContext, 'slots' | 'counts' | 'clusterListing'> {
+  extends Omit<StorageContext, 'slots' | 'counts' | 'clusterListing' | 'transient'> {
   readonly shards: readonly LocalShard[]
   /** Asks the node that leads the shard to flush it. */
   readonly flushElsewhere: (shard: number) => Promise<unknown>
@@ -36,6 +37,7 @@ export class Storage {
     ...{ flushedBytes: 0, compactedBytes: 0, flushesUnderWay: 0, compactionsUnderWay: 0 },
     tails: { puts: 0, bytes: 0, failures: 0 },
   }
+  readonly transient: TransientRows = new TransientRows()
   readonly #context: StorageContext & StorageOptions
   readonly #openedAt: number
   /** By number; undefined for a shard that another node leads. */
@@ -61,7 +63,8 @@ export class Storage {
       logReads: new Slots(1),
     }
     const clusterListing = new ClusterListing(storage.io, options.garbageIntervalMs)
-    this.#context = { ...storage, slots, counts: this.counts, clusterListing }
+    const { counts, transient } = this
+    this.#context = { ...storage, slots, counts, clusterListing, transient }
     this.#openedAt = clock.monotonicMs()
     this.#shards = shards.map(() => undefined)
     this.#schedule = new FlushSchedule({

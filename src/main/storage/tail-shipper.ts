@@ -52,6 +52,8 @@ interface Goal {
   readonly createdAt: number
   readonly index: number
   readonly sequence: number
+  /** The keys of transient rows that were deleted by then. Its objects lack their puts. */
+  readonly omitted: Uint8Array | undefined
 }
 
 /** The last entry that was read, and the last sequence up to there. */
@@ -147,6 +149,7 @@ export class TailShipper {
       createdAt: clock.wallMs(),
       index: this.#shard.progress.index,
       sequence,
+      omitted: this.#context.transient.deletedIn(this.#shard.number),
     }
     return true
   }
@@ -276,12 +279,12 @@ export class TailShipper {
     return { shard: this.#shard.uuid, epoch: this.#committer.tenure.term }
   }
 
-  #settings({ createdAt }: Goal): TailSettings {
+  #settings({ createdAt, omitted }: Goal): TailSettings {
     const { clusterId, options } = this.#context
     // An object that a manifest covers may have been collected as garbage.
     const isCovered = (this.#previous?.last ?? 0) <= this.#committer.announcedSequence
     const previous = isCovered ? null : this.#previous
-    return { clusterId, createdAt, compression: options.compression, previous }
+    return { clusterId, createdAt, compression: options.compression, previous, omitted }
   }
 
   /** The bucket has lost objects that were shipped, or they went to another bucket. */

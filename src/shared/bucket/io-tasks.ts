@@ -64,7 +64,9 @@ interface IoTasks extends ObjectTasks {
   /** As transferSmall(), by blocking calls if the bucket is a directory. */
   smallTransfers(task: { transfers: SmallTransfer[] }): SmallOutcome[]
   /** Writes the rows of a memtable to tables, in the bucket and in the local cache. */
-  flushTables(task: TableJob & { memory: SharedArrayBuffer; lastSequence: number }): BuiltTable[]
+  flushTables(
+    task: TableJob & Omitting & { memory: SharedArrayBuffer; lastSequence: number },
+  ): BuiltTable[]
   /** Merges tables into tables of one level. Deletes of keys that deeper levels have stay. */
   compactTables(
     task: TableJob & {
@@ -224,7 +226,12 @@ export interface LogRows {
 }
 
 /** The fields that both tasks for tail objects have (workers/io/put-tail.ts). */
-export interface TailSettings {
+export interface Omitting {
+  /** packRanges() of the keys whose puts are left out (omitted-rows.ts). */
+  omitted?: Uint8Array | undefined
+}
+
+export interface TailSettings extends Omitting {
   /** The tail object before this one; null when a manifest covers what was before. */
   previous: TailName | null
   clusterId: string

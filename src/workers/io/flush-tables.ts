@@ -1,7 +1,8 @@
 /**
  * Flushes a frozen memtable to tables of level 0. The I/O thread reads the shared memory itself.
  */
-import type { TableNaming } from '../../shared/bucket/io-tasks.ts'
+import type { Omitting, TableNaming } from '../../shared/bucket/io-tasks.ts'
+import { OmittedRows } from '../../shared/bucket/omitted-rows.ts'
 import type { Memtable } from '../../shared/memtable/memtable.ts'
 import { MemtableVersions } from '../../shared/memtable/memtable-versions.ts'
 import { type FinishedTable, TableOutput } from '../../shared/tables/table-output.ts'
@@ -10,7 +11,7 @@ import { VersionFilter } from './version-filter.ts'
 /** Takes some tenths of a millisecond. */
 const ROWS_PER_BREATH = 256
 
-export interface FlushJob extends TableNaming {
+export interface FlushJob extends TableNaming, Omitting {
   /** Rows after this sequence are left out. */
   lastSequence: number
   /** Sequences of live snapshots: versions that they see are kept. */
@@ -31,25 +32,42 @@ export async function flushTables(
 ): Promise<void> {
   const versions = new MemtableVersions(memtable, job.lastSequence)
   const filter = new VersionFilter(job.snapshots)
+  const isOmitted = omissionOf(job, versions)
   while (versions.valid) {
-    if (addRows(versions, filter, output)) await output.finish(store)
+    if (addRows(versions, filter, isOmitted, output)) await output.finish(store)
     if (versions.valid) await breathe()
   }
   await output.finish(store)
+}
+
+/** Tells whether the present version is a put that the job leaves out. No snapshot sees those. */
+function omissionOf(job: FlushJob, versions: MemtableVersions): (() => boolean) | undefined {
+  if (job.omitted === undefined || job.omitted.length === 0) return undefined
+  const omitted = new OmittedRows(job.omitted)
+  const seenMax = job.snapshots.reduce((a, b) => Math.max(a, b), 0)
+  return () => {
+    const { isDelete, sequence, key, keyLength } = versions
+    return !isDelete && sequence > seenMax && omitted.has(key, 0, keyLength)
+  }
 }
 
 /**
  * Adds the next rows. V8 makes much faster code of a loop without `await`.
  * @returns whether the table is full and the next row has another key
  */
-function addRows(versions: MemtableVersions, filter: VersionFilter, output: TableOutput): boolean {
+function addRows(
+  versions: MemtableVersions,
+  filter: VersionFilter,
+  isOmitted: (() => boolean) | undefined,
+  output: TableOutput,
+): boolean {
   for (let rows = 0; rows < ROWS_PER_BREATH && versions.valid; rows++) {
     if (!versions.isSameKey) {
       if (output.isFull) return true
       filter.beginKey()
     }
     // Deletes stay: older tables may have the key.
-    if (filter.keeps(versions.sequence, false)) {
+    if (filter.keeps(versions.sequence, false) && isOmitted?.() !== true) {
       const { key, keyLength, sequence, isDelete, memory, valueStart, valueLength } = versions
       output.add(key, keyLength, sequence, isDelete, memory, valueStart, valueLength)
     }

@@ -9,6 +9,7 @@ import { readObject } from '../../shared/bucket/bucket-reads.ts'
 import { putOnce } from '../../shared/bucket/conditional-put.ts'
 import type { LogTail, LogTailTask, TailSettings, TailTask } from '../../shared/bucket/io-tasks.ts'
 import type { ObjectStore } from '../../shared/bucket/object-store.ts'
+import { OmittedRows } from '../../shared/bucket/omitted-rows.ts'
 import { withRetry } from '../../shared/bucket/retry.ts'
 import { keepMemory, takeMemory } from '../../shared/memory/kept-memory.ts'
 import { unpackBatches } from '../../shared/threads/packed-batches.ts'
@@ -58,7 +59,7 @@ export async function putLogTail(
 
 async function put(
   bucket: ObjectStore,
-  { previous, clusterId, createdAt, compression }: TailSettings,
+  { previous, clusterId, createdAt, compression, omitted }: TailSettings,
   content: Omit<Tail, 'clusterId' | 'createdAt'>,
   deadlineMs: number,
   room?: Uint8Array,
@@ -69,10 +70,12 @@ async function put(
     if (info === null) return null
   }
   const key = tailKey(content)
-  const tail = { ...content, clusterId, createdAt }
+  const batches = without(omitted && new OmittedRows(omitted), content.batches)
+  const tail = { ...content, batches, clusterId, createdAt }
   const bytes = encodeTail(tail, compression, room)
   if ((await putOnce(bucket, key, bytes, options)) === 'exists') {
-    await expectSame(new BucketAccess(bucket, options.deadlineMs), key, tail)
+    const ignored = omitted && OmittedRows.allRecords()
+    await expectSame(new BucketAccess(bucket, options.deadlineMs), key, tail, ignored)
   }
   return bytes.length
 }
@@ -80,13 +83,24 @@ async function put(
 /**
  * The object may be there from an attempt whose answer was lost. Only its time may differ then,
  * because a committed sequence never gets another batch.
+ * @param ignored puts that either attempt may have left out
  */
-async function expectSame(bucket: BucketAccess, key: string, tail: Tail): Promise<void> {
+async function expectSame(
+  bucket: BucketAccess,
+  key: string,
+  tail: Tail,
+  ignored: OmittedRows | undefined,
+): Promise<void> {
   const found = await readObject(bucket, TAIL_OBJECT, key)
   if (found === null) throw new MetastoreError('UNAVAILABLE', `${key} was there and is gone`)
+  const [theirs, ours] = [without(ignored, found.batches), without(ignored, tail.batches)]
   const isSame =
     found.clusterId === tail.clusterId &&
-    found.batches.length === tail.batches.length &&
-    found.batches.every((batch, i) => Buffer.compare(batch, tail.batches[i]) === 0)
+    theirs.length === ours.length &&
+    theirs.every((batch, i) => Buffer.compare(batch, ours[i]) === 0)
   if (!isSame) throw conflict(`${key} is in the bucket with other batches`)
+}
+
+function without(omitted: OmittedRows | undefined, batches: Tail['batches']): Tail['batches'] {
+  return omitted === undefined ? batches : batches.map(batch => omitted.leftOutOf(batch))
 }

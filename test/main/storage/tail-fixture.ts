@@ -15,6 +15,7 @@ import { Slots } from '../../../src/main/base/slots.ts'
 import { ENTRY_KIND } from '../../../src/main/log/replicated-log.ts'
 import type { Entry } from '../../../src/main/raft/entry.ts'
 import { TailShipper } from '../../../src/main/storage/tail-shipper.ts'
+import { TransientRows } from '../../../src/main/storage/transient-rows.ts'
 import type { IoRunner } from '../../../src/main/threads/io-pool.ts'
 import type { EntryPlace, IoTask } from '../../../src/shared/bucket/io-tasks.ts'
 import { MemoryObjectStore } from '../../../src/shared/bucket/stores/memory-object-store.ts'
@@ -127,6 +128,7 @@ export class TailFixture {
       disk: { places: (_: number, range: Range) => this.#placesOf(range) },
       ...{ log, io, clusterId: CLUSTER, options: { compression: 'lz4', logger } },
       ...{ claim: { check: () => this.checkClaim() }, slots: { logReads } },
+      transient: new TransientRows(),
     }
     clock.monotonicMs = () => this.now
     const parts = [

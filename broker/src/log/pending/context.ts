@@ -1,10 +1,12 @@
 /** The surroundings of a log-acknowledged partition. */
 import type { ShardLog } from '../upload/shard-log.ts'
+import type { TransientBatches } from './transient-batches.ts'
 import type { Unsettled } from './unsettled.ts'
 
 /** A broker's parts that all its log-acknowledged partitions share (node/fast-topics.ts). */
 export interface PendingParts {
   readonly unsettled: Unsettled
+  readonly transient: TransientBatches
   /** false while a member of the cluster could not read pending rows. */
   isOffered(): boolean
   /** Resolves when the bucket has the topics, and a format level that has pending rows. */

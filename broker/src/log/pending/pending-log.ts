@@ -88,6 +88,7 @@ export class PendingLog {
     this.#rows = state.handle.records(PENDING_ROWS)
     this.#settler = new Settler(state, context)
     this.#end = end
+    context.parts.transient.add(state)
   }
 
   /** Goes on with the batches that a former state has left in the rows. */
@@ -184,6 +185,7 @@ export class PendingLog {
    */
   async leave(): Promise<ShardLog> {
     await this.#rows.delete(END_KEY, { leaderTerm: this.#state.term, overload: 'wait' })
+    this.#context.parts.transient.delete(this.#state)
     return this.#context.run()
   }
 

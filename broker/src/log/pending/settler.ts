@@ -105,6 +105,7 @@ export class Settler {
     const left = this.#batches.splice(0)
     this.#attempt = undefined
     this.#state.onDropped(error)
+    parts.transient.delete(this.#state)
     parts.unsettled.giveBack(left)
     if (left.length > 0) parts.onAbandoned(this.#state.handle.shard)
     if (attempt === undefined || attempt.dropped !== undefined) return

@@ -68,6 +68,17 @@ export class Unsettled {
     return this.#change
   }
 
+  /** Resolves when the batches so far are gone. @param beforeWait called before each wait */
+  async whenGone(beforeWait: () => void): Promise<void> {
+    const now = clock.monotonicMs()
+    for (;;) {
+      const [takenAt] = this.#takenAt.values()
+      if (takenAt === undefined || takenAt > now) return
+      beforeWait()
+      await this.nextChange()
+    }
+  }
+
   #changed(): void {
     if (this.#change === undefined) return
     this.#change = undefined

@@ -1,0 +1,64 @@
+/**
+ * Goal: a tail lacks exactly the puts in the omitted ranges, and two attempts that omit different
+ * rows do not conflict.
+ * Method: random ranges and batches beside plain filters; two puts under one name.
+ */
+import assert from 'node:assert/strict'
+import { randomUUID } from 'node:crypto'
+import { test } from 'node:test'
+import fc from 'fast-check'
+import { ByteWriter } from '../../../src/codec/bytes.ts'
+import { ROW_TYPE } from '../../../src/codec/keys.ts'
+import { joinBatch, RowBatchBuilder, RowBatchReader } from '../../../src/codec/row-batch.ts'
+import { OmittedRows, packRanges } from '../../../src/shared/bucket/omitted-rows.ts'
+import { MemoryObjectStore } from '../../../src/shared/bucket/stores/memory-object-store.ts'
+import { packBatches } from '../../../src/shared/threads/packed-batches.ts'
+import { putTail } from '../../../src/workers/io/put-tail.ts'
+
+type Row = readonly [key: number, isDelete: boolean]
+
+const keyOf = (key: number): Uint8Array => Uint8Array.of(ROW_TYPE.record, key)
+const rangesOf = (pairs: readonly (readonly number[])[]): Uint8Array =>
+  packRanges(pairs.map(([gte, lt]) => ({ gte: keyOf(gte), lt: keyOf(lt) })))
+
+function batchOf(writes: readonly (readonly Row[])[]): Uint8Array {
+  const out = new ByteWriter()
+  for (const rows of writes) {
+    const builder = new RowBatchBuilder().begin(new Uint8Array(16), 1)
+    for (const [key, isDelete] of rows) {
+      if (isDelete) builder.delete(keyOf(key))
+      else builder.put(keyOf(key), Uint8Array.of(1, key))
+    }
+    joinBatch(out, builder.finish())
+  }
+  return out.take()
+}
+
+test('a batch keeps its writes, its deletes, and the puts outside the ranges', () => {
+  const key = fc.nat({ max: 12 })
+  const writes = fc.array(fc.array(fc.tuple(key, fc.boolean())), { minLength: 1, maxLength: 4 })
+  fc.assert(
+    fc.property(writes, fc.array(fc.tuple(key, key), { maxLength: 4 }), (writes, pairs) => {
+      const stays = ([key, isDelete]: Row): boolean =>
+        isDelete || !pairs.some(([gte, lt]) => gte <= key && key < lt)
+      const left = new OmittedRows(rangesOf(pairs)).leftOutOf(batchOf(writes))
+      assert.deepEqual(left, batchOf(writes.map(rows => rows.filter(stays))))
+      for (const reader = new RowBatchReader().reset(left); reader.next(); );
+    }),
+  )
+})
+
+test('an attempt accepts the object of an earlier one that has left out other puts', async () => {
+  const bucket = new MemoryObjectStore()
+  const name = { shard: randomUUID(), epoch: 1, first: 1, last: 1 }
+  const settings = { name, clusterId: randomUUID(), createdAt: 1, previous: null }
+  const attempt = (isDelete: boolean, omitted?: Uint8Array) => {
+    const rows = [1, 2].map((key): Row => [key, isDelete])
+    const batches = packBatches([batchOf([rows])])
+    return putTail(bucket, { ...settings, compression: 'none', batches, omitted }, 10_000)
+  }
+  await attempt(false, rangesOf([[1, 2]]))
+  await attempt(false, rangesOf([[2, 3]]))
+  await assert.rejects(attempt(true, rangesOf([])), { code: 'CONFLICT' })
+  await assert.rejects(attempt(false), { code: 'CONFLICT' })
+})
