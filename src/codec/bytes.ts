@@ -8,6 +8,8 @@ import { corruption } from './errors.ts'
 const TWO_32 = 4294967296
 /** A loop copies at most this many bytes faster than set() does. */
 const SHORT_BYTES = 8
+/** From this size on, copyBulk() is worth its call into Node. */
+export const BULK_BYTES_MIN = 4096
 
 /** Optimized code would look the method up in each call, which takes a fifth of a short copy. */
 const setBytes = Uint8Array.prototype.set
@@ -108,7 +110,8 @@ export class ByteWriter {
     const { length } = source
     this.reserve(length)
     const at = this.length
-    if (length > SHORT_BYTES) setBytes.call(this.bytes, source, at)
+    if (length >= BULK_BYTES_MIN) copyBulk(source, this.bytes, at)
+    else if (length > SHORT_BYTES) setBytes.call(this.bytes, source, at)
     else for (let i = 0; i < length; i++) this.bytes[at + i] = source[i]
     this.length = at + length
     return this
@@ -310,6 +313,15 @@ export function wordAt(bytes: Uint8Array, at: number): number {
   return word
 }
 
+/**
+ * As `target.set(source, at)`, for ranges that are not empty and do not overlap. If either is
+ * shared memory, V8's set() and Node's copy() move words at best, and unaligned ranges byte by
+ * byte. Node's fill() calls memcpy().
+ */
+export function copyBulk(source: Uint8Array, target: Uint8Array, at: number): void {
+  Buffer.prototype.fill.call(target, source, at, at + source.length)
+}
+
 /** set() copies at least this many bytes faster than a loop does. */
 const SET_BYTES_MIN = 384
 
@@ -324,9 +336,12 @@ export function copyBytes(
   to: number,
   length: number,
 ): void {
-  if (length >= SET_BYTES_MIN && isSetFast(source, from, target, to)) {
+  const isBulk = length >= BULK_BYTES_MIN
+  if (isBulk || (length >= SET_BYTES_MIN && isSetFast(source, from, target, to))) {
     const bytes = new Uint8Array(source.buffer, source.byteOffset + from, length)
-    new Uint8Array(target.buffer, target.byteOffset + to, length).set(bytes)
+    const place = new Uint8Array(target.buffer, target.byteOffset + to, length)
+    if (isBulk) copyBulk(bytes, place, 0)
+    else place.set(bytes)
     return
   }
   let i = 0

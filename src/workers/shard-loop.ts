@@ -16,6 +16,7 @@ import { BlockCache } from '../shared/tables/block-cache.ts'
 import type { Carried } from '../shared/tables/carried.ts'
 import { ColdRead, misses } from '../shared/tables/cold-read.ts'
 import { TableFiles } from '../shared/tables/table-files.ts'
+import { putBatchOrHead } from '../shared/threads/batch-heads.ts'
 import {
   beginRecord,
   getAnswer,
@@ -236,6 +237,7 @@ export class ShardLoop {
   #write(shard: Shard, request: Request, reader: ByteReader): void {
     const { caller, gate, shard: number } = request
     const answer = this.#answer.reset().u8(0)
+    const start = reader.position
     let batch: Uint8Array | undefined
     try {
       batch = shard.write(reader, answer)
@@ -259,7 +261,9 @@ export class ShardLoop {
     if (caller === undefined) {
       out.blob(answer.view())
       // A write of records is its own batch, and main still has it.
-      if (batch.buffer !== reader.bytes.buffer) out.raw(batch)
+      if (batch.buffer !== reader.bytes.buffer) {
+        putBatchOrHead(out, batch, shard.copiedRows, reader, start)
+      }
       this.#main.send(out.view())
     } else {
       caller.respond(out.raw(answer.view()).view(), false)

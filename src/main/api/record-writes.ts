@@ -7,13 +7,13 @@
  *     varint rows | rows as in a row batch
  */
 import type { LeaderOptions } from '../../api.ts'
-import { ByteWriter, equalBytes } from '../../codec/bytes.ts'
+import { type ByteWriter, equalBytes } from '../../codec/bytes.ts'
 import { MetastoreError } from '../../codec/errors.ts'
 import { ROW_VERSION } from '../../codec/rows.ts'
 import type { RecordsPlace } from '../../shared/memtable/records-place.ts'
 import { encodeWrite } from '../../shared/writes/parts.ts'
 import { WRITE_KIND } from '../../shared/writes/write-kinds.ts'
-import { checkBytes, checkEach, checkObject } from '../base/checks.ts'
+import { checkArray, checkBytes, checkEach, checkObject } from '../base/checks.ts'
 import { within } from '../threads/call-limits.ts'
 import {
   ownKey,
@@ -40,8 +40,6 @@ export interface RecordWriteOptions extends LeaderOptions {
 
 export const RECORD_WRITE_FIELDS: ReadonlySet<string> = new Set([...LEADER_FIELDS, 'expect'])
 
-const rows = new ByteWriter(4096)
-
 /** @throws INVALID_REQUEST, CONFLICT */
 export async function writeCheckedRecords(
   shard: ApiShard,
@@ -52,8 +50,7 @@ export async function writeCheckedRecords(
 ): Promise<void> {
   const put = (out: ByteWriter): void => {
     putExpected(out.raw(place.tp), place, expect)
-    const count = putRecordRows(rows.reset(), place.bytes, operations, 'operations')
-    out.varint(count).raw(rows.view())
+    putCountedRows(out, place, operations)
   }
   const kind = leaderTerm === undefined ? WRITE_KIND.checkedRecords : WRITE_KIND.fencedRecords
   const write = encodeWrite(kind, requestId, put, 0, leaderTerm)
@@ -67,6 +64,22 @@ export async function writeCheckedRecords(
   } catch (error) {
     throw withKey(error, keys)
   }
+}
+
+function putCountedRows(
+  out: ByteWriter,
+  place: RecordsPlace,
+  operations: readonly RecordBatchOperation[],
+): void {
+  const { length } = checkArray(operations, 'operations')
+  const countAt = out.length
+  const rowsAt = out.varint(length).length
+  const count = putRecordRows(out, place.bytes, operations, 'operations')
+  if (count === length) return
+  // Some operations have the same key.
+  const rows = out.bytes.slice(rowsAt, out.length)
+  out.length = countAt
+  out.varint(count).raw(rows)
 }
 
 function putExpected(

@@ -19,7 +19,10 @@ import { type Entry, entryBytes, limited, type Snapshot } from '../raft/entry.ts
 import type { InitialState, LogStorage } from '../raft/log-storage.ts'
 import type { AppendWork } from '../raft/ready.ts'
 
-/** Bytes of entries that are kept in memory: of all groups, and of one at most and at least. */
+/**
+ * Bytes of entries that are kept in memory: of all groups, and of one at most and at least. Entries
+ * that the owner has not got yet may fill the group's whole share, or it would read them from disk.
+ */
 const KEPT_BYTES_MAX = 64 * 1024 * 1024
 const GROUP_KEPT_BYTES_MOST = 4 * 1024 * 1024
 const GROUP_KEPT_BYTES_LEAST = 64 * 1024
@@ -45,6 +48,9 @@ export class GroupLog implements LogStorage {
   #keptFirst: number
   #keptBytes = 0
   readonly #keptBytesMax: number
+  readonly #shareBytes: number
+  /** The owner has got the entries up to here. */
+  #handedIndex = 0
   /** Bytes of entries that were committed since the commit index was noted. */
   #unnotedBytes = 0
   /** Ascending; the first one holds at the cut. */
@@ -56,6 +62,7 @@ export class GroupLog implements LogStorage {
   constructor(disk: DiskLog, group: number, start: GroupStart, groups: number) {
     const share = Math.floor(KEPT_BYTES_MAX / groups)
     this.#keptBytesMax = Math.max(GROUP_KEPT_BYTES_LEAST, Math.min(GROUP_KEPT_BYTES_MOST, share))
+    this.#shareBytes = Math.max(GROUP_KEPT_BYTES_LEAST, share)
     this.#disk = disk
     this.#group = group
     this.#start = start
@@ -149,10 +156,14 @@ export class GroupLog implements LogStorage {
 
   /** By half, so that most calls of #keep() move nothing. */
   #halve(): void {
+    const isOverShare = this.#keptBytes > this.#shareBytes
     let count = 0
     while (this.#keptBytes > this.#keptBytesMax / 2 && count < this.#kept.length - 1) {
+      const isNeeded = this.#keptFirst + count > this.#handedIndex
+      if (isNeeded && !(isOverShare && this.#keptBytes > this.#shareBytes / 2)) break
       this.#keptBytes -= entryBytes(this.#kept[count++])
     }
+    if (count === 0) return
     this.#kept = this.#kept.slice(count)
     this.#keptFirst += count
   }
@@ -168,10 +179,14 @@ export class GroupLog implements LogStorage {
     for (const entry of entries) this.#unnotedBytes += entryBytes(entry)
     if (this.#unnotedBytes >= NOTE_AFTER_BYTES) this.noteCommit(commit)
     const last = entries[entries.length - 1]
-    if (last !== undefined && (!isLeader || this.#isAlone)) this.#forget(last.index)
+    if (last === undefined) return
+    this.#handedIndex = last.index
+    if (!isLeader || this.isAlone) this.#forget(last.index)
+    else if (this.#keptBytes > this.#keptBytesMax) this.#halve()
   }
 
-  get #isAlone(): boolean {
+  /** Whether the group has no other member: then no committed entry stays in memory. */
+  get isAlone(): boolean {
     const { configuration } = this.#configurations[this.#configurations.length - 1]
     const { voters, votersOutgoing, learners } = configuration
     return voters.length + votersOutgoing.length + learners.length === 1

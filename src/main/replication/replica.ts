@@ -24,6 +24,7 @@ import {
 import { MetastoreError } from '../../codec/errors.ts'
 import { lastSequenceOf } from '../../codec/row-batch.ts'
 import { clock, nextTurn, type Timer } from '../../shared/clock.ts'
+import { giveBack, isLeased } from '../../shared/writes/write-memory.ts'
 import { ENTRY_KIND, expectKnownKind } from '../log/replicated-log.ts'
 import type { Entry, Snapshot } from '../raft/entry.ts'
 import type { Role } from '../raft/raft.ts'
@@ -329,8 +330,11 @@ export class Replica implements GroupOwner, ShardOwner {
       this.#sequence = sequence
       if (watches.isActive) watches.committed(payload)
       // The worker has the rows that this node has proposed: their callers are answered.
-      if (index <= batches.proposedIndex) commit.acknowledge(index, sequence)
-      else {
+      if (index <= batches.proposedIndex) {
+        commit.acknowledge(index, sequence)
+        // Watchers are told by now. A node with followers may still have to send the entry.
+        if (isLeased(payload) && this.#options.log.isAlone) giveBack(payload)
+      } else {
         this.#shard.applyCommitted(sequence, index, payload)
         this.#sentIndex = index
       }

@@ -37,6 +37,7 @@ import {
 } from '../../codec/row-batch.ts'
 import { copyOf } from '../../codec/slabs.ts'
 import { uuidBytes } from '../../codec/uuid.ts'
+import { completeHead, isHead } from '../../shared/threads/batch-heads.ts'
 import {
   getAnswer,
   JOINED_ALIGNMENT,
@@ -138,8 +139,8 @@ export class Commit {
     call.generation = generation
     call.write = write
     call.isSent = true
-    link.begin(REQUEST.write | (call.keepsOrder ? KEEPS_ORDER : 0), number, call).raw(write)
-    link.send(call)
+    link.begin(REQUEST.write | (call.keepsOrder ? KEEPS_ORDER : 0), number, call)
+    link.send(call, write)
     this.#askedBytes += call.requestBytes
   }
 
@@ -162,9 +163,10 @@ export class Commit {
     const answerEnd = reader.varint() + reader.position
     const answer = new ByteReader(reader.bytes, 'answer', reader.position, answerEnd)
     const outcome = getAnswer(answer, call.decode)
-    // The worker sends no batch back for a write of records: the request has it.
-    const isAnswered = answerEnd < reader.end
-    const batch = isAnswered ? reader.bytes.subarray(answerEnd, reader.end) : sentBatch(call)
+    reader.position = answerEnd
+    // The worker sends no rows back that the request has.
+    const isAnswered = reader.remaining > 0 && !isHead(reader)
+    const batch = isAnswered ? reader.raw(reader.remaining) : sentBatch(call, reader)
     call.write = undefined
     this.#add(batch, sequence, sequence, isAnswered, batch.length > this.#joinedBytesMax)
     acknowledgements.proposed(sequence, call, outcome, batch.length)
@@ -349,7 +351,8 @@ export class Commit {
  * The batch in a request that writes records. The log may keep this memory: such a write has no
  * request id, so it is never sent again once it was proposed.
  */
-function sentBatch({ write }: Call): Uint8Array {
+function sentBatch({ write }: Call, response: ByteReader): Uint8Array {
   if (write === undefined) throw new Error('the worker has proposed a write whose request is gone')
+  if (response.remaining > 0) return completeHead(response, write)
   return write.subarray(writeArgumentsAt(write) + TP_BYTES)
 }

@@ -3,7 +3,7 @@
  * turn are published together, by one store and one ring of the doorbell; large ones at once.
  */
 
-import { ByteWriter } from '../../codec/bytes.ts'
+import { BULK_BYTES_MIN, ByteWriter } from '../../codec/bytes.ts'
 import type { MetastoreError } from '../../codec/errors.ts'
 import { microtask } from '../../shared/clock.ts'
 import type { Doorbell } from '../../shared/threads/doorbell.ts'
@@ -34,8 +34,8 @@ export class RingLink {
   readonly #doorbell: Doorbell
   /** Encodes one request at a time; borrowed by begin() until send(). */
   readonly #out = new ByteWriter(65_536)
-  /** Records that found the ring full, in order. */
-  #waiting: Uint8Array[] = []
+  /** Records that found the ring full, in order; each in the two parts of push(). */
+  #waiting: [Uint8Array, Uint8Array | undefined][] = []
   /** Called when #waiting is empty. */
   #onDrained: (() => void)[] = []
   #isPublishPending = false
@@ -82,15 +82,20 @@ export class RingLink {
     return beginRecord(this.#out, kind, shard, this.#calls.add(call))
   }
 
-  /** Sends what begin() began. */
-  send(call: Call | undefined): void {
+  /**
+   * Sends what begin() began.
+   * @param end the request's last bytes. They must not change until it is answered
+   */
+  send(call: Call | undefined, end?: Uint8Array): void {
+    const rest = end !== undefined && end.length >= BULK_BYTES_MIN ? end : undefined
+    if (end !== undefined && rest === undefined) this.#out.raw(end)
     const record = this.#out.view()
     if (call !== undefined) {
-      call.requestBytes = record.length
-      this.requestBytes += record.length
+      call.requestBytes = record.length + (rest?.length ?? 0)
+      this.requestBytes += call.requestBytes
     }
-    if (this.#waiting.length > 0 || !this.#requests.push(record)) {
-      this.#waiting.push(record.slice())
+    if (this.#waiting.length > 0 || !this.#requests.push(record, rest)) {
+      this.#waiting.push([record.slice(), rest])
     }
     if (this.#requests.isWorthPublishing) this.#handOver()
     if (this.#isPublishPending) return
@@ -141,7 +146,7 @@ export class RingLink {
   publish(): void {
     this.#isPublishPending = false
     let sent = 0
-    while (sent < this.#waiting.length && this.#requests.push(this.#waiting[sent])) sent++
+    while (sent < this.#waiting.length && this.#requests.push(...this.#waiting[sent])) sent++
     if (sent > 0) this.#waiting = this.#waiting.slice(sent)
     if (this.#waiting.length === 0) for (const tell of this.#onDrained.splice(0)) tell()
     this.#handOver()

@@ -1,5 +1,6 @@
 /** Copies and frees large buffers, in ways that cost less than the usual ones. */
 import { MessageChannel, type MessagePort } from 'node:worker_threads'
+import { copyBulk } from '../../codec/bytes.ts'
 
 /** For fewer bytes, the call into Node costs more than it saves. */
 const NATIVE_BYTES_MIN = 512
@@ -7,13 +8,12 @@ const NATIVE_BYTES_MIN = 512
 let closedPort: MessagePort | undefined
 
 /**
- * As `target.set(source, at)`, for ranges that do not overlap. If either is shared memory, V8's
- * set() and Node's copy() move unaligned ranges byte by byte. Node's fill() calls memcpy().
+ * As `target.set(source, at)`, for ranges that do not overlap. Also fast in shared memory.
  * @throws RangeError when the source does not fit
  */
 export function copyBytes(source: Uint8Array, target: Uint8Array, at = 0): void {
   if (source.length < NATIVE_BYTES_MIN) target.set(source, at)
-  else Buffer.prototype.fill.call(target, source, at, at + source.length)
+  else copyBulk(source, target, at)
 }
 
 /** Copies the pieces to `target`, one after the other. */

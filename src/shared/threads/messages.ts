@@ -30,7 +30,8 @@
  *
  *   answer    varint sequence | answer: give it to the caller when `sequence` is committed
  *   proposal  varint sequence | blob answer | row batch: propose the batch, then as above. Without
- *             a batch: propose the batch of the request, with this sequence
+ *             a batch: propose the batch of the request, with this sequence. A batch that ends
+ *             with many bytes of its request may be sent without them (batch-heads.ts)
  *   frozen    varint memtable id | varint last sequence: the memtable can be flushed when its rows
  *             are committed
  *   fetch     varint fetch | u8 damaged | varint offset | varint length, 0 for the table's memory |

@@ -23,6 +23,7 @@
  * is a SKIP word, and the record is at the start. Payloads longer than a quarter of the ring are
  * cut into fragments. The counters may overflow: only their difference, modulo 2^32, is used.
  */
+import { BULK_BYTES_MIN, copyBulk } from '../../codec/bytes.ts'
 import { largeSharedMemory } from '../memory/large-memory.ts'
 
 const HEAD = 0
@@ -36,6 +37,7 @@ const HEADER_BYTES = 8
 const SKIP = 0xffffffff
 const MORE_BIT = 0x80000000
 const LENGTH_MASK = 0x7fffffff
+const NOTHING: Uint8Array = new Uint8Array(0)
 
 /** Reading so many bytes takes longer than waking a thread. */
 const PUBLISHED_BYTES = 65_536
@@ -98,15 +100,17 @@ export class RingProducer {
 
   /**
    * Copies a record in, unpublished.
+   * @param rest follows `payload` in the record
    * @returns false when there is no room. Then push the same record again, before any other one:
    *   some of its fragments may already be in the ring
    */
-  push(payload: Uint8Array): boolean {
-    while (payload.length - this.#done > this.#fragmentBytes) {
-      if (!this.#put(payload, this.#fragmentBytes, MORE_BIT)) return false
+  push(payload: Uint8Array, rest: Uint8Array = NOTHING): boolean {
+    const length = payload.length + rest.length
+    while (length - this.#done > this.#fragmentBytes) {
+      if (!this.#put(payload, rest, this.#fragmentBytes, MORE_BIT)) return false
       this.#done += this.#fragmentBytes
     }
-    if (!this.#put(payload, payload.length - this.#done, 0)) return false
+    if (!this.#put(payload, rest, length - this.#done, 0)) return false
     this.#done = 0
     return true
   }
@@ -118,18 +122,23 @@ export class RingProducer {
   }
 
   /** Copies `length` bytes of the record, from #done on. */
-  #put(payload: Uint8Array, length: number, flags: number): boolean {
+  #put(payload: Uint8Array, rest: Uint8Array, length: number, flags: number): boolean {
     const size = recordBytes(length)
     let at = this.#tail & (this.#capacity - 1)
-    const rest = this.#capacity - at
-    const skipped = size > rest ? rest : 0
+    const left = this.#capacity - at
+    const skipped = size > left ? left : 0
     if (!this.#hasRoom(size + skipped)) return false
     if (skipped !== 0) {
       this.#words[at >>> 2] = SKIP
       at = 0
     }
     this.#words[at >>> 2] = length | flags
-    copy(payload, this.#done, length, this.#bytes, at + HEADER_BYTES)
+    const first = Math.max(0, Math.min(length, payload.length - this.#done))
+    copy(payload, this.#done, first, this.#bytes, at + HEADER_BYTES)
+    if (first < length) {
+      const from = this.#done + first - payload.length
+      copy(rest, from, length - first, this.#bytes, at + HEADER_BYTES + first)
+    }
     this.#tail = (this.#tail + skipped + size) >>> 0
     return true
   }
@@ -160,7 +169,7 @@ export class RingConsumer {
   /** #head when takeMadeRoom() was true last. */
   #toldHead: number
   /** Fragments of a record whose last one has not come yet. */
-  #partial: Uint8Array = new Uint8Array(0)
+  #partial: Uint8Array = NOTHING
   #partialLength = 0
 
   constructor(memory: SharedArrayBuffer) {
@@ -226,7 +235,8 @@ export class RingConsumer {
     if ((word & MORE_BIT) !== 0) return
     const whole = this.#partial
     const end = this.#partialLength
-    this.#partial = new Uint8Array(0)
+    // New memory for each record would cause collections. Only very large memory is let go.
+    if (whole.length > this.#capacity) this.#partial = NOTHING
     this.#partialLength = 0
     handler(whole, 0, end)
   }
@@ -238,7 +248,7 @@ export class RingConsumer {
       grown.set(this.#partial.subarray(0, this.#partialLength))
       this.#partial = grown
     }
-    this.#partial.set(this.#bytes.subarray(start, start + length), this.#partialLength)
+    copy(this.#bytes, start, length, this.#partial, this.#partialLength)
     this.#partialLength = needed
   }
 }
@@ -256,10 +266,9 @@ function copy(
   at: number,
 ): void {
   if (length > 32) {
-    target.set(
-      from === 0 && length === source.length ? source : source.subarray(from, from + length),
-      at,
-    )
+    const part = length === source.length ? source : source.subarray(from, from + length)
+    if (length >= BULK_BYTES_MIN) copyBulk(part, target, at)
+    else target.set(part, at)
     return
   }
   for (let i = 0; i < length; i++) target[at + i] = source[from + i]

@@ -10,9 +10,9 @@ import type { CompactionUpdate, ExtentRange } from '../../api.ts'
 import { ByteWriter } from '../../codec/bytes.ts'
 import { TP_BYTES } from '../../codec/keys.ts'
 import { bytes, count, flag, list, type Shape, struct } from '../../codec/shape.ts'
-import { copyOfWritten } from '../../codec/slabs.ts'
 import { UUID_BYTES } from '../../codec/uuid.ts'
 import { WRITE_OPTION, type WriteKind } from './write-kinds.ts'
+import { copyOfWrite } from './write-memory.ts'
 
 const scratch = new ByteWriter(65_536)
 
@@ -37,7 +37,7 @@ export function encodeWrite(
     out.u64(leaderTerm)
   }
   putArguments(out.u8(kind))
-  return copyOfWritten(out)
+  return copyOfWrite(out, kind)
 }
 
 export interface ExtentPart extends ExtentRange {

@@ -121,6 +121,11 @@ export class Shard {
     return batch
   }
 
+  /** The rows with which the last batch ends, if write() has copied them from its request. */
+  get copiedRows(): Uint8Array | undefined {
+    return this.#rows.encodedEnd
+  }
+
   /** Reads what write() would read now, and changes nothing. @throws as write() */
   tryWrite(reader: ByteReader, out: ByteWriter): void {
     this.#execute(this.#trialHeads, reader, out)

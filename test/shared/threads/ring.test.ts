@@ -359,3 +359,18 @@ test('a consumer wakes the producer only if that has found no room', () => {
   while (producer.push(record));
   assert.deepEqual([drained(1), drained(10)], [true, false])
 })
+
+test('a record that is pushed in two parts arrives as one, wherever it is cut', () => {
+  const { producer, consumer } = bothSides()
+  for (const length of [40, FRAGMENT, FRAGMENT + 1, 3 * CAPACITY]) {
+    for (const cut of [0, 1, 39, FRAGMENT, FRAGMENT + 5].filter(cut => cut <= length)) {
+      const record = bytesOf(length, cut)
+      const records: Uint8Array[] = []
+      for (let isPushed = false; !isPushed; records.push(...drainAll(consumer))) {
+        isPushed = producer.push(record.subarray(0, cut), record.subarray(cut))
+        producer.publish()
+      }
+      assertSame(records, [record])
+    }
+  }
+})
