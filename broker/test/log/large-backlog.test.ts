@@ -1,6 +1,6 @@
 /**
- * Goal: each byte of a backlog of large batches is read once, checked once, and not copied. No
- * fetch but the first waits for a check, and damage is noticed all the same.
+ * Goal: each byte of a backlog of large batches is read once, checked once, and not copied. Only
+ * the first fetches wait for a check, and damage is noticed all the same.
  * Method: a consumer that takes one batch at a time, and lets the broker finish between fetches.
  */
 import assert from 'node:assert/strict'
@@ -72,18 +72,28 @@ test('each byte is read once, checked once between fetches, and never copied', a
     new Array(EXTENTS).fill(extentBytes),
   )
   assert.equal(reader.checkedBytes, EXTENTS * extentBytes)
-  assert.deepEqual(counts, { copiedBytes: 0, checkedInFetches: extentBytes })
+  // Reading ahead begins slowly, so the last batch of the second extent is checked late.
+  assert.deepEqual(counts, { copiedBytes: 0, checkedInFetches: extentBytes + BATCH_BYTES })
   // Behind the 16 bytes that malloc() takes, a piece begins at a cache line, as its file does.
   assert.deepEqual(new Set(pieces.map(({ byteOffset }) => byteOffset)), new Set([48]))
 })
 
-test('an extent that was checked ahead and is damaged is not served', async () => {
-  await using storage = await openStorage()
-  const { consume } = await backlogOf(storage)
-  const first = 2 * BATCHES_AN_EXTENT
-  storage.bucket.damage(RECORD_GETS, bytes => {
-    if (bytes[7] === first) bytes[BATCH_BYTES - 9] ^= 1
+const DAMAGE = [
+  ['the records of its first batch', 0, BATCH_BYTES - 9],
+  ['the records of its last batch', 2, BATCH_BYTES - 9],
+  ['a length', 1, 10],
+  ['an offset, which no checksum covers', 1, 6],
+] as const
+for (const [what, batch, at] of DAMAGE) {
+  test(`an extent that was checked ahead is served only up to damage in ${what}`, async () => {
+    await using storage = await openStorage()
+    const { consume } = await backlogOf(storage)
+    const first = 2 * BATCHES_AN_EXTENT
+    storage.bucket.damage(RECORD_GETS, bytes => {
+      if (bytes[7] === first) bytes[batch * BATCH_BYTES + at] ^= 1
+    })
+    const damaged = first + batch
+    for (let offset = 0; offset < damaged; offset++) assert.equal(await consume(offset), ERROR.NONE)
+    assert.equal(await consume(damaged), ERROR.KAFKA_STORAGE_ERROR)
   })
-  for (let offset = 0; offset < first; offset++) assert.equal(await consume(offset), ERROR.NONE)
-  assert.equal(await consume(first), ERROR.KAFKA_STORAGE_ERROR)
-})
+}

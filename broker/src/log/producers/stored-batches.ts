@@ -43,18 +43,35 @@ export function intactRuns(extent: Buffer, baseOffset: number): Run[] {
 /**
  * Whether no batch of an extent is damaged. Compaction and the gap of a restore leave holes, which
  * are offsets without a batch. Where there is none, any wrong offset breaks the order.
+ * @param intactBytes a result of intactEnd(): the checksums before it are not computed again
  */
-export function isWhole(bytes: Buffer, { baseOffset, lastOffset }: Omit<Run, 'bytes'>): boolean {
+export function isWhole(
+  bytes: Buffer,
+  { baseOffset, lastOffset }: Omit<Run, 'bytes'>,
+  intactBytes = 0,
+): boolean {
   let [at, offset] = [0, baseOffset]
   while (bytes.length - at >= BATCH_HEADER_BYTES) {
     const end = at + batchBytesAt(bytes, at)
     if (end < at + BATCH_HEADER_BYTES || end > bytes.length) return false
     const batch = new RecordBatch(bytes.subarray(at, end))
-    if (batch.baseOffset < offset || !isIntact(batch.bytes)) return false
+    if (batch.baseOffset < offset || (end > intactBytes && !isIntact(batch.bytes))) return false
     at = end
     offset = batch.lastOffset + 1
   }
   return at === bytes.length && offset <= lastOffset + 1
+}
+
+/** Checks the batches that begin from `from` to before `until`. @returns where the intact ones end */
+export function intactEnd(bytes: Buffer, from: number, until: number): number {
+  let at = from
+  while (at < until && bytes.length - at >= BATCH_HEADER_BYTES) {
+    const end = at + batchBytesAt(bytes, at)
+    if (end < at + BATCH_HEADER_BYTES || end > bytes.length) break
+    if (!isIntact(bytes.subarray(at, end))) break
+    at = end
+  }
+  return at
 }
 
 /** Whole batches of a run, from the one that holds `offset` on; and whether they are its last. */

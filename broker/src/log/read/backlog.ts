@@ -138,13 +138,16 @@ export class Backlog {
     return isLost ? undefined : found
   }
 
-  /** Checks the extent behind the planned ones, so that no fetch has to wait for that. */
+  /**
+   * Checks a part of the extent behind the planned ones, so that no fetch has to wait for that.
+   * Twice the answer's bytes keep ahead of the consumer, and take less time than it needs for them.
+   */
   checkAhead(): void {
     const { log } = this
     const offset = (this.planned.at(-1)?.extent.lastOffset ?? log.committed) + 1
     if (offset >= (log.tail.baseOffset ?? log.committed)) return
     const next = extentInMemory(log, offset)
-    if (next !== undefined) this.#reader.checkAhead(next)
+    if (next !== undefined) this.#reader.checkAhead(next, 2 * this.servedBytes)
   }
 
   /** The extent at `nextOffset`. undefined also after a damaged one, of which a part was served. */

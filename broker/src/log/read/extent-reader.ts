@@ -8,7 +8,7 @@ import { type ExtentLocation, type Logger, MetastoreError } from 'waymark'
 import { clock } from 'waymark/internal'
 import { ERROR, KafkaError } from '../../protocol/errors.ts'
 import { RecordBatch } from '../../protocol/record-batch.ts'
-import { batchesOf, intactRuns, isWhole, type Run } from '../producers/stored-batches.ts'
+import { batchesOf, intactEnd, intactRuns, isWhole, type Run } from '../producers/stored-batches.ts'
 import type { ObjectRange, Piece, PieceCache } from './piece-cache.ts'
 import type { ReadableLog } from './readable-log.ts'
 
@@ -92,21 +92,30 @@ export class ExtentReader {
     return undefined
   }
 
-  /** Checks an extent if it is in memory. If it is damaged, its first use finds that again. */
-  checkAhead(extent: ExtentLocation): void {
+  /**
+   * Checks about so many further bytes of an extent, if it is in memory. It stops before a damaged
+   * batch, which the extent's first use finds again.
+   */
+  checkAhead(extent: ExtentLocation, sizeBytes: number): void {
     const piece = this.#pieces.find(extent)
     if (piece === undefined) return
-    if (piece.bytes !== undefined) this.#check(piece, extent, cutExtent(piece.bytes, piece, extent))
+    const from = piece.checked.get(extent.position) ?? 0
+    if (piece.bytes !== undefined && from !== 'whole') {
+      const end = intactEnd(cutExtent(piece.bytes, piece, extent), from, from + sizeBytes)
+      this.checkedBytes += end - from
+      piece.checked.set(extent.position, end)
+    }
     this.#pieces.done(piece)
   }
 
   /** @returns whether the extent is intact */
-  #check(piece: Piece, extent: ExtentLocation, bytes: Buffer): boolean {
+  #check({ checked }: Piece, extent: ExtentLocation, bytes: Buffer): boolean {
+    const intactBytes = checked.get(extent.position) ?? 0
     // An empty extent has the position of the next one.
-    if (extent.sizeBytes === 0 || piece.checked.has(extent.position)) return true
-    this.checkedBytes += bytes.length
-    if (!isWhole(bytes, extent)) return false
-    piece.checked.add(extent.position)
+    if (extent.sizeBytes === 0 || intactBytes === 'whole') return true
+    this.checkedBytes += bytes.length - intactBytes
+    if (!isWhole(bytes, extent, intactBytes)) return false
+    checked.set(extent.position, 'whole')
     return true
   }
 

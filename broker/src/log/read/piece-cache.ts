@@ -30,8 +30,8 @@ export interface Piece extends ObjectRange {
   readonly reading: Promise<Buffer>
   /** undefined: it is still being read, that has failed, or it was freed. */
   bytes: Buffer | undefined
-  /** The positions of the extents that were found intact. */
-  readonly checked: Set<number>
+  /** By an extent's position: so many of its first bytes are intact batches; or it is whole. */
+  readonly checked: Map<number, number | 'whole'>
   /** It was read ahead, and no consumer has asked for it yet. */
   isUnused: boolean
   users: number
@@ -97,7 +97,7 @@ export class PieceCache {
       topicId,
       reading: this.#get(range),
       bytes: undefined,
-      checked: new Set(),
+      checked: new Map(),
       isUnused: isAhead,
       users,
     }
