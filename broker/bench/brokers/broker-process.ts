@@ -56,6 +56,8 @@ export interface ProcessStatus {
   readonly cpuMs: number
   /** The main thread's part of it. Only for this project's broker, on Linux. */
   readonly mainCpuMs?: number | undefined
+  /** Bytes that it has given to write(), for files and sockets. Only for it, on Linux. */
+  readonly writtenBytes?: number | undefined
   readonly residentBytes: number
   /** The most since the process began. */
   readonly peakResidentBytes: number

@@ -1,5 +1,5 @@
 /** The broker that is measured, in a process of its own: broker-process.ts starts it. */
-import { readFileSync } from 'node:fs'
+import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { BrokerSettings, ProcessStatus } from './broker-process.ts'
 import { Broker, DirectoryObjectStore } from './measured-broker.ts'
@@ -38,6 +38,11 @@ function mainCpuMs(): number {
   return Number.parseInt(readFileSync('/proc/thread-self/schedstat', 'latin1'), 10) / 1e6
 }
 
+function writtenBytes(): number | undefined {
+  if (!existsSync('/proc/self/io')) return undefined
+  return Number(/^wchar: (\d+)/m.exec(readFileSync('/proc/self/io', 'latin1'))?.[1])
+}
+
 process.on('message', async message => {
   if (message === 'metrics') return void process.send?.(await broker.metrics())
   if (message === 'stop') stoppable.isStopped = true
@@ -45,6 +50,7 @@ process.on('message', async message => {
   const status: ProcessStatus = {
     cpuMs: (user + system) / 1000,
     mainCpuMs: process.platform === 'linux' ? mainCpuMs() : undefined,
+    writtenBytes: writtenBytes(),
     residentBytes: process.memoryUsage.rss(),
     peakResidentBytes: process.resourceUsage().maxRSS * 1024,
   }

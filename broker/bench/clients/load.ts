@@ -53,7 +53,7 @@ export interface LoadResult {
   /** That were acknowledged, or received. */
   readonly messages: number
   readonly elapsedMs: number
-  /** The latency of each request; empty for loads without a fixed rate. */
+  /** The latency of each request; empty if requests queue, as fast as the broker takes them. */
   readonly latenciesMs: readonly number[]
 }
 

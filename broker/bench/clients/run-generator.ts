@@ -43,7 +43,8 @@ async function produce(load: ProduceLoad): Promise<LoadResult> {
       : await callAtRate(requests, perSecond / timestamps.length, call, inFlight)
   for (const client of clients) client.close()
   const messages = requests * timestamps.length
-  return { messages, elapsedMs, latenciesMs: perSecond === undefined ? [] : latenciesMs }
+  const isQueued = perSecond === undefined && inFlight > 1
+  return { messages, elapsedMs, latenciesMs: isQueued ? [] : latenciesMs }
 }
 
 /** The connection of each partition. The partitions of a leader share `connections`. */

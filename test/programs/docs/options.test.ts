@@ -88,6 +88,7 @@ test('docs/broker/options.md has the options of Broker.start()', () => {
     ...without,
     ...[
       'checkThreads',
+      'settleDelayMs',
       'consumerHeartbeatMs',
       'topicDefaults',
       'readCacheBytesMax',
