@@ -53,6 +53,8 @@ export class Commit {
     await run('git', ['archive', '--output', archive, this.#id], { cwd: this.#root })
     await run('tar', ['-xf', archive], { cwd: folder })
     await rm(archive)
+    // Biome refuses to check a project that has a second root configuration below it.
+    await rm(join(folder, 'biome.json'), { force: true })
     // The commit's broker must import the commit's store.
     await mkdir(join(folder, 'node_modules'))
     await symlink('..', join(folder, 'node_modules/waymark'))

@@ -5,8 +5,6 @@ import { type Figure, P50, RATE, WAYMARK } from './measure.ts'
 import type { Estimate } from './statistics.ts'
 import { isMet, type Outcome } from './targets.ts'
 
-export { machine } from './machine.ts'
-
 /** Details are wrapped to this width. */
 const LINE_COLUMNS = 100
 

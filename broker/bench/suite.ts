@@ -1,7 +1,7 @@
 /** The suite `broker`. The head of each workload's file tells how it measures. */
 import { AGAINST_FLAG } from '../../bench/harness/against.ts'
 import { path, toggle } from '../../bench/harness/flags.ts'
-import { machine } from '../../bench/harness/report.ts'
+import { machine } from '../../bench/harness/machine.ts'
 import { defineSuite, HUGE_PAGES, type Run } from '../../bench/harness/suite.ts'
 import { kafkaVersion, whyNoKafka } from '../test/kafka/apache-kafka.ts'
 import { GET_MS, PUT_MS } from './brokers/simulated-s3.ts'

@@ -5,10 +5,11 @@
  */
 import assert from 'node:assert/strict'
 import { execFileSync } from 'node:child_process'
-import { existsSync, readdirSync, readFileSync } from 'node:fs'
+import { readdirSync, readFileSync } from 'node:fs'
 import { appendFile, cp, mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { test } from 'node:test'
+import { pathToFileURL } from 'node:url'
 import { CHECKOUT_VARIABLE } from '../../bench/harness/build-modules.ts'
 import { Commit } from '../../bench/harness/commits.ts'
 import { temporaryDirectory } from '../support/temporary-directory.ts'
@@ -23,9 +24,8 @@ async function copyOfBuild(): Promise<AsyncDisposable & { folder: string; opens:
   await cp(join(BUILD, 'src'), join(folder, 'dist'), { recursive: true })
   const noting = `
     import { appendFileSync } from 'node:fs'
-    import * as own from './index.js'
-    const open = own.Metastore.open.bind(own.Metastore)
-    own.Metastore.open = options => {
+    const open = Metastore.open.bind(Metastore)
+    Metastore.open = options => {
       appendFileSync(${JSON.stringify(opens)}, process.pid + ' ')
       return open(options)
     }`
@@ -68,8 +68,9 @@ test('a mixed program and its baseline are processes of the measured build', asy
 test("the process of another build loads none of this build's store", async () => {
   await using copy = await copyOfBuild()
   const programs = ['store/suite', 'lookups/suite', 'store/mixed/other-calls']
+  const urls = programs.map(name => pathToFileURL(join(BUILD, 'bench', `${name}.js`)))
   const script = `(async () => {
-    for (const name of ${JSON.stringify(programs)}) await import('./bench/' + name + '.js')
+    for (const url of ${JSON.stringify(urls)}) await import(url)
     console.log(JSON.stringify(Object.keys(require.cache)))
   })()`
   const env = { ...process.env, [CHECKOUT_VARIABLE]: copy.folder }
@@ -90,9 +91,10 @@ test('a commit is built once, and one that fails to build leaves nothing', async
   const identity = ['-c', 'user.name=test', '-c', 'user.email=test@example.org']
   const git = (...args: string[]) => execFileSync('git', [...identity, ...args], { cwd: root })
   git('init', '--quiet')
+  await writeFile(join(root, 'biome.json'), '{}')
   for (const build of ['echo built >> ../../builds && mkdir dist', 'exit 3']) {
     await writeFile(join(root, 'package.json'), JSON.stringify({ scripts: { build } }))
-    git('add', 'package.json')
+    git('add', '.')
     git('commit', '--quiet', '--no-gpg-sign', '--message', build)
   }
   for (const name of ['HEAD~2', '--all', '']) assert.equal(Commit.find(name, root), undefined)
@@ -100,7 +102,7 @@ test('a commit is built once, and one that fails to build leaves nothing', async
   await good.make()
   await good.make()
   assert.equal(readFileSync(join(root, 'builds'), 'utf8'), 'built\n')
-  assert.ok(existsSync(join(good.folder, 'dist')))
+  assert.deepEqual(readdirSync(good.folder).sort(), ['dist', 'node_modules', 'package.json'])
   await assert.rejects(bad.make(), /npm run build/)
   assert.equal(readdirSync(join(good.folder, '..')).length, 1)
 })

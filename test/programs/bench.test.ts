@@ -36,8 +36,7 @@ function runForResults(args: string[]): Promise<Results> {
 
 suite('the bench program', () => {
   let wholeRun: Promise<Results> | undefined
-  const runAll = () =>
-    (wholeRun ??= runForResults(['--peers', 'none', '--only', WORKLOADS.join()]))
+  const runAll = () => (wholeRun ??= runForResults(['--peers', 'none', '--only', WORKLOADS.join()]))
 
   test('the small mode runs every case, checks answers and leaves nothing behind', async () => {
     const { setUp, figures, stdout } = await runAll()

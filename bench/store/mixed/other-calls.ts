@@ -22,7 +22,7 @@ async function otherLookups(store: Metastore, queries: readonly LookupQuery[]): 
   const routes = queries.map(({ topicPartition }) => store.route(topicPartition))
   const offsets = Float64Array.from(queries, ({ offset }) => offset)
   await store.findByOffsetsInto(routes, offsets, columns)
-  const batch = await store.findByOffsets(queries, {})
+  const batch = await store.findByOffsets([...queries], {})
   for (const [row, { topicPartition, offset }] of queries.entries()) {
     const found = await store.findByOffset(topicPartition, offset, { consistency: 'stale' })
     const byTime = await store.findByTimestamp(topicPartition, found.maxTimestamp)

@@ -39,6 +39,8 @@ interface Load {
 
 /** The peers are slower, and make only one of so many commits: about a second as well. */
 const PEERS_SHARE = 5
+/** Builds that are compared have more rounds, and make one of so many commits in each. */
+const BUILDS_SHARE = 3
 
 /** As many calls as take about two seconds. */
 const LOADS: readonly Load[] = [
@@ -80,7 +82,8 @@ async function commits(context: BenchContext, durability: Durability): Promise<v
   const peers = isDurable ? await openPeers(context) : []
   for (const load of LOADS) {
     const { inFlight } = load
-    const count = sized(context, load.commits, inFlight * 2)
+    const share = context.hasPeers ? 1 : BUILDS_SHARE
+    const count = sized(context, Math.ceil(load.commits / share), inFlight * 2)
     const watched = Math.max(inFlight, sized(context, WATCHED_COMMITS, 1))
     const ofWaymark: Case = {
       ...COMMON,

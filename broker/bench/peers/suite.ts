@@ -1,5 +1,5 @@
 /** The suite `peers`: the broker beside others of its kind, on S3 and in memory. */
-import { machine } from '../../../bench/harness/report.ts'
+import { machine } from '../../../bench/harness/machine.ts'
 import { defineSuite } from '../../../bench/harness/suite.ts'
 import { startServer, without } from '../../../test/s3/servers.ts'
 import { measureInMemory } from './in-memory.ts'
