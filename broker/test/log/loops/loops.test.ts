@@ -13,8 +13,9 @@ import { runInNewContext } from 'node:vm'
 import { noise } from '../../../../test/support/random.ts'
 import { eventOf } from '../../../bench/clients/events.ts'
 import { CODEC, decompress } from '../../../src/compression/decompress.ts'
-import { Loops, SLACK } from '../../../src/compression/loops.ts'
+import { Loops, SLACK, WINDOW_BYTES } from '../../../src/compression/loops.ts'
 import { LOOPS_BASE64 } from '../../../src/compression/loops-binary.ts'
+import { lz4Header } from '../../../src/compression/lz4.ts'
 import { encodeLz4 } from '../../../src/compression/lz4-encoder.ts'
 import { RecordReader } from '../../../src/protocol/record-reader.ts'
 import { batchBytes } from '../../batches.ts'
@@ -34,6 +35,22 @@ const collectGarbage = runInNewContext('gc') as () => void
 
 function spareLoops(): Loops {
   return Loops.spare(MIB) ?? assert.fail('there are no loops')
+}
+
+/** Without the length before them. @param text of 128 to 16 383 bytes */
+function snappyElements(text: Buffer): Uint8Array {
+  return COMPRESSED.snappy[1](text).subarray(2)
+}
+
+/** Without the frame around them. */
+function lz4Sequences(text: Buffer): Buffer {
+  return encodeLz4(text).subarray(11, -4)
+}
+
+function lz4Frame(sequences: Buffer): Buffer {
+  const length = Buffer.alloc(4)
+  length.writeUInt32LE(sequences.length)
+  return Buffer.concat([lz4Header(Uint8Array.of(0, 0x70)), length, sequences, Buffer.alloc(4)])
 }
 
 async function dropLoops(): Promise<void> {
@@ -97,13 +114,55 @@ for (const [name, [codec, compress]] of Object.entries(CODECS)) {
   })
 }
 
+test('no copy reaches before its block, where the bytes of an earlier batch lie', () => {
+  const text = Buffer.from('abcdefgh')
+  for (let distance = 0; distance <= text.length + 2; distance++) {
+    const literal = [12, 7 << 2, ...text]
+    // Each has the text, and a copy of four bytes.
+    const payloads = [
+      [CODEC.SNAPPY, Buffer.of(...literal, 1, distance)],
+      [CODEC.SNAPPY, Buffer.of(...literal, (3 << 2) | 2, distance, 0)],
+      [CODEC.SNAPPY, Buffer.of(...literal, (3 << 2) | 3, distance, 0, 0, 0)],
+      [CODEC.LZ4, lz4Frame(Buffer.of(0x80, ...text, distance, 0, 0))],
+    ] as const
+    for (const [codec, payload] of payloads) {
+      const decode = (): Buffer => decompress(codec, payload, MIB)
+      if (distance === 0 || distance > text.length) assert.throws(decode, /a copy has no source/)
+      else assert.deepEqual(decode().subarray(8), Buffer.alloc(4, text.subarray(-distance)))
+    }
+  }
+})
+
+test('a window may end at any byte of a block', () => {
+  const text = Buffer.from(eventOf(1) + 'a'.repeat(600) + eventOf(2))
+  const [elements, sequences] = [snappyElements(text), lz4Sequences(text)]
+  // A long literal moves the encoded text across the end of the first window.
+  for (let count = WINDOW_BYTES - 700; count <= WINDOW_BYTES; count++) {
+    const filler = Buffer.alloc(count, '-')
+    const size = count + text.length
+    const snappy = [
+      size | 0x80,
+      (size >> 7) | 0x80,
+      size >> 14,
+      61 << 2,
+      count - 1,
+      (count - 1) >> 8,
+    ]
+    const continued = [...Buffer.alloc(Math.floor((count - 15) / 255), 255), (count - 15) % 255]
+    const lz4 = [Buffer.of(0xf0, ...continued), filler, Buffer.of(1, 0), sequences]
+    for (const [codec, payload] of [
+      [CODEC.SNAPPY, Buffer.concat([Buffer.from(snappy), filler, elements])],
+      [CODEC.LZ4, lz4Frame(Buffer.concat(lz4))],
+    ] as const) {
+      assert.ok(decompress(codec, payload, MIB).subarray(-text.length).equals(text), `${count}`)
+    }
+  }
+})
+
 test('a loop writes only between the end of the output and the slack behind its room', () => {
   const loops = spareLoops()
   const text = Buffer.concat([noise(600, 1), Buffer.alloc(700, 'abc'), noise(600, 1), noise(20, 2)])
-  const blocks = {
-    lz4: encodeLz4(text).subarray(11, -4),
-    snappy: COMPRESSED.snappy[1](text).subarray(2),
-  }
+  const blocks = { lz4: lz4Sequences(text), snappy: snappyElements(text) }
   const [floor, mark] = [100, 0x55]
   for (const codec of ['lz4', 'snappy'] as const) {
     loops.load(Buffer.from(blocks[codec]))
