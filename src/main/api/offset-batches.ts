@@ -16,7 +16,7 @@ import { checkArray, checkNumber, checkObject, isNumber } from '../base/checks.t
 import { show } from '../base/show.ts'
 import { type BatchHere, findExtents } from '../shard/batch-lookups.ts'
 import { ExtentColumns } from './extent-columns.ts'
-import type { ApiShard, RoutedPartition, Router } from './router.ts'
+import { type ApiShard, loadAhead, type RoutedPartition, type Router } from './router.ts'
 import type { ShardQueries, ShardQuery } from './shard-queries.ts'
 
 export interface OffsetQuery {
@@ -88,6 +88,7 @@ export class OffsetBatches {
     const router = this.#router
     const batch = this.#batchFor(length)
     for (let row = 0; row < length; row++) {
+      if (row % WINDOW === 0) loadAhead(partitions, row, Math.min(length, row + WINDOW))
       const partition = partitions[row]
       const routed = router.quick(partition) ?? router.route(partition, `partitions[${row}]`)
       const offset = offsets[row]

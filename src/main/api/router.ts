@@ -77,6 +77,18 @@ export function offerRouted<T extends object>(
   Object.defineProperty(prototype, ROUTED, { get })
 }
 
+/** Never read. Writing here keeps the compiler from dropping the loads ahead. */
+const touched = new Int32Array(1)
+
+/** Loads what Router.quick() needs of some handles. The processor waits for all of them at once. */
+export function loadAhead(partitions: readonly unknown[], from: number, to: number): void {
+  let loaded = 0
+  for (let row = from; row < to; row++) {
+    loaded ^= (partitions[row] as { [ROUTED]?: RoutedPartition } | undefined)?.[ROUTED]?.shard ?? 0
+  }
+  touched[0] = loaded
+}
+
 /** The result of route(): a topic partition that was checked and routed once. */
 export class PartitionRoute implements TopicPartition {
   readonly topicId: TopicId

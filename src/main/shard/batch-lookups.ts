@@ -30,15 +30,17 @@ export function findExtents(batch: BatchHere, length: number, shards: readonly S
     if (rowsOf[shardOf[row]]++ === 0) named[count++] = shardOf[row]
   }
   let isAll = true
+  let rounds = 0
   try {
     for (let at = 0; at < count; at++) {
       const shard = shards[named[at]]
       while (entered.length <= named[at]) entered.push(undefined)
       if (shard.isCurrent()) entered[named[at]] = shard.local.here.enter()
+      rounds = Math.max(rounds, entered[named[at]]?.memtables.length ?? 0)
     }
     for (let from = 0; from < length; from += WINDOW) {
       openWindow(batch, from, Math.min(from + WINDOW, length))
-      extentsInMemtables(batch)
+      if (rounds > 0) extentsInMemtables(batch, rounds)
       if (batch.openCount > 0) extentsInCachedTables(batch)
     }
   } finally {

@@ -22,7 +22,7 @@ import {
   PART_NUMBERS,
 } from './list-map.ts'
 import type { Memtable } from './memtable.ts'
-import { SearchKey } from './row-nodes.ts'
+import { numberKey, SearchKey } from './row-nodes.ts'
 
 /** Guesses need only the low bits of offsets. */
 const LOW = 2 ** 30
@@ -100,7 +100,7 @@ export class ExtentHints {
       this.list = memtable.findList(search.set(prefix, 0, prefix.length))
     }
     const first = this.list === 0 ? 0 : memtable.firstNode(this.list)
-    const least = first === 0 ? ABOVE_ALL * LOW : nodes.numberKey(first)
+    const least = first === 0 ? ABOVE_ALL * LOW : numberKey(memtable.arena.atomics, first)
     this.#leastHigh = (least / LOW) | 0
     this.#leastLow = least & LOW_MASK
     this.#noteLastPart()

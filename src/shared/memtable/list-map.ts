@@ -10,6 +10,7 @@
  */
 import { LaneBlocks, NUMBER_ENTRY_WORDS } from './lane-blocks.ts'
 import { LANES_ROWS_MIN, type Memtable } from './memtable.ts'
+import { numberKey } from './row-nodes.ts'
 
 export type ListMap = readonly number[]
 
@@ -29,7 +30,7 @@ export function mapOf(memtable: Memtable, list: number): ListMap {
   if (block === 0) {
     let node = memtable.firstNode(list)
     for (; node !== 0 && length < LANES_ROWS_MIN * PART_NUMBERS; node = nodes.next(node)) {
-      length = addPart(length, nodes.numberKey(node), 0, node, 0)
+      length = addPart(length, numberKey(memtable.arena.atomics, node), 0, node, 0)
     }
   }
   while (block !== 0 && blocks.lane(block) > 0) block = blocks.targetBefore(block, 0)

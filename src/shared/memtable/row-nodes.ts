@@ -136,6 +136,22 @@ export function nodeWords(keyLength: number, valueLength: number): number {
   return NODE.keyWords + ((keyLength + 3) >>> 2) + ((valueLength + 3) >>> 2)
 }
 
+// Lookups of offsets have the words at hand, and so spare V8 the way through two objects.
+
+/** Whether a node is no delete, and the newest version of its key, which `sequence` sees. */
+export function isNewestPut(words: Int32Array, node: number, sequence: number): boolean {
+  // Both flags are sign bits.
+  if ((words[node + NODE.value] | words[node + NODE.key]) < 0) return false
+  return (
+    words[node + NODE.sequenceHigh] * TWO_32 + (words[node + NODE.sequenceLow] >>> 0) <= sequence
+  )
+}
+
+/** The key of a node in a list of numbers. */
+export function numberKey(words: Int32Array, node: number): number {
+  return words[node + NODE.keyWords] * TWO_32 + (words[node + NODE.keyWords + 1] >>> 0)
+}
+
 /** RowNodes.valueStart() in a list of numbers, without a load. */
 export function numberValueStart(node: number): number {
   return (node + NODE.keyWords + 2) * 4
@@ -194,19 +210,6 @@ export class RowNodes {
 
   isSuperseded(node: number): boolean {
     return (this.#words[node + NODE.key] & SUPERSEDED_BIT) !== 0
-  }
-
-  /** Whether a node is no delete, and the newest version of its key, which `sequence` sees. */
-  isNewestPut(node: number, sequence: number): boolean {
-    const { atomics } = this.arena
-    // Both flags are sign bits.
-    const flags = atomics[node + NODE.value] | atomics[node + NODE.key]
-    return flags >= 0 && this.sequenceOf(node) <= sequence
-  }
-
-  /** The key of a node in a list of numbers. */
-  numberKey(node: number): number {
-    return this.#words[node + NODE.keyWords] * TWO_32 + this.#words[node + NODE.keyWords + 1]
   }
 
   /** The node after `node`, or the first node of a list; 0 at the end. */

@@ -20,7 +20,13 @@ import type { ExtentHints } from '../memtable/extent-hints.ts'
 import type { ExtentsPlace } from '../memtable/extents-place.ts'
 import { touchEntry } from '../memtable/list-map.ts'
 import type { Memtable } from '../memtable/memtable.ts'
-import { numberValueStart, SearchKey, touchNode } from '../memtable/row-nodes.ts'
+import {
+  isNewestPut,
+  numberKey,
+  numberValueStart,
+  SearchKey,
+  touchNode,
+} from '../memtable/row-nodes.ts'
 import { type LookupBatch, WINDOW } from './lookup-batch.ts'
 
 /** As `deletedAt`: no older source may answer, and only a merging scan can tell. */
@@ -48,69 +54,58 @@ export function extentInMemtables(
     if (memtable.rowCount === 0) continue
     hints = hints === undefined ? place : hints.older
     if (hints.isAbove(memtable, place, offset, sequence)) continue
-    const { nodes, arena } = memtable
-    const entry = hints.guess(arena.atomics, offset)
-    const near = entry > 0 ? hints.nodeFrom(arena.atomics, entry, offset) : -entry | 0
-    touched[0] = touchNode(arena.atomics, near)
-    const node = holderOf(memtable, hints, near, offset, sequence)
-    if (node > 0) {
-      const baseOffset = nodes.numberKey(node)
-      if (baseOffset <= deletedAt) return ALL_HIDDEN
-      return locateExtent(arena.data, numberValueStart(node), baseOffset)
+    const { atomics: words, data } = memtable.arena
+    const entry = hints.guess(words, offset)
+    let node = entry > 0 ? hints.nodeFrom(words, entry, offset) : -entry | 0
+    touched[0] = touchNode(words, node)
+    if (!holds(words, data, hints, node, offset, sequence)) {
+      node = lastRow(memtable, hints, node, offset)
+      if (!holds(words, data, hints, node, offset, sequence)) {
+        deletedAt = Math.max(deletedAt, hiddenBy(memtable, node, sequence))
+        continue
+      }
     }
-    deletedAt = Math.max(deletedAt, hiddenBy(memtable, -node | 0, sequence))
+    const baseOffset = numberKey(words, node)
+    return baseOffset > deletedAt
+      ? locateExtent(data, numberValueStart(node), baseOffset)
+      : ALL_HIDDEN
   }
   return deletedAt
 }
 
-/**
- * @param near a node of the list, or 0
- * @returns the node of the extent that holds the offset; else the last row at or before the offset,
- *   negated, or 0
- */
-function holderOf(
-  memtable: Memtable,
-  hints: ExtentHints,
-  near: number,
-  offset: number,
-  sequence: number,
-): number {
-  if (holds(memtable, hints, near, offset, sequence)) return near
-  const node = lastRow(memtable, hints, near, offset)
-  return node !== near && holds(memtable, hints, node, offset, sequence) ? node : -node | 0
-}
-
+/** Whether a node, which may be 0, is the extent of the offset. If so, the hints note it. */
 function holds(
-  { nodes, arena }: Memtable,
+  words: Int32Array,
+  data: DataView,
   hints: ExtentHints,
   node: number,
   offset: number,
   sequence: number,
 ): boolean {
-  if (node === 0 || !nodes.isNewestPut(node, sequence)) return false
-  const baseOffset = nodes.numberKey(node)
-  const lastOffset = lastOffsetAt(arena.data, numberValueStart(node))
+  if (node === 0 || !isNewestPut(words, node, sequence)) return false
+  const baseOffset = numberKey(words, node)
+  const lastOffset = lastOffsetAt(data, numberValueStart(node))
   if (offset < baseOffset || offset > lastOffset) return false
-  hints.noteFound(arena.atomics, node, baseOffset, lastOffset)
+  hints.noteFound(words, node, baseOffset, lastOffset)
   return true
 }
 
 /** The oldest version of the last key at or before the offset; 0 when there is none. */
 function lastRow(memtable: Memtable, hints: ExtentHints, near: number, offset: number): number {
-  const { nodes } = memtable
-  if (near !== 0 && nodes.numberKey(near) <= offset) {
-    const next = nodes.next(near)
-    if (next === 0 || nodes.numberKey(next) > offset) return near
+  const words = memtable.arena.atomics
+  if (near !== 0 && numberKey(words, near) <= offset) {
+    const next = memtable.nodes.next(near)
+    if (next === 0 || numberKey(words, next) > offset) return near
   }
   hints.noteMiss(memtable)
   return memtable.seekBefore(hints.list, after.setNumber(offset + 1))
 }
 
 /** Up to which base offset a last row that does not hold the offset hides older sources. */
-function hiddenBy({ nodes }: Memtable, node: number, sequence: number): number {
+function hiddenBy({ nodes, arena }: Memtable, node: number, sequence: number): number {
   if (node === 0) return -1
   if (nodes.isSuperseded(node) || nodes.sequenceOf(node) > sequence) return ALL_HIDDEN
-  return nodes.isDelete(node) ? nodes.numberKey(node) : -1
+  return nodes.isDelete(node) ? numberKey(arena.atomics, node) : -1
 }
 
 // ---------------------------------------------------------------- batches
@@ -121,19 +116,18 @@ const rows = new Int32Array(WINDOW)
 const entries = new Int32Array(WINDOW)
 const nears = new Int32Array(WINDOW)
 const hintsOf: ExtentHints[] = new Array(WINDOW)
-/** Cleared after each window: they would keep the memory of memtables. */
+/** Cleared after each round: they would keep the memory of memtables. */
 const wordsOf: (Int32Array | undefined)[] = new Array(WINDOW).fill(undefined)
 
-/** Answers the open rows of a batch that memtables have, and leaves open those for the tables. */
-export function extentsInMemtables(batch: LookupBatch): void {
-  const { shards, shardOf, places, open } = batch
+/**
+ * Answers the open rows of a batch that memtables have, and leaves open those for the tables.
+ * @param rounds the most memtables that a shard has
+ */
+export function extentsInMemtables(batch: LookupBatch, rounds: number): void {
+  const { places, open, openCount } = batch
   let loaded = 0
-  for (let at = 0; at < batch.openCount; at++) loaded ^= places[open[at]].touch()
+  for (let at = 0; at < openCount; at++) loaded ^= places[open[at]].touch()
   touched[0] = loaded
-  let rounds = 0
-  for (let at = 0; at < batch.openCount; at++) {
-    rounds = Math.max(rounds, shards[shardOf[open[at]]].memtables.length)
-  }
   for (let age = 0; age < rounds && batch.openCount > 0; age++) {
     const count = beginSearches(batch, age)
     findNodes(batch, count)
@@ -196,14 +190,19 @@ function endSearches(batch: LookupBatch, age: number, count: number): void {
     const row = rows[at]
     const { memtables, sequence } = shards[shardOf[row]]
     const memtable = memtables[age]
-    const node = holderOf(memtable, hintsOf[at], nears[at], offsets[row], sequence)
-    if (node > 0) {
-      const { nodes, arena } = memtable
-      batch.meetHolder(row, nodes.numberKey(node), arena.data, numberValueStart(node))
-      continue
+    const { atomics: words, data } = memtable.arena
+    const hints = hintsOf[at]
+    const offset = offsets[row]
+    let node = nears[at]
+    if (!holds(words, data, hints, node, offset, sequence)) {
+      node = lastRow(memtable, hints, node, offset)
+      if (!holds(words, data, hints, node, offset, sequence)) {
+        const hidden = hiddenBy(memtable, node, sequence)
+        batch.meetDelete(row, hidden)
+        if (hidden !== ALL_HIDDEN) open[batch.openCount++] = row
+        continue
+      }
     }
-    const hidden = hiddenBy(memtable, -node | 0, sequence)
-    batch.meetDelete(row, hidden)
-    if (hidden !== ALL_HIDDEN) open[batch.openCount++] = row
+    batch.meetHolder(row, numberKey(words, node), data, numberValueStart(node))
   }
 }

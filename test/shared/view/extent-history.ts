@@ -58,7 +58,7 @@ export function lookUpBatch(
     batch.set(row, 0, place, offset)
     batch.open[batch.openCount++] = row
   }
-  extentsInMemtables(batch)
+  extentsInMemtables(batch, used.length)
   const open = batch.open.subarray(0, batch.openCount)
   return queries.map(
     (_, row) => found[row] ?? (open.includes(row) ? batch.deletedAt[row] : Infinity),

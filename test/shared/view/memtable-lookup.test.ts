@@ -10,7 +10,7 @@ import { KeyBuilder } from '../../../src/codec/keys.ts'
 import { locateExtent } from '../../../src/codec/located-extent.ts'
 import type { ExtentsPlace } from '../../../src/shared/memtable/extents-place.ts'
 import { Memtable } from '../../../src/shared/memtable/memtable.ts'
-import { SearchKey } from '../../../src/shared/memtable/row-nodes.ts'
+import { numberKey, SearchKey } from '../../../src/shared/memtable/row-nodes.ts'
 import { ALL_HIDDEN, extentInMemtables } from '../../../src/shared/view/memtable-lookup.ts'
 import { Random } from '../../support/random.ts'
 import { withWatchedWords } from '../memtable/watched-words.ts'
@@ -43,7 +43,7 @@ function plainWay(
     const node = list && memtable.seekBefore(list, new SearchKey().setNumber(offset + 1))
     if (node === 0) continue
     if (nodes.isSuperseded(node) || nodes.sequenceOf(node) > sequence) return ALL_HIDDEN
-    const base = nodes.numberKey(node)
+    const base = numberKey(arena.atomics, node)
     if (nodes.isDelete(node)) deletedAt = Math.max(deletedAt, base)
     else {
       const extent = locateExtent(arena.data, nodes.valueStart(node), base)
