@@ -25,7 +25,12 @@ const BUCKETS = ['minio', 'seaweedfs', 'ceph', 'directory', 'mock'] as const
 const CODEC_NAMES = Object.keys(CODECS) as CodecName[]
 const BATCHES = 15
 /** By codec: the most time of the main thread for producing, against that of JUDGED_BESIDE. */
-const MAIN_RATIOS_MAX = { none: 0.7, lz4: 0.4, zstd: 0.4, gzip: 0.5 }
+const MAIN_RATIOS_MAX: Partial<Record<CodecName, number>> = {
+  none: 0.7,
+  lz4: 0.4,
+  zstd: 0.4,
+  gzip: 0.5,
+}
 const JUDGED_BESIDE = '0.3.0'
 
 interface Settings {
@@ -143,8 +148,9 @@ class Scene implements AsyncDisposable {
     }
     const roundOf = (step: 'produce' | 'consume') => (subject: Subject, at: number) =>
       subject.measure(async () => (await this.#clients[at][step](mebibytes * MIB)) / 1e6)
-    const target = { ...atMost('main us', MAIN_RATIOS_MAX[codec]), beside: FIRST_BUILD }
-    const targets = versionOf(builds[0]) === JUDGED_BESIDE ? [target] : undefined
+    const ratioMax = versionOf(builds[0]) === JUDGED_BESIDE ? MAIN_RATIOS_MAX[codec] : undefined
+    const targets =
+      ratioMax === undefined ? undefined : [{ ...atMost('main us', ratioMax), beside: FIRST_BUILD }]
     await this.#compare('produce', 'MB', roundOf('produce'), targets)
     if (!this.#run.wants('backlog')) return
     // The backlog must end before the tail cache, though each round reads up to a fetch too much.

@@ -62,7 +62,7 @@ export function isWhole(
   return at === bytes.length && offset <= lastOffset + 1
 }
 
-/** Checks the batches that begin from `from` to before `until`. @returns where the intact ones end */
+/** Checks the batches that begin in [from, until). @returns where the intact ones end */
 export function intactEnd(bytes: Buffer, from: number, until: number): number {
   let at = from
   while (at < until && bytes.length - at >= BATCH_HEADER_BYTES) {
