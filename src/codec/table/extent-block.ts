@@ -21,7 +21,7 @@ export const IS_DELETE = -1
 /** In place of a value: the row is above the sequence, or is damaged. */
 export const NEEDS_CURSOR = -2
 
-export type BlockMemory = Pick<BlockBytes, 'bytes' | 'view'>
+type BlockMemory = Pick<BlockBytes, 'bytes' | 'view'>
 
 /**
  * The number of rows, and how many bytes of an extent's key are in its row, behind prefix and head.
@@ -40,7 +40,7 @@ export function rowCountOf(shape: number): number {
 }
 
 /** Whether base offsets are partly in the rows, as in a block with several partitions. */
-export function isMixed(shape: number): boolean {
+function isMixed(shape: number): boolean {
   return (shape & REST_MASK) !== 0
 }
 

@@ -6,7 +6,7 @@
  *   a line for each partition, in key order:
  *   20 topic partition | u64 deletedBefore | u64 firstPut, both big-endian as in keys
  */
-import { ByteWriter, compareBytes } from '../bytes.ts'
+import { ByteWriter, compareKeys, scratchCopyOf } from '../bytes.ts'
 import { corruption } from '../errors.ts'
 import { getU64be, putU64be, TP_BYTES } from '../keys.ts'
 
@@ -73,6 +73,7 @@ export class ExtentStartsBuilder {
 
 export class ExtentStarts {
   readonly section: Uint8Array
+  readonly #view: DataView
 
   /** Borrows `section`. @throws CORRUPTION when it ends within a line */
   constructor(section: Uint8Array) {
@@ -80,16 +81,18 @@ export class ExtentStarts {
       throw corruption(`the starts of extents have ${section.length} bytes`)
     }
     this.section = section
+    this.#view = new DataView(section.buffer, section.byteOffset, section.length)
   }
 
   /** Undefined: only the blocks tell. */
   of(tp: Uint8Array): ExtentStart | undefined {
     const { section } = this
+    const key = scratchCopyOf(tp)
     let [low, high] = [0, section.length / LINE_BYTES]
     while (low < high) {
       const middle = (low + high) >>> 1
       const at = middle * LINE_BYTES
-      const order = compareBytes(section.subarray(at, at + TP_BYTES), tp)
+      const order = compareKeys(this.#view, at, TP_BYTES, key, TP_BYTES)
       if (order === 0) {
         const deletedBefore = getU64be(section, at + TP_BYTES)
         return { deletedBefore, firstPut: getU64be(section, at + TP_BYTES + 8) }

@@ -25,6 +25,11 @@ const MISSES_MAX = 8
 /** ...but one in so many is tried here, to find out when the cache has its blocks again. */
 const TRIED_ONE_IN = 32
 
+interface MissedBlock {
+  readonly memory: TableMemory
+  readonly number: number
+}
+
 export class CachedBlocks implements BlockSource {
   /** Direct lookups use it between reads. */
   cache: BlockCacheReader
@@ -35,7 +40,7 @@ export class CachedBlocks implements BlockSource {
   /** Whether the read under way, or the last one, has taken a block from a file. */
   hasReadFiles = false
   /** The block that the last read has missed. */
-  #missed: { memory: TableMemory; number: number } | undefined
+  #missed: MissedBlock | undefined
   /** Whether the read under way has used the cache: most end in memtables. */
   #hasBegun = false
   #misses = 0
@@ -65,6 +70,13 @@ export class CachedBlocks implements BlockSource {
   /** A direct lookup has found its block. */
   noteHit(): void {
     this.#misses = 0
+    this.#missed = undefined
+  }
+
+  /** A direct lookup has missed this block of a whole table. */
+  noteMiss(block: MissedBlock): void {
+    this.#misses++
+    this.#missed = block
   }
 
   /** Blocks are good until end(). Never nested. */

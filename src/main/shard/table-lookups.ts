@@ -9,18 +9,20 @@
 import type { ExtentLocation } from '../../api.ts'
 import { locateExtent } from '../../codec/located-extent.ts'
 import type { ExtentsPlace } from '../../shared/memtable/extents-place.ts'
-import { HOLDS_KEPT } from '../../shared/tables/block-cache.ts'
+import { type BlockCacheReader, HOLDS_KEPT } from '../../shared/tables/block-cache.ts'
 import { ColdRead } from '../../shared/tables/cold-read.ts'
 import { FOUND } from '../../shared/tables/offset-lookup.ts'
 import {
   AIMED,
-  addresses,
   aim,
   baseOffsets,
-  guessRowStart,
+  begin,
+  expectRow,
+  GOES_ON,
+  missedBlock,
   NEEDS_SEARCH,
-  offsets,
-  ROW_BYTES,
+  NOT_CACHED,
+  renumber,
   seek,
   valueAt,
 } from '../../shared/view/direct-lookups.ts'
@@ -53,21 +55,20 @@ export function extentInCachedTables(
   if (tables === OpenTables.EMPTY) return undefined
   const { cache } = blocks
   const { frames } = cache
-  offsets[0] = offset
-  if (aim(0, tables, place, frames) === AIMED) {
-    const { bytes } = frames
-    const row = guessRowStart(0, frames)
-    touched[0] = bytes[addresses[0]] ^ bytes[addresses[1]] ^ bytes[row] ^ bytes[row + ROW_BYTES]
-    const isSought = seek(0, tables, cache, 0) && baseOffsets[0] > deletedAt
-    const value = isSought ? valueAt(0, place, frames, sequence) : -1
-    const found = value < 0 ? undefined : locateExtent(frames.view, value, baseOffsets[0])
-    cache.end()
-    if (found !== undefined) {
-      blocks.noteHit()
-      return found
-    }
+  begin(0, offset, deletedAt)
+  let step: number = GOES_ON
+  while (step === GOES_ON) {
+    step = aim(0, tables, place, frames)
+    if (step !== AIMED) break
+    frames.loadExpected()
+    step = seek(0, tables, cache, 0) ? valueAt(0, place, frames, sequence) : NEEDS_SEARCH
   }
-  return searchOne(tables, blocks, place, offset, sequence, deletedAt)
+  const found = step < 0 ? undefined : locateExtent(frames.view, step, baseOffsets[0])
+  cache.end()
+  if (step === NEEDS_SEARCH) return searchOne(tables, blocks, place, offset, sequence, deletedAt)
+  if (step !== NOT_CACHED) blocks.noteHit()
+  else if (blocks.isWorthTrying) blocks.noteMiss(missedBlock(0, tables))
+  return found
 }
 
 /** Apart from its caller, whose variables would else be kept in a context for the closure. */
@@ -77,58 +78,68 @@ const searchOne: typeof extentInCachedTables = (tables, blocks, ...query) =>
 /** Answers the open rows of a batch that cached blocks have. */
 export function extentsInCachedTables(batch: Batch): void {
   leftCount = 0
-  loadTrails(batch)
-  aimAll(batch)
-  const count = batch.openCount
-  load(batch, 0, count)
-  for (let from = 0; from < count; from += HOLDS_KEPT) {
-    const to = Math.min(from + HOLDS_KEPT, count)
-    seekAll(batch, from, to)
-    load(batch, from, to)
-    answerAll(batch, from, to)
-  }
-  for (let at = 0; at < count; at++) batch.shards[batch.shardOf[batch.open[at]]].blocks.cache.end()
+  beginAll(batch)
+  while (batch.openCount > 0) askNextTables(batch)
   for (let at = 0; at < leftCount; at++) searchRow(batch, left[at])
 }
 
-function loadTrails({ open, openCount, places }: Batch): void {
+/** Also loads the trails. */
+function beginAll({ open, openCount, places, offsets, deletedAt }: Batch): void {
   let loaded = 0
   for (let at = 0; at < openCount; at++) {
-    const { trail } = places[open[at]]
+    const row = open[at]
+    const { trail } = places[row]
     loaded += trail[0] + trail[trail.length >> 1] + trail[trail.length - 1]
+    begin(at, offsets[row], deletedAt[row])
   }
   touched[0] = loaded
 }
 
-/** Keeps the rows open that have their block in the cache. */
-function aimAll(batch: Batch): void {
+/** Asks one table for each open row, and keeps those open that go on. */
+function askNextTables(batch: Batch): void {
+  const caches = aimAll(batch)
+  const count = batch.openCount
+  batch.openCount = 0
+  loadExpected(caches)
+  for (let from = 0; from < count; from += HOLDS_KEPT) {
+    const to = Math.min(from + HOLDS_KEPT, count)
+    seekAll(batch, from, to)
+    loadExpected(caches)
+    answerAll(batch, from, to)
+  }
+  for (const cache of caches) cache.end()
+}
+
+/** Keeps the rows open that have their block in the cache. @returns the caches that they use */
+function aimAll(batch: Batch): BlockCacheReader[] {
+  const caches: BlockCacheReader[] = []
   const { open, openCount, shards, shardOf, places } = batch
   let count = 0
   for (let at = 0; at < openCount; at++) {
     const row = open[at]
     const { tables, blocks } = shards[shardOf[row]]
     if (tables === OpenTables.EMPTY) continue
-    offsets[count] = batch.offsets[row]
-    const outcome = aim(count, tables, places[row], blocks.cache.frames)
-    if (outcome === AIMED) open[count++] = row
-    else if (outcome === NEEDS_SEARCH) left[leftCount++] = row
+    if (count !== at) renumber(at, count)
+    const { cache } = blocks
+    const outcome = aim(count, tables, places[row], cache.frames)
+    if (outcome === NEEDS_SEARCH) left[leftCount++] = row
+    if (outcome !== AIMED) continue
+    open[count++] = row
+    if (!caches.includes(cache)) caches.push(cache)
   }
   batch.openCount = count
+  return caches
 }
 
-function load({ open, shards, shardOf }: Batch, from: number, to: number): void {
-  let loaded = 0
-  for (let at = from; at < to; at++) {
-    const { bytes } = shards[shardOf[open[at]]].blocks.cache.frames
-    loaded ^= bytes[addresses[2 * at]] ^ bytes[addresses[2 * at + 1]]
-  }
-  touched[0] = loaded
+function loadExpected(caches: readonly BlockCacheReader[]): void {
+  for (const { frames } of caches) frames.loadExpected()
 }
 
 function seekAll({ open, shards, shardOf }: Batch, from: number, to: number): void {
   for (let at = from; at < to; at++) {
     const { tables, blocks } = shards[shardOf[open[at]]]
-    if (!seek(at, tables, blocks.cache, at - from)) baseOffsets[at] = -1
+    if (seek(at, tables, blocks.cache, at - from)) expectRow(at, blocks.cache.frames)
+    else baseOffsets[at] = -1
   }
 }
 
@@ -138,9 +149,13 @@ function answerAll(batch: Batch, from: number, to: number): void {
     const row = open[at]
     const { blocks, sequence } = shards[shardOf[row]]
     const { frames } = blocks.cache
-    const value = baseOffsets[at] < 0 ? -1 : valueAt(at, places[row], frames, sequence)
-    if (value < 0) left[leftCount++] = row
-    else batch.meetHolder(row, baseOffsets[at], frames.view, value)
+    const step = baseOffsets[at] < 0 ? NEEDS_SEARCH : valueAt(at, places[row], frames, sequence)
+    if (step >= 0) batch.meetHolder(row, baseOffsets[at], frames.view, step)
+    else if (step === NEEDS_SEARCH) left[leftCount++] = row
+    else {
+      renumber(at, batch.openCount)
+      open[batch.openCount++] = row
+    }
   }
 }
 

@@ -14,8 +14,8 @@
  *  1. A frame's bytes never change while a slot names the frame.
  *  2. A block from the worker's get() is good until the next beginRequest(): the frames that a
  *     request uses are pinned.
- *  3. A block from a reader's get() is good until end(). The reader writes the frame into its
- *     holds, and then finds that the slot still names it. The worker clears the slot, and then
+ *  3. A block from a reader's get() or hold() is good until end(). The reader writes the frame into
+ *     its holds, and then finds that the slot still names it. The worker clears the slot, and then
  *     finds the frame in no holds. Atomics order both (Michael, "Hazard Pointers", 2004).
  *  4. A reader holds at most HOLDS frames, and copies further blocks. So one that stalls or is
  *     terminated keeps no other frame from being used.
@@ -66,6 +66,11 @@ const SMALL_SHARE = 0.1
 /** More than a table has blocks and pages. */
 const BLOCKS_MAX = 2 ** 22
 
+/** The addresses that a thread notes for loading ahead. Further ones are dropped. */
+const EXPECTED_MAX = 256
+/** Never read. Writing here keeps the compiler from dropping the loads ahead. */
+const touched = new Int32Array(1)
+
 export interface BlockCacheStats {
   frames: number
   hits: number
@@ -83,6 +88,8 @@ export class Frames {
   readonly view: DataView
   readonly #sizes: Uint16Array
   readonly #framesAt: number
+  readonly #expected = new Uint32Array(EXPECTED_MAX)
+  #expectedCount = 0
 
   constructor(memory: SharedArrayBuffer) {
     this.bytes = new Uint8Array(memory)
@@ -106,6 +113,21 @@ export class Frames {
 
   shapeOf(frame: number): number {
     return this.#sizes[2 * frame + 1]
+  }
+
+  /** Notes an address for loadExpected(). That needs no hold, since nobody looks at the byte. */
+  expect(address: number): void {
+    if (this.#expectedCount < EXPECTED_MAX) this.#expected[this.#expectedCount++] = address
+  }
+
+  /** The loop is so short that the processor waits for all its cache misses at once. */
+  loadExpected(): void {
+    const { bytes } = this
+    const expected = this.#expected
+    let loaded = 0
+    for (let at = this.#expectedCount; at > 0; ) loaded ^= bytes[expected[--at]]
+    touched[0] = loaded
+    this.#expectedCount = 0
   }
 
   blockIn(frame: number): BlockBytes {

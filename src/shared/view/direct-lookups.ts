@@ -1,7 +1,7 @@
 /**
- * The plain case of lookups in tables, for readers of the block cache: the first table that has to
- * be asked has the extent, in one version, in a cached block. Such a lookup compares only numbers,
- * makes no object, and asks no filter and no index. All others are left to a TableSearch.
+ * The plain case of lookups in tables, for readers of the block cache: the tables are whole, their
+ * blocks are cached, and the rows have one version. Such a lookup compares only numbers, makes no
+ * object, and asks no filter and no index. All others are left to a TableSearch.
  *
  * A lookup mostly waits for memory. What leads to a block is small, and stays in the processor's
  * caches: the partition's trail (extent-trail.ts), and the table's bounds and slots. Blocks do not.
@@ -11,7 +11,7 @@
  *     ends of the block tell about where it is. A consumer that reads on gets the row behind its
  *     last one. The block's head is not needed, since the cache keeps its shape.
  *  2. seek() holds the block, and searches its lines from the guess on.
- *  3. valueAt() checks the row.
+ *  3. valueAt() checks the row, by the rules of offset-lookup.ts. The lookup may have to go on.
  *
  * Invariant: before seek(), a frame's bytes and shape only tell what to load, since the worker may
  * be filling it with another block. All that decides is read under the hold (block-cache.ts).
@@ -19,7 +19,7 @@
 import { lastOffsetAt } from '../../codec/located-extent.ts'
 import {
   baseOffsetOf,
-  isMixed,
+  IS_DELETE,
   lineOf,
   rowAtOrBefore,
   rowCountOf,
@@ -42,6 +42,7 @@ import {
   LEAST,
   LOW_BLOCK,
   lastDeletePassed,
+  NEXT_RUN,
   stopFor,
   TABLE,
   trailOf,
@@ -50,15 +51,19 @@ import {
 import { WINDOW } from './lookup-batch.ts'
 import type { OpenTables } from './open-tables.ts'
 
-/** The results of aim(). */
+/** The results of the steps. */
 export const AIMED = 0
-export const NEEDS_SEARCH = 1
-export const NOT_CACHED = 2
+export const NEEDS_SEARCH = -1
+export const NOT_CACHED = -2
+/** The next aim() asks an older table. */
+export const GOES_ON = -3
 
 /** The state of up to WINDOW lookups. Scratch; calls never nest. */
-export const offsets: Float64Array = new Float64Array(WINDOW)
+const offsets = new Float64Array(WINDOW)
+const deletedAts = new Float64Array(WINDOW)
+const stops = new Int32Array(WINDOW)
 export const baseOffsets: Float64Array = new Float64Array(WINDOW)
-/** Extents with a lesser base offset are hidden by a delete, or have a newer version before. */
+/** A row with a lesser base offset has a newer version in the block before. */
 const leastBases = new Float64Array(WINDOW)
 const tableNumbers = new Int32Array(WINDOW)
 const blockNumbers = new Int32Array(WINDOW)
@@ -67,14 +72,30 @@ const frameNumbers = new Int32Array(WINDOW)
 const firstRows = new Int32Array(WINDOW)
 const endRows = new Int32Array(WINDOW)
 const rows = new Int32Array(WINDOW)
-/** Addresses in the cache, for loading ahead: two for each lookup. */
-export const addresses: Float64Array = new Float64Array(2 * WINDOW)
+/** Where the row begins in its block. */
+const rowStarts = new Int32Array(WINDOW)
+/** About the bytes of an extent's row that an answer needs. */
+const ROW_BYTES = 44
 
-/** Begins lookup `at`, whose offset is set. Its addresses become those that seek() begins with. */
+/** Begins a lookup with the number `at`. @param deletedAt what the memtables have told */
+export function begin(at: number, offset: number, deletedAt: number): void {
+  offsets[at] = offset
+  deletedAts[at] = deletedAt
+  stops[at] = FIRST_STOP
+}
+
+/** Gives a lookup another number before its next aim(). */
+export function renumber(from: number, to: number): void {
+  offsets[to] = offsets[from]
+  deletedAts[to] = deletedAts[from]
+  stops[to] = stops[from]
+}
+
+/** Tells `frames` to expect the guessed line and row. */
 export function aim(at: number, tables: OpenTables, place: ExtentsPlace, frames: Frames): number {
   const trail = trailOf(place, tables)
   const offset = offsets[at]
-  const stop = stopFor(trail, FIRST_STOP, offset)
+  const stop = stopFor(trail, stops[at], offset)
   if (stop === trail.length) return NEEDS_SEARCH
   const table = trail[stop + TABLE] | 0
   const { memory } = tables.all[table]
@@ -84,6 +105,8 @@ export function aim(at: number, tables: OpenTables, place: ExtentsPlace, frames:
   memory.markUsed()
   const bounds = memory.offsetBounds
   const block = blockFor(bounds, low, high, offset)
+  tableNumbers[at] = table
+  blockNumbers[at] = block
   const frame = memory.slots[block] - 1
   if (frame < 0) return NOT_CACHED
   const shape = frames.shapeOf(frame)
@@ -100,35 +123,36 @@ export function aim(at: number, tables: OpenTables, place: ExtentsPlace, frames:
     row = first + ((((offset - from) / (to - from)) * (end - first)) | 0)
   }
   row = Math.max(first, Math.min(row, end - 1))
-  leastBases[at] =
-    stop === FIRST_STOP ? from : Math.max(from, lastDeletePassed(trail, stop, offset) + 1)
-  tableNumbers[at] = table
-  blockNumbers[at] = block
-  frameNumbers[at] = frame
+  if (stop !== stops[at]) {
+    deletedAts[at] = Math.max(deletedAts[at], lastDeletePassed(trail, stop, offset))
+  }
+  stops[at] = trail[stop + NEXT_RUN]
+  leastBases[at] = from
   firstRows[at] = first
   endRows[at] = knownEnd
   rows[at] = row
-  const line = frames.startOf(frame) + lineOf(shape, row)
-  addresses[2 * at] = line - 8
-  addresses[2 * at + 1] = isMixed(shape) ? guessRowStart(at, frames) : line + 19
+  const start = frames.startOf(frame)
+  const count = rowCountOf(shape)
+  const linesEnd = lineOf(shape, count)
+  // As if all rows were equally long.
+  const rowStart = start + linesEnd + ((((frames.lengthOf(frame) - linesEnd) * row) / count) | 0)
+  frames.expect(start + lineOf(shape, row - 1))
+  frames.expect(start + lineOf(shape, row + 2) - 1)
+  frames.expect(rowStart)
+  frames.expect(rowStart + ROW_BYTES)
   return AIMED
 }
 
-/** Where the guessed row would begin if all rows of its block were equally long. */
-export function guessRowStart(at: number, frames: Frames): number {
-  const frame = frameNumbers[at]
-  const shape = frames.shapeOf(frame)
-  const count = rowCountOf(shape)
-  const linesEnd = lineOf(shape, count)
-  const before = (((frames.lengthOf(frame) - linesEnd) * rows[at]) / count) | 0
-  return frames.startOf(frame) + linesEnd + before
+/** The block for which aim() has said NOT_CACHED. */
+export function missedBlock(
+  at: number,
+  { all }: OpenTables,
+): { memory: TableMemory; number: number } {
+  return { memory: all[tableNumbers[at]].memory as TableMemory, number: blockNumbers[at] }
 }
 
-/** About the bytes of an extent's row that an answer needs. */
-export const ROW_BYTES = 44
-
 /**
- * Finds the row, after aim(). Its addresses become those that valueAt() reads.
+ * Finds the row, after aim().
  * @param hold of the reader; its block before is not used any more
  * @returns false: it needs a search
  */
@@ -158,12 +182,18 @@ export function seek(
   baseOffsets[at] = base
   frameNumbers[at] = frame
   rows[at] = row
-  addresses[2 * at] = rowStart
-  addresses[2 * at + 1] = rowStart + ROW_BYTES
+  rowStarts[at] = rowStart - start
   return true
 }
 
-/** Where the row's value begins in the cache, after seek(). Negative: it needs a search. */
+/** Tells `frames` to expect the row that seek() has found. */
+export function expectRow(at: number, frames: Frames): void {
+  const rowStart = frames.startOf(frameNumbers[at]) + rowStarts[at]
+  frames.expect(rowStart)
+  frames.expect(rowStart + ROW_BYTES)
+}
+
+/** Where the row's value begins in the cache, after seek(). Else GOES_ON or NEEDS_SEARCH. */
 export function valueAt(
   at: number,
   { trail }: ExtentsPlace,
@@ -171,11 +201,23 @@ export function valueAt(
   sequence: number,
 ): number {
   const frame = frameNumbers[at]
-  const end = frames.startOf(frame) + frames.lengthOf(frame)
-  const value = valueStartOf(frames.bytes, addresses[2 * at], end, frames.shapeOf(frame), sequence)
-  if (value < 0) return -1
+  const start = frames.startOf(frame)
+  const end = start + frames.lengthOf(frame)
+  const value = valueStartOf(
+    frames.bytes,
+    start + rowStarts[at],
+    end,
+    frames.shapeOf(frame),
+    sequence,
+  )
+  if (value === IS_DELETE) {
+    deletedAts[at] = Math.max(deletedAts[at], baseOffsets[at])
+    return GOES_ON
+  }
+  if (value < 0) return NEEDS_SEARCH
   const lastOffset = lastOffsetAt(frames.view, value)
-  if (lastOffset < offsets[at]) return -1
+  if (lastOffset < offsets[at]) return GOES_ON
+  if (baseOffsets[at] <= deletedAts[at]) return NEEDS_SEARCH
   trail[LAST_FROM] = baseOffsets[at]
   trail[LAST_TO] = lastOffset + 1
   trail[LAST_ROW] = rows[at]

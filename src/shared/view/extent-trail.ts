@@ -10,7 +10,6 @@
  *  2. A fact is learned from memory or a block that a lookup needs anyway. Nothing is read for it.
  *  3. A trail's size depends on the number of tables, not on that of blocks or extents.
  */
-import { compareBytes } from '../../codec/bytes.ts'
 import { hasPrefix, isExtentKey, KeyBuilder, keyNumber } from '../../codec/keys.ts'
 import type { BlockBytes } from '../../codec/table/block-cursor.ts'
 import {
@@ -163,7 +162,7 @@ export function learnBlocks(trail: Trail, stop: number, tp: Uint8Array, memory: 
   const high = Math.min(memory.findBlock(keys.extent(tp, Number.MAX_SAFE_INTEGER)), lastOfAll)
   const low = Math.min(memory.findBlock(prefix), high)
   // The prefix itself is the separator when the rows begin with the next block.
-  const isBefore = low < high && compareBytes(memory.separator(low), prefix) === 0
+  const isBefore = low < high && memory.isSeparator(low, prefix)
   trail[stop + LOW_BLOCK] = isBefore ? low + 1 : low
   trail[stop + HIGH_BLOCK] = high
 }

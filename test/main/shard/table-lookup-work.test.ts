@@ -155,11 +155,29 @@ for (const [name, sizeOf] of Object.entries({ even, uneven })) {
   })
 }
 
-test('a lookup mostly waits once: at any offset of even extents, and when it reads on', t => {
+test('a lookup mostly waits once: at any offset of even extents, and when it reads on', () => {
   const [regular, irregular] = [warmScene(even), warmScene(uneven)]
   const waits = [waitsOf(regular, uniform(regular, 500)), waitsOf(irregular, inOrder(irregular))]
-  t.diagnostic(`${waits}`)
   for (const one of waits) assert.ok(one < 1.5, `${one} waits`)
+})
+
+test('a lookup goes on behind a table whose rows are about other offsets, without a search', t => {
+  const scene = warmScene(even)
+  const { shard, tables, logs } = scene
+  const { place, extents } = logs[0]
+  // One extent in place of two.
+  const [first, second] = extents.splice(0, 2)
+  const { row } = extentRow(place.tp, first.baseOffset, second.lastOffset, 10 ** 6)
+  const replaced = [row, deleteRow(place.tp, second.baseOffset, 10 ** 6 + 1)]
+  shard.install([shard.newTable(replaced, 0, 8192), ...tables])
+  shard.warm()
+  const queries = inOrder(scene).slice(0, 64)
+  const expected = queries.map(({ extent }) => extent)
+  findOne(queries[0])
+  for (const lookUp of [() => queries.map(findOne), () => findBatch(queries)]) {
+    const { searches, blocks } = workOf(t, scene, 64, () => assert.deepEqual(lookUp(), expected))
+    assert.deepEqual({ searches, blocks }, { searches: 0, blocks: 2 })
+  }
 })
 
 test('what a trail has learned outlives a flush, and its size goes by the tables', t => {
