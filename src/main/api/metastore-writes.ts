@@ -134,13 +134,14 @@ export abstract class MetastoreWrites extends MetastoreReads {
     const { requestId, leaderTerm, bits } = checkedOptions
     expectOneShard(leaderTerm, checked.shards.length)
     const all = checked.records === undefined ? bits : bits | WRITE_OPTION.records
-    const writes = checked.shards.map(shard => {
+    const writeOf = (shard: number): ShardWrite => {
       const put = (out: ByteWriter): void => checked.put(out, shard)
       return { shard, bytes: encodeWrite(WRITE_KIND.addObjects, requestId, put, all, leaderTerm) }
-    })
+    }
     const read = options?.skipRefused === true ? withRefused(readAdded) : readAdded
-    const results = await this.#writeEach(writes, read, checkedOptions)
-    if (results.length === 1) return results[0]
+    const { shards } = checked
+    if (shards.length === 1) return await this.#writeOne(writeOf(shards[0]), read, checkedOptions)
+    const results = await this.#writeEach(shards.map(writeOf), read, checkedOptions)
     const correctedNextOffsets = results.flatMap(result => result.correctedNextOffsets)
     return { correctedNextOffsets, ...joinRefused(results) }
   }
@@ -287,16 +288,23 @@ export abstract class MetastoreWrites extends MetastoreReads {
     return await this.#writeEach(writes, read, options)
   }
 
+  #writeOne<T>(
+    write: ShardWrite,
+    decode: (reader: ByteReader) => T,
+    { requestId, limits }: CheckedWriteOptions,
+  ): Promise<T> {
+    return within(limits, this.#write(write, decode, requestId !== undefined, limits))
+  }
+
   /** Writes to several shards in parallel. Results are in the order of the writes. */
   async #writeEach<T>(
     writes: readonly ShardWrite[],
     decode: (reader: ByteReader) => T,
-    { requestId, limits }: CheckedWriteOptions,
+    options: CheckedWriteOptions,
   ): Promise<T[]> {
+    if (writes.length === 1) return [await this.#writeOne(writes[0], decode, options)]
+    const { requestId, limits } = options
     const isRepeatable = requestId !== undefined
-    if (writes.length === 1) {
-      return [await within(limits, this.#write(writes[0], decode, isRepeatable, limits))]
-    }
     const parts = writes.map(write => ({
       shard: write.shard,
       result: this.#write(write, decode, isRepeatable, limits),

@@ -13,8 +13,10 @@ import { randomFill } from 'node:crypto'
 import { clock, sleep, type Timer } from '../../shared/clock.ts'
 import { SpareThread } from './spare-thread.ts'
 
-/** Between two looks at the calls that wait. */
-const LOOK_MS = 50
+/** Between two looks at the calls that wait. Each look wakes the main thread of a light load. */
+const LOOK_MS = 200
+/** A call that has waited so long may be in a jam. */
+const LONG_MS = 50
 /** The pool is jammed when a job has waited for so many steps. A late step counts once. */
 const JAM_STEPS = 10
 const STEP_MS = 10
@@ -28,13 +30,13 @@ type OnThread = (thread: SpareThread) => Promise<unknown>
 interface PoolCall {
   readonly onThread: OnThread
   readonly done: RepeatableDone
-  looks: number
+  readonly calledMs: number
 }
 
 export class PoolBypass {
   readonly #onJam: () => void
   /** Repeatable calls that wait for the pool alone. */
-  readonly #waiting = new Set<PoolCall>()
+  #waiting: PoolCall[] = []
   /** Calls in the pool that were made again, each with what tells of its end. */
   readonly #repeated = new Map<PoolCall, { ended: Promise<void>; tell: () => void }>()
   #lateError: Error | undefined
@@ -43,6 +45,7 @@ export class PoolBypass {
   #bypass: SpareThread | undefined
   #looking: Promise<void> | undefined
   #timer: Timer | undefined
+  #calledMs = 0
   #isClosed: boolean
 
   /** @param isEnabled false: all calls go to the pool */
@@ -61,17 +64,28 @@ export class PoolBypass {
       this.#callThread(this.#bypass, onThread, done, false)
       return
     }
-    const call: PoolCall = { onThread, done, looks: 0 }
-    this.#waiting.add(call)
+    this.#calledMs = clock.monotonicMs()
+    const call: PoolCall = { onThread, done, calledMs: this.#calledMs }
+    this.#waiting.push(call)
     this.#timer ??= clock.setInterval(() => this.#look(), LOOK_MS).unref()
     inPool(error => {
-      if (this.#waiting.delete(call)) done(error ?? this.#lateError ?? null)
+      if (this.#endWaiting(call)) done(error ?? this.#lateError ?? null)
       else {
         this.#lateError ??= error ?? undefined
         this.#repeated.get(call)?.tell()
         this.#repeated.delete(call)
       }
     })
+  }
+
+  /** @returns false if the call was made again on the thread */
+  #endWaiting(call: PoolCall): boolean {
+    const waiting = this.#waiting
+    const at = waiting.indexOf(call)
+    if (at < 0) return false
+    waiting[at] = waiting[waiting.length - 1]
+    waiting.pop()
+    return true
   }
 
   /** Makes a call that must happen only once. */
@@ -120,11 +134,12 @@ export class PoolBypass {
   }
 
   #look(): void {
-    if (this.#waiting.size === 0) {
+    const now = clock.monotonicMs()
+    if (this.#waiting.some(({ calledMs }) => now - calledMs >= LONG_MS)) void this.#lookForJam()
+    else if (this.#waiting.length === 0 && now - this.#calledMs >= LOOK_MS) {
       clock.clear(this.#timer)
       this.#timer = undefined
     }
-    for (const call of this.#waiting) if (++call.looks >= 2) void this.#lookForJam()
   }
 
   /** Resolves when the pool has done a job, or the thread has taken over. */
@@ -149,7 +164,7 @@ export class PoolBypass {
       this.#repeated.set(call, { ended, tell })
       this.#callThread(thread, call.onThread, call.done, true)
     }
-    this.#waiting.clear()
+    this.#waiting = []
     void this.#awaitEndOfJam()
   }
 

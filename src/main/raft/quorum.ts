@@ -20,8 +20,8 @@ export function majorityAcknowledged(voters: ReadonlySet<number>, of: Acknowledg
   for (const voter of voters) {
     const value = of(voter)
     let at = sorted.length
-    while (at > 0 && sorted[at - 1] > value) at--
-    sorted.splice(at, 0, value)
+    for (; at > 0 && sorted[at - 1] > value; at--) sorted[at] = sorted[at - 1]
+    sorted[at] = value
   }
   return sorted[(sorted.length - 1) >> 1]
 }

@@ -78,10 +78,12 @@ export class ResponsePump {
       return
     }
     this.#isListening = true
-    void rung.then(() => {
-      this.#isListening = false
-      this.#pump()
-    })
+    void rung.then(this.#onRung)
+  }
+
+  readonly #onRung = (): void => {
+    this.#isListening = false
+    this.#pump()
   }
 
   #lookInNextTurn(): void {

@@ -36,6 +36,7 @@ class Node implements AsyncDisposable {
   isBehind = false
   /** How often the owner was asked whether it is behind, as in every tick. */
   asked = 0
+  #ticks = 0
   readonly log: GroupLog
   readonly node: RaftNode
   readonly owner: GroupOwner
@@ -66,12 +67,18 @@ class Node implements AsyncDisposable {
       ...{ nodeId: 1, disk, logs: [this.log] },
       ...{ tickMs: TICK_MS, electionTicks: 10, hasLeases: false, shards: [SHARD_UUID] },
       logger: { ...SILENT, error: (_, told) => this.errors.push(told) },
+      health: { tick: () => void this.#ticks++, handicap: 0 },
       random: () => 0,
       others: () => [],
       now: () => performance.now(),
       send: (_, sent) => this.sent.push(sent),
       onFailure: error => this.failures.push(error),
     })
+  }
+
+  passTicks(count: number): Promise<void> {
+    const end = this.#ticks + count
+    return this.until(() => this.#ticks >= end)
   }
 
   static async start(voters: readonly number[]): Promise<Node> {
@@ -117,10 +124,9 @@ test('a message that proves a lost disk ends the node, not the process', async (
 test('a quiet leader without other members gets no ticks, and goes on when it has some', async () => {
   await using one = await Node.start([1])
   await one.until(() => one.committed.length === 1)
-  // Once for that entry, and in each tick of an election timeout.
-  await one.until(() => one.asked >= 11)
+  await one.passTicks(12)
   const { asked } = one
-  await sleep(20 * TICK_MS)
+  await one.passTicks(5)
   assert.equal(one.asked, asked)
   one.node.proposeChange(GROUP, {
     transition: 'auto',
