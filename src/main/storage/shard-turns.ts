@@ -9,6 +9,37 @@ const TIMERS_MAX = 16
 /** Its multiples, without the whole part, are spread evenly over 0 to 1, however many there are. */
 const GOLDEN_RATIO = 0.618034
 
+/** Shards with no more new bytes in an interval, all together, delay no call when they ship. */
+const LIGHT_BYTES_MAX = 1024 * 1024
+
+/**
+ * Under a light load, all shards take their turn with shard 0. A lone shipment runs cold code and
+ * wakes several threads many times; shipments side by side share that, and one check of the claim.
+ * At a change of the load a turn comes early, and never late.
+ * @param writtenBytes of all shards so far
+ * @returns takes the place of `onTurn`
+ */
+export function togetherWhileLight(
+  shards: number,
+  writtenBytes: () => number,
+  onTurn: (shard: number) => void,
+): (shard: number) => void {
+  let isTogether = true
+  let before = writtenBytes()
+  return shard => {
+    if (shard > 0) {
+      if (!isTogether) onTurn(shard)
+      return
+    }
+    const written = writtenBytes()
+    const isLight = written - before <= LIGHT_BYTES_MAX
+    const count = isLight || isTogether ? shards : 1
+    before = written
+    isTogether = isLight
+    for (let other = 0; other < count; other++) onTurn(other)
+  }
+}
+
 /**
  * @param intervalMs null: there are no turns
  * @returns the running loops, which the caller closes

@@ -16,7 +16,7 @@ import { FlushSchedule } from './flush-schedule.ts'
 import { ClusterListing } from './keeper-watch.ts'
 import type { NextNames } from './manifest-committer.ts'
 import { ShardStorage } from './shard-storage.ts'
-import { startShardTurns } from './shard-turns.ts'
+import { startShardTurns, togetherWhileLight } from './shard-turns.ts'
 import type { StorageContext, StorageCounts } from './storage-context.ts'
 import type { TailShipper } from './tail-shipper.ts'
 import { TransientRows } from './transient-rows.ts'
@@ -77,8 +77,13 @@ export class Storage {
     const led = this.#shards
     const { tailIntervalMs, garbageIntervalMs } = options
     const onFailure = (err: unknown): void => logger.warn({ err }, "a shard's turn failed")
+    const ship = (shard: number): void => led[shard]?.onTailTurn()
+    const written = (): number => shards.reduce((sum, { commit }) => sum + commit.proposedBytes, 0)
+    // More shards would wait for each other.
+    const onTailTurn =
+      led.length <= SHIPMENTS_MAX ? togetherWhileLight(led.length, written, ship) : ship
     this.#turns = [
-      ...startShardTurns(led.length, tailIntervalMs, i => led[i]?.onTailTurn(), onFailure),
+      ...startShardTurns(led.length, tailIntervalMs, onTailTurn, onFailure),
       ...startShardTurns(led.length, garbageIntervalMs, i => led[i]?.onGarbageTurn(), onFailure),
     ]
   }

@@ -1,12 +1,13 @@
 /**
  * Goal: each shard has one turn per interval, the turns are spread, and many shards need few timers.
+ * Under a light load they come together.
  * Method: mocked timers, advanced by one millisecond at a time.
  */
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setImmediate as nextTurn } from 'node:timers/promises'
-import { startShardTurns } from '../../../src/main/storage/shard-turns.ts'
+import { startShardTurns, togetherWhileLight } from '../../../src/main/storage/shard-turns.ts'
 import { mockClock } from '../../support/mock-clock.ts'
 
 const INTERVAL_MS = 500
@@ -31,3 +32,28 @@ for (const shards of [1, 8, 500]) {
     for (let i = 1; i < starts.length; i++) assert.ok(starts[i] - starts[i - 1] >= gapMsMin)
   })
 }
+
+test('light shards take their turns together, and no change of the load makes one late', () => {
+  let written = 0
+  let served: number[] = []
+  const onTurn = togetherWhileLight(
+    3,
+    () => written,
+    shard => served.push(shard),
+  )
+  /** @returns the shards that are served in each turn of an interval with so many new bytes */
+  const interval = (sizeBytes: number): string[] => {
+    written += sizeBytes
+    return [0, 1, 2].map(shard => {
+      served = []
+      onTurn(shard)
+      return served.join('')
+    })
+  }
+  const [light, heavy] = [500_000, 5_000_000]
+  assert.deepEqual(interval(light), ['012', '', ''])
+  assert.deepEqual(interval(heavy), ['012', '1', '2'])
+  assert.deepEqual(interval(heavy), ['0', '1', '2'])
+  assert.deepEqual(interval(light), ['012', '', ''])
+  assert.deepEqual(interval(0), ['012', '', ''])
+})
