@@ -127,7 +127,7 @@ class Rewrite<P> {
         throw invalidRequest(`partition ${nameOf(routed)} has ${counterpart} and no extents`)
       }
       extents.sort((a, b) => a.baseOffset - b.baseOffset)
-      const next = extents.find((extent, i) => extent.baseOffset <= extents[i - 1]?.lastOffset)
+      const next = extents.find((one, i) => i > 0 && one.baseOffset <= extents[i - 1].lastOffset)
       if (next === undefined) continue
       throw invalidRequest(`extents of ${nameOf(routed)} overlap at offset ${next.baseOffset}`)
     }
@@ -155,7 +155,10 @@ class Rewrite<P> {
       }
       partitions.add(routed)
       checkExtent(extent, where)
-      const checked = { ...extent, partition: named.place }
+      // No spread: with a field behind it, V8 makes a hidden class for each object.
+      const { baseOffset, lastOffset, maxTimestamp, position, sizeBytes } = extent
+      const partition = named.place
+      const checked = { baseOffset, lastOffset, maxTimestamp, position, sizeBytes, partition }
       part.extents.push(checked)
       named.extents.push(checked)
     })
@@ -177,10 +180,10 @@ function checkUpdate(tp: Uint8Array, update: CompactionUpdate, field: string): U
     tp,
     expectedEpoch: checkNumber(update.expectedEpoch, `${field}.expectedEpoch`),
     cleanedAt: checkNumber(update.cleanedAt, `${field}.cleanedAt`),
-    cleanedRanges: cleaned.map((range, i) => {
+    cleanedRanges: cleaned.map(({ baseOffset, lastOffset }, i) => {
       const where = `${field}.cleanedRanges[${i}].hasTombstones`
       const hasTombstones = checkBoolean(update.cleanedRanges[i].hasTombstones, where)
-      return { ...range, hasTombstones }
+      return { baseOffset, lastOffset, hasTombstones }
     }),
     removedTombstoneRanges: checkRanges(
       update.removedTombstoneRanges,

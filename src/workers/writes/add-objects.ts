@@ -254,8 +254,8 @@ function addToPartition(
   }
   if (isNew) {
     // Later appends do not change this row: the last extent has the log's length (withAppends()).
-    const row = { startOffset: 0, nextOffset: baseOffset, cleaningEpoch: 0 }
-    rows.put(keys.partition(tp), encodePartition(scratch, { ...row, sizeBytes, extentCount }))
+    const row = { startOffset: 0, nextOffset: baseOffset, cleaningEpoch: 0, sizeBytes, extentCount }
+    rows.put(keys.partition(tp), encodePartition(scratch, row))
   }
   heads.set(head, baseOffset, sizeBytes, extentCount, term)
 }
