@@ -113,6 +113,7 @@ export class Resting {
 
   /** Takes out the nodes from which nothing has come for so many ticks. */
   #silent(ticks: Map<number, number>, forTicks: number): number[] {
+    if (ticks.size === 0) return []
     const silent = [...ticks].filter(([, tick]) => this.#ticks - tick >= forTicks)
     for (const [node] of silent) ticks.delete(node)
     return silent.map(([node]) => node)

@@ -128,6 +128,11 @@ test('a quiet leader without other members gets no ticks, and goes on when it ha
   const { asked } = one
   await one.passTicks(5)
   assert.equal(one.asked, asked)
+  one.node.propose(GROUP, 1, Uint8Array.of(1))
+  one.node.runTurn()
+  await one.until(() => one.committed.length === 2)
+  await one.passTicks(3)
+  assert.equal(one.asked, asked + 1, 'only for the entry')
   one.node.proposeChange(GROUP, {
     transition: 'auto',
     changes: [{ operation: 'learner', member: 2 }],
