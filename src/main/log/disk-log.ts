@@ -387,9 +387,10 @@ export class DiskLog {
     const ticket = this.#writer.durableTicket
     if (ticket > this.#reportedTicket && this.#fatal === null) {
       this.#reportedTicket = ticket
-      const due = this.#waiters.filter(waiter => waiter.ticket <= ticket)
-      if (due.length > 0) this.#waiters = this.#waiters.filter(waiter => waiter.ticket > ticket)
-      for (const waiter of due) waiter.resolve()
+      // Tickets rise from waiter to waiter.
+      while (this.#waiters.length > 0 && this.#waiters[0].ticket <= ticket) {
+        this.#waiters.shift()?.resolve()
+      }
       this.#onDurable(ticket)
     }
     this.#removeSegments()

@@ -293,7 +293,7 @@ export class SegmentWriter {
   }
 
   #wake(): void {
-    for (const wake of this.#waiters.splice(0)) wake()
+    if (this.#waiters.length > 0) for (const wake of this.#waiters.splice(0)) wake()
   }
 }
 

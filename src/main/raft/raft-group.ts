@@ -13,7 +13,7 @@ import { type ConfState, confStateOf } from './configuration.ts'
 import { campaignNow, leaderLost } from './election.ts'
 import { CONFIG_KIND, type Entry, NOBODY, type Proposal } from './entry.ts'
 import { awaitCommits } from './lazy-commit.ts'
-import { reportSnapshot, reportUnreachable } from './leader.ts'
+import { propose, reportSnapshot, reportUnreachable } from './leader.ts'
 import type { LogStorage } from './log-storage.ts'
 import { type Message, message } from './message.ts'
 import { type RaftSettings, raftOptions } from './options.ts'
@@ -99,6 +99,7 @@ export class RaftGroup {
    * @returns false when they are refused. True does not mean that they will be committed.
    */
   propose(proposals: readonly Proposal[]): boolean {
+    if (this.#raft.role === 'leader') return propose(this.#raft, proposals)
     const entries = proposals.map(
       ({ kind, payload }): Entry => ({ term: 0, index: 0, kind, payload }),
     )

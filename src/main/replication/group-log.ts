@@ -142,7 +142,7 @@ export class GroupLog implements LogStorage {
       this.#kept = []
       this.#keptBytes = 0
       this.#keptFirst = from
-    } else {
+    } else if (from < this.#keptFirst + this.#kept.length) {
       for (const replaced of this.#kept.splice(from - this.#keptFirst)) {
         this.#keptBytes -= entryBytes(replaced)
       }
@@ -195,8 +195,11 @@ export class GroupLog implements LogStorage {
   /** Drops the entries up to `index` from memory. */
   #forget(index: number): void {
     if (index < this.#keptFirst) return
-    const dropped = this.#kept.splice(0, index + 1 - this.#keptFirst)
-    for (const entry of dropped) this.#keptBytes -= entryBytes(entry)
+    const count = index + 1 - this.#keptFirst
+    if (count >= this.#kept.length) {
+      this.#kept = []
+      this.#keptBytes = 0
+    } else for (const entry of this.#kept.splice(0, count)) this.#keptBytes -= entryBytes(entry)
     this.#keptFirst = index + 1
   }
 

@@ -35,7 +35,7 @@ import {
   setBatchSequence,
   setBatchShard,
 } from '../../codec/row-batch.ts'
-import { copyOf } from '../../codec/slabs.ts'
+import { copyOfWritten } from '../../codec/slabs.ts'
 import { uuidBytes } from '../../codec/uuid.ts'
 import { completeHead, isHead } from '../../shared/threads/batch-heads.ts'
 import {
@@ -286,7 +286,7 @@ export class Commit {
 
   #proposeJoined(): void {
     if (this.#joined.length === 0) return
-    this.#proposeBatch(copyOf(this.#joined.view()))
+    this.#proposeBatch(copyOfWritten(this.#joined))
     this.#joined.reset()
   }
 

@@ -101,8 +101,10 @@ export class RingLink {
     if (this.#isPublishPending) return
     this.#isPublishPending = true
     // After everything that this turn's microtasks still send.
-    microtask(() => this.publish())
+    microtask(this.#publishNow)
   }
+
+  readonly #publishNow = (): void => this.publish()
 
   /** The caller of a read waits no more. The worker answers it, and fetches nothing more for it. */
   cancel(shard: number, { numberOnLink }: Call): void {
@@ -148,7 +150,9 @@ export class RingLink {
     let sent = 0
     while (sent < this.#waiting.length && this.#requests.push(...this.#waiting[sent])) sent++
     if (sent > 0) this.#waiting = this.#waiting.slice(sent)
-    if (this.#waiting.length === 0) for (const tell of this.#onDrained.splice(0)) tell()
+    if (this.#waiting.length === 0 && this.#onDrained.length > 0) {
+      for (const tell of this.#onDrained.splice(0)) tell()
+    }
     this.#handOver()
   }
 
