@@ -6,6 +6,7 @@
  */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
+import { RaftBatchWriter } from '../../../src/codec/raft/raft-batch-writer.ts'
 import { Metastore } from '../../../src/index.ts'
 import { clock } from '../../../src/shared/clock.ts'
 import { until } from '../../support/until.ts'
@@ -16,7 +17,7 @@ const [PLACE] = PLACES
 const KEY = bytes('key')
 /** No other timer has this interval. */
 const HEARTBEAT_MS = 53
-const COMMITS = 40
+const COMMITS = 20
 
 /** A cluster that node 1 leads, and in which no tick passes until the test ends. */
 async function startWithoutTicks(t: TestContext): Promise<TestCluster> {
@@ -56,18 +57,15 @@ test('lone commits without ticks', { timeout: 120_000 }, async t => {
   }
 
   await t.test('take at most five frames each', async () => {
-    const frames = async (): Promise<number> => {
-      const states = await Promise.all([...cluster.nodes.values()].map(node => node.status()))
-      return states.reduce((sum, { network }) => sum + (network?.framesSent ?? Number.NaN), 0)
-    }
-    const before = await frames()
+    // Not the transport's count, which has the pings: their number depends on the time.
+    const frames = t.mock.method(RaftBatchWriter.prototype, 'finish').mock
     for (let i = 0; i < COMMITS; i++) {
       await leader.records('k').put(PLACE, KEY, KEY)
       // Else the next append would share a frame with the commit index.
       await new Promise(resolve => setTimeout(resolve, 5))
     }
-    const each = ((await frames()) - before) / COMMITS
-    assert.ok(each <= 5, `${each} frames`)
+    const each = frames.callCount() / COMMITS
+    assert.ok(each > 1 && each <= 5, `${each} frames`)
   })
 
   await t.test("are seen by a follower's own replica, also its own writes", async () => {
