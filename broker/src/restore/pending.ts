@@ -7,6 +7,7 @@ import { inParallel } from 'waymark/internal'
 import { offsetsOf } from '../log/logs.ts'
 import { BATCH_KEYS, END_KEY, PENDING_ROWS, readBatches } from '../log/pending/pending-rows.ts'
 import { appendBatches } from './appending.ts'
+import { appendOmitted } from './omitted-batches.ts'
 import type { BrokerRestoreReport } from './report.ts'
 
 const PARTITIONS_AT_ONCE = 32
@@ -21,17 +22,20 @@ export async function settlePending(
   partitions: readonly Partition[],
   adopted: BrokerRestoreReport['adopted'],
 ): Promise<Partition[]> {
-  const found = await inParallel(partitions, PARTITIONS_AT_ONCE, async handle => {
-    if ((await handle.records(PENDING_ROWS).get(END_KEY)) === undefined) return []
+  const ends = await inParallel(partitions, PARTITIONS_AT_ONCE, handle =>
+    handle.records(PENDING_ROWS).get(END_KEY),
+  )
+  const found = partitions.filter((_, i) => ends[i] !== undefined)
+  await appendOmitted(store, found, adopted)
+  await inParallel(found, PARTITIONS_AT_ONCE, async handle => {
     const batches = await readBatches(handle, (await offsetsOf(handle)).nextOffset)
     await appendBatches(store, handle, batches)
     for (const { offsetCount, bytes } of batches) {
       adopted.records += offsetCount
       adopted.bytes += bytes.length
     }
-    return [handle]
   })
-  return found.flat()
+  return found
 }
 
 /** Call it when the partitions have their gaps. The row `end` goes last, for a second attempt. */

@@ -9,8 +9,12 @@ import { randomBytes } from 'node:crypto'
 import { existsSync, readFileSync } from 'node:fs'
 import { rm } from 'node:fs/promises'
 import { test } from 'node:test'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { Metastore } from 'waymark'
 import { temporaryDirectory } from '../../../test/support/temporary-directory.ts'
+import { until } from '../../../test/support/until.ts'
 import { Broker } from '../../src/index.ts'
+import { decodeEnd, END_KEY, PENDING_ROWS } from '../../src/log/pending/pending-rows.ts'
 import { send } from '../cluster/calls.ts'
 import { NotedBucket } from '../moments/noted-bucket.ts'
 import { quietNode } from '../moments/restore-check.ts'
@@ -97,4 +101,37 @@ test('a restore at any moment has each batch that was settled or shipped', LONG,
     restores++
   }
   assert.ok(restores >= 10, `${restores} restores`)
+})
+
+test('an earlier state has each batch that it had acknowledged', LONG, async () => {
+  const bucket = new NotedBucket()
+  await using node = await quietNode(bucket)
+  const metastore = { ...node.metastore, shards: 1, memtableBytesMax: MIB }
+  await using broker = await Broker.start({ metastore })
+  const topic = await newTopic(broker.address, 'topic')
+  const handle = broker.store.partition(topic.topicId, 0)
+  const flushes = (): number => bucket.changes.filter(({ key }) => key.endsWith('.sst')).length
+  const values = Array.from({ length: 3 }, () => randomBytes(600_000))
+  const produce = (value: Buffer) =>
+    send(broker.address, topic, 0, { value, timestamps: [Date.now()] })
+  // The second batch ends the memtable, whose flush then waits for the upload.
+  for (const value of values.slice(0, 2)) await produce(value)
+  await until('the flush', async () => {
+    return flushes() > 0 && (await broker.store.status()).shards[0].flushedSequence > 0
+  })
+  const from = { clusterId: broker.store.clusterId, at: { timestamp: Date.now() } }
+  await sleep(5)
+  await produce(values[2])
+  await whenSettled(handle)
+  await broker.store.flush()
+
+  await using first = await quietNode(await NotedBucket.after(bucket.changes))
+  await using store = await Metastore.restore({ ...first.metastore, from })
+  const bare = store.partition(topic.topicId, 0)
+  assert.equal(decodeEnd((await bare.records(PENDING_ROWS).get(END_KEY)) as Uint8Array), 2)
+  await using second = await quietNode(await NotedBucket.after(bucket.changes))
+  await using restored = await Broker.restore({ metastore: second.metastore, from })
+  const records = await restored.records('topic')
+  const found = records.map(({ value }) => values.findIndex(one => one.equals(value as Uint8Array)))
+  assert.deepEqual(found, [0, 1])
 })

@@ -5,6 +5,7 @@
  *  1. A range has only batches whose extent is committed. That write has deleted their rows.
  *  2. A restore of the newest state finds such a batch without its row, as it finds a batch of an
  *     ordinary topic: the bucket had the object and its id before the commit (shard-log.ts).
+ *     An earlier state finds it by its row `run` too (restore/omitted-batches.ts).
  *  3. The row `end` is in no range, so the restore still leaves its gap.
  */
 import type { DeletedRecords, TransientRecords } from 'waymark'
