@@ -28,7 +28,7 @@ test('large writes are whole for reads, watches and recovery', async t => {
   t.after(() => rm(directory, { recursive: true }))
   const options = {
     ...{ dataDir: join(directory, 'data'), objectStore: `file:${directory}/bucket`, shards: 1 },
-    ...{ workers: 1, durability: 'os', tailIntervalMs: null, memtableBytesMax: 2 ** 26 },
+    ...{ workers: 1, durability: 'os' as const, tailIntervalMs: null, memtableBytesMax: 2 ** 26 },
   } as const
   const written = new Map<string, Buffer>()
   const expectAll = async (store: Metastore): Promise<void> => {

@@ -27,7 +27,7 @@ async function start(own: Partial<TransientRecords> = {}) {
   const elsewhere = () =>
     ({
       ...{ dataDir: join(directory, randomUUID()), objectStore: bucket, workers: 1 },
-      ...{ durability: 'os', garbageIntervalMs: null, tailIntervalMs: 3_600_000 },
+      ...{ durability: 'os' as const, garbageIntervalMs: null, tailIntervalMs: 3_600_000 },
     }) as const
   const store = await Metastore.open({ ...elsewhere(), shards: 1, memtableBytesMax: 280_000 })
   const records = store.records('k')
