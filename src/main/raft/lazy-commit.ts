@@ -7,6 +7,7 @@
  *    without the option never says so, and a leader without it does not look.
  * 2. A follower that begins to wait for commits says so at once, if it may have missed one.
  * 3. Entries of other kinds than `lazyKind` are told at once. The first entry of a leader is one.
+ *    So are all entries before a transfer.
  * 4. A follower's read waits for no heartbeat: the index of the read is a commit index.
  */
 import { PATIENT } from '../../codec/raft/raft-messages.ts'

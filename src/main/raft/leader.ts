@@ -165,6 +165,9 @@ function transferTo(raft: Raft, progress: Progress, target: number): void {
   if (target === raft.id) return
   raft.electionElapsed = 0
   raft.transferee = target
+  // A leader that hands over may be about to close, and then sends no next heartbeat.
+  raft.urgentIndex = raft.log.lastIndex
+  for (const [id, other] of raft.tracker.progress) if (other.isPatient) tellCommit(raft, other, id)
   if (progress.match === raft.log.lastIndex) sendTimeoutNow(raft, target)
   else sendAppend(raft, target, true)
 }

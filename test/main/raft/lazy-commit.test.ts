@@ -108,10 +108,12 @@ test('a follower of an earlier release, which never says that it is patient, is 
   assert.deepEqual(cluster.lags, [0, 1, 0])
 })
 
-test('after a hand-over all members know what the last leader has committed', () => {
+test('a leader that hands over first tells all members what it has committed', () => {
   const cluster = new LazyCluster()
   cluster.commit(LAZY)
   cluster.group(1).transferLeadership(2)
+  cluster.deliver(cluster.turn(1))
+  assert.deepEqual(cluster.lags, [0, 0, 0])
   cluster.settle()
   assert.equal(cluster.group(2).role, 'leader')
   assert.deepEqual(cluster.lags, [0, 0, 0])
