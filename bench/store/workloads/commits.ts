@@ -2,7 +2,7 @@
 
 import { mkdtemp } from 'node:fs/promises'
 import { join } from 'node:path'
-import type { Answers } from '../../harness/answers.ts'
+import { Answers } from '../../harness/answers.ts'
 import { counted, DIRTY_KIB, ownCountsWithCpu } from '../../harness/counts.ts'
 import { longestStopMs, withStop } from '../../harness/event-loop.ts'
 import { callInFlight } from '../../harness/in-flight.ts'
@@ -89,7 +89,12 @@ async function commits(context: BenchContext, durability: Durability): Promise<v
       ...COMMON,
       variant: `${inFlight} in flight, ${durability}`,
       targets: isDurable ? load.targets : undefined,
-      prepare: () => committer.preregister(count + watched),
+      prepare: async round => {
+        // Else V8 would compile during the first of the shorter rounds.
+        const warmUp = round === 0 && share > 1 ? count * share : 0
+        await committer.preregister(warmUp + count + watched)
+        await callInFlight(warmUp, inFlight, i => committer.commit(i, new Answers()))
+      },
       run: async answers => {
         const commit = (i: number): Promise<void> => committer.commit(i, answers)
         const round = await counted(() => callInFlight(count, inFlight, commit), ownCountsWithCpu)
