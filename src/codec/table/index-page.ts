@@ -7,7 +7,7 @@
  *                          f64 least | f64 greatest timestamp
  *   the separators
  */
-import { ByteWriter, compareBytes } from '../bytes.ts'
+import { ByteWriter, compareKeys, scratchCopyOf } from '../bytes.ts'
 import { corruption } from '../errors.ts'
 import type { BlockBytes } from './block-cursor.ts'
 import type { TableIndex } from './table-index.ts'
@@ -86,10 +86,15 @@ export class IndexPage {
 
   /** The first block whose separator is at or after `key`; `end` when there is none. */
   find(key: Uint8Array): number {
-    let [low, high] = [this.first, this.end]
+    const { view, end } = this.#page
+    const keyView = scratchCopyOf(key)
+    let low = this.first
+    let high = this.end
     while (low < high) {
       const middle = (low + high) >>> 1
-      if (compareBytes(this.separator(middle), key) < 0) low = middle + 1
+      const to = Math.min(this.#separatorAt(middle + 1), end)
+      const from = Math.min(this.#separatorAt(middle), to)
+      if (compareKeys(view, from, to - from, keyView, key.length) < 0) low = middle + 1
       else high = middle
     }
     return low
@@ -97,9 +102,12 @@ export class IndexPage {
 
   /** A view. */
   separator(block: number): Uint8Array {
-    const from = block === this.first ? 0 : this.#u32(block - 1, LINE.separatorEnd)
-    const to = this.#u32(block, LINE.separatorEnd)
-    return this.#page.bytes.subarray(this.#separatorsAt + from, this.#separatorsAt + to)
+    return this.#page.bytes.subarray(this.#separatorAt(block), this.#separatorAt(block + 1))
+  }
+
+  #separatorAt(block: number): number {
+    if (block === this.first) return this.#separatorsAt
+    return this.#separatorsAt + this.#u32(block - 1, LINE.separatorEnd)
   }
 
   placeOf(block: number): BlockPlace {
