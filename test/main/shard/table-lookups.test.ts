@@ -287,40 +287,46 @@ test('lookups agree with the live extents, when the cache has room for all block
 })
 
 test('lookups agree with the live extents, while the worker evicts between any two steps', t => {
-  const { load, store } = Atomics
-  let evict: (() => void)[] = []
-  const beside =
-    <A extends unknown[], R>(real: (...args: A) => R) =>
-    (...args: A): R => {
-      const now = evict
-      evict = []
-      for (const one of now) one()
-      evict = now
-      return real(...args)
-    }
-  t.after(() => Object.assign(Atomics, { load, store }))
-  Object.assign(Atomics, { load: beside(load), store: beside(store) })
+  const { store } = Atomics
+  let wrongFrames = 0
+  let beforeStore: (() => void) | undefined
+  t.after(() => Object.assign(Atomics, { store }))
+  Object.assign(Atomics, {
+    store: (words: Int32Array, at: number, value: number) => {
+      const work = beforeStore
+      beforeStore = undefined
+      work?.()
+      return store(words, at, value)
+    },
+  })
   const share = playAll(24, ({ shard }, random) => {
     const { cache } = shard.blocks
     const hold = cache.hold.bind(cache)
-    const work = (): void => {
+    const readAny = (): void => {
       const { all } = shard.tablesOnWorker
       const table = all[random.below(all.length)]
-      const { memory } = table
-      if (memory === undefined) return
       shard.cache.beginRequest()
-      if (random.below(40) === 0) shard.cache.forget(memory)
-      table.block(memory, random.below(memory.blockCount))
+      if (table.memory) table.block(table.memory, random.below(table.memory.blockCount))
     }
-    cache.hold = (...args) => {
-      evict = [work]
-      const frame = hold(...args)
-      evict = []
-      work()
+    cache.hold = (nth, memory, block) => {
+      const evict = (): void => {
+        shard.cache.forget(memory)
+        for (let left = 12; left > 0; left--) readAny()
+      }
+      // Before the reader looks at the slot, before it holds the frame, and after that.
+      const when = random.below(24)
+      if (when === 0) evict()
+      if (when === 1 || when === 2) beforeStore = evict
+      const frame = hold(nth, memory, block)
+      beforeStore = undefined
+      if (frame >= 0 && memory.slots[block] !== frame + 1) wrongFrames++
+      if (when === 3) evict()
+      readAny()
       return frame
     }
   })
-  assert.ok(share > 0.15, `${share} of the extents were found here`)
+  assert.equal(wrongFrames, 0)
+  assert.ok(share > 0.1, `${share} of the extents were found here`)
 })
 
 test('nothing depends on a frame that is not held: a weakly ordered processor may show anything there', () => {
@@ -339,7 +345,8 @@ test('nothing depends on a frame that is not held: a weakly ordered processor ma
       held.length = 0
       end()
     }
-    frames.shapeOf = frame => (held.includes(frame) ? shapeOf(frame) : random.below(2 ** 15))
+    frames.shapeOf = frame =>
+      held.includes(frame) ? shapeOf(frame) : random.below(2 ** (6 + random.below(10)))
     frames.lengthOf = frame => (held.includes(frame) ? lengthOf(frame) : random.below(FRAME_BYTES))
     const stride = frames.startOf(1) - frames.startOf(0)
     watchLoads(shard, (address, value) => {
