@@ -178,8 +178,9 @@ export class Memtable {
     const taken = wordsFor(1, this.#prefix.length + key.length + valueLength)
     this.arena.promisedWords = Math.max(0, this.arena.promisedWords - taken)
     this.#link(list, node, key)
-    const isExtent = this.#prefix.words[0] >>> 24 === ROW_TYPE.extent
-    if (isExtent && this.#words[list] === node) this.#words[WORD.front] = node
+    if (this.#words[list] === node && this.#prefix.words[0] >>> 24 === ROW_TYPE.extent) {
+      this.#words[WORD.front] = node
+    }
     this.#words[WORD.rows]++
     return true
   }
