@@ -7,6 +7,7 @@
  */
 
 import { Answers } from '../../../bench/harness/answers.ts'
+import { MEASURED } from '../../../bench/harness/build-modules.ts'
 import type { Round } from '../../../bench/harness/measure.ts'
 import { msOf } from '../../../bench/harness/statistics.ts'
 import { atMost } from '../../../bench/harness/targets.ts'
@@ -25,6 +26,8 @@ const MEMBERS = 10
 const SHARE = 10
 
 export function groups(context: BenchContext): Variant[] {
+  // An assignment runs on this checkout's coordinator, whichever build is measured.
+  const assignors = MEASURED === undefined ? ['uniform', 'range'] : []
   return [
     {
       variant: 'an eleventh member joins',
@@ -32,7 +35,7 @@ export function groups(context: BenchContext): Variant[] {
       targets: [atMost(INTERVALS, 2), atMost(PAUSED, 0)],
       run: () => rebalance(context),
     },
-    ...['uniform', 'range'].map(assignor => ({
+    ...assignors.map(assignor => ({
       variant: `10 000 partitions to 100 members, ${assignor}`,
       unit: 'assignments',
       targets: [atMost('ms', 50)],
