@@ -178,9 +178,6 @@ export class Memtable {
     const taken = wordsFor(1, this.#prefix.length + key.length + valueLength)
     this.arena.promisedWords = Math.max(0, this.arena.promisedWords - taken)
     this.#link(list, node, key)
-    if (this.#words[list] === node && this.#prefix.words[0] >>> 24 === ROW_TYPE.extent) {
-      this.#words[WORD.front] = node
-    }
     this.#words[WORD.rows]++
     return true
   }
@@ -197,6 +194,7 @@ export class Memtable {
     if (last === 0 || nodes.compare(last, key) < 0) {
       nodes.link(node, last === 0 ? list : last, false)
       words[list + LIST.last] = node
+      if (last === 0) this.#noteFront(list, node)
       if (hasLanes && this.#mayEnterKey()) this.#lanes.append(lanes, key, node)
     } else {
       // Lanes with all keys never mislead the writer, which then need not read the nodes' keys.
@@ -206,10 +204,17 @@ export class Memtable {
       if (isExact ? this.#lanes.found(lanes, key) !== 0 : nodes.compare(next, key) === 0)
         older = next
       nodes.link(node, before, older !== 0)
+      if (before === list) this.#noteFront(list, node)
       if (hasLanes && older === 0 && this.#mayEnterKey()) this.#lanes.add(lanes, key, node)
     }
     if (words[list + LIST.table] !== 0) this.#table.put(list + LIST.table, key, node, older)
     else if (!hasLanes && words[list + LIST.rows] >= LANES_ROWS_MIN) this.#addLanes(list)
+  }
+
+  /** A node was linked as the first of its list, which is the directory or has #prefix. */
+  #noteFront(list: number, node: number): void {
+    const isExtent = list !== DIRECTORY && this.#prefix.words[0] >>> 24 === ROW_TYPE.extent
+    if (isExtent) this.#words[WORD.front] = node
   }
 
   /** Whether lanes have room for another key. Notes it if they have not. */
