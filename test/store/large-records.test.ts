@@ -5,11 +5,11 @@
  */
 import assert from 'node:assert/strict'
 import { randomBytes, randomUUID } from 'node:crypto'
-import fs from 'node:fs'
 import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { Metastore, type RecordWriteOptions } from '../../src/index.ts'
+import { DiskLog } from '../../src/main/log/disk-log.ts'
 import { temporaryDirectory } from '../support/temporary-directory.ts'
 import { PLACES } from './cluster/calls.ts'
 
@@ -39,7 +39,7 @@ test('large writes are whole for reads, watches and recovery', async t => {
   await using store = await Metastore.open(options)
   const records = store.records('k')
   const watch = records.watch(TP)
-  const reads = t.mock.method(fs, 'readSync')
+  const reads = t.mock.method(DiskLog.prototype, 'entries')
   for (const round of [1, 2]) {
     const writes = SIZES.flatMap((size, i) =>
       OPTIONS.map((more, j) => {

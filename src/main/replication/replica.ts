@@ -177,7 +177,9 @@ export class Replica implements GroupOwner, ShardOwner {
     this.#committedIndex = Math.max(this.#committedIndex, last.index)
     this.#committedTerm = last.term
     if (this.#isCatchingUp) return
-    if (entries[0].index === this.#handledIndex + 1 && !this.#shard.link.isBacklogged) {
+    // A leader's worker has the rows already, so its ring need not have room for them.
+    const hasRoom = this.#shard.isLeading || !this.#shard.link.isBacklogged
+    if (entries[0].index === this.#handledIndex + 1 && hasRoom) {
       for (const entry of entries) this.#handle(entry)
       this.#settle()
     } else void this.#catchUp()
