@@ -115,7 +115,7 @@ export function lastDeletePassed(trail: Trail, end: number, offset: number): num
   return deletedBefore - 1
 }
 
-/** The first block from `low` on whose bound (TableMemory.offsetBounds) is past the offset, or `high`. */
+/** The first block from `low` on whose bound (table-memory.ts) is past the offset, or `high`. */
 export function blockFor(bounds: Float64Array, low: number, high: number, offset: number): number {
   if (low === high || offset < bounds[low]) return low
   if (offset >= bounds[high - 1]) return high
@@ -167,7 +167,7 @@ export function learnBlocks(trail: Trail, stop: number, tp: Uint8Array, memory: 
   trail[stop + HIGH_BLOCK] = high
 }
 
-/** Notes that the partition has the rows [first, end) of a block, if that is its low or high one. */
+/** Notes that the partition has the rows [first, end) of a block, if it is the low or high one. */
 export function learnRows(
   trail: Trail,
   stop: number,
