@@ -6,7 +6,6 @@
 import {
   type LocatedExtent,
   type LocatedExtents,
-  lastOffsetAt,
   locateExtent,
   locateExtentInto,
 } from '../../codec/located-extent.ts'
@@ -81,13 +80,7 @@ export class LookupBatch<Shard extends BatchShard = BatchShard> {
     this.#idWords = NO_WORDS
   }
 
-  /** A source's last row at or before the row's offset is this extent. Answers if it is FOUND. */
-  meetExtent(row: number, baseOffset: number, view: DataView, valueStart: number): Outcome {
-    if (lastOffsetAt(view, valueStart) < this.offsets[row]) return NOT_HERE
-    return this.meetHolder(row, baseOffset, view, valueStart)
-  }
-
-  /** As meetExtent(), for an extent that is known to hold the offset. */
+  /** A source has this extent, which holds the row's offset. Answers if it is FOUND. */
   meetHolder(row: number, baseOffset: number, view: DataView, valueStart: number): Outcome {
     if (baseOffset <= this.deletedAt[row]) return UNCLEAR
     const objects = this.#objects
