@@ -14,7 +14,13 @@ import { Metastore } from 'waymark'
 import { temporaryDirectory } from '../../../test/support/temporary-directory.ts'
 import { until } from '../../../test/support/until.ts'
 import { Broker } from '../../src/index.ts'
-import { decodeEnd, END_KEY, PENDING_ROWS } from '../../src/log/pending/pending-rows.ts'
+import {
+  decodeEnd,
+  END_KEY,
+  keysBetween,
+  PENDING_ROWS,
+  readBatches,
+} from '../../src/log/pending/pending-rows.ts'
 import { send } from '../cluster/calls.ts'
 import { NotedBucket } from '../moments/noted-bucket.ts'
 import { quietNode } from '../moments/restore-check.ts'
@@ -23,6 +29,12 @@ import { newTopic, whenSettled } from './scene.ts'
 const MIB = 1024 * 1024
 const LONG = { timeout: 600_000 }
 const skip = !existsSync('/proc/self/io')
+
+/** The rows are gone a moment before the broker knows it. */
+const whenBrokerHasSettled = (broker: Broker): Promise<void> =>
+  until('the upload', async () =>
+    /^waymark_broker_unsettled_bytes\S* 0$/m.test(await broker.metrics()),
+  )
 
 test('a broker on a directory writes at most 3.3 bytes for a byte', { ...LONG, skip }, async t => {
   const directory = await temporaryDirectory()
@@ -114,7 +126,10 @@ test('an earlier state has each batch that it had acknowledged', LONG, async () 
   const values = Array.from({ length: 3 }, () => randomBytes(600_000))
   const produce = (value: Buffer) =>
     send(broker.address, topic, 0, { value, timestamps: [Date.now()] })
-  // The second batch ends the memtable, whose flush then waits for the upload.
+  // A run's first batch is never left out.
+  await send(broker.address, topic, 0, { value: Buffer.from('first'), timestamps: [Date.now()] })
+  await whenBrokerHasSettled(broker)
+  // The second large batch ends the memtable, whose flush then waits for the upload.
   for (const value of values.slice(0, 2)) await produce(value)
   await until('the flush', async () => {
     return flushes() > 0 && (await broker.store.status()).shards[0].flushedSequence > 0
@@ -128,10 +143,30 @@ test('an earlier state has each batch that it had acknowledged', LONG, async () 
   await using first = await quietNode(await NotedBucket.after(bucket.changes))
   await using store = await Metastore.restore({ ...first.metastore, from })
   const bare = store.partition(topic.topicId, 0)
-  assert.equal(decodeEnd((await bare.records(PENDING_ROWS).get(END_KEY)) as Uint8Array), 2)
+  assert.equal(decodeEnd((await bare.records(PENDING_ROWS).get(END_KEY)) as Uint8Array), 3)
+  assert.equal((await readBatches(bare, 1)).length, 0, 'the rows are left out')
   await using second = await quietNode(await NotedBucket.after(bucket.changes))
   await using restored = await Broker.restore({ metastore: second.metastore, from })
   const records = await restored.records('topic')
   const found = records.map(({ value }) => values.findIndex(one => one.equals(value as Uint8Array)))
-  assert.deepEqual(found, [0, 1])
+  assert.deepEqual(found, [-1, 0, 1])
+})
+
+test('a batch that a later run has settled is not left out', LONG, async t => {
+  const added = t.mock.method(Metastore.prototype, 'addTransientRecords')
+  const bucket = new NotedBucket()
+  await using node = await quietNode(bucket)
+  await using broker = await Broker.start({ metastore: { ...node.metastore, shards: 1 } })
+  const topic = await newTopic(broker.address, 'topic')
+  const leftOutAfterOneMore = async () => {
+    await send(broker.address, topic, 0, { value: Buffer.from('value'), timestamps: [Date.now()] })
+    await whenBrokerHasSettled(broker)
+    return added.mock.calls[0].arguments[0].deletedIn(0).map(({ gte, lt }) => ({ gte, lt }))
+  }
+  assert.deepEqual(await leftOutAfterOneMore(), [])
+  assert.deepEqual(await leftOutAfterOneMore(), [keysBetween(1, 2)])
+  const put = t.mock.method(broker.store.objects, 'put')
+  put.mock.mockImplementationOnce(() => Promise.reject(new Error('the run fails')))
+  assert.deepEqual(await leftOutAfterOneMore(), [])
+  assert.deepEqual(await leftOutAfterOneMore(), [keysBetween(3, 4)])
 })

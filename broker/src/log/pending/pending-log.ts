@@ -88,7 +88,6 @@ export class PendingLog {
     this.#rows = state.handle.records(PENDING_ROWS)
     this.#settler = new Settler(state, context)
     this.#end = end
-    context.parts.transient.add(state)
   }
 
   /** Goes on with the batches that a former state has left in the rows. */

@@ -47,9 +47,9 @@ function batchKey(baseOffset: number, part: number): Buffer {
   return key
 }
 
-/** The range of keys with the rows of all batches that begin below an offset. */
-export function keysBelow(offset: number): { gte: string; lt: Buffer } {
-  return { gte: BATCH_KEYS.gte, lt: batchKey(offset, 0) }
+/** The range of keys with the rows of all batches that begin in [from, to). */
+export function keysBetween(from: number, to: number): { gte: Buffer; lt: Buffer } {
+  return { gte: batchKey(from, 0), lt: batchKey(to, 0) }
 }
 
 /** The operations that write the rows of these batches, or delete them. */

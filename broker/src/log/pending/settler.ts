@@ -54,8 +54,11 @@ export class Settler {
   #begin(): Attempt {
     const state = this.#state
     const { handle } = state
+    const { transient } = this.#context.parts
+    const run = this.#context.run()
+    if (run !== this.#attempt?.run) transient.delete(state)
     const attempt: Attempt = {
-      run: this.#context.run(),
+      run,
       handle,
       dropped: undefined,
       // Batches that earlier leaders have left may each have another leader epoch.
@@ -65,7 +68,10 @@ export class Settler {
         ...state.rowsWith(batches),
         { topicPartition: handle, kind: PENDING_ROWS, operations: batchRows('delete', batches) },
       ],
-      onExtent: batches => this.#settle(batches),
+      onExtent: batches => {
+        this.#settle(batches)
+        if (attempt === this.#attempt) transient.add(state)
+      },
       onDropped: error => {
         if (attempt.dropped !== undefined) return
         attempt.dropped = error

@@ -5,12 +5,13 @@
  *  1. A range has only batches whose extent is committed. That write has deleted their rows.
  *  2. A restore of the newest state finds such a batch without its row, as it finds a batch of an
  *     ordinary topic: the bucket had the object and its id before the commit (shard-log.ts).
- *     An earlier state finds it by its row `run` too (restore/omitted-batches.ts).
- *  3. The row `end` is in no range, so the restore still leaves its gap.
+ *  3. A range has only batches that were taken after the row of the run that has settled them. So
+ *     an earlier state that lacks a batch names its object (restore/omitted-batches.ts).
+ *  4. The row `end` is in no range, so the restore still leaves its gap.
  */
 import type { DeletedRecords, TransientRecords } from 'waymark'
 import type { PartitionState } from '../state/partition-state.ts'
-import { keysBelow, PENDING_ROWS } from './pending-rows.ts'
+import { keysBetween, PENDING_ROWS } from './pending-rows.ts'
 import type { Unsettled } from './unsettled.ts'
 
 /** For fewer unsettled bytes, a flush does not wait. */
@@ -20,8 +21,8 @@ export class TransientBatches implements TransientRecords {
   readonly kind: string = PENDING_ROWS
   readonly #unsettled: Unsettled
   readonly #hurry: () => void
-  /** The log-acknowledged partitions, by shard. */
-  readonly #states = new Map<number, Set<PartitionState>>()
+  /** By shard: the log-acknowledged partitions, and the offset at which each one's range begins. */
+  readonly #states = new Map<number, Map<PartitionState, number>>()
 
   /** @param hurry someone waits for all unsettled batches */
   constructor(unsettled: Unsettled, hurry: () => void) {
@@ -29,9 +30,11 @@ export class TransientBatches implements TransientRecords {
     this.#hurry = hurry
   }
 
+  /** The partition's run has committed an extent, and so its row: later batches may be left out. */
   add(state: PartitionState): void {
     const { shard } = state.handle
-    this.#states.set(shard, (this.#states.get(shard) ?? new Set()).add(state))
+    const states = this.#states.get(shard) ?? new Map<PartitionState, number>()
+    if (!states.has(state)) this.#states.set(shard, states.set(state, state.end))
   }
 
   delete(state: PartitionState): void {
@@ -39,8 +42,12 @@ export class TransientBatches implements TransientRecords {
   }
 
   deletedIn(shard: number): DeletedRecords[] {
-    const states = [...(this.#states.get(shard) ?? [])]
-    return states.map(({ handle, settled }) => ({ topicPartition: handle, ...keysBelow(settled) }))
+    return [...(this.#states.get(shard) ?? [])]
+      .filter(([{ settled }, from]) => from < settled)
+      .map(([{ handle, settled }, from]) => ({
+        topicPartition: handle,
+        ...keysBetween(from, settled),
+      }))
   }
 
   whenDeleted(shard: number): Promise<void> | undefined {
