@@ -13,7 +13,7 @@ import * as internal from '../src/internal.ts'
 const HELPERS: readonly string[] = [
   'clock microtask nextTurn sleep Timer Loop Queue inParallel SpareBuffers IdRanges',
   'copyBytes freeBuffer joinBytes newSharedMemory threadOptions makeTemporaryDirectory',
-  'askForCollection LoanCounter ReturnedMemory PoolThread ThreadPool',
+  'askForCollection LoanCounter ReturnedMemory PoolThread ThreadPool placesOfRead',
   'Check Fields checkBoolean checkFields checkLogger checkNumber checkObject optional readFields',
   'show withDefault addressText isLoopback listenHost reachableHost unknownVersion',
   'murmur2 xxh32 xxh64 TopicCandidate topicCandidates',
