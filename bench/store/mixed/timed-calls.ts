@@ -11,12 +11,12 @@ import { Committer, EXTENT_OFFSETS } from '../support/committer.ts'
 import { handlesOf, type LookupQuery } from '../support/lookup-extents.ts'
 
 export const RECORD_KIND = 'mixed'
-/** Of a partition. Their keys are their numbers. */
+/** The records of a partition. Their keys are their numbers. */
 const RECORDS = 100
 const BATCH = 64
 const SCAN_ROWS = 10
 const COMMITS_IN_FLIGHT = 64
-/** Of each shard, for commits. They follow those that are looked up. */
+/** The partitions of each shard that get commits. They follow those that are looked up. */
 const COMMIT_PARTITIONS = 10
 
 export interface Scene {

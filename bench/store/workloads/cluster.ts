@@ -181,7 +181,7 @@ class ClusterCases {
     }
   }
 
-  /** Of all nodes together. */
+  /** The counts of all nodes together. */
   async #counts(): Promise<Counts> {
     const all = await this.#cluster.askAll('counts', undefined)
     const totals = Object.keys(all[0]).map(name => [name, sum(all.map(counts => counts[name]))])

@@ -29,7 +29,7 @@ const CPU_RATIO = 'times its CPU time'
 
 type Load = (topic: Topic) => Promise<LoadResult>
 
-/** Of all brokers together. `writtenBytes` is NaN where the system does not count them. */
+/** The costs of all brokers together. `writtenBytes` is NaN where the system has no count. */
 type Spent = Record<'cpuMs' | 'writtenBytes' | 'objects', number>
 
 async function spentBy(brokers: readonly BrokerProcess[]): Promise<Spent> {

@@ -13,7 +13,7 @@ const WINDOW_MS = 10_000
 const UNUSED_MS_MAX = 3000
 
 export class Meter {
-  /** What was used beyond the quota. Not a time, so that a raised quota pays it off sooner. */
+  /** The use beyond the quota. Not a time, so that a raised quota pays it off sooner. */
   #excess = Number.NEGATIVE_INFINITY
   #updatedAt = 0
   #windowEndsAt = 0

@@ -3,7 +3,7 @@ import { TP_BYTES } from '../../codec/keys.ts'
 import type { Shape } from '../../codec/shape.ts'
 import { ExtentHints } from './extent-hints.ts'
 
-/** Of no tables. It has a double, so that V8 stores all trails alike. */
+/** The trail through no tables. It has a double, so that V8 stores all trails alike. */
 const NO_TRAIL: number[] = [Number.NaN]
 
 /** It is itself the hints for the newest memtable, which spares a lookup a load. */

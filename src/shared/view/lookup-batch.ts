@@ -14,7 +14,7 @@ import type { Memtable } from '../memtable/memtable.ts'
 import { FOUND, NOT_HERE, type Outcome, UNCLEAR } from '../tables/offset-lookup.ts'
 import type { OpenTables } from './open-tables.ts'
 
-/** What so many rows load stays in the first cache until the next pass. */
+/** The rows of one pass: the lines that they load stay in the L1 cache until the next pass. */
 export const WINDOW = 64
 
 const NO_WORDS = new Int32Array(0)

@@ -9,7 +9,7 @@ import { copyOfWritten } from '../../codec/slabs.ts'
 import { WRITE_KIND, type WriteKind } from './write-kinds.ts'
 
 const LEASED_BYTES_MIN = 128 * 1024
-/** Of each size. */
+/** The spare buffers of each size. */
 const SPARES_MAX = 64
 
 /** By their size, a power of two. */
