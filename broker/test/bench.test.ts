@@ -6,8 +6,10 @@
  */
 
 import assert from 'node:assert/strict'
+import { rm } from 'node:fs/promises'
 import { test } from 'node:test'
 import { benchSmall, casesOf, targetsWithoutValue } from '../../test/programs/bench-program.ts'
+import { temporaryDirectory } from '../../test/support/temporary-directory.ts'
 import { whyNoKafka } from './kafka/apache-kafka.ts'
 import { skipFor } from './peers.ts'
 
@@ -51,4 +53,13 @@ test('Apache Kafka runs the same loads', { skip: skipFor(whyNoKafka()) }, async 
   for (const { variant, ratio = 0 } of figures) assert.ok(ratio > 0, variant)
   assert.ok(figures.slice(-3).every(({ details = {} }) => details['resident MB'] > 0))
   assert.ok(Number(figures[1].targets?.[0].reached) > 0)
+})
+
+test('the suite of peers runs without them, and says so', async t => {
+  const empty = await temporaryDirectory()
+  t.after(() => rm(empty, { recursive: true }))
+  const args = ['peers', '--only', 'start,sends']
+  const { figures, stdout } = await benchSmall(args, { WAYMARK_PEERS: empty })
+  assert.deepEqual(casesOf(figures), { start: 1, sends: 2 })
+  assert.match(stdout, /kfake is NOT MEASURED: run .*install\.sh kfake/)
 })

@@ -12,7 +12,7 @@ import type { Case, Round } from '../../../bench/harness/measure.ts'
 import type { Run } from '../../../bench/harness/suite.ts'
 import { FaultProxy, type ProxiedRequest } from '../../../test/s3/fault-proxy.ts'
 import { BUCKET, s3Options } from '../../../test/s3/s3-server.ts'
-import { countMessages, createTopic } from '../../test/support/wire-client.ts'
+import { createTopic } from '../../test/support/wire-client.ts'
 import { BrokerProcess } from '../brokers/broker-process.ts'
 import { LARGE, type LoadResult, NO_TAIL_CACHE, type Topic } from '../clients/load.ts'
 import { ownGenerator } from '../clients/own-generator.ts'
@@ -36,12 +36,18 @@ const LOADS: readonly Load[] = [
 interface Contender {
   /** Absent: this project's broker. */
   readonly store?: string
+  /** The end of its cases' names. */
+  readonly ending?: string
   start(endpoint: string): Promise<Served>
 }
 
 /** @param endpoint of a server that has BUCKET */
 export async function measureOnS3(run: Run, endpoint: string): Promise<void> {
-  const contenders: Contender[] = [{ start: endpoint => startOwn(run, endpoint) }]
+  const contenders: Contender[] = [
+    { start: endpoint => startOwn(run, endpoint) },
+    // Tansu uploads each batch at once, which is quicker and takes more puts.
+    { ending: ', interval 0', start: endpoint => startOwn(run, endpoint, { uploadIntervalMs: 0 }) },
+  ]
   if (findPeer(run, 'tansu', 'storage in S3, defaults')) {
     contenders.push({ store: 'tansu', start: startTansu })
   }
@@ -52,9 +58,9 @@ export async function measureOnS3(run: Run, endpoint: string): Promise<void> {
   }
 }
 
-function startOwn(run: Run, endpoint: string): Promise<Served> {
+function startOwn(run: Run, endpoint: string, options: object = {}): Promise<Served> {
   const metastore = { objectStore: `s3://${BUCKET}/${randomUUID()}`, s3: s3Options(endpoint) }
-  return BrokerProcess.start(run, { ...NO_TAIL_CACHE, bucket: 'directory', metastore })
+  return BrokerProcess.start(run, { ...NO_TAIL_CACHE, ...options, bucket: 'directory', metastore })
 }
 
 function startTansu(endpoint: string): Promise<Served> {
@@ -88,8 +94,9 @@ async function time(
     }
     for (const workload of ['produce', 'backlog'].filter(run.wants)) {
       for (const load of loads) {
-        const cases = brokers.map(broker => timedCase(workload, broker, load))
-        await run.measure(...cases.map((one, at) => ({ ...one, store: contenders[at].store })))
+        await run.measure(
+          ...contenders.map((one, at) => timedCase(workload, one, brokers[at], load)),
+        )
       }
     }
   } finally {
@@ -97,11 +104,17 @@ async function time(
   }
 }
 
-function timedCase(workload: string, broker: Served, load: Load): Case {
+function timedCase(
+  workload: string,
+  { store, ending = '' }: Contender,
+  broker: Served,
+  load: Load,
+): Case {
   const step = workload === 'produce' ? produce : consume
   let topic: Topic
   return {
-    ...{ workload, variant: load.variant, unit: 'messages', operationBytes: LARGE.messageBytes },
+    ...{ workload, store, variant: load.variant + ending },
+    ...{ unit: 'messages', operationBytes: LARGE.messageBytes },
     async prepare() {
       topic = await newTopic(broker)
       if (step === consume) await produce(topic, load)
@@ -110,7 +123,8 @@ function timedCase(workload: string, broker: Served, load: Load): Case {
       const before = await broker.status()
       const { messages, elapsedMs } = await step(topic, load)
       const { cpuMs, peakResidentBytes } = await broker.status()
-      answers.expect(messages, await countMessages(broker.address, topic.topic))
+      // Not by the partitions' ends: Tansu names the first offset of the last batch, plus one.
+      answers.expect(messages, load.batches * load.batchMessages)
       return {
         ...{ operations: messages, elapsedMs },
         details: { 'CPU us each': ((cpuMs - before.cpuMs) * 1000) / messages },
@@ -120,7 +134,11 @@ function timedCase(workload: string, broker: Served, load: Load): Case {
   }
 }
 
-function requestsCase({ store, start }: Contender, load: Load, endpoint: string): Case {
+function requestsCase(
+  { store, ending = '', start }: Contender,
+  load: Load,
+  endpoint: string,
+): Case {
   const run = async (answers: Answers): Promise<Round> => {
     const proxy = await FaultProxy.listen(endpoint)
     try {
@@ -142,7 +160,7 @@ function requestsCase({ store, start }: Contender, load: Load, endpoint: string)
       await proxy.close()
     }
   }
-  return { workload: 'requests', store, variant: load.variant, roundCount: 1, run }
+  return { workload: 'requests', store, variant: load.variant + ending, roundCount: 1, run }
 }
 
 /** As S3 bills them: a HEAD as a get, and each part of an upload as a put. */
