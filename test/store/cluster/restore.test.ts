@@ -138,7 +138,9 @@ test('three nodes lost under writes become one, with all rows up to the newest t
   t.after(() => restored.close())
   for (const [i, { sequence, notUsed }] of (restored.restoreReport?.shards ?? []).entries()) {
     assert.ok(sequence >= shipped[i], `shard ${i}: ${sequence} of ${shipped[i]}`)
-    assert.deepEqual(notUsed, [])
+    // The nodes may have ended between the upload of a flush's manifest and its commit.
+    const lost = notUsed.filter(({ kind, why }) => kind !== 'manifest' || why !== 'uncommitted')
+    assert.deepEqual(lost, [])
   }
   for (const [key, tp] of acknowledged) {
     assert.ok(await restored.records('k').get(tp, key), `${key} was acknowledged and shipped`)
