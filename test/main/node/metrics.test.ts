@@ -153,7 +153,7 @@ test('every public call is counted', async () => {
   /** Of other calls, or without any work of the store. */
   const others = new Set([
     ...['constructor', 'close', 'status', 'metrics', 'objectBuilder', 'partition', 'records'],
-    ...['shardOf', 'leaderOf', 'members', 'on', 'once', 'off', 'share'],
+    ...['shardOf', 'leaderOf', 'members', 'on', 'once', 'off', 'share', 'addTransientRecords'],
     ...['founders', 'preferredLeaderOf', 'preferredVotersOf', 'isInSync'],
     // As a watch, it waits for other calls: its time would say nothing about the store.
     'waitForSequence',
