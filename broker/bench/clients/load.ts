@@ -47,6 +47,8 @@ export interface ProduceLoad extends Topic {
 /** Reads a topic from its beginning, and checks the checksums of all batches. */
 export interface ConsumeLoad extends Topic {
   readonly messages: number
+  /** Only for the bench's own generator: a fetch's longest wait. Default 500. */
+  readonly maxWaitMs?: number
 }
 
 export interface LoadResult {

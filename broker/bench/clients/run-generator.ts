@@ -66,7 +66,7 @@ async function consume(client: WireClient, load: ConsumeLoad): Promise<LoadResul
   let messages = 0
   const startedAt = performance.now()
   while (messages < load.messages) {
-    for (const batches of await fetchBatches(client, load.topic, offsets)) {
+    for (const batches of await fetchBatches(client, load.topic, offsets, load.maxWaitMs)) {
       for (const { recordCount } of batches) messages += recordCount
     }
   }

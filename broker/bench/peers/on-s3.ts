@@ -19,6 +19,8 @@ import { ownGenerator } from '../clients/own-generator.ts'
 import { findPeer, PeerProcess, type Served } from './peer-process.ts'
 
 const PARTITIONS = 16
+/** Tansu sleeps for the rest of a fetch's wait, also when it has records. */
+const WAIT_MS = 5
 
 interface Load {
   readonly variant: string
@@ -181,5 +183,5 @@ function produce(topic: Topic, { batches, batchMessages, inFlight }: Load): Prom
 }
 
 function consume(topic: Topic, { batches, batchMessages }: Load): Promise<LoadResult> {
-  return ownGenerator.consume({ ...topic, messages: batches * batchMessages })
+  return ownGenerator.consume({ ...topic, messages: batches * batchMessages, maxWaitMs: WAIT_MS })
 }

@@ -56,13 +56,14 @@ export async function fetchFrom(
   topic: string,
   offsets: readonly number[],
   isolationLevel: number,
+  maxWaitMs = 500,
 ): Promise<ResponseOf<'Fetch'>['responses'][number]['partitions']> {
   const partitions = offsets.map((fetchOffset, partition) => ({
     ...{ partition, fetchOffset, partitionMaxBytes: MIB },
     ...{ currentLeaderEpoch: -1, lastFetchedEpoch: -1, logStartOffset: -1 },
   }))
   const { responses } = await client.call('Fetch', 11, {
-    ...{ replicaId: -1, maxWaitMs: 500, minBytes: 1, maxBytes: 50 * MIB, isolationLevel },
+    ...{ replicaId: -1, maxWaitMs, minBytes: 1, maxBytes: 50 * MIB, isolationLevel },
     ...{ sessionId: 0, sessionEpoch: -1, forgottenTopicsData: [], rackId: '' },
     topics: [{ topic, topicId: NO_UUID, partitions }],
   })
@@ -78,8 +79,9 @@ export async function fetchBatches(
   client: WireClient,
   topic: string,
   offsets: number[],
+  maxWaitMs?: number,
 ): Promise<RecordBatch[][]> {
-  const answers = await fetchFrom(client, topic, offsets, 0)
+  const answers = await fetchFrom(client, topic, offsets, 0, maxWaitMs)
   return answers.map(({ partitionIndex, errorCode, records }) => {
     check(errorCode)
     const batches = batchesOf(records[0] as Buffer | undefined)
