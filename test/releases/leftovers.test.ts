@@ -9,6 +9,7 @@ import { open, readdir, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { LOG_OVER_LEFTOVERS } from '../../src/codec/log/log-format.ts'
+import type { Metastore } from '../../src/index.ts'
 import { temporaryDirectory } from '../support/temporary-directory.ts'
 import { COMMITS, releaseOf, thisRelease } from './release-builds.ts'
 
@@ -37,7 +38,7 @@ test('0.4.0 has every write of a segment whose file was used before', async t =>
     ...{ shards: 1, workers: 1, tailIntervalMs: null, logger: SILENT },
   }
   const values: Buffer[] = []
-  const write = async (store: InstanceType<typeof own.Metastore>, sizeBytes: number) => {
+  const write = async (store: Metastore, sizeBytes: number) => {
     values.push(randomBytes(sizeBytes))
     await store.records('k').put(TP, `${values.length - 1}`, values[values.length - 1])
   }
