@@ -27,7 +27,7 @@ export const AGAINST_FLAG: Flag<readonly Build[]> = {
   parse: text => text.split(',').map(BUILD_FLAG.parse),
 }
 
-/** What run-build.ts is started with. */
+/** The settings of run-build.ts. */
 export interface BuildSettings {
   readonly suite: string
   readonly flags: object

@@ -1,5 +1,5 @@
 /**
- * What the system counts for a process, over all its threads. Unlike a time, a count hardly depends
+ * The system's counts for a process, over all its threads. Unlike a time, a count hardly depends
  * on what else the machine does.
  */
 import { existsSync, readFileSync } from 'node:fs'

@@ -1,4 +1,4 @@
-/** What a suite is, and what it gets for a run. */
+/** The types of a suite and of its run. */
 import type { CommonValues, Usage } from './flags.ts'
 import type { Case, Figure } from './measure.ts'
 import type { Tool } from './report.ts'

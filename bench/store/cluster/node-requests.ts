@@ -40,7 +40,7 @@ export interface NodeRequests {
   flowReport: { ask: undefined; answer: FlowReport }
   /** CPU time of the process so far, in microseconds. */
   cpuUs: { ask: undefined; answer: number }
-  /** What the system has counted of the process, and the frames that the node has sent. */
+  /** The system's counts for the process, and the frames that the node has sent. */
   counts: { ask: undefined; answer: Counts }
   close: { ask: undefined; answer: unknown }
 }

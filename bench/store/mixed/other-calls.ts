@@ -1,5 +1,5 @@
 /**
- * What else a real program asks of its store: the other kinds of lookups, commits and scans, with
+ * The other calls of a real program: further kinds of lookups, commits and scans, with
  * options, with numbers beyond 32 bits, and with errors.
  */
 import assert from 'node:assert/strict'

@@ -69,7 +69,7 @@ process.on('message', async (name: string) => {
     for (const one of othersThan(name)) await roundOf(one, FEW)
     await otherCalls(store, scene.queries.slice(0, FEW))
   }
-  // What the other calls have left to the caches and the collector is not this call's cost.
+  // An untimed round pays for the other calls' garbage, and warms the caches again.
   await roundOf(name, isSmall ? FEW : countOf(name) / 2)
   process.send?.(await roundOf(name, countOf(name)))
 })

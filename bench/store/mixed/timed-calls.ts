@@ -142,7 +142,7 @@ function keyOf(row: number): Buffer {
   return key
 }
 
-/** What recordScans() reads. A value begins with its row's number, as its key does. */
+/** Puts the rows for recordScans(). A value begins with its row's number, as its key does. */
 export function putRecords(store: Metastore, partition: TopicPartition): Promise<void> {
   const rows = Array.from({ length: RECORDS }, (_, row) => keyOf(row))
   const puts = rows.map(key => ({ type: 'put' as const, key, value: key }))

@@ -9,7 +9,7 @@ import type { Value, Writable } from './key-value-store.ts'
 
 export const ON_THREAD = 'on a thread'
 
-/** What peer-thread.ts is started with. */
+/** The settings of peer-thread.ts. */
 export interface ThreadSettings {
   readonly name: string
   readonly directory: string

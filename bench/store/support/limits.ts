@@ -1,4 +1,4 @@
-/** What the machine can do at best for a hot path, without a store. */
+/** The limits of the hot paths: the machine's best rates without a store. */
 import { constants } from 'node:fs'
 import { type FileHandle, open } from 'node:fs/promises'
 import type { TopicPartition } from '../../../src/index.ts'

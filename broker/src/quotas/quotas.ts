@@ -42,7 +42,7 @@ interface Found {
 
 export class Quotas {
   readonly stored: RowTable<Quota>
-  /** Those of the config, by keyOf(). */
+  /** The quotas of the config, by keyOf(). */
   readonly given: ReadonlyMap<string, Quota>
   /** By connection: the limits of its last request. */
   readonly #found = new WeakMap<object, Found>()

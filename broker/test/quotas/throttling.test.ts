@@ -25,7 +25,7 @@ import {
 } from './support.ts'
 
 const MINUTE_MS = 60_000
-/** Of a flexible request, with a client id of three letters. */
+/** The header of a flexible request, with a client id of three letters. */
 const HEADER_BYTES = 14
 
 /** The size of the value with which the request of produce() has so many bytes. */

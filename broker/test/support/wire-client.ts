@@ -21,7 +21,7 @@ interface Waiting {
 }
 
 export class WireClient implements Disposable {
-  /** Of the requests from now on. */
+  /** The client id of the requests from now on. */
   clientId: string | null = null
   readonly #socket: Socket
   /** In the order of their requests, which is that of the answers. */

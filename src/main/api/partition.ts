@@ -37,7 +37,7 @@ export class Partition extends PartitionCalls {
   readonly shard: number
   readonly #store: MetastoreWrites
   readonly #routed: RoutedPartition
-  /** That of #routed: a lookup has one load less to wait for. */
+  /** The place of #routed, kept here so that a lookup waits for one load less. */
   readonly #place: ExtentsPlace
   readonly #shard: ApiShard
   readonly #engine: WriteEngine

@@ -1,6 +1,6 @@
 /**
- * What one thread knows of a partition's extents in one memtable. It knows the memtable by number:
- * a reference would keep its memory. Its fields are small integers, which V8 keeps in the object.
+ * One thread's hints for a partition's extents in one memtable. They name the memtable by number:
+ * a reference would keep its memory. The fields are small integers, which V8 keeps in the object.
  *
  * Invariants
  *  1. Each address is 0, or a node or entry of the partition's list. Neither is ever moved or

@@ -97,7 +97,7 @@ const even = (): number => 100
 const random = new Random(8)
 const uneven = (): number => 1 + random.below(2 ** random.below(11))
 
-/** What each of `count` lookups costs. */
+/** The average work of `count` lookups. */
 function workOf(t: TestContext, { shard }: Scene, count: number, lookUp: () => void) {
   const [searches, filters, indexes, cursors, holds, loads, stores] = [
     t.mock.method(TableSearch.prototype, 'run'),

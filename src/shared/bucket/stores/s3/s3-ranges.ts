@@ -29,7 +29,7 @@ export interface Download extends Pick<GetObjectCommandOutput, 'ContentLength' |
   readonly Body?: unknown
 }
 
-/** What the gets of a bucket have in common. */
+/** The request and signer that all gets of a bucket share. */
 interface Pattern {
   /** Its path ends before the key. */
   readonly request: Request
