@@ -221,10 +221,14 @@ export interface CallOptions {
 }
 
 /**
- * The order of work on the bucket: first what a writer waits for, then what a reader waits for,
- * then upkeep, which nobody waits for.
+ * The order of work on the bucket, the most urgent first. No work waits for a less urgent kind.
+ *
+ * - `write`: a writer waits for it.
+ * - `read`: a reader waits for it, such as the consumer of new records.
+ * - `backlog`: a reader catches up. It gets the room that reads leave, and all of it when alone.
+ * - `upkeep`: nobody waits for it.
  */
-export type Priority = 'write' | 'read' | 'upkeep'
+export type Priority = 'write' | 'read' | 'backlog' | 'upkeep'
 
 /** Options of objects.put() and objects.get(). */
 export interface TransferOptions extends CallOptions {

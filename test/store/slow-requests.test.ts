@@ -98,12 +98,13 @@ test('a priority is checked, and reaches the store from an attached thread', asy
     await assert.rejects(objects.put(id, DATA, { priority: 'high' as never }), refused)
     await assert.rejects(objects.get(id, undefined, { priority: 0 as never }), refused)
     run.mock.resetCalls()
-    for (const options of [{ priority: 'upkeep' } as const, {}]) {
+    for (const options of [{ priority: 'upkeep' }, { priority: 'backlog' }, {}] as const) {
       await objects.put(id, DATA, options)
       await objects.get(id, undefined, options)
     }
     const priorities = run.mock.calls.flatMap(call => call.arguments[0].priority ?? [])
-    assert.deepEqual(priorities, ['upkeep', 'upkeep', 'upkeep', 'write', 'read', 'read'])
+    const given = ['upkeep', 'backlog'].flatMap(priority => Array(3).fill(priority))
+    assert.deepEqual(priorities, [...given, 'write', 'read', 'read'])
   }
 })
 

@@ -23,8 +23,8 @@ const TRANSFER_FIELDS = [...CALL_FIELDS, 'overload', 'priority']
 const PUT_FIELDS: ReadonlySet<string> = new Set([...TRANSFER_FIELDS, 'lend'])
 const GET_FIELDS: ReadonlySet<string> = new Set([...TRANSFER_FIELDS, 'into'])
 const OVERLOAD = oneOf('fail', 'wait')
-const PUT_PRIORITY = oneOf('write', 'read', 'upkeep')
-const GET_PRIORITY = oneOf('read', 'write', 'upkeep')
+const PUT_PRIORITY = oneOf('write', 'read', 'backlog', 'upkeep')
+const GET_PRIORITY = oneOf('read', 'write', 'backlog', 'upkeep')
 /** A transfer that waits for room asks again after this time. */
 const ASK_AGAIN_MS = 20
 

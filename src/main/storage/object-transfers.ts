@@ -10,6 +10,7 @@ import type { StoreLocation } from '../../shared/bucket/stores/store-location.ts
 import { joinBytes } from '../../shared/memory/bulk-bytes.ts'
 import { isWorthLending, Loans } from '../../shared/memory/loans.ts'
 import { SpareBuffers } from '../../shared/memory/spare-buffers.ts'
+import { byPriority } from '../../shared/priority.ts'
 import { type IoRunner, tasksAtOnce } from '../threads/io-pool.ts'
 import { placesOf } from '../threads/io-work.ts'
 import { keepingAwake } from '../threads/worker-thread.ts'
@@ -18,7 +19,7 @@ import { SMALL_BYTES_MAX, SmallTransfers } from './small-transfers.ts'
 
 /** Of the data of one call, and of all calls under way together. */
 export const TRANSFER_BYTES_MAX: number = 256 * 1024 * 1024
-/** Writes, and reads, may have so many bytes under way, whatever the other calls have. */
+/** Each priority but upkeep may have so many bytes under way, whatever the other calls have. */
 const RESERVED_BYTES = TRANSFER_BYTES_MAX / 4
 /** What a call counts besides its data, so that there cannot be any number of small ones. */
 const CALL_BYTES = 4096
@@ -38,7 +39,7 @@ export class ObjectTransfers {
   readonly #isOnThreads: boolean
   readonly #isInMemory: boolean
   readonly #loans = new Loans()
-  readonly #bytesUnderWay: Record<Priority, number> = { write: 0, read: 0, upkeep: 0 }
+  readonly #bytesUnderWay = byPriority(() => 0)
 
   /** @param ioThreads the most that there are */
   constructor(io: IoRunner, location: StoreLocation, ioThreads: number) {
@@ -136,8 +137,8 @@ export class ObjectTransfers {
   }
 
   get #allBytes(): number {
-    const { write, read, upkeep } = this.#bytesUnderWay
-    return write + read + upkeep
+    const { write, read, backlog, upkeep } = this.#bytesUnderWay
+    return write + read + backlog + upkeep
   }
 
   #expectRoom(priority: Priority, sizeBytes: number): void {

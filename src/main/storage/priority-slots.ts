@@ -1,7 +1,8 @@
 /** Limits how many tasks run at a time, by the rules of the I/O pool (threads/io-places.ts). */
 import type { Priority } from '../../api.ts'
+import { byPriority, PRIORITIES } from '../../shared/priority.ts'
 import { Queue } from '../base/queue.ts'
-import { hasPlace, PRIORITIES, type TakenPlaces } from '../threads/io-places.ts'
+import { hasPlace, type TakenPlaces } from '../threads/io-places.ts'
 
 interface Waiting {
   readonly places: number
@@ -10,12 +11,8 @@ interface Waiting {
 
 export class PrioritySlots {
   readonly #share: number
-  readonly #taken: TakenPlaces = { write: 0, read: 0, upkeep: 0 }
-  readonly #waiting: Record<Priority, Queue<Waiting>> = {
-    write: new Queue(),
-    read: new Queue(),
-    upkeep: new Queue(),
-  }
+  readonly #taken: TakenPlaces = byPriority(() => 0)
+  readonly #waiting = byPriority(() => new Queue<Waiting>())
 
   /** @param share as for hasPlace() */
   constructor(share: number) {

@@ -1,18 +1,15 @@
 /**
- * The one order of all work on the bucket, and how many places each priority may take. The I/O
- * pool and the transfers of callers' objects both follow it.
+ * The places that each priority (shared/priority.ts) may take. The I/O pool and the transfers of
+ * callers' objects both follow these rules.
  *
- *  - Work of one priority takes no more than its share, so it never has all places.
- *  - Writes never wait for work of another priority.
- *  - Reads, then upkeep, get what is left of two shares. Each may always have one place, so that
- *    neither starves.
+ *  - No work waits for a place that less urgent work has.
+ *  - Writes have a share, and so have reads. Backlogs get what reads leave of theirs.
+ *  - Upkeep gets what all others leave of two shares, and at most half of one.
+ *  - Backlogs and upkeep may always have one place, so that neither starves.
  *  - Work takes one place, but a small get of a caller only a part of one (placesOfRead).
  */
 
 import type { Priority } from '../../api.ts'
-
-/** The most urgent first. */
-export const PRIORITIES: readonly Priority[] = ['write', 'read', 'upkeep']
 
 /** A read of so many bytes takes a whole place, and so does a larger one. */
 const PLACE_BYTES = 1024 * 1024
@@ -30,9 +27,15 @@ export function placesOfRead(sizeBytes: number): number {
   return Math.min(Math.max(parts, 1), READS_A_PLACE) / READS_A_PLACE
 }
 
-/** @param share the places of writes, and of reads; upkeep has half as many */
+/** @param share the places of writes, and of reads */
 export function hasPlace(priority: Priority, taken: Readonly<TakenPlaces>, share: number): boolean {
-  const own = taken[priority]
-  if (own >= (priority === 'upkeep' ? share / 2 : share)) return false
-  return priority === 'write' || own === 0 || taken.write + taken.read + taken.upkeep < 2 * share
+  const { write, read, backlog, upkeep } = taken
+  switch (priority) {
+    case 'backlog':
+      return backlog < 1 || read + backlog < share
+    case 'upkeep':
+      return upkeep < 1 || (upkeep < share / 2 && write + read + backlog + upkeep < 2 * share)
+    default:
+      return taken[priority] < share
+  }
 }

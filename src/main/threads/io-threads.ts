@@ -13,10 +13,11 @@ import type { Priority } from '../../api.ts'
 import { MetastoreError } from '../../codec/errors.ts'
 import type { IoAnswer, IoRequest } from '../../shared/bucket/io-tasks.ts'
 import { clock } from '../../shared/clock.ts'
+import { byPriority, PRIORITIES, rankOf } from '../../shared/priority.ts'
 import { isShortage } from '../../shared/shortage.ts'
 import { backoffMs } from '../base/backoff.ts'
 import { Queue } from '../base/queue.ts'
-import { hasPlace, PRIORITIES, type TakenPlaces } from './io-places.ts'
+import { hasPlace, type TakenPlaces } from './io-places.ts'
 import { isLight, makesTables, placesOf, priorityOf } from './io-work.ts'
 import { type PoolThread, ThreadPool } from './thread-pool.ts'
 
@@ -65,7 +66,7 @@ export class IoThreads {
    * while it waits.
    */
   readonly #queues = PRIORITIES.flatMap(() => [new Queue<Job>(), new Queue<Job>()])
-  readonly #taken: TakenPlaces = { write: 0, read: 0, upkeep: 0 }
+  readonly #taken: TakenPlaces = byPriority(() => 0)
   /** The thread of each job that is making tables. */
   readonly #makingTables: PoolThread[] = []
   /** Threads that are still loading the bucket's client. */
@@ -107,7 +108,7 @@ export class IoThreads {
       }
       this.#count(job, 1)
       if (thread !== undefined) this.#send(job, thread)
-      else this.#queues[2 * PRIORITIES.indexOf(job.priority) + (job.makesTables ? 0 : 1)].push(job)
+      else this.#queues[2 * rankOf(job.priority) + (job.makesTables ? 0 : 1)].push(job)
       this.#advance()
     })
   }

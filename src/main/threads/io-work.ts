@@ -35,8 +35,9 @@ export function priorityOf(task: IoTask): Priority {
 
 /** The places of a directory stand for the threads of libuv, so each of its tasks takes one. */
 export function placesOf(task: IoTask): number {
-  const isFarRead = task.type === 'getCallerObject' && task.inParts && priorityOf(task) === 'read'
-  return isFarRead ? placesOfRead(task.length) : 1
+  if (task.type !== 'getCallerObject' || !task.inParts) return 1
+  const priority = priorityOf(task)
+  return priority === 'read' || priority === 'backlog' ? placesOfRead(task.length) : 1
 }
 
 /**

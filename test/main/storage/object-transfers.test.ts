@@ -110,10 +110,26 @@ test('writes start beside all other calls, and a free place goes to reads before
   const started = (from: number): unknown[] => tasks.slice(from).map(({ priority }) => priority)
   const some = (count: number, priority: string): string[] => Array(count).fill(priority)
   assert.deepEqual(started(0), [...some(12, 'upkeep'), ...some(24, 'read'), ...some(24, 'write')])
-  // Eleven of upkeep and two reads end: 47 are left.
+  // Eleven of upkeep and two reads end.
   for (const task of tasks.slice(1, 14)) task.end()
   await nextTurn()
-  assert.deepEqual(started(60), ['read'])
+  assert.deepEqual(started(60), ['read', 'read'])
+  await pool.endAll()
+  await Promise.all(calls)
+})
+
+test('a lone backlog has all places of reads, holds up no read, and gets what reads leave', async () => {
+  const pool = new HeldPool()
+  const { transfers, tasks } = pool
+  const calls = (['backlog', 'read'] as const).flatMap(priority =>
+    Array.from({ length: 400 }, () => transfers.get('k', 0, 100, undefined, priority)),
+  )
+  const of = (wanted: string) => tasks.filter(task => task.priority === wanted)
+  assert.deepEqual([of('backlog').length, of('read').length], [8 * TASKS_MAX, 8 * TASKS_MAX])
+  for (const task of of('backlog')) task.end()
+  await nextTurn()
+  // While reads fill their share, the backlog goes on in one place.
+  assert.equal(of('backlog').length, 8 * TASKS_MAX + 8)
   await pool.endAll()
   await Promise.all(calls)
 })

@@ -132,13 +132,13 @@ test('no priority takes all places, and a free place goes to the most urgent tas
   await expectRunning(24, 24, 12)
   await end('write/0')
   await expectRunning(24, 24, 12)
-  // Nothing else starts until fewer than 48 run. Then reads come first, in their order.
+  // Reads wait for no upkeep, and begin in their order.
   for (let i = 0; i < 13; i++) await end(`read/${i}`)
-  await expectRunning(24, 12, 12)
-  assert.ok(held.has('read/24'))
+  await expectRunning(24, 24, 12)
+  assert.ok(held.has('read/36'))
   for (let i = 0; i < 11; i++) await end(`upkeep/${i}`)
-  await expectRunning(24, 23, 1)
-  // A read takes this place too, but upkeep always has one.
+  await expectRunning(24, 24, 1)
+  // Upkeep always has one place.
   await end('upkeep/11')
   await expectRunning(24, 24, 1)
   assert.ok(held.has('upkeep/12'))
