@@ -47,7 +47,7 @@ import { CALL_CHECKS, checkCallOptions, limitsOf, readOptions } from './call-opt
 import { listClusters, readOrigin, relativesIn, retireRelative } from './lineage.ts'
 import { AttachedMetastore, MetastoreCalls } from './metastore-calls.ts'
 import { partlyUsedChanges, partlyUsedPage } from './partly-used.ts'
-import { caughtUp, isInSync, sequenceReached } from './replica-progress.ts'
+import { caughtUp, noteOf, sequenceReached, setNote } from './replica-progress.ts'
 import { type TransientRecords, transientSource } from './transient-records.ts'
 import { writeRoomMax } from './write-room.ts'
 
@@ -327,9 +327,26 @@ export class Metastore extends MetastoreCalls {
    * answers, has nearly the whole log, and its disk, workers and way to the bucket are well.
    */
   async isInSync(shard: number, nodeId: number, options?: CallOptions): Promise<boolean> {
+    return (await this.replicaNoteOf(shard, nodeId, options)) !== undefined
+  }
+
+  /**
+   * Keeps up to 1 KiB in memory for whichever other node leads the shard, such as the partitions
+   * that this node cannot serve. It replaces the last note, and needs neither disk nor bucket.
+   */
+  setReplicaNote(shard: number, note: Uint8Array): void {
+    this.#beginRead(shard, undefined)
+    setNote(this.#engine, shard, note)
+  }
+
+  /** The note of another member, empty if it has set none; undefined unless it isInSync(). */
+  async replicaNoteOf(
+    shard: number,
+    nodeId: number,
+    o?: CallOptions,
+  ): Promise<Uint8Array | undefined> {
     NODE_ID(nodeId, 'nodeId')
-    const limits = this.#beginRead(shard, options)
-    return await within(limits, isInSync(this.#engine, shard, nodeId))
+    return await within(this.#beginRead(shard, o), noteOf(this.#engine, shard, nodeId))
   }
 
   /**

@@ -1,8 +1,11 @@
 /** How far the replicas of a shard are, for callers that serve reads from followers. */
+import { checkBytes } from '../base/checks.ts'
 import { HANDICAP } from '../health/health.ts'
 import type { Engine } from '../node/engine.ts'
 import { LAG_ENTRIES_MAX } from '../replication/placement.ts'
 import type { CallLimits } from '../threads/call-limits.ts'
+
+const NOTE_BYTES_MAX = 1024
 
 /** Metastore.waitForSequence(). */
 export async function sequenceReached(
@@ -29,14 +32,25 @@ export async function caughtUp(engine: Engine, shard: number): Promise<void> {
   await engine.clusterNode.members?.reads.confirmed(shard)
 }
 
-/** Metastore.isInSync(). */
-export async function isInSync(engine: Engine, shard: number, member: number): Promise<boolean> {
+/** Metastore.setReplicaNote(). */
+export function setNote(engine: Engine, shard: number, note: Uint8Array): void {
+  const own = Uint8Array.from(checkBytes(note, 'note', NOTE_BYTES_MAX))
+  engine.clusterNode.members?.notes.set(shard, own)
+}
+
+/** Metastore.replicaNoteOf(). */
+export async function noteOf(
+  engine: Engine,
+  shard: number,
+  member: number,
+): Promise<Uint8Array | undefined> {
   const { nodeId, node, members } = engine.clusterNode
-  if (!engine.clusterShards[shard].local.isLeading) return false
-  if (member === nodeId) return true
+  if (!engine.clusterShards[shard].local.isLeading) return undefined
+  if (member === nodeId) return new Uint8Array(0)
   const { progress, commit, configuration } = node.status(shard)
   const match = progress.get(member)?.match ?? 0
-  if (!configuration.voters.includes(member) || match + LAG_ENTRIES_MAX < commit) return false
+  if (!configuration.voters.includes(member) || match + LAG_ENTRIES_MAX < commit) return undefined
   const readiness = await members?.readinessOf(member, shard)
-  return readiness !== undefined && readiness.handicap < HANDICAP.bucket
+  if (readiness === undefined || readiness.handicap >= HANDICAP.bucket) return undefined
+  return readiness.note ?? new Uint8Array(0)
 }

@@ -14,7 +14,8 @@
  *   ready     varint shard. Answer: u8 1 if the node could lead the shard and write at once, 0 if
  *             it must first replay committed entries, or its disk or a worker is sick. From wire
  *             version 2 on, then u8 1 if it takes itself for the shard's usual leader, else 0, and
- *             u8 its handicap (health/health.ts)
+ *             u8 its handicap (health/health.ts). The rest is the note of its replica, which is
+ *             empty before 0.5.0 (Metastore.setReplicaNote)
  *   leaders   for each shard varint node id and varint term of the leader that the node knows, or 0
  *             and 0. A node names itself only while it takes writes. Answer: the same of the node
  *             that is asked

@@ -77,7 +77,9 @@ export class MemberServer {
     // An older member reads only the first byte.
     const isUnfit = health.isStuck || (health.handicap > 0 && transport.versionOf(peer) === 1)
     const isReady = !replicas[shard].isBehind && !isUnfit
-    return Uint8Array.of(Number(isReady), Number(usualLeaderOf(shard) === nodeId), health.handicap)
+    const isUsual = usualLeaderOf(shard) === nodeId
+    const note = this.#members.notes.get(shard) ?? []
+    return Uint8Array.of(Number(isReady), Number(isUsual), health.handicap, ...note)
   }
 
   /**

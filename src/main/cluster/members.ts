@@ -38,6 +38,8 @@ export class Members {
   readonly reads: ConfirmedReads
   readonly lists: MemberLists
   readonly changes: MemberChanges
+  /** By shard: Metastore.setReplicaNote(). */
+  readonly notes: Map<number, Uint8Array> = new Map()
 
   constructor(context: ClusterContext) {
     this.context = context
@@ -152,13 +154,17 @@ export class Members {
   }
 
   /** Undefined unless a member answers that it could lead the shard and write at once. */
-  async readinessOf(member: number, shard: number): Promise<Readiness | undefined> {
+  async readinessOf(
+    member: number,
+    shard: number,
+  ): Promise<(Readiness & { note?: Uint8Array }) | undefined> {
     const payload = new ByteWriter(4).varint(shard).take()
     const { transport } = this.context
     try {
       const answer = await transport.request(member, MEMBER_REQUEST.ready, payload, ANSWER_MS)
       const [isReady, isUsual = 1, handicap = 0] = answer
-      return isReady === 1 ? { isUsual: isUsual === 1, handicap } : undefined
+      const noted = answer.length > 3 && { note: Uint8Array.from(answer.subarray(3)) }
+      return isReady === 1 ? { isUsual: isUsual === 1, handicap, ...noted } : undefined
     } catch {
       return undefined
     }

@@ -99,6 +99,11 @@ test('a caller follows a replica, and learns when it is cut off', TIMEOUT, async
 
   await until('node 1 leads, and node 2 is in sync', () => first.isInSync(0, 2))
   assert.deepEqual([await second.isInSync(0, 1), await first.isInSync(0, 4)], [false, false])
+  assert.deepEqual(await first.replicaNoteOf(0, 2), new Uint8Array(0))
+  second.setReplicaNote(0, Uint8Array.of(7, 8))
+  assert.throws(() => second.setReplicaNote(0, new Uint8Array(1025)), { code: 'INVALID_REQUEST' })
+  assert.deepEqual(await first.replicaNoteOf(0, 2), Uint8Array.of(7, 8))
+  assert.equal(await second.replicaNoteOf(0, 1), undefined)
   cluster.network.cutOff(2)
   await assert.rejects(second.catchUp(0), { code: 'UNAVAILABLE' })
   assert.equal(await first.isInSync(0, 2), false)
