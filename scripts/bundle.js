@@ -1,17 +1,20 @@
 /**
- * Makes a compiled package start faster. Node takes a millisecond to load a module, in each thread
- * anew, and a broker has 400.
+ * Makes a compiled package start faster, and loadable where require() takes only CommonJS, as in
+ * Jest. Node takes a millisecond to load a module, in each thread anew, and a broker has 400.
  *
  *  - All modules that the entries import go into `bundle.cjs`. The compiled file of each is replaced
  *    by a stub that exports its part, so every path can be imported, and each class exists once.
- *    What only the commands, `waymark/level` or an import() need stays as tsc has written it.
+ *  - A late module is one that only `waymark/level` or an import() needs. It becomes a `.cjs` file
+ *    with such a stub, and the import() a require(). Only the commands stay as tsc has written them.
+ *  - Each entry has a `.cjs` file and a `.d.cts` file for require().
  *  - A thread's entry is `<name>-thread.cts`, which imports `<name>-worker.ts`. Each of the two
  *    becomes one file.
  *
  * Bundles are CommonJS: their constants are then local variables, which V8 can fold, and a thread
  * starts without Node's loader of ES modules.
  */
-import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { copyFileSync, existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { createRequire } from 'node:module'
 import { basename, dirname, join, relative, resolve, sep } from 'node:path'
 import { build, transform } from 'esbuild'
 import { sourcesIn } from './compile.js'
@@ -19,6 +22,9 @@ import { sourcesIn } from './compile.js'
 const BUNDLE = 'bundle.cjs'
 /** The entries, by the names under which the broker imports those of the store. */
 const ENTRIES = { waymark: 'index.ts', 'waymark/internal': 'internal.ts' }
+const LATE_ENTRY = 'level.ts'
+/** Packages that are only ES modules. Their code is copied into the module that imports them. */
+const INCLUDED = /^jose(\/|$)/
 const STORE = join(import.meta.dirname, '../src')
 const COMMON = {
   bundle: true,
@@ -30,10 +36,14 @@ const COMMON = {
   sourcemap: true,
   logOverride: { 'empty-import-meta': 'error' },
 }
+const ONLY_GRAPH = { sourcemap: false, logOverride: { 'empty-import-meta': 'silent' } }
 
 const quoted = JSON.stringify
 const specifierOf = (folder, file) => `./${relative(folder, file).split(sep).join('/')}`
 const withEnding = (file, ending) => file.slice(0, file.lastIndexOf('.')) + ending
+/** Code that gives a module's part of a bundle, and code that exports the names of such a part. */
+const partOf = (bundle, module) => `${bundle}[${quoted(module)}]()`
+const exportFrom = (part, names) => `export const { ${names.join(', ')} } = ${part}\n`
 const plugin = (setup, ...more) => ({ name: setup.name, setup: build => setup(build, ...more) })
 
 /**
@@ -48,21 +58,51 @@ export async function bundle(source, target, generated) {
 }
 
 async function bundleModules(source, target, replacing) {
-  const plugins = [replacing, plugin(keepPlaces, source), plugin(requireStore)]
-  const options = { ...COMMON, absWorkingDir: source, plugins }
-  const entryPoints = Object.values(ENTRIES).filter(entry => existsSync(join(source, entry)))
-  const { inputs } = await metafileOf({ ...options, entryPoints, sourcemap: false })
-  const files = Object.keys(inputs).filter(file => file.endsWith('.ts'))
-  const modules = await exportsOf(source, files)
-  const stdin = { contents: tableOf(modules), resolveDir: source }
-  await build({ ...options, stdin, outfile: join(target, BUNDLE) })
-  for (const [module, names] of modules) {
+  const optionsWith = (...more) => ({
+    ...COMMON,
+    absWorkingDir: source,
+    supported: { 'dynamic-import': false },
+    plugins: [replacing, plugin(requireStore), plugin(include, target), ...more],
+  })
+  const existing = files => files.filter(file => existsSync(join(source, file)))
+  const entries = existing(Object.values(ENTRIES))
+  const allEntries = [...entries, ...existing([LATE_ENTRY])]
+  const early = await modulesOf(optionsWith(plugin(keepLateApart, source)), entries)
+  const all = await modulesOf(optionsWith(), allEntries)
+  const late = [...all.keys()].filter(module => !early.has(module))
+  await build({
+    ...optionsWith(
+      plugin(keepLateApart, source),
+      plugin(keepUrls, () => source),
+    ),
+    stdin: { contents: tableOf([...early]), resolveDir: source },
+    outfile: join(target, BUNDLE),
+  })
+  await build({
+    ...optionsWith(plugin(linkLate, source, early), plugin(keepUrls, dirname)),
+    entryPoints: late,
+    outbase: source,
+    outdir: target,
+    outExtension: { '.js': '.cjs' },
+  })
+  for (const [module, names] of all) {
     const file = join(target, withEnding(module, '.js'))
-    const path = quoted(specifierOf(dirname(file), join(target, BUNDLE)))
-    const stub = exportFrom(`createRequire(import.meta.url)(${path})`, module, names)
-    writeFileSync(file, `import { createRequire } from 'node:module'\n${stub}`)
+    const load = 'createRequire(import.meta.url)'
+    const part = early.has(module)
+      ? partOf(`${load}(${quoted(specifierOf(dirname(file), join(target, BUNDLE)))})`, module)
+      : `${load}(${quoted(`./${withEnding(basename(module), '.cjs')}`)})`
+    writeFileSync(file, `import { createRequire } from 'node:module'\n${exportFrom(part, names)}`)
     rmSync(`${file}.map`, { force: true })
   }
+  for (const entry of allEntries) writeRequired(target, entry, early.has(entry))
+}
+
+/** Writes the files that require() and its types find. They lead to those of import. */
+function writeRequired(target, entry, isEarly) {
+  const write = (ending, text) => writeFileSync(join(target, withEnding(entry, ending)), text)
+  if (isEarly) write('.cjs', `module.exports = ${partOf(`require('./${BUNDLE}')`, entry)}\n`)
+  const reason = 'TypeScript would refuse to require an ES module, but only its types are taken.'
+  write('.d.cts', `// @ts-ignore ${reason}\nexport * from './${withEnding(entry, '.js')}'\n`)
 }
 
 async function bundleThreads(source, target, replacing) {
@@ -89,6 +129,13 @@ async function metafileOf(options) {
   return (await build({ ...options, outdir: '.', metafile: true, write: false })).metafile
 }
 
+/** The modules that these entries reach, each with the names that it exports. */
+async function modulesOf(options, entryPoints) {
+  const { inputs } = await metafileOf({ ...options, entryPoints, ...ONLY_GRAPH })
+  const files = Object.keys(inputs).filter(file => file.endsWith('.ts'))
+  return new Map(await exportsOf(options.absWorkingDir, files))
+}
+
 /** The names that each of these modules exports, as [module, names]. */
 async function exportsOf(absWorkingDir, entryPoints) {
   const { outputs } = await metafileOf({ absWorkingDir, entryPoints, format: 'esm' })
@@ -112,11 +159,6 @@ function tableOf(modules) {
     }`
 }
 
-/** Code that exports a module's part of a bundle. */
-function exportFrom(bundle, module, names) {
-  return `export const { ${names.join(', ')} } = ${bundle}[${quoted(module)}]()\n`
-}
-
 function useGenerated({ onLoad }, source, generated) {
   for (const [module, contents] of Object.entries(generated)) {
     onLoad({ filter: new RegExp(basename(module)) }, ({ path }) =>
@@ -125,9 +167,12 @@ function useGenerated({ onLoad }, source, generated) {
   }
 }
 
-/** A module in the bundle has the URL of its compiled file, and import() loads compiled files. */
-function keepPlaces({ onLoad, onResolve }, source) {
-  const compiledOf = file => specifierOf(source, withEnding(file, '.js'))
+/**
+ * A module keeps the URL of its compiled file.
+ * @param homeOf gives the folder of the sources that stands for the `__dirname` of a module's code
+ */
+function keepUrls({ onLoad }, homeOf) {
+  const compiledOf = file => specifierOf(homeOf(file), withEnding(file, '.js'))
   onLoad({ filter: /\.ts$/ }, async ({ path }) => {
     const text = readFileSync(path, 'utf8')
     if (!text.includes('import.meta.url')) return undefined
@@ -142,9 +187,39 @@ function keepPlaces({ onLoad, onResolve }, source) {
     })
     return { contents: code }
   })
-  onResolve({ filter: /^\./ }, ({ kind, path, resolveDir }) => {
+}
+
+/** The bundle requires a late module's own file. */
+function keepLateApart({ onResolve }, source) {
+  onResolve({ filter: /^\..*\.ts$/ }, ({ kind, path, resolveDir }) => {
     if (kind !== 'dynamic-import') return undefined
-    return { path: compiledOf(join(resolveDir, path)), external: true }
+    return { path: specifierOf(source, join(resolveDir, withEnding(path, '.cjs'))), external: true }
+  })
+}
+
+/** A late module requires the other late ones, and takes the `early` ones from the bundle. */
+function linkLate({ onLoad, onResolve }, source, early) {
+  onResolve({ filter: /./, namespace: 'bundle' }, ({ path }) => ({ path, external: true }))
+  onResolve({ filter: /^\..*\.ts$/ }, ({ kind, path, resolveDir }) => {
+    if (kind === 'entry-point') return undefined
+    const module = specifierOf(source, join(resolveDir, path)).slice('./'.length)
+    if (!early.has(module)) return { path: withEnding(path, '.cjs'), external: true }
+    const bundle = specifierOf(resolveDir, join(source, BUNDLE))
+    return { path: `${bundle} ${module}`, namespace: 'bundle', pluginData: { bundle, module } }
+  })
+  onLoad({ filter: /./, namespace: 'bundle' }, ({ pluginData: { bundle, module } }) => ({
+    contents: exportFrom(partOf(`require(${quoted(bundle)})`, module), early.get(module)),
+  }))
+}
+
+/** Takes the INCLUDED packages in, and puts their licences beside the bundle. */
+function include({ onResolve }, target) {
+  onResolve({ filter: INCLUDED }, ({ path }) => {
+    const { resolve: find } = createRequire(import.meta.url)
+    const [name] = path.split('/')
+    const licence = join(find(`${name}/package.json`), '../LICENSE.md')
+    copyFileSync(licence, join(target, `${name}.LICENSE.md`))
+    return { path: find(path), sideEffects: false }
   })
 }
 
@@ -155,7 +230,7 @@ function requireStore({ onLoad, onResolve }) {
   onLoad({ filter: /./, namespace: 'store' }, async ({ path }) => {
     const [[entry, names]] = await exportsOf(STORE, [ENTRIES[path]])
     const file = `require('node:path').join(require.resolve('waymark'), '../${BUNDLE}')`
-    return { contents: exportFrom(`require(${file})`, entry, names) }
+    return { contents: exportFrom(partOf(`require(${file})`, entry), names) }
   })
 }
 

@@ -56,7 +56,7 @@ export const TASKS = {
     first: ['build'],
     shell:
       'for package in . broker; do ' +
-      'publint --strict $package && attw --pack $package --profile esm-only || exit 1; ' +
+      'publint --strict $package && attw --pack $package || exit 1; ' +
       'done && knip',
   },
   coverage: {

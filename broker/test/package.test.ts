@@ -7,7 +7,7 @@
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
 import { existsSync } from 'node:fs'
-import { cp, mkdir, mkdtemp, readFile, rm, symlink, writeFile } from 'node:fs/promises'
+import { cp, mkdir, mkdtemp, readdir, readFile, rm, symlink, writeFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { after, before, test } from 'node:test'
 import { promisify } from 'node:util'
@@ -105,12 +105,13 @@ for (const name of ['waymark/broker', 'waymark-broker']) {
     assert.equal(await outputOf('--input-type=module', '--eval', program), 'true 1\n')
   })
 
-  test(`a CommonJS program requires ${name}`, async () => {
+  test(`a CommonJS program requires ${name}`, { skip: !isBundled }, async () => {
     const importing = `
       const { Kafka, logLevel } = require('kafkajs')
       const { Metastore } = require('waymark')
       const { Broker } = require('${name}')`
-    assert.equal(await outputOf('--input-type=commonjs', '--eval', importing + PROGRAM), PRINTED)
+    const flags = ['--input-type=commonjs', '--no-experimental-require-module']
+    assert.equal(await outputOf(...flags, '--eval', importing + PROGRAM), PRINTED)
   })
 }
 
@@ -165,6 +166,26 @@ test('the broker is loaded from three files of the package', { skip: !isBundled 
   const loaded = await loadedBy('waymark/broker')
   const files = loaded.match(/(?<=node_modules\/waymark\/).*dist\/.*/g)?.sort()
   assert.deepEqual(files, ['broker/dist/bundle.cjs', 'broker/dist/index.js', 'dist/bundle.cjs'])
+})
+
+test('all CommonJS of the main thread loads without an ES module', {
+  skip: !isBundled,
+}, async () => {
+  const home = join(directory, 'node_modules/waymark')
+  const files = (await readdir(home, { recursive: true }))
+    .filter(name => /(?<!-thread|-worker)\.cjs$/.test(name))
+    .map(name => join(home, name))
+  assert.ok(files.some(file => file.endsWith('routes.cjs')))
+  const names = new Set(files)
+  for (const file of files) {
+    const code = await readFile(file, 'utf8')
+    assert.doesNotMatch(code, /\bimport\("/, file)
+    // Loading a file does not run each of its require() calls.
+    for (const [, name] of code.matchAll(/\brequire\("([^."][^"]*)"/g)) names.add(name)
+  }
+  const program = `console.log(${JSON.stringify([...names])}.map(name => require(name)).length)`
+  const printed = await outputOf('--no-experimental-require-module', '--eval', program)
+  assert.equal(printed, `${names.size}\n`)
 })
 
 test('the links in the installed pages of waymark lead to installed files', async () => {

@@ -43,6 +43,9 @@ after(() => rm(directory, { recursive: true }))
 /** Ends a program that does not end by itself: that is a failure. */
 const TIMEOUT_MS = 60_000
 
+/** require() then refuses ES modules, as that of Jest does. */
+const ONLY_COMMONJS = '--no-experimental-require-module'
+
 async function installPacked(): Promise<string> {
   const packed = await mkdtemp(join(directory, 'packed-'))
   // Without scripts: npm 10 runs `prepare` in spite of --ignore-scripts.
@@ -87,7 +90,7 @@ async function useStore(inputType: 'commonjs' | 'module', importing: string): Pr
       await store.close()
     }
     main()`
-  const arguments_ = [`--input-type=${inputType}`, '--eval', script]
+  const arguments_ = [`--input-type=${inputType}`, ONLY_COMMONJS, '--eval', script]
   const { stdout } = await run(process.execPath, arguments_, { cwd: app, timeout: TIMEOUT_MS })
   return stdout
 }
@@ -95,6 +98,21 @@ async function useStore(inputType: 'commonjs' | 'module', importing: string): Pr
 test('a CommonJS program can require the package', async () => {
   const importing = "const { Metastore } = require('waymark')"
   assert.equal(await useStore('commonjs', importing), 'value\n')
+})
+
+test('require() and import get the same copy of each entry', async () => {
+  const script = `
+    async function main() {
+      for (const name of ['waymark', 'waymark/level', 'waymark/internal']) {
+        const [required, imported] = [require(name), await import(name)]
+        require('node:assert').deepStrictEqual(Object.keys(required).sort(), Object.keys(imported))
+        console.log(Object.keys(imported).every(key => imported[key] === required[key]))
+      }
+    }
+    main()`
+  const options = { cwd: app, timeout: TIMEOUT_MS }
+  const { stdout } = await run(process.execPath, [ONLY_COMMONJS, '--eval', script], options)
+  assert.equal(stdout, 'true\ntrue\ntrue\n')
 })
 
 test('a program on the command line can import the package', async () => {
@@ -214,10 +232,10 @@ test('each file of code has a map with its sources, or is a stub of a bundle', a
   assert.ok(files.includes('bundle.cjs') && files.includes('level.js'))
   for (const name of files) {
     const file = join(dist, name)
-    if (/bundle\.cjs"\)\[.*\n$/.test(await readFile(file, 'utf8'))) continue
+    if (/^(.*\n)?.*\.cjs['"]\).*\n$/.test(await readFile(file, 'utf8'))) continue
     const { sources, sourcesContent } = JSON.parse(await readFile(`${file}.map`, 'utf8'))
     for (const [i, source] of (sources as string[]).entries()) {
-      if (source.endsWith('<stdin>')) continue
+      if (source.endsWith('<stdin>') || source.startsWith('bundle:')) continue
       const original = join(root, source.slice(source.lastIndexOf('/src/')))
       assert.equal(sourcesContent[i], await readFile(original, 'utf8'), source)
     }
@@ -241,7 +259,7 @@ test('the store in the README runs, and compiles under the strictest options', a
     export const value: Promise<string | undefined> = new WaymarkLevel('c').get('key')`
   await writeFile(join(cwd, 'required.cts'), required)
   const compilerOptions = {
-    ...{ target: 'es2023', lib: ['es2023', 'esnext.disposable'], module: 'nodenext' },
+    ...{ target: 'es2023', lib: ['es2023', 'esnext.disposable'], module: 'node16' },
     ...{ types: ['node'], noEmit: true, strict: true, skipLibCheck: false },
     ...{ noUncheckedIndexedAccess: true, exactOptionalPropertyTypes: true },
     ...{ noPropertyAccessFromIndexSignature: true, noImplicitOverride: true },

@@ -1,8 +1,8 @@
 /**
  * `npm run dev -- test:runners`: packs both packages, installs them in an empty folder with Vitest
  * and Jest, and runs the same tests with both, under real timers and under their fake ones. They
- * also run the examples of docs/broker/testing.md. They are no dependencies of the project, because
- * they would double the time of `npm ci`.
+ * also run the examples of docs/broker/testing.md, and Jest the tests of commonjs-tests.ts. They are
+ * no dependencies of the project, because they would double the time of `npm ci`.
  */
 import { execFile } from 'node:child_process'
 import { mkdir, readFile, rm, writeFile } from 'node:fs/promises'
@@ -10,7 +10,9 @@ import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { batchBytes } from '../../broker/test/batches.ts'
 import { COMPRESSED } from '../../broker/test/compressors.ts'
+import { putFiles, readPacked } from '../releases/stores.ts'
 import { temporaryDirectory } from '../support/temporary-directory.ts'
+import { COMMONJS_PACKAGES, commonJsFiles } from './commonjs-tests.ts'
 import { snippetsOf } from './docs/snippets.ts'
 
 const RUNNERS = ['vitest@4.1.12', 'jest@30.5.2']
@@ -113,10 +115,10 @@ const FAKE_TIMERS = `
 /** Settings that fake the timers before a test file is imported. */
 const EARLY = {
   vitest: ['--config', 'early.config.mjs', 'real'],
-  jest: ['--config', '{"fakeTimers":{"enableGlobally":true}}', 'real'],
+  jest: ['--config', '{"fakeTimers":{"enableGlobally":true}}', 'required'],
 }
 const FILES = {
-  'package.json': '{ "private": true }',
+  'package.json': '{}',
   'real.test.mjs': STORE_TEST + BROKER_TEST,
   'fake.test.mjs': STORE_TEST + BROKER_TEST + FAKE_TIMERS,
   'early.config.mjs': "export default { test: { setupFiles: ['./early.mjs'] } }",
@@ -127,18 +129,31 @@ const execute = promisify(execFile)
 const root = join(import.meta.dirname, '../../..')
 const cwd = await temporaryDirectory()
 
-/** Saves the files of the page, with the one change that it names. @returns the command's flags */
-async function saveExamples(runner: string, module: string): Promise<string[]> {
-  const snippets = snippetsOf(await readFile(join(root, 'docs/broker/testing.md'), 'utf8'))
-  const folder = `examples-${runner}`
-  await mkdir(join(cwd, folder))
+async function saveFiles(folder: string, files: Record<string, string>): Promise<void> {
+  await mkdir(join(cwd, folder), { recursive: true })
+  for (const [name, text] of Object.entries(files)) await writeFile(join(cwd, folder, name), text)
+}
+
+async function run(folder: string, name: string, args: string[], flags = ''): Promise<void> {
+  const env = { ...process.env, NODE_OPTIONS: flags }
+  const options = { cwd: join(cwd, folder), env, timeout: TIMEOUT_MS }
+  await execute(join(cwd, 'node_modules/.bin', name), args, options)
+  console.log(`${folder}: ${[name, ...args].join(' ')}: the tests of the packed packages pass`)
+}
+
+/** Runs the files of a section of the page with its command, after the one change that it names. */
+async function runExamples(title: string, runner: string, module: string): Promise<void> {
+  const page = await readFile(join(root, 'docs/broker/testing.md'), 'utf8')
+  const snippets = snippetsOf(page.split(`## ${title}\n`)[1].split('\n## ')[0])
+  const folder = `${title} with ${runner}`.replaceAll(' ', '-')
+  await saveFiles(folder, { 'package.json': '{}' })
   for (const { file, code } of snippets) {
-    if (file === undefined) continue
-    await writeFile(join(cwd, folder, file), code.replace("'node:test'", `'${module}'`))
+    if (file) await saveFiles(folder, { [file]: code.replace("'node:test'", `'${module}'`) })
   }
   const commands = snippets.map(({ code }) => code).join('')
-  const [, flags] = new RegExp(`npx ${runner} (.*)`).exec(commands) ?? []
-  return [...flags.split(' '), folder]
+  const [, flags, args] =
+    new RegExp(`(?:NODE_OPTIONS=(.*) )?npx ${runner} (.*)`).exec(commands) ?? []
+  await run(folder, runner, args.split(' '), flags)
 }
 
 try {
@@ -148,20 +163,23 @@ try {
     .trim()
     .split('\n')
     .map(name => `./${name}`)
-  for (const [name, text] of Object.entries(FILES)) await writeFile(join(cwd, name), text)
-  const install = ['install', '--no-audit', '--no-fund', ...archives, ...RUNNERS, CLIENT]
-  await execute('npm', install, { cwd })
-  const run = async (name: string, args: string[], nodeOptions: string): Promise<void> => {
-    const env = { ...process.env, NODE_OPTIONS: nodeOptions }
-    await execute(join('node_modules/.bin', name), args, { cwd, env, timeout: TIMEOUT_MS })
-    console.log(`${[name, ...args].join(' ')}: the tests of the packed packages pass`)
+  await saveFiles('.', { 'package.json': '{ "private": true }' })
+  const packages = [...archives, ...RUNNERS, ...COMMONJS_PACKAGES, CLIENT]
+  await execute('npm', ['install', '--no-audit', '--no-fund', ...packages], { cwd })
+
+  await saveFiles('commonjs', { 'package.json': '{}', ...commonJsFiles(STORE_TEST + BROKER_TEST) })
+  await putFiles(join(cwd, 'commonjs/old'), readPacked('0.1.0', 'level').files)
+  await run('commonjs', 'jest', ['--preset', 'ts-jest'])
+  await run('commonjs', 'jest', EARLY.jest)
+
+  await saveFiles('modules', FILES)
+  await run('modules', 'vitest', ['run', '--globals'])
+  await run('modules', 'vitest', ['run', '--globals', ...EARLY.vitest])
+  await run('modules', 'jest', [], '--experimental-vm-modules')
+  for (const title of ['An example', 'One broker for all test files']) {
+    await runExamples(title, 'vitest', 'vitest')
+    await runExamples(title, 'jest', '@jest/globals')
   }
-  await run('vitest', ['run', '--globals'], '')
-  await run('vitest', ['run', '--globals', ...EARLY.vitest], '')
-  await run('jest', [], '--experimental-vm-modules')
-  await run('jest', EARLY.jest, '--experimental-vm-modules')
-  await run('vitest', await saveExamples('vitest', 'vitest'), '')
-  await run('jest', await saveExamples('jest', '@jest/globals'), '--experimental-vm-modules')
 } finally {
   await rm(cwd, { recursive: true })
 }

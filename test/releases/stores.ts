@@ -111,14 +111,18 @@ export function versionsWith(name: keyof Facts): string[] {
   return readdirSync(STORES).filter(of => readdirSync(join(STORES, of)).includes(`${name}.json.br`))
 }
 
+export function readPacked(version: string, name: keyof Facts): Packed {
+  const packed = brotliDecompressSync(readFileSync(join(STORES, version, `${name}.json.br`)))
+  return JSON.parse(packed.toString())
+}
+
 /** Puts a store into a directory that is removed after the test. */
 export async function unpack<Name extends keyof Facts>(
   t: TestContext,
   version: string,
   name: Name,
 ): Promise<Facts[Name] & { directory: string }> {
-  const packed = brotliDecompressSync(readFileSync(join(STORES, version, `${name}.json.br`)))
-  const { facts, files } = JSON.parse(packed.toString()) as Packed
+  const { facts, files } = readPacked(version, name)
   const directory = await temporaryDirectory()
   t.after(() => rm(directory, { recursive: true, force: true }))
   await putFiles(directory, files)

@@ -11,7 +11,7 @@ export interface Snippet {
   readonly language: string
   readonly code: string
   readonly isRun: boolean
-  /** What to save it as: a JavaScript block begins with `// name.mjs`. */
+  /** What to save it as: a JavaScript block begins with `// name.mjs` or `// name.cjs`. */
   readonly file: string | undefined
 }
 
@@ -26,7 +26,7 @@ export function snippetsOf(markdown: string): Snippet[] {
       continue
     }
     const code = hidden ?? shown
-    const [, file] = /^\/\/ (\S+\.mjs)\n/.exec(code) ?? []
+    const [, file] = /^\/\/ (\S+\.[cm]js)\n/.exec(code) ?? []
     snippets.push({ language: language ?? 'js', code, isRun, file })
     isRun = true
   }
