@@ -4,8 +4,10 @@
  */
 import { type Logger, type Metastore, MetastoreError } from 'waymark'
 import { clock, sleep } from 'waymark/internal'
+import type { ExtentReader } from '../log/read/extent-reader.ts'
 import { ERROR, KafkaError } from '../protocol/errors.ts'
 import { FollowerLog } from './follower-log.ts'
+import { inTime } from './in-time.ts'
 
 /** Between two checks that the replica keeps up. */
 const CHECK_MS = 250
@@ -20,12 +22,13 @@ const PAUSE_MS_MAX = 50
 export interface FollowerParts {
   readonly store: Metastore
   readonly topics: { byId(topicId: string): unknown }
+  readonly extents: ExtentReader
   readonly logger: Logger
 }
 
 export class FollowedShard {
+  readonly shard: number
   readonly #parts: FollowerParts
-  readonly #shard: number
   /** By topic id and partition number. */
   readonly #logs = new Map<string, FollowerLog>()
   readonly #end = new AbortController()
@@ -34,7 +37,7 @@ export class FollowedShard {
 
   constructor(parts: FollowerParts, shard: number) {
     this.#parts = parts
-    this.#shard = shard
+    this.shard = shard
     this.#ready = this.#begin().catch(this.#fail)
   }
 
@@ -77,14 +80,14 @@ export class FollowedShard {
   }
 
   #catchUp(): Promise<void> {
-    return this.#parts.store.catchUp(this.#shard, { signal: this.#end.signal })
+    return this.#parts.store.catchUp(this.shard, { signal: this.#end.signal })
   }
 
   /** Wakes the fetches of the partitions that have changed, after each write to the shard. */
   async #followWrites(): Promise<void> {
     const { signal } = this.#end
     for (let sequence = 0; ; ) {
-      sequence = await this.#parts.store.waitForSequence(this.#shard, sequence + 1, { signal })
+      sequence = await this.#parts.store.waitForSequence(this.shard, sequence + 1, { signal })
       const begunAt = clock.monotonicMs()
       await this.#update([...this.#logs.values()])
       const pauseMs = Math.min(PAUSE_RATIO * (clock.monotonicMs() - begunAt), PAUSE_MS_MAX)
@@ -94,7 +97,7 @@ export class FollowedShard {
 
   async #update(logs: readonly FollowerLog[]): Promise<void> {
     for (let at = 0; at < logs.length; at += UPDATES_MAX) {
-      await Promise.all(logs.slice(at, at + UPDATES_MAX).map(log => log.update()))
+      await inTime(Promise.all(logs.slice(at, at + UPDATES_MAX).map(log => log.update())))
     }
   }
 
@@ -124,8 +127,8 @@ export class FollowedShard {
 
   readonly #fail = (err: unknown): void => {
     if (this.hasEnded) return
-    if (!(err instanceof MetastoreError)) {
-      this.#parts.logger.error({ err, shard: this.#shard }, 'a follower has failed')
+    if (!(err instanceof MetastoreError || err instanceof KafkaError)) {
+      this.#parts.logger.error({ err, shard: this.shard }, 'a follower has failed')
     }
     this.end(err instanceof Error ? err.message : String(err))
   }

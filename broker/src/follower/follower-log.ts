@@ -4,6 +4,7 @@ import { localRow, type ReadableRows } from '../log/producers/local-rows.ts'
 import { TRANSACTION_ROWS } from '../log/producers/transaction-rows.ts'
 import { ExtentLog } from '../log/read/extent-log.ts'
 import type { LogHandle } from '../log/read/readable-log.ts'
+import { inTime, STALL_MS } from './in-time.ts'
 
 export const OWN_REPLICA = { consistency: 'stale' } as const
 const NO_TERM = -1
@@ -11,6 +12,7 @@ const NO_TERM = -1
 export class FollowerLog extends ExtentLog {
   /** Extents from this offset on are new: see whole-objects.ts. */
   newFrom = 0
+  readonly stallMs: number = STALL_MS
   /** Resolves when the log has its offsets. undefined: it has them. */
   loading: Promise<void> | undefined
   /** A fetch has asked for the log since the last age(). */
@@ -21,7 +23,7 @@ export class FollowerLog extends ExtentLog {
   constructor(partition: Partition) {
     const rows = rowsOf(partition, () => this.update())
     super(handleOf(partition), rows, NO_TERM)
-    this.loading = this.#load()
+    this.loading = inTime(this.#load())
   }
 
   async #load(): Promise<void> {
@@ -61,7 +63,7 @@ function handleOf(own: Partition): LogHandle {
     partition: own.partition,
     shard: own.shard,
     getOffsets: () => own.getOffsets(OWN_REPLICA),
-    findByOffset: offset => own.findByOffset(offset, OWN_REPLICA),
+    findByOffset: offset => inTime(own.findByOffset(offset, OWN_REPLICA)),
     findByOffsetSync: offset => own.findByOffsetSync(offset),
     // Fetches use none of the following.
     findByTimestamp: (...call) => own.findByTimestamp(...call),

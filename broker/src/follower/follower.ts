@@ -13,17 +13,22 @@
  *  4. The leader names only a broker that Metadata lists as a replica.
  *  5. A follower reads a new object once, and whole, for all its consumers (whole-objects.ts).
  *  6. Log-acknowledged topics stay with the leader.
+ *  7. A follower whose read fails or stalls (in-time.ts) tells the leader, which then serves the
+ *     partition itself, or gives the true error (failed-reads.ts).
  */
 import { MetastoreError } from 'waymark'
 import { clock } from 'waymark/internal'
+import { FailedReads, isNoted, type Position } from './failed-reads.ts'
 import { FollowedShard, type FollowerParts, notFollowing } from './followed-shard.ts'
+import { inTime } from './in-time.ts'
 
 /** The leader asks a voter at most once in this time whether it keeps up. */
 const ANSWER_KEPT_MS = 500
 const CLOSING = 'the broker closes'
 
 interface Answer {
-  readonly keepsUp: Promise<boolean>
+  /** undefined: the voter does not keep up. */
+  readonly note: Promise<Uint8Array | undefined>
   /** Infinite while the question is under way. */
   keptUntil: number
 }
@@ -31,6 +36,7 @@ interface Answer {
 export class Follower {
   /** This broker's. */
   readonly rack: string
+  readonly failures: FailedReads
   readonly #parts: FollowerParts
   readonly #shards = new Map<number, FollowedShard>()
   /** By shard and voter. */
@@ -40,6 +46,13 @@ export class Follower {
   constructor(parts: FollowerParts, rack: string) {
     this.#parts = parts
     this.rack = rack
+    // The failure itself was reported by the fetch that met it.
+    const canRead = (position: Position): Promise<boolean> =>
+      this.#read(position).then(
+        () => true,
+        () => false,
+      )
+    this.failures = new FailedReads(parts.store, canRead)
   }
 
   /** @throws KafkaError NOT_LEADER_OR_FOLLOWER after close() */
@@ -52,32 +65,51 @@ export class Follower {
     return begun
   }
 
-  /** Whether another voter can serve the consumers of a shard that this broker leads. */
-  keepsUp(shard: number, voter: number): Promise<boolean> {
-    const key = `${shard} ${voter}`
-    const known = this.#answers.get(key)
-    if (known !== undefined && clock.monotonicMs() < known.keptUntil) return known.keepsUp
-    const keepsUp = this.#ask(shard, voter).finally(() => {
-      answer.keptUntil = clock.monotonicMs() + ANSWER_KEPT_MS
-    })
-    const answer: Answer = { keepsUp, keptUntil: Number.POSITIVE_INFINITY }
-    this.#answers.set(key, answer)
-    return keepsUp
+  /** Whether another voter can serve the consumers of a partition that this broker leads. */
+  async canServe(voter: number, partition: Omit<Position, 'offset'>): Promise<boolean> {
+    const note = await this.#noteOf(partition.shard, voter)
+    return note !== undefined && !isNoted(note, partition)
   }
 
-  async #ask(shard: number, voter: number): Promise<boolean> {
+  #noteOf(shard: number, voter: number): Promise<Uint8Array | undefined> {
+    const key = `${shard} ${voter}`
+    const known = this.#answers.get(key)
+    if (known !== undefined && clock.monotonicMs() < known.keptUntil) return known.note
+    const note = this.#ask(shard, voter).finally(() => {
+      answer.keptUntil = clock.monotonicMs() + ANSWER_KEPT_MS
+    })
+    const answer: Answer = { note, keptUntil: Number.POSITIVE_INFINITY }
+    this.#answers.set(key, answer)
+    return note
+  }
+
+  async #ask(shard: number, voter: number): Promise<Uint8Array | undefined> {
     try {
-      return await this.#parts.store.isInSync(shard, voter)
+      return await this.#parts.store.replicaNoteOf(shard, voter)
     } catch (error) {
       // The store has ended, which the reading of the partition reports.
-      if (error instanceof MetastoreError) return false
+      if (error instanceof MetastoreError) return undefined
       throw error
+    }
+  }
+
+  /** Reads an offset as a fetch does. */
+  async #read({ shard, topicId, partition, offset }: Position): Promise<void> {
+    const log = await this.shard(shard).open(topicId, partition)
+    if (offset < log.start || offset >= log.committed) return
+    const extent = await log.handle.findByOffset(offset)
+    const { extents } = this.#parts
+    try {
+      await inTime(extents.load(log, extent, offset))
+    } finally {
+      extents.giveUp(extent)
     }
   }
 
   /** Ends the fetches that wait. */
   close(): void {
     this.#isClosed = true
+    this.failures.close()
     for (const shard of this.#shards.values()) shard.end(CLOSING)
   }
 }

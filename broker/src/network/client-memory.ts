@@ -25,6 +25,8 @@ export interface ClientMemory {
   readonly descriptions: MemoryBudget
   /** The extents that fetches wait for. They lie in the read cache, which cannot free them. */
   readonly backlogs: MemoryBudget
+  /** The same for new records, while `backlogs` is full. */
+  readonly newRecords: MemoryBudget
   /** The most elements in all arrays of a request. */
   readonly elementsMax: number
 }
@@ -47,6 +49,7 @@ export function clientMemoryOf(
     descriptions: new MemoryBudget(shares.descriptionBytes),
     // The read cache may be set to nothing, and fetches must still read side by side.
     backlogs: new MemoryBudget(memoryBytesMax / 8),
+    newRecords: new MemoryBudget(memoryBytesMax / 32),
     elementsMax: Math.max(ELEMENTS_LEAST, Math.floor(memoryBytesMax / BYTES_AN_ELEMENT)),
   }
 }

@@ -65,6 +65,7 @@ export class RequestRoom {
   #requestBytes: number
   #answerBytes = 0
   #backlogBytes = 0
+  #newRecordBytes = 0
   /** The larger buffers that the answer has views on. They count besides #answerBytes. */
   #heldBuffers: Set<ArrayBufferLike> | undefined
 
@@ -108,6 +109,15 @@ export class RequestRoom {
     this.#backlogBytes += sizeBytes
   }
 
+  /** Instead of a wait in reserveBacklog(): whether a small load of new records may pass. */
+  passBacklogs(sizeBytes: number): boolean {
+    const { backlogs, newRecords } = this.#memory
+    if (!backlogs.isFull || newRecords.isFull || sizeBytes > newRecords.bytesMax / 2) return false
+    newRecords.take(sizeBytes)
+    this.#newRecordBytes += sizeBytes
+    return true
+  }
+
   /** Whether a fetch has to wait for `answerBudget` before it takes records. */
   get mustWait(): boolean {
     return this.answerBudget.isFull && this.#answerBytes === 0
@@ -146,6 +156,8 @@ export class RequestRoom {
     if (moreBytes > 0) this.answerBudget.take(moreBytes)
     else if (moreBytes < 0) this.answerBudget.give(-moreBytes)
     if (sizeBytes === 0) this.#giveBuffersBack()
+    if (this.#newRecordBytes > 0) this.#memory.newRecords.give(this.#newRecordBytes)
+    this.#newRecordBytes = 0
     if (this.#backlogBytes === 0) return
     this.#memory.backlogs.give(this.#backlogBytes)
     this.#backlogBytes = 0

@@ -141,7 +141,10 @@ export async function openParts(
   const broker: BrokerContext = {
     ...{ store, nodeId, clusterId, advertised, options, logger, leadership },
     ...{ topics, producerIds, logs, groups, transactions, source, acls, quotas, grace },
-    follower: rack === undefined ? undefined : new Follower({ store, topics, logger }, rack),
+    follower:
+      rack === undefined
+        ? undefined
+        : new Follower({ store, topics, extents: logs.extents, logger }, rack),
     checks: new BatchChecks(pool, options.requestBytesMax, counts),
     refusals: new RefusalLog(logger),
     counts,

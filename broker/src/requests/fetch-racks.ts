@@ -1,11 +1,13 @@
 /** The steps of a Fetch that names its consumer's rack. follower/follower.ts has the invariants. */
 import { brokersOf } from '../cluster/brokers.ts'
 import { Replicas } from '../cluster/replicas.ts'
+import type { Position } from '../follower/failed-reads.ts'
 import type { FollowedShard } from '../follower/followed-shard.ts'
 import type { Follower } from '../follower/follower.ts'
 import { FollowerLog } from '../follower/follower-log.ts'
 import type { ResponseOf } from '../protocol/apis.ts'
 import { ERROR, KafkaError } from '../protocol/errors.ts'
+import type { Topic } from '../topics/registry.ts'
 import type { BrokerContext, Client } from './context.ts'
 import type { Reading } from './fetch-reading.ts'
 import { hasPartition, refusalOf } from './partitions.ts'
@@ -40,7 +42,8 @@ export async function chooseBrokers(
     if (leader === nodeId && !isOwnRack) {
       const listed = replicas.of(topic, partition, shard)
       const voters = listed.filter(id => near.some(other => other.nodeId === id))
-      if (voters.length > 0) choices.push(chooseVoter(follower, reading, shard, voters))
+      if (voters.length > 0)
+        choices.push(chooseVoter(follower, reading, positionOf(reading, shard), voters))
     } else if (leader !== nodeId && isOwnRack) {
       if (replicas.of(topic, partition, shard).includes(nodeId)) follow(follower, reading, shard)
     }
@@ -51,14 +54,19 @@ export async function chooseBrokers(
 async function chooseVoter(
   follower: Follower,
   reading: Reading,
-  shard: number,
+  position: Position,
   voters: readonly number[],
 ): Promise<void> {
   for (const voter of voters) {
-    if (!(await follower.keepsUp(shard, voter))) continue
+    if (!(await follower.canServe(voter, position))) continue
     reading.preferredReplica = voter
     return
   }
+}
+
+function positionOf({ topic, wanted }: Reading, shard: number): Position {
+  const { topicId } = topic as Topic
+  return { shard, topicId, partition: wanted.partition, offset: wanted.fetchOffset }
 }
 
 function follow(follower: Follower, reading: Reading, shard: number): void {
@@ -71,25 +79,32 @@ function follow(follower: Follower, reading: Reading, shard: number): void {
 }
 
 /**
- * After the reading: a follower leaves its failures to the leader. It does the same with an offset
- * that stays beyond its end when it has caught up, or the consumer would wait for good.
+ * After the reading: a follower leaves its failures to the leader, and tells it of them. It also
+ * leaves it an offset that stays beyond its end when it has caught up, or the consumer would wait
+ * for good.
  */
-export async function leaveDoubtsToLeaders(readings: readonly Reading[]): Promise<void> {
+export async function leaveDoubtsToLeaders(
+  follower: Follower,
+  readings: readonly Reading[],
+): Promise<void> {
   const beyond = readings.filter(isBeyondEnd)
   const logs = new Map<FollowedShard, FollowerLog[]>()
   for (const { followed, log } of beyond) {
     if (logs.get(followed)?.push(log) === undefined) logs.set(followed, [log])
   }
   await Promise.all(Array.from(logs, ([shard, own]) => shard.confirm(own)))
-  for (const reading of beyond.filter(isBeyondEnd)) {
-    const errorMessage = `this follower has no offset ${reading.wanted.fetchOffset}`
-    Object.assign(reading, { errorCode: ERROR.NOT_LEADER_OR_FOLLOWER, errorMessage })
-  }
   for (const reading of readings) {
     const { followed, errorCode } = reading
-    const isDoubt =
-      errorCode === ERROR.OFFSET_OUT_OF_RANGE || errorCode === ERROR.KAFKA_STORAGE_ERROR
-    if (followed !== undefined && isDoubt) reading.errorCode = ERROR.NOT_LEADER_OR_FOLLOWER
+    if (followed === undefined) continue
+    if (isBeyondEnd(reading)) {
+      reading.errorMessage = `this follower has no offset ${reading.wanted.fetchOffset}`
+    } else if (
+      errorCode === ERROR.KAFKA_STORAGE_ERROR ||
+      errorCode === ERROR.NOT_LEADER_OR_FOLLOWER
+    ) {
+      if (follower.failures.add(positionOf(reading, followed.shard))) continue
+    } else if (errorCode !== ERROR.OFFSET_OUT_OF_RANGE) continue
+    reading.errorCode = ERROR.NOT_LEADER_OR_FOLLOWER
   }
 }
 

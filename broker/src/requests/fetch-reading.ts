@@ -1,5 +1,6 @@
 /** One partition of a fetch: its log, how far the consumer may read it, and what was found. */
 import type { FollowedShard } from '../follower/followed-shard.ts'
+import { inTime } from '../follower/in-time.ts'
 import type { AbortedRange } from '../log/producers/aborted-range.ts'
 import type { ReadableLog } from '../log/read/readable-log.ts'
 import type { Counts } from '../metrics/counts.ts'
@@ -148,7 +149,7 @@ async function useAborts(
   log: ReadableLog,
   aborted: Promise<AbortedRange>,
 ): Promise<void> {
-  reading.aborted = await aborted
+  reading.aborted = await (reading.followed === undefined ? aborted : inTime(aborted))
   if (log.dropped !== undefined) throw log.dropped
   checkOffset(reading, log)
 }

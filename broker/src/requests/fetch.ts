@@ -3,14 +3,10 @@
  * would have less than MinBytes waits for new ones, but only if it has all that the logs have.
  */
 
-import { ExtentColumns } from 'waymark'
 import { clock } from 'waymark/internal'
-import { OWN_REPLICA } from '../follower/follower-log.ts'
 import type { AbortedRange } from '../log/producers/aborted-range.ts'
 import { committedBatches } from '../log/producers/committed-batches.ts'
 import { offsetAfter } from '../log/producers/stored-batches.ts'
-import type { Backlog } from '../log/read/backlog.ts'
-import type { Wish } from '../log/read/backlog-reader.ts'
 import { LogWatch } from '../log/read/log-watch.ts'
 import type { ReadableLog } from '../log/read/readable-log.ts'
 import { type BufferCounter, release } from '../memory/buffer-pool.ts'
@@ -24,6 +20,7 @@ import type { Topic } from '../topics/registry.ts'
 import { type Denial, UNKNOWN_ID } from './access.ts'
 import type { Api } from './api.ts'
 import type { BrokerContext, Client } from './context.ts'
+import { loadBacklogs } from './fetch-backlogs.ts'
 import { chooseBrokers, leaveDoubtsToLeaders } from './fetch-racks.ts'
 import {
   answerOf,
@@ -38,7 +35,6 @@ import {
 } from './fetch-reading.ts'
 import { fetchInCluster } from './in-cluster.ts'
 import { READ_COMMITTED, refusalOf, TOPIC_IDS_FROM } from './partitions.ts'
-import type { Refusal } from './refusal-log.ts'
 import { completeAnswer, type Failure } from './request.ts'
 
 /** Clients of older versions can only read the old message formats. */
@@ -49,22 +45,10 @@ const ANSWER_BYTES_MAX = 55 * 1024 * 1024
 const PATIENCE_MS = 1000
 /** A waiting fetch looks that often whether its client is still there. */
 const CLIENT_CHECK_MS = 5000
-/** Partitions that are looked up for an answer; further ones wait for the next. */
-const LOOKUPS_MAX = 65_536
-/** A fetch loads no more from the bucket, but for its first extent. */
-const LOAD_BYTES_MAX = 32 * 1024 * 1024
-const SPARE_ROWS = 256
 const TOO_OLD: Denial = {
   errorCode: ERROR.UNSUPPORTED_VERSION,
   errorMessage: `Fetch needs version ${FETCH_VERSION_MIN}: set the client up for Kafka 0.11`,
 }
-const JUST_DELETED: Refusal = {
-  errorCode: ERROR.OFFSET_OUT_OF_RANGE,
-  errorMessage: 'the records were deleted a moment ago',
-}
-
-/** The columns for the next lookups; undefined while a fetch waits with them. */
-let spareColumns: ExtentColumns | undefined
 
 type Request = RequestOf<'Fetch'>
 
@@ -108,7 +92,7 @@ export const fetch: Api<'Fetch'> = {
     const { rackId } = request
     if (follower && rackId) await chooseBrokers(broker, follower, readings, rackId, client)
     await readUntilEnough(broker, readings, request, client)
-    if (follower && rackId) await leaveDoubtsToLeaders(readings)
+    if (follower && rackId) await leaveDoubtsToLeaders(follower, readings)
     if (follower) broker.counts.zoneBytes[zoneOf(rackId, follower.rack)] += sizeOf(readings)
     positions?.noteStops(client, readings)
     if (readings.some(isOutOfRange)) await confirmOutOfRange(broker, readings)
@@ -301,62 +285,4 @@ function counterOf(
   return {
     countsBuffer: view => offsetAfter(view as Buffer) <= aborted.end && room.countsBuffer(view),
   }
-}
-
-/** Loads the extents of the partitions that are read behind their tails. */
-async function loadBacklogs(
-  { store, logs, source }: BrokerContext,
-  readings: readonly Reading[],
-  sizeBytesMax: number,
-  patienceMs: number,
-  room: RequestRoom | undefined,
-): Promise<Map<Reading, Backlog>> {
-  const behind = readings.filter(isBehindTail).slice(0, LOOKUPS_MAX)
-  if (behind.length === 0) return new Map()
-  const found = takeColumns(behind.length)
-  const partitions = behind.map(({ log }) => log.handle)
-  const offsets = behind.map(({ wanted }) => wanted.fetchOffset)
-  // A leader's own replica has all extents too.
-  const how = behind.some(({ followed }) => followed !== undefined) ? OWN_REPLICA : undefined
-  await (source?.store ?? store).findByOffsetsInto(partitions, offsets, found, how)
-  const wishes = new Map<Reading, Wish>()
-  for (const [i, reading] of behind.entries()) {
-    const { log, wanted } = reading
-    if (found.errors.has(i)) Object.assign(reading, refusalOf(found.errors.get(i), source))
-    else if (found.baseOffsets[i] > offsets[i]) Object.assign(reading, JUST_DELETED)
-    else {
-      const extent = found.location(i)
-      wishes.set(reading, {
-        log,
-        offset: offsets[i],
-        sizeBytesMax: wanted.partitionMaxBytes,
-        extent,
-      })
-    }
-  }
-  if (found.capacity === SPARE_ROWS) spareColumns = found
-  let loadBytes = 0
-  for (const wish of wishes.values()) loadBytes += wish.extent.sizeBytes
-  const wantedBytes = behind.reduce((sum, { wanted }) => sum + wanted.partitionMaxBytes, 0)
-  loadBytes += Math.max(0, Math.min(wantedBytes, sizeBytesMax))
-  await room?.reserveBacklog(Math.min(loadBytes, LOAD_BYTES_MAX))
-  const backlogs = await (source ?? logs).backlogs.load(
-    [...wishes.values()],
-    Math.min(sizeBytesMax, room?.recordBytesMax ?? sizeBytesMax),
-    patienceMs,
-  )
-  return new Map(Array.from(wishes.keys(), (reading, i) => [reading, backlogs[i]]))
-}
-
-function isBehindTail(reading: Reading): reading is Reading & { log: ReadableLog } {
-  if (!hasRecords(reading)) return false
-  const { log, wanted } = reading
-  return wanted.fetchOffset < (log.tail.baseOffset ?? log.settled)
-}
-
-function takeColumns(rows: number): ExtentColumns {
-  if (rows > SPARE_ROWS) return new ExtentColumns(rows)
-  const columns = spareColumns ?? new ExtentColumns(SPARE_ROWS)
-  spareColumns = undefined
-  return columns
 }

@@ -151,13 +151,70 @@ test('a follower leaves offsets out of range to the leader', TIMEOUT, async () =
   }
 })
 
-test('a follower that cannot read the bucket refuses', TIMEOUT, async () => {
-  await createWithTea('unread')
-  await fetchAt(follower, 'b', 'unread', 1)
-  const key = kit.bucket.calls.findLast(({ keys }) => keys[0].startsWith(RECORD_OBJECTS))?.keys[0]
-  await kit.bucket.inner.delete([key as string])
-  const refused = await fetchAt(follower, 'b', 'unread', 0, FOR_EVER)
-  assert.equal(refused.errorCode, ERROR.NOT_LEADER_OR_FOLLOWER)
+/** The answer of the leader to a consumer of rack b, once it names no follower. */
+async function servedByLeader(topic: string): Promise<Fetched> {
+  let answer: Fetched | undefined
+  await until('the leader serves the consumer', async () => {
+    answer = await fetchAt(leader, 'b', topic)
+    return answer.preferredReadReplica === -1
+  })
+  return answer as Fetched
+}
+
+test('the leader serves what a follower cannot read, until it can', TIMEOUT, async () => {
+  const topics = ['refused', 'hanging', 'damaged', 'missing']
+  const keys: string[] = []
+  for (const topic of topics) {
+    await createWithTea(topic)
+    keys.push(kit.bucket.callsOf({ method: 'put', key: RECORD_OBJECTS }).at(-1)?.keys[0] as string)
+  }
+  for (const topic of ['well', 'sound', 'whole']) await createWithTea(topic)
+  const missing = (await kit.bucket.inner.get(keys[3])) as Uint8Array
+  await kit.bucket.inner.delete([keys[3]])
+  kit.bucket.fail({ method: 'get', key: keys[0] })
+  const held = kit.bucket.hold({ method: 'get', key: keys[1] })
+  kit.bucket.damage({ method: 'get', key: keys[2] }, bytes => bytes.fill(1))
+  await Promise.all(
+    topics.map(async topic => {
+      await partitionsAt(follower, topic)
+      const refused = await fetchAt(follower, 'b', topic, 0, FOR_EVER)
+      assert.equal(refused.errorCode, ERROR.NOT_LEADER_OR_FOLLOWER, topic)
+      assert.deepEqual(valuesOf(await servedByLeader(topic)), ['tea'])
+    }),
+  )
+  // One partition in 500 shares its bit of the note with a failed one.
+  const others = await Promise.all(['well', 'sound', 'whole'].map(one => fetchAt(leader, 'b', one)))
+  assert.ok(others.some(({ preferredReadReplica }) => preferredReadReplica === 2))
+  assert.equal((await fetchAt(leader, 'c', 'refused')).preferredReadReplica, 3)
+  // A leader of 0.4.0 goes on sending the consumer.
+  const again = await fetchAt(follower, 'b', 'missing', 0, FOR_EVER)
+  assert.equal(again.errorCode, ERROR.KAFKA_STORAGE_ERROR)
+
+  held.end()
+  kit.bucket.heal()
+  await kit.bucket.inner.put(keys[3], missing)
+  for (const topic of topics) {
+    await until('the follower is named again', async () => {
+      return (await fetchAt(leader, 'b', topic)).preferredReadReplica === 2
+    })
+    assert.deepEqual(valuesOf(await fetchAt(follower, 'b', topic)), ['tea'])
+  }
+})
+
+test('a new record passes a backlog at a follower', TIMEOUT, async () => {
+  await createWithTea('old')
+  for (let i = 0; i < 160; i++) await kit.produce('old', { values: ['milk'] })
+  await createWithTea('new')
+  await partitionsAt(follower, 'new')
+  const key = kit.bucket.callsOf({ method: 'put', key: RECORD_OBJECTS }).at(-1)?.keys[0]
+  const isOld = (other: string): boolean => other.startsWith(RECORD_OBJECTS) && other !== key
+  using held = kit.bucket.hold({ method: 'get', key: isOld })
+  const backlog = fetchAt(follower, 'b', 'old')
+  await held.reached()
+  // No get of the backlog ends before the record has come.
+  assert.deepEqual(valuesOf(await fetchAt(follower, 'b', 'new', 0, FOR_EVER)), ['tea'])
+  held.end()
+  await backlog
 })
 
 test('a log-acknowledged topic stays with the leader', TIMEOUT, async () => {

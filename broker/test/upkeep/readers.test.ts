@@ -119,7 +119,7 @@ test('upkeep reads only while consumers leave room, and takes none of theirs', a
   const begun: string[] = []
   const ends: (() => void)[] = []
   const get = (objectId: string, _: unknown, options?: TransferOptions): Promise<Uint8Array> => {
-    assert.equal(options?.priority, objectId === 'upkeep' ? 'upkeep' : undefined)
+    assert.equal(options?.priority, objectId === 'upkeep' ? 'upkeep' : 'backlog')
     begun.push(objectId)
     return new Promise(resolve => ends.push(() => resolve(new Uint8Array(1))))
   }

@@ -6,7 +6,7 @@
  *
  * An extent is read whole, because only its batches tell where they end. A fetch waits for the
  * bucket for a second, or for its `maxWaitMs` if that is longer. Then it answers with what has
- * come, and at least each partition's first extent.
+ * come, and at least each partition's first extent. Only a follower gives that one up.
  */
 import type { ExtentLocation } from 'waymark'
 import { clock, nextTurn } from 'waymark/internal'
@@ -14,6 +14,7 @@ import { Backlog, type PlannedExtent } from './backlog.ts'
 import type { ExtentReader } from './extent-reader.ts'
 import { type JoinedRange, joinRanges } from './joined-ranges.ts'
 import type { Piece, PieceCache } from './piece-cache.ts'
+import { Allowance, isBefore, type Rank } from './read-rank.ts'
 import type { ReadableLog } from './readable-log.ts'
 import { withWholeObjects } from './whole-objects.ts'
 
@@ -48,7 +49,9 @@ interface Streak {
 
 interface Missing {
   readonly extent: ExtentLocation
+  /** Its place in the order of the fetch. */
   readonly rank: number
+  readonly urgency: Rank
   readonly planned: PlannedExtent
   readonly log: ReadableLog
 }
@@ -79,31 +82,40 @@ export class BacklogReader {
       ({ log, offset }) => new Backlog(log, offset, this.#reader, this.#pieces.buffers),
     )
     const extents = Math.ceil(EXTENTS_MAX / wishes.length)
+    const dueMs = clock.monotonicMs() + patienceMs
     let left = sizeBytesMax
     for (const [i, wish] of wishes.entries()) {
       if (left <= 0 && i > 0) break
       const sizeBytes = Math.min(wish.sizeBytesMax, left)
-      await backlogs[i].plan(this.#pieces, { sizeBytes, extents, missing: GETS_MAX }, wish.extent)
+      // The lookups of later extents may wait for the bucket too.
+      const isLate = i > 0 && clock.monotonicMs() > dueMs
+      const limits = { sizeBytes, extents: isLate ? 1 : extents, missing: GETS_MAX }
+      await backlogs[i].plan(this.#pieces, limits, wish.extent)
       left -= Math.min(backlogs[i].plannedBytes, sizeBytes)
     }
+    const allowance = new Allowance()
     let readBytes = 0
     for (const [gets, range] of this.#missingRanges(backlogs).entries()) {
       const hasFirstExtent = range.rank < backlogs.length
       if (readBytes >= READ_BYTES_MAX || (gets >= GETS_MAX && !hasFirstExtent)) break
-      this.#begin(range, false)
+      this.#begin(range, false, allowance.grant(urgencyOf(range), range.sizeBytes))
       readBytes += range.sizeBytes
     }
     const coming = new Set<Piece>()
     for (const backlog of backlogs) {
-      for (const { piece } of backlog.planned) {
+      for (const [depth, { piece }] of backlog.planned.entries()) {
         if (piece === undefined) break
         this.#pieces.use(piece)
         if (piece.bytes !== undefined) continue
+        const rank = backlog.rankAt(depth)
+        if (isBefore(rank, piece.turn.rank)) {
+          this.#pieces.raise(piece, allowance.grant(rank, piece.sizeBytes))
+        }
         coming.add(piece)
         backlog.hasWaited = true
       }
     }
-    await Promise.all([arrivalOf(coming, patienceMs), ...backlogs.map(one => one.loadFirst())])
+    await Promise.all([arrivalOf(coming, patienceMs), firstExtentsOf(backlogs)])
     return backlogs
   }
 
@@ -134,9 +146,11 @@ export class BacklogReader {
       await backlog.plan(this.#pieces, { sizeBytes, extents, missing: GETS_MAX / 2 })
       ahead.set(backlog, streak)
     }
+    const allowance = new Allowance()
     for (const range of this.#missingRanges([...ahead.keys()])) {
       if (!this.#pieces.hasRoomAhead(range.sizeBytes)) break
-      this.#begin(range, true)
+      const rank = urgencyOf(range) === 'new' ? 'new' : 'later'
+      this.#begin(range, true, allowance.grant(rank, range.sizeBytes))
     }
     for (const [{ planned, plannedBytes }, streak] of ahead) {
       streak.aheadBytes = planned.reduce(
@@ -175,18 +189,60 @@ export class BacklogReader {
         const { extent } = planned
         // Another fetch may have begun the read while this one was planning.
         planned.piece ??= this.#pieces.find(extent)
+        if (planned.piece !== undefined) continue
         const rank = depth * backlogs.length + i
-        if (planned.piece === undefined) missing.push({ extent, rank, planned, log })
+        missing.push({ extent, rank, urgency: backlog.rankAt(depth), planned, log })
       }
     }
     return joinRanges(withWholeObjects(missing, this.#pieces.sizeBytesMax))
   }
 
-  #begin(range: JoinedRange<Missing>, isAhead: boolean): void {
+  #begin(range: JoinedRange<Missing>, isAhead: boolean, rank: Rank): void {
     const { topicId } = range.parts[0].log.handle
-    const piece = this.#pieces.read(range, topicId, isAhead, range.parts.length)
+    const piece = this.#pieces.read(range, topicId, isAhead, range.parts.length, rank)
     for (const { planned } of range.parts) planned.piece = piece
   }
+}
+
+function urgencyOf({ parts }: JoinedRange<Missing>): Rank {
+  return parts.reduce<Rank>(
+    (best, { urgency }) => (isBefore(urgency, best) ? urgency : best),
+    'later',
+  )
+}
+
+/** Resolves when each backlog has its first extent, has failed, or is a follower's and stalls. */
+async function firstExtentsOf(backlogs: readonly Backlog[]): Promise<void> {
+  const followed = backlogs.filter(({ log }) => log.stallMs !== undefined)
+  const led = backlogs.filter(({ log }) => log.stallMs === undefined)
+  await Promise.all([untilStalled(followed), ...led.map(backlog => backlog.loadFirst())])
+}
+
+/** Each arrival starts the time anew, so a wide fetch may take long. */
+function untilStalled(backlogs: readonly Backlog[]): Promise<void> | undefined {
+  if (backlogs.length === 0) return undefined
+  return new Promise(resolve => {
+    const stallMs = backlogs[0].log.stallMs as number
+    let [left, arrivedAt] = [backlogs.length, clock.monotonicMs()]
+    const look = (): void => {
+      const waitMs = arrivedAt + stallMs - clock.monotonicMs()
+      if (waitMs > 0) {
+        timer = clock.setTimeout(look, waitMs)
+        return
+      }
+      for (const backlog of backlogs) backlog.giveUp()
+      resolve()
+    }
+    let timer = clock.setTimeout(look, stallMs)
+    for (const backlog of backlogs) {
+      void backlog.loadFirst().then(() => {
+        arrivedAt = clock.monotonicMs()
+        if (--left > 0) return
+        clock.clear(timer)
+        resolve()
+      })
+    }
+  })
 }
 
 /** Resolves when all pieces have come or failed, or after `waitMs`. */

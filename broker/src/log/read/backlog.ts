@@ -5,6 +5,7 @@ import { ERROR, KafkaError } from '../../protocol/errors.ts'
 import { cutBatches, offsetAfter, type Run } from '../producers/stored-batches.ts'
 import type { ExtentReader } from './extent-reader.ts'
 import type { Piece, PieceCache } from './piece-cache.ts'
+import { isNearEnd, NEW_EXTENTS, type Rank } from './read-rank.ts'
 import type { ReadableLog } from './readable-log.ts'
 
 export interface PlannedExtent {
@@ -90,10 +91,24 @@ export class Backlog {
         const piece = known?.extent.objectId === extent.objectId ? known.piece : undefined
         run = await this.#reader.load(log, extent, this.nextOffset, piece)
       }
-      this.#first = run
+      this.#first ??= run
     } catch (error) {
-      this.#first = error as KafkaError
+      this.#first ??= error as KafkaError
     }
+  }
+
+  /** Unless loadFirst() has ended, read() throws. */
+  giveUp(): void {
+    const [first] = this.planned
+    if (this.#first !== undefined || first?.piece === undefined) return
+    this.#first = new KafkaError(ERROR.KAFKA_STORAGE_ERROR, 'the bucket does not answer')
+    this.#reader.giveUp(first.extent)
+  }
+
+  /** The rank of the planned extent with this index. */
+  rankAt(depth: number): Rank {
+    if (isNearEnd(this.log, this.planned[0].extent) && depth < NEW_EXTENTS) return 'new'
+    return depth === 0 ? 'first' : 'later'
   }
 
   /** Whether a run has no batch from `nextOffset` on. */

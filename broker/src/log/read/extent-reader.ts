@@ -10,6 +10,7 @@ import { ERROR, KafkaError } from '../../protocol/errors.ts'
 import { RecordBatch } from '../../protocol/record-batch.ts'
 import { batchesOf, intactEnd, intactRuns, isWhole, type Run } from '../producers/stored-batches.ts'
 import type { ObjectRange, Piece, PieceCache } from './piece-cache.ts'
+import { isNearEnd } from './read-rank.ts'
 import type { ReadableLog } from './readable-log.ts'
 
 /** Consumers repeat a failed read at once: the log gets one failure in this time. */
@@ -62,6 +63,14 @@ export class ExtentReader {
       this.#logFailure(log, extent, offset, error)
       throw new KafkaError(ERROR.KAFKA_STORAGE_ERROR, (error as Error).message)
     }
+  }
+
+  /** The next read of the extent does not wait for a get that is under way, which may hang. */
+  giveUp(extent: ExtentLocation): void {
+    const piece = this.#pieces.find(extent)
+    if (piece === undefined) return
+    if (piece.bytes === undefined) this.#pieces.remove(piece)
+    this.#pieces.done(piece)
   }
 
   /** The batches of an extent. @throws KafkaError */
@@ -121,7 +130,11 @@ export class ExtentReader {
 
   /** Searches by time and second attempts are rare, so they never end their use of a piece. */
   #pieceOf(log: ReadableLog, extent: ExtentLocation): Piece {
-    return this.#pieces.find(extent) ?? this.#pieces.read(extent, log.handle.topicId, false)
+    const rank = isNearEnd(log, extent) ? 'new' : 'first'
+    const pieces = this.#pieces
+    const piece = pieces.find(extent) ?? pieces.read(extent, log.handle.topicId, false, 1, rank)
+    pieces.raise(piece, rank)
+    return piece
   }
 
   /** The answer to a fetch has room only for a code. */

@@ -5,10 +5,11 @@
  * left the cache is freed when it has no user. Without done() the garbage collector frees it.
  */
 
-import type { ByteRange, ReadReplica } from 'waymark'
+import type { ByteRange, Priority, ReadReplica } from 'waymark'
 import { adopt, type BufferPool, release } from '../../memory/buffer-pool.ts'
 import { Counts } from '../../metrics/counts.ts'
-import { ReadPlaces } from './read-places.ts'
+import { ReadPlaces, type Turn } from './read-places.ts'
+import type { Rank } from './read-rank.ts'
 
 /** The memory that a cached piece takes besides its bytes. */
 const PIECE_BYTES = 1000
@@ -27,6 +28,7 @@ export interface ObjectRange {
 export interface Piece extends ObjectRange {
   /** The topic that the piece was read for. */
   readonly topicId: string
+  readonly turn: Turn
   readonly reading: Promise<Buffer>
   /** undefined: it is still being read, that has failed, or it was freed. */
   bytes: Buffer | undefined
@@ -88,14 +90,22 @@ export class PieceCache {
   }
 
   /** Begins to read a range. The newest piece stays in the cache whatever its size. */
-  read(range: ObjectRange, topicId: string, isAhead: boolean, users = 1): Piece {
+  read(
+    range: ObjectRange,
+    topicId: string,
+    isAhead: boolean,
+    users = 1,
+    rank: Rank = 'later',
+  ): Piece {
     const { objectId, position, sizeBytes } = range
+    const turn = { sizeBytes, rank }
     const piece: Piece = {
       objectId,
       position,
       sizeBytes,
       topicId,
-      reading: this.#get(range),
+      turn,
+      reading: this.#get(range, turn),
       bytes: undefined,
       checked: new Map(),
       isUnused: isAhead,
@@ -118,6 +128,11 @@ export class PieceCache {
       this.remove(oldest)
     }
     return piece
+  }
+
+  /** A more urgent reader waits for the piece too. */
+  raise(piece: Piece, rank: Rank): void {
+    this.#places.raise(piece.turn, rank)
   }
 
   /** The piece is the last one to go now. */
@@ -172,21 +187,21 @@ export class PieceCache {
     return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
   }
 
-  #get({ objectId, position, sizeBytes }: ObjectRange): Promise<Buffer> {
+  #get({ objectId, position, sizeBytes }: ObjectRange, turn: Turn): Promise<Buffer> {
     // Compaction leaves extents without bytes.
     if (sizeBytes === 0) return Promise.resolve(Buffer.alloc(0))
-    return this.#places.run(sizeBytes, () => {
+    return this.#places.run(turn, priority => {
       this.#counts.bucketRequests.fetch++
-      return this.#getHeld(objectId, { position, sizeBytes })
+      return this.#getHeld(objectId, { position, sizeBytes }, priority)
     })
   }
 
   /** The caller holds the result (buffer-pool.ts). */
-  async #getHeld(objectId: string, range: ByteRange): Promise<Buffer> {
+  async #getHeld(objectId: string, range: ByteRange, priority: Priority): Promise<Buffer> {
     const { objects } = this.#store
     if (!this.buffers.isShared) {
       const bytes = this.buffers.inOwnMemory(
-        await objects.get(objectId, range, { overload: 'wait' }),
+        await objects.get(objectId, range, { overload: 'wait', priority }),
       )
       adopt(bytes)
       return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
@@ -194,7 +209,7 @@ export class PieceCache {
     const skew = skewOf(range)
     const into = this.buffers.lease(skew + range.sizeBytes).subarray(skew)
     try {
-      await objects.get(objectId, range, { into, overload: 'wait' })
+      await objects.get(objectId, range, { into, overload: 'wait', priority })
       return into
     } catch (error) {
       release(into)

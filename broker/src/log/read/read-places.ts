@@ -1,22 +1,46 @@
 /**
  * Limits a broker's reads of the bucket by their bytes, in the places that the metastore counts
- * too (placesOfRead): 16 large reads run side by side, or 128 small ones.
+ * too (placesOfRead): 16 large reads run side by side, or 128 small ones. It orders them by their
+ * rank (read-rank.ts), and gives each the metastore's priority.
  *
  * Invariants
- *  1. Reads begin in their order, and only while less than all places are taken.
- *  2. No read ahead is asked for while three quarters of the places are spoken for.
- *  3. Upkeep takes no place, and waits while consumers want all.
+ *  1. New records have all places, whatever backlogs have taken.
+ *  2. Backlogs get the places that new records leave, and always a quarter.
+ *  3. First extents pass later ones, but only so many in a row. Each rank keeps its order.
+ *  4. No read ahead is asked for while three quarters of the places are spoken for.
+ *  5. Upkeep takes no place, and waits while consumers want all.
  */
-import { placesOfRead, Queue } from 'waymark/internal'
+import type { Priority } from 'waymark'
+import { placesOfRead } from 'waymark/internal'
+import { isBefore, type Rank } from './read-rank.ts'
 
 const PLACES = 16
 const PLACES_AHEAD = 12
+const BACKLOG_PLACES_MIN = 4
+const PASSES_MAX = 8
+/** First extents pass the metastore's queue of backlogs too, in so many places. */
+const PASSING_PLACES = 2
+
+/** One read, from run() to its end. */
+export interface Turn {
+  readonly sizeBytes: number
+  rank: Rank
+}
+
+type Begin = (priority: Priority) => void
 
 export class ReadPlaces {
-  /** The places of the reads that run, and of those that run or wait. */
-  #taken = 0
+  /** The places of the reads that run. */
+  readonly #taken: Record<Rank, number> = { new: 0, first: 0, later: 0 }
+  /** The places of the reads that run or wait. */
   #wanted = 0
-  readonly #waiting = new Queue<{ readonly places: number; begin(): void }>()
+  readonly #waiting: Record<Rank, Map<Turn, Begin>> = {
+    new: new Map(),
+    first: new Map(),
+    later: new Map(),
+  }
+  /** The first extents that have begun in a row while a later one waited. */
+  #passes = 0
   readonly #waitingLast: (() => void)[] = []
   #isClosed = false
 
@@ -25,18 +49,29 @@ export class ReadPlaces {
   }
 
   /** Calls `read` at once if there is room. */
-  async run<T>(sizeBytes: number, read: () => Promise<T>): Promise<T> {
-    const places = placesOfRead(sizeBytes)
+  async run<T>(turn: Turn, read: (priority: Priority) => Promise<T>): Promise<T> {
+    const places = placesOfRead(turn.sizeBytes)
     this.#wanted += places
-    if (this.#taken < PLACES) this.#taken += places
-    else await new Promise<void>(begin => this.#waiting.push({ places, begin }))
+    const priority = this.#hasRoom(turn.rank)
+      ? this.#take(turn)
+      : await new Promise<Priority>(begin => this.#waiting[turn.rank].set(turn, begin))
     try {
-      return await read()
+      return await read(priority)
     } finally {
       this.#wanted -= places
-      this.#taken -= places
+      this.#taken[turn.rank] -= places
       this.#beginWaiting()
     }
+  }
+
+  /** Moves a read that still waits to a more urgent rank. */
+  raise(turn: Turn, rank: Rank): void {
+    const begin = this.#waiting[turn.rank].get(turn)
+    if (begin === undefined || !isBefore(rank, turn.rank)) return
+    this.#waiting[turn.rank].delete(turn)
+    turn.rank = rank
+    this.#waiting[rank].set(turn, begin)
+    this.#beginWaiting()
   }
 
   /** Calls `read` when consumers leave room, or after close(). */
@@ -52,14 +87,33 @@ export class ReadPlaces {
     this.#wakeLast()
   }
 
+  #hasRoom(rank: Rank): boolean {
+    const taken = this.#taken
+    if (rank === 'new') return taken.new < PLACES
+    return taken.first + taken.later < Math.max(PLACES - taken.new, BACKLOG_PLACES_MIN)
+  }
+
+  #take({ rank, sizeBytes }: Turn): Priority {
+    const passes = rank === 'new' || (rank === 'first' && this.#taken.first < PASSING_PLACES)
+    this.#taken[rank] += placesOfRead(sizeBytes)
+    return passes ? 'read' : 'backlog'
+  }
+
   #beginWaiting(): void {
-    while (this.#taken < PLACES) {
-      const next = this.#waiting.shift()
-      if (next === undefined) break
-      this.#taken += next.places
-      next.begin()
+    const waiting = this.#waiting
+    while (waiting.new.size > 0 && this.#hasRoom('new')) this.#beginOldest('new')
+    while (waiting.first.size + waiting.later.size > 0 && this.#hasRoom('later')) {
+      const isFirst = waiting.first.size > 0 && this.#passes < PASSES_MAX
+      this.#beginOldest(isFirst || waiting.later.size === 0 ? 'first' : 'later')
+      this.#passes = isFirst && waiting.later.size > 0 ? this.#passes + 1 : 0
     }
     if (this.#waitingLast.length > 0 && this.#wanted < PLACES) this.#wakeLast()
+  }
+
+  #beginOldest(rank: Rank): void {
+    const [[turn, begin]] = this.#waiting[rank]
+    this.#waiting[rank].delete(turn)
+    begin(this.#take(turn))
   }
 
   #wakeLast(): void {

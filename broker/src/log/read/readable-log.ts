@@ -38,6 +38,8 @@ export interface ReadableLog {
   readonly end: number
   /** Only on a follower: the extents from this offset on were committed a moment ago. */
   readonly newFrom?: number
+  /** Only on a follower: a fetch fails if the bucket brings it nothing for so long. */
+  readonly stallMs?: number
   /** The term in which this broker leads the shard. */
   readonly term: number
   /** Why this state is not used any more. */

@@ -1,0 +1,133 @@
+/**
+ * Goal: new records pass backlogs, first extents pass later ones, and no backlog starves.
+ * Method: gets that end when the test says so, at a leader without its tail, and in ReadPlaces.
+ */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { setImmediate as nextTurn } from 'node:timers/promises'
+import type { Metastore, Priority } from 'waymark'
+import { until } from '../../../test/support/until.ts'
+import { ReadPlaces, type Turn } from '../../src/log/read/read-places.ts'
+import { Allowance, type Rank } from '../../src/log/read/read-rank.ts'
+import { sharesOf } from '../../src/memory/shares.ts'
+import { clientMemoryOf } from '../../src/network/client-memory.ts'
+import { RequestRoom } from '../../src/network/request-room.ts'
+import { APIS } from '../../src/protocol/apis.ts'
+import { fetch } from '../../src/requests/fetch.ts'
+import { newBuffers } from '../support/buffers.ts'
+import { append, fetchAll, MIB, offsetsOf, requestOf, SIZE } from './fetches.ts'
+import { newBroker, newClient, openStorage, TOPIC_ID, withCalls } from './storage.ts'
+
+const TIMEOUT = { timeout: 120_000 }
+const BEHIND = 160
+
+test('new records and first extents pass the backlog of another fetch', TIMEOUT, async () => {
+  await using storage = await openStorage()
+  const { store } = storage
+  const writing = storage.newLogs()
+  await append(writing, 0, BEHIND)
+  await append(writing, 1, 1)
+  await append(writing, 2, 10)
+  const begun: { objectId: unknown; priority: unknown; end(): void }[] = []
+  let holds = true
+  const get: Metastore['objects']['get'] = async (objectId, range, options) => {
+    const priority = options?.priority
+    if (holds) await new Promise<void>(end => begun.push({ objectId, priority, end }))
+    return await store.objects.get(objectId, range, options)
+  }
+  const logs = storage.newLogs({}, { objects: withCalls(store.objects, { get }) })
+  const broker = newBroker(store, logs, 3)
+  /** Fetches one extent, and checks that its get is the next one, as a read. */
+  const expectNext = async (partition: number, offset: number, first?: () => void) => {
+    const count = begun.length
+    const { objectId } = await store.findByOffset({ topicId: TOPIC_ID, partition }, offset)
+    const { load } = logs.backlogs
+    let isPlanned = false
+    logs.backlogs.load = (...call) => {
+      void nextTurn().then(() => (isPlanned = true))
+      return load.apply(logs.backlogs, call)
+    }
+    const fetching = fetchAll(broker, [{ partition, offset, bytes: SIZE }])
+    await until('the fetch has asked for its get', () => isPlanned)
+    first?.()
+    await until('a further get has begun', () => begun.length > count)
+    assert.deepEqual([begun[count].objectId, begun[count].priority], [objectId, 'read'])
+    return { fetching, end: begun[count].end }
+  }
+
+  const backlog = fetchAll(broker, [{ partition: 0, offset: 0 }], { maxWaitMs: 1_000_000 })
+  await until('the backlog has all places', () => begun.length === 128)
+  assert.equal(begun.filter(({ priority }) => priority === 'backlog').length, 127)
+  const first = await expectNext(2, 0, begun[1].end)
+  const fresh = await expectNext(1, 0)
+  // The backlog has asked for this extent already, as its last one.
+  const shared = await expectNext(0, BEHIND - 1)
+  for (const { end } of [fresh, shared]) end()
+  assert.deepEqual(offsetsOf((await fresh.fetching)[0]), [0])
+  assert.deepEqual(offsetsOf((await shared.fetching)[0]), [BEHIND - 1])
+
+  const memory = clientMemoryOf(64 * MIB, sharesOf(64 * MIB), newBuffers())
+  memory.backlogs.take(memory.backlogs.bytesMax)
+  const room = new RequestRoom(memory, APIS.Fetch.request.api, 100)
+  const request = requestOf([{ partition: 1, offset: 0 }], {})
+  const answer = await fetch.handle(broker, request, { ...newClient(11), room })
+  assert.deepEqual(
+    answer?.responses[0].partitions.map(offsetsOf),
+    [[0]],
+    'backlogs hold the memory',
+  )
+  assert.equal(memory.newRecords.heldBytes, 0)
+
+  holds = false
+  for (const { end } of begun) end()
+  await first.fetching
+  assert.equal(offsetsOf((await backlog)[0]).length, BEHIND)
+})
+
+/** Reads of a whole place each. */
+function heldPlaces() {
+  const places = new ReadPlaces()
+  const begun: { rank: Rank; priority: Priority; end(): void }[] = []
+  const run = (rank: Rank, count: number): void => {
+    for (let i = 0; i < count; i++) {
+      const turn: Turn = { rank, sizeBytes: MIB }
+      void places.run(
+        turn,
+        priority => new Promise<void>(end => begun.push({ rank, priority, end })),
+      )
+    }
+  }
+  return { begun, run }
+}
+
+test('backlogs keep a quarter of the places beside any number of new records', () => {
+  const { begun, run } = heldPlaces()
+  run('new', 100)
+  run('later', 100)
+  assert.deepEqual([begun.length, begun.filter(({ rank }) => rank === 'later').length], [20, 4])
+})
+
+test('first extents let each ninth place go to a later one', async () => {
+  const { begun, run } = heldPlaces()
+  run('later', 100)
+  run('first', 100)
+  for (let i = 0; i < 18; i++) {
+    begun[i].end()
+    await nextTurn()
+  }
+  assert.equal(
+    begun
+      .slice(16)
+      .map(({ rank }) => rank[0])
+      .join(''),
+    'fffffffflffffffffl',
+  )
+  assert.equal(begun.filter(({ priority }) => priority === 'read').length, 2)
+})
+
+test('a wide fetch fills no urgent rank', () => {
+  const allowance = new Allowance()
+  const granted = (rank: Rank): number =>
+    Array.from({ length: 1000 }).filter(() => allowance.grant(rank, MIB) === rank).length
+  assert.deepEqual([granted('new'), granted('first')], [12, 4])
+})
