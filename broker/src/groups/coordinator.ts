@@ -39,12 +39,14 @@ import {
 import {
   bytesOf,
   type Committer,
+  checkGroupId,
   type JoiningClient,
   type MemberName,
   noSuchGroup,
   unknownMember,
 } from './members.ts'
-import { GROUP_ID_BYTES_MAX, GROUPS_PARTITIONS, GROUPS_TOPIC_ID, partitionOfGroup } from './rows.ts'
+import { type AskingMember, readOffsets } from './offset-reads.ts'
+import { GROUP_ROWS, GROUPS_PARTITIONS, GROUPS_TOPIC_ID, partitionOfGroup } from './rows.ts'
 
 /** Between two looks for groups whose members have not come back after a change of leader. */
 const SESSIONS_INTERVAL_MS = 1000
@@ -183,10 +185,7 @@ export class GroupCoordinator {
     groupId: string,
     act: (group: AnyGroup, partition: GroupsPartition) => T | Promise<T>,
   ): Promise<T> {
-    if (Buffer.byteLength(groupId) > GROUP_ID_BYTES_MAX) {
-      const message = `a group id has at most ${GROUP_ID_BYTES_MAX} bytes`
-      throw new KafkaError(ERROR.INVALID_GROUP_ID, message)
-    }
+    checkGroupId(groupId)
     const partition = this.#partition(partitionOfGroup(groupId))
     return await partition.use(groupId, group => act(group, partition))
   }
@@ -285,22 +284,15 @@ export class GroupCoordinator {
     })
   }
 
-  /**
-   * The offsets that were committed.
-   * @param places undefined: of all partitions
-   * @param member if one asks @throws also the errors of ConsumerGroup.checkFetch()
-   */
+  /** As readOffsets(). Unlike the other calls, it works on every broker. */
   async offsets(
     groupId: string,
     places?: readonly OffsetPlace[],
-    member?: { readonly memberId: string; readonly memberEpoch: number },
+    member?: AskingMember,
   ): Promise<CommittedOffset[]> {
-    return await this.#use(groupId, (group, partition) => {
-      if (member !== undefined && group instanceof ConsumerGroup) {
-        group.checkFetch(member.memberId, member.memberEpoch)
-      }
-      return partition.offsets(groupId, places)
-    })
+    checkGroupId(groupId)
+    const rows = this.#places[partitionOfGroup(groupId)].records(GROUP_ROWS)
+    return await readOffsets(rows, groupId, places, member)
   }
 
   async deleteOffsets(groupId: string, places: readonly OffsetPlace[]): Promise<void> {

@@ -295,11 +295,6 @@ export class GroupsPartition {
     await this.rows.commit(groupId, offsets, times, isIdle ? group.row() : undefined)
     if (isIdle) group.isStored = true
   }
-
-  /** The group's committed offsets at these places, where it has one. @param places absent: all */
-  offsets(groupId: string, places?: readonly OffsetPlace[]): Promise<CommittedOffset[]> {
-    return this.rows.offsets(groupId, places)
-  }
 }
 
 /** Milliseconds since 1970. */

@@ -9,7 +9,7 @@ import type {
   SyncGroupRequest,
   SyncGroupResponse,
 } from '../protocol/messages/groups.ts'
-import type { GroupRow } from './rows.ts'
+import { GROUP_ID_BYTES_MAX, type GroupRow } from './rows.ts'
 
 /** Members, and ids that were given to clients that have not joined yet. */
 export const MEMBERS_MAX = 1000
@@ -376,4 +376,10 @@ export function rebalancing(): KafkaError {
 export function inconsistent(protocol: string): KafkaError {
   const message = `the group has no such protocol: ${protocol}`
   return new KafkaError(ERROR.INCONSISTENT_GROUP_PROTOCOL, message)
+}
+
+/** @throws KafkaError INVALID_GROUP_ID */
+export function checkGroupId(groupId: string): void {
+  if (Buffer.byteLength(groupId) <= GROUP_ID_BYTES_MAX) return
+  throw new KafkaError(ERROR.INVALID_GROUP_ID, `a group id has at most ${GROUP_ID_BYTES_MAX} bytes`)
 }

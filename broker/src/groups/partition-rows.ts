@@ -29,7 +29,6 @@ import {
   offsetKey,
   offsetKeys,
   offsetRow,
-  partitionOfOffsetKey,
 } from './rows.ts'
 
 /** The metastore takes no larger values. */
@@ -105,29 +104,6 @@ export class PartitionRows {
     } catch (error) {
       throw refusalOf(error)
     }
-  }
-
-  /** The group's committed offsets at these places, where it has one. @param places absent: all */
-  async offsets(groupId: string, places?: readonly OffsetPlace[]): Promise<CommittedOffset[]> {
-    const found: CommittedOffset[] = []
-    const add = (place: OffsetPlace, row: Uint8Array): void => {
-      const { offset, leaderEpoch, metadata } = offsetRow.decode(row)
-      found.push({ ...place, offset, leaderEpoch, metadata })
-    }
-    try {
-      if (places === undefined) {
-        const rows = this.#rows.scan(offsetKeys(groupId))
-        for await (const { key, value } of rows) add(partitionOfOffsetKey(key), value)
-      } else {
-        const keys = places.map(({ topicId, partition }) => offsetKey(groupId, topicId, partition))
-        for (const [i, row] of (await this.#rows.getMany(keys)).entries()) {
-          if (row !== undefined) add(places[i], row)
-        }
-      }
-    } catch (error) {
-      throw refusalOf(error)
-    }
-    return found
   }
 
   // ---------------------------------------------------------------- writes
@@ -234,7 +210,7 @@ export function notCoordinator(): KafkaError {
 }
 
 /** Turns a passing failure of the metastore into an error that clients retry. Others stay. */
-function refusalOf(error: unknown): unknown {
+export function refusalOf(error: unknown): unknown {
   if (!(error instanceof MetastoreError)) return error
   if (error.code === 'CONFLICT') return notCoordinator()
   if (['INVALID_REQUEST', 'CORRUPTION', 'NEWER_FORMAT'].includes(error.code)) return error

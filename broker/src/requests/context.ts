@@ -111,4 +111,6 @@ export interface Client {
   readonly isClosed: boolean
   /** The request's memory; undefined: it has not come over a connection, and has no limit. */
   readonly room?: RequestRoom | undefined
+  /** Closes its connection, also after the answer. Absent: it has none. */
+  disconnect?(): void
 }

@@ -1,4 +1,6 @@
 /** OffsetCommit, OffsetFetch and OffsetDelete: the offsets of consumer groups. */
+import { clock } from 'waymark/internal'
+import { waitUntil } from '../base/ending.ts'
 import type { GroupDescription } from '../groups/any-group.ts'
 import { notEmpty } from '../groups/coordinator.ts'
 import type { CommittedOffset, OffsetPlace } from '../groups/groups-partition.ts'
@@ -30,6 +32,8 @@ const PASSING_FAILURES: ReadonlySet<ErrorCode> = new Set([
 ])
 /** From this version on, OffsetFetch has a list of groups instead of one. */
 const GROUPS_FROM = 8
+/** A broker that is not the coordinator may be cut off, so it gives its reads only this time. */
+const STRAY_READ_MS = 2000
 
 type NewOffset = RequestOf<'TxnOffsetCommit'>['topics'][number]['partitions'][number]
 type WantedOffsets = RequestOf<'OffsetFetch'>['groups'][number]
@@ -184,29 +188,28 @@ async function allowedOffsets(
 
 /** An offset is -1 if it was never committed, or must be stable while a transaction holds it. */
 async function fetchOffsets(
-  { groups, topics, transactions, refusals }: BrokerContext,
-  { groupId, topics: wanted, memberId, memberEpoch }: WantedOffsets,
+  broker: BrokerContext,
+  asked: WantedOffsets,
   client: Client,
   requireStable: boolean,
 ): Promise<GroupOffsets> {
-  let offsets: CommittedOffset[] = []
-  let held = new Set<string>()
+  const { groups, topics, refusals, nodeId } = broker
+  const { groupId, topics: wanted } = asked
+  let stored: StoredOffsets | undefined
   const outcome = await refusals.attempt('OffsetFetch', client, groupId, async () => {
-    if (wanted?.some(({ name }) => topics.get(name) === undefined)) await topics.refresh()
-    const places = wanted?.flatMap(({ name, partitionIndexes }) =>
-      placesOf(topics.get(name), partitionIndexes),
-    )
-    const isMember = Boolean(memberId) || memberEpoch >= 0
-    const member = isMember ? { memberId: memberId ?? '', memberEpoch } : undefined
-    // Holds first: one write deletes a hold and stores its offsets.
-    if (requireStable) held = new Set(allPlacesOf(await transactions.held(groupId)).map(keyOf))
-    offsets = await groups.offsets(groupId, places, member)
-    if (offsets.some(({ topicId }) => topics.byId(topicId) === undefined)) await topics.refresh()
+    const reading = storedOffsets(broker, asked, requireStable).then(found => {
+      stored = found
+    })
+    if (groups.coordinatorOf(groupId) === nodeId) return await reading
+    await waitUntil(clock.monotonicMs() + STRAY_READ_MS, reading)
+    if (stored !== undefined) return
+    throw new KafkaError(ERROR.COORDINATOR_NOT_AVAILABLE, 'the offsets cannot be read now')
   })
+  const read = outcome.errorCode === ERROR.NONE ? stored : undefined
   const isPassing = PASSING_FAILURES.has(outcome.errorCode)
   const errorCode = isPassing ? ERROR.COORDINATOR_LOAD_IN_PROGRESS : outcome.errorCode
   const byTopic = new Map<string, Map<number, CommittedOffset>>()
-  for (const offset of offsets) {
+  for (const offset of read?.offsets ?? []) {
     // Offsets of a deleted topic count as none, also when there is a new one of that name.
     const name = topics.byId(offset.topicId)?.name
     if (name === undefined) continue
@@ -220,7 +223,7 @@ async function fetchOffsets(
       name,
       partitions: partitionIndexes.map(partitionIndex => {
         const place = { topicId: topics.get(name)?.topicId ?? '', partition: partitionIndex }
-        const isHeld = errorCode === ERROR.NONE && held.has(keyOf(place))
+        const isHeld = read?.held.has(keyOf(place))
         const found = isHeld ? undefined : byTopic.get(name)?.get(partitionIndex)
         return {
           ...{ partitionIndex, committedOffset: found?.offset ?? -1 },
@@ -230,6 +233,31 @@ async function fetchOffsets(
       }),
     })),
   }
+}
+
+interface StoredOffsets {
+  readonly offsets: readonly CommittedOffset[]
+  /** The keys of the partitions that transactions hold. */
+  readonly held: ReadonlySet<string>
+}
+
+/** @throws KafkaError */
+async function storedOffsets(
+  { groups, topics, transactions }: BrokerContext,
+  { groupId, topics: wanted, memberId, memberEpoch }: WantedOffsets,
+  requireStable: boolean,
+): Promise<StoredOffsets> {
+  if (wanted?.some(({ name }) => topics.get(name) === undefined)) await topics.refresh()
+  const places = wanted?.flatMap(({ name, partitionIndexes }) =>
+    placesOf(topics.get(name), partitionIndexes),
+  )
+  const isMember = Boolean(memberId) || memberEpoch >= 0
+  const member = isMember ? { memberId: memberId ?? '', memberEpoch } : undefined
+  // Holds first: one write deletes a hold and stores its offsets.
+  const holds = requireStable ? await transactions.held(groupId) : []
+  const offsets = await groups.offsets(groupId, places, member)
+  if (offsets.some(({ topicId }) => topics.byId(topicId) === undefined)) await topics.refresh()
+  return { offsets, held: new Set(allPlacesOf(holds).map(keyOf)) }
 }
 
 function indexesOf(partitions: readonly { partitionIndex: number }[]): number[] {

@@ -114,8 +114,31 @@ export function afterRefresh<Q, A extends { topics: { partitions: Outcome[] }[] 
   }
 }
 
-/** A consumer that hears of no offset begins anew, so an old copy must not be the reason. */
+/** The connections whose last OffsetFetch has failed here, and might work at its coordinator. */
+const refusedOnce = new WeakSet<object>()
+
+/**
+ * A broker that cannot read another coordinator's offsets must send its client away, but
+ * NOT_COORDINATOR stops librdkafka. franz-go looks for the coordinator after the first refusal.
+ * Others do when their connection closes, which takes the place of the second.
+ */
 export const offsetFetchInCluster: StepOf<'OffsetFetch'> = async (request, next) => {
+  const { broker, content, connection } = request
+  const answer = await withKnownTopics(request, next)
+  const outcomes = answer?.groups.length ? answer.groups : [{ ...answer, ...content }]
+  const isStray = outcomes.some(
+    ({ groupId, errorCode }) =>
+      errorCode === ERROR.COORDINATOR_LOAD_IN_PROGRESS &&
+      broker.groups.coordinatorOf(groupId) !== broker.nodeId,
+  )
+  const wasRefused = refusedOnce.delete(connection)
+  if (isStray && wasRefused) return void connection.close()
+  if (isStray) refusedOnce.add(connection)
+  return answer
+}
+
+/** A consumer that hears of no offset begins anew, so an old copy must not be the reason. */
+const withKnownTopics: StepOf<'OffsetFetch'> = async (request, next) => {
   const isCurrent = await refreshed(request.broker)
   const answer = (await next()) as ResponseOf<'OffsetFetch'>
   if (isCurrent || !lacksOffset(answer)) return answer

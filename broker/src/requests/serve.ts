@@ -84,6 +84,10 @@ class Sender implements Client {
   get isClosed(): boolean {
     return this.#connection.isClosed
   }
+
+  disconnect(): void {
+    this.#connection.close()
+  }
 }
 
 /** The steps that do not come from a request's API. */

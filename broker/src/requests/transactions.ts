@@ -110,6 +110,9 @@ function resultsOf(
   return { throttleTimeMs: 0, resultsByTopicV3AndBelow }
 }
 
+/** The only version of AddOffsetsToTxn that librdkafka speaks. Other clients choose later ones. */
+const LIBRDKAFKA_ADDS_BY = 0
+
 export const addOffsetsToTxn: Api<'AddOffsetsToTxn'> = {
   rights: (access, { transactionalId: id, groupId }) =>
     access.unless(access.transactionalId('WRITE', id) ?? access.group('READ', groupId)),
@@ -119,7 +122,8 @@ export const addOffsetsToTxn: Api<'AddOffsetsToTxn'> = {
   async handle(broker, request, client) {
     const { transactionalId: id, groupId } = request
     const sender = { ...request, connectedAt: client.connectedAt }
-    const work = () => broker.transactions.addGroup(sender, groupId)
+    const wake = client.version === LIBRDKAFKA_ADDS_BY ? () => client.disconnect?.() : undefined
+    const work = () => broker.transactions.addGroup(sender, groupId, wake)
     const errorCode = await outcomeOf(broker, 'AddOffsetsToTxn', client, id, work)
     return { throttleTimeMs: 0, errorCode }
   },
@@ -155,6 +159,7 @@ export const txnOffsetCommit: Api<'TxnOffsetCommit'> = {
   async handle(broker, request, client) {
     const { connectedAt, version } = client
     const addsGroup = version >= KIP_890_FROM
+    broker.transactions.stalled.forget(request.transactionalId)
     /** By topic and partition, once the topics are known. */
     let checks: ErrorCode[][] = []
     const add = async (): Promise<void> => {

@@ -8,6 +8,7 @@
 import type { TopicPartition } from 'waymark'
 import { clock } from 'waymark/internal'
 import { waitUntil } from '../base/ending.ts'
+import { checkGroupId } from '../groups/members.ts'
 import { ERROR, type ErrorCode, KafkaError } from '../protocol/errors.ts'
 import {
   addGroup,
@@ -22,7 +23,7 @@ import {
   Unfinished,
 } from './changes.ts'
 import { Finishing } from './finishing.ts'
-import { checkGroupId, Holds, type OffsetsRequest } from './holds.ts'
+import { Holds, type OffsetsRequest } from './holds.ts'
 import { LateRequests } from './late-requests.ts'
 import { checkId, Ledger } from './ledger.ts'
 import { refuse, type TransactionParts } from './parts.ts'
@@ -37,6 +38,7 @@ import {
   USED,
   USED_KEY,
 } from './rows.ts'
+import { StalledProducers } from './stalled-producers.ts'
 import { type Census, NONE_OPEN, Sweeps } from './sweeps.ts'
 
 /** A request waits so long for a transaction to be finished, which saves its client a back-off. */
@@ -58,6 +60,7 @@ interface Sender extends TransactionalProducer {
  * TRANSACTIONAL_ID_AUTHORIZATION_FAILED on a read replica.
  */
 export class TransactionCoordinator {
+  readonly stalled: StalledProducers
   readonly #parts: TransactionParts
   readonly #ledger: Ledger
   readonly #late = new LateRequests()
@@ -71,6 +74,7 @@ export class TransactionCoordinator {
   constructor(parts: TransactionParts) {
     this.#parts = parts
     this.#ledger = new Ledger(parts.store)
+    this.stalled = new StalledProducers(this.#ledger)
     this.#holds = new Holds(parts, this.#ledger, this.#late)
     parts.topics.table(USED).onChanged = () => this.#wakeIfUsed()
     this.#wakeIfUsed()
@@ -98,6 +102,7 @@ export class TransactionCoordinator {
     this.#parts.store.off('leader', this.#onLeader)
     for (const finishing of this.#finishings.values()) finishing.giveUp()
     this.#sweeps?.close()
+    this.stalled.close()
   }
 
   /** Resolves when the transactions and ids are gone that have expired by the broker's time. */
@@ -172,14 +177,18 @@ export class TransactionCoordinator {
     await this.#add(sender, row => addPartitions(row, sender, places, this.#parts.now()))
   }
 
-  async addGroup(sender: Sender, groupId: string): Promise<void> {
+  /** @param wake is called if the group's offsets do not follow */
+  async addGroup(sender: Sender, groupId: string, wake?: () => void): Promise<void> {
     checkGroupId(groupId)
-    await this.#add(sender, row => addGroup(row, sender, groupId, this.#parts.now()))
+    const row = await this.#add(sender, row => addGroup(row, sender, groupId, this.#parts.now()))
+    if (wake && !this.#isClosed) this.stalled.watch(sender.transactionalId, groupId, row, wake)
   }
 
-  async #add({ transactionalId: id, connectedAt }: Sender, change: Change): Promise<void> {
+  async #add(sender: Sender, change: Change): Promise<TransactionRow> {
+    const { transactionalId: id, connectedAt } = sender
     const row = await this.#change(id, clock.monotonicMs() + WAIT_MS, change)
     this.#late.noteAdd(id, row, connectedAt)
+    return row
   }
 
   /**
@@ -190,6 +199,7 @@ export class TransactionCoordinator {
     const { producerIds, now } = this.#parts
     const id = request.transactionalId
     const deadline = clock.monotonicMs() + WAIT_MS
+    this.stalled.forget(id)
     const spareId = request.producerEpoch === EPOCH_MAX ? await producerIds.take() : -1
     const row = await this.#change(id, deadline, found => {
       if (found && isSame(request, found)) this.#late.checkEnd(id, found, request.connectedAt)

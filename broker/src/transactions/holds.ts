@@ -15,15 +15,8 @@
 import type { PartitionRecords, RecordBatchOperation } from 'waymark'
 import { inParts, roomOfRow } from '../base/write-room.ts'
 import { type CommittedOffset, notCoordinator } from '../groups/groups-partition.ts'
-import {
-  GROUP_ID_BYTES_MAX,
-  type HoldRow,
-  holdKey,
-  holdKeys,
-  holdRow,
-  offsetKey,
-  offsetRow,
-} from '../groups/rows.ts'
+import { checkGroupId } from '../groups/members.ts'
+import { type HoldRow, holdKey, holdKeys, holdRow, offsetKey, offsetRow } from '../groups/rows.ts'
 import { ERROR, KafkaError } from '../protocol/errors.ts'
 import { addGroup, addOffsets, expectGroup, isUnderWay, withPlaces } from './changes.ts'
 import type { LateRequests } from './late-requests.ts'
@@ -127,13 +120,11 @@ export class Holds {
 
   /**
    * The partitions whose offsets an unfinished transaction may change. Read the offsets afterwards.
-   * @throws KafkaError
+   * Any broker may ask. @throws KafkaError
    */
   async held(groupId: string): Promise<TopicPartitions[]> {
-    const { store, groups, nodeId } = this.#parts
     checkGroupId(groupId)
-    if (groups.coordinatorOf(groupId) !== nodeId) throw notCoordinator()
-    const rows = groupRowsOf(store, groupId)
+    const rows = groupRowsOf(this.#parts.store, groupId)
     const placesOf = async (hold: Hold): Promise<TopicPartitions[]> => {
       const transaction = await this.#ledger.read(hold.row.transactionalId)
       if (transaction !== undefined && isUnderWay(transaction, hold.row)) return hold.row.topics
@@ -144,12 +135,6 @@ export class Holds {
     const holds = await holdsOf(rows, groupId).catch(refuse)
     return (await Promise.all(holds.map(placesOf)).catch(refuse)).flat()
   }
-}
-
-/** @throws KafkaError INVALID_GROUP_ID */
-export function checkGroupId(groupId: string): void {
-  if (Buffer.byteLength(groupId) <= GROUP_ID_BYTES_MAX) return
-  throw new KafkaError(ERROR.INVALID_GROUP_ID, `a group id has at most ${GROUP_ID_BYTES_MAX} bytes`)
 }
 
 /** @throws KafkaError INVALID_COMMIT_OFFSET_SIZE if one write cannot store the group's offsets */

@@ -5,7 +5,6 @@ import random
 import sys
 import threading
 import time
-from concurrent.futures import Future, wait
 from functools import partial
 
 from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
@@ -46,27 +45,6 @@ def on_delivery(write, error, message):
 
 def dawdle():
     time.sleep(random.random() * SETTINGS["intervalMs"] / 1000)
-
-
-def ends_reading(error):
-    """librdkafka does not repeat an OffsetFetch that a former coordinator refuses: issue 5586."""
-    return error.fatal() or error.str().startswith("Failed to fetch committed offset")
-
-
-def within_patience(call):
-    """Makes the call on a thread, and abandons that thread if the call outlasts its timeout."""
-    outcome = Future()
-
-    def run():
-        try:
-            outcome.set_result(call())
-        except Exception as error:
-            outcome.set_exception(error)
-
-    threading.Thread(target=run, daemon=True).start()
-    if not wait([outcome], PATIENCE + 1).done:
-        raise KafkaException(f"{call.func.__name__} has outlasted its timeout")
-    return outcome.result()
 
 
 class Loop:
@@ -113,7 +91,7 @@ class Loop:
         while (message := self.consumer.poll(seconds)) is not None:
             seconds = 0
             if message.error() is not None:
-                if ends_reading(message.error()):
+                if message.error().fatal():
                     raise KafkaException(message.error())
                 log(message.error())
                 continue
@@ -142,9 +120,7 @@ class Loop:
         dawdle()
         membership = self.membership if IS_CLASSIC else self.consumer.consumer_group_metadata()
         places = [TopicPartition(INPUT, partition, end) for partition, end in ends.items()]
-        # This call never returns if Metadata drops the group's coordinator meanwhile: see
-        # librdkafka's issues 5456 and 5511. The next producer fences the stuck one.
-        within_patience(partial(producer.send_offsets_to_transaction, places, membership, PATIENCE))
+        producer.send_offsets_to_transaction(places, membership, PATIENCE)
         dawdle()
         if number == 0 or random.random() < 0.2:
             producer.abort_transaction(PATIENCE)

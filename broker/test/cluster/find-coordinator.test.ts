@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { ERROR } from '../../src/protocol/errors.ts'
-import { until } from '../support/wire-client.ts'
+import { until, WireClient } from '../support/wire-client.ts'
 import { call, commit, create, TIMEOUT } from './calls.ts'
 import { hideLeader } from './hidden-leader.ts'
 import { Members } from './members.ts'
@@ -49,4 +49,11 @@ test('a broker that is cut off names itself for a group, and refuses it', TIMEOU
     [none, none],
   ])
   assert.equal(await commit(address, key, 'topic', 1), ERROR.NOT_COORDINATOR)
+
+  // NOT_COORDINATOR would stop librdkafka. The closed connection sends clients to other brokers.
+  using client = await WireClient.connect(address)
+  const request = { groupId: key, topics: null, groups: [], requireStable: true }
+  const fetch = () => client.call('OffsetFetch', 7, request)
+  assert.equal((await fetch()).errorCode, ERROR.COORDINATOR_LOAD_IN_PROGRESS)
+  await assert.rejects(fetch(), /closed the connection/)
 })

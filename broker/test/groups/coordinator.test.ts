@@ -8,7 +8,8 @@ import { temporaryDirectory } from '../../../test/support/temporary-directory.ts
 import { GroupCoordinator } from '../../src/groups/coordinator.ts'
 import type { Group } from '../../src/groups/group.ts'
 import { type CommittedOffset, GroupsPartition } from '../../src/groups/groups-partition.ts'
-import { GROUPS_TOPIC_ID } from '../../src/groups/rows.ts'
+import { readOffsets } from '../../src/groups/offset-reads.ts'
+import { GROUP_ROWS, GROUPS_TOPIC_ID } from '../../src/groups/rows.ts'
 import { ERROR, type ErrorCode, KafkaError } from '../../src/protocol/errors.ts'
 import type { JoinGroupResponse, OffsetCommitRequest } from '../../src/protocol/messages/groups.ts'
 import { fakeSettings } from './consumer/fake-topics.ts'
@@ -206,7 +207,8 @@ describe('which broker coordinates', () => {
     await store.close()
     await joining
     assert.equal(groups.coordinatorOf('moved'), undefined)
-    await refuses(ERROR.NOT_COORDINATOR, groups.offsets('moved'))
+    await refuses(ERROR.NOT_COORDINATOR, groups.describe('moved'))
+    await refuses(ERROR.COORDINATOR_NOT_AVAILABLE, groups.offsets('moved'))
   })
 
   test('calls that wait are answered when the broker closes', async () => {
@@ -236,6 +238,7 @@ describe('which broker coordinates', () => {
     await commit(next, 2)
     await refuses(ERROR.NOT_COORDINATOR, commit(former, 3))
     assert.ok(former.isDropped)
-    assert.deepEqual(await next.offsets('fenced'), [offset(0, 2)])
+    const rows = store.partition(GROUPS_TOPIC_ID, 0).records(GROUP_ROWS)
+    assert.deepEqual(await readOffsets(rows, 'fenced'), [offset(0, 2)])
   })
 })

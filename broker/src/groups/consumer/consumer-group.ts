@@ -212,12 +212,6 @@ export class ConsumerGroup {
     if (epoch > member.epoch || !places?.every(isOwn)) throw stale(member, epoch)
   }
 
-  /** Checks a member that asks for offsets. @throws KafkaError as checkCommit() */
-  checkFetch(memberId: string, epoch: number): void {
-    const member = this.#roster.expect(memberId)
-    if (epoch !== member.epoch) throw stale(member, epoch)
-  }
-
   #stay(request: ConsumerHeartbeat, sender: Sender): HeartbeatAnswer {
     const { memberId, memberEpoch, topicPartitions: owned } = request
     const roster = this.#roster
@@ -391,7 +385,7 @@ export class ConsumerGroup {
   }
 }
 
-function stale(member: Consumer, epoch: number): KafkaError {
+export function stale(member: Pick<Consumer, 'epoch'>, epoch: number): KafkaError {
   const message = `the member has the epoch ${member.epoch}, not ${epoch}`
   return new KafkaError(ERROR.STALE_MEMBER_EPOCH, message)
 }

@@ -11,7 +11,7 @@ const UNCHANGED_TIMEOUT = -1
 /** From this version on, clients make their member ids. */
 const OWN_ID_FROM = 1
 /** These limits keep a member's row below the limit of the metastore. */
-const ID_BYTES_MAX = 1024
+export const ID_BYTES_MAX = 1024
 const NAMES_BYTES_MAX = 256 * 1024
 const CLIENT_ID_KEPT = 1024
 
