@@ -24,7 +24,8 @@ interface Decoded {
 export function decodeGzip(input: Buffer, sizeBytesMax: number, flaws: Flaws): Buffer {
   // gzip ends with its decoded length. With a byte more than that, one chunk takes all.
   const told = input.length < 4 ? 0 : input.readUInt32LE(input.length - 4)
-  const chunkSize = Math.min(Math.max(told + 1, CHUNK_BYTES_MIN), CHUNK_BYTES_MAX)
+  const wanted = Math.min(told, sizeBytesMax) + 1
+  const chunkSize = Math.min(Math.max(wanted, CHUNK_BYTES_MIN), CHUNK_BYTES_MAX)
   const options = { chunkSize, maxOutputLength: Math.min(sizeBytesMax, 2 ** 31), info: true }
   try {
     const { buffer, engine } = gunzipSync(input, options) as unknown as Decoded

@@ -1,131 +1,109 @@
 /**
- * Decides where the batches of a Produce request are checked: a large request goes to a thread
- * (check-pool.ts), any other is checked on the main thread. A thread only works ahead. All that is
- * decided about a batch is decided in its request's turn, by requests/produce.ts.
+ * Decides where the batches of a Produce request are checked. A large request goes to a check
+ * thread (check-pool.ts), and the main thread tries any other. Either gives up at its limit of
+ * effort, and the request becomes long work (base/long-work.ts). A check only works ahead. All that
+ * is decided about a batch is decided in its request's turn, by requests/produce.ts.
  *
  * Invariants
  *  1. A connection's requests get their turns in the order in which they came, whichever check ends
  *     first. A turn is a call and not a promise, so that no later request can slip in before it.
- *  2. A thread gets only batches that their client may write to a partition that this broker leads.
- *  3. A request's batches are in one task, because they share the limit on decoded bytes.
- *  4. A verdict counts only while its topic has the same configs. Else the batch is checked again.
+ *  2. Only batches are checked that their client may write to a partition that this broker leads.
+ *  3. A request's batches are checked together, because they share the limit on decoded bytes.
+ *  4. A verdict counts only while its topic has the same limits. Else the batch is checked again.
  *  5. If a thread dies, each connection with a batch on it gets no further turn. All its requests
  *     fail, which closes it and leaves their frames to the garbage collector.
+ *  6. A request's turn is one step of the main thread (base/turns.ts), and so is a check there.
+ *  7. Only the first request of a connection is long work, so connections take turns at it.
  */
 import { isSharedArrayBuffer } from 'node:util/types'
-import { clock, Queue } from 'waymark/internal'
+import { Queue } from 'waymark/internal'
+import { STEP_BYTES } from '../base/effort.ts'
+import type { LongWork } from '../base/long-work.ts'
+import { TURNS, type Turns } from '../base/turns.ts'
 import { LEASED_BYTES_MIN } from '../memory/buffer-pool.ts'
 import type { Counts } from '../metrics/counts.ts'
-import { checkBatch, type RecordBatch } from '../protocol/record-batch.ts'
-import type { TopicConfigs } from '../topics/configs.ts'
 import type { CheckPool } from './check-pool.ts'
-import { batchOf, type RequestToCheck, type Verdict } from './check-task.ts'
-import { limitsOf, RecordChecks } from './record-checks.ts'
+import { LONG_CHECK } from './check-task.ts'
+import { type Candidates, RequestChecks } from './request-checks.ts'
 
-/** The batches of a request that a thread may check, with the configs of their topics. */
-export type Candidates = ReadonlyMap<Buffer, TopicConfigs>
+/** On a broker with check threads, the main thread spends only so much on a small request. */
+export const SMALL_EFFORT_BYTES: number = 512 * 1024
 
 export interface ProduceRequest<T> {
   /** undefined: the request has not come over a connection. */
   readonly connection: object | undefined
-  /** The memory in which all its batches lie; undefined: it has none. */
-  readonly frame: ArrayBufferLike | undefined
-  /** Called only if a thread is ready for them. */
+  /** As they are now. They all lie in one buffer, the request's frame. */
   candidates(): Candidates
   /** The request's turn. It must not throw. */
   append(checks: RequestChecks): Promise<T>
 }
 
-/** The checks of one request: the verdicts of a thread, or else made when they are asked for. */
-export class RequestChecks {
-  readonly #now = clock.wallMs()
-  readonly #requestBytesMax: number
-  readonly #inPlace: RecordChecks
-  /** Only for a request that is large enough for a thread. */
-  readonly #counts: Counts | undefined
-  #verdicts: Map<Buffer, readonly [Verdict, TopicConfigs]> | undefined
-
-  constructor(requestBytesMax: number, counts: Counts | undefined) {
-    this.#requestBytesMax = requestBytesMax
-    this.#inPlace = new RecordChecks(requestBytesMax, this.#now)
-    this.#counts = counts
-  }
-
-  /** @returns the batch to store @throws KafkaError, as checkBatch() and RecordChecks.admit() */
-  admit(bytes: Buffer, configs: TopicConfigs): RecordBatch {
-    const found = this.#verdicts?.get(bytes)
-    const batch = found?.[1] === configs ? batchOf(found[0], bytes) : this.#check(bytes, configs)
-    // Other connections may have appended since the request came, and a log's times must not fall.
-    if (configs.isLogAppendTime) {
-      const now = clock.wallMs()
-      if (now !== batch.maxTimestamp) batch.setAppendTime(now)
-    }
-    return batch
-  }
-
-  /** The request as a thread gets it. */
-  toCheck(memory: ArrayBufferLike, candidates: Candidates): RequestToCheck {
-    const batches = Array.from(
-      candidates,
-      ([{ byteOffset, length }, configs]) => [byteOffset, length, limitsOf(configs)] as const,
-    )
-    return { memory, batches, requestBytesMax: this.#requestBytesMax, now: this.#now }
-  }
-
-  keep(candidates: Candidates, verdicts: readonly Verdict[]): void {
-    if (verdicts.length === 0) return
-    this.#verdicts = new Map(
-      Array.from(candidates, ([bytes, configs], i) => [bytes, [verdicts[i], configs]]),
-    )
-  }
-
-  #check(bytes: Buffer, configs: TopicConfigs): RecordBatch {
-    const begunAt = this.#counts === undefined ? 0 : clock.monotonicMs()
-    try {
-      return this.#inPlace.admit(checkBatch(bytes, configs.maxMessageBytes), configs)
-    } finally {
-      if (this.#counts !== undefined) this.#counts.checkMs.main += clock.monotonicMs() - begunAt
-    }
-  }
+export interface CheckParts {
+  readonly pool: Pick<CheckPool, 'size' | 'isReady' | 'add' | 'close'>
+  readonly longWork: Pick<LongWork, 'onThread'>
+  readonly requestBytesMax: number
+  readonly counts: Counts
+  readonly turns?: Pick<Turns, 'hasTime' | 'admits'>
 }
 
 interface Turn {
   /** A thread has its batches. */
   isChecking: boolean
+  /** Has the request appended, or else sets `isChecking`. */
   take(): void
   fail(error: Error): void
 }
 
-/** The requests of a connection that wait for a thread, or behind one that does. */
+/** The requests of a connection that wait for a thread or for time, or behind one that does. */
 class Line {
   failure: Error | undefined
-  readonly turns = new Queue<Turn>()
+  readonly #waiting = new Queue<Turn>()
+  readonly #turns: Pick<Turns, 'admits'>
+  readonly #busy: Set<Line>
 
-  advance(): void {
-    while (this.turns.peek()?.isChecking === false) this.turns.shift()?.take()
+  /** @param busy has the line while it is not empty */
+  constructor(turns: Pick<Turns, 'admits'>, busy: Set<Line>) {
+    this.#turns = turns
+    this.#busy = busy
   }
 
-  fail(error: Error): void {
+  get isEmpty(): boolean {
+    return this.#waiting.length === 0
+  }
+
+  add(turn: Turn): void {
+    this.#waiting.push(turn)
+    this.#busy.add(this)
+  }
+
+  readonly advance = (): void => {
+    try {
+      for (let turn = this.#waiting.peek(); turn !== undefined; turn = this.#waiting.peek()) {
+        if (turn.isChecking || !this.#turns.admits(this.advance)) return
+        turn.take()
+        if (!turn.isChecking) this.#waiting.shift()
+      }
+      this.#busy.delete(this)
+    } catch (error) {
+      this.fail(error as Error)
+    }
+  }
+
+  readonly fail = (error: Error): void => {
     this.failure ??= error
-    while (this.turns.length > 0) this.turns.shift()?.fail(error)
+    while (!this.isEmpty) this.#waiting.shift()?.fail(error)
+    this.#busy.delete(this)
   }
 }
 
 export class BatchChecks {
-  readonly #pool: Pick<CheckPool, 'isReady' | 'add' | 'close'>
-  readonly #requestBytesMax: number
-  readonly #counts: Counts
+  readonly #parts: Required<CheckParts>
   /** By connection. A connection limits how many of its requests are unanswered. */
   readonly #lines = new WeakMap<object, Line>()
+  readonly #busy = new Set<Line>()
 
-  constructor(
-    pool: Pick<CheckPool, 'isReady' | 'add' | 'close'>,
-    requestBytesMax: number,
-    counts: Counts,
-  ) {
-    this.#pool = pool
-    this.#requestBytesMax = requestBytesMax
-    this.#counts = counts
+  constructor(parts: CheckParts) {
+    this.#parts = { turns: TURNS, ...parts }
   }
 
   /**
@@ -133,37 +111,74 @@ export class BatchChecks {
    * @throws Error: a thread has died
    */
   inTurn<T>(request: ProduceRequest<T>): Promise<T> {
-    const { connection, frame } = request
-    const isLarge = frame !== undefined && frame.byteLength >= LEASED_BYTES_MIN
-    const checks = new RequestChecks(this.#requestBytesMax, isLarge ? this.#counts : undefined)
+    const { pool, requestBytesMax, counts, turns } = this.#parts
+    const { connection } = request
+    const checks = new RequestChecks(requestBytesMax, counts)
     if (connection === undefined) return request.append(checks)
     const known = this.#lines.get(connection)
     if (known?.failure !== undefined) return Promise.reject(known.failure)
-    const candidates =
-      isSharedArrayBuffer(frame) && this.#pool.isReady() ? request.candidates() : undefined
-    const isChecking = candidates !== undefined && candidates.size > 0
-    if (!isChecking && !known?.turns.length) return request.append(checks)
+    const candidates = request.candidates()
+    const memory = candidates[0]?.[0].buffer
+    const isForPool = isSharedArrayBuffer(memory) && pool.isReady()
+    const isNow = !isForPool && known?.isEmpty !== false && turns.hasTime()
+    if (isNow && this.#checkHere(checks, candidates)) return request.append(checks)
 
-    const line = known ?? new Line()
+    const line = known ?? new Line(turns, this.#busy)
     this.#lines.set(connection, line)
     return new Promise((resolve, fail) => {
-      const turn: Turn = { isChecking, take: () => resolve(request.append(checks)), fail }
-      line.turns.push(turn)
-      if (!isChecking) return
-      this.#pool.add({
-        request: checks.toCheck(frame as SharedArrayBuffer, candidates),
+      let isLong = isNow
+      const onChecked = (): void => {
+        turn.isChecking = false
+        line.advance()
+      }
+      const take = (): void => {
+        const current = request.candidates()
+        if (checks.covers(current) || (!isLong && this.#checkHere(checks, current))) {
+          resolve(request.append(checks))
+          return
+        }
+        turn.isChecking = true
+        this.#checkLong(checks, current).then(onChecked, line.fail)
+      }
+      const turn: Turn = { isChecking: isForPool, take, fail }
+      line.add(turn)
+      if (!isForPool) return line.advance()
+      pool.add({
+        request: { memory, ...checks.toCheck(candidates) },
         onVerdicts(verdicts) {
           checks.keep(candidates, verdicts)
-          turn.isChecking = false
-          line.advance()
+          isLong = verdicts.length === 0
+          onChecked()
         },
-        onFailure: error => line.fail(error),
+        onFailure: line.fail,
       })
     })
   }
 
-  /** Resolves when all requests have had their turns. Later ones are checked on the main thread. */
-  close(): Promise<void> {
-    return this.#pool.close()
+  /** Resolves when all requests so far have had their turns. Later ones get no check thread. */
+  async close(): Promise<void> {
+    const ends = [...this.#busy].map(
+      line =>
+        new Promise<void>(resolve =>
+          // The requests of a line that fails get its error.
+          line.add({ isChecking: false, take: resolve, fail: () => resolve() }),
+        ),
+    )
+    await Promise.all([this.#parts.pool.close(), ...ends])
+  }
+
+  #checkHere(checks: RequestChecks, candidates: Candidates): boolean {
+    const isSmall = (candidates[0]?.[0].buffer.byteLength ?? 0) < LEASED_BYTES_MIN
+    const effortBytes = isSmall && this.#parts.pool.size > 0 ? SMALL_EFFORT_BYTES : STEP_BYTES
+    return checks.checkHere(candidates, effortBytes)
+  }
+
+  async #checkLong(checks: RequestChecks, candidates: Candidates): Promise<void> {
+    const { longWork, counts } = this.#parts
+    const frame = Buffer.from(candidates[0][0].buffer)
+    const answer = await longWork.onThread(LONG_CHECK, frame, checks.toCheck(candidates))
+    for (const [at, head] of answer.corrections) frame.set(head, at)
+    checks.keep(candidates, answer.verdicts)
+    counts.checkMs.pool += answer.busyMs
   }
 }

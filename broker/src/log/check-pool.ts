@@ -1,11 +1,14 @@
 /**
  * Gives requests to the check threads. These start at the first need, and end when all are idle.
- * While none is ready the main thread checks, so no request waits for a start or fails with one.
+ * While none is ready the main thread checks what it can, so no request fails with a start.
  */
 import type { Logger } from 'waymark'
 import { clock, type LoanCounter, microtask, ThreadPool } from 'waymark/internal'
 import type { Counts } from '../metrics/counts.ts'
 import type { CheckAnswer, CheckTask, RequestToCheck, Verdicts } from './check-task.ts'
+
+/** The module of the check threads, and of the thread for long work. */
+export const CHECK_THREAD: URL = new URL('./check-thread.cjs', import.meta.url)
 
 /** The requests of a turn share a task until it has so many bytes. */
 const TASK_BYTES = 256 * 1024
@@ -35,7 +38,7 @@ export class CheckPool {
     this.#loans = loans
     this.#counts = counts
     this.#threads = new ThreadPool({
-      entry: new URL('./check-thread.cjs', import.meta.url),
+      entry: CHECK_THREAD,
       name: 'check',
       // The views and readers that a thread makes for a batch do not outlive it.
       youngGenerationMb: 4,
@@ -49,6 +52,11 @@ export class CheckPool {
       onFailure: (err, wasReady) =>
         logger.warn({ err }, `a check thread ${wasReady ? 'has ended' : 'could not start'}`),
     })
+  }
+
+  /** The most threads that it has. */
+  get size(): number {
+    return this.#size
   }
 
   /** Whether add() may be called now. It starts the threads that are lacking. */
@@ -84,7 +92,7 @@ export class CheckPool {
     this.#isUsed = true
     const thread = this.#threads.leastBusy()
     if (thread === undefined) {
-      // The threads have gone within this turn, so the main thread checks.
+      // The threads have gone within this turn, so the requests become long work.
       for (const checking of task) microtask(() => checking.onVerdicts([]))
       return
     }

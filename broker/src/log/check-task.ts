@@ -1,28 +1,32 @@
 /** The messages between the main thread and a check thread, and the work that a task asks for. */
+import { clock } from 'waymark/internal'
+import { Effort, ifRoom } from '../base/effort.ts'
+import type { Job } from '../base/long-work.ts'
 import { type ErrorCode, KafkaError } from '../protocol/errors.ts'
-import { checkBatch, RecordBatch } from '../protocol/record-batch.ts'
-import {
-  type Culprit,
-  NoRoomError,
-  RecordChecks,
-  RecordsError,
-  type TopicLimits,
-} from './record-checks.ts'
+import { BATCH_HEADER_BYTES, RecordBatch } from '../protocol/record-batch.ts'
+import { type Culprit, RecordChecks, RecordsError, type TopicLimits } from './record-checks.ts'
 
 /**
- * A request with a batch that decodes to more goes back to the main thread: the limit on memory has
- * room for one such batch, not for one on each thread.
+ * A request with a batch that decodes to more becomes long work: the limit on memory has room for
+ * one such batch, not for one on each thread.
  */
 export const THREAD_DECODED_BYTES_MAX: number = 16 * 1024 * 1024
+/** So does a request that costs more in all: those of other connections wait behind it. */
+const THREAD_EFFORT_BYTES = 8 * THREAD_DECODED_BYTES_MAX
+/** A check corrects only the header of a batch, and that of its codec. */
+const HEAD_BYTES = BATCH_HEADER_BYTES + 32
 
-/** The batches of one request. They stay together, because they share its limits. */
-export interface RequestToCheck {
-  /** The request's frame. The thread corrects the headers of batches where they are. */
-  readonly memory: ArrayBufferLike
+/** The batches of one request, by their places in its frame. They share its limits. */
+export interface BatchesToCheck {
   readonly batches: readonly (readonly [at: number, sizeBytes: number, limits: TopicLimits])[]
   readonly requestBytesMax: number
   /** When the request came, in milliseconds since 1970. */
   readonly now: number
+}
+
+export interface RequestToCheck extends BatchesToCheck {
+  /** The request's frame. The thread corrects the headers of batches where they are. */
+  readonly memory: ArrayBufferLike
 }
 
 export interface CheckTask {
@@ -40,7 +44,7 @@ interface Refusal {
 /** null: the batch is taken where it is. Bytes: they are stored in its place. */
 export type Verdict = null | Uint8Array | Refusal
 
-/** For each batch of a request, in their order. Empty: the main thread has to check them. */
+/** For each batch of a request, in their order. Empty: they are long work. */
 export type Verdicts = readonly Verdict[]
 
 export interface CheckAnswer {
@@ -49,27 +53,54 @@ export interface CheckAnswer {
   readonly busyMs: number
 }
 
-export function verdictsOf({ memory, batches, requestBytesMax, now }: RequestToCheck): Verdicts {
-  const checks = new RecordChecks(requestBytesMax, now, THREAD_DECODED_BYTES_MAX)
-  const verdicts: Verdict[] = []
-  for (const [at, sizeBytes, limits] of batches) {
-    const sent = Buffer.from(memory, at, sizeBytes)
-    try {
-      const { bytes } = checks.admit(checkBatch(sent, limits.maxMessageBytes), limits)
-      verdicts.push(bytes === sent ? null : bytes)
-    } catch (error) {
-      if (error instanceof NoRoomError) return []
-      if (!(error instanceof KafkaError)) throw error
-      const culprits = error instanceof RecordsError ? error.culprits : []
-      verdicts.push({ code: error.code, message: error.message, culprits })
-    }
-  }
-  return verdicts
+interface LongAnswer {
+  readonly verdicts: Verdicts
+  /** The heads of batches that have changed, for the case that the frame was a copy. */
+  readonly corrections: readonly (readonly [at: number, head: Uint8Array])[]
+  readonly busyMs: number
 }
 
-/** @returns the batch to store @throws RecordsError if the verdict is a refusal */
-export function batchOf(verdict: Verdict, sent: Buffer): RecordBatch {
+/** Checks the batches in a whole frame. */
+export const LONG_CHECK: Job<BatchesToCheck, LongAnswer> = {
+  name: 'check',
+  run(frame, request, effort) {
+    const begunAt = clock.monotonicMs()
+    const heads = request.batches.map(([at, sizeBytes]) => {
+      const head = frame.subarray(at, at + Math.min(sizeBytes, HEAD_BYTES))
+      return { at, head, before: new Uint8Array(head) }
+    })
+    const verdicts = verdictsWithin(effort, { memory: frame.buffer, ...request })
+    const corrections = heads
+      .filter(({ head, before }) => !head.equals(before))
+      .map(({ at, head }) => [at, new Uint8Array(head)] as const)
+    return { verdicts, corrections, busyMs: clock.monotonicMs() - begunAt }
+  },
+}
+
+export function verdictsOf(request: RequestToCheck): Verdicts {
+  const effort = new Effort(THREAD_EFFORT_BYTES, THREAD_DECODED_BYTES_MAX)
+  return ifRoom(() => verdictsWithin(effort, request))?.result ?? []
+}
+
+/** @throws NoRoomError */
+function verdictsWithin(effort: Effort, request: RequestToCheck): Verdicts {
+  const checks = new RecordChecks(request.requestBytesMax, request.now, effort)
+  return request.batches.map(([at, sizeBytes, limits]) => {
+    const sent = Buffer.from(request.memory, at, sizeBytes)
+    try {
+      const { bytes } = checks.check(sent, limits)
+      return bytes === sent ? null : bytes
+    } catch (error) {
+      if (!(error instanceof KafkaError)) throw error
+      const culprits = error instanceof RecordsError ? error.culprits : []
+      return { code: error.code, message: error.message, culprits }
+    }
+  })
+}
+
+/** @returns the batch to store, or why there is none */
+export function outcomeOf(verdict: Verdict, sent: Buffer): RecordBatch | RecordsError {
   if (verdict === null) return new RecordBatch(sent)
-  if ('code' in verdict) throw new RecordsError(verdict.code, verdict.message, verdict.culprits)
+  if ('code' in verdict) return new RecordsError(verdict.code, verdict.message, verdict.culprits)
   return new RecordBatch(Buffer.from(verdict.buffer, verdict.byteOffset, verdict.length))
 }

@@ -1,2 +1,6 @@
 /** The module that piscina loads into a check thread. It is CommonJS, as io-thread.cts is. */
-module.exports = { check: import('./check-worker.ts').then(worker => worker.check) }
+const worker = import('./check-worker.ts')
+module.exports = {
+  check: worker.then(({ check }) => check),
+  work: worker.then(({ work }) => work),
+}

@@ -1,12 +1,18 @@
 /** Checks the records of the batches that producers send, as Kafka does before it appends. */
 import { gzipSync } from 'node:zlib'
-import { CODEC, decompress } from '../compression/decompress.ts'
+import { Effort } from '../base/effort.ts'
+import { CODEC, decompressWithin } from '../compression/decompress.ts'
 import { Flaws } from '../compression/flaws.ts'
 import { Loops } from '../compression/loops.ts'
 import { encodeLz4 } from '../compression/lz4-encoder.ts'
 import { DamageError, TooLargeError } from '../compression/output.ts'
 import { ERROR, type ErrorCode, KafkaError } from '../protocol/errors.ts'
-import { BATCH_HEADER_BYTES, NO_TIMESTAMP, RecordBatch } from '../protocol/record-batch.ts'
+import {
+  BATCH_HEADER_BYTES,
+  checkBatch,
+  NO_TIMESTAMP,
+  RecordBatch,
+} from '../protocol/record-batch.ts'
 import { RecordReader } from '../protocol/record-reader.ts'
 import type { TopicConfigs } from '../topics/configs.ts'
 
@@ -16,6 +22,9 @@ const FREE_RATIO = 32
 const GROWTH_MAX = 2
 /** Records that one answer names. */
 const CULPRITS_MAX = 10_000
+/** The effort of a batch besides its bytes, and that of a byte which is compressed again. */
+const BATCH_EFFORT = 1024
+const COMPRESSING_EFFORT = 8
 
 /** The configs of a topic that the checks need. */
 export type TopicLimits = Pick<
@@ -46,11 +55,6 @@ export function limitsOf(configs: TopicConfigs): TopicLimits {
   return limits
 }
 
-/** A batch may be within its limits, but decodes to more than these checks have room for. */
-export class NoRoomError extends Error {
-  override readonly name = 'NoRoomError'
-}
-
 /** A record that its topic does not take, as the answer of Produce names it. */
 export interface Culprit {
   readonly batchIndex: number
@@ -70,7 +74,7 @@ export class RecordsError extends KafkaError {
 /** The checks of one request. Its batches share the limits, so many small ones cost no more. */
 export class RecordChecks {
   readonly #sizeBytesMax: number
-  readonly #roomBytes: number
+  readonly #effort: Effort
   readonly #now: number
   /** The bytes that the batches may still decompress to, beyond their free ratio. */
   #spareBytes: number
@@ -81,14 +85,20 @@ export class RecordChecks {
   /**
    * @param sizeBytesMax the limit of a batch's records, decompressed
    * @param now the time, in milliseconds since 1970
-   * @param roomBytes the memory for a batch's records, decompressed
    */
-  constructor(sizeBytesMax: number, now: number, roomBytes: number = sizeBytesMax) {
-    this.#roomBytes = roomBytes
+  constructor(sizeBytesMax: number, now: number, effort: Effort = new Effort()) {
+    this.#effort = effort
     this.#sizeBytesMax = sizeBytesMax
     this.#spareBytes = sizeBytesMax
     this.#rewritableBytes = sizeBytesMax
     this.#now = now
+  }
+
+  /** Checks a batch as a producer has sent it. @throws as checkBatch() and admit() */
+  check(bytes: Buffer, configs: TopicLimits): RecordBatch {
+    // A batch that is too large is refused unread.
+    this.#effort.spend(BATCH_EFFORT + (bytes.length > configs.maxMessageBytes ? 0 : bytes.length))
+    return this.admit(checkBatch(bytes, configs.maxMessageBytes), configs)
   }
 
   /**
@@ -99,6 +109,7 @@ export class RecordChecks {
   admit(batch: RecordBatch, configs: TopicLimits): RecordBatch {
     const flaws = new Flaws()
     const records = this.#recordsOf(batch, flaws)
+    this.#effort.spendOnRecords(records, batch.recordCount)
     const greatest = this.#checkRecords(batch, records, configs)
     if (configs.isLogAppendTime) batch.setAppendTime(this.#now)
     else batch.setCreateTime(greatest)
@@ -160,6 +171,7 @@ export class RecordChecks {
   #compressAgain(batch: RecordBatch, records: Buffer, maxMessageBytes: number): RecordBatch {
     const codec = batch.compression === CODEC.LZ4 ? CODEC.LZ4 : CODEC.GZIP
     if (codec === CODEC.GZIP) this.#takeRewritable(records.length)
+    this.#effort.spend(COMPRESSING_EFFORT * records.length)
     const payload = codec === CODEC.LZ4 ? encodeLz4(records) : gzipSync(records, { level: 1 })
     const sizeBytes = BATCH_HEADER_BYTES + payload.length
     if (sizeBytes > GROWTH_MAX * maxMessageBytes) {
@@ -186,17 +198,15 @@ export class RecordChecks {
   #recordsOf(batch: RecordBatch, flaws: Flaws): Buffer {
     const freeBytes = FREE_RATIO * batch.bytes.length
     const sizeBytesMax = Math.min(this.#sizeBytesMax, freeBytes + this.#spareBytes)
-    const roomBytes = Math.min(sizeBytesMax, this.#roomBytes)
     // A decoder that fails may have done all the work that it was allowed.
     let usedBytes = sizeBytesMax
     try {
-      const records = decompress(batch.compression, batch.payload, roomBytes, flaws)
+      const records = decompressWithin(this.#effort, batch, sizeBytesMax, flaws)
       usedBytes = records.length
       if (flaws.fault !== undefined) throw new DamageError(flaws.fault)
       return records
     } catch (error) {
       if (error instanceof TooLargeError) {
-        if (roomBytes < sizeBytesMax) throw new NoRoomError()
         const limit = `${sizeBytesMax} bytes, which is what requestBytesMax leaves them`
         const message = `decompressed, the records of a batch have more than ${limit}`
         throw new KafkaError(ERROR.MESSAGE_TOO_LARGE, message)

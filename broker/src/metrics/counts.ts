@@ -64,7 +64,7 @@ export class Counts {
     ship: new Durations(),
     commit: new Durations(),
   }
-  /** The time for checking requests that are large enough for a check thread, by where it was. */
+  /** The time for checking the batches of Produce requests, by where it was. */
   readonly checkMs = { main: 0, pool: 0 }
   /** Runs that have ended, by their cause. */
   readonly endedRuns = { leadership: 0, upload: 0, commit: 0 }

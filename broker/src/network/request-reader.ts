@@ -7,6 +7,7 @@
  *  2. While `isWaiting`, the connection reads no more, so #rest has about one read at most.
  */
 import { copyBytes } from 'waymark/internal'
+import { TURNS } from '../base/turns.ts'
 import { release } from '../memory/buffer-pool.ts'
 import { ProtocolError } from '../protocol/wire.ts'
 import type { ClientMemory } from './client-memory.ts'
@@ -61,6 +62,8 @@ export class RequestReader {
   #room: Buffer | undefined
   /** The last read has filled its room, so more has probably come. */
   #hasMore = false
+  /** The event loop's turn is spent, and read() has stopped for that. */
+  #lacksTime = false
 
   constructor(limits: ReaderLimits, taker: RequestTaker) {
     this.#limits = limits
@@ -69,12 +72,16 @@ export class RequestReader {
 
   /** Bytes of a request have come, and wait for their turn or for room. */
   get isWaiting(): boolean {
+    return this.#lacksTime || this.#hasRest
+  }
+
+  get #hasRest(): boolean {
     return this.#rest.length >= (this.#sizeBytes === 0 ? HEAD_BYTES : 1)
   }
 
   /** The memory of a request whose next bytes the client owes; 0: it owes none. */
   get owingBytes(): number {
-    return this.isWaiting ? 0 : this.#frame.length
+    return this.#hasRest || this.#filled === this.#sizeBytes ? 0 : this.#frame.length
   }
 
   /** Others wait for the memory of the unfinished request. */
@@ -84,7 +91,8 @@ export class RequestReader {
 
   /** The memory for the socket's next read. */
   nextRoom(): Buffer {
-    const isLarge = this.#frame.length - this.#filled >= OWN_ROOM_BYTES_MIN
+    const isLarge =
+      this.#rest.length === 0 && this.#frame.length - this.#filled >= OWN_ROOM_BYTES_MIN
     this.#room = isLarge ? this.#frame.subarray(this.#filled) : undefined
     if (this.#room !== undefined) return this.#room
     const mayWait = this.isWaiting || this.#limits.memory.produce.isFull
@@ -104,7 +112,7 @@ export class RequestReader {
 
   /** Passes on the requests that have come, as far as they may begin. @throws ProtocolError */
   read(): void {
-    while ((this.#sizeBytes > 0 || this.#begin()) && this.#fill()) {
+    while (this.#hasTime() && (this.#sizeBytes > 0 || this.#begin()) && this.#fill()) {
       const frame = this.#frame
       const room = new RequestRoom(this.#limits.memory, this.#api, frame.length)
       this.#forgetFrame()
@@ -121,6 +129,13 @@ export class RequestReader {
     this.#rest = NOTHING
     this.#room = undefined
     this.#forgetFrame()
+  }
+
+  /** Each request is a step of the main thread, and so is each read of a large one. */
+  #hasTime(): boolean {
+    const hasWork = this.#sizeBytes > 0 || this.#hasRest
+    this.#lacksTime = hasWork && !TURNS.admits(this.#taker.goOn)
+    return !this.#lacksTime
   }
 
   #forgetFrame(): void {

@@ -2,12 +2,13 @@
 import type { Metastore, ReadReplica } from 'waymark'
 import { clock } from 'waymark/internal'
 import type { Ends } from '../base/ending.ts'
+import { LongWork } from '../base/long-work.ts'
 import { Leadership } from '../cluster/leadership.ts'
 import { withMajority } from '../cluster/majority.ts'
 import { Follower } from '../follower/follower.ts'
 import { GroupCoordinator } from '../groups/coordinator.ts'
 import { BatchChecks } from '../log/batch-checks.ts'
-import { CheckPool } from '../log/check-pool.ts'
+import { CHECK_THREAD, CheckPool } from '../log/check-pool.ts'
 import { Logs } from '../log/logs.ts'
 import { BufferPool } from '../memory/buffer-pool.ts'
 import { Counts } from '../metrics/counts.ts'
@@ -138,6 +139,8 @@ export async function openParts(
   const rack = source ? undefined : store.members().find(member => member.nodeId === nodeId)?.rack
   const pool = new CheckPool(options.checkThreads, buffers.loans, counts, logger)
   ends.add(() => pool.close())
+  const longWork = new LongWork(CHECK_THREAD, buffers.loans, logger)
+  ends.add(() => longWork.close())
   const broker: BrokerContext = {
     ...{ store, nodeId, clusterId, advertised, options, logger, leadership },
     ...{ topics, producerIds, logs, groups, transactions, source, acls, quotas, grace },
@@ -145,7 +148,8 @@ export async function openParts(
       rack === undefined
         ? undefined
         : new Follower({ store, topics, extents: logs.extents, logger }, rack),
-    checks: new BatchChecks(pool, options.requestBytesMax, counts),
+    checks: new BatchChecks({ pool, longWork, requestBytesMax: options.requestBytesMax, counts }),
+    longWork,
     refusals: new RefusalLog(logger),
     counts,
   }

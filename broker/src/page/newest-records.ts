@@ -1,6 +1,5 @@
 /** Finds the newest records of a topic. Each cursor moves from its partition's end to its start. */
 import type { Extent } from 'waymark'
-import { nextTurn } from 'waymark/internal'
 import { inSlices } from '../base/in-slices.ts'
 import type { Cursor, FoundRecord, RecordReads, RecordSearch } from './record-reads.ts'
 
@@ -59,7 +58,8 @@ export class NewestRecords {
 
   async #read(cursor: Cursor, extent: Extent): Promise<void> {
     for (const [batch, transaction] of await this.#reads.batches(cursor, extent)) {
-      const records = this.#reads.open(cursor, batch).map(record => ({ ...record, transaction }))
+      const opened = await this.#reads.open(cursor, batch)
+      const records = opened.map(record => ({ ...record, transaction }))
       cursor.count -= records.length
       cursor.before = cursor.count === 0 ? records[records.length - 1].offset : batch.baseOffset
       const all = [...this.#records, ...records]
@@ -67,7 +67,6 @@ export class NewestRecords {
       if (this.#search.partitions.length > 1) all.sort((a, b) => b.timestamp - a.timestamp)
       this.#records = all.slice(0, this.#search.limit)
       if (cursor.count === 0 || this.#reads.mustStop()) return
-      await nextTurn()
     }
     cursor.before = extent.baseOffset
   }

@@ -5,21 +5,18 @@
  */
 import { type Extent, MetastoreError } from 'waymark'
 import { clock } from 'waymark/internal'
-import { DamageError, TooLargeError } from '../compression/output.ts'
 import { batchesOf, intactRuns, isWhole } from '../log/producers/stored-batches.ts'
+import { type ShownRecord, WANTED_RECORDS, type WantedRecords } from '../log/read/shown-records.ts'
 import { orNothing } from '../log/read/time-search.ts'
-import { KafkaError } from '../protocol/errors.ts'
 import type { RecordBatch } from '../protocol/record-batch.ts'
 import type { BrokerContext } from '../requests/context.ts'
 import { type Outcome, outcomesIn } from './outcomes.ts'
 import { extentStore, LOCAL } from './reads.ts'
-import { type ShownRecord, type WantedRecords, wantedRecords } from './shown-records.ts'
 
 const MIB = 1024 * 1024
 /** Limits of one search. Bytes count when they are read, and again when decompressed. */
 const SEARCH_BYTES_MAX = 64 * MIB
 const SEARCH_MS_MAX = 6000
-const BATCH_BYTES_MAX = 16 * MIB
 const PROBLEMS_MAX = 5
 
 export interface RecordSearch {
@@ -46,6 +43,7 @@ export interface Cursor extends WantedRecords {
 export class RecordReads {
   readonly store: ReturnType<typeof extentStore>
   readonly #logs: BrokerContext['logs']
+  readonly #longWork: BrokerContext['longWork']
   readonly #search: RecordSearch
   readonly #isOver: () => boolean
   /** The wait for other searches counts, so that the answer comes before its connection ends. */
@@ -58,6 +56,7 @@ export class RecordReads {
   constructor(broker: BrokerContext, search: RecordSearch, isOver: () => boolean) {
     this.store = extentStore(broker)
     this.#logs = broker.logs
+    this.#longWork = broker.longWork
     this.#search = search
     this.#isOver = isOver
   }
@@ -153,26 +152,11 @@ export class RecordReads {
   }
 
   /** The records of a batch that the cursor wants; none if the batch is left out. */
-  open(cursor: Cursor, batch: RecordBatch): ShownRecord[] {
-    try {
-      const { records, sizeBytes } = wantedRecords(batch, cursor, BATCH_BYTES_MAX)
-      if (batch.compression !== 0) this.#bytes += sizeBytes
-      return records
-    } catch (error) {
-      if (error instanceof TooLargeError) {
-        this.#bytes += BATCH_BYTES_MAX
-        this.#leaveOut(
-          cursor,
-          batch,
-          `have more than ${BATCH_BYTES_MAX / MIB} MiB when decompressed`,
-        )
-      } else if (error instanceof DamageError || error instanceof KafkaError) {
-        this.#leaveOut(cursor, batch, `cannot be decoded: ${error.message}`)
-      } else {
-        throw error
-      }
-      return []
-    }
+  async open({ extent: _, ...wanted }: Cursor, batch: RecordBatch): Promise<ShownRecord[]> {
+    const opened = await this.#longWork.run(WANTED_RECORDS, batch.bytes, wanted)
+    if (batch.compression !== 0) this.#bytes += opened.sizeBytes
+    if (opened.problem !== undefined) this.#leaveOut(wanted, batch, opened.problem)
+    return opened.records
   }
 
   #leaveOut(

@@ -3,7 +3,6 @@
  * end.
  */
 import { type Extent, MetastoreError } from 'waymark'
-import { nextTurn } from 'waymark/internal'
 import { inSlices } from '../base/in-slices.ts'
 import { LOCAL } from './reads.ts'
 import type { Cursor, FoundRecord, RecordReads, RecordSearch } from './record-reads.ts'
@@ -98,7 +97,8 @@ export class RecordsFrom {
 
   async #read(cursor: Cursor, extent: Extent): Promise<void> {
     for (const [batch, transaction] of await this.#reads.batches(cursor, extent)) {
-      const records = this.#reads.open(cursor, batch).map(record => ({ ...record, transaction }))
+      const opened = await this.#reads.open(cursor, batch)
+      const records = opened.map(record => ({ ...record, transaction }))
       const last = records.at(-1)
       cursor.count -= records.length
       cursor.from = (cursor.count === 0 && last ? last.offset : batch.lastOffset) + 1
@@ -111,7 +111,6 @@ export class RecordsFrom {
       if (this.#search.partitions.length > 1) all.sort((a, b) => a.timestamp - b.timestamp)
       this.#records = all.slice(0, this.#search.limit)
       if (cursor.count === 0 || this.#reads.mustStop()) return
-      await nextTurn()
     }
     cursor.from = extent.lastOffset + 1
   }

@@ -1,5 +1,6 @@
 /** The parts of a broker, and the client, as the handlers of requests see them. */
 import type { Logger, Metastore, MetastoreError, ReadReplica } from 'waymark'
+import type { LongWork } from '../base/long-work.ts'
 import type { Advertised } from '../cluster/brokers.ts'
 import type { Leadership } from '../cluster/leadership.ts'
 import type { Follower } from '../follower/follower.ts'
@@ -30,6 +31,7 @@ export interface BrokerContext {
   readonly topics: TopicRegistry
   readonly producerIds: ProducerIds
   readonly checks: BatchChecks
+  readonly longWork: LongWork
   readonly logs: Logs
   readonly groups: GroupCoordinator
   readonly transactions: TransactionCoordinator

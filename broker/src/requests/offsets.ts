@@ -1,5 +1,4 @@
 /** ListOffsets and OffsetForLeaderEpoch: where a consumer begins, and whether its log is ours. */
-import type { ExtentReader } from '../log/read/extent-reader.ts'
 import type { ReadableLog } from '../log/read/readable-log.ts'
 import type { FoundRecord } from '../log/read/records.ts'
 import { NOTHING, orNothing, TimeSearch } from '../log/read/time-search.ts'
@@ -47,9 +46,8 @@ export const listOffsets: Api<'ListOffsets'> = {
           repeated.check(place)
           checkTime(timestamp, client.version)
           const log = await openConfirmed(broker, topic, partitionIndex, currentLeaderEpoch)
-          const { extents } = broker.source ?? broker.logs
           const found = await find(
-            extents,
+            broker,
             log,
             timestamp,
             request.isolationLevel === READ_COMMITTED,
@@ -91,14 +89,14 @@ function checkTime(time: number, version: number): void {
 
 /** @param isCommitted the log ends at its last stable offset */
 async function find(
-  extents: ExtentReader,
+  { source, logs, longWork }: BrokerContext,
   log: ReadableLog,
   time: number,
   isCommitted: boolean,
 ): Promise<FoundRecord> {
   if (time === LATEST) return { offset: isCommitted ? log.stable : log.committed, timestamp: -1 }
   if (time < 0 && time !== GREATEST_TIMESTAMP) return { offset: log.start, timestamp: -1 }
-  const search = new TimeSearch(extents, log)
+  const search = new TimeSearch((source ?? logs).extents, log, longWork)
   const found = await (time >= 0 ? search.first(time) : search.newest())
   return isCommitted && found.offset >= log.stable ? NOTHING : found
 }

@@ -3,10 +3,10 @@
  * (log/partition-log.ts tells the way from there), and answers when all are committed. A request's
  * `timeoutMs` limits only the wait for followers, as in Kafka, and there are none.
  */
-import type { Candidates, RequestChecks } from '../log/batch-checks.ts'
 import type { PartitionLog } from '../log/partition-log.ts'
 import { isSentAgain } from '../log/producers/refused-batches.ts'
 import { RecordsError } from '../log/record-checks.ts'
+import type { Candidates, RequestChecks } from '../log/request-checks.ts'
 import type { Claim } from '../log/state/admission.ts'
 import type { RequestOf, ResponseOf } from '../protocol/apis.ts'
 import { ERROR, type ErrorCode, KafkaError } from '../protocol/errors.ts'
@@ -59,7 +59,6 @@ export const produce: Api<'Produce'> = {
   handle: (broker, request, client) =>
     broker.checks.inTurn({
       connection: client.connection,
-      frame: request.topicData[0]?.partitionData[0]?.records[0]?.buffer,
       candidates: () => candidatesOf(broker, request, client),
       append: checks => appendAll(broker, request, client, checks),
     }),
@@ -71,7 +70,7 @@ function candidatesOf(
   { topicData, acks }: RequestOf<'Produce'>,
   { version }: Client,
 ): Candidates {
-  const candidates = new Map<Buffer, TopicConfigs>()
+  const candidates = [] as [Buffer, TopicConfigs][]
   if (version < VERSION_MIN || !ACKS.includes(acks)) return candidates
   for (const { name, partitionData } of topicData) {
     const topic = topics.get(name)
@@ -81,7 +80,7 @@ function candidatesOf(
       const isLed =
         logs.peek(topicId, partition) !== undefined ||
         logs.termOf(store.shardOf({ topicId, partition })) !== undefined
-      if (isLed) candidates.set(records[0] as Buffer, configs)
+      if (isLed) candidates.push([records[0] as Buffer, configs])
     }
   }
   return candidates

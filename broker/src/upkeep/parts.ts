@@ -1,5 +1,6 @@
 /** The parts of a broker that upkeep works with, and the pace that its options set. */
 import type { Logger, Metastore, TopicPartition } from 'waymark'
+import type { LongWork } from '../base/long-work.ts'
 import type { Leadership } from '../cluster/leadership.ts'
 import type { Logs } from '../log/logs.ts'
 import type { Counts } from '../metrics/counts.ts'
@@ -17,6 +18,7 @@ export interface UpkeepParts {
   readonly leadership: Leadership
   readonly topics: TopicRegistry
   readonly logs: Logs
+  readonly longWork: LongWork
   readonly counts: Counts
   readonly logger: Logger
   readonly grace?: Grace | undefined

@@ -78,7 +78,7 @@ export class Retention implements Rule {
     // These offsets are read first: when no extent is new enough, later appends stay.
     const offsets = await orNothing(handle.getOffsets())
     if (offsets === undefined || offsets.startOffset === offsets.nextOffset) return
-    const { logs } = this.#broker
+    const { logs, longWork } = this.#broker
     const open = (): Promise<PartitionLog> => logs.open(led.topicId, led.partition)
     const cut = async (log: PartitionLog, offset: number, deletions: Deletions): Promise<void> => {
       // A pass may take long, and a client may have raised the retention meanwhile.
@@ -98,7 +98,7 @@ export class Retention implements Rule {
     const end = (await orNothing(handle.findByTimestamp(time)))?.baseOffset ?? offsets.nextOffset
     if (end <= offsets.startOffset) return
     const log = await open()
-    const start = await new TimeSearch(logs.extents, log).expiredUpTo(end, time)
+    const start = await new TimeSearch(logs.extents, log, longWork).expiredUpTo(end, time)
     await cut(log, start, pass.deleted.byTime)
   }
 }

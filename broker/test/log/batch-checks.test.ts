@@ -2,12 +2,15 @@
  * Goal: the invariants of log/batch-checks.ts hold, whenever and however a thread answers.
  * Method: the test is the pool. It keeps the requests, and answers or fails them in its own order.
  */
+
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
-import { BatchChecks, type RequestChecks } from '../../src/log/batch-checks.ts'
+import { nextTurn } from 'waymark/internal'
+import { BatchChecks, type CheckParts } from '../../src/log/batch-checks.ts'
 import type { Checking } from '../../src/log/check-pool.ts'
 import { THREAD_DECODED_BYTES_MAX, verdictsOf } from '../../src/log/check-task.ts'
+import type { RequestChecks } from '../../src/log/request-checks.ts'
 import { Counts } from '../../src/metrics/counts.ts'
 import { ERROR } from '../../src/protocol/errors.ts'
 import { produce } from '../../src/requests/produce.ts'
@@ -15,20 +18,29 @@ import { TopicConfigs } from '../../src/topics/configs.ts'
 import { batchBytes } from '../batches.ts'
 import { COMPRESSED } from '../compressors.ts'
 import { parameters } from '../mutations.ts'
+import { IN_PLACE } from '../support/long-work.ts'
 import { newContext } from '../topics/context.ts'
 import { newClient, openStorage, withCalls } from './storage.ts'
 
 const PLAIN = new TopicConfigs(new Map())
 
-function newChecks(): { checks: BatchChecks; held: Checking[]; counts: Counts } {
+const ALWAYS = { hasTime: () => true, admits: () => true }
+
+function newChecks(parts: Partial<CheckParts> = {}): {
+  checks: BatchChecks
+  held: Checking[]
+  counts: Counts
+} {
   const held: Checking[] = []
   const pool = {
+    size: 1,
     isReady: () => true,
     add: (checking: Checking) => void held.push(checking),
     async close() {},
   }
   const counts = new Counts()
-  return { checks: new BatchChecks(pool, 2 ** 26, counts), held, counts }
+  const usual = { pool, longWork: IN_PLACE, requestBytesMax: 2 ** 26, counts, turns: ALWAYS }
+  return { checks: new BatchChecks({ ...usual, ...parts }), held, counts }
 }
 
 function answer({ request, onVerdicts }: Checking): void {
@@ -51,8 +63,7 @@ function send<T>(
 ): Promise<T> {
   return checks.inTurn({
     connection,
-    frame: bytes.buffer,
-    candidates: () => new Map([[bytes, configs]]),
+    candidates: () => [[bytes, configs]],
     append: async checks => append(checks),
   })
 }
@@ -137,7 +148,7 @@ test('a batch gets the time of its turn, not that of its check', async () => {
   assert.ok((await admitting).maxTimestamp >= now)
 })
 
-test('a batch that decodes to more than a thread has room for is checked in its turn', async () => {
+test('a batch that decodes to more than a thread has room for is long work', async () => {
   const { checks, held } = newChecks()
   const configs = new TopicConfigs(new Map([['max.decompressed.message.bytes', String(2 ** 26)]]))
   const value = Buffer.alloc(THREAD_DECODED_BYTES_MAX)
@@ -146,6 +157,64 @@ test('a batch that decodes to more than a thread has room for is checked in its 
   assert.deepEqual(verdictsOf(held[0].request), [])
   answer(held[0])
   assert.equal((await admitting).recordCount, 1)
+})
+
+test('a line takes a step for each request, and close() waits for the last', async () => {
+  let steps = 0
+  let goOn = (): void => {}
+  const admits = (later: () => void): boolean => {
+    goOn = later
+    return steps-- > 0
+  }
+  const { checks, held } = newChecks({ turns: { hasTime: () => false, admits } })
+  const connection = {}
+  let appended = 0
+  for (const bytes of [inFrame(batchBytes()), ...Array.from({ length: 6 }, () => batchBytes())]) {
+    void send(checks, connection, bytes, () => appended++)
+  }
+  let isClosed = false
+  void checks.close().then(() => {
+    isClosed = true
+  })
+  answer(held[0])
+  for (const expected of [0, 3, 6]) {
+    await nextTurn()
+    assert.deepEqual([appended, isClosed], [expected, false])
+    steps = 3
+    goOn()
+  }
+  await nextTurn()
+  assert.deepEqual([appended, isClosed], [7, true])
+})
+
+test('connections take turns at long work, and a cheap request waits for none of it', async () => {
+  const { checks } = newChecks()
+  const costly = (): Buffer => batchBytes({ value: Buffer.alloc(600_000), codec: COMPRESSED.gzip })
+  const order: string[] = []
+  const connections = { a: {}, b: {}, c: {} }
+  const sent = (['a', 'a', 'a', 'b', 'c'] as const).map(name =>
+    send(checks, connections[name], name === 'c' ? batchBytes() : costly(), () => order.push(name)),
+  )
+  await Promise.all(sent)
+  assert.deepEqual([order[0], order.slice(1, 3).sort()], ['c', ['a', 'b']])
+})
+
+test('a batch is checked again before its turn if its topic has got other limits', async () => {
+  const { checks, held, counts } = newChecks()
+  const bytes = inFrame(batchBytes())
+  let configs = PLAIN
+  const refused = checks.inTurn({
+    connection: {},
+    candidates: () => [[bytes, configs]],
+    async append(request) {
+      const before = counts.checkMs.main
+      assert.throws(() => request.admit(bytes, configs), { code: ERROR.INVALID_RECORD })
+      assert.equal(counts.checkMs.main, before)
+    },
+  })
+  configs = new TopicConfigs(new Map([['cleanup.policy', 'compact']]))
+  answer(held[0])
+  await refused
 })
 
 test('a thread gets only batches for partitions that are led, which are looked up again', async () => {

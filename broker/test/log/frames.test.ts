@@ -2,6 +2,7 @@
  * Goal: Produce refuses the frames that Kafka refuses, and mends those that only some consumers
  * read. frames-consumers.test.ts has these consumers.
  */
+
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
@@ -18,6 +19,7 @@ import { openBatches } from '../../src/upkeep/compaction/checked-batches.ts'
 import { batchBytes } from '../batches.ts'
 import { plainZstd } from '../compressors.ts'
 import { FRAMES, type Frame, noise } from '../frames.ts'
+import { IN_PLACE } from '../support/long-work.ts'
 
 const MIB = 1024 * 1024
 const PRODUCER = { producerId: 7, producerEpoch: 3, baseSequence: 11, isTransactional: true }
@@ -90,7 +92,7 @@ test('compressing again has limits for a batch and for a request', () => {
   assert.throws(() => admit(dense, dense.length), { code, message: /2 times max.message.bytes/ })
 })
 
-test('batches that an earlier release has stored with a fault are still read', () => {
+test('batches that an earlier release has stored with a fault are still read', async () => {
   const names = ['LZ4: one last literal', 'LZ4: an empty stored block', 'LZ4: of lz4js']
   for (const name of [...names, 'zstd: a window of 144 MiB']) {
     const bytes = named(name).batch({ timestamps: [1000] })
@@ -99,6 +101,6 @@ test('batches that an earlier release has stored with a fault are still read', (
     assert.ok(records.includes(named(name).value))
     // An unreadable batch would be found, to be safe.
     const untimed = checkBatch(named(name).batch({ timestamps: [1000], maxTimestamp: -1 }), MIB)
-    assert.equal(findRecord(untimed, 1001, 0), undefined)
+    assert.equal(await findRecord(IN_PLACE, untimed, 1001, 0), undefined)
   }
 })

@@ -4,6 +4,7 @@
  * Method: the same four records as different clients compress them. The bytes of zstd and lz4 come
  * from their own programs.
  */
+
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { gzipSync } from 'node:zlib'
@@ -13,6 +14,7 @@ import { findRecord } from '../../src/log/read/records.ts'
 import type { RecordBatch } from '../../src/protocol/record-batch.ts'
 import { type NewBatch, newBatch } from '../batches.ts'
 import { framedSnappy } from '../compressors.ts'
+import { IN_PLACE } from '../support/long-work.ts'
 
 const TIMESTAMPS = [1000, 3000, 2000, 4000]
 const VALUE = Buffer.alloc(40, 'a')
@@ -43,31 +45,32 @@ function batchAt(baseOffset: number, batch: NewBatch): RecordBatch {
 }
 
 for (const [name, codec] of Object.entries(CODECS)) {
-  test(`finds a record by its time: ${name}`, () => {
+  test(`finds a record by its time: ${name}`, async () => {
     const batch = batchAt(100, { timestamps: TIMESTAMPS, value: VALUE, ...(codec && { codec }) })
-    const find = (time: number, minOffset = 0): unknown => findRecord(batch, time, minOffset)
-    assert.deepEqual(find(0), { offset: 100, timestamp: 1000 })
-    assert.deepEqual(find(1001), { offset: 101, timestamp: 3000 })
-    assert.deepEqual(find(1001, 102), { offset: 102, timestamp: 2000 })
-    assert.deepEqual(find(3001), { offset: 103, timestamp: 4000 })
-    assert.equal(find(4001), undefined)
+    const find = (time: number, minOffset = 0): unknown =>
+      findRecord(IN_PLACE, batch, time, minOffset)
+    assert.deepEqual(await find(0), { offset: 100, timestamp: 1000 })
+    assert.deepEqual(await find(1001), { offset: 101, timestamp: 3000 })
+    assert.deepEqual(await find(1001, 102), { offset: 102, timestamp: 2000 })
+    assert.deepEqual(await find(3001), { offset: 103, timestamp: 4000 })
+    assert.equal(await find(4001), undefined)
   })
 }
 
-test('a batch that cannot be searched is found by its first record', () => {
+test('a batch that cannot be searched is found by its first record', async () => {
   const damaged = Buffer.from('no compressed data')
   const large = gzipSync(Buffer.alloc(101 * 1024 * 1024), { level: 1 })
   const codecs = [1, 2, 3, 4].map(codec => [codec, () => damaged] as const)
   for (const codec of [...codecs, [1, () => large] as const]) {
     const batch = batchAt(100, { timestamps: TIMESTAMPS, codec })
     const first = { offset: 101, timestamp: 1000 }
-    assert.deepEqual(findRecord(batch, 3001, 101), first, `codec ${codec[0]}`)
+    assert.deepEqual(await findRecord(IN_PLACE, batch, 3001, 101), first, `codec ${codec[0]}`)
   }
 })
 
-test('with LogAppendTime all records have the time of the batch', () => {
+test('with LogAppendTime all records have the time of the batch', async () => {
   const batch = batchAt(100, { timestamps: TIMESTAMPS })
   batch.setAppendTime(5000)
-  assert.deepEqual(findRecord(batch, 4500, 102), { offset: 102, timestamp: 5000 })
-  assert.equal(findRecord(batch, 5001, 0), undefined)
+  assert.deepEqual(await findRecord(IN_PLACE, batch, 4500, 102), { offset: 102, timestamp: 5000 })
+  assert.equal(await findRecord(IN_PLACE, batch, 5001, 0), undefined)
 })

@@ -13,6 +13,7 @@ import type { BrokerContext, Client } from '../../src/requests/context.ts'
 import { RefusalLog } from '../../src/requests/refusal-log.ts'
 import { TopicConfigs } from '../../src/topics/configs.ts'
 import { newBuffers } from '../support/buffers.ts'
+import { IN_PLACE } from '../support/long-work.ts'
 
 export const TOPIC_ID = '11111111-1111-4111-8111-111111111111'
 
@@ -89,6 +90,7 @@ export function newBroker(store: Metastore, logs: Logs, partitions: number): Bro
     leadership,
     refusals,
     counts: new Counts(),
+    longWork: IN_PLACE,
   } as unknown as BrokerContext
 }
 

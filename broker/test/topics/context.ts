@@ -17,6 +17,7 @@ import { ProducerIds } from '../../src/topics/producer-ids.ts'
 import { TopicRegistry } from '../../src/topics/registry.ts'
 import type { Storage } from '../log/storage.ts'
 import { newBuffers } from '../support/buffers.ts'
+import { IN_PLACE } from '../support/long-work.ts'
 
 export async function newContext(
   { store, newLogs }: Storage,
@@ -34,11 +35,11 @@ export async function newContext(
     leadership: new Leadership(store, nodeId),
     refusals: new RefusalLog(checked.logger),
     counts,
-    checks: new BatchChecks(
-      new CheckPool(0, newBuffers().loans, counts, checked.logger),
-      checked.requestBytesMax,
-      counts,
-    ),
+    checks: new BatchChecks({
+      pool: new CheckPool(0, newBuffers().loans, counts, checked.logger),
+      ...{ longWork: IN_PLACE, requestBytesMax: checked.requestBytesMax, counts },
+    }),
+    longWork: IN_PLACE,
     quotas: new Quotas(topics.table(QUOTAS)),
     producerIds: new ProducerIds(store),
     // No request about topics needs them.

@@ -32,7 +32,7 @@ async function filled(scene: Scene, count: number): Promise<[Topic, Buffer[]]> {
 
 async function offsetAt(broker: BrokerContext, { topicId }: Topic, time: number): Promise<number> {
   const log = await broker.logs.open(topicId, 0)
-  return (await new TimeSearch(broker.logs.extents, log).first(time)).offset
+  return (await new TimeSearch(broker.logs.extents, log, broker.longWork).first(time)).offset
 }
 
 test('fetches and searches step over holes and empty extents', TIMEOUT, async () => {

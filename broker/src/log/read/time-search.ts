@@ -6,6 +6,8 @@
  * headers of its batches had none. The time of such an undated extent is read from its records.
  */
 import { type Extent, type ExtentLocation, MetastoreError } from 'waymark'
+import type { LongWork } from '../../base/long-work.ts'
+import { hold, release } from '../../memory/buffer-pool.ts'
 import { NO_TIMESTAMP, type RecordBatch } from '../../protocol/record-batch.ts'
 import { writtenBy } from '../upload/uploads.ts'
 import type { ExtentReader } from './extent-reader.ts'
@@ -35,9 +37,11 @@ const knownTimes = new WeakMap<ReadableLog, Map<string, Times>>()
 export class TimeSearch {
   readonly #extents: ExtentReader
   readonly #log: ReadableLog
+  readonly #work: LongWork
   readonly #known: Map<string, Times>
 
-  constructor(extents: ExtentReader, log: ReadableLog) {
+  constructor(extents: ExtentReader, log: ReadableLog, work: LongWork) {
+    this.#work = work
     this.#extents = extents
     this.#log = log
     this.#known = knownTimes.get(log) ?? new Map()
@@ -55,7 +59,7 @@ export class TimeSearch {
     }
     if (dated !== NOTHING) return dated
     for (const batch of unsettled) {
-      const found = findRecord(batch, time, this.#log.start)
+      const found = await this.#findIn(batch, time)
       if (found !== undefined) return found
     }
     return NOTHING
@@ -66,10 +70,14 @@ export class TimeSearch {
     const unsettled = this.#unsettled()
     let found = await this.#newestSettled()
     for (const batch of unsettled) {
-      const time = greatestTimestamp(batch)
-      if (time > found.timestamp) found = findRecord(batch, time, this.#log.start) ?? found
+      const time = await greatestTimestamp(this.#work, batch)
+      if (time > found.timestamp) found = (await this.#findIn(batch, time)) ?? found
     }
     return found
+  }
+
+  #findIn(batch: RecordBatch, time: number): Promise<FoundRecord | undefined> {
+    return findRecord(this.#work, batch, time, this.#log.start)
   }
 
   #unsettled(): RecordBatch[] {
@@ -157,11 +165,22 @@ export class TimeSearch {
     return undated.reverse()
   }
 
+  /** The read cache may drop the extent while a batch is searched. */
+  async *#batchesOf(extent: ExtentLocation): AsyncGenerator<RecordBatch> {
+    const batches = [...(await this.#extents.batches(this.#log, extent))]
+    for (const { bytes } of batches) hold(bytes)
+    try {
+      yield* batches
+    } finally {
+      for (const { bytes } of batches) release(bytes)
+    }
+  }
+
   async #firstIn(extent: ExtentLocation, time: number): Promise<FoundRecord | undefined> {
     if ((this.#known.get(placeOf(extent))?.greatest ?? time) < time) return undefined
-    for (const batch of await this.#extents.batches(this.#log, extent)) {
+    for await (const batch of this.#batchesOf(extent)) {
       // Consumers never get a marker, so it is no answer.
-      const found = batch.isControl ? undefined : findRecord(batch, time, this.#log.start)
+      const found = batch.isControl ? undefined : await this.#findIn(batch, time)
       if (found !== undefined) return found
     }
     // The next lookup need not read it again.
@@ -173,8 +192,8 @@ export class TimeSearch {
     const known = this.#known.get(placeOf(extent))
     if (known !== undefined) return known
     const times = { greatest: NO_TIMESTAMP, hasTimeless: false }
-    for (const batch of await this.#extents.batches(this.#log, extent)) {
-      const greatest = greatestTimestamp(batch)
+    for await (const batch of this.#batchesOf(extent)) {
+      const greatest = await greatestTimestamp(this.#work, batch)
       times.greatest = Math.max(times.greatest, greatest)
       times.hasTimeless ||= greatest === NO_TIMESTAMP
     }

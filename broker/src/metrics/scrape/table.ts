@@ -70,7 +70,7 @@ export const METRICS: Readonly<Record<string, Definition>> = {
   received_bytes_total: byTopic('Bytes of batches that producers have sent', 'bytesIn'),
   received_records_total: byTopic('Records that producers have sent', 'recordsIn'),
   check_seconds_total: byKey(
-    'Time for checking the batches of Produce requests from 16 KiB on',
+    'Time for checking the batches of Produce requests',
     'thread',
     ({ counts: { checkMs } }) => ({ main: checkMs.main / 1000, pool: checkMs.pool / 1000 }),
   ),

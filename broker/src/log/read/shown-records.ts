@@ -1,11 +1,21 @@
 /**
  * Reads the first or last records of a batch, and cuts their keys, values and headers for the page.
  */
-import { decompress } from '../compression/decompress.ts'
-import type { RecordBatch } from '../protocol/record-batch.ts'
-import { RecordReader } from '../protocol/record-reader.ts'
-import { WireReader } from '../protocol/wire.ts'
+import type { Effort } from '../../base/effort.ts'
+import type { Job } from '../../base/long-work.ts'
+import { decompressWithin } from '../../compression/decompress.ts'
+import { DamageError, TooLargeError } from '../../compression/output.ts'
+import { KafkaError } from '../../protocol/errors.ts'
+import { RecordBatch } from '../../protocol/record-batch.ts'
+import { RecordReader } from '../../protocol/record-reader.ts'
+import { WireReader } from '../../protocol/wire.ts'
 
+const MIB = 1024 * 1024
+/** The records of a batch that has more, decompressed, are not shown. */
+const BATCH_BYTES_MAX = 16 * MIB
+/** The effort of a field that is shown, besides its bytes, and that of each byte. */
+const FIELD_EFFORT = 2048
+const BYTE_EFFORT = 4
 const VALUE_BYTES_MAX = 32 * 1024
 const KEY_BYTES_MAX = 1024
 /** For each name and each value. */
@@ -44,17 +54,38 @@ export interface WantedRecords {
   readonly since: number | undefined
 }
 
-/**
- * @param sizeBytesMax of the records when they are decompressed
- * @returns the records, and the bytes of all that the batch has
- * @throws KafkaError INVALID_RECORD, and the errors of decompress()
- */
-export function wantedRecords(
+interface OpenedBatch {
+  readonly records: ShownRecord[]
+  /** The bytes of all records that the batch has, as far as they were decompressed. */
+  readonly sizeBytes: number
+  /** Why the records are left out, as the end of a sentence about them. */
+  readonly problem?: string
+}
+
+export const WANTED_RECORDS: Job<WantedRecords, OpenedBatch> = {
+  name: 'wantedRecords',
+  run(bytes, wanted, effort) {
+    try {
+      return wantedRecords(new RecordBatch(bytes), wanted, effort)
+    } catch (error) {
+      if (error instanceof TooLargeError) {
+        const problem = `have more than ${BATCH_BYTES_MAX / MIB} MiB when decompressed`
+        return { records: [], sizeBytes: BATCH_BYTES_MAX, problem }
+      }
+      if (!(error instanceof DamageError || error instanceof KafkaError)) throw error
+      return { records: [], sizeBytes: 0, problem: `cannot be decoded: ${error.message}` }
+    }
+  },
+}
+
+/** @throws KafkaError INVALID_RECORD, and the errors of decompressWithin() */
+function wantedRecords(
   batch: RecordBatch,
   { partition, from, before, count, isForward, since }: WantedRecords,
-  sizeBytesMax: number,
-): { records: ShownRecord[]; sizeBytes: number } {
-  const bytes = decompress(batch.compression, batch.payload, sizeBytesMax)
+  effort: Effort,
+): OpenedBatch {
+  const bytes = decompressWithin(effort, batch, BATCH_BYTES_MAX)
+  effort.spendOnRecords(bytes, batch.recordCount)
   const { baseOffset } = batch
   // A batch may have a million records, and only the wanted ones are decoded.
   const ring: { at: number; offset: number; timestamp: number }[] = []
@@ -72,7 +103,7 @@ export function wantedRecords(
     offset,
     compression: CODECS[batch.compression],
     timestamp,
-    ...contentOf(new WireReader(bytes, at)),
+    ...contentOf(new WireReader(bytes, at), effort),
   }))
   if (!isForward) records.sort((a, b) => b.offset - a.offset)
   return { records, sizeBytes: bytes.length }
@@ -80,10 +111,13 @@ export function wantedRecords(
 
 function contentOf(
   reader: WireReader,
+  effort: Effort,
 ): Pick<ShownRecord, 'key' | 'value' | 'headers' | 'headerCount'> {
   const field = (sizeBytesMax: number): Shown | null => {
     const length = reader.signedVarint()
-    return length < 0 ? null : shown(reader.raw(length), sizeBytesMax)
+    if (length < 0) return null
+    effort.spend(FIELD_EFFORT + BYTE_EFFORT * Math.min(length, sizeBytesMax))
+    return shown(reader.raw(length), sizeBytesMax)
   }
   // Skips the length, the attributes, and the deltas of the timestamp and the offset.
   reader.varint()

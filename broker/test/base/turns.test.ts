@@ -1,0 +1,65 @@
+/**
+ * Goal: the invariants of base/turns.ts.
+ * Method: a clock that only the steps move, and a count of the event loop's turns.
+ */
+import assert from 'node:assert/strict'
+import { type TestContext, test } from 'node:test'
+import { clock, nextTurn } from 'waymark/internal'
+import { TURN_MS, Turns } from '../../src/base/turns.ts'
+
+/** @returns the names of the steps of each turn that had some */
+async function stepsByTurn(
+  t: TestContext,
+  count: number,
+  begin: (turns: Turns, step: (name: string, ms: number) => void) => void,
+): Promise<string[]> {
+  let now = 0
+  t.mock.method(clock, 'monotonicMs', () => now)
+  const names = ['']
+  begin(new Turns(), (name, ms) => {
+    now += ms
+    names[names.length - 1] += name
+  })
+  while (names.join('').length < count) {
+    names.push('')
+    await nextTurn()
+  }
+  return names.filter(one => one !== '')
+}
+
+function repeat(turns: Turns, count: number, step: () => void): void {
+  let left = count
+  const goOn = (): void => {
+    for (; left > 0 && turns.admits(goOn); left--) step()
+  }
+  goOn()
+}
+
+test('a turn ends after its time, and has one step however long that is', async t => {
+  const names = await stepsByTurn(t, 12, (turns, step) => {
+    repeat(turns, 12, () => step('a', TURN_MS / 5))
+  })
+  assert.deepEqual(names, ['aaaaa', 'aaaaa', 'aa'])
+  const long = await stepsByTurn(t, 3, (turns, step) => {
+    for (const name of 'abc') void turns.run(() => step(name, 5 * TURN_MS))
+  })
+  assert.deepEqual(long, ['a', 'b', 'c'])
+})
+
+test('waiters share a turn, so one step does not wait for all of a greedy client', async t => {
+  const names = await stepsByTurn(t, 21, (turns, step) => {
+    repeat(turns, 20, () => step('a', TURN_MS / 4))
+    repeat(turns, 1, () => step('b', 0))
+  })
+  assert.deepEqual(names.slice(0, 2), ['aaaa', 'aab'])
+})
+
+test('the microtasks of a waiter count for its turn', async t => {
+  const names = await stepsByTurn(t, 5, (turns, step) => {
+    void turns.run(() => step('a', TURN_MS))
+    for (const name of 'bcde') {
+      repeat(turns, 1, () => void Promise.resolve().then(() => step(name, TURN_MS / 2)))
+    }
+  })
+  assert.deepEqual(names, ['a', 'bc', 'de'])
+})
