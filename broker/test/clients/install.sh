@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Installs the Kafka clients that npm does not have, and Apache Kafka for its client and its tools.
-# Streams, Connect and MirrorMaker come with them. All go to WAYMARK_PEERS (~/.cache/waymark-peers).
+# Streams, Connect, MirrorMaker and Debezium too. All go to WAYMARK_PEERS (~/.cache/waymark-peers).
 # Needs a JDK 17 with Maven, Go, Python with pip, and Debian's apt-get with its package lists.
 # The parts are installed side by side, and again only when their sources have changed.
 set -euo pipefail
@@ -64,6 +64,7 @@ declare -A jobs
   broker/test/kafka/install.sh
   part java $here/java/*.java broker/test/kafka/pom.xml
   broker/test/kafka/install.sh $programs
+  broker/test/kafka/install.sh $programs/debezium
   part programs $programs/*.java $programs/pom.xml
 } &
 jobs[Java]=$!
