@@ -21,6 +21,12 @@ export { placesOfRead } from './main/threads/io-places.ts'
 export { threadOptions } from './main/threads/thread-options.ts'
 export { makeTemporaryDirectory } from './shared/files/temporary-directory.ts'
 
+// Differences between systems and runtimes
+export { type Crc32c, loadCrc32c } from './shared/system/crc32c.ts'
+export { hostName } from './shared/system/host.ts'
+export { onReloadSignal } from './shared/system/signals.ts'
+export { lowerThreadPriority } from './shared/system/threads.ts'
+
 // Checks of options and of stored rows
 export { checkBoolean, checkFields, checkNumber, checkObject } from './main/base/checks.ts'
 export { show } from './main/base/show.ts'

@@ -390,6 +390,15 @@ test('only clock.ts touches the clocks and timers that a host can fake', () => {
   )
 })
 
+test('only shared/system knows which system and runtime this is', () => {
+  const asking =
+    /\bprocess\.(platform|arch|versions?)\b|\b(platform|setPriority)\(|\b(Bun|Deno)\.|\bIS_(LINUX|MACOS|WINDOWS|NODE)\b|['`]\/proc\/|'(win32|darwin|linux)'|\.(on|once)\('SIG/
+  const isOutside = (file: string): boolean =>
+    isShipped(file) && !file.startsWith('src/shared/system/')
+  const advice = 'put the difference into src/shared/system, and call that'
+  none(breachesIn(isOutside, (file, text) => linesWith(file, code(text, true), asking, advice)))
+})
+
 test('no source file has a top-level await', () => {
   const advice = "require('waymark') fails with it; load synchronously, or inside a function"
   none(

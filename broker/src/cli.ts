@@ -6,7 +6,7 @@
 import { createRequire } from 'node:module'
 import { Command, InvalidArgumentError, Option } from 'commander'
 import { type Logger, MetastoreError } from 'waymark'
-import { configReader, type RestoreFlags } from 'waymark/internal'
+import { configReader, onReloadSignal, type RestoreFlags } from 'waymark/internal'
 import { TIMER_MS_MAX } from './base/checks.ts'
 import { quietLogger } from './base/deletions.ts'
 import { Broker } from './node/broker.ts'
@@ -134,7 +134,7 @@ async function run(
 
 /** A signal during the start counts too: the files may have changed since they were read. */
 function reloadAtSighup(starting: Promise<Broker>, logger: Logger): void {
-  process.on('SIGHUP', () => {
+  onReloadSignal(() => {
     starting
       .then(broker => {
         broker.reloadCertificates()

@@ -30,8 +30,13 @@ export interface Clock extends Timers {
   wallMs(): number
 }
 
-/** Fake timers replace the methods of the scheduler, but not those of its class. */
-const SCHEDULER: typeof scheduler = Object.getPrototypeOf(scheduler)
+/** Fake timers replace an object's methods, but not those of its class, if it has one. */
+function unfaked<T extends object>(object: T, method: keyof T): T {
+  const inherited = Object.getPrototypeOf(object)
+  return method in inherited ? inherited : object
+}
+
+const SCHEDULER = unfaked(scheduler, 'wait')
 
 /** A timer on Node's scheduler. Slower than a plain one: only for when those were faked at load. */
 class SchedulerTimer implements Timer {
@@ -97,7 +102,7 @@ const RealDate: DateConstructor = Function.prototype.toString
 /** Call its methods on it and keep none of them: simulations assign their own. */
 export const clock: Clock = {
   ...realTimers(),
-  monotonicMs: Object.getPrototypeOf(performance).now.bind(performance),
+  monotonicMs: unfaked(performance, 'now').now.bind(performance),
   wallMs: () => RealDate.now(),
 }
 

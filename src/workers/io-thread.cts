@@ -9,17 +9,8 @@
  */
 const stopWords: Int32Array = require('node:worker_threads').getEnvironmentData('waymark.stopWords')
 
-/**
- * Calls have priority over flushes and compactions when processors are few. Only on Linux, where
- * the priority is the thread's; elsewhere it is the process's. The nice value is added to that of
- * the process: with a fixed one, flushes would starve in a process that runs at nice -15.
- */
+/** Calls have priority over flushes and compactions when processors are few. */
 const NICER_BY = 5
-const NICE_MAX = 19
-if (process.platform === 'linux') {
-  const { getPriority, setPriority } = require('node:os')
-  setPriority(Math.min(NICE_MAX, getPriority() + NICER_BY))
-}
 
 function stop(): void {
   // These are called FSReqPromise, FSReqCallback and CloseReq.
@@ -36,4 +27,7 @@ const told = Atomics.waitAsync(stopWords, 0, 0)
 if (told.async) void told.value.then(stop)
 else stop()
 
-module.exports = import('./io-worker.ts').then(worker => worker.default)
+module.exports = import('../shared/system/threads.ts').then(async system => {
+  system.lowerThreadPriority(NICER_BY)
+  return (await import('./io-worker.ts')).default
+})

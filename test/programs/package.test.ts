@@ -164,16 +164,16 @@ test('under the permission model the error says what has to be allowed', async (
   assert.match(stdout, major < 24 ? /^INVALID_REQUEST .*--allow-addons/ : /forbids fsync/)
 })
 
-test('on Windows open() is refused, and writes nothing', async () => {
+test('on an unknown system open() is refused, and writes nothing', async () => {
   const dataDir = join(directory, randomUUID())
   const script = `
     import { Metastore } from 'waymark'
-    Object.defineProperty(process, 'platform', { value: 'win32' })
+    Object.defineProperty(process, 'platform', { value: 'aix' })
     const options = { dataDir: ${JSON.stringify(dataDir)}, objectStore: 'memory:script' }
     await Metastore.open(options).catch(error => console.log(error.code, error.message))`
   const arguments_ = ['--input-type=module', '--eval', script]
   const { stdout } = await run(process.execPath, arguments_, { cwd: app, timeout: TIMEOUT_MS })
-  assert.equal(stdout, 'INVALID_REQUEST Waymark runs on Linux and macOS, not on win32\n')
+  assert.equal(stdout, 'INVALID_REQUEST Waymark runs on Linux, macOS and Windows, not on aix\n')
   assert.ok(!existsSync(dataDir))
 })
 

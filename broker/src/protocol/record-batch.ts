@@ -8,7 +8,7 @@
  *   max timestamp i64 | producer id i64 | producer epoch i16 | base sequence i32 |
  *   record count i32 | records
  */
-import { crc32c } from '@node-rs/crc32'
+import { crc32c } from './crc32c.ts'
 import { ERROR, KafkaError } from './errors.ts'
 
 const LENGTH_AT = 8

@@ -2,9 +2,10 @@
  * Writes records as the batches of a producer, and reads the records of stored batches. The formats
  * are in protocol/record-batch.ts and protocol/record-reader.ts.
  */
-import { crc32c } from '@node-rs/crc32'
+
 import { decompress } from '../compression/decompress.ts'
 import type { CheckedRecord } from '../options/topic-options.ts'
+import { crc32c } from '../protocol/crc32c.ts'
 import { BATCH_HEADER_BYTES, putInt64, type RecordBatch } from '../protocol/record-batch.ts'
 import { RecordReader } from '../protocol/record-reader.ts'
 import { WireReader, WireWriter } from '../protocol/wire.ts'

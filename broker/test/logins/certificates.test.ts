@@ -141,5 +141,5 @@ test('a Node without TLSSocket._parent is named at the start', async t => {
   Object.defineProperty(TLSSocket.prototype, '_parent', lost)
   t.after(() => Reflect.deleteProperty(TLSSocket.prototype, '_parent'))
   const starting = Broker.start({ listeners: [{ tls: SERVER }] }).then(broker => broker.close())
-  await assert.rejects(starting, /needs TLSSocket\._parent, which Node v\S+ lacks/)
+  await assert.rejects(starting, /needs TLSSocket\._parent, which Node \S+ on .+ lacks/)
 })

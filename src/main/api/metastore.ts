@@ -100,7 +100,7 @@ export class Metastore extends MetastoreCalls {
   /**
    * Opens a dataDir, or creates a cluster in an empty one. Resolves when every shard is recovered.
    * An open store with nothing to do lets the process end, unless it is a member of a cluster.
-   * @throws INVALID_REQUEST naming an option, or a system that is neither Linux nor macOS; CONFLICT
+   * @throws INVALID_REQUEST naming an option, or what the system or runtime lacks; CONFLICT
    *   when the dataDir is open elsewhere, or when the bucket already has the wanted cluster;
    *   CORRUPTION naming file and offset
    */

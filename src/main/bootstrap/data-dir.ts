@@ -2,7 +2,7 @@
  * The dataDir of a node or read replica.
  *
  *   LOCK            locked while an instance has the dataDir open (file-lock.ts)
- *   LOCK.sockets/   only where the native addon does not load: the socket that is the lock
+ *   LOCK.sockets/   only on a Linux without the native addon: the socket that is the lock
  *   cluster.json    the cluster; written last, so that its presence means a finished creation
  *   cluster.json.creating  the cluster that is being created
  *   node.json       which node this is, and its last opening (node-file.ts)
@@ -11,10 +11,10 @@
  *   cache/          copies of tables, under their names in the bucket
  */
 import { fstatSync } from 'node:fs'
-import { readdir, readFile, rename, rm, stat } from 'node:fs/promises'
+import { readdir, readFile, rm, stat } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
 import { type ClusterFile, decodeCluster, encodeCluster } from '../../codec/bucket/cluster-file.ts'
-import { conflict, corruption, invalidRequest, MetastoreError } from '../../codec/errors.ts'
+import { conflict, corruption, MetastoreError } from '../../codec/errors.ts'
 import {
   decodeNode,
   decodeReplica,
@@ -24,9 +24,11 @@ import {
   type ReplicaFile,
 } from '../../codec/files/node-file.ts'
 import { parseSegmentName } from '../../codec/log/segment-header.ts'
-import { makeDirectories, syncDirectory, writeDurably } from '../../shared/files/durable-file.ts'
-import { type FileLock, SOCKETS_SUFFIX, tryLockFile } from '../../shared/files/file-lock.ts'
-import { expectSyncs } from '../../shared/files/syncs.ts'
+import { makeDirectories, writeDurably } from '../../shared/files/durable-file.ts'
+import { isSameFileTime, renameOver, syncDirectory } from '../../shared/system/disk.ts'
+import { type FileLock, SOCKETS_SUFFIX, tryLockFile } from '../../shared/system/file-lock.ts'
+import { expectKnownSystem } from '../../shared/system/host.ts'
+import { expectSyncs } from '../../shared/system/permission-model.ts'
 
 const CLUSTER_FILE = 'cluster.json'
 const INTENT_FILE = 'cluster.json.creating'
@@ -40,8 +42,6 @@ const HARMLESS = [
   `${INTENT_FILE}.new`,
   `${REPLICA_FILE}.new`,
 ]
-/** Values of process.platform. Windows, for example, cannot sync a directory. */
-const SYSTEMS: readonly string[] = ['linux', 'darwin']
 /** How many unexpected files a message names. */
 const NAMED_MAX = 5
 
@@ -61,13 +61,11 @@ export class DataDir {
 
   /**
    * Creates the directory when it is missing. Only its owner can read it.
-   * @throws INVALID_REQUEST on a system that is neither Linux nor macOS, or where Node forbids
-   *   syncs; CONFLICT when another process or instance has it open
+   * @throws INVALID_REQUEST on an unknown system, without locks, or where Node forbids syncs;
+   *   CONFLICT when another process or instance has it open
    */
   static async open(dataDir: string): Promise<DataDir> {
-    if (!SYSTEMS.includes(process.platform)) {
-      throw invalidRequest(`Waymark runs on Linux and macOS, not on ${process.platform}`)
-    }
+    expectKnownSystem()
     await expectSyncs()
     const path = resolve(dataDir)
     await makeDirectories(path, 0o700)
@@ -87,6 +85,13 @@ export class DataDir {
   get lockName(): string {
     const { ino, birthtimeNs } = fstatSync(this.#lock.file, { bigint: true })
     return `${ino}-${birthtimeNs}`
+  }
+
+  /** Whether `name` is this directory's lockName, as any runtime gives it. */
+  hasLockName(name: string): boolean {
+    const [own, other] = [this.lockName, name].map(text => /^(-?\d+)-(-?\d+)$/.exec(text))
+    if (own === null || other === null) return false
+    return own[1] === other[1] && isSameFileTime(BigInt(own[2]), BigInt(other[2]))
   }
 
   get logDirectory(): string {
@@ -148,7 +153,7 @@ export class DataDir {
   /** The log must be durable. */
   async finishCreation(nodeId: number): Promise<void> {
     await this.writeNode({ nodeId, claim: null, next: null, openLock: null })
-    await rename(join(this.path, INTENT_FILE), join(this.path, CLUSTER_FILE))
+    await renameOver(join(this.path, INTENT_FILE), join(this.path, CLUSTER_FILE))
     await syncDirectory(this.path)
   }
 

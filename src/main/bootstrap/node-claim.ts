@@ -73,7 +73,7 @@ export class NodeClaim {
     const { takeOver, objectStore } = options.options
     const store = storeName(objectStore)
     const node = await dataDir.readNode()
-    const isCopy = node.openLock !== null && node.openLock !== dataDir.lockName
+    const isCopy = node.openLock !== null && !dataDir.hasLockName(node.openLock)
     if (isCopy && !takeOver) throw copiedWhileOpen(options, node)
 
     const key = claimKey(cluster.clusterId, node.nodeId)

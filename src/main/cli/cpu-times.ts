@@ -1,10 +1,11 @@
 /** The CPU time of this process by kind of thread, and whether other programs took its cores. */
-import { existsSync, readdirSync, readFileSync, readlinkSync } from 'node:fs'
 import { availableParallelism, cpus, getPriority } from 'node:os'
+import { HAS_THREAD_TIMES, schedulerLineOf, threadIds } from '../../shared/system/thread-times.ts'
+
+export { ownThreadId, threadIds } from '../../shared/system/thread-times.ts'
 
 /** With so much of the time that it wanted lost to others, a measurement says little. */
 const LOST_SHARE_MAX = 0.15
-const HAS_PROC = existsSync('/proc/thread-self/schedstat')
 
 /** In microseconds. Only Linux tells the times of callers and workers; elsewhere they are 0. */
 export interface CpuByThread {
@@ -21,15 +22,6 @@ export interface CpuUse {
   byThread: CpuByThread
   /** Other programs have kept the threads waiting for a core. */
   wasBusy: boolean
-}
-
-/** The system's id of the calling thread; 0 where there is none. */
-export function ownThreadId(): number {
-  return HAS_PROC ? Number(readlinkSync('/proc/thread-self').split('/').at(-1)) : 0
-}
-
-export function threadIds(): number[] {
-  return HAS_PROC ? readdirSync('/proc/self/task').map(Number) : []
 }
 
 /**
@@ -59,7 +51,11 @@ export function measureCpu(
     const [callersUs, main, workersUs] = [grown('callers'), grown('main'), grown('workers')]
     // The threads also wait for one another. That is not lost, unless others had the cores.
     const unused = grown('wall') * availableParallelism() - all
-    const lost = Math.min(HAS_PROC ? grown('waited') : unused, grown('machine') - all, unused)
+    const lost = Math.min(
+      HAS_THREAD_TIMES ? grown('waited') : unused,
+      grown('machine') - all,
+      unused,
+    )
     return {
       allUs: all / calls,
       byThread: {
@@ -79,8 +75,8 @@ type Totals = Record<'wall' | 'machine' | 'all' | 'callers' | 'main' | 'workers'
 type Lines = Map<number, string>
 
 function totalsOf(callers: readonly number[], workers: readonly number[], lines: Lines): Totals {
-  for (const id of HAS_PROC ? [process.pid, ...callers, ...workers] : []) {
-    const line = unlessEnded(() => readFileSync(`/proc/self/task/${id}/schedstat`, 'utf8'))
+  for (const id of HAS_THREAD_TIMES ? [process.pid, ...callers, ...workers] : []) {
+    const line = unlessEnded(() => schedulerLineOf(id))
     if (line !== undefined) lines.set(id, line)
   }
   /** @param field 0: the time on a core; 1: the time of waiting for one */
@@ -94,7 +90,7 @@ function totalsOf(callers: readonly number[], workers: readonly number[], lines:
     all: user + system,
     callers: scheduledUs(callers, 0),
     // The event loop's busy time also counts the waits for a core.
-    main: HAS_PROC
+    main: HAS_THREAD_TIMES
       ? scheduledUs([process.pid], 0)
       : performance.eventLoopUtilization().active * 1e3,
     workers: scheduledUs(workers, 0),

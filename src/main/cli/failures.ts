@@ -1,5 +1,6 @@
 /** How the command fails: with one sentence that says what to do, and an exit code. */
 import { conflict, type ErrorCode, MetastoreError } from '../../codec/errors.ts'
+import { STOP_SIGNALS } from '../../shared/system/signals.ts'
 import { printable, printableJson } from '../base/printable.ts'
 
 export const EXIT_CODE = {
@@ -84,6 +85,6 @@ export function reportFailure(error: unknown, isJson: boolean): number {
 export function interruption(): AbortSignal {
   const controller = new AbortController()
   const abort = (): void => controller.abort(conflict('interrupted; run the command again'))
-  process.once('SIGINT', abort).once('SIGTERM', abort)
+  for (const signal of STOP_SIGNALS) process.once(signal, abort)
   return controller.signal
 }

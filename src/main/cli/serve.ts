@@ -5,10 +5,10 @@
 
 import { type Command, Option } from 'commander'
 import { MetastoreError } from '../../codec/errors.ts'
+import { firstSignal } from '../../shared/system/signals.ts'
 import { serveAdmin } from '../admin/admin-port.ts'
 import { StatusServer } from '../admin/status-server.ts'
 import { Metastore } from '../api/metastore.ts'
-import { firstSignal } from '../base/first-signal.ts'
 import { exitAfterLog, LOG_LEVELS, type LogLevel, streamLogger } from '../base/lines-logger.ts'
 import type { Logger } from '../base/logger.ts'
 import { HEALTH, HEALTH_LISTENS } from '../compat/command-line.ts'

@@ -1,6 +1,6 @@
 /** Helpers for the command `waymark-broker`: its config, its paths and its log. */
 
-export { firstSignal } from '../base/first-signal.ts'
+export { firstSignal } from '../../shared/system/signals.ts'
 export { exitAfterLog, streamLogger } from '../base/lines-logger.ts'
 export { printable, printableJson } from '../base/printable.ts'
 export { hasData } from '../options/directories.ts'

@@ -2,13 +2,14 @@
 import { homedir } from 'node:os'
 import { join, resolve } from 'node:path'
 import { invalidRequest } from '../../codec/errors.ts'
+import { isForeignPath } from '../../shared/system/disk.ts'
 import { isUrl, pathOfUrl, type Role, unlessDataIsIn, type Warn } from '../options/directories.ts'
 
-const FAULTS: readonly (readonly [RegExp, string])[] = [
+const FAULTS: readonly (readonly [Pick<RegExp, 'test'>, string])[] = [
   [/^~[^/]/, 'begins with "~" and a name; write the whole path, or ~/ for your own home'],
   [/^\s|\s$/, 'begins or ends with white space; remove it'],
   [/[\p{Cc}\u200b\ufeff]/u, 'has a control character or an invisible one; remove it'],
-  [/^[A-Za-z]:\\|^\.{0,2}\\/, 'is a path of Windows; write it with "/"'],
+  [{ test: isForeignPath }, 'is a path of Windows; write it with "/"'],
   [/[,;]$/, 'ends with "," or ";"; remove it, or add a "/" if it belongs to the name'],
   [/^["']|["']$/, 'has a quote as a part of its name; remove it'],
 ]

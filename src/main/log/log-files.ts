@@ -6,8 +6,14 @@
 import fs from 'node:fs'
 import path from 'node:path'
 import { callbackify, promisify } from 'node:util'
-import { makeDirectories, syncDirectory } from '../../shared/files/durable-file.ts'
-import { HAS_PERMISSION_MODEL } from '../../shared/files/syncs.ts'
+import { makeDirectories } from '../../shared/files/durable-file.ts'
+import {
+  HAS_DIRECTORY_SYNCS,
+  HAS_SYNCED_WRITES,
+  renameOver,
+  syncDirectory,
+} from '../../shared/system/disk.ts'
+import { HAS_PERMISSION_MODEL } from '../../shared/system/permission-model.ts'
 import { PoolBypass } from './pool-bypass.ts'
 import { createZeros } from './small-zeros.ts'
 import type { SpareThread } from './spare-thread.ts'
@@ -79,9 +85,8 @@ export async function openLogFiles(
   isEachWriteSynced: boolean = false,
   logger?: LogLogger,
 ): Promise<LogFiles> {
-  // O_DSYNC saves the second trip to libuv's threads. On macOS it would leave the bytes in the
-  // drive's cache, which Node's fdatasync() empties.
-  const syncsWrites = isEachWriteSynced && process.platform === 'linux'
+  // O_DSYNC saves the second trip to libuv's threads.
+  const syncsWrites = isEachWriteSynced && HAS_SYNCED_WRITES
   await makeDirectories(directory, 0o700)
   const onJam = (): void => {
     const advice = 'raise UV_THREADPOOL_SIZE'
@@ -90,6 +95,11 @@ export async function openLogFiles(
   // The permission model forbids the syncs that the spare thread would make.
   const bypass = new PoolBypass(onJam, !HAS_PERMISSION_MODEL)
   const pathOf = (name: string): string => path.join(directory, name)
+  const rename = (from: string, to: string): Promise<void> =>
+    bypass.once(
+      () => fs.promises.rename(from, to),
+      async thread => void (await thread.call('rename', from, to)),
+    )
   return {
     list: () => fs.promises.readdir(directory),
     open: name => openLogFile(pathOf(name), syncsWrites, bypass),
@@ -99,16 +109,13 @@ export async function openLogFiles(
     zeroRanges: HAS_PERMISSION_MODEL
       ? undefined
       : (name, ranges) => zeroRanges(pathOf(name), ranges, bypass),
-    rename: (from, to) =>
-      bypass.once(
-        () => fs.promises.rename(pathOf(from), pathOf(to)),
-        async thread => void (await thread.call('rename', pathOf(from), pathOf(to))),
-      ),
+    rename: (from, to) => renameOver(pathOf(from), pathOf(to), rename),
     remove: name => fs.promises.unlink(pathOf(name)),
     syncDirectory: () =>
       bypass.once(
         () => syncDirectory(directory),
         async thread => {
+          if (!HAS_DIRECTORY_SYNCS) return
           const fd = await thread.call('open', directory, 'r')
           await thread.call('fsync', fd).finally(() => thread.call('close', fd))
         },

@@ -3,7 +3,7 @@
  * clears one faster than the system gives new pages, and a buffer that is dropped takes memory
  * until every thread that has mapped it has collected its garbage.
  */
-import { largeSharedMemory } from '../../shared/memory/large-memory.ts'
+import { largeSharedMemory } from '../../shared/system/large-memory.ts'
 import type { IoRunner } from '../threads/io-pool.ts'
 
 /** Room above the size that starts a flush, for the batch that reaches it and a large one after. */

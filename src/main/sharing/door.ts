@@ -5,9 +5,8 @@
  */
 import { randomBytes, timingSafeEqual } from 'node:crypto'
 import { createServer, type Server, type Socket } from 'node:net'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
 import { clock } from '../../shared/clock.ts'
+import { localSocketPath } from '../../shared/system/threads.ts'
 import type { Logger } from '../base/logger.ts'
 import { HELLO_LENGTH } from './messages.ts'
 
@@ -28,9 +27,7 @@ export class Door {
   readonly #sockets = new Set<Socket>()
 
   constructor(secret: string, logger: Logger, visitors: Visitors) {
-    const name = `waymark-${randomBytes(12).toString('hex')}`
-    // Linux has sockets without a file, which need no folder and leave nothing behind.
-    this.path = process.platform === 'linux' ? `\0${name}` : join(tmpdir(), name)
+    this.path = localSocketPath(`waymark-${randomBytes(12).toString('hex')}`)
     this.#secret = Buffer.from(secret, 'latin1')
     this.#visitors = visitors
     this.#server = createServer(socket => this.#greet(socket)).unref()

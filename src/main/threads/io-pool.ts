@@ -22,6 +22,7 @@ import { memoryObjectStore } from '../../shared/bucket/stores/memory-object-stor
 import { serveObjectStore } from '../../shared/bucket/stores/serve-object-store.ts'
 import type { StoreLocation } from '../../shared/bucket/stores/store-location.ts'
 import { clock } from '../../shared/clock.ts'
+import { loopUseOf } from '../../shared/system/threads.ts'
 import { IoThreads, type WarmUp } from './io-threads.ts'
 import { repeatableOf } from './io-work.ts'
 
@@ -168,8 +169,8 @@ export class IoPool {
     return () => {
       let busy = 0
       for (const thread of this.#threads.workers) {
-        busy += thread.performance.eventLoopUtilization(seen.get(thread)).utilization
-        seen.set(thread, thread.performance.eventLoopUtilization())
+        busy += loopUseOf(thread, seen.get(thread)).utilization
+        seen.set(thread, loopUseOf(thread))
       }
       return busy
     }

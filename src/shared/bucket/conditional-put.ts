@@ -51,7 +51,7 @@ export async function putOnce(
     if (found !== null) {
       const foundId: string | undefined = found.metadata[PUT_ID_NAME]
       const mayBeOwn = failure !== null || attempts > 1 || hasRepeatedPut(store)
-      // A directory keeps no metadata without the native addon: there the bytes decide.
+      // A directory keeps no metadata without extended attributes: there the bytes decide.
       const isOwn =
         foundId === undefined && mayBeOwn
           ? isEqual(await store.get(key, { signal, onProgress }), body)

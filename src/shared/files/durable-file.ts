@@ -1,7 +1,7 @@
 /** Writes small files and directories so that they survive a power cut. */
-import { mkdir, open, rename, stat } from 'node:fs/promises'
+import { mkdir, open, stat } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
-import type { FileCalls } from './file-calls.ts'
+import { renameOver, syncDirectory } from '../system/disk.ts'
 
 /** Replaces a file: after a power cut it has its old or its new contents. One call at a time. */
 export async function writeDurably(
@@ -17,21 +17,8 @@ export async function writeDurably(
   } finally {
     await file.close()
   }
-  await rename(`${path}.new`, path)
+  await renameOver(`${path}.new`, path)
   await syncDirectory(directory)
-}
-
-/** Makes the names in a directory durable. */
-export async function syncDirectory(
-  path: string,
-  files: Pick<FileCalls, 'open'> = { open },
-): Promise<void> {
-  const directory = await files.open(path, 'r')
-  try {
-    await directory.sync()
-  } finally {
-    await directory.close()
-  }
 }
 
 /**

@@ -15,7 +15,7 @@ import {
   writeSync,
 } from 'node:fs'
 import { open } from 'node:fs/promises'
-import { HAS_PERMISSION_MODEL } from './syncs.ts'
+import { HAS_PERMISSION_MODEL } from '../system/permission-model.ts'
 
 /** A part of Node's FileHandle. */
 export interface OpenFile {

@@ -24,7 +24,7 @@
  * cut into fragments. The counters may overflow: only their difference, modulo 2^32, is used.
  */
 import { BULK_BYTES_MIN, copyBulk } from '../../codec/bytes.ts'
-import { largeSharedMemory } from '../memory/large-memory.ts'
+import { largeSharedMemory } from '../system/large-memory.ts'
 
 const HEAD = 0
 const CAPACITY = 16

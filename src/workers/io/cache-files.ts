@@ -14,8 +14,9 @@ import {
   readSync,
   writeSync,
 } from 'node:fs'
-import { mkdir, rename, rm, writeFile } from 'node:fs/promises'
+import { mkdir, rm, writeFile } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
+import { renameOverOpen } from '../../shared/system/disk.ts'
 
 export type TableCache = Pick<CacheFiles, 'write' | 'writeRange'>
 
@@ -33,7 +34,7 @@ export class CacheFiles {
     try {
       await mkdir(dirname(path), { recursive: true, mode: 0o700 })
       await writeFile(temporary, bytes, { mode: 0o600 })
-      await rename(temporary, path)
+      await renameOverOpen(temporary, path)
       return true
     } catch {
       await rm(temporary, { force: true }).catch(() => {})

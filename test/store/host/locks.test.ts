@@ -16,8 +16,8 @@ import { MemoryObjectStore } from '../../../src/shared/bucket/stores/memory-obje
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
 import { runHost } from './host-process.ts'
 
-const ON_LINUX = { skip: process.platform !== 'linux' && 'macOS always has the addon' }
-const FILE_LOCK = import.meta.resolve('../../../src/shared/files/file-lock.js')
+const ON_LINUX = { skip: process.platform !== 'linux' && 'only Linux locks by sockets' }
+const FILE_LOCK = import.meta.resolve('../../../src/shared/system/file-lock.js')
 /** The addon's loader knows Alpine by this file. */
 const ALPINE = `
   const fs = process.getBuiltinModule('node:fs')

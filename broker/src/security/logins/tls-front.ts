@@ -2,6 +2,7 @@
 import type { X509Certificate } from 'node:crypto'
 import { Socket } from 'node:net'
 import nodeTls, { createServer, type SecureContextOptions, type Server, TLSSocket } from 'node:tls'
+import { hostName } from 'waymark/internal'
 import { invalid } from '../../base/checks.ts'
 import { LoginError, type Stranger } from '../../network/stranger.ts'
 import { asksForCertificates, type Flaw, ListenerCertificates } from './certificates.ts'
@@ -142,5 +143,5 @@ function expectParents(): void {
   secure.destroy()
   plain.destroy()
   if (parent === plain) return
-  throw invalid(`a listener with tls needs TLSSocket._parent, which Node ${process.version} lacks`)
+  throw invalid(`a listener with tls needs TLSSocket._parent, which ${hostName()} lacks`)
 }

@@ -1,6 +1,6 @@
 /** The thread that looks at records for compaction. */
-import { getPriority, setPriority } from 'node:os'
 import { move, transferableSymbol, valueSymbol } from 'piscina'
+import { lowerThreadPriority } from 'waymark/internal'
 import { clean } from './cleaning.ts'
 import { KeyMap } from './key-map.ts'
 import { mapKeys } from './mapping.ts'
@@ -8,9 +8,8 @@ import { type Answer, memoryOf, type Order, type Task } from './tasks.ts'
 
 /** More than the I/O threads, which upload the batches of producers. */
 const NICER_BY = 10
-const NICE_MAX = 19
-// Clients come first when processors are few. Only Linux has a priority for each thread.
-if (process.platform === 'linux') setPriority(Math.min(NICE_MAX, getPriority() + NICER_BY))
+// Clients come first when processors are few.
+lowerThreadPriority(NICER_BY)
 
 const maps = new Map<number, KeyMap>()
 

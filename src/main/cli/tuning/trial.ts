@@ -9,6 +9,7 @@ import { availableParallelism, cpus, totalmem } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { ERROR_CODES, MetastoreError } from '../../../codec/errors.ts'
+import { hostName } from '../../../shared/system/host.ts'
 import { plural } from '../../base/units.ts'
 import type { Settings } from '../../config/settings.ts'
 import type { CpuByThread } from '../cpu-times.ts'
@@ -87,7 +88,7 @@ function taskset(cores: number): string[] {
 }
 
 export function machineText(): string {
-  const cores = `${plural(availableParallelism(), 'core')} of ${cpus()[0]?.model ?? process.arch}`
+  const cores = `${plural(availableParallelism(), 'core')} of ${cpus()[0]?.model ?? 'unknown kind'}`
   const memory = `${Math.round(totalmem() / 2 ** 30)} GiB`
-  return `${cores}, ${memory}, Node ${process.version}, ${process.platform}`
+  return `${cores}, ${memory}, ${hostName()}`
 }

@@ -8,9 +8,10 @@
  */
 
 import type { Stats } from 'node:fs'
-import { rename, stat } from 'node:fs/promises'
+import { stat } from 'node:fs/promises'
 import { sleep } from '../../clock.ts'
-import { tryLockFile } from '../../files/file-lock.ts'
+import { renameOver } from '../../system/disk.ts'
+import { tryLockFile } from '../../system/file-lock.ts'
 import { unlessMissing } from './file-errors.ts'
 
 /** The lock is held only for a stat and a rename. */
@@ -43,7 +44,7 @@ export async function replaceMatching(
   }
   try {
     if (!(await hasVersion(path, version))) return false
-    await rename(temporary, path)
+    await renameOver(temporary, path)
     return true
   } finally {
     turn.release()

@@ -19,8 +19,9 @@ import fileCalls, { lstat, mkdir, readdir, stat } from 'node:fs/promises'
 import { dirname, join, resolve } from 'node:path'
 import { invalidRequest, MetastoreError } from '../../../codec/errors.ts'
 import { nextTurn } from '../../clock.ts'
-import { makeDirectories, syncDirectory } from '../../files/durable-file.ts'
+import { makeDirectories } from '../../files/durable-file.ts'
 import type { FileCalls, OpenFile } from '../../files/file-calls.ts'
+import { fileNameFault, renameOver, syncDirectory } from '../../system/disk.ts'
 import {
   checkKey,
   checkMetadata,
@@ -218,7 +219,7 @@ export class DirectoryObjectStore implements ObjectStore {
       return (await replaceMatching(lock, temporary, path, ifMatch, signal)) ? 'created' : 'changed'
     }
     if (ifNoneMatch) return (await linkNew(this.#files, temporary, path)) ? 'created' : 'exists'
-    await this.#files.rename(temporary, path)
+    await renameOver(temporary, path, this.#files.rename)
     return 'created'
   }
 
@@ -314,6 +315,8 @@ export class DirectoryObjectStore implements ObjectStore {
   }
 
   #path(key: string): string {
+    const fault = fileNameFault(key)
+    if (fault !== null) throw invalidRequest(`object key '${key}' ${fault}`, { key })
     return join(this.#root, key)
   }
 

@@ -2,8 +2,9 @@
 
 import { invalidRequest } from '../../../codec/errors.ts'
 import type { OpenFile } from '../../files/file-calls.ts'
-import { fsExtensions } from '../../files/fs-extensions.ts'
 import { GetTarget } from '../../memory/lent-memory.ts'
+import { extendedAttributes } from '../../system/fs-extensions.ts'
+import { hostName } from '../../system/host.ts'
 import { PUT_ID_NAME } from '../conditional-put.ts'
 import type { LentGetOptions } from '../lent-get.ts'
 import type { CallOptions } from '../object-store.ts'
@@ -59,11 +60,11 @@ export async function readRange(
 }
 
 function writeMetadata(file: OpenFile, metadata: Metadata): void {
-  const addon = fsExtensions()
+  const addon = extendedAttributes()
   if (addon === null) {
     // putOnce() can do without its id.
     if (Object.keys(metadata).every(name => name === PUT_ID_NAME)) return
-    throw invalidRequest('object metadata needs the native addon fs-native-extensions')
+    throw invalidRequest(`object metadata needs extended attributes, which ${hostName()} lacks`)
   }
   const value = Buffer.from(JSON.stringify(metadata))
   try {
@@ -76,7 +77,7 @@ function writeMetadata(file: OpenFile, metadata: Metadata): void {
 
 export function readMetadata(file: OpenFile): Metadata {
   try {
-    const value = fsExtensions()?.getAttrSync(file.fd, METADATA_ATTRIBUTE) ?? null
+    const value = extendedAttributes()?.getAttrSync(file.fd, METADATA_ATTRIBUTE) ?? null
     return value === null ? {} : (JSON.parse(Buffer.from(value).toString()) as Metadata)
   } catch (error) {
     // writeMetadata() has refused all metadata on such a file system.

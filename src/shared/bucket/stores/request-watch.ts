@@ -6,7 +6,7 @@ import { IncomingMessage } from 'node:http'
 import type { Socket } from 'node:net'
 import { Readable } from 'node:stream'
 import { clock, type Timer } from '../../clock.ts'
-import { unsentBytes } from './unsent-bytes.ts'
+import { unsentBytes } from '../../system/unsent-bytes.ts'
 
 /** The call that a request belongs to. */
 interface Watched {

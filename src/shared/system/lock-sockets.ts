@@ -1,5 +1,5 @@
 /**
- * Sockets that show who holds a lock, where the native addon does not load (file-lock.ts). Each
+ * Sockets that show who holds a lock, on a Linux without the native addon (file-lock.ts). Each
  * holder listens on a socket file of its own. When it dies the file stays, but refuses connections;
  * that holds for all containers of a machine that see the directory.
  *
@@ -21,6 +21,7 @@ import {
 import { connect, createServer } from 'node:net'
 import { dirname, join } from 'node:path'
 import { invalidRequest } from '../../codec/errors.ts'
+import { hostName } from './host.ts'
 
 const NEW_SUFFIX = '.new'
 /**
@@ -46,7 +47,7 @@ export async function listenIn(directory: string): Promise<OwnSocket | undefined
   if (SHARED_FILE_SYSTEMS.includes(statfsSync(parent).type >>> 0)) {
     throw invalidRequest(
       `${parent} is on a network file system, where locks need the native addon ` +
-        `fs-native-extensions; it does not load on this ${process.platform} ${process.arch}`,
+        `fs-native-extensions; ${hostName()} cannot use it`,
     )
   }
   mkdirSync(directory, { recursive: true })
@@ -114,7 +115,8 @@ async function byShortPath<T>(directory: string, use: (short: string) => Promise
   try {
     const short = `/proc/self/fd/${descriptor}`
     // Without /proc, a living holder would seem to be gone.
-    if (!existsSync(short)) throw invalidRequest(`the lock in ${directory} needs /proc`)
+    if (!existsSync(short))
+      throw invalidRequest(`the lock in ${directory} needs /proc, which ${hostName()} cannot read`)
     return await use(short)
   } finally {
     closeSync(descriptor)

@@ -1,14 +1,17 @@
 /**
  * A lock on a file, against all other threads and processes. The system releases it when its holder
- * dies. With the native addon it is the system's lock on the file. Without, it is a socket that
- * listens in a directory beside the file (lock-sockets.ts).
+ * dies. With the native addon it is the system's lock on the file. Without, on Linux it is a
+ * socket that listens in a directory beside the file (lock-sockets.ts), and elsewhere a flag of
+ * open() (exclusive-open.ts).
  *
- * Invariant: a holder of either kind first shows its own lock, and then looks for those of both
- * kinds. So of two that try at the same time, at least one sees the other, and gives up.
+ * Invariant: on Linux a holder of either kind first shows its own lock, and then looks for those of
+ * both kinds. So of two that try at the same time, at least one sees the other, and gives up.
  */
-import { closeSync, fstatSync, openSync, readFileSync } from 'node:fs'
+import { closeSync, fstatSync, readFileSync } from 'node:fs'
 import { sleep } from '../clock.ts'
+import { openExclusively, openUnlessLocked } from './exclusive-open.ts'
 import { type FsExtensions, fsExtensions } from './fs-extensions.ts'
+import { IS_LINUX } from './host.ts'
 import { hasListener, listenIn } from './lock-sockets.ts'
 
 /** Of the directory of sockets, after the name of the file. */
@@ -28,7 +31,9 @@ type Release = () => void
 /** Creates the file if it is missing. @returns undefined when another holds the lock */
 export async function tryLockFile(path: string, mode?: number): Promise<FileLock | undefined> {
   const addon = fsExtensions()
-  const file = openSync(path, 'a+', mode)
+  if (addon === null && !IS_LINUX) return byOpening(path, mode)
+  const file = openUnlessLocked(path, 'a+', mode)
+  if (file === undefined) return undefined
   const sockets = path + SOCKETS_SUFFIX
   let unlock: Release | undefined
   try {
@@ -47,12 +52,17 @@ export async function tryLockFile(path: string, mode?: number): Promise<FileLock
   return { file, release }
 }
 
+function byOpening(path: string, mode?: number): FileLock | undefined {
+  const file = openExclusively(path, mode)
+  return file === undefined ? undefined : { file, release: () => closeSync(file) }
+}
+
 async function bySystem(
   addon: FsExtensions,
   file: number,
   sockets: string,
 ): Promise<Release | undefined> {
-  if (!addon.tryLock(file) || (await hasListener(sockets))) return undefined
+  if (!addon.tryLock(file) || (IS_LINUX && (await hasListener(sockets)))) return undefined
   // Closing is not enough while a child process that is starting shares the descriptor.
   return () => addon.unlock(file)
 }

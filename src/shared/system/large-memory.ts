@@ -6,12 +6,14 @@
  * that size from its heap, fills them with zeros, and keeps them. A process that opens many stores
  * would grow to gigabytes. glibc never does so above 32 MiB, so these buffers are made larger.
  */
+import { IS_LINUX } from './host.ts'
+
 const MAPPED_BYTES_MIN: number = 32 * 1024 * 1024 + 4096
 /** Less than this is not worth a mapping of its own. */
 const LARGE_BYTES_MIN: number = 1024 * 1024
 
 /** Zeroed memory of at least `sizeBytes`. Its users must not go by its length. */
 export function largeSharedMemory(sizeBytes: number): SharedArrayBuffer {
-  const isPadded = sizeBytes >= LARGE_BYTES_MIN && process.platform === 'linux'
+  const isPadded = sizeBytes >= LARGE_BYTES_MIN && IS_LINUX
   return new SharedArrayBuffer(isPadded ? Math.max(sizeBytes, MAPPED_BYTES_MIN) : sizeBytes)
 }

@@ -5,6 +5,9 @@
 import { createRequire } from 'node:module'
 import { invalidRequest } from '../../codec/errors.ts'
 import { isShortage } from '../shortage.ts'
+import { isLocked } from './exclusive-open.ts'
+import { IS_LINUX, IS_NODE, IS_WINDOWS } from './host.ts'
+import { HAS_PERMISSION_MODEL } from './permission-model.ts'
 
 export interface FsExtensions {
   /** Locks a whole open file against every other one; false when another holds it. */
@@ -31,30 +34,49 @@ const PACKAGE = 'fs-native-extensions'
 let loaded: FsExtensions | null | undefined
 
 /**
- * @returns null on a Linux where the addon does not load
- * @throws INVALID_REQUEST when it does not load elsewhere, or lacks the permission
+ * @returns null where the addon does not load, or must not be called
+ * @throws INVALID_REQUEST when Node's permission model forbids it
  */
 export function fsExtensions(): FsExtensions | null {
   if (loaded === undefined) loaded = load()
   return loaded
 }
 
+/**
+ * The addon, if it keeps extended attributes here. On Windows it would use streams, which only some
+ * file systems have, and whose absence it reports as EIO.
+ */
+export function extendedAttributes(): FsExtensions | null {
+  return IS_WINDOWS ? null : fsExtensions()
+}
+
 function load(): FsExtensions | null {
-  const direct = process.platform === 'linux' ? loadGlibcBuild() : null
+  // Bun and Deno load the addon, but lack its functions of libuv: a call would end the process.
+  if (!IS_NODE) return null
+  const direct = IS_LINUX ? loadGlibcBuild() : null
   if (direct !== null) return direct
   try {
-    return createRequire(import.meta.url)(PACKAGE)
+    const addon: FsExtensions = createRequire(import.meta.url)(PACKAGE)
+    // The package knows only EAGAIN as the sign of another's lock.
+    return { ...addon, tryLock: file => unlessLocked(() => addon.tryLock(file)) }
   } catch (error) {
     const cause = ((error as Error).cause ?? error) as NodeJS.ErrnoException
     if (isShortage(cause)) throw cause
-    const isForbidden = cause.code === 'ERR_DLOPEN_DISABLED' && 'permission' in process
-    if (process.platform === 'linux' && !isForbidden) return null
-    const advice = isForbidden
-      ? 'start Node with --allow-addons as well'
-      : `it needs a build for ${process.platform} ${process.arch}`
+    // Each system has a lock that needs no addon.
+    if (cause.code !== 'ERR_DLOPEN_DISABLED' || !HAS_PERMISSION_MODEL) return null
     throw invalidRequest(
-      `the native addon that locks files does not load: ${advice}. ${cause.message}`,
+      'the native addon that locks files does not load: start Node with --allow-addons as well. ' +
+        cause.message,
     )
+  }
+}
+
+function unlessLocked(lock: () => boolean | undefined): boolean {
+  try {
+    return lock() !== false
+  } catch (error) {
+    if (isLocked(error)) return false
+    throw error
   }
 }
 
@@ -73,15 +95,7 @@ function loadGlibcBuild(): FsExtensions | null {
     return null
   }
   return {
-    tryLock(file) {
-      try {
-        binding.tryLock(file, 0, 0, true)
-        return true
-      } catch (error) {
-        if ((error as NodeJS.ErrnoException).code === 'EAGAIN') return false
-        throw error
-      }
-    },
+    tryLock: file => unlessLocked(() => void binding.tryLock(file, 0, 0, true)),
     unlock: file => binding.unlock(file, 0, 0),
     setAttrSync: (file, name, { buffer, byteOffset, byteLength }) =>
       binding.setAttrSync(file, name, buffer, byteOffset, byteLength),
