@@ -89,6 +89,11 @@ export const TASKS = {
     first: ['build', 'compile'],
     program: 'test/programs/arm.js',
   },
+  'test:runtimes': {
+    about: 'the package on Bun, on Deno, and on Node for Windows under wine',
+    first: ['build', 'compile'],
+    program: 'test/programs/runtimes/run.js',
+  },
   'test:runners': {
     about: 'the packages in Jest and Vitest',
     first: ['build', 'compile'],

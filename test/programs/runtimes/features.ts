@@ -1,0 +1,96 @@
+/**
+ * Runs on each runtime (run.ts), in a project that has the package: a broker in memory with TLS, a
+ * login, a transaction and a compaction; a cluster with a killed leader; a store that a thread shares.
+ */
+import assert from 'node:assert/strict'
+import { once } from 'node:events'
+import { readFileSync } from 'node:fs'
+import { connect } from 'node:tls'
+import { isMainThread, Worker, workerData } from 'node:worker_threads'
+import kafkajs from 'kafkajs'
+import { Metastore } from 'waymark'
+import { Broker } from 'waymark/broker'
+
+const ORDERS = { topicId: '0b8a1c9e-52a1-4d0c-9a3e-2f6f0a4f7c11', partition: 0 }
+
+async function valuesOf(source: Pick<Broker, 'records'>, topic: string): Promise<unknown[]> {
+  return (await source.records(topic, { encoding: 'utf8' })).map(({ value }) => value?.trim())
+}
+
+async function transactions(broker: Broker): Promise<void> {
+  const producer = new kafkajs.Kafka({
+    brokers: [broker.address],
+    // Its own sockets ask for keep-alive before they connect, which fails under wine 8.
+    socketFactory: ({ host, port, onConnect }) =>
+      connect({ host, port, ca: readFileSync('broker.pem') }, onConnect),
+    sasl: { mechanism: 'scram-sha-256', username: 'cook', password: 'the password' },
+    logLevel: kafkajs.logLevel.NOTHING,
+    connectionTimeout: 30_000,
+  }).producer({ transactionalId: 'till', idempotent: true, maxInFlightRequests: 1 })
+  await producer.connect()
+  for (const end of ['abort', 'commit'] as const) {
+    const transaction = await producer.transaction()
+    const messages = [{ value: end.padEnd(200_000) }]
+    await transaction.send({ topic: 'orders', messages })
+    await transaction.send({
+      topic: 'orders',
+      messages,
+      compression: kafkajs.CompressionTypes.GZIP,
+    })
+    await transaction[end]()
+  }
+  await producer.disconnect()
+  await broker.records('orders', { count: 2, timeoutMs: 60_000 })
+  assert.deepEqual(await valuesOf(broker, 'orders'), ['commit', 'commit'])
+}
+
+async function brokerInMemory(): Promise<void> {
+  // So large that the cleaner's thread gets them.
+  const records = ['old', 'new'].map(value => ({ key: 'tea', value: value.padEnd(100_000) }))
+  const broker = await Broker.start({
+    listeners: [
+      { tls: { keyFile: 'broker.key', certFile: 'broker.pem' }, sasl: ['SCRAM-SHA-256'] },
+    ],
+    users: { cook: 'the password' },
+    topics: { orders: {}, prices: { configs: { 'cleanup.policy': 'compact' }, records } },
+  })
+  await transactions(broker)
+  await broker.advanceTime(0)
+  assert.deepEqual(await valuesOf(broker, 'prices'), ['new'])
+  assert.match(await broker.metrics(), /^waymark_broker_/m)
+  await broker.close()
+}
+
+async function killedLeader(): Promise<void> {
+  const cluster = await Broker.startCluster({ topics: { orders: {} } })
+  await cluster.produce('orders', [{ value: 'tea' }])
+  const leader = await cluster.leaderOf('orders', 0)
+  await cluster.kill(leader)
+  await cluster.produce('orders', [{ value: 'coffee' }])
+  await cluster.restart(leader)
+  assert.deepEqual(await valuesOf(cluster, 'orders'), ['tea', 'coffee'])
+  await cluster.close()
+}
+
+async function sharedStore(): Promise<void> {
+  const store = await Metastore.open({ dataDir: 'shared', objectStore: 'file:tables', shards: 1 })
+  const notes = store.records('notes')
+  await once(new Worker(new URL(import.meta.url), { workerData: store.share() }), 'exit')
+  // Each flush renames a manifest over the last one. Enough of them start a compaction.
+  for (let day = 0; day < 10; day++) {
+    await notes.put(ORDERS, `day ${day}`, Buffer.from('tea'))
+    await store.flush()
+  }
+  assert.equal(String(Buffer.from((await notes.get(ORDERS, 'from')) ?? [])), 'a thread')
+  assert.match(await store.metrics(), /^waymark_/m)
+  await store.close()
+}
+
+if (isMainThread) {
+  for (const scene of [brokerInMemory, killedLeader, sharedStore]) await scene()
+  console.log('all features work')
+} else {
+  const store = await Metastore.attach(workerData)
+  await store.records('notes').put(ORDERS, 'from', Buffer.from('a thread'))
+  await store.close()
+}

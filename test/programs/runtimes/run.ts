@@ -1,0 +1,165 @@
+/**
+ * `npm run dev -- test:runtimes [bun] [deno] [windows]`: runs the built package on Bun, on Deno, and
+ * on Node for Windows under wine, which is not Windows itself. A program must print nothing but what
+ * it means to, and end by itself.
+ *
+ * Needs Linux on x64, and Debian's wine and wine64.
+ */
+import assert from 'node:assert/strict'
+import { once } from 'node:events'
+import { cp, mkdir, readFile, rm, writeFile } from 'node:fs/promises'
+import { type AddressInfo, createServer, type Socket } from 'node:net'
+import { join } from 'node:path'
+import { createInterface } from 'node:readline'
+import { inParallel } from '../../../src/internal.ts'
+import { MockS3 } from '../../s3/mock-s3.ts'
+import { issue } from '../../support/authority.ts'
+import { projectRoot as root } from '../../support/project-root.ts'
+import { snippetsOf } from '../docs/snippets.ts'
+import type { Order } from './puppet.ts'
+import { install, Program, type Runtime, startWine } from './runtimes.ts'
+
+/** Below the checkout, where the package finds its dependencies. */
+const project = join(root, '.build/on-runtimes')
+const LOCKED = /CONFLICT: dataDir .* is open in another process/
+/** The request queue of kafkajs sets a timer to minus Date.now(). */
+const KAFKAJS_WARNING = /^.*TimeoutNegativeWarning: -\d{13} .*\n.*\n(\(Use .*\n)?/m
+
+/** A process of puppet.ts. */
+class Puppet {
+  readonly #program: Program
+  readonly #socket: Socket
+  readonly #lines: AsyncIterator<string>
+
+  private constructor(program: Program, socket: Socket) {
+    this.#program = program
+    // A killed process may reset the connection. ask() reports a missing answer.
+    this.#socket = socket.on('error', () => {})
+    this.#lines = createInterface({ input: socket })
+      .on('error', () => {})
+      [Symbol.asyncIterator]()
+  }
+
+  static async start(runtime: Runtime, cwd: string): Promise<Puppet> {
+    const server = createServer().listen(0, '127.0.0.1')
+    await once(server, 'listening')
+    const port = String((server.address() as AddressInfo).port)
+    const program = new Program(runtime, cwd, '../puppet.js', port)
+    const first = await Promise.race([once(server, 'connection'), program.output()])
+    server.close()
+    if (typeof first === 'string') throw new Error(first)
+    return new Puppet(program, first[0])
+  }
+
+  async ask(order: Order, argument?: unknown): Promise<unknown> {
+    this.#socket.write(`${JSON.stringify([order, argument])}\n`)
+    const line = await this.#lines.next()
+    if (line.done) throw new Error(await this.#program.output())
+    const { value, failure } = JSON.parse(line.value)
+    if (failure !== undefined) throw new Error(failure)
+    return value
+  }
+
+  /** Closes its broker. The process must then end, without a word. */
+  async end(): Promise<void> {
+    await this.ask('close')
+    this.#socket.end()
+    assert.equal(await this.#program.output(), '')
+  }
+
+  kill(): Promise<void> {
+    return this.#program.kill()
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.kill()
+  }
+}
+
+async function examples(runtime: Runtime, cwd: string): Promise<void> {
+  const snippets = snippetsOf(await readFile(join(root, 'README.md'), 'utf8'))
+  for (const name of ['Broker.start', 'Metastore.open']) {
+    const at = snippets.findIndex(({ code }) => code.includes(name))
+    const { code } = snippets[at]
+    await writeFile(join(cwd, 'example.mjs'), code)
+    const printed = code.includes('console.log') ? snippets[at + 1].code : ''
+    assert.equal(await new Program(runtime, cwd, 'example.mjs').output(), printed)
+  }
+}
+
+async function features(runtime: Runtime, cwd: string): Promise<void> {
+  const { key, cert } = issue('broker')
+  await writeFile(join(cwd, 'broker.key'), key)
+  await writeFile(join(cwd, 'broker.pem'), cert)
+  const output = await new Program(runtime, cwd, '../features.js').output()
+  assert.equal(output.replace(KAFKAJS_WARNING, ''), 'all features work\n')
+}
+
+/**
+ * Three processes take turns with a dataDir in a directory bucket. Each keeps the next one out, is
+ * killed, and loses nothing. On Linux the one in the middle is Node, whose lock is of another kind.
+ */
+async function locksAndKills(runtime: Runtime, cwd: string): Promise<void> {
+  const metastore = { dataDir: 'data', objectStore: 'file:bucket', shards: 2 }
+  await using first = await Puppet.start(runtime, cwd)
+  await using second = await Puppet.start(runtime === 'windows' ? runtime : 'node', cwd)
+  await using third = await Puppet.start(runtime, cwd)
+  const waiting = [first, second, third]
+  const values: string[] = []
+  for (const holder of [...waiting]) {
+    await holder.ask('start', metastore)
+    // The holder too: a second instance in its process must neither open nor end the lock.
+    for (const puppet of waiting) await assert.rejects(puppet.ask('start', metastore), LOCKED)
+    values.push(`order ${values.length}`)
+    await holder.ask('produce', values.at(-1))
+    assert.deepEqual(await holder.ask('values'), values)
+    waiting.shift()
+    await (holder === third ? holder.end() : holder.kill())
+  }
+}
+
+/** A broker on S3 is killed, and another is restored from the bucket alone. */
+async function restore(runtime: Runtime, cwd: string): Promise<void> {
+  const s3 = await MockS3.listen()
+  await using _ = { [Symbol.asyncDispose]: () => s3.close() }
+  const bucket = { objectStore: 's3://bucket/shop', s3: s3.options }
+  await using killed = await Puppet.start(runtime, cwd)
+  const clusterId = await killed.ask('start', { ...bucket, dataDir: 'lost', shards: 2 })
+  const values = ['tea', 'coffee'.repeat(150_000), 'milk']
+  for (const value of values) await killed.ask('produce', value)
+  await killed.kill()
+  await using restored = await Puppet.start(runtime, cwd)
+  await restored.ask('restore', { metastore: { ...bucket, dataDir: 'new' }, from: { clusterId } })
+  assert.deepEqual(await restored.ask('values'), values)
+  await restored.end()
+}
+
+async function makeProject(): Promise<void> {
+  await rm(project, { recursive: true, force: true })
+  for (const part of ['package.json', 'dist', 'broker/dist', 'web']) {
+    await cp(join(root, part), join(project, 'node_modules/waymark', part), { recursive: true })
+  }
+  for (const name of ['features.js', 'puppet.js']) {
+    await cp(join(import.meta.dirname, name), join(project, name))
+  }
+  const manifest = { type: 'module', dependencies: { waymark: '*', kafkajs: '*' } }
+  await writeFile(join(project, 'package.json'), JSON.stringify(manifest))
+}
+
+const given = process.argv.slice(2) as Runtime[]
+const runtimes: Runtime[] = given.length > 0 ? given : ['windows', 'deno', 'bun']
+await Promise.all([install(), makeProject()])
+await using _wine = runtimes.includes('windows') ? await startWine() : undefined
+const scenes = [features, locksAndKills, restore, examples]
+const runs = runtimes.flatMap(runtime => scenes.map(scene => ({ runtime, scene })))
+await inParallel(runs, 2, async ({ runtime, scene }) => {
+  const cwd = join(project, `${runtime}-${scene.name}`)
+  await mkdir(cwd)
+  try {
+    await scene(runtime, cwd)
+    console.log(`${runtime}: ${scene.name} passed`)
+  } catch (error) {
+    console.error(`${runtime}: ${scene.name} failed:`, error)
+    process.exitCode = 1
+  }
+})
