@@ -95,7 +95,7 @@ export { type AdminOptions, type AdminPort, serveAdmin } from './main/admin/admi
 
 // The bucket: S3, or a store of your own
 export type { AzureOptions, GcsOptions } from './shared/bucket/cloud-options.ts'
-export type { S3Options } from './shared/bucket/s3-options.ts'
+export type { S3Credentials, S3CredentialsProvider, S3Options } from './shared/bucket/s3-options.ts'
 export { deleteMemoryBucket } from './main/api/memory-bucket.ts'
 export type * from './shared/bucket/object-store.ts'
 export type { CallOptions as StoreCallOptions } from './shared/bucket/object-store.ts'

@@ -28,6 +28,7 @@ import {
   text,
   withDefault,
 } from './fields.ts'
+import { warnOfExpiry } from './s3-credentials.ts'
 import { CLOUD_OPTIONS, type CloudOptions, storeLocation } from './store-options.ts'
 
 export interface MetastoreOptions extends OldOptions {
@@ -193,6 +194,7 @@ export function checkOptions(options: MetastoreOptions): CheckedOptions {
   const read = readFields(presentOptions(options), 'options', OPTIONS)
   const { objectStore, s3, gcs, azure, shardsIfNew: ifNew, ...checked } = read
   const warn = (message: string): void => checked.logger.warn({}, message)
+  warnOfExpiry(options.s3?.credentials, warn)
   const dataDir = dataDirectory(checked.dataDir, warn)
   const shardsIfNew = ifNew ?? (options as { [SHARDS_IF_NEW]?: number })[SHARDS_IF_NEW]
   return {

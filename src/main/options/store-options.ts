@@ -13,7 +13,7 @@ import {
   SCHEMES,
   type StoreLocation,
 } from '../../shared/bucket/stores/store-location.ts'
-import { checkBoolean, checkObject } from '../base/checks.ts'
+import { checkBoolean } from '../base/checks.ts'
 import { show } from '../base/show.ts'
 import { certificatesIn } from '../certificates/pem.ts'
 import { bucketDirectory, hasData, type Warn } from './directories.ts'
@@ -26,8 +26,7 @@ import {
   text,
   withDefault,
 } from './fields.ts'
-
-type Credentials = NonNullable<S3Options['credentials']>
+import { checkCredentials } from './s3-credentials.ts'
 
 /** How to reach the buckets of each cloud. */
 export interface CloudOptions {
@@ -43,14 +42,6 @@ const CONTAINER_NAME = /^(?=.{3,63}$)[a-z0-9]+(-[a-z0-9]+)*$/
 const PREFIX_BYTES_MAX = 512
 
 const SECRET = text('a text that is not empty', true)
-const CREDENTIALS: Fields<Credentials> = {
-  accessKeyId: SECRET,
-  secretAccessKey: SECRET,
-  // The SDK takes an empty token for none.
-  sessionToken: (given, name) => (given === '' ? undefined : optional(SECRET)(given, name)),
-}
-/** The other fields of the SDK's type of credentials. */
-const UNUSED_CREDENTIALS = ['expiration', 'accountId', 'credentialScope']
 const S3_OPTIONS: Fields<S3Options> = {
   endpoint: optional(checkEndpoint),
   region: optional(text('a text that is not empty')),
@@ -141,22 +132,6 @@ function matching(pattern: RegExp, what: string): Check<string> {
     if (typeof value === 'string' && pattern.test(value)) return value
     throw invalidRequest(`${name} must be ${what}`)
   }
-}
-
-/** An unknown field is a slip in an object that a person has typed, but not in a library's. */
-function checkCredentials(given: unknown, name: string): Credentials {
-  if (typeof given === 'function') {
-    throw invalidRequest(
-      `${name} is a function, which other threads cannot call; pass its result, or leave it out ` +
-        'so that the AWS SDK finds and renews the credentials',
-    )
-  }
-  checkObject(given, name)
-  const fields = given as object
-  const isInstance = (fields.constructor?.name ?? 'Object') !== 'Object'
-  const isOfLibrary = '$source' in fields || isInstance
-  const ignored = isOfLibrary ? Object.keys(fields) : UNUSED_CREDENTIALS
-  return readFields(given, name, CREDENTIALS, new Set(ignored))
 }
 
 /**

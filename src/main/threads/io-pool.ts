@@ -14,17 +14,20 @@ import type { ObjectStore } from '../../shared/bucket/object-store.ts'
 import { isObjectTask, runObjectTask } from '../../shared/bucket/object-tasks.ts'
 import { type Repeatable, RepeatingStore } from '../../shared/bucket/repeating-store.ts'
 import { newPaceWords, RequestPaces } from '../../shared/bucket/request-paces.ts'
+import type { S3Location } from '../../shared/bucket/s3-options.ts'
 import {
   type BucketRequest,
   MeasuredObjectStore,
 } from '../../shared/bucket/stores/measured-object-store.ts'
 import { memoryObjectStore } from '../../shared/bucket/stores/memory-object-store.ts'
+import { CredentialsChannel } from '../../shared/bucket/stores/s3/credentials-channel.ts'
 import { serveObjectStore } from '../../shared/bucket/stores/serve-object-store.ts'
 import type { StoreLocation } from '../../shared/bucket/stores/store-location.ts'
 import { clock } from '../../shared/clock.ts'
 import { loopUseOf } from '../../shared/system/threads.ts'
 import { IoThreads, type WarmUp } from './io-threads.ts'
 import { repeatableOf } from './io-work.ts'
+import { RenewedCredentials } from './renewed-credentials.ts'
 
 const TASK_DEADLINE_MS = 30_000
 /**
@@ -61,13 +64,14 @@ export class IoPool {
   readonly #repeatsSlow: boolean
   readonly #paces = new RequestPaces(newPaceWords())
   readonly #closing = new AbortController()
+  #credentials: CredentialsChannel | undefined
   /** Set by metrics(). */
   observer: IoObserver | undefined
   /** Tasks that were not answered yet, those that wait for a thread included. */
   tasksUnderWay = 0
 
   constructor(location: StoreLocation, threads: { min: number; max: number }, repeatsSlow = true) {
-    this.#location = location
+    this.#location = location.type === 's3' ? this.#withoutProvider(location.location) : location
     // Memory is never slow, and a repeat on a directory would only wait for the same disk.
     this.#repeatsSlow = repeatsSlow && location.type !== 'memory' && location.type !== 'directory'
     const store = storeHere(location)
@@ -79,6 +83,15 @@ export class IoPool {
     const isCloud = store === undefined && location.type !== 'directory'
     const warmUp = isCloud ? this.#warmUp : undefined
     this.#threads = new IoThreads(threads, tasksAtOnce(location, 1), warmUp)
+  }
+
+  /** A function cannot go to another thread, so the threads ask this one for its results. */
+  #withoutProvider(location: S3Location): StoreLocation {
+    const { credentials: provider, ...options } = location.options
+    if (typeof provider !== 'function') return { type: 's3', location }
+    const renewed = new RenewedCredentials(provider)
+    this.#credentials = new CredentialsChannel(refused => renewed.get(refused))
+    return { type: 's3', location: { ...location, options, credentialsAt: this.#credentials.name } }
   }
 
   /** @throws CLOSED after close(), else the error of the task */
@@ -179,6 +192,7 @@ export class IoPool {
   /** Tasks under way fail. Resolves when the threads have ended. */
   async close(): Promise<void> {
     this.#closing.abort()
+    this.#credentials?.close()
     await this.#threads.close(closed())
   }
 }

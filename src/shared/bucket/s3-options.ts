@@ -1,5 +1,24 @@
 /** A bucket of S3, or of a service with the same protocol. */
 
+/** An object of the AWS SDK may be given: its other fields are ignored. */
+export interface S3Credentials {
+  accessKeyId: string
+  secretAccessKey: string
+  /** For temporary credentials. */
+  sessionToken?: string
+  /** Only a provider's credentials are renewed. With fixed ones, `open()` logs a warning. */
+  expiration?: Date
+}
+
+/**
+ * Is called on the thread that has opened the store: before the first request, five minutes before
+ * `expiration` or after half of a shorter time, and with `forceRefresh` when S3 refuses the keys.
+ * While it fails, or takes over 10 s, the keys that still hold are used. Calls are a second apart.
+ */
+export type S3CredentialsProvider = (options?: {
+  forceRefresh?: boolean
+}) => Promise<S3Credentials> | S3Credentials
+
 /** The AWS SDK finds missing options itself: in the environment, profiles and roles. */
 export interface S3Options {
   /** URL of a service other than AWS, for example 'http://127.0.0.1:9000'. */
@@ -9,15 +28,10 @@ export interface S3Options {
   /** Put the bucket's name into the URL's path, not into its host. Default false. */
   forcePathStyle?: boolean
   /**
-   * Never logged, and never part of an error. An object of the AWS SDK may be given: its other
-   * fields are ignored, so it is not renewed when it expires.
+   * Fixed keys, or a provider of keys that change, such as those of the AWS SDK's package
+   * credential-providers. Never logged, and never part of an error.
    */
-  credentials?: {
-    accessKeyId: string
-    secretAccessKey: string
-    /** For temporary credentials. */
-    sessionToken?: string
-  }
+  credentials?: S3Credentials | S3CredentialsProvider
   /**
    * The header x-amz-server-side-encryption of every put, for a bucket whose policy demands it.
    * Default: 'aws:kms' with `kmsKeyId`, else none, and the bucket's own default applies.
@@ -44,4 +58,11 @@ export interface S3Location {
   /** The beginning of every key: empty, or ends with a slash. */
   readonly prefix: string
   readonly options: S3Options
+  /** For an I/O thread: the channel that stands for the provider in `options`. */
+  readonly credentialsAt?: string
+}
+
+export function areSameKeys(a: S3Credentials, b: S3Credentials): boolean {
+  const names = ['accessKeyId', 'secretAccessKey', 'sessionToken'] as const
+  return names.every(name => a[name] === b[name])
 }

@@ -39,8 +39,7 @@ test('the other fields of providers are left out', () => {
   assert.deepEqual(read(new Credentials()), KEYS)
 })
 
-test('a slip and a provider are refused with advice', () => {
+test('a slip is refused with advice', () => {
   assert.throws(() => read({ ...KEYS, sesionToken: 'x' }), { message: /mean sessionToken\?/ })
-  assert.throws(() => read(async () => KEYS), { message: /is a function.*leave it out/ })
   assert.throws(() => read(Promise.resolve(KEYS)), { message: /accessKeyId must be/ })
 })

@@ -1,7 +1,7 @@
 /** Loads the AWS SDK at the first call, and connects. Other buckets never load the SDK. */
 import { createHash } from 'node:crypto'
-import type { S3Client } from '@aws-sdk/client-s3'
-import type { S3Options } from '../../s3-options.ts'
+import type { S3Client, S3ClientConfig } from '@aws-sdk/client-s3'
+import { areSameKeys, type S3Options } from '../../s3-options.ts'
 import { loadAws } from './aws-sdk.ts'
 import { agentsFor } from './s3-agents.ts'
 import { isAboutCredentials } from './s3-errors.ts'
@@ -22,6 +22,8 @@ export interface S3Timeouts {
   readonly connectMs: number
 }
 
+type SdkCredentials = NonNullable<S3ClientConfig['credentials']>
+
 /** AWS needs the right region; other services take any. */
 const REGION_OF_OTHERS = 'us-east-1'
 /** S3 takes the headers of encryption only with the request that begins an object. */
@@ -41,7 +43,7 @@ export async function connectS3(options: S3Options, timeouts: S3Timeouts): Promi
     forcePathStyle,
     ...(endpoint !== undefined && { endpoint }),
     ...(region !== undefined && { region }),
-    ...(credentials !== undefined && { credentials }),
+    ...(credentials !== undefined && { credentials: credentials as SdkCredentials }),
     // The caller retries (retry.ts): it knows the deadline, and two layers of retries would
     // multiply.
     maxAttempts: 1,
@@ -59,7 +61,7 @@ export async function connectS3(options: S3Options, timeouts: S3Timeouts): Promi
   client.config.requestHandler = droppingDoubtfulConnections(handler)
   addMd5ToDeletes(client)
   addOwnerAndEncryption(client, options)
-  if (credentials === undefined) renewRefusedCredentials(client)
+  if (typeof credentials !== 'object') renewRefusedCredentials(client)
   return { sdk, Upload, client, ranges: new S3Ranges(sdk, client) }
 }
 
@@ -121,9 +123,10 @@ function renewRefusedCredentials(client: S3Client): void {
         return await next(call)
       } catch (error) {
         if (!isAboutCredentials(error)) throw error
-        const found = await credentials({ forceRefresh: true }).catch(() => used)
-        const names = ['accessKeyId', 'secretAccessKey', 'sessionToken'] as const
-        if (names.every(name => found[name] === used[name])) throw error
+        const lookUp = (forceRefresh: boolean) => credentials({ forceRefresh }).catch(() => used)
+        // Another request may have had them renewed meanwhile.
+        const areRenewed = !areSameKeys(await lookUp(false), used)
+        if (!areRenewed && areSameKeys(await lookUp(true), used)) throw error
         return await next(call)
       }
     },

@@ -51,11 +51,12 @@ const PASSING: ReadonlySet<string> = new Set([
   'TransactionInProgressException',
 ])
 
-/** Refusals among the errors without a status: of single keys of DeleteObjects, and of a proxy. */
+/** Refusals without a status: of single keys of DeleteObjects, of a proxy, and of a provider. */
 const REFUSING: ReadonlySet<string> = new Set([
   'AccessDenied',
   'AccountProblem',
   'AllAccessDisabled',
+  'BadCredentials',
   'InvalidArgument',
   'InvalidObjectState',
   'InvalidRequest',

@@ -1,0 +1,87 @@
+/**
+ * The credentials of a caller's provider, for all I/O threads of a pool.
+ *
+ * Invariants
+ *  1. One call of the provider is awaited at a time, and the next begins PAUSE_MS after it at the
+ *     earliest, however many threads and requests ask.
+ *  2. While the credentials hold and S3 takes them, no request waits for the provider, and none
+ *     fails because the provider does.
+ */
+import {
+  areSameKeys,
+  type S3Credentials,
+  type S3CredentialsProvider,
+} from '../../shared/bucket/s3-options.ts'
+import { clock } from '../../shared/clock.ts'
+import { checkProvided } from '../options/s3-credentials.ts'
+
+/** As in the AWS SDK. Credentials that live shorter are renewed after half of their time. */
+const AHEAD_MS = 5 * 60_000
+const PAUSE_MS = 1000
+const TIMEOUT_MS = 10_000
+
+export class RenewedCredentials {
+  readonly #provider: S3CredentialsProvider
+  #held: { credentials: S3Credentials; renewAt: number; expiresAt: number } | undefined
+  /** The last call of the provider. */
+  #renewal: Promise<S3Credentials> | undefined
+  #pausedUntil = 0
+
+  constructor(provider: S3CredentialsProvider) {
+    this.#provider = provider
+  }
+
+  /**
+   * @param refused the result of an earlier call, if S3 has refused it
+   * @throws an Error with the name NoCredentials, or BadCredentials if waiting does not help
+   */
+  async get(refused?: S3Credentials): Promise<S3Credentials> {
+    const [held, now] = [this.#held, clock.wallMs()]
+    if (held === undefined || now >= held.expiresAt) return await this.#renew(false)
+    if (refused && areSameKeys(refused, held.credentials)) return await this.#renew(true)
+    // Invariant 2. If the provider still fails at the expiry, requests report its error.
+    if (now >= held.renewAt) this.#renew(false).catch(() => {})
+    return held.credentials
+  }
+
+  #renew(forceRefresh: boolean): Promise<S3Credentials> {
+    if (this.#renewal === undefined || clock.monotonicMs() >= this.#pausedUntil) {
+      this.#pausedUntil = Infinity
+      this.#renewal = this.#ask(forceRefresh).finally(() => {
+        this.#pausedUntil = clock.monotonicMs() + PAUSE_MS
+      })
+    }
+    return this.#renewal
+  }
+
+  async #ask(forceRefresh: boolean): Promise<S3Credentials> {
+    const provided = await inTime(async () => this.#provider({ forceRefresh })).catch(error => {
+      const reason = (error as Error | undefined)?.message ?? String(error)
+      throw named('NoCredentials', `the provider in s3.credentials has failed: ${reason}`)
+    })
+    let credentials: S3Credentials
+    try {
+      credentials = checkProvided(provided)
+    } catch (error) {
+      throw named('BadCredentials', (error as Error).message)
+    }
+    const expiresAt = credentials.expiration?.getTime() ?? Infinity
+    const renewAt = expiresAt - Math.min(AHEAD_MS, (expiresAt - clock.wallMs()) / 2)
+    this.#held = { credentials, renewAt, expiresAt }
+    return credentials
+  }
+}
+
+function inTime<T>(call: () => Promise<T>): Promise<T> {
+  return new Promise((resolve, reject) => {
+    const late = (): void => reject(new Error(`it has not answered in ${TIMEOUT_MS} ms`))
+    const timer = clock.setTimeout(late, TIMEOUT_MS).unref()
+    call()
+      .then(resolve, reject)
+      .finally(() => clock.clear(timer))
+  })
+}
+
+function named(name: string, message: string): Error {
+  return Object.assign(new Error(message), { name })
+}
