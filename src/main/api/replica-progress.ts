@@ -44,13 +44,16 @@ export async function noteOf(
   shard: number,
   member: number,
 ): Promise<Uint8Array | undefined> {
-  const { nodeId, node, members } = engine.clusterNode
+  const { nodeId, node, members, leadership } = engine.clusterNode
   if (!engine.clusterShards[shard].local.isLeading) return undefined
   if (member === nodeId) return new Uint8Array(0)
   const { progress, commit, configuration } = node.status(shard)
   const match = progress.get(member)?.match ?? 0
-  if (!configuration.voters.includes(member) || match + LAG_ENTRIES_MAX < commit) return undefined
-  const readiness = await members?.readinessOf(member, shard)
+  if (!configuration.voters.includes(member)) return undefined
+  const readiness =
+    match + LAG_ENTRIES_MAX < commit
+      ? await leadership.readinessInStep(shard, member)
+      : await members?.readinessOf(member, shard)
   if (readiness === undefined || readiness.handicap >= HANDICAP.bucket) return undefined
   return readiness.note ?? new Uint8Array(0)
 }

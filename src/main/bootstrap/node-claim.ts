@@ -44,6 +44,8 @@ export interface NodeClaimOptions {
   readonly options: Pick<CheckedOptions, 'objectStore' | 'takeOver' | 'logger'>
   /** Called when another copy of dataDir was opened: this store must end. */
   readonly onLost: (error: MetastoreError) => void
+  /** Called when a check finds no claim in the bucket. */
+  readonly onMissing?: () => void
 }
 
 export class NodeClaim {
@@ -149,6 +151,7 @@ export class NodeClaim {
     const { io, options, dataDir, onLost } = this.#options
     const bytes = await io.run({ type: 'read', key: this.#key })
     if (bytes === null) {
+      this.#options.onMissing?.()
       const store = storeName(options.objectStore)
       const text = `${store} has lost ${this.#key}: is the bucket mounted, or was it emptied?`
       throw new MetastoreError('UNAVAILABLE', text)

@@ -111,6 +111,11 @@ export class ClusterNode {
       logger,
       tickMs: heartbeatIntervalMs,
       io: options.storage.io,
+      rackOf: member => racks.of(member),
+      voters: () =>
+        shards.flatMap(({ number }) =>
+          this.node.isMember(number) ? this.node.status(number).configuration.voters : [],
+        ),
       makesTables: () => {
         const { flushesUnderWay, compactionsUnderWay } = this.storage.counts
         return flushesUnderWay + compactionsUnderWay > 0
@@ -161,8 +166,7 @@ export class ClusterNode {
           if (tenure.takesWrites) void this.storage.begin(shard, tenure)
           this.leaders.mayHaveChanged(i)
           if (tenure.hasEnded) microtask(() => this.#recallIfStalled(shard))
-          if (!tenure.takesWrites) return
-          this.members?.search.announce()
+          if (tenure.takesWrites) this.members?.search.announce()
           this.leadership.onTenure(tenure)
         },
       }
@@ -173,6 +177,7 @@ export class ClusterNode {
       isReachable: member => transport?.isReachable(member) === true,
       readinessOf: async (member, shard) => await this.members?.readinessOf(member, shard),
       handicap: () => health.handicap,
+      onLoss: () => health.silences.lostShard(),
     })
     if (transport === undefined) return
     this.members = new Members({

@@ -17,6 +17,13 @@ import type { Tenure } from '../shard/tenure.ts'
 const READY_LOOK_MS = 20
 /** How often a node that closes looks for a voter that is ready to lead. */
 const LEAVE_LOOK_MS = 5
+/** How often a voter that lacks entries is looked at. */
+const MATCH_LOOK_MS = 5
+/** In election timeouts: how long such a voter is waited for, after its answer and without one. */
+const IN_STEP_WAIT = 0.1
+const SUCCESSOR_WAIT = 0.25
+/** To one member. More would wait for each other on its main thread, while their writes pause. */
+const HAND_OVERS_AT_ONCE = 8
 /** How often a sick node looks for shards to give up. */
 const GIVE_UP_LOOK_MS = 250
 /** How long a node whose disk or worker is sick waits for writes that get no further. */
@@ -45,6 +52,8 @@ export interface LeadershipOptions {
   readonly readinessOf: (member: number, shard: number) => Promise<Readiness | undefined>
   /** This node's own. */
   readonly handicap: () => number
+  /** This node leads a shard no more, and has not handed it over. */
+  readonly onLoss: () => void
 }
 
 export class Leadership {
@@ -53,6 +62,8 @@ export class Leadership {
   readonly #keptUntil = new WeakMap<Tenure, number>()
   /** The same for giveUp() alone; see onTenure(). */
   readonly #sparedUntil = new WeakMap<Tenure, number>()
+  /** Tenures whose hand-over is under way, or has ended them. */
+  readonly #handedOver = new WeakSet<Tenure>()
   #balancing: Loop | undefined
   #isGivingUp = false
   #isClosed = false
@@ -63,7 +74,7 @@ export class Leadership {
 
   /** @param intervalMs between two calls of balance() */
   start(intervalMs: number): void {
-    // If a hand-over fails, this node still leads the shard, and the next run tries again.
+    // After a failure this node still leads the shards, and the next run tries again.
     const onFailure = (): void => {}
     this.#balancing = new Loop({ work: () => this.balance(), intervalMs, onFailure })
     this.#balancing.start()
@@ -74,16 +85,64 @@ export class Leadership {
     void this.#balancing?.close()
   }
 
-  /** Hands over one shard that another voter should lead, if that voter is ready and well. */
+  /** Hands over all shards that other voters should lead, if those are ready and well. */
   async balance(): Promise<void> {
     const { nodeId, shards, usualLeaderOf } = this.#options
-    for (const { number, tenure } of shards) {
-      if (tenure === undefined || isBefore(this.#keptUntil, tenure)) continue
-      const target = usualLeaderOf(number)
-      if (target === undefined || target === nodeId) continue
-      const readiness = await this.#readinessOf(number, target, 0)
-      if (readiness?.isUsual !== true || readiness.handicap !== HANDICAP.none) continue
-      return await this.handOver(number, target)
+    const due = new Map<number, LocalShard[]>()
+    for (const shard of shards) {
+      const target = this.#mayGoBack(shard) ? (usualLeaderOf(shard.number) ?? nodeId) : nodeId
+      if (target === nodeId) continue
+      if (!due.has(target)) due.set(target, [])
+      due.get(target)?.push(shard)
+    }
+    const lanes = [...due].flatMap(([target, queue]) =>
+      Array.from({ length: HAND_OVERS_AT_ONCE }, () => this.#giveBack(queue, target)),
+    )
+    await Promise.all(lanes)
+  }
+
+  #mayGoBack({ tenure }: LocalShard): boolean {
+    return !this.#isClosed && tenure?.takesWrites === true && !isBefore(this.#keptUntil, tenure)
+  }
+
+  /** Takes shards from a queue that other calls share, and hands them over one by one. */
+  async #giveBack(queue: LocalShard[], target: number): Promise<void> {
+    for (let shard = queue.shift(); shard !== undefined; shard = queue.shift()) {
+      const readiness = await this.readinessInStep(shard.number, target)
+      const isWell = readiness?.isUsual === true && readiness.handicap === HANDICAP.none
+      if (!isWell || !this.#mayGoBack(shard)) continue
+      try {
+        await this.handOver(shard.number, target)
+      } catch {
+        // Each failure holds up the writes of a shard. So the rest waits for the next run too.
+        queue.length = 0
+      }
+    }
+  }
+
+  /**
+   * Asks a voter, and tells its answer if it keeps up with the log. Under load a far voter always
+   * lacks the newest entries, and any number of them. It keeps up if it has those of now soon after
+   * its answer, which has taken a round trip as well. So a hand-over need not wait long for it.
+   */
+  async readinessInStep(shard: number, voter: number): Promise<Readiness | undefined> {
+    const { node, isReachable, readinessOf, electionTimeoutMs } = this.#options
+    const { commit } = node.status(shard)
+    const readiness = isReachable(voter) ? await readinessOf(voter, shard) : undefined
+    if (readiness === undefined) return undefined
+    const isInStep = await this.#reaches(shard, voter, commit, IN_STEP_WAIT * electionTimeoutMs)
+    return isInStep ? readiness : undefined
+  }
+
+  /** Whether the voter has the entry within so many milliseconds. */
+  async #reaches(shard: number, voter: number, index: number, waitMs: number): Promise<boolean> {
+    const { node } = this.#options
+    const endsMs = clock.monotonicMs() + waitMs
+    for (;;) {
+      const match = node.status(shard).progress.get(voter)?.match
+      if (match !== undefined && match >= index) return true
+      if (match === undefined || clock.monotonicMs() >= endsMs) return false
+      await sleep(MATCH_LOOK_MS)
     }
   }
 
@@ -99,30 +158,40 @@ export class Leadership {
     return true
   }
 
-  /** A tenure takes writes. */
+  /** A tenure begins or ceases to take writes. */
   onTenure(tenure: Tenure): void {
-    if (this.#sparedUntil.has(tenure)) return
-    this.#sparedUntil.set(tenure, clock.monotonicMs() + ARRIVAL_MS)
+    const { node, onLoss } = this.#options
+    if (tenure.hasEnded) {
+      // A tenure also ends when the shard is rebuilt, and when this node is removed from it.
+      const isDeposed = node.roleOf(tenure.shard) === 'follower'
+      if (isDeposed && !this.#handedOver.has(tenure)) onLoss()
+    } else if (tenure.takesWrites && !this.#sparedUntil.has(tenure)) {
+      this.#sparedUntil.set(tenure, clock.monotonicMs() + ARRIVAL_MS)
+    }
   }
 
   /**
-   * Asks a voter that is connected and has the log.
+   * The fittest voter that is ready, of those whose handicap is below the given one.
    * @param lagMax the committed entries that it may lack
    */
-  async #readinessOf(shard: number, voter: number, lagMax: number): Promise<Readiness | undefined> {
-    const { node, isReachable, readinessOf } = this.#options
-    const { progress, commit } = node.status(shard)
-    const known = progress.get(voter)
-    const hasLog = known?.isActive === true && known.match + lagMax >= commit
-    return hasLog && isReachable(voter) ? await readinessOf(voter, shard) : undefined
-  }
-
-  /** The fittest voter that is ready, of those whose handicap is below the given one. */
   async #successor(shard: number, below: number, lagMax: number): Promise<number | undefined> {
-    const { nodeId, node } = this.#options
-    const { voters } = node.status(shard).configuration
+    const { nodeId, node, isReachable, readinessOf, electionTimeoutMs } = this.#options
+    const { commit, configuration } = node.status(shard)
+    const { voters } = configuration
     const others = voters.filter(voter => voter !== nodeId)
-    const answers = await Promise.all(others.map(voter => this.#readinessOf(shard, voter, lagMax)))
+    // A voter that hangs is not asked: there is no time to wait for its answer.
+    const ask = async (voter: number, waitMs: number): Promise<Readiness | undefined> => {
+      if (!isReachable(voter)) return undefined
+      const hasLog = await this.#reaches(shard, voter, commit - lagMax, waitMs)
+      const isActive = node.status(shard).progress.get(voter)?.isActive === true
+      return hasLog && isActive ? await readinessOf(voter, shard) : undefined
+    }
+    let answers = await Promise.all(others.map(voter => ask(voter, 0)))
+    if (!answers.some(answer => answer?.handicap === HANDICAP.none)) {
+      // Under load a far voter is always a little behind.
+      const waitMs = SUCCESSOR_WAIT * electionTimeoutMs
+      answers = await Promise.all(others.map((voter, i) => answers[i] ?? ask(voter, waitMs)))
+    }
     const handicaps = answers.map(answer => answer?.handicap ?? below)
     const least = Math.min(...handicaps)
     const fittest = least < below ? others.filter((_, i) => handicaps[i] === least) : []
@@ -167,11 +236,13 @@ export class Leadership {
     }
     const handle = shards[shard]
     const { tenure } = handle
+    if (tenure !== undefined) this.#handedOver.add(tenure)
     tenure?.beginHandOver()
     try {
       if (await drained(handle, drainMs, isInTime)) node.transferLeadership(shard, target)
       while (node.isLeader(shard) && isInTime()) await sleep(2)
     } finally {
+      if (tenure?.hasEnded === false) this.#handedOver.delete(tenure)
       tenure?.endHandOver()
     }
     while (node.leader(shard) !== target && isInTime()) await sleep(2)

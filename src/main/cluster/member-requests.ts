@@ -23,8 +23,10 @@
  *   members   a list of members (member-book.ts). Answer: the list of the node that is asked
  *   report    empty. Answer: the state of the node as JSON (NodeReport in node/overview.ts)
  *   trial     wire version 2. u8 part (0 disk, 1 worker, 2 bucket, 3 link), varint the node at the
- *             link's other end or 0. The node tries that part of its own. Answer: u8 0 if it
- *             abstains, 1 if it has failed, or 2 and varint the microseconds that it took
+ *             link's other end or 0. For the bucket, the failed work may follow: u8 bits (1 list
+ *             and delete, 2 read the own claim), and the text of a key to get, which may be empty.
+ *             The node tries that part of its own. Answer: u8 0 if it abstains, 1 if it has failed,
+ *             or 2 and varint the microseconds that it took
  *   ping      wire version 2. varint a node that gets no answer from the one that is asked, or 0.
  *             Answer: empty
  *

@@ -1,8 +1,9 @@
 /** Puts together the health of a node (health/health.ts), and lets it see the Raft messages. */
 
 import type { Logger } from '../base/logger.ts'
+import { BucketPart } from '../health/bucket-part.ts'
 import { Health } from '../health/health.ts'
-import { BucketPart, DiskPart, WorkersPart } from '../health/own-parts.ts'
+import { DiskPart, WorkersPart } from '../health/own-parts.ts'
 import { Pace } from '../health/part.ts'
 import type { DiskLog } from '../log/disk-log.ts'
 import type { IncomingRequest } from '../net/context.ts'
@@ -12,11 +13,10 @@ import { answersLeader, asksMember } from '../replication/beats.ts'
 import type { LocalShard } from '../shard/local-shard.ts'
 import type { WatchedIo } from '../threads/watched-io.ts'
 import type { KnownMembers, MemberList } from './member-book.ts'
-import { Witnesses } from './witnesses.ts'
+import { Witnesses, type WitnessesOptions } from './witnesses.ts'
 
-export interface NodeHealthOptions {
+export interface NodeHealthOptions extends WitnessesOptions {
   readonly clusterId: string
-  readonly nodeId: number
   readonly electionTimeoutMs: number
   readonly tickMs: number
   readonly disk: DiskLog
@@ -24,7 +24,6 @@ export interface NodeHealthOptions {
   readonly io: WatchedIo
   /** Undefined in a cluster of one. */
   readonly transport: PeerTransport | undefined
-  readonly book: KnownMembers
   readonly logger: Logger
   /** Whether this node writes tables to its disk now, which its followers do not. */
   readonly makesTables: () => boolean
@@ -42,7 +41,7 @@ export class NodeHealth extends Health {
   constructor(options: NodeHealthOptions) {
     const { clusterId, nodeId, transport, book, logger, onSick } = options
     const pace = new Pace(options.electionTimeoutMs, options.tickMs)
-    const others = transport && new Witnesses(nodeId, transport, book, pace)
+    const others = transport && new Witnesses(options, transport, pace)
     const workers = new WorkersPart(options.shards, pace)
     const disk = new DiskPart(
       options.disk,
@@ -50,7 +49,7 @@ export class NodeHealth extends Health {
       () => others !== undefined && !options.makesTables(),
     )
     // A node that is alone has nobody to compare with, and requests to the bucket cost money.
-    const bucket = others ? [new BucketPart(options.io, pace, `${clusterId}-${nodeId}`)] : []
+    const bucket = others ? [new BucketPart(options.io, pace, clusterId, nodeId)] : []
     super({ pace, parts: [disk, workers, ...bucket], others, logger, onSick })
     this.pace = pace
     this.workers = workers

@@ -2,32 +2,48 @@
 import type { Trouble } from '../../api.ts'
 import { ByteReader, ByteWriter } from '../../codec/bytes.ts'
 import { invalidRequest, MetastoreError } from '../../codec/errors.ts'
+import { clock } from '../../shared/clock.ts'
 import type { Testimony } from '../health/checkup.ts'
 import type { Health, Others } from '../health/health.ts'
 import type { Pace, Part } from '../health/part.ts'
 import type { IncomingRequest } from '../net/context.ts'
 import type { PeerTransport } from '../net/transport.ts'
+import type { FailedWork } from '../threads/watched-io.ts'
 import type { KnownMembers } from './member-book.ts'
 import { MEMBER_REQUEST } from './member-requests.ts'
+import { type Surroundings, WitnessChoice } from './witness-choice.ts'
 
 /** On the wire: the position in this list. */
 const PARTS: readonly Trouble['part'][] = ['disk', 'worker', 'bucket', 'link']
+/** On the wire: bits of the failed work. */
+const [TIDIES, LACKS_CLAIM] = [1, 2]
 const [ABSTAINS, FAILED, PASSED] = [0, 1, 2]
-const WITNESSES_MAX = 4
 /** In units of Pace. */
 const TIMEOUT = 2
+/** In units: rounds that are farther apart are about different troubles. */
+const TROUBLE_GAP = 30
+
+export interface WitnessesOptions {
+  readonly nodeId: number
+  readonly book: KnownMembers
+  /** The voters of all shards of which this node is one. */
+  readonly voters: () => readonly number[]
+  readonly rackOf: (member: number) => string | undefined
+}
 
 export class Witnesses implements Others {
-  readonly #nodeId: number
+  readonly #options: WitnessesOptions
   readonly #transport: PeerTransport
-  readonly #book: KnownMembers
   readonly #timeoutMs: number
+  readonly #troubleGapMs: number
+  /** With the time of the part's last round. */
+  readonly #choices = new WeakMap<Part, { choice: WitnessChoice; atMs: number }>()
 
-  constructor(nodeId: number, transport: PeerTransport, book: KnownMembers, pace: Pace) {
-    this.#nodeId = nodeId
+  constructor(options: WitnessesOptions, transport: PeerTransport, pace: Pace) {
+    this.#options = options
     this.#transport = transport
-    this.#book = book
     this.#timeoutMs = TIMEOUT * pace.unitMs
+    this.#troubleGapMs = TROUBLE_GAP * pace.unitMs
   }
 
   isReachable(member: number): boolean {
@@ -51,26 +67,36 @@ export class Witnesses implements Others {
     }
   }
 
-  async ask({ name, nodeId = 0 }: Part): Promise<Testimony> {
-    const payload = new ByteWriter(8).u8(PARTS.indexOf(name)).varint(nodeId).take()
-    const asked = this.#nearest(nodeId).map(member => this.#askOne(member, payload))
+  async ask(part: Part): Promise<Testimony> {
+    const { name, nodeId = 0, failed } = part
+    const request = new ByteWriter(8).u8(PARTS.indexOf(name)).varint(nodeId)
+    if (failed !== undefined) putFailedWork(request, failed)
+    const payload = request.take()
+    const choice = this.#choiceFor(part)
+    const asked = choice.choose(this.#surroundings(nodeId)).map(async member => {
+      const answer = await this.#askOne(member, payload)
+      if (typeof answer !== 'number') choice.noteFailure(member)
+      return answer
+    })
     const answers = (await Promise.all(asked)).filter(answer => answer !== 'abstains')
     return { asked: answers.length, passedMs: answers.filter(answer => answer !== undefined) }
   }
 
-  /** Neighbours in the circle of members share shards with this node, and so its load. */
-  #nearest(except: number): number[] {
-    const ids = this.#book.list.members.map(({ nodeId }) => nodeId)
-    const own = ids.indexOf(this.#nodeId)
-    const distanceOf = (member: number): number => {
-      const apart = Math.abs(ids.indexOf(member) - own)
-      return Math.min(apart, ids.length - apart)
-    }
-    return ids
-      .filter(member => member !== this.#nodeId && member !== except && this.isReachable(member))
+  #choiceFor(part: Part): WitnessChoice {
+    const [last, atMs] = [this.#choices.get(part), clock.monotonicMs()]
+    const isSameTrouble = last !== undefined && atMs - last.atMs < this.#troubleGapMs
+    const choice = isSameTrouble ? last.choice : new WitnessChoice(part.nodeId)
+    this.#choices.set(part, { choice, atMs })
+    return choice
+  }
+
+  #surroundings(except: number): Surroundings {
+    const { nodeId, book, voters, rackOf } = this.#options
+    const members = book.list.members.map(member => member.nodeId)
+    const able = members
+      .filter(member => member !== nodeId && member !== except && this.isReachable(member))
       .filter(member => (this.#transport.versionOf(member) ?? 0) >= 2)
-      .sort((a, b) => distanceOf(a) - distanceOf(b))
-      .slice(0, WITNESSES_MAX)
+    return { nodeId, members, able, voters: new Set(voters()), rackOf }
   }
 
   async #askOne(member: number, payload: Uint8Array): ReturnType<Health['testify']> {
@@ -99,7 +125,7 @@ export class Witnesses implements Others {
     if (name === undefined) throw invalidRequest('unknown part')
     // The other end may expect no answer from the peer, and so not notice the cut by itself.
     if (name === 'link') this.ping(nodeId, peer).catch(() => {})
-    const tookMs = await health.testify(name, nodeId, this.#timeoutMs)
+    const tookMs = await health.testify(name, nodeId, this.#timeoutMs, readFailedWork(reader))
     if (tookMs === 'abstains') return Uint8Array.of(ABSTAINS)
     if (tookMs === undefined) return Uint8Array.of(FAILED)
     return new ByteWriter(8)
@@ -107,4 +133,15 @@ export class Witnesses implements Others {
       .varint(Math.round(1000 * tookMs))
       .take()
   }
+}
+
+/** The end of a request `trial` of the bucket. Members before 0.5.0 neither send nor read it. */
+function putFailedWork(out: ByteWriter, { tidies, lacksClaim, key = '' }: FailedWork): void {
+  out.u8((tidies ? TIDIES : 0) | (lacksClaim ? LACKS_CLAIM : 0)).text(key)
+}
+
+function readFailedWork(reader: ByteReader): FailedWork {
+  if (reader.remaining === 0) return {}
+  const [bits, key] = [reader.u8(), reader.text() || undefined]
+  return { tidies: (bits & TIDIES) !== 0, lacksClaim: (bits & LACKS_CLAIM) !== 0, key }
 }

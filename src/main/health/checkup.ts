@@ -14,7 +14,7 @@
  *  3. A part becomes sick only while its real work gets nowhere.
  */
 import type { Trouble } from '../../api.ts'
-import type { Pace, Part } from './part.ts'
+import { type Pace, type Part, PROBATION, PROBATION_MAX, RELAPSE_WITHIN } from './part.ts'
 import { Attempts, OwnTrial } from './trial.ts'
 
 const FACTOR = 4
@@ -22,10 +22,6 @@ const LOST_ROUNDS = 3
 /** In units of Pace: how long rounds are lost before a part is sick, or pass before it recovers. */
 const SICK_AFTER = 1.5
 const RECOVERS_AFTER = 2
-/** In units: the probation. It doubles if the part is sick again within RELAPSE_WITHIN. */
-const PROBATION = 10
-const PROBATION_MAX = 40
-const RELAPSE_WITHIN = 60
 /** In units: the longest pause between rounds of a costly part that is slow for all members. */
 const PAUSE_MAX = 16
 
@@ -62,7 +58,7 @@ export class Checkup {
   #streak: { outcome: Outcome; rounds: number; sinceTick: number } | undefined
   /** Rounds in a row that have needed witnesses, and were not lost. */
   #slowRounds = 0
-  #probation = PROBATION
+  #probation: number = PROBATION
   #wellSinceTick = Number.NEGATIVE_INFINITY
   #isClosed = false
 
@@ -89,6 +85,7 @@ export class Checkup {
     const found = await this.#compare()
     if (this.#isClosed) return
     if (found === 'passed') this.#part.acquit?.()
+    if (found === 'shared') this.#part.share?.()
     const outcome = this.#counted(found)
     if (this.#streak?.outcome !== outcome) this.#streak = { outcome, rounds: 0, sinceTick }
     this.#streak.rounds++

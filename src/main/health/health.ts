@@ -4,9 +4,11 @@
  */
 import type { Trouble } from '../../api.ts'
 import type { Logger } from '../base/logger.ts'
+import type { FailedWork } from '../threads/watched-io.ts'
 import { Checkup, type CheckupOptions, type Testimony } from './checkup.ts'
 import { type LinkEnds, LinkPart } from './link-part.ts'
 import type { Pace, Part } from './part.ts'
+import { Silences } from './silences.ts'
 
 /**
  * How unfit a node is to lead. A sick node gives its shards only to members with a lower number,
@@ -33,6 +35,9 @@ const NO_WITNESSES: Testimony = { asked: 0, passedMs: [] }
 
 export class Health {
   handicap: number = HANDICAP.none
+  /** Whether a part is sick or recovers. A probation after silences is only a handicap. */
+  isUnwell = false
+  readonly silences: Silences
   readonly #options: HealthOptions
   readonly #checkupOptions: CheckupOptions
   readonly #own: readonly Checkup[]
@@ -48,11 +53,13 @@ export class Health {
       onChange: (checkup, before) => this.#onChange(checkup.trouble, before),
     }
     this.#own = options.parts.map(part => new Checkup(part, this.#checkupOptions))
+    this.silences = new Silences(options.pace, isOn => this.#onProbation(isOn))
   }
 
   /** Called with each tick of Raft. */
   tick(): void {
     if (this.#isClosed) return
+    this.silences.tick()
     for (const checkup of this.#own) checkup.tick()
     for (const { checkup } of this.#links.values()) checkup.tick()
   }
@@ -105,6 +112,7 @@ export class Health {
     name: Trouble['part'],
     nodeId: number,
     timeoutMs: number,
+    failed: FailedWork,
   ): Promise<number | undefined | 'abstains'> {
     const checkup =
       name === 'link'
@@ -113,11 +121,13 @@ export class Health {
     if (checkup === undefined || this.#isClosed) return 'abstains'
     // A link that is cut for several members speaks against its other end.
     const isSick = name !== 'link' && this.#own.some(({ trouble }) => trouble?.state === 'sick')
-    return isSick ? 'abstains' : await checkup.attempts.testify(timeoutMs)
+    return isSick ? 'abstains' : await checkup.attempts.testify(timeoutMs, failed)
   }
 
   close(): void {
     this.#isClosed = true
+    // Balancing must not give back the shards that this node hands over as it closes.
+    this.handicap = Math.max(this.handicap, HANDICAP.recovering)
     for (const checkup of this.#own) checkup.close()
     for (const { checkup } of this.#links.values()) checkup.close()
   }
@@ -126,7 +136,17 @@ export class Health {
     const each = this.troubles.map(({ part, state }) =>
       state === 'sick' ? HANDICAP[part] : state === 'recovering' ? HANDICAP.recovering : 0,
     )
-    this.handicap = Math.max(HANDICAP.none, ...each)
+    this.isUnwell = each.some(handicap => handicap > HANDICAP.none)
+    const least = this.silences.isOnProbation ? HANDICAP.recovering : HANDICAP.none
+    this.handicap = Math.max(least, ...each)
+  }
+
+  #onProbation(isOn: boolean): void {
+    const { logger } = this.#options
+    this.#updateHandicap()
+    if (isOn)
+      logger.warn({}, 'this node was paused or cut off again; it gets no shards for a while')
+    else logger.info({}, 'this node was not silent for a while, and gets its shards back')
   }
 
   #onChange(trouble: Trouble | undefined, before: Trouble | undefined): void {

@@ -1,14 +1,10 @@
-/** The disk, the workers and the way to the bucket, as parts that a checkup examines. */
-import { PROBE_PREFIX } from '../../codec/bucket/bucket-layout.ts'
+/** The disk and the workers, as parts that a checkup examines. */
 import type { DiskLog } from '../log/disk-log.ts'
 import type { LocalShard } from '../shard/local-shard.ts'
-import type { WatchedIo } from '../threads/watched-io.ts'
 import { type Pace, type Part, Stall } from './part.ts'
 
 /** A write to the log that takes longer may be slow, if the other members are far faster. */
 const CRAWL_MS = 25
-/** Some services allow one put a second to a key. */
-const SCRATCH_KEYS = 8
 
 export class DiskPart implements Part {
   readonly name = 'disk'
@@ -107,52 +103,5 @@ export class WorkersPart implements Part {
 
   symptom(): string {
     return 'a shard worker does not answer'
-  }
-}
-
-export class BucketPart implements Part {
-  readonly name = 'bucket'
-  readonly attempts = 3
-  readonly isInOrder = false
-  readonly isCostly = true
-  readonly #io: WatchedIo
-  readonly #pace: Pace
-  readonly #prefix: string
-  #count = 0
-
-  /** @param owner names this node among all that use the bucket */
-  constructor(io: WatchedIo, pace: Pace, owner: string) {
-    this.#io = io
-    this.#pace = pace
-    this.#prefix = `${PROBE_PREFIX}${owner}-`
-  }
-
-  look(): boolean {
-    return this.#io.worstMs >= this.#pace.unitMs
-  }
-
-  /** Puts and gets, since a node may be refused only one of them. */
-  async attempt(): Promise<void> {
-    const { unwatched } = this.#io
-    const key = `${this.#prefix}${this.#count++ % SCRATCH_KEYS}`
-    const put = unwatched.run({ type: 'overwrite', key, bytes: Uint8Array.of(0) })
-    // An object that stays is replaced by a later attempt, or deleted by the next probe.
-    put
-      .then(() => unwatched.run({ type: 'remove', keys: [key], priority: 'upkeep' }))
-      .catch(() => {})
-    await Promise.all([put, unwatched.run({ type: 'reach', makesDirectory: false })])
-  }
-
-  acquit(): void {
-    this.#io.forget()
-  }
-
-  /** An attempt also waits for an I/O thread that is at work. */
-  graceMs(): number {
-    return this.#pace.unitMs * (this.#io.busyThreads() > 0.5 ? 2 : 0.5)
-  }
-
-  symptom(): string {
-    return 'its requests to the bucket fail or take too long'
   }
 }

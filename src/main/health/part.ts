@@ -1,5 +1,6 @@
 /** A part of a node that a leader cannot do without, as checkup.ts examines it. */
 import type { Trouble } from '../../api.ts'
+import type { FailedWork } from '../threads/watched-io.ts'
 
 export interface Part {
   readonly name: Trouble['part']
@@ -11,17 +12,29 @@ export interface Part {
   readonly isInOrder: boolean
   /** Whether attempts take the place of real work, so that they must be rare while all are slow. */
   readonly isCostly?: boolean
+  /** For the bucket: the work that this node's attempts repeat, and those of its witnesses. */
+  readonly failed?: FailedWork
   /** Called in each tick, so it must be cheap. @returns whether work seems to get nowhere */
   look(): boolean
-  /** Does a small piece of the part's work. Rejects if that fails. */
-  attempt(): Promise<unknown>
+  /**
+   * Does a small piece of the part's work. Rejects if that fails.
+   * @param failed the failed work of the member for which this node is a witness
+   */
+  attempt(failed?: FailedWork): Promise<unknown>
   /** A round has shown that the part is well: earlier signs count no more. */
   acquit?(): void
+  /** A round has shown that the witnesses do no better. */
+  share?(): void
   /** An attempt that takes less time shows that the part is well, whatever other members need. */
   graceMs(): number
   /** The symptom, for people. */
   symptom(): string
 }
+
+/** In units of Pace: a probation. It doubles after a relapse, which is within RELAPSE_WITHIN. */
+export const PROBATION = 10
+export const PROBATION_MAX = 40
+export const RELAPSE_WITHIN = 60
 
 /** The times of all checkups. */
 export class Pace {

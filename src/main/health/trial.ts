@@ -1,5 +1,6 @@
 /** Tries a part: for this node's own checkup, or as a witness for that of another member. */
 import { clock, sleep } from '../../shared/clock.ts'
+import type { FailedWork } from '../threads/watched-io.ts'
 import type { Part } from './part.ts'
 
 /** Limits the attempts under way of a part that hangs. A witness leaves room for its own. */
@@ -24,14 +25,14 @@ export class Attempts {
   }
 
   /** Resolves with whether the attempt has succeeded. */
-  make(): Promise<boolean> {
+  make(failed?: FailedWork): Promise<boolean> {
     if (this.#underWay >= OWN_UNDER_WAY_MAX) return this.#newest
     this.#underWay++
     const ended = (isGood: boolean): boolean => {
       this.#underWay--
       return isGood
     }
-    this.#newest = this.part.attempt().then(
+    this.#newest = this.part.attempt(failed).then(
       () => ended(true),
       () => ended(false),
     )
@@ -42,11 +43,11 @@ export class Attempts {
    * A witness's trial, of which every attempt must succeed.
    * @returns its milliseconds; undefined if it has failed, or has not ended within `timeoutMs`
    */
-  async testify(timeoutMs: number): Promise<number | undefined> {
+  async testify(timeoutMs: number, failed: FailedWork): Promise<number | undefined> {
     const { attempts } = this.part
     if (this.#underWay + attempts > WITNESS_UNDER_WAY_MAX) return undefined
     const begunMs = clock.monotonicMs()
-    const all = Promise.all(Array.from({ length: attempts }, () => this.make()))
+    const all = Promise.all(Array.from({ length: attempts }, () => this.make(failed)))
     const isGood = await new Promise<boolean>(resolve => {
       const timer = clock.setTimeout(() => resolve(false), timeoutMs).unref()
       void all.then(outcomes => {

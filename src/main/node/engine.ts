@@ -90,7 +90,7 @@ export class Engine extends Instance<NodeWorld> {
       members: () => clusterNode.memberStatus().map(({ nodeId }) => nodeId),
       logger,
     })
-    const storage = { io: parts.io, tables, claim, dataFormat: () => dataFormat.current }
+    const storage = { io, tables, claim, dataFormat: () => dataFormat.current }
     const node = { nodeOptions: options, clusterFile, shards, disk, dataDir, storage, onFailure }
     const clusterNode: ClusterNode = await ClusterNode.open({ ...node, ...world.network })
     return new Engine({ ...parts, claim, disk, clusterNode, dataFormat, begunAt })
@@ -290,7 +290,8 @@ export class Engine extends Instance<NodeWorld> {
   async metrics(): Promise<Metrics> {
     const client = promClient()
     this.expectOpen()
-    const { calls, threads, clusterNode, disk, io } = this
+    const { calls, threads, clusterNode, disk } = this
+    const io = this.world.io.unwatched
     if (!(io instanceof IoPool)) throw new Error('nothing to measure')
     const tls = this.#parts.options.cluster?.tls
     const measured = { status: () => this.status(), calls, threads, clusterNode, disk, io, tls }

@@ -12,7 +12,6 @@ import type { Owner } from '../sharing/owner-calls.ts'
 import { Sharing } from '../sharing/sharing.ts'
 import { ObjectTransfers } from '../storage/object-transfers.ts'
 import type { IoRunner } from '../threads/io-pool.ts'
-import { WatchedIo } from '../threads/watched-io.ts'
 import {
   keepingAwake,
   type ShardThread,
@@ -28,8 +27,6 @@ export type Step = (work: () => unknown) => Promise<void>
 export interface InstanceParts<W extends World> {
   readonly options: CheckedOptions
   readonly world: W
-  /** Runs tasks in `world.io`. */
-  readonly io: WatchedIo
   readonly threads: ShardThreads
   /** Ends the instance. A part may call it before the instance exists. */
   readonly onFailure: (error: unknown) => void
@@ -54,8 +51,8 @@ export abstract class Instance<W extends World> {
   #closing: Promise<void> | undefined
 
   /** @param name what messages call it */
-  protected constructor(name: StoreKind, { options, world, io, threads }: InstanceParts<W>) {
-    const { cluster } = world
+  protected constructor(name: StoreKind, { options, world, threads }: InstanceParts<W>) {
+    const { cluster, io } = world
     this.#name = name
     this.options = options
     this.world = world
@@ -86,9 +83,8 @@ export abstract class Instance<W extends World> {
         : startWorkerThread(data, onFailure)
     const open = async (): Promise<T> => {
       const world = await opening
-      const { cluster, dataDir, workers } = world
-      const io = new WatchedIo(world.io)
-      const closers: (() => unknown)[] = [() => world.io.close()]
+      const { cluster, dataDir, io, workers } = world
+      const closers: (() => unknown)[] = [() => io.close()]
       const failures: unknown[] = []
       let instance: T | undefined
       const onFailure = (error: unknown): void => {
@@ -111,9 +107,7 @@ export abstract class Instance<W extends World> {
         )
         if (workers === undefined) threads.start()
         else workers.serve(threads)
-        instance = await build({ options, world, io, threads, onFailure }, close =>
-          closers.push(close),
-        )
+        instance = await build({ options, world, threads, onFailure }, close => closers.push(close))
         for (const failure of failures) instance.fail(failure)
         instance.expectOpen()
         await instance.start()

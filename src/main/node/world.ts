@@ -18,13 +18,15 @@ import type { DiskLogOptions } from '../log/disk-log.ts'
 import type { CheckedOptions } from '../options/options.ts'
 import type { ShardThreads } from '../shard/shard-threads.ts'
 import { IoPool, type IoRunner } from '../threads/io-pool.ts'
+import { WatchedIo } from '../threads/watched-io.ts'
 import type { StartWorker } from '../threads/worker-thread.ts'
 
 /** The world of a node or a read replica. */
 export interface World {
   readonly cluster: ClusterFile
   readonly dataDir: Pick<DataDir, 'path' | 'logDirectory' | 'cacheDirectory' | 'close'>
-  readonly io: Pick<IoPool, 'run' | 'close'>
+  /** The only way to the bucket. */
+  readonly io: WatchedIo
   /** Default: threads. */
   readonly workers?: SimulatedWorkers
 }
@@ -56,9 +58,10 @@ export async function openWorld<T>(
   find: (dataDir: DataDir, io: IoRunner) => Promise<T>,
 ): Promise<T & { dataDir: DataDir; io: World['io'] }> {
   const dataDir = await DataDir.open(options.dataDir)
-  const io = new IoPool(options.objectStore, options.ioThreads, options.repeatSlowRequests)
+  const pool = new IoPool(options.objectStore, options.ioThreads, options.repeatSlowRequests)
+  const io = new WatchedIo(pool)
   // The first read of a replica or a restored store fetches a table, which needs an I/O thread.
-  if ('replicaOf' in opener || opener.restore !== undefined) io.startThread()
+  if ('replicaOf' in opener || opener.restore !== undefined) pool.startThread()
   try {
     try {
       return { ...(await find(dataDir, io)), dataDir, io }
@@ -69,8 +72,8 @@ export async function openWorld<T>(
     const view = await prepareOpening(dataDir, io, options, opener)
     const found = await find(dataDir, view)
     // A read replica goes on reading the old cluster; a node has only data of its own from now on.
-    const own = 'replicaOf' in opener ? { run: view.run, close: () => io.close() } : io
-    return { ...found, dataDir, io: own }
+    if (!('replicaOf' in opener)) return { ...found, dataDir, io }
+    return { ...found, dataDir, io: new WatchedIo({ run: view.run, close: () => io.close() }) }
   } catch (error) {
     await io.close()
     dataDir.close()
@@ -91,5 +94,6 @@ export async function openNodeWorld(
   const world = await openWorld(options, { restore }, (dataDir, io) =>
     openCluster(options, dataDir, io, restore),
   )
-  return { ...world, claim: onLost => NodeClaim.take({ ...world, options, onLost }) }
+  const onMissing = (): void => world.io.noteMissingClaim()
+  return { ...world, claim: onLost => NodeClaim.take({ ...world, options, onLost, onMissing }) }
 }

@@ -216,4 +216,11 @@ export class RaftGroup {
       progress: role === 'leader' ? tracker.progress : new Map(),
     }
   }
+
+  /** Whether so many ticks without a message would begin an election, or depose this leader. */
+  timesOutWithin(ticks: number): boolean {
+    const { role, electionElapsed, electionTimeout, options, tracker } = this.#raft
+    if (role !== 'leader') return electionElapsed + ticks >= electionTimeout
+    return electionElapsed + ticks >= options.electionTicks && !tracker.isQuorumActive()
+  }
 }

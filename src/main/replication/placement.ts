@@ -90,12 +90,13 @@ export function nextVoters(
 /**
  * The next step of a group to other voters: new members come as learners, catch up, and take the
  * place of others in one joint change (Raft paper, section 6). Wait while a learner catches up.
+ * @param goal the entry that a learner must nearly have
  * @param matchOf the last entry that a member has; 0 when the leader does not hear of it
  */
 export function placementStep(
   configuration: ConfState,
   target: readonly number[],
-  lastIndex: number,
+  goal: number,
   matchOf: (member: number) => number,
 ): ConfigChange | 'wait' | 'done' {
   const { voters, votersOutgoing, learners, learnersNext } = configuration
@@ -105,7 +106,7 @@ export function placementStep(
   if (unknown.length > 0) return changeOf('learner', unknown, [])
   const isLate = missing.some(member => {
     const match = matchOf(member)
-    return match === 0 || match + LAG_ENTRIES_MAX < lastIndex
+    return match === 0 || match + LAG_ENTRIES_MAX < goal
   })
   if (isLate) return 'wait'
   const gone = [...voters, ...learners].filter(member => !target.includes(member))

@@ -25,8 +25,11 @@ import type { RemoteLocation } from './stores/store-location.ts'
 
 /** Tasks on single objects, names and sizes (object-tasks.ts). */
 interface ObjectTasks {
-  /** Tries one call, once, to see whether the bucket answers. May make a directory's root. */
-  reach(task: { makesDirectory: boolean }): null
+  /**
+   * Tries one get, once, to see whether the bucket answers: of the first byte of `key`, or of a
+   * missing object. May make a directory's root.
+   */
+  reach(task: { makesDirectory: boolean; key?: string }): null
   /** As probeBucket(). */
   probe(task: { owner: string }): null
   /** As recheckBucket(). */

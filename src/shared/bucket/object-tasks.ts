@@ -40,7 +40,9 @@ export async function runObjectTask(
     case 'reach':
       // Not head(): S3 does not say why it refuses one.
       await withRetry({ ...options, isRetryable: () => false }, signal =>
-        bucket.get(REACHED_KEY, { signal }),
+        task.key === undefined
+          ? bucket.get(REACHED_KEY, { signal })
+          : bucket.get(task.key, { offset: 0, length: 1, signal }),
       )
       return null
     case 'probe':

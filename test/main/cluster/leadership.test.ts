@@ -13,7 +13,8 @@ import {
 } from '../../../src/main/cluster/leadership.ts'
 import { HANDICAP } from '../../../src/main/health/health.ts'
 import { EMPTY_CONF_STATE } from '../../../src/main/raft/configuration.ts'
-import { nextTurn } from '../../../src/shared/clock.ts'
+import { clock, nextTurn, sleep } from '../../../src/shared/clock.ts'
+import { simulateClock } from '../../support/simulated-clock.ts'
 import { tenureOf } from '../shard/tenures.ts'
 
 const COMMIT = 10
@@ -23,8 +24,9 @@ function leadershipOf(
   ready: readonly number[],
   match: (member: number) => number = () => COMMIT,
   answers: Record<number, Partial<Readiness>> = {},
-): { leadership: Leadership; leaders: number[] } {
-  const leaders = Array<number>(6).fill(1)
+  shardCount = 6,
+): { leadership: Leadership; leaders: number[]; options: LeadershipOptions } {
+  const leaders = Array<number>(shardCount).fill(1)
   const configuration = { ...EMPTY_CONF_STATE, voters: [1, 2, 3] }
   const progress = {
     get: (member: number) => ({ isActive: true, match: match(member) }),
@@ -39,7 +41,7 @@ function leadershipOf(
       return leaders[number] === 1
     },
   }))
-  const leadership = new Leadership({
+  const options = {
     ...{ nodeId: 1, shards, electionTimeoutMs: 1000 },
     node: {
       status: () => ({ configuration, progress, commit: COMMIT }),
@@ -54,28 +56,57 @@ function leadershipOf(
     readinessOf: async (member: number) =>
       ready.includes(member) ? { isUsual: true, handicap: 0, ...answers[member] } : undefined,
     handicap: () => answers[1]?.handicap ?? 0,
-  } as unknown as LeadershipOptions)
-  return { leadership, leaders }
+  } as unknown as LeadershipOptions
+  return { leadership: new Leadership(options), leaders, options }
 }
 
-test('each call hands over one shard, to the voter that should lead it', async () => {
+test('one call hands over all shards, to the voters that should lead them', async () => {
   const { leadership, leaders } = leadershipOf([2, 3])
   await leadership.balance()
-  assert.deepEqual(leaders, [1, 2, 1, 1, 1, 1])
-  for (let call = 0; call < 5; call++) await leadership.balance()
   assert.deepEqual(leaders, [1, 2, 3, 1, 2, 3])
+})
+
+test('after a hand-over that fails, the other shards of that voter are not held up', async context => {
+  const run = simulateClock(context)
+  const { leadership, leaders, options } = leadershipOf([2, 3], undefined, {}, 90)
+  let tries = 0
+  options.node.transferLeadership = (shard, target) => {
+    if (target === 2) tries++
+    else leaders[shard] = target
+  }
+  await run(leadership.balance())
+  assert.deepEqual([tries, leaders.filter(leader => leader === 3).length], [8, 30])
+})
+
+test('a far voter gets shards under load: back, from a sick node, and from one that leaves', async context => {
+  const run = simulateClock(context)
+  const leadersAfter = async (act: (of: Leadership) => Promise<unknown>, lagMs = 80) => {
+    // Ten entries a millisecond.
+    const match = (): number => 10 * (clock.monotonicMs() - lagMs)
+    const answers = { 1: { handicap: HANDICAP.bucket } }
+    const { leadership, leaders, options } = leadershipOf([2], match, answers)
+    const { status } = options.node
+    options.node.status = shard => ({ ...status(shard), commit: 10 * clock.monotonicMs() })
+    await run(act(leadership))
+    leadership.close()
+    return leaders.join('')
+  }
+  assert.equal(await leadersAfter(one => one.balance()), '121121')
+  assert.equal(await leadersAfter(one => one.balance(), 400), '111111', 'writes would pause long')
+  assert.equal(await leadersAfter(one => one.leave()), '222222')
+  assert.equal(await leadersAfter(one => Promise.race([one.giveUp(), sleep(200)])), '222222')
 })
 
 test('a voter that has still to replay its log gets nothing; the others get their shards', async () => {
   const { leadership, leaders } = leadershipOf([3])
-  for (let call = 0; call < 6; call++) await leadership.balance()
+  await leadership.balance()
   assert.deepEqual(leaders, [1, 1, 3, 1, 1, 3])
 })
 
 test('a voter that lacks entries gets nothing', async () => {
   const { leadership, leaders } = leadershipOf([2, 3], voter => COMMIT - (voter === 2 ? 1 : 0))
   await leadership.balance()
-  assert.deepEqual(leaders, [1, 1, 3, 1, 1, 1])
+  assert.deepEqual(leaders, [1, 1, 3, 1, 1, 3])
 })
 
 test('a voter that recovers, or that would hand the shard on, gets nothing', async () => {

@@ -4,7 +4,7 @@
  * Method: nodes over disks in memory; the test carries the messages and makes the ticks.
  */
 import assert from 'node:assert/strict'
-import { test } from 'node:test'
+import { type TestContext, test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { setBatchShard } from '../../../src/codec/row-batch.ts'
 import { uuidBytes } from '../../../src/codec/uuid.ts'
@@ -16,6 +16,7 @@ import { type Message, message } from '../../../src/main/raft/message.ts'
 import { GroupLog } from '../../../src/main/replication/group-log.ts'
 import { GroupReads } from '../../../src/main/replication/group-reads.ts'
 import { type GroupOwner, RaftNode } from '../../../src/main/replication/raft-node.ts'
+import { clock } from '../../../src/shared/clock.ts'
 import { FakeDisk } from '../../support/fake-disk.ts'
 import { batch, SHARD_UUID } from './fake-shard.ts'
 import { manifestOf } from './replica-fixture.ts'
@@ -67,7 +68,7 @@ class Node implements AsyncDisposable {
       ...{ nodeId: 1, disk, logs: [this.log] },
       ...{ tickMs: TICK_MS, electionTicks: 10, hasLeases: false, shards: [SHARD_UUID] },
       logger: { ...SILENT, error: (_, told) => this.errors.push(told) },
-      health: { tick: () => void this.#ticks++, handicap: 0 },
+      health: { tick: () => void this.#ticks++, isUnwell: false },
       random: () => 0,
       others: () => [],
       now: () => performance.now(),
@@ -138,6 +139,55 @@ test('a quiet leader without other members gets no ticks, and goes on when it ha
     changes: [{ operation: 'learner', member: 2 }],
   })
   await one.until(() => one.sent.some(({ type, to }) => type === 'heartbeat' && to === 2))
+})
+
+/** A voter of three. @returns a function that makes a tick, so many intervals after the last */
+async function tickedByHand(context: TestContext): Promise<[Node, (intervals: number) => void]> {
+  let [nowMs, onTimer] = [0, nothing]
+  context.mock.method(performance, 'now', () => nowMs)
+  context.mock.method(clock, 'setInterval', (run: () => void) => {
+    onTimer = run
+    return setTimeout(nothing)
+  })
+  const one = await Node.start([1, 2, 3])
+  context.after(() => one.node.close())
+  const tick = (intervals: number): void => {
+    nowMs += intervals * TICK_MS
+    onTimer()
+  }
+  return [one, tick]
+}
+
+test('after a stall, a follower reads its messages before it stands for election', async context => {
+  const [one, tick] = await tickedByHand(context)
+  const stands = (): boolean => one.sent.some(({ type }) => type === 'preVote')
+  for (let stall = 0; stall < 2; stall++) {
+    one.node.receiveAll([{ group: GROUP, message: message('heartbeat', 1, { from: 2, term: 1 }) }])
+    for (let i = 0; i < 9; i++) tick(1)
+    tick(100)
+    assert.equal(stands(), false)
+  }
+  tick(100)
+  assert.equal(stands(), true, 'a node whose ticks are all late must still replace a dead leader')
+})
+
+test('after a stall, a leader reads its answers before it steps down', async context => {
+  const [one, tick] = await tickedByHand(context)
+  const receive = (type: Message['type']): void =>
+    one.node.receiveAll([{ group: GROUP, message: message(type, 1, { from: 2, term: 1 }) }])
+  while (one.sent.every(({ type }) => type !== 'preVote')) tick(1)
+  await one.until(() => {
+    if (!one.node.isLeader(GROUP))
+      receive(one.node.term(GROUP) ? 'voteResponse' : 'preVoteResponse')
+    return one.node.isLeader(GROUP)
+  })
+  for (let i = 0; i < 9; i++) tick(1)
+  tick(100)
+  receive('heartbeatResponse')
+  for (let i = 0; i < 10; i++) tick(1)
+  assert.equal(one.node.isLeader(GROUP), true)
+  tick(1)
+  assert.equal(one.node.isLeader(GROUP), false)
 })
 
 test('a node that does not know the members of its group gives no vote', async () => {

@@ -8,8 +8,10 @@
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import { PROBE_PREFIX } from '../../../src/codec/bucket/bucket-layout.ts'
+import { MetastoreError } from '../../../src/codec/errors.ts'
 import type { Trouble } from '../../../src/index.ts'
 import type { Engine } from '../../../src/main/node/engine.ts'
+import type { IoTask } from '../../../src/shared/bucket/io-tasks.ts'
 import { FAIR_BUCKET } from './bucket.ts'
 import { begun } from './fault-play.ts'
 import type { NodeSettings } from './settings.ts'
@@ -242,6 +244,139 @@ test('a bucket that is slow for all members gets few trials, and moves nothing',
     for (const node of nodes) node.bucket.weather = { ...FAIR_BUCKET }
     await begun(scene.stage)
   }))
+
+interface Refusal {
+  readonly method: 'get' | 'list' | 'delete'
+  readonly prefix: string
+  /** Work that meets the refusal. */
+  readonly task: IoTask
+}
+
+const OBJECT = { key: 'object/a', offset: 0, length: 1, inParts: false }
+const REFUSALS: Record<string, Refusal> = {
+  'get the objects of callers': {
+    ...{ method: 'get', prefix: 'object/' },
+    task: { type: 'getCallerObject', ...OBJECT },
+  },
+  'get them for upkeep': {
+    ...{ method: 'get', prefix: 'object/' },
+    task: { type: 'getCallerObject', ...OBJECT, priority: 'upkeep' },
+  },
+  list: { method: 'list', prefix: '', task: { type: 'list', prefix: 'object/' } },
+  delete: { method: 'delete', prefix: '', task: { type: 'deleteObjects', keys: ['object/b'] } },
+}
+
+/** @returns a function that ends the refusal */
+function refuse({ bucket }: SimNode, { method, prefix }: Refusal): () => void {
+  const allowed = bucket[method].bind(bucket) as (...call: unknown[]) => Promise<unknown>
+  const refusal = new MetastoreError('UNAVAILABLE', '403', { details: { isRefusal: true } })
+  const refusing = (keys: unknown, ...rest: unknown[]): Promise<unknown> =>
+    String(keys).startsWith(prefix) ? Promise.reject(refusal) : allowed(keys, ...rest)
+  Object.assign(bucket, { [method]: refusing })
+  return () => void Object.assign(bucket, { [method]: allowed })
+}
+
+for (const [what, refusal] of Object.entries(REFUSALS)) {
+  test(`a member that may not ${what} is sick, unless none may`, () =>
+    Scene.play(async scene => {
+      const { nodes, calm } = scene.stage
+      const work = async (timeouts: number): Promise<void> => {
+        for (let i = 0; i < timeouts; i++) {
+          await assert.rejects(scene.ask(1, engine => engine.io.run(refusal.task)))
+          await scene.stage.pass(TIMEOUT_MS)
+        }
+      }
+      const terms = calm.terms()
+      const [end, ...othersEnd] = nodes.map(node => refuse(node, refusal))
+      await work(12)
+      assert.deepEqual([scene.troublesOf(1), calm.terms()], [['bucket shared'], terms])
+      // The trouble is forgotten when no work meets it any more.
+      await scene.stage.pass(30 * TIMEOUT_MS)
+      assert.deepEqual(scene.troublesOf(1), [])
+      for (const end of othersEnd) end()
+      await work(5)
+      await scene.stage.pass(10 * TIMEOUT_MS)
+      assert.deepEqual([scene.troublesOf(1), scene.leaders], [['bucket sick'], [2, 2, 3]])
+      end()
+      await begun(scene.stage)
+    }))
+}
+
+test('neighbours that lose the bucket together all find out that others do better', () =>
+  Scene.play(
+    async scene => {
+      const host = scene.stage.nodes.slice(0, 5)
+      for (const node of host) node.bucket.weather = { ...FAIR_BUCKET, failedPercent: 100 }
+      for (const { id } of host) {
+        await scene.ask(id, async engine => {
+          // It fails in the end, as it should.
+          engine.io.run({ type: 'read', key: 'a' }).catch(() => {})
+        })
+      }
+      await scene.stage.pass(12 * TIMEOUT_MS)
+      for (const { id } of host) assert.deepEqual(scene.troublesOf(id), ['bucket sick'], `${id}`)
+      for (const node of host) node.bucket.weather = { ...FAIR_BUCKET }
+      await begun(scene.stage)
+    },
+    { nodes: 7, shards: 1 },
+  ))
+
+test('a member that pauses again and again gets no shard until that has ended', () =>
+  Scene.play(async scene => {
+    const { nodes, pass } = scene.stage
+    const hasItBack: boolean[] = []
+    for (let pause = 0; pause < 5; pause++) {
+      nodes[0].host.pause()
+      await pass(4 * TIMEOUT_MS)
+      nodes[0].host.goOn()
+      await pass(7 * TIMEOUT_MS)
+      hasItBack.push(scene.leaders[0] === 1)
+    }
+    assert.deepEqual(hasItBack, [true, false, false, false, false])
+    await pass(8 * TIMEOUT_MS)
+    assert.deepEqual(scene.leaders, [1, 2, 3])
+  }))
+
+test('a member that is cut off again and again waits longer each time', () =>
+  Scene.play(async scene => {
+    const { network, pass } = scene.stage
+    const links = [2, 3].flatMap(other => [
+      { from: 1, to: other },
+      { from: other, to: 1 },
+    ])
+    const tens: number[] = []
+    for (let cut = 0; cut < 3; cut++) {
+      network.cut(links, 'lose')
+      await pass(3 * TIMEOUT_MS)
+      network.mendAll()
+      let timeouts = 3
+      for (; scene.leaders[0] !== 1 && timeouts < 60; timeouts++) await pass(TIMEOUT_MS)
+      tens.push(Math.floor(timeouts / 10))
+    }
+    assert.deepEqual(tens, [0, 1, 2])
+  }))
+
+test('a member that restarts, or hands over, gets all its shards back at the next look', () =>
+  Scene.play(
+    async scene => {
+      const { nodes, queue, calm, pass } = scene.stage
+      const led = (): number =>
+        Array.from({ length: 12 }).filter((_, shard) => calm.leaderOf(shard)?.node.id === 1).length
+      for (let restart = 0; restart < 3; restart++) {
+        nodes[0].stop('process', 'the test')
+        await pass(3 * TIMEOUT_MS)
+        queue.after(0, () => nodes[0].start())
+        await pass(6 * TIMEOUT_MS)
+        assert.equal(led(), 4)
+      }
+      for (let move = 0; move < 3; move++) {
+        await scene.ask(1, engine => engine.transferLeadership(0, 2))
+        await pass(5 * TIMEOUT_MS)
+        assert.equal(led(), 4)
+      }
+    },
+    { shards: 12 },
+  ))
 
 test('a disk that is a little slow moves nothing, and does not slow commits', () =>
   Scene.play(async scene => {

@@ -10,6 +10,7 @@ import type { KnownMembers } from '../../../src/main/cluster/member-book.ts'
 import type { LogFiles } from '../../../src/main/log/log-files.ts'
 import type { NodeWorld } from '../../../src/main/node/world.ts'
 import type { ShardThreads } from '../../../src/main/shard/shard-threads.ts'
+import { WatchedIo } from '../../../src/main/threads/watched-io.ts'
 import type { StartWorker } from '../../../src/main/threads/worker-thread.ts'
 import type { IoResults, IoTask } from '../../../src/shared/bucket/io-tasks.ts'
 import type { ObjectStore } from '../../../src/shared/bucket/object-store.ts'
@@ -146,11 +147,11 @@ function ioOf(bucket: ObjectStore): NodeWorld['io'] {
     close = () => reject(new MetastoreError('CLOSED', 'the metastore is closed'))
   })
   closed.catch(() => {})
-  return {
+  return new WatchedIo({
     run: async <T extends IoTask>(task: T) => {
       const result = runIoTask(task, context) as Promise<IoResults[T['type']]>
       return await Promise.race([result, closed])
     },
     close: async () => close(),
-  }
+  })
 }
