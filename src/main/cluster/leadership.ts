@@ -39,6 +39,8 @@ export interface Readiness {
   readonly isUsual: boolean
   /** One of HANDICAP. */
   readonly handicap: number
+  /** See Metastore.replicaNoteOf(). */
+  readonly note?: Uint8Array
 }
 
 export interface LeadershipOptions {
