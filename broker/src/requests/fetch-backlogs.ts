@@ -35,7 +35,12 @@ export async function loadBacklogs(
   room: RequestRoom | undefined,
 ): Promise<Map<Reading, Backlog>> {
   const behind = readings.filter(isBehindTail).slice(0, LOOKUPS_MAX)
-  if (behind.length === 0) return new Map()
+  const reader = (source ?? logs).backlogs
+  const lacksTail = source !== undefined || readings.some(({ followed }) => followed !== undefined)
+  if (behind.length === 0) {
+    if (lacksTail) reader.expectNewRecords()
+    return new Map()
+  }
   const found = takeColumns(behind.length)
   const partitions = behind.map(({ log }) => log.handle)
   const offsets = behind.map(({ wanted }) => wanted.fetchOffset)
@@ -66,9 +71,11 @@ export async function loadBacklogs(
   }
   if (found.capacity === SPARE_ROWS) spareColumns = found
   const all = [...wishes.values()]
-  const bytesMax = room === undefined ? sizeBytesMax : await reserve(room, all, sizeBytesMax)
+  const isNew = all.every(({ log, extent }) => isNearEnd(log, extent))
+  if (lacksTail && isNew) reader.expectNewRecords()
+  const bytesMax = room === undefined ? sizeBytesMax : await reserve(room, all, sizeBytesMax, isNew)
   const waitMs = isFollowed ? Math.min(patienceMs, STALL_MS) : patienceMs
-  const backlogs = await (source ?? logs).backlogs.load(all, bytesMax, waitMs)
+  const backlogs = await reader.load(all, bytesMax, waitMs)
   return new Map(Array.from(wishes.keys(), (reading, i) => [reading, backlogs[i]]))
 }
 
@@ -77,12 +84,12 @@ async function reserve(
   room: RequestRoom,
   wishes: readonly Wish[],
   sizeBytesMax: number,
+  isNew: boolean,
 ): Promise<number> {
   const firstBytes = wishes.reduce((sum, { extent }) => sum + extent.sizeBytes, 0)
   const wantedBytes = wishes.reduce((sum, wish) => sum + wish.sizeBytesMax, 0)
   const answerBytes = Math.max(0, Math.min(wantedBytes, sizeBytesMax))
   const newBytes = Math.min(NEW_EXTENTS * firstBytes, answerBytes)
-  const isNew = wishes.every(({ log, extent }) => isNearEnd(log, extent))
   if (isNew && room.passBacklogs(firstBytes + newBytes)) return newBytes
   await room.reserveBacklog(Math.min(firstBytes + answerBytes, LOAD_BYTES_MAX))
   return Math.min(sizeBytesMax, room.recordBytesMax)

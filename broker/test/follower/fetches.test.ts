@@ -209,6 +209,7 @@ test('a new record passes a backlog at a follower', TIMEOUT, async () => {
   const key = kit.bucket.callsOf({ method: 'put', key: RECORD_OBJECTS }).at(-1)?.keys[0]
   const isOld = (other: string): boolean => other.startsWith(RECORD_OBJECTS) && other !== key
   using held = kit.bucket.hold({ method: 'get', key: isOld })
+  await fetchAt(follower, 'b', 'new', 1)
   const backlog = fetchAt(follower, 'b', 'old')
   await held.reached()
   // No get of the backlog ends before the record has come.

@@ -6,6 +6,7 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import type { Metastore, Priority } from 'waymark'
+import { mockClock } from '../../../test/support/mock-clock.ts'
 import { until } from '../../../test/support/until.ts'
 import { ReadPlaces, type Turn } from '../../src/log/read/read-places.ts'
 import { Allowance, type Rank } from '../../src/log/read/read-rank.ts'
@@ -88,16 +89,16 @@ test('new records and first extents pass the backlog of another fetch', TIMEOUT,
 function heldPlaces() {
   const places = new ReadPlaces()
   const begun: { rank: Rank; priority: Priority; end(): void }[] = []
-  const run = (rank: Rank, count: number): void => {
+  const run = (rank: Rank, count: number, sizeBytes = MIB): void => {
     for (let i = 0; i < count; i++) {
-      const turn: Turn = { rank, sizeBytes: MIB }
+      const turn: Turn = { rank, sizeBytes }
       void places.run(
         turn,
         priority => new Promise<void>(end => begun.push({ rank, priority, end })),
       )
     }
   }
-  return { begun, run }
+  return { places, begun, run }
 }
 
 test('backlogs keep a quarter of the places beside any number of new records', () => {
@@ -123,6 +124,28 @@ test('first extents let each ninth place go to a later one', async () => {
     'fffffffflffffffffl',
   )
   assert.equal(begun.filter(({ priority }) => priority === 'read').length, 2)
+})
+
+test('beside consumers of new records a backlog starts slowly, and leaves a quarter', async t => {
+  mockClock(t)
+  const { places, begun, run } = heldPlaces()
+  const tripsOf = async (count: number): Promise<number[]> => {
+    run('later', count, 100)
+    const trips: number[] = []
+    while (begun.length > 0) {
+      trips.push(begun.length)
+      for (const { end } of begun.splice(0)) end()
+      await nextTurn()
+    }
+    return trips
+  }
+  places.window.expectNewRecords()
+  assert.deepEqual(await tripsOf(300), [1, 8, 64, 96, 96, 35])
+  assert.deepEqual(await tripsOf(100), [96, 4])
+  t.mock.timers.tick(3000)
+  assert.deepEqual(await tripsOf(9), [1, 8])
+  t.mock.timers.tick(3000)
+  assert.deepEqual(await tripsOf(200), [128, 72])
 })
 
 test('a wide fetch fills no urgent rank', () => {

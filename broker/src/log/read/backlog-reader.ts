@@ -119,6 +119,11 @@ export class BacklogReader {
     return backlogs
   }
 
+  /** A consumer is at the end of logs whose new records come from the bucket. */
+  expectNewRecords(): void {
+    this.#pieces.expectNewRecords()
+  }
+
   /** Call it once, after read() of the backlogs: it ends their use of pieces. Never rejects. */
   async readAhead(served: readonly Backlog[]): Promise<void> {
     this.#done(served)

@@ -130,6 +130,11 @@ export class PieceCache {
     return piece
   }
 
+  /** See backlog-window.ts. */
+  expectNewRecords(): void {
+    this.#places.window.expectNewRecords()
+  }
+
   /** A more urgent reader waits for the piece too. */
   raise(piece: Piece, rank: Rank): void {
     this.#places.raise(piece.turn, rank)

@@ -9,9 +9,11 @@
  *  3. First extents pass later ones, but only so many in a row. Each rank keeps its order.
  *  4. No read ahead is asked for while three quarters of the places are spoken for.
  *  5. Upkeep takes no place, and waits while consumers want all.
+ *  6. While new records are expected, later extents keep within their window (backlog-window.ts).
  */
 import type { Priority } from 'waymark'
 import { placesOfRead } from 'waymark/internal'
+import { BacklogWindow } from './backlog-window.ts'
 import { isBefore, type Rank } from './read-rank.ts'
 
 const PLACES = 16
@@ -30,6 +32,7 @@ export interface Turn {
 type Begin = (priority: Priority) => void
 
 export class ReadPlaces {
+  readonly window: BacklogWindow = new BacklogWindow(PLACES_AHEAD)
   /** The places of the reads that run. */
   readonly #taken: Record<Rank, number> = { new: 0, first: 0, later: 0 }
   /** The places of the reads that run or wait. */
@@ -51,13 +54,16 @@ export class ReadPlaces {
   /** Calls `read` at once if there is room. */
   async run<T>(turn: Turn, read: (priority: Priority) => Promise<T>): Promise<T> {
     const places = placesOfRead(turn.sizeBytes)
+    if (this.#taken.first + this.#taken.later === 0) this.window.narrowIfIdle()
     this.#wanted += places
-    const priority = this.#hasRoom(turn.rank)
-      ? this.#take(turn)
-      : await new Promise<Priority>(begin => this.#waiting[turn.rank].set(turn, begin))
+    const priority =
+      this.#waiting[turn.rank].size === 0 && this.#hasRoom(turn.rank)
+        ? this.#take(turn)
+        : await new Promise<Priority>(begin => this.#waiting[turn.rank].set(turn, begin))
     try {
       return await read(priority)
     } finally {
+      if (turn.rank !== 'new') this.window.widen(places)
       this.#wanted -= places
       this.#taken[turn.rank] -= places
       this.#beginWaiting()
@@ -90,6 +96,7 @@ export class ReadPlaces {
   #hasRoom(rank: Rank): boolean {
     const taken = this.#taken
     if (rank === 'new') return taken.new < PLACES
+    if (rank === 'later' && taken.later >= this.window.places) return false
     return taken.first + taken.later < Math.max(PLACES - taken.new, BACKLOG_PLACES_MIN)
   }
 
@@ -102,10 +109,13 @@ export class ReadPlaces {
   #beginWaiting(): void {
     const waiting = this.#waiting
     while (waiting.new.size > 0 && this.#hasRoom('new')) this.#beginOldest('new')
-    while (waiting.first.size + waiting.later.size > 0 && this.#hasRoom('later')) {
-      const isFirst = waiting.first.size > 0 && this.#passes < PASSES_MAX
-      this.#beginOldest(isFirst || waiting.later.size === 0 ? 'first' : 'later')
-      this.#passes = isFirst && waiting.later.size > 0 ? this.#passes + 1 : 0
+    for (;;) {
+      const hasLater = waiting.later.size > 0 && this.#hasRoom('later')
+      const hasFirst = waiting.first.size > 0 && this.#hasRoom('first')
+      if (!hasFirst && !hasLater) break
+      const isFirst = hasFirst && (!hasLater || this.#passes < PASSES_MAX)
+      this.#beginOldest(isFirst ? 'first' : 'later')
+      this.#passes = isFirst && hasLater ? this.#passes + 1 : 0
     }
     if (this.#waitingLast.length > 0 && this.#wanted < PLACES) this.#wakeLast()
   }
