@@ -11,15 +11,17 @@
  * a bit with a failed one stay with their leader too.
  */
 import { type Metastore, MetastoreError } from 'waymark'
-import { clock, type Timer, xxh32 } from 'waymark/internal'
+import { clock, sleep, type Timer, xxh32 } from 'waymark/internal'
 
+/** The leader asks a voter for its note at most once in this time. */
+export const NOTE_KEPT_MS = 500
 const NOTE_VERSION = 1
 const NOTE_BITS = 2048
 const RETRY_MS = 1000
 const NOTED_MS_MIN = 5000
 const NOTED_MS_MAX = 60_000
-/** A leader that reads notes has long seen one of this age. */
-const HEARD_MS = 2000
+/** Failed fetches that follow each other for so long, without such a pause, are a loop. */
+const LOOP_MS = 2000
 
 /** Where a consumer could not be served. */
 export interface Position {
@@ -33,7 +35,7 @@ interface Failure {
   readonly position: Position
   /** The time of the partition's last failed fetch. */
   readonly at: number
-  /** The time of its first one, or of the last that got the true error. */
+  /** The time of the first one after a pause, or of the last that got the true error. */
   readonly toldAt: number
 }
 
@@ -65,6 +67,7 @@ export class FailedReads {
   readonly #notes = new Map<number, Uint8Array>()
   /** It runs, or its retry does, while there are failures. */
   #timer: Timer | undefined
+  #notedAt = Number.NEGATIVE_INFINITY
   #isClosed = false
 
   /** @param canRead tries a read again, and never rejects */
@@ -86,14 +89,24 @@ export class FailedReads {
     const [key, at] = [keyOf(position), clock.monotonicMs()]
     if (this.#failures.size === 0) this.#retryLater()
     const known = this.#failures.get(key)
-    const isDue = known !== undefined && at >= known.toldAt + HEARD_MS
-    this.#failures.set(key, {
-      position,
-      at,
-      toldAt: known === undefined || isDue ? at : known.toldAt,
-    })
-    if (known === undefined) this.#publish(position.shard, this.#mark(position))
+    const isLoop = known !== undefined && at < known.at + LOOP_MS
+    const isDue = isLoop && at >= known.toldAt + LOOP_MS
+    this.#failures.set(key, { position, at, toldAt: isLoop && !isDue ? known.toldAt : at })
+    if (known === undefined) {
+      this.#publish(position.shard, this.#mark(position))
+      this.#notedAt = at
+    }
     return isDue
+  }
+
+  has(partition: Partition): boolean {
+    return this.#failures.has(keyOf(partition))
+  }
+
+  /** Resolves when no leader goes by an older note, and would send a consumer straight back. */
+  async heard(): Promise<void> {
+    const waitMs = this.#notedAt + NOTE_KEPT_MS - clock.monotonicMs()
+    if (waitMs > 0 && !this.#isClosed) await sleep(waitMs)
   }
 
   close(): void {

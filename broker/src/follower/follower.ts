@@ -18,12 +18,10 @@
  */
 import { MetastoreError } from 'waymark'
 import { clock } from 'waymark/internal'
-import { FailedReads, isNoted, type Position } from './failed-reads.ts'
+import { FailedReads, isNoted, NOTE_KEPT_MS, type Position } from './failed-reads.ts'
 import { FollowedShard, type FollowerParts, notFollowing } from './followed-shard.ts'
 import { inTime } from './in-time.ts'
 
-/** The leader asks a voter at most once in this time whether it keeps up. */
-const ANSWER_KEPT_MS = 500
 const CLOSING = 'the broker closes'
 
 interface Answer {
@@ -76,7 +74,7 @@ export class Follower {
     const known = this.#answers.get(key)
     if (known !== undefined && clock.monotonicMs() < known.keptUntil) return known.note
     const note = this.#ask(shard, voter).finally(() => {
-      answer.keptUntil = clock.monotonicMs() + ANSWER_KEPT_MS
+      answer.keptUntil = clock.monotonicMs() + NOTE_KEPT_MS
     })
     const answer: Answer = { note, keptUntil: Number.POSITIVE_INFINITY }
     this.#answers.set(key, answer)

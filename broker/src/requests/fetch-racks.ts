@@ -93,6 +93,7 @@ export async function leaveDoubtsToLeaders(
     if (logs.get(followed)?.push(log) === undefined) logs.set(followed, [log])
   }
   await Promise.all(Array.from(logs, ([shard, own]) => shard.confirm(own)))
+  let hasFailed = false
   for (const reading of readings) {
     const { followed, errorCode } = reading
     if (followed === undefined) continue
@@ -102,10 +103,12 @@ export async function leaveDoubtsToLeaders(
       errorCode === ERROR.KAFKA_STORAGE_ERROR ||
       errorCode === ERROR.NOT_LEADER_OR_FOLLOWER
     ) {
+      hasFailed = true
       if (follower.failures.add(positionOf(reading, followed.shard))) continue
     } else if (errorCode !== ERROR.OFFSET_OUT_OF_RANGE) continue
     reading.errorCode = ERROR.NOT_LEADER_OR_FOLLOWER
   }
+  if (hasFailed) await follower.failures.heard()
 }
 
 function isBeyondEnd(
@@ -120,6 +123,7 @@ function isBeyondEnd(
 /**
  * kafkajs asks a follower that has refused it again and again, for minutes. It does go to a broker
  * that an answer prefers, so every second refusal on a connection names another replica instead.
+ * After a failed read the first one does, since a second attempt may stall again.
  */
 export function sendBack(
   broker: BrokerContext,
@@ -134,7 +138,12 @@ export function sendBack(
       .map(outcome => ({ topic: broker.topics.get(topic), outcome })),
   )
   if (refused.length === 0) return
-  if (!refusedOnce.delete(connection)) return void refusedOnce.add(connection)
+  const hasFailed = refused.some(
+    ({ topic, outcome }) =>
+      topic &&
+      broker.follower?.failures.has({ topicId: topic.topicId, partition: outcome.partitionIndex }),
+  )
+  if (!refusedOnce.delete(connection) && !hasFailed) return void refusedOnce.add(connection)
   const { store, nodeId } = broker
   const replicas = new Replicas(broker)
   const others = brokersOf(broker, client.listener).filter(other => other.nodeId !== nodeId)

@@ -70,9 +70,11 @@ test('consumers that keep coming get the true error now and then, until close()'
   const told: boolean[] = []
   for (let i = 0; i < 5; i++, await pass(1)) told.push(failures.add(at(0)))
   assert.deepEqual(told, [false, false, true, false, true])
+  await pass(2)
+  assert.equal(failures.add(at(0)), false, 'fetches that stall are no loop')
   failures.close()
   await pass(5)
-  assert.equal(state.retried.length, 5)
+  assert.equal(state.retried.length, 7)
 })
 
 test('a read that stalls is given up', async t => {

@@ -17,7 +17,7 @@ import {
   startCluster,
   until,
 } from '../support/kit.ts'
-import { withClient } from '../support/wire-client.ts'
+import { type WireClient, withClient } from '../support/wire-client.ts'
 import { zoneBytesOf } from './zone-bytes.ts'
 
 const RACKS = ['a', 'b', 'c']
@@ -161,6 +161,18 @@ async function servedByLeader(topic: string): Promise<Fetched> {
   return answer as Fetched
 }
 
+/** A fetch of kafkajs or librdkafka 2.0 in rack b. @returns its error and preferred replica */
+async function fetchAsOld(client: WireClient, topic: string, offset: number): Promise<number[]> {
+  const { topics, ...limits } = fetchOf(topic, new Map([[0, offset]]), 0)
+  const { responses } = await client.call('Fetch', 11, {
+    ...{ ...limits, isolationLevel: 0, sessionId: 0, sessionEpoch: -1, forgottenTopicsData: [] },
+    rackId: 'b',
+    topics: topics.map(topic => ({ ...topic, topicId: '' })),
+  })
+  const [answer] = responses[0].partitions
+  return [answer.errorCode, answer.preferredReadReplica]
+}
+
 test('the leader serves what a follower cannot read, until it can', TIMEOUT, async () => {
   const topics = ['refused', 'hanging', 'damaged', 'missing']
   const keys: string[] = []
@@ -187,8 +199,11 @@ test('the leader serves what a follower cannot read, until it can', TIMEOUT, asy
   assert.ok(others.some(({ preferredReadReplica }) => preferredReadReplica === 2))
   assert.equal((await fetchAt(leader, 'c', 'refused')).preferredReadReplica, 3)
   // A leader of 0.4.0 goes on sending the consumer.
-  const again = await fetchAt(follower, 'b', 'missing', 0, FOR_EVER)
-  assert.equal(again.errorCode, ERROR.KAFKA_STORAGE_ERROR)
+  await until('the follower gives the true error', async () => {
+    return (await fetchAt(follower, 'b', 'missing')).errorCode === ERROR.KAFKA_STORAGE_ERROR
+  })
+  const sentBack = await withClient(follower, client => fetchAsOld(client, 'refused', 0))
+  assert.deepEqual(sentBack, [ERROR.NONE, 1])
 
   held.end()
   kit.bucket.heal()
@@ -229,23 +244,9 @@ test('a log-acknowledged topic stays with the leader', TIMEOUT, async () => {
 
 test('a client that asks again after a refusal is sent to the leader', TIMEOUT, async () => {
   await createWithTea('again')
-  const { topics, ...limits } = fetchOf('again', new Map([[0, 7]]), 0)
-  const request = {
-    ...limits,
-    isolationLevel: 0,
-    sessionId: 0,
-    sessionEpoch: -1,
-    forgottenTopicsData: [],
-    rackId: 'b',
-    topics: topics.map(topic => ({ ...topic, topicId: '' })),
-  }
   await withClient(follower, async client => {
-    const ask = async (): Promise<number[]> => {
-      const [answer] = (await client.call('Fetch', 11, request)).responses[0].partitions
-      return [answer.errorCode, answer.preferredReadReplica]
-    }
-    assert.deepEqual(await ask(), [ERROR.NOT_LEADER_OR_FOLLOWER, -1])
-    assert.deepEqual(await ask(), [ERROR.NONE, 1])
+    assert.deepEqual(await fetchAsOld(client, 'again', 7), [ERROR.NOT_LEADER_OR_FOLLOWER, -1])
+    assert.deepEqual(await fetchAsOld(client, 'again', 7), [ERROR.NONE, 1])
   })
 })
 
