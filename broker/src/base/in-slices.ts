@@ -1,7 +1,34 @@
 /** Works on many topics or partitions, some at a time. */
-import { nextTurn } from 'waymark/internal'
+import { TURNS } from './turns.ts'
 
 const SLICE_ITEMS = 128
+/** So many items begin in one step of the main thread. */
+export const STEP_ITEMS = 256
+
+/**
+ * As Promise.all() of items.map(), but many items begin in several steps. None waits for the result
+ * of another, so slow lookups overlap.
+ * @param onBegun is called when the last item has begun
+ */
+export async function inSteps<T, R>(
+  items: readonly T[],
+  work: (item: T) => R | Promise<R>,
+  onBegun?: () => void,
+): Promise<R[]> {
+  const steps: Promise<R[]>[] = []
+  try {
+    for (let at = 0; at < items.length; at += STEP_ITEMS) {
+      if (at > 0) await TURNS.later()
+      const step = Promise.all(items.slice(at, at + STEP_ITEMS).map(item => work(item)))
+      // The failure is thrown below, some turns later.
+      step.catch(() => {})
+      steps.push(step)
+    }
+  } finally {
+    onBegun?.()
+  }
+  return ([] as R[]).concat(...(await Promise.all(steps)))
+}
 
 /**
  * The items of a slice share the metastore's round trips, and the registry's writes. Clients get a
@@ -19,7 +46,7 @@ export async function inSlices<T, R>(
   for (const item of items) {
     if (slice.length === SLICE_ITEMS) {
       results.push(...(await Promise.all(slice.splice(0))))
-      await nextTurn()
+      await TURNS.later()
       if (isOver?.()) break
     }
     slice.push(work(item, results.length + slice.length))

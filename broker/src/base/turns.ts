@@ -9,7 +9,7 @@
  *     with many steps does not keep it from the others.
  *  3. The microtasks of a waiter have run before the next one is called, so their time counts.
  */
-import { clock } from 'waymark/internal'
+import { clock, nextTurn } from 'waymark/internal'
 
 export const TURN_MS = 10
 /** The least share of a waiter. */
@@ -34,8 +34,7 @@ export class Turns {
       return true
     }
     if (this.#endsAt === undefined) {
-      this.#endsAt = clock.monotonicMs() + TURN_MS
-      clock.setImmediate(this.#end)
+      this.#begin()
       return true
     }
     if (this.#shareEndsAt !== undefined) return clock.monotonicMs() < this.#shareEndsAt
@@ -50,12 +49,32 @@ export class Turns {
   }
 
   /** Does a step now, or when it is its turn. */
-  run<T>(step: () => T): T | Promise<T> {
+  run<T>(step: () => T | Promise<T>): T | Promise<T> {
     if (this.hasTime()) return step()
-    return new Promise<void>(resolve => this.#waiting.add(resolve)).then(() => {
-      this.#isOwed = false
-      return step()
+    return this.later().then(step)
+  }
+
+  /** Resolves in a later turn, when the caller may do a step. */
+  later(): Promise<void> {
+    if (this.#endsAt === undefined) this.#begin()
+    return new Promise(resolve => {
+      this.#waiting.add(() => {
+        this.#isOwed = false
+        resolve()
+      })
     })
+  }
+
+  /** Resolves in a later turn, when nobody waits or the time is over. */
+  async drained(timeoutMs: number): Promise<void> {
+    const deadline = clock.monotonicMs() + timeoutMs
+    do await nextTurn()
+    while (this.#waiting.size > 0 && clock.monotonicMs() < deadline)
+  }
+
+  #begin(): void {
+    this.#endsAt = clock.monotonicMs() + TURN_MS
+    clock.setImmediate(this.#end)
   }
 
   readonly #end = (): void => {

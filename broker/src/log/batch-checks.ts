@@ -12,11 +12,11 @@
  *  4. A verdict counts only while its topic has the same limits. Else the batch is checked again.
  *  5. If a thread dies, each connection with a batch on it gets no further turn. All its requests
  *     fail, which closes it and leaves their frames to the garbage collector.
- *  6. A request's turn is one step of the main thread (base/turns.ts), and so is a check there.
+ *  6. A check on the main thread is one step (base/turns.ts). So is a turn, unless it is wide.
  *  7. Only the first request of a connection is long work, so connections take turns at it.
  */
 import { isSharedArrayBuffer } from 'node:util/types'
-import { Queue } from 'waymark/internal'
+import { microtask, Queue } from 'waymark/internal'
 import { STEP_BYTES } from '../base/effort.ts'
 import type { LongWork } from '../base/long-work.ts'
 import { TURNS, type Turns } from '../base/turns.ts'
@@ -34,8 +34,10 @@ export interface ProduceRequest<T> {
   readonly connection: object | undefined
   /** As they are now. They all lie in one buffer, the request's frame. */
   candidates(): Candidates
-  /** The request's turn. It must not throw. */
-  append(checks: RequestChecks): Promise<T>
+  /** It has so many batches that its turn takes several steps. */
+  readonly isWide?: boolean
+  /** The request's turn. It must not throw. @param onBegun ends the turn of a wide request */
+  append(checks: RequestChecks, onBegun?: () => void): Promise<T>
 }
 
 export interface CheckParts {
@@ -47,9 +49,9 @@ export interface CheckParts {
 }
 
 interface Turn {
-  /** A thread has its batches. */
-  isChecking: boolean
-  /** Has the request appended, or else sets `isChecking`. */
+  /** A thread has its batches, or they are being appended. */
+  isBusy: boolean
+  /** Has the request appended, or else sets `isBusy`. */
   take(): void
   fail(error: Error): void
 }
@@ -79,9 +81,9 @@ class Line {
   readonly advance = (): void => {
     try {
       for (let turn = this.#waiting.peek(); turn !== undefined; turn = this.#waiting.peek()) {
-        if (turn.isChecking || !this.#turns.admits(this.advance)) return
+        if (turn.isBusy || !this.#turns.admits(this.advance)) return
         turn.take()
-        if (!turn.isChecking) this.#waiting.shift()
+        if (!turn.isBusy) this.#waiting.shift()
       }
       this.#busy.delete(this)
     } catch (error) {
@@ -112,7 +114,7 @@ export class BatchChecks {
    */
   inTurn<T>(request: ProduceRequest<T>): Promise<T> {
     const { pool, requestBytesMax, counts, turns } = this.#parts
-    const { connection } = request
+    const { connection, isWide = false } = request
     const checks = new RequestChecks(requestBytesMax, counts)
     if (connection === undefined) return request.append(checks)
     const known = this.#lines.get(connection)
@@ -120,27 +122,29 @@ export class BatchChecks {
     const candidates = request.candidates()
     const memory = candidates[0]?.[0].buffer
     const isForPool = isSharedArrayBuffer(memory) && pool.isReady()
-    const isNow = !isForPool && known?.isEmpty !== false && turns.hasTime()
+    const isNow = !isForPool && !isWide && known?.isEmpty !== false && turns.hasTime()
     if (isNow && this.#checkHere(checks, candidates)) return request.append(checks)
 
     const line = known ?? new Line(turns, this.#busy)
     this.#lines.set(connection, line)
     return new Promise((resolve, fail) => {
       let isLong = isNow
-      const onChecked = (): void => {
-        turn.isChecking = false
+      const goOn = (): void => {
+        turn.isBusy = false
         line.advance()
       }
       const take = (): void => {
         const current = request.candidates()
         if (checks.covers(current) || (!isLong && this.#checkHere(checks, current))) {
-          resolve(request.append(checks))
+          turn.isBusy = isWide
+          turn.take = () => {}
+          resolve(request.append(checks, isWide ? () => microtask(goOn) : undefined))
           return
         }
-        turn.isChecking = true
-        this.#checkLong(checks, current).then(onChecked, line.fail)
+        turn.isBusy = true
+        this.#checkLong(checks, current).then(goOn, line.fail)
       }
-      const turn: Turn = { isChecking: isForPool, take, fail }
+      const turn: Turn = { isBusy: isForPool, take, fail }
       line.add(turn)
       if (!isForPool) return line.advance()
       pool.add({
@@ -148,7 +152,7 @@ export class BatchChecks {
         onVerdicts(verdicts) {
           checks.keep(candidates, verdicts)
           isLong = verdicts.length === 0
-          onChecked()
+          goOn()
         },
         onFailure: line.fail,
       })
@@ -161,7 +165,7 @@ export class BatchChecks {
       line =>
         new Promise<void>(resolve =>
           // The requests of a line that fails get its error.
-          line.add({ isChecking: false, take: resolve, fail: () => resolve() }),
+          line.add({ isBusy: false, take: resolve, fail: () => resolve() }),
         ),
     )
     await Promise.all([this.#parts.pool.close(), ...ends])

@@ -90,6 +90,8 @@ export class Connection implements Paced {
   #isOver = false
   /** Ends the mute; undefined: requests may begin. */
   #unmuting: Timer | undefined
+  /** A request is still being decoded. */
+  #isHeldBack = false
 
   readonly #sending = new Pace()
   readonly #reading = new Pace()
@@ -223,6 +225,15 @@ export class Connection implements Paced {
     this.#unmuting = clock.setTimeout(unmute, durationMs).unref()
   }
 
+  /** Begins no further request until the result is called, so that none overtakes this one. */
+  holdBack(): () => void {
+    this.#isHeldBack = true
+    return () => {
+      this.#isHeldBack = false
+      this.#read()
+    }
+  }
+
   #onRead(sizeBytes: number, room: Buffer): void {
     if (this.#isStopped) return
     this.#quietMs = 0
@@ -254,7 +265,7 @@ export class Connection implements Paced {
 
   /** If not, #read() is called when that may have changed. */
   #mayBegin(api: number): boolean {
-    if (this.#isStopped || this.#unmuting !== undefined) return false
+    if (this.#isStopped || this.#isHeldBack || this.#unmuting !== undefined) return false
     if (this.#unreadBytes >= UNREAD_BYTES_MAX) return false
     if (Math.max(this.#working, this.#requests.length) >= REQUESTS_MAX) return false
     if (api === PRODUCE) return this.#working === 0 || this.#isProducing

@@ -2,7 +2,8 @@
 
 import { once } from 'node:events'
 import { type AddressInfo, createServer, type Server, type Socket } from 'node:net'
-import { clock, nextTurn } from 'waymark/internal'
+import { clock } from 'waymark/internal'
+import { TURNS } from '../base/turns.ts'
 import { ProtocolError } from '../protocol/wire.ts'
 import { Connection, type ConnectionOptions, type Origin } from './connection.ts'
 import { checkDirectReads } from './direct-check.ts'
@@ -151,8 +152,8 @@ export class Listener {
   /** Ends all connections, after the answers to requests that are done. */
   async close(): Promise<void> {
     this.stop()
-    // A request that was done a moment ago has its answer after some promises.
-    await nextTurn()
+    // A request that was done a moment ago has its answer after some promises, or some steps.
+    await TURNS.drained(CLOSE_MS)
     for (const connection of this.#connections.keys()) connection.end()
     const timer = clock.setTimeout(() => {
       for (const connection of this.#connections.keys()) connection.close()

@@ -98,8 +98,8 @@ export class KafkaError extends Error {
 
   constructor(code: ErrorCode, message: string) {
     const { stackTraceLimit } = Error
-    // After a failover each partition of each request gets this one, and a stack takes most time.
-    if (code === ERROR.NOT_LEADER_OR_FOLLOWER) Reflect.set(Error, 'stackTraceLimit', 0)
+    // Each partition of each request may get one, and a stack takes most of the time.
+    if (code !== ERROR.UNKNOWN_SERVER_ERROR) Reflect.set(Error, 'stackTraceLimit', 0)
     super(message.slice(0, MESSAGE_LENGTH_MAX))
     Reflect.set(Error, 'stackTraceLimit', stackTraceLimit)
     this.code = code

@@ -13,13 +13,9 @@
  * A field that a version of the message lacks has its default when it is read, and is left out when
  * it is written. The codec of a version is composed when that version is used first.
  */
+import { arrayCodec, type Codec, recordsCodec, type Steps, structCodec } from './codecs.ts'
 import { readLength, refuseNull, writeLength } from './lengths.ts'
-import { ProtocolError, STRING_BYTES_MAX, type WireReader, type WireWriter } from './wire.ts'
-
-interface Codec<T> {
-  read(reader: WireReader): T
-  write(writer: WireWriter, value: T): void
-}
+import { STRING_BYTES_MAX, type WireReader, type WireWriter } from './wire.ts'
 
 /** The type of a field. */
 export interface Type<T> {
@@ -158,39 +154,11 @@ export const bytes: Type<Uint8Array> = {
 export const records: Type<readonly Uint8Array[]> = {
   name: 'records',
   absent: [],
-  codec: (_, isFlexible) => ({
-    read(reader) {
-      const length = readLength(reader, isFlexible, false)
-      return length > 0 ? [reader.raw(length)] : []
-    },
-    write(writer, value) {
-      const length = value.reduce((sum, piece) => sum + piece.length, 0)
-      writeLength(writer, length, isFlexible, false)
-      for (const piece of value) writer.raw(piece)
-    },
-  }),
+  codec: (_, isFlexible) => recordsCodec(isFlexible),
 }
 
-function arrayOf<T>(
-  element: (version: number, isFlexible: boolean) => Codec<T>,
-): Type<T[]>['codec'] {
-  return (version, isFlexible) => {
-    const { read, write } = element(version, isFlexible)
-    return {
-      read(reader) {
-        const length = readLength(reader, isFlexible, false)
-        if (length < 0) return refuseNull('array')
-        reader.elements(length)
-        const values: T[] = []
-        for (let i = 0; i < length; i++) values.push(read(reader))
-        return values
-      },
-      write(writer, values) {
-        writeLength(writer, values.length, isFlexible, false)
-        for (const value of values) write(writer, value)
-      },
-    }
-  }
+function arrayOf<T>(element: Type<T>['codec']): Type<T[]>['codec'] {
+  return (version, isFlexible) => arrayCodec(element(version, isFlexible), isFlexible)
 }
 
 export function array<T>(element: Type<T>): Type<T[]> {
@@ -199,7 +167,7 @@ export function array<T>(element: Type<T>): Type<T[]> {
 
 /** An array of structs. */
 export function structs<F extends Fields>(fields: F): Type<StructOf<F>[]> {
-  const codec = arrayOf((version, isFlexible) => structCodec(fields, version, isFlexible))
+  const codec = arrayOf((version, isFlexible) => codecOfFields(fields, version, isFlexible))
   return { name: '[]', absent: [], fields, codec }
 }
 
@@ -222,19 +190,29 @@ export function nullable<T>(type: Type<T>, from = 0): Type<T | null> {
     absent: null,
     nullableFrom: from,
     codec(version, isFlexible) {
-      const { read, write } = type.codec(version, isFlexible)
+      const { read, write, inSteps } = type.codec(version, isFlexible)
       if (type.name === '{}') return structOrNull({ read, write })
+      const readsNull = (reader: WireReader): boolean => {
+        const { at } = reader
+        if (version >= from && readLength(reader, isFlexible, isShort) < 0) return true
+        reader.at = at
+        return false
+      }
+      const writeNull = (writer: WireWriter): void => {
+        if (version >= from) writeLength(writer, -1, isFlexible, isShort)
+        else write(writer, type.absent)
+      }
       return {
-        read(reader) {
-          const { at } = reader
-          if (version >= from && readLength(reader, isFlexible, isShort) < 0) return null
-          reader.at = at
-          return read(reader)
-        },
-        write(writer, value) {
-          if (value !== null) write(writer, value)
-          else if (version >= from) writeLength(writer, -1, isFlexible, isShort)
-          else write(writer, type.absent)
+        read: reader => (readsNull(reader) ? null : read(reader)),
+        write: (writer, value) => (value === null ? writeNull(writer) : write(writer, value)),
+        inSteps: inSteps && {
+          *read(reader) {
+            return readsNull(reader) ? null : yield* inSteps.read(reader)
+          },
+          *write(writer, value) {
+            if (value === null) writeNull(writer)
+            else yield* inSteps.write(writer, value)
+          },
         },
       }
     },
@@ -268,7 +246,7 @@ export function struct<F extends Fields>(fields: F): Type<StructOf<F>> {
     name: '{}',
     absent: absent as StructOf<F>,
     fields,
-    codec: (version, isFlexible) => structCodec(fields, version, isFlexible),
+    codec: (version, isFlexible) => codecOfFields(fields, version, isFlexible),
   }
 }
 
@@ -283,7 +261,7 @@ const ERROR_CODE: Codec<number> = {
   },
 }
 
-function structCodec<F extends Fields>(
+function codecOfFields<F extends Fields>(
   fields: F,
   version: number,
   isFlexible: boolean,
@@ -299,50 +277,7 @@ function structCodec<F extends Fields>(
       codec: ERROR_FIELDS.includes(name) ? ERROR_CODE : type.codec(version, isFlexible),
     }
   })
-  const written = all.filter(({ isThere, tag }) => isThere && tag === undefined)
-  const tags = all
-    .filter(({ isThere, tag }) => isThere && tag !== undefined)
-    .sort((a, b) => (a.tag ?? 0) - (b.tag ?? 0))
-
-  const readTags = (reader: WireReader, value: Record<string, unknown>): void => {
-    for (let left = reader.varint(); left > 0; left--) {
-      const tag = reader.varint()
-      const length = reader.varint()
-      const end = reader.skip(length) + length
-      const known = tags.find(field => field.tag === tag)
-      if (known === undefined) continue
-      reader.at = end - length
-      value[known.name] = known.codec.read(reader)
-      if (reader.at > end) throw new ProtocolError(`${known.name} is longer than it says`)
-      reader.at = end
-    }
-  }
-  const writeTags = (writer: WireWriter, value: Record<string, unknown>): void => {
-    const given = tags.filter(({ name }) => value[name] !== undefined)
-    writer.varint(given.length)
-    for (const { name, tag = 0, codec } of given) {
-      const inner = writer.inner()
-      codec.write(inner, value[name])
-      writer.varint(tag)
-      writer.varint(inner.length)
-      for (const chunk of inner.take()) writer.raw(chunk)
-    }
-  }
-  return {
-    read(reader) {
-      const value: Record<string, unknown> = {}
-      for (const { name, isThere, tag, absent, codec } of all) {
-        value[name] = isThere && tag === undefined ? codec.read(reader) : absent
-      }
-      if (isFlexible) readTags(reader, value)
-      return value as StructOf<F>
-    },
-    write(writer, value) {
-      const values = value as Record<string, unknown>
-      for (const { name, codec } of written) codec.write(writer, values[name])
-      if (isFlexible) writeTags(writer, values)
-    },
-  }
+  return structCodec(all, isFlexible) as Codec<unknown> as Codec<StructOf<F>>
 }
 
 // ---------------------------------------------------------------- messages
@@ -361,6 +296,9 @@ export interface Message<T> extends Head {
   /** @throws ProtocolError */
   read(reader: WireReader, version: number): T
   write(writer: WireWriter, value: T, version: number): void
+  /** The same in steps, which is slower. */
+  readInSteps(reader: WireReader, version: number): Steps<T>
+  writeInSteps(writer: WireWriter, value: T, version: number): Steps<void>
 }
 
 export type Content<M> = M extends Message<infer T> ? T : never
@@ -369,7 +307,7 @@ export function message<F extends Fields>(head: Head, fields: F): Message<Struct
   const codecs: Codec<StructOf<F>>[] = []
   const isFlexible = (version: number): boolean => version >= (head.flexibleFrom ?? LAST)
   const codecOf = (version: number): Codec<StructOf<F>> => {
-    codecs[version] ??= structCodec(fields, version, isFlexible(version))
+    codecs[version] ??= codecOfFields(fields, version, isFlexible(version))
     return codecs[version]
   }
   return {
@@ -381,5 +319,15 @@ export function message<F extends Fields>(head: Head, fields: F): Message<Struct
       return codecOf(version).read(reader)
     },
     write: (writer, value, version) => codecOf(version).write(writer, value),
+    *readInSteps(reader, version) {
+      reader.stringBytesMax = STRING_BYTES_MAX
+      const { read, inSteps } = codecOf(version)
+      return inSteps === undefined ? read(reader) : yield* inSteps.read(reader)
+    },
+    *writeInSteps(writer, value, version) {
+      const { write, inSteps } = codecOf(version)
+      if (inSteps === undefined) write(writer, value)
+      else yield* inSteps.write(writer, value)
+    },
   }
 }

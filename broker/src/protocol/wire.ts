@@ -2,6 +2,7 @@
  * Reads and writes the types of Kafka's protocol. Numbers are big-endian. Offsets, producer ids and
  * timestamps are int64 on the wire and numbers here: beyond 2^53 they are rounded.
  */
+import { NoRoomError } from '../base/effort.ts'
 
 /** What a client has sent is no valid message: its connection is closed. */
 export class ProtocolError extends Error {
@@ -29,6 +30,10 @@ export class WireReader {
   /** The elements of the arrays that were read, and their limit. */
   elementCount = 0
   elementsMax: number = ELEMENTS_MAX
+  /** Beyond so many, elements() throws NoRoomError: the message is to be read in steps. */
+  elementsAtOnce: number = Number.POSITIVE_INFINITY
+  /** The elements that were read in steps. */
+  stepElements = 0
   stringBytesMax: number = Number.POSITIVE_INFINITY
 
   constructor(bytes: Buffer, at = 0, end: number = bytes.length) {
@@ -96,6 +101,7 @@ export class WireReader {
       const limit = `a message has at most ${this.elementsMax} in all its arrays`
       throw new ProtocolError(`an array of ${count} elements is too long: ${limit}`)
     }
+    if (this.elementCount > this.elementsAtOnce) throw new NoRoomError()
   }
 
   /** @throws ProtocolError for a text that could not be sent back */
@@ -124,6 +130,10 @@ const CHUNK_BYTES_MAX = 64 * 1024
 export class WireWriter {
   /** The first error code in the message; 0: it has none. */
   errorCode = 0
+  /** As those of WireReader. */
+  elementsAtOnce: number = Number.POSITIVE_INFINITY
+  stepElements = 0
+  #elementCount = 0
   readonly #stringBytesMax: number
   readonly #chunks: Uint8Array[] = []
   #bytes: Buffer = Buffer.allocUnsafe(CHUNK_BYTES)
@@ -148,6 +158,12 @@ export class WireWriter {
 
   get length(): number {
     return this.#length + this.#at - this.#from
+  }
+
+  /** Counts the elements of an array before it is written. @throws NoRoomError */
+  elements(count: number): void {
+    this.#elementCount += count
+    if (this.#elementCount > this.elementsAtOnce) throw new NoRoomError()
   }
 
   #reserve(length: number): number {

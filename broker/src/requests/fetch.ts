@@ -4,6 +4,7 @@
  */
 
 import { clock } from 'waymark/internal'
+import { inSteps } from '../base/in-slices.ts'
 import type { AbortedRange } from '../log/producers/aborted-range.ts'
 import { committedBatches } from '../log/producers/committed-batches.ts'
 import { offsetAfter } from '../log/producers/stored-batches.ts'
@@ -228,14 +229,12 @@ async function read(
   { sizeBytesMax, sizeBytes, patienceMs, room }: ReadLimits,
 ): Promise<void> {
   room?.keepAnswer(sizeBytes)
-  const loads: Promise<void>[] = []
-  for (const reading of changed) {
+  // biome-ignore lint/nursery/noFloatingPromises: inSteps() awaits each result
+  await inSteps(changed, reading => {
     for (const batches of reading.records) release(batches)
     keep(reading, NO_RECORDS)
-    const loading = openLog(broker, reading)
-    if (loading !== undefined) loads.push(loading)
-  }
-  await Promise.all(loads)
+    return openLog(broker, reading)
+  })
   let left = sizeBytesMax - sizeBytes
   const backlogs = await loadBacklogs(broker, changed, left, patienceMs, room)
   if (room !== undefined && changed.some(hasRecords)) {

@@ -1,5 +1,6 @@
 /** Metadata and DescribeCluster: the brokers, and who leads which partition. */
 import { inSlices } from '../base/in-slices.ts'
+import { TURNS } from '../base/turns.ts'
 import { type BrokerAddress, brokersOf } from '../cluster/brokers.ts'
 import { Replicas } from '../cluster/replicas.ts'
 import type { ResponseOf } from '../protocol/apis.ts'
@@ -34,6 +35,9 @@ function controllerOf({ topics, nodeId }: BrokerContext, brokers: BrokerAddress[
 /** The memory of a partition in an answer that is being built. */
 export const PARTITION_BYTES = 200
 
+/** An answer with more is built in a step of its own: many requests may share a refresh. */
+const AT_ONCE_PARTITIONS = 256
+
 type PartitionAnswer = TopicAnswer['partitions'][number]
 
 export const metadata: Api<'Metadata'> = {
@@ -56,6 +60,7 @@ export const metadata: Api<'Metadata'> = {
     const count = known.reduce((sum, topic) => sum + (topic?.partitions ?? 1), 0)
     client.room?.keepAnswer(Math.max(client.room.answerBytes, count * PARTITION_BYTES))
     const isCurrent = await refreshed(broker)
+    if (count > AT_ONCE_PARTITIONS) await TURNS.later()
     const brokers = brokersOf(broker, client.listener)
     const view = viewOf(broker, brokers)
     const topicAuthorizedOperations = request.includeTopicAuthorizedOperations

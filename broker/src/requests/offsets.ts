@@ -1,4 +1,5 @@
 /** ListOffsets and OffsetForLeaderEpoch: where a consumer begins, and whether its log is ours. */
+import { inSteps } from '../base/in-slices.ts'
 import type { ReadableLog } from '../log/read/readable-log.ts'
 import type { FoundRecord } from '../log/read/records.ts'
 import { NOTHING, orNothing, TimeSearch } from '../log/read/time-search.ts'
@@ -36,36 +37,42 @@ export const listOffsets: Api<'ListOffsets'> = {
       partitions.map(({ partitionIndex }) => `${name}-${partitionIndex}`),
     )
     const repeated = new Repeated(places, place => place)
-    const topics = request.topics.map(async ({ name, partitions }) => {
-      const topic = broker.topics.get(name)
-      const { distinct } = new Repeated(partitions, ({ partitionIndex }) => String(partitionIndex))
-      const answers = distinct.map(async wanted => {
-        const { partitionIndex, currentLeaderEpoch, timestamp, maxNumOffsets } = wanted
-        const place = `${name}-${partitionIndex}`
-        try {
-          repeated.check(place)
-          checkTime(timestamp, client.version)
-          const log = await openConfirmed(broker, topic, partitionIndex, currentLeaderEpoch)
-          const found = await find(
-            broker,
-            log,
-            timestamp,
-            request.isolationLevel === READ_COMMITTED,
-          )
-          const leaderEpoch = broker.source === undefined ? await epochAt(log, found.offset) : -1
-          const oldStyleOffsets = client.version === 0 ? offsetsUpTo(log, found, maxNumOffsets) : []
-          return { partitionIndex, errorCode: ERROR.NONE, ...found, leaderEpoch, oldStyleOffsets }
-        } catch (error) {
-          const refusal = refusalOf(error, broker.source)
-          broker.refusals.add('ListOffsets', client, refusal, place)
-          const { errorCode } = refusal
-          return { partitionIndex, errorCode, ...NOTHING, leaderEpoch: -1, oldStyleOffsets: [] }
-        }
-      })
-      return { name, partitions: await Promise.all(answers) }
+    const wantedOf = ({ partitions }: (typeof request.topics)[number]) =>
+      new Repeated(partitions, ({ partitionIndex }) => String(partitionIndex)).distinct
+    const answers = await forPartitions(request.topics, wantedOf, async ({ name }, wanted) => {
+      const { partitionIndex, currentLeaderEpoch, timestamp, maxNumOffsets } = wanted
+      const place = `${name}-${partitionIndex}`
+      try {
+        repeated.check(place)
+        checkTime(timestamp, client.version)
+        const topic = broker.topics.get(name)
+        const log = await openConfirmed(broker, topic, partitionIndex, currentLeaderEpoch)
+        const found = await find(broker, log, timestamp, request.isolationLevel === READ_COMMITTED)
+        const leaderEpoch = broker.source === undefined ? await epochAt(log, found.offset) : -1
+        const oldStyleOffsets = client.version === 0 ? offsetsUpTo(log, found, maxNumOffsets) : []
+        return { partitionIndex, errorCode: ERROR.NONE, ...found, leaderEpoch, oldStyleOffsets }
+      } catch (error) {
+        const refusal = refusalOf(error, broker.source)
+        broker.refusals.add('ListOffsets', client, refusal, place)
+        const { errorCode } = refusal
+        return { partitionIndex, errorCode, ...NOTHING, leaderEpoch: -1, oldStyleOffsets: [] }
+      }
     })
-    return { throttleTimeMs: 0, topics: await Promise.all(topics) }
+    const topics = request.topics.map(({ name }, i) => ({ name, partitions: answers[i] }))
+    return { throttleTimeMs: 0, topics }
   },
+}
+
+/** Answers the partitions of all topics, in steps. @returns the answers of each topic */
+async function forPartitions<T, P, A>(
+  topics: readonly T[],
+  partitionsOf: (topic: T) => readonly P[],
+  answer: (topic: T, partition: P) => Promise<A>,
+): Promise<A[][]> {
+  const wanted = topics.map(topic => partitionsOf(topic).map(one => [topic, one] as const))
+  const answers = await inSteps(wanted.flat(), ([topic, one]) => answer(topic, one))
+  let next = 0
+  return wanted.map(partitions => partitions.map(() => answers[next++]))
 }
 
 /** These answers move a consumer, so they must not come from a deposed leader. */
@@ -132,10 +139,12 @@ export const offsetForLeaderEpoch: Api<'OffsetForLeaderEpoch'> = {
   subjects: { topic: request => request.topics },
   steps: { onReplica: null, inCluster: afterRefresh(ERROR.NOT_LEADER_OR_FOLLOWER) },
   async handle(broker, request, client) {
-    const topics = request.topics.map(async ({ topic: name, partitions }) => {
-      const topic = broker.topics.get(name)
-      const answers = partitions.map(async ({ partition, currentLeaderEpoch, leaderEpoch }) => {
+    const answers = await forPartitions(
+      request.topics,
+      ({ partitions }) => partitions,
+      async ({ topic: name }, { partition, currentLeaderEpoch, leaderEpoch }) => {
         try {
+          const topic = broker.topics.get(name)
           const log = await openConfirmed(broker, topic, partition, currentLeaderEpoch)
           // A read replica may be behind its consumer, and the source never truncates what it
           // served.
@@ -149,10 +158,10 @@ export const offsetForLeaderEpoch: Api<'OffsetForLeaderEpoch'> = {
           broker.refusals.add('OffsetForLeaderEpoch', client, refusal, `${name}-${partition}`)
           return { errorCode: refusal.errorCode, partition, leaderEpoch: -1, endOffset: -1 }
         }
-      })
-      return { topic: name, partitions: await Promise.all(answers) }
-    })
-    return { throttleTimeMs: 0, topics: await Promise.all(topics) }
+      },
+    )
+    const topics = request.topics.map(({ topic }, i) => ({ topic, partitions: answers[i] }))
+    return { throttleTimeMs: 0, topics }
   },
 }
 

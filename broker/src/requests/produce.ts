@@ -3,6 +3,7 @@
  * (log/partition-log.ts tells the way from there), and answers when all are committed. A request's
  * `timeoutMs` limits only the wait for followers, as in Kafka, and there are none.
  */
+import { inSteps, STEP_ITEMS } from '../base/in-slices.ts'
 import type { PartitionLog } from '../log/partition-log.ts'
 import { isSentAgain } from '../log/producers/refused-batches.ts'
 import { RecordsError } from '../log/record-checks.ts'
@@ -60,8 +61,13 @@ export const produce: Api<'Produce'> = {
     broker.checks.inTurn({
       connection: client.connection,
       candidates: () => candidatesOf(broker, request, client),
-      append: checks => appendAll(broker, request, client, checks),
+      isWide: request.topicData.reduce(addBatches, 0) > STEP_ITEMS,
+      append: (checks, onBegun) => appendAll(broker, request, client, checks, onBegun),
     }),
+}
+
+function addBatches(sum: number, topic: RequestOf<'Produce'>['topicData'][number]): number {
+  return sum + topic.partitionData.length
 }
 
 /** The batches that append() would check if it were their turn. It looks at each of them again. */
@@ -91,19 +97,23 @@ async function appendAll(
   { acks, topicData, transactionalId }: RequestOf<'Produce'>,
   client: Client,
   checks: RequestChecks,
+  onBegun: (() => void) | undefined,
 ): Answering<ResponseOf<'Produce'>> {
   const claim =
     transactionalId === null
       ? undefined
       : { transactionalId, version: client.version, coordinator: broker.transactions }
   const sender = { client, acks, claim, checks }
-  // All partitions begin at once: offsets are assigned in the order of the requests.
-  const appends: Promise<Outcome>[] = []
+  const batches: [string, PartitionData][] = []
   for (const { name, partitionData } of topicData) {
-    for (const data of partitionData) appends.push(append(broker, sender, name, data))
+    for (const data of partitionData) batches.push([name, data])
   }
+  // All partitions begin within the request's turn: offsets are assigned in the order of requests.
   // Many clients send one batch in a request, and Promise.all() is slow for that.
-  const outcomes = appends.length === 1 ? [await appends[0]] : await Promise.all(appends)
+  const outcomes =
+    batches.length === 1
+      ? [await append(broker, sender, ...batches[0])]
+      : await inSteps(batches, ([name, data]) => append(broker, sender, name, data), onBegun)
   let next = 0
   const responses = topicData.map(({ name, partitionData }) => ({
     name,

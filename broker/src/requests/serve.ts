@@ -20,14 +20,16 @@
  *               handle  always                   does the work
  */
 import { clock } from 'waymark/internal'
+import { TURNS } from '../base/turns.ts'
 import type { RequestRoom } from '../network/request-room.ts'
 import { APIS, type ApiName, type ResponseOf } from '../protocol/apis.ts'
 import { ERROR, KafkaError } from '../protocol/errors.ts'
 import type { Message } from '../protocol/schema.ts'
-import { ProtocolError, STRING_BYTES_MAX, WireReader, WireWriter } from '../protocol/wire.ts'
+import { ProtocolError, WireReader, type WireWriter } from '../protocol/wire.ts'
 import { Access } from './access.ts'
 import type { Api } from './api.ts'
 import { offeredVersions } from './api-versions.ts'
+import { type AnswerHead, type Coded, decode, encode } from './coding.ts'
 import type { BrokerContext, Client } from './context.ts'
 import type { Answering, Request, Step } from './request.ts'
 import { API_TABLE } from './table.ts'
@@ -36,12 +38,16 @@ import { type Mutable, Throttling } from './throttling.ts'
 const NAMES = new Map(
   Object.entries(APIS).map(([name, { request }]) => [request.api, name as ApiName]),
 )
+/** The memory of an element while its request is decoded. */
+const ELEMENT_BYTES = 256
 
 interface Origin extends Pick<Client, 'listener' | 'principal' | 'connectedAt' | 'isClosed'> {
   readonly remoteAddress: string
   close(): void
   /** Absent before a login: the user is not known yet, so no quota holds. */
   mute?(durationMs: number): void
+  /** Absent where requests come one at a time. */
+  holdBack?(): () => void
 }
 
 /** A class, because a literal with a getter gives each request a shape of its own in V8. */
@@ -90,6 +96,8 @@ class Sender implements Client {
   }
 }
 
+type Chunks = readonly Uint8Array[] | undefined
+
 /** The steps that do not come from a request's API. */
 export interface OuterSteps {
   readonly faults: { readonly step: Step | undefined }
@@ -106,7 +114,7 @@ export function serveRequest(
   connection: Origin,
   outer?: OuterSteps,
   room?: RequestRoom,
-): Promise<readonly Uint8Array[] | undefined> {
+): Promise<Chunks> {
   const begunAt = clock.monotonicMs()
   const reader = new WireReader(frame)
   const key = reader.int16()
@@ -114,47 +122,99 @@ export function serveRequest(
   const correlationId = reader.int32()
   const name = NAMES.get(key)
   if (name === undefined) throw new ProtocolError(`there is no API ${key}`)
-  const { request, response } = APIS[name]
+  const { request } = APIS[name]
   const [least, greatest] = request.versions
   if (version < least || version > greatest) {
     if (name !== 'ApiVersions') throw new ProtocolError(`${name} has no version ${version}`)
     // The client reads this answer as version 0, and asks again.
     const refusal = { ...offeredVersions(), errorCode: ERROR.UNSUPPORTED_VERSION }
     broker.counts.addRequest(name, refusal.errorCode, begunAt)
-    return Promise.resolve(encode(response, refusal, 0, correlationId, false).takeFrame())
+    const head = { version: 0, correlationId, hasTags: false }
+    const encoded = encode(APIS.ApiVersions.response, refusal, head)
+    return Promise.resolve(encoded).then(({ result }) => result.takeFrame())
   }
   const clientIdBytes = reader.int16()
   const clientId = clientIdBytes < 0 ? '' : reader.raw(clientIdBytes).toString()
   const isFlexible = request.isFlexible(version)
   if (isFlexible) skipTags(reader)
   if (room !== undefined) reader.elementsMax = room.elementsMax
-  const content = request.read(reader, version)
-  room?.onDecoded(reader.elementCount)
   const client = new Sender(version, clientId, connection, room)
-  const hasTags = isFlexible && name !== 'ApiVersions'
+  const head = { version, correlationId, hasTags: isFlexible && name !== 'ApiVersions' }
   const api = API_TABLE[name] as Api<ApiName>
-  const asked: Request = { name, api, content, broker, client, connection }
-  const limits = connection.mute && broker.quotas.limitsOf(connection, clientId)
-  const throttling = limits && new Throttling(asked, connection as Mutable, limits)
-  const answering = throttling
-    ? throttling.answer(answer.bind(null, asked, api, outer), frame.length, begunAt)
-    : answer(asked, api, outer)
-  return answering.then(
-    result => {
-      const answeredAt = throttling ? clock.monotonicMs() : 0
-      const isRefused = name === 'ApiVersions' && refusesVersion(result)
-      const writer =
-        result && encode(response, result, isRefused ? 0 : version, correlationId, hasTags)
-      if (writer) throttling?.onEncoded(writer.length, answeredAt)
-      broker.counts.addRequest(name, writer?.errorCode ?? ERROR.NONE, begunAt)
-      return writer?.takeFrame()
+
+  const begin = ({ result: content, busyMs }: Coded<Request['content']>): Promise<Chunks> => {
+    room?.onDecoded(reader.elementCount)
+    const asked: Request = { name, api, content, broker, client, connection }
+    const limits = connection.mute && broker.quotas.limitsOf(connection, clientId)
+    const throttling = limits && new Throttling(asked, connection as Mutable, limits)
+    const workedFrom = busyMs === undefined ? begunAt : clock.monotonicMs() - busyMs
+    const answering = throttling
+      ? throttling.answer(answer.bind(null, asked, api, outer), frame.length, workedFrom)
+      : answer(asked, api, outer)
+    return answering.then(
+      result =>
+        // The answers of Produce are cheap, and thousands of them come at once.
+        name === 'Produce'
+          ? chunksOf(asked, result, head, begunAt, throttling)
+          : TURNS.run(() => chunksOf(asked, result, head, begunAt, throttling)),
+      error => {
+        const code = error instanceof KafkaError ? error.code : ERROR.UNKNOWN_SERVER_ERROR
+        broker.counts.addRequest(name, code, begunAt)
+        throw error
+      },
+    )
+  }
+
+  const decoded = decode(request as Message<Request['content']>, reader, version)
+  if (!(decoded instanceof Promise)) return begin(decoded)
+  // Until its elements are known, the request counts with as many as it may have.
+  const heldBytes = Math.min(reader.elementsMax, frame.length) * ELEMENT_BYTES
+  room?.requestBudget?.take(heldBytes)
+  const goOn = connection.holdBack?.()
+  const end = (): void => {
+    room?.requestBudget?.give(heldBytes)
+    goOn?.()
+  }
+  return decoded.then(
+    content => {
+      try {
+        return begin(content)
+      } finally {
+        end()
+      }
     },
     error => {
-      const code = error instanceof KafkaError ? error.code : ERROR.UNKNOWN_SERVER_ERROR
-      broker.counts.addRequest(name, code, begunAt)
+      // No later request may begin.
+      connection.close()
+      end()
       throw error
     },
   )
+}
+
+/** Encodes an answer, and counts it. */
+function chunksOf(
+  { name, broker }: Request,
+  content: Awaited<Answering>,
+  head: AnswerHead,
+  begunAt: number,
+  throttling: Throttling | undefined,
+): Chunks | Promise<Chunks> {
+  if (content === undefined) {
+    broker.counts.addRequest(name, ERROR.NONE, begunAt)
+    return undefined
+  }
+  const answeredAt = throttling ? clock.monotonicMs() : 0
+  const finish = ({ result: writer, busyMs }: Coded<WireWriter>): Chunks => {
+    const workedFrom = busyMs === undefined ? answeredAt : clock.monotonicMs() - busyMs
+    throttling?.onEncoded(writer.length, workedFrom)
+    broker.counts.addRequest(name, writer.errorCode, begunAt)
+    return writer.takeFrame()
+  }
+  const isRefused = name === 'ApiVersions' && refusesVersion(content)
+  const message = APIS[name].response as Message<unknown>
+  const encoded = encode(message, content, isRefused ? { ...head, version: 0 } : head)
+  return encoded instanceof Promise ? encoded.then(finish) : finish(encoded)
 }
 
 /** Builds the chain of the picture above, from the bottom, and sends the request through it. */
@@ -176,21 +236,6 @@ function answer(request: Request, api: Api<ApiName>, outer: OuterSteps | undefin
 /** Clients read such an answer as version 0, whichever they have asked for. */
 function refusesVersion(answer: Awaited<Answering>): boolean {
   return (answer as ResponseOf<'ApiVersions'> | undefined)?.errorCode === ERROR.UNSUPPORTED_VERSION
-}
-
-function encode(
-  message: unknown,
-  content: unknown,
-  version: number,
-  correlationId: number,
-  hasTags: boolean,
-): WireWriter {
-  const writer = new WireWriter(STRING_BYTES_MAX)
-  writer.int32(0)
-  writer.int32(correlationId)
-  if (hasTags) writer.varint(0)
-  ;(message as Message<unknown>).write(writer, content, version)
-  return writer
 }
 
 function skipTags(reader: WireReader): void {

@@ -40,6 +40,9 @@ export function emptyingJobs(objects: readonly ListedObject[], pass: Pass): List
   })
 }
 
+/** The extents of a turn that are taken from the tail cache. Each may have many batches. */
+const TAIL_READS_MAX = 512
+
 /** One job. */
 export function emptyObjects(
   broker: UpkeepParts,
@@ -53,7 +56,9 @@ export function emptyObjects(
     const partitions = [...new Set(named.map(({ partition }) => partition))]
     const rewrite = await Rewrite.begin(broker, pass, job, partitions)
     const living = new Map(partitions.map(partition => [partition, [] as Source[]]))
-    for (const { partition, source, isAsProduced } of await livingOf(broker, named)) {
+    for (const [i, one] of (await livingOf(broker, named)).entries()) {
+      const { partition, source, isAsProduced } = one
+      if ((i + 1) % TAIL_READS_MAX === 0) await nextTurn()
       if (isAsProduced && source.bytes === undefined) takeFromTail(broker, job, partition, source)
       living.get(partition)?.push(source)
     }

@@ -36,6 +36,23 @@ test('all messages are read as they were written', TIMEOUT, () => {
   }
 })
 
+test('in steps, all messages have the same bytes and contents', TIMEOUT, () => {
+  const resultOf = <T>(steps: Generator<void, T, void>): T => {
+    for (let next = steps.next(); ; next = steps.next()) if (next.done) return next.value
+  }
+  for (const one of MESSAGES) {
+    const { message, version } = one
+    for (const content of fc.sample(contentOf(one), 4)) {
+      const writer = new WireWriter()
+      resultOf(message.writeInSteps(writer, content, version))
+      const bytes = Buffer.concat(writer.take())
+      assert.deepEqual(bytes, encode(one, content), labelOf(one))
+      const read = resultOf(message.readInSteps(new WireReader(bytes), version))
+      assert.deepEqual(read, content, labelOf(one))
+    }
+  }
+})
+
 test('a message that is cut short is refused', TIMEOUT, () => {
   for (const message of MESSAGES) {
     const [content] = fc.sample(contentOf(message, {}, true), 1)
