@@ -15,9 +15,13 @@ export interface S3Credentials {
  * `expiration` or after half of a shorter time, and with `forceRefresh` when S3 refuses the keys.
  * While it fails, or takes over 10 s, the keys that still hold are used. Calls are a second apart.
  */
-export type S3CredentialsProvider = (options?: {
-  forceRefresh?: boolean
-}) => Promise<S3Credentials> | S3Credentials
+export interface S3CredentialsProvider {
+  (options?: { forceRefresh?: boolean }): Promise<S3Credentials>
+  /** A provider has no keys. These three are declared for programs that read them. */
+  accessKeyId?: never
+  secretAccessKey?: never
+  sessionToken?: never
+}
 
 /** The AWS SDK finds missing options itself: in the environment, profiles and roles. */
 export interface S3Options {

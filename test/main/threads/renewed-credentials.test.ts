@@ -115,7 +115,7 @@ test('the I/O threads follow a provider through an expiry and a revocation', asy
 test('a wrong result of a provider fails open(), and fixed keys that expire get a warning', async t => {
   const mock = await MockS3.listen()
   t.after(() => mock.close())
-  const credentials = () => ({ ...keys(1), expiration: SECRET }) as never
+  const credentials = async () => ({ ...keys(1), expiration: SECRET }) as never
   await assert.rejects(open(t, mock, { credentials }), ({ message }: Error) => {
     assert.match(message, /s3\.credentials\(\)\.expiration must be a Date/)
     return !message.includes(SECRET)

@@ -1,6 +1,6 @@
 /** Loads the AWS SDK at the first call, and connects. Other buckets never load the SDK. */
 import { createHash } from 'node:crypto'
-import type { S3Client, S3ClientConfig } from '@aws-sdk/client-s3'
+import type { S3Client } from '@aws-sdk/client-s3'
 import { areSameKeys, type S3Options } from '../../s3-options.ts'
 import { loadAws } from './aws-sdk.ts'
 import { agentsFor } from './s3-agents.ts'
@@ -22,8 +22,6 @@ export interface S3Timeouts {
   readonly connectMs: number
 }
 
-type SdkCredentials = NonNullable<S3ClientConfig['credentials']>
-
 /** AWS needs the right region; other services take any. */
 const REGION_OF_OTHERS = 'us-east-1'
 /** S3 takes the headers of encryption only with the request that begins an object. */
@@ -43,7 +41,7 @@ export async function connectS3(options: S3Options, timeouts: S3Timeouts): Promi
     forcePathStyle,
     ...(endpoint !== undefined && { endpoint }),
     ...(region !== undefined && { region }),
-    ...(credentials !== undefined && { credentials: credentials as SdkCredentials }),
+    ...(credentials !== undefined && { credentials }),
     // The caller retries (retry.ts): it knows the deadline, and two layers of retries would
     // multiply.
     maxAttempts: 1,
