@@ -11,6 +11,7 @@ import { RequestBudget } from './request-budget.ts'
 /** A request of the greatest number of elements may take about a quarter of the memory. */
 const BYTES_AN_ELEMENT = 4096
 const ELEMENTS_LEAST = 32_768
+const SPARE_ANSWER_SHARE = 1 / 4
 
 export interface ClientMemory {
   /** Requests are read into these. */
@@ -45,7 +46,7 @@ export function clientMemoryOf(
     buffers,
     produce: new RequestBudget(shares.produceBytes),
     requests: new RequestBudget(shares.requestBytes),
-    answers: new MemoryBudget(shares.answerBytes),
+    answers: new MemoryBudget(shares.answerBytes, SPARE_ANSWER_SHARE),
     descriptions: new MemoryBudget(shares.descriptionBytes),
     // The read cache may be set to nothing, and fetches must still read side by side.
     backlogs: new MemoryBudget(memoryBytesMax / 8),

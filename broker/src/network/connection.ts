@@ -17,9 +17,10 @@ import type { Writable } from 'node:stream'
 import { clock, type Timer } from 'waymark/internal'
 import { release } from '../memory/buffer-pool.ts'
 import { APIS } from '../protocol/apis.ts'
+import { ClientShare } from './client-share.ts'
 import { readingInto, sentBytesOf } from './direct-socket.ts'
 import type { Identity } from './identity.ts'
-import { Pace, type Paced, type Round } from './pace.ts'
+import type { Paced, Round } from './pace.ts'
 import { type ReaderLimits, RequestReader } from './request-reader.ts'
 import type { RequestRoom } from './request-room.ts'
 import { slicedWriter } from './sliced-writer.ts'
@@ -93,8 +94,7 @@ export class Connection implements Paced {
   /** A request is still being decoded. */
   #isHeldBack = false
 
-  readonly #sending = new Pace()
-  readonly #reading = new Pace()
+  readonly #share = new ClientShare()
   /** How long nothing has come or gone. */
   #quietMs = 0
 
@@ -105,6 +105,7 @@ export class Connection implements Paced {
     this.principal = origin.principal
     this.#options = options
     this.#reader = new RequestReader(options, {
+      share: this.#share,
       mayBegin: api => this.#mayBegin(api),
       serve: (frame, room) => this.#serve(frame, room),
       goOn: () => this.#read(),
@@ -195,13 +196,14 @@ export class Connection implements Paced {
 
   checkPace(round: Round): boolean {
     const reader = this.#reader
+    const { sending, reading } = this.#share
     const unreadBytes = this.#out.writableNeedDrain ? this.#unreadBytes : 0
-    this.#sending.note(round, reader.owingBytes, reader.receivedBytes)
-    this.#reading.note(round, unreadBytes, unreadBytes === 0 ? 0 : sentBytesOf(this.#socket))
+    sending.note(round, reader.owingBytes, reader.receivedBytes)
+    reading.note(round, unreadBytes, unreadBytes === 0 ? 0 : sentBytesOf(this.#socket))
     const mustYield =
-      (this.#sending.isBehind(round) && reader.isInTheWay) ||
-      (this.#reading.isBehind(round) && this.#unread().some(room => room.isInTheWay))
-    const isStalled = this.#sending.isStalled(round) || this.#reading.isStalled(round)
+      (sending.isBehind(round) && reader.isInTheWay) ||
+      (reading.isBehind(round) && this.#unread().some(room => room.isInTheWay))
+    const isStalled = sending.isStalled(round) || reading.isStalled(round)
     this.#quietMs = unreadBytes === 0 ? this.#quietMs + round.elapsedMs : 0
     // A client that waits for an answer is not idle. One that has ended has probably gone.
     const isIdle =

@@ -3,20 +3,38 @@ import { clock } from 'waymark/internal'
 /** A budget counts as scarce for so long after somebody has waited for it. */
 const SCARCE_MS = 1000
 
-/** Limits the bytes that are held for clients, over all connections. */
+type MayPass = () => boolean
+
+/**
+ * Limits the bytes that are held for clients, over all connections. While it is full, a small or
+ * fast client may *pass* into spare room. That counts apart, so it keeps nobody waiting.
+ */
 export class MemoryBudget {
   readonly bytesMax: number
+  readonly spareBytesMax: number
   #heldBytes = 0
-  readonly #waiting = new Set<() => void>()
+  #passingBytes = 0
+  readonly #waiting = new Map<() => void, MayPass | undefined>()
   /** By clock.monotonicMs(); undefined: it is not scarce. */
   #scarceUntil: number | undefined
 
-  constructor(bytesMax: number) {
+  constructor(bytesMax: number, spareShare = 0) {
     this.bytesMax = bytesMax
+    this.spareBytesMax = bytesMax * spareShare
   }
 
+  /** Without the spare room. */
   get heldBytes(): number {
     return this.#heldBytes
+  }
+
+  /** With the spare room. */
+  get usedBytes(): number {
+    return this.#heldBytes + this.#passingBytes
+  }
+
+  get spareBytes(): number {
+    return this.spareBytesMax - this.#passingBytes
   }
 
   get isFull(): boolean {
@@ -39,28 +57,33 @@ export class MemoryBudget {
     return Math.max(0, this.bytesMax - this.#heldBytes)
   }
 
-  take(bytes: number): void {
-    this.#heldBytes += bytes
+  take(bytes: number, isPassing = false): void {
+    if (isPassing) this.#passingBytes += bytes
+    else this.#heldBytes += bytes
   }
 
-  give(bytes: number): void {
-    this.#heldBytes -= bytes
-    for (const goOn of this.#waiting) {
-      if (this.isFull) return
+  give(bytes: number, isPassing = false): void {
+    this.take(-bytes, isPassing)
+    for (const [goOn, mayPass] of this.#waiting) {
+      if (!isPassing && this.isFull) return
+      if (isPassing && !mayPass?.()) continue
       this.#waiting.delete(goOn)
       this.#scarceUntil = clock.monotonicMs() + SCARCE_MS
       goOn()
     }
   }
 
-  /** Calls `goOn` once, when there is room again. Who has waited longest comes first. */
-  whenFree(goOn: () => void): void {
-    this.#waiting.add(goOn)
+  /**
+   * Calls `goOn` once, when there is room again. Who has waited longest comes first.
+   * @param mayPass whether spare room that has become free will do
+   */
+  whenFree(goOn: () => void, mayPass?: MayPass): void {
+    this.#waiting.set(goOn, mayPass)
   }
 
   /** As whenFree(). Another caller may have taken the room when it resolves. */
-  freed(): Promise<void> {
-    return new Promise(resolve => this.whenFree(resolve))
+  freed(mayPass?: MayPass): Promise<void> {
+    return new Promise(resolve => this.whenFree(resolve, mayPass))
   }
 
   /** Takes back a function that was given to whenFree(). */

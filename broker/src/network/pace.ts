@@ -7,6 +7,13 @@ import { clock, type Timer } from 'waymark/internal'
 
 const IDLE_MS = 10 * 60_000
 const STALLED_MS = 60_000
+/** A client that stays below this rate from one look to the next loses credit. */
+const FAST_BYTES_A_MS = 1000
+const CREDIT_A_LOOK = 4
+/** A fast client outlasts a second's hiccup. */
+const CREDIT_MAX = 16
+/** After a wait, a slow client's socket has several requests ready, which come quickly. */
+const CREDIT_MIN = -8
 
 export interface PaceOptions {
   /** A connection without a request is closed after so many milliseconds. Default: 10 minutes. */
@@ -32,10 +39,24 @@ export interface Round extends Required<PaceOptions> {
 
 /** How a client keeps up in one direction. */
 export class Pace {
+  /** Rises by one with each transfer, and falls while one is slow. */
+  credit = 0
+  #hasTransferred = false
   /** At the last look; undefined: the broker did not wait for the client then. */
   #movedBytes: number | undefined
   #behindMs = 0
   #silentMs = 0
+
+  /** A slow client passes no queue. */
+  get isSlow(): boolean {
+    return this.credit < 0
+  }
+
+  /** A request has come in parts, or the answer to a fetch was read. */
+  onTransfer(): void {
+    this.credit = Math.min(this.credit + 1, CREDIT_MAX)
+    this.#hasTransferred = true
+  }
 
   /**
    * @param heldBytes the memory that waits for the client; 0: none
@@ -43,6 +64,8 @@ export class Pace {
    */
   note(round: Round, heldBytes: number, movedBytes: number): void {
     const before = this.#movedBytes
+    const isSameTransfer = !this.#hasTransferred
+    this.#hasTransferred = false
     this.#movedBytes = heldBytes === 0 ? undefined : movedBytes
     if (heldBytes === 0 || before === undefined) {
       this.#behindMs = 0
@@ -50,6 +73,9 @@ export class Pace {
       return
     }
     const { elapsedMs, transferMs, leewayMs } = round
+    if (isSameTransfer && movedBytes - before < elapsedMs * FAST_BYTES_A_MS) {
+      this.credit = Math.max(this.credit - CREDIT_A_LOOK, CREDIT_MIN)
+    }
     const behindMs = this.#behindMs + elapsedMs - ((movedBytes - before) / heldBytes) * transferMs
     this.#behindMs = Math.max(-leewayMs, Math.min(behindMs, leewayMs))
     this.#silentMs = movedBytes === before ? this.#silentMs + elapsedMs : 0

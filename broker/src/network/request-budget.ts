@@ -5,36 +5,45 @@
  * Invariants
  *  1. Unfinished requests never fill the budget: a request that has come whole waits only for
  *     requests that the broker works on.
- *  2. Outside the lane `advance`, a request holds less than twice the bytes that have come.
+ *  2. Outside `advance` and the spare room, a request holds less than twice the bytes that have come.
  *  3. A request may grow while the others of its lane hold less than a limit, which rises as it
  *     grows. So the one that has grown last can always finish, and there is no deadlock.
  *  4. A lane is overdrawn by one request at most.
+ *  5. A slow client never grows in an express lane, and each request can wait for its own lane.
  */
 import { clock } from 'waymark/internal'
 import { MemoryBudget } from './memory-budget.ts'
+import type { Pace } from './pace.ts'
 
 const ADVANCE_SHARE = 1 / 4
+const SPARE_SHARE = 1 / 8
+/** The express lanes of a lane have these parts of its size, besides the budget. */
+const FAST_SHARE = 1 / 4
+const TRIAL_SHARE = 1 / 2
+const USUAL_BYTES_MAX = 2 * 1024 * 1024
 /** The middle lane has the requests of clients with default settings. */
 const LANES = [
   { sizeBytesMax: 64 * 1024, share: 1 / 16 },
-  { sizeBytesMax: 2 * 1024 * 1024, share: 3 / 8 },
+  { sizeBytesMax: USUAL_BYTES_MAX, share: 3 / 8 },
   { sizeBytesMax: Number.POSITIVE_INFINITY, share: 3 / 16 },
 ] as const
 
 export class RequestBudget extends MemoryBudget {
   /** These requests get all their memory at once, which saves copies. Nobody waits for it. */
   readonly advance: Lane = new Lane(this, ADVANCE_SHARE)
-  /** The bytes by which lanes are overdrawn. They hold up only their own lane. */
+  /** The bytes of express lanes, and those by which lanes are overdrawn. They hold up only their own lane. */
   overdrawnBytes = 0
   readonly #lanes = LANES.map(({ share }) => new Lane(this, share))
+
+  constructor(bytesMax: number) {
+    super(bytesMax, SPARE_SHARE)
+  }
 
   override get isFull(): boolean {
     return this.heldBytes - this.overdrawnBytes >= this.bytesMax
   }
 
-  /** The lane for a request that begins now. */
   laneOf(sizeBytes: number): Lane {
-    if (2 * sizeBytes <= this.advance.freeBytes) return this.advance
     let index = 0
     while (sizeBytes > LANES[index].sizeBytesMax) index++
     return this.#lanes[index]
@@ -42,6 +51,9 @@ export class RequestBudget extends MemoryBudget {
 }
 
 export class Lane {
+  /** The express lanes for clients that have sent quickly before, and for new ones. */
+  readonly fast: ExpressLane
+  readonly trial: ExpressLane
   readonly #budget: RequestBudget
   readonly #bytesMax: number
   #heldBytes = 0
@@ -51,6 +63,8 @@ export class Lane {
   constructor(budget: RequestBudget, share: number) {
     this.#budget = budget
     this.#bytesMax = budget.bytesMax * share
+    this.fast = new ExpressLane(budget, this, this.#bytesMax * FAST_SHARE)
+    this.trial = new ExpressLane(budget, this, this.#bytesMax * TRIAL_SHARE)
   }
 
   get freeBytes(): number {
@@ -84,7 +98,7 @@ export class Lane {
   give(bytes: number): void {
     this.#add(-bytes)
     this.#budget.give(bytes)
-    if (this.#waiting.size > 0) this.#wakeSoon()
+    this.wakeSoon()
   }
 
   #add(bytes: number): void {
@@ -97,19 +111,69 @@ export class Lane {
   whenFree(goOn: () => void): void {
     if (this.#waiting.has(goOn)) return
     this.#waiting.add(goOn)
-    this.#wakeSoon()
+    this.wakeSoon()
   }
 
   forget(goOn: () => void): void {
     this.#waiting.delete(goOn)
   }
 
-  #wakeSoon(): void {
-    if (this.#isWakeDue) return
+  wakeSoon(): void {
+    if (this.#isWakeDue || this.#waiting.size === 0) return
     this.#isWakeDue = true
     clock.setImmediate(() => {
       this.#isWakeDue = false
       for (const goOn of [...this.#waiting]) goOn()
     })
+  }
+}
+
+/** Takes requests for which their lane has no room, unless their clients are known to be slow. */
+export class ExpressLane {
+  /** The senders of the requests in this lane. */
+  readonly senders: Set<Pace> = new Set()
+  readonly #budget: RequestBudget
+  readonly #lane: Lane
+  readonly #bytesMax: number
+  #heldBytes = 0
+
+  constructor(budget: RequestBudget, lane: Lane, bytesMax: number) {
+    this.#budget = budget
+    this.#lane = lane
+    this.#bytesMax = bytesMax
+  }
+
+  get isAwaited(): boolean {
+    return this.#lane.isAwaited
+  }
+
+  /** A larger request would overdraw the lane by too much. */
+  get requestBytesMax(): number {
+    return Math.max(USUAL_BYTES_MAX, this.#bytesMax)
+  }
+
+  /** As Lane.admits(). */
+  admits(ownBytes: number, part: number): boolean {
+    return this.#heldBytes - ownBytes < (this.#bytesMax * (1 + part)) / 2
+  }
+
+  /** Requests whose senders have turned out slow leave the rest of the lane to one at a time. */
+  admitsAlone(ownBytes: number, sender: Pace): boolean {
+    if (this.#heldBytes - ownBytes >= this.#bytesMax) return false
+    for (const other of this.senders) if (other !== sender && !other.isSlow) return false
+    return true
+  }
+
+  take(bytes: number): void {
+    this.#heldBytes += bytes
+    this.#budget.overdrawnBytes += bytes
+    this.#budget.take(bytes)
+  }
+
+  give(bytes: number): void {
+    this.#heldBytes -= bytes
+    this.#budget.overdrawnBytes -= bytes
+    this.#budget.give(bytes)
+    this.#lane.wakeSoon()
   }
 }

@@ -10,9 +10,11 @@ import { copyBytes } from 'waymark/internal'
 import { TURNS } from '../base/turns.ts'
 import { release } from '../memory/buffer-pool.ts'
 import { ProtocolError } from '../protocol/wire.ts'
+import { Arrival } from './arrival.ts'
 import type { ClientMemory } from './client-memory.ts'
+import type { ClientShare } from './client-share.ts'
 import type { MemoryBudget } from './memory-budget.ts'
-import type { Lane, RequestBudget } from './request-budget.ts'
+import type { Lane } from './request-budget.ts'
 import { fullBudgetOf, RequestRoom, requestBudgetOf } from './request-room.ts'
 
 const FRAME_BYTES_MIN = 8
@@ -33,6 +35,7 @@ export interface ReaderLimits {
 
 /** The connection, as its reader sees it. */
 export interface RequestTaker {
+  readonly share: ClientShare
   /** Whether it is the turn of a request of this API. */
   mayBegin(api: number): boolean
   /** Takes a whole request, and releases its frame later. */
@@ -54,9 +57,8 @@ export class RequestReader {
   /** The memory of that request so far, and how much of it is filled. */
   #frame: Buffer = NOTHING
   #filled = 0
-  /** The lane that counts #frame, and with how many bytes. */
-  #lane: Lane | undefined
-  #laneBytes = 0
+  /** Counts #frame; undefined: no budget does. */
+  #arrival: Arrival | undefined
   #awaited: MemoryBudget | Lane | undefined
   /** The part of #frame that the socket reads into. */
   #room: Buffer | undefined
@@ -86,7 +88,7 @@ export class RequestReader {
 
   /** Others wait for the memory of the unfinished request. */
   get isInTheWay(): boolean {
-    return this.#lane?.isAwaited === true
+    return this.#arrival?.isInTheWay === true
   }
 
   /** The memory for the socket's next read. */
@@ -114,7 +116,7 @@ export class RequestReader {
   read(): void {
     while (this.#hasTime() && (this.#sizeBytes > 0 || this.#begin()) && this.#fill()) {
       const frame = this.#frame
-      const room = new RequestRoom(this.#limits.memory, this.#api, frame.length)
+      const room = this.#roomOfWhole()
       this.#forgetFrame()
       this.#taker.serve(frame, room)
     }
@@ -139,14 +141,19 @@ export class RequestReader {
   }
 
   #forgetFrame(): void {
-    const lane = this.#lane
-    const laneBytes = this.#laneBytes
+    const arrival = this.#arrival
     this.#sizeBytes = 0
     this.#frame = NOTHING
     this.#filled = 0
-    this.#lane = undefined
-    this.#laneBytes = 0
-    lane?.give(laneBytes)
+    this.#arrival = undefined
+    arrival?.end()
+  }
+
+  #roomOfWhole(): RequestRoom {
+    const { share } = this.#taker
+    const { isInParts, isPassing } = this.#arrival ?? {}
+    if (isInParts) share.sending.onTransfer()
+    return new RequestRoom(this.#limits.memory, this.#api, this.#sizeBytes, share, isPassing)
   }
 
   /** Begins the next request. @returns false: it has not come yet, or has to wait */
@@ -161,7 +168,11 @@ export class RequestReader {
     }
     if (rest.length < HEAD_BYTES) return false
     const api = rest.readInt16BE(SIZE_BYTES)
-    if (!this.#taker.mayBegin(api) || this.#waitFor(fullBudgetOf(memory, api, size))) return false
+    const { share } = this.#taker
+    if (!this.#taker.mayBegin(api)) return false
+    if (this.#waitFor(fullBudgetOf(memory, api, size, share))) return false
+    const budget = requestBudgetOf(memory, api, size)
+    this.#arrival = budget && new Arrival(budget, share, size)
     this.#sizeBytes = size
     this.#api = api
     this.#rest = rest.subarray(SIZE_BYTES)
@@ -185,9 +196,9 @@ export class RequestReader {
 
   /** Replaces the full frame by a larger one. @returns false: it has to wait for room */
   #grow(): boolean {
-    const budget = requestBudgetOf(this.#limits.memory, this.#api, this.#sizeBytes)
-    const sizeBytes = budget === undefined ? this.#sizeBytes : this.#reserve(budget)
-    if (sizeBytes === undefined) return false
+    const arrivedBytes = this.#filled + this.#rest.length
+    const sizeBytes = this.#arrival?.grow(arrivedBytes, this.#taker.goOn) ?? this.#sizeBytes
+    if (typeof sizeBytes !== 'number') return !this.#waitFor(sizeBytes)
     this.#waitFor(undefined)
     // A handler that keeps bytes beyond its answer holds or copies them.
     const larger = this.#limits.memory.buffers.lease(sizeBytes)
@@ -199,32 +210,14 @@ export class RequestReader {
     return true
   }
 
-  /** @returns the next size of the frame; undefined: it has to wait for room */
-  #reserve(budget: RequestBudget): number | undefined {
-    if (budget.isFull && this.#waitFor(budget)) return undefined
-    const whole = this.#sizeBytes
-    const arrived = this.#filled + this.#rest.length
-    // A whole request is counted by its RequestRoom at once.
-    if (arrived >= whole) return whole
-    const lane = this.#lane ?? budget.laneOf(whole)
-    let sizeBytes = whole
-    if (lane !== budget.advance) {
-      while (sizeBytes >= 2 * arrived) sizeBytes = Math.ceil(sizeBytes / 2)
-      const isAdmitted = lane.admits(this.#laneBytes, sizeBytes / whole, this.#taker.goOn)
-      if (!isAdmitted && this.#waitFor(lane)) return undefined
-    }
-    lane.take(sizeBytes - this.#laneBytes)
-    this.#lane = lane
-    this.#laneBytes = sizeBytes
-    return sizeBytes
-  }
-
   /** Waits for this alone, or for nothing. @returns whether it waits */
   #waitFor(full: MemoryBudget | Lane | undefined): boolean {
-    const { goOn } = this.#taker
+    const { goOn, share } = this.#taker
+    const { answers } = this.#limits.memory
     if (full !== this.#awaited) this.#awaited?.forget(goOn)
     this.#awaited = full
-    full?.whenFree(goOn)
+    if (full === answers) answers.whenFree(goOn, () => share.mayPassAnswers(answers))
+    else full?.whenFree(goOn)
     return full !== undefined
   }
 }

@@ -9,6 +9,7 @@
  */
 import { APIS } from '../protocol/apis.ts'
 import type { ClientMemory } from './client-memory.ts'
+import { ClientShare } from './client-share.ts'
 import type { MemoryBudget } from './memory-budget.ts'
 import type { RequestBudget } from './request-budget.ts'
 
@@ -40,10 +41,12 @@ export function fullBudgetOf(
   memory: ClientMemory,
   api: number,
   sizeBytes: number,
+  client: ClientShare,
 ): MemoryBudget | undefined {
   const budget = requestBudgetOf(memory, api, sizeBytes)
-  if (budget?.isFull) return budget
-  if (api === FETCH && memory.answers.isFull) return memory.answers
+  if (budget?.isFull && !client.mayPassRequests(budget, sizeBytes)) return budget
+  const { answers } = memory
+  if (api === FETCH && answers.isFull && !client.mayPassAnswers(answers)) return answers
   return memory.descriptions.isFull && DESCRIBING.has(api) ? memory.descriptions : undefined
 }
 
@@ -62,7 +65,12 @@ export class RequestRoom {
   readonly requestBudget: MemoryBudget | undefined
   readonly answerBudget: MemoryBudget
   readonly #memory: ClientMemory
-  #requestBytes: number
+  readonly #client: ClientShare
+  readonly #isFetch: boolean
+  /** The request, or the answer, counts in the spare room of its budget. */
+  readonly #isRequestPassing: boolean
+  #isAnswerPassing = false
+  #requestBytes = 0
   #answerBytes = 0
   #backlogBytes = 0
   #newRecordBytes = 0
@@ -70,13 +78,27 @@ export class RequestRoom {
   #heldBuffers: Set<ArrayBufferLike> | undefined
 
   /** @param sizeBytes of the request's frame */
-  constructor(memory: ClientMemory, api: number, sizeBytes: number) {
+  constructor(
+    memory: ClientMemory,
+    api: number,
+    sizeBytes: number,
+    client: ClientShare = new ClientShare(),
+    isPassing = false,
+  ) {
+    this.#isFetch = api === FETCH
+    this.#client = client
+    this.#isRequestPassing = isPassing
     this.isProduce = api === PRODUCE
     this.requestBudget = requestBudgetOf(memory, api, sizeBytes)
     this.answerBudget = DESCRIBING.has(api) ? memory.descriptions : memory.answers
     this.#memory = memory
-    this.#requestBytes = sizeBytes
-    this.requestBudget?.take(sizeBytes)
+    this.#takeRequest(sizeBytes)
+  }
+
+  #takeRequest(sizeBytes: number): void {
+    this.#requestBytes += sizeBytes
+    this.#client.requestBytes += sizeBytes
+    this.requestBudget?.take(sizeBytes, this.#isRequestPassing)
   }
 
   get elementsMax(): number {
@@ -95,9 +117,7 @@ export class RequestRoom {
 
   /** Counts what the request takes besides its frame. @param elements of all its arrays */
   onDecoded(elements: number): void {
-    const sizeBytes = elements * (this.isProduce ? PRODUCE_ELEMENT_BYTES : ELEMENT_BYTES)
-    this.#requestBytes += sizeBytes
-    this.requestBudget?.take(sizeBytes)
+    this.#takeRequest(elements * (this.isProduce ? PRODUCE_ELEMENT_BYTES : ELEMENT_BYTES))
     if (this.answerBudget === this.#memory.descriptions) this.keepAnswer(DESCRIPTION_BYTES)
   }
 
@@ -120,7 +140,16 @@ export class RequestRoom {
 
   /** Whether a fetch has to wait for `answerBudget` before it takes records. */
   get mustWait(): boolean {
-    return this.answerBudget.isFull && this.#answerBytes === 0
+    return this.answerBudget.isFull && this.#answerBytes === 0 && !this.#mayPass()
+  }
+
+  /** Resolves when `mustWait` may have changed. */
+  freed(): Promise<void> {
+    return this.answerBudget.freed(() => this.#mayPass())
+  }
+
+  #mayPass(): boolean {
+    return this.#isFetch && this.#client.mayPassAnswers(this.answerBudget)
   }
 
   /**
@@ -151,10 +180,12 @@ export class RequestRoom {
 
   /** The answer has so many bytes now. */
   keepAnswer(sizeBytes: number): void {
+    const budget = this.answerBudget
+    if (this.#answerBytes === 0) this.#isAnswerPassing = budget.isFull && this.#mayPass()
     const moreBytes = sizeBytes - this.#answerBytes
     this.#answerBytes = sizeBytes
-    if (moreBytes > 0) this.answerBudget.take(moreBytes)
-    else if (moreBytes < 0) this.answerBudget.give(-moreBytes)
+    if (moreBytes > 0) budget.take(moreBytes, this.#isAnswerPassing)
+    else if (moreBytes < 0) budget.give(-moreBytes, this.#isAnswerPassing)
     if (sizeBytes === 0) this.#giveBuffersBack()
     if (this.#newRecordBytes > 0) this.#memory.newRecords.give(this.#newRecordBytes)
     this.#newRecordBytes = 0
@@ -180,11 +211,13 @@ export class RequestRoom {
   giveRequestBack(): void {
     const sizeBytes = this.#requestBytes
     this.#requestBytes = 0
-    this.requestBudget?.give(sizeBytes)
+    this.#client.requestBytes -= sizeBytes
+    if (sizeBytes > 0) this.requestBudget?.give(sizeBytes, this.#isRequestPassing)
   }
 
   /** The client has the answer, or is gone. */
   onRead(): void {
+    if (this.#isFetch) this.#client.reading.onTransfer()
     this.keepAnswer(0)
   }
 }

@@ -174,7 +174,7 @@ export function listenerOf(broker: BrokerContext, outer: OuterSteps): Listener {
     const budget = memory[share]
     broker.counts.memory.set(share, {
       bytesMax: budget.bytesMax,
-      usedBytes: () => budget.heldBytes,
+      usedBytes: () => budget.usedBytes,
     })
   }
   return new Listener({

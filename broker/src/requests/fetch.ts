@@ -238,7 +238,7 @@ async function read(
   let left = sizeBytesMax - sizeBytes
   const backlogs = await loadBacklogs(broker, changed, left, patienceMs, room)
   if (room !== undefined && changed.some(hasRecords)) {
-    while (room.mustWait) await room.answerBudget.freed()
+    while (room.mustWait) await room.freed()
     left = Math.min(left, room.recordBytesMax)
   }
   let keptBytes = sizeBytes
