@@ -26,6 +26,7 @@ import { TailCache } from './read/tail-cache.ts'
 import { orNothing } from './read/time-search.ts'
 import { readProducers } from './state/partition-producers.ts'
 import type { Shared } from './state/partition-state.ts'
+import type { FairQueue } from './upload/fair-queue.ts'
 import { notWritten, type RunOptions, ShardLog } from './upload/shard-log.ts'
 import { UploadRounds } from './upload/upload-rounds.ts'
 import { Uploads } from './upload/uploads.ts'
@@ -90,7 +91,7 @@ export class Logs {
   constructor(store: Metastore, options: LogsOptions) {
     this.#store = store
     this.#options = options
-    this.#uploads = new Uploads(store)
+    this.#uploads = new Uploads(store, options.objectBytesMax)
     const { buffers, logger, now = () => clock.wallMs() } = options
     this.buffers = buffers
     const cache = new TailCache(options.cacheBytesMax, buffers)
@@ -188,6 +189,16 @@ export class Logs {
     return parts && { parts, writeRoom, isLed, run, hurryAll: () => this.hurry() }
   }
 
+  /** Produced batches wait here before they go to their partitions. */
+  get queue(): FairQueue {
+    return this.#uploads.queue
+  }
+
+  /** Whether the shard's uploads have room for a batch. */
+  hasRoom(shard: number): boolean {
+    return this.#shards.get(shard)?.hasRoom ?? true
+  }
+
   /** Someone waits for the unsettled batches of all shards. */
   hurry(): void {
     for (const run of this.#shards.values()) run.hurry()
@@ -251,6 +262,7 @@ export class Logs {
   /** Commits what was appended, and takes no more. */
   async close(): Promise<void> {
     const { fast } = this.#options
+    this.queue.close()
     this.#isClosed = true
     this.#store.off('leader', this.#onLeader)
     clock.clear(this.#idleTimer)

@@ -1,6 +1,6 @@
 /**
- * The way of a produced batch, from requests/produce.ts to its answer. append() takes the stages in
- * order. The offsets are in partition-state.ts; nothing below calls back into this file.
+ * The way of a produced batch, from its turn in fair-queue.ts to its answer. append() takes the
+ * stages in order. The offsets are in partition-state.ts; nothing below calls back into this file.
  *
  *  1. Admit   Only a batch that opens its transaction here: the transaction's row must list the
  *             partition (admission.ts). Only later batches of its own producer wait for that.
@@ -42,6 +42,8 @@ export interface AppendOptions {
   readonly isLogAcknowledged?: boolean
   /** Without it, a transactional batch can only go on with a transaction that is open here. */
   readonly claim?: Claim | undefined
+  /** Called after stage 4. */
+  readonly onAssigned?: () => void
 }
 
 /** Commits and settles the batches of a partition: ByBucket below, or PendingLog. */
@@ -109,6 +111,7 @@ export class PartitionLog extends PartitionState {
       committing = this.#acknowledger.write(batch)
       if (producer !== undefined) applyBatch(producer, batch, this.shared.now(), committing)
     }
+    options.onAssigned?.()
     // 5. Commit
     await committing
     // 6. Settle

@@ -35,11 +35,6 @@ export class RequestChecks {
   admit(bytes: Buffer, configs: TopicConfigs): RecordBatch {
     const batch = this.#outcomeOf(bytes, configs) ?? this.#checkLate(bytes, configs)
     if (batch instanceof KafkaError) throw batch
-    // Other connections may have appended since the request came, and a log's times must not fall.
-    if (configs.isLogAppendTime) {
-      const now = clock.wallMs()
-      if (now !== batch.maxTimestamp) batch.setAppendTime(now)
-    }
     return batch
   }
 

@@ -20,6 +20,7 @@ import type { BrokerContext, Client } from './context.ts'
 import { produceInCluster } from './in-cluster.ts'
 import { refuseWrite } from './on-replica.ts'
 import { hasPartition } from './partitions.ts'
+import { ProducedBatch } from './produced-batch.ts'
 import type { Refusal } from './refusal-log.ts'
 import type { Answering } from './request.ts'
 
@@ -165,15 +166,8 @@ async function append(
     const { topicId, configs } = topic
     log = logs.get(topicId, index) ?? (await logs.open(topicId, index))
     const batch = checks.admit(bytes, configs)
-    const mustBeginAtZero =
-      logs.refused.holdsBack(client.principal, name, index, batch) ||
-      logs.newLeaders.isNew(log.handle.shard, topicId)
-    if (batch.isTransactional && claim === undefined) {
-      const message = 'the batch of a transaction needs a request with a transactional id'
-      throw new KafkaError(ERROR.TRANSACTIONAL_ID_AUTHORIZATION_FAILED, message)
-    }
-    const { isLogAcknowledged } = configs
-    const baseOffset = await log.append(batch, { mustBeginAtZero, isLogAcknowledged, claim })
+    const produced = new ProducedBatch(logs, client, topic, log, batch, claim)
+    const baseOffset = await logs.queue.add(client.connection ?? logs, produced)
     const traffic = counts.topic(topicId)
     traffic.bytesIn += bytes.length
     traffic.recordsIn += batch.recordCount

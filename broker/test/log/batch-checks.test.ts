@@ -138,16 +138,6 @@ test('a verdict is used as it is, unless its topic has other configs by then', a
   await done
 })
 
-test('a batch gets the time of its turn, not that of its check', async () => {
-  const { checks, held } = newChecks()
-  const configs = new TopicConfigs(new Map([['message.timestamp.type', 'LogAppendTime']]))
-  const bytes = inFrame(batchBytes())
-  const admitting = send(checks, {}, bytes, request => request.admit(bytes, configs), configs)
-  const now = Date.now()
-  held[0].onVerdicts(verdictsOf({ ...held[0].request, now: now - 60_000 }))
-  assert.ok((await admitting).maxTimestamp >= now)
-})
-
 test('a batch that decodes to more than a thread has room for is long work', async () => {
   const { checks, held } = newChecks()
   const configs = new TopicConfigs(new Map([['max.decompressed.message.bytes', String(2 ** 26)]]))

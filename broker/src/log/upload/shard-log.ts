@@ -20,19 +20,20 @@
  */
 
 import { randomUUID } from 'node:crypto'
-import type { AddObjectsResult, Metastore, NewObject, TopicPartition } from 'waymark'
+import type { AddObjectsResult, Metastore, TopicPartition } from 'waymark'
 import { clock, type Timer } from 'waymark/internal'
 import { Counts } from '../../metrics/counts.ts'
 import { ERROR, KafkaError } from '../../protocol/errors.ts'
 import type { RecordBatch } from '../../protocol/record-batch.ts'
-import { EXTENT_ROOM, OBJECT_ROOM } from './commit-room.ts'
-import { type ExtentOwner, termsOf } from './extent-owner.ts'
-import { Extent, ObjectBody } from './object-body.ts'
-import { persistently, type Run, RunIds, type Ticket } from './run-ids.ts'
+import type { ExtentOwner } from './extent-owner.ts'
+import { type Extent, ObjectBody } from './object-body.ts'
+import { OpenObjects } from './open-objects.ts'
+import { persistently, type Run, RunIds } from './run-ids.ts'
+import { type AddRequest, requestOf, type SealedObject } from './sealed-object.ts'
 import type { Seal, UploadRounds } from './upload-rounds.ts'
 import type { Uploads } from './uploads.ts'
 
-/** So many uploads of one shard run side by side. */
+/** At most so many uploads of one shard run side by side. */
 const UPLOADS_MAX = 8
 /** One call commits at most so many objects. */
 const COMMIT_OBJECTS_MAX = 16
@@ -46,27 +47,6 @@ export interface RunOptions {
   /** Resolves when the bucket has all topics that this broker knows. */
   readonly topicsShipped?: () => Promise<void>
   readonly counts?: Counts | undefined
-}
-
-interface OpenObject {
-  readonly extents: Map<ExtentOwner, Extent>
-  readonly begunAt: number
-  sizeBytes: number
-  /** The room (write-room.ts) that the rows of its commit need. */
-  room: number
-  /** It takes no further batch. */
-  isFull: boolean
-}
-
-interface SealedObject {
-  readonly ticket: Ticket
-  readonly extents: readonly Extent[]
-  readonly body: ObjectBody
-  readonly room: number
-  /** Resolves with the id, or with why the upload has failed. */
-  readonly uploaded: Promise<string | KafkaError>
-  /** Set when the upload has succeeded. */
-  objectId: string | undefined
 }
 
 export class ShardLog implements Run {
@@ -83,12 +63,13 @@ export class ShardLog implements Run {
   readonly #rounds: UploadRounds
   readonly #options: RunOptions
   readonly #counts: Counts
-  /** The last one takes batches until it is full. The others wait for their upload. */
-  readonly #open: OpenObject[] = []
+  readonly #open: OpenObjects
   readonly #sealed: SealedObject[] = []
   /** Runs while nobody waits for the last open object. */
   #delay: Timer | undefined
   #uploadsUnderWay = 0
+  /** A full object has a place in the queue of uploads. */
+  #isQueued = false
   #committing: Promise<void> | undefined
 
   constructor(
@@ -103,11 +84,18 @@ export class ShardLog implements Run {
     this.isRestorable = options.isRestorable ?? false
     this.#store = store
     this.writeRoom = store.writeRoomMax
+    this.#open = new OpenObjects(this.writeRoom)
     this.#ids = new RunIds(store, this)
     this.#uploads = uploads
     this.#rounds = rounds
     this.#options = options
     this.#counts = options.counts ?? new Counts()
+    uploads.runs.add(this)
+  }
+
+  /** Whether an awaited batch may come: none waits for the window in a full object. */
+  get hasRoom(): boolean {
+    return this.dropped !== undefined || (this.#windowHasRoom && !this.#open.hasFullAwaited)
   }
 
   /**
@@ -117,31 +105,18 @@ export class ShardLog implements Run {
    */
   write(log: ExtentOwner, batch: RecordBatch, isAwaited = true): Promise<void> {
     const { objectBytesMax, settleDelayMs = 0 } = this.#options
-    let object = this.#open.at(-1)
-    let extent = object?.extents.get(log)
-    let room = extent === undefined ? roomOfFirst(log, batch) : log.roomFor(batch, false)
-    if (object === undefined || object.isFull || object.room + room > this.writeRoom) {
-      if (object !== undefined) object.isFull = true
-      const begunAt = clock.monotonicMs()
-      object = { extents: new Map(), begunAt, sizeBytes: 0, room: OBJECT_ROOM, isFull: false }
-      this.#open.push(object)
-      this.#endDelay()
-      if (!isAwaited && settleDelayMs > 0) {
-        this.#delay = clock.setTimeout(() => this.hurry(), settleDelayMs)
-      }
-      extent = undefined
-      room = roomOfFirst(log, batch)
-    }
-    if (extent === undefined) {
-      extent = new Extent(log, batch.baseOffset)
-      object.extents.set(log, extent)
-    }
-    extent.add(batch)
-    object.room += room
-    object.sizeBytes += batch.bytes.length
-    object.isFull = object.sizeBytes >= objectBytesMax
+    const uploads = this.#uploads
+    const { last } = this.#open
+    const objectBytes = Math.min(objectBytesMax, uploads.window.slotBytes)
+    const extent = this.#open.add(log, batch, objectBytes, isAwaited)
+    uploads.gatheredBytes += batch.bytes.length
     if (isAwaited) this.#endDelay()
+    else if (this.#open.last !== last) {
+      this.#endDelay()
+      if (settleDelayMs > 0) this.#delay = clock.setTimeout(() => this.hurry(), settleDelayMs)
+    }
     this.#sealSoon()
+    uploads.onGathered()
     return extent.committing
   }
 
@@ -168,24 +143,58 @@ export class ShardLog implements Run {
 
   // ---------------------------------------------------------------- sealing
 
-  /** Seals full objects now, and the last one in the next round. */
+  /** Seals full objects now or in their turn, and one that is not full in the next round. */
   #sealSoon(): void {
-    while (this.#canUpload && this.#open[0].isFull) {
+    const open = this.#open
+    while (open.hasFull && this.#canUploadFull) {
+      // Awaited batches have had their turn.
+      if (!(open.first?.isFull && open.first.isAwaited) && !this.#uploads.queue.isEmpty) break
       this.#sealNow()
       this.#rounds.restart(this.#seal)
     }
-    if (this.#canUpload && this.#delay === undefined) this.#rounds.join(this.#seal)
+    if (open.hasFull && !this.#isQueued) this.#queueFull()
+    const isDue = open.first?.isFull === false && (open.length > 1 || this.#delay === undefined)
+    if (isDue && this.#uploadsUnderWay < UPLOADS_MAX) this.#rounds.join(this.#seal)
     else this.#rounds.leave(this.#seal)
   }
 
-  get #canUpload(): boolean {
-    return this.#open.length > 0 && this.#uploadsUnderWay < UPLOADS_MAX
+  /** The full objects of a run take turns with the connections, as one more sender. */
+  #queueFull(): void {
+    const { queue, window } = this.#uploads
+    this.#isQueued = true
+    void queue.wait(this, {
+      sizeBytes: window.slotBytes,
+      hasRoom: () => !this.#open.hasFull || this.#canUploadFull,
+      go: async onAssigned => {
+        onAssigned()
+        this.#isQueued = false
+        // An object that has passed the full one must not take its turn.
+        if (this.#open.hasFull && !this.#open.first?.isFull) this.#sealNow()
+        if (this.#open.hasFull) this.#sealNow()
+        this.#sealSoon()
+      },
+    })
+  }
+
+  cutShort(): void {
+    if (this.#open.first?.isFull !== false || this.#uploadsUnderWay >= UPLOADS_MAX) return
+    this.#sealNow()
+    this.#sealSoon()
+  }
+
+  get #windowHasRoom(): boolean {
+    return this.#uploads.window.hasRoom(this.#uploadsUnderWay === 0)
+  }
+
+  get #canUploadFull(): boolean {
+    return this.#uploadsUnderWay < UPLOADS_MAX && this.#windowHasRoom
   }
 
   readonly #seal: Seal = () => {
     const extents: Extent[] = []
     const object = this.#open.shift()
     if (object === undefined) return undefined
+    this.#uploads.gatheredBytes -= object.sizeBytes
     if (this.#open.length === 0) this.#endDelay()
     this.#counts.steps.seal.addSince(object.begunAt)
     for (const [log, extent] of object.extents) {
@@ -214,6 +223,7 @@ export class ShardLog implements Run {
       this.#counts.steps.upload.addSince(begunAt)
       this.#uploadsUnderWay--
       this.#sealSoon()
+      this.#uploads.queue.advanceSoon()
     })
     this.#sealed.push(object)
     this.#committing ??= this.#commitAll()
@@ -318,12 +328,15 @@ export class ShardLog implements Run {
     this.#endDelay()
     this.#rounds.leave(this.#seal)
     for (const { extents } of this.#sealed.splice(0)) refuseSealed(extents, error)
-    for (const { extents } of this.#open.splice(0)) {
-      for (const { log, refuse } of extents.values()) {
+    for (let object = this.#open.shift(); object !== undefined; object = this.#open.shift()) {
+      this.#uploads.gatheredBytes -= object.sizeBytes
+      for (const { log, refuse } of object.extents.values()) {
         log.onDropped(error)
         refuse(error)
       }
     }
+    this.#uploads.runs.delete(this)
+    this.#uploads.queue.advanceSoon()
   }
 
   /** Commits what was written, and takes no more. */
@@ -334,11 +347,6 @@ export class ShardLog implements Run {
     }
     this.drop(new KafkaError(ERROR.NOT_LEADER_OR_FOLLOWER, 'the broker is closing'), 'close')
   }
-}
-
-/** The room that a batch needs if it begins an extent. */
-function roomOfFirst(log: ExtentOwner, batch: RecordBatch): number {
-  return EXTENT_ROOM + log.roomFor(batch, true)
 }
 
 function beginsPartition({ extents }: SealedObject): boolean {
@@ -366,29 +374,4 @@ function refuseSealed(extents: readonly Extent[], cause: Error): void {
     log.onDropped(dropped)
     refuse(unknown)
   }
-}
-
-type AddRequest = Parameters<Metastore['addObjects']>[0]
-
-/** @param committed the extents to commit; the objects may also have some of dropped partitions */
-function requestOf(
-  objects: readonly SealedObject[],
-  committed: ReadonlyMap<ExtentOwner, readonly Extent[]>,
-): AddRequest {
-  const added: NewObject[] = []
-  for (const { objectId, extents, body } of objects) {
-    const { footerPosition, sizeBytes } = body
-    const kept = extents.filter(({ log }) => committed.has(log))
-    if (objectId !== undefined && kept.length > 0) {
-      added.push({ objectId, footerPosition, sizeBytes, extents: kept })
-    }
-  }
-  const terms: AddRequest['terms'] = []
-  const records: NonNullable<AddRequest['records']> = []
-  for (const [log, extents] of committed) {
-    const batches = extents.flatMap(extent => extent.batches)
-    terms.push({ topicPartition: log.handle, terms: termsOf(batches) })
-    records.push(...log.rowsWith(batches))
-  }
-  return { objects: added, terms, records }
 }

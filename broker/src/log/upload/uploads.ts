@@ -1,14 +1,54 @@
-/** Puts the broker's objects into the bucket, under ids that were preregistered before. */
+/**
+ * Puts the broker's objects into the bucket, under ids that were preregistered before. All shards
+ * share one window (upload-window.ts), and one queue in front of it (fair-queue.ts).
+ */
 
 import type { Metastore } from 'waymark'
 import { ERROR, KafkaError } from '../../protocol/errors.ts'
+import { FairQueue } from './fair-queue.ts'
 import { IDS_KEPT_MS } from './run-ids.ts'
+import { UploadWindow } from './upload-window.ts'
+
+/** Small batches that pass the queue may have this part of an object. */
+const PASSING_SHARE = 1 / 4
+const PASSING_BYTES_MIN = 256 * 1024
+
+/** A run (shard-log.ts). */
+interface Gatherer {
+  /** Uploads its object without waiting for the round. */
+  cutShort(): void
+}
 
 export class Uploads {
+  readonly queue: FairQueue
+  readonly window: UploadWindow
+  /** The runs that have not ended. */
+  readonly runs: Set<Gatherer> = new Set()
+  /** The bytes in the open objects of all runs. */
+  gatheredBytes = 0
   readonly #store: Metastore
 
-  constructor(store: Metastore) {
+  constructor(store: Metastore, objectBytesMax: number) {
     this.#store = store
+    this.queue = new FairQueue(Math.max(PASSING_BYTES_MIN, objectBytesMax * PASSING_SHARE))
+    this.window = new UploadWindow(objectBytesMax, {
+      isWaiting: () => !this.queue.isEmpty,
+      onRoom: () => {
+        if (this.queue.isEmpty) return
+        // Batches that have passed the queue must not share an object with those that come next.
+        this.#cutShort()
+        this.queue.advanceSoon()
+      },
+    })
+  }
+
+  /** A run has taken a batch. */
+  onGathered(): void {
+    if (this.gatheredBytes >= this.window.slotBytes) this.#cutShort()
+  }
+
+  #cutShort(): void {
+    if (this.window.isNarrow && this.window.hasRoom()) for (const run of this.runs) run.cutShort()
   }
 
   /** @returns the object's id, or why the upload has failed; never rejects */
@@ -16,13 +56,17 @@ export class Uploads {
     objectId: Promise<string>,
     pieces: readonly Uint8Array[],
   ): Promise<string | KafkaError> {
+    const counted = this.window.begin(pieces.reduce((sum, { length }) => sum + length, 0))
     try {
       const id = await objectId
+      counted.onSent()
       // The store repeats a slow request by itself.
       await this.#store.objects.put(id, pieces, { lend: true, overload: 'wait' })
       return id
     } catch (error) {
       return new KafkaError(ERROR.KAFKA_STORAGE_ERROR, (error as Error).message)
+    } finally {
+      counted.onEnded()
     }
   }
 }
