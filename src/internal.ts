@@ -52,7 +52,7 @@ export { hasSigned } from './main/certificates/authorities.ts'
 export { Certificates, type TlsPart, untimely } from './main/certificates/certificates.ts'
 export { type Element, elementsOf, fieldsOf, oidOf } from './main/certificates/der.ts'
 export { pemText } from './main/certificates/pem.ts'
-export { readBytes } from './main/config/text-files.ts'
+export { readBytes, textOf } from './main/config/text-files.ts'
 
 // Pages, metrics and terminals
 export { webPage } from './main/admin/pages.ts'

@@ -42,6 +42,7 @@ const BROKER_LAYERS: readonly (readonly string[])[] = [
   ['follower'],
   ['transactions'],
   ['security/logins'],
+  ['security/tokens'],
   ['security/acls'],
   ['quotas'],
   ['options'],

@@ -21,6 +21,7 @@ export type {
   ListenerTlsOptions,
   SaslMechanism,
 } from './security/logins/listener-options.ts'
+export type { OAuthOptions } from './security/tokens/options.ts'
 export type {
   Fault,
   FaultOptions,

@@ -40,6 +40,32 @@ const LATE_TEST = `
     await broker.close()
   }, 60_000)
 
+  test('a broker takes a signed token, and refuses one of another key', async () => {
+    const { generateKeyPairSync, sign } = require('node:crypto')
+    const { Kafka, logLevel } = require('kafkajs')
+    const [own, foreign] = [1, 2].map(() => generateKeyPairSync('rsa', { modulusLength: 2048 }))
+    const keys = [own.publicKey.export({ format: 'jwk' })]
+    require('node:fs').writeFileSync('keys.json', JSON.stringify({ keys }))
+    const broker = await Broker.start({
+      listeners: [{ sasl: ['OAUTHBEARER'] }],
+      oauth: { issuer: 'a', audience: 'b', jwksFile: 'keys.json' },
+    })
+    const claims = { iss: 'a', aud: 'b', sub: 'alice', exp: Math.floor(Date.now() / 1000) + 600 }
+    const encode = part => Buffer.from(JSON.stringify(part)).toString('base64url')
+    const text = [{ alg: 'RS256' }, claims].map(encode).join('.')
+    const listTopics = async ({ privateKey }) => {
+      const value = text + '.' + sign('sha256', Buffer.from(text), privateKey).toString('base64url')
+      const sasl = { mechanism: 'oauthbearer', oauthBearerProvider: async () => ({ value }) }
+      const quiet = { logLevel: logLevel.NOTHING, retry: { retries: 0 } }
+      const admin = new Kafka({ brokers: [broker.address], sasl, ...quiet }).admin()
+      await admin.connect()
+      return admin.listTopics().finally(() => admin.disconnect())
+    }
+    expect(await listTopics(own)).toEqual([])
+    await expect(listTopics(foreign)).rejects.toThrow()
+    await broker.close()
+  }, 60_000)
+
   test('the helpers of the commands load', async () => {
     const { bucketCommands, configReader } = require('waymark/internal')
     for (const load of [bucketCommands, configReader]) expect(await load()).not.toEqual({})

@@ -100,6 +100,8 @@ export class Counts {
     tls: 0,
     timeout: 0,
     crowded: 0,
+    issuer: 0,
+    expired: 0,
   }
   /** By the name of a listener with TLS. */
   readonly certificateEnds: Map<string, () => Certificates['ends']> = new Map()

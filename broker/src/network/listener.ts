@@ -26,10 +26,16 @@ export interface ListenerOptions
   onError(error: unknown, client: { readonly remoteAddress: string } | undefined): void
 }
 
+/** A client that has proved who it is. */
+export interface Admitted extends Identity {
+  /** Replaces the listener's own, for a login that expires. */
+  readonly serve?: ConnectionOptions['serve']
+}
+
 /** Finds out who the clients of a port are. */
 export interface Guard {
   /** @throws LoginError, ProtocolError; anything when the connection has ended */
-  identify(stranger: Stranger): Promise<Identity>
+  identify(stranger: Stranger): Promise<Admitted>
   onFailure(error: LoginError, client: string): void
 }
 
@@ -119,14 +125,15 @@ export class Listener {
     }
   }
 
-  #add(socket: Socket, origin: Origin): void {
+  #add(socket: Socket, origin: Origin & Admitted): void {
     const onClose = (connection: Connection): void => {
       this.#connections.delete(connection)
       if (this.#connections.size > 0) return
       this.#paces.stop()
       this.#onLastClosed?.()
     }
-    this.#connections.set(new Connection(socket, origin, { ...this.#options, onClose }), origin)
+    const options = { ...this.#options, serve: origin.serve ?? this.#options.serve, onClose }
+    this.#connections.set(new Connection(socket, origin, options), origin)
     this.#paces.start()
   }
 

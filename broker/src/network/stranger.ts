@@ -10,13 +10,21 @@ import { once } from 'node:events'
 import type { Socket } from 'node:net'
 import { clock, type Timer } from 'waymark/internal'
 
-const FRAME_BYTES_MAX = 64 * 1024
+export const FRAME_BYTES_MAX = 64 * 1024
 const SIZE_BYTES = 4
 /** All connections abort with this error: a new one for each would cost a stack trace. */
 const ENDED = new DOMException('the connection has ended', 'AbortError')
 
 /** The values of the label `reason` in docs/reference/metrics.md. */
-export type LoginFailure = 'credentials' | 'mechanism' | 'protocol' | 'tls' | 'timeout' | 'crowded'
+export type LoginFailure =
+  | 'credentials'
+  | 'mechanism'
+  | 'protocol'
+  | 'tls'
+  | 'timeout'
+  | 'crowded'
+  | 'issuer'
+  | 'expired'
 
 /** The message is for the log. It quotes nothing but the name of a known user. */
 export class LoginError extends Error {

@@ -81,6 +81,8 @@ export class BrokerNode {
     // A bad certificate or a taken port is found before any file is written, or any member joined.
     this.#entrances = new Entrances(options.listeners)
     await this.#entrances.expectFree()
+    await this.#entrances.followIssuer(options)
+    this.#ends.add(() => this.#entrances?.close())
     // So is a wrong source.
     const source = options.source && withCacheSizes(options.source, options.memory.metastoreBytes)
     const reader = source && (await openSourceReader(source, options.logger))

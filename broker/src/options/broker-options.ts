@@ -38,6 +38,12 @@ import {
   expectLoginFor,
   type ListenerOptions,
 } from '../security/logins/listener-options.ts'
+import {
+  type CheckedOAuth,
+  checkOAuth,
+  expectIssuerFor,
+  type OAuthOptions,
+} from '../security/tokens/options.ts'
 import { hasBrokerDefault } from '../topics/broker-configs.ts'
 import {
   type CheckedSource,
@@ -68,6 +74,14 @@ export interface BrokerOptions {
   listeners?: readonly ListenerOptions[]
   /** The passwords of users, by their names. They stay in memory. Default: only stored users. */
   users?: Readonly<Record<string, string>>
+  /** The issuer of the tokens for OAUTHBEARER (docs/broker/security.md). Default: none. */
+  oauth?: OAuthOptions
+  /**
+   * Logins by SASL expire after so long, unless their clients renew them (KIP-368), as with Kafka's
+   * `connections.max.reauth.ms`. A login by a token ends with its token at the latest. Default 0:
+   * other logins do not expire.
+   */
+  loginLifetimeMs?: number
   /** Clients may do only what ACLs allow them (docs/broker/security.md). Default: no limits. */
   acls?: AclOptions
   /**
@@ -176,6 +190,7 @@ export interface CheckedOptions extends Readonly<Pick<Given, Plain>> {
   /** At least one. `listen` and `advertise` have become that one. */
   readonly listeners: readonly CheckedListener[]
   readonly users: ReadonlyMap<string, string>
+  readonly oauth: CheckedOAuth | undefined
   readonly acls: CheckedAcls | undefined
   readonly quotas: ReadonlyMap<string, Quota> | undefined
   readonly topicDefaults: ReadonlyMap<string, string>
@@ -262,6 +277,8 @@ export function checkOptions(options: BrokerOptions, onFlaw: OnFlaw = refuseFlaw
     advertise: () => {},
     listeners: () => checkListeners(options, onFlaw),
     users: withDefault(new Map(), checkUsers),
+    oauth: optional(checkOAuth),
+    loginLifetimeMs: withDefault(0, MS),
     acls: optional((value, name) => checkAcls(value, name, onFlaw)),
     quotas: optional(checkQuotas),
     autoCreateTopics: withDefault(options.source === undefined, boolean),
@@ -309,6 +326,7 @@ export function checkOptions(options: BrokerOptions, onFlaw: OnFlaw = refuseFlaw
     throw invalid(`consumerHeartbeatMs is ${heartbeatMs}, and ${session}`)
   }
   expectLoginFor(checked.users, checked.listeners)
+  expectIssuerFor(checked.oauth, checked.listeners)
   const { min, max } = checked.groupSessionMs
   const isDelayed = options.uploadIntervalMs === undefined && bucketKind !== 'memory'
   if (min <= max) return { ...checked, memory, settleDelayMs: isDelayed ? SETTLE_DELAY_MS : 0 }

@@ -5,6 +5,7 @@ import { configReader } from 'waymark/internal'
 import { invalid, refuseFlaw } from '../base/checks.ts'
 import { ListenerCertificates } from '../security/logins/certificates.ts'
 import { advertisedHost } from '../security/logins/listener-options.ts'
+import { checkFiles } from '../security/tokens/key-files.ts'
 import { type BrokerOptions, checkOptions } from './broker-options.ts'
 
 const PORT = 9092
@@ -33,7 +34,8 @@ export async function commandOptions(
   const options = (file?.broker() ?? {}) as BrokerOptions
   located(() => {
     // The start itself warns of flaws.
-    const { listeners } = checkOptions(options, flags.check ? refuseFlaw : () => {})
+    const { listeners, oauth } = checkOptions(options, flags.check ? refuseFlaw : () => {})
+    if (oauth !== undefined) checkFiles(oauth)
     for (const [i, listener] of listeners.entries()) {
       if (listener.tls === undefined) continue
       const certificates = new ListenerCertificates(listener.tls, `listeners[${i}].tls`)

@@ -13,7 +13,7 @@
  *
  *   quotas              if its client has some   mutes the connection           throttling.ts
  *     faults            while a test has some    holds, drops or refuses it     testing/faults.ts
- *       login           before a SASL login      answers the requests of SASL   sasl-login.ts
+ *       login           in a login or renewal    answers the requests of SASL   sasl-dialog.ts
  *         onReplica     on a read replica        refuses writes                 on-replica.ts
  *           inCluster   with several brokers     reads the newest topics        in-cluster.ts
  *             rights    with the option acls     refuses what is not allowed    access.ts
@@ -101,7 +101,7 @@ type Chunks = readonly Uint8Array[] | undefined
 /** The steps that do not come from a request's API. */
 export interface OuterSteps {
   readonly faults: { readonly step: Step | undefined }
-  readonly login?: Step
+  readonly login?: Step | undefined
 }
 
 /**

@@ -21,7 +21,7 @@ import { refreshed, whenShipped } from './current-topics.ts'
 const CREDENTIALS_MAX = 100_000
 const SALT_BYTES_MAX = 1024
 
-/** Until a login is complete, security/entrances/sasl-login.ts answers in place of these two. */
+/** During a login or renewal, security/entrances/sasl-dialog.ts answers in place of these two. */
 export const saslHandshake: Api<'SaslHandshake'> = {
   rights: 'open',
   refuse: (_, failure) => failure,

@@ -2,7 +2,7 @@
 import { randomUUID } from 'node:crypto'
 import { setTimeout as sleep } from 'node:timers/promises'
 import kafkajs, { type Kafka, type Admin as KafkaAdmin, type SASLOptions } from 'kafkajs'
-import { LOGINS, tlsOf } from '../support/login.ts'
+import { fetchToken, LOGINS, type Sasl, tlsOf } from '../support/login.ts'
 import {
   type Admin,
   type Client,
@@ -20,11 +20,17 @@ const CODEC = { none: CompressionTypes.None, gzip: CompressionTypes.GZIP } as co
 export function connect(broker: string): Kafka {
   const retry = { initialRetryTime: 50, maxRetryTime: 500, retries: 100 }
   const login = LOGINS.get(broker)
-  const sasl = login?.sasl && { ...login.sasl, mechanism: login.sasl.mechanism.toLowerCase() }
   return new kafkajs.Kafka({
     ...{ brokers: [broker], logLevel: logLevel.NOTHING, retry, ssl: tlsOf(login) ?? false },
-    ...(sasl && { sasl: sasl as SASLOptions }),
+    // By default it renews 10 s before the end, which is before each request of a short login.
+    ...(login?.sasl && { sasl: saslOf(login.sasl), reauthenticationThreshold: 1000 }),
   })
+}
+
+function saslOf(sasl: Sasl): SASLOptions {
+  const mechanism = sasl.mechanism.toLowerCase()
+  if (mechanism !== 'oauthbearer') return { ...sasl, mechanism } as SASLOptions
+  return { mechanism, oauthBearerProvider: async () => ({ value: await fetchToken(sasl) }) }
 }
 
 export async function withAdmin<T>(

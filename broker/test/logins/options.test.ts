@@ -26,7 +26,7 @@ const WRONG: readonly [options: unknown, message: RegExp][] = [
   [{ listeners: [{ port: 1 }, { port: 1, tls }] }, /^listeners\[1\]\.port is 1, as that of/],
   [{ listeners: [{ name: 'a:b' }] }, /^listeners\[0\]\.name must be 1 to 64 letters/],
   [{ listeners: [{ ssl: tls }] }, /^unknown field ssl in listeners\[0\]/],
-  [{ listeners: [{ sasl: [] }] }, /^listeners\[0\]\.sasl must be an array of 1 to 3/],
+  [{ listeners: [{ sasl: [] }] }, /^listeners\[0\]\.sasl must be an array of 1 to 4/],
   [{ listeners: [{ sasl: ['GSSAPI'] }] }, /^listeners\[0\]\.sasl\[0\] must be one of PLAIN, /],
   [{ listeners: [{ host: '::', sasl: ['PLAIN'] }] }, /has PLAIN, .*add tls, use SCRAM, or set/],
   [{ listeners: [{ tls: {} }] }, /^listeners\[0\]\.tls needs key or keyFile$/],

@@ -7,6 +7,7 @@ import type { SaslMechanism } from '../../src/index.ts'
 export interface Sasl {
   readonly mechanism: SaslMechanism
   readonly username: string
+  /** For OAUTHBEARER, the URL at which the client gets its tokens. */
   readonly password: string
 }
 
@@ -56,8 +57,26 @@ export function rdkafkaSettingsOf({ sasl, ...files }: Login = {}): Record<string
     'sasl.mechanisms': sasl?.mechanism,
     'sasl.username': sasl?.username,
     'sasl.password': sasl?.password,
+    ...(sasl?.mechanism === 'OAUTHBEARER' && {
+      'sasl.oauthbearer.method': 'oidc',
+      'sasl.oauthbearer.client.id': sasl.username,
+      'sasl.oauthbearer.client.secret': 'any',
+      'sasl.oauthbearer.token.endpoint.url': sasl.password,
+      'sasl.oauthbearer.extensions': 'traceId=7',
+    }),
   }
   return JSON.parse(JSON.stringify(all)) as Record<string, string>
+}
+
+/** Asks the issuer by the grant `client_credentials`. */
+export async function fetchToken({ username, password: url }: Sasl): Promise<string> {
+  const headers = { authorization: `Basic ${btoa(`${username}:any`)}` }
+  const answer = await fetch(url, {
+    method: 'POST',
+    headers,
+    body: 'grant_type=client_credentials',
+  })
+  return ((await answer.json()) as { access_token: string }).access_token
 }
 
 /** A load of logins must not spend its time in PBKDF2. */

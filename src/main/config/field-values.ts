@@ -18,6 +18,7 @@ const TEXT_OF_BUCKET = /(^|\.)(azure\.account|s3\.(kmsKeyId|expectedBucketOwner)
 const RACK = /(^|\.)cluster\.rack$/
 const LISTENER_NAME = /^listeners\[\d+\]\.name$/
 const NAME_IN_QUOTA = /^quotas\[\d+\]\.(user|clientId)$/
+const TEXT_OF_OAUTH = /^oauth\.(issuer|audience(\[\d+\])?|jwksUrl|principalClaim)$/
 const FILE = /File$/
 const DURATION = /(Ms|Ms\.(min|max)|\.ms)$/
 const SIZE = /(Bytes(Max|Min)?|ByteRate|\.bytes)$/
@@ -61,6 +62,7 @@ export function valueOfField(leaf: Leaf, name: string, warn: Warn): unknown {
   const text = withVariables(leaf.text, name, isSecret, warn)
   if (isSecret || TEXT.test(name) || FILE.test(name) || LISTENER_NAME.test(name)) return text
   if (TEXT_OF_BUCKET.test(name) || RACK.test(name) || NAME_IN_QUOTA.test(name)) return text
+  if (TEXT_OF_OAUTH.test(name)) return text
   if (hasTwoReadings(text) && !PRICE.test(name)) {
     throw invalidRequest(
       `${name} has a "." or "," that may mark thousands or decimals; write it without`,

@@ -54,7 +54,7 @@ export const METRICS: Readonly<Record<string, Definition>> = {
   connections: single('Clients that are connected', ({ counts }) => counts.connections()),
   connections_max: single('The limit of connections', ({ options }) => options.connectionsMax),
   failed_logins_total: byKey(
-    'Connections that were closed before their login or TLS handshake was complete',
+    'Connections whose TLS handshake or login has failed, or whose login has expired',
     'reason',
     ({ counts }) => counts.failedLogins,
   ),

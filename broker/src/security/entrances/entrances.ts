@@ -6,7 +6,7 @@ import type { Advertised } from '../../cluster/brokers.ts'
 import { withMajority } from '../../cluster/majority.ts'
 import { expectFree } from '../../network/free-ports.ts'
 import type { Listener } from '../../network/listener.ts'
-import { NO_LOGGER } from '../../options/broker-options.ts'
+import { type CheckedOptions, NO_LOGGER } from '../../options/broker-options.ts'
 import type { BrokerContext } from '../../requests/context.ts'
 import type { OuterSteps } from '../../requests/serve.ts'
 import { asksForCertificates } from '../logins/certificates.ts'
@@ -15,12 +15,14 @@ import { advertisedHost, type CheckedListener, checkTls } from '../logins/listen
 import { PlainLogins } from '../logins/plain.ts'
 import { TlsFront } from '../logins/tls-front.ts'
 import { Users } from '../logins/users.ts'
+import type { Tokens } from '../tokens/oauthbearer.ts'
 import { ListenerGuard, type SaslParts } from './guard.ts'
 
 export class Entrances {
   readonly #listeners: readonly CheckedListener[]
   /** By the name of the listener. */
   readonly #fronts = new Map<string, TlsFront>()
+  #tokens: Tokens | undefined
 
   /** @throws MetastoreError INVALID_REQUEST for certificates that cannot be used */
   constructor(listeners: readonly CheckedListener[]) {
@@ -41,12 +43,26 @@ export class Entrances {
   }
 
   /**
+   * Begins to read the issuer's keys, if the options have an issuer. close() ends that.
+   * @throws MetastoreError INVALID_REQUEST for files that cannot be used
+   */
+  async followIssuer({ oauth, logger }: CheckedOptions): Promise<void> {
+    if (oauth === undefined) return
+    const { TokenChecker } = await import('../tokens/token-checker.ts')
+    this.#tokens = new TokenChecker(oauth, logger)
+  }
+
+  async close(): Promise<void> {
+    await this.#tokens?.close()
+  }
+
+  /**
    * Opens the ports, and enters each into `broker.advertised` before it has a client.
    * @throws the error of the system when a port is taken; as withMajority()
    */
   async open(listener: Listener, broker: BrokerContext, outer: OuterSteps): Promise<void> {
     const hasSasl = this.#listeners.some(({ sasl }) => sasl !== undefined)
-    const sasl = hasSasl ? await openSasl(listener, broker, outer) : undefined
+    const sasl = hasSasl ? await openSasl(listener, broker, outer, this.#tokens) : undefined
     const listeners: NonNullable<Advertised['listeners']> = []
     for (const one of this.#listeners) {
       const { name, host, advertise } = one
@@ -88,8 +104,9 @@ async function openSasl(
   listener: Listener,
   { store, topics, options }: BrokerContext,
   outer: OuterSteps,
+  tokens: Tokens | undefined,
 ): Promise<SaslParts> {
   const users = await withMajority(store, options, () => Users.open(topics, options.users))
   topics.table(CREDENTIALS).onChanged = () => listener.closeRevoked()
-  return { users, plain: new PlainLogins(users), faults: outer.faults }
+  return { users, plain: new PlainLogins(users), tokens, faults: outer.faults }
 }

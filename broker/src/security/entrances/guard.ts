@@ -1,13 +1,14 @@
 /** Makes the clients of one listener prove who they are: by TLS, then by SASL. */
 
 import type { X509Certificate } from 'node:crypto'
-import { ANONYMOUS, type Identity, principalOf } from '../../network/identity.ts'
-import type { Guard } from '../../network/listener.ts'
+import { ANONYMOUS, principalOf } from '../../network/identity.ts'
+import type { Admitted, Guard } from '../../network/listener.ts'
 import { LoginError, type Stranger } from '../../network/stranger.ts'
 import { NO_LOGGER } from '../../options/broker-options.ts'
 import type { BrokerContext } from '../../requests/context.ts'
 import { type OuterSteps, serveRequest } from '../../requests/serve.ts'
 import { SCRAMS } from '../logins/credentials.ts'
+import type { Exchange } from '../logins/exchange.ts'
 import {
   advertisedHost,
   type CheckedListener,
@@ -18,7 +19,10 @@ import { ScramExchange } from '../logins/scram.ts'
 import { spellingsOfSubject } from '../logins/subject.ts'
 import type { TlsFront } from '../logins/tls-front.ts'
 import type { Users } from '../logins/users.ts'
-import { SaslLogin } from './sasl-login.ts'
+import { BearerExchange, type Tokens, type Waiter } from '../tokens/oauthbearer.ts'
+import type { SaslSettings } from './sasl-dialog.ts'
+import { logIn } from './sasl-login.ts'
+import { Session } from './session.ts'
 
 /** A string of Kafka's protocol holds no more, and members of groups store their principal. */
 const PRINCIPAL_BYTES_MAX = 32_767
@@ -27,6 +31,8 @@ const PRINCIPAL_BYTES_MAX = 32_767
 export interface SaslParts {
   readonly users: Users
   readonly plain: PlainLogins
+  /** undefined: no listener has OAUTHBEARER. */
+  readonly tokens: Tokens | undefined
   readonly faults: OuterSteps['faults']
 }
 
@@ -50,33 +56,54 @@ export class ListenerGuard implements Guard {
     if (tls !== undefined) report(tls, broker, listener)
   }
 
-  async identify(stranger: Stranger): Promise<Identity> {
+  async identify(stranger: Stranger): Promise<Admitted> {
     const { name: listener, sasl: mechanisms } = this.#listener
     const certificate = await this.#tls?.secure(stranger)
     if (mechanisms !== undefined) return await this.#logIn(stranger, mechanisms)
     return { listener, principal: certificate ? principalOfCertificate(certificate) : ANONYMOUS }
   }
 
-  async #logIn(stranger: Stranger, mechanisms: readonly SaslMechanism[]): Promise<Identity> {
+  async #logIn(stranger: Stranger, mechanisms: readonly SaslMechanism[]): Promise<Admitted> {
     const broker = this.#broker
-    const { users, plain, faults } = this.#sasl as SaslParts
+    const { users, faults } = this.#sasl as SaslParts
     const listener = this.#listener.name
-    const origin = { listener, principal: ANONYMOUS, remoteAddress: stranger.remoteAddress }
-    const { user, mechanism } = await new SaslLogin(stranger, {
+    const { remoteAddress } = stranger
+    const settings: SaslSettings = {
       mechanisms,
-      exchangeOf(chosen) {
-        const scram = SCRAMS.find(one => one.mechanism === chosen)
-        if (scram !== undefined) return new ScramExchange(scram, users)
-        return { step: token => plain.check(token, stranger.signal) }
-      },
-      serve(frame, login) {
-        const connection = { ...origin, isClosed: stranger.isClosed, close: () => stranger.close() }
-        return serveRequest(broker, frame, connection, { faults, login })
-      },
-    }).run()
+      lifetimeMs: broker.options.loginLifetimeMs,
+      exchangeOf: (mechanism, waiter) => this.#exchangeOf(mechanism, waiter),
+    }
+    const origin = { listener, principal: ANONYMOUS, remoteAddress }
+    const loggedIn = await logIn(stranger, settings, (frame, login) => {
+      const connection = { ...origin, isClosed: stranger.isClosed, close: () => stranger.close() }
+      return serveRequest(broker, frame, connection, { faults, login })
+    })
+    const { user, mechanism, lifetimeMs } = loggedIn
     const scrams = SCRAMS.filter(one => mechanism === 'PLAIN' || one.mechanism === mechanism)
-    const isRevoked = (): boolean => scrams.every(scram => users.find(scram, user) === undefined)
-    return { listener, principal: `User:${user}`, isRevoked }
+    const isRevoked = (): boolean =>
+      mechanism !== 'OAUTHBEARER' && scrams.every(scram => users.find(scram, user) === undefined)
+    const identity = { listener, principal: `User:${user}`, isRevoked }
+    if (lifetimeMs === 0) return identity
+    const session = new Session(loggedIn, settings, {
+      onRenewed: () =>
+        broker.logger.debug({ listener, client: remoteAddress }, 'a login was renewed'),
+      onFailure: error => this.onFailure(error, remoteAddress),
+    })
+    return {
+      ...identity,
+      serve: (frame, connection, room) =>
+        session.serve(frame, connection, login =>
+          serveRequest(broker, frame, connection, { faults, login }, room),
+        ),
+    }
+  }
+
+  #exchangeOf(mechanism: SaslMechanism, waiter: Waiter): Exchange {
+    const { users, plain, tokens } = this.#sasl as SaslParts
+    if (mechanism === 'OAUTHBEARER') return new BearerExchange(tokens as Tokens, waiter)
+    const scram = SCRAMS.find(one => one.mechanism === mechanism)
+    if (scram !== undefined) return new ScramExchange(scram, users)
+    return { step: token => plain.check(token, waiter.signal) }
   }
 
   onFailure(error: LoginError, client: string): void {

@@ -10,6 +10,10 @@ export interface Step {
   readonly reply: Uint8Array
   /** Set when the login is complete. */
   readonly user?: string
+  /** When the user's credential ends, by clock.wallMs(). */
+  readonly expiresAt?: number
+  /** The login has failed, and the reply tells the client so. */
+  readonly failure?: LoginError
 }
 
 export interface Exchange {
@@ -34,6 +38,11 @@ export function expectKey(users: Credentials, claim: Claim, storedKey: Uint8Arra
   // An unknown name is not logged: it may be a password in the wrong field.
   const cause = current ? `the password of ${JSON.stringify(user)} is wrong` : 'the user is unknown'
   throw new LoginError('credentials', cause)
+}
+
+/** In the messages of SASL, a name has `=2C` for a comma and `=3D` for `=`. */
+export function unescapedName(name: string, malformed: () => never): string {
+  return name.replace(/=(2C|3D)?/g, (_, code) => (code ? (code === '2C' ? ',' : '=') : malformed()))
 }
 
 /** @param actsAs the authorization id of SASL @throws LoginError */

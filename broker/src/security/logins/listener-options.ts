@@ -20,10 +20,14 @@ import {
 } from '../../base/checks.ts'
 import { PLAIN_LISTENER } from '../../network/identity.ts'
 
-const MECHANISMS = ['PLAIN', 'SCRAM-SHA-256', 'SCRAM-SHA-512'] as const
+const MECHANISMS = ['PLAIN', 'SCRAM-SHA-256', 'SCRAM-SHA-512', 'OAUTHBEARER'] as const
 export type SaslMechanism = (typeof MECHANISMS)[number]
 
-/** Each part is given as its PEM text, or as the path of a file that has it. */
+/**
+ * Each part is given as its PEM text, or as the path of a file that has it. The main thread does
+ * the cryptography, so frequent handshakes delay other clients, most of all with P-384 instead of
+ * X25519.
+ */
 export interface ListenerTlsOptions {
   /** The broker's private key, without a passphrase. */
   key?: string | Uint8Array
@@ -52,7 +56,10 @@ export interface ListenerOptions {
   tls?: ListenerTlsOptions
   /** Clients must log in by one of these mechanisms. Default: they do not log in. */
   sasl?: readonly SaslMechanism[]
-  /** Allows PLAIN without TLS beyond loopback, where others can read passwords. Default false. */
+  /**
+   * Allows PLAIN and OAUTHBEARER without TLS beyond loopback, where others can read passwords and
+   * tokens. Default false.
+   */
   insecure?: boolean
 }
 
@@ -136,9 +143,11 @@ function checkListener(
     insecure: withDefault(false, boolean),
   })(value, at)
   const { host, tls, sasl } = listener
-  if (sasl?.includes('PLAIN') && tls === undefined && !insecure && !isLoopback(host)) {
+  const readable = sasl?.find(one => one === 'PLAIN' || one === 'OAUTHBEARER')
+  if (readable !== undefined && tls === undefined && !insecure && !isLoopback(host)) {
+    const secrets = readable === 'PLAIN' ? 'passwords' : 'tokens'
     const advice = 'add tls, use SCRAM, or set insecure'
-    throw invalid(`${at}.sasl has PLAIN, which sends passwords as they are; ${advice}`)
+    throw invalid(`${at}.sasl has ${readable}, which sends ${secrets} as they are; ${advice}`)
   }
   const protocol = `${sasl ? 'SASL_' : ''}${tls ? 'SSL' : PLAIN_LISTENER}`
   if (name !== undefined && PROTOCOL_NAME.test(name) && name.toUpperCase() !== protocol) {

@@ -16,6 +16,7 @@ import {
   expectKey,
   expectOwnName,
   type Step,
+  unescapedName,
 } from './exchange.ts'
 
 /** Extensions may follow the nonce, and are ignored. */
@@ -49,8 +50,8 @@ export class ScramExchange implements Exchange {
 
   #begin(message: string): Step {
     const [, header, actsAs = '', bare, name, clientNonce] = FIRST.exec(message) ?? malformed()
-    const user = unescaped(name)
-    expectOwnName(user, unescaped(actsAs))
+    const user = unescapedName(name, malformed)
+    expectOwnName(user, unescapedName(actsAs, malformed))
     const scram = this.#scram
     const credential = this.#users.credentialOf(scram, user)
     const nonce = clientNonce + this.#ownNonce
@@ -73,10 +74,6 @@ export class ScramExchange implements Exchange {
     expectKey(this.#users, begun, digest(scram, clientKey))
     return { reply: Buffer.from(`v=${base64(hmac(scram, credential.serverKey, signed))}`), user }
   }
-}
-
-function unescaped(name: string): string {
-  return name.replace(/=(2C|3D)?/g, (_, code) => (code ? (code === '2C' ? ',' : '=') : malformed()))
 }
 
 function base64(bytes: Uint8Array): string {

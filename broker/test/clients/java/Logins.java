@@ -23,11 +23,29 @@ public class Logins {
     }
     String mechanism = settings.get("sasl.mechanisms");
     if (mechanism == null) return;
-    String module = mechanism.equals("PLAIN") ? "plain.PlainLoginModule" : "scram.ScramLoginModule";
     CONFIG.put("sasl.mechanism", mechanism);
+    if (mechanism.equals("OAUTHBEARER")) {
+      useIssuer(settings);
+      return;
+    }
+    String module = mechanism.equals("PLAIN") ? "plain.PlainLoginModule" : "scram.ScramLoginModule";
     CONFIG.put("sasl.jaas.config",
         "org.apache.kafka.common.security.%s required username=\"%s\" password=\"%s\";"
             .formatted(module, settings.get("sasl.username"), settings.get("sasl.password")));
+  }
+
+  private static void useIssuer(Map<String, String> settings) {
+    String url = settings.get("sasl.oauthbearer.token.endpoint.url");
+    String classes = "org.apache.kafka.common.security.oauthbearer.";
+    System.setProperty("org.apache.kafka.sasl.oauthbearer.allowed.urls", url);
+    CONFIG.put("sasl.oauthbearer.token.endpoint.url", url);
+    CONFIG.put("sasl.login.callback.handler.class", classes + "OAuthBearerLoginCallbackHandler");
+    for (String part : new String[] {"id", "secret"}) {
+      CONFIG.put("sasl.oauthbearer.client.credentials.client." + part,
+          settings.get("sasl.oauthbearer.client." + part));
+    }
+    CONFIG.put("sasl.jaas.config",
+        classes + "OAuthBearerLoginModule required extension_traceId=\"7\";");
   }
 
   static Map<String, Object> withLogin(Map<String, Object> config) {

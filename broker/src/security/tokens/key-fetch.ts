@@ -1,0 +1,56 @@
+/** One request for an issuer's keys, bounded in time and size, on a connection of its own. */
+import { once } from 'node:events'
+import { get as httpGet, type IncomingMessage } from 'node:http'
+import { get as httpsGet } from 'node:https'
+import { clock } from 'waymark/internal'
+import { type KeySet, keySetOf } from './key-files.ts'
+
+/** A login may wait for two fetches, and has 10 s. */
+const FETCH_MS = 4000
+const BYTES_MAX = 1024 * 1024
+const HEADERS = { accept: 'application/jwk-set+json, application/json', 'user-agent': 'waymark' }
+
+/**
+ * @param ca the authorities to trust; undefined: those of Node
+ * @throws Error that has neither the URL nor a part of the answer
+ */
+export async function fetchKeySet(
+  url: string,
+  ca: string | undefined,
+  signal: AbortSignal,
+): Promise<KeySet> {
+  const get = url.startsWith('https:') ? httpsGet : httpGet
+  const request = get(url, { agent: false, headers: HEADERS, ...(ca !== undefined && { ca }) })
+  let giveUp: (error: unknown) => void = () => {}
+  const failed = new Promise<never>((_, reject) => {
+    giveUp = reject
+  })
+  const abort = (): void => giveUp(signal.reason)
+  request.on('error', giveUp)
+  signal.addEventListener('abort', abort)
+  const timer = clock.setTimeout(
+    () => giveUp(new Error(`the issuer has not answered within ${FETCH_MS} ms`)),
+    FETCH_MS,
+  )
+  try {
+    const reading = once(request, 'response').then(([response]) => bodyOf(response))
+    return keySetOf(await Promise.race([reading, failed]), "the issuer's answer")
+  } finally {
+    clock.clear(timer)
+    signal.removeEventListener('abort', abort)
+    request.destroy()
+  }
+}
+
+async function bodyOf(response: IncomingMessage): Promise<Buffer> {
+  const { statusCode } = response
+  if (statusCode !== 200) throw new Error(`the issuer has answered with status ${statusCode}`)
+  const chunks: Buffer[] = []
+  let sizeBytes = 0
+  for await (const chunk of response) {
+    sizeBytes += chunk.length
+    if (sizeBytes > BYTES_MAX) throw new Error(`the issuer's answer has over ${BYTES_MAX} bytes`)
+    chunks.push(chunk)
+  }
+  return Buffer.concat(chunks)
+}

@@ -1,0 +1,73 @@
+/** JSON Web Key Sets (RFC 7517), and the files that the option `oauth` names. */
+import { createPublicKey, type JsonWebKey, X509Certificate } from 'node:crypto'
+import { pemText, readBytes, textOf } from 'waymark/internal'
+import { invalid } from '../../base/checks.ts'
+import type { CheckedOAuth } from './options.ts'
+
+export interface KeySet {
+  readonly keys: JsonWebKey[]
+}
+
+const KEYS_FILE = 'oauth.jwksFile'
+const CA_FILE = 'oauth.caFile'
+const ADVICE = 'check the path'
+/** RFC 7518 forbids shorter keys, and jose refuses them. */
+const RSA_BITS_MIN = 2048
+
+/** @throws MetastoreError INVALID_REQUEST, which quotes nothing of the bytes */
+export function keySetOf(bytes: Buffer, name: string): KeySet {
+  const text = textOf(bytes, name)
+  const wanted = 'it must be a JSON Web Key Set: {"keys": [{"kty": ...}]}'
+  let keys: unknown
+  try {
+    keys = JSON.parse(text)?.keys
+  } catch {
+    // The parser's message quotes the text, which may be a secret in the wrong place.
+    throw invalid(`${name} is not JSON; ${wanted}`)
+  }
+  if (Array.isArray(keys) && keys.every(key => typeof key?.kty === 'string')) return { keys }
+  throw invalid(`${name} has no list of keys; ${wanted}`)
+}
+
+/** @throws MetastoreError INVALID_REQUEST */
+export function readKeySet(path: string): KeySet {
+  return keySetOf(readBytes(path, KEYS_FILE, ADVICE), KEYS_FILE)
+}
+
+/**
+ * For the start and `--check`. Later a set may be empty: its issuer has withdrawn all keys.
+ * @returns the text of `caFile`
+ * @throws MetastoreError INVALID_REQUEST
+ */
+export function checkFiles({ jwksFile, caFile }: CheckedOAuth): string | undefined {
+  if (jwksFile !== undefined) expectPublicKeys(readKeySet(jwksFile))
+  if (caFile === undefined) return undefined
+  const ca = pemText(readBytes(caFile, CA_FILE, ADVICE), CA_FILE)
+  try {
+    new X509Certificate(ca)
+  } catch {
+    // OpenSSL's message names only its own routines.
+    throw invalid(`${CA_FILE} has no certificate as PEM`)
+  }
+  return ca
+}
+
+function expectPublicKeys({ keys }: KeySet): void {
+  if (keys.some(key => key.d !== undefined)) {
+    throw invalid(`${KEYS_FILE} has a private key; give the broker only the public ones`)
+  }
+  if (keys.some(checksSignatures)) return
+  const kinds = `RSA from ${RSA_BITS_MIN} bits on, EC or Ed25519`
+  throw invalid(`${KEYS_FILE} has no whole public key for signatures: ${kinds}`)
+}
+
+function checksSignatures(key: JsonWebKey): boolean {
+  if (key.use !== undefined && key.use !== 'sig') return false
+  try {
+    const details = createPublicKey({ key, format: 'jwk' }).asymmetricKeyDetails
+    return (details?.modulusLength ?? RSA_BITS_MIN) >= RSA_BITS_MIN
+  } catch {
+    // A set may have keys of kinds that its reader does not know.
+    return false
+  }
+}

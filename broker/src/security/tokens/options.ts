@@ -1,0 +1,118 @@
+/** The option `oauth`: docs/broker/security.md. No error shows a URL, which may have a secret. */
+import { isLoopback } from 'waymark/internal'
+import {
+  boolean,
+  integer,
+  invalid,
+  object,
+  optional,
+  TIMER_MS_MAX,
+  withDefault,
+} from '../../base/checks.ts'
+import type { CheckedListener } from '../logins/listener-options.ts'
+
+/**
+ * The issuer whose tokens the listeners with OAUTHBEARER take. A token is a JWT that is signed by
+ * RSA, ECDSA or Ed25519, and has `exp`. Its `nbf` may be 30 s ahead of the broker's clock. The
+ * client's SASL extensions are ignored.
+ */
+export interface OAuthOptions {
+  /** A token's `iss` must be this, letter by letter. */
+  issuer: string
+  /** A token's `aud` must have this, or one of these. */
+  audience: string | readonly string[]
+  /**
+   * The address of the issuer's public keys, as a JSON Web Key Set. A fetch takes at most 4 s and
+   * 1 MiB, and follows no redirect. The broker also starts while the issuer is away.
+   */
+  jwksUrl?: string
+  /** Instead of `jwksUrl`: a file with that set. */
+  jwksFile?: string
+  /** The authorities, as PEM, that sign the certificate of `jwksUrl`. Default: those of Node. */
+  caFile?: string
+  /** Allows a `jwksUrl` without TLS beyond loopback, where others can swap keys. Default false. */
+  insecure?: boolean
+  /** The claim that names the user. Default: `sub`. */
+  principalClaim?: string
+  /**
+   * The keys are read again so often, which ends those that the issuer has withdrawn. A token that
+   * fits no known key has them read at once: three times in a row, then once in 5 s.
+   * Default 300 000 ms.
+   */
+  refreshMs?: number
+}
+
+export interface CheckedOAuth {
+  readonly issuer: string
+  readonly audience: string[]
+  readonly jwksUrl: string | undefined
+  readonly jwksFile: string | undefined
+  readonly caFile: string | undefined
+  readonly insecure: boolean
+  readonly principalClaim: string
+  readonly refreshMs: number
+}
+
+const FIELDS = object<CheckedOAuth>({
+  issuer: textFor("the tokens' iss"),
+  audience: audiences,
+  jwksUrl: optional(webAddress),
+  jwksFile: optional(textFor('a path')),
+  caFile: optional(textFor('a path')),
+  insecure: withDefault(false, boolean),
+  principalClaim: withDefault('sub', textFor('the name of a claim')),
+  refreshMs: withDefault(300_000, integer(1000, TIMER_MS_MAX)),
+})
+
+export function checkOAuth(value: unknown, name: string): CheckedOAuth {
+  const oauth = FIELDS(value, name)
+  const { jwksUrl, jwksFile, caFile, insecure } = oauth
+  if (jwksUrl === undefined && jwksFile === undefined) {
+    throw invalid(`${name} needs jwksUrl or jwksFile: the issuer's public keys`)
+  }
+  if (jwksUrl !== undefined && jwksFile !== undefined) {
+    throw invalid(`${name}.jwksUrl and jwksFile are both given; remove one`)
+  }
+  const url = jwksUrl === undefined ? undefined : new URL(jwksUrl)
+  if (caFile !== undefined && url?.protocol !== 'https:') {
+    throw invalid(`${name}.caFile is given, but no jwksUrl with https; remove it`)
+  }
+  if (url?.protocol === 'http:' && !insecure && !isLoopback(url.hostname.replace(/[[\]]/g, ''))) {
+    const advice = 'use https, or set insecure'
+    throw invalid(`${name}.jwksUrl has no TLS, so others could swap the keys; ${advice}`)
+  }
+  return oauth
+}
+
+/** The option and the mechanism need each other. */
+export function expectIssuerFor(
+  oauth: CheckedOAuth | undefined,
+  listeners: readonly CheckedListener[],
+): void {
+  const index = listeners.findIndex(({ sasl }) => sasl?.includes('OAUTHBEARER'))
+  if (oauth === undefined && index >= 0) {
+    throw invalid(`listeners[${index}].sasl has OAUTHBEARER, which needs the option oauth`)
+  }
+  if (oauth !== undefined && index < 0) {
+    throw invalid('oauth is given, but no listener takes tokens; add OAUTHBEARER to its sasl')
+  }
+}
+
+function textFor(meaning: string): (value: unknown, name: string) => string {
+  return (value, name) => {
+    if (typeof value === 'string' && value !== '' && value === value.trim()) return value
+    throw invalid(`${name} must be ${meaning}: text that is not empty, without spaces around it`)
+  }
+}
+
+function audiences(value: unknown, name: string): string[] {
+  const check = textFor("a value of the tokens' aud")
+  if (!Array.isArray(value) || value.length === 0) return [check(value, name)]
+  return Array.from(value, (one, i) => check(one, `${name}[${i}]`))
+}
+
+function webAddress(value: unknown, name: string): string {
+  const url = typeof value === 'string' && URL.canParse(value) ? new URL(value) : undefined
+  if (url?.protocol === 'https:' || url?.protocol === 'http:') return url.href
+  throw invalid(`${name} must be a URL that begins with https://; a path belongs into jwksFile`)
+}
