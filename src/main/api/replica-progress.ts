@@ -21,7 +21,9 @@ export async function sequenceReached(
   limits?.whenEnded(() => progress.forget(limits))
   while (local.visibleSequence < sequence) {
     limits?.expectGoing()
-    await progress.reached(progress.index + 1, limits)
+    // The entry that has ended the last wait may have removed this node.
+    replica.expectReplica()
+    await progress.reached(progress.index + 1, limits ?? replica)
   }
   return local.visibleSequence
 }

@@ -149,7 +149,7 @@ export class Replica implements GroupOwner, ShardOwner {
   }
 
   onRemoved(): void {
-    this.#shard.watches.end(this.#shard.unavailable('this node has no replica any more'))
+    this.#shard.onRemoved()
   }
 
   unseenBatches(): Uint8Array[] {

@@ -210,6 +210,13 @@ export class LocalShard implements ShardState, ShardRows {
     this.sharing?.abandon()
   }
 
+  /** This node has left the shard's group: ends all who wait for further entries. */
+  onRemoved(): void {
+    const reason = this.unavailable('this node has no replica any more')
+    this.watches.end(reason)
+    this.progress.dismiss(reason)
+  }
+
   /** The node has ended: rejects all calls, also later ones. */
   fail(error: MetastoreError): void {
     this.tenure?.progress.fail(error)

@@ -18,7 +18,7 @@ export class Progress {
 
   /**
    * Resolves when the entry at `index` has taken effect.
-   * @param caller names this wait for forget()
+   * @param caller names this wait for forget() and dismiss()
    */
   reached(index: number, caller?: object): Promise<void> {
     if (index <= this.index) return Promise.resolve()
@@ -29,6 +29,13 @@ export class Progress {
   /** The caller has given up: its wait never ends, and takes no more memory. */
   forget(caller: object): void {
     this.#waiters = this.#waiters.filter(waiter => waiter.caller !== caller)
+  }
+
+  /** No more entries will come for now: rejects the waits that have a `caller`. */
+  dismiss(reason: Error): void {
+    const dismissed = this.#waiters.filter(({ caller }) => caller !== undefined)
+    this.#waiters = this.#waiters.filter(({ caller }) => caller === undefined)
+    for (const { reject } of dismissed) reject(reason)
   }
 
   advance(index: number): void {

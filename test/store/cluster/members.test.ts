@@ -46,13 +46,20 @@ test('a dead node is replaced by a new one, which has everything', {
   await expectAll(cluster.node(2), 'last')
 })
 
-test('a new member that gets the log from its first entry on votes and leads', {
+test('a new member gets the whole log, votes and leads; waits at the old one end', {
   timeout: 90_000,
 }, async () => {
   await using cluster = await TestCluster.start(3)
   await putAll(cluster.node(1), 'before')
   const added = await cluster.join()
+  const waits = [undefined, { timeoutMs: 80_000 }].map(options =>
+    assert.rejects(cluster.node(3).waitForSequence(0, 1e9, options), {
+      code: 'UNAVAILABLE',
+      message: /no replica/,
+    }),
+  )
   await cluster.node(1).changeMembers({ add: [added], remove: [3] })
+  await Promise.all(waits)
   await cluster.close(3)
   await cluster.close(1)
   const fresh = cluster.node(added.nodeId)
