@@ -3,12 +3,14 @@
  * which are checked at its end, so a defect shows within minutes. The seed decides which faults are
  * tried, not what comes of them.
  */
+
 import { appendFileSync, mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { freshLocation, makeBucket } from '../../../test/s3/s3-server.ts'
 import { Dice } from '../../../test/support/dice.ts'
+import { workersOf } from '../../../test/support/drawn-workers.ts'
 import { Checker } from '../history/checker.ts'
 import type { HistoryEvent, OnEvent } from '../history/events.ts'
 import { eventually, TopicClient } from '../history/topic-client.ts'
@@ -66,7 +68,8 @@ export async function runChaos(settings: ChaosSettings): Promise<ChaosResult> {
   try {
     journal.note(`${new Date().toISOString()}: seed ${seed}, ${settings.bucket}, in ${directory}`)
     await using bucket = await openBucket(settings.bucket, directory)
-    await using cluster = await ChaosCluster.start({ directory, bucket, journal })
+    const workers = workersOf(seed)
+    await using cluster = await ChaosCluster.start({ directory, bucket, journal, workers })
     const run = new Run({ cluster, journal, directory, counts }, settings)
     const legs = Math.ceil(durationMs / legMsMax)
     for (let leg = 1; leg <= legs; leg++) await run.leg(leg, durationMs / legs)

@@ -28,6 +28,8 @@ export interface ClusterSettings {
   readonly directory: string
   readonly bucket: ChaosBucket
   readonly journal: Journal
+  /** Default: 1. A broker starts no more than there are shards. */
+  readonly workers?: number
   /** Instead of the options that the run has. */
   readonly metastore?: Partial<MetastoreOptions>
   /** Further options of Node for the brokers. */
@@ -99,7 +101,7 @@ export class ChaosCluster implements AsyncDisposable {
 
   /** Upkeep, tables, cuts of the log and collections come often. Consumers soon leave the cache. */
   #configOf(nodeId: number): BrokerOptions {
-    const { directory, bucket } = this.#settings
+    const { directory, bucket, workers = 1 } = this.#settings
     const own = this.#ports[nodeId - 1]
     const members = NODE_IDS.map(to => {
       const port = to === nodeId ? own.member : this.#ports[to - 1].from[nodeId]
@@ -117,7 +119,7 @@ export class ChaosCluster implements AsyncDisposable {
       metastore: {
         ...bucket.accessOf(nodeId).options,
         dataDir: join(directory, `data-${nodeId}`),
-        ...{ clusterId: CLUSTER_ID, shards: SHARDS, workers: 1, ioThreads: { min: 1, max: 1 } },
+        ...{ clusterId: CLUSTER_ID, shards: SHARDS, workers, ioThreads: { min: 1, max: 1 } },
         ...{ memtableBytesMax: 256 * KIB, logBytesMax: 2048 * KIB, flushIntervalMs: 15_000 },
         ...{ garbageIntervalMs: 30_000, garbageDelayMs: 60_000 },
         cluster: {

@@ -13,6 +13,8 @@ export interface ClusterSettings {
   readonly nodes: number
   readonly replicas: number
   readonly shards: number
+  /** Default: 1. A node starts no more than there are shards. */
+  readonly workers?: number
   readonly electionTimeoutMs: number
   /** With a small file system of its own for each node's data; needs root. */
   readonly hasSmallDisks: boolean
@@ -202,12 +204,12 @@ function nodeOptions(
   dataDir: string,
   members: { nodeId: number; host: string; port: number }[],
 ): ConstructorParameters<typeof ChaosNode>[1]['options'] {
-  const { shards, replicas, electionTimeoutMs } = settings
+  const { shards, workers = 1, replicas, electionTimeoutMs } = settings
   return {
     dataDir,
     clusterId: CLUSTER_ID,
     shards,
-    workers: 1,
+    workers,
     ioThreads: { min: 1, max: 1 },
     flushIntervalMs: 3_000,
     memtableBytesMax: 128 * KIB,

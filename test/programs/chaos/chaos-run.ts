@@ -9,6 +9,7 @@ import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { Router } from '../../../src/main/api/router.ts'
 import { Dice } from '../../support/dice.ts'
+import { workersOf } from '../../support/drawn-workers.ts'
 import { assertLinearizable } from '../../support/linearizability/checker.ts'
 import { keyValue } from '../../support/linearizability/key-value.ts'
 import { ChaosCluster, type ClusterSettings } from './chaos-cluster.ts'
@@ -62,7 +63,11 @@ export async function runChaos(settings: ChaosSettings): Promise<ChaosResult> {
   let cluster: ChaosCluster | undefined
   let run: Run | undefined
   try {
-    cluster = await ChaosCluster.start(settings, directory, problem)
+    cluster = await ChaosCluster.start(
+      { workers: workersOf(seed), ...settings },
+      directory,
+      problem,
+    )
     await cluster.converged(CONVERGE_MS_MAX)
     const places = Array.from({ length: PLACES }, (_, partition) => ({
       topicId: TOPIC_ID,

@@ -7,6 +7,7 @@ import { mkdtempSync, rmdirSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { parseArgs } from 'node:util'
+import { workersOf } from '../../support/drawn-workers.ts'
 import { runChaos } from './chaos-run.ts'
 
 const { values } = parseArgs({
@@ -14,7 +15,7 @@ const { values } = parseArgs({
     minutes: { type: 'string', default: '2' },
     nodes: { type: 'string', default: '3' },
     replicas: { type: 'string', default: '3' },
-    shards: { type: 'string', default: '3' },
+    shards: { type: 'string' },
     seed: { type: 'string', default: String(1 + Math.floor(Math.random() * 1_000_000)) },
     runs: { type: 'string', default: '1' },
     quiet: { type: 'boolean', default: false },
@@ -54,7 +55,8 @@ for (let i = 0; i < runs && !interrupt.signal.aborted; i++) {
     durationMs: number('minutes', 0.05, 600) * 60_000,
     nodes,
     replicas: Math.min(nodes, number('replicas', 1, 15)),
-    shards: number('shards', 1, 64),
+    // By default each worker that the seed draws has a shard.
+    shards: values.shards ? number('shards', 1, 64) : Math.max(3, workersOf(seed + i)),
     electionTimeoutMs: 500,
     hasSmallDisks,
     signal: interrupt.signal,

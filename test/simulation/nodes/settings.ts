@@ -40,11 +40,13 @@ export interface NodeSettings {
 
 export function drawSettings(dice: Dice, seed: number): NodeSettings {
   const nodes = dice.pick([1, 3, 3, 3, 3, 4, 5])
+  const [shards, workers] = [dice.pick([1, 2, 2, 3]), dice.whole(1, 8)]
   return {
     nodes,
     replicationFactor: Math.min(nodes, 3),
-    shards: dice.pick([1, 2, 2, 3]),
-    workers: dice.whole(1, 2),
+    // A worker without a shard is not started. Many shards take long, so few seeds have them.
+    shards: seed % 16 === 13 ? Math.max(shards, workers) : shards,
+    workers,
     electionTimeoutMs: 300,
     heartbeatIntervalMs: dice.pick([50, 100]),
     durability: 'fsync',
