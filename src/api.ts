@@ -308,6 +308,8 @@ export interface ReadOptions extends CallOptions {
    * one node they are the same.
    */
   consistency?: 'linearizable' | 'leader' | 'stale'
+  /** The urgency of the read's gets, if it needs rows from the bucket. Default: 'read'. */
+  priority?: Priority
 }
 
 /** Options of writes that take no request id. */

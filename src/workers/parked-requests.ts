@@ -1,19 +1,40 @@
 /**
- * Requests that wait: for parts of tables that are neither in memory nor in the local cache
- * (cold/fetches.ts), or for an earlier write that does (cold/call-order.ts). The worker goes on
- * with other requests. When all its parts have come, a request is run again.
+ * Requests that wait: for parts of tables that are neither in memory nor in the local cache, or for
+ * an earlier write that does. The worker goes on with other requests.
+ *
+ * The way of a cold call. Its Priority (shared/priority.ts) goes along in every step. A write has
+ * 'write', a read that of its options, and a rehearsal or a read that only warms a cache 'upkeep'.
+ *
+ *  1. Call, on the caller's thread. It goes into the worker's ring, at most 64 MiB of main's calls.
+ *     A call of another member comes to main first (main/cluster/member-server.ts).
+ *  2. Order, on the worker. It waits for the parked writes that it depends on (cold/call-order.ts).
+ *     Up to 256 held writes fetch their parts meanwhile (cold/look-ahead.ts).
+ *  3. Miss, on the worker. A run changes nothing, and finds up to 512 missing parts
+ *     (shared/tables/cold-read.ts).
+ *  4. Park, on the worker, here. The request is copied out of the ring; a read keeps its view.
+ *  5. Queue, on the worker. Misses become ranges of up to 1 MiB, which requests share. Each
+ *     priority has `fetchesMax` fetches under way, within 16 to 40 MiB (cold/fetches.ts).
+ *  6. Ring, to main. It makes an I/O task of each fetch (main/shard/table-store.ts).
+ *  7. Place, on main. The tasks of all workers wait in one queue for each priority, for 24 places a
+ *     thread, or 2 with a directory (main/threads/io-places.ts). A task moves up when a more urgent
+ *     request joins its fetch, and is withdrawn when all have left (main/threads/io-ticket.ts).
+ *  8. Get, on an I/O thread, within 30 s. The bytes go into the local cache (io/table-fetch.ts).
+ *  9. Answer, from main through the ring. The request carries the bytes (shared/tables/carried.ts).
+ * 10. Run again, on the worker, when all its parts have come: a write at once, a read when the
+ *     rings are empty. It is answered, or goes on at step 3.
  *
  * Cold reads come in thousands, and a write must not wait behind them in its ring. So while one
- * request waits for a fetch, a new read only takes its view, and is run when the rings are empty.
- * A long read goes there after each page (shared/reads/long-reads.ts).
+ * request waits for a fetch, a new read only takes its view, and is deferred until the rings are
+ * empty. So is a long read after each page (shared/reads/long-reads.ts).
  *
  * Invariants
  *  1. A request keeps the parts that were fetched for it as long as it uses them. So each run gets
  *     further than the one before, whatever the caches drop.
- *  2. A parked read has its view, and holds up no other request.
+ *  2. No request waits for a read. A read takes its one view after the writes before it.
  *  3. Every request ends once: it is answered, given back or refused.
- *  4. A read in the backlog has its view, and waits for no fetch.
+ *  4. A deferred read has its view, and waits for no fetch.
  */
+import type { Priority } from '../api.ts'
 import type { ByteReader } from '../codec/bytes.ts'
 import { MetastoreError } from '../codec/errors.ts'
 import type { Carried } from '../shared/tables/carried.ts'
@@ -23,7 +44,7 @@ import type { ShardWorkerData } from '../shared/threads/worker-data.ts'
 import type { ShardView } from '../shared/view/shard-view.ts'
 import type { AttachedCaller } from './attached-callers.ts'
 import { CallOrder, type Turn } from './cold/call-order.ts'
-import { type Fetch, Fetches, URGENCY, type Urgency, type Waiter } from './cold/fetches.ts'
+import { Fetches, type FetchSender, type Waiter } from './cold/fetches.ts'
 import {
   type Footprint,
   footprintInShardOrder,
@@ -46,6 +67,7 @@ export interface Request {
   readonly gate: number
   /** It comes from a member that keeps the default order, which this node does not. */
   readonly keepsOrder: boolean
+  readonly priority: Priority
 }
 
 /** A request that was copied out of the ring. */
@@ -62,7 +84,7 @@ export interface ParkedRequest extends Request {
   turn: Turn<ParkedRequest> | undefined
   /** The caller waits no more. */
   isCancelled: boolean
-  isInBacklog: boolean
+  isDeferred: boolean
 }
 
 /** The calls that parked requests make of the worker's loop. */
@@ -72,7 +94,7 @@ export interface RequestRunner {
   runAgain(request: ParkedRequest, carried: Carried | undefined): boolean
   readonly tryWrite: Trial<ParkedRequest>
   refuse(request: Request, error: MetastoreError): void
-  sendFetch(fetch: Fetch<ParkedRequest>): void
+  readonly fetchSender: FetchSender
 }
 
 export class ParkedRequests {
@@ -87,11 +109,11 @@ export class ParkedRequests {
   /** By shard: how many parked requests have a view. */
   readonly #views: number[] = []
   /** Reads that can run. Those that have had a fetch go first, so that few are half done. */
-  readonly #backlog = new Line<ParkedRequest>()
+  readonly #deferred = new Line<ParkedRequest>()
 
   constructor(runner: RequestRunner, { fetchesMax, writeOrder }: ShardWorkerData) {
     this.#runner = runner
-    this.#fetches = new Fetches(fetch => runner.sendFetch(fetch), fetchesMax)
+    this.#fetches = new Fetches(runner.fetchSender, fetchesMax)
     this.#ahead = new LookAhead(this.#fetches, runner.tryWrite)
     this.#isShardOrder = writeOrder === 'shard'
   }
@@ -101,28 +123,28 @@ export class ParkedRequests {
     return this.#views[shard] > 0
   }
 
-  /** Whether a new read goes to the backlog: see defer(). */
+  /** Whether a new read is deferred: see defer(). */
   get defersReads(): boolean {
     return this.#fetches.isBusy
   }
 
-  get hasBacklog(): boolean {
-    return !this.#backlog.isEmpty
+  get hasDeferred(): boolean {
+    return !this.#deferred.isEmpty
   }
 
-  /** Puts a new read, or a long one after a page, into the backlog. @param view its state */
+  /** Defers a new read, or a long one after a page. @param view its state */
   defer(request: ParkedRequest, view: ShardView): void {
     if (request.view === undefined) this.#keepView(request, view)
     request.waiter?.carried.dropAll()
-    request.isInBacklog = true
-    this.#backlog.add(request, false)
+    request.isDeferred = true
+    this.#deferred.add(request, false)
   }
 
-  /** Runs the next read of the backlog. @returns whether there was one */
+  /** Runs the next deferred read. @returns whether there was one */
   runNext(): boolean {
-    const request = this.#backlog.take()
+    const request = this.#deferred.take()
     if (request === undefined) return false
-    request.isInBacklog = false
+    request.isDeferred = false
     this.#runAll([request])
     return true
   }
@@ -148,7 +170,7 @@ export class ParkedRequests {
 
   /** Copies a request that has to wait out of the ring. */
   copyOf(request: Request, reader: ByteReader): ParkedRequest {
-    const { kind, shard, call, caller, gate, keepsOrder } = request
+    const { kind, shard, call, caller, gate, keepsOrder, priority } = request
     const copy: ParkedRequest = {
       kind,
       shard,
@@ -156,13 +178,14 @@ export class ParkedRequests {
       caller,
       gate,
       keepsOrder,
+      priority,
       generation: this.#runner.shardOf(shard).generation,
       bytes: reader.bytes.slice(reader.position, reader.end),
       view: undefined,
       waiter: undefined,
       turn: undefined,
       isCancelled: false,
-      isInBacklog: false,
+      isDeferred: false,
     }
     if (kind === REQUEST.read && call !== 0) {
       const reads = this.#reads.get(caller) ?? new Map()
@@ -180,7 +203,7 @@ export class ParkedRequests {
       this.#orders.set(shard, order)
       request.turn = order.enter(request, this.#footprintOf(request, bytes, order))
     }
-    request.waiter ??= this.#fetches.waiterOf(request, urgencyOf(request))
+    request.waiter ??= this.#fetches.waiterOf(request, request.priority)
     this.#fetches.want(request.waiter, shard, misses)
     if (view?.partial !== undefined) request.waiter.carried.dropUnused()
     this.#fetches.goOn()
@@ -200,8 +223,8 @@ export class ParkedRequests {
     for (const waiter of ready) {
       if (this.#ahead.onFetched(waiter)) continue
       const { request, failure } = waiter
-      request.isInBacklog = request.view !== undefined && failure === undefined
-      if (request.isInBacklog) this.#backlog.add(request, true)
+      request.isDeferred = request.view !== undefined && failure === undefined
+      if (request.isDeferred) this.#deferred.add(request, true)
       else atOnce.push(request)
     }
     this.#runAll(atOnce)
@@ -212,8 +235,8 @@ export class ParkedRequests {
     const request = this.#reads.get(caller)?.get(call)
     if (request === undefined) return
     request.isCancelled = true
-    // A read that is held back, or in the backlog, keeps its place until its turn comes.
-    if (request.turn === undefined && !request.isInBacklog) this.#runAll([request])
+    // A read that is held back, or deferred, keeps its place until its turn comes.
+    if (request.turn === undefined && !request.isDeferred) this.#runAll([request])
   }
 
   /** Runs requests whose wait is over, and then those that have waited for them. */
@@ -264,11 +287,6 @@ export class ParkedRequests {
     })
     return keepsOrder ? keptInOrder(footprint) : footprint
   }
-}
-
-function urgencyOf({ kind, call }: Request): Urgency {
-  if (kind === REQUEST.write) return URGENCY.write
-  return kind === REQUEST.read && call !== 0 ? URGENCY.read : URGENCY.background
 }
 
 function cancelled(): MetastoreError {

@@ -5,7 +5,7 @@
  * (shard-worker.ts), or by a simulation.
  */
 
-import { decodeManifest, putTable } from '../codec/bucket/manifest.ts'
+import { decodeManifest } from '../codec/bucket/manifest.ts'
 import { ByteReader, ByteWriter } from '../codec/bytes.ts'
 import { corruption, MetastoreError } from '../codec/errors.ts'
 import { uuidBytes } from '../codec/uuid.ts'
@@ -21,6 +21,8 @@ import {
   beginRecord,
   getAnswer,
   KEEPS_ORDER,
+  KIND_BITS,
+  priorityOfRequest,
   putErrorAnswer,
   REQUEST,
   RESPONSE,
@@ -29,7 +31,7 @@ import { RingConsumer } from '../shared/threads/ring.ts'
 import type { ShardWorkerData } from '../shared/threads/worker-data.ts'
 import type { ShardView } from '../shared/view/shard-view.ts'
 import { type AttachedCaller, AttachedCallers } from './attached-callers.ts'
-import type { Fetch } from './cold/fetches.ts'
+import { fetchSender } from './cold/fetch-records.ts'
 import { rehearse } from './cold/rehearsal.ts'
 import { FlushSpacing } from './flush-spacing.ts'
 import { Shard } from './lsm/shard.ts'
@@ -86,7 +88,7 @@ export class ShardLoop {
       runAgain: (request, carried) => this.#runAgain(request, carried),
       tryWrite: (request, carried) => this.#tryWrite(request, carried),
       refuse: (request, error) => this.#refuse(request, error),
-      sendFetch: fetch => this.#sendFetch(fetch),
+      fetchSender: fetchSender(record => this.#main.send(record)),
     }
     this.#parked = new ParkedRequests(runner, data)
     for (const { shard, uuid } of data.shards) {
@@ -107,7 +109,7 @@ export class ShardLoop {
 
   /** Whether no request waits to be run. A request that was sent just now may be missed. */
   get isIdle(): boolean {
-    return this.#areRingsEmpty && !this.#parked.hasBacklog
+    return this.#areRingsEmpty && !this.#parked.hasDeferred
   }
 
   get #areRingsEmpty(): boolean {
@@ -120,12 +122,12 @@ export class ShardLoop {
     const ofCallers = this.#callers.work()
     this.#callers.publish()
     this.#main.endRound(ofMain > 0, ofCallers > 0)
-    const hasRead = this.#parked.hasBacklog ? this.#runBacklog() : this.#tables.readAhead()
+    const hasRead = this.#parked.hasDeferred ? this.#runDeferred() : this.#tables.readAhead()
     return ofMain + ofCallers > 0 || hasRead
   }
 
-  /** Runs one read of the backlog, and more while no other request comes. */
-  #runBacklog(): boolean {
+  /** Runs one deferred read, and more while no other request comes. */
+  #runDeferred(): boolean {
     let reads = 0
     while (this.#parked.runNext() && ++reads < RECORDS_PER_ROUND && this.#areRingsEmpty);
     this.#callers.publish()
@@ -156,7 +158,7 @@ export class ShardLoop {
   /** @param caller undefined: main */
   #handle(reader: ByteReader, caller: AttachedCaller | undefined): void {
     const head = reader.u8()
-    const kind = head & ~KEEPS_ORDER
+    const kind = head & KIND_BITS
     const shard = reader.varint()
     const call = reader.varint()
     switch (kind) {
@@ -177,7 +179,9 @@ export class ShardLoop {
         return
     }
     const gate = caller === undefined ? 0 : reader.varint()
-    const request = { kind, shard, call, caller, gate, keepsOrder: head !== kind }
+    const keepsOrder = (head & KEEPS_ORDER) !== 0
+    const priority = priorityOfRequest(head)
+    const request = { kind, shard, call, caller, gate, keepsOrder, priority }
     if (!this.#parked.holdsBack(request, reader)) this.#run(request, reader)
   }
 
@@ -382,16 +386,6 @@ export class ShardLoop {
   }
 
   // -------------------------------------------------------------- parked requests
-
-  #sendFetch({ id, shard, table, offset, length, isDamaged }: Fetch<ParkedRequest>): void {
-    beginRecord(this.#out, RESPONSE.fetch, shard, 0)
-      .varint(id)
-      .u8(isDamaged ? 1 : 0)
-      .varint(offset)
-      .varint(length)
-    putTable(this.#out, table.description)
-    this.#main.send(this.#out.view())
-  }
 
   #onFetched(reader: ByteReader): void {
     const id = reader.varint()

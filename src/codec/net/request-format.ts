@@ -5,6 +5,7 @@
  *
  *   request:  varint id, u8 kind, varint timeout in ms, payload to the end
  *   response: varint id, u8 status; 0: payload to the end; 1: text code, text message, text details
+ *             2: a part of the answer, to the end. Only requests of version 3 ask for parts
  *   close:    u8 reason
  */
 import { ByteReader } from '../bytes.ts'
@@ -27,11 +28,15 @@ import {
 
 const STATUS_OK = 0
 const STATUS_ERROR = 1
+const STATUS_PART = 2
 /** Larger details of an error are not sent. */
 const DETAILS_CHARACTERS_MAX = 65_536
 const MESSAGE_CHARACTERS_MAX = 4096
 /** Room for id, kind, timeout and status. */
 const ROOM_BYTES = 24
+
+/** Requests of the kinds from here on have limits of their own, so they crowd out no others. */
+export const FIRST_SEPARATE_KIND = 128
 
 /** Why a connection is closed. A frame has the position in this list, which must never change. */
 export const CLOSE_REASONS = ['shutdown', 'malformed', 'replaced'] as const
@@ -49,6 +54,8 @@ export interface RequestFrame {
 export interface ResponseFrame {
   readonly id: number
   readonly answer: Uint8Array | MetastoreError
+  /** More responses to the request follow. */
+  readonly isPart?: true
 }
 
 /** Returns a whole frame. @throws INVALID_REQUEST naming the bad field */
@@ -73,14 +80,19 @@ export function decodeRequest(content: Uint8Array): RequestFrame {
 }
 
 /** Returns a whole frame. @throws INVALID_REQUEST when the answer is too large */
-export function encodeResponse({ id, answer }: ResponseFrame): Uint8Array {
+export function encodeResponse({ id, answer, isPart }: ResponseFrame): Uint8Array {
   if (answer instanceof MetastoreError) {
     const writer = startFrame(FRAME_RESPONSE).varint(id).u8(STATUS_ERROR).text(wireCode(answer))
     const message = answer.message.slice(0, MESSAGE_CHARACTERS_MAX)
     return finishFrame(writer.text(message).text(detailsText(answer.details)))
   }
   const writer = startFrame(FRAME_RESPONSE, ROOM_BYTES + answer.length)
-  return finishFrame(writer.varint(id).u8(STATUS_OK).raw(answer))
+  return finishFrame(
+    writer
+      .varint(id)
+      .u8(isPart ? STATUS_PART : STATUS_OK)
+      .raw(answer),
+  )
 }
 
 /** The answer is a view of `content`. @throws CORRUPTION */
@@ -89,6 +101,7 @@ export function decodeResponse(content: Uint8Array): ResponseFrame {
   const id = reader.varint()
   const status = reader.u8()
   if (status === STATUS_OK) return { id, answer: reader.raw(reader.remaining) }
+  if (status === STATUS_PART) return { id, answer: reader.raw(reader.remaining), isPart: true }
   if (status !== STATUS_ERROR) throw corruption(`response: unknown status ${status}`)
   const code = errorCode(reader.text())
   const message = reader.text()

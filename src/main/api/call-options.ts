@@ -1,15 +1,17 @@
 /** The options that every call takes. read-options.ts and write-options.ts add their own. */
 
-import type { CallOptions } from '../../api.ts'
+import type { CallOptions, Priority } from '../../api.ts'
 import { invalidRequest } from '../../codec/errors.ts'
 import { checkFields, checkNumber } from '../base/checks.ts'
 import { show } from '../base/show.ts'
 import { IGNORED_BY_OTHER_CALLS } from '../compat/old-names.ts'
-import { type Fields, integer, optional, readFields } from '../options/fields.ts'
+import { type Check, type Fields, integer, oneOf, optional, readFields } from '../options/fields.ts'
 import { CallLimits, TIMEOUT_MS_MAX } from '../threads/call-limits.ts'
 
 export const CALL_FIELDS: readonly (keyof CallOptions)[] = ['signal', 'timeoutMs']
 const KNOWN: ReadonlySet<string> = new Set(CALL_FIELDS)
+
+export const READ_PRIORITY: Check<Priority> = oneOf('read', 'write', 'backlog', 'upkeep')
 
 /** For readOptions(). */
 export const CALL_CHECKS: Fields<CallOptions> = {
@@ -36,15 +38,20 @@ export function checkCallOptions(options: CallOptions | undefined): CallLimits |
 
 /**
  * The limits that the options set; undefined: none.
- * @param waits see CallLimits
+ * @param waits see CallLimits, also for `priority`
  * @throws the signal's reason if it has aborted: then nothing is done; INVALID_REQUEST
  */
-export function limitsOf(options: CallOptions, waits?: boolean): CallLimits | undefined {
+export function limitsOf(
+  options: CallOptions,
+  waits?: boolean,
+  priority?: Priority,
+): CallLimits | undefined {
   const { signal, timeoutMs } = options
-  if (signal === undefined && timeoutMs === undefined && waits === undefined) return undefined
+  const hasLimit = signal !== undefined || timeoutMs !== undefined
+  if (!hasLimit && waits === undefined && priority === undefined) return undefined
   if (timeoutMs !== undefined) checkNumber(timeoutMs, 'timeoutMs', TIMEOUT_MS_MAX)
   if (signal !== undefined) checkSignal(signal, 'signal').throwIfAborted()
-  return new CallLimits(options, waits)
+  return new CallLimits(options, waits, priority)
 }
 
 /** @throws INVALID_REQUEST naming `name` */

@@ -17,14 +17,13 @@ import { show } from '../base/show.ts'
 import { oneOf } from '../options/fields.ts'
 import { type ObjectTransfers, TRANSFER_BYTES_MAX } from '../storage/object-transfers.ts'
 import { type CallLimits, within } from '../threads/call-limits.ts'
-import { CALL_FIELDS, checkOptionFields, limitsOf } from './call-options.ts'
+import { CALL_FIELDS, checkOptionFields, limitsOf, READ_PRIORITY } from './call-options.ts'
 
 const TRANSFER_FIELDS = [...CALL_FIELDS, 'overload', 'priority']
 const PUT_FIELDS: ReadonlySet<string> = new Set([...TRANSFER_FIELDS, 'lend'])
 const GET_FIELDS: ReadonlySet<string> = new Set([...TRANSFER_FIELDS, 'into'])
 const OVERLOAD = oneOf('fail', 'wait')
 const PUT_PRIORITY = oneOf('write', 'read', 'backlog', 'upkeep')
-const GET_PRIORITY = oneOf('read', 'write', 'backlog', 'upkeep')
 /** A transfer that waits for room asks again after this time. */
 const ASK_AGAIN_MS = 20
 
@@ -111,7 +110,7 @@ export class ObjectData {
     const limits = checkTransferOptions(o, GET_FIELDS)
     const into = o?.into === undefined ? undefined : checkBytes(o.into, 'into', 2 ** 53)
     const lends = !mayEndEarly(o)
-    const priority = GET_PRIORITY(o?.priority, 'priority')
+    const priority = READ_PRIORITY(o?.priority, 'priority')
     this.#engine.expectOpen()
     const own = range && { position: range.position, sizeBytes: range.sizeBytes }
     const bytes = await this.#transfer(limits, () => this.#get(key, own, into, lends, priority))

@@ -3,7 +3,7 @@ import type { ReadOptions } from '../../api.ts'
 import { invalidRequest } from '../../codec/errors.ts'
 import { show } from '../base/show.ts'
 import type { CallLimits } from '../threads/call-limits.ts'
-import { CALL_FIELDS, checkOptionFields, limitsOf } from './call-options.ts'
+import { CALL_FIELDS, checkOptionFields, limitsOf, READ_PRIORITY } from './call-options.ts'
 
 export type Consistency = NonNullable<ReadOptions['consistency']>
 
@@ -11,6 +11,7 @@ export type Consistency = NonNullable<ReadOptions['consistency']>
 export const READ_FIELDS: ReadonlySet<string> = new Set<keyof ReadOptions>([
   ...CALL_FIELDS,
   'consistency',
+  'priority',
 ])
 
 /**
@@ -27,7 +28,10 @@ export function checkReadOptions(
   if (options === undefined) return undefined
   checkOptionFields(options, known)
   const { consistency } = options
-  if (consistency === undefined || consistencies.includes(consistency)) return limitsOf(options)
+  if (consistency === undefined || consistencies.includes(consistency)) {
+    const priority = READ_PRIORITY(options.priority, 'priority')
+    return limitsOf(options, undefined, priority === 'read' ? undefined : priority)
+  }
   throw invalidRequest(
     `consistency must be ${consistencies.join(' or ')}, not ${show(consistency)}`,
   )

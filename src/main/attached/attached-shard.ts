@@ -13,7 +13,7 @@ import {
   type ReadName,
   type ResultOf,
 } from '../../shared/reads/index.ts'
-import { REQUEST } from '../../shared/threads/messages.ts'
+import { PRIORITY_BITS, REQUEST } from '../../shared/threads/messages.ts'
 import type { CachedBlocks } from '../shard/cached-blocks.ts'
 import { type Leader, noReplica } from '../shard/not-leading.ts'
 import { ASK_WORKER, type ReadCounts, ReadsHere } from '../shard/reads-here.ts'
@@ -175,7 +175,8 @@ export class AttachedShard {
     const { link, shard } = this.#options
     if (link.isBacklogged) link.publish()
     if (link.isBacklogged) return
-    putRead(link.begin(REQUEST.read, shard, undefined).varint(0).varint(0), name, args)
+    const out = link.begin(REQUEST.read | PRIORITY_BITS.upkeep, shard, undefined)
+    putRead(out.varint(0).varint(0), name, args)
     link.send(undefined)
     link.publish()
   }

@@ -19,7 +19,7 @@
 import { ByteReader } from '../../codec/bytes.ts'
 import { MetastoreError } from '../../codec/errors.ts'
 import { clock, type Timer } from '../../shared/clock.ts'
-import { getAnswer, REQUEST, RESPONSE } from '../../shared/threads/messages.ts'
+import { getAnswer, PRIORITY_BITS, REQUEST, RESPONSE } from '../../shared/threads/messages.ts'
 import type { ShardWords } from '../../shared/threads/shard-words.ts'
 import { Queue } from '../base/queue.ts'
 import { notConfirmed } from '../shard/not-leading.ts'
@@ -117,7 +117,9 @@ export class Lane {
       return true
     }
     if (this.#directCalls++ === 0) onDirect(this, true)
-    const out = link.begin(call.isWrite ? REQUEST.write : REQUEST.read, shard, call).varint(gate)
+    const priority = call.limits?.priority ?? 'read'
+    const head = call.isWrite ? REQUEST.write : REQUEST.read | PRIORITY_BITS[priority]
+    const out = link.begin(head, shard, call).varint(gate)
     if (!call.isWrite) out.varint(call.snapshot === undefined ? 0 : call.snapshot + 1)
     out.raw(call.bytes)
     link.send(call)
@@ -170,6 +172,7 @@ export class Lane {
     const [bytes, limits] = [new Uint8Array(call.bytes), sentLimits(call)]
     if (isWrite) this.forwarded++
     if (isWrite) this.#forwardedUnderWay++
+    else call.limits?.whenEnded(() => line.tell('cancelRead', shard, call.number))
     let outcome: unknown
     try {
       const answer = await (isWrite
@@ -293,8 +296,9 @@ export class Lane {
   }
 }
 
-function sentLimits({ limits }: LaneCall): SentLimits | undefined {
+function sentLimits({ limits, number }: LaneCall): SentLimits | undefined {
   if (limits === undefined) return undefined
   const leftMs = Math.max(Math.min(1, limits.timeoutMs ?? 0), limits.dueMs - clock.monotonicMs())
-  return { timeoutMs: limits.dueMs === 0 ? undefined : Math.ceil(leftMs), waits: limits.waits }
+  const timeoutMs = limits.dueMs === 0 ? undefined : Math.ceil(leftMs)
+  return { timeoutMs, waits: limits.waits, priority: limits.priority, call: number }
 }

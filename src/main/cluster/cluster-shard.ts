@@ -116,7 +116,7 @@ export class ClusterShard {
       },
       async (leader, dueMs) => {
         const { returned } = client
-        const answer = await client.read(leader, encode(), dueMs).catch(unansweredRead)
+        const answer = await client.read(leader, encode(), dueMs, limits).catch(unansweredRead)
         if (client.returned === returned) return decode(answer)
         // The leader had taken that write, but it still waited for the bucket.
         throw new MetastoreError('UNAVAILABLE', 'a write before this read has to be sent again')

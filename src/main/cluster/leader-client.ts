@@ -8,7 +8,7 @@
  *  2. #send() gives a write to this node's own worker if this node leads. Otherwise #forward() puts
  *     the writes of one turn of the event loop into one request to node 2. It says that they have
  *     the positions 0 and 1 in stream 1: a stream is a series of writes to one leader.
- *  3. When node 2 has answered, #taken() is called for each write, and its caller gets the result.
+ *  3. When node 2 has answered a write, #taken() is called, and its caller gets the result.
  *  4. If node 2 has lost the leadership to node 3, it refuses A. It then refuses B too, even if it
  *     leads again when B arrives, because A is missing in the stream (member-server.ts).
  *     #failed() puts both back into #queue. When both were answered, #sendWaiting() sends them to
@@ -32,10 +32,10 @@
  * While the leader's shard is full, it waits at the leader (waiting-writes.ts).
  */
 
-import { ByteReader, ByteWriter } from '../../codec/bytes.ts'
+import { type ByteReader, ByteWriter } from '../../codec/bytes.ts'
 import { MetastoreError } from '../../codec/errors.ts'
 import { clock, microtask, type Timer } from '../../shared/clock.ts'
-import { getAnswer } from '../../shared/threads/messages.ts'
+import type { OnPart } from '../net/requests.ts'
 import type { Commit } from '../shard/commit.ts'
 import type { LocalShard } from '../shard/local-shard.ts'
 import {
@@ -51,7 +51,9 @@ import type { CallLimits } from '../threads/call-limits.ts'
 import { Call, unanswered } from '../threads/calls.ts'
 import { AskedMembers } from './asked-members.ts'
 import type { ClusterContext } from './context.ts'
-import { FIRST_PASSING_STREAM, MEMBER_REQUEST } from './member-requests.ts'
+import { ForwardedReads } from './forwarded-reads.ts'
+import { FIRST_PASSING_STREAM, MEMBER_REQUEST, speaksVersion3 } from './member-requests.ts'
+import { IncomingAnswers } from './write-answers.ts'
 import { type PendingWrite, WriteQueue } from './write-queue.ts'
 
 /** How often calls that wait look for a leader. */
@@ -107,6 +109,7 @@ interface WriteRequest {
 }
 
 export class LeaderClient {
+  readonly reads: ForwardedReads
   readonly #local: OwnShard
   readonly #context: ClusterContext
   readonly #search: Search
@@ -155,6 +158,7 @@ export class LeaderClient {
     this.#context = context
     this.#search = search
     this.#afterCalls = afterCalls
+    this.reads = new ForwardedReads(local.number, context.transport)
     this.#queue = new WriteQueue(local.number)
     this.#stream = newStream(0, 0, context.allowsPassing ? FIRST_PASSING_STREAM : 0)
   }
@@ -315,13 +319,13 @@ export class LeaderClient {
     // writes cannot be sent while the fate of these is unknown: so the answer may take longer.
     const mayBeShort = isPatient || writes[0].timeoutMs !== undefined
     const answerMs = mayBeShort ? Math.max(dueMs, this.#dueMs) : dueMs
-    this.ask(leader, MEMBER_REQUEST.write, payload.view(), answerMs).then(
-      answers => settleWrites(writes, new ByteReader(answers, `answers of node ${leader}`)),
-      (error: MetastoreError) => {
-        // This node has closed its connections: the leader may have applied the writes.
-        const outcome = error.code === 'CLOSED' ? unanswered(true, error) : error
-        for (const { call } of writes) call.reject(outcome)
-      },
+    const inParts = speaksVersion3(this.#context.transport, leader)
+    const kind = inParts ? MEMBER_REQUEST.writeInParts : MEMBER_REQUEST.write
+    const answers = new IncomingAnswers(writes, inParts)
+    this.ask(leader, kind, payload.view(), answerMs, part => answers.takePart(part)).then(
+      last => answers.takeLast(last),
+      // CLOSED: this node has closed its connections, and the leader may have applied the writes.
+      error => answers.rejectRest(error.code === 'CLOSED' ? unanswered(true, error) : error),
     )
   }
 
@@ -445,20 +449,26 @@ export class LeaderClient {
    * Has another node answer a read that must see the writes that are under way to that node.
    * @param read as in member-requests.ts, from the consistency on
    */
-  read(leader: number, read: Uint8Array, dueMs: number): Promise<Uint8Array> {
+  read(leader: number, read: Uint8Array, dueMs: number, limits?: CallLimits): Promise<Uint8Array> {
     const { term, number, length } = this.#stream
-    const request = new ByteWriter(read.length + 32).varint(this.#local.number)
-    request.varint(term).varint(number)
-    request.varint(this.#underWay > 0 ? length : 0).raw(read)
-    return this.ask(leader, MEMBER_REQUEST.read, request.view(), dueMs)
+    const before = { term, number, length: this.#underWay > 0 ? length : 0 }
+    return this.reads.send(leader, before, read, limits, (kind, payload) =>
+      this.ask(leader, kind, payload, dueMs),
+    )
   }
 
   /** Sends a request to a member. Fails early when another member has become the leader. */
-  ask(member: number, kind: number, payload: Uint8Array, dueMs: number): Promise<Uint8Array> {
+  ask(
+    member: number,
+    kind: number,
+    payload: Uint8Array,
+    dueMs: number,
+    onPart?: OnPart,
+  ): Promise<Uint8Array> {
     // Writes that were called before go first.
     this.#sendRequest()
     const leftMs = Math.max(1, Math.ceil(dueMs - clock.monotonicMs()))
-    const answer = this.#context.transport.request(member, kind, payload, leftMs)
+    const answer = this.#context.transport.request(member, kind, payload, leftMs, onPart)
     const awaited = this.#asked.wait(member, answer)
     this.#planLook()
     return awaited
@@ -572,22 +582,6 @@ export class LeaderClient {
 function refuseWrite(write: PendingWrite, error: Error): void {
   const isInDoubt = error instanceof MetastoreError && error.retryable
   write.refuse(isInDoubt && write.doubt !== undefined ? write.doubt : error)
-}
-
-/** Gives each write its answer. If one cannot be read, the outcome of the later ones is unknown. */
-function settleWrites(writes: readonly PendingWrite[], answers: ByteReader): void {
-  for (const { call } of writes) {
-    let outcome: unknown
-    try {
-      outcome = getAnswer(answers, reader =>
-        call.decode(new ByteReader(reader.blob(), 'answer of a member')),
-      )
-    } catch (error) {
-      outcome = unanswered(true, error as MetastoreError)
-    }
-    if (outcome instanceof MetastoreError) call.reject(outcome)
-    else call.resolve(outcome)
-  }
 }
 
 function newStream(leader: number, term: number, number: number, tenure?: Tenure): Stream {

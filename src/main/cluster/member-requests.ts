@@ -29,11 +29,18 @@
  *             or 2 and varint the microseconds that it took
  *   ping      wire version 2. varint a node that gets no answer from the one that is asked, or 0.
  *             Answer: empty
+ *   writeInParts  wire version 3. As write. The answer comes in parts, as the writes end: each has
+ *             varint the index of a write in the request before that write's answer
+ *   rankedRead  wire version 3. As read, with varint an id and u8 the rank of its priority
+ *             (shared/priority.ts) after the shard. However many wait, they crowd out no write
+ *   cancel    wire version 3. varint shard, then the varint ids of ranked reads that nobody waits
+ *             for any more. Answer: empty
  *
  * Only the leader of the shard answers write, read, admin and change; a stale read is answered by
  * each node that has a replica. Other nodes answer UNAVAILABLE with the leader that they know as
  * details {leader, term} (not-leading.ts).
  */
+import type { PeerTransport } from '../net/transport.ts'
 
 /**
  * A member with `writeOrder: 'partition'` numbers its streams from here on: its calls may pass each
@@ -53,7 +60,17 @@ export const MEMBER_REQUEST = {
   report: 8,
   trial: 9,
   ping: 10,
+  writeInParts: 11,
+  cancel: 12,
+  /** The first kind with limits of its own (codec/net/request-format.ts). */
+  rankedRead: 128,
 } as const
+
+/** Whether a request that is sent now goes over a connection of wire version 3 or later. */
+export function speaksVersion3(transport: PeerTransport, member: number): boolean {
+  // Without a link, the version may be that of before the member's restart.
+  return (transport.versionOf(member) ?? 0) >= 3 && transport.hasLink(member)
+}
 
 /** On the wire: the position in this list. */
 export const CONSISTENCIES = ['leader', 'linearizable', 'stale'] as const

@@ -1,13 +1,16 @@
 /** Answers the requests of other members (member-requests.ts). */
 
-import { ByteReader, ByteWriter } from '../../codec/bytes.ts'
+import { ByteReader } from '../../codec/bytes.ts'
 import { invalidRequest, MetastoreError } from '../../codec/errors.ts'
-import { putAnswer } from '../../shared/threads/messages.ts'
+import { PRIORITIES } from '../../shared/priority.ts'
 import type { IncomingRequest } from '../net/context.ts'
+import type { OnPart } from '../net/requests.ts'
 import type { LocalShard } from '../shard/local-shard.ts'
-import { isNotConfirmed, leaderNamedIn, notLeading } from '../shard/not-leading.ts'
+import { isNotConfirmed, leaderNamedIn, notConfirmed, notLeading } from '../shard/not-leading.ts'
 import type { Tenure } from '../shard/tenure.ts'
+import { CallLimits } from '../threads/call-limits.ts'
 import { Call } from '../threads/calls.ts'
+import { ServedReads } from '../threads/served-reads.ts'
 import { decodeChange } from './member-changes.ts'
 import {
   ADMIN_OPERATIONS,
@@ -16,6 +19,7 @@ import {
   MEMBER_REQUEST,
 } from './member-requests.ts'
 import type { Members } from './members.ts'
+import { OutgoingAnswers } from './write-answers.ts'
 
 const decoder = new TextDecoder()
 
@@ -23,6 +27,8 @@ export class MemberServer {
   readonly #members: Members
   /** By shard. */
   readonly #arriving: readonly ArrivingWrites[]
+  /** By readKey(). */
+  readonly #reads = new ServedReads<string>()
 
   constructor(members: Members) {
     this.#members = members
@@ -58,9 +64,19 @@ export class MemberServer {
       case MEMBER_REQUEST.ready:
         return this.#readiness(peer, number)
       case MEMBER_REQUEST.write:
-        return await this.#takeWrites(shard, peer, reader)
+        return await this.#takeWrites(shard, peer, reader, undefined)
+      case MEMBER_REQUEST.writeInParts:
+        return await this.#takeWrites(shard, peer, reader, request.respondInPart)
       case MEMBER_REQUEST.read:
         return await this.#read(shard, peer, reader)
+      case MEMBER_REQUEST.rankedRead: {
+        const key = readKey(peer, number, reader.varint())
+        const limits = new CallLimits({}, undefined, PRIORITIES[reader.u8()])
+        return await this.#reads.run(key, limits, () => this.#read(shard, peer, reader, limits))
+      }
+      case MEMBER_REQUEST.cancel:
+        while (reader.remaining > 0) this.#reads.cancel(readKey(peer, number, reader.varint()))
+        return new Uint8Array(0)
       case MEMBER_REQUEST.admin:
         return await this.#administer(shard, reader)
       case MEMBER_REQUEST.change:
@@ -92,14 +108,20 @@ export class MemberServer {
     }
   }
 
-  async #read(shard: LocalShard, peer: number, reader: ByteReader): Promise<Uint8Array> {
+  async #read(
+    shard: LocalShard,
+    peer: number,
+    reader: ByteReader,
+    limits?: CallLimits,
+  ): Promise<Uint8Array> {
     const { number } = shard
     const [term, stream, length] = [reader.varint(), reader.varint(), reader.varint()]
     const consistency = CONSISTENCIES[reader.u8()]
     const isStale = consistency === 'stale'
     this.#refuseUnless(isStale ? this.#members.usesReplica(number) : shard.isLeading, number)
     if (consistency === 'linearizable') await this.#members.reads.confirmed(number)
-    const read = shard.reads.readEncoded(reader.raw(reader.remaining), this.#keepsOrder(stream))
+    const encoded = reader.raw(reader.remaining)
+    const read = shard.reads.readEncoded(encoded, this.#keepsOrder(stream), limits)
     await read.catch(() => {})
     // If this node has refused an earlier write meanwhile, the read must wait for the next leader.
     if (length > 0) {
@@ -113,8 +135,13 @@ export class MemberServer {
     return this.#members.context.allowsPassing === true && stream < FIRST_PASSING_STREAM
   }
 
-  /** Resolves with the answers to all writes of a request, in their order. */
-  #takeWrites(shard: LocalShard, peer: number, reader: ByteReader): Promise<Uint8Array> {
+  /** Resolves when all writes of a request have ended: see OutgoingAnswers. */
+  #takeWrites(
+    shard: LocalShard,
+    peer: number,
+    reader: ByteReader,
+    sendPart: OnPart | undefined,
+  ): Promise<Uint8Array> {
     const { number } = shard
     const [term, stream, first] = [reader.varint(), reader.varint(), reader.varint()]
     const waitMs = reader.varint()
@@ -122,34 +149,30 @@ export class MemberServer {
     // All are read before the first is sent: a damaged request changes nothing.
     const writes: Uint8Array[] = []
     while (reader.remaining > 0) writes.push(reader.blob())
-    return new Promise(resolve => {
-      const answers: (Uint8Array | MetastoreError)[] = []
-      let left = writes.length
-      if (left === 0) resolve(new Uint8Array(0))
-      for (const [i, write] of writes.entries()) {
-        const settle = (answer: unknown): void => {
-          answers[i] = answer as Uint8Array | MetastoreError
-          if (--left === 0) resolve(encodeAnswers(answers))
-        }
-        const refuse = (error: unknown): void => settle(asMetastoreError(error))
-        const refuseTaken = (error: Error): void => {
-          // The sender will send it again, and the later ones after it.
-          if (leaderNamedIn(error) !== undefined && !isNotConfirmed(error)) {
-            arriving.end(peer, stream)
-          }
-          refuse(error)
-        }
-        try {
-          this.#refuseUnless(arriving.take(peer, term, stream, first + i), number)
-          const call = new Call(settle, refuseTaken, takeRest, true)
-          call.waitMs = waitMs
-          call.keepsOrder = this.#keepsOrder(stream)
-          shard.commit.admit(call, write)
-        } catch (error) {
-          refuse(error)
-        }
+    const answers = new OutgoingAnswers(writes.length, sendPart)
+    const keepsOrder = this.#keepsOrder(stream)
+    const mayPass = this.#members.context.allowsPassing === true && !keepsOrder
+    for (const [i, write] of writes.entries()) {
+      const refuse = (error: unknown): void => answers.add(i, asMetastoreError(error))
+      const refuseTaken = (error: Error): void => {
+        const isSentAgain = leaderNamedIn(error) !== undefined && !isNotConfirmed(error)
+        // The sender will send it again, and the later ones after it.
+        if (isSentAgain) arriving.end(peer, stream)
+        // Later writes may have passed it at the worker: the sender must not take them for refused.
+        refuse(isSentAgain && mayPass && call.isSent ? notConfirmed(number) : error)
       }
-    })
+      const succeed = (answer: Uint8Array): void => answers.add(i, answer)
+      const call = new Call(succeed, refuseTaken, takeRest, true)
+      call.waitMs = waitMs
+      call.keepsOrder = keepsOrder
+      try {
+        this.#refuseUnless(arriving.take(peer, term, stream, first + i), number)
+        shard.commit.admit(call, write)
+      } catch (error) {
+        refuse(error)
+      }
+    }
+    return answers.last
   }
 
   async #administer(shard: LocalShard, reader: ByteReader): Promise<Uint8Array> {
@@ -168,15 +191,8 @@ function takeRest(reader: ByteReader): Uint8Array {
   return reader.raw(reader.remaining).slice()
 }
 
-function encodeAnswers(answers: readonly (Uint8Array | MetastoreError)[]): Uint8Array {
-  const out = new ByteWriter(16 * answers.length)
-  for (const answer of answers) {
-    putAnswer(out, () => {
-      if (answer instanceof MetastoreError) throw answer
-      out.blob(answer)
-    })
-  }
-  return out.view()
+function readKey(peer: number, shard: number, id: number): string {
+  return `${peer}/${shard}/${id}`
 }
 
 /**

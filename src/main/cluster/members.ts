@@ -10,6 +10,7 @@ import { isTransient, leaderNamedIn } from '../shard/not-leading.ts'
 import type { CallLimits } from '../threads/call-limits.ts'
 import { ConfirmedReads } from './confirmed-reads.ts'
 import type { ClusterContext } from './context.ts'
+import { NO_WRITES } from './forwarded-reads.ts'
 import type { LeaderClient } from './leader-client.ts'
 import { LeaderSearch } from './leader-search.ts'
 import type { Readiness } from './leadership.ts'
@@ -100,8 +101,7 @@ export class Members {
   /** Has another member answer a stale read from its replica. The leader is asked first. */
   async readReplica(shard: number, read: Uint8Array, limits?: CallLimits): Promise<Uint8Array> {
     const { nodeId, callTimeoutMs, transport } = this.context
-    const request = new ByteWriter(read.length + 8).varint(shard).varint(0).varint(0).varint(0)
-    const payload = request.raw(read).view()
+    const { reads } = this.clients[shard]
     const dueMs = limits?.dueMs || clock.monotonicMs() + callTimeoutMs
     for (let timeoutMs = ANSWER_MS; ; timeoutMs *= 2) {
       const leader = this.clients[shard].leader.nodeId
@@ -111,7 +111,9 @@ export class Members {
         if (member === 0 || member === nodeId) continue
         limits?.expectGoing()
         try {
-          return await transport.request(member, MEMBER_REQUEST.read, payload, timeoutMs)
+          return await reads.send(member, NO_WRITES, read, limits, (kind, payload) =>
+            transport.request(member, kind, payload, timeoutMs),
+          )
         } catch (error) {
           if (!(error instanceof MetastoreError && error.retryable)) throw error
           reason = error

@@ -23,6 +23,8 @@ export interface IncomingRequest {
    * @throws INVALID_REQUEST when the answer does not fit into a frame; then another one may follow
    */
   respond(answer: Uint8Array | MetastoreError): void
+  /** Sends a part of the answer before respond(). The kind of the request must ask for parts. */
+  respondInPart(part: Uint8Array): void
 }
 
 /** Called when frames or connections come in. If a handler throws, the process ends. */

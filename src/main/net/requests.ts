@@ -7,15 +7,42 @@ import { MetastoreError } from '../../codec/errors.ts'
 import {
   encodeRequest,
   encodeResponse,
+  FIRST_SEPARATE_KIND,
   type RequestFrame,
   type ResponseFrame,
 } from '../../codec/net/request-format.ts'
 import type { NetContext } from './context.ts'
 import type { Outbox, Sendable } from './outbox.ts'
 
+export type OnPart = (part: Uint8Array) => void
+
+/** Requests without an answer, and the bytes of their payloads. */
+interface Load {
+  count: number
+  bytes: number
+}
+
+/** The requests of one direction. */
+class Loads {
+  readonly #usual: Load = { count: 0, bytes: 0 }
+  readonly #separate: Load = { count: 0, bytes: 0 }
+
+  of(kind: number): Load {
+    return kind < FIRST_SEPARATE_KIND ? this.#usual : this.#separate
+  }
+
+  /** @param change 1 for a new request, -1 for one that has ended */
+  count(kind: number, payloadBytes: number, change: number): void {
+    const load = this.of(kind)
+    load.count += change
+    load.bytes += change * payloadBytes
+  }
+}
+
 interface SentRequest extends Sendable {
   /** For error messages, like "request 1 to node 2". */
   readonly name: string
+  readonly onPart: OnPart | undefined
   settle(outcome: Uint8Array | MetastoreError): void
 }
 
@@ -23,13 +50,12 @@ export class Requests {
   readonly #peer: number
   readonly #context: NetContext
   readonly #outbox: Outbox
-  /** Requests of this node that wait for their answers, by id, and the bytes of their payloads. */
+  /** Requests of this node that wait for their answers, by id. */
   readonly #sent = new Map<number, SentRequest>()
-  #sentBytes = 0
+  readonly #sentLoads = new Loads()
   #nextId = 1
   /** Requests of the other node that were not answered. */
-  #receivedCount = 0
-  #receivedBytes = 0
+  readonly #receivedLoads = new Loads()
   #isEnded = false
 
   constructor(peer: number, context: NetContext, outbox: Outbox) {
@@ -39,9 +65,9 @@ export class Requests {
   }
 
   /** Rejects as Transport.request() says. */
-  send(kind: number, payload: Uint8Array, timeoutMs: number): Promise<Uint8Array> {
+  send(kind: number, payload: Uint8Array, timeoutMs: number, onPart?: OnPart): Promise<Uint8Array> {
     return new Promise((resolve, reject) => {
-      this.expectRoom(payload.length)
+      this.expectRoom(payload.length, kind)
       const id = this.#nextId++
       const wholeMs = Math.max(0, Math.ceil(timeoutMs))
       const frame = encodeRequest({ id, kind, timeoutMs: wholeMs, payload })
@@ -49,10 +75,11 @@ export class Requests {
         name: `request ${kind} to node ${this.#peer}`,
         isSent: false,
         isSettled: false,
+        onPart,
         settle: outcome => {
           request.isSettled = true
           this.#sent.delete(id)
-          this.#sentBytes -= payload.length
+          this.#sentLoads.count(kind, payload.length, -1)
           cancelTimeout()
           if (outcome instanceof MetastoreError) reject(outcome)
           else resolve(outcome)
@@ -62,45 +89,50 @@ export class Requests {
         fail(request, `was not answered within ${timeoutMs} ms`)
       })
       this.#sent.set(id, request)
-      this.#sentBytes += payload.length
+      this.#sentLoads.count(kind, payload.length, 1)
       this.#outbox.addFrame(frame, request)
     })
   }
 
   /** @throws OVERLOADED if send() would refuse a payload of this length */
-  expectRoom(payloadBytes: number): void {
-    const why = this.#whyFull(this.#sent.size, this.#sentBytes, payloadBytes)
+  expectRoom(payloadBytes: number, kind = 0): void {
+    const why = this.#whyFull(this.#sentLoads.of(kind), payloadBytes)
     if (why !== undefined) throw overloaded(`node ${this.#peer}: ${why}`)
   }
 
   /** An answer has come. If its request has ended already, the answer is ignored. */
-  answer({ id, answer }: ResponseFrame): void {
-    this.#sent.get(id)?.settle(answer)
+  answer({ id, answer, isPart }: ResponseFrame): void {
+    const request = this.#sent.get(id)
+    if (isPart) request?.onPart?.(answer as Uint8Array)
+    else request?.settle(answer)
   }
 
   /** The other node has sent a request. */
   receive({ id, kind, timeoutMs, payload }: RequestFrame): void {
-    const why = this.#whyFull(this.#receivedCount, this.#receivedBytes, payload.length)
+    const why = this.#whyFull(this.#receivedLoads.of(kind), payload.length)
     if (why !== undefined) {
       this.#outbox.addFrame(encodeResponse({ id, answer: overloaded(why) }))
       return
     }
-    this.#receivedCount++
-    this.#receivedBytes += payload.length
+    this.#receivedLoads.count(kind, payload.length, 1)
     let isAnswered = false
     const respond = (answer: Uint8Array | MetastoreError): void => {
       if (isAnswered || this.#isEnded) return
       const frame = encodeResponse({ id, answer })
       isAnswered = true
-      this.#receivedCount--
-      this.#receivedBytes -= payload.length
+      this.#receivedLoads.count(kind, payload.length, -1)
       this.#outbox.addFrame(frame)
     }
-    this.#context.handlers.onRequest({ peer: this.#peer, kind, payload, timeoutMs, respond })
+    const respondInPart = (answer: Uint8Array): void => {
+      if (isAnswered || this.#isEnded) return
+      this.#outbox.addFrame(encodeResponse({ id, answer, isPart: true }))
+    }
+    const peer = this.#peer
+    this.#context.handlers.onRequest({ peer, kind, payload, timeoutMs, respond, respondInPart })
   }
 
   /** Why there is no room for one more request beside `count` others; undefined: there is. */
-  #whyFull(count: number, bytes: number, payloadBytes: number): string | undefined {
+  #whyFull({ count, bytes }: Load, payloadBytes: number): string | undefined {
     const { requestsMax, requestBytesMax, backlogBytesMax } = this.#context.limits
     const { backlogBytes } = this.#outbox
     if (count >= requestsMax) return `${count} requests are not answered`

@@ -12,7 +12,7 @@ import type { Incident } from './incidents.ts'
 import { Listener } from './listener.ts'
 import { addressText, isLoopback, type PeerAddress, type TransportOptions } from './options.ts'
 import { PeerLink } from './peer-link.ts'
-import { notSent } from './requests.ts'
+import { notSent, type OnPart } from './requests.ts'
 import { Sockets } from './sockets.ts'
 
 export interface TransportCounters extends Readonly<Traffic> {
@@ -143,10 +143,17 @@ export class Transport {
    * - OVERLOADED: too many requests to the member, or too many bytes of them, are under way;
    * - INVALID_REQUEST: it does not fit into a frame; CLOSED: the transport was closed.
    * @param kind a number from 0 to 255, for the handler of the member
+   * @param onPart gets the parts of the answer that come before the promise is settled
    */
-  request(peer: number, kind: number, payload: Uint8Array, timeoutMs: number): Promise<Uint8Array> {
+  request(
+    peer: number,
+    kind: number,
+    payload: Uint8Array,
+    timeoutMs: number,
+    onPart?: OnPart,
+  ): Promise<Uint8Array> {
     const connection = this.#connectionTo(peer)
-    if (connection !== undefined) return connection.requests.send(kind, payload, timeoutMs)
+    if (connection !== undefined) return connection.requests.send(kind, payload, timeoutMs, onPart)
     return Promise.reject(this.#noConnection(peer, kind))
   }
 

@@ -13,8 +13,8 @@ import {
   type ReadName,
   type ResultOf,
 } from '../../shared/reads/index.ts'
-import { getAnswer, KEEPS_ORDER, REQUEST } from '../../shared/threads/messages.ts'
-import type { CallLimits } from '../threads/call-limits.ts'
+import { getAnswer, KEEPS_ORDER, PRIORITY_BITS, REQUEST } from '../../shared/threads/messages.ts'
+import { AS_UPKEEP, type CallLimits } from '../threads/call-limits.ts'
 import type { Call } from '../threads/calls.ts'
 import type { CachedBlocks } from './cached-blocks.ts'
 import { notLeading } from './not-leading.ts'
@@ -36,7 +36,7 @@ export class ShardReads {
     this.here = new ReadsHere({
       ...{ source: shard, writes: shard.acknowledgements.underWay, blocks, readsHere, counts },
       warm: (name, args) => {
-        const answer = this.#readOnWorker(name, args, undefined)
+        const answer = this.#readOnWorker(name, args, undefined, AS_UPKEEP)
         shard.link.publish()
         return answer
       },
@@ -87,26 +87,31 @@ export class ShardReads {
     }
   }
 
-  /** Reads at a sequence that no snapshot keeps: a row that has changed since may be missing. */
+  /** Upkeep's read at a sequence that no snapshot keeps: a row that has changed may be missing. */
   async readUnchanged<N extends ReadName>(
     name: N,
     args: ArgumentsOf<N>,
     sequence: number,
   ): Promise<ResultOf<N>> {
     while (this.#shard.rebuilding !== undefined) await this.#shard.rebuilding
-    return await this.#readOnWorker(name, args, sequence)
+    return await this.#readOnWorker(name, args, sequence, AS_UPKEEP)
   }
 
   /** Answers a read of another node. Both are encoded. @param keepsOrder see Call */
-  async readEncoded(read: Uint8Array, keepsOrder = false): Promise<Uint8Array> {
+  async readEncoded(
+    read: Uint8Array,
+    keepsOrder = false,
+    limits?: CallLimits,
+  ): Promise<Uint8Array> {
     const given = this.#shard.tenure?.waiting.given()
     if (given !== undefined) await given
     while (this.#shard.rebuilding !== undefined) await this.#shard.rebuilding
+    limits?.expectGoing()
     return await this.#sendToWorker(
       undefined,
       out => out.raw(read),
       reader => reader.raw(reader.remaining).slice(),
-      undefined,
+      limits,
       keepsOrder ? REQUEST.read | KEEPS_ORDER : REQUEST.read,
     )
   }
@@ -149,7 +154,8 @@ export class ShardReads {
     try {
       this.#shard.link.admit()
       const ask = (out: ByteWriter): void => encode(out.varint(at === undefined ? 0 : at + 1))
-      const result = await this.#shard.request(kind, ask, decode, limits)
+      const head = kind | PRIORITY_BITS[limits?.priority ?? 'read']
+      const result = await this.#shard.request(head, ask, decode, limits)
       this.here.counts.worker++
       onWorkerRead?.((clock.monotonicMs() - askedAt) / 1000)
       return result

@@ -1,7 +1,7 @@
 /**
  * Keeps a follower ready to lead. After each manifest of another node, its worker reads what the
  * first commits would read (workers/cold/rehearsal.ts). That fetches those blocks into the local
- * cache, behind the other fetches of that worker. The I/O pool takes them as any read.
+ * cache, with the priority 'upkeep'.
  */
 import { clock, type Timer } from '../../shared/clock.ts'
 import { REQUEST } from '../../shared/threads/messages.ts'

@@ -167,6 +167,9 @@ export class ShardThreads {
       case RESPONSE.fetch:
         this.tables.onFetch(shard, reader)
         return
+      case RESPONSE.rerank:
+        this.tables.onRerank(shard, reader)
+        return
       default:
         reader.u8()
         this.#options.onFailure(getError(reader))

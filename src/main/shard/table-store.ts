@@ -12,12 +12,14 @@
  *  2. Every fetch of a worker is answered once, with bytes or with an error, also when the bucket
  *     fails and when the metastore closes: the worker's request waits for that.
  */
+import type { Priority } from '../../api.ts'
 import { tableKey } from '../../codec/bucket/bucket-layout.ts'
 import { getTable, type Manifest, type TableDescription } from '../../codec/bucket/manifest.ts'
 import type { ByteReader, ByteWriter } from '../../codec/bytes.ts'
 import { MetastoreError } from '../../codec/errors.ts'
-import type { BuiltTable, FileRange } from '../../shared/bucket/io-tasks.ts'
+import type { BuiltTable, FileRange, IoResults, IoTask } from '../../shared/bucket/io-tasks.ts'
 import { freeBuffer } from '../../shared/memory/bulk-bytes.ts'
+import { PRIORITIES } from '../../shared/priority.ts'
 import { needsKeyFilter, servesCommits, wholeBytesOf } from '../../shared/tables/table-forms.ts'
 import { type BlockSource, TableHandle } from '../../shared/tables/table-handle.ts'
 import { TableMemory } from '../../shared/tables/table-memory.ts'
@@ -26,6 +28,7 @@ import { OpenTables } from '../../shared/view/open-tables.ts'
 import type { Logger } from '../base/logger.ts'
 import type { CheckedOptions } from '../options/options.ts'
 import type { IoRunner } from '../threads/io-pool.ts'
+import { type Ticket, withTicket } from '../threads/io-ticket.ts'
 import type { WorkerLink } from '../threads/worker-link.ts'
 import { CacheFill } from './cache-fill.ts'
 import { Clock, LocalCache } from './local-cache.ts'
@@ -39,6 +42,11 @@ export interface TableOwner {
   readonly number: number
   readonly uuid: string
   readonly link: WorkerLink
+}
+
+/** A worker's fetch, until it is answered. */
+interface Fetching extends Ticket {
+  readonly priority: Priority
 }
 
 interface Entry {
@@ -60,6 +68,8 @@ export class TableStore {
   readonly #clock = new Clock<Entry>(({ handle }) => handle.memory?.takeUsed() ?? false)
   /** The memory of tables that were written and that no installed manifest names yet, by name. */
   readonly #fresh = new Map<string, TableMemory>()
+  /** By fetchKey(). */
+  readonly #fetching = new Map<string, Fetching>()
   /** About what all tables would take if they were whole. */
   #wantedBytes = 0
   /** Bytes of the files of all tables. */
@@ -219,6 +229,8 @@ export class TableStore {
   /** A worker misses a part of a table: see messages.ts. */
   onFetch(owner: TableOwner, reader: ByteReader): void {
     const fetch = reader.varint()
+    const fetching: Fetching = { priority: PRIORITIES[reader.u8()], rerank: undefined }
+    this.#fetching.set(fetchKey(owner, fetch), fetching)
     const isDamaged = reader.u8() === 1
     const offset = reader.varint()
     const length = reader.varint()
@@ -232,10 +244,15 @@ export class TableStore {
       )
     }
     const answer = (put: (out: ByteWriter) => void): void => {
+      this.#fetching.delete(fetchKey(owner, fetch))
       put(owner.link.begin(REQUEST.fetched, owner.number, undefined).varint(fetch))
       owner.link.send(undefined)
     }
-    void (length === 0 ? this.#open(owner, table) : this.#fetch(owner, table, offset, length)).then(
+    const part =
+      length === 0
+        ? this.#open(owner, table, fetching)
+        : this.#fetch(owner, table, { offset, length }, fetching)
+    void part.then(
       result => {
         const isBytes = result instanceof Uint8Array
         if (!isBytes) owner.link.post({ fetch, memory: result })
@@ -247,13 +264,28 @@ export class TableStore {
     )
   }
 
-  async #open({ uuid: reader }: TableOwner, table: TableDescription): Promise<SharedArrayBuffer> {
+  /** The requests that wait for a fetch have changed: see messages.ts. */
+  onRerank(owner: TableOwner, reader: ByteReader): void {
+    const fetching = this.#fetching.get(fetchKey(owner, reader.varint()))
+    fetching?.rerank?.(reader.remaining > 0 ? PRIORITIES[reader.u8()] : undefined)
+  }
+
+  #run<T extends IoTask>(task: T, fetching: Fetching): Promise<IoResults[T['type']]> {
+    return this.#io.run(withTicket<T>({ ...task, priority: fetching.priority }, fetching))
+  }
+
+  async #open(
+    { uuid: reader }: TableOwner,
+    table: TableDescription,
+    fetching: Fetching,
+  ): Promise<SharedArrayBuffer> {
     const name = tableKey(table)
     const known = this.#entries.get(name)?.handle.memory
     // All threads must share one memory: it says where the block cache has the table's blocks.
     if (known !== undefined) return known.memory
     const [cacheDirectory, isPaged] = [this.#cacheDirectory, this.#opensPaged(table)]
-    const opened = await this.#io.run({ type: 'openTable', reader, table, cacheDirectory, isPaged })
+    const task = { reader, table, cacheDirectory, isPaged }
+    const opened = await this.#run({ type: 'openTable', ...task }, fetching)
     const { memory, fetchedBytes, cachedBytes } = opened
     this.fetchedBytes += fetchedBytes
     if (cachedBytes > 0) this.#cached(table, table.sizeBytes - cachedBytes, cachedBytes)
@@ -268,14 +300,13 @@ export class TableStore {
   async #fetch(
     { uuid: reader }: TableOwner,
     table: TableDescription,
-    offset: number,
-    length: number,
+    range: FileRange,
+    fetching: Fetching,
   ): Promise<Uint8Array> {
     const cacheDirectory = this.#cacheDirectory
-    const range = { offset, length }
     const around = this.#around(table, range)
     const task = { reader, table, ...range, around, cacheDirectory }
-    const bytes = await this.#io.run({ type: 'fetchBlocks', ...task })
+    const bytes = await this.#run({ type: 'fetchBlocks', ...task }, fetching)
     this.fetchedBytes += around.length
     this.#cached(table, around.offset, around.length)
     return bytes
@@ -298,6 +329,11 @@ export class TableStore {
     // A read that began before a compaction may still fetch from the tables that it replaced.
     if (!this.#entries.has(name) && !this.#fresh.has(name)) this.cache.remove(name)
   }
+}
+
+/** Each worker numbers its own fetches. */
+function fetchKey({ number }: TableOwner, fetch: number): string {
+  return `${number}/${fetch}`
 }
 
 /** The worker takes the memory before its next request: main may be too busy to answer a fetch. */

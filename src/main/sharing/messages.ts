@@ -115,6 +115,9 @@ export type OwnerMessage =
 export interface SentLimits {
   readonly timeoutMs: number | undefined
   readonly waits: boolean | undefined
+  readonly priority: Priority
+  /** Names a read of the shard for cancelRead(). */
+  readonly call: number
 }
 
 /** The calls of an attached thread to the owner (owner-calls.ts). Reads and writes are encoded. */
@@ -127,6 +130,8 @@ export interface OwnerCalls {
     consistency: ReadOptions['consistency'],
     o?: SentLimits,
   ): Promise<Uint8Array>
+  /** The caller of a read waits no more. It is answered all the same. */
+  cancelRead(shard: number, call: number): void
   /** Whether this node's replica has every write that was acknowledged before the call. */
   confirmReplica(shard: number): Promise<boolean>
   /** Whether the tenure that has opened the gate certainly still leads. */

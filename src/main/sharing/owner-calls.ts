@@ -8,6 +8,7 @@ import type { ShardThreads } from '../shard/shard-threads.ts'
 import type { ObjectTransfers } from '../storage/object-transfers.ts'
 import { CallLimits } from '../threads/call-limits.ts'
 import type { IoRunner } from '../threads/io-pool.ts'
+import { ServedReads } from '../threads/served-reads.ts'
 import type { OwnerCalls, SentLimits, StoreKind } from './messages.ts'
 import type { SharedShard } from './shared-shard.ts'
 
@@ -39,6 +40,7 @@ export function storeCalls(owner: Owner, shared: readonly SharedShard[]): StoreC
     owner.expectOpen()
     return owner
   }
+  const reads = new ServedReads<string>()
   return {
     write(shard, write, repeats, o) {
       // The room that was lacking may have come without a commit.
@@ -47,11 +49,14 @@ export function storeCalls(owner: Owner, shared: readonly SharedShard[]): StoreC
     },
     async read(shard, read, sequence, consistency, o) {
       const { name, args } = getRead(new ByteReader(read, 'read'))
-      const result = await open().shards[shard].read(name, args, sequence, consistency, limitsOf(o))
+      const limits = limitsOf(o)
+      const ask = () => open().shards[shard].read(name, args, sequence, consistency, limits)
+      const result = await (limits ? reads.run(`${shard}/${o?.call}`, limits, ask) : ask())
       const out = new ByteWriter()
       putResult(out, name, result)
       return out.take()
     },
+    cancelRead: (shard, call) => reads.cancel(`${shard}/${call}`),
     confirmReplica: shard => open().shards[shard].confirmReplica(),
     async confirmGate(shard, gate) {
       const { local } = shared[shard]
@@ -80,6 +85,6 @@ function restOf(reader: ByteReader): Uint8Array {
 /** The attached thread ends the call in time; queues here only need to know when. */
 function limitsOf(sent: SentLimits | undefined): CallLimits | undefined {
   if (sent === undefined) return undefined
-  const { timeoutMs, waits } = sent
-  return new CallLimits(timeoutMs === undefined ? {} : { timeoutMs }, waits)
+  const { timeoutMs, waits, priority } = sent
+  return new CallLimits(timeoutMs === undefined ? {} : { timeoutMs }, waits, priority)
 }

@@ -3,11 +3,13 @@
  * objects without a row. These are only reported: a cluster whose metadata is in another bucket may
  * still use them.
  */
+
 import type { GarbageReport } from '../../api.ts'
 import { uuidBytes } from '../../codec/uuid.ts'
 import { isStuckError } from '../../shared/bucket/stuck-garbage.ts'
 import type { ArgumentsOf, ResultOf } from '../../shared/reads/index.ts'
 import { OBJECT_IDS_MAX } from '../../shared/writes/write-kinds.ts'
+import { AS_UPKEEP, type CallLimits } from '../threads/call-limits.ts'
 import type { IoRunner } from '../threads/io-pool.ts'
 import type { ShardGarbage } from './garbage-collector.ts'
 
@@ -24,6 +26,7 @@ export interface CollectionOptions {
       ids: ArgumentsOf<'getObjectStates'>,
       sequence: undefined,
       consistency: 'leader',
+      limits: CallLimits,
     ): Promise<ResultOf<'getObjectStates'>>
   }[]
   io: IoRunner
@@ -93,7 +96,7 @@ async function unknownTo(shards: CollectionOptions['shards'], ids: string[]): Pr
   for (const shard of shards) {
     if (unknown.length === 0) break
     const asked = unknown.map(id => uuidBytes(id))
-    const states = await shard.read('getObjectStates', asked, undefined, 'leader')
+    const states = await shard.read('getObjectStates', asked, undefined, 'leader', AS_UPKEEP)
     unknown = unknown.filter((_, i) => states[i] === 'unknown')
   }
   return unknown

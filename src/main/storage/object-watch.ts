@@ -9,6 +9,7 @@
 import type { CollectableObject, ObjectUse } from '../../shared/reads/object-reads.ts'
 import { Slots } from '../base/slots.ts'
 import type { LocalShard } from '../shard/local-shard.ts'
+import { AS_UPKEEP } from '../threads/call-limits.ts'
 import { ALL_IDS, type IdRange, IdRanges } from './id-ranges.ts'
 
 /** Each range of a page takes a seek. */
@@ -33,7 +34,8 @@ export async function readObjects(
 ): Promise<ObjectPage> {
   const some = ranges.slice(0, PAGE_RANGES).map(([first, last]) => ({ first, last }))
   const args = { ranges: some, isInUse: use === 'partly used', fromSequence }
-  const { objects, rowCount, next } = await shard.reads.read('scanCollectable', args)
+  const page = await shard.reads.read('scanCollectable', args, undefined, AS_UPKEEP)
+  const { objects, rowCount, next } = page
   if (next === undefined) return { objects, rowCount, left: ranges.slice(PAGE_RANGES) }
   const left = ranges.filter(([, last]) => last >= next)
   if (left[0][0] < next) left[0] = [next, left[0][1]]

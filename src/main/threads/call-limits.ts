@@ -10,7 +10,7 @@
  *     and each queue of writes looks at the mark.
  */
 
-import type { CallOptions } from '../../api.ts'
+import type { CallOptions, Priority } from '../../api.ts'
 import { MetastoreError } from '../../codec/errors.ts'
 import { clock, type Timer } from '../../shared/clock.ts'
 import { type Call, indeterminate } from './calls.ts'
@@ -42,6 +42,10 @@ export class CallLimits {
   readonly dueMs: number
   /** Whether writes wait while their shard has no room; undefined: as the store does by default. */
   readonly waits: boolean | undefined
+  /** The priority of the fetches that the call's reads need. */
+  readonly priority: Priority
+  /** Whether end() may be called. */
+  mayEnd: boolean
   /** The writes that the call has made so far. */
   readonly #writes: Call[] = []
   /** Whether the call does something on the cluster besides writes, such as a flush. */
@@ -53,11 +57,13 @@ export class CallLimits {
   #isOver = false
   #reason: unknown
 
-  constructor({ signal, timeoutMs }: CallOptions, waits?: boolean) {
+  constructor({ signal, timeoutMs }: CallOptions, waits?: boolean, priority: Priority = 'read') {
     this.#signal = signal
     this.timeoutMs = timeoutMs
     this.dueMs = timeoutMs === undefined ? 0 : clock.monotonicMs() + timeoutMs
     this.waits = waits
+    this.priority = priority
+    this.mayEnd = signal !== undefined || timeoutMs !== undefined
   }
 
   /** Settles as `answer` does, unless the call ends before. */
@@ -102,7 +108,7 @@ export class CallLimits {
 
   /** `onEnd` is called if the call ends before its answer. */
   whenEnded(onEnd: () => void): void {
-    if (this.#signal === undefined && this.timeoutMs === undefined) return
+    if (!this.mayEnd) return
     this.#onEnd ??= []
     this.#onEnd.push(onEnd)
   }
@@ -120,9 +126,12 @@ export class CallLimits {
   /** The call makes a write. @throws why the call has ended */
   add(write: Call): void {
     this.expectGoing()
-    if (this.#signal !== undefined || this.timeoutMs !== undefined) this.#writes.push(write)
+    if (this.mayEnd) this.#writes.push(write)
   }
 }
+
+/** For reads that nobody waits for. It has no limit, so all of them can share it. */
+export const AS_UPKEEP: CallLimits = new CallLimits({}, undefined, 'upkeep')
 
 /** Settles as `answer` does, unless the call ends before. */
 export function within<T>(limits: CallLimits | undefined, answer: Promise<T>): Promise<T> {

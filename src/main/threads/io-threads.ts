@@ -18,6 +18,7 @@ import { isShortage } from '../../shared/shortage.ts'
 import { backoffMs } from '../base/backoff.ts'
 import { Queue } from '../base/queue.ts'
 import { hasPlace, type TakenPlaces } from './io-places.ts'
+import { type Ticket, ticketOf, Withdrawn } from './io-ticket.ts'
 import { isLight, makesTables, placesOf, priorityOf } from './io-work.ts'
 import { type PoolThread, ThreadPool } from './thread-pool.ts'
 
@@ -39,6 +40,9 @@ interface Job {
   readonly makesTables: boolean
   readonly isLight: boolean
   readonly since: number
+  readonly ticket: Ticket | undefined
+  /** The job waits no more, or a copy of it waits in another queue: firstOf() drops it. */
+  isGone: boolean
   resolve(answer: IoAnswer): void
   reject(error: Error): void
 }
@@ -103,14 +107,30 @@ export class IoThreads {
         makesTables: makesTables(task),
         isLight: isLight(task),
         since: clock.monotonicMs(),
+        ticket: ticketOf(task),
+        isGone: false,
         resolve,
         reject,
       }
       this.#count(job, 1)
       if (thread !== undefined) this.#send(job, thread)
-      else this.#queues[2 * rankOf(job.priority) + (job.makesTables ? 0 : 1)].push(job)
+      else this.#enqueue(job)
       this.#advance()
     })
+  }
+
+  #enqueue(job: Job): void {
+    this.#queues[2 * rankOf(job.priority) + (job.makesTables ? 0 : 1)].push(job)
+    if (job.ticket !== undefined) job.ticket.rerank = priority => this.#rerank(job, priority)
+  }
+
+  #rerank(job: Job, priority: Priority | undefined): void {
+    leave(job)
+    if (priority === undefined) {
+      this.#count(job, -1)
+      job.reject(new Withdrawn())
+    } else this.#enqueue({ ...job, priority, isGone: false })
+    this.#advance()
   }
 
   /** All tasks fail. Resolves when the threads have exited. */
@@ -129,10 +149,11 @@ export class IoThreads {
   #advance(): void {
     if (this.#isClosed || this.#jobs === 0) return
     for (const queue of this.#queues) {
-      while (queue.length > 0) {
-        const thread = this.#threadFor(queue.peek() as Job)
+      for (let job = firstOf(queue); job !== undefined; job = firstOf(queue)) {
+        const thread = this.#threadFor(job)
         if (thread === undefined) break
-        this.#send(queue.shift() as Job, thread)
+        leave(job)
+        this.#send(job, thread)
       }
     }
     this.#pool.grow(this.#threadsWanted)
@@ -212,13 +233,23 @@ export class IoThreads {
   /** Fails the jobs that have waited since `time` or longer. */
   #refuse(error: Error, time: number): void {
     for (const queue of this.#queues) {
-      for (let job = queue.peek(); job !== undefined && job.since <= time; job = queue.peek()) {
-        queue.shift()
+      for (let job = firstOf(queue); job !== undefined && job.since <= time; job = firstOf(queue)) {
+        leave(job)
         this.#count(job, -1)
         job.reject(error)
       }
     }
   }
+}
+
+function firstOf(queue: Queue<Job>): Job | undefined {
+  while (queue.peek()?.isGone) queue.shift()
+  return queue.peek()
+}
+
+function leave(job: Job): void {
+  job.isGone = true
+  if (job.ticket !== undefined) job.ticket.rerank = undefined
 }
 
 type Coded = { code?: unknown; message?: string } | undefined

@@ -45,6 +45,8 @@ export function placesOf(task: IoTask): number {
  * contents, or never an old version again: not for a checkpoint or a claim.
  */
 export function repeatableOf(task: IoTask): Repeatable | undefined {
+  // A more urgent call may come to wait for the same part of a table.
+  if (task.type === 'fetchBlocks' || task.type === 'openTable') return 'reads'
   if (priorityOf(task) === 'upkeep') return undefined
   switch (task.type) {
     // These judge the bucket by its answer to each request.

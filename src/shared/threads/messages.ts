@@ -34,8 +34,10 @@
  *             with many bytes of its request may be sent without them (batch-heads.ts)
  *   frozen    varint memtable id | varint last sequence: the memtable can be flushed when its rows
  *             are committed
- *   fetch     varint fetch | u8 damaged | varint offset | varint length, 0 for the table's memory |
- *             table description: fetch this part, for which a request is parked
+ *   fetch     varint fetch | u8 rank (priority.ts) | u8 damaged | varint offset | varint length, 0
+ *             for the table's memory | table description: a request is parked for this part
+ *   rerank    varint fetch | u8 rank: a more urgent request waits for it too. Without a rank: none
+ *             waits, so it may fail at once
  *   done      varint sequence: the request was carried out. After an install
  *             instead: 1 when requests are parked, which may still read the dropped memtables
  *   failed    error: the worker cannot go on with this shard
@@ -52,6 +54,7 @@
  *
  * An answer is u8 0 and the call's result, or u8 1 and an error.
  */
+import type { Priority } from '../../api.ts'
 import type { ByteReader, ByteWriter } from '../../codec/bytes.ts'
 import { ERROR_CODES, errorFromWire, MetastoreError, wireCode } from '../../codec/errors.ts'
 
@@ -77,6 +80,24 @@ export const REQUEST = {
 /** Added to `read` or `write`: the call keeps the default order, whatever the worker's is. */
 export const KEEPS_ORDER = 0x80
 
+/** Added to `read`: the priority of its fetches. */
+export const PRIORITY_BITS: Readonly<Record<Priority, number>> = {
+  read: 0,
+  write: 0x20,
+  backlog: 0x40,
+  upkeep: 0x60,
+}
+const PRIORITY_BY_BITS: readonly Priority[] = ['read', 'write', 'backlog', 'upkeep']
+/** The bits of a request's first byte that are one of REQUEST. */
+export const KIND_BITS = 0x1f
+
+/** The priority of a request's fetches, by its first byte. */
+export function priorityOfRequest(head: number): Priority {
+  const kind = head & KIND_BITS
+  if (kind === REQUEST.read) return PRIORITY_BY_BITS[(head >> 5) & 3]
+  return kind === REQUEST.write ? 'write' : 'upkeep'
+}
+
 export const RESPONSE = {
   answer: 1,
   proposal: 2,
@@ -86,6 +107,7 @@ export const RESPONSE = {
   fetch: 6,
   joined: 7,
   returned: 8,
+  rerank: 9,
 } as const
 
 /** An entry has the writes of a turn up to this size; a larger write has an entry of its own. */

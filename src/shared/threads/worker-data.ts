@@ -12,7 +12,7 @@ export interface ShardWorkerData {
   port: MessagePort
   shards: { shard: number; uuid: string }[]
   memtableBytesMax: number
-  /** So many fetches of the worker may be under way. */
+  /** So many fetches of the worker may be under way, of each priority. */
   fetchesMax: number
   writeOrder: 'shard' | 'partition'
   cacheDirectory: string

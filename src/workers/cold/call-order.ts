@@ -1,10 +1,14 @@
 /**
  * The order of one shard's calls while a write waits for the bucket.
  *
- * Two calls whose footprints (footprints.ts) meet keep their order. By default every footprint is
- * the whole shard, so nothing passes. With `writeOrder: 'partition'` a footprint names what a call
- * depends on or changes. Then the final state is that of the calls in their order, but the states
- * before it, which crashes, snapshots, watches and replicas see, may have only the later call.
+ * A call waits for the earlier writes whose footprints (footprints.ts) meet its own. By default
+ * every footprint is the whole shard, so nothing passes. With `writeOrder: 'partition'` a
+ * footprint names what a call depends on or changes. Then the final state is that of the calls in
+ * their order, but the states before it, which crashes, snapshots, watches and replicas see, may
+ * have only the later call.
+ *
+ * No call waits for a read. A held read runs before the later writes that wait for the same write,
+ * and sees those that have passed that write meanwhile.
  */
 import { type Footprint, isWide, widerThan } from './footprints.ts'
 

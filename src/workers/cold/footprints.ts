@@ -27,7 +27,7 @@ import { namedInAdd } from '../writes/add-objects.ts'
 
 export interface Footprint {
   readonly keys: readonly string[]
-  /** Whether later calls wait for this one. */
+  /** Whether later calls wait for this one: only for a write. */
   readonly holds: boolean
 }
 
@@ -42,6 +42,7 @@ const SHARD = ''
 const IN_ORDER = 'n'
 const TOPIC_KEY_LENGTH: number = 1 + UUID_BYTES
 const WHOLE_SHARD: Footprint = { keys: [SHARD], holds: true }
+const READ_OF_SHARD: Footprint = { keys: [SHARD], holds: false }
 const NOTHING: Footprint = { keys: [], holds: false }
 /** Pages of scans of the whole shard. */
 const READS_OF_ALL: ReadonlySet<ReadName> = new Set([
@@ -49,16 +50,6 @@ const READS_OF_ALL: ReadonlySet<ReadName> = new Set([
   'scanObjects',
   'scanPartitions',
   'getObjectStates',
-])
-/** Walks through logs, which upkeep makes: they hold up no append. */
-const WALKS: ReadonlySet<ReadName> = new Set([
-  'validatePage',
-  'walkDirt',
-  'walkSmallRuns',
-  'walkBytes',
-  'getCompactionInfo',
-  'getLevelingInfo',
-  'getOffsetForBytes',
 ])
 const READS_OF_RECORDS: ReadonlySet<ReadName> = new Set(['getRecord', 'getRecords', 'scanRecords'])
 
@@ -99,13 +90,14 @@ function partitionKeys(around: Surroundings, tp: Uint8Array, lastOffset?: number
 
 /** The footprint of any call with `writeOrder: 'shard'`. @param request its arguments */
 export function footprintInShardOrder(request: Uint8Array, isRead: boolean): Footprint {
-  const hasSnapshot = isRead && request[0] !== 0
-  return hasSnapshot ? NOTHING : WHOLE_SHARD
+  if (!isRead) return WHOLE_SHARD
+  const hasSnapshot = request[0] !== 0
+  return hasSnapshot ? NOTHING : READ_OF_SHARD
 }
 
 /** For a call of a member that keeps the default order: it meets all other such calls. */
-export function keptInOrder({ keys }: Footprint): Footprint {
-  return { keys: [...keys, IN_ORDER], holds: true }
+export function keptInOrder({ keys, holds }: Footprint): Footprint {
+  return { keys: [...keys, IN_ORDER], holds }
 }
 
 /** @param request the arguments of REQUEST.read */
@@ -114,13 +106,11 @@ export function footprintOfRead(request: Uint8Array, around: Surroundings): Foot
   // A snapshot gives the same answer at any time.
   if (reader.varint() !== 0) return NOTHING
   const read = orUndefined(() => getRead(reader))
-  if (read === undefined) return WHOLE_SHARD
+  if (read === undefined || READS_OF_ALL.has(read.name)) return READ_OF_SHARD
   const { name, args } = read
-  // A page may show later writes, as the next page does: so it holds up none.
-  if (READS_OF_ALL.has(name)) return { keys: [SHARD], holds: false }
   const queries: readonly unknown[] = Array.isArray(args) ? args : [args]
   const keys = queries.flatMap(query => keysOfQuery(name, query as Query | Uint8Array, around))
-  return { keys, holds: !WALKS.has(name) }
+  return { keys, holds: false }
 }
 
 function keysOfQuery(name: ReadName, query: Query | Uint8Array, around: Surroundings): string[] {

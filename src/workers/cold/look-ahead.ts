@@ -9,7 +9,7 @@
  */
 import type { Carried } from '../../shared/tables/carried.ts'
 import type { ColdRead } from '../../shared/tables/cold-read.ts'
-import { type Fetches, URGENCY, type Waiter } from './fetches.ts'
+import type { Fetches, Waiter } from './fetches.ts'
 
 const GUESSING_MAX = 256
 
@@ -65,7 +65,7 @@ export class LookAhead<R extends HeldWrite<R>> {
     const misses = this.#trial(write, write.waiter?.carried)
     if (misses.length === 0) return
     this.#guessing.add(write)
-    write.waiter ??= this.#fetches.waiterOf(write, URGENCY.write)
+    write.waiter ??= this.#fetches.waiterOf(write, 'write')
     this.#fetches.want(write.waiter, write.shard, misses)
   }
 }

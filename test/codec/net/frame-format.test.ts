@@ -47,11 +47,16 @@ test('every frame has its golden bytes', () => {
     [emptyFrame(FRAME_PING), '01000000b84a613b06'],
     [
       encodeHello(HELLO),
+      '310000004657673401574d4e54010000112233445546778899aabbccddeeff' +
+        `${'07'.repeat(16)}01000000020100000300`,
+    ],
+    [
+      encodeHello(HELLO, { oldest: 1, newest: 2 }),
       '3100000007667c2d01574d4e54010000112233445546778899aabbccddeeff' +
         `${'07'.repeat(16)}01000000020100000200`,
     ],
     [
-      encodeHello({ ...HELLO, rack: 'eu' }),
+      encodeHello({ ...HELLO, rack: 'eu' }, { oldest: 1, newest: 2 }),
       '34000000b3f07bab01574d4e54010000112233445546778899aabbccddeeff' +
         `${'07'.repeat(16)}01000000020100000200026575`,
     ],
@@ -66,6 +71,10 @@ test('every frame has its golden bytes', () => {
     ],
     [encodeResponse({ id: 300, answer: PAYLOAD }), '09000000d3f7aa2104ac020068656c6c6f'],
     [
+      encodeResponse({ id: 300, answer: PAYLOAD, isPart: true }),
+      '09000000d856626c04ac020268656c6c6f',
+    ],
+    [
       encodeResponse({
         id: 1,
         answer: new MetastoreError('CONFLICT', 'no', { details: { a: 1 } }),
@@ -79,7 +88,7 @@ test('every frame has its golden bytes', () => {
 
 test('a hello comes back from its bytes', () => {
   const frame = opened(encodeHello(HELLO))
-  assert.deepEqual(helloVersions(frame), { oldest: 1, newest: 2 })
+  assert.deepEqual(helloVersions(frame), { oldest: 1, newest: 3 })
   assert.deepEqual(decodeHello(frame), HELLO)
   assert.deepEqual(helloVersions(opened(helloOfVersion(HELLO, 2))), { oldest: 2, newest: 2 })
 })
@@ -161,7 +170,7 @@ test('a response with an unknown status, code or details is CORRUPTION', () => {
   const { content } = opened(encodeResponse({ id: 1, answer: error }))
   const change = (at: number, byte: number): Uint8Array =>
     content.map((b, i) => (i === at ? byte : b))
-  for (const damaged of [change(1, 2), change(3, 0x58), change(15, 0x58), content.subarray(0, 9)]) {
+  for (const damaged of [change(1, 3), change(3, 0x58), change(15, 0x58), content.subarray(0, 9)]) {
     assert.throws(() => decodeResponse(damaged), { code: 'CORRUPTION' })
   }
 })

@@ -70,6 +70,7 @@ class World {
         this.answerMs = timeoutMs
         return this.#request(member, kind, payload)
       },
+      versionOf: () => 2,
       expectRoom: () => {
         if (this.sent.length >= this.roomFor) throw new MetastoreError('OVERLOADED', 'no room')
       },

@@ -6,14 +6,17 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
-import { ByteReader } from '../../../src/codec/bytes.ts'
+import { ByteReader, ByteWriter } from '../../../src/codec/bytes.ts'
 import { type ErrorCode, MetastoreError } from '../../../src/codec/errors.ts'
 import { ClusterShard } from '../../../src/main/cluster/cluster-shard.ts'
 import type { ClusterContext } from '../../../src/main/cluster/context.ts'
+import { FIRST_PASSING_STREAM } from '../../../src/main/cluster/member-requests.ts'
 import { MemberServer } from '../../../src/main/cluster/member-server.ts'
 import { Members } from '../../../src/main/cluster/members.ts'
 import type { IncomingRequest } from '../../../src/main/net/context.ts'
 import type { LocalShard } from '../../../src/main/shard/local-shard.ts'
+import { isNotConfirmed, notLeading } from '../../../src/main/shard/not-leading.ts'
+import type { Call } from '../../../src/main/threads/calls.ts'
 import { RecordsPlace } from '../../../src/shared/memtable/records-place.ts'
 import { getAnswer } from '../../../src/shared/threads/messages.ts'
 import { tenureOf } from '../shard/tenures.ts'
@@ -31,7 +34,7 @@ function callerOf(code: ErrorCode): { shard: ClusterShard; timeouts: number[] } 
   const local = { number: 0, isLeading: false } as LocalShard
   const members = new Members({
     nodeId: 1,
-    transport: { request, isReachable: () => false },
+    transport: { request, isReachable: () => false, versionOf: () => 2 },
     node: { isMember: () => false },
     shards: [local],
     callTimeoutMs: SHORT_MS,
@@ -90,6 +93,25 @@ test('callers do not get CLOSED when a leader on another node closes', async () 
   const error = getAnswer(new ByteReader(answer as Uint8Array, 'answer'), () => undefined)
   assert.ok(error instanceof MetastoreError)
   assert.equal(error.code, 'UNAVAILABLE')
+})
+
+test('a refusal of a write that later ones may have passed says so', async () => {
+  const admit = (call: Call): void => {
+    call.isSent = true
+    call.reject(notLeading(0))
+  }
+  for (const allowsPassing of [false, true]) {
+    const shards = [{ number: 0, tenure: tenureOf(), commit: { admit } }]
+    const context = { nodeId: 2, shards, allowsPassing } as unknown as ClusterContext
+    const head = new ByteWriter().varint(0).varint(1).varint(FIRST_PASSING_STREAM)
+    const payload = head.varint(0).varint(0).blob(Uint8Array.of(8)).view()
+    const answer = await new Promise<Uint8Array>(respond => {
+      const request = { peer: 1, kind: 1, payload, respond } as unknown as IncomingRequest
+      void new MemberServer(new Members(context)).answer(request)
+    })
+    const error = getAnswer(new ByteReader(answer, 'answer'), () => new Error('taken'))
+    assert.equal(isNotConfirmed(error), allowsPassing)
+  }
 })
 
 test('a member tells whether it is ready to lead; a silent one is not', async () => {

@@ -4,6 +4,7 @@
  * twice or late. But requests overtake no others, and of one that came twice the second is dropped:
  * a connection does neither.
  */
+
 import { MetastoreError } from '../../../src/codec/errors.ts'
 import {
   FRAME_BYTES_MAX,
@@ -23,6 +24,7 @@ import { RaftBatchWriter } from '../../../src/codec/raft/raft-batch-writer.ts'
 import type { Message } from '../../../src/codec/raft/raft-messages.ts'
 import type { TransportHandlers } from '../../../src/main/net/context.ts'
 import { FrameReader } from '../../../src/main/net/frame-reader.ts'
+import type { OnPart } from '../../../src/main/net/requests.ts'
 import type { PeerTransport } from '../../../src/main/net/transport.ts'
 import { BEAT_GROUP } from '../../../src/main/replication/beats.ts'
 import type { Host } from './host.ts'
@@ -54,6 +56,7 @@ interface Asked {
   readonly resolve: (answer: Uint8Array) => void
   readonly reject: (error: Error) => void
   readonly timer: NodeJS.Timeout
+  readonly onPart: OnPart | undefined
 }
 
 /** Messages of an event leave together. */
@@ -145,7 +148,13 @@ export class Peers implements PeerTransport {
     if (this.isReachable(to)) this.#send(to, frame, false)
   }
 
-  request(peer: number, kind: number, payload: Uint8Array, timeoutMs: number): Promise<Uint8Array> {
+  request(
+    peer: number,
+    kind: number,
+    payload: Uint8Array,
+    timeoutMs: number,
+    onPart?: OnPart,
+  ): Promise<Uint8Array> {
     if (this.#isClosed || !this.isReachable(peer)) {
       return Promise.reject(new MetastoreError('UNAVAILABLE', `node ${peer} is not connected`))
     }
@@ -155,7 +164,7 @@ export class Peers implements PeerTransport {
         this.#asked.delete(id)
         reject(unknownFate(`node ${peer} has not answered within ${timeoutMs} ms`))
       }, timeoutMs)
-      this.#asked.set(id, { peer, resolve, reject, timer })
+      this.#asked.set(id, { peer, resolve, reject, timer, onPart })
       this.#send(peer, encodeRequest({ id, kind, timeoutMs, payload }))
     })
   }
@@ -203,13 +212,17 @@ export class Peers implements PeerTransport {
       isAnswered = true
       this.#send(peer, encodeResponse({ id, answer }))
     }
-    this.#handlers.onRequest({ ...request, peer, respond })
+    const respondInPart = (answer: Uint8Array): void => {
+      if (!isAnswered) this.#send(peer, encodeResponse({ id, answer, isPart: true }))
+    }
+    this.#handlers.onRequest({ ...request, peer, respond, respondInPart })
   }
 
   #receiveResponse(content: Uint8Array): void {
-    const { id, answer } = decodeResponse(content)
+    const { id, answer, isPart } = decodeResponse(content)
     const asked = this.#asked.get(id)
-    if (asked === undefined) return
+    if (isPart) asked?.onPart?.(answer as Uint8Array)
+    if (asked === undefined || isPart) return
     this.#asked.delete(id)
     clearTimeout(asked.timer)
     if (answer instanceof MetastoreError) asked.reject(answer)

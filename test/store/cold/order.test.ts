@@ -1,16 +1,19 @@
 /**
  * Goal: with `writeOrder: 'partition'` a write that waits for the bucket holds up only what depends
- * on it; in both orders all calls answer as if they took effect in their order. Method: a bucket
- * that holds its gets; and random calls, made in turn on a warm store and at once on a cold one.
+ * on it; in both orders all calls answer as if they took effect in their order, except that with
+ * 'partition' a read may see later writes too. Method: a bucket that holds its gets; and random
+ * calls, made in turn on a warm store and at once on a cold one.
  * @slow
  */
 import assert from 'node:assert/strict'
 import { before, test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { isDeepStrictEqual } from 'node:util'
 import { EXTENT_BYTES, OFFSETS } from '../../../bench/cold/formula.ts'
 import { levelled } from '../../../bench/cold/shapes.ts'
-import { type AttachedMetastore, Metastore, type MetastoreError } from '../../../src/index.ts'
+import { type AttachedMetastore, Metastore } from '../../../src/index.ts'
 import { Dice } from '../../support/dice.ts'
+import { workersOf } from '../../support/drawn-workers.ts'
 import { Source, TABLE_ANSWERS } from './scene.ts'
 
 const PARTITIONS = 5
@@ -19,14 +22,13 @@ const SEEDS = Number(process.env.WAYMARK_PROPERTY_RUNS ?? 6)
 const CALLS = 150
 
 let source: Source
+/** The same in two shards. */
+let sharded: Source
 before(async () => {
   const runs = levelled(ROUNDS, 100)
-  source = await Source.write({
-    partitions: PARTITIONS,
-    runs,
-    perObject: 3,
-    tableBytesMax: 100_000,
-  })
+  const shape = { partitions: PARTITIONS, runs, perObject: 3, tableBytesMax: 100_000 }
+  source = await Source.write(shape)
+  sharded = await Source.write({ ...shape, shards: 2 })
 })
 
 test('cold retention holds up neither other partitions nor the appends of its own', async () => {
@@ -91,16 +93,17 @@ test('a write whose fetch fails is refused, and the calls behind it go on', asyn
 })
 
 type Store = Metastore | AttachedMetastore
-type Call = (store: Store, objectId: string) => Promise<unknown>
+/** @param idFor gives the call's own object id, in the shard of a partition */
+type Call = (store: Store, idFor: (partition: number) => string) => Promise<unknown>
 
 /** Calls whose answers depend on their order. */
-function callsOf(dice: Dice): Call[] {
-  const { formula } = source.large
+function callsOf(dice: Dice, { formula }: Source['large']): Call[] {
   const ends = Array.from({ length: PARTITIONS }, () => ROUNDS)
   const starts = ends.map(() => 0)
   return Array.from({ length: CALLS }, (_, i): Call => {
     const partition = dice.below(PARTITIONS)
     const tp = formula.tp(partition)
+    const { shard } = formula.groupOf(partition)
     const round = dice.chance(50)
       ? ends[partition] - dice.below(3)
       : starts[partition] + dice.below(9)
@@ -109,11 +112,11 @@ function callsOf(dice: Dice): Call[] {
     if (kind < 25) {
       const end = ends[partition]
       const together = ends.flatMap((one, other) =>
-        one === end && other >= partition ? [other] : [],
+        one === end && other >= partition && formula.groupOf(other).shard === shard ? [other] : [],
       )
       const some = together.slice(0, 1 + dice.below(2))
       for (const one of some) ends[one]++
-      return (store, id) => store.addObjects(formula.commit(some, end, id))
+      return (store, idFor) => store.addObjects(formula.commit(some, end, idFor(partition)))
     }
     if (kind < 40) {
       // One step is atomic; a longer truncation has other calls between its steps.
@@ -129,7 +132,8 @@ function callsOf(dice: Dice): Call[] {
         lastOffset: offset + 2 * OFFSETS - 1,
       }
       const extents = [{ ...joined, maxTimestamp: i, position: 0, sizeBytes: 10 }]
-      return (store, objectId) => {
+      return (store, idFor) => {
+        const objectId = idFor(partition)
         const objects = [{ objectId, footerPosition: 10, sizeBytes: 20, extents }]
         return store.replaceObjects({ objects, expectedEpochs: [{ topicPartition: tp, epoch: 0 }] })
       }
@@ -151,44 +155,89 @@ type How = 'in turn' | 'at once' | 'at once, attached'
 
 async function answersOf(seed: number, how: How, writeOrder: 'shard' | 'partition' = 'shard') {
   const dice = new Dice(seed)
-  const calls = callsOf(dice)
+  const from = seed % 4 < 2 ? source : sharded
+  const calls = callsOf(dice, from.large)
   const small = { cacheBytesMax: 0, blockCacheBytesMax: 0, tableMemoryBytesMax: seed % 2 ? 0 : 1e6 }
-  await using scene = await source.restore({
+  await using scene = await from.restore({
     readPath: 'worker',
+    workers: workersOf(seed),
     writeOrder,
     ...(how !== 'in turn' && small),
   })
   const { bucket, formula, commit } = scene
-  const ids = await scene.store.preregisterObjects(formula.tp(0), CALLS)
+  const ids: string[] = []
+  for (let one = 0; one < PARTITIONS; one++) {
+    ids.push(...(await scene.store.preregisterObjects(formula.tp(one), CALLS)))
+  }
   // These fail, and leave the heads of some partitions known.
   for (let one = 0; one < seed % PARTITIONS; one++) await commit([one], 0).catch(() => {})
   const store =
     how === 'at once, attached' ? await Metastore.attach(scene.store.share()) : scene.store
   if (how !== 'in turn') bucket.intercept(TABLE_ANSWERS, () => sleep(dice.below(4)))
   const answers: Promise<unknown>[] = []
-  for (const [i, call] of calls.entries()) {
-    answers.push(call(store, ids[i]).catch(({ code }: MetastoreError) => code))
-    if (how === 'in turn') await answers[i]
-    else if (dice.chance(15)) await sleep(2)
+  /** By call of findByOffsets(): the answers to its queries in its own state and all later ones. */
+  const later = new Map<number, Promise<unknown>[]>()
+  const make = (i: number): Promise<unknown> =>
+    calls[i](store, partition => ids[partition * CALLS + i]).catch(error => error.code)
+  for (const i of calls.keys()) {
+    answers.push(make(i))
+    if (how === 'in turn') {
+      if (Array.isArray(await answers[i])) later.set(i, [])
+      for (const [read, states] of later) states.push(make(read))
+    } else if (dice.chance(15)) await sleep(2)
   }
   await Promise.all(answers)
   for (let one = 0; one < PARTITIONS; one++) {
     answers.push(store.getOffsets(formula.tp(one)), store.getSize(formula.tp(one)))
   }
-  const texts = (await Promise.all(answers)).map(answer => JSON.stringify(answer) ?? 'done')
+  const all = await Promise.all(answers)
+  const states = await Promise.all([...calls.keys()].map(i => Promise.all(later.get(i) ?? [])))
   if (store !== scene.store) await store.close()
   // The store chooses the ids of objects.
-  return texts.map(text =>
-    text.replace(/[\da-f-]{36}/g, id => (ids.includes(id) ? `${ids.indexOf(id)}` : id)),
-  )
+  const plain = (answer: unknown): Answer =>
+    JSON.parse(
+      JSON.stringify(answer ?? 'done').replace(/[\da-f-]{36}/g, id =>
+        ids.includes(id) ? `${ids.indexOf(id)}` : id,
+      ),
+    )
+  return { answers: all.map(plain), laterOf: (i: number) => states[i].map(plain) }
+}
+
+/** The fields of those answers that a later append changes. */
+interface Answer {
+  readonly nextOffset?: number
+  readonly extentCount?: number
+  readonly sizeBytes?: number
+  readonly extents?: unknown[]
+  readonly [query: number]: unknown
+}
+
+/** A read's answer without what the writes that have passed it have added. */
+function withoutLater(found: Answer, expected: Answer, states: Answer[]): unknown {
+  const { nextOffset, extentCount, extents } = expected
+  if (states.length > 0) {
+    const isOfState = (at: number) => states.some(one => isDeepStrictEqual(one[at], found[at]))
+    return [0, 1].map(at => (isOfState(at) ? expected[at] : found[at]))
+  }
+  if (extents !== undefined) return { ...found, extents: found.extents?.slice(0, extents.length) }
+  if (nextOffset !== undefined) {
+    return { ...found, nextOffset: Math.min(nextOffset, found.nextOffset ?? 0) }
+  }
+  if (extentCount === undefined) return found
+  const more = Math.max(0, (found.extentCount ?? 0) - extentCount)
+  const sizeBytes = (found.sizeBytes ?? 0) - more * EXTENT_BYTES
+  return { extentCount: (found.extentCount ?? 0) - more, sizeBytes }
 }
 
 test('calls that are made at once on a cold store answer as in turn on a warm one', async () => {
   for (let seed = 1; seed <= SEEDS; seed++) {
     const how = seed % 3 === 0 ? 'at once, attached' : 'at once'
-    const expected = await answersOf(seed, 'in turn')
-    for (const order of ['shard', 'partition'] as const) {
-      assert.deepEqual(await answersOf(seed, how, order), expected, `seed ${seed}, ${order}`)
-    }
+    const { answers: expected, laterOf } = await answersOf(seed, 'in turn')
+    assert.deepEqual((await answersOf(seed, how, 'shard')).answers, expected, `seed ${seed}, shard`)
+    const { answers } = await answersOf(seed, how, 'partition')
+    const asInTurn = answers.map((found, i) =>
+      i < CALLS ? withoutLater(found, expected[i], laterOf(i)) : found,
+    )
+    assert.deepEqual(asInTurn, expected, `seed ${seed}, partition`)
   }
 })

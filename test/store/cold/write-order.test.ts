@@ -7,7 +7,7 @@
 import assert from 'node:assert/strict'
 import { rm } from 'node:fs/promises'
 import { before, test } from 'node:test'
-import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { Formula, OFFSETS } from '../../../bench/cold/formula.ts'
 import { levelled } from '../../../bench/cold/shapes.ts'
 import { type AttachedMetastore, Metastore } from '../../../src/index.ts'
@@ -51,8 +51,6 @@ async function passingCalls(
   const trim = store.setStartOffset(formula.tp(0), round * OFFSETS).then(() => {
     isTrimmed = true
   })
-  // A member sends the writes of one turn in one request, which has one answer.
-  await nextTurn()
   const calls = [notes.put(other, 'key', Uint8Array.of(1)), notes.get(other, 'key')]
   const later = calls.map(call => call.then(() => ended++))
   try {
@@ -76,6 +74,37 @@ for (const writeOrder of [undefined, 'shard', 'partition'] as const) {
     assert.equal(await passingCalls(attached, scene, isPassed, 300), isPassed ? 2 : 0)
   })
 }
+
+test('reads that wait for a cold write hold up no append, and see that write', async () => {
+  await using scene = await source.restore({ writeOrder: 'partition' })
+  const { store, bucket, formula, commit } = scene
+  await using attached = await Metastore.attach(store.share())
+  const tp = formula.tp(0)
+  await commit([0, 1], ROUNDS)
+  const held = bucket.hold(TABLE_ANSWERS)
+  const trim = store.setStartOffset(tp, 300 * OFFSETS)
+  await held.reached()
+  const reads = Promise.all([
+    store.getOffsets(tp),
+    store.getSize(tp),
+    store.listExtents(tp),
+    store.listPartitions(tp.topicId),
+    store.findByTimestamp(tp, 0),
+    attached.getOffsets(tp, { priority: 'upkeep' }),
+  ])
+  let hasPassed = false
+  const writes = (async () => {
+    await commit([0, 1], ROUNDS + 1)
+    await store.records('notes').put(tp, 'key', Uint8Array.of(1))
+    await commit([1], ROUNDS + 2)
+    hasPassed = true
+  })()
+  await until('the writes have passed', () => hasPassed).finally(() => held.end())
+  const [[offsets, size, { extents }, partitions, first]] = await Promise.all([reads, trim, writes])
+  assert.deepEqual(offsets, { startOffset: 300 * OFFSETS, nextOffset: (ROUNDS + 2) * OFFSETS })
+  assert.deepEqual([size.extentCount, extents.length], [ROUNDS + 2 - 300, ROUNDS + 2 - 300])
+  assert.deepEqual([partitions.length, first.baseOffset], [PARTITIONS, 300 * OFFSETS])
+})
 
 test('another writeOrder is refused, and the message names the right ones', async () => {
   const options = { dataDir: 'unused', objectStore: 'memory:', writeOrder: 'topic' as 'shard' }
