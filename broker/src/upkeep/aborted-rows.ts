@@ -1,6 +1,7 @@
 /** Deletes the rows of aborted transactions whose batches are gone. */
 import { ABORT_KEYS, abortKey, TRANSACTION_ROWS } from '../log/producers/transaction-rows.ts'
 import type { LedPartition, UpkeepParts } from './parts.ts'
+import { AS_UPKEEP } from './read-options.ts'
 
 const DELETIONS_MAX = 1000
 
@@ -21,7 +22,8 @@ export async function removeAborts(
   const deletions: { type: 'delete'; key: Uint8Array }[] = []
   const flush = (): Promise<void> =>
     rows.batch(deletions.splice(0), { leaderTerm: term, overload: 'wait' })
-  for await (const { key } of rows.scan({ gte: ABORT_KEYS.gte, lt: abortKey(cleanUpTo) })) {
+  const range = { gte: ABORT_KEYS.gte, lt: abortKey(cleanUpTo) }
+  for await (const { key } of rows.scan(range, AS_UPKEEP)) {
     if (deletions.push({ type: 'delete', key: Buffer.from(key) }) === DELETIONS_MAX) await flush()
   }
   if (deletions.length > 0) await flush()

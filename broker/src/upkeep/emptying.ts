@@ -15,6 +15,7 @@ import { type Job, jobsOf, TURN_EXTENTS_MAX } from './job.ts'
 import { joinable } from './joining.ts'
 import { keyOf, type LedPartition, type UpkeepParts } from './parts.ts'
 import type { Pass } from './pass.ts'
+import { AS_UPKEEP } from './read-options.ts'
 import { Rewrite, type Source, unlessGone } from './rewrite.ts'
 import { isRewritten } from './rewritten-objects.ts'
 
@@ -122,6 +123,7 @@ async function livingOf({ store }: UpkeepParts, named: readonly Named[]): Promis
       some.map(({ partition, source }) => {
         return { topicPartition: partition, offset: source.baseOffset }
       }),
+      AS_UPKEEP,
     )
     for (const [i, { source }] of some.entries()) {
       const found = unlessGone(answers[i])

@@ -13,6 +13,7 @@ import { MARKED_ROWS_MIN, readMark, writeMark } from './marks.ts'
 import { SMALL_EXTENT_BYTES } from './merge.ts'
 import { MINUTE_MS, scaled, type UpkeepParts } from './parts.ts'
 import type { Pass } from './pass.ts'
+import { STALE_UPKEEP } from './read-options.ts'
 import { isRewritten } from './rewritten-objects.ts'
 import type { Rule } from './rule.ts'
 
@@ -110,7 +111,7 @@ export class Gather implements Rule {
     for (let isEnd = false; !isEnd && small.length < OBJECTS_MAX && !pass.isOver; ) {
       // A look that asks no other node lets an idle cluster rest. The job checks what it finds.
       const query = after === undefined ? {} : { after }
-      const page = await this.#broker.store.listObjects(shard, query, { consistency: 'stale' })
+      const page = await this.#broker.store.listObjects(shard, query, STALE_UPKEEP)
       for (const object of page.objects) {
         after = object.objectId
         const isNew = !isRewritten(object)

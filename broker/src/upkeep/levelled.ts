@@ -9,6 +9,7 @@ import { orNothing } from '../log/read/time-search.ts'
 import { limitsOfJoining } from './joining.ts'
 import { readMark, writeMark } from './marks.ts'
 import type { LedPartition, UpkeepParts } from './parts.ts'
+import { AS_UPKEEP } from './read-options.ts'
 
 interface MergeMark {
   readonly offset: number
@@ -49,7 +50,7 @@ export class Levelled {
     const under = [epoch, bytesMax, windowMs].join()
     const [mark, upTo = 0] = await Promise.all([
       readMark<MergeMark>(handle, 'merge'),
-      orNothing(handle.getOffsetForBytes(openBytes)),
+      orNothing(handle.getOffsetForBytes(openBytes, AS_UPKEEP)),
     ])
     const offset = mark?.under === under ? (mark.offset ?? 0) : 0
     return new Levelled(partition, handle, { offset, under }, upTo)

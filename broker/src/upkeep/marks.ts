@@ -6,6 +6,7 @@
 import type { Metastore, Partition } from 'waymark'
 import { roomOfRow } from '../base/write-room.ts'
 import type { RuleName } from './parts.ts'
+import { STALE_UPKEEP } from './read-options.ts'
 
 const MARK_ROWS = 'upkeep'
 /** A rule writes its mark of a shard when that saves the next leader so many rows. */
@@ -17,7 +18,7 @@ export async function readMark<T>(
   partition: Partition,
   rule: RuleName,
 ): Promise<Partial<T> | undefined> {
-  const value = await partition.records(MARK_ROWS).get(rule, { consistency: 'stale' })
+  const value = await partition.records(MARK_ROWS).get(rule, STALE_UPKEEP)
   return value?.[0] === VERSION ? JSON.parse(Buffer.from(value).toString('utf8', 1)) : undefined
 }
 

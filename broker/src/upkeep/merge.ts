@@ -10,6 +10,7 @@ import { joinable } from './joining.ts'
 import { Levelled } from './levelled.ts'
 import { type LedPartition, MINUTE_MS, scaled, type UpkeepParts } from './parts.ts'
 import type { Pass } from './pass.ts'
+import { AS_UPKEEP } from './read-options.ts'
 import { epochsOf, Rewrite, unlessGone } from './rewrite.ts'
 import type { Rule } from './rule.ts'
 import { Trimming } from './trimming.ts'
@@ -58,7 +59,8 @@ export class Merge implements Rule {
       const specs = logs.map(({ partition: topicPartition, from: minOffset }) => {
         return { topicPartition, minExtentBytes, maxRangeBytes: RANGE_BYTES_MAX, minOffset }
       })
-      const ranges = (await this.#broker.store.getLevelingInfo(specs)).flatMap((info, i) => {
+      const infos = await this.#broker.store.getLevelingInfo(specs, AS_UPKEEP)
+      const ranges = infos.flatMap((info, i) => {
         const runs = unlessGone(info)?.ranges ?? []
         logs[i].skipTo(runs.at(0)?.baseOffset)
         return runs.map((one, nth) => ({ ...one, log: logs[i], nth }))
@@ -88,7 +90,8 @@ export class Merge implements Rule {
         const { log, baseOffset, lastOffset } = range
         const { partition } = log
         const query = { minOffset: baseOffset, maxOffset: lastOffset, limit: pass.jobExtentsMax }
-        const { extents = [] } = (await orNothing(store.listExtents(partition, query))) ?? {}
+        const { extents = [] } =
+          (await orNothing(store.listExtents(partition, query, AS_UPKEEP))) ?? {}
         const own = extents.filter(extent => isWithin(extent, range))
         const groups = joinable(own, partition.configs, options)
         // The part after the last cut may still grow, and would be rewritten in every pass.

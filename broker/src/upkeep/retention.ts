@@ -18,6 +18,7 @@ import { orNothing, TimeSearch } from '../log/read/time-search.ts'
 import { removeAborts } from './aborted-rows.ts'
 import { type LedPartition, MINUTE_MS, scaled, type UpkeepParts } from './parts.ts'
 import type { Pass } from './pass.ts'
+import { AS_UPKEEP } from './read-options.ts'
 import type { Rule } from './rule.ts'
 import { producerExpiryMs } from './spared.ts'
 
@@ -57,8 +58,8 @@ export class Retention implements Rule {
         if (!isProducersTurn) return
         await removeProducers(pass, handle, led.term, isGone)
         logs.peek(led.topicId, led.partition)?.producers.forgetIdleProducers()
-        if ((await handle.records(TRANSACTION_ROWS).get(OPEN_KEY)) === undefined) return
-        await removeAborts(this.#broker, led, (await handle.getOffsets()).startOffset)
+        if ((await handle.records(TRANSACTION_ROWS).get(OPEN_KEY, AS_UPKEEP)) === undefined) return
+        await removeAborts(this.#broker, led, (await handle.getOffsets(AS_UPKEEP)).startOffset)
       }),
     )
   }
@@ -76,7 +77,7 @@ export class Retention implements Rule {
     const { retentionMs = -1, retentionBytes = -1 } = pass.cleanupOf(led.topicId) ?? {}
     if (retentionMs < 0 && retentionBytes < 0) return
     // These offsets are read first: when no extent is new enough, later appends stay.
-    const offsets = await orNothing(handle.getOffsets())
+    const offsets = await orNothing(handle.getOffsets(AS_UPKEEP))
     if (offsets === undefined || offsets.startOffset === offsets.nextOffset) return
     const { logs, longWork } = this.#broker
     const open = (): Promise<PartitionLog> => logs.open(led.topicId, led.partition)
@@ -90,12 +91,13 @@ export class Retention implements Rule {
       deletions.add(pass.nameOf(led.topicId), count)
     }
     if (retentionBytes >= 0) {
-      const start = (await orNothing(handle.getOffsetForBytes(retentionBytes))) ?? 0
+      const start = (await orNothing(handle.getOffsetForBytes(retentionBytes, AS_UPKEEP))) ?? 0
       if (start > offsets.startOffset) await cut(await open(), start, pass.deleted.bySize)
     }
     if (retentionMs < 0) return
     const time = Math.max(0, pass.now - retentionMs)
-    const end = (await orNothing(handle.findByTimestamp(time)))?.baseOffset ?? offsets.nextOffset
+    const end =
+      (await orNothing(handle.findByTimestamp(time, AS_UPKEEP)))?.baseOffset ?? offsets.nextOffset
     if (end <= offsets.startOffset) return
     const log = await open()
     const start = await new TimeSearch(logs.extents, log, longWork).expiredUpTo(end, time)
@@ -132,7 +134,7 @@ async function removeProducers(
     }
     silent = []
   }
-  for await (const row of rows.scan()) {
+  for await (const row of rows.scan({}, AS_UPKEEP)) {
     if (isGone(decodeProducer(row.value))) silent.push(row)
     if (silent.length === DELETIONS_MAX) await remove()
   }

@@ -16,6 +16,7 @@ import { type Job, TURN_EXTENTS_MAX } from './job.ts'
 import { joinedRange } from './joining.ts'
 import type { LedPartition, UpkeepParts } from './parts.ts'
 import type { Pass } from './pass.ts'
+import { AS_UPKEEP } from './read-options.ts'
 import type { WrittenExtent } from './rewritten-objects.ts'
 
 /** An extent that is to be rewritten, perhaps with bytes that are at hand. */
@@ -117,7 +118,7 @@ export async function epochsOf(
 ): Promise<Map<LedPartition, number>> {
   const specs = partitions.map(topicPartition => ({ topicPartition, minExtentBytes: 0 }))
   const epochs = new Map<LedPartition, number>()
-  for (const [i, answer] of (await store.getLevelingInfo(specs)).entries()) {
+  for (const [i, answer] of (await store.getLevelingInfo(specs, AS_UPKEEP)).entries()) {
     const info = unlessGone(answer)
     if (info !== undefined) epochs.set(partitions[i], info.epoch)
   }

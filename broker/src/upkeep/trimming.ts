@@ -6,6 +6,7 @@ import { orNothing } from '../log/read/time-search.ts'
 import { jobsOf } from './job.ts'
 import { keyOf, type LedPartition, type UpkeepParts } from './parts.ts'
 import type { Pass } from './pass.ts'
+import { AS_UPKEEP } from './read-options.ts'
 import { Rewrite } from './rewrite.ts'
 
 /** An extent is rewritten when half of it is deleted, and at least so many bytes. */
@@ -32,7 +33,7 @@ export class Trimming {
   /** @param partitions of one shard @returns those of them that have records */
   async trim(pass: Pass, partitions: readonly LedPartition[]): Promise<LedPartition[]> {
     const offsets = await pass.lanes.map(partitions, one =>
-      orNothing(this.#broker.store.getOffsets(one)),
+      orNothing(this.#broker.store.getOffsets(one, AS_UPKEEP)),
     )
     const found = await pass.lanes.map(partitions, (one, i) =>
       this.#dueIn(one, offsets[i]?.startOffset ?? 0),
@@ -48,7 +49,9 @@ export class Trimming {
 
   async #dueIn(partition: LedPartition, startOffset: number): Promise<Due | undefined> {
     if (startOffset === 0 || this.#tried.get(keyOf(partition)) === startOffset) return undefined
-    const first = await orNothing(this.#broker.store.findByOffset(partition, startOffset))
+    const first = await orNothing(
+      this.#broker.store.findByOffset(partition, startOffset, AS_UPKEEP),
+    )
     if (first === undefined) return undefined
     const { baseOffset, lastOffset, sizeBytes } = first
     const share = (startOffset - baseOffset) / (lastOffset + 1 - baseOffset)
@@ -61,7 +64,9 @@ export class Trimming {
       const partitions = due.map(({ partition }) => partition)
       const rewrite = await Rewrite.begin(this.#broker, pass, job, partitions)
       const add = async ({ partition, startOffset }: Due): Promise<void> => {
-        const first = await orNothing(this.#broker.store.findByOffset(partition, startOffset))
+        const first = await orNothing(
+          this.#broker.store.findByOffset(partition, startOffset, AS_UPKEEP),
+        )
         if (first !== undefined) rewrite.add(partition, [first], startOffset)
       }
       await pass.lanes.map(due, add)

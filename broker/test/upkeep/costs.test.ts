@@ -8,7 +8,7 @@ import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { test } from 'node:test'
-import { type CompactionInfo, Metastore } from 'waymark'
+import { type CompactionInfo, Metastore, type ReadOptions } from 'waymark'
 import { TestBucket } from '../../../test/support/test-bucket.ts'
 import { homeOf } from '../../src/topics/home.ts'
 import type { Topic } from '../../src/topics/registry.ts'
@@ -101,6 +101,36 @@ test('ten times the extents cost no rule more blocks', TIMEOUT, async () => {
   const [small, large] = [await costsAt(2000), await costsAt(20_000)]
   const dearer = Object.keys(large).filter(name => large[name] > 1.1 * small[name] + 4)
   assert.deepEqual(dearer, [], JSON.stringify({ small, large }))
+})
+
+test("the rules' reads of logs and objects have the priority of upkeep", TIMEOUT, async t => {
+  await using scene = await Scene.open()
+  const { broker, store } = scene
+  const configs = { 'cleanup.policy': 'compact,delete', 'retention.bytes': String(EXTENT_BYTES) }
+  await append(
+    scene,
+    await scene.topic(1, { ...configs, 'min.compaction.lag.ms': '3600000' }),
+    0,
+    5,
+  )
+  await append(scene, await scene.topic(), 0, 5)
+  const reads = (
+    [
+      'getOffsetForBytes',
+      'findByTimestamp',
+      'getCompactionInfo',
+      'getLevelingInfo',
+      'listObjects',
+    ] as const
+  ).map(name => ({ name, mock: t.mock.method(store, name).mock }))
+  const rules = [Retention, CompactionRule, Gather, Merge].map(Rule => new Rule(broker))
+  const upkeep = new Upkeep(broker, Date.now, Date.now, rules)
+  await upkeep.run()
+  await upkeep.close()
+  for (const { name, mock } of reads) {
+    const priorities = mock.calls.map(call => (call.arguments.at(-1) as ReadOptions).priority)
+    assert.deepEqual([...new Set(priorities)], ['upkeep'], name)
+  }
 })
 
 test('the first pass of merge reads a level log once, not for each size', TIMEOUT, async () => {

@@ -34,7 +34,10 @@ export async function readProducers(
 ): Promise<ProducerRows> {
   const ids = [...new Set(batches.map(({ producerId }) => producerId))].filter(id => id >= 0)
   if (ids.length === 0) return new Map()
-  const rows = await handle.records(PRODUCER_ROWS).getMany(ids.map(producerKey))
+  // An append waits for these rows.
+  const rows = await handle
+    .records(PRODUCER_ROWS)
+    .getMany(ids.map(producerKey), { priority: 'write' })
   return new Map(ids.map((id, i) => [id, rows[i]]))
 }
 

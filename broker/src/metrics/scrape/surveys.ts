@@ -70,7 +70,8 @@ export async function surveyObjects(
   const use = { rows: 0, dataBytes: 0, usedBytes: 0 }
   for (const shard of leadership.shards) {
     for (let query = {}; ; ) {
-      const page = await store.listObjects(shard, query, { consistency: 'stale', signal })
+      const options = { consistency: 'stale', priority: 'upkeep', signal } as const
+      const page = await store.listObjects(shard, query, options)
       for (const { dataBytes, usedBytes } of page.objects) {
         use.rows++
         use.dataBytes += dataBytes

@@ -5,6 +5,7 @@ import { orNothing } from '../../log/read/time-search.ts'
 import { KafkaError } from '../../protocol/errors.ts'
 import { keyOf, type LedPartition, MINUTE_MS, scaled, type UpkeepParts } from '../parts.ts'
 import type { Pass } from '../pass.ts'
+import { AS_UPKEEP } from '../read-options.ts'
 import type { Rule } from '../rule.ts'
 import { Cleaner } from './cleaner.ts'
 import {
@@ -139,6 +140,7 @@ export class CompactionRule implements Rule {
         tombstoneRemovalBound: Math.max(0, Math.floor(policy.now - policy.tombstoneMs)),
         minOffset: this.#known.get(keyOf(led))?.seenUpTo ?? 0,
       })),
+      AS_UPKEEP,
     )
     const changed: Asked[] = []
     const judge = async (one: Asked, i: number): Promise<void> => {
@@ -158,7 +160,7 @@ export class CompactionRule implements Rule {
     const key = keyOf(led)
     const known = this.#known.get(key)
     if (known === undefined && answer.dirtyRanges.length === 0) return answer
-    const { sizeBytes = 0 } = (await orNothing(this.#broker.store.getSize(led))) ?? {}
+    const { sizeBytes = 0 } = (await orNothing(this.#broker.store.getSize(led, AS_UPKEEP))) ?? {}
     if (known === undefined) {
       this.#known.set(key, new KnownDirt(answer, sizeBytes))
       return answer

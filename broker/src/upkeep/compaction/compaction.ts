@@ -24,6 +24,7 @@ import type { Job } from '../job.ts'
 import { joinable, joinedRange } from '../joining.ts'
 import type { LedPartition, UpkeepParts } from '../parts.ts'
 import type { Pass } from '../pass.ts'
+import { AS_UPKEEP } from '../read-options.ts'
 import type { Cleaner, OpenMap } from './cleaner.ts'
 import { type Plan, timeOf } from './plan.ts'
 import type { CleanedExtent, LoadedExtent, Obstacle } from './tasks.ts'
@@ -186,7 +187,7 @@ export class Compaction {
       maxOffset: bound - 1,
       limit: STEP_EXTENTS_MAX,
     }
-    const { extents } = await this.#partition.listExtents(query)
+    const { extents } = await this.#partition.listExtents(query, AS_UPKEEP)
     if (extents.length === 0 || this.#parts.pass.isOver) throw new OvertakenError()
     // Upkeep's memory also holds the map, a decompressed batch and the copies for the upload.
     let left = job.bytesMax / 2
@@ -209,7 +210,7 @@ export class Compaction {
     const read = await job.read(extents)
     const gone = extents.find((_, i) => read[i] === undefined)
     if (gone !== undefined) {
-      const { startOffset } = await this.#partition.getOffsets()
+      const { startOffset } = await this.#partition.getOffsets(AS_UPKEEP)
       if (gone.lastOffset < startOffset) throw new OvertakenError()
       throw new Error(`the bucket does not have the object ${gone.objectId}`)
     }

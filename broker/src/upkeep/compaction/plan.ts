@@ -7,6 +7,7 @@ import {
 } from '../../log/producers/transaction-rows.ts'
 import { writtenBy } from '../../log/upload/uploads.ts'
 import type { TopicConfigs } from '../../topics/configs.ts'
+import { AS_UPKEEP } from '../read-options.ts'
 import type { KnownDirt, Ripe } from './known-dirt.ts'
 
 /** Fewer dirty bytes wait until they are old: each compaction reads the whole log. */
@@ -92,11 +93,13 @@ export async function planOf(
   known?: KnownDirt,
 ): Promise<Plan | undefined> {
   const [{ startOffset, nextOffset }, { sizeBytes }] = await Promise.all([
-    partition.getOffsets(),
-    partition.getSize(),
+    partition.getOffsets(AS_UPKEEP),
+    partition.getSize(AS_UPKEEP),
   ])
   // Read after the offsets, so that the row knows all transactions below `nextOffset`.
-  const open = new OpenTransactions(await partition.records(TRANSACTION_ROWS).get(OPEN_KEY))
+  const open = new OpenTransactions(
+    await partition.records(TRANSACTION_ROWS).get(OPEN_KEY, AS_UPKEEP),
+  )
   const stable = open.stableBelow(nextOffset)
   const lastOffset = nextOffset - 1
   // A tombstone at the last offset stays, so the metastore must go on tracking it.
@@ -134,7 +137,7 @@ async function ripeIn(
 ): Promise<Ripe> {
   const ripe = { ...before }
   const query = { minOffset: ripe.bound, maxOffset: lastOffset, limit: RIPE_PAGE_EXTENTS }
-  for await (const extent of partition.extents(query)) {
+  for await (const extent of partition.extents(query, AS_UPKEEP)) {
     // Without a lag, records from the future are compacted too.
     if (policy.lagMsMin > 0 && timeOf(extent) > policy.now - policy.lagMsMin) break
     ripe.bound = Math.min(extent.lastOffset, lastOffset) + 1
