@@ -115,13 +115,7 @@ test("the rules' reads of logs and objects have the priority of upkeep", TIMEOUT
   )
   await append(scene, await scene.topic(), 0, 5)
   const reads = (
-    [
-      'getOffsetForBytes',
-      'findByTimestamp',
-      'getCompactionInfo',
-      'getLevelingInfo',
-      'listObjects',
-    ] as const
+    ['getOffsetForBytes', 'getCompactionInfo', 'getLevelingInfo', 'listObjects'] as const
   ).map(name => ({ name, mock: t.mock.method(store, name).mock }))
   const rules = [Retention, CompactionRule, Gather, Merge].map(Rule => new Rule(broker))
   const upkeep = new Upkeep(broker, Date.now, Date.now, rules)

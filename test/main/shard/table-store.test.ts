@@ -54,7 +54,7 @@ test('a table that a synchronous read has opened is not opened again', async () 
   assert.deepEqual(posted, [{ table: tableKey(TABLE), memory: memory.memory, isFlushed: false }])
 
   // The worker has asked for the table before it got the posted memory.
-  const request = new ByteWriter().varint(1).u8(0).varint(0).varint(0)
+  const request = new ByteWriter().varint(1).u8(1).u8(0).varint(0).varint(0)
   putTable(request, TABLE)
   store.onFetch(owner, new ByteReader(request.take(), 'fetch'))
   await new Promise(setImmediate)
