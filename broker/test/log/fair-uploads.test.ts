@@ -202,6 +202,14 @@ for (const latencyMs of [80, 250]) {
   })
 }
 
+test('the window opens at once if a large upload takes as long as a small one', async context => {
+  const { run, scene } = sceneOf(context, { megabytes: 1e6, latencyMs: 250 })
+  await run(scene.produce({}, 0, TINY))
+  const sender = scene.greedy(140)
+  await run(sleep(600))
+  assert.ok(sender.sizeBytes >= 8 * OBJECT_BYTES, `${sender.sizeBytes} bytes`)
+})
+
 test('the window narrows when the link becomes slow, and widens again', async context => {
   const run = simulateClock(context)
   const link = { megabytes: 1000, latencyMs: 80 }

@@ -10,9 +10,9 @@ import { clock, type Timer } from 'waymark/internal'
 
 /** Uploads that end within this time hold up nobody for long, however many they are. */
 const HARMLESS_MS = 150
-/** A first upload that ends within this time opens the window at once. */
+/** The first large upload opens the window at once if it ends in this time, or as small ones do. */
 const QUICK_MS = 120
-const QUICK_COUNT = 8
+const QUICK_COUNT = 16
 const COUNT_MIN = 2
 /** Up to so many objects are smaller than usual: together they are less than two. */
 const NARROW_COUNT = 3
@@ -58,6 +58,8 @@ export class UploadWindow {
   #epoch = 0
   /** The bytes in a millisecond of one upload alone. */
   #rateAlone = 0
+  /** The shortest duration of a small upload. */
+  #latencyMs: number | undefined
   #laps = 0
   #lap = new Lap()
   #uploadingBytes = 0
@@ -146,6 +148,9 @@ export class UploadWindow {
   #measure(sizeBytes: number, durationMs: number, loadBytes: number): void {
     const lap = this.#lap
     const isAlone = this.#count === 1
+    if (sizeBytes < this.slotBytes / 4) {
+      this.#latencyMs = Math.min(durationMs, this.#latencyMs ?? durationMs)
+    }
     // A bucket that has time to spare tells nothing of its limit.
     if (!lap.wasAwaited && (isAlone || durationMs < HARMLESS_MS)) return
     lap.sizeBytes += sizeBytes
@@ -163,7 +168,8 @@ export class UploadWindow {
   #onAlone(rate: number, meanMs: number): void {
     this.#rateAlone = rate
     this.#laps = 0
-    this.#setCount(this.#countAfter ?? (meanMs < QUICK_MS ? QUICK_COUNT : COUNT_MIN))
+    const isQuick = meanMs < Math.max(QUICK_MS, 1.25 * (this.#latencyMs ?? 0))
+    this.#setCount(this.#countAfter ?? (isQuick ? QUICK_COUNT : COUNT_MIN))
   }
 
   #adjust(rate: number, meanMs: number, wasAwaited: boolean): void {
