@@ -135,8 +135,10 @@ export interface BrokerOptions {
   connectionsMax?: number
   /**
    * Threads that check and decompress the batches of Produce requests from 16 KiB on. They run only
-   * while such requests come. 0: the main thread does it. Default: the cores less one, at most 4,
-   * and at most one for each 256 MiB of memoryBytesMax; 0 with a bucket in memory.
+   * while such requests come. 0: the main thread does it. With any number, one further thread runs
+   * while requests would hold the main thread for long, as batches that decode to megabytes do.
+   * Default: the cores less one, at most 4, and at most one for each 256 MiB of memoryBytesMax; 0
+   * with a bucket in memory.
    */
   checkThreads?: number
   /** Retention, compaction, and the rewriting of small and mostly dead objects. */

@@ -1,5 +1,5 @@
 /** One `waymark-broker` of a chaos run, through all the processes that it has. */
-import { appendFileSync, writeFileSync } from 'node:fs'
+import { appendFileSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { SickDisk } from '../../../test/programs/chaos/sick-disk.ts'
@@ -10,6 +10,7 @@ import type { Journal } from './journal.ts'
 import { UpkeepJobs } from './upkeep-jobs.ts'
 
 const PROGRAM = join(import.meta.dirname, '../../src/cli.js')
+const LONG_TURNS = join(import.meta.dirname, 'long-turns.cjs')
 /** A start may fail by these: the bucket or the majority is away, or another test has the port. */
 const PASSING = /"code":"(UNAVAILABLE|EADDRINUSE)"/
 const START_AGAIN_MS = 1000
@@ -27,18 +28,30 @@ export class BrokerNode {
   readonly jobs = new UpkeepJobs()
   readonly #settings: NodeSettings
   readonly #journal: Journal
+  readonly #turnsFile: string
   #child: Child | undefined
+  #turnsTaken = 0
   #isClosed = false
 
   constructor(nodeId: number, settings: NodeSettings, journal: Journal) {
     this.nodeId = nodeId
     this.disk = new SickDisk(join(settings.directory, `broker-${nodeId}.disk`))
+    this.#turnsFile = join(settings.directory, `broker-${nodeId}.turns`)
     this.#settings = settings
     this.#journal = journal
   }
 
   get pid(): number | undefined {
     return this.#child?.pid
+  }
+
+  /** The CPU times of the long turns since the last call, in milliseconds: long-turns.cts. */
+  takeLongTurns(): number[] {
+    const text = readFileSync(this.#turnsFile, { encoding: 'latin1', flag: 'a+' })
+    const all = text.split('\n').slice(0, -1).map(Number)
+    const added = all.slice(this.#turnsTaken)
+    this.#turnsTaken = all.length
+    return added
   }
 
   /** Resolves when it listens. @throws Error when it cannot start */
@@ -79,11 +92,13 @@ export class BrokerNode {
         process.execPath,
         ...execArgv,
         ...disk.execArgv,
+        ...['--require', LONG_TURNS],
         PROGRAM,
         '--config',
         configFile,
       ]
-      const child = new Child(command, { logFile, onLine, env: { ...env, ...disk.env } })
+      const ownEnv = { ...env, ...disk.env, WAYMARK_LONG_TURNS: this.#turnsFile }
+      const child = new Child(command, { logFile, onLine, env: ownEnv })
       this.#child = child
       void child.ended.then(status => {
         const why = `it ended with ${status} after ${lastLine}`

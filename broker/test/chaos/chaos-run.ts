@@ -19,6 +19,7 @@ import type { TransactionEvent } from '../history/transaction-events.ts'
 import { TransactionClients, type TransactionHistory } from '../history/transaction-topics.ts'
 import { readLogs, readSteadyLogs } from '../history/wire-clients.ts'
 import { DirectoryBucket, S3Bucket } from './buckets.ts'
+import { expectSteadyLeaders } from './bursts.ts'
 import { ChaosCluster } from './cluster.ts'
 import { Counts } from './counts.ts'
 import { Journal } from './journal.ts'
@@ -146,6 +147,7 @@ class Run {
     })
     await workloads.drain()
     journal.note(`${prefix}: all clients work`)
+    const burstTopic = await expectSteadyLeaders(cluster, `${prefix}-bursts`, counts)
     await this.#makeFaults(durationMs, workloads.transactions)
     await cluster.heal()
     journal.note(`${prefix}: the cluster is healthy`)
@@ -160,6 +162,7 @@ class Run {
     this.#legs.push([
       ...workloads.all.map(({ topic, topicId }) => ({ topic, topicId, partitions: PARTITIONS })),
       ...workloads.transactions.topics,
+      burstTopic,
     ])
     counts.add('extents validated', await validate(cluster, this.topics))
     journal.signal.throwIfAborted()

@@ -22,6 +22,7 @@ const RUNS = [
 
 const MUST_HAPPEN = [
   "changes of partitions' leaders",
+  'bursts without a long turn',
   'fetches from followers',
   'log-acknowledged partitions',
   'topics switched to log',

@@ -9,7 +9,7 @@ import { clock } from 'waymark/internal'
 import { STEP_ITEMS } from '../../src/base/in-slices.ts'
 import { TURN_MS } from '../../src/base/turns.ts'
 import { Logs } from '../../src/log/logs.ts'
-import { APIS } from '../../src/protocol/apis.ts'
+import { APIS, type RequestOf } from '../../src/protocol/apis.ts'
 import { ERROR } from '../../src/protocol/errors.ts'
 import { complete } from '../../src/protocol/sketch.ts'
 import { WireReader, WireWriter } from '../../src/protocol/wire.ts'
@@ -42,7 +42,7 @@ test('a wide message is decoded and encoded in steps', async t => {
   const numbers = new TurnCount()
   const { request } = APIS.OffsetFetch
   const partitionIndexes = [...new Array(WIDE).keys()]
-  const content = complete<Parameters<typeof request.write>[1]>(request.fields, {
+  const content = complete<RequestOf<'OffsetFetch'>>(request.fields, {
     topics: [{ name: 'tea', partitionIndexes }],
   })
   const { int32 } = WireWriter.prototype
@@ -92,7 +92,8 @@ test('wide requests begin in steps, and no Produce overtakes one', async t => {
 
   const wanted = { partition: 0, currentLeaderEpoch: -1, fetchOffset: WIDE + 2 }
   const sketch = { topics: [{ topic: 'tea', partitions: new Array(WIDE).fill(wanted) }] }
-  const { responses } = await client.call('Fetch', 11, complete(APIS.Fetch.request.fields, sketch))
+  const fetch = complete<RequestOf<'Fetch'>>(APIS.Fetch.request.fields, sketch)
+  const { responses } = await client.call('Fetch', 11, fetch)
   const served = responses[0].partitions.filter(({ errorCode }) => errorCode === ERROR.NONE)
   assert.equal(served.length, WIDE)
   // The count is reset within a turn, so it may span two.
