@@ -393,7 +393,7 @@ test('only clock.ts touches the clocks and timers that a host can fake', () => {
 
 test('only shared/system knows which system and runtime this is', () => {
   const asking =
-    /\bprocess\.(platform|arch|versions?)\b|\b(platform|setPriority)\(|\b(Bun|Deno)\.|\bIS_(LINUX|MACOS|WINDOWS|NODE)\b|['`]\/proc\/|'(win32|darwin|linux)'|\.(on|once)\('SIG/
+    /\bprocess\.(platform|arch|versions?)\b|\b(platform|setPriority)\(|\b(Bun|Deno)\.|\bIS_(LINUX|MACOS|WINDOWS|NODE|DENO)\b|['`]\/proc\/|'(win32|darwin|linux)'|\.(on|once)\('SIG/
   const isOutside = (file: string): boolean =>
     isShipped(file) && !file.startsWith('src/shared/system/')
   const advice = 'put the difference into src/shared/system, and call that'

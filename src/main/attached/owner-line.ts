@@ -4,10 +4,11 @@
  */
 import { randomUUID } from 'node:crypto'
 import { connect, type Socket } from 'node:net'
-import { BroadcastChannel, receiveMessageOnPort } from 'node:worker_threads'
+import { BroadcastChannel } from 'node:worker_threads'
 import { invalidRequest, MetastoreError } from '../../codec/errors.ts'
 import { VERSION } from '../../codec/versions.ts'
 import { clock, microtask } from '../../shared/clock.ts'
+import { afterDelivery, expectPolling, pollChannel } from '../../shared/system/channels.ts'
 import { Doorbell } from '../../shared/threads/doorbell.ts'
 import { show } from '../base/show.ts'
 import {
@@ -73,10 +74,12 @@ export class OwnerLine {
     this.#socket.on('error', error => {
       cause = error
     })
-    this.#socket.on('close', () => {
-      this.receive()
-      if (this.#end === undefined) listener.end(lostOwner(kind, !this.#seat, cause), true)
-    })
+    this.#socket.on('close', () =>
+      afterDelivery(() => {
+        this.receive()
+        if (this.#end === undefined) listener.end(lostOwner(kind, !this.#seat, cause), true)
+      }),
+    )
     this.#socket.write(this.#hello)
   }
 
@@ -99,6 +102,7 @@ export class OwnerLine {
 
   /** As call(), but blocks the thread. @throws UNAVAILABLE when the owner takes too long */
   callSync<N extends Name>(name: N, ...args: Parameters<OwnerCalls[N]>): void {
+    expectPolling('INVALID_REQUEST', `call ${name}() on the owner's thread`)
     let outcome: { error?: MetastoreError } | undefined
     const settle = (error?: MetastoreError): void => {
       outcome = error === undefined ? {} : { error }
@@ -139,6 +143,7 @@ export class OwnerLine {
       this.receive()
       if (isDone()) return
       if (this.#end !== undefined) throw this.#end
+      expectPolling('UNAVAILABLE', 'call again after a turn of the event loop')
       const leftMs = dueMs - clock.monotonicMs()
       if (leftMs <= 0) {
         const message = `the thread that owns the store has not answered within ${BLOCK_MS} ms`
@@ -151,7 +156,7 @@ export class OwnerLine {
   /** Takes all that the owner has posted, without waiting for the event loop. */
   receive(): void {
     while (this.#end === undefined) {
-      const posted = receiveMessageOnPort(this.#channel as never)
+      const posted = pollChannel(this.#channel)
       if (posted === undefined) return
       this.#take(posted.message as OwnerMessage[])
     }

@@ -5,6 +5,7 @@
  */
 import type { X509Certificate } from 'node:crypto'
 import { clock } from '../../shared/clock.ts'
+import { expectTlsFeature } from '../../shared/system/tls.ts'
 import type { PemCertificate } from './pem.ts'
 
 /**
@@ -32,6 +33,7 @@ export function trustedText(authorities: readonly PemCertificate[]): string {
     // The limits of a signer that is named too stay in force, and so do the file's own settings.
     const isEnd = x509.ca && living.includes(x509) && !living.some(one => hasSigned(one, x509))
     if (!isEnd || text.startsWith('-----BEGIN TRUSTED')) return text
+    expectTlsFeature('partialChains')
     const lines = Buffer.concat([x509.raw, TRUSTED])
       .toString('base64')
       .replace(/.{1,64}/g, '$&\n')

@@ -14,6 +14,7 @@ import {
 } from 'node:tls'
 import { promisify } from 'node:util'
 import { invalidRequest } from '../../codec/errors.ts'
+import { expectTlsFeature } from '../../shared/system/tls.ts'
 import { Certificates } from '../certificates/certificates.ts'
 import type { Refused } from './handshake.ts'
 import type { PeerAddress, TlsOptions } from './options.ts'
@@ -65,6 +66,7 @@ function certificateLayer(tls: TlsOptions): Layer {
 }
 
 async function secretLayer(secret: string, clusterId: string): Promise<Layer> {
+  expectTlsFeature('sharedKeys')
   // Slow on purpose (50 ms): an attacker whom a member connects to can test guesses of the secret.
   const salt = `waymark member key 1 ${clusterId}`
   try {

@@ -4,9 +4,10 @@
  * Invariant: a thread that receives nothing is posted a bounded amount. Views are left out, and it
  * asks for the newest when it goes on. Its watches end. Answers are bounded by its own calls.
  */
-import { BroadcastChannel, receiveMessageOnPort } from 'node:worker_threads'
+import { BroadcastChannel } from 'node:worker_threads'
 import { MetastoreError } from '../../codec/errors.ts'
 import { microtask } from '../../shared/clock.ts'
+import { pollChannel } from '../../shared/system/channels.ts'
 import { Queue } from '../base/queue.ts'
 import type { RecordWatcher } from '../shard/record-watches.ts'
 import { asUnavailable } from '../shard/shard-threads.ts'
@@ -118,7 +119,7 @@ export class Attachment {
   /** Takes the thread's calls and posts their answers now: that thread is this one, and blocks. */
   receive(): void {
     for (;;) {
-      const posted = receiveMessageOnPort(this.#channel as never)
+      const posted = pollChannel(this.#channel)
       if (posted === undefined) break
       this.#take(posted.message as ThreadMessage[])
     }

@@ -16,10 +16,11 @@ export const IS_MACOS: boolean = process.platform === 'darwin'
 export const IS_WINDOWS: boolean = process.platform === 'win32'
 /** Bun and Deno have a version of Node too. */
 export const IS_NODE: boolean = bun === undefined && deno === undefined
+export const IS_DENO: boolean = deno !== undefined
 
 /** For messages, such as 'Bun 1.4.4 on macOS arm64'. */
 export function hostName(): string {
-  const runtime = IS_NODE ? `Node ${node}` : bun === undefined ? `Deno ${deno}` : `Bun ${bun}`
+  const runtime = IS_NODE ? `Node ${node}` : IS_DENO ? `Deno ${deno}` : `Bun ${bun}`
   return `${runtime} on ${SYSTEMS[process.platform] ?? process.platform} ${process.arch}`
 }
 

@@ -4,14 +4,18 @@
  */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
-import { readFileSync } from 'node:fs'
+import { closeSync, openSync, readdirSync, readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { setTimeout } from 'node:timers/promises'
 import { connect } from 'node:tls'
 import { isMainThread, Worker, workerData } from 'node:worker_threads'
 import kafkajs from 'kafkajs'
-import { Metastore } from 'waymark'
+import { Metastore, serveAdmin } from 'waymark'
 import { Broker } from 'waymark/broker'
 
 const ORDERS = { topicId: '0b8a1c9e-52a1-4d0c-9a3e-2f6f0a4f7c11', partition: 0 }
+/** The name of a runtime that must refuse some calls. */
+const LACKING = ['Bun', 'Deno'].find(name => name in globalThis)
 
 async function valuesOf(source: Pick<Broker, 'records'>, topic: string): Promise<unknown[]> {
   return (await source.records(topic, { encoding: 'utf8' })).map(({ value }) => value?.trim())
@@ -72,18 +76,38 @@ async function killedLeader(): Promise<void> {
   await cluster.close()
 }
 
+/** Keeps a bucket's files open for a moment: Windows renames nothing over such a file. */
+async function whileRead(bucket: string, work: Promise<unknown>): Promise<void> {
+  const names = readdirSync(bucket, { recursive: true, encoding: 'utf8' })
+  const replaced = names.filter(name => name.endsWith('committed'))
+  const files = replaced.map(name => openSync(join(bucket, name), 'r'))
+  await Promise.all([work, setTimeout(50).then(() => files.map(file => closeSync(file)))])
+}
+
 async function sharedStore(): Promise<void> {
   const store = await Metastore.open({ dataDir: 'shared', objectStore: 'file:tables', shards: 1 })
   const notes = store.records('notes')
+  const attached = await Metastore.attach(store.share())
   await once(new Worker(new URL(import.meta.url), { workerData: store.share() }), 'exit')
-  // Each flush renames a manifest over the last one. Enough of them start a compaction.
+  // Enough flushes start a compaction.
   for (let day = 0; day < 10; day++) {
     await notes.put(ORDERS, `day ${day}`, Buffer.from('tea'))
-    await store.flush()
+    await whileRead('tables', store.flush())
+    assert.ok(await attached.records('notes').get(ORDERS, `day ${day}`))
   }
   assert.equal(String(Buffer.from((await notes.get(ORDERS, 'from')) ?? [])), 'a thread')
   assert.match(await store.metrics(), /^waymark_/m)
+  const watch = async (): Promise<unknown> => attached.records('notes').watch(ORDERS).return()
+  const admin = async (): Promise<unknown> => serveAdmin(store, { port: 0, token: 't'.repeat(16) })
+  for (const call of [watch, admin]) {
+    if (LACKING === undefined) await call()
+    else await assert.rejects(call, { code: 'INVALID_REQUEST', message: new RegExp(LACKING) })
+  }
   await store.close()
+  // An attached store keeps no process running.
+  const awake = setInterval(() => {}, 1000)
+  assert.equal(await attached.closed, undefined)
+  clearInterval(awake)
 }
 
 if (isMainThread) {

@@ -6,15 +6,27 @@ import { connect } from 'node:net'
 import { createInterface } from 'node:readline'
 import { Broker, type BrokerOptions } from 'waymark/broker'
 
+type RestoreOptions = Parameters<typeof Broker.restore>[0]
+
+const END_MS = 60_000
+
 let broker: Broker
+
+/** The I/O threads ask this thread for the credentials. */
+function withProvider(options: RestoreOptions): RestoreOptions {
+  const { s3 } = options.metastore as { s3: { credentials: unknown } }
+  const { credentials } = s3
+  s3.credentials = async () => credentials
+  return options
+}
 
 const ORDERS = {
   async start(metastore: BrokerOptions['metastore']): Promise<string> {
     broker = await Broker.start({ metastore } as BrokerOptions)
     return broker.store.clusterId
   },
-  async restore(options: Parameters<typeof Broker.restore>[0]): Promise<void> {
-    broker = await Broker.restore(options)
+  async restore(options: RestoreOptions): Promise<void> {
+    broker = await Broker.restore(withProvider(options))
   },
   async produce(value: string): Promise<void> {
     await broker.produce('orders', [{ value }])
@@ -36,3 +48,5 @@ for await (const line of createInterface({ input: socket })) {
   )
   socket.write(`${JSON.stringify(answer)}\n`)
 }
+// If run.ts was killed, this process must not stay.
+setTimeout(() => process.exit(1), END_MS).unref()

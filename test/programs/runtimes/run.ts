@@ -97,12 +97,15 @@ async function features(runtime: Runtime, cwd: string): Promise<void> {
 
 /**
  * Three processes take turns with a dataDir in a directory bucket. Each keeps the next one out, is
- * killed, and loses nothing. On Linux the one in the middle is Node, whose lock is of another kind.
+ * killed, and loses nothing. The one in the middle has a lock of the other kind.
  */
 async function locksAndKills(runtime: Runtime, cwd: string): Promise<void> {
   const metastore = { dataDir: 'data', objectStore: 'file:bucket', shards: 2 }
   await using first = await Puppet.start(runtime, cwd)
-  await using second = await Puppet.start(runtime === 'windows' ? runtime : 'node', cwd)
+  await using second = await Puppet.start(
+    runtime === 'windows' ? 'windowsWithoutAddons' : 'node',
+    cwd,
+  )
   await using third = await Puppet.start(runtime, cwd)
   const waiting = [first, second, third]
   const values: string[] = []
@@ -155,9 +158,11 @@ const runs = runtimes.flatMap(runtime => scenes.map(scene => ({ runtime, scene }
 await inParallel(runs, 2, async ({ runtime, scene }) => {
   const cwd = join(project, `${runtime}-${scene.name}`)
   await mkdir(cwd)
+  const begunAt = performance.now()
   try {
     await scene(runtime, cwd)
-    console.log(`${runtime}: ${scene.name} passed`)
+    const seconds = Math.round((performance.now() - begunAt) / 1000)
+    console.log(`${runtime}: ${scene.name} passed in ${seconds} s`)
   } catch (error) {
     console.error(`${runtime}: ${scene.name} failed:`, error)
     process.exitCode = 1

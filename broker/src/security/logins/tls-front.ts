@@ -2,7 +2,7 @@
 import type { X509Certificate } from 'node:crypto'
 import { Socket } from 'node:net'
 import nodeTls, { createServer, type SecureContextOptions, type Server, TLSSocket } from 'node:tls'
-import { hostName } from 'waymark/internal'
+import { expectTlsFeature, hostName } from 'waymark/internal'
 import { invalid } from '../../base/checks.ts'
 import { LoginError, type Stranger } from '../../network/stranger.ts'
 import { asksForCertificates, type Flaw, ListenerCertificates } from './certificates.ts'
@@ -32,6 +32,7 @@ export class TlsFront {
     this.#options = options
     this.#name = name
     const requestCert = asksForCertificates(options)
+    if (requestCert) expectTlsFeature('clientNames')
     this.#certificates = new ListenerCertificates(options, name)
     expectParents()
     const context = contextOf(this.#certificates)
