@@ -18,6 +18,8 @@ const SHARE_MS_MIN = 0.5
 const CALLS_MAX = 256
 
 export class Turns {
+  /** Each is called at the end of a turn that had steps, with the time of the first. */
+  readonly watchers: Set<(begunAt: number) => void> = new Set()
   /** At most one for each connection, and for each part of a request that is under way. */
   readonly #waiting = new Set<() => void>()
   /** By clock.monotonicMs(); undefined: this turn has had no step yet. */
@@ -78,6 +80,7 @@ export class Turns {
   }
 
   readonly #end = (): void => {
+    for (const watcher of this.watchers) watcher((this.#endsAt as number) - TURN_MS)
     if (this.#waiting.size === 0) {
       this.#endsAt = undefined
       return

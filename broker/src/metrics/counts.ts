@@ -64,6 +64,8 @@ export class Counts {
     ship: new Durations(),
     commit: new Durations(),
   }
+  /** The turns of the event loop in which clients were served. */
+  readonly turns: Durations = new Durations()
   /** The time for checking the batches of Produce requests, by where it was. */
   readonly checkMs = { main: 0, pool: 0 }
   /** Runs that have ended, by their cause. */

@@ -7,6 +7,7 @@
  *  2. While `isWaiting`, the connection reads no more, so #rest has about one read at most.
  */
 import { copyBytes } from 'waymark/internal'
+import { STEP_BYTES } from '../base/effort.ts'
 import { TURNS } from '../base/turns.ts'
 import { release } from '../memory/buffer-pool.ts'
 import { ProtocolError } from '../protocol/wire.ts'
@@ -57,6 +58,8 @@ export class RequestReader {
   /** The memory of that request so far, and how much of it is filled. */
   #frame: Buffer = NOTHING
   #filled = 0
+  /** The part of the frame before #frame that is still to be copied to its beginning. */
+  #unmoved: Buffer = NOTHING
   /** Counts #frame; undefined: no budget does. */
   #arrival: Arrival | undefined
   #awaited: MemoryBudget | Lane | undefined
@@ -128,6 +131,8 @@ export class RequestReader {
   close(): void {
     this.#waitFor(undefined)
     release(this.#frame)
+    release(this.#unmoved)
+    this.#unmoved = NOTHING
     this.#rest = NOTHING
     this.#room = undefined
     this.#forgetFrame()
@@ -185,6 +190,7 @@ export class RequestReader {
       const rest = this.#rest
       if (rest.length === 0) return false
       if (this.#filled === this.#frame.length && !this.#grow()) return false
+      if (!this.#move()) return false
       const taken = Math.min(rest.length, this.#frame.length - this.#filled)
       copyBytes(taken === rest.length ? rest : rest.subarray(0, taken), this.#frame, this.#filled)
       // An empty view would keep the socket's chunk for as long as the client is idle.
@@ -202,11 +208,21 @@ export class RequestReader {
     this.#waitFor(undefined)
     // A handler that keeps bytes beyond its answer holds or copies them.
     const larger = this.#limits.memory.buffers.lease(sizeBytes)
-    if (this.#filled > 0) {
-      copyBytes(this.#frame, larger)
-      release(this.#frame)
-    }
+    this.#unmoved = this.#frame
     this.#frame = larger
+    return true
+  }
+
+  /** Copies the former frame in steps, from its end. @returns false: it has to wait for time */
+  #move(): boolean {
+    while (this.#unmoved !== NOTHING) {
+      const former = this.#unmoved
+      const at = Math.max(0, former.length - STEP_BYTES)
+      copyBytes(former.subarray(at), this.#frame, at)
+      this.#unmoved = at === 0 ? NOTHING : former.subarray(0, at)
+      if (at === 0) release(former)
+      else if (!this.#hasTime()) return false
+    }
     return true
   }
 

@@ -3,6 +3,7 @@ import type { Metastore, ReadReplica } from 'waymark'
 import { clock } from 'waymark/internal'
 import type { Ends } from '../base/ending.ts'
 import { LongWork } from '../base/long-work.ts'
+import { TURNS } from '../base/turns.ts'
 import { Leadership } from '../cluster/leadership.ts'
 import { withMajority } from '../cluster/majority.ts'
 import { Follower } from '../follower/follower.ts'
@@ -141,6 +142,9 @@ export async function openParts(
   ends.add(() => pool.close())
   const longWork = new LongWork(CHECK_THREAD, buffers.loans, logger)
   ends.add(() => longWork.close())
+  const onTurn = (begunAt: number): void => void counts.turns.addSince(begunAt)
+  TURNS.watchers.add(onTurn)
+  ends.add(() => TURNS.watchers.delete(onTurn))
   const broker: BrokerContext = {
     ...{ store, nodeId, clusterId, advertised, options, logger, leadership },
     ...{ topics, producerIds, logs, groups, transactions, source, acls, quotas, grace },

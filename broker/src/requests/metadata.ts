@@ -102,9 +102,14 @@ export const metadata: Api<'Metadata'> = {
 }
 
 /** Each topic once. An id counts before the name: Java's clients send an empty name with it. */
-function distinct(wanted: readonly WantedTopic[]): WantedTopic[] {
-  const topics = wanted.map(item => (item.topicId === NO_UUID ? item : { ...item, name: null }))
-  return [...new Map(topics.map(item => [item.name ?? `id ${item.topicId}`, item])).values()]
+function* distinct(wanted: readonly WantedTopic[]): Generator<WantedTopic> {
+  const seen = new Set<string>()
+  for (const item of wanted) {
+    const topic = item.topicId === NO_UUID ? item : { ...item, name: null }
+    const key = topic.name ?? `id ${topic.topicId}`
+    if (!seen.has(key)) yield topic
+    seen.add(key)
+  }
 }
 
 /**

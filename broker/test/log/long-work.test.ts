@@ -4,12 +4,13 @@
  * Method: real brokers. The test counts the bytes that the main thread checks or searches.
  */
 import assert from 'node:assert/strict'
+import { randomBytes } from 'node:crypto'
 import { type TestContext, test } from 'node:test'
 import { clock, ThreadPool } from 'waymark/internal'
 import { freePorts } from '../../../test/support/free-ports.ts'
 import { STEP_BYTES } from '../../src/base/effort.ts'
 import { LongWork } from '../../src/base/long-work.ts'
-import { TURN_MS } from '../../src/base/turns.ts'
+import { TURN_MS, TURNS } from '../../src/base/turns.ts'
 import { Loops } from '../../src/compression/loops.ts'
 import { SMALL_EFFORT_BYTES } from '../../src/log/batch-checks.ts'
 import { RequestChecks } from '../../src/log/request-checks.ts'
@@ -141,4 +142,21 @@ test('pipelined requests are read and checked in turns', async t => {
   )
   // The count is reset within a turn, so it may span two.
   assert.ok(most <= 2, `a turn had ${most} steps`)
+  const turns = /_turn_duration_seconds_count (\d+)/.exec(await kit.broker.metrics())
+  assert.ok(Number(turns?.[1]) >= sent.length, `the metric has ${turns?.[1]} turns`)
+})
+
+test('a frame that grows over several turns keeps its bytes', async t => {
+  await using kit = await startBroker()
+  await kit.createTopic('tea', 1, LARGE)
+  using client = await WireClient.connect(kit.broker.address)
+  // Each step seems to take a whole turn.
+  let isSpent = false
+  t.mock.method(TURNS, 'admits', (goOn: () => void) => {
+    if (isSpent) setImmediate(goOn)
+    isSpent = !isSpent
+    return isSpent
+  })
+  const batch = batchBytes({ timestamps: [NOW], value: randomBytes(3 * STEP_BYTES) })
+  assert.equal((await produceBatch(client, 'tea', 0, batch)).errorCode, ERROR.NONE)
 })

@@ -74,6 +74,10 @@ export const METRICS: Readonly<Record<string, Definition>> = {
     'thread',
     ({ counts: { checkMs } }) => ({ main: checkMs.main / 1000, pool: checkMs.pool / 1000 }),
   ),
+  turn_duration_seconds: {
+    help: 'Time for which a turn of the event loop that served clients has delayed all else',
+    read: ({ counts }) => [[counts.turns]],
+  },
   write_step_duration_seconds: byKey(
     'Time of a step of an object',
     'step',
