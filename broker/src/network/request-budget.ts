@@ -5,7 +5,7 @@
  * Invariants
  *  1. Unfinished requests never fill the budget: a request that has come whole waits only for
  *     requests that the broker works on.
- *  2. Outside `advance` and the spare room, a request holds less than twice the bytes that have come.
+ *  2. Outside `advance` and the spare room, a request holds less than twice what has come.
  *  3. A request may grow while the others of its lane hold less than a limit, which rises as it
  *     grows. So the one that has grown last can always finish, and there is no deadlock.
  *  4. A lane is overdrawn by one request at most.
@@ -31,7 +31,7 @@ const LANES = [
 export class RequestBudget extends MemoryBudget {
   /** These requests get all their memory at once, which saves copies. Nobody waits for it. */
   readonly advance: Lane = new Lane(this, ADVANCE_SHARE)
-  /** The bytes of express lanes, and those by which lanes are overdrawn. They hold up only their own lane. */
+  /** The bytes of express lanes, and those by which lanes are overdrawn. They hold up no other. */
   overdrawnBytes = 0
   readonly #lanes = LANES.map(({ share }) => new Lane(this, share))
 
