@@ -4,14 +4,14 @@
  */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
-import { closeSync, openSync, readdirSync, readFileSync } from 'node:fs'
-import { join } from 'node:path'
-import { setTimeout } from 'node:timers/promises'
+import { closeSync, openSync, readFileSync, writeFileSync } from 'node:fs'
+import { rename } from 'node:fs/promises'
 import { connect } from 'node:tls'
 import { isMainThread, Worker, workerData } from 'node:worker_threads'
 import kafkajs from 'kafkajs'
 import { Metastore, serveAdmin } from 'waymark'
 import { Broker } from 'waymark/broker'
+import type * as Disk from '../../../src/shared/system/disk.ts'
 
 const ORDERS = { topicId: '0b8a1c9e-52a1-4d0c-9a3e-2f6f0a4f7c11', partition: 0 }
 /** The name of a runtime that must refuse some calls. */
@@ -76,12 +76,20 @@ async function killedLeader(): Promise<void> {
   await cluster.close()
 }
 
-/** Keeps a bucket's files open for a moment: Windows renames nothing over such a file. */
-async function whileRead(bucket: string, work: Promise<unknown>): Promise<void> {
-  const names = readdirSync(bucket, { recursive: true, encoding: 'utf8' })
-  const replaced = names.filter(name => name.endsWith('committed'))
-  const files = replaced.map(name => openSync(join(bucket, name), 'r'))
-  await Promise.all([work, setTimeout(50).then(() => files.map(file => closeSync(file)))])
+/** Windows renames nothing over an open file. */
+async function replacedFiles(): Promise<void> {
+  const url = new URL('shared/system/disk.js', import.meta.resolve('waymark'))
+  const { renameOver, renameOverOpen }: typeof Disk = await import(url.href)
+  for (const name of ['a', 'b', 'c']) writeFileSync(name, name)
+  const readers = [openSync('a', 'r')]
+  await renameOverOpen('b', 'a')
+  assert.deepEqual([readFileSync(readers[0], 'utf8'), readFileSync('a', 'utf8')], ['a', 'b'])
+  readers.push(openSync('a', 'r'))
+  const closeReaders = (): void => {
+    for (const file of readers.splice(0)) closeSync(file)
+  }
+  await renameOver('c', 'a', (from, to) => rename(from, to).finally(closeReaders))
+  assert.equal(readFileSync('a', 'utf8'), 'c')
 }
 
 async function sharedStore(): Promise<void> {
@@ -92,7 +100,7 @@ async function sharedStore(): Promise<void> {
   // Enough flushes start a compaction.
   for (let day = 0; day < 10; day++) {
     await notes.put(ORDERS, `day ${day}`, Buffer.from('tea'))
-    await whileRead('tables', store.flush())
+    await store.flush()
     assert.ok(await attached.records('notes').get(ORDERS, `day ${day}`))
   }
   assert.equal(String(Buffer.from((await notes.get(ORDERS, 'from')) ?? [])), 'a thread')
@@ -111,7 +119,7 @@ async function sharedStore(): Promise<void> {
 }
 
 if (isMainThread) {
-  for (const scene of [brokerInMemory, killedLeader, sharedStore]) await scene()
+  for (const scene of [brokerInMemory, killedLeader, replacedFiles, sharedStore]) await scene()
   console.log('all features work')
 } else {
   const store = await Metastore.attach(workerData)
