@@ -18,6 +18,7 @@ import type { LocalShard } from '../../../src/main/shard/local-shard.ts'
 import { isNotConfirmed, notLeading } from '../../../src/main/shard/not-leading.ts'
 import type { Call } from '../../../src/main/threads/calls.ts'
 import { RecordsPlace } from '../../../src/shared/memtable/records-place.ts'
+import { clock } from '../../../src/shared/clock.ts'
 import { getAnswer } from '../../../src/shared/threads/messages.ts'
 import { tenureOf } from '../shard/tenures.ts'
 
@@ -45,8 +46,10 @@ function callerOf(code: ErrorCode): { shard: ClusterShard; timeouts: number[] } 
   return { shard: new ClusterShard(local, members), timeouts }
 }
 
-test('no request is sent without time for its answer', async () => {
+test('no request is sent without time for its answer', async t => {
   const { shard, timeouts } = callerOf('INDETERMINATE')
+  // Time passes by attempts, however busy the machine is.
+  t.mock.method(clock, 'monotonicMs', () => 20 * timeouts.length)
   const write = shard.write(Uint8Array.of(1), () => {}, true)
   await assert.rejects(write, { code: 'INDETERMINATE', message: 'attempt 1' })
   assert.ok(timeouts.length > 1)
