@@ -11,7 +11,7 @@ export interface Snippet {
   readonly language: string
   readonly code: string
   readonly isRun: boolean
-  /** What to save it as: a JavaScript block begins with `// name.mjs` or `// name.cjs`. */
+  /** The name of its file: a JavaScript block begins with `// name.mjs` or `// name.cjs`. */
   readonly file: string | undefined
 }
 
