@@ -61,6 +61,7 @@ export class Arrival {
     if (lane.admits(this.#bytesIn(lane), part, goOn)) return this.#hold(lane, sizeBytes)
     const express = this.#expressOf(lane, part)
     if (express !== undefined) return this.#hold(express, sizeBytes)
+    if (this.#lane instanceof ExpressLane) this.#lane.senders.delete(this.#client.sending)
     this.#waitedAt ??= clock.monotonicMs()
     return lane
   }
@@ -72,7 +73,7 @@ export class Arrival {
     if (sending.isSlow || this.#wholeBytes > lane.requestBytesMax) return undefined
     const waitedMs = this.#waitedAt === undefined ? 0 : clock.monotonicMs() - this.#waitedAt
     const ownBytes = this.#bytesIn(lane)
-    if (lane === trial && ownBytes === 0 && waitedMs > TRIAL_WAIT_MS) return undefined
+    if (lane === trial && waitedMs > TRIAL_WAIT_MS) return undefined
     return lane.admits(ownBytes, part) || lane.admitsAlone(ownBytes, sending) ? lane : undefined
   }
 

@@ -130,7 +130,7 @@ export class Lane {
 
 /** Takes requests for which their lane has no room, unless their clients are known to be slow. */
 export class ExpressLane {
-  /** The senders of the requests in this lane. */
+  /** The senders of the requests in this lane, but for those that wait for room. */
   readonly senders: Set<Pace> = new Set()
   readonly #budget: RequestBudget
   readonly #lane: Lane
@@ -157,7 +157,7 @@ export class ExpressLane {
     return this.#heldBytes - ownBytes < (this.#bytesMax * (1 + part)) / 2
   }
 
-  /** Requests whose senders have turned out slow leave the rest of the lane to one at a time. */
+  /** Requests that wait, or have turned out slow, leave the rest of the lane to one at a time. */
   admitsAlone(ownBytes: number, sender: Pace): boolean {
     if (this.#heldBytes - ownBytes >= this.#bytesMax) return false
     for (const other of this.senders) if (other !== sender && !other.isSlow) return false

@@ -86,7 +86,8 @@ for (const [shareMib, sizeBytes] of [
     for (let at = 0; at < 15 * step; at += step) {
       for (const sender of slow) sender.send(request.subarray(at, at + step))
       await settle()
-      for (const sender of [...slow, ...slow]) sender.look()
+      // Some wait for room before a look has found them slow.
+      for (const sender of at === 0 ? slow : [...slow, ...slow]) sender.look()
       nowMs += 2 * ROUND.elapsedMs
     }
     assert.ok(slow.some(({ reader }) => reader.isWaiting))
