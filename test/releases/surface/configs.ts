@@ -86,7 +86,10 @@ export async function configLines(
 /** The fields that JSON can have, as in `cluster.members.0.port`. */
 function fieldsBelow(branches: readonly Branch[], prefix: string): string[] {
   return [...stepsAfter(branches)].flatMap(([step, next]) => {
-    const isData = /^(\.\w|\[\])/.test(step) && step !== '.logger' && !stepsAfter(next).has('()')
+    const below = [...stepsAfter(next).keys()]
+    // `s3.credentials` is a function or an object.
+    const isFunction = below.includes('()') && !below.some(field => field.startsWith('.'))
+    const isData = /^(\.\w|\[\])/.test(step) && step !== '.logger' && !isFunction
     if (!isData || prefix.endsWith('objectStore.')) return []
     if (step === '[]') return fieldsBelow(next, `${prefix}0.`)
     const field = prefix + step.slice(1)
