@@ -1,7 +1,8 @@
 /** Works on many topics or partitions, some at a time. */
+import { clock } from 'waymark/internal'
 import { TURNS } from './turns.ts'
 
-const SLICE_ITEMS = 128
+export const SLICE_ITEMS = 128
 /** So many items begin in one step of the main thread. */
 export const STEP_ITEMS = 256
 
@@ -52,4 +53,28 @@ export async function inSlices<T, R>(
     slice.push(work(item, results.length + slice.length))
   }
   return results.concat(await Promise.all(slice))
+}
+
+/**
+ * Spreads callers that wake together over several steps. The time cannot tell them to wait: all of
+ * them would ask before the first has done its work.
+ */
+export class Turnstile {
+  /** The callers of this turn. */
+  #count = 0
+  /** Lets the newest slice of them go on. */
+  #step: Promise<void> | undefined
+
+  /** @returns undefined: go on now. Callers of different turns may overtake each other */
+  pass(): Promise<void> | undefined {
+    if (this.#count === 0) clock.setImmediate(this.#reset)
+    else if (this.#count % SLICE_ITEMS === 0) this.#step = TURNS.later()
+    this.#count++
+    return this.#step
+  }
+
+  readonly #reset = (): void => {
+    this.#count = 0
+    this.#step = undefined
+  }
 }

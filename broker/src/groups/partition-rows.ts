@@ -26,8 +26,8 @@ import {
   memberCountOf,
   type OffsetPlace,
   type OffsetRow,
-  offsetKey,
   offsetKeys,
+  offsetKeysOf,
   offsetRow,
 } from './rows.ts'
 
@@ -139,9 +139,10 @@ export class PartitionRows {
     const eachBytes = OFFSET_BYTES + Buffer.byteLength(groupId)
     const sizeBytes = offsets.reduce((sum, { metadata }) => sum + eachBytes + metadata.length, 0)
     if (sizeBytes > WRITE_BYTES_MAX) throw tooManyOffsets(offsets.length, sizeBytes)
-    const operations = offsets.map(({ topicId, partition, ...offset }): RecordBatchOperation => {
-      const key = offsetKey(groupId, topicId, partition)
-      return { type: 'put', key, value: offsetRow.encode({ ...offset, ...times }) }
+    const keys = offsetKeysOf(groupId, offsets)
+    const operations = offsets.map(({ offset, leaderEpoch, metadata }, i): RecordBatchOperation => {
+      const value = offsetRow.encode({ offset, leaderEpoch, metadata, ...times })
+      return { type: 'put', key: keys[i], value }
     })
     if (row !== undefined) operations.push(putGroup(groupId, row))
     await this.#write(operations).catch(error => {
@@ -152,8 +153,7 @@ export class PartitionRows {
   async deleteOffsets(groupId: string, places: readonly OffsetPlace[]): Promise<void> {
     for (let at = 0; at < places.length; at += DELETES_PER_WRITE) {
       const part = places.slice(at, at + DELETES_PER_WRITE)
-      const keys = part.map(({ topicId, partition }) => offsetKey(groupId, topicId, partition))
-      await this.#write(keys.map(deletionOf))
+      await this.#write(offsetKeysOf(groupId, part).map(deletionOf))
     }
   }
 

@@ -36,8 +36,9 @@ const OFFSET_KEY = 'offset/'
 const HOLD_KEY = 'hold/'
 const PRODUCER_ID_BYTES = 8
 const UUID_BYTES = 16
+const PARTITION_BYTES = 4
 /** What follows the group id in the key of an offset. */
-const OFFSET_KEY_END_BYTES = UUID_BYTES + 4
+const OFFSET_KEY_END_BYTES = UUID_BYTES + PARTITION_BYTES
 
 /** The protocol type of groups whose members consume topics. */
 export const CONSUMER = 'consumer'
@@ -129,6 +130,21 @@ export function offsetKey(groupId: string, topicId: string, partition: number): 
   end.write(topicId.replaceAll('-', ''), 'hex')
   end.writeUInt32BE(partition, UUID_BYTES)
   return Buffer.concat([keyStart(OFFSET_KEY, groupId), end])
+}
+
+/** As offsetKey(), for many offsets: neighbours of one topic share most of the work. */
+export function offsetKeysOf(groupId: string, places: readonly OffsetPlace[]): Buffer[] {
+  let last: Buffer | undefined
+  return places.map(({ topicId, partition }, i) => {
+    if (last === undefined || topicId !== places[i - 1].topicId) {
+      last = offsetKey(groupId, topicId, partition)
+      return last
+    }
+    const key = Buffer.allocUnsafe(last.length)
+    key.set(last)
+    key.writeUInt32BE(partition, key.length - PARTITION_BYTES)
+    return key
+  })
 }
 
 /** The keys of all offsets of a group. */

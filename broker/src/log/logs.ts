@@ -8,6 +8,7 @@
 
 import type { LeaderChange, Logger, Metastore, Partition } from 'waymark'
 import { clock, type Timer } from 'waymark/internal'
+import { Turnstile } from '../base/in-slices.ts'
 import type { BufferPool } from '../memory/buffer-pool.ts'
 import { ERROR, KafkaError } from '../protocol/errors.ts'
 import { shardsOf } from '../topics/home.ts'
@@ -85,6 +86,8 @@ export class Logs {
   readonly #shards = new Map<number, ShardLog>()
   /** By topic id and partition number. */
   readonly #topics = new Map<string, Map<number, Place>>()
+  /** The metastore may answer for thousands of partitions at once. */
+  readonly #loads = new Turnstile()
   readonly #idleTimer: Timer
   #isClosed = false
 
@@ -171,6 +174,7 @@ export class Logs {
     place.log?.drop(notLeading())
     try {
       const offsets = await offsetsOf(handle)
+      await this.#loads.pass()
       const openRow = await localRow(handle.records(TRANSACTION_ROWS), OPEN_KEY)
       const pending = await readPending(handle, offsets.nextOffset, place.log === undefined)
       const producers = pending && (await readProducers(handle, pending))

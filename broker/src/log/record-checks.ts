@@ -23,7 +23,7 @@ const GROWTH_MAX = 2
 /** Records that one answer names. */
 const CULPRITS_MAX = 10_000
 /** The effort of a batch besides its bytes, and that of a byte which is compressed again. */
-const BATCH_EFFORT = 1024
+export const BATCH_EFFORT: number = 1024
 const COMPRESSING_EFFORT = 8
 
 /** The configs of a topic that the checks need. */

@@ -7,7 +7,7 @@ import { KafkaError } from '../protocol/errors.ts'
 import type { RecordBatch } from '../protocol/record-batch.ts'
 import type { TopicConfigs } from '../topics/configs.ts'
 import { type BatchesToCheck, outcomeOf, type Verdicts } from './check-task.ts'
-import { limitsOf, RecordChecks } from './record-checks.ts'
+import { BATCH_EFFORT, limitsOf, RecordChecks } from './record-checks.ts'
 
 /** The batches of a request that are worth a check, with the configs of their topics. */
 export type Candidates = readonly (readonly [bytes: Buffer, configs: TopicConfigs])[]
@@ -45,6 +45,7 @@ export class RequestChecks {
 
   /** Checks them on the main thread. @returns false: they cost more than `effortBytes` */
   checkHere(candidates: Candidates, effortBytes: number): boolean {
+    if (candidates.length * BATCH_EFFORT > effortBytes) return false
     const begunAt = clock.monotonicMs()
     const checks = new RecordChecks(this.#requestBytesMax, this.#now, new Effort(effortBytes))
     try {

@@ -63,7 +63,8 @@ export function emptyObjects(
       if (isAsProduced && source.bytes === undefined) takeFromTail(broker, job, partition, source)
       living.get(partition)?.push(source)
     }
-    for (const [partition, sources] of living) {
+    for (const [i, [partition, sources]] of [...living].entries()) {
+      if ((i + 1) % TURN_EXTENTS_MAX === 0) await nextTurn()
       sources.sort((a, b) => a.baseOffset - b.baseOffset)
       for (const group of joinable(sources, partition.configs, broker.options)) {
         rewrite.add(partition, group)

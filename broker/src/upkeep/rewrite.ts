@@ -73,7 +73,8 @@ export class Rewrite {
     await this.#load()
     const extents: WrittenExtent[] = []
     const epochs = new Map<LedPartition, PartitionEpoch>()
-    for (const { partition: topicPartition, sources, startOffset } of this.#groups) {
+    for (const [i, { partition: topicPartition, sources, startOffset }] of this.#groups.entries()) {
+      if ((i + 1) % TURN_EXTENTS_MAX === 0) await nextTurn()
       for (const run of loadedRuns(sources)) {
         const pieces = run.flatMap(source => source.pieces ?? [])
         const whole = { topicPartition, ...joinedRange(run), pieces }
@@ -85,6 +86,8 @@ export class Rewrite {
       }
     }
     if (extents.length === 0) return
+    // The layout of the objects takes a turn of its own.
+    if (extents.length > TURN_EXTENTS_MAX) await nextTurn()
     const objects = await this.#job.put(extents)
     const { term: leaderTerm } = this.#groups[0].partition
     await this.#broker.store.replaceObjects(
@@ -116,11 +119,15 @@ export async function epochsOf(
   { store }: UpkeepParts,
   partitions: readonly LedPartition[],
 ): Promise<Map<LedPartition, number>> {
-  const specs = partitions.map(topicPartition => ({ topicPartition, minExtentBytes: 0 }))
   const epochs = new Map<LedPartition, number>()
-  for (const [i, answer] of (await store.getLevelingInfo(specs, AS_UPKEEP)).entries()) {
-    const info = unlessGone(answer)
-    if (info !== undefined) epochs.set(partitions[i], info.epoch)
+  for (let at = 0; at < partitions.length; at += TURN_EXTENTS_MAX) {
+    if (at > 0) await nextTurn()
+    const some = partitions.slice(at, at + TURN_EXTENTS_MAX)
+    const specs = some.map(topicPartition => ({ topicPartition, minExtentBytes: 0 }))
+    for (const [i, answer] of (await store.getLevelingInfo(specs, AS_UPKEEP)).entries()) {
+      const info = unlessGone(answer)
+      if (info !== undefined) epochs.set(some[i], info.epoch)
+    }
   }
   return epochs
 }

@@ -55,7 +55,7 @@ export function layOut(extents: readonly WrittenExtent[]): Body[] {
       placed.set(key, nth + 1)
     }
     const body = isLone ? begin() : open[nth]
-    body.extents.push({ ...extent, position: body.footerPosition, sizeBytes })
+    body.extents.push(Object.assign(extent, { position: body.footerPosition, sizeBytes }))
     for (const piece of pieces) body.pieces.push(piece)
     body.footerPosition += sizeBytes
   }

@@ -8,6 +8,7 @@ import {
   groupRow,
   offsetKey,
   offsetKeys,
+  offsetKeysOf,
   offsetRow,
   partitionOfGroup,
   partitionOfOffsetKey,
@@ -132,4 +133,14 @@ test('murmur2 is that of Kafka', () => {
   for (const [text, hash] of Object.entries(cases))
     assert.equal(murmur2(Buffer.from(text)) | 0, hash)
   assert.equal(partitionOfGroup('abc'), 479470107 % 64)
+})
+
+test('the keys of many offsets are those of each one', () => {
+  const other = TOPIC_ID.replace('00', 'ff')
+  const topicIds = [TOPIC_ID, TOPIC_ID, other, other, other, TOPIC_ID]
+  const places = topicIds.map((topicId, i) => ({ topicId, partition: 70_000 * (5 - i) }))
+  assert.deepEqual(
+    offsetKeysOf('grüppe', places),
+    places.map(({ topicId, partition }) => offsetKey('grüppe', topicId, partition)),
+  )
 })
