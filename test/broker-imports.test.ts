@@ -18,7 +18,8 @@ const HELPERS: readonly string[] = [
   'show withDefault addressText isLoopback listenHost reachableHost unknownVersion',
   'murmur2 xxh32 xxh64 TopicCandidate topicCandidates',
   'Certificates Element elementsOf fieldsOf hasSigned oidOf pemText readBytes TlsPart untimely',
-  'printable promClient webPage',
+  'printable promClient textOf webPage',
+  'Crc32c expectTlsFeature hostName loadCrc32c lowerThreadPriority onReloadSignal',
   // The command's flags, config and log. It loads them by the first two functions.
   'bucketCommands configReader RestoreFlags restoreFromOf plural BROKER_DATA ConfigFile hasData',
   'pathFrom exitAfterLog firstSignal printableJson streamLogger',

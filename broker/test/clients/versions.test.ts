@@ -18,6 +18,7 @@ const PINS: Readonly<Record<string, readonly [file: string, before: string]>> = 
   'Kafka Streams': PROGRAMS,
   'Kafka Connect': PROGRAMS,
   'MirrorMaker 2': PROGRAMS,
+  Debezium: ['broker/test/programs/debezium/pom.xml', 'postgres</artifactId>\n      <version>'],
   'franz-go': [`${HERE}/go/go.mod`, 'github.com/twmb/franz-go v'],
   Sarama: [`${HERE}/go/go.mod`, 'github.com/IBM/sarama v'],
   "Debian's Sarama": [`${HERE}/go/old-sarama.txt`, 'sarama-dev='],
@@ -36,7 +37,7 @@ const documented = Object.fromEntries(rows.map(([, name, version]) => [name, ver
 test('the table has the pinned versions', () => {
   const pinned = Object.entries(PINS).map(([name, [file, before]]) => {
     const [, after = ''] = readFileSync(file, 'utf8').split(before)
-    return [name, /^[\d.]+/.exec(after)?.[0]]
+    return [name, /^[\d.]*\d/.exec(after)?.[0]]
   })
   assert.deepEqual(documented, Object.fromEntries(pinned))
 })
