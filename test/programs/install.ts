@@ -11,7 +11,7 @@ import { existsSync, readFileSync } from 'node:fs'
 import { cp, mkdir, rm, stat, writeFile } from 'node:fs/promises'
 import { basename, join } from 'node:path'
 import { createInterface } from 'node:readline'
-import { after, before, test } from 'node:test'
+import { after, before, describe, test } from 'node:test'
 import { promisify } from 'node:util'
 import { Kafka, logLevel } from 'kafkajs'
 import { MockS3 } from '../s3/mock-s3.ts'
@@ -50,7 +50,7 @@ async function run(cwd: string, command: string, ...args: string[]): Promise<str
   return (await promisify(execFile)(command, args, { cwd, env, timeout: TIMEOUT_MS })).stdout
 }
 
-before(async () => {
+async function commitCopy(): Promise<void> {
   await cp(root, checkout, {
     recursive: true,
     filter: path => path === root || !NOT_SOURCE.test(basename(path)),
@@ -61,8 +61,7 @@ before(async () => {
   await run(checkout, 'git', ...author, 'commit', '--quiet', '--no-gpg-sign', '--message', 'copy')
   await run(checkout, 'npm', 'ci', '--prefer-offline', ...QUIET)
   await run(directory, 'npm', 'install', '--prefix', 'tools', ...QUIET, PNPM)
-})
-after(() => rm(directory, { recursive: true }))
+}
 
 async function emptyProject(name: string): Promise<string> {
   const folder = join(directory, name)
@@ -161,97 +160,116 @@ async function assertAllWorks(folder: string): Promise<void> {
 
 const options = { timeout: 2 * TIMEOUT_MS }
 
-test('in a checkout, npx waymark-broker runs what npm ci has built', options, async () => {
-  const builtAt = async (): Promise<number> => (await stat(join(checkout, 'dist/index.js'))).mtimeMs
-  const first = await builtAt()
-  await assertBrokerServes(checkout, 'npx', '--no', '--', 'waymark-broker')
-  assert.equal(await builtAt(), first)
-})
+// Side by side, because both often wait for the registry. A git URL ignores the builds of the first.
+describe('the installs', { concurrency: 2 }, () => {
+  before(commitCopy)
+  after(() => rm(directory, { recursive: true }))
 
-test('from tarballs', options, async t => {
-  await run(checkout, 'npm', 'pack')
-  await run(checkout, 'npm', 'pack', '--workspace', 'waymark-broker')
-  assert.equal(await run(checkout, 'git', 'diff', '--name-only'), '')
+  describe('from the checkout', { concurrency: 1 }, () => {
+    test('in a checkout, npx waymark-broker runs what npm ci has built', options, async () => {
+      const builtAt = async (): Promise<number> =>
+        (await stat(join(checkout, 'dist/index.js'))).mtimeMs
+      const first = await builtAt()
+      await assertBrokerServes(checkout, 'npx', '--no', '--', 'waymark-broker')
+      assert.equal(await builtAt(), first)
+    })
 
-  await t.test('the commands of the checkout still start, after these builds', async () => {
-    for (const command of ['waymark', 'waymark-broker']) {
-      assert.ok((await run(checkout, 'npx', '--no', '--', command, '--version')).includes(version))
-    }
+    test('from tarballs', options, async t => {
+      await run(checkout, 'npm', 'pack')
+      await run(checkout, 'npm', 'pack', '--workspace', 'waymark-broker')
+      assert.equal(await run(checkout, 'git', 'diff', '--name-only'), '')
+
+      await t.test('the commands of the checkout still start, after these builds', async () => {
+        for (const command of ['waymark', 'waymark-broker']) {
+          assert.ok(
+            (await run(checkout, 'npx', '--no', '--', command, '--version')).includes(version),
+          )
+        }
+      })
+
+      await t.test(
+        'waymark alone, which brings the AWS SDK, and no package that it loads twice',
+        async () => {
+          const folder = await project('alone', tarballOf('waymark'))
+          await assertAllWorks(folder)
+          assert.ok(lockedIn(folder).includes(S3_CLIENT))
+          assert.deepEqual(twiceIn(folder), [])
+        },
+      )
+
+      await t.test("beside the project's own version of the AWS SDK, which it shares", async () => {
+        const folder = await project('own-sdk', tarballOf('waymark'), `${S3_CLIENT}@${OTHER_SDK}`)
+        await assertS3Works(folder)
+        assert.deepEqual(twiceIn(folder), [])
+      })
+
+      await t.test('with an override of the AWS SDK', async () => {
+        const overrides = { [S3_CLIENT]: OTHER_SDK }
+        const folder = await emptyProject('override')
+        await writeFile(join(folder, 'package.json'), JSON.stringify({ overrides }))
+        await run(folder, 'npm', 'install', ...QUIET, tarballOf('waymark'))
+        await assertS3Works(folder)
+        const installed = await run(
+          folder,
+          'node',
+          '-p',
+          `require('${S3_CLIENT}/package.json').version`,
+        )
+        assert.deepEqual([installed.trim(), twiceIn(folder)], [OTHER_SDK, []])
+      })
+
+      await t.test('with pnpm', async () => {
+        const folder = await emptyProject('pnpm')
+        await pnpmAdd(folder, tarballOf('waymark'))
+        await assertAllWorks(folder)
+      })
+
+      await t.test('with waymark-broker, which has the same command', async () => {
+        const folder = await project('both', tarballOf('waymark'), tarballOf('waymark-broker'))
+        await assertAllWorks(folder)
+        await assertReadmeRuns(folder, 'broker/README.md', 'waymark-broker')
+        const home = join(folder, 'node_modules/waymark-broker')
+        await assertBrokerServes(folder, process.execPath, join(home, 'dist/cli.js'))
+        assert.deepEqual(brokenLinksIn(home), [])
+      })
+
+      await t.test('for the whole system', async () => {
+        const prefix = join(directory, 'system')
+        const install = ['install', '--global', '--prefix', prefix, ...QUIET]
+        await run(directory, 'npm', ...install, tarballOf('waymark'))
+        assert.ok(
+          (await run(directory, join(prefix, 'bin/waymark'), '--version')).includes(version),
+        )
+        await assertBrokerServes(directory, join(prefix, 'bin/waymark-broker'))
+      })
+    })
   })
 
-  await t.test(
-    'waymark alone, which brings the AWS SDK, and no package that it loads twice',
-    async () => {
-      const folder = await project('alone', tarballOf('waymark'))
-      await assertAllWorks(folder)
-      assert.ok(lockedIn(folder).includes(S3_CLIENT))
-      assert.deepEqual(twiceIn(folder), [])
-    },
-  )
-
-  await t.test("beside the project's own version of the AWS SDK, which it shares", async () => {
-    const folder = await project('own-sdk', tarballOf('waymark'), `${S3_CLIENT}@${OTHER_SDK}`)
-    await assertS3Works(folder)
-    assert.deepEqual(twiceIn(folder), [])
-  })
-
-  await t.test('with an override of the AWS SDK', async () => {
-    const overrides = { [S3_CLIENT]: OTHER_SDK }
-    const folder = await emptyProject('override')
-    await writeFile(join(folder, 'package.json'), JSON.stringify({ overrides }))
-    await run(folder, 'npm', 'install', ...QUIET, tarballOf('waymark'))
-    await assertS3Works(folder)
-    const installed = await run(
-      folder,
-      'node',
-      '-p',
-      `require('${S3_CLIENT}/package.json').version`,
+  describe('from its commit', { concurrency: 1 }, () => {
+    test(
+      "a checkout without its lock file gets one copy of the AWS SDK's core",
+      options,
+      async () => {
+        const folder = await emptyProject('unlocked')
+        for (const manifest of ['package.json', 'broker/package.json']) {
+          await cp(join(root, manifest), join(folder, manifest))
+        }
+        await run(folder, 'npm', 'install', '--package-lock-only', '--ignore-scripts', ...QUIET)
+        assert.equal(lockedIn(folder).filter(name => name === '@smithy/core').length, 1)
+      },
     )
-    assert.deepEqual([installed.trim(), twiceIn(folder)], [OTHER_SDK, []])
+
+    test('from a git URL with pnpm, once its advice is followed', options, async () => {
+      const [folder, url] = [await emptyProject('git-pnpm'), `git+file://${checkout}`]
+      const refusal = await pnpmAdd(folder, url).then(assert.fail, ({ stdout }) => stdout)
+      const [advice] = /^onlyBuiltDependencies:\n.*/m.exec(refusal) ?? assert.fail(refusal)
+      await writeFile(join(folder, 'pnpm-workspace.yaml'), advice)
+      await pnpmAdd(folder, url)
+      await assertAllWorks(folder)
+    })
+
+    test('from a git URL', options, async () => {
+      await assertAllWorks(await project('git', `git+file://${checkout}`))
+    })
   })
-
-  await t.test('with pnpm', async () => {
-    const folder = await emptyProject('pnpm')
-    await pnpmAdd(folder, tarballOf('waymark'))
-    await assertAllWorks(folder)
-  })
-
-  await t.test('with waymark-broker, which has the same command', async () => {
-    const folder = await project('both', tarballOf('waymark'), tarballOf('waymark-broker'))
-    await assertAllWorks(folder)
-    await assertReadmeRuns(folder, 'broker/README.md', 'waymark-broker')
-    const home = join(folder, 'node_modules/waymark-broker')
-    await assertBrokerServes(folder, process.execPath, join(home, 'dist/cli.js'))
-    assert.deepEqual(brokenLinksIn(home), [])
-  })
-
-  await t.test('for the whole system', async () => {
-    const prefix = join(directory, 'system')
-    const install = ['install', '--global', '--prefix', prefix, ...QUIET]
-    await run(directory, 'npm', ...install, tarballOf('waymark'))
-    assert.ok((await run(directory, join(prefix, 'bin/waymark'), '--version')).includes(version))
-    await assertBrokerServes(directory, join(prefix, 'bin/waymark-broker'))
-  })
-})
-
-test("a checkout without its lock file gets one copy of the AWS SDK's core", options, async () => {
-  const folder = await emptyProject('unlocked')
-  for (const manifest of ['package.json', 'broker/package.json']) {
-    await cp(join(root, manifest), join(folder, manifest))
-  }
-  await run(folder, 'npm', 'install', '--package-lock-only', '--ignore-scripts', ...QUIET)
-  assert.equal(lockedIn(folder).filter(name => name === '@smithy/core').length, 1)
-})
-
-test('from a git URL with pnpm, once its advice is followed', options, async () => {
-  const [folder, url] = [await emptyProject('git-pnpm'), `git+file://${checkout}`]
-  const refusal = await pnpmAdd(folder, url).then(assert.fail, ({ stdout }) => stdout)
-  const [advice] = /^onlyBuiltDependencies:\n.*/m.exec(refusal) ?? assert.fail(refusal)
-  await writeFile(join(folder, 'pnpm-workspace.yaml'), advice)
-  await pnpmAdd(folder, url)
-  await assertAllWorks(folder)
-})
-
-test('from a git URL', options, async () => {
-  await assertAllWorks(await project('git', `git+file://${checkout}`))
 })
