@@ -139,7 +139,7 @@ test('restore takes an old bucket', async t => {
 test('the commands load the migration only for format 1', async t => {
   for (const version of ['0.1.0', '0.2.0']) {
     const { run } = await shellIn(t, (await unpack(t, version, 'bucket')).directory)
-    const { code, err } = await run(`NODE_DEBUG=esm waymark clusters ${BUCKET}`)
+    const { code, err } = await run(`NODE_DEBUG=module waymark clusters ${BUCKET}`)
     assert.deepEqual([code, err.includes('/main/format-1/')], [0, version === '0.1.0'])
   }
 })

@@ -5,6 +5,7 @@
  */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
+import { RECORD_PUTS } from '../../../test/support/test-bucket.ts'
 import type { Broker } from '../../src/index.ts'
 import { ERROR } from '../../src/protocol/errors.ts'
 import { addOffsets } from '../../src/transactions/changes.ts'
@@ -16,14 +17,15 @@ import { Scene } from '../restore/scene.ts'
 import { endsOf, NEW, offsetOf, WireProducer } from './calls.ts'
 
 const SMALL = { shards: 1, memtableBytesMax: 65_536 }
+const MIB = 2 ** 20
 const PARTITIONS = 4000
 const ALL = Array.from({ length: PARTITIONS }, (_, partition) => partition)
 const GROUP = 'g'.repeat(1000)
 
-async function start(t: TestContext, configs = {}, sizes = SMALL): Promise<[Broker, Scene]> {
+async function start(t: TestContext, configs = {}): Promise<[Broker, Scene]> {
   const scene = await Scene.of(t)
   const topics = { topic: { partitions: PARTITIONS, configs } }
-  return [await scene.start({ metastore: scene.metastore(sizes), topics }), scene]
+  return [await scene.start({ metastore: scene.metastore(SMALL), topics }), scene]
 }
 
 /** Sends the batches in one request. @returns their error codes, each once */
@@ -145,10 +147,18 @@ test('a restore finishes such a commit', TIMEOUT, async t => {
 })
 
 test('a restore adopts an object whose rows are too many for one write', TIMEOUT, async t => {
-  const [broker, scene] = await start(t, {}, { ...SMALL, memtableBytesMax: 2 ** 26 })
+  const scene = await Scene.of(t)
+  // The batches come in steps. No round parts them: only the last one fills their object.
+  const broker = await scene.start({
+    metastore: scene.metastore({ ...SMALL, memtableBytesMax: 2 ** 26 }),
+    topics: { topic: { partitions: 1, configs: { 'max.message.bytes': 4 * MIB } } },
+    ...{ uploadIntervalMs: 60_000, objectBytesMax: 6 * MIB },
+  })
   await broker.produce('topic', [{ value: 'first', partition: 0 }])
   const batches = ofManyProducers()
+  batches[41_999][1] = { ...batches[41_999][1], values: ['x'.repeat(3.5 * MIB)] }
   assert.deepEqual(await sendAll(broker, batches), [ERROR.NONE])
+  assert.equal(scene.bucket.count(RECORD_PUTS), 2)
   const [restored, { adopted }] = await scene.restore(broker, SMALL)
   assert.ok(adopted.records >= batches.length)
   // The producers are known: their batches are not appended again.
