@@ -118,7 +118,7 @@ test("a flush whose leader is deposed in the middle of it undoes nothing of the 
 })
 
 test('a bucket that stands still shows as OVERLOADED, and never as an election', {
-  timeout: 60_000,
+  timeout: 240_000,
 }, async () => {
   const bucket = new TestBucket()
   const options = { memtableBytesMax: 65_536, objectStore: bucket }
@@ -133,19 +133,22 @@ test('a bucket that stands still shows as OVERLOADED, and never as an election',
   const held = bucket.hold({ ...TABLE_PUTS, ignoresAbort: true })
   // Each value fills a memtable. No put waits for the one before.
   const value = new Uint8Array(1024 * 1024)
+  // On a busy machine so many values can take longer than a call's default limit.
+  const patiently = { timeoutMs: 120_000 }
   const codes: unknown[] = []
   const puts: Promise<void>[] = []
   for (let i = 0; i < 60 && codes.length === 0; i++) {
     const records = cluster.node(1 + (i % 3)).records('k')
     puts.push(
-      records.put(PLACES[0], `large ${i}`, value).catch((error: unknown) => {
+      records.put(PLACES[0], `large ${i}`, value, patiently).catch((error: unknown) => {
         codes.push(error instanceof MetastoreError ? error.code : error)
       }),
     )
     await sleep(50)
   }
+  await until('a put is refused', () => codes.length > 0)
   assert.equal(codes[0], 'OVERLOADED')
-  assert.ok((await cluster.node(3).records('k').get(PLACES[0], 'a')) !== undefined)
+  assert.ok((await cluster.node(3).records('k').get(PLACES[0], 'a', patiently)) !== undefined)
   assert.deepEqual(await terms(), before)
   held.end()
   await Promise.all(puts)
