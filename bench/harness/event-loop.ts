@@ -3,7 +3,7 @@ import { setImmediate as nextTurn } from 'node:timers/promises'
 import { callInFlight } from './in-flight.ts'
 import type { Round } from './measure.ts'
 
-export const LONGEST_STOP = 'longest stop of the event loop, ms'
+const LONGEST_STOP = 'longest stop of the event loop, ms'
 
 /**
  * The longest time between two turns of the event loop. Each call begins in a new turn, as one
