@@ -26,7 +26,7 @@ export class Turns {
   #endsAt: number | undefined
   /** The end of the share of the waiter that was called last; undefined: the calls are over. */
   #shareEndsAt: number | undefined
-  /** That waiter has not asked for its first step yet. */
+  /** The waiter that was called last has not asked for its first step yet. */
   #isOwed = false
 
   /** Whether a step may begin now. */

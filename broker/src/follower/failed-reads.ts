@@ -65,7 +65,7 @@ export class FailedReads {
   readonly #failures = new Map<string, Failure>()
   /** By shard: the notes that are not empty. */
   readonly #notes = new Map<number, Uint8Array>()
-  /** It runs, or its retry does, while there are failures. */
+  /** The timer or its retry runs while there are failures. */
   #timer: Timer | undefined
   #notedAt = Number.NEGATIVE_INFINITY
   #isClosed = false

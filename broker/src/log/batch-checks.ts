@@ -34,7 +34,7 @@ export interface ProduceRequest<T> {
   readonly connection: object | undefined
   /** As they are now. They all lie in one buffer, the request's frame. */
   candidates(): Candidates
-  /** It has so many batches that its turn takes several steps. */
+  /** The request has so many batches that its turn takes several steps. */
   readonly isWide?: boolean
   /** The request's turn. It must not throw. @param onBegun ends the turn of a wide request */
   append(checks: RequestChecks, onBegun?: () => void): Promise<T>

@@ -73,7 +73,7 @@ export class ForwardedReads {
       for (const one of ids) out.varint(one)
       this.#transport
         .request(member, MEMBER_REQUEST.cancel, out.view(), CANCEL_TIMEOUT_MS)
-        // Without it the member only finishes reads that nobody needs.
+        // If the cancel is lost, the member only finishes reads that nobody needs.
         .catch(() => {})
     })
   }

@@ -18,7 +18,7 @@ export class OpenObject {
   sizeBytes = 0
   /** The room (write-room.ts) that the rows of its commit need. */
   room: number = OBJECT_ROOM
-  /** It takes no further batch. */
+  /** The object takes no further batch. */
   isFull = false
   /** A producer waits for one of its batches. */
   isAwaited = false
