@@ -6,6 +6,64 @@ export const SLICE_ITEMS = 128
 /** So many items begin in one step of the main thread. */
 export const STEP_ITEMS = 256
 
+/** Synchronous work that yields after each item. A number says that it has done so many items. */
+export type Walk<T = void> = Generator<number | undefined, T, undefined>
+
+/**
+ * Runs a walk, and pauses it whenever the turn is over. Anything may change during a pause. A walk
+ * of less than STEP_ITEMS never pauses, and one that has not paused makes no promise.
+ */
+export function inTurns<T>(walk: Walk<T>): T | Promise<T> {
+  const end = walkOn(walk)
+  return end === undefined ? walkLater(walk) : end.value
+}
+
+/** As items.map(), by the rules of inTurns(). */
+export function mapInTurns<T, R>(
+  items: readonly T[],
+  work: (item: T, index: number) => R,
+): R[] | Promise<R[]> {
+  return items.length < STEP_ITEMS ? items.map(work) : inTurns(mapping(items, work))
+}
+
+/** As items.map(), for `yield*` in a walk. */
+export function* mapping<T, R>(items: Iterable<T>, work: (item: T, index: number) => R): Walk<R[]> {
+  const results: R[] = []
+  for (const item of items) {
+    results.push(work(item, results.length))
+    yield
+  }
+  return results
+}
+
+/** As then(), but goes on at once if the value is no promise. */
+export function andThen<T, R>(
+  value: T | Promise<T>,
+  next: (value: T) => R | Promise<R>,
+): R | Promise<R> {
+  return value instanceof Promise ? value.then(next) : next(value)
+}
+
+/** @returns undefined: the turn is over */
+function walkOn<T>(walk: Walk<T>): { readonly value: T } | undefined {
+  do {
+    for (let count = 0; count < STEP_ITEMS; ) {
+      const next = walk.next()
+      if (next.done) return next
+      count += next.value ?? 1
+    }
+  } while (TURNS.hasTime())
+  return undefined
+}
+
+async function walkLater<T>(walk: Walk<T>): Promise<T> {
+  for (;;) {
+    await TURNS.later()
+    const end = walkOn(walk)
+    if (end !== undefined) return end.value
+  }
+}
+
 /**
  * As Promise.all() of items.map(), but many items begin in several steps. None waits for the result
  * of another, so slow lookups overlap.

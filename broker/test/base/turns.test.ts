@@ -5,6 +5,7 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { clock, nextTurn } from 'waymark/internal'
+import { mapInTurns, STEP_ITEMS } from '../../src/base/in-slices.ts'
 import { TURN_MS, Turns } from '../../src/base/turns.ts'
 
 /** @returns the names of the steps of each turn that had some */
@@ -62,4 +63,22 @@ test('the microtasks of a waiter count for its turn', async t => {
     }
   })
   assert.deepEqual(names, ['a', 'bc', 'de'])
+})
+
+test('a long walk pauses when the turn is over, and a short one never', async t => {
+  let now = 0
+  t.mock.method(clock, 'monotonicMs', () => (now += TURN_MS))
+  const short = [...new Array(STEP_ITEMS - 1).keys()]
+  assert.deepEqual(mapInTurns(short, Number), short)
+  const long = [...new Array(20 * STEP_ITEMS).keys()]
+  let count = 0
+  const mapped = mapInTurns(long, (_, index) => {
+    count++
+    return index
+  })
+  for (let before = 0; before < long.length; await nextTurn()) {
+    assert.ok(count - before <= 2 * STEP_ITEMS, `a turn had ${count - before} items`)
+    before = count
+  }
+  assert.deepEqual(await mapped, long)
 })
