@@ -5,6 +5,10 @@ import { TURNS } from './turns.ts'
 export const SLICE_ITEMS = 128
 /** So many items begin in one step of the main thread. */
 export const STEP_ITEMS = 256
+/** The most items of inWindow() that are under way. */
+export const WINDOW_ITEMS: number = 8 * STEP_ITEMS
+/** So many items of a caller count as a further caller of a Turnstile. */
+const CALLER_ITEMS = 32
 
 /** Synchronous work that yields after each item. A number says that it has done so many items. */
 export type Walk<T = void> = Generator<number | undefined, T, undefined>
@@ -34,6 +38,44 @@ export function* mapping<T, R>(items: Iterable<T>, work: (item: T, index: number
     yield
   }
   return results
+}
+
+/** As items.filter(), for `yield*` in a walk. */
+export function filtering<T, S extends T>(items: Iterable<T>, is: (item: T) => item is S): Walk<S[]>
+export function filtering<T>(items: Iterable<T>, is: (item: T) => boolean): Walk<T[]>
+export function* filtering<T>(items: Iterable<T>, is: (item: T) => boolean): Walk<T[]> {
+  const kept: T[] = []
+  for (const item of items) {
+    if (is(item)) kept.push(item)
+    yield
+  }
+  return kept
+}
+
+/** Runs a walk without a pause. Only for work that is known to be short. */
+export function atOnce<T>(walk: Walk<T>): T {
+  for (;;) {
+    const next = walk.next()
+    if (next.done) return next.value
+  }
+}
+
+/** For a loop that also awaits other things: `await pace.after()` pauses it as inTurns() does. */
+export class Pace {
+  #count = 0
+
+  /** @returns undefined: go on now */
+  after(items = 1): Promise<void> | undefined {
+    this.#count += items
+    if (this.#count < STEP_ITEMS) return undefined
+    this.#count = 0
+    return TURNS.hasTime() ? undefined : TURNS.later()
+  }
+}
+
+/** So many items does a text count in a walk that compares it with others. */
+export function itemsIn({ length }: string): number {
+  return 1 + (length >> 7)
 }
 
 /** As then(), but goes on at once if the value is no promise. */
@@ -90,6 +132,28 @@ export async function inSteps<T, R>(
 }
 
 /**
+ * As inSteps(), but at most WINDOW_ITEMS are under way. Items that wait for the same thing go on in
+ * one turn, so their number must be bounded.
+ */
+export async function inWindow<T, R>(
+  items: readonly T[],
+  work: (item: T) => R | Promise<R>,
+): Promise<R[]> {
+  if (items.length <= STEP_ITEMS) return await Promise.all(items.map(item => work(item)))
+  const results: R[] = []
+  const steps: Promise<R[]>[] = []
+  for (let at = 0; at < items.length; at += STEP_ITEMS) {
+    if (at >= WINDOW_ITEMS) results.push(...(await (steps.shift() as Promise<R[]>)))
+    if (at > 0) await TURNS.later()
+    const step = Promise.all(items.slice(at, at + STEP_ITEMS).map(item => work(item)))
+    // The failure is thrown some turns later.
+    step.catch(() => {})
+    steps.push(step)
+  }
+  return results.concat(...(await Promise.all(steps)))
+}
+
+/**
  * The items of a slice share the metastore's round trips, and the registry's writes. Clients get a
  * turn between two slices.
  * @param isOver true: no further slice begins
@@ -118,16 +182,22 @@ export async function inSlices<T, R>(
  * them would ask before the first has done its work.
  */
 export class Turnstile {
-  /** The callers of this turn. */
+  /** The callers of the newest slice of this turn. */
   #count = 0
-  /** Lets the newest slice of them go on. */
+  /** Lets that slice go on. */
   #step: Promise<void> | undefined
 
-  /** @returns undefined: go on now. Callers of different turns may overtake each other */
-  pass(): Promise<void> | undefined {
+  /**
+   * @param items that the caller will walk through
+   * @returns undefined: go on now. Callers of different turns may overtake each other
+   */
+  pass(items = 0): Promise<void> | undefined {
     if (this.#count === 0) clock.setImmediate(this.#reset)
-    else if (this.#count % SLICE_ITEMS === 0) this.#step = TURNS.later()
-    this.#count++
+    else if (this.#count >= SLICE_ITEMS) {
+      this.#count = 0
+      this.#step = TURNS.later()
+    }
+    this.#count += 1 + Math.floor(Math.min(items, STEP_ITEMS) / CALLER_ITEMS)
     return this.#step
   }
 
@@ -136,3 +206,6 @@ export class Turnstile {
     this.#step = undefined
   }
 }
+
+/** For requests that one event wakes, such as a commit or a read of the registry. */
+export const WOKEN: Turnstile = new Turnstile()

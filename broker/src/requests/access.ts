@@ -5,15 +5,18 @@
  *  1. A handler gets only those parts of a request that its client has the rights for.
  *  2. A name is judged before it is looked up, so a refusal does not tell whether it exists.
  *  3. A request is judged by one state of the ACLs, that of its beginning.
+ *  4. The requests of a connection leave inParts() in the order in which they came.
  */
 
+import { atOnce, inTurns, mapInTurns, type Walk } from '../base/in-slices.ts'
+import { Lines } from '../base/lines.ts'
 import { spellingsOf } from '../network/identity.ts'
 import type { ApiName, RequestOf, ResponseOf } from '../protocol/apis.ts'
 import { ERROR, type ErrorCode } from '../protocol/errors.ts'
 import { CLUSTER_NAME, OPERATION, RESOURCE } from '../security/acls/codes.ts'
 import type { Rights } from '../security/acls/rights.ts'
 import type { BrokerContext, Client } from './context.ts'
-import { completeAnswer, errorAnswer, NOT_ASKED, type Request } from './request.ts'
+import { completeAnswer, NOT_ASKED, type Request, refusing } from './request.ts'
 
 export type Operation = keyof typeof OPERATION
 type Kind = 'TOPIC' | 'GROUP' | 'CLUSTER' | 'TRANSACTIONAL_ID'
@@ -33,6 +36,8 @@ export type AccessOf<N extends ApiName> = Access<RequestOf<N>, ResponseOf<N>>
 
 type ListName<T> = { [K in keyof T]-?: T[K] extends readonly unknown[] ? K : never }[keyof T]
 type ItemOf<List> = List extends readonly (infer Item)[] ? Item : never
+
+const judged = new Lines()
 
 export class Access<Q, A> {
   readonly broker: BrokerContext
@@ -105,10 +110,11 @@ export class Access<Q, A> {
   }
 
   /** As withOperations(), but changes the topics in place. */
-  maskOperations(topics: { name: string | null; topicAuthorizedOperations: number }[]): void {
+  *maskOperations(topics: { name: string | null; topicAuthorizedOperations: number }[]): Walk {
     for (const topic of topics) {
       const offered = topic.topicAuthorizedOperations
       topic.topicAuthorizedOperations = this.operations(offered, 'TOPIC', topic.name ?? '')
+      yield
     }
   }
 
@@ -128,9 +134,14 @@ export class Access<Q, A> {
   }
 
   /** The answer that refuses the whole request. @param changes make it a part of the request */
-  refusal(denial: Denial, changes?: Partial<Q>): A {
+  *refusing(denial: Denial, changes?: Partial<Q>): Walk<A> {
     const content = { ...this.#request.content, ...changes }
-    return errorAnswer({ ...this.#request, content }, denial) ?? this.emptyAnswer()
+    return (yield* refusing({ ...this.#request, content }, denial)) ?? this.emptyAnswer()
+  }
+
+  /** As refusing(), for a small answer. */
+  refusal(denial: Denial, changes?: Partial<Q>): A {
+    return atOnce(this.refusing(denial, changes))
   }
 
   emptyAnswer(): A {
@@ -139,13 +150,12 @@ export class Access<Q, A> {
 
   /** Refuses the whole request if there is a denial. Else it goes on; by default to the handler. */
   unless(denial: Denial | undefined, goOn?: () => Promise<A>): Promise<A> {
-    if (denial !== undefined) return Promise.resolve(this.refusal(denial))
+    if (denial !== undefined) return Promise.resolve(inTurns(this.refusing(denial)))
     return goOn === undefined ? this.handle() : goOn()
   }
 
   /**
-   * Judges each item of a list by itself. The handler gets the allowed ones, and is called before
-   * this returns: the requests of a connection keep their order.
+   * Judges each item of a list by itself. The handler gets the allowed ones.
    * @param asked the name of the list in the request @param answered that of its outcomes
    */
   inParts<K extends ListName<Q>>(
@@ -153,30 +163,42 @@ export class Access<Q, A> {
     answered: ListName<A>,
     check: (part: ItemOf<Q[K]>) => Denial | undefined,
   ): Promise<A> {
-    const parts = this.#request.content[asked] as ItemOf<Q[K]>[]
-    const denials = parts.map(check)
-    if (denials.every(denial => denial === undefined)) return this.handle()
-    return this.#handleAllowed(asked, answered, parts, denials)
+    const { content, connection } = this.#request
+    const parts = content[asked] as ItemOf<Q[K]>[]
+    const allowed: unknown[] = []
+    const judging = mapInTurns(parts, part => {
+      const denial = check(part)
+      if (denial === undefined) allowed.push(part)
+      return denial
+    })
+    return judged.pass(connection, judging, denials => {
+      if (allowed.length === parts.length) return this.handle()
+      const only = { [asked]: allowed } as Partial<Q>
+      const handling = allowed.length === 0 ? Promise.resolve(undefined) : this.handle(only)
+      return handling.then(answer =>
+        inTurns(this.#withRefusals(answer ?? this.emptyAnswer(), asked, answered, denials)),
+      )
+    })
   }
 
-  async #handleAllowed(
+  *#withRefusals(
+    answer: A,
     asked: keyof Q,
     answered: keyof A,
-    parts: readonly unknown[],
     denials: readonly (Denial | undefined)[],
-  ): Promise<A> {
-    const only = (some: unknown[]): Partial<Q> => ({ [asked]: some }) as Partial<Q>
-    const allowed = parts.filter((_, i) => denials[i] === undefined)
-    const handled = allowed.length === 0 ? undefined : await this.handle(only(allowed))
-    const answer = handled ?? this.emptyAnswer()
+  ): Walk<A> {
+    const parts = this.#request.content[asked] as unknown[]
     const outcomes = answer[answered] as unknown[]
+    const merged: unknown[] = []
     let taken = 0
     // The outcomes have the order of the request. There are fewer if it has repeated an item.
-    const merged = denials.flatMap((denial, i) =>
-      denial === undefined
-        ? outcomes.slice(taken, ++taken)
-        : (this.refusal(denial, only([parts[i]]))[answered] as unknown[]),
-    )
-    return { ...answer, [answered]: [...merged, ...outcomes.slice(taken)] }
+    for (const [i, denial] of denials.entries()) {
+      if (denial !== undefined) {
+        const refusal = yield* this.refusing(denial, { [asked]: [parts[i]] } as Partial<Q>)
+        for (const outcome of refusal[answered] as unknown[]) merged.push(outcome)
+      } else if (taken < outcomes.length) merged.push(outcomes[taken++])
+      yield
+    }
+    return { ...answer, [answered]: merged.concat(outcomes.slice(taken)) }
   }
 }

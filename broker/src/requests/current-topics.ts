@@ -1,22 +1,27 @@
 /** Lets an answer about topics wait for the newest state of the registry, or for the bucket. */
 import { clock } from 'waymark/internal'
 import { waitUntil } from '../base/ending.ts'
+import { mapInTurns, WOKEN } from '../base/in-slices.ts'
 import { ERROR } from '../protocol/errors.ts'
 import type { Denial } from './access.ts'
 import type { BrokerContext } from './context.ts'
 import { attempt } from './refusal-log.ts'
 
 /** Clients that look for a new leader need an answer soon, also while the registry has none. */
-const REFRESH_MS = 1000
+export const REFRESH_MS = 1000
 export const NOT_CURRENT: Denial = {
   errorCode: ERROR.REQUEST_TIMED_OUT,
   errorMessage: 'the topics cannot be read now',
 }
 
-/** @returns false: the copy of the registry may be old, so no topic may be called unknown */
+/**
+ * @param items that the caller walks through afterwards
+ * @returns false: the copy of the registry may be old, so no topic may be called unknown
+ */
 export async function refreshed(
   { topics }: BrokerContext,
   timeoutMs: number = REFRESH_MS,
+  items = 0,
 ): Promise<boolean> {
   let isCurrent = false
   const refreshing = attempt(() => topics.refresh(timeoutMs)).then(({ errorCode }) => {
@@ -24,6 +29,7 @@ export async function refreshed(
   })
   // refresh() limits only its first read. It may then wait behind a change that has no leader.
   await waitUntil(clock.monotonicMs() + timeoutMs, refreshing)
+  await WOKEN.pass(items)
   return isCurrent
 }
 
@@ -39,5 +45,7 @@ export async function whenShipped<T extends { readonly errorCode: number }>(
   const isMade = ({ errorCode }: T): boolean => errorCode === ERROR.NONE
   if (validateOnly || !outcomes.some(isMade)) return outcomes
   const shipment = await attempt(() => topics.shipped())
-  return outcomes.map(outcome => (isMade(outcome) ? { ...outcome, ...shipment } : outcome))
+  return await mapInTurns(outcomes, outcome =>
+    isMade(outcome) ? { ...outcome, ...shipment } : outcome,
+  )
 }

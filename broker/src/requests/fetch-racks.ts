@@ -1,4 +1,5 @@
 /** The steps of a Fetch that names its consumer's rack. follower/follower.ts has the invariants. */
+import { filtering, inTurns, inWindow, type Walk } from '../base/in-slices.ts'
 import { brokersOf } from '../cluster/brokers.ts'
 import { Replicas } from '../cluster/replicas.ts'
 import type { Position } from '../follower/failed-reads.ts'
@@ -14,6 +15,8 @@ import { hasPartition, refusalOf } from './partitions.ts'
 
 /** The only version with a rack that kafkajs and librdkafka 2.0 speak. */
 const FIRST_RACK_VERSION = 11
+
+type Outcome = ResponseOf<'Fetch'>['responses'][number]['partitions'][number]
 
 /** The connections whose last refusal was NOT_LEADER_OR_FOLLOWER. */
 const refusedOnce = new WeakSet<object>()
@@ -31,24 +34,22 @@ export async function chooseBrokers(
   const near = brokersOf(broker, client.listener).filter(other => other.rack === rack)
   if (near.length === 0) return
   const replicas = new Replicas(broker)
-  const choices: Promise<void>[] = []
-  for (const reading of readings) {
+  await inWindow(readings, reading => {
     const { topic } = reading
     const { partition } = reading.wanted
-    if (!hasPartition(topic, partition) || topic.configs.isLogAcknowledged) continue
+    if (!hasPartition(topic, partition) || topic.configs.isLogAcknowledged) return undefined
     const shard = store.shardOf({ topicId: topic.topicId, partition })
     const leader = store.leaderOf(shard)?.nodeId
-    if (leader === undefined) continue
     if (leader === nodeId && !isOwnRack) {
       const listed = replicas.of(topic, partition, shard)
       const voters = listed.filter(id => near.some(other => other.nodeId === id))
       if (voters.length > 0)
-        choices.push(chooseVoter(follower, reading, positionOf(reading, shard), voters))
-    } else if (leader !== nodeId && isOwnRack) {
+        return chooseVoter(follower, reading, positionOf(reading, shard), voters)
+    } else if (leader !== undefined && leader !== nodeId && isOwnRack) {
       if (replicas.of(topic, partition, shard).includes(nodeId)) follow(follower, reading, shard)
     }
-  }
-  await Promise.all(choices)
+    return undefined
+  })
 }
 
 async function chooseVoter(
@@ -87,14 +88,29 @@ export async function leaveDoubtsToLeaders(
   follower: Follower,
   readings: readonly Reading[],
 ): Promise<void> {
-  const beyond = readings.filter(isBeyondEnd)
-  const logs = new Map<FollowedShard, FollowerLog[]>()
-  for (const { followed, log } of beyond) {
-    if (logs.get(followed)?.push(log) === undefined) logs.set(followed, [log])
+  const logs = await inTurns(logsBeyondEnd(readings))
+  await Promise.all(Array.from(logs, ([shard, own]) => shard.confirm([...own])))
+  if (await inTurns(refuseDoubts(follower, readings))) await follower.failures.heard()
+}
+
+function* logsBeyondEnd(readings: readonly Reading[]): Walk<Map<FollowedShard, Set<FollowerLog>>> {
+  const logs = new Map<FollowedShard, Set<FollowerLog>>()
+  for (const reading of readings) {
+    yield
+    if (!isBeyondEnd(reading)) continue
+    logs.set(
+      reading.followed,
+      (logs.get(reading.followed) ?? new Set<FollowerLog>()).add(reading.log),
+    )
   }
-  await Promise.all(Array.from(logs, ([shard, own]) => shard.confirm(own)))
+  return logs
+}
+
+/** @returns whether a read has failed */
+function* refuseDoubts(follower: Follower, readings: readonly Reading[]): Walk<boolean> {
   let hasFailed = false
   for (const reading of readings) {
+    yield
     const { followed, errorCode } = reading
     if (followed === undefined) continue
     if (isBeyondEnd(reading)) {
@@ -108,7 +124,7 @@ export async function leaveDoubtsToLeaders(
     } else if (errorCode !== ERROR.OFFSET_OUT_OF_RANGE) continue
     reading.errorCode = ERROR.NOT_LEADER_OR_FOLLOWER
   }
-  if (hasFailed) await follower.failures.heard()
+  return hasFailed
 }
 
 function isBeyondEnd(
@@ -125,29 +141,32 @@ function isBeyondEnd(
  * that an answer prefers, so every second refusal on a connection names another replica instead.
  * After a failed read the first one does, since a second attempt may stall again.
  */
-export function sendBack(
+export function* sendBack(
   broker: BrokerContext,
   client: Client,
   connection: object,
   { responses }: ResponseOf<'Fetch'>,
-): void {
+): Walk {
   if (client.version !== FIRST_RACK_VERSION) return
-  const refused = responses.flatMap(({ topic, partitions }) =>
-    partitions
-      .filter(({ errorCode }) => errorCode === ERROR.NOT_LEADER_OR_FOLLOWER)
-      .map(outcome => ({ topic: broker.topics.get(topic), outcome })),
-  )
+  const refused: { topic: Topic | undefined; outcome: Outcome }[] = []
+  let hasFailed = false
+  for (const { topic: name, partitions } of responses) {
+    const topic = broker.topics.get(name)
+    for (const outcome of yield* filtering(partitions, isRefused)) {
+      refused.push({ topic, outcome })
+      const place = topic && { topicId: topic.topicId, partition: outcome.partitionIndex }
+      if (place && broker.follower?.failures.has(place)) hasFailed = true
+      yield
+    }
+    yield
+  }
   if (refused.length === 0) return
-  const hasFailed = refused.some(
-    ({ topic, outcome }) =>
-      topic &&
-      broker.follower?.failures.has({ topicId: topic.topicId, partition: outcome.partitionIndex }),
-  )
   if (!refusedOnce.delete(connection) && !hasFailed) return void refusedOnce.add(connection)
   const { store, nodeId } = broker
   const replicas = new Replicas(broker)
   const others = brokersOf(broker, client.listener).filter(other => other.nodeId !== nodeId)
   for (const { topic, outcome } of refused) {
+    yield
     const partition = outcome.partitionIndex
     if (!hasPartition(topic, partition)) continue
     const shard = store.shardOf({ topicId: topic.topicId, partition })
@@ -159,4 +178,8 @@ export function sendBack(
     if (!listed.includes(target)) continue
     Object.assign(outcome, { errorCode: ERROR.NONE, preferredReadReplica: target })
   }
+}
+
+function isRefused({ errorCode }: Outcome): boolean {
+  return errorCode === ERROR.NOT_LEADER_OR_FOLLOWER
 }

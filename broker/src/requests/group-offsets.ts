@@ -277,7 +277,10 @@ export const offsetDelete: Api<'OffsetDelete'> = {
       const denied = new Set(topics.filter(({ name }) => access.topic('READ', name)))
       const answer = await access.handle({ topics: topics.filter(topic => !denied.has(topic)) })
       if (answer.errorCode !== ERROR.NONE) return answer
-      const refused = inEachPartition([...denied], { errorCode: ERROR.TOPIC_AUTHORIZATION_FAILED })
+      const outcome = { errorCode: ERROR.TOPIC_AUTHORIZATION_FAILED }
+      const refused = [...inEachPartition([...denied], outcome)].map(({ name, partitions }) => {
+        return { name, partitions: [...partitions] }
+      })
       return { ...answer, topics: [...refused, ...answer.topics] }
     }),
   refuse: (_, failure) => failure,

@@ -8,8 +8,12 @@
  *  2. A request that could take a deleted topic for a new one of its name, and so move a consumer,
  *     reads the registry first. If that fails, known topics work from the copy.
  *  3. The Produce requests of a connection reach their handler in the order in which they came.
+ *  4. Topics may change while a wide request is walked. A topic that is deleted after it was found
+ *     is rightly unknown.
  */
 
+import { andThen, filtering, inTurns, type Walk } from '../base/in-slices.ts'
+import { Lines } from '../base/lines.ts'
 import { type BrokerAddress, brokersOf } from '../cluster/brokers.ts'
 import type { ApiName, RequestOf, ResponseOf } from '../protocol/apis.ts'
 import { ERROR, type ErrorCode } from '../protocol/errors.ts'
@@ -19,7 +23,7 @@ import { NOT_CURRENT, refreshed } from './current-topics.ts'
 import { sendBack } from './fetch-racks.ts'
 import { showsEpochs } from './metadata.ts'
 import { hasPartition, TOPIC_IDS_FROM } from './partitions.ts'
-import { type Answering, errorAnswer, type Request, type Step } from './request.ts'
+import { type Answering, type Request, refusing, type Step } from './request.ts'
 
 /** The first versions whose answers can name a leader with its address. */
 const LEADERS_FROM = { Produce: 10, Fetch: 16 } as const
@@ -35,62 +39,109 @@ interface Outcome {
 }
 
 type Failed = [outcome: Outcome, topic: Topic | undefined, partition: number]
+type TopicOf = (named: { topic: string; topicId: string }) => Topic | undefined
 type StepOf<N extends ApiName> = Step<RequestOf<N>, ResponseOf<N>>
 
-/** By connection: the turn of its last Produce request, while that waits for the registry. */
-const lines = new WeakMap<object, Promise<unknown>>()
+/** Produce requests wait here for the registry. */
+const produced = new Lines()
 
-export const produceInCluster: StepOf<'Produce'> = async (request, next) => {
+export const produceInCluster: StepOf<'Produce'> = (request, next) => {
   const { broker, client, content, connection } = request
-  const isKnown = content.topicData.every(({ name, partitionData }) => {
-    const topic = visibleTopic(broker, client, name)
-    return partitionData.every(({ index }) => hasPartition(topic, index))
+  const ready = andThen(
+    inTurns(knowsProduced(request, content)),
+    isKnown => isKnown || refreshed(broker, PRODUCE_REFRESH_MS),
+  )
+  return produced.pass(connection, ready, async isCurrent => {
+    const answer = await next()
+    if (answer === undefined) return undefined
+    const failed = failedProduces(request, answer)
+    const namesLeaders = client.version >= LEADERS_FROM.Produce
+    return inTurns(explained(request, answer, failed, isCurrent, namesLeaders))
   })
-  const before = lines.get(connection)
-  let isCurrent = true
-  if (!isKnown || before !== undefined) {
-    const turn = Promise.all([isKnown || refreshed(broker, PRODUCE_REFRESH_MS), before])
-    // The mark has no result, or an endless line would keep them all. A failure is thrown below.
-    const mark = turn.then(ignore, ignore)
-    lines.set(connection, mark)
-    try {
-      isCurrent = (await turn)[0]
-    } finally {
-      if (lines.get(connection) === mark) lines.delete(connection)
-    }
+}
+
+function* knowsProduced<Q, A>(
+  { broker, client }: Request<Q, A>,
+  { topicData }: RequestOf<'Produce'>,
+): Walk<boolean> {
+  for (const { name, partitionData } of topicData) {
+    const topic = visibleTopic(broker, client, name)
+    for (const { index } of partitionData) if (!hasPartition(topic, index)) return false
+    yield 1 + partitionData.length
   }
-  const answer = await next()
-  if (answer === undefined) return undefined
+  return true
+}
+
+function* failedProduces<Q, A>(
+  { broker }: Request<Q, A>,
+  { responses }: ResponseOf<'Produce'>,
+): Walk<Failed[]> {
   const failed: Failed[] = []
-  for (const { name, partitionResponses } of answer.responses) {
+  for (const { name, partitionResponses } of responses) {
     for (const one of partitionResponses) {
-      if (one.errorCode !== ERROR.NONE) failed.push([one, broker.topics.get(name), one.index])
+      if (one.errorCode === ERROR.NONE) continue
+      failed.push([one, broker.topics.get(name), one.index])
+      yield
     }
+    yield 1 + partitionResponses.length
   }
-  if (!isCurrent) for (const [outcome] of failed) doubt(outcome, ERROR.NOT_LEADER_OR_FOLLOWER)
-  return client.version < LEADERS_FROM.Produce ? answer : withLeaders(request, answer, failed)
+  return failed
 }
 
 export const fetchInCluster: StepOf<'Fetch'> = async (request, next) => {
   const { broker, client, content } = request
-  const topicOf = ({ topic, topicId }: { topic: string; topicId: string }): Topic | undefined =>
+  const topicOf: TopicOf = ({ topic, topicId }) =>
     client.version < TOPIC_IDS_FROM
       ? visibleTopic(broker, client, topic)
       : broker.topics.byId(topicId)
-  const isKnown = content.topics.every(wanted =>
-    wanted.partitions.every(({ partition }) => hasPartition(topicOf(wanted), partition)),
-  )
-  const isCurrent = isKnown || (await refreshed(broker))
+  const isCurrent = (await inTurns(knowsFetched(content, topicOf))) || (await refreshed(broker))
   const answer = (await next()) as ResponseOf<'Fetch'>
-  const failed: Failed[] = []
-  for (const response of answer.responses) {
-    for (const one of response.partitions) {
-      if (one.errorCode !== ERROR.NONE) failed.push([one, topicOf(response), one.partitionIndex])
-    }
+  const failed = failedFetches(answer, topicOf)
+  const namesLeaders = client.version >= LEADERS_FROM.Fetch
+  const result = await inTurns(explained(request, answer, failed, isCurrent, namesLeaders))
+  if (broker.follower && content.rackId) {
+    await inTurns(sendBack(broker, client, request.connection, result))
   }
-  if (!isCurrent) for (const [outcome] of failed) doubt(outcome, ERROR.NOT_LEADER_OR_FOLLOWER)
-  if (broker.follower && content.rackId) sendBack(broker, client, request.connection, answer)
-  return client.version < LEADERS_FROM.Fetch ? answer : withLeaders(request, answer, failed)
+  return result
+}
+
+function* knowsFetched({ topics }: RequestOf<'Fetch'>, topicOf: TopicOf): Walk<boolean> {
+  for (const wanted of topics) {
+    const topic = topicOf(wanted)
+    for (const { partition } of wanted.partitions) if (!hasPartition(topic, partition)) return false
+    yield 1 + wanted.partitions.length
+  }
+  return true
+}
+
+function* failedFetches({ responses }: ResponseOf<'Fetch'>, topicOf: TopicOf): Walk<Failed[]> {
+  const failed: Failed[] = []
+  for (const response of responses) {
+    for (const one of response.partitions) {
+      if (one.errorCode === ERROR.NONE) continue
+      failed.push([one, topicOf(response), one.partitionIndex])
+      yield
+    }
+    yield 1 + response.partitions.length
+  }
+  return failed
+}
+
+/** Tells in an answer what the cluster knows of its failures. */
+function* explained<Q, A>(
+  request: Request<Q, A>,
+  answer: A,
+  finding: Walk<Failed[]>,
+  isCurrent: boolean,
+  namesLeaders: boolean,
+): Walk<A> {
+  if (isCurrent && !namesLeaders) return answer
+  const failed = yield* finding
+  for (const [outcome] of isCurrent ? [] : failed) {
+    doubt(outcome, ERROR.NOT_LEADER_OR_FOLLOWER)
+    yield
+  }
+  return namesLeaders ? yield* withLeaders(request, answer, failed) : answer
 }
 
 /** For requests whose assignments are checked against the brokers and partitions of the copy. */
@@ -108,9 +159,18 @@ export function afterRefresh<Q, A extends { topics: { partitions: Outcome[] }[] 
   return async ({ broker }, next) => {
     const isCurrent = await refreshed(broker)
     const answer = (await next()) as A
-    if (isCurrent) return answer
-    for (const { partitions } of answer.topics) for (const one of partitions) doubt(one, instead)
+    if (!isCurrent) await inTurns(doubtAll(answer.topics, instead))
     return answer
+  }
+}
+
+function* doubtAll(topics: readonly { partitions: Outcome[] }[], instead: ErrorCode): Walk {
+  for (const { partitions } of topics) {
+    for (const one of partitions) {
+      doubt(one, instead)
+      yield
+    }
+    yield
   }
 }
 
@@ -126,11 +186,13 @@ export const offsetFetchInCluster: StepOf<'OffsetFetch'> = async (request, next)
   const { broker, content, connection } = request
   const answer = await withKnownTopics(request, next)
   const outcomes = answer?.groups.length ? answer.groups : [{ ...answer, ...content }]
-  const isStray = outcomes.some(
+  const strays = filtering<{ groupId: string; errorCode?: number }>(
+    outcomes,
     ({ groupId, errorCode }) =>
       errorCode === ERROR.COORDINATOR_LOAD_IN_PROGRESS &&
       broker.groups.coordinatorOf(groupId) !== broker.nodeId,
   )
+  const isStray = (await inTurns(strays)).length > 0
   const wasRefused = refusedOnce.delete(connection)
   if (isStray && wasRefused) return void connection.close()
   if (isStray) refusedOnce.add(connection)
@@ -141,19 +203,22 @@ export const offsetFetchInCluster: StepOf<'OffsetFetch'> = async (request, next)
 const withKnownTopics: StepOf<'OffsetFetch'> = async (request, next) => {
   const isCurrent = await refreshed(request.broker)
   const answer = (await next()) as ResponseOf<'OffsetFetch'>
-  if (isCurrent || !lacksOffset(answer)) return answer
+  if (isCurrent || !(await inTurns(lacksOffset(answer)))) return answer
   if (await refreshed(request.broker, OFFSETS_REFRESH_MS)) return await next()
-  return errorAnswer(request, { ...NOT_CURRENT, errorCode: ERROR.COORDINATOR_LOAD_IN_PROGRESS })
+  const failure = { ...NOT_CURRENT, errorCode: ERROR.COORDINATOR_LOAD_IN_PROGRESS }
+  return await inTurns(refusing(request, failure))
 }
 
-function lacksOffset({ groups }: ResponseOf<'OffsetFetch'>): boolean {
-  return groups
-    .filter(({ errorCode }) => errorCode === ERROR.NONE)
-    .flatMap(({ topics }) => topics)
-    .some(({ partitions }) => partitions.some(({ committedOffset }) => committedOffset < 0))
+function* lacksOffset({ groups }: ResponseOf<'OffsetFetch'>): Walk<boolean> {
+  for (const { errorCode, topics } of groups) {
+    for (const { partitions } of errorCode === ERROR.NONE ? topics : []) {
+      if (partitions.some(({ committedOffset }) => committedOffset < 0)) return true
+      yield 1 + partitions.length
+    }
+    yield
+  }
+  return false
 }
-
-function ignore(): void {}
 
 function doubt(outcome: Outcome, instead: ErrorCode): void {
   const code = outcome.errorCode
@@ -163,11 +228,16 @@ function doubt(outcome: Outcome, instead: ErrorCode): void {
 }
 
 /** Names the new leaders in an answer, so that its client need not ask for Metadata first. */
-function withLeaders<Q, A>({ broker, client }: Request<Q, A>, answer: A, failed: Failed[]): A {
+function* withLeaders<Q, A>(
+  { broker, client }: Request<Q, A>,
+  answer: A,
+  failed: Failed[],
+): Walk<A> {
   const { store, nodeId } = broker
   const named: BrokerAddress[] = []
   let brokers: BrokerAddress[] | undefined
   for (const [outcome, topic, partition] of failed) {
+    yield
     const isMoved = outcome.errorCode === ERROR.NOT_LEADER_OR_FOLLOWER
     if (!(isMoved || outcome.errorCode === ERROR.FENCED_LEADER_EPOCH)) continue
     // Clients go by the epoch of a named leader.

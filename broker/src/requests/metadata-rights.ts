@@ -1,5 +1,6 @@
 /** The topics that a client may see in Metadata, and may have it create. */
 
+import { inTurns } from '../base/in-slices.ts'
 import type { RequestOf, ResponseOf } from '../protocol/apis.ts'
 import { ERROR } from '../protocol/errors.ts'
 import { NO_UUID } from '../protocol/schema.ts'
@@ -29,7 +30,7 @@ export async function metadataAllowed(
   const mayCreate = request.allowAutoTopicCreation && access.broker.options.autoCreateTopics
   const answer =
     wanted === null ? await describeAll(access) : await describeSome(access, wanted, mayCreate)
-  access.maskOperations(answer.topics)
+  await inTurns(access.maskOperations(answer.topics))
   const clusterAuthorizedOperations = access.clusterOperations(answer.clusterAuthorizedOperations)
   return { ...answer, clusterAuthorizedOperations }
 }

@@ -1,9 +1,12 @@
 /** The steps that a read replica takes before the handlers of some APIs. */
+import { inTurns, type Walk } from '../base/in-slices.ts'
 import type { RequestOf } from '../protocol/apis.ts'
 import { ERROR, type ErrorCode, KafkaError } from '../protocol/errors.ts'
 import { visibleTopic } from '../security/acls/authorizer.ts'
-import type { ServedSource } from './context.ts'
-import { type Answering, errorAnswer, type Request, type Step } from './request.ts'
+import type { BrokerContext, Client, ServedSource } from './context.ts'
+import { type Answering, type Request, refusing, type Step } from './request.ts'
+
+type NamedPartitions = { name: string; partitionIndexes: Iterable<number> }
 
 export async function refuseWrite<Q, A>(
   request: Request<Q, A>,
@@ -15,7 +18,7 @@ export async function refuseWrite<Q, A>(
     throw new KafkaError(ERROR.POLICY_VIOLATION, readOnlyReason)
   }
   // A request that names nothing changes nothing.
-  return refuse(request, ERROR.POLICY_VIOLATION, readOnlyReason) ?? (await next())
+  return (await refuse(request, ERROR.POLICY_VIOLATION, readOnlyReason)) ?? (await next())
 }
 
 /**
@@ -23,13 +26,11 @@ export async function refuseWrite<Q, A>(
  * seen. Another broker may know it: "no offset" or "unknown" would lose a group's position.
  */
 export function refreshIfUnknown<Q, A>(
-  topicsOf: (request: Q) => readonly { name: string; partitionIndexes: readonly number[] }[],
+  topicsOf: (request: Q) => Iterable<NamedPartitions>,
 ): Step<Q, A> {
   return async (request, next) => {
     const { broker, client, content } = request
-    const namesUnknown = topicsOf(content).some(({ name, partitionIndexes }) =>
-      partitionIndexes.some(i => i >= (visibleTopic(broker, client, name)?.partitions ?? 0)),
-    )
+    const namesUnknown = await inTurns(hasUnknown(broker, client, topicsOf(content)))
     try {
       if (namesUnknown) await broker.source?.refresh()
     } catch (error) {
@@ -39,8 +40,28 @@ export function refreshIfUnknown<Q, A>(
   }
 }
 
-function refuse<Q, A>(request: Request<Q, A>, errorCode: ErrorCode, reason: string): A | undefined {
+function* hasUnknown(
+  broker: BrokerContext,
+  client: Client,
+  topics: Iterable<NamedPartitions>,
+): Walk<boolean> {
+  for (const { name, partitionIndexes } of topics) {
+    const count = visibleTopic(broker, client, name)?.partitions ?? 0
+    for (const index of partitionIndexes) {
+      if (index >= count) return true
+      yield
+    }
+    yield
+  }
+  return false
+}
+
+async function refuse<Q, A>(
+  request: Request<Q, A>,
+  errorCode: ErrorCode,
+  reason: string,
+): Answering<A> {
   const failure = { errorCode, errorMessage: reason }
   request.broker.refusals.add(request.name, request.client, failure)
-  return errorAnswer(request, failure)
+  return await inTurns(refusing(request, failure))
 }

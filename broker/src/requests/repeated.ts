@@ -1,4 +1,5 @@
 /** A request must not name a topic, partition or config twice: Kafka refuses such items. */
+import { atOnce, itemsIn, type Walk } from '../base/in-slices.ts'
 import { ERROR, KafkaError } from '../protocol/errors.ts'
 
 /** Knows which keys a list has more than once. */
@@ -8,15 +9,27 @@ export class Repeated<T> {
   readonly #keyOf: (item: T) => string
   readonly #repeated = new Set<string>()
 
-  /** @param keyOf names an item, also in the message of a refusal */
-  constructor(items: readonly T[], keyOf: (item: T) => string) {
+  /** For a short list. @param keyOf names an item, also in the message of a refusal */
+  constructor(items: Iterable<T>, keyOf: (item: T) => string) {
     this.#keyOf = keyOf
+    atOnce(this.#add(items))
+  }
+
+  /** As the constructor, for a list of any length. */
+  static *among<T>(items: Iterable<T>, keyOf: (item: T) => string): Walk<Repeated<T>> {
+    const repeated = new Repeated<T>([], keyOf)
+    yield* repeated.#add(items)
+    return repeated
+  }
+
+  *#add(items: Iterable<T>): Walk {
     const seen = new Set<string>()
     for (const item of items) {
-      const key = keyOf(item)
+      const key = this.#keyOf(item)
       if (seen.has(key)) this.#repeated.add(key)
       else this.distinct.push(item)
       seen.add(key)
+      yield itemsIn(key)
     }
   }
 

@@ -1,7 +1,8 @@
 /** One request on its way through the steps of serve.ts, and the answer that refuses it. */
+import { atOnce, type Walk } from '../base/in-slices.ts'
 import { APIS, type ApiName, type RequestOf, type ResponseOf } from '../protocol/apis.ts'
 import { ERROR_FIELDS } from '../protocol/schema.ts'
-import { complete, type Sketch } from '../protocol/sketch.ts'
+import { complete, completing, type LazySketch, lazyMap, type Sketch } from '../protocol/sketch.ts'
 import type { BrokerContext, Client } from './context.ts'
 
 /** In a field of authorized operations: the client has not asked for them. */
@@ -20,8 +21,11 @@ export interface Answerer<Q, A> {
    * An error that it throws is logged, and closes the connection.
    */
   handle(broker: BrokerContext, request: Q, client: Client): Promise<A | undefined>
-  /** Gives one error to all that the request asks for. Missing fields get their defaults. */
-  refuse(request: Q, failure: Failure, client: Client, broker: BrokerContext): Sketch<A>
+  /**
+   * Gives one error to all that the request asks for. Missing fields get their defaults. Lists that
+   * grow with the request come from lazyMap().
+   */
+  refuse(request: Q, failure: Failure, client: Client, broker: BrokerContext): LazySketch<A>
 }
 
 export interface Request<Q = RequestOf<ApiName>, A = ResponseOf<ApiName>> {
@@ -50,23 +54,35 @@ export function completeAnswer<N extends ApiName>(
 }
 
 /** @returns undefined: the answer has no field for an error, as for Metadata of no topic */
-export function errorAnswer<Q, A>(request: Request<Q, A>, failure: Failure): A | undefined {
+export function* refusing<Q, A>(request: Request<Q, A>, failure: Failure): Walk<A | undefined> {
   const sketch = request.api.refuse(request.content, failure, request.client, request.broker)
-  return hasCode(sketch) ? complete(APIS[request.name].response.fields, sketch) : undefined
+  if (!(yield* hasCode(sketch))) return undefined
+  return yield* completing<A>(APIS[request.name].response.fields, sketch)
 }
 
-function hasCode(value: unknown): boolean {
+/** As refusing(), without a pause. */
+export function errorAnswer<Q, A>(request: Request<Q, A>, failure: Failure): A | undefined {
+  return atOnce(refusing(request, failure))
+}
+
+function* hasCode(value: unknown): Walk<boolean> {
   if (typeof value !== 'object' || value === null) return false
-  return ERROR_FIELDS.some(name => name in value) || Object.values(value).some(hasCode)
+  if (ERROR_FIELDS.some(name => name in value)) return true
+  const parts = Symbol.iterator in value ? (value as Iterable<unknown>) : Object.values(value)
+  for (const part of parts) {
+    if (yield* hasCode(part)) return true
+    yield
+  }
+  return false
 }
 
-/** The topics of an answer in which all partitions have one outcome. */
+/** The topics of a refusal in which all partitions have one outcome. */
 export function inEachPartition<T>(
   topics: readonly { name: string; partitions: readonly { partitionIndex: number }[] }[],
   outcome: T,
-): { name: string; partitions: ({ partitionIndex: number } & T)[] }[] {
-  return topics.map(({ name, partitions }) => ({
+): Iterable<{ name: string; partitions: Iterable<{ partitionIndex: number } & T> }> {
+  return lazyMap(topics, ({ name, partitions }) => ({
     name,
-    partitions: partitions.map(({ partitionIndex }) => ({ partitionIndex, ...outcome })),
+    partitions: lazyMap(partitions, ({ partitionIndex }) => ({ partitionIndex, ...outcome })),
   }))
 }

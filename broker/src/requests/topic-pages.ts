@@ -1,4 +1,5 @@
 /** DescribeTopicPartitions: topics as in Metadata, sorted by name and cut into pages. */
+import { inTurns } from '../base/in-slices.ts'
 import { brokersOf } from '../cluster/brokers.ts'
 import type { RequestOf, ResponseOf } from '../protocol/apis.ts'
 import { ERROR, type ErrorCode } from '../protocol/errors.ts'
@@ -27,7 +28,7 @@ export const describeTopicPartitions: Api<'DescribeTopicPartitions'> = {
         ? access.mayDescribe('TOPIC', name)
         : !access.topic('DESCRIBE', name)
     const page = await describe(access.broker, request, access.client, isShown)
-    access.maskOperations(page.topics)
+    await inTurns(access.maskOperations(page.topics))
     return page
   },
   refuse: ({ topics }, failure, _, broker) => ({
