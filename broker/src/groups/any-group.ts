@@ -2,11 +2,17 @@
 import { ERROR, type ErrorCode, KafkaError } from '../protocol/errors.ts'
 import { ConsumerGroup } from './consumer/consumer-group.ts'
 import type { Consumer } from './consumer/member-rows.ts'
-import type { Group } from './group.ts'
-import type { Committer } from './members.ts'
+import { Group } from './group.ts'
+import { type Committer, unknownMember } from './members.ts'
 import type { GroupRow, OffsetPlace } from './rows.ts'
 
 export type AnyGroup = Group | ConsumerGroup
+
+/** A group of the consumer protocol has no classic members. @throws KafkaError */
+export function classic(group: AnyGroup, { memberId }: { readonly memberId: string }): Group {
+  if (group instanceof Group) return group
+  throw unknownMember(memberId)
+}
 
 /** A group as requests and the status page show it. */
 export interface GroupDescription {

@@ -6,6 +6,7 @@
 import type { LeaderChange, Logger, Metastore, Partition } from 'waymark'
 import { clock, Loop, type Timer } from 'waymark/internal'
 import { Deletions } from '../base/deletions.ts'
+import { andThen, inTurns, Pace, STEP_ITEMS } from '../base/in-slices.ts'
 import { ERROR, type ErrorCode, KafkaError } from '../protocol/errors.ts'
 import type { ConsumerHeartbeat } from '../protocol/messages/consumer-groups.ts'
 import type {
@@ -20,6 +21,7 @@ import { type Grace, RULES } from '../topics/grace.ts'
 import {
   type AnyGroup,
   checkTransactionalCommit,
+  classic,
   descriptionOf,
   type GroupDescription,
 } from './any-group.ts'
@@ -46,6 +48,8 @@ import {
   unknownMember,
 } from './members.ts'
 import { type AskingMember, readOffsets } from './offset-reads.ts'
+import { OffsetWrite } from './offset-write.ts'
+import { bytesOfProtocols, Protocols } from './protocols.ts'
 import { GROUP_ROWS, GROUPS_PARTITIONS, GROUPS_TOPIC_ID, partitionOfGroup } from './rows.ts'
 
 /** Between two looks for groups whose members have not come back after a change of leader. */
@@ -194,17 +198,20 @@ export class GroupCoordinator {
 
   /** @throws also the errors of Group.join() and GroupMemory.admit() */
   async join(request: JoinGroupRequest, client: JoiningClient): Promise<JoinGroupResponse> {
+    const isWide = request.protocols.length >= STEP_ITEMS
+    const copied = isWide ? await inTurns(Protocols.of(request.protocols)) : undefined
     return await this.#use(notEmpty(request.groupId), (found, partition) => {
       if (found instanceof ConsumerGroup && found.state !== 'Empty') {
         const message = `the group uses the consumer protocol; ${TO_CHANGE}`
         throw new KafkaError(ERROR.INCONSISTENT_GROUP_PROTOCOL, message)
       }
-      this.memory.admit(bytesOf(request, client), request.memberId === '')
+      const sizeBytes = bytesOf(request, client) + bytesOfProtocols(request.protocols)
+      this.memory.admit(sizeBytes, request.memberId === '')
       const isNew = found instanceof ConsumerGroup && request.memberId === ''
       const group = isNew ? partition.toClassic(request.groupId, found) : classic(found, request)
       // Members that wait must not hold the room that the rest of their group needs to join.
       client.room?.giveRequestBack()
-      return group.join(request, client)
+      return group.join({ ...request, copied }, client)
     })
   }
 
@@ -247,7 +254,7 @@ export class GroupCoordinator {
   // ---------------------------------------------------------------- offsets
 
   /**
-   * Commits all offsets or none.
+   * Commits all offsets or none. The sender is checked in the step that begins the write.
    * @param version of the request
    * @throws also INVALID_COMMIT_OFFSET_SIZE, and the errors of the group's checkCommit()
    */
@@ -257,10 +264,12 @@ export class GroupCoordinator {
     version?: number,
   ): Promise<void> {
     const { groupId } = request
-    await this.#use(groupId, async (group, partition) => {
-      group.checkCommit(request, offsets, version)
-      await partition.commit(groupId, group, offsets, request.retentionTimeMs)
-    })
+    await andThen(inTurns(OffsetWrite.of(groupId, offsets, request.retentionTimeMs)), write =>
+      this.#use(groupId, (group, partition) => {
+        group.checkCommit(request, offsets, version)
+        return partition.commit(groupId, group, write)
+      }),
+    )
   }
 
   /**
@@ -280,7 +289,8 @@ export class GroupCoordinator {
       checkTransactionalCommit(group, member, places)
       partition.onHold(time)
       const isEmpty = group.state === 'Empty'
-      await Promise.all([write(partition.term), isEmpty && partition.commit(groupId, group, [])])
+      const none = new OffsetWrite()
+      await Promise.all([write(partition.term), isEmpty && partition.commit(groupId, group, none)])
     })
   }
 
@@ -313,8 +323,10 @@ export class GroupCoordinator {
       for await (const { groupId } of rows.groups()) ids.add(groupId)
     }
     const groups = new Map<string, GroupDescription>()
+    const pace = new Pace()
     for (const groupId of ids) {
       const group = await this.describe(groupId)
+      await pace.after(1 + (group?.row.members.length ?? 0))
       if (group !== undefined) groups.set(groupId, group)
     }
     return groups
@@ -376,12 +388,6 @@ export class GroupCoordinator {
   #forgetIdle(): void {
     for (const partition of this.#partitions.values()) partition.forgetIdle()
   }
-}
-
-/** A group of the consumer protocol has no classic members. @throws KafkaError */
-function classic(group: AnyGroup, { memberId }: { readonly memberId: string }): Group {
-  if (group instanceof Group) return group
-  throw unknownMember(memberId)
 }
 
 /** The group with the empty id can have offsets, but no members. @throws KafkaError */

@@ -29,12 +29,13 @@ import {
   type Committer,
   fenced,
   type GroupEnvironment,
-  hasProtocols,
   inconsistent,
+  type Joining,
   type JoiningClient,
   type Member,
   type MemberName,
   Members,
+  memberOf,
   noSuchGroup,
   rebalancing,
   refusedJoin,
@@ -81,9 +82,8 @@ export class Group {
     this.#protocolType = row?.protocolType ?? ''
     this.#protocol = row?.protocol ?? null
     this.#leader = row?.leader ?? null
-    for (const { metadata, ...stored } of row?.members ?? []) {
-      const protocols = [{ name: this.#protocol ?? '', metadata }]
-      this.#members.add({ ...stored, protocols, hasSynced: true })
+    for (const stored of row?.members ?? []) {
+      this.#members.add(memberOf(stored, this.#protocol))
       this.state = 'Stable'
     }
   }
@@ -132,7 +132,7 @@ export class Group {
    *   FENCED_INSTANCE_ID, GROUP_MAX_SIZE_REACHED; REBALANCE_IN_PROGRESS when the member has joined
    *   once more
    */
-  async join(request: JoinGroupRequest, client: JoiningClient): Promise<JoinGroupResponse> {
+  async join(request: Joining, client: JoiningClient): Promise<JoinGroupResponse> {
     const { memberId, groupInstanceId } = request
     this.#members.checkSession(request)
     if (memberId !== '' && !this.exists) throw unknownMember(memberId)
@@ -143,7 +143,7 @@ export class Group {
       const isCurrent =
         this.state === 'CompletingRebalance' ||
         (this.state === 'Stable' && memberId !== this.#leader)
-      if (isCurrent && hasProtocols(known, request.protocols)) {
+      if (isCurrent && known.protocols.equals(request.protocols)) {
         this.#members.startSession(known)
         return this.#joined(known)
       }

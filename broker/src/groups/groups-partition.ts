@@ -11,20 +11,20 @@ import type { Partition } from 'waymark'
 import { clock, inParallel } from 'waymark/internal'
 import { ERROR, KafkaError } from '../protocol/errors.ts'
 import type { AnyGroup } from './any-group.ts'
-import { ConsumerGroup, type GroupTimes } from './consumer/consumer-group.ts'
+import { ConsumerGroup } from './consumer/consumer-group.ts'
+import type { GroupTimes } from './consumer/environment.ts'
 import type { Consumer } from './consumer/member-rows.ts'
 import { loadPatterns } from './consumer/patterns.ts'
 import type { TopicSource } from './consumer/subscriptions.ts'
 import { Group } from './group.ts'
 import type { GroupMemory } from './group-memory.ts'
 import { type GroupEnvironment, noSuchGroup } from './members.ts'
-import { type CommittedOffset, notCoordinator, PartitionRows } from './partition-rows.ts'
+import type { CommittedOffset, OffsetWrite } from './offset-write.ts'
+import { notCoordinator, PartitionRows } from './partition-rows.ts'
 import { type GroupRow, memberCountOf, type OffsetPlace } from './rows.ts'
 
 /** Groups that are read at a time to remove their silent members. */
 const SILENT_AT_ONCE = 32
-/** The `retentionTimeMs` of a commit that leaves the retention to the broker. */
-const NO_RETENTION = -1
 
 export { type CommittedOffset, notCoordinator, type OffsetPlace }
 export type GroupSettings = Pick<
@@ -101,7 +101,7 @@ export class GroupsPartition {
       // An empty group may be deleted or change its protocol, and must leave no member's row.
       const isEmptying = group instanceof ConsumerGroup && group.state === 'Empty' && !group.isIdle
       if (!isEmptying) return await act(group)
-      await group.stored()
+      await group.settled()
     }
   }
 
@@ -281,15 +281,9 @@ export class GroupsPartition {
    * Within use(), without waiting before: commits keep their order.
    * @throws also the errors of PartitionRows.commit()
    */
-  async commit(
-    groupId: string,
-    group: AnyGroup,
-    offsets: readonly CommittedOffset[],
-    retentionMs: number = NO_RETENTION,
-  ): Promise<void> {
+  async commit(groupId: string, group: AnyGroup, offsets: OffsetWrite): Promise<void> {
     const now = timeOf(this.#settings)
-    const time = Math.max(now, this.#heldTime)
-    const times = retentionMs === NO_RETENTION ? { time } : { time, expiresAt: now + retentionMs }
+    const times = { time: Math.max(now, this.#heldTime), now }
     // Nobody else writes the row of a group that never has members.
     const isIdle = group.state === 'Empty'
     await this.rows.commit(groupId, offsets, times, isIdle ? group.row() : undefined)

@@ -2,6 +2,8 @@
  * The members of a group: their sessions, and what their protocols have in common. A member whose
  * call waits for the group has no timer: it cannot send heartbeats.
  */
+
+import { atOnce } from '../base/in-slices.ts'
 import { ERROR, type ErrorCode, KafkaError } from '../protocol/errors.ts'
 import type {
   JoinGroupRequest,
@@ -9,16 +11,18 @@ import type {
   SyncGroupRequest,
   SyncGroupResponse,
 } from '../protocol/messages/groups.ts'
+import { commonTo, copyOf, Protocols } from './protocols.ts'
 import { GROUP_ID_BYTES_MAX, type GroupRow } from './rows.ts'
 
 /** Members, and ids that were given to clients that have not joined yet. */
 export const MEMBERS_MAX = 1000
 /** A member id begins with so many characters of the client's id. */
 const CLIENT_ID_SHOWN = 200
-/** The memory of a group, a member and one of its protocols, besides their texts and bytes. */
+/** The memory of a group and of a member, besides their texts and bytes. */
 export const GROUP_BYTES = 2048
 export const MEMBER_BYTES = 1024
-const PROTOCOL_BYTES = 256
+/** The message of an error has no room for more protocols. */
+const PROTOCOLS_SHOWN = 500
 
 /** What a group needs from outside. */
 export interface GroupEnvironment {
@@ -36,6 +40,9 @@ export interface GroupEnvironment {
   /** Called when a rebalance begins. */
   readonly onRebalance?: () => void
 }
+
+/** A JoinGroup request. Its protocols are copied beforehand if they are many. */
+export type Joining = JoinGroupRequest & { readonly copied?: Protocols | undefined }
 
 /** Who sends a JoinGroup request. */
 export interface JoiningClient {
@@ -60,8 +67,7 @@ export interface Member {
   sessionTimeoutMs: number
   /** It may take so long to join again. */
   rebalanceTimeoutMs: number
-  /** Ways to share out partitions, the preferred one first, with what the leader needs for each. */
-  protocols: JoinGroupRequest['protocols']
+  protocols: Protocols
   assignment: Uint8Array
   /** Whether it has asked for its assignment in this generation. */
   hasSynced: boolean
@@ -80,6 +86,7 @@ export class Members {
   readonly #env: GroupEnvironment
   readonly #onSilent: () => void
   readonly #byId = new Map<string, Member>()
+  readonly #byInstance = new Map<string, Member>()
   /** Ids that clients were told to join with, and what stops the timers that end them. */
   readonly #promisedIds = new Map<string, () => void>()
 
@@ -97,7 +104,7 @@ export class Members {
   get sizeBytes(): number {
     let sum = GROUP_BYTES + this.#promisedIds.size * MEMBER_BYTES
     for (const member of this.#byId.values())
-      sum += bytesOf(member, member) + member.assignment.length
+      sum += bytesOf(member, member) + member.protocols.sizeBytes + member.assignment.length
     return sum
   }
 
@@ -109,7 +116,10 @@ export class Members {
 
   /** Gives each member its share. One that is not named gets an empty one. */
   assign(assignments: SyncGroupRequest['assignments']): void {
-    const byId = new Map(assignments.map(({ memberId, assignment }) => [memberId, assignment]))
+    const byId = new Map<string, Uint8Array>()
+    for (const { memberId, assignment } of assignments) {
+      if (this.#byId.has(memberId)) byId.set(memberId, assignment)
+    }
     for (const member of this.all()) {
       member.assignment = copyOf(byId.get(member.memberId) ?? Buffer.alloc(0))
     }
@@ -132,33 +142,40 @@ export class Members {
     return this.all().map(member => ({
       memberId: member.memberId,
       groupInstanceId: member.groupInstanceId,
-      metadata: metadataOf(member, protocol),
+      metadata: member.protocols.metadataOf(protocol),
     }))
   }
 
   ofInstance(groupInstanceId: string | null): Member | undefined {
-    if (groupInstanceId === null) return undefined
-    return this.all().find(member => member.groupInstanceId === groupInstanceId)
+    return groupInstanceId === null ? undefined : this.#byInstance.get(groupInstanceId)
   }
 
   /** @throws KafkaError FENCED_INSTANCE_ID, UNKNOWN_MEMBER_ID */
-  expect({ memberId, groupInstanceId }: MemberName): Member {
-    const instance = this.ofInstance(groupInstanceId)
-    if (instance !== undefined && instance.memberId !== memberId) throw fenced(instance)
-    const member = this.#byId.get(memberId)
-    const isNoInstance = groupInstanceId !== null && instance === undefined
-    if (member === undefined || isNoInstance) throw unknownMember(memberId)
-    return member
+  expect(name: MemberName): Member {
+    const found = this.#find(name)
+    if (found === ERROR.FENCED_INSTANCE_ID) throw fenced(name)
+    if (typeof found === 'number') throw unknownMember(name.memberId)
+    return found
+  }
+
+  /** As expect(), without the cost of an error. */
+  #find({ memberId, groupInstanceId }: MemberName): Member | ErrorCode {
+    const member =
+      groupInstanceId === null ? this.#byId.get(memberId) : this.#byInstance.get(groupInstanceId)
+    if (member === undefined) return ERROR.UNKNOWN_MEMBER_ID
+    return member.memberId === memberId ? member : ERROR.FENCED_INSTANCE_ID
   }
 
   add(member: Member): void {
     this.#byId.set(member.memberId, member)
+    if (member.groupInstanceId !== null) this.#byInstance.set(member.groupInstanceId, member)
     this.startSession(member)
   }
 
   /** @param error the answer to its waiting calls */
   remove(member: Member, error: KafkaError = unknownMember(member.memberId)): void {
     this.#byId.delete(member.memberId)
+    if (member.groupInstanceId !== null) this.#byInstance.delete(member.groupInstanceId)
     member.stopSession?.()
     member.joining?.reject(error)
     member.syncing?.reject(error)
@@ -170,15 +187,14 @@ export class Members {
    */
   leave(name: MemberName): ErrorCode {
     const { memberId, groupInstanceId } = name
-    const named = memberId === '' ? this.ofInstance(groupInstanceId) : undefined
-    try {
-      if (this.isPromised(memberId)) this.endPromise(memberId)
-      else this.remove(named ?? this.expect(name))
+    if (this.isPromised(memberId)) {
+      this.endPromise(memberId)
       return ERROR.NONE
-    } catch (error) {
-      if (error instanceof KafkaError) return error.code
-      throw error
     }
+    const found = (memberId === '' && this.ofInstance(groupInstanceId)) || this.#find(name)
+    if (typeof found === 'number') return found
+    this.remove(found)
+    return ERROR.NONE
   }
 
   /** The session begins anew, unless a call of the member waits. */
@@ -266,85 +282,70 @@ export class Members {
    */
   checkProtocols({ protocolType, protocols }: JoinGroupRequest, groupType?: string): void {
     const hasType = groupType === undefined ? protocolType !== '' : protocolType === groupType
-    if (hasType && commonProtocols([{ protocols }, ...this.all()]).size > 0) return
-    throw inconsistent(`${protocolType} ${protocols.map(({ name }) => name).join(', ')}`)
+    if (hasType && protocols.some(commonTo(this.#protocols()))) return
+    const names = protocols.slice(0, PROTOCOLS_SHOWN).map(({ name }) => name)
+    throw inconsistent(`${protocolType} ${names.join(', ')}`)
   }
 
   /** Each member votes for the protocol that it prefers among those that all support. */
   electProtocol(): string {
-    const common = commonProtocols(this.all())
+    const all = this.#protocols()
+    const isCommon = commonTo(all)
     const votes = new Map<string, number>()
-    for (const { protocols } of this.all()) {
-      const [{ name }] = protocols.filter(protocol => common.has(protocol.name))
+    for (const { list } of all) {
+      const { name } = list.find(isCommon) as Protocols['list'][number]
       votes.set(name, (votes.get(name) ?? 0) + 1)
     }
     const [[elected]] = [...votes].sort(([, a], [, b]) => b - a)
     return elected
   }
-}
 
-function commonProtocols(members: Pick<Member, 'protocols'>[]): Set<string> {
-  const [first, ...others] = members.map(({ protocols }) => protocols.map(({ name }) => name))
-  const common = new Set(first)
-  for (const names of others.map(list => new Set(list))) {
-    for (const name of common) if (!names.has(name)) common.delete(name)
+  #protocols(): Protocols[] {
+    return this.all().map(({ protocols }) => protocols)
   }
-  return common
 }
 
 /** What a member can change when it joins again. */
 export function settingsOf(
-  request: JoinGroupRequest,
+  request: Joining,
 ): Pick<Member, 'sessionTimeoutMs' | 'rebalanceTimeoutMs' | 'protocols'> {
-  const { sessionTimeoutMs, rebalanceTimeoutMs, protocols } = request
+  const { sessionTimeoutMs, rebalanceTimeoutMs } = request
+  const protocols = request.copied ?? atOnce(Protocols.of(request.protocols))
   // Version 0 has only one timeout.
   const ownTimeoutMs = rebalanceTimeoutMs > 0 ? rebalanceTimeoutMs : sessionTimeoutMs
-  return {
-    sessionTimeoutMs,
-    rebalanceTimeoutMs: ownTimeoutMs,
-    protocols: protocols.map(({ name, metadata }) => ({ name, metadata: copyOf(metadata) })),
-  }
+  return { sessionTimeoutMs, rebalanceTimeoutMs: ownTimeoutMs, protocols }
 }
 
-/**
- * A view would keep its whole request in memory. Leased memory does not fit either: it is used
- * again when an answer has sent it.
- */
-function copyOf(bytes: Uint8Array): Buffer {
-  return Buffer.from(new Uint8Array(bytes).buffer)
-}
-
-/** About the memory of a member without its assignment. */
+/** About the memory of a member without its protocols and its assignment. */
 export function bytesOf(
-  { protocols, groupInstanceId }: Pick<Member, 'protocols' | 'groupInstanceId'>,
+  { groupInstanceId }: Pick<Member, 'groupInstanceId'>,
   { clientId }: Pick<Member, 'clientId'>,
 ): number {
-  let sum = MEMBER_BYTES + clientId.length + (groupInstanceId?.length ?? 0)
-  for (const { name, metadata } of protocols) sum += PROTOCOL_BYTES + name.length + metadata.length
-  return sum
-}
-
-export function hasProtocols(member: Member, protocols: Member['protocols']): boolean {
-  return (
-    member.protocols.length === protocols.length &&
-    member.protocols.every(({ name, metadata }, i) => {
-      const other = protocols[i]
-      return name === other.name && Buffer.compare(metadata, other.metadata) === 0
-    })
-  )
-}
-
-function metadataOf({ protocols }: Member, protocol: string | null): Uint8Array {
-  return protocols.find(({ name }) => name === protocol)?.metadata ?? Buffer.alloc(0)
+  return MEMBER_BYTES + clientId.length + (groupInstanceId?.length ?? 0)
 }
 
 export function storedMember(member: Member, protocol: string | null): GroupRow['members'][number] {
   const { memberId, groupInstanceId, clientId, clientHost, assignment } = member
   const { sessionTimeoutMs, rebalanceTimeoutMs } = member
   return {
-    ...{ memberId, groupInstanceId, clientId, clientHost, sessionTimeoutMs, rebalanceTimeoutMs },
-    ...{ metadata: metadataOf(member, protocol), assignment },
+    memberId,
+    groupInstanceId,
+    clientId,
+    clientHost,
+    sessionTimeoutMs,
+    rebalanceTimeoutMs,
+    metadata: member.protocols.metadataOf(protocol),
+    assignment,
   }
+}
+
+/** The reverse of storedMember(). */
+export function memberOf(
+  { metadata, ...stored }: GroupRow['members'][number],
+  protocol: string | null,
+): Member {
+  const protocols = atOnce(Protocols.of([{ name: protocol ?? '', metadata }]))
+  return { ...stored, protocols, hasSynced: true }
 }
 
 /** The answer to a client that is not in the group. */

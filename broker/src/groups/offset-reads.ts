@@ -5,21 +5,28 @@
  * No state of the coordinator is needed: the reads are linearizable, and a member hears of an epoch
  * only after its row has it.
  */
+
 import type { PartitionRecords } from 'waymark'
+import { Pace } from '../base/in-slices.ts'
 import { stale } from './consumer/consumer-group.ts'
 import { ID_BYTES_MAX } from './consumer/heartbeats.ts'
 import { memberKey, memberRow } from './consumer/member-rows.ts'
 import { unknownMember } from './members.ts'
-import { type CommittedOffset, refusalOf } from './partition-rows.ts'
+import type { CommittedOffset } from './offset-write.ts'
+import { refusalOf } from './partition-rows.ts'
 import {
   groupKey,
   groupRow,
   type OffsetPlace,
-  offsetKey,
   offsetKeys,
+  offsetKeysIn,
   offsetRow,
   partitionOfOffsetKey,
+  ROW_ITEMS,
 } from './rows.ts'
+
+/** The metastore reads so many keys at a time, too. */
+const KEYS_PER_READ = 1024
 
 /** A member that names itself when it asks for offsets. */
 export interface AskingMember {
@@ -39,25 +46,49 @@ export async function readOffsets(
   member?: AskingMember,
 ): Promise<CommittedOffset[]> {
   const found: CommittedOffset[] = []
-  const add = (place: OffsetPlace, row: Uint8Array): void => {
+  const add = ({ topicId, partition }: OffsetPlace, row: Uint8Array): void => {
     const { offset, leaderEpoch, metadata } = offsetRow.decode(row)
-    found.push({ ...place, offset, leaderEpoch, metadata })
+    found.push({ topicId, partition, offset, leaderEpoch, metadata })
   }
   try {
     if (member !== undefined) await checkMember(rows, groupId, member)
     if (places === undefined) {
-      const all = rows.scan(offsetKeys(groupId))
-      for await (const { key, value } of all) add(partitionOfOffsetKey(key), value)
-    } else {
-      const keys = places.map(({ topicId, partition }) => offsetKey(groupId, topicId, partition))
-      for (const [i, row] of (await rows.getMany(keys)).entries()) {
-        if (row !== undefined) add(places[i], row)
+      const pace = new Pace()
+      for await (const { key, value } of rows.scan(offsetKeys(groupId))) {
+        await pace.after(ROW_ITEMS)
+        add(partitionOfOffsetKey(key), value)
       }
+    } else {
+      await forOffsetRows(rows, groupId, places, (place, row) => row && add(place, row))
     }
   } catch (error) {
     throw refusalOf(error)
   }
   return found
+}
+
+/**
+ * Reads the rows of offsets, and calls `take` for each place in turn.
+ * @throws the errors of the metastore
+ */
+export async function forOffsetRows<P extends OffsetPlace>(
+  rows: PartitionRecords,
+  groupId: string,
+  places: readonly P[],
+  take: (place: P, row: Uint8Array | undefined, key: Buffer) => void,
+): Promise<void> {
+  const keyOf = offsetKeysIn(groupId)
+  const pace = new Pace()
+  let at = 0
+  // Also a read of no keys shows that the shard answers.
+  do {
+    const part = places.slice(at, at + KEYS_PER_READ)
+    await pace.after(ROW_ITEMS * part.length)
+    const keys = part.map(keyOf)
+    const values = await rows.getMany(keys)
+    await pace.after(ROW_ITEMS * keys.length)
+    for (const [i, key] of keys.entries()) take(places[at++], values[i], key)
+  } while (at < places.length)
 }
 
 /** Only a group of the consumer protocol checks who asks. */

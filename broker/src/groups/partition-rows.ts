@@ -4,6 +4,7 @@
  * Every write carries the term in which this broker leads the shard. So a former coordinator, which
  * may not know yet that it is replaced, cannot change a group behind the back of the new one.
  */
+
 import {
   MetastoreError,
   type Partition,
@@ -12,8 +13,10 @@ import {
   type RecordRange,
 } from 'waymark'
 import { nextTurn } from 'waymark/internal'
+import { andThen, inTurns, type Walk } from '../base/in-slices.ts'
 import { ERROR, KafkaError } from '../protocol/errors.ts'
 import { type Consumer, memberKey, memberRow, readMembers } from './consumer/member-rows.ts'
+import type { OffsetWrite } from './offset-write.ts'
 import {
   GROUP_KEYS,
   GROUP_ROWS,
@@ -25,24 +28,18 @@ import {
   holdRow,
   memberCountOf,
   type OffsetPlace,
-  type OffsetRow,
   offsetKeys,
-  offsetKeysOf,
-  offsetRow,
+  offsetKeysIn,
 } from './rows.ts'
 
 /** The metastore takes no larger values. */
 const ROW_BYTES_MAX = 1024 * 1024
-/** No metastore takes a larger write. The size of its memtables sets the true limit. */
-const WRITE_BYTES_MAX = 32 * 1024 * 1024
-/** An offset's key and value have at least so many bytes besides the group id and the metadata. */
-const OFFSET_BYTES = 50
 /** So many of the longest keys fit into the least memtable. */
 export const DELETES_PER_WRITE = 1000
 /** Rows in memory come without a turn of the event loop, which clients need now and then. */
 const ROWS_A_TURN = 200
-
-export type CommittedOffset = OffsetPlace & Omit<OffsetRow, 'time' | 'expiresAt'>
+/** So many bytes of a row count as an item of a walk. */
+const ITEM_BYTES = 32
 
 /** A row as it was read. */
 export interface ReadRow {
@@ -110,6 +107,7 @@ export class PartitionRows {
 
   /**
    * One write for a group and the members that have changed. One that is undefined has left.
+   * Many members take several turns before it begins, so await it before the group's next one.
    * @throws KafkaError GROUP_MAX_SIZE_REACHED
    */
   async save(
@@ -117,12 +115,14 @@ export class PartitionRows {
     row: GroupRow,
     changed: ReadonlyMap<string, Consumer | undefined> = new Map(),
   ): Promise<void> {
-    const members = Array.from(changed, ([id, member]) => putMember(groupId, id, member))
-    await this.#write([putGroup(groupId, row), ...members]).catch(error => {
-      if (!isTooLarge(error)) throw error
-      const message = `the members of the group do not fit into one write: ${error.message}`
-      throw new KafkaError(ERROR.GROUP_MAX_SIZE_REACHED, message)
-    })
+    const group = putGroup(groupId, row)
+    const write = (members: RecordBatchOperation[]): Promise<void> =>
+      this.#write([group, ...members]).catch(error => {
+        if (!isTooLarge(error)) throw error
+        const message = `the members of the group do not fit into one write: ${error.message}`
+        throw new KafkaError(ERROR.GROUP_MAX_SIZE_REACHED, message)
+      })
+    await andThen(inTurns(putMembers(groupId, changed)), write)
   }
 
   /**
@@ -131,29 +131,22 @@ export class PartitionRows {
    */
   async commit(
     groupId: string,
-    offsets: readonly CommittedOffset[],
-    times: Pick<OffsetRow, 'time' | 'expiresAt'>,
+    offsets: OffsetWrite,
+    { time, now }: { readonly time: number; readonly now: number },
     row?: GroupRow,
   ): Promise<void> {
-    // Each key repeats the group id, so the write may be a hundred times as large as its request.
-    const eachBytes = OFFSET_BYTES + Buffer.byteLength(groupId)
-    const sizeBytes = offsets.reduce((sum, { metadata }) => sum + eachBytes + metadata.length, 0)
-    if (sizeBytes > WRITE_BYTES_MAX) throw tooManyOffsets(offsets.length, sizeBytes)
-    const keys = offsetKeysOf(groupId, offsets)
-    const operations = offsets.map(({ offset, leaderEpoch, metadata }, i): RecordBatchOperation => {
-      const value = offsetRow.encode({ offset, leaderEpoch, metadata, ...times })
-      return { type: 'put', key: keys[i], value }
-    })
-    if (row !== undefined) operations.push(putGroup(groupId, row))
+    const operations = offsets.operations(time, now)
+    // Its key is the least, and the metastore need not sort keys that ascend.
+    if (row !== undefined) operations.unshift(putGroup(groupId, row))
     await this.#write(operations).catch(error => {
-      throw isTooLarge(error) ? tooManyOffsets(offsets.length, sizeBytes) : error
+      throw isTooLarge(error) ? offsets.tooLarge() : error
     })
   }
 
   async deleteOffsets(groupId: string, places: readonly OffsetPlace[]): Promise<void> {
     for (let at = 0; at < places.length; at += DELETES_PER_WRITE) {
       const part = places.slice(at, at + DELETES_PER_WRITE)
-      await this.#write(offsetKeysOf(groupId, part).map(deletionOf))
+      await this.#write(part.map(offsetKeysIn(groupId)).map(deletionOf))
     }
   }
 
@@ -222,11 +215,6 @@ function isTooLarge(error: unknown): error is MetastoreError {
   return error instanceof MetastoreError && error.code === 'INVALID_REQUEST'
 }
 
-function tooManyOffsets(count: number, sizeBytes: number): KafkaError {
-  const message = `${count} offsets of ${sizeBytes} bytes do not fit into one write; commit fewer`
-  return new KafkaError(ERROR.INVALID_COMMIT_OFFSET_SIZE, message)
-}
-
 function deletionOf(key: Uint8Array | string): RecordBatchOperation {
   return { type: 'delete', key }
 }
@@ -241,8 +229,16 @@ function putGroup(groupId: string, row: GroupRow): RecordBatchOperation {
   return { type: 'put', key: groupKey(groupId), value }
 }
 
-/** @param member undefined: it has left */
-function putMember(groupId: string, memberId: string, member?: Consumer): RecordBatchOperation {
-  const key = memberKey(groupId, memberId)
-  return member ? { type: 'put', key, value: memberRow.encode(member) } : deletionOf(key)
+function* putMembers(
+  groupId: string,
+  members: ReadonlyMap<string, Consumer | undefined>,
+): Walk<RecordBatchOperation[]> {
+  const operations: RecordBatchOperation[] = []
+  for (const [memberId, member] of members) {
+    const key = memberKey(groupId, memberId)
+    const value = member && (yield* memberRow.encoding(member))
+    operations.push(value ? { type: 'put', key, value } : deletionOf(key))
+    yield 1 + (value?.length ?? 0) / ITEM_BYTES
+  }
+  return operations
 }

@@ -31,6 +31,9 @@ export const GROUP_ROWS = 'groups'
 /** An offset's key has the group id, and a key has at most 4096 bytes. */
 export const GROUP_ID_BYTES_MAX = 1024
 
+/** A row that was read counts as so many items of a Pace: many reads may be answered at once. */
+export const ROW_ITEMS = 8
+
 const GROUP_KEY = 'group/'
 const OFFSET_KEY = 'offset/'
 const HOLD_KEY = 'hold/'
@@ -132,19 +135,19 @@ export function offsetKey(groupId: string, topicId: string, partition: number): 
   return Buffer.concat([keyStart(OFFSET_KEY, groupId), end])
 }
 
-/** As offsetKey(), for many offsets: neighbours of one topic share most of the work. */
-export function offsetKeysOf(groupId: string, places: readonly OffsetPlace[]): Buffer[] {
-  let last: Buffer | undefined
-  return places.map(({ topicId, partition }, i) => {
-    if (last === undefined || topicId !== places[i - 1].topicId) {
-      last = offsetKey(groupId, topicId, partition)
-      return last
+/** Makes keys as offsetKey() does, for many offsets: neighbours of one topic share most work. */
+export function offsetKeysIn(groupId: string): (place: OffsetPlace) => Buffer {
+  let last: { topicId: string; key: Buffer } | undefined
+  return ({ topicId, partition }) => {
+    if (last?.topicId !== topicId) {
+      last = { topicId, key: offsetKey(groupId, topicId, partition) }
+      return last.key
     }
-    const key = Buffer.allocUnsafe(last.length)
-    key.set(last)
+    const key = Buffer.allocUnsafe(last.key.length)
+    key.set(last.key)
     key.writeUInt32BE(partition, key.length - PARTITION_BYTES)
     return key
-  })
+  }
 }
 
 /** The keys of all offsets of a group. */

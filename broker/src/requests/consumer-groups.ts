@@ -1,16 +1,20 @@
 /** The requests of the consumer group protocol (KIP-848). */
+
 import { randomUUID } from 'node:crypto'
 import { MetastoreError } from 'waymark'
+import { inSlices, inTurns, mapInTurns, Pace, type Walk } from '../base/in-slices.ts'
+import { setOf } from '../base/sets.ts'
 import type { GroupDescription } from '../groups/any-group.ts'
 import type { HeartbeatAnswer } from '../groups/consumer/consumer-group.ts'
 import { checkHeartbeat, EPOCH } from '../groups/consumer/heartbeats.ts'
-import type { Share } from '../groups/consumer/member-rows.ts'
+import type { Consumer, Share } from '../groups/consumer/member-rows.ts'
 import { loadPatterns, matcherOf } from '../groups/consumer/patterns.ts'
 import { notEmpty } from '../groups/coordinator.ts'
 import { noSuchGroup } from '../groups/members.ts'
 import type { ResponseOf } from '../protocol/apis.ts'
 import { ERROR, KafkaError } from '../protocol/errors.ts'
-import type { Denial } from './access.ts'
+import { lazyMap } from '../protocol/sketch.ts'
+import type { AccessOf, Denial } from './access.ts'
 import { type Api, NO_STEPS } from './api.ts'
 import type { BrokerContext, Client } from './context.ts'
 import { refreshed } from './current-topics.ts'
@@ -26,10 +30,12 @@ const HIDDEN_TOPICS: Denial = {
 
 export const consumerGroupHeartbeat: Api<'ConsumerGroupHeartbeat'> = {
   // The coordinator itself leaves out the hidden topics that a pattern matches.
-  rights: (access, request) => {
+  rights: async (access, request) => {
     let denial = access.group('READ', request.groupId)
-    for (const name of request.subscribedTopicNames ?? []) denial ??= access.topic('DESCRIBE', name)
-    return access.unless(denial)
+    await mapInTurns(request.subscribedTopicNames ?? [], name => {
+      denial ??= access.topic('DESCRIBE', name)
+    })
+    return await access.unless(denial)
   },
   refuse: (_, failure) => failure,
   subjects: { group: request => [request.groupId] },
@@ -74,28 +80,39 @@ type DescribedGroup = ResponseOf<'ConsumerGroupDescribe'>['groups'][number]
 export const consumerGroupDescribe: Api<'ConsumerGroupDescribe'> = {
   rights: async access => {
     const answer = await access.inParts('groupIds', 'groups', id => access.group('DESCRIBE', id))
-    const groups = answer.groups.flatMap(group => {
-      const isShown = group.members
-        .flatMap(({ assignment, targetAssignment }) => [assignment, targetAssignment])
-        .flatMap(({ topicPartitions }) => topicPartitions)
-        .every(({ topicName }) => access.mayDescribe('TOPIC', topicName))
-      if (isShown) return [access.withOperations(group)]
-      return access.refusal(HIDDEN_TOPICS, { groupIds: [group.groupId] }).groups
-    })
+    const groups: DescribedGroup[] = []
+    const pace = new Pace()
+    for (const group of answer.groups) {
+      await pace.after()
+      if (await inTurns(isShown(access, group))) groups.push(access.withOperations(group))
+      else groups.push(...access.refusal(HIDDEN_TOPICS, { groupIds: [group.groupId] }).groups)
+    }
     return { ...answer, groups }
   },
   refuse: ({ groupIds }, failure) => ({
-    groups: groupIds.map(groupId => ({ groupId, ...failure })),
+    groups: lazyMap(groupIds, groupId => ({ groupId, ...failure })),
   }),
   subjects: { group: request => request.groupIds },
   steps: NO_STEPS,
   async handle(broker, request, client) {
     // A large group that is named many times would make an answer without a limit.
-    const groups = [...new Set(request.groupIds)].map(groupId =>
+    const groups = await inSlices(await inTurns(setOf(request.groupIds)), groupId =>
       describe(broker, client, groupId, request.includeAuthorizedOperations),
     )
-    return { throttleTimeMs: 0, groups: await Promise.all(groups) }
+    return { throttleTimeMs: 0, groups }
   },
+}
+
+function* isShown(access: AccessOf<'ConsumerGroupDescribe'>, group: DescribedGroup): Walk<boolean> {
+  for (const { assignment, targetAssignment } of group.members) {
+    for (const { topicName } of assignment.topicPartitions.concat(
+      targetAssignment.topicPartitions,
+    )) {
+      if (!access.mayDescribe('TOPIC', topicName)) return false
+      yield
+    }
+  }
+  return true
 }
 
 async function describe(
@@ -114,19 +131,41 @@ async function describe(
   const outcome = await broker.refusals.attempt('ConsumerGroupDescribe', client, groupId, find)
   const isAsked = wantsOperations && group !== undefined
   return {
-    ...{ ...outcome, groupId, authorizedOperations: groupOperations(isAsked) },
-    ...{ groupState: group?.state ?? '', assignorName: group?.row.protocol ?? '' },
+    errorCode: outcome.errorCode,
+    errorMessage: outcome.errorMessage,
+    groupId,
+    groupState: group?.state ?? '',
     groupEpoch: group?.row.generation ?? 0,
     assignmentEpoch: group?.row.consumer?.assignmentEpoch ?? 0,
-    members: (group?.consumers ?? []).map(({ memberId, instanceId, rackId, ...member }) => ({
-      ...{ memberId, instanceId, rackId, memberEpoch: member.epoch, memberType: MEMBER_TYPE },
+    assignorName: group?.row.protocol ?? '',
+    members: await inTurns(described(broker, group?.consumers ?? [])),
+    authorizedOperations: groupOperations(isAsked),
+  }
+}
+
+function* described(
+  broker: BrokerContext,
+  consumers: readonly Consumer[],
+): Walk<DescribedGroup['members']> {
+  const members: DescribedGroup['members'] = []
+  for (const member of consumers) {
+    members.push({
+      memberId: member.memberId,
+      instanceId: member.instanceId,
+      rackId: member.rackId,
+      memberEpoch: member.epoch,
+      memberType: MEMBER_TYPE,
+      clientId: member.clientId,
       // Kafka shows an address as Java prints it.
-      ...{ clientId: member.clientId, clientHost: `/${member.host}` },
-      ...{ subscribedTopicNames: member.topicNames, subscribedTopicRegex: member.pattern },
+      clientHost: `/${member.host}`,
+      subscribedTopicNames: member.topicNames,
+      subscribedTopicRegex: member.pattern,
       assignment: { topicPartitions: withNames(broker, heldBy(member)) },
       targetAssignment: { topicPartitions: withNames(broker, member.target) },
-    })),
+    })
+    yield 1 + member.target.length + member.assigned.length
   }
+  return members
 }
 
 /** As in Kafka, a member is shown with a partition until it has given it up. */

@@ -5,10 +5,13 @@
  * more, and its send_offsets_to_transaction() hangs beyond its timeout. So a broker that knows no
  * coordinator names itself: the client's next request gets NOT_COORDINATOR, and it asks again.
  */
+
 import { clock, sleep } from 'waymark/internal'
+import { Pace } from '../base/in-slices.ts'
 import { type BrokerAddress, brokersOf } from '../cluster/brokers.ts'
 import { ERROR, KafkaError } from '../protocol/errors.ts'
 import { KEY_TYPE } from '../protocol/messages/groups.ts'
+import { lazyMap } from '../protocol/sketch.ts'
 import type { Denial } from './access.ts'
 import { type Api, NO_STEPS } from './api.ts'
 import type { BrokerContext, Client } from './context.ts'
@@ -33,7 +36,7 @@ export const findCoordinator: Api<'FindCoordinator'> = {
   refuse: ({ coordinatorKeys }, failure) => ({
     ...NO_BROKER,
     ...failure,
-    coordinators: coordinatorKeys.map(key => ({ key, ...NO_BROKER, ...failure })),
+    coordinators: lazyMap(coordinatorKeys, key => ({ key, ...NO_BROKER, ...failure })),
   }),
   subjects: {
     group: ({ key, keyType, coordinatorKeys }) =>
@@ -44,7 +47,9 @@ export const findCoordinator: Api<'FindCoordinator'> = {
     const keys = client.version < KEYS_FROM ? [request.key] : request.coordinatorKeys
     const deadline = clock.monotonicMs() + ELECTION_MS
     const coordinators = []
+    const pace = new Pace()
     for (const key of keys) {
+      await pace.after()
       let node = NO_BROKER
       const outcome = await broker.refusals.attempt('FindCoordinator', client, key, async () => {
         node = await coordinatorOf(broker, client, { key, keyType: request.keyType }, deadline)

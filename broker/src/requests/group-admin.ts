@@ -1,6 +1,10 @@
 /** The requests by which tools describe, list and delete groups. */
+
+import { filtering, inSlices, inTurns, mapInTurns, mapping, type Walk } from '../base/in-slices.ts'
+import { setOf } from '../base/sets.ts'
 import type { GroupDescription } from '../groups/any-group.ts'
-import type { ResponseOf } from '../protocol/apis.ts'
+import type { RequestOf, ResponseOf } from '../protocol/apis.ts'
+import { lazyMap } from '../protocol/sketch.ts'
 import { type Api, NO_STEPS } from './api.ts'
 import { NOT_ASKED } from './request.ts'
 
@@ -18,9 +22,12 @@ export function groupOperations(isAsked: boolean): number {
 export const describeGroups: Api<'DescribeGroups'> = {
   rights: async access => {
     const answer = await access.inParts('groups', 'groups', id => access.group('DESCRIBE', id))
-    return { ...answer, groups: answer.groups.map(group => access.withOperations(group)) }
+    const groups = await mapInTurns(answer.groups, group => access.withOperations(group))
+    return { ...answer, groups }
   },
-  refuse: ({ groups }, failure) => ({ groups: groups.map(groupId => ({ groupId, ...failure })) }),
+  refuse: ({ groups }, failure) => ({
+    groups: lazyMap(groups, groupId => ({ groupId, ...failure })),
+  }),
   subjects: { group: request => request.groups },
   steps: NO_STEPS,
   async handle({ groups, refusals }, request, client) {
@@ -32,21 +39,34 @@ export const describeGroups: Api<'DescribeGroups'> = {
         if (found?.consumers === undefined) group = found
       })
       const isStable = group?.state === 'Stable'
+      const members = await mapInTurns(group?.row.members ?? [], member => ({
+        memberId: member.memberId,
+        groupInstanceId: member.groupInstanceId,
+        clientId: member.clientId,
+        // Kafka shows an address as Java prints it.
+        clientHost: `/${member.clientHost}`,
+        // While the group changes, it has no protocol that the metadata could belong to.
+        memberMetadata: isStable ? member.metadata : NO_BYTES,
+        memberAssignment: member.assignment,
+      }))
       return {
-        ...{ errorCode, groupId, groupState: group?.state ?? 'Dead', authorizedOperations },
-        ...{ protocolType: group?.row.protocolType ?? '' },
+        errorCode,
+        groupId,
+        groupState: group?.state ?? 'Dead',
+        protocolType: group?.row.protocolType ?? '',
         protocolData: (isStable && group?.row.protocol) || '',
-        members: (group?.row.members ?? []).map(member => ({
-          ...member,
-          // Kafka shows an address as Java prints it.
-          clientHost: `/${member.clientHost}`,
-          // While the group changes, it has no protocol that the metadata could belong to.
-          memberMetadata: isStable ? member.metadata : NO_BYTES,
-          memberAssignment: member.assignment,
-        })),
+        members,
+        authorizedOperations,
       }
     }
-    return { throttleTimeMs: 0, groups: await Promise.all(request.groups.map(describe)) }
+    // A group that is named many times is described once.
+    const described = new Map<string, Promise<DescribedGroup>>()
+    const answers = await inSlices(request.groups, groupId => {
+      const answer = described.get(groupId) ?? describe(groupId)
+      described.set(groupId, answer)
+      return answer
+    })
+    return { throttleTimeMs: 0, groups: answers }
   },
 }
 
@@ -54,47 +74,55 @@ export const listGroups: Api<'ListGroups'> = {
   rights: async access => {
     const answer = await access.handle()
     if (access.mayOnCluster('DESCRIBE')) return answer
-    const groups = answer.groups.filter(({ groupId }) => access.mayDescribe('GROUP', groupId))
+    const groups = await inTurns(
+      filtering(answer.groups, ({ groupId }) => access.mayDescribe('GROUP', groupId)),
+    )
     return { ...answer, groups }
   },
   refuse: (_, failure) => failure,
   subjects: {},
   steps: NO_STEPS,
   async handle({ groups, refusals }, request, client) {
-    const states = new Set(request.statesFilter.map(state => state.toLowerCase()))
-    const types = new Set(request.typesFilter.map(type => type.toLowerCase()))
     let all = new Map<string, GroupDescription>()
     const { errorCode } = await refusals.attempt('ListGroups', client, '', async () => {
       all = await groups.list()
     })
-    const listed = Array.from(all, ([groupId, { state, row }]) => ({
-      ...{ groupId, protocolType: row.protocolType, groupState: state },
-      groupType: row.consumer === undefined ? 'classic' : 'consumer',
-    }))
-    return {
-      throttleTimeMs: 0,
-      errorCode,
-      groups: listed
-        .filter(({ groupType }) => types.size === 0 || types.has(groupType))
-        .filter(({ groupState }) => states.size === 0 || states.has(groupState.toLowerCase())),
-    }
+    return { throttleTimeMs: 0, errorCode, groups: await inTurns(listed(all, request)) }
   },
+}
+
+function* listed(
+  all: ReadonlyMap<string, GroupDescription>,
+  { statesFilter, typesFilter }: RequestOf<'ListGroups'>,
+): Walk<ResponseOf<'ListGroups'>['groups']> {
+  const states = yield* setOf(statesFilter, state => state.toLowerCase())
+  const types = yield* setOf(typesFilter, type => type.toLowerCase())
+  const groups = yield* mapping(all, ([groupId, { state, row }]) => {
+    const groupType = row.consumer === undefined ? 'classic' : 'consumer'
+    return { groupId, protocolType: row.protocolType, groupState: state, groupType }
+  })
+  return yield* filtering(
+    groups,
+    ({ groupType, groupState }) =>
+      (types.size === 0 || types.has(groupType)) &&
+      (states.size === 0 || states.has(groupState.toLowerCase())),
+  )
 }
 
 export const deleteGroups: Api<'DeleteGroups'> = {
   rights: access => access.inParts('groupsNames', 'results', id => access.group('DELETE', id)),
   refuse: ({ groupsNames }, failure) => ({
-    results: groupsNames.map(groupId => ({ groupId, ...failure })),
+    results: lazyMap(groupsNames, groupId => ({ groupId, ...failure })),
   }),
   subjects: { group: request => request.groupsNames },
   steps: NO_STEPS,
   async handle({ groups, refusals }, request, client) {
-    const results = [...new Set(request.groupsNames)].map(async groupId => {
+    const results = await inSlices(await inTurns(setOf(request.groupsNames)), async groupId => {
       const { errorCode } = await refusals.attempt('DeleteGroups', client, groupId, () =>
         groups.delete(groupId),
       )
       return { groupId, errorCode }
     })
-    return { throttleTimeMs: 0, results: await Promise.all(results) }
+    return { throttleTimeMs: 0, results }
   },
 }

@@ -1,4 +1,5 @@
 /** The requests of the members of a consumer group, in the classic protocol. */
+import { mapInTurns } from '../base/in-slices.ts'
 import { inconsistent, refusedJoin } from '../groups/members.ts'
 import type { ResponseOf } from '../protocol/apis.ts'
 import type { ErrorCode } from '../protocol/errors.ts'
@@ -67,7 +68,10 @@ export const leaveGroup: Api<'LeaveGroup'> = {
     return {
       throttleTimeMs: 0,
       errorCode: version < 3 ? errorCode || codes[0] : errorCode,
-      members: codes.map((code, i) => ({ ...members[i], errorCode: code })),
+      members: await mapInTurns(codes, (code, i) => {
+        const { memberId, groupInstanceId } = members[i]
+        return { memberId, groupInstanceId, errorCode: code }
+      }),
     }
   },
 }

@@ -1,4 +1,5 @@
 /** The object of each API. docs/inside/architecture.md says how to add one. */
+
 import type { ApiName } from '../protocol/apis.ts'
 import * as acls from './acls.ts'
 import type { Api } from './api.ts'
@@ -15,6 +16,7 @@ import * as groupOffsets from './group-offsets.ts'
 import * as groups from './groups.ts'
 import { describeLogDirs } from './log-dirs.ts'
 import * as metadata from './metadata.ts'
+import { offsetFetch } from './offset-fetch.ts'
 import * as offsets from './offsets.ts'
 import { produce } from './produce.ts'
 import { initProducerId } from './producer-ids.ts'
@@ -33,7 +35,7 @@ export const API_TABLE: { readonly [N in ApiName]: Api<N> } = {
   Metadata: metadata.metadata,
   DescribeCluster: metadata.describeCluster,
   OffsetCommit: groupOffsets.offsetCommit,
-  OffsetFetch: groupOffsets.offsetFetch,
+  OffsetFetch: offsetFetch,
   OffsetDelete: groupOffsets.offsetDelete,
   FindCoordinator: findCoordinator,
   JoinGroup: groups.joinGroup,

@@ -1,13 +1,19 @@
 /** The requests by which producers make transactions, and those that describe them. */
-import { inSlices } from '../base/in-slices.ts'
+
+import type { TopicPartition } from 'waymark'
+import { filtering, inSlices, inTurns, mapInTurns, mapping, type Walk } from '../base/in-slices.ts'
+import { setOf } from '../base/sets.ts'
+import { ByPartition } from '../groups/by-partition.ts'
 import type { ApiName, RequestOf, ResponseOf } from '../protocol/apis.ts'
 import { ERROR, type ErrorCode, KafkaError } from '../protocol/errors.ts'
+import { lazyMap } from '../protocol/sketch.ts'
+import type { Topic, TopicRegistry } from '../topics/registry.ts'
 import { LateRequest } from '../transactions/late-requests.ts'
 import { STATE, type TransactionRow } from '../transactions/rows.ts'
 import { type Api, NO_STEPS } from './api.ts'
 import type { BrokerContext, Client } from './context.ts'
 import { NOT_CURRENT, refreshed } from './current-topics.ts'
-import { checkOffset, newOffset } from './group-offsets.ts'
+import { type CheckedOffsets, checkOffset, checkOffsets, outcomesOf } from './new-offsets.ts'
 import { hasPartition } from './partitions.ts'
 import { inEachPartition } from './request.ts'
 
@@ -47,11 +53,44 @@ export async function outcomeOf(
   }
 }
 
-/** Resolves when a partition that the broker does not know is truly unknown. @throws KafkaError */
-async function lookFor(broker: BrokerContext, named: [string, number][]): Promise<void> {
-  if (named.every(([name, partition]) => hasPartition(broker.topics.get(name), partition))) return
-  if (await refreshed(broker)) return
+/**
+ * Makes a check of partitions. If it finds one unknown, it is made again with the newest topics.
+ * @throws KafkaError
+ */
+async function withNewest<T extends { readonly hasUnknown: boolean }>(
+  broker: BrokerContext,
+  check: () => Walk<T>,
+): Promise<T> {
+  const found = await inTurns(check())
+  if (!found.hasUnknown) return found
+  if (await refreshed(broker)) return await inTurns(check())
   throw new KafkaError(ERROR.COORDINATOR_LOAD_IN_PROGRESS, NOT_CURRENT.errorMessage)
+}
+
+type AddedTopics = RequestOf<'AddPartitionsToTxn'>['v3AndBelowTopics']
+
+interface CheckedPlaces {
+  /** The topics of the request, as they were when their partitions were checked. */
+  readonly known: readonly (Topic | undefined)[]
+  /** Each partition once. */
+  readonly places: readonly TopicPartition[]
+  readonly hasUnknown: boolean
+}
+
+function* checkPlaces(topics: TopicRegistry, named: AddedTopics): Walk<CheckedPlaces> {
+  const known = yield* mapping(named, ({ name }) => topics.get(name))
+  const places: TopicPartition[] = []
+  const seen = new ByPartition<true>()
+  for (const [i, topic] of known.entries()) {
+    for (const partition of named[i].partitions) {
+      if (!hasPartition(topic, partition)) return { known, places: [], hasUnknown: true }
+      const place = { topicId: topic.topicId, partition }
+      if (!seen.get(place)) places.push(place)
+      seen.set(place, true)
+      yield
+    }
+  }
+  return { known, places, hasUnknown: false }
 }
 
 /** Adds all partitions or none. */
@@ -59,54 +98,57 @@ export const addPartitionsToTxn: Api<'AddPartitionsToTxn'> = {
   rights: (access, request) =>
     access.unless(access.transactionalId('WRITE', request.v3AndBelowTransactionalId), async () => {
       const topics = request.v3AndBelowTopics
-      const denials = topics.map(({ name }) => access.topic('WRITE', name))
+      const denials = await mapInTurns(topics, ({ name }) => access.topic('WRITE', name))
       if (denials.every(denial => denial === undefined)) return await access.handle()
-      return resultsOf(topics, (name, partition, i) => {
-        const exists = hasPartition(access.broker.topics.get(name), partition)
+      const results = resultsOf(topics, (partition, i) => {
+        const exists = hasPartition(access.broker.topics.get(topics[i].name), partition)
         const code = exists ? ERROR.OPERATION_NOT_ATTEMPTED : ERROR.UNKNOWN_TOPIC_OR_PARTITION
         return denials[i]?.errorCode ?? code
       })
+      return await inTurns(results)
     }),
-  refuse: ({ v3AndBelowTopics }, { errorCode }) => resultsOf(v3AndBelowTopics, () => errorCode),
+  refuse: ({ v3AndBelowTopics }, { errorCode: partitionErrorCode }) => ({
+    resultsByTopicV3AndBelow: lazyMap(v3AndBelowTopics, ({ name, partitions }) => ({
+      name,
+      resultsByPartition: lazyMap(partitions, partitionIndex => ({
+        partitionIndex,
+        partitionErrorCode,
+      })),
+    })),
+  }),
   subjects: { topic: request => request.v3AndBelowTopics },
   steps: NO_STEPS,
   async handle(broker, request, client) {
     const { v3AndBelowTransactionalId: transactionalId, v3AndBelowTopics: wanted } = request
     const { v3AndBelowProducerId: producerId, v3AndBelowProducerEpoch: producerEpoch } = request
     const sender = { transactionalId, producerId, producerEpoch, connectedAt: client.connectedAt }
-    const named = wanted.flatMap(({ name, partitions }) =>
-      partitions.map((partition): [string, number] => [name, partition]),
-    )
-    const unknown = new Set<string>()
+    let checked: CheckedPlaces | undefined
     const work = async (): Promise<void> => {
-      await lookFor(broker, named)
-      const places = named.flatMap(([name, partition]) => {
-        const topic = broker.topics.get(name)
-        if (hasPartition(topic, partition)) return [{ topicId: topic.topicId, partition }]
-        unknown.add(`${name}/${partition}`)
-        return []
-      })
-      if (unknown.size === 0) await broker.transactions.addPartitions(sender, places)
+      checked = await withNewest(broker, () => checkPlaces(broker.topics, wanted))
+      if (!checked.hasUnknown) await broker.transactions.addPartitions(sender, checked.places)
     }
     const code = await outcomeOf(broker, 'AddPartitionsToTxn', client, transactionalId, work)
-    const others = unknown.size === 0 ? code : ERROR.OPERATION_NOT_ATTEMPTED
-    return resultsOf(wanted, (name, partition) =>
-      unknown.has(`${name}/${partition}`) ? ERROR.UNKNOWN_TOPIC_OR_PARTITION : others,
-    )
+    const results = resultsOf(wanted, (partition, i) => {
+      if (!checked?.hasUnknown) return code
+      const exists = hasPartition(checked.known[i], partition)
+      return exists ? ERROR.OPERATION_NOT_ATTEMPTED : ERROR.UNKNOWN_TOPIC_OR_PARTITION
+    })
+    return await inTurns(results)
   },
 }
 
-function resultsOf(
-  topics: RequestOf<'AddPartitionsToTxn'>['v3AndBelowTopics'],
-  codeOf: (name: string, partition: number, topicIndex: number) => number,
-): ResponseOf<'AddPartitionsToTxn'> {
-  const resultsByTopicV3AndBelow = topics.map(({ name, partitions }, i) => ({
-    name,
-    resultsByPartition: partitions.map(partitionIndex => ({
-      partitionIndex,
-      partitionErrorCode: codeOf(name, partitionIndex, i),
-    })),
-  }))
+function* resultsOf(
+  topics: AddedTopics,
+  codeOf: (partition: number, topicIndex: number) => number,
+): Walk<ResponseOf<'AddPartitionsToTxn'>> {
+  const resultsByTopicV3AndBelow = []
+  for (const [i, { name, partitions }] of topics.entries()) {
+    const resultsByPartition = yield* mapping(partitions, partitionIndex => {
+      return { partitionIndex, partitionErrorCode: codeOf(partitionIndex, i) }
+    })
+    resultsByTopicV3AndBelow.push({ name, resultsByPartition })
+    yield
+  }
   return { throttleTimeMs: 0, resultsByTopicV3AndBelow }
 }
 
@@ -160,20 +202,11 @@ export const txnOffsetCommit: Api<'TxnOffsetCommit'> = {
     const { connectedAt, version } = client
     const addsGroup = version >= KIP_890_FROM
     broker.transactions.stalled.forget(request.transactionalId)
-    /** By topic and partition, once the topics are known. */
-    let checks: ErrorCode[][] = []
+    /** undefined: the topics could not be read. */
+    let checked: CheckedOffsets | undefined
     const add = async (): Promise<void> => {
-      const named = request.topics.flatMap(({ name, partitions }) =>
-        partitions.map(({ partitionIndex }): [string, number] => [name, partitionIndex]),
-      )
-      await lookFor(broker, named)
-      const known = request.topics.map(({ name, partitions }) => {
-        return { topic: broker.topics.get(name), partitions }
-      })
-      checks = known.map(({ topic, partitions }) => partitions.map(one => checkOffset(topic, one)))
-      const offsets = known.flatMap(({ topic, partitions }) =>
-        topic === undefined ? [] : partitions.flatMap(one => newOffset(topic, one)),
-      )
+      checked = await withNewest(broker, () => checkOffsets(broker.topics, request.topics))
+      const { offsets } = checked
       if (offsets.length === 0) return
       await broker.transactions.addOffsets({ ...request, offsets, addsGroup, connectedAt })
     }
@@ -182,15 +215,11 @@ export const txnOffsetCommit: Api<'TxnOffsetCommit'> = {
     if (code === ERROR.INVALID_TXN_STATE && version >= ABORTABLE_FROM) {
       code = ERROR.TRANSACTION_ABORTABLE
     }
-    return {
-      throttleTimeMs: 0,
-      topics: request.topics.map(({ name, partitions }, i) => ({
-        name,
-        partitions: partitions.map(({ partitionIndex }, j) => {
-          return { partitionIndex, errorCode: checks[i]?.[j] || code }
-        }),
-      })),
-    }
+    const outcomes = outcomesOf(
+      request.topics,
+      (offset, i) => (checked && checkOffset(checked.known[i], offset)) || code,
+    )
+    return { throttleTimeMs: 0, topics: await inTurns(outcomes) }
   },
 }
 
@@ -203,20 +232,23 @@ export const describeTransactions: Api<'DescribeTransactions'> = {
     const answer = await access.inParts('transactionalIds', 'transactionStates', id =>
       access.transactionalId('DESCRIBE', id),
     )
-    const transactionStates = answer.transactionStates.map(state => ({
+    const transactionStates = await mapInTurns(answer.transactionStates, state => ({
       ...state,
       topics: state.topics.filter(({ topic }) => access.mayDescribe('TOPIC', topic)),
     }))
     return { ...answer, transactionStates }
   },
   refuse: ({ transactionalIds }, failure) => ({
-    transactionStates: transactionalIds.map(transactionalId => ({ transactionalId, ...failure })),
+    transactionStates: lazyMap(transactionalIds, transactionalId => ({
+      transactionalId,
+      ...failure,
+    })),
   }),
   subjects: {},
   steps: NO_STEPS,
   async handle(broker, request, client) {
     // Each id once: a short request could otherwise ask for many copies of a large row.
-    const ids = [...new Set(request.transactionalIds)]
+    const ids = await inTurns(setOf(request.transactionalIds))
     const transactionStates = await inSlices(ids, id => describe(broker, client, id))
     return { throttleTimeMs: 0, transactionStates }
   },
@@ -230,9 +262,13 @@ async function describe(broker: BrokerContext, client: Client, id: string): Prom
     throw new KafkaError(ERROR.TRANSACTIONAL_ID_NOT_FOUND, 'there is no such transactional id')
   })
   return {
-    ...{ errorCode, transactionalId: id, transactionState: row ? STATE_NAMES[row.state] : '' },
-    ...{ transactionTimeoutMs: row?.timeoutMs ?? 0, transactionStartTimeMs: row?.startedAt ?? 0 },
-    ...{ producerId: row?.producerId ?? 0, producerEpoch: row?.producerEpoch ?? 0 },
+    errorCode,
+    transactionalId: id,
+    transactionState: row ? STATE_NAMES[row.state] : '',
+    transactionTimeoutMs: row?.timeoutMs ?? 0,
+    transactionStartTimeMs: row?.startedAt ?? 0,
+    producerId: row?.producerId ?? 0,
+    producerEpoch: row?.producerEpoch ?? 0,
     topics: (row?.topics ?? []).flatMap(({ topicId, partitions }) => {
       const topic = broker.topics.byId(topicId)?.name
       return topic === undefined ? [] : [{ topic, partitions }]
@@ -243,17 +279,18 @@ async function describe(broker: BrokerContext, client: Client, id: string): Prom
 export const listTransactions: Api<'ListTransactions'> = {
   rights: async access => {
     const answer = await access.handle()
-    const transactionStates = answer.transactionStates.filter(({ transactionalId }) =>
+    const shown = filtering(answer.transactionStates, ({ transactionalId }) =>
       access.mayDescribe('TRANSACTIONAL_ID', transactionalId),
     )
-    return { ...answer, transactionStates }
+    return { ...answer, transactionStates: await inTurns(shown) }
   },
   refuse: (_, failure) => failure,
   subjects: {},
   steps: NO_STEPS,
   async handle(broker, request, client) {
     const { stateFilters, producerIdFilters, durationFilter } = request
-    const [states, producerIds] = [new Set(stateFilters), new Set(producerIdFilters)]
+    const states = await inTurns(setOf(stateFilters))
+    const producerIds = await inTurns(setOf(producerIdFilters))
     const found: ResponseOf<'ListTransactions'>['transactionStates'] = []
     const errorCode = await outcomeOf(broker, 'ListTransactions', client, null, async () => {
       for await (const [transactionalId, row, ageMs] of broker.transactions.list()) {
@@ -267,7 +304,7 @@ export const listTransactions: Api<'ListTransactions'> = {
     })
     return {
       ...{ throttleTimeMs: 0, errorCode, transactionStates: errorCode === ERROR.NONE ? found : [] },
-      unknownStateFilters: [...states].filter(state => !FILTERS.has(state)),
+      unknownStateFilters: await inTurns(filtering(states, state => !FILTERS.has(state))),
     }
   },
 }

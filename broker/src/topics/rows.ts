@@ -12,7 +12,11 @@
  *
  * Other rows belong to tables (row-table.ts).
  */
+
 import { unknownVersion } from 'waymark/internal'
+import { ifRoom } from '../base/effort.ts'
+import type { Walk } from '../base/in-slices.ts'
+import type { Steps } from '../protocol/codecs.ts'
 import {
   array,
   bool,
@@ -52,30 +56,67 @@ export const FORMAT_LEVEL = 2
 export const TOPIC_STATE = { ALIVE: 0, DELETING: 1 } as const
 
 const FORMAT = 1
+/** A row with more elements is encoded and decoded in steps, each of which counts as so many. */
+const ELEMENTS_AT_ONCE = 512
 
 /** Reads and writes the rows of one form. */
 export interface RowFormat<T> {
   encode(content: T): Uint8Array
   /** @throws NEWER_FORMAT for a row of a later format */
   decode(row: Uint8Array): T
+  /** The same as walks, for rows that may have many elements. */
+  encoding(content: T): Walk<Uint8Array>
+  decoding(row: Uint8Array): Walk<T>
 }
 
 /** The fields have Kafka's types, in the form of flexible versions: later formats can add tags. */
 export function rowFormat<T>(type: Type<T>): RowFormat<T> {
   const codec = type.codec(FORMAT, true)
+  const { inSteps } = codec
+  const encode = (content: T, elementsAtOnce?: number): Uint8Array => {
+    const writer = rowWriter(elementsAtOnce)
+    codec.write(writer, content)
+    return Buffer.concat(writer.take())
+  }
   return {
-    encode(content) {
-      const writer = new WireWriter()
-      writer.int8(FORMAT)
-      codec.write(writer, content)
+    encode: content => encode(content),
+    decode: row => codec.read(rowReader(row)),
+    *encoding(content) {
+      if (inSteps === undefined) return encode(content)
+      const short = ifRoom(() => encode(content, ELEMENTS_AT_ONCE))
+      if (short !== undefined) return short.result
+      const writer = rowWriter()
+      yield* walkOf(inSteps.write(writer, content))
       return Buffer.concat(writer.take())
     },
-    decode(row) {
-      const reader = new WireReader(Buffer.from(row.buffer, row.byteOffset, row.length))
-      const format = reader.int8() & 0xff
-      if (format !== FORMAT) throw unknownVersion('broker row', format, FORMAT)
-      return codec.read(reader)
+    *decoding(row) {
+      const reader = rowReader(row)
+      if (inSteps === undefined || row.length <= ELEMENTS_AT_ONCE) return codec.read(reader)
+      return yield* walkOf(inSteps.read(reader))
     },
+  }
+}
+
+function rowWriter(elementsAtOnce: number = Number.POSITIVE_INFINITY): WireWriter {
+  const writer = new WireWriter()
+  writer.elementsAtOnce = elementsAtOnce
+  writer.int8(FORMAT)
+  return writer
+}
+
+/** @throws NEWER_FORMAT */
+function rowReader(row: Uint8Array): WireReader {
+  const reader = new WireReader(Buffer.from(row.buffer, row.byteOffset, row.length))
+  const format = reader.int8() & 0xff
+  if (format !== FORMAT) throw unknownVersion('broker row', format, FORMAT)
+  return reader
+}
+
+function* walkOf<T>(steps: Steps<T>): Walk<T> {
+  for (;;) {
+    const next = steps.next()
+    if (next.done) return next.value
+    yield ELEMENTS_AT_ONCE
   }
 }
 

@@ -12,7 +12,9 @@
  *  3. The next transaction begins only when this one is complete, and has the next number.
  *  4. No request learns an epoch that InitProducerId has given to a successor.
  */
+
 import type { TopicPartition } from 'waymark'
+import { ByPartition } from '../groups/by-partition.ts'
 import { NUMBERS } from '../log/producers/markers.ts'
 import { ERROR, type ErrorCode, KafkaError } from '../protocol/errors.ts'
 import {
@@ -31,6 +33,8 @@ const EFFECT_BYTES_MAX = 1023 * 1024
 /** Upper bounds for the bytes of a list's element, besides its texts and partitions. */
 const LIST_BYTES = 24
 const OFFSET_BYTES = 44
+/** No transaction has more offsets. */
+export const OFFSETS_MAX: number = Math.floor(EFFECT_BYTES_MAX / OFFSET_BYTES)
 
 const NOBODY = { producerId: -1, producerEpoch: -1 }
 const NONE_ENDED = { ...NOBODY, markerEpoch: -1, isCommit: false, by: ENDED_BY.PRODUCER }
@@ -180,9 +184,11 @@ export function addOffsets(
   if (row.number !== producer.number) throw invalidState('the transaction has ended meanwhile')
   const groups = row.groups.map(group => {
     if (group.groupId !== groupId) return group
-    const all = [...group.offsets, ...offsets].sort((a, b) => a.time - b.time)
-    const newest = new Map(all.map(one => [`${one.topicId}/${one.partition}`, one]))
-    return { groupId, offsets: [...newest.values()] }
+    const newest = new ByPartition<PendingOffset>()
+    for (const one of group.offsets.concat(offsets)) {
+      if (one.time >= (newest.get(one) ?? one).time) newest.set(one, one)
+    }
+    return { groupId, offsets: [...newest.sorted()] }
   })
   return limited({ ...row, groups }, ERROR.INVALID_COMMIT_OFFSET_SIZE)
 }
@@ -224,17 +230,23 @@ export function withPlaces(
   topics: TopicPartitions[],
   places: readonly TopicPartition[],
 ): TopicPartitions[] {
-  const lists = new Map(topics.map(({ topicId, partitions }) => [topicId, partitions]))
+  if (places.length === 1 && hasPlace(topics, places[0])) return topics
   const added = new Map<string, Set<number>>()
   for (const { topicId, partition } of places) {
-    if (lists.get(topicId)?.includes(partition)) continue
-    added.set(topicId, (added.get(topicId) ?? new Set<number>()).add(partition))
+    if (!added.get(topicId)?.add(partition)) added.set(topicId, new Set([partition]))
   }
-  if (added.size === 0) return topics
-  for (const [topicId, partitions] of added) {
-    lists.set(topicId, (lists.get(topicId) ?? []).concat([...partitions]))
-  }
-  return Array.from(lists, ([topicId, partitions]) => ({ topicId, partitions }))
+  let hasGrown = false
+  const known = topics.map(topic => {
+    const { topicId, partitions } = topic
+    const missing = added.get(topicId)
+    if (missing === undefined) return topic
+    added.delete(topicId)
+    for (const partition of partitions) missing.delete(partition)
+    hasGrown ||= missing.size > 0
+    return { topicId, partitions: partitions.concat([...missing]) }
+  })
+  if (!hasGrown && added.size === 0) return topics
+  return known.concat(Array.from(added, ([topicId, all]) => ({ topicId, partitions: [...all] })))
 }
 
 function limited(row: TransactionRow, code: ErrorCode): TransactionRow {

@@ -8,7 +8,9 @@
  *  3. The work ends only with that, or with this broker as the coordinator. The next one finds the
  *     row `due/`, and begins again.
  */
+
 import { sleep } from 'waymark/internal'
+import { inTurns } from '../base/in-slices.ts'
 import { complete, isPrepared, isUnderWay } from './changes.ts'
 import type { Ledger } from './ledger.ts'
 import { deliver, noticesByShard } from './notices.ts'
@@ -95,12 +97,11 @@ export class Finishing {
       await ship(parts, this.#shard)
       this.isCertain = true
     }
+    const notices = await inTurns(noticesByShard(parts.store, row))
     this.#expectWanted()
     // All end before the next attempt begins, or their waits would pile up.
     const deliveries = await Promise.allSettled(
-      Array.from(noticesByShard(parts.store, row), ([shard, notice]) =>
-        deliver(parts, shard, notice, this.#expectWanted),
-      ),
+      Array.from(notices, ([shard, notice]) => deliver(parts, shard, notice, this.#expectWanted)),
     )
     for (const outcome of deliveries) if (outcome.status === 'rejected') throw outcome.reason
     this.isCertain = true

@@ -12,13 +12,31 @@
  *  3. The time of an offset is past those of the offsets and holds before it. So the later commit
  *     wins, whichever transaction ends first.
  */
+
 import type { PartitionRecords, RecordBatchOperation } from 'waymark'
+import { inSlices, inTurns, mapInTurns, Pace } from '../base/in-slices.ts'
 import { inParts, roomOfRow } from '../base/write-room.ts'
 import { type CommittedOffset, notCoordinator } from '../groups/groups-partition.ts'
 import { checkGroupId } from '../groups/members.ts'
-import { type HoldRow, holdKey, holdKeys, holdRow, offsetKey, offsetRow } from '../groups/rows.ts'
+import { forOffsetRows } from '../groups/offset-reads.ts'
+import {
+  type HoldRow,
+  holdKey,
+  holdKeys,
+  holdRow,
+  offsetKey,
+  offsetRow,
+  ROW_ITEMS,
+} from '../groups/rows.ts'
 import { ERROR, KafkaError } from '../protocol/errors.ts'
-import { addGroup, addOffsets, expectGroup, isUnderWay, withPlaces } from './changes.ts'
+import {
+  addGroup,
+  addOffsets,
+  expectGroup,
+  isUnderWay,
+  OFFSETS_MAX,
+  withPlaces,
+} from './changes.ts'
 import type { LateRequests } from './late-requests.ts'
 import type { Ledger } from './ledger.ts'
 import { compareAndWrite, type ReadRow, refuse, type TransactionParts } from './parts.ts'
@@ -41,6 +59,7 @@ export interface OffsetsRequest extends ProducerEpoch {
   readonly generationId: number
   readonly memberId: string
   readonly groupInstanceId: string | null
+  /** Each partition once. */
   readonly offsets: readonly CommittedOffset[]
   /** By KIP-890 the request adds its group itself, and its epoch tells its transaction. */
   readonly addsGroup: boolean
@@ -72,14 +91,25 @@ export class Holds {
       this.#late.checkOffsets(request, addsGroup ? undefined : request.connectedAt)
     checkConnection()
     const rows = groupRowsOf(store, groupId)
+    // One offset too many is enough for the refusal below.
+    const given = request.offsets.slice(0, OFFSETS_MAX + 1)
+    let time = Number.NEGATIVE_INFINITY
+    const follow = (earlier: { time: number }): void => {
+      time = Math.max(time, earlier.time + 1)
+    }
     // Read before the transaction: a hold of a later one then makes the write below fail.
-    const [holds, stored] = await Promise.all([
+    const [holds] = await Promise.all([
       holdsOf(rows, groupId),
-      storedOffsets(rows, groupId, request.offsets),
+      forOffsetRows(rows, groupId, given, (_, row) => row && follow(offsetRow.decode(row))),
     ]).catch(refuse)
-    const times = [...holds.map(({ row }) => row), ...stored]
-    const time = times.reduce((latest, one) => Math.max(latest, one.time + 1), now())
-    const offsets = request.offsets.map(offset => ({ ...offset, time }))
+    for (const { row } of holds) follow(row)
+    time = Math.max(time, now())
+    const offsets = await mapInTurns(
+      given,
+      ({ topicId, partition, offset, leaderEpoch, metadata }) => {
+        return { topicId, partition, offset, leaderEpoch, metadata, time }
+      },
+    )
     const withOffsets = (found: TransactionRow | undefined, number: number): TransactionRow => {
       const row = addOffsets(found, { ...request, number }, groupId, offsets)
       checkOneWrite(row, groupId, writeRoom)
@@ -133,7 +163,7 @@ export class Holds {
       return (await rows.get(hold.key)) === undefined ? [] : hold.row.topics
     }
     const holds = await holdsOf(rows, groupId).catch(refuse)
-    return (await Promise.all(holds.map(placesOf)).catch(refuse)).flat()
+    return (await inSlices(holds, placesOf).catch(refuse)).flat()
   }
 }
 
@@ -166,22 +196,12 @@ function partsOf(
 
 async function holdsOf(rows: PartitionRecords, groupId: string): Promise<Hold[]> {
   const holds: Hold[] = []
+  const pace = new Pace()
   for await (const { key, value } of rows.scan(holdKeys(groupId))) {
-    holds.push({ key, value, row: holdRow.decode(value) })
+    await pace.after(ROW_ITEMS)
+    holds.push({ key, value, row: await inTurns(holdRow.decoding(value)) })
   }
   return holds
-}
-
-/** The rows of a group's offsets in these partitions. The time of a missing one is -1. */
-async function storedOffsets(
-  rows: PartitionRecords,
-  groupId: string,
-  places: readonly { topicId: string; partition: number }[],
-): Promise<(ReadRow & { time: number })[]> {
-  const keys = places.map(({ topicId, partition }) => offsetKey(groupId, topicId, partition))
-  return (await rows.getMany(keys)).map((value, i) => {
-    return { key: keys[i], value, time: value === undefined ? -1 : offsetRow.decode(value).time }
-  })
 }
 
 /** The operations that store those offsets that are later than the stored ones, and these rows. */
@@ -191,11 +211,11 @@ export async function laterOffsets(
   offsets: readonly PendingOffset[],
 ): Promise<{ read: ReadRow[]; operations: RecordBatchOperation[] }> {
   const [read, operations]: [ReadRow[], RecordBatchOperation[]] = [[], []]
-  for (const [i, stored] of (await storedOffsets(rows, groupId, offsets)).entries()) {
-    if (stored.time >= offsets[i].time) continue
-    read.push(stored)
-    operations.push({ type: 'put', key: stored.key, value: offsetRow.encode(offsets[i]) })
-  }
+  await forOffsetRows(rows, groupId, offsets, (offset, value, key) => {
+    if (value !== undefined && offsetRow.decode(value).time >= offset.time) return
+    read.push({ key, value })
+    operations.push({ type: 'put', key, value: offsetRow.encode(offset) })
+  })
   return { read, operations }
 }
 
@@ -211,13 +231,16 @@ export async function release(
 ): Promise<void> {
   const [rows, key] = [groupRowsOf(store, groupId), holdKey(groupId, producerId)]
   const parts = partsOf(groupId, offsets, writeRoom)
+  const pace = new Pace()
   for (;;) {
     const value = await rows.get(key)
     if (value === undefined || holdRow.decode(value).number !== number) return
     const { read, operations } = await laterOffsets(rows, groupId, parts[0] ?? [])
     const isLast = parts.length <= 1
-    if (isLast) operations.push({ type: 'delete', key })
+    // Its key is the least, and the metastore need not sort keys that ascend.
+    if (isLast) operations.unshift({ type: 'delete', key })
     const compared = [{ key, value }, ...read]
+    await pace.after(ROW_ITEMS * operations.length)
     if (operations.length > 0 && !(await compareAndWrite(rows, compared, operations, term)))
       continue
     if (isLast) return

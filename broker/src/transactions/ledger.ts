@@ -5,8 +5,13 @@
  * Invariants
  *  1. A change sees a row that was read linearizably after its call.
  *  2. The row `due/` is written together with the row `id/`: each unfinished transaction has it.
+ *  3. The work on a large row pauses between its read and its write. The write compares the row
+ *     all the same, and the changes of one id keep their order.
  */
+
 import type { Metastore, RecordBatchOperation } from 'waymark'
+import { inTurns, SLICE_ITEMS, type Walk } from '../base/in-slices.ts'
+import { TURNS } from '../base/turns.ts'
 import { ERROR, KafkaError } from '../protocol/errors.ts'
 import { deadlineOf, isUnfinished } from './changes.ts'
 import { CALL_MS, compareAndWrite, refuse } from './parts.ts'
@@ -21,6 +26,8 @@ import {
 } from './rows.ts'
 
 const ID_BYTES_MAX = 1024
+/** A change costs an item of a walk for so many bytes of its row. */
+const ITEM_BYTES = 128
 
 /** undefined: there is no row. */
 type Row = TransactionRow | undefined
@@ -79,31 +86,48 @@ export class Ledger {
     const rows = transactionRowsOf(this.#store, shardOfTransaction(this.#store, id))
     const key = ID_KEY + id
     const value = await rows.get(key, { timeoutMs: CALL_MS })
-    const before = value && transactionRow.decode(value)
-    let row = before
-    const answers = taken.map(({ change, resolve, reject }) => {
-      try {
-        const next = change(row)
-        row = next
-        return () => resolve(next)
-      } catch (error) {
-        return () => reject(error)
-      }
-    })
-    if (row !== before && !(await compareAndWrite(rows, [{ key, value }], writesOf(id, row)))) {
+    const { writes, answers } = await inTurns(changing(id, value, taken))
+    if (writes !== undefined && !(await compareAndWrite(rows, [{ key, value }], writes))) {
       return false
     }
-    for (const answer of answers) answer()
+    for (const [i, answer] of answers.entries()) {
+      // The callers go on in microtasks, whose time no clock can tell here.
+      if (i > 0 && i % SLICE_ITEMS === 0) await TURNS.later()
+      answer()
+    }
     return true
   }
 }
 
+/** @returns no writes if the row stays as it is */
+function* changing(
+  id: string,
+  value: Uint8Array | undefined,
+  taken: readonly Waiting[],
+): Walk<{ writes?: RecordBatchOperation[]; answers: (() => void)[] }> {
+  const before = value && (yield* transactionRow.decoding(value))
+  let row = before
+  const answers: (() => void)[] = []
+  for (const { change, resolve, reject } of taken) {
+    try {
+      const next = change(row)
+      row = next
+      answers.push(() => resolve(next))
+    } catch (error) {
+      answers.push(() => reject(error))
+    }
+    yield 1 + (row?.topics.length ?? 0) + (value?.length ?? 0) / ITEM_BYTES
+  }
+  if (row === before) return { answers }
+  return { writes: writesOf(id, row, row && (yield* transactionRow.encoding(row))), answers }
+}
+
 /** The operations that store a row and its deadline, or delete both. */
-export function writesOf(id: string, row: Row): RecordBatchOperation[] {
+export function writesOf(id: string, row: Row, encoded?: Uint8Array): RecordBatchOperation[] {
   const [key, dueKey] = [ID_KEY + id, DUE_KEY + id]
   const noDeadline = { type: 'delete', key: dueKey } as const
   if (row === undefined) return [{ type: 'delete', key }, noDeadline]
-  const put = { type: 'put', key, value: transactionRow.encode(row) } as const
+  const put = { type: 'put', key, value: encoded ?? transactionRow.encode(row) } as const
   if (!isUnfinished(row)) return [put, noDeadline]
   const value = dueRow.encode({
     startedAt: row.startedAt,

@@ -7,10 +7,12 @@
  *  1. A notice may be applied twice, or late: markers and holds go by the transaction's number.
  *  2. A notice leaves its row only when all its effects are in the bucket. No other replaces it.
  */
+
 import type { Metastore, TopicPartition } from 'waymark'
 import { sleep } from 'waymark/internal'
+import { inSlices, inSteps, inTurns, type Walk } from '../base/in-slices.ts'
 import { producerKey } from '../log/producers/producers.ts'
-import { placesOf, withPlaces } from './changes.ts'
+import { placesOf } from './changes.ts'
 import { release } from './holds.ts'
 import { CALL_MS, compareAndWrite, ship, type TransactionParts, termOf } from './parts.ts'
 import { type Notice, noticeRow, noticesOf, shardOfGroup, type TransactionRow } from './rows.ts'
@@ -19,24 +21,32 @@ import { type Notice, noticeRow, noticesOf, shardOfGroup, type TransactionRow } 
 const LOOK_MS_MAX = 50
 
 /** The notices of a prepared transaction, by shard. Those of an abort have no offsets. */
-export function noticesByShard(store: Metastore, row: TransactionRow): Map<number, Notice> {
+export function* noticesByShard(store: Metastore, row: TransactionRow): Walk<Map<number, Notice>> {
   const { producerId, markerEpoch: producerEpoch, isCommit } = row.ended
-  const shares = new Map<number, { places: TopicPartition[]; groups: Notice['groups'] }>()
-  const shareOf = (shard: number): { places: TopicPartition[]; groups: Notice['groups'] } => {
-    const share = shares.get(shard) ?? { places: [], groups: [] }
-    shares.set(shard, share)
-    return share
-  }
-  for (const place of placesOf(row.topics)) shareOf(store.shardOf(place)).places.push(place)
-  for (const { groupId, offsets } of row.groups) {
-    shareOf(shardOfGroup(store, groupId)).groups.push({ groupId, offsets: isCommit ? offsets : [] })
-  }
   const outcome = { producerId, producerEpoch, number: row.number, isCommit }
-  return new Map(
-    Array.from(shares, ([shard, { places, groups }]) => {
-      return [shard, { ...outcome, topics: withPlaces([], places), groups }]
-    }),
-  )
+  const notices = new Map<number, Notice>()
+  const noticeOf = (shard: number): Notice => {
+    const notice = notices.get(shard) ?? { ...outcome, topics: [], groups: [] }
+    notices.set(shard, notice)
+    return notice
+  }
+  for (const { topicId, partitions } of row.topics) {
+    for (const partition of partitions) {
+      const { topics } = noticeOf(store.shardOf({ topicId, partition }))
+      const last = topics.at(-1)
+      if (last?.topicId === topicId) last.partitions.push(partition)
+      else topics.push({ topicId, partitions: [partition] })
+      yield
+    }
+  }
+  for (const { groupId, offsets } of row.groups) {
+    noticeOf(shardOfGroup(store, groupId)).groups.push({
+      groupId,
+      offsets: isCommit ? offsets : [],
+    })
+    yield
+  }
+  return notices
 }
 
 /**
@@ -53,7 +63,7 @@ export async function deliver(
   if (term !== undefined) return await apply(parts, shard, term, notice)
   const rows = noticesOf(parts.store, shard)
   // The key repeats, so that scans do not step over a deleted row for each past transaction.
-  const [key, value] = [producerKey(notice.producerId), noticeRow.encode(notice)]
+  const [key, value] = [producerKey(notice.producerId), await inTurns(noticeRow.encoding(notice))]
   let isPosted = false
   for (let pauseMs = 1; ; pauseMs = Math.min(2 * pauseMs, LOOK_MS_MAX)) {
     expectWanted()
@@ -89,7 +99,7 @@ async function appendMarkers({ topics, logs }: TransactionParts, notice: Notice)
     const log = logs.get(topicId, partition) ?? (await logs.open(topicId, partition))
     await log.appendMarker(notice, topic.configs.isLogAcknowledged)
   }
-  await Promise.all(placesOf(notice.topics).map(append))
+  await inSteps(placesOf(notice.topics), append)
 }
 
 async function applyOffsets(
@@ -98,7 +108,7 @@ async function applyOffsets(
   term: number,
   notice: Notice,
 ): Promise<void> {
-  await Promise.all(notice.groups.map(group => release(parts, notice, group, term)))
+  await inSlices(notice.groups, group => release(parts, notice, group, term))
   // Once the transaction is complete, its row does not have the offsets any more.
   if (notice.groups.some(({ offsets }) => offsets.length > 0)) await ship(parts, shard)
 }
@@ -159,7 +169,7 @@ export class NoticeReader {
     if (this.#isClosed || term === undefined || this.#busy.has(name)) return
     this.#busy.add(name)
     try {
-      const notice = noticeRow.decode(value)
+      const notice = await inTurns(noticeRow.decoding(value))
       await apply(parts, shard, term, notice)
       const key = producerKey(notice.producerId)
       const rows = noticesOf(parts.store, shard)

@@ -11,7 +11,14 @@
 
 import type { Metastore, PartitionRecords } from 'waymark'
 import { murmur2 } from 'waymark/internal'
-import { GROUP_ROWS, GROUPS_TOPIC_ID, partitionOfGroup, topicFields } from '../groups/rows.ts'
+import { inTurns, Pace } from '../base/in-slices.ts'
+import {
+  GROUP_ROWS,
+  GROUPS_TOPIC_ID,
+  partitionOfGroup,
+  ROW_ITEMS,
+  topicFields,
+} from '../groups/rows.ts'
 import {
   bool,
   int8,
@@ -135,7 +142,9 @@ export async function* scanRows<T>(
   format: RowFormat<T>,
 ): AsyncGenerator<[transactionalId: string, row: T]> {
   const range = { gte: prefix, lt: prefix.replace('/', '0') }
+  const pace = new Pace()
   for await (const { key, value } of transactionRowsOf(store, shard).scan(range)) {
-    yield [Buffer.from(key).toString('utf8', prefix.length), format.decode(value)]
+    await pace.after(ROW_ITEMS)
+    yield [Buffer.from(key).toString('utf8', prefix.length), await inTurns(format.decoding(value))]
   }
 }

@@ -1,14 +1,17 @@
 /** The coordinator over a metastore in memory. */
+
 import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'
 import { rm } from 'node:fs/promises'
 import { after, afterEach, before, beforeEach, describe, test } from 'node:test'
 import { Metastore, type MetastoreOptions } from 'waymark'
 import { temporaryDirectory } from '../../../test/support/temporary-directory.ts'
+import { atOnce } from '../../src/base/in-slices.ts'
 import { GroupCoordinator } from '../../src/groups/coordinator.ts'
 import type { Group } from '../../src/groups/group.ts'
 import { type CommittedOffset, GroupsPartition } from '../../src/groups/groups-partition.ts'
 import { readOffsets } from '../../src/groups/offset-reads.ts'
+import { OffsetWrite } from '../../src/groups/offset-write.ts'
 import { GROUP_ROWS, GROUPS_TOPIC_ID } from '../../src/groups/rows.ts'
 import { ERROR, type ErrorCode, KafkaError } from '../../src/protocol/errors.ts'
 import type { JoinGroupResponse, OffsetCommitRequest } from '../../src/protocol/messages/groups.ts'
@@ -228,7 +231,11 @@ describe('which broker coordinates', () => {
     const commit = (partition: GroupsPartition, value: number): Promise<void> =>
       partition.use('fenced', async group => {
         group.checkCommit(request)
-        await partition.commit('fenced', group, [offset(0, value)])
+        await partition.commit(
+          'fenced',
+          group,
+          atOnce(OffsetWrite.of('fenced', [offset(0, value)])),
+        )
       })
     const first = newPartition(0)
     await commit(first, 1)

@@ -8,7 +8,7 @@ import {
   groupRow,
   offsetKey,
   offsetKeys,
-  offsetKeysOf,
+  offsetKeysIn,
   offsetRow,
   partitionOfGroup,
   partitionOfOffsetKey,
@@ -140,7 +140,7 @@ test('the keys of many offsets are those of each one', () => {
   const topicIds = [TOPIC_ID, TOPIC_ID, other, other, other, TOPIC_ID]
   const places = topicIds.map((topicId, i) => ({ topicId, partition: 70_000 * (5 - i) }))
   assert.deepEqual(
-    offsetKeysOf('grüppe', places),
+    places.map(offsetKeysIn('grüppe')),
     places.map(({ topicId, partition }) => offsetKey('grüppe', topicId, partition)),
   )
 })

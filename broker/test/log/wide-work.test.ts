@@ -5,9 +5,9 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { clock, nextTurn } from 'waymark/internal'
-import { SLICE_ITEMS } from '../../src/base/in-slices.ts'
+import { atOnce, SLICE_ITEMS } from '../../src/base/in-slices.ts'
 import { TURN_MS } from '../../src/base/turns.ts'
-import { PartitionRows } from '../../src/groups/partition-rows.ts'
+import { OffsetWrite } from '../../src/groups/offset-write.ts'
 import { BATCH_EFFORT, RecordChecks } from '../../src/log/record-checks.ts'
 import { RequestChecks } from '../../src/log/request-checks.ts'
 import { Counts } from '../../src/metrics/counts.ts'
@@ -56,14 +56,11 @@ test('the main thread begins no check of more batches than a step can take', t =
   assert.equal(checks.checkHere(candidates, 20 * BATCH_EFFORT), true)
 })
 
-test('a commit of offsets encodes its group id once for each topic', async t => {
-  await using storage = await openStorage()
-  const term = storage.store.leaderOf(0)?.term as number
-  const rows = new PartitionRows(storage.store.partition(TOPIC_ID, 0), term, () => {})
+test('a commit of offsets encodes its group id once for each topic', t => {
   const offset = { topicId: TOPIC_ID, offset: 1, leaderEpoch: -1, metadata: '' }
   const offsets = Array.from({ length: 100 }, (_, partition) => ({ ...offset, partition }))
   const from = t.mock.method(Buffer, 'from')
-  await rows.commit('readers', offsets, { time: 1 })
+  atOnce(OffsetWrite.of('readers', offsets))
   const encodings = from.mock.calls.filter(call => (call.arguments[0] as unknown) === 'readers')
   assert.equal(encodings.length, 1)
 })

@@ -10,22 +10,29 @@
  *  4. Targets change only with the epoch of the assignment.
  *  5. A heartbeat that the group refuses changes nothing.
  *  6. A member loses no partition before it has reported its assignment, or REPORT_MS have passed.
+ *  7. A heartbeat may pause while it computes. Other heartbeats and timers then wait (line.ts), and
+ *     an empty group is not idle. So only the topics can change, or the group is dropped.
  *
  * A group does no I/O: clock, timers, topics and storage are passed in.
  */
+
+import { andThen, type Walk } from '../../base/in-slices.ts'
 import { ERROR, KafkaError } from '../../protocol/errors.ts'
 import type { ConsumerHeartbeat } from '../../protocol/messages/consumer-groups.ts'
 import { afterCommit, type IdleTimes, idleTimesOf } from '../idle-times.ts'
-import { type Committer, GROUP_BYTES, type GroupEnvironment } from '../members.ts'
+import { type Committer, GROUP_BYTES } from '../members.ts'
 import { CONSUMER, type GroupRow, type OffsetPlace } from '../rows.ts'
-import { ASSIGNORS, DEFAULT_ASSIGNOR, electAssignor, type Subscriber } from './assignors.ts'
+import { type Assignment, assignmentOf, DEFAULT_ASSIGNOR } from './assignors.ts'
 import { Changes } from './changes.ts'
+import type { ConsumerEnvironment } from './environment.ts'
 import { afterHeartbeat, EPOCH, isComplete, NOBODY, type Sender } from './heartbeats.ts'
+import { checked, Line } from './line.ts'
 import type { Consumer, Share } from './member-rows.ts'
+import { MemberTimers } from './member-timers.ts'
 import { areEqual, countOf, PartitionMap } from './partition-map.ts'
 import { Roster } from './roster.ts'
 import { bytesOf, checkSize } from './sizes.ts'
-import { findTopics, type TopicSource, type TopicsSeen } from './subscriptions.ts'
+import { findTopics, type TopicsSeen } from './subscriptions.ts'
 import { Unreported } from './unreported.ts'
 
 /** As in Kafka, whose first member therefore gets the epoch 2. */
@@ -39,23 +46,6 @@ const OUTDATED = -1
 const POSTPONED_MS = 10_000
 /** From this version on, OffsetCommit can answer STALE_MEMBER_EPOCH. */
 const COMMIT_VERSION_MIN = 9
-
-export interface GroupTimes {
-  readonly sessionMs: number
-  readonly heartbeatMs: number
-}
-
-export interface ConsumerEnvironment
-  extends TopicSource,
-    Pick<GroupEnvironment, 'now' | 'after' | 'onRebalance'> {
-  times(): GroupTimes
-  /** Makes room for a group that grows. @throws KafkaError */
-  admit(sizeBytes: number, isNewMember: boolean): void
-  /** The group has no room for its topics as they are now, and keeps its targets. */
-  onPostponed(reason: KafkaError): void
-  /** Stores the group and these members in one write. A member that is undefined has left. */
-  save(row: GroupRow, members: ReadonlyMap<string, Consumer | undefined>): Promise<void>
-}
 
 export interface HeartbeatAnswer {
   readonly memberId: string
@@ -77,9 +67,9 @@ export class ConsumerGroup {
   readonly #moving = new Set<string>()
   readonly #away = new Set<string>()
   readonly #unreported = new Unreported()
-  /** By member id: the functions that stop the timers of sessions, and of revocations. */
-  readonly #sessions = new Map<string, () => void>()
-  readonly #revocations = new Map<string, () => void>()
+  readonly #line = new Line()
+  readonly #sessions: MemberTimers
+  readonly #revocations: MemberTimers
   #idle: IdleTimes
   #stopRetry: (() => void) | undefined
   /** Rises when members, subscriptions or topics change. */
@@ -94,6 +84,12 @@ export class ConsumerGroup {
   /** @param row as it was stored last, by either protocol; undefined: the group is new */
   constructor(env: ConsumerEnvironment, row?: GroupRow, members: readonly Consumer[] = []) {
     this.#env = env
+    const expire = (memberId: string): void => {
+      this.#remove(this.#roster.expect(memberId))
+      this.#storeSoon()
+    }
+    this.#sessions = new MemberTimers(env, this.#line, expire)
+    this.#revocations = new MemberTimers(env, this.#line, expire)
     this.#idle = idleTimesOf(row, env.now())
     this.isStored = row !== undefined
     this.#epoch = row?.consumer === undefined ? FIRST_EPOCH : row.generation
@@ -113,9 +109,9 @@ export class ConsumerGroup {
     return this.#moving.size + this.#away.size > 0 ? 'Reconciling' : 'Stable'
   }
 
-  /** Nobody is in the group, and that is stored. */
+  /** Nobody is in the group or joins it, and that is stored. */
   get isIdle(): boolean {
-    return this.#roster.size === 0 && this.#changes.areStored
+    return this.#roster.size === 0 && this.#changes.areStored && this.#line.last === undefined
   }
 
   /** false: the group was only asked for. It has never had members or offsets. */
@@ -154,11 +150,17 @@ export class ConsumerGroup {
     }
   }
 
+  /** As stored(), after the heartbeats that are under way. */
+  async settled(): Promise<void> {
+    await this.#line.last
+    await this.stored()
+  }
+
   /** The members of a group that was just read have been silent for so long already. */
   countSilence(silentMs: number): void {
     const leftMs = this.#env.times().sessionMs - silentMs
     for (const member of this.members()) {
-      if (leftMs > 0) this.#setTimer(this.#sessions, member.memberId, leftMs)
+      if (leftMs > 0) this.#sessions.start(member.memberId, leftMs)
       else this.#remove(member)
     }
     this.#storeSoon()
@@ -169,7 +171,8 @@ export class ConsumerGroup {
     this.isDropped = true
     this.#dropped = error
     this.#stopRetry?.()
-    for (const stop of [...this.#sessions.values(), ...this.#revocations.values()]) stop()
+    this.#sessions.stopAll()
+    this.#revocations.stopAll()
   }
 
   // ---------------------------------------------------------------- calls of members
@@ -180,9 +183,8 @@ export class ConsumerGroup {
    *   UNRELEASED_INSTANCE_ID, GROUP_MAX_SIZE_REACHED, and the errors of admit() and save()
    */
   async heartbeat(request: ConsumerHeartbeat, sender: Sender): Promise<HeartbeatAnswer> {
-    const answer = request.memberEpoch < 0 ? this.#leave(request) : this.#stay(request, sender)
-    await this.stored()
-    return answer
+    const beating = this.#line.run(checked(this.#beat(request, sender), () => this.#expectKept()))
+    return await andThen(beating, answer => this.stored().then(() => answer))
   }
 
   /**
@@ -212,16 +214,17 @@ export class ConsumerGroup {
     if (epoch > member.epoch || !places?.every(isOwn)) throw stale(member, epoch)
   }
 
-  #stay(request: ConsumerHeartbeat, sender: Sender): HeartbeatAnswer {
+  *#beat(request: ConsumerHeartbeat, sender: Sender): Walk<HeartbeatAnswer> {
+    if (request.memberEpoch < 0) return this.#leave(request)
     const { memberId, memberEpoch, topicPartitions: owned } = request
     const roster = this.#roster
     const isJoin = memberEpoch === EPOCH.JOIN
     const old = (isJoin ? roster.findJoining(request) : roster.expectCurrent(request)) ?? NOBODY
-    const sent = afterHeartbeat(old, request, sender)
+    const sent = yield* afterHeartbeat(old, request, sender)
     const hasNews = this.#seen?.revision !== this.#env.topics.revision
-    if (sent !== old) this.#update(old, sent)
-    else if (hasNews || this.state === 'Assigning') this.#followTopics(old)
-    const member = this.#step(roster.expect(memberId), request)
+    if (sent !== old) yield* this.#update(old, sent)
+    else if (hasNews || this.state === 'Assigning') yield* this.#followTopics(old)
+    const member = yield* this.#step(roster.expect(memberId), request)
     this.#startSession(memberId)
     const { heartbeatMs } = this.#env.times()
     const hasChanged = !areEqual(member.assigned, old.assigned)
@@ -240,7 +243,8 @@ export class ConsumerGroup {
   }
 
   /** Brings the member nearer to its target, if it can go on. */
-  #step(member: Consumer, { memberEpoch, topicPartitions: owned }: ConsumerHeartbeat): Consumer {
+  *#step(member: Consumer, request: ConsumerHeartbeat): Walk<Consumer> {
+    const { memberEpoch, topicPartitions: owned } = request
     const [{ memberId }, unreported] = [member, this.#unreported]
     // A member that joins has no partitions, and is not about to take any.
     if (memberEpoch === EPOCH.JOIN) unreported.delete(memberId)
@@ -248,7 +252,7 @@ export class ConsumerGroup {
     if (!this.#moving.has(memberId) || unreported.defer(member, owned, this.#env.now()))
       return member
     const report = owned ?? unreported.deferredReport(memberId)
-    const next = this.#roster.advance(member, this.#assignmentEpoch, report)
+    const next = yield* this.#roster.advance(member, this.#assignmentEpoch, report)
     return next === member ? member : this.#put({ ...next, previousEpoch: memberEpoch })
   }
 
@@ -262,10 +266,10 @@ export class ConsumerGroup {
   // ---------------------------------------------------------------- targets
 
   /** A member must not be refused because somebody else has made its topics too large. */
-  #followTopics(member: Consumer): void {
+  *#followTopics(member: Consumer): Walk {
     if (this.#env.now() < this.#postponedUntil) return
     try {
-      this.#update(member, member)
+      yield* this.#update(member, member)
     } catch (error) {
       if (!(error instanceof KafkaError)) throw error
       this.#postponedUntil = this.#env.now() + POSTPONED_MS
@@ -274,7 +278,7 @@ export class ConsumerGroup {
   }
 
   /** Puts `member` in the place of `old`, looks at the topics, and makes new targets if needed. */
-  #update(old: Consumer, member: Consumer): void {
+  *#update(old: Consumer, member: Consumer): Walk {
     const members = this.members().map(other => (other === old ? member : other))
     if (old === NOBODY) members.push(member)
     const growth = bytesOf(member) - (old === NOBODY ? 0 : bytesOf(old))
@@ -282,27 +286,23 @@ export class ConsumerGroup {
     // As in Kafka, a member gets the topics that it names before those of its first pattern.
     const isLater = member.topicNames.length > 0 && member.pattern !== '' && old.pattern === ''
     const now = members.map(one => (one === member && isLater ? { ...one, pattern: '' } : one))
-    const { subscribers, seen } = findTopics(this.#env, now, this.#seen)
+    const { subscribers, seen } = yield* findTopics(this.#env, now, this.#seen)
     // A group that was read is never refused for the partitions that it had already.
     const hadBytes = this.#seen?.sizeBytes ?? (this.state === 'Empty' ? 0 : seen.sizeBytes)
     const addedBytes = growth + seen.sizeBytes - hadBytes
     if (addedBytes > 0) this.#env.admit(addedBytes, old === NOBODY)
 
     const isSeen = seen.fingerprint === this.#seen?.fingerprint
+    const isSame = member === old && isSeen && this.state !== 'Assigning'
+    const assignment = isSame ? undefined : yield* assignmentOf(members, subscribers)
     this.#seen = isLater ? { ...seen, revision: OUTDATED } : seen
     if (old !== NOBODY && old.memberId !== member.memberId) this.#forget(old)
     if (member !== old) this.#put(member)
-    else if (isSeen && this.state !== 'Assigning') return
     const hasSubscribed = member.topicNames !== old.topicNames || member.pattern !== old.pattern
-    this.#assign(members, subscribers, hasSubscribed)
+    if (assignment !== undefined) this.#assign(members, assignment, hasSubscribed)
   }
 
-  #assign(members: Consumer[], subscribers: Subscriber[], hasSubscribed: boolean): void {
-    const assignor = electAssignor(members)
-    const targets = ASSIGNORS.get(assignor)?.(subscribers) ?? []
-    const changed = members.flatMap((member, i) =>
-      areEqual(member.target, targets[i]) ? [] : [{ ...member, target: targets[i] }],
-    )
+  #assign(members: Consumer[], { assignor, changed }: Assignment, hasSubscribed: boolean): void {
     const isDue = this.#epoch > this.#assignmentEpoch
     const differs = changed.length > 0 || assignor !== this.#assignor
     if (hasSubscribed || (differs && !isDue)) this.#epoch++
@@ -326,8 +326,8 @@ export class ConsumerGroup {
   #keep(member: Consumer): void {
     const { memberId, epoch, assigned, revoking, target } = member
     if (revoking !== this.#roster.get(memberId)?.revoking) {
-      const timeoutMs = revoking.length > 0 ? member.rebalanceTimeoutMs : undefined
-      this.#setTimer(this.#revocations, memberId, timeoutMs)
+      if (revoking.length > 0) this.#revocations.start(memberId, member.rebalanceTimeoutMs)
+      else this.#revocations.stop(memberId)
     }
     this.#roster.put(member)
     this.#moving.delete(memberId)
@@ -343,8 +343,8 @@ export class ConsumerGroup {
     this.#moving.delete(memberId)
     this.#away.delete(memberId)
     this.#unreported.delete(memberId)
-    this.#setTimer(this.#sessions, memberId, undefined)
-    this.#setTimer(this.#revocations, memberId, undefined)
+    this.#sessions.stop(memberId)
+    this.#revocations.stop(memberId)
     this.#changes.add(memberId)
   }
 
@@ -358,19 +358,11 @@ export class ConsumerGroup {
   }
 
   #startSession(memberId: string): void {
-    this.#setTimer(this.#sessions, memberId, this.#env.times().sessionMs)
+    this.#sessions.start(memberId, this.#env.times().sessionMs)
   }
 
-  /** @param ms until the member is removed; undefined: the timer is only stopped */
-  #setTimer(timers: Map<string, () => void>, memberId: string, ms: number | undefined): void {
-    timers.get(memberId)?.()
-    timers.delete(memberId)
-    if (ms === undefined) return
-    const expire = (): void => {
-      this.#remove(this.#roster.expect(memberId))
-      this.#storeSoon()
-    }
-    timers.set(memberId, this.#env.after(ms, expire))
+  #expectKept(): void {
+    if (this.#dropped !== undefined) throw this.#dropped
   }
 
   #storeSoon(): void {
@@ -379,7 +371,7 @@ export class ConsumerGroup {
   }
 
   async #save(memberIds: readonly string[]): Promise<void> {
-    if (this.#dropped !== undefined) throw this.#dropped
+    this.#expectKept()
     await this.#env.save(this.row(), new Map(memberIds.map(id => [id, this.#roster.get(id)])))
     this.isStored = true
   }

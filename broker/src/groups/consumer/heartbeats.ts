@@ -1,4 +1,7 @@
 /** The meaning of a heartbeat's fields: their checks, and the member that they describe. */
+import type { Walk } from '../../base/in-slices.ts'
+import { setOf } from '../../base/sets.ts'
+import { sorting } from '../../base/sorting.ts'
 import { ERROR, KafkaError } from '../../protocol/errors.ts'
 import type { ConsumerHeartbeat } from '../../protocol/messages/consumer-groups.ts'
 import { ASSIGNORS } from './assignors.ts'
@@ -70,13 +73,14 @@ export const NOBODY: Consumer = {
 }
 
 /** A field that a heartbeat leaves out keeps its value. @returns `member` if nothing changes */
-export function afterHeartbeat(
+export function* afterHeartbeat(
   member: Consumer,
   request: ConsumerHeartbeat,
   { clientId, host, principal }: Sender,
-): Consumer {
+): Walk<Consumer> {
   const { memberId, rebalanceTimeoutMs, subscribedTopicNames } = request
-  const names = subscribedTopicNames && [...new Set(subscribedTopicNames)].sort()
+  const distinct = subscribedTopicNames && (yield* setOf(subscribedTopicNames))
+  const names = distinct && (yield* sorting([...distinct], (a, b) => (a < b ? -1 : 1)))
   const fields = {
     ...{ memberId, clientId: clientId.slice(0, CLIENT_ID_KEPT), host, principal },
     epoch: member.epoch === EPOCH.AWAY ? EPOCH.JOIN : member.epoch,

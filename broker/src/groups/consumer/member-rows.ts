@@ -3,7 +3,9 @@
  *
  *   member/ | u16 length | group id | member id       FORMAT | the member
  */
+
 import type { PartitionRecords } from 'waymark'
+import { inTurns, Pace } from '../../base/in-slices.ts'
 import {
   array,
   int32,
@@ -15,7 +17,7 @@ import {
   uuid,
 } from '../../protocol/schema.ts'
 import { type RowFormat, rowFormat } from '../../topics/rows.ts'
-import { keyStart } from '../rows.ts'
+import { keyStart, ROW_ITEMS } from '../rows.ts'
 
 const MEMBER_KEY = 'member/'
 
@@ -72,9 +74,11 @@ export async function readMembers(
   // No text has this byte in UTF-8.
   const lt = Buffer.concat([gte, Buffer.of(0xff)])
   const members: Consumer[] = []
+  const pace = new Pace()
   for await (const { key, value } of rows.scan({ gte, lt }, options)) {
     const memberId = Buffer.from(key).toString('utf8', gte.length)
-    members.push({ memberId, ...memberRow.decode(value) })
+    await pace.after(ROW_ITEMS)
+    members.push({ memberId, ...(await inTurns(memberRow.decoding(value))) })
   }
   return members
 }

@@ -1,13 +1,16 @@
 /** A set of partitions, each with an epoch. */
 import type { Holding, Share } from './member-rows.ts'
 
+/** A look at so many numbers counts as an item of a walk. */
+export const ITEM_NUMBERS = 8
+
 export class PartitionMap {
   readonly #byTopic = new Map<string, Map<number, number>>()
 
   /** Partitions without an epoch get 0. */
   constructor(shares: readonly (Share & Partial<Holding>)[] = []) {
     for (const { topicId, partitions, epochs } of shares) {
-      for (const [i, partition] of partitions.entries()) this.set(topicId, partition, epochs?.[i])
+      for (let i = 0; i < partitions.length; i++) this.set(topicId, partitions[i], epochs?.[i])
     }
   }
 
@@ -63,7 +66,22 @@ export function countOf(shares: readonly Share[]): number {
   return shares.reduce((sum, { partitions }) => sum + partitions.length, 0)
 }
 
+/** The items that a look at these partitions counts in a walk. */
+export function costOf(shares: readonly Share[]): number {
+  return shares.length + countOf(shares) / ITEM_NUMBERS
+}
+
 /** Whether both have the same partitions, in whatever order. Neither may have one twice. */
 export function areEqual(one: readonly Share[], other: readonly Share[]): boolean {
-  return one === other || (countOf(one) === countOf(other) && new PartitionMap(one).hasAll(other))
+  if (one === other) return true
+  if (countOf(one) !== countOf(other)) return false
+  return beginsWith(one, other) || new PartitionMap(one).hasAll(other)
+}
+
+/** Equal shares mostly have the same order, which is quick to compare. */
+function beginsWith(all: readonly Share[], first: readonly Share[]): boolean {
+  return first.every(({ topicId, partitions }, i) => {
+    const own = all[i]?.topicId === topicId ? all[i].partitions : []
+    return partitions.every((partition, j) => partition === own[j])
+  })
 }

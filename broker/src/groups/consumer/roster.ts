@@ -3,12 +3,13 @@
  *
  * Invariant: a partition is assigned to, or being revoked from, at most one member.
  */
+import type { Walk } from '../../base/in-slices.ts'
 import { ERROR, KafkaError } from '../../protocol/errors.ts'
 import type { ConsumerHeartbeat } from '../../protocol/messages/consumer-groups.ts'
 import { fenced, unknownMember } from '../members.ts'
 import { EPOCH } from './heartbeats.ts'
 import type { Consumer, Share } from './member-rows.ts'
-import { areEqual, forEachPartition, PartitionMap } from './partition-map.ts'
+import { areEqual, costOf, forEachPartition, PartitionMap } from './partition-map.ts'
 
 export class Roster {
   readonly #byId = new Map<string, Consumer>()
@@ -100,26 +101,35 @@ export class Roster {
    * @param owned the partitions that it says it has; null: it does not say
    * @returns `member` if it has to wait
    */
-  advance(member: Consumer, epoch: number, owned: readonly Share[] | null): Consumer {
+  *advance(member: Consumer, epoch: number, owned: readonly Share[] | null): Walk<Consumer> {
+    const cost = costOf(member.target) + costOf(member.assigned) + costOf(member.revoking)
+    yield cost
     const ownsAny = (shares: readonly Share[]): boolean =>
       shares.length > 0 && (owned === null || new PartitionMap(shares).hasAny(owned))
     if (ownsAny(member.revoking)) return member
     const target = new PartitionMap(member.target)
+    yield cost
     const [kept, lost] = [new PartitionMap(member.assigned), new PartitionMap()]
+    yield cost
     forEachPartition(member.assigned, (topicId, partition) => {
       if (target.has(topicId, partition)) return
       lost.set(topicId, partition, kept.get(topicId, partition))
       kept.delete(topicId, partition)
     })
+    yield cost
     const revoking = lost.holdings()
-    if (ownsAny(revoking)) return { ...member, assigned: kept.holdings(), revoking }
+    const mustRevoke = ownsAny(revoking)
+    yield cost
+    if (mustRevoke) return { ...member, assigned: kept.holdings(), revoking }
     // The target may have changed again, and have a partition that was just given up.
     const revoked = new PartitionMap(member.revoking)
     forEachPartition(member.target, (topicId, partition) => {
       const isFree = !this.#held.has(topicId, partition) || revoked.has(topicId, partition)
       if (isFree) kept.set(topicId, partition, epoch)
     })
+    yield cost
     const assigned = kept.holdings()
+    yield cost
     const isSame = member.epoch === epoch && areEqual(assigned, member.assigned)
     return isSame ? member : { ...member, epoch, assigned, revoking: [] }
   }

@@ -8,13 +8,25 @@ const NAMES_BYTES_MAX = 8 * 1024 * 1024
 /** About the memory of a string, besides its characters. */
 const STRING_BYTES = 32
 
+/** By the list of a member's names, which never changes: its memory, and its bytes in a row. */
+const sizes = new WeakMap<readonly string[], { heldBytes: number; rowBytes: number }>()
+
+function sizesOf({ topicNames }: Consumer): { heldBytes: number; rowBytes: number } {
+  const known = sizes.get(topicNames)
+  if (known !== undefined) return known
+  const counted = { heldBytes: bytesOfTexts(topicNames), rowBytes: bytesOfNames(topicNames) }
+  sizes.set(topicNames, counted)
+  return counted
+}
+
+function bytesOfTexts(texts: readonly string[]): number {
+  return texts.reduce((sum, { length }) => sum + STRING_BYTES + length, 0)
+}
+
 /** About the memory of a member, without its partitions. */
 export function bytesOf(member: Consumer): number {
-  const texts = [
-    ...Object.values(member).filter(one => typeof one === 'string'),
-    ...member.topicNames,
-  ]
-  return texts.reduce((sum, { length }) => sum + STRING_BYTES + length, MEMBER_BYTES)
+  const texts = Object.values(member).filter(one => typeof one === 'string')
+  return MEMBER_BYTES + bytesOfTexts(texts) + sizesOf(member).heldBytes
 }
 
 /** The bytes that names take in a row, with their lengths. */
@@ -25,7 +37,7 @@ export function bytesOfNames(names: readonly string[]): number {
 /** @throws KafkaError GROUP_MAX_SIZE_REACHED */
 export function checkSize(members: readonly Consumer[]): void {
   if (members.length > MEMBERS_MAX) throw tooLarge(`${MEMBERS_MAX} members`)
-  const namesBytes = members.reduce((sum, { topicNames }) => sum + bytesOfNames(topicNames), 0)
+  const namesBytes = members.reduce((sum, member) => sum + sizesOf(member).rowBytes, 0)
   if (namesBytes > NAMES_BYTES_MAX) throw tooLarge(`${NAMES_BYTES_MAX} bytes of names of topics`)
 }
 

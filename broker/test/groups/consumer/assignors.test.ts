@@ -1,7 +1,9 @@
 /** The assignors, for random members and topics, and from a random assignment before. */
+
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
+import { atOnce } from '../../../src/base/in-slices.ts'
 import { ASSIGNORS, type Subscriber } from '../../../src/groups/consumer/assignors.ts'
 import {
   countOf,
@@ -29,7 +31,8 @@ function groups(isAlike: boolean): fc.Arbitrary<Subscriber[]> {
 }
 
 function assign(name: string, members: readonly Subscriber[]): Subscriber[] {
-  const targets = ASSIGNORS.get(name)?.(members) ?? []
+  const walk = ASSIGNORS.get(name)?.(members)
+  const targets = walk === undefined ? [] : atOnce(walk)
   return members.map((member, i) => ({ ...member, target: targets[i] }))
 }
 
