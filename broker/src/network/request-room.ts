@@ -153,7 +153,7 @@ export class RequestRoom {
   }
 
   /**
-   * The bytes of records that a fetch may add now; it calls keepAnswer() before it awaits anything.
+   * The bytes of records that a fetch may add now; it counts them before it awaits anything.
    * It gets half of the free room. The last quarter, and room that others have just waited for,
    * goes in small parts, so that it takes many slow consumers to hold it.
    */
@@ -178,14 +178,19 @@ export class RequestRoom {
     return true
   }
 
-  /** The answer has so many bytes now. */
-  keepAnswer(sizeBytes: number): void {
+  /** The answer may come to have so many bytes. */
+  reserveAnswer(sizeBytes: number): void {
     const budget = this.answerBudget
     if (this.#answerBytes === 0) this.#isAnswerPassing = budget.isFull && this.#mayPass()
     const moreBytes = sizeBytes - this.#answerBytes
     this.#answerBytes = sizeBytes
     if (moreBytes > 0) budget.take(moreBytes, this.#isAnswerPassing)
     else if (moreBytes < 0) budget.give(-moreBytes, this.#isAnswerPassing)
+  }
+
+  /** The answer has so many bytes now, and what was loaded for it counts no more. */
+  keepAnswer(sizeBytes: number): void {
+    this.reserveAnswer(sizeBytes)
     if (sizeBytes === 0) this.#giveBuffersBack()
     if (this.#newRecordBytes > 0) this.#memory.newRecords.give(this.#newRecordBytes)
     this.#newRecordBytes = 0

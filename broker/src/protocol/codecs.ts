@@ -36,8 +36,10 @@ type Struct = Record<string, unknown>
 const STEP_ELEMENTS = 512
 
 /** Counts an element. @returns whether it ends a step */
-function endsStep(wire: { stepElements: number }): boolean {
-  return ++wire.stepElements % STEP_ELEMENTS === 0
+function endsStep(wire: { work: number }): boolean {
+  if (++wire.work < STEP_ELEMENTS) return false
+  wire.work = 0
+  return true
 }
 
 export function arrayCodec<T>({ read, write, inSteps }: Codec<T>, isFlexible: boolean): Codec<T[]> {
@@ -50,12 +52,13 @@ export function arrayCodec<T>({ read, write, inSteps }: Codec<T>, isFlexible: bo
   return {
     read(reader) {
       const length = readCount(reader)
+      reader.spend(length)
       const values: T[] = []
       for (let i = 0; i < length; i++) values.push(read(reader))
       return values
     },
     write(writer, values) {
-      writer.elements(values.length)
+      writer.spend(values.length)
       writeLength(writer, values.length, isFlexible, false)
       for (const value of values) write(writer, value)
     },
@@ -94,7 +97,7 @@ export function recordsCodec(isFlexible: boolean): Codec<readonly Uint8Array[]> 
   return {
     read,
     write(writer, pieces) {
-      writer.elements(pieces.length)
+      writer.spend(pieces.length)
       writeSize(writer, pieces)
       for (const piece of pieces) writer.raw(piece)
     },
@@ -120,18 +123,16 @@ export function structCodec(all: readonly FieldCodec[], isFlexible: boolean): Co
     .filter(({ isThere, tag }) => isThere && tag !== undefined)
     .sort((a, b) => (a.tag ?? 0) - (b.tag ?? 0))
 
-  const readTags = (reader: WireReader, value: Struct): void => {
-    for (let left = reader.varint(); left > 0; left--) {
-      const tag = reader.varint()
-      const length = reader.varint()
-      const end = reader.skip(length) + length
-      const known = tags.find(field => field.tag === tag)
-      if (known === undefined) continue
-      reader.at = end - length
-      value[known.name] = known.codec.read(reader)
-      if (reader.at > end) throw new ProtocolError(`${known.name} is longer than it says`)
-      reader.at = end
-    }
+  const readTag = (reader: WireReader, value: Struct): void => {
+    const tag = reader.varint()
+    const length = reader.varint()
+    const end = reader.skip(length) + length
+    const known = tags.find(field => field.tag === tag)
+    if (known === undefined) return
+    reader.at = end - length
+    value[known.name] = known.codec.read(reader)
+    if (reader.at > end) throw new ProtocolError(`${known.name} is longer than it says`)
+    reader.at = end
   }
   const writeTags = (writer: WireWriter, value: Struct): void => {
     const given = tags.filter(({ name }) => value[name] !== undefined)
@@ -151,7 +152,10 @@ export function structCodec(all: readonly FieldCodec[], isFlexible: boolean): Co
         if (!isThere || tag !== undefined) value[name] = absent
         else value[name] = codec.inSteps ? yield* codec.inSteps.read(reader) : codec.read(reader)
       }
-      if (isFlexible) readTags(reader, value)
+      for (let left = isFlexible ? reader.varint() : 0; left > 0; left--) {
+        readTag(reader, value)
+        if (endsStep(reader)) yield
+      }
       return value
     },
     *write(writer, value) {
@@ -168,13 +172,17 @@ export function structCodec(all: readonly FieldCodec[], isFlexible: boolean): Co
       for (const { name, isThere, tag, absent, codec } of all) {
         value[name] = isThere && tag === undefined ? codec.read(reader) : absent
       }
-      if (isFlexible) readTags(reader, value)
+      for (let left = isFlexible ? reader.varint() : 0; left > 0; left--) {
+        reader.spend(1)
+        readTag(reader, value)
+      }
       return value
     },
     write(writer, value) {
       for (const { name, codec } of written) codec.write(writer, value[name])
       if (isFlexible) writeTags(writer, value)
     },
-    inSteps: written.some(({ codec }) => codec.inSteps) ? inSteps : undefined,
+    // Any flexible struct may come with millions of tagged fields.
+    inSteps: isFlexible || written.some(({ codec }) => codec.inSteps) ? inSteps : undefined,
   }
 }

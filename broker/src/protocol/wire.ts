@@ -21,6 +21,8 @@ const ELEMENTS_MAX = 1_000_000
 export const STRING_BYTES_MAX = 32_767
 /** A byte that is no UTF-8 is read as U+FFFD, which has three. */
 const GROWTH_MAX = 3
+/** A text is as much work as one element for each 2^7 of its bytes. */
+const TEXT_SHIFT = 7
 
 /** Reads one message. Bytes that it returns are views on the message. */
 export class WireReader {
@@ -30,10 +32,10 @@ export class WireReader {
   /** The elements of the arrays that were read, and their limit. */
   elementCount = 0
   elementsMax: number = ELEMENTS_MAX
-  /** Beyond so many, elements() throws NoRoomError: the message is to be read in steps. */
-  elementsAtOnce: number = Number.POSITIVE_INFINITY
-  /** The elements that were read in steps. */
-  stepElements = 0
+  /** Beyond so much work, NoRoomError is thrown: the message is to be read in steps. */
+  workMax: number = Number.POSITIVE_INFINITY
+  /** In elements. Long texts and tagged fields count too. */
+  work = 0
   stringBytesMax: number = Number.POSITIVE_INFINITY
 
   constructor(bytes: Buffer, at = 0, end: number = bytes.length) {
@@ -101,7 +103,12 @@ export class WireReader {
       const limit = `a message has at most ${this.elementsMax} in all its arrays`
       throw new ProtocolError(`an array of ${count} elements is too long: ${limit}`)
     }
-    if (this.elementCount > this.elementsAtOnce) throw new NoRoomError()
+  }
+
+  /** @throws NoRoomError */
+  spend(elements: number): void {
+    this.work += elements
+    if (this.work > this.workMax) throw new NoRoomError()
   }
 
   /** @throws ProtocolError for a text that could not be sent back */
@@ -109,6 +116,7 @@ export class WireReader {
     const at = this.skip(length)
     const max = this.stringBytesMax
     if (length > max) throw new ProtocolError(`a string has ${length} bytes, more than ${max}`)
+    this.spend(length >> TEXT_SHIFT)
     const text = this.bytes.toString('utf8', at, at + length)
     if (GROWTH_MAX * length <= max || Buffer.byteLength(text) <= max) return text
     throw new ProtocolError(`a string is no UTF-8, and would have more than ${max} bytes as such`)
@@ -131,9 +139,8 @@ export class WireWriter {
   /** The first error code in the message; 0: it has none. */
   errorCode = 0
   /** As those of WireReader. */
-  elementsAtOnce: number = Number.POSITIVE_INFINITY
-  stepElements = 0
-  #elementCount = 0
+  workMax: number = Number.POSITIVE_INFINITY
+  work = 0
   readonly #stringBytesMax: number
   readonly #chunks: Uint8Array[] = []
   #bytes: Buffer = Buffer.allocUnsafe(CHUNK_BYTES)
@@ -160,10 +167,10 @@ export class WireWriter {
     return this.#length + this.#at - this.#from
   }
 
-  /** Counts the elements of an array before it is written. @throws NoRoomError */
-  elements(count: number): void {
-    this.#elementCount += count
-    if (this.#elementCount > this.elementsAtOnce) throw new NoRoomError()
+  /** @throws NoRoomError */
+  spend(elements: number): void {
+    this.work += elements
+    if (this.work > this.workMax) throw new NoRoomError()
   }
 
   #reserve(length: number): number {
@@ -243,6 +250,7 @@ export class WireWriter {
   }
 
   text(value: string, length: number): void {
+    this.spend(length >> TEXT_SHIFT)
     const at = this.#reserve(length)
     this.#bytes.write(value, at, length, 'utf8')
   }

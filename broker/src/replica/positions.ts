@@ -11,6 +11,7 @@
 import type { Logger, ReadReplica } from 'waymark'
 import { clock } from 'waymark/internal'
 import { waitUntil } from '../base/ending.ts'
+import { filtering, inTurns, inWindow, mapInTurns, type Walk } from '../base/in-slices.ts'
 import { offsetAfter } from '../log/producers/stored-batches.ts'
 import { ERROR, KafkaError } from '../protocol/errors.ts'
 import type { Client, Position, PositionChecks } from '../requests/context.ts'
@@ -65,32 +66,38 @@ export class Positions implements PositionChecks {
   }
 
   async judge(client: Client, positions: readonly Position[]): Promise<void> {
-    const looks: Promise<void>[] = []
+    const doubtful = await inTurns(filtering(positions, one => this.#needsLook(client, one)))
+    if (doubtful.length === 0) return
+    const deadline = clock.monotonicMs() + LOOK_MS
     const beyond: Position[] = []
-    for (const position of positions) {
-      const { topic, wanted } = position
-      if (topic === undefined || wanted.fetchOffset <= 0) continue
-      if (wanted.partition < 0 || wanted.partition >= topic.partitions) continue
-      if (this.#isOfEarlierTopic(client, topic, wanted)) {
-        refuse(position, 'the topic was made again')
-      } else if (wanted.fetchOffset > this.#parts.logs.reachOf(topic.topicId, wanted.partition)) {
-        const look = this.#isBeyondSource(topic, wanted).then(
-          isBeyond => void (isBeyond && beyond.push(position)),
-          error => this.#onUnknown(error),
-        )
-        looks.push(look)
-      }
-    }
-    if (looks.length > 0) {
-      await waitUntil(clock.monotonicMs() + LOOK_MS, Promise.all(looks).then(ignore))
-    }
-    for (const position of beyond) refuse(position, 'the source ends before it')
+    const looks = inWindow(doubtful, position => {
+      if (clock.monotonicMs() >= deadline) return undefined
+      return this.#isBeyondSource(position.topic as Topic, position.wanted).then(
+        isBeyond => void (isBeyond && beyond.push(position)),
+        error => this.#onUnknown(error),
+      )
+    })
+    await waitUntil(deadline, looks.then(ignore))
+    await mapInTurns(beyond, position => refuse(position, 'the source ends before it'))
   }
 
-  noteStops(client: Client, positions: readonly Position[]): void {
+  /** Whether only the bucket can tell that a position is valid. Refuses one of an earlier topic. */
+  #needsLook(client: Client, position: Position): boolean {
+    const { topic, wanted } = position
+    if (topic === undefined || wanted.fetchOffset <= 0) return false
+    if (wanted.partition < 0 || wanted.partition >= topic.partitions) return false
+    if (this.#isOfEarlierTopic(client, topic, wanted)) {
+      refuse(position, 'the topic was made again')
+      return false
+    }
+    return wanted.fetchOffset > this.#parts.logs.reachOf(topic.topicId, wanted.partition)
+  }
+
+  *noteStops(client: Client, positions: readonly Position[]): Walk {
     // The calls for tests have no connection.
     if (client.connectedAt === undefined) return
     for (const { topic, wanted, log, records } of positions) {
+      yield
       if (topic === undefined || log === undefined) continue
       const key = stopKey(client, topic, wanted.partition)
       const last = records.at(-1) as Buffer | undefined

@@ -5,11 +5,13 @@
 import { clock } from 'waymark/internal'
 import { ifRoom } from '../base/effort.ts'
 import { TURNS } from '../base/turns.ts'
-import type { Steps } from '../protocol/codecs.ts'
+import { type InSteps, type Steps, structCodec } from '../protocol/codecs.ts'
 import type { Message } from '../protocol/schema.ts'
 import { STRING_BYTES_MAX, type WireReader, WireWriter } from '../protocol/wire.ts'
 
 export const ELEMENTS_AT_ONCE = 4096
+/** The broker knows no tagged field of a header. */
+const HEADER_TAGS = structCodec([], true)
 
 export interface Coded<T> {
   readonly result: T
@@ -23,18 +25,35 @@ export interface AnswerHead {
   readonly hasTags: boolean
 }
 
-/** @throws ProtocolError */
+/**
+ * @param hasTags the reader is before the tagged fields of the request's header
+ * @throws ProtocolError
+ */
 export function decode<T>(
   message: Message<T>,
   reader: WireReader,
   version: number,
+  hasTags = false,
 ): Coded<T> | Promise<Coded<T>> {
   const { at } = reader
-  reader.elementsAtOnce = ELEMENTS_AT_ONCE
-  const decoded = ifRoom(() => message.read(reader, version))
+  reader.workMax = ELEMENTS_AT_ONCE
+  const decoded = ifRoom(() => {
+    if (hasTags) HEADER_TAGS.read(reader)
+    return message.read(reader, version)
+  })
   if (decoded !== undefined) return decoded
-  Object.assign(reader, { at, elementCount: 0, elementsAtOnce: Number.POSITIVE_INFINITY })
-  return runSteps(message.readInSteps(reader, version))
+  Object.assign(reader, { at, elementCount: 0, work: 0, workMax: Number.POSITIVE_INFINITY })
+  return runSteps(readInSteps(message, reader, version, hasTags))
+}
+
+function* readInSteps<T>(
+  message: Message<T>,
+  reader: WireReader,
+  version: number,
+  hasTags: boolean,
+): Steps<T> {
+  if (hasTags) yield* (HEADER_TAGS.inSteps as InSteps<unknown>).read(reader)
+  return yield* message.readInSteps(reader, version)
 }
 
 export function encode<T>(
@@ -44,7 +63,7 @@ export function encode<T>(
 ): Coded<WireWriter> | Promise<Coded<WireWriter>> {
   const encoded = ifRoom(() => {
     const writer = writerFor(head)
-    writer.elementsAtOnce = ELEMENTS_AT_ONCE
+    writer.workMax = ELEMENTS_AT_ONCE
     message.write(writer, content, head.version)
     return writer
   })

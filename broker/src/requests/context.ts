@@ -1,5 +1,6 @@
 /** The parts of a broker, and the client, as the handlers of requests see them. */
 import type { Logger, Metastore, MetastoreError, ReadReplica } from 'waymark'
+import type { Walk } from '../base/in-slices.ts'
 import type { LongWork } from '../base/long-work.ts'
 import type { Advertised } from '../cluster/brokers.ts'
 import type { Leadership } from '../cluster/leadership.ts'
@@ -79,7 +80,7 @@ export interface PositionChecks {
   /** Before it: gives OFFSET_OUT_OF_RANGE to the positions that the source does not have. */
   judge(client: Client, positions: readonly Position[]): Promise<void>
   /** After it: remembers where the client will go on. */
-  noteStops(client: Client, positions: readonly Position[]): void
+  noteStops(client: Client, positions: readonly Position[]): Walk
 }
 
 /** The source of a read replica, as its handlers need it. */

@@ -7,7 +7,7 @@ import type { Api } from './api.ts'
 import type { BrokerContext } from './context.ts'
 import { afterRefresh } from './in-cluster.ts'
 import { refuseWrite } from './on-replica.ts'
-import { openPartition, refusalOf } from './partitions.ts'
+import { forPartitions, openPartition, refusalOf } from './partitions.ts'
 import { inEachPartition } from './request.ts'
 
 /** Stands for the end: all records are deleted. */
@@ -23,29 +23,36 @@ export const deleteRecords: Api<'DeleteRecords'> = {
   subjects: { topic: request => request.topics },
   steps: { onReplica: refuseWrite, inCluster: afterRefresh(ERROR.NOT_LEADER_OR_FOLLOWER) },
   async handle(broker, request, client) {
-    const topics = request.topics.map(async ({ name, partitions }) => {
-      const answers = partitions.map(async ({ partitionIndex, offset }) => {
+    const patience = { settleMs: SETTLE_MS }
+    const topics = await forPartitions(
+      request.topics,
+      ({ partitions }) => partitions,
+      async ({ name }, { partitionIndex, offset }) => {
         try {
-          const lowWatermark = await deleteFrom(broker, name, partitionIndex, offset)
+          const lowWatermark = await deleteFrom(broker, name, partitionIndex, offset, patience)
           return { partitionIndex, lowWatermark, errorCode: ERROR.NONE }
         } catch (error) {
           const refusal = refusalOf(error)
           broker.refusals.add('DeleteRecords', client, refusal, `${name}-${partitionIndex}`)
           return { partitionIndex, lowWatermark: -1, errorCode: refusal.errorCode }
         }
-      })
-      return { name, partitions: await Promise.all(answers) }
-    })
-    return { throttleTimeMs: 0, topics: await Promise.all(topics) }
+      },
+      ({ name }, partitions) => ({ name, partitions }),
+    )
+    return { throttleTimeMs: 0, topics }
   },
 }
 
-/** @returns the new start @throws KafkaError, MetastoreError */
+/**
+ * @param patience of the whole request: after one wait has failed, later partitions do not wait
+ * @returns the new start @throws KafkaError, MetastoreError
+ */
 async function deleteFrom(
   broker: BrokerContext,
   name: string,
   partition: number,
   offset: number,
+  patience: { settleMs: number },
 ): Promise<number> {
   const topic = broker.topics.get(name)
   const log = await openPartition(broker, topic, partition, -1)
@@ -60,8 +67,10 @@ async function deleteFrom(
     throw new KafkaError(ERROR.OFFSET_OUT_OF_RANGE, message)
   }
   const start = offset === END ? log.committed : offset
-  if (start > log.settled) await waitUntil(clock.monotonicMs() + SETTLE_MS, log.whenSettled(start))
+  if (start > log.settled)
+    await waitUntil(clock.monotonicMs() + patience.settleMs, log.whenSettled(start))
   if (start > log.settled) {
+    patience.settleMs = 0
     throw new KafkaError(ERROR.REQUEST_TIMED_OUT, 'the bucket does not have these records yet')
   }
   await deleteBefore(log, start)

@@ -1,15 +1,16 @@
 /** DescribeProducers: the producers of partitions, from their rows. Tools ask any replica. */
-import { inParallel } from 'waymark/internal'
+import { Pace } from '../base/in-slices.ts'
 import { rowsIn } from '../log/producers/local-rows.ts'
 import { NO_NUMBER } from '../log/producers/markers.ts'
 import { decodeProducer, lastTimeOf, PRODUCER_ROWS } from '../log/producers/producers.ts'
 import type { ResponseOf } from '../protocol/apis.ts'
 import { ERROR, KafkaError } from '../protocol/errors.ts'
+import { lazyMap } from '../protocol/sketch.ts'
 import { checkName } from '../topics/topic-checks.ts'
 import type { Api } from './api.ts'
 import type { BrokerContext } from './context.ts'
 import { afterRefresh } from './in-cluster.ts'
-import { idOf, refusalOf } from './partitions.ts'
+import { forPartitions, idOf, refusalOf } from './partitions.ts'
 
 /** The limit of one answer. */
 const PRODUCERS_MAX = 100_000
@@ -21,15 +22,15 @@ type ActiveProducer = Answer['activeProducers'][number]
 export const describeProducers: Api<'DescribeProducers'> = {
   rights: access => access.inParts('topics', 'topics', ({ name }) => access.topic('READ', name)),
   refuse: ({ topics }, failure) => ({
-    topics: topics.map(({ name, partitionIndexes }) => ({
+    topics: lazyMap(topics, ({ name, partitionIndexes }) => ({
       name,
-      partitions: partitionIndexes.map(partitionIndex => ({ partitionIndex, ...failure })),
+      partitions: lazyMap(partitionIndexes, partitionIndex => ({ partitionIndex, ...failure })),
     })),
   }),
   subjects: { topic: request => request.topics },
   steps: { onReplica: null, inCluster: afterRefresh(ERROR.NOT_LEADER_OR_FOLLOWER) },
   async handle(broker, request, client) {
-    const room = { producers: PRODUCERS_MAX }
+    const room = { producers: PRODUCERS_MAX, pace: new Pace() }
     const describe = async (name: string, partitionIndex: number): Promise<Answer> => {
       try {
         const activeProducers = await producersOf(broker, name, partitionIndex, room)
@@ -40,10 +41,19 @@ export const describeProducers: Api<'DescribeProducers'> = {
         return { partitionIndex, ...refusal, activeProducers: [] }
       }
     }
-    const topics = await inParallel(request.topics, 1, async ({ name, partitionIndexes }) => ({
-      name,
-      partitions: await inParallel(partitionIndexes, PARTITIONS_AT_ONCE, i => describe(name, i)),
-    }))
+    // Each partition waits for the one that has come PARTITIONS_AT_ONCE before it.
+    const lanes: Promise<Answer>[] = []
+    let count = 0
+    const topics = await forPartitions(
+      request.topics,
+      ({ partitionIndexes }) => partitionIndexes,
+      ({ name }, index) => {
+        const lane = count++ % PARTITIONS_AT_ONCE
+        lanes[lane] = Promise.resolve(lanes[lane]).then(() => describe(name, index))
+        return lanes[lane]
+      },
+      ({ name }, partitions) => ({ name, partitions }),
+    )
     return { throttleTimeMs: 0, topics }
   },
 }
@@ -53,7 +63,7 @@ async function producersOf(
   broker: BrokerContext,
   name: string,
   partition: number,
-  room: { producers: number },
+  room: { producers: number; readonly pace: Pace },
 ): Promise<ActiveProducer[]> {
   checkName(name)
   const topicId = idOf(broker, broker.topics.get(name), partition)
@@ -69,6 +79,7 @@ async function producersOf(
       const message = `an answer has at most ${PRODUCERS_MAX} producers`
       throw new KafkaError(ERROR.POLICY_VIOLATION, message)
     }
+    await room.pace.after()
     const producer = decodeProducer(value)
     const { epoch, batches, transactions } = producer
     producers.push({

@@ -1,7 +1,8 @@
 /** ElectLeaders. The metastore elects leaders by itself, so it only tells how things stand. */
-import type { RequestOf, ResponseOf } from '../protocol/apis.ts'
+import { inTurns, type Walk } from '../base/in-slices.ts'
+import { APIS, type RequestOf, type ResponseOf } from '../protocol/apis.ts'
 import { ERROR } from '../protocol/errors.ts'
-import type { Topic } from '../topics/registry.ts'
+import { completing, type LazySketch, lazyMap } from '../protocol/sketch.ts'
 import { type Api, NO_STEPS } from './api.ts'
 import type { BrokerContext } from './context.ts'
 import { NOT_CURRENT, refreshed } from './current-topics.ts'
@@ -9,7 +10,8 @@ import { hasPartition, NO_PARTITION } from './partitions.ts'
 import type { Refusal } from './refusal-log.ts'
 import type { Failure } from './request.ts'
 
-type TopicResult = ResponseOf<'ElectLeaders'>['replicaElectionResults'][number]
+type Answer = ResponseOf<'ElectLeaders'>
+type TopicResult = Answer['replicaElectionResults'][number]
 
 const NOT_NEEDED: Refusal = { errorCode: ERROR.ELECTION_NOT_NEEDED, errorMessage: null }
 /** By the type of the election, preferred or unclean: the code for a partition without a leader. */
@@ -30,7 +32,7 @@ export const electLeaders: Api<'ElectLeaders'> = {
     if (!(electionType in NO_LEADER)) {
       const errorCode = ERROR.INVALID_REQUEST
       const refusal = { errorCode, errorMessage: `there is no election of type ${electionType}` }
-      return { throttleTimeMs: 0, errorCode, replicaElectionResults: named(request, () => refusal) }
+      return await answerOf({ errorCode, replicaElectionResults: named(request, () => refusal) })
     }
     const unknown = (await refreshed(broker)) ? NO_PARTITION : NOT_CURRENT
     const noLeader = { errorCode: NO_LEADER[electionType], errorMessage: NO_LEADER_REASON }
@@ -40,29 +42,38 @@ export const electLeaders: Api<'ElectLeaders'> = {
       const shard = store.shardOf({ topicId: topic.topicId, partition })
       return store.leaderOf(shard) === undefined ? noLeader : NOT_NEEDED
     }
-    const replicaElectionResults =
-      topicPartitions === null
-        ? topics.all().map(topic => leaderless(broker, topic, noLeader))
-        : named(request, outcomeOf)
+    if (topicPartitions !== null) {
+      return await answerOf({ replicaElectionResults: named(request, outcomeOf) })
+    }
+    const replicaElectionResults = await inTurns(leaderless(broker, noLeader))
     return { throttleTimeMs: 0, errorCode: ERROR.NONE, replicaElectionResults }
   },
+}
+
+function answerOf(sketch: LazySketch<Answer>): Answer | Promise<Answer> {
+  return inTurns(completing<Answer>(APIS.ElectLeaders.response.fields, sketch))
 }
 
 function named(
   { topicPartitions }: RequestOf<'ElectLeaders'>,
   outcomeOf: (name: string, partition: number) => Refusal | Failure,
-): TopicResult[] {
-  return (topicPartitions ?? []).map(({ topic, partitions }) => ({
+): LazySketch<TopicResult[]> {
+  return lazyMap(topicPartitions ?? [], ({ topic, partitions }) => ({
     topic,
-    partitionResult: partitions.map(id => ({ partitionId: id, ...outcomeOf(topic, id) })),
+    partitionResult: lazyMap(partitions, id => ({ partitionId: id, ...outcomeOf(topic, id) })),
   }))
 }
 
 /** An election for all topics leaves out the partitions that need none. */
-function leaderless({ store }: BrokerContext, topic: Topic, outcome: Refusal): TopicResult {
-  const shards = store.shardsOfTopic(topic.topicId, topic.partitions)
-  const partitionResult = shards.flatMap((shard, partitionId) =>
-    store.leaderOf(shard) === undefined ? [{ partitionId, ...outcome }] : [],
-  )
-  return { topic: topic.name, partitionResult }
+function* leaderless({ store, topics }: BrokerContext, outcome: Refusal): Walk<TopicResult[]> {
+  const results: TopicResult[] = []
+  for (const { name, topicId, partitions } of topics.all()) {
+    const partitionResult = []
+    for (const [partitionId, shard] of store.shardsOfTopic(topicId, partitions).entries()) {
+      if (store.leaderOf(shard) === undefined) partitionResult.push({ partitionId, ...outcome })
+      yield
+    }
+    results.push({ topic: name, partitionResult })
+  }
+  return results
 }

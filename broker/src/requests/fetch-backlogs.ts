@@ -1,5 +1,7 @@
 /** The step of a Fetch that finds the extents behind the tails, and loads them from the bucket. */
 import { ExtentColumns } from 'waymark'
+import { inTurns, mapInTurns, type Walk, WINDOW_ITEMS } from '../base/in-slices.ts'
+import { TURNS } from '../base/turns.ts'
 import { OWN_REPLICA } from '../follower/follower-log.ts'
 import { inTime, STALL_MS } from '../follower/in-time.ts'
 import type { Backlog } from '../log/read/backlog.ts'
@@ -23,60 +25,103 @@ const JUST_DELETED: Refusal = {
   errorMessage: 'the records were deleted a moment ago',
 }
 
+type Behind = Reading & { log: ReadableLog }
+
 /** The columns for the next lookups; undefined while a fetch waits with them. */
 let spareColumns: ExtentColumns | undefined
 
 /** Loads the extents of the partitions that are read behind their tails. */
 export async function loadBacklogs(
-  { store, logs, source }: BrokerContext,
+  broker: BrokerContext,
   readings: readonly Reading[],
   sizeBytesMax: number,
   patienceMs: number,
   room: RequestRoom | undefined,
 ): Promise<Map<Reading, Backlog>> {
-  const behind = readings.filter(isBehindTail).slice(0, LOOKUPS_MAX)
+  const { logs, source } = broker
+  const { behind, isFollowed, hasFollowed } = await inTurns(surveyOf(readings))
   const reader = (source ?? logs).backlogs
-  const lacksTail = source !== undefined || readings.some(({ followed }) => followed !== undefined)
+  const lacksTail = source !== undefined || hasFollowed
   if (behind.length === 0) {
     if (lacksTail) reader.expectNewRecords()
     return new Map()
   }
-  const found = takeColumns(behind.length)
-  const partitions = behind.map(({ log }) => log.handle)
-  const offsets = behind.map(({ wanted }) => wanted.fetchOffset)
-  const isFollowed = behind.some(({ followed }) => followed !== undefined)
+  const wishes = new Map<Reading, Wish>()
   try {
-    // A leader's own replica has all extents too.
-    if (isFollowed) await inTime(store.findByOffsetsInto(partitions, offsets, found, OWN_REPLICA))
-    else await (source?.store ?? store).findByOffsetsInto(partitions, offsets, found)
+    for (let at = 0; at < behind.length; at += WINDOW_ITEMS) {
+      if (at > 0) await TURNS.later()
+      await lookUp(broker, behind.slice(at, at + WINDOW_ITEMS), isFollowed, wishes)
+    }
   } catch (error) {
     if (!isFollowed) throw error
-    for (const reading of behind) Object.assign(reading, refusalOf(error))
+    const refusal = refusalOf(error)
+    for (const reading of behind) Object.assign(reading, refusal)
     return new Map()
   }
-  const wishes = new Map<Reading, Wish>()
-  for (const [i, reading] of behind.entries()) {
-    const { log, wanted } = reading
-    if (found.errors.has(i)) Object.assign(reading, refusalOf(found.errors.get(i), source))
-    else if (found.baseOffsets[i] > offsets[i]) Object.assign(reading, JUST_DELETED)
-    else {
-      const extent = found.location(i)
-      wishes.set(reading, {
-        log,
-        offset: offsets[i],
-        sizeBytesMax: wanted.partitionMaxBytes,
-        extent,
-      })
-    }
-  }
-  if (found.capacity === SPARE_ROWS) spareColumns = found
   const all = [...wishes.values()]
   const isNew = all.every(({ log, extent }) => isNearEnd(log, extent))
   if (lacksTail && isNew) reader.expectNewRecords()
   const bytesMax = room === undefined ? sizeBytesMax : await reserve(room, all, sizeBytesMax, isNew)
   const waitMs = isFollowed ? Math.min(patienceMs, STALL_MS) : patienceMs
-  const backlogs = await reader.load(all, bytesMax, waitMs)
-  return new Map(Array.from(wishes.keys(), (reading, i) => [reading, backlogs[i]]))
+  return await inTurns(paired(wishes.keys(), await reader.load(all, bytesMax, waitMs)))
+}
+
+interface Survey {
+  readonly behind: Behind[]
+  /** This broker is the follower of one that is behind; of any partition. */
+  isFollowed: boolean
+  hasFollowed: boolean
+}
+
+function* surveyOf(readings: readonly Reading[]): Walk<Survey> {
+  const survey: Survey = { behind: [], isFollowed: false, hasFollowed: false }
+  for (const reading of readings) {
+    const isFollowed = reading.followed !== undefined
+    survey.hasFollowed ||= isFollowed
+    if (survey.behind.length < LOOKUPS_MAX && isBehindTail(reading)) {
+      survey.behind.push(reading)
+      survey.isFollowed ||= isFollowed
+    }
+    yield
+  }
+  return survey
+}
+
+/** Adds a wish for each partition whose extent is found, and refuses the others. */
+async function lookUp(
+  { store, source }: BrokerContext,
+  behind: readonly Behind[],
+  isFollowed: boolean,
+  wishes: Map<Reading, Wish>,
+): Promise<void> {
+  const found = takeColumns(behind.length)
+  const partitions = behind.map(({ log }) => log.handle)
+  const offsets = behind.map(({ wanted }) => wanted.fetchOffset)
+  // A leader's own replica has all extents too.
+  if (isFollowed) await inTime(store.findByOffsetsInto(partitions, offsets, found, OWN_REPLICA))
+  else await (source?.store ?? store).findByOffsetsInto(partitions, offsets, found)
+  await mapInTurns(behind, (reading, i) => {
+    const { log, wanted } = reading
+    if (found.errors.has(i)) Object.assign(reading, refusalOf(found.errors.get(i), source))
+    else if (found.baseOffsets[i] > offsets[i]) Object.assign(reading, JUST_DELETED)
+    else {
+      const sizeBytesMax = wanted.partitionMaxBytes
+      wishes.set(reading, { log, offset: offsets[i], sizeBytesMax, extent: found.location(i) })
+    }
+  })
+  if (found.capacity === SPARE_ROWS) spareColumns = found
+}
+
+function* paired(
+  readings: Iterable<Reading>,
+  backlogs: readonly Backlog[],
+): Walk<Map<Reading, Backlog>> {
+  const pairs = new Map<Reading, Backlog>()
+  for (const reading of readings) {
+    pairs.set(reading, backlogs[pairs.size])
+    yield
+  }
+  return pairs
 }
 
 /** Waits for the memory of a load. @returns the bytes that the load may plan for its answer */
@@ -95,7 +140,7 @@ async function reserve(
   return Math.min(sizeBytesMax, room.recordBytesMax)
 }
 
-function isBehindTail(reading: Reading): reading is Reading & { log: ReadableLog } {
+function isBehindTail(reading: Reading): reading is Behind {
   if (!hasRecords(reading)) return false
   const { log, wanted } = reading
   return wanted.fetchOffset < (log.tail.baseOffset ?? log.settled)

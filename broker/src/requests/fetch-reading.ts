@@ -28,6 +28,8 @@ export interface Reading {
   /** The follower to which the leader sends the consumer, instead of records; or NO_REPLICA. */
   preferredReplica: number
   log: ReadableLog | undefined
+  /** The log whose changes wake the fetch. */
+  watched: ReadableLog | undefined
   /** Where the log ended for this consumer when it was read; 0 before that. */
   end: number
   /** With `read_committed` and records to read: the aborts from the fetch offset on. */
@@ -58,6 +60,7 @@ export function readingOf(
     followed: undefined,
     preferredReplica: NO_REPLICA,
     log: undefined,
+    watched: undefined,
     end: 0,
     aborted: undefined,
     records: NO_RECORDS,

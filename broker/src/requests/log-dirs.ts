@@ -1,16 +1,31 @@
 /** DescribeLogDirs: the sizes of the partitions that this broker leads or is a replica of. */
 
 import { MetastoreError, type TopicPartition } from 'waymark'
-import { inSlices } from '../base/in-slices.ts'
+import { inSlices, inTurns, itemsIn, type Walk } from '../base/in-slices.ts'
 import { Replicas } from '../cluster/replicas.ts'
+import type { RequestOf } from '../protocol/apis.ts'
 import { ERROR } from '../protocol/errors.ts'
 import { type Api, NO_STEPS } from './api.ts'
 import type { BrokerContext } from './context.ts'
 import { refreshed } from './current-topics.ts'
+import { hasPartition } from './partitions.ts'
 
 /** The bucket is shown as one directory. */
 const LOG_DIR = 'bucket'
 const UNKNOWN_SIZE = -1
+
+interface Size {
+  readonly partitionIndex: number
+  partitionSize: number
+  readonly offsetLag: number
+  readonly isFutureKey: boolean
+}
+
+/** The topics of an answer, and the partitions among them whose sizes are to be read. */
+interface Listing {
+  readonly topics: { name: string; partitions: Size[] }[]
+  readonly unread: { size: Size; topicId: string; shard: number }[]
+}
 
 export const describeLogDirs: Api<'DescribeLogDirs'> = {
   rights: async access => {
@@ -23,35 +38,48 @@ export const describeLogDirs: Api<'DescribeLogDirs'> = {
   subjects: { topic: request => request.topics },
   steps: NO_STEPS,
   async handle(broker, request) {
-    const { topics, store, nodeId } = broker
-    const asked =
-      request.topics === null
-        ? undefined
-        : new Map(request.topics.map(({ topic, partitions }) => [topic, new Set(partitions)]))
     // The client may have heard of a topic or of its replicas from another broker.
     await refreshed(broker)
-    const replicas = new Replicas(broker)
-    const found = []
-    for (const topic of topics.all()) {
-      const { name, topicId } = topic
-      if (asked !== undefined && !asked.has(name)) continue
-      const shards = store.shardsOfTopic(topicId, topic.partitions)
-      const isHere = (partition: number, shard: number): boolean =>
-        store.leaderOf(shard)?.nodeId === nodeId ||
-        replicas.of(topic, partition, shard).includes(nodeId)
-      const wanted = [...shards.keys()].filter(
-        i => asked?.get(name)?.has(i) !== false && isHere(i, shards[i]),
-      )
-      const partitions = await inSlices(wanted, async partition => {
-        const partitionSize = await sizeOf(broker, { topicId, partition }, shards[partition])
-        return { partitionIndex: partition, partitionSize, offsetLag: 0, isFutureKey: false }
-      })
-      if (partitions.length > 0) found.push({ name, partitions })
-    }
+    const { topics, unread } = await inTurns(listingOf(broker, request))
+    await inSlices(unread, async ({ size, topicId, shard }) => {
+      size.partitionSize = await sizeOf(broker, { topicId, partition: size.partitionIndex }, shard)
+    })
     const unknown = { totalBytes: UNKNOWN_SIZE, usableBytes: UNKNOWN_SIZE }
-    const result = { errorCode: ERROR.NONE, logDir: LOG_DIR, topics: found, ...unknown }
+    const result = { errorCode: ERROR.NONE, logDir: LOG_DIR, topics, ...unknown }
     return { throttleTimeMs: 0, errorCode: ERROR.NONE, results: [result] }
   },
+}
+
+function* listingOf(broker: BrokerContext, request: RequestOf<'DescribeLogDirs'>): Walk<Listing> {
+  const { store, nodeId } = broker
+  const asked = new Map<string, readonly number[]>()
+  for (const { topic, partitions } of request.topics ?? []) {
+    asked.set(topic, partitions)
+    yield itemsIn(topic)
+  }
+  const replicas = new Replicas(broker)
+  const listing: Listing = { topics: [], unread: [] }
+  for (const topic of broker.topics.all()) {
+    yield
+    const { name, topicId } = topic
+    if (request.topics !== null && !asked.has(name)) continue
+    const isAsked = new Uint8Array(topic.partitions).fill(request.topics === null ? 1 : 0)
+    for (const partition of asked.get(name) ?? []) {
+      if (hasPartition(topic, partition)) isAsked[partition] = 1
+    }
+    const partitions: Size[] = []
+    for (const [partition, shard] of store.shardsOfTopic(topicId, topic.partitions).entries()) {
+      yield
+      if (isAsked[partition] === 0) continue
+      const isLed = store.leaderOf(shard)?.nodeId === nodeId
+      if (!isLed && !replicas.of(topic, partition, shard).includes(nodeId)) continue
+      const size = { partitionIndex: partition, partitionSize: 0, offsetLag: 0, isFutureKey: false }
+      partitions.push(size)
+      listing.unread.push({ size, topicId, shard })
+    }
+    if (partitions.length > 0) listing.topics.push({ name, partitions })
+  }
+  return listing
 }
 
 async function sizeOf(

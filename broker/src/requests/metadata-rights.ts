@@ -1,6 +1,6 @@
 /** The topics that a client may see in Metadata, and may have it create. */
 
-import { inTurns } from '../base/in-slices.ts'
+import { filtering, inTurns, itemsIn, mapInTurns, type Walk } from '../base/in-slices.ts'
 import type { RequestOf, ResponseOf } from '../protocol/apis.ts'
 import { ERROR } from '../protocol/errors.ts'
 import { NO_UUID } from '../protocol/schema.ts'
@@ -16,6 +16,14 @@ const MISSING: ReadonlySet<number> = new Set([
   ERROR.UNKNOWN_TOPIC_OR_PARTITION,
   ERROR.INVALID_TOPIC_EXCEPTION,
 ])
+
+/**
+ * A name counts little in the walks before the answer's memory is counted: a pause there lets in
+ * further requests, for which there may be no room.
+ */
+export function itemsOfName(name: string): number {
+  return itemsIn(name) - 15 / 16
+}
 
 /** The topics that a request asks for; null: all. */
 export function wantedOf({ topics }: RequestOf<'Metadata'>, client: Client): WantedTopic[] | null {
@@ -37,7 +45,9 @@ export async function metadataAllowed(
 
 async function describeAll(access: AccessOf<'Metadata'>): Promise<ResponseOf<'Metadata'>> {
   const answer = await access.handle()
-  const topics = answer.topics.filter(({ name }) => access.mayDescribe('TOPIC', name ?? ''))
+  const topics = await inTurns(
+    filtering(answer.topics, ({ name }) => access.mayDescribe('TOPIC', name ?? '')),
+  )
   return { ...answer, topics }
 }
 
@@ -46,18 +56,37 @@ async function describeSome(
   wanted: readonly WantedTopic[],
   mayCreate: boolean,
 ): Promise<ResponseOf<'Metadata'>> {
-  const nameOf = ({ name, topicId }: WantedTopic): string | null =>
-    topicId === NO_UUID ? name : null
-  const names = new Set(wanted.flatMap(topic => nameOf(topic) ?? []))
-  const hidden = new Set([...names].filter(name => access.topic('DESCRIBE', name) !== undefined))
-  const allowed = wanted.filter(topic => nameOf(topic) === null || !hidden.has(topic.name ?? ''))
+  const judging = inTurns(judge(access, wanted))
+  // The handler counts its answer's memory, and must do so before the next request is let in.
+  const { allowed, hidden } = judging instanceof Promise ? await judging : judging
   // Only a right on the cluster lets the handler create whatever it does not find.
   const allowAutoTopicCreation = mayCreate && access.mayOnCluster('CREATE')
   const answer = await access.handle({ topics: allowed, allowAutoTopicCreation })
   // In version 0 the handler takes an empty list for all topics.
-  let topics = allowed.length === 0 ? [] : answer.topics.map(topic => shown(access, topic))
+  let topics =
+    allowed.length === 0 ? [] : await mapInTurns(answer.topics, topic => shown(access, topic))
   if (mayCreate && !allowAutoTopicCreation) topics = await createMissing(access, topics)
-  return { ...answer, topics: [...topics, ...Array.from(hidden, name => refused(name, NO_UUID))] }
+  return { ...answer, topics: topics.concat(hidden) }
+}
+
+function* judge(
+  access: AccessOf<'Metadata'>,
+  wanted: readonly WantedTopic[],
+): Walk<{ allowed: WantedTopic[]; hidden: TopicAnswer[] }> {
+  const allowed: WantedTopic[] = []
+  const hidden: TopicAnswer[] = []
+  const seen = new Set<string>()
+  for (const topic of wanted) {
+    const name = topic.topicId === NO_UUID ? topic.name : null
+    if (name === null) allowed.push(topic)
+    else if (!seen.has(name)) {
+      seen.add(name)
+      if (access.topic('DESCRIBE', name) === undefined) allowed.push(topic)
+      else hidden.push(refused(name, NO_UUID))
+    }
+    yield itemsOfName(name ?? '')
+  }
+  return { allowed, hidden }
 }
 
 /** A topic that was asked for by its id is judged when the handler has found its name. */
@@ -71,14 +100,14 @@ async function createMissing(
   answers: readonly TopicAnswer[],
 ): Promise<TopicAnswer[]> {
   const topics: WantedTopic[] = []
-  const others = answers.flatMap(answer => {
+  const others: TopicAnswer[] = []
+  await mapInTurns(answers, answer => {
     const { name, errorCode } = answer
-    if (name === null || !MISSING.has(errorCode)) return [answer]
-    if (access.topic('CREATE', name) !== undefined) return [refused(name, NO_UUID)]
-    topics.push({ name, topicId: NO_UUID })
-    return []
+    if (name === null || !MISSING.has(errorCode)) others.push(answer)
+    else if (access.topic('CREATE', name) !== undefined) others.push(refused(name, NO_UUID))
+    else topics.push({ name, topicId: NO_UUID })
   })
-  return topics.length === 0 ? others : [...others, ...(await access.handle({ topics })).topics]
+  return topics.length === 0 ? others : others.concat((await access.handle({ topics })).topics)
 }
 
 function refused(name: string | null, topicId: string): TopicAnswer {

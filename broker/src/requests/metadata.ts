@@ -1,16 +1,24 @@
 /** Metadata and DescribeCluster: the brokers, and who leads which partition. */
-import { inSlices } from '../base/in-slices.ts'
-import { TURNS } from '../base/turns.ts'
+import { inSlices, inTurns, mapInTurns, mapping, type Walk } from '../base/in-slices.ts'
 import { type BrokerAddress, brokersOf } from '../cluster/brokers.ts'
 import { Replicas } from '../cluster/replicas.ts'
 import type { ResponseOf } from '../protocol/apis.ts'
 import { ERROR, type ErrorCode, KafkaError } from '../protocol/errors.ts'
 import { NO_UUID } from '../protocol/schema.ts'
+import { lazyMap } from '../protocol/sketch.ts'
 import { checkName, type Topic } from '../topics/registry.ts'
 import { type Api, NO_STEPS } from './api.ts'
-import type { BrokerContext } from './context.ts'
-import { NOT_CURRENT, refreshed } from './current-topics.ts'
-import { metadataAllowed, type TopicAnswer, type WantedTopic, wantedOf } from './metadata-rights.ts'
+import type { BrokerContext, Client } from './context.ts'
+import { NOT_CURRENT, REFRESH_MS, refreshed } from './current-topics.ts'
+import {
+  itemsOfName,
+  metadataAllowed,
+  type TopicAnswer,
+  type WantedTopic,
+  wantedOf,
+} from './metadata-rights.ts'
+import { refusalOf } from './partitions.ts'
+import type { Refusal } from './refusal-log.ts'
 import { completeAnswer, NOT_ASKED } from './request.ts'
 
 /** One bit for each of Kafka's operations. With ACLs, those that the client lacks are cleared. */
@@ -35,9 +43,6 @@ function controllerOf({ topics, nodeId }: BrokerContext, brokers: BrokerAddress[
 /** The memory of a partition in an answer that is being built. */
 export const PARTITION_BYTES = 200
 
-/** An answer with more is built in a step of its own: many requests may share a refresh. */
-const AT_ONCE_PARTITIONS = 256
-
 type PartitionAnswer = TopicAnswer['partitions'][number]
 
 export const metadata: Api<'Metadata'> = {
@@ -46,48 +51,30 @@ export const metadata: Api<'Metadata'> = {
     brokers: brokersOf(broker, client.listener),
     clusterId: broker.clusterId,
     controllerId: broker.topics.controller ?? broker.nodeId,
-    topics: (wantedOf(request, client) ?? broker.topics.all()).map(({ name, topicId }) => {
-      return { name, topicId, ...failure }
-    }),
+    topics: lazyMap<WantedTopic, object>(
+      wantedOf(request, client) ?? broker.topics.all(),
+      ({ name, topicId }) => {
+        return { name, topicId, ...failure }
+      },
+    ),
   }),
   subjects: { topic: request => request.topics },
   steps: NO_STEPS,
   async handle(broker, request, client) {
     const { topics } = broker
-    const wanted = wantedOf(request, client)
+    const named = wantedOf(request, client)
+    const listing = named === null ? listingOfAll(broker) : inTurns(listingOf(broker, named))
+    const { wanted, count } = listing instanceof Promise ? await listing : listing
     // All requests that share a refresh build their answers at once, so these count beforehand.
-    const known = wanted?.map(({ name }) => topics.get(name ?? '')) ?? topics.all()
-    const count = known.reduce((sum, topic) => sum + (topic?.partitions ?? 1), 0)
     client.room?.keepAnswer(Math.max(client.room.answerBytes, count * PARTITION_BYTES))
-    const isCurrent = await refreshed(broker)
-    if (count > AT_ONCE_PARTITIONS) await TURNS.later()
+    const isCurrent = await refreshed(broker, REFRESH_MS, count)
+    const mayCreate = request.allowAutoTopicCreation && broker.options.autoCreateTopics
+    const found =
+      wanted === null ? topics.all() : await findAll(broker, wanted, mayCreate, isCurrent)
     const brokers = brokersOf(broker, client.listener)
+    const operations = request.includeTopicAuthorizedOperations ? TOPIC_OPERATIONS : NOT_ASKED
     const view = viewOf(broker, brokers)
-    const topicAuthorizedOperations = request.includeTopicAuthorizedOperations
-      ? TOPIC_OPERATIONS
-      : NOT_ASKED
-    const describe = (topic: Topic): TopicAnswer => {
-      const { name, topicId } = topic
-      const partitions = partitionsOf(broker, topic, view)
-      const none = { errorCode: ERROR.NONE, isInternal: false, topicAuthorizedOperations }
-      return { ...none, name, topicId, partitions }
-    }
-
-    const answerFor = async (topic: WantedTopic): Promise<TopicAnswer> => {
-      try {
-        return describe(await find(broker, topic, request.allowAutoTopicCreation, isCurrent))
-      } catch (error) {
-        if (!(error instanceof KafkaError)) throw error
-        const refusal = { errorCode: error.code, errorMessage: error.message }
-        broker.refusals.add('Metadata', client, refusal, topic.name ?? topic.topicId)
-        // Rights go by names, so an unknown id has none.
-        const operations = topic.name === null ? NOT_ASKED : topicAuthorizedOperations
-        const nothing = { isInternal: false, partitions: [], topicAuthorizedOperations: operations }
-        return { errorCode: error.code, ...topic, ...nothing }
-      }
-    }
-    const answers =
-      wanted === null ? topics.all().map(describe) : await inSlices(distinct(wanted), answerFor)
+    const answers = await inTurns(answersOf(broker, client, found, view, operations))
     return {
       throttleTimeMs: 0,
       brokers,
@@ -101,46 +88,110 @@ export const metadata: Api<'Metadata'> = {
   },
 }
 
-/** Each topic once. An id counts before the name: Java's clients send an empty name with it. */
-function* distinct(wanted: readonly WantedTopic[]): Generator<WantedTopic> {
-  const seen = new Set<string>()
-  for (const item of wanted) {
-    const topic = item.topicId === NO_UUID ? item : { ...item, name: null }
-    const key = topic.name ?? `id ${topic.topicId}`
-    if (!seen.has(key)) yield topic
-    seen.add(key)
-  }
+interface Listing {
+  /** Each topic once; null: all. */
+  readonly wanted: WantedTopic[] | null
+  /** About the partitions of the answer. */
+  readonly count: number
 }
 
-/**
- * @param isCurrent the copy of the registry has all that was there when the request came
- * @throws KafkaError when there is no such topic, and none can be created
- */
-async function find(
-  { topics, options }: BrokerContext,
-  { name, topicId }: WantedTopic,
+/** A topic that an answer names with an error. */
+interface Missing extends WantedTopic, Refusal {}
+
+function listingOfAll({ topics }: BrokerContext): Listing {
+  return { wanted: null, count: topics.all().reduce((sum, { partitions }) => sum + partitions, 0) }
+}
+
+/** An id counts before the name: Java's clients send an empty name with it. */
+function* listingOf({ topics }: BrokerContext, named: readonly WantedTopic[]): Walk<Listing> {
+  const wanted: WantedTopic[] = []
+  const seen = new Set<string>()
+  let count = 0
+  for (const item of named) {
+    const { name, topicId } = item
+    const topic = topicId === NO_UUID || name === null ? item : { name: null, topicId }
+    const key = topic.name ?? `id ${topicId}`
+    if (seen.size < seen.add(key).size) {
+      wanted.push(topic)
+      count += (topic.name === null ? topics.byId(topicId) : topics.get(key))?.partitions ?? 1
+    }
+    yield itemsOfName(key)
+  }
+  return { wanted, count }
+}
+
+/** @param isCurrent the copy of the registry has all that was there when the request came */
+async function findAll(
+  broker: BrokerContext,
+  wanted: readonly WantedTopic[],
   mayCreate: boolean,
   isCurrent: boolean,
-): Promise<Topic> {
-  const known = name === null ? topics.byId(topicId) : topics.get(name)
-  if (known !== undefined) return known
-  if (name !== null) checkName(name)
-  if (!isCurrent) throw new KafkaError(ERROR.LEADER_NOT_AVAILABLE, NOT_CURRENT.errorMessage)
-  if (name === null) throw new KafkaError(ERROR.UNKNOWN_TOPIC_ID, `there is no topic ${topicId}`)
-  if (!mayCreate || !options.autoCreateTopics) {
-    throw new KafkaError(ERROR.UNKNOWN_TOPIC_OR_PARTITION, `there is no topic ${name}`)
+): Promise<(Topic | Missing)[]> {
+  const creatable: number[] = []
+  const found = await mapInTurns(wanted, ({ name, topicId }, i) => {
+    const known = name === null ? broker.topics.byId(topicId) : broker.topics.get(name)
+    if (known !== undefined) return known
+    const { errorCode, errorMessage } = whyMissing(wanted[i], isCurrent)
+    if (mayCreate && errorCode === ERROR.UNKNOWN_TOPIC_OR_PARTITION) creatable.push(i)
+    return { name, topicId, errorCode, errorMessage }
+  })
+  if (creatable.length === 0) return found
+  await inSlices(creatable, async i => {
+    found[i] = await create(broker, wanted[i].name as string)
+  })
+  return found
+}
+
+function whyMissing({ name, topicId }: WantedTopic, isCurrent: boolean): Refusal {
+  try {
+    if (name !== null) checkName(name)
+  } catch (error) {
+    return refusalOf(error)
   }
+  if (!isCurrent) return { ...NOT_CURRENT, errorCode: ERROR.LEADER_NOT_AVAILABLE }
+  const errorCode = name === null ? ERROR.UNKNOWN_TOPIC_ID : ERROR.UNKNOWN_TOPIC_OR_PARTITION
+  return { errorCode, errorMessage: `there is no topic ${name ?? topicId}` }
+}
+
+async function create({ topics, options }: BrokerContext, name: string): Promise<Topic | Missing> {
   try {
     const { partitions } = options
-    return await topics.create(name, { partitions, configs: new Map() })
+    return topics.get(name) ?? (await topics.create(name, { partitions, configs: new Map() }))
   } catch (error) {
     // Another request was faster.
     const created = topics.get(name)
     if (created !== undefined) return created
+    if (!(error instanceof KafkaError)) throw error
     // In Metadata, some clients ask again only after LEADER_NOT_AVAILABLE.
-    const isPassing = error instanceof KafkaError && PASSING_FAILURES.has(error.code)
-    throw isPassing ? new KafkaError(ERROR.LEADER_NOT_AVAILABLE, error.message) : error
+    const errorCode = PASSING_FAILURES.has(error.code) ? ERROR.LEADER_NOT_AVAILABLE : error.code
+    return { name, topicId: NO_UUID, errorCode, errorMessage: error.message }
   }
+}
+
+function* answersOf(
+  broker: BrokerContext,
+  client: Client,
+  found: readonly (Topic | Missing)[],
+  view: BrokersView,
+  operations: number,
+): Walk<TopicAnswer[]> {
+  const answers: TopicAnswer[] = []
+  for (const topic of found) {
+    const { name, topicId } = topic
+    const isMissing = 'errorCode' in topic
+    if (isMissing) broker.refusals.add('Metadata', client, topic, name ?? topicId)
+    answers.push({
+      errorCode: isMissing ? topic.errorCode : ERROR.NONE,
+      name,
+      topicId,
+      isInternal: false,
+      partitions: isMissing ? [] : yield* partitionsOf(broker, topic, view),
+      // Rights go by names, so an unknown id has none.
+      topicAuthorizedOperations: name === null ? NOT_ASKED : operations,
+    })
+    yield
+  }
+  return answers
 }
 
 /** The brokers, as all topics of one answer show them. */
@@ -159,14 +210,17 @@ export function viewOf(broker: BrokerContext, brokers: readonly BrokerAddress[])
   return { replicas: new Replicas(broker), listed, online }
 }
 
-/** The partitions of a topic from `from` on, without `to`. */
-export function partitionsOf(
+/**
+ * The partitions of a topic from `from` on, without `to`. Leaders may change during a pause: each
+ * is named with its own epoch, and only if the view lists it.
+ */
+export function* partitionsOf(
   broker: BrokerContext,
   topic: Topic,
   { replicas, listed, online }: BrokersView,
   from = 0,
   to: number = topic.partitions,
-): PartitionAnswer[] {
+): Walk<PartitionAnswer[]> {
   const { store } = broker
   const hasEpochs = showsEpochs(broker, topic)
   const describe = (shard: number, partitionIndex: number): PartitionAnswer => {
@@ -190,7 +244,7 @@ export function partitionsOf(
   const shards = store.shardsOfTopic(topic.topicId, to - from, from)
   // Without an assignment, the partitions of a shard differ only in their numbers.
   const byShard: PartitionAnswer[] = []
-  return shards.map((shard, i) => {
+  return yield* mapping(shards, (shard, i) => {
     if (topic.assignments?.[from + i]?.length) return describe(shard, from + i)
     byShard[shard] ??= describe(shard, from + i)
     return { ...byShard[shard], partitionIndex: from + i }

@@ -1,16 +1,18 @@
 /** ListOffsets and OffsetForLeaderEpoch: where a consumer begins, and whether its log is ours. */
-import { inSteps } from '../base/in-slices.ts'
+import { inTurns, itemsIn, type Walk } from '../base/in-slices.ts'
 import type { ReadableLog } from '../log/read/readable-log.ts'
 import type { FoundRecord } from '../log/read/records.ts'
 import { NOTHING, orNothing, TimeSearch } from '../log/read/time-search.ts'
 import { unsettledOf } from '../log/read/unsettled-reads.ts'
+import type { RequestOf } from '../protocol/apis.ts'
 import { ERROR, KafkaError } from '../protocol/errors.ts'
+import { lazyMap } from '../protocol/sketch.ts'
 import type { Topic } from '../topics/registry.ts'
 import type { Api } from './api.ts'
 import type { BrokerContext } from './context.ts'
 import { afterRefresh } from './in-cluster.ts'
-import { openForReading, READ_COMMITTED, refusalOf } from './partitions.ts'
-import { Repeated } from './repeated.ts'
+import { forPartitions, openForReading, READ_COMMITTED, refusalOf } from './partitions.ts'
+import { namedTwice } from './repeated.ts'
 import { inEachPartition } from './request.ts'
 
 /** The special timestamps, which clients may ask for instead of a time. */
@@ -26,6 +28,9 @@ const VERSIONS_MIN: ReadonlyMap<number, number> = new Map([
   [EARLIEST_LOCAL, 8],
 ])
 
+type WantedTopic = RequestOf<'ListOffsets'>['topics'][number]
+type WantedPartition = WantedTopic['partitions'][number]
+
 export const listOffsets: Api<'ListOffsets'> = {
   rights: access =>
     access.inParts('topics', 'topics', ({ name }) => access.topic('DESCRIBE', name)),
@@ -33,17 +38,12 @@ export const listOffsets: Api<'ListOffsets'> = {
   subjects: { topic: request => request.topics },
   steps: { onReplica: null, inCluster: afterRefresh(ERROR.NOT_LEADER_OR_FOLLOWER) },
   async handle(broker, request, client) {
-    const places = request.topics.flatMap(({ name, partitions }) =>
-      partitions.map(({ partitionIndex }) => `${name}-${partitionIndex}`),
-    )
-    const repeated = new Repeated(places, place => place)
-    const wantedOf = ({ partitions }: (typeof request.topics)[number]) =>
-      new Repeated(partitions, ({ partitionIndex }) => String(partitionIndex)).distinct
-    const answers = await forPartitions(request.topics, wantedOf, async ({ name }, wanted) => {
-      const { partitionIndex, currentLeaderEpoch, timestamp, maxNumOffsets } = wanted
+    const { wanted, repeated } = await inTurns(distinctOf(request))
+    const answer = async ({ name }: WantedTopic, asked: WantedPartition) => {
+      const { partitionIndex, currentLeaderEpoch, timestamp, maxNumOffsets } = asked
       const place = `${name}-${partitionIndex}`
       try {
-        repeated.check(place)
+        if (repeated.has(asked)) throw namedTwice(place)
         checkTime(timestamp, client.version)
         const topic = broker.topics.get(name)
         const log = await openConfirmed(broker, topic, partitionIndex, currentLeaderEpoch)
@@ -57,22 +57,42 @@ export const listOffsets: Api<'ListOffsets'> = {
         const { errorCode } = refusal
         return { partitionIndex, errorCode, ...NOTHING, leaderEpoch: -1, oldStyleOffsets: [] }
       }
-    })
-    const topics = request.topics.map(({ name }, i) => ({ name, partitions: answers[i] }))
+    }
+    const topics = await forPartitions(
+      wanted,
+      ({ partitions }) => partitions,
+      answer,
+      ({ name }, partitions) => ({ name, partitions }),
+    )
     return { throttleTimeMs: 0, topics }
   },
 }
 
-/** Answers the partitions of all topics, in steps. @returns the answers of each topic */
-async function forPartitions<T, P, A>(
-  topics: readonly T[],
-  partitionsOf: (topic: T) => readonly P[],
-  answer: (topic: T, partition: P) => Promise<A>,
-): Promise<A[][]> {
-  const wanted = topics.map(topic => partitionsOf(topic).map(one => [topic, one] as const))
-  const answers = await inSteps(wanted.flat(), ([topic, one]) => answer(topic, one))
-  let next = 0
-  return wanted.map(partitions => partitions.map(() => answers[next++]))
+/** Each entry of a topic with each of its partitions once, and those that the request repeats. */
+function* distinctOf({
+  topics,
+}: RequestOf<'ListOffsets'>): Walk<{ wanted: WantedTopic[]; repeated: Set<WantedPartition> }> {
+  const wanted: WantedTopic[] = []
+  const repeated = new Set<WantedPartition>()
+  /** By topic and partition: the last one that was kept, and the list that has it. */
+  const seen = new Map<string, Map<number, [WantedPartition, WantedPartition[]]>>()
+  for (const { name, partitions } of topics) {
+    const kept: WantedPartition[] = []
+    const known = seen.get(name) ?? new Map()
+    seen.set(name, known)
+    for (const partition of partitions) {
+      yield
+      const [before, list] = known.get(partition.partitionIndex) ?? []
+      if (before !== undefined) repeated.add(before)
+      if (list === kept) continue
+      if (before !== undefined) repeated.add(partition)
+      known.set(partition.partitionIndex, [partition, kept])
+      kept.push(partition)
+    }
+    wanted.push({ name, partitions: kept })
+    yield itemsIn(name)
+  }
+  return { wanted, repeated }
 }
 
 /** These answers move a consumer, so they must not come from a deposed leader. */
@@ -131,15 +151,19 @@ export const offsetForLeaderEpoch: Api<'OffsetForLeaderEpoch'> = {
       ? access.handle()
       : access.inParts('topics', 'topics', ({ topic }) => access.topic('DESCRIBE', topic)),
   refuse: ({ topics }, failure) => ({
-    topics: topics.map(({ topic, partitions }) => ({
+    topics: lazyMap(topics, ({ topic, partitions }) => ({
       topic,
-      partitions: partitions.map(({ partition }) => ({ partition, endOffset: -1, ...failure })),
+      partitions: lazyMap(partitions, ({ partition }) => ({
+        partition,
+        endOffset: -1,
+        ...failure,
+      })),
     })),
   }),
   subjects: { topic: request => request.topics },
   steps: { onReplica: null, inCluster: afterRefresh(ERROR.NOT_LEADER_OR_FOLLOWER) },
   async handle(broker, request, client) {
-    const answers = await forPartitions(
+    const topics = await forPartitions(
       request.topics,
       ({ partitions }) => partitions,
       async ({ topic: name }, { partition, currentLeaderEpoch, leaderEpoch }) => {
@@ -159,8 +183,8 @@ export const offsetForLeaderEpoch: Api<'OffsetForLeaderEpoch'> = {
           return { errorCode: refusal.errorCode, partition, leaderEpoch: -1, endOffset: -1 }
         }
       },
+      ({ topic }, partitions) => ({ topic, partitions }),
     )
-    const topics = request.topics.map(({ topic }, i) => ({ topic, partitions: answers[i] }))
     return { throttleTimeMs: 0, topics }
   },
 }

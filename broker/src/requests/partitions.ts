@@ -1,5 +1,6 @@
 /** Finds the partition that a request names, and turns failures into what clients are told. */
 import { MetastoreError } from 'waymark'
+import { inTurns, inWindow, mapInTurns, type Walk } from '../base/in-slices.ts'
 import type { PartitionLog } from '../log/partition-log.ts'
 import type { ReadableLog } from '../log/read/readable-log.ts'
 import { ERROR, KafkaError } from '../protocol/errors.ts'
@@ -19,6 +20,38 @@ export const NO_PARTITION: Denial = {
 
 export function hasPartition(topic: Topic | undefined, partition: number): topic is Topic {
   return topic !== undefined && partition >= 0 && partition < topic.partitions
+}
+
+/** Answers the partitions of all topics, some at a time. @returns each topic's answer */
+export async function forPartitions<T, P, A, R>(
+  topics: readonly T[],
+  partitionsOf: (topic: T) => readonly P[],
+  answer: (topic: T, partition: P) => Promise<A>,
+  answerOfTopic: (topic: T, answers: A[]) => R,
+): Promise<R[]> {
+  const wanted = await inTurns(pairsOf(topics, partitionsOf))
+  const answers = await inWindow(wanted, ([topic, partition]) => answer(topic, partition))
+  let end = 0
+  return await mapInTurns(topics, topic => {
+    const from = end
+    end += partitionsOf(topic).length
+    return answerOfTopic(topic, answers.slice(from, end))
+  })
+}
+
+function* pairsOf<T, P>(
+  topics: readonly T[],
+  partitionsOf: (topic: T) => readonly P[],
+): Walk<[T, P][]> {
+  const pairs: [T, P][] = []
+  for (const topic of topics) {
+    for (const partition of partitionsOf(topic)) {
+      pairs.push([topic, partition])
+      yield
+    }
+    yield
+  }
+  return pairs
 }
 
 /**

@@ -2,13 +2,13 @@
  * AlterPartitionReassignments and ListPartitionReassignments. A reassignment only changes which
  * replicas clients see. It moves no data and no leader, so it is complete when it is answered.
  */
-import { inSlices } from '../base/in-slices.ts'
+import { atOnce, inSlices, inTurns, mapping, STEP_ITEMS, type Walk } from '../base/in-slices.ts'
 import { Replicas } from '../cluster/replicas.ts'
 import type { RequestOf, ResponseOf } from '../protocol/apis.ts'
 import { ERROR } from '../protocol/errors.ts'
 import type { Topic } from '../topics/registry.ts'
 import { type Api, NO_STEPS } from './api.ts'
-import type { BrokerContext } from './context.ts'
+import type { BrokerContext, Client } from './context.ts'
 import { whenShipped } from './current-topics.ts'
 import { refuseWrite } from './on-replica.ts'
 import { NO_PARTITION } from './partitions.ts'
@@ -33,55 +33,113 @@ const OTHER_FACTOR: Refusal = {
   errorMessage: 'the request does not allow the number of replicas to change',
 }
 
+/** The outcome of a topic as a whole, and of those partitions that were refused by themselves. */
+interface Result extends Refusal {
+  readonly wanted: WantedTopic
+  readonly refusals: readonly Refusal[]
+}
+
+/** A judgement of the wanted partitions, by one state of their topic. */
+interface Plan {
+  readonly topic: Topic
+  /** One for each wanted partition; DONE: it may be changed. */
+  readonly refusals: Refusal[]
+  readonly lists: Map<number, number[]>
+}
+
 export const alterPartitionReassignments: Api<'AlterPartitionReassignments'> = {
   rights: access => access.unless(access.cluster('ALTER')),
   refuse: ({ topics }, failure) => ({ ...failure, responses: inEachPartition(topics, failure) }),
   subjects: { topic: request => request.topics },
   steps: { onReplica: refuseWrite, inCluster: null },
   async handle(broker, { topics, allowReplicationFactorChange }, client) {
-    const results = await inSlices(topics, async wanted => {
-      const { name } = wanted
-      let refusals: Refusal[] = []
-      const result = await attempt(() =>
-        broker.topics.reassign(name, topic => {
-          refusals = refusalsOf(broker, topic, wanted.partitions, allowReplicationFactorChange)
-          const taken = wanted.partitions.filter((_, i) => refusals[i] === DONE)
-          return new Map(taken.map(one => [one.partitionIndex, one.replicas as number[]]))
-        }),
-      )
-      return { ...result, wanted, refusals }
+    /** By topic: its last entry that pauses. Later entries must not overtake it. */
+    const pausing = new Map<string, Promise<Result>>()
+    const results = await inSlices(topics, wanted => {
+      const begin = (): Promise<Result> => reassign(broker, wanted, allowReplicationFactorChange)
+      const result = pausing.get(wanted.name)?.then(begin) ?? begin()
+      if (wanted.partitions.length >= STEP_ITEMS) pausing.set(wanted.name, result)
+      return result
     })
-    const responses = (await whenShipped(broker, results, false)).map(
-      ({ wanted: { name, partitions }, refusals, ...result }): TopicAnswer => ({
-        name,
-        partitions: partitions.map(({ partitionIndex }, i) => {
-          const outcome = (refusals[i] ?? DONE) === DONE ? result : refusals[i]
-          const place = `${name}-${partitionIndex}`
-          broker.refusals.add('AlterPartitionReassignments', client, outcome, place)
-          return { partitionIndex, ...outcome }
-        }),
-      }),
-    )
+    const shipped = await whenShipped(broker, results, false)
+    const responses = await inTurns(responsesOf(broker, client, shipped))
     return { throttleTimeMs: 0, allowReplicationFactorChange, ...DONE, responses }
   },
 }
 
-/** One for each wanted partition; DONE: it may be changed. */
-function refusalsOf(
+/**
+ * A change of the registry cannot pause. So many partitions are judged before it, and once more if
+ * the change finds the topic in another state.
+ */
+async function reassign(
+  broker: BrokerContext,
+  wanted: WantedTopic,
+  mayChangeFactor: boolean,
+): Promise<Result> {
+  const { name, partitions } = wanted
+  const planOf = (topic: Topic): Walk<Plan> => planning(broker, topic, partitions, mayChangeFactor)
+  const isWide = partitions.length >= STEP_ITEMS
+  let topic = broker.topics.get(name)
+  for (;;) {
+    let plan = isWide && topic !== undefined ? await inTurns(planOf(topic)) : undefined
+    let isOutdated = false
+    const outcome = await attempt(() =>
+      broker.topics.reassign(name, current => {
+        topic = current
+        if (!isWide) plan = atOnce(planOf(current))
+        isOutdated = plan?.topic !== current
+        return plan === undefined || isOutdated ? new Map() : plan.lists
+      }),
+    )
+    if (isOutdated && outcome.errorCode === ERROR.NONE) continue
+    const refusals = plan !== undefined && plan.topic === topic ? plan.refusals : []
+    return { ...outcome, wanted, refusals }
+  }
+}
+
+function* planning(
   broker: BrokerContext,
   topic: Topic,
   wanted: readonly WantedPartition[],
   mayChangeFactor: boolean,
-): Refusal[] {
+): Walk<Plan> {
   const replicas = new Replicas(broker)
-  return wanted.map(({ partitionIndex: partition, replicas: ids }) => {
+  const lists = new Map<number, number[]>()
+  const refusals = yield* mapping(wanted, ({ partitionIndex: partition, replicas: ids }) => {
     if (partition < 0 || partition >= topic.partitions) return NO_PARTITION
     if (ids === null) return NOTHING_TO_CANCEL
     const shard = broker.store.shardOf({ topicId: topic.topicId, partition })
     const shown = replicas.of(topic, partition, shard)
     if (!replicas.canAssign(ids, shown)) return WRONG_BROKERS
-    return mayChangeFactor || ids.length === shown.length ? DONE : OTHER_FACTOR
+    if (!mayChangeFactor && ids.length !== shown.length) return OTHER_FACTOR
+    lists.set(partition, ids)
+    return DONE
   })
+  return { topic, refusals, lists }
+}
+
+function* responsesOf(
+  broker: BrokerContext,
+  client: Client,
+  results: readonly Result[],
+): Walk<TopicAnswer[]> {
+  const responses: TopicAnswer[] = []
+  for (const { wanted, refusals, ...result } of results) {
+    const { name } = wanted
+    const partitions = yield* mapping(wanted.partitions, ({ partitionIndex }, i) => {
+      const outcome = (refusals[i] ?? DONE) === DONE ? result : refusals[i]
+      broker.refusals.add(
+        'AlterPartitionReassignments',
+        client,
+        outcome,
+        `${name}-${partitionIndex}`,
+      )
+      return { partitionIndex, ...outcome }
+    })
+    responses.push({ name, partitions })
+    yield
+  }
+  return responses
 }
 
 export const listPartitionReassignments: Api<'ListPartitionReassignments'> = {

@@ -36,7 +36,10 @@ export class Repeated<T> {
   /** @throws KafkaError INVALID_REQUEST when another item has the same key */
   check(item: T): void {
     const key = this.#keyOf(item)
-    if (!this.#repeated.has(key)) return
-    throw new KafkaError(ERROR.INVALID_REQUEST, `the request names ${key} more than once`)
+    if (this.#repeated.has(key)) throw namedTwice(key)
   }
+}
+
+export function namedTwice(key: string): KafkaError {
+  return new KafkaError(ERROR.INVALID_REQUEST, `the request names ${key} more than once`)
 }

@@ -136,7 +136,6 @@ export function serveRequest(
   const clientIdBytes = reader.int16()
   const clientId = clientIdBytes < 0 ? '' : reader.raw(clientIdBytes).toString()
   const isFlexible = request.isFlexible(version)
-  if (isFlexible) skipTags(reader)
   if (room !== undefined) reader.elementsMax = room.elementsMax
   const client = new Sender(version, clientId, connection, room)
   const head = { version, correlationId, hasTags: isFlexible && name !== 'ApiVersions' }
@@ -165,7 +164,7 @@ export function serveRequest(
     )
   }
 
-  const decoded = decode(request as Message<Request['content']>, reader, version)
+  const decoded = decode(request as Message<Request['content']>, reader, version, isFlexible)
   if (!(decoded instanceof Promise)) return begin(decoded)
   // Until its elements are known, the request counts with as many as it may have.
   const heldBytes = Math.min(reader.elementsMax, frame.length) * ELEMENT_BYTES
@@ -236,11 +235,4 @@ function answer(request: Request, api: Api<ApiName>, outer: OuterSteps | undefin
 /** Clients read such an answer as version 0, whichever they have asked for. */
 function refusesVersion(answer: Awaited<Answering>): boolean {
   return (answer as ResponseOf<'ApiVersions'> | undefined)?.errorCode === ERROR.UNSUPPORTED_VERSION
-}
-
-function skipTags(reader: WireReader): void {
-  for (let left = reader.varint(); left > 0; left--) {
-    reader.varint()
-    reader.skip(reader.varint())
-  }
 }

@@ -1,13 +1,15 @@
 /** DescribeTopicPartitions: topics as in Metadata, sorted by name and cut into pages. */
-import { inTurns } from '../base/in-slices.ts'
+import { inTurns, itemsIn, mapInTurns, mapping, type Walk } from '../base/in-slices.ts'
+import { sorting } from '../base/sorting.ts'
 import { brokersOf } from '../cluster/brokers.ts'
 import type { RequestOf, ResponseOf } from '../protocol/apis.ts'
 import { ERROR, type ErrorCode } from '../protocol/errors.ts'
 import { NO_UUID } from '../protocol/schema.ts'
+import { lazyMap } from '../protocol/sketch.ts'
 import { isTopicName } from '../topics/topic-checks.ts'
 import { type Api, NO_STEPS } from './api.ts'
 import type { BrokerContext, Client } from './context.ts'
-import { refreshed } from './current-topics.ts'
+import { REFRESH_MS, refreshed } from './current-topics.ts'
 import { PARTITION_BYTES, partitionsOf, TOPIC_OPERATIONS, viewOf } from './metadata.ts'
 import { NOT_ASKED } from './request.ts'
 
@@ -32,11 +34,14 @@ export const describeTopicPartitions: Api<'DescribeTopicPartitions'> = {
     return page
   },
   refuse: ({ topics }, failure, _, broker) => ({
-    topics: (topics.length > 0 ? topics : broker.topics.all()).map(({ name }) => ({
-      name,
-      topicAuthorizedOperations: NOT_ASKED,
-      ...failure,
-    })),
+    topics: lazyMap<{ name: string }, object>(
+      topics.length > 0 ? topics : broker.topics.all(),
+      ({ name }) => ({
+        name,
+        topicAuthorizedOperations: NOT_ASKED,
+        ...failure,
+      }),
+    ),
   }),
   subjects: { topic: request => request.topics },
   steps: NO_STEPS,
@@ -50,28 +55,44 @@ async function describe(
   client: Client,
   mayDescribe: (topic: string) => boolean = () => true,
 ): Promise<Page> {
-  const named = request.topics.map(({ name }) => name)
   const errorMessage = cursorFault(request)
   if (errorMessage !== undefined) {
     const errorCode = ERROR.INVALID_REQUEST
     broker.refusals.add('DescribeTopicPartitions', client, { errorCode, errorMessage })
-    const topics = named.map(name => emptyTopic(name, errorCode, NOT_ASKED))
+    const topics = await mapInTurns(request.topics, ({ name }) =>
+      emptyTopic(name, errorCode, NOT_ASKED),
+    )
     return { throttleTimeMs: 0, topics, nextCursor: null }
   }
   const limit = Math.max(1, Math.min(request.responsePartitionLimit, PAGE_PARTITIONS_MAX))
   // All requests that share a refresh build their answers at once, so these count beforehand.
   client.room?.keepAnswer(Math.max(client.room.answerBytes, limit * PARTITION_BYTES))
-  const isCurrent = await refreshed(broker)
+  const isCurrent = await refreshed(broker, REFRESH_MS, limit)
   const cursor = request.cursor ?? FIRST
-  const wanted = named.length > 0 ? [...new Set(named)] : broker.topics.all().map(one => one.name)
-  const left = wanted.filter(name => name >= cursor.topicName)
-  const shown = left.filter(mayDescribe).sort()
-  const page = pageOf(broker, client.listener, shown, cursor, limit, isCurrent)
-  for (const name of named.length > 0 ? left : []) {
-    if (mayDescribe(name)) continue
-    page.topics.push(emptyTopic(name, ERROR.TOPIC_AUTHORIZATION_FAILED, NOT_ASKED))
+  const { shown, hidden } = await inTurns(namesOf(broker, request, mayDescribe))
+  const page = await inTurns(pageOf(broker, client.listener, shown, cursor, limit, isCurrent))
+  return { ...page, topics: page.topics.concat(hidden) }
+}
+
+/** The topics from the cursor on: those to show, sorted, and the named ones that are refused. */
+function* namesOf(
+  { topics }: BrokerContext,
+  request: Request,
+  mayDescribe: (topic: string) => boolean,
+): Walk<{ shown: string[]; hidden: TopicAnswer[] }> {
+  const { topicName: first } = request.cursor ?? FIRST
+  const isNamed = request.topics.length > 0
+  const shown: string[] = []
+  const hidden: TopicAnswer[] = []
+  const seen = new Set<string>()
+  for (const { name } of isNamed ? request.topics : topics.all()) {
+    yield itemsIn(name)
+    if (name < first || seen.has(name)) continue
+    seen.add(name)
+    if (mayDescribe(name)) shown.push(name)
+    else if (isNamed) hidden.push(emptyTopic(name, ERROR.TOPIC_AUTHORIZATION_FAILED, NOT_ASKED))
   }
-  return page
+  return { shown: yield* sorting(shown, (a, b) => (a < b ? -1 : 1)), hidden }
 }
 
 function cursorFault({ topics, cursor }: Request): string | undefined {
@@ -82,19 +103,20 @@ function cursorFault({ topics, cursor }: Request): string | undefined {
 }
 
 /** @param isCurrent the copy of the registry has all that was there when the request came */
-function pageOf(
+function* pageOf(
   broker: BrokerContext,
   listener: string,
   names: readonly string[],
   cursor: typeof FIRST,
   limit: number,
   isCurrent: boolean,
-): Page {
+): Walk<Page> {
   const view = viewOf(broker, brokersOf(broker, listener))
   const unknown = isCurrent ? ERROR.UNKNOWN_TOPIC_OR_PARTITION : ERROR.LEADER_NOT_AVAILABLE
   const page: Page = { throttleTimeMs: 0, topics: [], nextCursor: null }
   let room = limit
   for (const name of names) {
+    yield
     if (room === 0) return { ...page, nextCursor: { topicName: name, partitionIndex: 0 } }
     const topic = broker.topics.get(name)
     if (topic === undefined) {
@@ -104,10 +126,8 @@ function pageOf(
     }
     const from = name === cursor.topicName ? Math.min(cursor.partitionIndex, topic.partitions) : 0
     const to = Math.min(topic.partitions, from + room)
-    const partitions = partitionsOf(broker, topic, view, from, to).map(partition => ({
-      ...partition,
-      ...ALWAYS,
-    }))
+    const described = yield* partitionsOf(broker, topic, view, from, to)
+    const partitions = yield* mapping(described, partition => ({ ...partition, ...ALWAYS }))
     const found = { topicId: topic.topicId, partitions }
     page.topics.push({ ...emptyTopic(name, ERROR.NONE, TOPIC_OPERATIONS), ...found })
     const nextCursor = { topicName: name, partitionIndex: to }

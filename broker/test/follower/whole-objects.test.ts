@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { ExtentLocation } from 'waymark'
+import { atOnce } from '../../src/base/in-slices.ts'
 import { withWholeObjects } from '../../src/log/read/whole-objects.ts'
 
 const [KB, MB] = [1000, 1_000_000]
@@ -16,7 +17,7 @@ function readOf(
   cacheBytes = 100 * MB,
 ): number {
   const extent = { objectId: 'o', position: 5, baseOffset, sizeBytes, footerPosition }
-  return withWholeObjects([{ log, extent: extent as ExtentLocation }], cacheBytes)[0].extent
+  return atOnce(withWholeObjects([{ log, extent: extent as ExtentLocation }], cacheBytes))[0].extent
     .sizeBytes
 }
 

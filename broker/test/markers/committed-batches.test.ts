@@ -4,6 +4,7 @@
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { atOnce } from '../../src/base/in-slices.ts'
 import { AbortedRange } from '../../src/log/producers/aborted-range.ts'
 import { committedBatches } from '../../src/log/producers/committed-batches.ts'
 import { adopt, release } from '../../src/memory/buffer-pool.ts'
@@ -19,7 +20,7 @@ test('each part that is left of a piece holds its memory', () => {
   const piece = Buffer.concat(batches)
   adopt(piece)
   const abort = { producerId: 2, firstOffset: 1, markerOffset: 3, stableOffset: 4 }
-  const parts = committedBatches([piece], 0, new AbortedRange(0, 4, [abort]))
+  const parts = atOnce(committedBatches([piece], 0, new AbortedRange(0, 4, [abort])))
   assert.deepEqual(parts, [batches[0], batches[2]])
   release(parts[0])
   assert.ok(batches[2].equals(parts[1]))

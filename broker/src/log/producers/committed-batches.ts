@@ -3,6 +3,7 @@
  * leaves aborted batches out itself, because the filters of kafkajs and @platformatic/kafka let
  * some of them through.
  */
+import type { Walk } from '../../base/in-slices.ts'
 import { hold, release } from '../../memory/buffer-pool.ts'
 import {
   batchBytesAt,
@@ -19,11 +20,11 @@ import { markerAt } from './markers.ts'
  * @param pieces the log's batches from the one with `offset` on. The caller holds the result
  *   instead of them (buffer-pool.ts)
  */
-export function committedBatches(
+export function* committedBatches(
   pieces: readonly Uint8Array[],
   offset: number,
   range: AbortedRange,
-): Uint8Array[] {
+): Walk<Uint8Array[]> {
   const kept: Uint8Array[] = []
   /** The consumer's offset after the kept batches, and the one after all that were looked at. */
   let [keptUpTo, seenUpTo] = [offset, offset]
@@ -42,6 +43,7 @@ export function committedBatches(
         from = next
       } else keptUpTo = seenUpTo
       at = next
+      yield
     }
     keep(kept, piece, from, at)
     release(piece)

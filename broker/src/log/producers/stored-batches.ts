@@ -5,6 +5,7 @@
 import {
   BATCH_HEADER_BYTES,
   batchBytesAt,
+  int64At,
   isIntact,
   lastOffsetAt,
   RecordBatch,
@@ -15,6 +16,11 @@ export interface Run {
   readonly baseOffset: number
   readonly lastOffset: number
   readonly bytes: Buffer
+}
+
+/** So many items does a look at the headers of a run count in a walk (base/in-slices.ts). */
+export function itemsOfRun({ length }: Uint8Array): number {
+  return 1 + (length >> 13)
 }
 
 /** The runs of undamaged batches in an extent, as far as it has no hole. */
@@ -54,10 +60,10 @@ export function isWhole(
   while (bytes.length - at >= BATCH_HEADER_BYTES) {
     const end = at + batchBytesAt(bytes, at)
     if (end < at + BATCH_HEADER_BYTES || end > bytes.length) return false
-    const batch = new RecordBatch(bytes.subarray(at, end))
-    if (batch.baseOffset < offset || (end > intactBytes && !isIntact(batch.bytes))) return false
+    if (int64At(bytes, at) < offset) return false
+    if (end > intactBytes && !isIntact(bytes.subarray(at, end))) return false
+    offset = lastOffsetAt(bytes, at) + 1
     at = end
-    offset = batch.lastOffset + 1
   }
   return at === bytes.length && offset <= lastOffset + 1
 }

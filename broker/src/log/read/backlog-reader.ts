@@ -10,9 +10,18 @@
  */
 import type { ExtentLocation } from 'waymark'
 import { clock, nextTurn } from 'waymark/internal'
+import {
+  andThen,
+  inSteps,
+  inTurns,
+  mapInTurns,
+  mapping,
+  Pace,
+  type Walk,
+} from '../../base/in-slices.ts'
 import { Backlog, type PlannedExtent } from './backlog.ts'
 import type { ExtentReader } from './extent-reader.ts'
-import { type JoinedRange, joinRanges } from './joined-ranges.ts'
+import { type JoinedRange, joining } from './joined-ranges.ts'
 import type { Piece, PieceCache } from './piece-cache.ts'
 import { Allowance, isBefore, type Rank } from './read-rank.ts'
 import type { ReadableLog } from './readable-log.ts'
@@ -78,28 +87,38 @@ export class BacklogReader {
     sizeBytesMax: number,
     patienceMs: number,
   ): Promise<Backlog[]> {
-    const backlogs = wishes.map(
+    const backlogs = await mapInTurns(
+      wishes,
       ({ log, offset }) => new Backlog(log, offset, this.#reader, this.#pieces.buffers),
     )
     const extents = Math.ceil(EXTENTS_MAX / wishes.length)
     const dueMs = clock.monotonicMs() + patienceMs
+    const pace = new Pace()
     let left = sizeBytesMax
     for (const [i, wish] of wishes.entries()) {
       if (left <= 0 && i > 0) break
       const sizeBytes = Math.min(wish.sizeBytesMax, left)
       // The lookups of later extents may wait for the bucket too.
       const isLate = i > 0 && clock.monotonicMs() > dueMs
-      const limits = { sizeBytes, extents: isLate ? 1 : extents, missing: GETS_MAX }
+      const limits = { sizeBytes, extents: isLate ? 1 : extents, missing: GETS_MAX, pace }
       await backlogs[i].plan(this.#pieces, limits, wish.extent)
       left -= Math.min(backlogs[i].plannedBytes, sizeBytes)
     }
+    const coming = await inTurns(this.#beginReads(backlogs))
+    await Promise.all([arrivalOf(coming, patienceMs), firstExtentsOf(backlogs)])
+    return backlogs
+  }
+
+  /** @returns the pieces that are not there yet */
+  *#beginReads(backlogs: readonly Backlog[]): Walk<Set<Piece>> {
     const allowance = new Allowance()
     let readBytes = 0
-    for (const [gets, range] of this.#missingRanges(backlogs).entries()) {
+    for (const [gets, range] of (yield* this.#missingRanges(backlogs)).entries()) {
       const hasFirstExtent = range.rank < backlogs.length
       if (readBytes >= READ_BYTES_MAX || (gets >= GETS_MAX && !hasFirstExtent)) break
       this.#begin(range, false, allowance.grant(urgencyOf(range), range.sizeBytes))
       readBytes += range.sizeBytes
+      yield
     }
     const coming = new Set<Piece>()
     for (const backlog of backlogs) {
@@ -114,9 +133,9 @@ export class BacklogReader {
         coming.add(piece)
         backlog.hasWaited = true
       }
+      yield 1 + backlog.planned.length
     }
-    await Promise.all([arrivalOf(coming, patienceMs), firstExtentsOf(backlogs)])
-    return backlogs
+    return coming
   }
 
   /** A consumer is at the end of logs whose new records come from the bucket. */
@@ -126,18 +145,18 @@ export class BacklogReader {
 
   /** Call it once, after read() of the backlogs: it ends their use of pieces. Never rejects. */
   async readAhead(served: readonly Backlog[]): Promise<void> {
-    this.#done(served)
+    const streaks = await inTurns(this.#moveOn(served))
     const shareBytes = Math.min(READ_BYTES_MAX, this.#pieces.sizeBytesMax / 2) / served.length
     const extents = Math.ceil(EXTENTS_MAX / served.length)
     const ahead = new Map<Backlog, Streak>()
-    const streaks = served.map(backlog => this.#continued(backlog))
     const large = served.filter(({ servedBytes }) => servedBytes >= LARGE_BYTES_MIN)
     if (large.length > 0) {
       // The answer goes first: its connection sends it in the next turn.
       await nextTurn()
       await nextTurn()
-      for (const backlog of large) backlog.checkAhead()
+      await inTurns(checkAhead(large))
     }
+    const pace = new Pace()
     for (const [i, streak] of streaks.entries()) {
       const sizeBytes = Math.min(2 * streak.servedBytes, shareBytes)
       const isDue = streak.aheadBytes < sizeBytes * (1 - REFILL_SHARE)
@@ -148,28 +167,40 @@ export class BacklogReader {
         this.#reader,
         this.#pieces.buffers,
       )
-      await backlog.plan(this.#pieces, { sizeBytes, extents, missing: GETS_MAX / 2 })
+      await backlog.plan(this.#pieces, { sizeBytes, extents, missing: GETS_MAX / 2, pace })
       ahead.set(backlog, streak)
     }
+    await inTurns(this.#beginAhead(ahead))
+  }
+
+  *#moveOn(served: readonly Backlog[]): Walk<Streak[]> {
+    return yield* mapping(served, backlog => {
+      this.#done(backlog)
+      return this.#continued(backlog)
+    })
+  }
+
+  *#beginAhead(ahead: ReadonlyMap<Backlog, Streak>): Walk {
     const allowance = new Allowance()
-    for (const range of this.#missingRanges([...ahead.keys()])) {
+    for (const range of yield* this.#missingRanges([...ahead.keys()])) {
       if (!this.#pieces.hasRoomAhead(range.sizeBytes)) break
       const rank = urgencyOf(range) === 'new' ? 'new' : 'later'
       this.#begin(range, true, allowance.grant(rank, range.sizeBytes))
+      yield
     }
-    for (const [{ planned, plannedBytes }, streak] of ahead) {
+    for (const [backlog, streak] of ahead) {
+      const { planned, plannedBytes } = backlog
       streak.aheadBytes = planned.reduce(
         (sum, { extent, piece }) => (piece === undefined ? sum - extent.sizeBytes : sum),
         plannedBytes,
       )
+      this.#done(backlog)
+      yield 1 + planned.length
     }
-    this.#done(ahead.keys())
   }
 
-  #done(backlogs: Iterable<Backlog>): void {
-    for (const { planned } of backlogs) {
-      for (const { piece } of planned) if (piece !== undefined) this.#pieces.done(piece)
-    }
+  #done({ planned }: Backlog): void {
+    for (const { piece } of planned) if (piece !== undefined) this.#pieces.done(piece)
   }
 
   /** Moves the consumer's streak to its new position, or begins one. */
@@ -186,11 +217,12 @@ export class BacklogReader {
   }
 
   /** The first extents of all partitions come first, then their second ones, and so on. */
-  #missingRanges(backlogs: readonly Backlog[]): JoinedRange<Missing>[] {
+  *#missingRanges(backlogs: readonly Backlog[]): Walk<JoinedRange<Missing>[]> {
     const missing: Missing[] = []
     for (const [i, backlog] of backlogs.entries()) {
       const { log } = backlog
       for (const [depth, planned] of backlog.planned.entries()) {
+        yield
         const { extent } = planned
         // Another fetch may have begun the read while this one was planning.
         planned.piece ??= this.#pieces.find(extent)
@@ -199,14 +231,21 @@ export class BacklogReader {
         missing.push({ extent, rank, urgency: backlog.rankAt(depth), planned, log })
       }
     }
-    return joinRanges(withWholeObjects(missing, this.#pieces.sizeBytesMax))
+    return yield* joining(yield* withWholeObjects(missing, this.#pieces.sizeBytesMax))
   }
 
   #begin(range: JoinedRange<Missing>, isAhead: boolean, rank: Rank): void {
     const { topicId } = range.parts[0].log.handle
-    const piece = this.#pieces.read(range, topicId, isAhead, range.parts.length, rank)
+    const users = range.parts.length
+    // Another fetch may have begun the read while this one has paused.
+    const begun = this.#pieces.find(range, users)
+    const piece = begun ?? this.#pieces.read(range, topicId, isAhead, users, rank)
     for (const { planned } of range.parts) planned.piece = piece
   }
+}
+
+function* checkAhead(backlogs: readonly Backlog[]): Walk {
+  for (const backlog of backlogs) yield* backlog.checkAhead()
 }
 
 function urgencyOf({ parts }: JoinedRange<Missing>): Rank {
@@ -220,7 +259,7 @@ function urgencyOf({ parts }: JoinedRange<Missing>): Rank {
 async function firstExtentsOf(backlogs: readonly Backlog[]): Promise<void> {
   const followed = backlogs.filter(({ log }) => log.stallMs !== undefined)
   const led = backlogs.filter(({ log }) => log.stallMs === undefined)
-  await Promise.all([untilStalled(followed), ...led.map(backlog => backlog.loadFirst())])
+  await Promise.all([untilStalled(followed), inSteps(led, backlog => backlog.loadFirst())])
 }
 
 /** Each arrival starts the time anew, so a wide fetch may take long. */
@@ -229,24 +268,32 @@ function untilStalled(backlogs: readonly Backlog[]): Promise<void> | undefined {
   return new Promise(resolve => {
     const stallMs = backlogs[0].log.stallMs as number
     let [left, arrivedAt] = [backlogs.length, clock.monotonicMs()]
+    let hasStalled = false
     const look = (): void => {
       const waitMs = arrivedAt + stallMs - clock.monotonicMs()
       if (waitMs > 0) {
         timer = clock.setTimeout(look, waitMs)
         return
       }
-      for (const backlog of backlogs) backlog.giveUp()
-      resolve()
+      hasStalled = true
+      resolve(
+        andThen(
+          mapInTurns(backlogs, backlog => backlog.giveUp()),
+          () => {},
+        ),
+      )
     }
     let timer = clock.setTimeout(look, stallMs)
-    for (const backlog of backlogs) {
+    void mapInTurns(backlogs, backlog => {
+      // The fetch has ended its use of the pieces.
+      if (hasStalled) return
       void backlog.loadFirst().then(() => {
         arrivedAt = clock.monotonicMs()
         if (--left > 0) return
         clock.clear(timer)
         resolve()
       })
-    }
+    })
   })
 }
 

@@ -1,8 +1,9 @@
 /** The extents of one partition that a fetch reads from the bucket, in their order. */
 import type { ExtentLocation } from 'waymark'
+import type { Pace, Walk } from '../../base/in-slices.ts'
 import type { BufferCounter, BufferPool } from '../../memory/buffer-pool.ts'
 import { ERROR, KafkaError } from '../../protocol/errors.ts'
-import { cutBatches, offsetAfter, type Run } from '../producers/stored-batches.ts'
+import { cutBatches, itemsOfRun, offsetAfter, type Run } from '../producers/stored-batches.ts'
 import type { ExtentReader } from './extent-reader.ts'
 import type { Piece, PieceCache } from './piece-cache.ts'
 import { isNearEnd, NEW_EXTENTS, type Rank } from './read-rank.ts'
@@ -19,6 +20,8 @@ export interface PlanLimits {
   readonly extents: number
   /** The most extents that have yet to come from the bucket. */
   readonly missing: number
+  /** All plans of a fetch share it. */
+  readonly pace: Pace
 }
 
 export class Backlog {
@@ -55,6 +58,8 @@ export class Backlog {
     const { log, planned } = this
     let missing = 0
     for (let offset = this.offset, extent = first; ; extent = undefined) {
+      const pause = limits.pace.after()
+      if (pause !== undefined) await pause
       if (extent === undefined && offset >= (log.tail.baseOffset ?? log.committed)) return
       extent ??= extentInMemory(log, offset) ?? (await extentFromBucket(log, offset))
       if (extent === undefined || extent.baseOffset > offset) return
@@ -125,16 +130,16 @@ export class Backlog {
    * @returns undefined: the fetch had no room to read any, or has to look again
    * @throws KafkaError KAFKA_STORAGE_ERROR
    */
-  read(
+  *read(
     sizeBytesMax: number,
     atLeastOne: boolean,
     counter?: BufferCounter,
-  ): Uint8Array[] | undefined {
+  ): Walk<Uint8Array[] | undefined> {
     if (this.#first instanceof Error) throw this.#first
     let run = this.#first
     if (run === undefined) return undefined
     const found: Uint8Array[] = []
-    for (; run !== undefined; run = this.#nextRun()) {
+    for (; run !== undefined; run = yield* this.#nextRun()) {
       const left = sizeBytesMax - this.servedBytes
       const mustFit = !atLeastOne || found.length > 0
       const { batches, isEnd } = cutBatches(run.bytes, this.nextOffset, left, !mustFit)
@@ -143,6 +148,7 @@ export class Backlog {
       if (batches.length > 0) found.push(this.#buffers.inOwnMemory(batches, counter))
       this.servedBytes += batches.length
       this.nextOffset = isEnd ? run.lastOffset + 1 : offsetAfter(batches)
+      yield itemsOfRun(run.bytes)
       if (!isEnd) break
       const isFirst = atLeastOne && found.length === 0
       const tail = this.log.tail.read(this.nextOffset, left - batches.length, isFirst)
@@ -157,21 +163,21 @@ export class Backlog {
    * Checks a part of the extent behind the planned ones, so that no fetch has to wait for that.
    * Twice the answer's bytes keep ahead of the consumer, and take less time than it needs for them.
    */
-  checkAhead(): void {
+  *checkAhead(): Walk {
     const { log } = this
     const offset = (this.planned.at(-1)?.extent.lastOffset ?? log.committed) + 1
     if (offset >= (log.tail.baseOffset ?? log.committed)) return
     const next = extentInMemory(log, offset)
-    if (next !== undefined) this.#reader.checkAhead(next, 2 * this.servedBytes)
+    if (next !== undefined) yield* this.#reader.checkAhead(next, 2 * this.servedBytes)
   }
 
   /** The extent at `nextOffset`. undefined also after a damaged one, of which a part was served. */
-  #nextRun(): Run | undefined {
+  *#nextRun(): Walk<Run | undefined> {
     const { planned, nextOffset } = this
     while (planned[this.#nextIndex]?.extent.baseOffset < nextOffset) this.#nextIndex++
     const { extent, piece } = planned[this.#nextIndex] ?? {}
     if (piece === undefined || extent.baseOffset !== nextOffset) return undefined
-    return this.#reader.runOf(piece, extent)
+    return yield* this.#reader.runOf(piece, extent)
   }
 }
 

@@ -6,6 +6,7 @@
  */
 import { type ExtentLocation, type Logger, MetastoreError } from 'waymark'
 import { clock } from 'waymark/internal'
+import { inTurns, STEP_ITEMS, Turnstile, type Walk } from '../../base/in-slices.ts'
 import { ERROR, KafkaError } from '../../protocol/errors.ts'
 import { RecordBatch } from '../../protocol/record-batch.ts'
 import { batchesOf, intactEnd, intactRuns, isWhole, type Run } from '../producers/stored-batches.ts'
@@ -15,12 +16,17 @@ import type { ReadableLog } from './readable-log.ts'
 
 /** Consumers repeat a failed read at once: the log gets one failure in this time. */
 const LOG_INTERVAL_MS = 10_000
+/** So many bytes are checked in a step. They may be thousands of batches. */
+const STEP_CHECKED_BYTES = 64 * 1024
+const ITEM_BYTES = STEP_CHECKED_BYTES / STEP_ITEMS
 
 export class ExtentReader {
   /** The bytes of all checks so far. */
   checkedBytes = 0
   readonly #pieces: PieceCache
   readonly #logger: Logger
+  /** One piece may have the extents of thousands of partitions. */
+  readonly #arrivals = new Turnstile()
   #loggedAt = Number.NEGATIVE_INFINITY
 
   constructor(pieces: PieceCache, logger: Logger) {
@@ -47,7 +53,8 @@ export class ExtentReader {
         const piece = known ?? this.#pieceOf(log, extent)
         this.#pieces.use(piece)
         const bytes = await piece.reading
-        const whole = this.runOf(piece, extent)
+        await this.#arrivals.pass(extent.sizeBytes / ITEM_BYTES)
+        const whole = await inTurns(this.runOf(piece, extent))
         if (whole !== undefined) return whole
         runs = intactRuns(cutExtent(bytes, piece, extent), extent.baseOffset)
       }
@@ -90,8 +97,11 @@ export class ExtentReader {
     return this.#pieces.readLast(range, signal)
   }
 
-  /** undefined: the piece is not there yet; or the extent is damaged, and the piece was removed. */
-  runOf(piece: Piece, extent: ExtentLocation): Run | undefined {
+  /** undefined: the piece is not there; or the extent is damaged, and the piece was removed. */
+  *runOf(piece: Piece, extent: ExtentLocation): Walk<Run | undefined> {
+    if (extent.sizeBytes > STEP_CHECKED_BYTES)
+      yield* this.#checkSome(piece, extent, extent.sizeBytes)
+    else yield extent.sizeBytes / ITEM_BYTES
     if (piece.bytes === undefined) return undefined
     const bytes = cutExtent(piece.bytes, piece, extent)
     if (this.#check(piece, extent, bytes)) {
@@ -105,16 +115,26 @@ export class ExtentReader {
    * Checks about so many further bytes of an extent, if it is in memory. It stops before a damaged
    * batch, which the extent's first use finds again.
    */
-  checkAhead(extent: ExtentLocation, sizeBytes: number): void {
+  *checkAhead(extent: ExtentLocation, sizeBytes: number): Walk {
     const piece = this.#pieces.find(extent)
     if (piece === undefined) return
-    const from = piece.checked.get(extent.position) ?? 0
-    if (piece.bytes !== undefined && from !== 'whole') {
-      const end = intactEnd(cutExtent(piece.bytes, piece, extent), from, from + sizeBytes)
+    yield* this.#checkSome(piece, extent, sizeBytes)
+    this.#pieces.done(piece)
+  }
+
+  /** Others may check the extent during a pause, so each step begins where the piece says. */
+  *#checkSome(piece: Piece, extent: ExtentLocation, sizeBytes: number): Walk {
+    for (let left = sizeBytes; left > 0; ) {
+      const from = piece.checked.get(extent.position) ?? 0
+      if (piece.bytes === undefined || from === 'whole') return
+      const until = from + Math.min(left, STEP_CHECKED_BYTES)
+      const end = intactEnd(cutExtent(piece.bytes, piece, extent), from, until)
+      if (end === from) return
       this.checkedBytes += end - from
       piece.checked.set(extent.position, end)
+      left -= end - from
+      yield STEP_ITEMS
     }
-    this.#pieces.done(piece)
   }
 
   /** @returns whether the extent is intact */

@@ -2,6 +2,8 @@
  * Turns extents into GETs. Extents that lie near each other in an object share one. The bytes
  * between them are read too, so a gap is bounded by the size of the extent behind it.
  */
+import { atOnce, type Walk } from '../../base/in-slices.ts'
+import { sorting } from '../../base/sorting.ts'
 import type { ObjectRange } from './piece-cache.ts'
 
 /** A gap may have so many bytes, and so many times those of its extent, up to the greatest. */
@@ -25,9 +27,15 @@ export interface JoinedRange<T> extends ObjectRange {
 
 /** The ranges that cover all extents, by rank. */
 export function joinRanges<T extends Wanted>(wanted: readonly T[]): JoinedRange<T>[] {
+  return atOnce(joining(wanted))
+}
+
+/** As joinRanges(), for a list of any length. */
+export function* joining<T extends Wanted>(wanted: readonly T[]): Walk<JoinedRange<T>[]> {
   const ranges: JoinedRange<T>[] = []
   const lastOfObject = new Map<string, JoinedRange<T>>()
-  for (const part of wanted.toSorted((a, b) => a.extent.position - b.extent.position)) {
+  for (const part of yield* sorting(wanted, (a, b) => a.extent.position - b.extent.position)) {
+    yield
     const { objectId, position, sizeBytes } = part.extent
     const last = lastOfObject.get(objectId)
     if (last !== undefined && isNear(last, part.extent)) {
@@ -40,7 +48,7 @@ export function joinRanges<T extends Wanted>(wanted: readonly T[]): JoinedRange<
     lastOfObject.set(objectId, range)
     ranges.push(range)
   }
-  return ranges.sort((a, b) => a.rank - b.rank)
+  return yield* sorting(ranges, (a, b) => a.rank - b.rank)
 }
 
 function isNear(range: ObjectRange, { position, sizeBytes }: ObjectRange): boolean {

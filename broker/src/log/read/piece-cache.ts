@@ -73,11 +73,11 @@ export class PieceCache {
   }
 
   /** A piece that has the whole range. */
-  find({ objectId, position, sizeBytes }: ObjectRange): Piece | undefined {
+  find({ objectId, position, sizeBytes }: ObjectRange, users = 1): Piece | undefined {
     for (const piece of this.#byObject.get(objectId) ?? []) {
       const end = piece.position + piece.sizeBytes
       if (position < piece.position || end < position + sizeBytes) continue
-      piece.users++
+      piece.users += users
       return piece
     }
     return undefined

@@ -4,6 +4,7 @@
  * saves. Of a large old object, a fetch that wants little reads only that.
  */
 import type { ExtentLocation } from 'waymark'
+import { mapping, type Walk } from '../../base/in-slices.ts'
 import { RANGE_BYTES_MAX } from './joined-ranges.ts'
 import type { ReadableLog } from './readable-log.ts'
 
@@ -20,13 +21,14 @@ interface Part {
 }
 
 /** The parts; those of a chosen object have the range of all its batches. */
-export function withWholeObjects<T extends Part>(
+export function* withWholeObjects<T extends Part>(
   parts: readonly T[],
   cacheBytes: number,
-): readonly T[] {
+): Walk<readonly T[]> {
   /** By object: the size up to which it is worth reading whole. */
   const worth = new Map<string, number>()
   for (const { extent, log } of parts) {
+    yield
     if (log.newFrom === undefined || extent.sizeBytes === 0) continue
     const isNew = extent.baseOffset >= log.newFrom
     const bytes = isNew ? Number.POSITIVE_INFINITY : WASTE_RATIO_MAX * extent.sizeBytes
@@ -34,7 +36,7 @@ export function withWholeObjects<T extends Part>(
   }
   if (worth.size === 0) return parts
   const bytesMax = Math.min(RANGE_BYTES_MAX, cacheBytes / CACHED_MIN)
-  return parts.map(part => {
+  return yield* mapping(parts, part => {
     const { objectId, footerPosition: sizeBytes } = part.extent
     if (sizeBytes > Math.min(worth.get(objectId) ?? -1, bytesMax)) return part
     return { ...part, extent: { ...part.extent, position: 0, sizeBytes } }

@@ -1,0 +1,208 @@
+/**
+ * The step of a Fetch that reads partitions, and waits until it has enough.
+ *
+ * A wide fetch pauses between partitions (base/in-slices.ts). Invariants
+ *  1. No change of a log is lost in a pause: a partition is compared with its log after the watch
+ *     on that log has begun.
+ *  2. During a pause, the fetch counts in its budget with all the records that it may yet take.
+ */
+import { clock } from 'waymark/internal'
+import { filtering, inTurns, inWindow, type Walk } from '../base/in-slices.ts'
+import type { AbortedRange } from '../log/producers/aborted-range.ts'
+import { committedBatches } from '../log/producers/committed-batches.ts'
+import { offsetAfter } from '../log/producers/stored-batches.ts'
+import type { Backlog } from '../log/read/backlog.ts'
+import { LogWatch } from '../log/read/log-watch.ts'
+import { type BufferCounter, release } from '../memory/buffer-pool.ts'
+import type { RequestRoom } from '../network/request-room.ts'
+import type { RequestOf } from '../protocol/apis.ts'
+import { ERROR } from '../protocol/errors.ts'
+import type { BrokerContext, Client } from './context.ts'
+import { loadBacklogs } from './fetch-backlogs.ts'
+import {
+  hasChanged,
+  hasRecords,
+  keep,
+  NO_RECORDS,
+  NO_REPLICA,
+  openLog,
+  type Reading,
+} from './fetch-reading.ts'
+import { refusalOf } from './partitions.ts'
+
+/** The limit of an answer, whatever the client asks for. */
+const ANSWER_BYTES_MAX = 55 * 1024 * 1024
+/** A fetch waits so long for the bucket to fill its answer, or for MaxWaitMs if that is longer. */
+const PATIENCE_MS = 1000
+/** A waiting fetch looks that often whether its client is still there. */
+const CLIENT_CHECK_MS = 5000
+
+/** The answer so far. */
+interface Progress {
+  sizeBytes: number
+  /** Waiting would not help, or would keep an error from the client. */
+  isFinal: boolean
+  /** The last reading has lost a batch that the bucket has. */
+  mustReadAgain: boolean
+}
+
+interface ReadLimits {
+  /** The limit of the answer. */
+  readonly sizeBytesMax: number
+  readonly patienceMs: number
+  readonly room: RequestRoom | undefined
+}
+
+/**
+ * Reads all partitions once, and while the fetch waits, only those that have changed.
+ * @returns the bytes of all records
+ */
+export async function readUntilEnough(
+  broker: BrokerContext,
+  readings: readonly Reading[],
+  request: RequestOf<'Fetch'>,
+  client: Client,
+): Promise<number> {
+  const sizeBytesMax = Math.min(request.maxBytes, ANSWER_BYTES_MAX)
+  const deadline = clock.monotonicMs() + request.maxWaitMs
+  const patienceMs = Math.max(request.maxWaitMs, PATIENCE_MS)
+  const limits = { sizeBytesMax, patienceMs, room: client.room }
+  let changed = await inTurns(filtering(readings, hasChanged))
+  const isFinal = readings.length === 0 || changed.length < readings.length
+  const progress = { sizeBytes: 0, isFinal, mustReadAgain: false }
+  let watch: LogWatch<Reading> | undefined
+  try {
+    for (;;) {
+      await read(broker, changed, progress, limits)
+      const { sizeBytes } = progress
+      const isEnough = progress.isFinal || sizeBytes >= Math.min(request.minBytes, sizeBytesMax)
+      const isOver = clock.monotonicMs() >= deadline || client.isClosed
+      const mustGoOn = sizeBytes === 0 && progress.mustReadAgain
+      // A fetch that has waited once makes room for the requests that wait for its memory.
+      const mustYield = watch !== undefined && client.room?.isInTheWay
+      if (!mustGoOn && (isEnough || isOver || mustYield)) return sizeBytes
+      watch ??= new LogWatch()
+      await inTurns(follow(watch, changed))
+      const waitMs = Math.max(0, deadline - clock.monotonicMs())
+      const marked = await watch.changes(Math.min(waitMs, CLIENT_CHECK_MS))
+      marked?.sort((a, b) => a.rank - b.rank)
+      changed = await inTurns(filtering(marked ?? readings, hasChanged))
+    }
+  } finally {
+    if (watch !== undefined) await inTurns(watch.closing())
+  }
+}
+
+function* follow(watch: LogWatch<Reading>, readings: readonly Reading[]): Walk {
+  for (const reading of readings) {
+    const { log } = reading
+    if (log !== undefined && log !== reading.watched) watch.follow(reading, log)
+    reading.watched = log
+    if (hasChanged(reading)) watch.mark(reading)
+    yield
+  }
+}
+
+/** Reads these partitions anew, in their order. */
+async function read(
+  broker: BrokerContext,
+  changed: readonly Reading[],
+  progress: Progress,
+  { sizeBytesMax, patienceMs, room }: ReadLimits,
+): Promise<void> {
+  if (progress.sizeBytes > 0) await inTurns(dropRecords(changed, progress))
+  room?.keepAnswer(progress.sizeBytes)
+  let mayHaveRecords = false
+  const look = (reading: Reading): void => {
+    mayHaveRecords ||= hasRecords(reading)
+  }
+  // biome-ignore lint/nursery/noFloatingPromises: inWindow() awaits each result
+  await inWindow(changed, reading => {
+    keep(reading, NO_RECORDS)
+    const opening = openLog(broker, reading)
+    return opening === undefined ? look(reading) : opening.then(() => look(reading))
+  })
+  let left = sizeBytesMax - progress.sizeBytes
+  const backlogs = await loadBacklogs(broker, changed, left, patienceMs, room)
+  if (room !== undefined && mayHaveRecords) {
+    while (room.mustWait) await room.freed()
+    left = Math.min(left, room.recordBytesMax)
+  }
+  const mostBytes = progress.sizeBytes + (mayHaveRecords ? Math.max(0, left) : 0)
+  const taking = inTurns(takeRecords(changed, backlogs, left, progress, room))
+  if (taking instanceof Promise) {
+    room?.reserveAnswer(Math.max(mostBytes, progress.sizeBytes))
+    await taking
+  }
+  room?.keepAnswer(progress.sizeBytes)
+  if (backlogs.size > 0) {
+    void (broker.source ?? broker.logs).backlogs.readAhead([...backlogs.values()])
+  }
+}
+
+function* dropRecords(readings: readonly Reading[], progress: Progress): Walk {
+  for (const reading of readings) {
+    const { records, sizeBytes } = reading
+    for (const batches of records) release(batches)
+    progress.sizeBytes -= sizeBytes
+    keep(reading, NO_RECORDS)
+    yield 1 + records.length
+  }
+}
+
+function* takeRecords(
+  readings: readonly Reading[],
+  backlogs: ReadonlyMap<Reading, Backlog>,
+  sizeBytesMax: number,
+  progress: Progress,
+  room: RequestRoom | undefined,
+): Walk {
+  let left = sizeBytesMax
+  progress.mustReadAgain = false
+  for (const reading of readings) {
+    if (hasRecords(reading)) {
+      const { log, wanted, end, aborted } = reading
+      const { fetchOffset, partitionMaxBytes } = wanted
+      const isFirst = progress.sizeBytes === 0
+      const bytesMax = Math.min(partitionMaxBytes, left)
+      const backlog = backlogs.get(reading)
+      try {
+        const records = backlog
+          ? yield* backlog.read(bytesMax, isFirst, counterOf(room, aborted))
+          : log.tail.read(fetchOffset, bytesMax, isFirst)
+        const found = records ?? NO_RECORDS
+        keep(reading, aborted ? yield* committedBatches(found, fetchOffset, aborted) : found)
+        reading.from = backlog ? (backlog.hasWaited ? 'bucket' : 'extent_cache') : 'tail'
+        left -= reading.sizeBytes
+        progress.sizeBytes += reading.sizeBytes
+        const last = reading.records.at(-1) as Buffer | undefined
+        reading.isCutShort = last === undefined ? !isFirst : offsetAfter(last) < end
+        reading.mustReadAgain = records === undefined
+      } catch (error) {
+        Object.assign(reading, refusalOf(error))
+      }
+    }
+    progress.isFinal ||= needsAnswerNow(reading)
+    progress.mustReadAgain ||= reading.mustReadAgain
+    yield 1 + reading.records.length
+  }
+}
+
+function needsAnswerNow({ isCutShort, errorCode, preferredReplica }: Reading): boolean {
+  return isCutShort || errorCode !== ERROR.NONE || preferredReplica !== NO_REPLICA
+}
+
+/**
+ * The room counts the piece of a view only if `read_committed` leaves that view whole: a part of it
+ * may be too small for that.
+ */
+function counterOf(
+  room: RequestRoom | undefined,
+  aborted: AbortedRange | undefined,
+): BufferCounter | undefined {
+  if (room === undefined || aborted === undefined) return room
+  if (aborted.aborts.length > 0) return undefined
+  return {
+    countsBuffer: view => offsetAfter(view as Buffer) <= aborted.end && room.countsBuffer(view),
+  }
+}
