@@ -5,12 +5,14 @@
  */
 import type { ListedObject } from 'waymark'
 import { nextTurn } from 'waymark/internal'
+import { inTurns, type Walk } from '../base/in-slices.ts'
 import type { ObjectRange } from '../log/read/piece-cache.ts'
 import {
   decodeFooter,
   FOOTER_EXTENT_BYTES,
   type ObjectExtent,
 } from '../log/upload/object-format.ts'
+import { release } from '../memory/buffer-pool.ts'
 import { type Job, jobsOf, TURN_EXTENTS_MAX } from './job.ts'
 import { joinable } from './joining.ts'
 import { keyOf, type LedPartition, type UpkeepParts } from './parts.ts'
@@ -41,8 +43,8 @@ export function emptyingJobs(objects: readonly ListedObject[], pass: Pass): List
   })
 }
 
-/** The extents of a turn that are taken from the tail cache. Each may have many batches. */
-const TAIL_READS_MAX = 512
+/** Batches from the tail cache that are smaller on average become one piece. */
+const PIECE_BYTES_MIN = 2048
 
 /** One job. */
 export function emptyObjects(
@@ -56,22 +58,27 @@ export function emptyObjects(
     const named = await namedExtents(pass, job, shard, objects)
     const partitions = [...new Set(named.map(({ partition }) => partition))]
     const rewrite = await Rewrite.begin(broker, pass, job, partitions)
-    const living = new Map(partitions.map(partition => [partition, [] as Source[]]))
-    for (const [i, one] of (await livingOf(broker, named)).entries()) {
-      const { partition, source, isAsProduced } = one
-      if ((i + 1) % TAIL_READS_MAX === 0) await nextTurn()
-      if (isAsProduced && source.bytes === undefined) takeFromTail(broker, job, partition, source)
-      living.get(partition)?.push(source)
-    }
-    for (const [i, [partition, sources]] of [...living].entries()) {
-      if ((i + 1) % TURN_EXTENTS_MAX === 0) await nextTurn()
-      sources.sort((a, b) => a.baseOffset - b.baseOffset)
-      for (const group of joinable(sources, partition.configs, broker.options)) {
-        rewrite.add(partition, group)
-      }
-    }
+    await inTurns(addAll(broker, job, rewrite, await livingOf(broker, named)))
     await rewrite.commit(true)
   })
+}
+
+function* addAll(broker: UpkeepParts, job: Job, rewrite: Rewrite, living: readonly Named[]): Walk {
+  const byPartition = new Map<LedPartition, Source[]>()
+  for (const { partition, source, isAsProduced } of living) {
+    const sources = byPartition.get(partition) ?? []
+    byPartition.set(partition, sources)
+    sources.push(source)
+    const mayBeCached = isAsProduced && source.bytes === undefined
+    yield 1 + (mayBeCached ? takeFromTail(broker, job, partition, source) : 0)
+  }
+  for (const [partition, sources] of byPartition) {
+    sources.sort((a, b) => a.baseOffset - b.baseOffset)
+    for (const group of joinable(sources, partition.configs, broker.options)) {
+      rewrite.add(partition, group)
+    }
+    yield sources.length
+  }
 }
 
 /** Reads the footers. Extents of deleted topics and of other shards are left out. */
@@ -135,15 +142,24 @@ async function livingOf({ store }: UpkeepParts, named: readonly Named[]): Promis
   return living
 }
 
+/** @returns the number of batches that it has read */
 function takeFromTail(
   { logs }: UpkeepParts,
   job: Job,
   { topicId, partition }: LedPartition,
   source: Source,
-): void {
-  const batches = logs.peek(topicId, partition)?.tail.read(source.baseOffset, source.sizeBytes)
-  if (batches === undefined) return
-  job.keep(batches)
-  const sizeBytes = batches.reduce((sum, { length }) => sum + length, 0)
-  if (sizeBytes === source.sizeBytes) source.pieces = batches
+): number {
+  let pieces = logs.peek(topicId, partition)?.tail.read(source.baseOffset, source.sizeBytes)
+  if (pieces === undefined) return 0
+  const count = pieces.length
+  const sizeBytes = pieces.reduce((sum, { length }) => sum + length, 0)
+  // An upload walks all its pieces in one step, and a job may have half a million batches.
+  if (count > 1 && sizeBytes < count * PIECE_BYTES_MIN) {
+    const joined = Buffer.concat(pieces, sizeBytes)
+    for (const piece of pieces) release(piece)
+    pieces = [joined]
+  }
+  job.keep(pieces)
+  if (sizeBytes === source.sizeBytes) source.pieces = pieces
+  return count
 }

@@ -43,7 +43,7 @@ export class Merge implements Rule {
   }
 
   async run(pass: Pass): Promise<void> {
-    const all = [...pass.partitions()]
+    const all = await pass.partitions()
     for (const shard of this.#broker.leadership.shards) {
       const own = all.filter(partition => partition.shard === shard)
       for (let at = 0; at < own.length; at += PARTITIONS_AT_ONCE) {

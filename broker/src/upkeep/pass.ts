@@ -2,6 +2,7 @@
 import { MetastoreError, type TopicPartition } from 'waymark'
 import { clock, nextTurn } from 'waymark/internal'
 import { Deletions } from '../base/deletions.ts'
+import { inTurns, type Walk } from '../base/in-slices.ts'
 import { ERROR, KafkaError } from '../protocol/errors.ts'
 import type { Topic } from '../topics/registry.ts'
 import type { Job } from './job.ts'
@@ -73,14 +74,26 @@ export class Pass implements PassTimes {
     return this.#jobs.isClosed
   }
 
-  /** The partitions that the broker leads when their turn comes. Their configs may be old. */
-  *partitions(): Generator<LedPartition> {
+  /**
+   * The partitions that the broker has led a moment ago. Their configs may be old.
+   * @param isWanted is asked for each topic
+   */
+  async partitions(isWanted = (_topicId: string): boolean => true): Promise<LedPartition[]> {
+    return await inTurns(this.#findLed(isWanted))
+  }
+
+  *#findLed(isWanted: (topicId: string) => boolean): Walk<LedPartition[]> {
+    const found: LedPartition[] = []
     for (const { topicId, partitions } of this.#broker.topics.all()) {
-      for (let partition = 0; partition < partitions && !this.isOver; partition++) {
+      const count = isWanted(topicId) ? partitions : 0
+      for (let partition = 0; partition < count && !this.isOver; partition++) {
         const led = this.led({ topicId, partition })
-        if (led !== undefined) yield led
+        if (led !== undefined) found.push(led)
+        yield
       }
+      yield
     }
+    return found
   }
 
   /** undefined: another broker leads the partition, or its topic is deleted. */

@@ -51,8 +51,11 @@ export class Retention implements Rule {
       if (transactions === undefined) return lastTimeOf(producer) < silentSince
       return transactions.openedAt < 0 && lastTimeOf(producer) < endedSince
     }
-    await pass.lanes.map(pass.partitions(), led =>
+    await pass.lanes.map(await pass.partitions(), place =>
       pass.attempt(async () => {
+        // A pass may take long, and another broker may lead by now.
+        const led = pass.led(place)
+        if (led === undefined) return
         const handle = store.partition(led.topicId, led.partition)
         await this.#removeRecords(pass, led, handle)
         if (!isProducersTurn) return

@@ -7,17 +7,28 @@
  *     the leader's term, so it cannot undo a compaction, nor come from a deposed leader.
  *  3. Bytes from the bucket are checked first: damage on their way must not replace a good copy.
  *  4. Only the replacement changes anything. Before it the job may end at any step.
+ *  5. Many extents take several replacements, each of which is right by itself.
  */
 import { type Extent, MetastoreError, type PartitionEpoch } from 'waymark'
 import { nextTurn } from 'waymark/internal'
-import { cutBatches, isWhole } from '../log/producers/stored-batches.ts'
+import { inTurns, STEP_ITEMS, type Walk } from '../base/in-slices.ts'
+import { sorting } from '../base/sorting.ts'
+import { TURNS } from '../base/turns.ts'
+import { inParts } from '../base/write-room.ts'
+import { cutBatches, intactEnd, isWhole } from '../log/producers/stored-batches.ts'
 import { RecordBatch } from '../protocol/record-batch.ts'
 import { type Job, TURN_EXTENTS_MAX } from './job.ts'
 import { joinedRange } from './joining.ts'
 import type { LedPartition, UpkeepParts } from './parts.ts'
 import type { Pass } from './pass.ts'
 import { AS_UPKEEP } from './read-options.ts'
-import type { WrittenExtent } from './rewritten-objects.ts'
+import { byPartition, type WrittenExtent } from './rewritten-objects.ts'
+
+/** The main thread lays out so many extents in one step, and replaces them in another. */
+export const REPLACED_EXTENTS_MAX = 2000
+/** The checksums of so many bytes are computed in one go. They count as the items of a walk. */
+const CHECKED_BYTES = 64 * 1024
+const BYTES_AN_ITEM = 256
 
 /** An extent that is to be rewritten, perhaps with bytes that are at hand. */
 export interface Source extends Extent {
@@ -70,47 +81,68 @@ export class Rewrite {
    * @throws MetastoreError CONFLICT when the logs have changed too much meanwhile
    */
   async commit(movesAll: boolean): Promise<void> {
-    await this.#load()
-    const extents: WrittenExtent[] = []
-    const epochs = new Map<LedPartition, PartitionEpoch>()
-    for (const [i, { partition: topicPartition, sources, startOffset }] of this.#groups.entries()) {
-      if ((i + 1) % TURN_EXTENTS_MAX === 0) await nextTurn()
-      for (const run of loadedRuns(sources)) {
-        const pieces = run.flatMap(source => source.pieces ?? [])
-        const whole = { topicPartition, ...joinedRange(run), pieces }
-        const extent = trimmed(whole, startOffset)
-        if (!movesAll && run.length === 1 && extent === whole) continue
-        extents.push(extent)
-        const epoch = this.#epochs.get(topicPartition) as number
-        epochs.set(topicPartition, { topicPartition, epoch })
-      }
-    }
-    if (extents.length === 0) return
-    // The layout of the objects takes a turn of its own.
-    if (extents.length > TURN_EXTENTS_MAX) await nextTurn()
-    const objects = await this.#job.put(extents)
-    const { term: leaderTerm } = this.#groups[0].partition
-    await this.#broker.store.replaceObjects(
-      { objects, expectedEpochs: [...epochs.values()] },
-      { leaderTerm, skipRefused: true, overload: 'wait', signal: this.#job.signal },
-    )
-  }
-
-  /** Gives each source its pieces. One that is damaged or gone stays without, and in its place. */
-  async #load(): Promise<void> {
     const all = this.#groups.flatMap(({ sources }) => sources)
     const missing = all.filter(({ bytes, pieces }) => bytes === undefined && pieces === undefined)
     for (const [i, bytes] of (await this.#job.read(missing)).entries()) missing[i].bytes = bytes
-    for (const [i, source] of all.entries()) {
-      if ((i + 1) % TURN_EXTENTS_MAX === 0) await nextTurn()
+    await inTurns(this.#check(all))
+    const extents = await inTurns(this.#join(movesAll))
+    // Neighbouring partitions stay in the same objects, where one GET reads them.
+    const sorted = await inTurns(sorting(extents, byPartition))
+    for (const some of inParts(sorted, REPLACED_EXTENTS_MAX, () => 1)) {
+      await this.#replace(some)
+    }
+  }
+
+  /** Gives each source its pieces. One that is damaged or gone stays without, and in its place. */
+  *#check(sources: readonly Source[]): Walk {
+    for (const source of sources) {
       const { bytes, objectId, baseOffset } = source
       if (bytes === undefined) continue
-      if (isWhole(bytes, source)) source.pieces = [bytes]
+      let intactBytes = 0
+      for (let until = CHECKED_BYTES; until < bytes.length; until += CHECKED_BYTES) {
+        intactBytes = intactEnd(bytes, intactBytes, until)
+        // The check has stopped at a damaged batch, which isWhole() finds again.
+        if (intactBytes < until) break
+        yield CHECKED_BYTES / BYTES_AN_ITEM
+      }
+      if (isWhole(bytes, source, intactBytes)) source.pieces = [bytes]
       else {
         const message = `the extent at offset ${baseOffset} in object/${objectId} is damaged`
         this.#pass.failures.push(new Error(message))
       }
+      yield 1 + bytes.length / BYTES_AN_ITEM
     }
+  }
+
+  /** The new extents. */
+  *#join(movesAll: boolean): Walk<WrittenExtent[]> {
+    const extents: WrittenExtent[] = []
+    for (const { partition: topicPartition, sources, startOffset } of this.#groups) {
+      for (const run of loadedRuns(sources)) {
+        const pieces = run.flatMap(source => source.pieces ?? [])
+        const whole = { topicPartition, ...joinedRange(run), pieces }
+        const extent = trimmed(whole, startOffset)
+        if (movesAll || run.length > 1 || extent !== whole) extents.push(extent)
+      }
+      yield sources.length
+    }
+    return extents
+  }
+
+  async #replace(extents: readonly WrittenExtent[]): Promise<void> {
+    const isMany = extents.length > STEP_ITEMS
+    if (isMany) await TURNS.later()
+    const objects = await this.#job.put(extents)
+    if (isMany) await TURNS.later()
+    const partitions = new Set(extents.map(({ topicPartition }) => topicPartition as LedPartition))
+    const expectedEpochs = Array.from(partitions, (topicPartition): PartitionEpoch => {
+      return { topicPartition, epoch: this.#epochs.get(topicPartition) as number }
+    })
+    const { term: leaderTerm } = this.#groups[0].partition
+    await this.#broker.store.replaceObjects(
+      { objects, expectedEpochs },
+      { leaderTerm, skipRefused: true, overload: 'wait', signal: this.#job.signal },
+    )
   }
 }
 

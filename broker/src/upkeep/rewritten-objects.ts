@@ -68,7 +68,7 @@ export function layOut(extents: readonly WrittenExtent[]): Body[] {
   return bodies
 }
 
-function byPartition(a: WrittenExtent, b: WrittenExtent): number {
+export function byPartition(a: WrittenExtent, b: WrittenExtent): number {
   const [one, other] = [a.topicPartition, b.topicPartition]
   if (one.topicId !== other.topicId) return one.topicId < other.topicId ? -1 : 1
   return one.partition - other.partition || a.baseOffset - b.baseOffset

@@ -13,7 +13,7 @@
 
 import { MetastoreError, type TopicPartition } from 'waymark'
 import { unknownVersion, xxh64 } from 'waymark/internal'
-import { putInt64 } from '../../protocol/record-batch.ts'
+import { int64At, putInt64 } from '../../protocol/record-batch.ts'
 
 const VERSION = 1
 const MAGIC = 0x574d4b00 + VERSION
@@ -67,15 +67,15 @@ export function decodeFooter(bytes: Buffer): ObjectExtent[] {
   const start = end - count * FOOTER_EXTENT_BYTES
   const isWhole = start >= 0 && xxh64(bytes.subarray(start, end)) === bytes.readBigUInt64BE(end)
   if (!isWhole) throw damaged('the footer of the object is damaged')
+  let [lastHex, topicId] = ['', '']
   return Array.from({ length: count }, (_, i) => {
     const at = start + i * FOOTER_EXTENT_BYTES
     const hex = bytes.toString('hex', at, at + 16)
-    const number = (place: number): number => Number(bytes.readBigInt64BE(at + 20 + 8 * place))
+    if (hex !== lastHex) topicId = hex.replace(/(.{8})(.{4})(.{4})(.{4})(.{12})/, '$1-$2-$3-$4-$5')
+    lastHex = hex
+    const number = (place: number): number => int64At(bytes, at + 20 + 8 * place)
     return {
-      topicPartition: {
-        topicId: hex.replace(/(.{8})(.{4})(.{4})(.{4})(.{12})/, '$1-$2-$3-$4-$5'),
-        partition: bytes.readUInt32BE(at + 16),
-      },
+      topicPartition: { topicId, partition: bytes.readUInt32BE(at + 16) },
       baseOffset: number(0),
       lastOffset: number(1),
       maxTimestamp: number(2),

@@ -1,6 +1,7 @@
 /** The rule that compacts: finds the partitions that are due, and takes the dirtiest first. */
 import { type CompactionInfo, MetastoreError } from 'waymark'
 import { clock } from 'waymark/internal'
+import { mapInTurns } from '../../base/in-slices.ts'
 import { orNothing } from '../../log/read/time-search.ts'
 import { KafkaError } from '../../protocol/errors.ts'
 import { keyOf, type LedPartition, MINUTE_MS, scaled, type UpkeepParts } from '../parts.ts'
@@ -65,16 +66,18 @@ export class CompactionRule implements Rule {
   async run(pass: Pass): Promise<void> {
     const startedAt = clock.monotonicMs()
     const now = (): number => Math.floor(pass.now + clock.monotonicMs() - startedAt)
-    const compacted = [...pass.partitions()].filter(led => pass.cleanupOf(led.topicId)?.isCompacted)
-    const own = new Set(compacted.map(keyOf))
-    for (const key of this.#known.keys())
-      if (pass.isHurried || !own.has(key)) this.#known.delete(key)
+    const compacted = await pass.partitions(id => pass.cleanupOf(id)?.isCompacted === true)
+    await keepOnly(this.#known, pass.isHurried ? [] : compacted)
     const candidates = await this.#candidatesOf(compacted, pass)
-    const wanted = new Set(candidates.map(({ led }) => keyOf(led)))
-    for (const key of this.#pauses.keys()) if (!wanted.has(key)) this.#pauses.delete(key)
-    const ready = candidates.filter(
+    await keepOnly(
+      this.#pauses,
+      candidates.map(({ led }) => led),
+    )
+    const isReady = await mapInTurns(
+      candidates,
       ({ led }) => pass.isHurried || (this.#pauses.get(keyOf(led))?.until ?? 0) <= startedAt,
     )
+    const ready = candidates.filter((_, i) => isReady[i])
     // The thread loads its code while the first extents are looked up and read.
     if (pass.isHurried && ready.length > 0) this.#cleaner.start()
     const parts = { broker: this.#broker, pass, cleaner: this.#cleaner, now }
@@ -217,4 +220,15 @@ export class CompactionRule implements Rule {
   close(): Promise<void> {
     return this.#cleaner.close()
   }
+}
+
+/** Deletes the notes of all other partitions. */
+async function keepOnly(
+  notes: Map<string, unknown>,
+  partitions: readonly LedPartition[],
+): Promise<void> {
+  if (notes.size === 0) return
+  const kept = new Set<string>()
+  await mapInTurns(partitions, led => kept.add(keyOf(led)))
+  await mapInTurns([...notes.keys()], key => kept.has(key) || notes.delete(key))
 }
