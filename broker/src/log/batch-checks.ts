@@ -8,7 +8,8 @@
  *  1. A connection's requests get their turns in the order in which they came, whichever check ends
  *     first. A turn is a call and not a promise, so that no later request can slip in before it.
  *  2. Only batches are checked that their client may write to a partition that this broker leads.
- *  3. A request's batches are checked together, because they share the limit on decoded bytes.
+ *  3. A request's batches share the limit on decoded bytes. So they are checked together, or in
+ *     parts that follow each other. Only the first part is checked before the request's turn.
  *  4. A verdict counts only while its topic has the same limits. Else the batch is checked again.
  *  5. If a thread dies, each connection with a batch on it gets no further turn. All its requests
  *     fail, which closes it and leaves their frames to the garbage collector.
@@ -29,15 +30,22 @@ import { type Candidates, RequestChecks } from './request-checks.ts'
 /** On a broker with check threads, the main thread spends only so much on a small request. */
 export const SMALL_EFFORT_BYTES: number = 512 * 1024
 
+/** The turn of a wide request, which lasts until it calls end(). */
+export interface WideTurn {
+  /** Checks the next part, after all batches so far have begun. @throws Error: a thread died */
+  check(candidates: () => Candidates): Promise<void>
+  end(): void
+}
+
 export interface ProduceRequest<T> {
   /** undefined: the request has not come over a connection. */
   readonly connection: object | undefined
-  /** As they are now. They all lie in one buffer, the request's frame. */
+  /** The first part, as it is now. All lie in one buffer, the request's frame, in their order. */
   candidates(): Candidates
   /** The request has so many batches that its turn takes several steps. */
   readonly isWide?: boolean
-  /** The request's turn. It must not throw. @param onBegun ends the turn of a wide request */
-  append(checks: RequestChecks, onBegun?: () => void): Promise<T>
+  /** The request's turn. It must not throw. @param turn only for a wide request */
+  append(checks: RequestChecks, turn?: WideTurn): Promise<T>
 }
 
 export interface CheckParts {
@@ -138,7 +146,7 @@ export class BatchChecks {
         if (checks.covers(current) || (!isLong && this.#checkHere(checks, current))) {
           turn.isBusy = isWide
           turn.take = () => {}
-          resolve(request.append(checks, isWide ? () => microtask(goOn) : undefined))
+          resolve(request.append(checks, isWide ? this.#wideTurn(checks, line, goOn) : undefined))
           return
         }
         turn.isBusy = true
@@ -150,8 +158,8 @@ export class BatchChecks {
       pool.add({
         request: { memory, ...checks.toCheck(candidates) },
         onVerdicts(verdicts) {
-          checks.keep(candidates, verdicts)
-          isLong = verdicts.length === 0
+          if (verdicts === undefined) isLong = true
+          else checks.keep(candidates, verdicts)
           goOn()
         },
         onFailure: line.fail,
@@ -171,6 +179,20 @@ export class BatchChecks {
     await Promise.all([this.#parts.pool.close(), ...ends])
   }
 
+  #wideTurn(checks: RequestChecks, line: Line, goOn: () => void): WideTurn {
+    const check = async (candidates: () => Candidates): Promise<void> => {
+      checks.beginPart()
+      for (let part = candidates(); !checks.covers(part); part = candidates()) {
+        if (this.#checkHere(checks, part)) return
+        await this.#checkLong(checks, part).catch(error => {
+          line.fail(error)
+          throw error
+        })
+      }
+    }
+    return { check, end: () => microtask(goOn) }
+  }
+
   #checkHere(checks: RequestChecks, candidates: Candidates): boolean {
     const isSmall = (candidates[0]?.[0].buffer.byteLength ?? 0) < LEASED_BYTES_MIN
     const effortBytes = isSmall && this.#parts.pool.size > 0 ? SMALL_EFFORT_BYTES : STEP_BYTES
@@ -179,8 +201,11 @@ export class BatchChecks {
 
   async #checkLong(checks: RequestChecks, candidates: Candidates): Promise<void> {
     const { longWork, counts } = this.#parts
-    const frame = Buffer.from(candidates[0][0].buffer)
-    const answer = await longWork.onThread(LONG_CHECK, frame, checks.toCheck(candidates))
+    // The thread may get a copy, and each part of a request must not copy the whole frame.
+    const [{ buffer, byteOffset: from }] = candidates[0]
+    const [last] = candidates[candidates.length - 1]
+    const frame = Buffer.from(buffer, from, last.byteOffset + last.length - from)
+    const answer = await longWork.onThread(LONG_CHECK, frame, checks.toCheck(candidates, from))
     for (const [at, head] of answer.corrections) frame.set(head, at)
     checks.keep(candidates, answer.verdicts)
     counts.checkMs.pool += answer.busyMs

@@ -19,7 +19,8 @@ const PAUSE_MS = 10_000
 /** A request that a thread checks. Exactly one of its functions is called, and not within add(). */
 export interface Checking {
   readonly request: RequestToCheck
-  onVerdicts(verdicts: Verdicts): void
+  /** @param verdicts undefined: the request is long work */
+  onVerdicts(verdicts: Verdicts | undefined): void
   onFailure(error: Error): void
 }
 
@@ -93,7 +94,7 @@ export class CheckPool {
     const thread = this.#threads.leastBusy()
     if (thread === undefined) {
       // The threads have gone within this turn, so the requests become long work.
-      for (const checking of task) microtask(() => checking.onVerdicts([]))
+      for (const checking of task) microtask(() => checking.onVerdicts(undefined))
       return
     }
     const requests = task.map(({ request }) => request)

@@ -4,7 +4,13 @@ import { Effort, ifRoom } from '../base/effort.ts'
 import type { Job } from '../base/long-work.ts'
 import { type ErrorCode, KafkaError } from '../protocol/errors.ts'
 import { BATCH_HEADER_BYTES, RecordBatch } from '../protocol/record-batch.ts'
-import { type Culprit, RecordChecks, RecordsError, type TopicLimits } from './record-checks.ts'
+import {
+  type Allowance,
+  type Culprit,
+  RecordChecks,
+  RecordsError,
+  type TopicLimits,
+} from './record-checks.ts'
 
 /**
  * A request with a batch that decodes to more becomes long work: the limit on memory has room for
@@ -16,12 +22,14 @@ const THREAD_EFFORT_BYTES = 8 * THREAD_DECODED_BYTES_MAX
 /** A check corrects only the header of a batch, and that of its codec. */
 const HEAD_BYTES = BATCH_HEADER_BYTES + 32
 
-/** The batches of one request, by their places in its frame. They share its limits. */
+/** The batches of a request or of its part, by their places in its frame. They share its limits. */
 export interface BatchesToCheck {
   readonly batches: readonly (readonly [at: number, sizeBytes: number, limits: TopicLimits])[]
   readonly requestBytesMax: number
   /** When the request came, in milliseconds since 1970. */
   readonly now: number
+  /** undefined: no part of the request has come before. */
+  readonly left: Allowance | undefined
 }
 
 export interface RequestToCheck extends BatchesToCheck {
@@ -44,12 +52,15 @@ interface Refusal {
 /** null: the batch is taken where it is. Bytes: they are stored in its place. */
 export type Verdict = null | Uint8Array | Refusal
 
-/** For each batch of a request, in their order. Empty: they are long work. */
-export type Verdicts = readonly Verdict[]
+export interface Verdicts {
+  /** In the order of the batches. */
+  readonly each: readonly Verdict[]
+  readonly left: Allowance
+}
 
 export interface CheckAnswer {
-  /** For each request of the task. */
-  readonly verdicts: readonly Verdicts[]
+  /** For each request of the task. undefined: it is long work. */
+  readonly verdicts: readonly (Verdicts | undefined)[]
   readonly busyMs: number
 }
 
@@ -60,7 +71,7 @@ interface LongAnswer {
   readonly busyMs: number
 }
 
-/** Checks the batches in a whole frame. */
+/** Checks the batches in a piece of a frame. Their places count from its beginning. */
 export const LONG_CHECK: Job<BatchesToCheck, LongAnswer> = {
   name: 'check',
   run(frame, request, effort) {
@@ -69,7 +80,7 @@ export const LONG_CHECK: Job<BatchesToCheck, LongAnswer> = {
       const head = frame.subarray(at, at + Math.min(sizeBytes, HEAD_BYTES))
       return { at, head, before: new Uint8Array(head) }
     })
-    const verdicts = verdictsWithin(effort, { memory: frame.buffer, ...request })
+    const verdicts = verdictsWithin(effort, frame, request)
     const corrections = heads
       .filter(({ head, before }) => !head.equals(before))
       .map(({ at, head }) => [at, new Uint8Array(head)] as const)
@@ -77,16 +88,16 @@ export const LONG_CHECK: Job<BatchesToCheck, LongAnswer> = {
   },
 }
 
-export function verdictsOf(request: RequestToCheck): Verdicts {
+export function verdictsOf(request: RequestToCheck): Verdicts | undefined {
   const effort = new Effort(THREAD_EFFORT_BYTES, THREAD_DECODED_BYTES_MAX)
-  return ifRoom(() => verdictsWithin(effort, request))?.result ?? []
+  return ifRoom(() => verdictsWithin(effort, Buffer.from(request.memory), request))?.result
 }
 
 /** @throws NoRoomError */
-function verdictsWithin(effort: Effort, request: RequestToCheck): Verdicts {
-  const checks = new RecordChecks(request.requestBytesMax, request.now, effort)
-  return request.batches.map(([at, sizeBytes, limits]) => {
-    const sent = Buffer.from(request.memory, at, sizeBytes)
+function verdictsWithin(effort: Effort, frame: Buffer, request: BatchesToCheck): Verdicts {
+  const checks = new RecordChecks(request.requestBytesMax, request.now, effort, request.left)
+  const each = request.batches.map(([at, sizeBytes, limits]) => {
+    const sent = frame.subarray(at, at + sizeBytes)
     try {
       const { bytes } = checks.check(sent, limits)
       return bytes === sent ? null : bytes
@@ -96,6 +107,7 @@ function verdictsWithin(effort: Effort, request: RequestToCheck): Verdicts {
       return { code: error.code, message: error.message, culprits }
     }
   })
+  return { each, left: checks.left }
 }
 
 /** @returns the batch to store, or why there is none */

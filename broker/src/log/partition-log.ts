@@ -31,9 +31,14 @@ import { enter, PENDING_BATCH_BYTES_MAX, PendingLog } from './pending/pending-lo
 import { type Marker, markerBatch } from './producers/markers.ts'
 import { applyBatch, checkMarker, checkSequence, type Producer } from './producers/producers.ts'
 import { type Admission, Admissions, type Claim, checkAdmission } from './state/admission.ts'
+import { BatchLine } from './state/batch-line.ts'
 import type { ProducerRows } from './state/partition-producers.ts'
 import { PartitionState, type Shared, type Stored } from './state/partition-state.ts'
 import { notWritten, type ShardLog } from './upload/shard-log.ts'
+import { WAKING } from './upload/waking.ts'
+
+/** A batch that has waited takes as long to go on as so many answers: it may read a row. */
+const WAITED_COST = 2
 
 export interface AppendOptions {
   /** Earlier batches of its producer were refused, or are with another leader. */
@@ -66,8 +71,8 @@ export class PartitionLog extends PartitionState {
   readonly #context: PendingContext | undefined
   /** All states of the partition share them, so a batch for a new state overtakes none. */
   readonly #admissions: Admissions
-  /** The wait of the first batch in stage 2, which later ones share. It never rejects. */
-  #waiting: Promise<void> | undefined
+  /** The batches in stage 2. */
+  readonly #line = new BatchLine()
 
   /** @param before the state that was dropped, if this broker had one */
   constructor(
@@ -81,6 +86,8 @@ export class PartitionLog extends PartitionState {
     this.#acknowledger = new ByBucket(this, run)
     this.#context = context
     this.#admissions = before === undefined ? new Admissions() : before.#admissions
+    // Those batches are refused only in their turn, and no batch of this state may overtake them.
+    if (before !== undefined) for (const batch of before.#line.batches) this.producers.refuse(batch)
   }
 
   /**
@@ -92,13 +99,20 @@ export class PartitionLog extends PartitionState {
     const admitting = options.claim && this.#admissions.admit(this, batch, options.claim)
     const admission = admitting && (await admitting)
     // 2. Wait
-    for (;;) {
-      this.#waiting ??= this.#prepare(batch, options)
-      const waiting = this.#waiting
-      if (waiting === undefined) break
-      await waiting
-      // Only the first that has waited ends the waiting: nobody overtakes the others.
-      if (this.#waiting === waiting) this.#waiting = undefined
+    let waiting =
+      this.#line.lastLeft ??
+      (admitting && WAKING.pass(WAITED_COST)) ??
+      this.#prepare(batch, options)
+    if (waiting !== undefined) {
+      const leave = this.#line.join(batch)
+      try {
+        for (; waiting !== undefined; waiting = this.#prepare(batch, options)) {
+          await waiting
+          await WAKING.pass(WAITED_COST)
+        }
+      } finally {
+        leave()
+      }
     }
     // 3. Check
     const producer = this.producers.get(batch.producerId)
@@ -196,7 +210,7 @@ export class PartitionLog extends PartitionState {
 
   /** Whether no batch is under way and no fetch waits, so that the state may be dropped. */
   get isIdle(): boolean {
-    if (this.#waiting !== undefined || this.watchers.size > 0) return false
+    if (this.#line.lastLeft !== undefined || this.watchers.size > 0) return false
     return this.#admissions.isEmpty && (this.dropped !== undefined || this.end === this.settled)
   }
 

@@ -71,26 +71,33 @@ export class RecordsError extends KafkaError {
   }
 }
 
+/** The rest of the limits that all batches of a request share. */
+export interface Allowance {
+  /** The bytes that the batches may still decompress to, beyond their free ratio. */
+  spareBytes: number
+  /** The bytes that may still be compressed again as gzip, which is slow, or be added as LZ4. */
+  rewritableBytes: number
+  culprits: number
+}
+
 /** The checks of one request. Its batches share the limits, so many small ones cost no more. */
 export class RecordChecks {
+  readonly left: Allowance
   readonly #sizeBytesMax: number
   readonly #effort: Effort
   readonly #now: number
-  /** The bytes that the batches may still decompress to, beyond their free ratio. */
-  #spareBytes: number
-  /** The bytes that may still be compressed again as gzip, which is slow, or be added as LZ4. */
-  #rewritableBytes: number
-  #culpritsLeft = CULPRITS_MAX
 
   /**
    * @param sizeBytesMax the limit of a batch's records, decompressed
    * @param now the time, in milliseconds since 1970
+   * @param left after the earlier parts of the request, if it has any
    */
-  constructor(sizeBytesMax: number, now: number, effort: Effort = new Effort()) {
+  constructor(sizeBytesMax: number, now: number, effort: Effort = new Effort(), left?: Allowance) {
     this.#effort = effort
     this.#sizeBytesMax = sizeBytesMax
-    this.#spareBytes = sizeBytesMax
-    this.#rewritableBytes = sizeBytesMax
+    this.left = left
+      ? { ...left }
+      : { spareBytes: sizeBytesMax, rewritableBytes: sizeBytesMax, culprits: CULPRITS_MAX }
     this.#now = now
   }
 
@@ -185,19 +192,19 @@ export class RecordChecks {
   }
 
   #takeRewritable(sizeBytes: number): void {
-    if (sizeBytes > this.#rewritableBytes) throw tooLargeAgain('what requestBytesMax leaves it')
-    this.#rewritableBytes -= sizeBytes
+    if (sizeBytes > this.left.rewritableBytes) throw tooLargeAgain('what requestBytesMax leaves it')
+    this.left.rewritableBytes -= sizeBytes
   }
 
   #blame(culprits: Culprit[], batchIndex: number, batchIndexErrorMessage: string): void {
-    if (this.#culpritsLeft === 0) return
-    this.#culpritsLeft--
+    if (this.left.culprits === 0) return
+    this.left.culprits--
     culprits.push({ batchIndex, batchIndexErrorMessage })
   }
 
   #recordsOf(batch: RecordBatch, flaws: Flaws): Buffer {
     const freeBytes = FREE_RATIO * batch.bytes.length
-    const sizeBytesMax = Math.min(this.#sizeBytesMax, freeBytes + this.#spareBytes)
+    const sizeBytesMax = Math.min(this.#sizeBytesMax, freeBytes + this.left.spareBytes)
     // A decoder that fails may have done all the work that it was allowed.
     let usedBytes = sizeBytesMax
     try {
@@ -215,7 +222,7 @@ export class RecordChecks {
       const message = `the records of a batch cannot be decompressed: ${error.message}`
       throw new KafkaError(ERROR.INVALID_RECORD, message)
     } finally {
-      this.#spareBytes -= Math.max(0, usedBytes - freeBytes)
+      this.left.spareBytes -= Math.max(0, usedBytes - freeBytes)
     }
   }
 }

@@ -7,7 +7,7 @@ import { KafkaError } from '../protocol/errors.ts'
 import type { RecordBatch } from '../protocol/record-batch.ts'
 import type { TopicConfigs } from '../topics/configs.ts'
 import { type BatchesToCheck, outcomeOf, type Verdicts } from './check-task.ts'
-import { BATCH_EFFORT, limitsOf, RecordChecks } from './record-checks.ts'
+import { type Allowance, BATCH_EFFORT, limitsOf, RecordChecks } from './record-checks.ts'
 
 /** The batches of a request that are worth a check, with the configs of their topics. */
 export type Candidates = readonly (readonly [bytes: Buffer, configs: TopicConfigs])[]
@@ -25,6 +25,9 @@ export class RequestChecks {
   readonly #checked = new Map<Buffer, Checked>()
   /** For batches that were no candidates, as those of a request without a connection. */
   #late: RecordChecks | undefined
+  /** The request's allowance before the present part, and after it. */
+  #before: Allowance | undefined
+  #after: Allowance | undefined
 
   constructor(requestBytesMax: number, counts: Counts) {
     this.#requestBytesMax = requestBytesMax
@@ -38,6 +41,12 @@ export class RequestChecks {
     return batch
   }
 
+  /** Forgets the batches so far, which are all admitted. Later ones get the rest of the limits. */
+  beginPart(): void {
+    this.#checked.clear()
+    this.#before = this.#after
+  }
+
   /** Whether all are checked, by the limits that their topics have now. */
   covers(candidates: Candidates): boolean {
     return candidates.every(([bytes, configs]) => this.#outcomeOf(bytes, configs) !== undefined)
@@ -47,11 +56,13 @@ export class RequestChecks {
   checkHere(candidates: Candidates, effortBytes: number): boolean {
     if (candidates.length * BATCH_EFFORT > effortBytes) return false
     const begunAt = clock.monotonicMs()
-    const checks = new RecordChecks(this.#requestBytesMax, this.#now, new Effort(effortBytes))
+    const effort = new Effort(effortBytes)
+    const checks = new RecordChecks(this.#requestBytesMax, this.#now, effort, this.#before)
     try {
       for (const [bytes, configs] of candidates) {
         this.#checked.set(bytes, { configs, outcome: tried(checks, bytes, configs) })
       }
+      this.#after = checks.left
       return true
     } catch (error) {
       if (error instanceof NoRoomError) return false
@@ -61,16 +72,18 @@ export class RequestChecks {
     }
   }
 
-  /** The request as a thread gets it, besides its memory. */
-  toCheck(candidates: Candidates): BatchesToCheck {
+  /** The request as a thread gets it, besides its memory. @param from where its places begin */
+  toCheck(candidates: Candidates, from = 0): BatchesToCheck {
     const batches = candidates.map(
-      ([{ byteOffset, length }, configs]) => [byteOffset, length, limitsOf(configs)] as const,
+      ([{ byteOffset, length }, configs]) =>
+        [byteOffset - from, length, limitsOf(configs)] as const,
     )
-    return { batches, requestBytesMax: this.#requestBytesMax, now: this.#now }
+    return { batches, requestBytesMax: this.#requestBytesMax, now: this.#now, left: this.#before }
   }
 
-  keep(candidates: Candidates, verdicts: Verdicts): void {
-    for (const [i, verdict] of verdicts.entries()) {
+  keep(candidates: Candidates, { each, left }: Verdicts): void {
+    this.#after = left
+    for (const [i, verdict] of each.entries()) {
       const [bytes, configs] = candidates[i]
       this.#checked.set(bytes, { configs, outcome: outcomeOf(verdict, bytes) })
     }

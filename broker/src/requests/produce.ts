@@ -3,7 +3,9 @@
  * (log/partition-log.ts tells the way from there), and answers when all are committed. A request's
  * `timeoutMs` limits only the wait for followers, as in Kafka, and there are none.
  */
-import { inSteps, STEP_ITEMS } from '../base/in-slices.ts'
+import { andThen, inSteps, mapInTurns, STEP_ITEMS } from '../base/in-slices.ts'
+import { TURNS } from '../base/turns.ts'
+import type { WideTurn } from '../log/batch-checks.ts'
 import type { PartitionLog } from '../log/partition-log.ts'
 import { isSentAgain } from '../log/producers/refused-batches.ts'
 import { RecordsError } from '../log/record-checks.ts'
@@ -11,15 +13,17 @@ import type { Candidates, RequestChecks } from '../log/request-checks.ts'
 import type { Claim } from '../log/state/admission.ts'
 import type { RequestOf, ResponseOf } from '../protocol/apis.ts'
 import { ERROR, type ErrorCode, KafkaError } from '../protocol/errors.ts'
-import { BATCH_HEADER_BYTES, checkFraming, RecordBatch } from '../protocol/record-batch.ts'
+import { checkFraming } from '../protocol/record-batch.ts'
+import { lazyMap } from '../protocol/sketch.ts'
 import type { TopicConfigs } from '../topics/configs.ts'
 import { checkNotReserved } from '../topics/topic-checks.ts'
-import type { AccessOf } from './access.ts'
 import type { Api } from './api.ts'
 import type { BrokerContext, Client } from './context.ts'
 import { produceInCluster } from './in-cluster.ts'
 import { refuseWrite } from './on-replica.ts'
 import { hasPartition } from './partitions.ts'
+import { PART_BATCHES, type PartitionData, ProduceParts, type Sent } from './produce-parts.ts'
+import { produceAllowed } from './produce-rights.ts'
 import { ProducedBatch } from './produced-batch.ts'
 import type { Refusal } from './refusal-log.ts'
 import type { Answering } from './request.ts'
@@ -28,6 +32,8 @@ import type { Answering } from './request.ts'
 const VERSION_MIN = 3
 /** None, the leader's, and those of all replicas. */
 const ACKS = [0, 1, -1]
+/** So many batches that wait for their partitions hold up the next part: they go on together. */
+const LOADING_MAX = PART_BATCHES
 const NO_BYTES = Buffer.alloc(0)
 /** With these refusals of a whole batch, Kafka tells where the partition starts. */
 const WITH_START: ReadonlySet<ErrorCode> = new Set([
@@ -37,94 +43,129 @@ const WITH_START: ReadonlySet<ErrorCode> = new Set([
   ERROR.INVALID_PRODUCER_EPOCH,
 ])
 
-type PartitionData = RequestOf<'Produce'>['topicData'][number]['partitionData'][number]
 type Outcome = ResponseOf<'Produce'>['responses'][number]['partitionResponses'][number] & Refusal
 
-/** The parts of a request that all its partitions share. */
+/** The facts of a request that all its partitions share. */
 interface Sender {
   readonly client: Client
   readonly acks: number
   readonly claim: Claim | undefined
   readonly checks: RequestChecks
+  /** The loads of partitions that its batches have waited for, or still do. */
+  readonly loads: Promise<unknown>[]
 }
 
 export const produce: Api<'Produce'> = {
   rights: produceAllowed,
   refuse: ({ topicData }, failure) => ({
-    responses: topicData.map(({ name, partitionData }) => ({
+    responses: lazyMap(topicData, ({ name, partitionData }) => ({
       name,
-      partitionResponses: partitionData.map(({ index }) => ({ index, baseOffset: -1, ...failure })),
+      partitionResponses: lazyMap(partitionData, ({ index }) => ({
+        index,
+        baseOffset: -1,
+        ...failure,
+      })),
     })),
   }),
   subjects: { topic: request => request.topicData },
   steps: { onReplica: refuseWrite, inCluster: produceInCluster },
-  handle: (broker, request, client) =>
-    broker.checks.inTurn({
+  handle(broker, request, client) {
+    const parts = new ProduceParts(request.topicData)
+    const first = parts.next()
+    return broker.checks.inTurn({
       connection: client.connection,
-      candidates: () => candidatesOf(broker, request, client),
-      isWide: request.topicData.reduce(addBatches, 0) > STEP_ITEMS,
-      append: (checks, onBegun) => appendAll(broker, request, client, checks, onBegun),
-    }),
-}
-
-function addBatches(sum: number, topic: RequestOf<'Produce'>['topicData'][number]): number {
-  return sum + topic.partitionData.length
+      candidates: () => candidatesOf(broker, client, request.acks, first),
+      isWide: first.length > STEP_ITEMS,
+      async append(checks, turn) {
+        const { acks, transactionalId } = request
+        const claim =
+          transactionalId === null
+            ? undefined
+            : { transactionalId, version: client.version, coordinator: broker.transactions }
+        const sender = { client, acks, claim, checks, loads: [] }
+        // Many clients send one batch in a request, and Promise.all() is slow for that.
+        const outcomes =
+          first.length === 1
+            ? [await append(broker, sender, ...first[0])]
+            : await appendAll(broker, sender, first, parts, turn)
+        return answerOf(request, outcomes)
+      },
+    })
+  },
 }
 
 /** The batches that append() would check if it were their turn. It looks at each of them again. */
 function candidatesOf(
   { topics, logs, store }: BrokerContext,
-  { topicData, acks }: RequestOf<'Produce'>,
   { version }: Client,
+  acks: number,
+  part: readonly Sent[],
 ): Candidates {
   const candidates = [] as [Buffer, TopicConfigs][]
   if (version < VERSION_MIN || !ACKS.includes(acks)) return candidates
-  for (const { name, partitionData } of topicData) {
+  for (const [name, { index: partition, records }] of part) {
     const topic = topics.get(name)
-    for (const { index: partition, records } of partitionData) {
-      if (records.length === 0 || !hasPartition(topic, partition)) continue
-      const { topicId, configs } = topic
-      const isLed =
-        logs.peek(topicId, partition) !== undefined ||
-        logs.termOf(store.shardOf({ topicId, partition })) !== undefined
-      if (isLed) candidates.push([records[0] as Buffer, configs])
-    }
+    if (records.length === 0 || !hasPartition(topic, partition)) continue
+    const { topicId, configs } = topic
+    const isLed =
+      logs.peek(topicId, partition) !== undefined ||
+      logs.termOf(store.shardOf({ topicId, partition })) !== undefined
+    if (isLed) candidates.push([records[0] as Buffer, configs])
   }
   return candidates
 }
 
+/** All batches begin within the request's turn: offsets are assigned in the order of requests. */
 async function appendAll(
   broker: BrokerContext,
-  { acks, topicData, transactionalId }: RequestOf<'Produce'>,
-  client: Client,
-  checks: RequestChecks,
-  onBegun: (() => void) | undefined,
-): Answering<ResponseOf<'Produce'>> {
-  const claim =
-    transactionalId === null
-      ? undefined
-      : { transactionalId, version: client.version, coordinator: broker.transactions }
-  const sender = { client, acks, claim, checks }
-  const batches: [string, PartitionData][] = []
-  for (const { name, partitionData } of topicData) {
-    for (const data of partitionData) batches.push([name, data])
+  sender: Sender,
+  first: readonly Sent[],
+  later: ProduceParts,
+  turn: WideTurn | undefined,
+): Promise<Outcome[]> {
+  const { client, acks, loads } = sender
+  const appendOne = ([name, data]: Sent): Promise<Outcome> => append(broker, sender, name, data)
+  if (first.length <= STEP_ITEMS) return await Promise.all(first.map(appendOne))
+  const outcomes: Promise<Outcome[]>[] = []
+  const begin = (part: readonly Sent[]): Promise<void> =>
+    new Promise(onBegun => {
+      const appending = inSteps(part, appendOne, onBegun)
+      // The failure is thrown below, some turns later.
+      appending.catch(() => {})
+      outcomes.push(appending)
+    })
+  try {
+    await begin(first)
+    for (let part = later.next(); part.length > 0; part = later.next()) {
+      // The batches tell of a load that has failed.
+      if (loads.length >= LOADING_MAX) await Promise.allSettled(loads.splice(0))
+      await TURNS.later()
+      await turn?.check(() => candidatesOf(broker, client, acks, part))
+      await begin(part)
+    }
+  } finally {
+    turn?.end()
   }
-  // All partitions begin within the request's turn: offsets are assigned in the order of requests.
-  // Many clients send one batch in a request, and Promise.all() is slow for that.
-  const outcomes =
-    batches.length === 1
-      ? [await append(broker, sender, ...batches[0])]
-      : await inSteps(batches, ([name, data]) => append(broker, sender, name, data), onBegun)
-  let next = 0
-  const responses = topicData.map(({ name, partitionData }) => ({
-    name,
-    partitionResponses: partitionData.map(() => outcomes[next++]),
-  }))
-  if (acks !== 0) return { responses, throttleTimeMs: 0 }
-  const failed = outcomes.find(({ errorCode }) => errorCode !== ERROR.NONE)
-  // No answer can tell the client. When its connection is closed it looks for the leader again.
-  if (failed !== undefined) throw new KafkaError(failed.errorCode, failed.errorMessage ?? '')
-  return undefined
+  return ([] as Outcome[]).concat(...(await Promise.all(outcomes)))
+}
+
+/** @param outcomes in the order of the request @throws KafkaError */
+function answerOf(
+  { acks, topicData }: RequestOf<'Produce'>,
+  outcomes: readonly Outcome[],
+): ResponseOf<'Produce'> | Answering<ResponseOf<'Produce'>> | undefined {
+  if (acks === 0) {
+    const failed = outcomes.find(({ errorCode }) => errorCode !== ERROR.NONE)
+    // No answer can tell the client. When its connection is closed it looks for the leader again.
+    if (failed !== undefined) throw new KafkaError(failed.errorCode, failed.errorMessage ?? '')
+    return undefined
+  }
+  let end = 0
+  const mapped = mapInTurns(topicData, ({ name, partitionData: { length } }) => {
+    end += length
+    return { name, partitionResponses: outcomes.slice(end - length, end) }
+  })
+  return andThen(mapped, responses => ({ responses, throttleTimeMs: 0 }))
 }
 
 /** @throws KafkaError UNSUPPORTED_VERSION */
@@ -164,7 +205,12 @@ async function append(
       throw new KafkaError(ERROR.INVALID_REQUIRED_ACKS, `acks must be 0, 1 or -1, not ${acks}`)
     }
     const { topicId, configs } = topic
-    log = logs.get(topicId, index) ?? (await logs.open(topicId, index))
+    log = logs.get(topicId, index)
+    if (log === undefined) {
+      const loading = logs.open(topicId, index)
+      sender.loads.push(loading)
+      log = await loading
+    }
     const batch = checks.admit(bytes, configs)
     const produced = new ProducedBatch(logs, client, topic, log, batch, claim)
     const baseOffset = await logs.queue.add(client.connection ?? logs, produced)
@@ -199,39 +245,4 @@ function refusalOf(index: number, error: KafkaError, logStartOffset: number): Ou
     recordErrors: error instanceof RecordsError ? [...error.culprits] : [],
     errorMessage: error.message,
   }
-}
-
-// ---------------------------------------------------------------- rights
-
-function produceAllowed(
-  access: AccessOf<'Produce'>,
-  request: RequestOf<'Produce'>,
-): Answering<ResponseOf<'Produce'>> {
-  const { transactionalId: id, acks } = request
-  const isTransactional = id !== null && hasTransactionalBatch(request)
-  const ofAll = isTransactional ? access.transactionalId('WRITE', id) : undefined
-  const answering = access.inParts('topicData', 'responses', ({ name, partitionData }) => {
-    const denial = ofAll ?? access.topic('WRITE', name)
-    if (denial === undefined) return undefined
-    // The right may be there for the producer's next batch.
-    const { broker, client } = access
-    for (const data of partitionData) broker.logs.refused.note(client.principal, name, data)
-    return denial
-  })
-  return acks === 0 ? answering.then(closeIfRefused) : answering
-}
-
-function hasTransactionalBatch({ topicData }: RequestOf<'Produce'>): boolean {
-  return topicData.some(({ partitionData }) =>
-    partitionData.some(
-      ({ records: [bytes] }) =>
-        bytes?.length >= BATCH_HEADER_BYTES && new RecordBatch(bytes as Buffer).isTransactional,
-    ),
-  )
-}
-
-/** A producer that wants no answer learns of a refusal by the end of its connection. */
-function closeIfRefused(refusal: unknown): undefined {
-  if (refusal === undefined) return undefined
-  throw new KafkaError(ERROR.TOPIC_AUTHORIZATION_FAILED, 'the producer lacks a right')
 }

@@ -152,7 +152,7 @@ test('a partition has fewer unsettled offsets than the gap of a restore', TIMEOU
   await using storage = await openStorage()
   const fast = new FastTopics(await newContext(storage), 64 * MIB)
   const log = await storage.newLogs({ fast }).open(TOPIC_ID, 0)
-  storage.bucket.fail(RECORD_PUTS)
+  const uploads = storage.bucket.hold(RECORD_PUTS)
   const count = 2 ** 30
   const appends = Array.from({ length: GAP_OFFSETS / count }, () =>
     log.append(newBatch({ count }), { isLogAcknowledged: true }),
@@ -160,7 +160,7 @@ test('a partition has fewer unsettled offsets than the gap of a restore', TIMEOU
   await appends.at(-2)
   assert.deepEqual([log.settled, log.end], [0, GAP_OFFSETS - count])
   assert.equal(log.isIdle, false)
-  storage.bucket.heal()
+  uploads.end()
   assert.equal(await appends.at(-1), GAP_OFFSETS - count)
   await log.whenSettled(log.end)
   assert.deepEqual([fast.unsettled.sizeBytes, fast.unsettled.oldestMs], [0, 0])

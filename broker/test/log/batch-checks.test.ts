@@ -144,7 +144,7 @@ test('a batch that decodes to more than a thread has room for is long work', asy
   const value = Buffer.alloc(THREAD_DECODED_BYTES_MAX)
   const bytes = inFrame(batchBytes({ value, codec: COMPRESSED.zstd }))
   const admitting = send(checks, {}, bytes, request => request.admit(bytes, configs), configs)
-  assert.deepEqual(verdictsOf(held[0].request), [])
+  assert.equal(verdictsOf(held[0].request), undefined)
   answer(held[0])
   assert.equal((await admitting).recordCount, 1)
 })

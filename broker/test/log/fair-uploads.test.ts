@@ -141,8 +141,10 @@ class Scene {
 }
 
 function sceneOf(context: TestContext, link: Link, shards?: number) {
+  // The steps of the main thread outlast a test, so none may be left on its clock.
+  context.after((): Promise<void> => run(sleep(1 / 2)))
   const run = simulateClock(context)
-  return { run, scene: new Scene({ ...link }, shards) }
+  return { run, scene: new Scene(link, shards) }
 }
 
 const SLOW: Link = { megabytes: 20, latencyMs: 0 }
@@ -211,9 +213,8 @@ test('the window opens at once if a large upload takes as long as a small one', 
 })
 
 test('the window narrows when the link becomes slow, and widens again', async context => {
-  const run = simulateClock(context)
   const link = { megabytes: 1000, latencyMs: 80 }
-  const scene = new Scene(link)
+  const { run, scene } = sceneOf(context, link)
   const sender = scene.greedy(140)
   const bytesOfSecond = async (): Promise<number> => {
     await run(sleep(2000))

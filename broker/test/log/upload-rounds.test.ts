@@ -21,7 +21,7 @@ import { openStorage, TOPIC_ID, withCalls } from './storage.ts'
 function newShard() {
   const ends: (() => void)[] = []
   const upload = () => new Promise<void>(resolve => ends.push(resolve))
-  return { ends, seal: () => ({ extents: [], upload }) }
+  return { ends, seal: () => ({ extents: [], work: 0, upload }) }
 }
 
 test('a round takes all shards that wait, and the next one follows its end', async t => {

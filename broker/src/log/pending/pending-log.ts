@@ -15,6 +15,7 @@ import { ERROR, KafkaError } from '../../protocol/errors.ts'
 import type { RecordBatch } from '../../protocol/record-batch.ts'
 import type { PartitionState } from '../state/partition-state.ts'
 import { notWritten, type ShardLog } from '../upload/shard-log.ts'
+import { WAKING, WAKING_MAX } from '../upload/waking.ts'
 import type { PendingContext } from './context.ts'
 import {
   batchRoomOf,
@@ -34,6 +35,8 @@ export const GAP_OFFSETS: number = 2 ** 40
 export const PENDING_BATCH_BYTES_MAX: number = 4 * 1024 * 1024
 /** A write takes no further batches when it has so many bytes. */
 const WRITE_BYTES = 1024 * 1024
+/** The beginning of a write, or its end, takes as long as so many answers (waking.ts). */
+const WRITE_COST = 4
 
 /** Batches whose rows are written together. */
 class Write {
@@ -59,9 +62,12 @@ export async function enter(
   context: PendingContext,
 ): Promise<PendingLog | undefined> {
   await context.parts.prepare()
+  // Thousands of partitions may enter together.
+  await WAKING.pass(WRITE_COST)
   if (state.dropped ?? run.dropped) return undefined
   const options = { leaderTerm: run.term, overload: 'wait' } as const
   await state.handle.records(PENDING_ROWS).put(END_KEY, encodeEnd(ENTERING), options)
+  await WAKING.pass(WRITE_COST)
   // An earlier run may have uploaded other batches with the offsets that come next.
   await run.ship()
   return (state.dropped ?? run.dropped) ? undefined : new PendingLog(state, context, ENTERING)
@@ -117,13 +123,12 @@ export class PendingLog {
   write(batch: RecordBatch): Promise<void> {
     const open = this.#open
     const room = batchRoomOf('put', batch)
-    if (open && (open.sizeBytes >= WRITE_BYTES || open.room + room > this.#context.writeRoom)) {
-      this.#writeOpen()
-    }
+    const isFull = open && (open.sizeBytes >= WRITE_BYTES || open.batches.length >= WAKING_MAX)
+    if (isFull || (open && open.room + room > this.#context.writeRoom)) this.#writeOpen()
     if (this.#open === undefined) {
       this.#open = new Write()
       // Batches that come in the same turn share a write.
-      clock.setImmediate(this.#writeOpen)
+      clock.setImmediate(this.#writeInStep)
     }
     const kept = this.#state.shared.cache.kept(batch)
     this.#unsettled.take(kept)
@@ -132,6 +137,12 @@ export class PendingLog {
     this.#open.sizeBytes += kept.bytes.length
     this.#open.room += room
     return this.#open.committing
+  }
+
+  readonly #writeInStep = (): void => {
+    const pause = WAKING.pass(WRITE_COST)
+    if (pause === undefined) this.#writeOpen()
+    else void pause.then(this.#writeOpen)
   }
 
   /** Writes the rows of the open batches, or refuses them if the state was dropped. */
@@ -151,7 +162,11 @@ export class PendingLog {
     operations.push({ type: 'put', key: END_KEY, value: encodeEnd(this.#end) })
     const options = { expect, leaderTerm: this.#state.term, overload: 'wait' } as const
     const failure = this.#rows.batch(operations, options).then(() => undefined, refusalOf)
-    this.#written = this.#written.then(async () => this.#onWritten(write, await failure))
+    this.#written = this.#written.then(async () => {
+      const refusal = await failure
+      await WAKING.pass(WRITE_COST + batches.length)
+      this.#onWritten(write, refusal)
+    })
   }
 
   #onWritten(write: Write, failure: KafkaError | undefined): void {

@@ -6,6 +6,7 @@ import type { KafkaError } from '../../protocol/errors.ts'
 import type { RecordBatch } from '../../protocol/record-batch.ts'
 import type { ExtentOwner } from './extent-owner.ts'
 import { encodeFooter, type ObjectExtent } from './object-format.ts'
+import { Outcome, WAKING_MAX } from './waking.ts'
 
 /** Objects of several shards have one body up to this size of all their batches. */
 const SHARED_BYTES_MAX = 32 * 1024
@@ -22,13 +23,8 @@ export class Extent<Owner extends Placed = ExtentOwner> implements ObjectExtent 
   /** Known when the object is sealed. */
   position = 0
   sizeBytes = 0
-  commit!: () => void
-  refuse!: (error: KafkaError) => void
-  /** Resolves by commit(), rejects by refuse(). */
-  readonly committing: Promise<void> = new Promise((resolve, reject) => {
-    this.commit = resolve
-    this.refuse = reject
-  })
+  /** The batches share them, up to WAKING_MAX each. */
+  readonly outcomes: Outcome[] = []
 
   constructor(log: Owner, baseOffset: number) {
     this.log = log
@@ -39,8 +35,19 @@ export class Extent<Owner extends Placed = ExtentOwner> implements ObjectExtent 
     return this.log.handle
   }
 
+  /** Resolves when the last batch is committed, and rejects when it is refused. */
+  get committing(): Promise<void> {
+    return this.outcomes[this.outcomes.length - 1].promise
+  }
+
+  refuse(error: KafkaError): void {
+    for (const outcome of this.outcomes) outcome.refuse(error)
+  }
+
   add(batch: RecordBatch): void {
     const { bytes, lastOffset, maxTimestamp } = batch
+    if (this.batches.length % WAKING_MAX === 0) this.outcomes.push(new Outcome())
+    this.outcomes[this.outcomes.length - 1].batchCount++
     this.batches.push(batch)
     this.lastOffset = lastOffset
     this.sizeBytes += bytes.length

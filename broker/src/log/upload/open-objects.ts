@@ -5,6 +5,7 @@
  *  1. A partition's batches are in the order of their offsets.
  *  2. Awaited batches pass a backlog of unsettled ones, in objects at the front.
  *  3. Only the last object takes batches, and the last of those at the front.
+ *  4. The main thread can seal an object in one step, and make its commit in another.
  */
 import { clock } from 'waymark/internal'
 import type { RecordBatch } from '../../protocol/record-batch.ts'
@@ -12,12 +13,22 @@ import { EXTENT_ROOM, OBJECT_ROOM } from './commit-room.ts'
 import type { ExtentOwner } from './extent-owner.ts'
 import { Extent } from './object-body.ts'
 
+/**
+ * The most work that one object or one commit makes for the main thread, in plain batches. The
+ * metastore takes an object in one call, which cannot pause.
+ */
+export const OBJECT_WORK_MAX = 12_000
+/** A batch that begins an extent counts so many times, and so does one with a producer's row. */
+const EXTENT_FACTOR = 5
+const PRODUCER_FACTOR = 2
+
 export class OpenObject {
   readonly extents: Map<ExtentOwner, Extent> = new Map()
   readonly begunAt: number = clock.monotonicMs()
   sizeBytes = 0
   /** The room (write-room.ts) that the rows of its commit need. */
   room: number = OBJECT_ROOM
+  work = 0
   /** The object takes no further batch. */
   isFull = false
   /** A producer waits for one of its batches. */
@@ -30,12 +41,17 @@ export class OpenObject {
       : EXTENT_ROOM + log.roomFor(batch, true)
   }
 
+  workFor({ producerId }: RecordBatch, beginsExtent: boolean): number {
+    return (beginsExtent ? EXTENT_FACTOR : 1) * (producerId < 0 ? 1 : PRODUCER_FACTOR)
+  }
+
   add(log: ExtentOwner, batch: RecordBatch, room: number): Extent {
     let extent = this.extents.get(log)
     if (extent === undefined) {
       extent = new Extent(log, batch.baseOffset)
       this.extents.set(log, extent)
     }
+    this.work += this.workFor(batch, extent.batches.length === 0)
     extent.add(batch)
     this.room += room
     this.sizeBytes += batch.bytes.length
@@ -101,7 +117,7 @@ export class OpenObjects {
     }
     const extent = object.add(log, batch, room)
     object.isAwaited ||= isAwaited
-    object.isFull = object.sizeBytes >= objectBytes
+    object.isFull = object.sizeBytes >= objectBytes || object.work >= OBJECT_WORK_MAX
     return extent
   }
 }

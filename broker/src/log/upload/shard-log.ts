@@ -27,16 +27,17 @@ import { ERROR, KafkaError } from '../../protocol/errors.ts'
 import type { RecordBatch } from '../../protocol/record-batch.ts'
 import type { ExtentOwner } from './extent-owner.ts'
 import { type Extent, ObjectBody } from './object-body.ts'
-import { OpenObjects } from './open-objects.ts'
+import { type OpenObject, OpenObjects } from './open-objects.ts'
 import { persistently, type Run, RunIds } from './run-ids.ts'
-import { type AddRequest, requestOf, type SealedObject } from './sealed-object.ts'
+import { type AddRequest, nextToCommit, requestOf, type SealedObject } from './sealed-object.ts'
 import type { Seal, UploadRounds } from './upload-rounds.ts'
 import type { Uploads } from './uploads.ts'
+import { WAKING } from './waking.ts'
 
 /** At most so many uploads of one shard run side by side. */
 const UPLOADS_MAX = 8
-/** One call commits at most so many objects. */
-const COMMIT_OBJECTS_MAX = 16
+/** The work (open-objects.ts) of a commit that takes as long as one answer (waking.ts). */
+const WORK_AN_ANSWER = 4
 
 export interface RunOptions {
   readonly objectBytesMax: number
@@ -202,7 +203,7 @@ export class ShardLog implements Run {
       else extent.refuse(log.dropped)
     }
     if (extents.length === 0) return undefined
-    return { extents, upload: body => this.#upload(extents, object.room, body) }
+    return { extents, work: object.work, upload: body => this.#upload(extents, object, body) }
   }
 
   /** Uploads the first open object outside of a round. */
@@ -211,12 +212,20 @@ export class ShardLog implements Run {
     void sealed?.upload(new ObjectBody(sealed.extents))
   }
 
-  #upload(extents: readonly Extent[], room: number, body: ObjectBody): Promise<void> {
+  #upload(extents: readonly Extent[], { room, work }: OpenObject, body: ObjectBody): Promise<void> {
     const begunAt = clock.monotonicMs()
     this.#counts.bucketRequests.produce++
     const ticket = this.#ids.take()
     const uploaded = body.holding(() => this.#uploads.put(ticket.id, body.pieces))
-    const object: SealedObject = { ticket, extents, body, room, uploaded, objectId: undefined }
+    const object: SealedObject = {
+      ticket,
+      extents,
+      body,
+      room,
+      work,
+      uploaded,
+      objectId: undefined,
+    }
     this.#uploadsUnderWay++
     const ended = uploaded.then(outcome => {
       if (typeof outcome === 'string') object.objectId = outcome
@@ -243,13 +252,7 @@ export class ShardLog implements Run {
 
   /** Commits the first sealed objects. Until the bucket knows them, drop() can refuse them. */
   async #commitUploaded(): Promise<void> {
-    const objects = this.#sealed.slice(0, COMMIT_OBJECTS_MAX)
-    let roomLeft = this.writeRoom
-    const waiting = objects.findIndex(({ objectId, room }, i) => {
-      roomLeft -= room
-      return objectId === undefined || (i > 0 && roomLeft < 0)
-    })
-    if (waiting !== -1) objects.length = waiting
+    const objects = nextToCommit(this.#sealed, this.writeRoom)
     const { ticket } = objects[objects.length - 1]
     const { steps } = this.#counts
     const begunAt = clock.monotonicMs()
@@ -257,6 +260,7 @@ export class ShardLog implements Run {
       await ticket.block.shipped
       // Clients can see a topic before the bucket has it.
       if (objects.some(beginsPartition)) await this.#options.topicsShipped?.()
+      await WAKING.pass(objects.reduce((sum, { work }) => sum + work, 0) / WORK_AN_ANSWER)
       if (this.dropped !== undefined) return
       const shippedAt = steps.ship.addSince(begunAt)
       await this.#commit(this.#sealed.splice(0, objects.length))
@@ -284,17 +288,25 @@ export class ShardLog implements Run {
     )
     const dropped = [...correctedNextOffsets, ...refused]
     const names = new Set(dropped.map(({ topicPartition }) => nameOf(topicPartition)))
+    const unwritten: Extent[][] = []
     for (const [log, extents] of committed) {
       if (names.size > 0 && names.has(nameOf(log.handle))) {
-        refuseSealed(extents, appendRefused())
+        unwritten.push(extents)
         continue
       }
-      for (const { batches, commit } of extents) {
+      for (const { batches, outcomes } of extents) {
+        let pause = WAKING.pass(1 + batches.length / WORK_AN_ANSWER)
+        if (pause !== undefined) await pause
         // The leadership may have ended meanwhile. The batches are committed all the same.
         if (log.dropped === undefined) log.onExtent(batches)
-        commit()
+        for (const outcome of outcomes) {
+          pause = outcome.commit()
+          if (pause !== undefined) await pause
+        }
       }
     }
+    // No pause from here on: a new state of a refused partition must not find this run.
+    if (unwritten.length > 0) refuseSealed(unwritten.flat(), appendRefused())
     if (dropped.length > refused.filter(({ reason }) => reason === 'topic-removed').length) {
       this.drop(appendRefused(), 'commit')
     }
@@ -330,9 +342,9 @@ export class ShardLog implements Run {
     for (const { extents } of this.#sealed.splice(0)) refuseSealed(extents, error)
     for (let object = this.#open.shift(); object !== undefined; object = this.#open.shift()) {
       this.#uploads.gatheredBytes -= object.sizeBytes
-      for (const { log, refuse } of object.extents.values()) {
-        log.onDropped(error)
-        refuse(error)
+      for (const extent of object.extents.values()) {
+        extent.log.onDropped(error)
+        extent.refuse(error)
       }
     }
     this.#uploads.runs.delete(this)
@@ -370,8 +382,8 @@ export function notWritten(cause: unknown): KafkaError {
 function refuseSealed(extents: readonly Extent[], cause: Error): void {
   const unknown = new KafkaError(ERROR.REQUEST_TIMED_OUT, cause.message)
   const dropped = notWritten(cause)
-  for (const { log, refuse } of extents) {
-    log.onDropped(dropped)
-    refuse(unknown)
+  for (const extent of extents) {
+    extent.log.onDropped(dropped)
+    extent.refuse(unknown)
   }
 }

@@ -4,12 +4,15 @@
  */
 import { clock, type Timer } from 'waymark/internal'
 import { bodiesOf, type Extent, type ObjectBody } from './object-body.ts'
+import { OBJECT_WORK_MAX } from './open-objects.ts'
 
 /** Takes a shard's open object. undefined: it has nothing to upload. */
 export type Seal = () => Sealed | undefined
 
 interface Sealed {
   readonly extents: readonly Extent[]
+  /** As in open-objects.ts. */
+  readonly work: number
   /** Resolves when the upload has ended, and never rejects. */
   upload(body: ObjectBody): Promise<void>
 }
@@ -82,13 +85,29 @@ export class UploadRounds {
     clock.setImmediate(this.#begin)
   }
 
+  /** Seals as many objects as one step of the main thread can upload. */
+  #sealSome(): Sealed[] {
+    const objects: Sealed[] = []
+    let work = 0
+    for (const seal of [...this.#waiting]) {
+      if (work >= OBJECT_WORK_MAX) break
+      const sealed = seal()
+      this.#waiting.delete(seal)
+      if (sealed !== undefined) objects.push(sealed)
+      work += sealed?.work ?? 0
+    }
+    return objects
+  }
+
   readonly #begin = (): void => {
     this.#isDue = false
     this.#timer = undefined
     if (this.#waiting.size === 0) return
-    const objects = [...this.#waiting].flatMap(seal => seal() ?? [])
+    const objects = this.#sealSome()
     const bodies = bodiesOf(objects.map(({ extents }) => extents))
-    this.#waiting.clear()
+    // The shards that are left have waited long enough, and begin their round in the next turn.
+    this.#isDue = this.#waiting.size > 0
+    if (this.#isDue) clock.setImmediate(this.#begin)
     const begunAt = clock.monotonicMs()
     this.#begunAt = begunAt
     this.#underWay++
