@@ -23,7 +23,7 @@ install_programs() {
 }
 
 install_go() {
-  (cd $here/go && "${go_build[@]}" -o "$1/" ./factor ./franz ./sarama)
+  (cd $here/go && "${go_build[@]}" -o "$1/" ./factor ./franz ./quotas ./sarama)
 }
 
 # Debian's packages are unpacked, not installed, so this needs no root. They have no modules.
