@@ -25,6 +25,7 @@ export { makeTemporaryDirectory } from './shared/files/temporary-directory.ts'
 export { type Crc32c, loadCrc32c } from './shared/system/crc32c.ts'
 export { hostName } from './shared/system/host.ts'
 export { onReloadSignal } from './shared/system/signals.ts'
+export { tellsWriteProgress } from './shared/system/socket-writes.ts'
 export { expectTlsFeature } from './shared/system/tls.ts'
 export { lowerThreadPriority } from './shared/system/threads.ts'
 

@@ -23,7 +23,7 @@ import type { Identity } from './identity.ts'
 import type { Paced, Round } from './pace.ts'
 import { type ReaderLimits, RequestReader } from './request-reader.ts'
 import type { RequestRoom } from './request-room.ts'
-import { slicedWriter } from './sliced-writer.ts'
+import { writerOf } from './sliced-writer.ts'
 
 const PRODUCE = APIS.Produce.request.api
 
@@ -66,7 +66,7 @@ export class Connection implements Paced {
   /** By clock.monotonicMs(). */
   readonly connectedAt: number = clock.monotonicMs()
   readonly #socket: Socket
-  /** Takes the answers: without TLS, the socket itself. */
+  /** Takes the answers: the socket itself, unless it needs them in slices. */
   readonly #out: Writable
   readonly #options: ConnectionOptions
   readonly #reader: RequestReader
@@ -115,7 +115,7 @@ export class Connection implements Paced {
       onRead: (sizeBytes, room) => this.#onRead(sizeBytes, room),
     })
     this.#socket = socket
-    this.#out = 'encrypted' in socket ? slicedWriter(socket) : socket
+    this.#out = writerOf(socket)
     socket.allowHalfOpen = true
     socket.setNoDelay(true)
     this.#out.on('drain', () => this.#send())

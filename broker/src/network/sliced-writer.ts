@@ -1,11 +1,12 @@
 /**
- * Passes answers to a TLS socket a slice at a time. Node encrypts a whole write at once, into a
+ * Passes answers to a socket a slice at a time. With TLS, Node encrypts a whole write at once, into a
  * buffer that the connection keeps for its life. An answer of 50 MB would stop the thread, and hold
- * memory that no budget counts.
+ * memory that no budget counts. And where a socket does not tell a write's progress, only slices
+ * distinguish a slow reader from a stalled one.
  */
 import type { Socket } from 'node:net'
 import { Writable } from 'node:stream'
-import { joinBytes } from 'waymark/internal'
+import { joinBytes, tellsWriteProgress } from 'waymark/internal'
 
 const SLICE_BYTES = 128 * 1024
 /** A copy of a smaller chunk costs less than a write of its own. */
@@ -14,6 +15,11 @@ const ALONE_BYTES_MIN = 64 * 1024
 const COPIED_BYTES_MAX = 16 * 1024
 
 type Done = (error?: Error | null) => void
+
+/** @returns the socket itself, if it needs no slices */
+export function writerOf(socket: Socket): Writable {
+  return 'encrypted' in socket || !tellsWriteProgress() ? slicedWriter(socket) : socket
+}
 
 export function slicedWriter(socket: Socket): Writable {
   const writer = new Writable({

@@ -1,6 +1,7 @@
 /**
- * Runs on each runtime (run.ts), in a project that has the package: a broker in memory with TLS, a
- * login, a transaction and a compaction; a cluster with a killed leader; a store that a thread shares.
+ * Runs on each runtime (run.ts), in a project that has the package: a broker in memory with TLS,
+ * logins, a transaction and a compaction; a slow reader; a cluster with a killed leader; a store that
+ * a thread shares.
  */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
@@ -8,10 +9,11 @@ import { closeSync, openSync, readFileSync, writeFileSync } from 'node:fs'
 import { rename } from 'node:fs/promises'
 import { connect } from 'node:tls'
 import { isMainThread, Worker, workerData } from 'node:worker_threads'
-import kafkajs from 'kafkajs'
+import kafkajs, { type Kafka, type SASLOptions } from 'kafkajs'
 import { Metastore, serveAdmin } from 'waymark'
 import { Broker } from 'waymark/broker'
 import type * as Disk from '../../../src/shared/system/disk.ts'
+import { slowReader } from './slow-reader.ts'
 
 const ORDERS = { topicId: '0b8a1c9e-52a1-4d0c-9a3e-2f6f0a4f7c11', partition: 0 }
 /** The name of a runtime that must refuse some calls. */
@@ -21,16 +23,35 @@ async function valuesOf(source: Pick<Broker, 'records'>, topic: string): Promise
   return (await source.records(topic, { encoding: 'utf8' })).map(({ value }) => value?.trim())
 }
 
-async function transactions(broker: Broker): Promise<void> {
-  const producer = new kafkajs.Kafka({
+function clientOf(broker: Broker, sasl: SASLOptions): Kafka {
+  return new kafkajs.Kafka({
     brokers: [broker.address],
     // Its own sockets ask for keep-alive before they connect, which fails under wine 8.
     socketFactory: ({ host, port, onConnect }) =>
       connect({ host, port, ca: readFileSync('broker.pem') }, onConnect),
-    sasl: { mechanism: 'scram-sha-256', username: 'cook', password: 'the password' },
+    sasl,
     logLevel: kafkajs.logLevel.NOTHING,
     connectionTimeout: 30_000,
-  }).producer({ transactionalId: 'till', idempotent: true, maxInFlightRequests: 1 })
+  })
+}
+
+async function loginByToken(broker: Broker, value: string): Promise<void> {
+  const oauthBearerProvider = async (): Promise<{ value: string }> => ({ value })
+  const admin = clientOf(broker, { mechanism: 'oauthbearer', oauthBearerProvider }).admin({
+    retry: { retries: 0 },
+  })
+  try {
+    await admin.connect()
+    assert.ok((await admin.listTopics()).includes('orders'))
+  } finally {
+    await admin.disconnect()
+  }
+}
+
+async function transactions(broker: Broker): Promise<void> {
+  const login = { mechanism: 'scram-sha-256', username: 'cook', password: 'the password' } as const
+  const options = { transactionalId: 'till', idempotent: true, maxInFlightRequests: 1 }
+  const producer = clientOf(broker, login).producer(options)
   await producer.connect()
   for (const end of ['abort', 'commit'] as const) {
     const transaction = await producer.transaction()
@@ -51,13 +72,17 @@ async function transactions(broker: Broker): Promise<void> {
 async function brokerInMemory(): Promise<void> {
   // So large that the cleaner's thread gets them.
   const records = ['old', 'new'].map(value => ({ key: 'tea', value: value.padEnd(100_000) }))
+  const { oauth, tokens, forged } = JSON.parse(readFileSync('issuer.json', 'utf8'))
+  const tls = { keyFile: 'broker.key', certFile: 'broker.pem' }
   const broker = await Broker.start({
-    listeners: [
-      { tls: { keyFile: 'broker.key', certFile: 'broker.pem' }, sasl: ['SCRAM-SHA-256'] },
-    ],
+    listeners: [{ tls, sasl: ['SCRAM-SHA-256', 'OAUTHBEARER'] }],
+    oauth,
     users: { cook: 'the password' },
     topics: { orders: {}, prices: { configs: { 'cleanup.policy': 'compact' }, records } },
   })
+  for (const token of tokens) await loginByToken(broker, token)
+  // kafkajs takes the refusal of a token for a success, and fails at its next request.
+  await assert.rejects(loginByToken(broker, forged), { name: 'KafkaJSConnectionClosedError' })
   await transactions(broker)
   await broker.advanceTime(0)
   assert.deepEqual(await valuesOf(broker, 'prices'), ['new'])
@@ -119,7 +144,8 @@ async function sharedStore(): Promise<void> {
 }
 
 if (isMainThread) {
-  for (const scene of [brokerInMemory, killedLeader, replacedFiles, sharedStore]) await scene()
+  for (const scene of [brokerInMemory, slowReader, killedLeader, replacedFiles, sharedStore])
+    await scene()
   console.log('all features work')
 } else {
   const store = await Metastore.attach(workerData)

@@ -11,6 +11,7 @@ import { cp, mkdir, readFile, rm, writeFile } from 'node:fs/promises'
 import { type AddressInfo, createServer, type Socket } from 'node:net'
 import { join } from 'node:path'
 import { createInterface } from 'node:readline'
+import { Issuer, SigningKey } from '../../../broker/test/tokens/issuer.ts'
 import { inParallel } from '../../../src/internal.ts'
 import { MockS3 } from '../../s3/mock-s3.ts'
 import { issue } from '../../support/authority.ts'
@@ -91,6 +92,11 @@ async function features(runtime: Runtime, cwd: string): Promise<void> {
   const { key, cert } = issue('broker')
   await writeFile(join(cwd, 'broker.key'), key)
   await writeFile(join(cwd, 'broker.pem'), cert)
+  const keys = (['RS256', 'ES256', 'EdDSA'] as const).map(algorithm => new SigningKey(algorithm))
+  await using issuer = await Issuer.start(keys)
+  const tokens = keys.map(key => key.token())
+  const forged = new SigningKey('ES256').token({}, { kid: keys[1].kid })
+  await writeFile(join(cwd, 'issuer.json'), JSON.stringify({ oauth: issuer.oauth, tokens, forged }))
   const output = await new Program(runtime, cwd, '../features.js').output()
   assert.equal(output.replace(KAFKAJS_WARNING, ''), 'all features work\n')
 }
@@ -142,7 +148,7 @@ async function makeProject(): Promise<void> {
   for (const part of ['package.json', 'dist', 'broker/dist', 'web']) {
     await cp(join(root, part), join(project, 'node_modules/waymark', part), { recursive: true })
   }
-  for (const name of ['features.js', 'puppet.js']) {
+  for (const name of ['features.js', 'puppet.js', 'slow-reader.js']) {
     await cp(join(import.meta.dirname, name), join(project, name))
   }
   const manifest = { type: 'module', dependencies: { waymark: '*', kafkajs: '*' } }
