@@ -99,7 +99,7 @@ export function rowFormat<T>(type: Type<T>): RowFormat<T> {
 
 function rowWriter(elementsAtOnce: number = Number.POSITIVE_INFINITY): WireWriter {
   const writer = new WireWriter()
-  writer.elementsAtOnce = elementsAtOnce
+  writer.workMax = elementsAtOnce
   writer.int8(FORMAT)
   return writer
 }
