@@ -69,7 +69,7 @@ export async function runChaos(settings: ChaosSettings): Promise<ChaosResult> {
       problem,
     )
     await cluster.converged(CONVERGE_MS_MAX)
-    const places = Array.from({ length: PLACES }, (_, partition) => ({
+    const places = Array.from({ length: Math.max(PLACES, settings.shards) }, (_, partition) => ({
       topicId: TOPIC_ID,
       partition,
     }))

@@ -14,7 +14,8 @@ test('three processes under faults keep what they have acknowledged', {
   timeout: 180_000,
 }, async t => {
   const { problems, figures } = await runChaos({
-    ...{ seed: 5, nodes: 3, replicas: 3, shards: 3, electionTimeoutMs: 500 },
+    // This seed draws eight workers, and each needs a shard.
+    ...{ seed: 5, nodes: 3, replicas: 3, shards: 8, electionTimeoutMs: 500 },
     durationMs: DURATION_MS,
     hasSmallDisks: false,
     say: line => t.diagnostic(line),
