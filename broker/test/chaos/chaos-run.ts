@@ -19,12 +19,12 @@ import type { TransactionEvent } from '../history/transaction-events.ts'
 import { TransactionClients, type TransactionHistory } from '../history/transaction-topics.ts'
 import { readLogs, readSteadyLogs } from '../history/wire-clients.ts'
 import { DirectoryBucket, S3Bucket } from './buckets.ts'
-import { expectSteadyLeaders } from './bursts.ts'
 import { ChaosCluster } from './cluster.ts'
 import { Counts } from './counts.ts'
 import { Journal } from './journal.ts'
 import { Nemesis } from './nemesis.ts'
 import type { Program } from './programs.ts'
+import { expectSteadyLeaders } from './steady-leaders.ts'
 import {
   countLogAcknowledged,
   expectNoGarbage,
@@ -71,6 +71,8 @@ export async function runChaos(settings: ChaosSettings): Promise<ChaosResult> {
     await using bucket = await openBucket(settings.bucket, directory)
     const workers = workersOf(seed)
     await using cluster = await ChaosCluster.start({ directory, bucket, journal, workers })
+    const { shards } = await cluster.insist('overview', {})
+    counts.add('workers of each broker', Math.min(workers, shards.length))
     const run = new Run({ cluster, journal, directory, counts }, settings)
     const legs = Math.ceil(durationMs / legMsMax)
     for (let leg = 1; leg <= legs; leg++) await run.leg(leg, durationMs / legs)
@@ -140,6 +142,9 @@ class Run {
         checker.add(event)
       }
     }
+    // The other clients come later: their load would be a second cause of moves.
+    const burstTopic = await expectSteadyLeaders(cluster, `${prefix}-bursts`, counts)
+    journal.note(`${prefix}: no client has moved a leader`)
     await using workloads = await Workloads.start({
       ...{ addresses: cluster.addresses, prefix, directory, journal, listenerOf },
       ...{ programs: { switched: this.#programs }, dice: this.#dice.fork() },
@@ -147,7 +152,6 @@ class Run {
     })
     await workloads.drain()
     journal.note(`${prefix}: all clients work`)
-    const burstTopic = await expectSteadyLeaders(cluster, `${prefix}-bursts`, counts)
     await this.#makeFaults(durationMs, workloads.transactions)
     await cluster.heal()
     journal.note(`${prefix}: the cluster is healthy`)

@@ -15,7 +15,7 @@ import type { Journal } from './journal.ts'
 
 /** One id for all: each broker sees the others at other addresses. */
 export const CLUSTER_ID = '11111111-2222-4333-8444-666666666666'
-export const SHARDS = 3
+const SHARDS_MIN = 3
 /** Stands for the clients, where a way begins. */
 export const CLIENTS = 0
 const HOST = '127.0.0.1'
@@ -28,7 +28,7 @@ export interface ClusterSettings {
   readonly directory: string
   readonly bucket: ChaosBucket
   readonly journal: Journal
-  /** Default: 1. A broker starts no more than there are shards. */
+  /** Default: 1. Each gets a shard, or it would not be started. */
   readonly workers?: number
   /** Instead of the options that the run has. */
   readonly metastore?: Partial<MetastoreOptions>
@@ -47,6 +47,7 @@ interface Ports {
 export class ChaosCluster implements AsyncDisposable {
   readonly nodes: readonly BrokerNode[]
   readonly bucket: ChaosBucket
+  readonly shards: number
   /** For clients, in the order of the nodes. */
   readonly addresses: readonly string[]
   readonly #settings: ClusterSettings
@@ -61,6 +62,7 @@ export class ChaosCluster implements AsyncDisposable {
     this.#ports = ports
     this.#metastore = metastore
     this.bucket = bucket
+    this.shards = Math.max(SHARDS_MIN, settings.workers ?? 1)
     this.addresses = ports.map(({ from }) => `${HOST}:${from[CLIENTS]}`)
     this.nodes = NODE_IDS.map(nodeId => {
       const { execArgv, env } = bucket.accessOf(nodeId)
@@ -119,7 +121,7 @@ export class ChaosCluster implements AsyncDisposable {
       metastore: {
         ...bucket.accessOf(nodeId).options,
         dataDir: join(directory, `data-${nodeId}`),
-        ...{ clusterId: CLUSTER_ID, shards: SHARDS, workers, ioThreads: { min: 1, max: 1 } },
+        ...{ clusterId: CLUSTER_ID, shards: this.shards, workers, ioThreads: { min: 1, max: 1 } },
         ...{ memtableBytesMax: 256 * KIB, logBytesMax: 2048 * KIB, flushIntervalMs: 15_000 },
         ...{ garbageIntervalMs: 30_000, garbageDelayMs: 60_000 },
         cluster: {

@@ -14,7 +14,7 @@ import type { Dice } from '../../../test/support/dice.ts'
 import { shuffled } from '../../../test/support/random.ts'
 import type { BrokerNode } from './broker-node.ts'
 import { NODE_IDS } from './buckets.ts'
-import { type ChaosCluster, CLIENTS, SHARDS } from './cluster.ts'
+import { type ChaosCluster, CLIENTS } from './cluster.ts'
 import { Counts } from './counts.ts'
 import type { Journal } from './journal.ts'
 import { killsWithin, RULES, type Rule } from './upkeep-jobs.ts'
@@ -215,7 +215,8 @@ export class Nemesis {
   }
 
   async #moveLeader(dice: Dice): Promise<boolean> {
-    const [asked, shard, step] = [dice.pick(NODE_IDS), dice.below(SHARDS), dice.whole(1, 2)]
+    const { shards } = this.#cluster
+    const [asked, shard, step] = [dice.pick(NODE_IDS), dice.below(shards), dice.whole(1, 2)]
     try {
       const { leader } = (await this.#cluster.admin(asked, 'overview', {})).shards[shard]
       if (leader === null) return false

@@ -3,7 +3,7 @@ import { OBJECT_PREFIX } from '../../../src/codec/bucket/bucket-layout.ts'
 import type { ObjectStore, TopicPartition } from '../../../src/index.ts'
 import { END_KEY, PENDING_ROWS } from '../../src/log/pending/pending-rows.ts'
 import { eventually } from '../history/topic-client.ts'
-import { type ChaosCluster, SHARDS } from './cluster.ts'
+import type { ChaosCluster } from './cluster.ts'
 import { idleRules } from './upkeep-jobs.ts'
 
 export interface StoredTopic {
@@ -70,7 +70,7 @@ export async function expectNoGarbage(
   await eventually(
     () => `the end of ${unused().length} objects without extents, such as ${unused()[0]}`,
     async () => {
-      for (let shard = 0; shard < SHARDS; shard++) await cluster.insist('flush', { shard })
+      for (let shard = 0; shard < cluster.shards; shard++) await cluster.insist('flush', { shard })
       await cluster.insist('collectGarbage', { dryRun: false })
       stored = await objectsIn(bucket)
       return unused().length === 0
