@@ -1,8 +1,18 @@
 /** DescribeAcls, CreateAcls and DeleteAcls. Any broker takes them. */
 
+import { filtering, inSlices, inTurns, mapInTurns, type Walk } from '../base/in-slices.ts'
 import type { ResponseOf } from '../protocol/apis.ts'
 import { ERROR, KafkaError } from '../protocol/errors.ts'
-import { ACLS, type Acl, checkAcl, checkFilter, keyOf, matches } from '../security/acls/acl.ts'
+import { lazyMap } from '../protocol/sketch.ts'
+import {
+  ACLS,
+  type Acl,
+  type AclFilter,
+  checkAcl,
+  checkFilter,
+  keyOf,
+  matches,
+} from '../security/acls/acl.ts'
 import type { RowTable } from '../topics/row-table.ts'
 import { type Api, NO_STEPS } from './api.ts'
 import { topicsIn } from './configs.ts'
@@ -30,14 +40,15 @@ export const describeAcls: Api<'DescribeAcls'> = {
       const table = tableOf(broker)
       checkFilter(filter)
       await broker.topics.refresh()
-      for (const acl of table.rows.values()) {
-        if (!matches(filter, acl)) continue
+      // The copy keeps one state of the ACLs through the pauses.
+      await mapInTurns([...table.rows.values()], acl => {
+        if (!matches(filter, acl)) return
         const { resourceType, resourceName, patternType } = acl
         const key = `${resourceType} ${patternType} ${resourceName}`
         const resource = resources.get(key) ?? { resourceType, resourceName, patternType, acls: [] }
         resource.acls.push(acl)
         resources.set(key, resource)
-      }
+      })
     })
     return { throttleTimeMs: 0, ...outcome, resources: [...resources.values()] }
   },
@@ -45,7 +56,7 @@ export const describeAcls: Api<'DescribeAcls'> = {
 
 export const createAcls: Api<'CreateAcls'> = {
   rights: access => access.unless(access.cluster('ALTER')),
-  refuse: ({ creations }, failure) => ({ results: creations.map(() => failure) }),
+  refuse: ({ creations }, failure) => ({ results: lazyMap(creations, () => failure) }),
   subjects: { topic: ({ creations }) => topicsIn({ resources: creations }) },
   steps: NO_STEPS,
   async handle(broker, { creations }, client) {
@@ -53,25 +64,28 @@ export const createAcls: Api<'CreateAcls'> = {
     const outcome = await broker.refusals.attempt('CreateAcls', client, '', async () => {
       const table = tableOf(broker)
       checkCount(creations.length, CHANGED_MAX, 'a request creates')
-      const acls = creations.map((one): Acl => ({ ...one, patternType: one.resourcePatternType }))
+      const acls = await mapInTurns(
+        creations,
+        (one): Acl => ({ ...one, patternType: one.resourcePatternType }),
+      )
       checks = await checkEach(acls, checkAcl)
       const valid = acls.filter((_, i) => checks[i].errorCode === ERROR.NONE)
-      const wanted = [...new Map(valid.map(acl => [keyOf(acl), acl]))]
-      await table.change(() => {
-        const added = wanted.filter(([key]) => !table.rows.has(key))
+      const wanted = new Map(await mapInTurns(valid, acl => [keyOf(acl), acl] as const))
+      await table.change(async () => {
+        const added = await inTurns(filtering(wanted, ([key]) => !table.rows.has(key)))
         if (added.length > 0) checkCount(table.rows.size + added.length, ACLS_MAX, 'a cluster has')
         return added
       })
     })
-    for (const check of checks) broker.refusals.add('CreateAcls', client, check)
-    const results = creations.map((_, i) => firstRefusal(checks[i], outcome))
+    await mapInTurns(checks, check => broker.refusals.add('CreateAcls', client, check))
+    const results = await mapInTurns(creations, (_, i) => firstRefusal(checks[i], outcome))
     return { throttleTimeMs: 0, results: await whenShipped(broker, results, false) }
   },
 }
 
 export const deleteAcls: Api<'DeleteAcls'> = {
   rights: access => access.unless(access.cluster('ALTER')),
-  refuse: ({ filters }, failure) => ({ filterResults: filters.map(() => failure) }),
+  refuse: ({ filters }, failure) => ({ filterResults: lazyMap(filters, () => failure) }),
   subjects: {},
   steps: NO_STEPS,
   async handle(broker, { filters }, client) {
@@ -84,27 +98,45 @@ export const deleteAcls: Api<'DeleteAcls'> = {
         throw new KafkaError(ERROR.INVALID_REQUEST, `a request has at most ${FILTERS_MAX} filters`)
       }
       checks = await checkEach(filters, checkFilter)
-      await table.change(() => {
-        const rows = [...table.rows]
-        let count = 0
-        found = filters.map((filter, i) => {
-          if (checks[i].errorCode !== ERROR.NONE) return []
-          const own = rows.filter(([, acl]) => matches(filter, acl))
-          count += own.length
-          checkCount(count, CHANGED_MAX, 'a request deletes')
-          return own
-        })
+      await table.change(async () => {
+        const valid = filters.map((one, i) =>
+          checks[i].errorCode === ERROR.NONE ? one : undefined,
+        )
+        found = await inTurns(finding(valid, table.rows))
         return [...new Map(found.flat().map(([key]) => [key, undefined]))]
       })
     })
     for (const check of checks) broker.refusals.add('DeleteAcls', client, check)
-    const outcomes = filters.map((_, i) => firstRefusal(checks[i], outcome))
-    const filterResults = (await whenShipped(broker, outcomes, false)).map((result, i) => {
-      const deleted = result.errorCode === ERROR.NONE ? found[i] : []
-      return { ...result, matchingAcls: deleted.map(([, acl]) => ({ ...DONE, ...acl })) }
+    const outcomes = await mapInTurns(filters, (_, i) => firstRefusal(checks[i], outcome))
+    const shipped = await whenShipped(broker, outcomes, false)
+    const filterResults = await mapInTurns(shipped, ({ errorCode, errorMessage }, i) => {
+      const deleted = errorCode === ERROR.NONE ? found[i] : []
+      return {
+        errorCode,
+        errorMessage,
+        matchingAcls: deleted.map(([, acl]) => ({ ...DONE, ...acl })),
+      }
     })
     return { throttleTimeMs: 0, filterResults }
   },
+}
+
+/** The rows that each filter matches. @throws KafkaError INVALID_REQUEST for too many */
+function* finding(
+  filters: readonly (AclFilter | undefined)[],
+  rows: ReadonlyMap<string, Acl>,
+): Walk<[string, Acl][][]> {
+  const found = filters.map((): [string, Acl][] => [])
+  let count = 0
+  for (const row of rows) {
+    for (const [i, filter] of filters.entries()) {
+      if (filter === undefined || !matches(filter, row[1])) continue
+      found[i].push(row)
+      checkCount(++count, CHANGED_MAX, 'a request deletes')
+    }
+    yield filters.length
+  }
+  return found
 }
 
 /** @throws KafkaError SECURITY_DISABLED */
@@ -119,7 +151,7 @@ function checkCount(count: number, most: number, subject: string): void {
 }
 
 function checkEach<T>(items: readonly T[], check: (item: T) => void): Promise<Refusal[]> {
-  return Promise.all(items.map(item => attempt(async () => check(item))))
+  return inSlices(items, item => attempt(async () => check(item)))
 }
 
 /** @param check an item's outcome; undefined: the request was refused before the item's check */

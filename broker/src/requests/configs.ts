@@ -1,9 +1,11 @@
 /** DescribeConfigs, AlterConfigs and IncrementalAlterConfigs, for topics, brokers and groups. */
 import { addressText } from 'waymark/internal'
+import { inTurns, itemsIn, mapping, Pace, type Walk } from '../base/in-slices.ts'
 import { listenersOf } from '../cluster/brokers.ts'
 import { GROUP_ID_BYTES_MAX } from '../groups/rows.ts'
 import type { RequestOf, ResponseOf } from '../protocol/apis.ts'
 import { ERROR, KafkaError } from '../protocol/errors.ts'
+import { lazyMap } from '../protocol/sketch.ts'
 import { BROKER_CONFIGS, type Setting, SOURCE } from '../topics/broker-configs.ts'
 import {
   CONFIG_TYPE,
@@ -61,8 +63,8 @@ export function topicsIn({ resources }: { resources: readonly Resource[] }): { n
   return topics.map(({ resourceName }) => ({ name: resourceName }))
 }
 
-function refuseEach({ resources }: { resources: Resource[] }, failure: Failure): Failure[] {
-  return resources.map(({ resourceType, resourceName }) => {
+function refuseEach({ resources }: { resources: Resource[] }, failure: Failure): Iterable<Failure> {
+  return lazyMap(resources, ({ resourceType, resourceName }) => {
     return { ...failure, resourceType, resourceName }
   })
 }
@@ -103,6 +105,7 @@ export const describeConfigs: Api<'DescribeConfigs'> = {
     const described = new Set<string>()
     let repetitions = 0
     let refreshing: Promise<void> | undefined
+    const pace = new Pace()
     for (const { configurationKeys, ...resource } of request.resources) {
       let entries: ConfigEntry[] = []
       const outcome = await attempt(async () => {
@@ -118,7 +121,8 @@ export const describeConfigs: Api<'DescribeConfigs'> = {
         described.add(key)
       })
       // An empty list asks for all, as null does.
-      const keys = new Set(configurationKeys)
+      const keys = new Set<string>()
+      await inTurns(mapping(configurationKeys ?? [], key => keys.add(key)))
       const configs = entries
         .filter(({ name }) => keys.size === 0 || keys.has(name))
         .map(entry => {
@@ -126,6 +130,7 @@ export const describeConfigs: Api<'DescribeConfigs'> = {
           return { ...entry, synonyms, documentation: null }
         })
       results.push({ ...outcome, ...resource, configs })
+      await pace.after(1 + entries.length + keys.size)
     }
     return { throttleTimeMs: 0, results }
   },
@@ -216,9 +221,9 @@ export const alterConfigs: Api<'AlterConfigs'> = {
   subjects: { topic: topicsIn },
   steps: { onReplica: refuseWrite, inCluster: null },
   handle: (broker, request) =>
-    alter(broker, request, ({ configs }, texts) => {
+    alter(broker, request, function* ({ configs }, texts) {
       texts.clear()
-      for (const { name, value } of configs) texts.set(name, expectValue(name, value))
+      yield* mapping(configs, ({ name, value }) => texts.set(name, expectValue(name, value)))
     }),
 }
 
@@ -228,9 +233,10 @@ export const incrementalAlterConfigs: Api<'IncrementalAlterConfigs'> = {
   subjects: { topic: topicsIn },
   steps: { onReplica: refuseWrite, inCluster: null },
   handle: (broker, request) =>
-    alter(broker, request, (resource, texts) => {
+    alter(broker, request, function* (resource, texts) {
       for (const config of resource.configs) {
         applyOperation(texts, config, definitionOf(broker, resource, config.name))
+        yield itemsIn(config.value ?? '')
       }
     }),
 }
@@ -239,18 +245,19 @@ export const incrementalAlterConfigs: Api<'IncrementalAlterConfigs'> = {
 async function alter<R extends Resource & { readonly configs: { readonly name: string }[] }>(
   broker: BrokerContext,
   { resources, validateOnly }: { readonly resources: R[]; readonly validateOnly: boolean },
-  edit: (resource: R, texts: Map<string, string>) => void,
+  edit: (resource: R, texts: Map<string, string>) => Walk,
 ): Promise<ResponseOf<'AlterConfigs'>> {
   const { topics } = broker
-  const repeated = new Repeated(resources, keyOf)
+  const repeated = await inTurns(Repeated.among(resources, keyOf))
+  const pace = new Pace()
   const responses: ResponseOf<'AlterConfigs'>['responses'] = []
   for (const resource of resources) {
     const { resourceType, resourceName, configs } = resource
-    const change: ConfigsChange = texts => edit(resource, texts)
+    const change: ConfigsChange = texts => inTurns(edit(resource, texts))
     const outcome = await attempt(async () => {
       repeated.check(resource)
-      const names = new Repeated(configs, ({ name }) => name)
-      for (const config of configs) names.check(config)
+      const names = await inTurns(Repeated.among(configs, ({ name }) => name))
+      await inTurns(mapping(configs, config => names.check(config)))
       checkResource(broker, resource)
       if (resourceType === RESOURCE.TOPIC)
         await topics.configure(resourceName, change, validateOnly)
@@ -259,6 +266,7 @@ async function alter<R extends Resource & { readonly configs: { readonly name: s
       else await topics.configureBroker(resourceName, change, validateOnly)
     })
     responses.push({ ...outcome, resourceType, resourceName })
+    await pace.after(1 + configs.length)
   }
   return { throttleTimeMs: 0, responses: await whenShipped(broker, responses, validateOnly) }
 }
@@ -299,8 +307,8 @@ function applyOperation(
     throw new KafkaError(ERROR.INVALID_CONFIG, `${name} is no list: it can only be set or deleted`)
   }
   const items = itemsOf(texts.get(name) ?? definition.initial)
-  const changed = itemsOf(given)
-  const others = items.filter(item => !changed.includes(item))
+  const changed = new Set(itemsOf(given))
+  const others = items.filter(item => !changed.has(item))
   const all = new Set([...items, ...changed])
   if (configOperation === OPERATION.APPEND) texts.set(name, [...all].join(','))
   else if (configOperation === OPERATION.SUBTRACT) texts.set(name, others.join(','))

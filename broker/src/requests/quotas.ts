@@ -1,6 +1,8 @@
 /** DescribeClientQuotas and AlterClientQuotas. Any broker takes them. */
+import { filtering, inTurns, itemsIn, mapInTurns, type Walk } from '../base/in-slices.ts'
 import type { RequestOf } from '../protocol/apis.ts'
 import { ERROR, KafkaError } from '../protocol/errors.ts'
+import { lazyMap } from '../protocol/sketch.ts'
 import {
   checkEntity,
   checkValue,
@@ -35,7 +37,9 @@ export const describeClientQuotas: Api<'DescribeClientQuotas'> = {
     const outcome = await refusals.attempt('DescribeClientQuotas', client, '', async () => {
       checkFilter(components)
       await topics.refresh()
-      entries = quotas.all().filter(({ entity }) => matches(components, strict, entity))
+      entries = await inTurns(
+        filtering(quotas.all(), ({ entity }) => matches(components, strict, entity)),
+      )
     })
     return { throttleTimeMs: 0, ...outcome, entries }
   },
@@ -44,7 +48,7 @@ export const describeClientQuotas: Api<'DescribeClientQuotas'> = {
 export const alterClientQuotas: Api<'AlterClientQuotas'> = {
   rights: access => access.unless(access.cluster('ALTER_CONFIGS')),
   refuse: ({ entries }, failure) => ({
-    entries: entries.map(({ entity }) => ({ entity, ...failure })),
+    entries: lazyMap(entries, ({ entity }) => ({ entity, ...failure })),
   }),
   subjects: {},
   steps: NO_STEPS,
@@ -53,14 +57,15 @@ export const alterClientQuotas: Api<'AlterClientQuotas'> = {
     let results: (Refusal & { entity: Entity })[] = []
     const outcome = await refusals.attempt('AlterClientQuotas', client, '', async () => {
       if (entries.length > CHANGED_MAX) refuse(`a request changes at most ${CHANGED_MAX} entities`)
-      await quotas.stored.change(() => {
-        const plan = planOf(quotas, entries)
+      await quotas.stored.change(async () => {
+        const plan = await inTurns(planOf(quotas, entries))
         results = plan.results
         return validateOnly ? [] : plan.rows
       })
     })
     if (outcome.errorCode !== ERROR.NONE) {
-      return { throttleTimeMs: 0, entries: entries.map(({ entity }) => ({ entity, ...outcome })) }
+      const refused = await mapInTurns(entries, ({ entity }) => ({ entity, ...outcome }))
+      return { throttleTimeMs: 0, entries: refused }
     }
     for (const result of results) refusals.add('AlterClientQuotas', client, result)
     return { throttleTimeMs: 0, entries: await whenShipped(broker, results, validateOnly) }
@@ -68,44 +73,54 @@ export const alterClientQuotas: Api<'AlterClientQuotas'> = {
 }
 
 /** Judges each entity by itself: one that is refused gets no row, and stops no other. */
-function planOf(
+function* planOf(
   quotas: Quotas,
   entries: readonly Alteration[],
-): { rows: Row[]; results: (Refusal & { entity: Entity })[] } {
-  const byEntity = new Map<string, Alteration[]>()
+): Walk<{ rows: Row[]; results: (Refusal & { entity: Entity })[] }> {
+  const byEntity = new Map<string | Alteration, Alteration[]>()
   for (const entry of entries) {
-    const key = keyOf(entry.entity)
+    // An entity of more parts is refused whatever it repeats, and its key would be costly.
+    const key = entry.entity.length > ENTITY_TYPES.length ? entry : keyOf(entry.entity)
     if (!byEntity.get(key)?.push(entry)) byEntity.set(key, [entry])
+    yield
   }
   const rows: Row[] = []
+  const results: (Refusal & { entity: Entity })[] = []
   let count = quotas.stored.rows.size
-  const results = Array.from(byEntity, ([key, [alteration, again]]) => {
+  for (const [alteration, again] of byEntity.values()) {
     const { entity } = alteration
     try {
       if (again !== undefined) refuse('a request can change an entity only once')
+      checkEntity(entity)
+      const key = keyOf(entity)
       const before = quotas.stored.rows.get(key)
-      const after = altered(alteration, before, quotas.given.get(key))
+      const after = yield* altered(alteration, before, quotas.given.get(key))
       const added = Number(after !== undefined) - Number(before !== undefined)
       if (added > 0 && count >= QUOTAS_MAX) refuse(`at most ${QUOTAS_MAX} entities have quotas`)
       count += added
       if (before !== after) rows.push([key, after])
-      return { entity, ...DONE }
+      results.push({ entity, ...DONE })
     } catch (error) {
       if (!(error instanceof KafkaError)) throw error
-      return { entity, errorCode: error.code, errorMessage: error.message }
+      results.push({ entity, errorCode: error.code, errorMessage: error.message })
     }
-  })
+    yield
+  }
   return { rows, results }
 }
 
 /** @param given by the config @returns undefined: no value is left @throws KafkaError */
-function altered({ entity, ops }: Alteration, stored?: Quota, given?: Quota): Quota | undefined {
-  checkEntity(entity)
+function* altered(
+  { entity, ops }: Alteration,
+  stored?: Quota,
+  given?: Quota,
+): Walk<Quota | undefined> {
   const values = new Map(stored?.values.map(({ key, value }) => [key, value]))
   const seen = new Set<string>()
   for (const { key, value, remove } of ops) {
     if (seen.has(key)) refuse(`the request has ${quoted(key)} more than once for this entity`)
     seen.add(key)
+    yield itemsIn(key)
     if (!remove) {
       checkValue(key, value)
       values.set(key, value)

@@ -1,9 +1,10 @@
 /** CreateTopics, DeleteTopics and CreatePartitions. Any broker takes them. */
-import { inSlices } from '../base/in-slices.ts'
+import { inSlices, inTurns, mapInTurns, type Walk } from '../base/in-slices.ts'
 import { Replicas } from '../cluster/replicas.ts'
 import type { RequestOf, ResponseOf } from '../protocol/apis.ts'
 import { ERROR, KafkaError } from '../protocol/errors.ts'
 import { NO_UUID } from '../protocol/schema.ts'
+import { lazyMap } from '../protocol/sketch.ts'
 import type { Topic, TopicSettings } from '../topics/registry.ts'
 import { type AccessOf, type Denial, UNKNOWN_ID } from './access.ts'
 import type { Api } from './api.ts'
@@ -31,7 +32,7 @@ export const createTopics: Api<'CreateTopics'> = {
       : access.inParts('topics', 'topics', ({ name }) => access.topic('CREATE', name)))
     const topicConfigErrorCode = ERROR.TOPIC_AUTHORIZATION_FAILED
     const withheld = { topicConfigErrorCode, numPartitions: -1, replicationFactor: -1, configs: [] }
-    const topics = answer.topics.map(topic => {
+    const topics = await mapInTurns(answer.topics, topic => {
       const isDescribed = topic.numPartitions !== -1
       const mustHide = isDescribed && !access.may('DESCRIBE_CONFIGS', 'TOPIC', topic.name)
       return mustHide ? { ...topic, ...withheld } : topic
@@ -39,19 +40,20 @@ export const createTopics: Api<'CreateTopics'> = {
     return { ...answer, topics }
   },
   refuse: ({ topics }, failure) => ({
-    topics: topics.map(({ name }) => ({ name, ...failure })),
+    topics: lazyMap(topics, ({ name }) => ({ name, ...failure })),
   }),
   subjects: { topic: request => request.topics },
   steps: { onReplica: refuseWrite, inCluster: withCurrentTopics },
   async handle(broker, request, client) {
     const { topics, validateOnly } = request
-    const repeated = new Repeated(topics, ({ name }) => name)
+    const repeated = await inTurns(Repeated.among(topics, ({ name }) => name))
     const answers = await inSlices(repeated.distinct, async (wanted, i): Promise<CreatedTopic> => {
       const { name } = wanted
       let topic: Topic | undefined
       const result = await broker.refusals.attempt('CreateTopics', client, name, async () => {
         repeated.check(wanted)
-        topic = await broker.topics.create(name, settingsOf(broker, wanted), validateOnly)
+        const settings = await inTurns(settingsOf(broker, wanted))
+        topic = await broker.topics.create(name, settings, validateOnly)
       })
       return {
         ...{ name, ...result },
@@ -67,12 +69,13 @@ export const createTopics: Api<'CreateTopics'> = {
 }
 
 /** @throws KafkaError INVALID_REQUEST, INVALID_REPLICA_ASSIGNMENT, INVALID_CONFIG */
-function settingsOf(broker: BrokerContext, wanted: NewTopic): TopicSettings {
+function* settingsOf(broker: BrokerContext, wanted: NewTopic): Walk<TopicSettings> {
   const { numPartitions, replicationFactor, assignments } = wanted
   const configs = new Map<string, string>()
   for (const { name, value } of wanted.configs) {
     if (value === null) throw new KafkaError(ERROR.INVALID_CONFIG, `${name} has no value`)
     configs.set(name, value)
+    yield
   }
   if (assignments.length === 0) {
     return {
@@ -85,17 +88,17 @@ function settingsOf(broker: BrokerContext, wanted: NewTopic): TopicSettings {
     const message = 'with assignments, numPartitions and replicationFactor must be -1'
     throw new KafkaError(ERROR.INVALID_REQUEST, message)
   }
-  const indexes = new Set(assignments.map(({ partitionIndex }) => partitionIndex))
-  if (assignments.some((_, i) => !indexes.has(i))) {
-    const message = 'the assignments must have the partitions from 0 on, each once'
-    throw new KafkaError(ERROR.INVALID_REPLICA_ASSIGNMENT, message)
+  const inOrder = new Array<number[]>(assignments.length)
+  for (const { partitionIndex: index, brokerIds } of assignments) {
+    if (index < 0 || index >= inOrder.length || inOrder[index] !== undefined) {
+      const message = 'the assignments must have the partitions from 0 on, each once'
+      throw new KafkaError(ERROR.INVALID_REPLICA_ASSIGNMENT, message)
+    }
+    inOrder[index] = brokerIds
+    yield
   }
-  const replicas = checkAssignments(new Replicas(broker), assignments)
-  const inOrder = assignments.toSorted((a, b) => a.partitionIndex - b.partitionIndex)
-  return {
-    ...{ partitions: assignments.length, replicationFactor: replicas, configs },
-    assignments: inOrder.map(({ brokerIds }) => brokerIds),
-  }
+  const replicas = yield* checkAssignments(new Replicas(broker), assignments)
+  return { partitions: inOrder.length, replicationFactor: replicas, configs, assignments: inOrder }
 }
 
 /**
@@ -103,9 +106,14 @@ function settingsOf(broker: BrokerContext, wanted: NewTopic): TopicSettings {
  * @returns the number of brokers that each partition has
  * @throws KafkaError INVALID_REPLICA_ASSIGNMENT
  */
-function checkAssignments(replicas: Replicas, assignments: Assignments, shown?: number[]): number {
+function* checkAssignments(
+  replicas: Replicas,
+  assignments: Assignments,
+  shown?: number[],
+): Walk<number> {
   const count = assignments[0]?.brokerIds.length ?? 0
   for (const { brokerIds } of assignments) {
+    yield 1 + brokerIds.length
     if (brokerIds.length === count && replicas.canAssign(brokerIds, shown)) continue
     const message = 'each partition must be assigned to the same number of different known brokers'
     throw new KafkaError(ERROR.INVALID_REPLICA_ASSIGNMENT, message)
@@ -118,21 +126,23 @@ function checkAssignments(replicas: Replicas, assignments: Assignments, shown?: 
 export const createPartitions: Api<'CreatePartitions'> = {
   rights: access => access.inParts('topics', 'results', ({ name }) => access.topic('ALTER', name)),
   refuse: ({ topics }, failure) => ({
-    results: topics.map(({ name }) => ({ name, ...failure })),
+    results: lazyMap(topics, ({ name }) => ({ name, ...failure })),
   }),
   subjects: { topic: request => request.topics },
   steps: { onReplica: refuseWrite, inCluster: withCurrentTopics },
   async handle(broker, request) {
     const { topics, validateOnly } = request
-    const repeated = new Repeated(topics, ({ name }) => name)
+    const repeated = await inTurns(Repeated.among(topics, ({ name }) => name))
     const results = await inSlices(repeated.distinct, async wanted => {
       const { name, count, assignments } = wanted
       const result = await attempt(async () => {
         repeated.check(wanted)
         const topic = broker.topics.get(name)
-        if (topic !== undefined && assignments !== null)
-          checkAdded(broker, topic, assignments, count)
-        const assigned = assignments?.map(({ brokerIds }) => brokerIds)
+        if (topic !== undefined && assignments !== null) {
+          await inTurns(checkAdded(broker, topic, assignments, count))
+        }
+        const assigned =
+          assignments === null ? undefined : await mapInTurns(assignments, one => one.brokerIds)
         await broker.topics.grow(name, count, validateOnly, assigned)
       })
       return { name, ...result }
@@ -142,23 +152,25 @@ export const createPartitions: Api<'CreatePartitions'> = {
 }
 
 /** @throws KafkaError INVALID_REPLICA_ASSIGNMENT */
-function checkAdded(
+function* checkAdded(
   broker: BrokerContext,
   topic: Topic,
   assignments: Assignments,
   count: number,
-): void {
+): Walk {
   const added = count - topic.partitions
   if (added <= 0) return
   const replicas = new Replicas(broker)
   const shard = broker.store.shardOf({ topicId: topic.topicId, partition: 0 })
-  checkAssignments(replicas, assignments, replicas.of(topic, 0, shard))
+  yield* checkAssignments(replicas, assignments, replicas.of(topic, 0, shard))
   if (assignments.length === added) return
   const message = `there are ${assignments.length} assignments for ${added} new partitions`
   throw new KafkaError(ERROR.INVALID_REPLICA_ASSIGNMENT, message)
 }
 
 // ---------------------------------------------------------------- DeleteTopics
+
+type DoomedTopic = RequestOf<'DeleteTopics'>['topics'][number]
 
 /** The first version of DeleteTopics that can name a topic by its id. */
 const DELETE_IDS_FROM = 6
@@ -170,15 +182,14 @@ const NO_TOPIC: Denial = {
 export const deleteTopics: Api<'DeleteTopics'> = {
   rights: deleteAllowed,
   refuse: (request, failure) => ({
-    responses: namedIn(request).map(one => ({ ...one, ...failure })),
+    responses: lazyMap(namedIn(request), one => ({ ...one, ...failure })),
   }),
-  subjects: { topic: namedIn },
+  subjects: { topic: request => [...namedIn(request)] },
   steps: { onReplica: refuseWrite, inCluster: null },
   async handle(broker, request, client) {
     const { topics, logger } = broker
-    const repeated = new Repeated(
-      namedIn(request),
-      ({ name, topicId }) => name ?? `the id ${topicId}`,
+    const repeated = await inTurns(
+      Repeated.among(namedIn(request), ({ name, topicId }) => name ?? `the id ${topicId}`),
     )
     const responses = await inSlices(repeated.distinct, async item => {
       const { name, topicId } = item
@@ -212,8 +223,9 @@ export const deleteTopics: Api<'DeleteTopics'> = {
 }
 
 /** A request has one of the two lists, by its version. */
-function namedIn(request: RequestOf<'DeleteTopics'>): RequestOf<'DeleteTopics'>['topics'] {
-  return [...request.topics, ...request.topicNames.map(name => ({ name, topicId: NO_UUID }))]
+function* namedIn(request: RequestOf<'DeleteTopics'>): Generator<DoomedTopic> {
+  yield* request.topics
+  for (const name of request.topicNames) yield { name, topicId: NO_UUID }
 }
 
 async function deleteAllowed(
@@ -239,10 +251,10 @@ async function deleteAllowed(
     if (topic !== undefined) return access.topic('DELETE', topic.name)
     return isCurrent ? UNKNOWN_ID : NOT_CURRENT
   })
-  for (const response of answer.responses) {
+  await mapInTurns(answer.responses, response => {
     const name = topics.byId(response.topicId)?.name
     const isRefused = response.errorCode === ERROR.TOPIC_AUTHORIZATION_FAILED
     if (isRefused && name !== undefined && access.mayDescribe('TOPIC', name)) response.name = name
-  }
+  })
   return answer
 }

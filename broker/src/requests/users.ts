@@ -1,8 +1,9 @@
 /** The requests about stored users, and those of SASL on a connection that needs no login. */
 
-import { inSlices } from '../base/in-slices.ts'
+import { inSlices, inTurns, mapping, type Walk } from '../base/in-slices.ts'
 import type { RequestOf, ResponseOf } from '../protocol/apis.ts'
 import { ERROR, KafkaError } from '../protocol/errors.ts'
+import { lazyMap } from '../protocol/sketch.ts'
 import {
   CREDENTIALS,
   type Credential,
@@ -47,7 +48,7 @@ type Description = ResponseOf<'DescribeUserScramCredentials'>['results'][number]
 
 export const describeUserScramCredentials: Api<'DescribeUserScramCredentials'> = {
   rights: access => access.unless(access.cluster('DESCRIBE')),
-  refuse: ({ users }, failure) => ({ ...failure, results: (users ?? []).map(() => failure) }),
+  refuse: ({ users }, failure) => ({ ...failure, results: lazyMap(users ?? [], () => failure) }),
   subjects: {},
   steps: NO_STEPS,
   async handle(broker, { users }) {
@@ -56,9 +57,10 @@ export const describeUserScramCredentials: Api<'DescribeUserScramCredentials'> =
       return { throttleTimeMs: 0, errorCode: ERROR.REQUEST_TIMED_OUT, errorMessage, results: [] }
     }
     const { rows } = broker.topics.table(CREDENTIALS)
-    const all = (): { name: string }[] =>
-      Array.from(new Set(Array.from(rows.keys(), userOf)), name => ({ name }))
-    const results = byUser(users?.length ? users : all()).map(([user, asked]): Description => {
+    const named = users?.length
+      ? users
+      : unique(lazyMap([...rows.keys()], key => ({ name: userOf(key) })))
+    const describe = ([user, asked]: [string, unknown[]]): Description => {
       const refusal = (errorCode: number, errorMessage: string): Description => {
         return { user, errorCode, errorMessage, credentialInfos: [] }
       }
@@ -69,7 +71,8 @@ export const describeUserScramCredentials: Api<'DescribeUserScramCredentials'> =
       })
       if (credentialInfos.length === 0) return refusal(ERROR.RESOURCE_NOT_FOUND, NOT_STORED)
       return { user, errorCode: ERROR.NONE, errorMessage: '', credentialInfos }
-    })
+    }
+    const results = await inTurns(mapping(await inTurns(byUser(named)), describe))
     return { throttleTimeMs: 0, errorCode: ERROR.NONE, errorMessage: '', results }
   },
 }
@@ -82,14 +85,13 @@ type Alteration = Alterations['deletions'][number] | Upsertion
 
 export const alterUserScramCredentials: Api<'AlterUserScramCredentials'> = {
   rights: access => access.unless(access.cluster('ALTER')),
-  refuse: ({ deletions, upsertions }, failure) => {
-    const users = new Set([...deletions, ...upsertions].map(({ name }) => name))
-    return { results: Array.from(users, user => ({ user, ...failure })) }
-  },
+  refuse: (request, failure) => ({
+    results: lazyMap(unique(alterationsIn(request)), ({ name }) => ({ user: name, ...failure })),
+  }),
   subjects: {},
   steps: NO_STEPS,
-  async handle(broker, { deletions, upsertions }, client) {
-    const asked = byUser<Alteration>([...deletions, ...upsertions])
+  async handle(broker, request, client) {
+    const asked = await inTurns(byUser(alterationsIn(request)))
     const results = await inSlices(asked, async ([user, own]) => {
       const api = 'AlterUserScramCredentials'
       const outcome = await broker.refusals.attempt(api, client, user, () => alter(broker, own))
@@ -158,10 +160,28 @@ function unacceptable(message: string): KafkaError {
   return new KafkaError(ERROR.UNACCEPTABLE_CREDENTIAL, message)
 }
 
-function byUser<T extends { readonly name: string }>(items: readonly T[]): [string, T[]][] {
+function alterationsIn({ deletions, upsertions }: Alterations): Alteration[] {
+  return ([] as Alteration[]).concat(deletions, upsertions)
+}
+
+interface Named {
+  readonly name: string
+}
+
+function* byUser<T extends Named>(items: Iterable<T>): Walk<Map<string, T[]>> {
   const users = new Map<string, T[]>()
   for (const item of items) {
     if (!users.get(item.name)?.push(item)) users.set(item.name, [item])
+    yield
   }
-  return [...users]
+  return users
+}
+
+/** The first item of each name. */
+function* unique<T extends Named>(items: Iterable<T>): Generator<T> {
+  const seen = new Set<string>()
+  for (const item of items) {
+    if (!seen.has(item.name)) yield item
+    seen.add(item.name)
+  }
 }

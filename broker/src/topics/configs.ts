@@ -151,8 +151,10 @@ export function checkConfigs(
   known: ReadonlyMap<string, ConfigDefinition>,
   code: ErrorCode = ERROR.INVALID_CONFIG,
 ): Map<string, string> {
-  const texts = new Map([...given].map(([name, value]) => [name, value.trim()]))
-  for (const [name, value] of texts) {
+  const texts = new Map<string, string>()
+  for (const [name, text] of given) {
+    const value = text.trim()
+    texts.set(name, value)
     const definition = known.get(name)
     if (definition === undefined) {
       throw new KafkaError(code, `${name.slice(0, 100)} is no config that can be set`)

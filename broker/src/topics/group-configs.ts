@@ -56,9 +56,9 @@ export async function configureGroup(
   validateOnly: boolean,
 ): Promise<void> {
   const table = parts.topics.table(GROUP_CONFIGS_TABLE)
-  await table.change(() => {
+  await table.change(async () => {
     const given = textsOf(parts, groupId)
-    change(given)
+    await change(given)
     const texts = checkConfigs(given, GROUP_CONFIGS)
     checkTimes(parts, texts)
     if (texts.size > 0 && table.rows.size >= GROUPS_MAX && !table.rows.has(groupId)) {

@@ -1,5 +1,6 @@
 /** What the rows of the topic registry say, in memory. */
 import { clock, unknownVersion } from 'waymark/internal'
+import { atOnce, type Walk } from '../base/in-slices.ts'
 import { BrokerConfigs } from './broker-configs.ts'
 import { TopicConfigs } from './configs.ts'
 import { type RowChange, RowTables } from './row-table.ts'
@@ -76,10 +77,29 @@ export class Copy {
     this.configs = new BrokerConfigs(NO_TEXTS, NO_TEXTS, owner.topicDefaults)
   }
 
-  /** @throws NEWER_FORMAT */
-  apply({ key, value }: RowChange): void {
-    if (value === undefined) this.keys.delete(key)
-    else this.keys.add(key)
+  /** For a copy that nobody uses yet. @throws NEWER_FORMAT */
+  apply(row: RowChange): void {
+    atOnce(this.applying([row]))
+  }
+
+  /**
+   * Topics change one after the other, and the rows of tables together, at the end.
+   * @param rows have different keys @throws NEWER_FORMAT
+   */
+  *applying(rows: Iterable<RowChange>): Walk {
+    const tableRows: RowChange[] = []
+    for (const row of rows) {
+      if (row.value === undefined) this.keys.delete(row.key)
+      else this.keys.add(row.key)
+      if (!(yield* this.#applyingOwn(row))) tableRows.push(row)
+      // A topic's row is long if it has assignments.
+      yield 1 + ((row.value?.length ?? 0) >> 4)
+    }
+    yield* this.tables.applying(tableRows)
+  }
+
+  /** @returns false: the row belongs to a table */
+  *#applyingOwn({ key, value }: RowChange): Walk<boolean> {
     if (key.startsWith(TOPIC_KEY)) {
       const name = key.slice(TOPIC_KEY.length)
       const topicId = this.topics.get(name)?.topicId
@@ -87,7 +107,7 @@ export class Copy {
       if (topicId !== undefined && !this.byId.has(topicId)) this.#noteDeleted(name, topicId)
     } else if (key.startsWith(BROKER_KEY) && value !== undefined) {
       this.brokers.set(key.slice(BROKER_KEY.length), textsOf(brokerRow.decode(value)))
-      this.#inherit()
+      yield* this.#inheriting()
     } else if (key.startsWith(NODE_KEY)) {
       const nodeId = Number(key.slice(NODE_KEY.length))
       if (value === undefined) this.nodes.delete(nodeId)
@@ -96,7 +116,8 @@ export class Copy {
       const { formatLevel } = levelRow.decode(value)
       if (formatLevel > FORMAT_LEVEL) throw unknownVersion('broker data', formatLevel, FORMAT_LEVEL)
       this.formatLevel = formatLevel
-    } else this.tables.apply({ key, value })
+    } else return false
+    return true
   }
 
   #noteDeleted(name: string, topicId: string): void {
@@ -113,12 +134,13 @@ export class Copy {
     return at !== undefined && clock.monotonicMs() - at < DELETED_NAMES_MS
   }
 
-  #inherit(): void {
+  *#inheriting(): Walk {
     const { nodeId, topicDefaults } = this.#owner
     const [own, ofAll] = [String(nodeId), ''].map(id => this.brokers.get(id) ?? NO_TEXTS)
     this.configs = new BrokerConfigs(own, ofAll, topicDefaults)
     for (const topic of this.topics.values()) {
       this.#keep({ ...topic, configs: this.topicConfigs(topic.configs.texts) })
+      yield
     }
   }
 

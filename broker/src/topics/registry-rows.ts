@@ -6,12 +6,16 @@
  * tried again. So changes are always made to the newest state, and one read tells whether the copy
  * is current. If it is not, the change rows tell which others to read.
  *
- * Changes of different rows that wait at the same time share one write.
+ * Changes of different rows that wait at the same time share one write. A change or an update may
+ * take several turns of the event loop; no other one runs meanwhile.
  *
  * All calls throw the errors of the metastore.
  */
 import { randomUUID } from 'node:crypto'
 import { MetastoreError, type PartitionRecords, type RecordBatchOperation } from 'waymark'
+import { inTurns, mapping, Pace, type Walk } from '../base/in-slices.ts'
+import { sorting } from '../base/sorting.ts'
+import { TURNS } from '../base/turns.ts'
 import type { Copy } from './registry-copy.ts'
 import type { RowChange } from './row-table.ts'
 import { CHANGE_KEY, changeKey, changeRow, VERSION_KEY, versionRow } from './rows.ts'
@@ -21,12 +25,17 @@ const CHANGES_KEPT = 1000
 /** A change of more rows gets no change row: other copies then read all rows. */
 const CHANGE_KEYS_MAX = 1000
 const JOINED_MAX = 128
+/** No further change joins a write that has so many rows or bytes: a write is one step. */
+const JOINED_ROWS = 1000
+const JOINED_BYTES = 1024 * 1024
+/** So many changed rows are read by one call. */
+const READ_KEYS_MAX = 1000
 
 /**
  * Gives the rows to write, by a copy that is current. It may be called again.
  * @param before the number of rows that the same write has of other changes
  */
-type Edit = (before: number) => readonly RowChange[]
+export type Edit<T = readonly RowChange[]> = (before: number) => T | Promise<T>
 
 interface Change {
   readonly edit: Edit
@@ -71,7 +80,7 @@ export class RegistryRows {
     // Read before the other rows: the next refresh() notices a change that comes meanwhile.
     const changes = changesIn(await this.#rows.get(VERSION_KEY))
     if (changes === this.#changes) return
-    this.#apply((await this.#readChanged(changes)) ?? (await this.#readAll()), changes)
+    await this.#apply((await this.#readChanged(changes)) ?? (await this.#readAll()), changes)
   }
 
   /** undefined: the change rows do not tell all that has changed. */
@@ -80,29 +89,48 @@ export class RegistryRows {
     if (known === undefined || changes < known || changes - known > CHANGES_KEPT) return undefined
     const missed = Array.from({ length: changes - known }, (_, i) => changeKey(known + 1 + i))
     const changed = new Set<string>()
+    const pace = new Pace()
     for (const row of await this.#rows.getMany(missed)) {
       if (row === undefined) return undefined
-      for (const key of changeRow.decode(row).keys) changed.add(key)
+      const { keys } = changeRow.decode(row)
+      for (const key of keys) changed.add(key)
+      await pace.after(keys.length)
     }
-    const keys = [...changed]
-    return (await this.#rows.getMany(keys)).map((value, i) => ({ key: keys[i], value }))
+    const all = [...changed]
+    const rows: RowChange[] = []
+    for (let at = 0; at < all.length; at += READ_KEYS_MAX) {
+      const keys = all.slice(at, at + READ_KEYS_MAX)
+      rows.push(...(await this.#rows.getMany(keys)).map((value, i) => ({ key: keys[i], value })))
+      await pace.after(keys.length)
+    }
+    return rows
   }
 
   /** Rows that only the copy has come as deleted. */
   async #readAll(): Promise<RowChange[]> {
     const values = new Map<string, Uint8Array | undefined>()
-    for (const key of this.#copy.keys) values.set(key, undefined)
+    await inTurns(mapping(this.#copy.keys, key => values.set(key, undefined)))
+    const pace = new Pace()
     for await (const row of this.#rows.scan()) {
       const key = Buffer.from(row.key).toString()
       if (!key.startsWith(CHANGE_KEY)) values.set(key, row.value)
+      await pace.after()
     }
-    return Array.from(values, ([key, value]) => ({ key, value }))
+    return await inTurns(mapping(values, ([key, value]) => ({ key, value })))
   }
 
-  #apply(rows: readonly RowChange[], changes: number): void {
-    this.revision++
-    for (const row of rows) this.#copy.apply(row)
+  async #apply(rows: readonly RowChange[], changes: number): Promise<void> {
+    await inTurns(this.#applying(rows))
     this.#changes = changes
+  }
+
+  /** Others read the copy during a pause, so each state of it has a revision of its own. */
+  *#applying(rows: readonly RowChange[]): Walk {
+    this.revision++
+    for (const items of this.#copy.applying(rows)) {
+      yield items
+      this.revision++
+    }
   }
 
   change(edit: Edit): Promise<void> {
@@ -132,10 +160,11 @@ export class RegistryRows {
   async #makeFirst(changes: Change[]): Promise<void> {
     const rows = new Map<string, RowChange>()
     let joined = 0
-    while (joined < changes.length) {
+    let sizeBytes = 0
+    while (joined < changes.length && rows.size < JOINED_ROWS && sizeBytes < JOINED_BYTES) {
       let own: readonly RowChange[] = []
       try {
-        own = changes[joined].edit(rows.size)
+        own = await TURNS.run(() => changes[joined].edit(rows.size))
       } catch (error) {
         // Behind others, the change is judged again when the copy has their rows.
         if (joined === 0) changes[0].reject(error)
@@ -143,7 +172,10 @@ export class RegistryRows {
       if (own.length === 0 && joined === 0) changes.shift()?.resolve()
       else if (own.length === 0 || own.some(({ key }) => rows.has(key))) break
       else joined++
-      for (const row of own) rows.set(row.key, row)
+      for (const row of own) {
+        rows.set(row.key, row)
+        sizeBytes += row.value?.length ?? 0
+      }
     }
     if (joined === 0 || !(await this.#write([...rows.values()]))) return
     for (const { resolve } of changes.splice(0, joined)) resolve()
@@ -153,7 +185,9 @@ export class RegistryRows {
   async #write(rows: readonly RowChange[]): Promise<boolean> {
     const before = this.#changes ?? 0
     const changes = before + 1
-    const operations = rows.map(({ key, value }): RecordBatchOperation => {
+    // The metastore would sort them in one step.
+    const sorted = await inTurns(sorting(rows, (a, b) => (a.key < b.key ? -1 : 1)))
+    const operations = sorted.map(({ key, value }): RecordBatchOperation => {
       return value === undefined ? { type: 'delete', key } : { type: 'put', key, value }
     })
     operations.push({ type: 'put', key: VERSION_KEY, value: versionRow.encode({ changes }) })
@@ -172,7 +206,7 @@ export class RegistryRows {
       if (error instanceof MetastoreError && error.code === 'CONFLICT') return false
       throw error
     }
-    this.#apply(rows, changes)
+    await this.#apply(rows, changes)
     return true
   }
 

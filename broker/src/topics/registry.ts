@@ -4,6 +4,7 @@
  */
 import { type Metastore, MetastoreError } from 'waymark'
 import { clock } from 'waymark/internal'
+import { mapInTurns } from '../base/in-slices.ts'
 import { ERROR, KafkaError } from '../protocol/errors.ts'
 import { reassigned, withAssignments } from './assignments.ts'
 import { BROKER_CONFIGS, type BrokerConfigs } from './broker-configs.ts'
@@ -19,7 +20,7 @@ import {
   rowOf,
   type Topic,
 } from './registry-copy.ts'
-import { RegistryRows } from './registry-rows.ts'
+import { type Edit, RegistryRows } from './registry-rows.ts'
 import type { RowChange, RowTable, TableKind } from './row-table.ts'
 import {
   BROKER_KEY,
@@ -53,8 +54,8 @@ export interface TopicSettings {
   readonly isOfConfig?: boolean
 }
 
-/** Gets a copy of the configs that are set, and changes it. It may be called several times. */
-export type ConfigsChange = (texts: Map<string, string>) => void
+/** Gets a copy of the configs that are set, and changes it. It is awaited, and may be repeated. */
+export type ConfigsChange = (texts: Map<string, string>) => unknown
 
 interface OpenOptions {
   /** false: nobody can restore from the bucket, so nothing is shipped. Default true. */
@@ -290,10 +291,10 @@ export class TopicRegistry {
 
   /** @throws KafkaError UNKNOWN_TOPIC_OR_PARTITION, INVALID_CONFIG, and what `change` throws */
   async configure(name: string, change: ConfigsChange, validateOnly = false): Promise<Topic> {
-    return await this.#changeTopic(validateOnly, () => {
+    return await this.#changeTopic(validateOnly, async () => {
       const topic = this.#expect(name)
       const texts = new Map(topic.configs.texts)
-      change(texts)
+      await change(texts)
       return { ...topic, configs: this.#copy.topicConfigs(checkConfigs(texts, TOPIC_CONFIGS)) }
     })
   }
@@ -307,9 +308,9 @@ export class TopicRegistry {
     change: ConfigsChange,
     validateOnly = false,
   ): Promise<void> {
-    await this.#change(validateOnly, () => {
+    await this.#change(validateOnly, async () => {
       const texts = new Map(this.brokerConfigs(nodeId))
-      change(texts)
+      await change(texts)
       const configs = configsOf(checkConfigs(texts, BROKER_CONFIGS, ERROR.INVALID_REQUEST))
       return { key: BROKER_KEY + nodeId, value: brokerRow.encode({ configs }) }
     })
@@ -353,10 +354,8 @@ export class TopicRegistry {
   /** Removes the data and the rows of those of these topics that are being deleted. */
   async #removeData(names: readonly string[]): Promise<void> {
     const { deleting } = this.#copy
-    const all = names.flatMap(name => {
-      const topicId = deleting.get(name)
-      return topicId === undefined ? [] : [{ name, topicId }]
-    })
+    const named = await mapInTurns(names, name => ({ name, topicId: deleting.get(name) ?? '' }))
+    const all = named.filter(({ topicId }) => topicId !== '')
     for (let at = 0; at < all.length; at += REMOVALS_MAX) {
       const topics = all.slice(at, at + REMOVALS_MAX)
       // Else a restore could find a topic that is alive, and has lost a part of its records.
@@ -379,22 +378,18 @@ export class TopicRegistry {
     throw new KafkaError(ERROR.UNKNOWN_TOPIC_OR_PARTITION, `there is no topic ${name}`)
   }
 
-  async #changeTopic(validateOnly: boolean, edit: (before: number) => Topic): Promise<Topic> {
+  async #changeTopic(validateOnly: boolean, edit: Edit<Topic>): Promise<Topic> {
     const edited: Topic[] = []
-    await this.#change(validateOnly, before => {
-      edited[0] = edit(before)
+    await this.#change(validateOnly, async before => {
+      edited[0] = await edit(before)
       return rowOf(edited[0], TOPIC_STATE.ALIVE)
     })
     return edited[0]
   }
 
-  /** @param edit as for RegistryRows.change() */
-  async #change(
-    validateOnly: boolean,
-    edit: (before: number) => RowChange | RowChange[],
-  ): Promise<void> {
-    const rowsOf = (before: number): RowChange[] => {
-      const rows = [edit(before)].flat()
+  async #change(validateOnly: boolean, edit: Edit<RowChange | RowChange[]>): Promise<void> {
+    const rowsOf: Edit<RowChange[]> = async before => {
+      const rows = [await edit(before)].flat()
       return validateOnly ? [] : rows
     }
     await this.#rows.change(rowsOf).catch(refuse)

@@ -1,7 +1,11 @@
 /**
  * Further rows of the registry, such as users. They share its version, its copy in memory and its
  * shipping. Brokers of earlier releases pass over them.
+ *
+ * Invariant: the rows of one write appear in one step, however many turns they take to decode. An
+ * ACL that allows must never count without the one that denies.
  */
+import { andThen, atOnce, inTurns, mapping, type Walk } from '../base/in-slices.ts'
 import type { RowFormat } from './rows.ts'
 
 export interface RowChange {
@@ -17,13 +21,18 @@ export interface TableKind<T> {
 }
 
 /** Writes the rows that `edit` gives for a current copy. */
-type Write = (edit: () => RowChange[]) => Promise<void>
+type Write = (edit: () => RowChange[] | Promise<RowChange[]>) => Promise<void>
+
+/** Rows by their keys without the prefix. undefined: the row is deleted. */
+export type TableRows<T> = readonly (readonly [key: string, row: T | undefined])[]
 
 export class RowTable<T> {
-  /** Grows with each row that changes. */
+  /** Grows whenever rows change. */
   revision = 0
-  /** Called after each row that has changed, whichever broker has written it. */
+  /** Called after rows have changed, whichever broker has written them. */
   onChanged: () => void = () => {}
+  /** Gets all rows of the next revision before they count, so that an index can be made in turns. */
+  onComing: ((rows: Iterable<T>) => Walk) | undefined
   readonly #kind: TableKind<T>
   readonly #write: Write
   readonly #rows = new Map<string, T>()
@@ -40,28 +49,46 @@ export class RowTable<T> {
 
   /**
    * Changes rows with one write, and does not wait for the bucket to have it.
-   * @param edit gives the new rows, undefined for a deletion. It sees current `rows`, may be called
-   *   again, and may throw
+   * @param edit gives the new rows. It sees current `rows`, which do not change while it runs. It
+   *   may be called again, and may throw
    * @throws KafkaError REQUEST_TIMED_OUT: the change may have been made, or not
    */
-  change(edit: () => readonly (readonly [key: string, row: T | undefined])[]): Promise<void> {
+  change(edit: () => TableRows<T> | Promise<TableRows<T>>): Promise<void> {
     const { prefix, format } = this.#kind
-    return this.#write(() =>
-      edit().map(([key, row]) => ({
-        key: prefix + key,
-        value: row === undefined ? undefined : format.encode(row),
-      })),
-    )
+    const encode = ([key, row]: TableRows<T>[number]): RowChange => ({
+      key: prefix + key,
+      value: row === undefined ? undefined : format.encode(row),
+    })
+    return this.#write(() => andThen(edit(), rows => inTurns(mapping(rows, encode))))
   }
 
-  /** Takes over a row of the copy, if it belongs to this table. @throws NEWER_FORMAT */
-  apply({ key, value }: RowChange): void {
+  /**
+   * Decodes those rows of the copy that belong to this table.
+   * @returns a function that takes them over @throws NEWER_FORMAT
+   */
+  *preparing(changes: Iterable<RowChange>): Walk<() => void> {
     const { prefix, format } = this.#kind
-    if (!key.startsWith(prefix)) return
-    if (value === undefined) this.#rows.delete(key.slice(prefix.length))
-    else this.#rows.set(key.slice(prefix.length), format.decode(value))
-    this.revision++
-    this.onChanged()
+    const decoded = new Map<string, T | undefined>()
+    for (const { key, value } of changes) {
+      if (key.startsWith(prefix))
+        decoded.set(key.slice(prefix.length), value && format.decode(value))
+      yield
+    }
+    if (decoded.size === 0) return () => {}
+    if (this.onComing) yield* this.onComing(this.#rowsWith(decoded))
+    return () => {
+      for (const [key, row] of decoded) {
+        if (row === undefined) this.#rows.delete(key)
+        else this.#rows.set(key, row)
+      }
+      this.revision++
+      this.onChanged()
+    }
+  }
+
+  *#rowsWith(changes: ReadonlyMap<string, T | undefined>): Generator<T> {
+    for (const [key, row] of this.#rows) if (!changes.has(key)) yield row
+    for (const row of changes.values()) if (row !== undefined) yield row
   }
 }
 
@@ -71,23 +98,35 @@ export class RowTables {
   readonly #tables = new Map<TableKind<unknown>, RowTable<unknown>>()
 
   /** @throws NEWER_FORMAT */
-  apply({ key, value: given }: RowChange): void {
-    const known = this.#values.get(key)
-    if (given === undefined ? known === undefined : known?.equals(given)) return
-    // Decoded rows have views on the value, which must not keep a whole answer of the metastore.
-    const value = given && Buffer.from(given)
-    for (const table of this.#tables.values()) table.apply({ key, value })
-    if (value === undefined) this.#values.delete(key)
-    else this.#values.set(key, value)
-  }
-
-  /** @throws NEWER_FORMAT */
   of<T>(kind: TableKind<T>, write: Write): RowTable<T> {
     const known = this.#tables.get(kind)
     if (known !== undefined) return known as RowTable<T>
     const table = new RowTable(kind, write)
-    for (const [key, value] of this.#values) table.apply({ key, value })
+    const takeOver = atOnce(
+      table.preparing(Array.from(this.#values, ([key, value]) => ({ key, value }))),
+    )
+    takeOver()
     this.#tables.set(kind, table as RowTable<unknown>)
     return table
+  }
+
+  /** @param rows have different keys @throws NEWER_FORMAT */
+  *applying(rows: readonly RowChange[]): Walk {
+    const changes: RowChange[] = []
+    for (const { key, value } of rows) {
+      const known = this.#values.get(key)
+      const isKnown = value === undefined ? known === undefined : known?.equals(value)
+      // Decoded rows have views on the value, which must not keep a whole answer of the metastore.
+      if (!isKnown) changes.push({ key, value: value && Buffer.from(value) })
+      yield
+    }
+    // This loop also reaches a table that is first used during one of its pauses.
+    const takeOvers: (() => void)[] = []
+    for (const table of this.#tables.values()) takeOvers.push(yield* table.preparing(changes))
+    for (const { key, value } of changes) {
+      if (value === undefined) this.#values.delete(key)
+      else this.#values.set(key, value as Buffer)
+    }
+    for (const takeOver of takeOvers) takeOver()
   }
 }

@@ -1,13 +1,15 @@
 /** Tells the rights of clients from the registry's ACLs, and caches them until those change. */
 import { isIP } from 'node:net'
+import { atOnce, type Walk } from '../../base/in-slices.ts'
 import { spellingsOf } from '../../network/identity.ts'
 import type { Topic, TopicRegistry } from '../../topics/registry.ts'
 import { mayMeanAnother } from '../logins/subject.ts'
 import type { Acl } from './acl.ts'
+import { AclIndex } from './acl-index.ts'
 import { EVERYBODY, OPERATION, RESOURCE } from './codes.ts'
 import { type HostTest, includesAddress } from './hosts.ts'
 import type { CheckedAcls } from './options.ts'
-import { Patterns } from './patterns.ts'
+import type { Patterns } from './patterns.ts'
 import { type CacheRoom, Rights } from './rights.ts'
 
 /** The limit of cached clients and decisions. The cache begins anew when it is reached. */
@@ -27,17 +29,16 @@ interface StoredAcls {
   readonly rows: ReadonlyMap<string, Acl>
   /** Grows whenever the rows change. */
   readonly revision: number
+  /** As in RowTable. */
+  onComing?: ((rows: Iterable<Acl>) => Walk) | undefined
 }
 
 export class Authorizer {
   readonly #stored: StoredAcls
   readonly #options: CheckedAcls
-  /** The revision that the index and the cache belong to. */
-  #revision: number | undefined
-  /** Patterns by principal, host and type of resource. */
-  readonly #index = new Map<string, Map<string, Patterns[]>>()
-  /** The patterns of all ACLs by type of resource; only with the option allowIfNoAcls. */
-  #closing: Patterns[] | undefined
+  #index: AclIndex
+  /** The index of the revision that the stored ACLs are about to have. */
+  #coming: AclIndex | undefined
   /** Rights by principal and address: the connections of a client share them. */
   readonly #cache = new Map<string, Map<string, Rights>>()
   #room: CacheRoom = { left: CACHED_MAX }
@@ -45,11 +46,15 @@ export class Authorizer {
   constructor(stored: StoredAcls, options: CheckedAcls) {
     this.#stored = stored
     this.#options = options
+    this.#index = this.#currentIndex()
+    stored.onComing = rows => this.#preparing(rows)
   }
 
   rightsOf({ principal, host }: Asker): Rights {
-    if (this.#revision !== this.#stored.revision) this.#readAcls()
-    else if (this.#room.left <= 0) this.#clearCache()
+    if (this.#index.revision !== this.#stored.revision) {
+      this.#index = this.#currentIndex()
+      this.#clearCache()
+    } else if (this.#room.left <= 0) this.#clearCache()
     return this.#cache.get(principal)?.get(host) ?? this.#newRights(principal, host)
   }
 
@@ -64,7 +69,7 @@ export class Authorizer {
     const applying = patternsOf(own, isIncluded)
     // A client without an address may be at any host.
     const denying = patternsOf([first, ...further], isIP(address) ? isIncluded : () => true)
-    const grounds = { isSuperUser, applying, denying, closing: this.#closing }
+    const grounds = { isSuperUser, applying, denying, closing: this.#index.closing }
     const rights = new Rights(grounds, this.#room)
     this.#cache.set(principal, (this.#cache.get(principal) ?? new Map()).set(address, rights))
     this.#room.left--
@@ -73,23 +78,19 @@ export class Authorizer {
 
   #patternsOf(principals: readonly string[], isIncluded: HostTest): Patterns[][] {
     return principals
-      .flatMap(name => [...(this.#index.get(name) ?? [])])
+      .flatMap(name => [...this.#index.patternsOf(name)])
       .filter(([host]) => isIncluded(host))
       .map(([, byType]) => byType)
   }
 
-  #readAcls(): void {
-    this.#index.clear()
-    this.#closing = this.#options.allowIfNoAcls ? [] : undefined
-    for (const acl of this.#stored.rows.values()) {
-      const byHost = this.#index.get(acl.principal) ?? new Map<string, Patterns[]>()
-      const byType = byHost.get(acl.host) ?? []
-      this.#index.set(acl.principal, byHost.set(acl.host, byType))
-      addTo(byType, acl)
-      if (this.#closing !== undefined) addTo(this.#closing, acl)
-    }
-    this.#revision = this.#stored.revision
-    this.#clearCache()
+  *#preparing(rows: Iterable<Acl>): Walk {
+    this.#coming = yield* AclIndex.of(rows, this.#stored.revision + 1, this.#options.allowIfNoAcls)
+  }
+
+  #currentIndex(): AclIndex {
+    const { rows, revision } = this.#stored
+    if (this.#coming?.revision === revision) return this.#coming
+    return atOnce(AclIndex.of(rows.values(), revision, this.#options.allowIfNoAcls))
   }
 
   #clearCache(): void {
@@ -98,11 +99,6 @@ export class Authorizer {
     this.#room.left = 0
     this.#room = { left: CACHED_MAX }
   }
-}
-
-function addTo(byType: Patterns[], acl: Acl): void {
-  byType[acl.resourceType] ??= new Patterns()
-  byType[acl.resourceType].add(acl)
 }
 
 /** Without ACLs, everybody may describe every topic. */
