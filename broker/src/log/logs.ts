@@ -8,7 +8,7 @@
 
 import type { LeaderChange, Logger, Metastore, Partition } from 'waymark'
 import { clock, type Timer } from 'waymark/internal'
-import { Turnstile } from '../base/in-slices.ts'
+import { inTurns, Turnstile, type Walk } from '../base/in-slices.ts'
 import type { BufferPool } from '../memory/buffer-pool.ts'
 import { ERROR, KafkaError } from '../protocol/errors.ts'
 import { shardsOf } from '../topics/home.ts'
@@ -236,10 +236,18 @@ export class Logs {
   }
 
   /** Forgets the partitions that nobody has used since the last call. A timer calls it. */
-  forgetIdle(): void {
+  async forgetIdle(): Promise<void> {
+    await inTurns(this.#forgetIdle())
+  }
+
+  /** Each partition is judged and dropped without a pause between. */
+  *#forgetIdle(): Walk {
     const error = new KafkaError(ERROR.NOT_LEADER_OR_FOLLOWER, 'the partition was idle')
     for (const [topicId, places] of this.#topics) {
       for (const [partition, place] of places) {
+        yield
+        // Another pass may have removed it during a pause.
+        if (places.get(partition) !== place) continue
         const { log, loading, isUsed } = place
         place.isUsed = false
         if (isUsed || loading !== undefined || log?.isIdle === false) continue
@@ -247,7 +255,7 @@ export class Logs {
         // The next state takes the refused producers over from the dropped one.
         if (!log?.producers.hasRefused) places.delete(partition)
       }
-      if (places.size === 0) this.#topics.delete(topicId)
+      if (places.size === 0 && this.#topics.get(topicId) === places) this.#topics.delete(topicId)
     }
   }
 

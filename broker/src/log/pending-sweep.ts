@@ -5,6 +5,7 @@
  */
 import type { LeaderChange, Logger, Metastore, Partition } from 'waymark'
 import { inParallel, sleep } from 'waymark/internal'
+import { inSlices, inTurns, type Walk } from '../base/in-slices.ts'
 import { shardsOf } from '../topics/home.ts'
 import type { TopicRegistry } from '../topics/registry.ts'
 import { type Logs, offsetsOf } from './logs.ts'
@@ -56,7 +57,8 @@ export class PendingSweep {
     this.#due.delete(shard)
     await topics.refresh()
     const failures: unknown[] = []
-    await inParallel(this.#partitionsOf(shard), PARTITIONS_AT_ONCE, async handle => {
+    const partitions = await inTurns(this.#partitionsIn([shard]))
+    await inSlices(partitions, async handle => {
       const { topicId, partition } = handle
       if (logs.termOf(shard) === undefined || logs.peek(topicId, partition)) return
       try {
@@ -70,13 +72,18 @@ export class PendingSweep {
   }
 
   /** None while no broker has ever written pending rows. */
-  #partitionsOf(shard: number): Partition[] {
+  *#partitionsIn(shards: readonly number[]): Walk<Partition[]> {
     const { store, topics } = this.#parts
-    if (!topics.level.isRaised) return []
-    return topics.all().flatMap(({ topicId, partitions }) => {
-      const all = Array.from({ length: partitions }, (_, i) => store.partition(topicId, i))
-      return all.filter(handle => handle.shard === shard)
-    })
+    const found: Partition[] = []
+    if (!topics.level.isRaised) return found
+    for (const { topicId, partitions } of topics.all()) {
+      for (let partition = 0; partition < partitions; partition++) {
+        const handle = store.partition(topicId, partition)
+        if (shards.includes(handle.shard)) found.push(handle)
+        yield
+      }
+    }
+    return found
   }
 
   /**
@@ -85,7 +92,7 @@ export class PendingSweep {
    */
   async leaveSettled(): Promise<void> {
     const { store, logger } = this.#parts
-    const partitions = shardsOf(store).flatMap(shard => this.#partitionsOf(shard))
+    const partitions = await inTurns(this.#partitionsIn(shardsOf(store)))
     await inParallel(partitions, PARTITIONS_AT_ONCE, async handle => {
       if ((await stateOf(handle)) !== 'settled') return
       await handle.records(PENDING_ROWS).delete(END_KEY, { overload: 'wait' })

@@ -1,7 +1,7 @@
 /** Cuts a Produce request into parts, each of which the main thread can check in one step. */
 import type { RequestOf } from '../protocol/apis.ts'
 
-export const PART_BATCHES = 2048
+export const PART_BATCHES = 1024
 
 type TopicData = RequestOf<'Produce'>['topicData']
 export type PartitionData = TopicData[number]['partitionData'][number]

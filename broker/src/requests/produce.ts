@@ -33,7 +33,7 @@ const VERSION_MIN = 3
 /** None, the leader's, and those of all replicas. */
 const ACKS = [0, 1, -1]
 /** So many batches that wait for their partitions hold up the next part: they go on together. */
-const LOADING_MAX = PART_BATCHES
+const LOADING_MAX = 2 * PART_BATCHES
 const NO_BYTES = Buffer.alloc(0)
 /** With these refusals of a whole batch, Kafka tells where the partition starts. */
 const WITH_START: ReadonlySet<ErrorCode> = new Set([

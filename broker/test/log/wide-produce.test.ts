@@ -6,6 +6,7 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { clock, nextTurn } from 'waymark/internal'
+import { STEP_ITEMS } from '../../src/base/in-slices.ts'
 import { TURN_MS } from '../../src/base/turns.ts'
 import { BatchChecks } from '../../src/log/batch-checks.ts'
 import { PartitionProducers } from '../../src/log/state/partition-producers.ts'
@@ -222,4 +223,20 @@ test('a pass lists many partitions in several turns', async t => {
   const leadership = withCalls(scene.broker.leadership, { termOf })
   await scene.apply('merge', { ...scene.broker, leadership })
   assert.ok(meter.most > 0 && meter.most <= 3 * WAKING_MAX, `a turn has listed ${meter.most}`)
+})
+
+test('idle partitions leave in several turns, and one that is used meanwhile stays', async t => {
+  await using storage = await openStorage()
+  const logs = storage.newLogs()
+  const count = 3 * STEP_ITEMS
+  const all = await Promise.all(range(count).map(partition => logs.open(TOPIC_ID, partition)))
+  const meter = newMeter(t, STEP_ITEMS / 2)
+  for (const log of all) t.mock.method(log, 'drop', meter.count)
+  await logs.forgetIdle()
+  const forgetting = logs.forgetIdle()
+  assert.equal(logs.get(TOPIC_ID, count - 1), all[count - 1])
+  await forgetting
+  assert.equal(logs.inMemory, 1)
+  assert.equal(logs.peek(TOPIC_ID, count - 1), all[count - 1])
+  assert.ok(meter.most <= 2 * STEP_ITEMS, `a turn has dropped ${meter.most} partitions`)
 })

@@ -25,9 +25,9 @@ function openAll(logs: Logs): Promise<PartitionLog[]> {
 }
 
 /** As if nobody had used a partition for 20 minutes. */
-function letTimePass(logs: Logs): void {
-  logs.forgetIdle()
-  logs.forgetIdle()
+async function letTimePass(logs: Logs): Promise<void> {
+  await logs.forgetIdle()
+  await logs.forgetIdle()
 }
 
 /** Sends a batch of an idempotent producer to partition 0. */
@@ -123,11 +123,11 @@ test('idle partitions leave the memory, and come back with records and producers
   const logs = storage.newLogs()
   const [first] = await openAll(logs)
   await send(logs, 0)
-  logs.forgetIdle()
+  await logs.forgetIdle()
   assert.equal(logs.inMemory, ALL.length)
   await append(logs, 1, 1)
   assert.ok(logs.peek(TOPIC_ID, 2) !== undefined)
-  logs.forgetIdle()
+  await logs.forgetIdle()
   assert.equal(logs.inMemory, 1, 'only the partition that was written to')
   await assert.rejects(first.append(newBatch()), { code: ERROR.NOT_LEADER_OR_FOLLOWER })
 
@@ -155,13 +155,13 @@ test('a partition stays while it is loaded, has a batch under way, or a fetch wa
   await watched(read)
   const appending = written.append(newBatch())
   const loading = logs.open(TOPIC_ID, 2)
-  letTimePass(logs)
+  await letTimePass(logs)
   assert.deepEqual([logs.inMemory, written.isUsable, read.isUsable], [3, true, true])
   assert.equal(await appending, 0)
   assert.equal(await loading, logs.peek(TOPIC_ID, 2))
   await append(logs, 1, 1)
   await answer
-  letTimePass(logs)
+  await letTimePass(logs)
   assert.equal(logs.inMemory, 0)
 })
 
@@ -171,10 +171,10 @@ test('a refused batch is expected first, however long its partition is idle', as
   storage.bucket.fail({ ...RECORD_PUTS, times: 1 })
   await assert.rejects(send(logs, 0), { code: ERROR.REQUEST_TIMED_OUT })
   for (let i = 0; i < 2; i++) {
-    letTimePass(logs)
+    await letTimePass(logs)
     await assert.rejects(send(logs, 1), { code: ERROR.OUT_OF_ORDER_SEQUENCE_NUMBER })
   }
   assert.deepEqual([await send(logs, 0), await send(logs, 1)], [0, 1])
-  letTimePass(logs)
+  await letTimePass(logs)
   assert.equal(logs.inMemory, 0)
 })
