@@ -110,7 +110,8 @@ export class Logs {
     this.newLeaders = new NewLeaders(store, options)
     this.newLeaders.note(shardsOf(store))
     store.on('leader', this.#onLeader)
-    this.#idleTimer = clock.setInterval(() => this.forgetIdle(), options.idleMs ?? IDLE_MS).unref()
+    const forget = (): void => void this.forgetIdle()
+    this.#idleTimer = clock.setInterval(forget, options.idleMs ?? IDLE_MS).unref()
   }
 
   /** The term in which this broker leads a shard, as far as it knows; undefined: none. */

@@ -62,7 +62,7 @@ test('partitions that are only read get no timer and no row, and are loaded once
   assert.deepEqual(await storage.store.listPartitions(TOPIC_ID), [])
 })
 
-test('a commit has its own extents only, and one is enough for all partitions', async () => {
+test('a commit has its own extents only, and as many as one step can take', async () => {
   await using storage = await openStorage()
   const commits: number[] = []
   const addObjects: Metastore['addObjects'] = (request, options) => {
@@ -72,7 +72,7 @@ test('a commit has its own extents only, and one is enough for all partitions', 
   const all = await openAll(storage.newLogs({}, { addObjects }))
   await Promise.all(all.map(log => log.append(newBatch())))
   await all[7].append(newBatch())
-  assert.deepEqual(commits, [ALL.length, 1])
+  assert.deepEqual(commits, [2400, 2400, 2400, 2400, 400, 1])
 })
 
 test('a waiting fetch registers once, and reads only the partition that has changed', async () => {
