@@ -1,5 +1,5 @@
 /** DescribeProducers: the producers of partitions, from their rows. Tools ask any replica. */
-import { Pace } from '../base/in-slices.ts'
+import { Pace, WOKEN } from '../base/in-slices.ts'
 import { rowsIn } from '../log/producers/local-rows.ts'
 import { NO_NUMBER } from '../log/producers/markers.ts'
 import { decodeProducer, lastTimeOf, PRODUCER_ROWS } from '../log/producers/producers.ts'
@@ -30,8 +30,10 @@ export const describeProducers: Api<'DescribeProducers'> = {
   subjects: { topic: request => request.topics },
   steps: { onReplica: null, inCluster: afterRefresh(ERROR.NOT_LEADER_OR_FOLLOWER) },
   async handle(broker, request, client) {
-    const room = { producers: PRODUCERS_MAX, pace: new Pace() }
+    const room = { producers: PRODUCERS_MAX }
     const describe = async (name: string, partitionIndex: number): Promise<Answer> => {
+      // A slow partition may have thousands of quick ones behind it.
+      await WOKEN.pass()
       try {
         const activeProducers = await producersOf(broker, name, partitionIndex, room)
         return { partitionIndex, errorCode: ERROR.NONE, errorMessage: null, activeProducers }
@@ -63,7 +65,7 @@ async function producersOf(
   broker: BrokerContext,
   name: string,
   partition: number,
-  room: { producers: number; readonly pace: Pace },
+  room: { producers: number },
 ): Promise<ActiveProducer[]> {
   checkName(name)
   const topicId = idOf(broker, broker.topics.get(name), partition)
@@ -74,12 +76,13 @@ async function producersOf(
   }
   const rows = rowsIn(source?.store ?? store, { topicId, partition }, PRODUCER_ROWS)
   const producers: ActiveProducer[] = []
+  const pace = new Pace()
   for await (const { key, value } of rows.scan()) {
     if (--room.producers < 0) {
       const message = `an answer has at most ${PRODUCERS_MAX} producers`
       throw new KafkaError(ERROR.POLICY_VIOLATION, message)
     }
-    await room.pace.after()
+    await pace.after()
     const producer = decodeProducer(value)
     const { epoch, batches, transactions } = producer
     producers.push({

@@ -169,7 +169,7 @@ function* takeRecords(
       try {
         const records = backlog
           ? yield* backlog.read(bytesMax, isFirst, counterOf(room, aborted))
-          : log.tail.read(fetchOffset, bytesMax, isFirst)
+          : yield* log.tail.reading(fetchOffset, bytesMax, isFirst)
         const found = records ?? NO_RECORDS
         keep(reading, aborted ? yield* committedBatches(found, fetchOffset, aborted) : found)
         reading.from = backlog ? (backlog.hasWaited ? 'bucket' : 'extent_cache') : 'tail'

@@ -66,6 +66,7 @@ function* listingOf(broker: BrokerContext, request: RequestOf<'DescribeLogDirs'>
     const isAsked = new Uint8Array(topic.partitions).fill(request.topics === null ? 1 : 0)
     for (const partition of asked.get(name) ?? []) {
       if (hasPartition(topic, partition)) isAsked[partition] = 1
+      yield
     }
     const partitions: Size[] = []
     for (const [partition, shard] of store.shardsOfTopic(topicId, topic.partitions).entries()) {

@@ -5,7 +5,7 @@ import type { RequestOf, ResponseOf } from '../protocol/apis.ts'
 import { ERROR } from '../protocol/errors.ts'
 import { NO_UUID } from '../protocol/schema.ts'
 import type { AccessOf } from './access.ts'
-import type { Client } from './context.ts'
+import type { BrokerContext, Client } from './context.ts'
 import { NOT_ASKED } from './request.ts'
 
 export type WantedTopic = NonNullable<RequestOf<'Metadata'>['topics']>[number]
@@ -17,12 +17,27 @@ const MISSING: ReadonlySet<number> = new Set([
   ERROR.INVALID_TOPIC_EXCEPTION,
 ])
 
+/** The memory of a partition in an answer that is being built. */
+export const PARTITION_BYTES = 200
+
+export function partitionCountOf({ topics }: BrokerContext): number {
+  return topics.all().reduce((sum, { partitions }) => sum + partitions, 0)
+}
+
 /**
- * A name counts little in the walks before the answer's memory is counted: a pause there lets in
- * further requests, for which there may be no room.
+ * Runs a walk that comes before the answer's memory is counted. A pause lets further requests in,
+ * so the answer counts with all partitions meanwhile.
  */
-export function itemsOfName(name: string): number {
-  return itemsIn(name) - 15 / 16
+export function inCountedTurns<T>(
+  broker: BrokerContext,
+  { room }: Client,
+  walk: Walk<T>,
+): T | Promise<T> {
+  const result = inTurns(walk)
+  if (room === undefined || !(result instanceof Promise)) return result
+  const { answerBytes } = room
+  room.keepAnswer(Math.max(answerBytes, partitionCountOf(broker) * PARTITION_BYTES))
+  return result.finally(() => room.keepAnswer(answerBytes))
 }
 
 /** The topics that a request asks for; null: all. */
@@ -56,7 +71,7 @@ async function describeSome(
   wanted: readonly WantedTopic[],
   mayCreate: boolean,
 ): Promise<ResponseOf<'Metadata'>> {
-  const judging = inTurns(judge(access, wanted))
+  const judging = inCountedTurns(access.broker, access.client, judge(access, wanted))
   // The handler counts its answer's memory, and must do so before the next request is let in.
   const { allowed, hidden } = judging instanceof Promise ? await judging : judging
   // Only a right on the cluster lets the handler create whatever it does not find.
@@ -84,7 +99,7 @@ function* judge(
       if (access.topic('DESCRIBE', name) === undefined) allowed.push(topic)
       else hidden.push(refused(name, NO_UUID))
     }
-    yield itemsOfName(name ?? '')
+    yield itemsIn(name ?? '')
   }
   return { allowed, hidden }
 }

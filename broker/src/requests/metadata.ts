@@ -1,5 +1,5 @@
 /** Metadata and DescribeCluster: the brokers, and who leads which partition. */
-import { inSlices, inTurns, mapInTurns, mapping, type Walk } from '../base/in-slices.ts'
+import { inSlices, inTurns, itemsIn, mapInTurns, mapping, type Walk } from '../base/in-slices.ts'
 import { type BrokerAddress, brokersOf } from '../cluster/brokers.ts'
 import { Replicas } from '../cluster/replicas.ts'
 import type { ResponseOf } from '../protocol/apis.ts'
@@ -11,8 +11,10 @@ import { type Api, NO_STEPS } from './api.ts'
 import type { BrokerContext, Client } from './context.ts'
 import { NOT_CURRENT, REFRESH_MS, refreshed } from './current-topics.ts'
 import {
-  itemsOfName,
+  inCountedTurns,
   metadataAllowed,
+  PARTITION_BYTES,
+  partitionCountOf,
   type TopicAnswer,
   type WantedTopic,
   wantedOf,
@@ -40,9 +42,6 @@ function controllerOf({ topics, nodeId }: BrokerContext, brokers: BrokerAddress[
 
 // ---------------------------------------------------------------- Metadata
 
-/** The memory of a partition in an answer that is being built. */
-export const PARTITION_BYTES = 200
-
 type PartitionAnswer = TopicAnswer['partitions'][number]
 
 export const metadata: Api<'Metadata'> = {
@@ -63,7 +62,10 @@ export const metadata: Api<'Metadata'> = {
   async handle(broker, request, client) {
     const { topics } = broker
     const named = wantedOf(request, client)
-    const listing = named === null ? listingOfAll(broker) : inTurns(listingOf(broker, named))
+    const listing =
+      named === null
+        ? { wanted: null, count: partitionCountOf(broker) }
+        : inCountedTurns(broker, client, listingOf(broker, named))
     const { wanted, count } = listing instanceof Promise ? await listing : listing
     // All requests that share a refresh build their answers at once, so these count beforehand.
     client.room?.keepAnswer(Math.max(client.room.answerBytes, count * PARTITION_BYTES))
@@ -98,10 +100,6 @@ interface Listing {
 /** A topic that an answer names with an error. */
 interface Missing extends WantedTopic, Refusal {}
 
-function listingOfAll({ topics }: BrokerContext): Listing {
-  return { wanted: null, count: topics.all().reduce((sum, { partitions }) => sum + partitions, 0) }
-}
-
 /** An id counts before the name: Java's clients send an empty name with it. */
 function* listingOf({ topics }: BrokerContext, named: readonly WantedTopic[]): Walk<Listing> {
   const wanted: WantedTopic[] = []
@@ -115,7 +113,7 @@ function* listingOf({ topics }: BrokerContext, named: readonly WantedTopic[]): W
       wanted.push(topic)
       count += (topic.name === null ? topics.byId(topicId) : topics.get(key))?.partitions ?? 1
     }
-    yield itemsOfName(key)
+    yield itemsIn(key)
   }
   return { wanted, count }
 }

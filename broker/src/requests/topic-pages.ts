@@ -10,7 +10,8 @@ import { isTopicName } from '../topics/topic-checks.ts'
 import { type Api, NO_STEPS } from './api.ts'
 import type { BrokerContext, Client } from './context.ts'
 import { REFRESH_MS, refreshed } from './current-topics.ts'
-import { PARTITION_BYTES, partitionsOf, TOPIC_OPERATIONS, viewOf } from './metadata.ts'
+import { partitionsOf, TOPIC_OPERATIONS, viewOf } from './metadata.ts'
+import { PARTITION_BYTES } from './metadata-rights.ts'
 import { NOT_ASKED } from './request.ts'
 
 type Request = RequestOf<'DescribeTopicPartitions'>

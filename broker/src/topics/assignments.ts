@@ -24,13 +24,16 @@ export function withAssignments(
  * @throws KafkaError POLICY_VIOLATION when not even the numbers can be kept
  */
 export function reassigned(topic: Topic, lists: ReadonlyMap<number, number[]>): Topic {
-  const all = Array.from(
-    { length: topic.partitions },
-    (_, i) => lists.get(i) ?? topic.assignments?.[i] ?? [],
-  )
-  const counts = new Set(all.map(({ length }) => length || topic.replicationFactor))
+  // A topic may have 100 000 partitions, and this is one step: those without a list share one.
+  const none: number[] = []
+  const all = new Array<Assignments[number]>(topic.partitions)
+  const counts = new Set<number>()
+  for (let i = 0; i < all.length; i++) {
+    all[i] = lists.get(i) ?? topic.assignments?.[i] ?? none
+    counts.add(all[i].length || topic.replicationFactor)
+  }
   const [replicationFactor] = counts.size === 1 ? counts : [topic.replicationFactor]
-  const kept = fits(all) ? all : all.map(ids => (ids.length === replicationFactor ? [] : ids))
+  const kept = fits(all) ? all : all.map(ids => (ids.length === replicationFactor ? none : ids))
   if (!fits(kept)) {
     const message =
       `at most ${ASSIGNED_MAX} replicas may be in partitions that differ from their topic's ` +

@@ -5,7 +5,8 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { clock, nextTurn } from 'waymark/internal'
-import { mapInTurns, STEP_ITEMS } from '../../src/base/in-slices.ts'
+import { atOnce, inWindow, mapInTurns, STEP_ITEMS, WINDOW_ITEMS } from '../../src/base/in-slices.ts'
+import { sorting } from '../../src/base/sorting.ts'
 import { TURN_MS, Turns } from '../../src/base/turns.ts'
 
 /** @returns the names of the steps of each turn that had some */
@@ -81,4 +82,26 @@ test('a long walk pauses when the turn is over, and a short one never', async t 
     before = count
   }
   assert.deepEqual(await mapped, long)
+})
+
+test('a window has so many items under way, and keeps their order', async () => {
+  const items = [...new Array(3 * WINDOW_ITEMS + 1).keys()]
+  const waiting: (() => void)[] = []
+  const results = inWindow(items, item => new Promise(resolve => waiting.push(() => resolve(item))))
+  const counts: number[] = []
+  while (counts.length < 4) {
+    for (let turn = 0; turn < 100; turn++) await nextTurn()
+    counts.push(waiting.length)
+    for (const end of waiting.splice(0).reverse()) end()
+  }
+  assert.deepEqual(counts, [WINDOW_ITEMS, WINDOW_ITEMS, WINDOW_ITEMS, 1])
+  assert.deepEqual(await results, items)
+})
+
+test('a sort in steps gives the order of toSorted()', () => {
+  const byKey = ([a]: number[], [b]: number[]): number => a - b
+  for (const length of [0, STEP_ITEMS, STEP_ITEMS + 1, 5000]) {
+    const items = Array.from({ length }, (_, i) => [(i * 7919) % 101, i])
+    assert.deepEqual(atOnce(sorting(items, byKey)), items.toSorted(byKey))
+  }
 })

@@ -15,7 +15,9 @@ import { complete } from '../../src/protocol/sketch.ts'
 import { WireReader, WireWriter } from '../../src/protocol/wire.ts'
 import { decode, ELEMENTS_AT_ONCE, encode } from '../../src/requests/coding.ts'
 import { batchBytes } from '../batches.ts'
-import { startBroker } from '../support/kit.ts'
+import { createWith, partitionsAt, reassign } from '../cluster/calls.ts'
+import { call, startBroker } from '../support/kit.ts'
+import { Pauses } from '../support/pauses.ts'
 import { WireClient } from '../support/wire-client.ts'
 import { produceBatch } from '../support/wire-records.ts'
 
@@ -98,4 +100,74 @@ test('wide requests begin in steps, and no Produce overtakes one', async t => {
   assert.equal(served.length, WIDE)
   // The count is reset within a turn, so it may span two.
   assert.ok(lookups.most <= 3 * STEP_ITEMS, `a turn had ${lookups.most} partitions`)
+})
+
+test('long texts and many tagged fields are decoded in steps', async t => {
+  const pauses = new Pauses(t)
+  const { request } = APIS.Metadata
+  const topics = Array.from({ length: 40 }, (_, i) => ({ name: `${i}`.repeat(15_000) }))
+  const content = complete<RequestOf<'Metadata'>>(request.fields, { topics })
+  const { result: writer } = await encode(request, content, {
+    version: 9,
+    correlationId: 1,
+    hasTags: false,
+  })
+  const message = Buffer.concat(writer.takeFrame()).subarray(8)
+  assert.ok(pauses.count >= 10)
+  pauses.count = 0
+  assert.deepEqual((await decode(request, new WireReader(message), 9)).result, content)
+  assert.ok(pauses.count >= 10)
+
+  // A count of 2^14, and so many fields of the tag 0 without bytes.
+  const tags = Buffer.concat([Buffer.of(0x80, 0x80, 1), Buffer.alloc(2 ** 15)])
+  const [none, name, flags] = [Buffer.of(0), Buffer.of(2, 2, 97), Buffer.of(0, 0, 0)]
+  for (const parts of [
+    [tags, name, none, flags, none],
+    [none, name, tags, flags, none],
+    [none, name, none, flags, tags],
+  ]) {
+    pauses.count = 0
+    const reader = new WireReader(Buffer.concat(parts))
+    assert.equal((await decode(request, reader, 9, true)).result.topics?.[0].name, 'a')
+    assert.equal(reader.remaining, 0)
+    assert.ok(pauses.count >= 30)
+  }
+})
+
+test('no Produce overtakes one whose rights are judged in steps', async t => {
+  await using kit = await startBroker({ acls: { allowIfNoAcls: true } })
+  await kit.createTopic('tea')
+  await kit.produce('tea')
+  using client = await WireClient.connect(kit.broker.address)
+  new Pauses(t)
+  const batch = batchBytes()
+  const count = 4 * STEP_ITEMS
+  const entry = { name: 'tea', partitionData: [{ index: 0, records: [batch] }] }
+  const topicData = new Array(count).fill(entry)
+  const [, next] = await Promise.all([
+    client.call('Produce', 9, { transactionalId: null, acks: -1, timeoutMs: 0, topicData }),
+    produceBatch(client, 'tea', 0, batch),
+  ])
+  assert.equal(next.baseOffset, 1 + count)
+})
+
+test('a wide reassignment is judged again if its topic has changed during a pause', async t => {
+  await using kit = await startBroker()
+  const { address } = kit.broker
+  await createWith(address, 'tea', 1, 2)
+  const count = STEP_ITEMS + 1
+  const growth = { topics: [{ name: 'tea', count, assignments: null }] }
+  new Pauses(t).during = index => index === 0 && call(address, 'CreatePartitions', 3, growth)
+  const codes = await reassign(address, 'tea', new Array(count).fill([2, 1]))
+  assert.deepEqual(codes, new Array(count).fill(ERROR.NONE))
+
+  const entryOf = (length: number, replicas: number[]) => ({
+    name: 'tea',
+    partitions: Array.from({ length }, (_, partitionIndex) => ({ partitionIndex, replicas })),
+  })
+  const topics = [entryOf(count, [1, 2]), entryOf(1, [1])]
+  const request = { allowReplicationFactorChange: true, topics }
+  await call(address, 'AlterPartitionReassignments', 1, request)
+  const [first, second] = await partitionsAt(address, 'tea')
+  assert.deepEqual([first.replicaNodes, second.replicaNodes], [[1], [1, 2]])
 })

@@ -151,7 +151,7 @@ export class Backlog {
       yield itemsOfRun(run.bytes)
       if (!isEnd) break
       const isFirst = atLeastOne && found.length === 0
-      const tail = this.log.tail.read(this.nextOffset, left - batches.length, isFirst)
+      const tail = yield* this.log.tail.reading(this.nextOffset, left - batches.length, isFirst)
       if (tail !== undefined) return found.concat(tail)
     }
     // A hole has led to the tail, which has lost that batch since.

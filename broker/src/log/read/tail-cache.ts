@@ -4,8 +4,9 @@
  * Unsettled batches stay: no extent has them, and they have a limit of their own (unsettled.ts).
  */
 import { Queue } from 'waymark/internal'
+import { STEP_ITEMS, type Walk } from '../../base/in-slices.ts'
 import { type BufferPool, hold, release } from '../../memory/buffer-pool.ts'
-import { RecordBatch } from '../../protocol/record-batch.ts'
+import { lastOffsetAt, RecordBatch } from '../../protocol/record-batch.ts'
 
 /** The memory that a cached batch takes besides its bytes. */
 const BATCH_BYTES = 500
@@ -52,7 +53,12 @@ export class Tail {
    * @param atLeastOne the first batch comes whatever its size
    * @returns none at the end of the log; undefined when the batch of this offset is gone
    */
-  read(offset: number, sizeBytesMax: number, atLeastOne = true): Uint8Array[] | undefined {
+  read(
+    offset: number,
+    sizeBytesMax: number,
+    atLeastOne = true,
+    countMax = Number.POSITIVE_INFINITY,
+  ): Uint8Array[] | undefined {
     const { baseOffset } = this
     if (baseOffset === undefined || offset < baseOffset) return undefined
     let [low, high] = [this.#first, this.#batches.length - 1]
@@ -64,12 +70,30 @@ export class Tail {
     const found: Uint8Array[] = []
     if (offset > this.#at(low).lastOffset) return found
     let sizeBytes = 0
-    for (let i = low; i < this.#batches.length; i++) {
+    for (let i = low; i < this.#batches.length && found.length < countMax; i++) {
       const { bytes } = this.#at(i)
       sizeBytes += bytes.length
       if (sizeBytes > sizeBytesMax && (i > low || !atLeastOne)) break
       hold(bytes)
       found.push(bytes)
+    }
+    return found
+  }
+
+  /** As read(), for any number of batches. The result ends where a pause has evicted the next. */
+  *reading(
+    offset: number,
+    sizeBytesMax: number,
+    atLeastOne: boolean,
+  ): Walk<Uint8Array[] | undefined> {
+    const found = this.read(offset, sizeBytesMax, atLeastOne, STEP_ITEMS)
+    let left = sizeBytesMax
+    for (let step = found; found !== undefined && step?.length === STEP_ITEMS; ) {
+      for (const { length } of step) left -= length
+      yield STEP_ITEMS
+      const next = lastOffsetAt(step[STEP_ITEMS - 1] as Buffer, 0) + 1
+      step = this.read(next, left, false, STEP_ITEMS)
+      found.push(...(step ?? []))
     }
     return found
   }
