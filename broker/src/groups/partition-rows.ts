@@ -74,10 +74,11 @@ export class PartitionRows {
   ): Promise<{ row: GroupRow | undefined; members: Consumer[]; heldTime: number }> {
     try {
       const value = await this.#rows.get(groupKey(groupId))
-      const row = value && groupRow.decode(Buffer.from(value))
+      const row = value && (await inTurns(groupRow.decoding(Buffer.from(value))))
       let heldTime = Number.NEGATIVE_INFINITY
       for await (const hold of row ? this.#rows.scan(holdKeys(groupId)) : []) {
-        heldTime = Math.max(heldTime, holdRow.decode(hold.value).time)
+        const { time } = await inTurns(holdRow.decoding(hold.value))
+        heldTime = Math.max(heldTime, time)
       }
       const hasMemberRows = row?.consumer !== undefined && memberCountOf(row) > 0
       return { row, members: hasMemberRows ? await readMembers(this.#rows, groupId) : [], heldTime }
@@ -88,7 +89,7 @@ export class PartitionRows {
 
   async *groups(): AsyncGenerator<StoredGroup> {
     for await (const { key, value } of this.scan(GROUP_KEYS)) {
-      yield { key, value, groupId: groupOfKey(key), row: groupRow.decode(value) }
+      yield { key, value, groupId: groupOfKey(key), row: await inTurns(groupRow.decoding(value)) }
     }
   }
 

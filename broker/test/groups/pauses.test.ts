@@ -74,6 +74,22 @@ test('a wide commit is checked, timed and written after its last pause', async t
   )
 })
 
+test('many offsets are read in several turns, by their names or as all of a group', async t => {
+  const scene = await Scene.open(t)
+  await scene.commit(
+    'g',
+    many(i => `t-${i}`, 2 * WIDE),
+  )
+  const all = await scene.groups.offsets('g')
+  hurry(t)
+  const later = t.mock.method(TURNS, 'later')
+  for (const places of [all, undefined]) {
+    later.mock.resetCalls()
+    assert.deepEqual(await scene.groups.offsets('g', places), all)
+    assert.ok(later.mock.callCount() >= 2)
+  }
+})
+
 test('a join with many protocols meets the group as it is after its pauses', async t => {
   const scene = await Scene.open(t)
   const pause = holdPause(t)

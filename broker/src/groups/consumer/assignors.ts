@@ -7,7 +7,6 @@
  *     out whether the topics have changed.
  */
 import type { Walk } from '../../base/in-slices.ts'
-import { sorting } from '../../base/sorting.ts'
 import type { Consumer, Share } from './member-rows.ts'
 import { areEqual, costOf, ITEM_NUMBERS } from './partition-map.ts'
 
@@ -187,7 +186,7 @@ function* balance({ subscribers, slots }: Pool, counts: number[]): Walk<boolean>
   yield (subscribers.length + slots.length) / ITEM_NUMBERS
   const byOwner = new Map<number, Slot[]>()
   // The highest numbers move first, which takes some partitions of each topic.
-  for (const slot of yield* sorting(spare, (a, b) => a.partition - b.partition)) {
+  for (const slot of spare.sort((a, b) => a.partition - b.partition)) {
     if (byOwner.get(slot.owner)?.push(slot) === undefined) byOwner.set(slot.owner, [slot])
   }
   while (byOwner.size > 0) {
