@@ -3,7 +3,8 @@ import { ERROR, type ErrorCode, KafkaError } from '../protocol/errors.ts'
 import { ConsumerGroup } from './consumer/consumer-group.ts'
 import type { Consumer } from './consumer/member-rows.ts'
 import { Group } from './group.ts'
-import { type Committer, unknownMember } from './members.ts'
+import type { Committer } from './members.ts'
+import { unknownMember } from './refusals.ts'
 import type { GroupRow, OffsetPlace } from './rows.ts'
 
 export type AnyGroup = Group | ConsumerGroup

@@ -1,4 +1,4 @@
-/** A value for each of some partitions. Topics and partitions keep the order of their first set(). */
+/** A value for each of some partitions, in the order of their first set(). */
 import type { OffsetPlace } from './rows.ts'
 
 export class ByPartition<T> {

@@ -38,19 +38,13 @@ import {
   type OffsetPlace,
   timeOf,
 } from './groups-partition.ts'
-import {
-  bytesOf,
-  type Committer,
-  checkGroupId,
-  type JoiningClient,
-  type MemberName,
-  noSuchGroup,
-  unknownMember,
-} from './members.ts'
+import { bytesOf, type Committer, type JoiningClient, type MemberName } from './members.ts'
 import { type AskingMember, readOffsets } from './offset-reads.ts'
 import { OffsetWrite } from './offset-write.ts'
 import { bytesOfProtocols, Protocols } from './protocols.ts'
+import { checkGroupId, noSuchGroup, notEmpty, unknownMember } from './refusals.ts'
 import { GROUP_ROWS, GROUPS_PARTITIONS, GROUPS_TOPIC_ID, partitionOfGroup } from './rows.ts'
+import { sharesOf } from './shares.ts'
 
 /** Between two looks for groups whose members have not come back after a change of leader. */
 const SESSIONS_INTERVAL_MS = 1000
@@ -205,8 +199,8 @@ export class GroupCoordinator {
         const message = `the group uses the consumer protocol; ${TO_CHANGE}`
         throw new KafkaError(ERROR.INCONSISTENT_GROUP_PROTOCOL, message)
       }
-      const sizeBytes = bytesOf(request, client) + bytesOfProtocols(request.protocols)
-      this.memory.admit(sizeBytes, request.memberId === '')
+      const sizeBytes = copied?.sizeBytes ?? bytesOfProtocols(request.protocols)
+      this.memory.admit(bytesOf(request, client) + sizeBytes, request.memberId === '')
       const isNew = found instanceof ConsumerGroup && request.memberId === ''
       const group = isNew ? partition.toClassic(request.groupId, found) : classic(found, request)
       // Members that wait must not hold the room that the rest of their group needs to join.
@@ -217,11 +211,12 @@ export class GroupCoordinator {
 
   /** @throws also the errors of Group.sync() and GroupMemory.admit() */
   async sync(request: SyncGroupRequest): Promise<SyncGroupResponse> {
-    return await this.#use(notEmpty(request.groupId), group => {
-      const sizeBytes = request.assignments.reduce((sum, one) => sum + one.assignment.length, 0)
-      if (sizeBytes > 0) this.memory.admit(sizeBytes, false)
-      return classic(group, request).sync(request)
-    })
+    return await andThen(inTurns(sharesOf(request)), shares =>
+      this.#use(notEmpty(request.groupId), group => {
+        if (shares.sizeBytes > 0) this.memory.admit(shares.sizeBytes, false)
+        return classic(group, request).sync({ ...request, shares })
+      }),
+    )
   }
 
   /** @throws also the errors of Group.heartbeat() */
@@ -231,9 +226,13 @@ export class GroupCoordinator {
 
   /** @returns for each member NONE, or an error code of Group.leave() */
   async leave(groupId: string, members: readonly MemberName[]): Promise<ErrorCode[]> {
-    return await this.#use(notEmpty(groupId), group =>
-      group instanceof Group ? group.leave(members) : members.map(() => ERROR.UNKNOWN_MEMBER_ID),
-    )
+    return await this.#use(notEmpty(groupId), async (group, partition) => {
+      if (!(group instanceof Group)) return Array(members.length).fill(ERROR.UNKNOWN_MEMBER_ID)
+      const codes = await inTurns(group.leave(members))
+      // A group that was dropped during a pause has lost its members.
+      if (partition.isDropped) throw notCoordinator()
+      return codes
+    })
   }
 
   /** @throws also GROUP_ID_NOT_FOUND, and the errors of ConsumerGroup.heartbeat() */
@@ -388,10 +387,4 @@ export class GroupCoordinator {
   #forgetIdle(): void {
     for (const partition of this.#partitions.values()) partition.forgetIdle()
   }
-}
-
-/** The group with the empty id can have offsets, but no members. @throws KafkaError */
-export function notEmpty(groupId: string): string {
-  if (groupId !== '') return groupId
-  throw new KafkaError(ERROR.INVALID_GROUP_ID, 'the group id is empty')
 }

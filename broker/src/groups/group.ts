@@ -16,39 +16,40 @@
  *
  * A group does no I/O: clock, timers, ids and storage are passed in.
  */
+import type { Walk } from '../base/in-slices.ts'
 import { ERROR, type ErrorCode, KafkaError } from '../protocol/errors.ts'
 import type {
   HeartbeatRequest,
   JoinGroupRequest,
   JoinGroupResponse,
-  SyncGroupRequest,
   SyncGroupResponse,
 } from '../protocol/messages/groups.ts'
 import { afterCommit, type IdleTimes, idleTimesOf } from './idle-times.ts'
 import {
   type Committer,
-  fenced,
   type GroupEnvironment,
-  inconsistent,
+  ID_FIRST_VERSION,
   type Joining,
   type JoiningClient,
   type Member,
   type MemberName,
   Members,
   memberOf,
+  SKIP_ASSIGNMENT_VERSION,
+  settingsOf,
+  storedMember,
+} from './members.ts'
+import {
+  fenced,
+  inconsistent,
   noSuchGroup,
   rebalancing,
   refusedJoin,
-  settingsOf,
-  storedMember,
   unknownMember,
-} from './members.ts'
+} from './refusals.ts'
 import type { GroupRow } from './rows.ts'
+import type { Syncing } from './shares.ts'
 
-/** From this version of JoinGroup on, a new member gets its id first, and joins again with it. */
-const ID_FIRST_VERSION = 4
-/** From this version of JoinGroup on, a leader can be told that there is nothing to share out. */
-const SKIP_ASSIGNMENT_VERSION = 9
 const NO_BYTES = Buffer.alloc(0)
 
 export class Group {
@@ -197,7 +198,7 @@ export class Group {
    * @throws KafkaError UNKNOWN_MEMBER_ID, FENCED_INSTANCE_ID, ILLEGAL_GENERATION,
    *   INCONSISTENT_GROUP_PROTOCOL, REBALANCE_IN_PROGRESS, and the errors of save()
    */
-  async sync(request: SyncGroupRequest): Promise<SyncGroupResponse> {
+  async sync(request: Syncing): Promise<SyncGroupResponse> {
     const member = this.#expectMember(request, request.generationId)
     const { protocolType, protocolName } = request
     const isOther = protocolType !== null && protocolType !== this.#protocolType
@@ -216,7 +217,7 @@ export class Group {
     })
     this.#members.startSession(member)
     if (member.memberId === this.#leader && this.#savingGeneration !== this.#generation) {
-      void this.#assign(request.assignments)
+      void this.#assign(request)
     }
     return await synced
   }
@@ -233,8 +234,8 @@ export class Group {
   }
 
   /** Takes members out, with one rebalance for all. @returns the codes of Members.leave() */
-  leave(names: readonly MemberName[]): ErrorCode[] {
-    const codes = names.map(name => this.#members.leave(name))
+  *leave(names: readonly MemberName[]): Walk<ErrorCode[]> {
+    const codes = yield* this.#members.leave(names)
     if (this.state !== 'Empty' && codes.includes(ERROR.NONE)) this.#rebalance()
     return codes
   }
@@ -279,7 +280,7 @@ export class Group {
     }
     const { initialDelayMs } = this.#env
     this.#isDelayed = this.state === 'Empty' && initialDelayMs > 0
-    if (this.state === 'CompletingRebalance') this.#members.assign([])
+    if (this.state === 'CompletingRebalance') this.#members.assign()
     this.state = 'PreparingRebalance'
     this.#env.onRebalance?.()
     this.#members.endSyncs(rebalancing())
@@ -353,18 +354,17 @@ export class Group {
     })
   }
 
-  async #assign(assignments: SyncGroupRequest['assignments']): Promise<void> {
+  async #assign(request: Syncing): Promise<void> {
     const generation = this.#generation
     this.#savingGeneration = generation
-    this.#members.assign(assignments)
+    this.#members.assign(request)
     const failure = await this.#env.save(this.row()).then(
       () => undefined,
       error => error as KafkaError,
     )
     if (this.#generation !== generation || this.state !== 'CompletingRebalance') return
-    if (failure === undefined) {
-      this.state = 'Stable'
-    } else {
+    if (failure === undefined) this.state = 'Stable'
+    else {
       // The members join again, get the same answer, and the leader sends the assignments again.
       this.#savingGeneration = -1
       this.#waitForSyncs(member => member.syncing !== undefined || !member.hasSynced)

@@ -18,9 +18,10 @@ import { loadPatterns } from './consumer/patterns.ts'
 import type { TopicSource } from './consumer/subscriptions.ts'
 import { Group } from './group.ts'
 import type { GroupMemory } from './group-memory.ts'
-import { type GroupEnvironment, noSuchGroup } from './members.ts'
+import type { GroupEnvironment } from './members.ts'
 import type { CommittedOffset, OffsetWrite } from './offset-write.ts'
 import { notCoordinator, PartitionRows } from './partition-rows.ts'
+import { noSuchGroup } from './refusals.ts'
 import { type GroupRow, memberCountOf, type OffsetPlace } from './rows.ts'
 
 /** Groups that are read at a time to remove their silent members. */

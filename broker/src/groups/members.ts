@@ -3,19 +3,24 @@
  * call waits for the group has no timer: it cannot send heartbeats.
  */
 
-import { atOnce } from '../base/in-slices.ts'
+import { atOnce, type Walk } from '../base/in-slices.ts'
 import { ERROR, type ErrorCode, KafkaError } from '../protocol/errors.ts'
 import type {
   JoinGroupRequest,
   JoinGroupResponse,
-  SyncGroupRequest,
   SyncGroupResponse,
 } from '../protocol/messages/groups.ts'
 import { commonTo, copyOf, Protocols } from './protocols.ts'
-import { GROUP_ID_BYTES_MAX, type GroupRow } from './rows.ts'
+import { fenced, inconsistent, unknownMember } from './refusals.ts'
+import type { GroupRow } from './rows.ts'
+import { type Syncing, sharesOf } from './shares.ts'
 
 /** Members, and ids that were given to clients that have not joined yet. */
 export const MEMBERS_MAX = 1000
+/** From this version of JoinGroup on, a new member gets its id first, and joins again with it. */
+export const ID_FIRST_VERSION = 4
+/** From this version of JoinGroup on, a leader can be told that there is nothing to share out. */
+export const SKIP_ASSIGNMENT_VERSION = 9
 /** A member id begins with so many characters of the client's id. */
 const CLIENT_ID_SHOWN = 200
 /** The memory of a group and of a member, besides their texts and bytes. */
@@ -114,14 +119,11 @@ export class Members {
     return this.#byId.keys().next().value ?? null
   }
 
-  /** Gives each member its share. One that is not named gets an empty one. */
-  assign(assignments: SyncGroupRequest['assignments']): void {
-    const byId = new Map<string, Uint8Array>()
-    for (const { memberId, assignment } of assignments) {
-      if (this.#byId.has(memberId)) byId.set(memberId, assignment)
-    }
+  /** Gives each member its share. One that the request does not name gets an empty one. */
+  assign(request?: Syncing): void {
+    const shares = request && atOnce(sharesOf(request))
     for (const member of this.all()) {
-      member.assignment = copyOf(byId.get(member.memberId) ?? Buffer.alloc(0))
+      member.assignment = copyOf(shares?.byMember.get(member.memberId) ?? Buffer.alloc(0))
     }
   }
 
@@ -152,18 +154,14 @@ export class Members {
 
   /** @throws KafkaError FENCED_INSTANCE_ID, UNKNOWN_MEMBER_ID */
   expect(name: MemberName): Member {
-    const found = this.#find(name)
-    if (found === ERROR.FENCED_INSTANCE_ID) throw fenced(name)
-    if (typeof found === 'number') throw unknownMember(name.memberId)
-    return found
+    const member = this.#named(name)
+    if (member === undefined) throw unknownMember(name.memberId)
+    if (member.memberId !== name.memberId) throw fenced(name)
+    return member
   }
 
-  /** As expect(), without the cost of an error. */
-  #find({ memberId, groupInstanceId }: MemberName): Member | ErrorCode {
-    const member =
-      groupInstanceId === null ? this.#byId.get(memberId) : this.#byInstance.get(groupInstanceId)
-    if (member === undefined) return ERROR.UNKNOWN_MEMBER_ID
-    return member.memberId === memberId ? member : ERROR.FENCED_INSTANCE_ID
+  #named({ memberId, groupInstanceId }: MemberName): Member | undefined {
+    return groupInstanceId === null ? this.#byId.get(memberId) : this.ofInstance(groupInstanceId)
   }
 
   add(member: Member): void {
@@ -182,19 +180,37 @@ export class Members {
   }
 
   /**
-   * Removes a member or a promised id. A static member can be named by its instance id alone.
-   * @returns NONE, UNKNOWN_MEMBER_ID or FENCED_INSTANCE_ID
+   * Removes members and promised ids. A static member can be named by its instance id alone. The
+   * walk sorts out the names that are refused; its last step judges and removes the others.
+   * @returns for each name NONE, UNKNOWN_MEMBER_ID or FENCED_INSTANCE_ID
    */
-  leave(name: MemberName): ErrorCode {
-    const { memberId, groupInstanceId } = name
-    if (this.isPromised(memberId)) {
-      this.endPromise(memberId)
-      return ERROR.NONE
+  *leave(names: readonly MemberName[]): Walk<ErrorCode[]> {
+    const codes: ErrorCode[] = []
+    /** By member id: the index of the name that removes it. */
+    const leaving = new Map<string, number>()
+    for (const [i, name] of names.entries()) {
+      const { memberId, code } = this.#leaver(name)
+      codes.push(leaving.has(memberId) ? ERROR.UNKNOWN_MEMBER_ID : code)
+      if (codes[i] === ERROR.NONE) leaving.set(memberId, i)
+      yield
     }
-    const found = (memberId === '' && this.ofInstance(groupInstanceId)) || this.#find(name)
-    if (typeof found === 'number') return found
-    this.remove(found)
-    return ERROR.NONE
+    for (const i of leaving.values()) {
+      const { memberId, code } = this.#leaver(names[i])
+      codes[i] = code
+      if (code !== ERROR.NONE) continue
+      if (this.isPromised(memberId)) this.endPromise(memberId)
+      else this.remove(this.#byId.get(memberId) as Member)
+    }
+    return codes
+  }
+
+  /** The id that a name stands for, or is fenced by, and the outcome of its leave. */
+  #leaver({ memberId, groupInstanceId }: MemberName): { memberId: string; code: ErrorCode } {
+    if (this.isPromised(memberId)) return { memberId, code: ERROR.NONE }
+    const member = this.#named({ memberId, groupInstanceId })
+    if (member === undefined) return { memberId, code: ERROR.UNKNOWN_MEMBER_ID }
+    const isFenced = memberId !== '' && memberId !== member.memberId
+    return { memberId: member.memberId, code: isFenced ? ERROR.FENCED_INSTANCE_ID : ERROR.NONE }
   }
 
   /** The session begins anew, unless a call of the member waits. */
@@ -346,41 +362,4 @@ export function memberOf(
 ): Member {
   const protocols = atOnce(Protocols.of([{ name: protocol ?? '', metadata }]))
   return { ...stored, protocols, hasSynced: true }
-}
-
-/** The answer to a client that is not in the group. */
-export function refusedJoin(errorCode: ErrorCode, memberId: string): JoinGroupResponse {
-  return {
-    ...{ throttleTimeMs: 0, errorCode, generationId: -1, protocolType: null, protocolName: null },
-    ...{ leader: '', skipAssignment: false, memberId, members: [] },
-  }
-}
-
-export function fenced({ groupInstanceId }: Pick<Member, 'groupInstanceId'>): KafkaError {
-  const message = `another member has joined as ${groupInstanceId}`
-  return new KafkaError(ERROR.FENCED_INSTANCE_ID, message)
-}
-
-export function unknownMember(memberId: string): KafkaError {
-  return new KafkaError(ERROR.UNKNOWN_MEMBER_ID, `the group has no member ${memberId}`)
-}
-
-export function noSuchGroup(message = 'there is no such group'): KafkaError {
-  return new KafkaError(ERROR.GROUP_ID_NOT_FOUND, message)
-}
-
-/** The client has to join again. */
-export function rebalancing(): KafkaError {
-  return new KafkaError(ERROR.REBALANCE_IN_PROGRESS, 'the group waits for its members to join')
-}
-
-export function inconsistent(protocol: string): KafkaError {
-  const message = `the group has no such protocol: ${protocol}`
-  return new KafkaError(ERROR.INCONSISTENT_GROUP_PROTOCOL, message)
-}
-
-/** @throws KafkaError INVALID_GROUP_ID */
-export function checkGroupId(groupId: string): void {
-  if (Buffer.byteLength(groupId) <= GROUP_ID_BYTES_MAX) return
-  throw new KafkaError(ERROR.INVALID_GROUP_ID, `a group id has at most ${GROUP_ID_BYTES_MAX} bytes`)
 }

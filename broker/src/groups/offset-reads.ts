@@ -11,9 +11,9 @@ import { Pace } from '../base/in-slices.ts'
 import { stale } from './consumer/consumer-group.ts'
 import { ID_BYTES_MAX } from './consumer/heartbeats.ts'
 import { memberKey, memberRow } from './consumer/member-rows.ts'
-import { unknownMember } from './members.ts'
 import type { CommittedOffset } from './offset-write.ts'
 import { refusalOf } from './partition-rows.ts'
+import { unknownMember } from './refusals.ts'
 import {
   groupKey,
   groupRow,

@@ -21,10 +21,10 @@ export class Protocols {
     for (const { name, metadata: view } of given) {
       const metadata = copyOf(view)
       protocols.list.push({ name, metadata })
+      protocols.sizeBytes += bytesOf(name, metadata)
       if (!protocols.has(name)) protocols.#byName.set(name, metadata)
       yield 1 + view.length / ITEM_BYTES
     }
-    protocols.sizeBytes = bytesOfProtocols(given)
     return protocols
   }
 
@@ -60,7 +60,11 @@ export function commonTo(all: readonly Protocols[]): (protocol: List[number]) =>
 
 /** About their memory. */
 export function bytesOfProtocols(list: List): number {
-  return list.reduce((sum, one) => sum + PROTOCOL_BYTES + one.name.length + one.metadata.length, 0)
+  return list.reduce((sum, { name, metadata }) => sum + bytesOf(name, metadata), 0)
+}
+
+function bytesOf(name: string, metadata: Uint8Array): number {
+  return PROTOCOL_BYTES + name.length + metadata.length
 }
 
 /**

@@ -9,8 +9,7 @@ import type { HeartbeatAnswer } from '../groups/consumer/consumer-group.ts'
 import { checkHeartbeat, EPOCH } from '../groups/consumer/heartbeats.ts'
 import type { Consumer, Share } from '../groups/consumer/member-rows.ts'
 import { loadPatterns, matcherOf } from '../groups/consumer/patterns.ts'
-import { notEmpty } from '../groups/coordinator.ts'
-import { noSuchGroup } from '../groups/members.ts'
+import { noSuchGroup, notEmpty } from '../groups/refusals.ts'
 import type { ResponseOf } from '../protocol/apis.ts'
 import { ERROR, KafkaError } from '../protocol/errors.ts'
 import { lazyMap } from '../protocol/sketch.ts'
@@ -44,7 +43,7 @@ export const consumerGroupHeartbeat: Api<'ConsumerGroupHeartbeat'> = {
     const { groupId, memberId, memberEpoch, subscribedTopicRegex: pattern } = request
     let answer: HeartbeatAnswer | undefined
     const beat = async (): Promise<void> => {
-      checkHeartbeat(request, client.version)
+      await inTurns(checkHeartbeat(request, client.version))
       if (pattern && memberEpoch >= EPOCH.JOIN) {
         await loadPatterns()
         matcherOf(pattern)

@@ -1,9 +1,8 @@
 /** OffsetCommit and OffsetDelete: the changes of the offsets of consumer groups. */
 import { andThen, inTurns, mapInTurns, type Walk } from '../base/in-slices.ts'
 import type { GroupDescription } from '../groups/any-group.ts'
-import { notEmpty } from '../groups/coordinator.ts'
 import type { OffsetPlace } from '../groups/groups-partition.ts'
-import { noSuchGroup } from '../groups/members.ts'
+import { noSuchGroup, notEmpty } from '../groups/refusals.ts'
 import { CONSUMER } from '../groups/rows.ts'
 import { subscribedNames } from '../groups/subscribed-topics.ts'
 import type { RequestOf } from '../protocol/apis.ts'

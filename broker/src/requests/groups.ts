@@ -1,6 +1,6 @@
 /** The requests of the members of a consumer group, in the classic protocol. */
 import { mapInTurns } from '../base/in-slices.ts'
-import { inconsistent, refusedJoin } from '../groups/members.ts'
+import { inconsistent, refusedJoin } from '../groups/refusals.ts'
 import type { ResponseOf } from '../protocol/apis.ts'
 import type { ErrorCode } from '../protocol/errors.ts'
 import type { Access } from './access.ts'

@@ -8,7 +8,7 @@
 import type { TopicPartition } from 'waymark'
 import { clock } from 'waymark/internal'
 import { waitUntil } from '../base/ending.ts'
-import { checkGroupId } from '../groups/members.ts'
+import { checkGroupId } from '../groups/refusals.ts'
 import { ERROR, type ErrorCode, KafkaError } from '../protocol/errors.ts'
 import {
   addGroup,

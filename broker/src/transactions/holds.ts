@@ -17,8 +17,8 @@ import type { PartitionRecords, RecordBatchOperation } from 'waymark'
 import { inSlices, inTurns, mapInTurns, Pace } from '../base/in-slices.ts'
 import { inParts, roomOfRow } from '../base/write-room.ts'
 import { type CommittedOffset, notCoordinator } from '../groups/groups-partition.ts'
-import { checkGroupId } from '../groups/members.ts'
 import { forOffsetRows } from '../groups/offset-reads.ts'
+import { checkGroupId } from '../groups/refusals.ts'
 import {
   type HoldRow,
   holdKey,

@@ -1,6 +1,8 @@
 /** Goal: the members of groups get the answers of Apache Kafka in the rare cases too. */
+
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { atOnce } from '../../src/base/in-slices.ts'
 import { ERROR } from '../../src/protocol/errors.ts'
 import { fakeGroup, heartbeat, join, protocols, stableGroup, sync } from '../groups/fake-group.ts'
 import { joinRequest, subscription } from '../kafka/sequences/groups.ts'
@@ -20,7 +22,7 @@ test('members that leave together cause one rebalance', async () => {
   const fake = fakeGroup()
   const [leader, follower] = await stableGroup(fake)
   const joining = join(fake, { memberId: leader.memberId })
-  fake.group.leave([named(follower), named(leader)])
+  atOnce(fake.group.leave([named(follower), named(leader)]))
   await assert.rejects(joining, { code: ERROR.UNKNOWN_MEMBER_ID })
   // Generation 3 is the empty one.
   assert.equal((await join(fake)).generationId, 4)
@@ -29,7 +31,7 @@ test('members that leave together cause one rebalance', async () => {
 test('a client that gives its id back causes a rebalance', async () => {
   const fake = fakeGroup()
   await stableGroup(fake)
-  fake.group.leave([named(await join(fake, {}, 4))])
+  atOnce(fake.group.leave([named(await join(fake, {}, 4))]))
   assert.equal(fake.group.state, 'PreparingRebalance')
 })
 

@@ -175,7 +175,9 @@ test('a group that leaves the memory goes on from its row', async () => {
     const { memberId, generationId } = await partition.use('g', group =>
       (group as Group).join(joinRequest(), CLIENT),
     )
-    await partition.use('g', group => (group as Group).leave([{ memberId, groupInstanceId: null }]))
+    await partition.use('g', group =>
+      atOnce((group as Group).leave([{ memberId, groupInstanceId: null }])),
+    )
     return generationId
   }
   assert.equal(await joinAndLeave(), 1)

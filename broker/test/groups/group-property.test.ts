@@ -5,9 +5,11 @@
  *    know what to do about;
  *  - soon after the last change, all that live are in one generation, and nobody else is.
  */
+
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import fc from 'fast-check'
+import { atOnce } from '../../src/base/in-slices.ts'
 import { ERROR, KafkaError } from '../../src/protocol/errors.ts'
 import type { JoinGroupResponse } from '../../src/protocol/messages/groups.ts'
 import {
@@ -61,7 +63,7 @@ class Consumer {
     this.#isGone = true
     if (this.#memberId === '') return
     const name = { memberId: this.#memberId, groupInstanceId: this.#instance }
-    const [code] = this.#fake.group.leave([name])
+    const [code] = atOnce(this.#fake.group.leave([name]))
     assert.ok(code === ERROR.NONE || code === ERROR.UNKNOWN_MEMBER_ID)
   }
 

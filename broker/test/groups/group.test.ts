@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
+import { atOnce } from '../../src/base/in-slices.ts'
 import { ERROR, type ErrorCode, KafkaError } from '../../src/protocol/errors.ts'
 import {
   checkCommit,
@@ -183,7 +184,7 @@ describe('members that go', () => {
     const member = await join(fake)
     await sync(fake, member)
     await fake.clock.pass(5)
-    fake.group.leave([{ memberId: member.memberId, groupInstanceId: null }])
+    atOnce(fake.group.leave([{ memberId: member.memberId, groupInstanceId: null }]))
     assert.equal(fake.group.state, 'Empty')
     assert.ok(fake.group.isIdle)
     const row = fake.rows.at(-1)
@@ -199,7 +200,7 @@ describe('members that go', () => {
     const { errorCode, memberId } = await join(fake, {}, 4)
     assert.equal(errorCode, ERROR.MEMBER_ID_REQUIRED)
     const joining = join(fake, { memberId }, 4)
-    fake.group.leave([{ memberId, groupInstanceId: null }])
+    atOnce(fake.group.leave([{ memberId, groupInstanceId: null }]))
     await refuses(ERROR.UNKNOWN_MEMBER_ID, () => joining)
   })
 
@@ -340,7 +341,7 @@ describe('static members', () => {
     const fake = fakeGroup()
     await sync(fake, await join(fake, { groupInstanceId }, 5))
     const names = ['another', groupInstanceId].map(id => ({ memberId: '', groupInstanceId: id }))
-    assert.deepEqual(fake.group.leave(names), [ERROR.UNKNOWN_MEMBER_ID, ERROR.NONE])
+    assert.deepEqual(atOnce(fake.group.leave(names)), [ERROR.UNKNOWN_MEMBER_ID, ERROR.NONE])
     assert.equal(fake.group.state, 'Empty')
   })
 })

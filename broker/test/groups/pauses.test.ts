@@ -100,6 +100,29 @@ test('a join with many protocols meets the group as it is after its pauses', asy
   await assert.rejects(joining, { code: ERROR.INCONSISTENT_GROUP_PROTOCOL })
 })
 
+test('a wide leave removes its members in its last step, unless the group has moved', async t => {
+  const scene = await Scene.open(t)
+  const { memberId } = await scene.joinClassic('g')
+  const names = many(() => ({ memberId, groupInstanceId: null }))
+  let pause = holdPause(t)
+  const moved = scene.groups.leave('g', names)
+  let goOn = await pausing(pause, moved)
+  await scene.restart()
+  goOn()
+  await assert.rejects(moved, { code: ERROR.NOT_COORDINATOR })
+
+  pause = holdPause(t)
+  const leaving = scene.groups.leave('g', names)
+  goOn = await pausing(pause, leaving)
+  assert.equal((await scene.groups.describe('g'))?.row.members.length, 1)
+  goOn()
+  assert.deepEqual(
+    await leaving,
+    many(i => (i === 0 ? ERROR.NONE : ERROR.UNKNOWN_MEMBER_ID)),
+  )
+  assert.equal((await scene.groups.describe('g'))?.state, 'Empty')
+})
+
 test('a group whose first join has paused is not forgotten, replaced or deleted', async t => {
   const scene = await Scene.open(t)
   await scene.commit('g', ['t-0'])
@@ -120,7 +143,7 @@ test('a group whose first join has paused is not forgotten, replaced or deleted'
   assert.equal((await scene.groups.describe('g'))?.consumers?.length, 1)
 })
 
-test('heartbeats and timers wait for a paused heartbeat, and the next finds new topics', async t => {
+test('heartbeats and timers wait for a paused one, and the next finds new topics', async t => {
   const fake = new FakeCoordinator({ t: PARTITIONS })
   const [a, b, silent] = ['a', 'b', 'silent'].map(id => fake.member(id))
   await a.beat()

@@ -2,8 +2,10 @@
  * Goal: a static member that misses a rebalance keeps its place until its own session ends.
  * Method: a group on a clock that the test moves. Sessions are longer than the rebalance timeout.
  */
+
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { atOnce } from '../../src/base/in-slices.ts'
 import { type FakeGroup, fakeGroup, heartbeat, join, REBALANCE_MS, sync } from './fake-group.ts'
 
 const SESSION_MS = 10 * REBALANCE_MS
@@ -53,7 +55,7 @@ test('it is out when its session ends, counted from its last call', async () => 
 
 test('no generation begins while only absent members are left', async () => {
   const { fake, b } = await groupWithoutA()
-  fake.group.leave([{ memberId: b.memberId, groupInstanceId: 'b' }])
+  atOnce(fake.group.leave([{ memberId: b.memberId, groupInstanceId: 'b' }]))
   await fake.clock.pass(3 * REBALANCE_MS)
   assert.deepEqual([instancesOf(fake), fake.group.state], [['a'], 'PreparingRebalance'])
   await fake.clock.pass(SESSION_MS)

@@ -6,7 +6,7 @@ import { ERROR, KafkaError } from '../../protocol/errors.ts'
 import type { ConsumerHeartbeat } from '../../protocol/messages/consumer-groups.ts'
 import { ASSIGNORS } from './assignors.ts'
 import type { Consumer } from './member-rows.ts'
-import { bytesOfNames } from './sizes.ts'
+import { bytesOfName } from './sizes.ts'
 
 /** Epochs with a meaning. A static member that is AWAY keeps its partitions for its successor. */
 export const EPOCH = { JOIN: 0, LEAVE: -1, AWAY: -2 } as const
@@ -25,8 +25,8 @@ export interface Sender {
 }
 
 /** The checks that need no group. @throws KafkaError INVALID_REQUEST, UNSUPPORTED_ASSIGNOR */
-export function checkHeartbeat(request: ConsumerHeartbeat, version: number): void {
-  const problem = problemOfIds(request, version) ?? problemOfFields(request)
+export function* checkHeartbeat(request: ConsumerHeartbeat, version: number): Walk {
+  const problem = problemOfIds(request, version) ?? (yield* problemOfFields(request))
   if (problem !== undefined) throw new KafkaError(ERROR.INVALID_REQUEST, problem)
   const { serverAssignor } = request
   if (serverAssignor === null || ASSIGNORS.has(serverAssignor)) return
@@ -47,13 +47,17 @@ function problemOfIds(request: ConsumerHeartbeat, version: number): string | und
   return groupId.trim() === '' ? 'the group id is empty' : undefined
 }
 
-function problemOfFields(request: ConsumerHeartbeat): string | undefined {
+function* problemOfFields(request: ConsumerHeartbeat): Walk<string | undefined> {
   const { memberEpoch, subscribedTopicNames: names } = request
   if (memberEpoch < EPOCH.AWAY) return `there is no member epoch ${memberEpoch}`
   if (memberEpoch === EPOCH.AWAY && request.instanceId === null) {
     return 'only a member with an instance id can leave for a while'
   }
-  if (bytesOfNames(names ?? []) > NAMES_BYTES_MAX) {
+  let namesBytes = 0
+  for (const name of names ?? []) {
+    yield
+    namesBytes += bytesOfName(name)
+    if (namesBytes <= NAMES_BYTES_MAX) continue
     return `the names of a member's topics have at most ${NAMES_BYTES_MAX} bytes; use a pattern`
   }
   if (memberEpoch !== EPOCH.JOIN) return undefined

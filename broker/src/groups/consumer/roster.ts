@@ -6,7 +6,7 @@
 import type { Walk } from '../../base/in-slices.ts'
 import { ERROR, KafkaError } from '../../protocol/errors.ts'
 import type { ConsumerHeartbeat } from '../../protocol/messages/consumer-groups.ts'
-import { fenced, unknownMember } from '../members.ts'
+import { fenced, unknownMember } from '../refusals.ts'
 import { EPOCH } from './heartbeats.ts'
 import type { Consumer, Share } from './member-rows.ts'
 import { areEqual, costOf, forEachPartition, PartitionMap } from './partition-map.ts'

@@ -14,7 +14,8 @@ const sizes = new WeakMap<readonly string[], { heldBytes: number; rowBytes: numb
 function sizesOf({ topicNames }: Consumer): { heldBytes: number; rowBytes: number } {
   const known = sizes.get(topicNames)
   if (known !== undefined) return known
-  const counted = { heldBytes: bytesOfTexts(topicNames), rowBytes: bytesOfNames(topicNames) }
+  const rowBytes = topicNames.reduce((sum, name) => sum + bytesOfName(name), 0)
+  const counted = { heldBytes: bytesOfTexts(topicNames), rowBytes }
   sizes.set(topicNames, counted)
   return counted
 }
@@ -29,9 +30,9 @@ export function bytesOf(member: Consumer): number {
   return MEMBER_BYTES + bytesOfTexts(texts) + sizesOf(member).heldBytes
 }
 
-/** The bytes that names take in a row, with their lengths. */
-export function bytesOfNames(names: readonly string[]): number {
-  return names.reduce((sum, name) => sum + 3 + Buffer.byteLength(name), 0)
+/** The bytes that a name takes in a row, with its length. */
+export function bytesOfName(name: string): number {
+  return 3 + Buffer.byteLength(name)
 }
 
 /** @throws KafkaError GROUP_MAX_SIZE_REACHED */
