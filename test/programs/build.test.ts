@@ -7,13 +7,14 @@
 import assert from 'node:assert/strict'
 import { spawnSync } from 'node:child_process'
 import { once } from 'node:events'
-import { existsSync, readdirSync, readFileSync } from 'node:fs'
+import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { pathToFileURL } from 'node:url'
 import { setEnvironmentData, Worker } from 'node:worker_threads'
 import * as broker from 'waymark-broker'
 import * as waymark from '../../src/index.ts'
+import { temporaryDirectory } from '../support/temporary-directory.ts'
 
 const root = join(import.meta.dirname, '../../..')
 const { scripts } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'))
@@ -44,6 +45,27 @@ test('the programs of scripts and tasks exist', () => {
   const missing = files.filter(file => !existsSync(join(root, file)))
   assert.deepEqual(missing, [])
   for (const { first = [] } of Object.values(TASKS)) assert.ok(first.every(name => name in scripts))
+})
+
+test("prepare builds once in npm's clone of a git URL, and each time in a checkout", async t => {
+  const directory = await temporaryDirectory()
+  t.after(() => rmSync(directory, { recursive: true }))
+  const manifest = { scripts: { build: 'mkdir -p dist broker/dist && printf x >> builds' } }
+  const builds = ['_cacache/tmp/git-cloneAb12Cd', 'checkout'].map(folder => {
+    const cwd = join(directory, folder)
+    mkdirSync(cwd, { recursive: true })
+    writeFileSync(join(cwd, 'package.json'), JSON.stringify(manifest))
+    const env = {
+      PATH: process.env.PATH,
+      npm_command: 'install',
+      npm_config_update_notifier: 'false',
+    }
+    const prepare = (): unknown =>
+      spawnSync(process.execPath, [join(root, 'scripts/prepare.js')], { cwd, env }).status
+    assert.deepEqual([prepare(), prepare()], [0, 0])
+    return readFileSync(join(cwd, 'builds'), 'utf8').length
+  })
+  assert.deepEqual(builds, [1, 2])
 })
 
 test('npm run dev lists the tasks, and refuses another name', () => {
