@@ -9,18 +9,18 @@ import { execFile, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { existsSync, readFileSync } from 'node:fs'
 import { cp, mkdir, rm, stat, writeFile } from 'node:fs/promises'
-import { basename, join } from 'node:path'
+import { join } from 'node:path'
 import { createInterface } from 'node:readline'
 import { after, before, describe, test } from 'node:test'
 import { promisify } from 'node:util'
 import { Kafka, logLevel } from 'kafkajs'
 import { MockS3 } from '../s3/mock-s3.ts'
 import { temporaryDirectory } from '../support/temporary-directory.ts'
+import { commitCopy } from './commit-copy.ts'
 import { brokenLinksIn } from './docs/links.ts'
 import { programOf, snippetsOf } from './docs/snippets.ts'
 
 const TIMEOUT_MS = 600_000
-const NOT_SOURCE = /^(node_modules|dist|coverage|broker-data|\.git|\.build.*|\.replay)$/
 const QUIET = ['--no-audit', '--no-fund']
 const PNPM = 'pnpm@10.34.10'
 const S3_CLIENT = '@aws-sdk/client-s3'
@@ -50,15 +50,8 @@ async function run(cwd: string, command: string, ...args: string[]): Promise<str
   return (await promisify(execFile)(command, args, { cwd, env, timeout: TIMEOUT_MS })).stdout
 }
 
-async function commitCopy(): Promise<void> {
-  await cp(root, checkout, {
-    recursive: true,
-    filter: path => path === root || !NOT_SOURCE.test(basename(path)),
-  })
-  const author = ['-c', 'user.name=test', '-c', 'user.email=test@localhost']
-  await run(checkout, 'git', 'init')
-  await run(checkout, 'git', 'add', '.')
-  await run(checkout, 'git', ...author, 'commit', '--quiet', '--no-gpg-sign', '--message', 'copy')
+async function makeCheckout(): Promise<void> {
+  await commitCopy(checkout)
   await run(checkout, 'npm', 'ci', '--prefer-offline', ...QUIET)
   await run(directory, 'npm', 'install', '--prefix', 'tools', ...QUIET, PNPM)
 }
@@ -162,7 +155,7 @@ const options = { timeout: 2 * TIMEOUT_MS }
 
 // Side by side, because both often wait for the registry. A git URL ignores the builds of the first.
 describe('the installs', { concurrency: 2 }, () => {
-  before(commitCopy)
+  before(makeCheckout)
   after(() => rm(directory, { recursive: true }))
 
   describe('from the checkout', { concurrency: 1 }, () => {

@@ -3,7 +3,7 @@
  * on Node for Windows under wine, which is not Windows itself. A program must print nothing but what
  * it means to, and end by itself.
  *
- * Needs Linux on x64, and Debian's wine and wine64.
+ * Needs Linux on x64, and Debian's wine, wine64, git and binutils.
  */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
@@ -19,6 +19,7 @@ import { projectRoot as root } from '../../support/project-root.ts'
 import { snippetsOf } from '../docs/snippets.ts'
 import type { Order } from './puppet.ts'
 import { install, Program, type Runtime, startWine } from './runtimes.ts'
+import { WindowsProject } from './windows-project.ts'
 
 /** Below the checkout, where the package finds its dependencies. */
 const project = join(root, '.build/on-runtimes')
@@ -45,7 +46,7 @@ class Puppet {
     const server = createServer().listen(0, '127.0.0.1')
     await once(server, 'listening')
     const port = String((server.address() as AddressInfo).port)
-    const program = new Program(runtime, cwd, '../puppet.js', port)
+    const program = Program.on(runtime, cwd, '../puppet.js', port)
     const first = await Promise.race([once(server, 'connection'), program.output()])
     server.close()
     if (typeof first === 'string') throw new Error(first)
@@ -84,7 +85,7 @@ async function examples(runtime: Runtime, cwd: string): Promise<void> {
     const { code } = snippets[at]
     await writeFile(join(cwd, 'example.mjs'), code)
     const printed = code.includes('console.log') ? snippets[at + 1].code : ''
-    assert.equal(await new Program(runtime, cwd, 'example.mjs').output(), printed)
+    assert.equal(await Program.on(runtime, cwd, 'example.mjs').output(), printed)
   }
 }
 
@@ -97,7 +98,7 @@ async function features(runtime: Runtime, cwd: string): Promise<void> {
   const tokens = keys.map(key => key.token())
   const forged = new SigningKey('ES256').token({}, { kid: keys[1].kid })
   await writeFile(join(cwd, 'issuer.json'), JSON.stringify({ oauth: issuer.oauth, tokens, forged }))
-  const output = await new Program(runtime, cwd, '../features.js').output()
+  const output = await Program.on(runtime, cwd, '../features.js').output()
   assert.equal(output.replace(KAFKAJS_WARNING, ''), 'all features work\n')
 }
 
@@ -143,6 +144,20 @@ async function restore(runtime: Runtime, cwd: string): Promise<void> {
   await restored.end()
 }
 
+/** The README's command for an install, then its examples and both commands. */
+async function installFromGit(runtime: Runtime): Promise<void> {
+  await using windows = await WindowsProject.create()
+  await windows.install(windows.gitUrl, 'kafkajs')
+  await examples(runtime, windows.folder)
+  // The cmd.exe of wine 8 cannot run the .cmd files that npm makes for commands.
+  const home = join(windows.folder, 'node_modules/waymark')
+  const { bin, version } = JSON.parse(await readFile(join(home, 'package.json'), 'utf8'))
+  for (const name of ['waymark', 'waymark-broker']) {
+    const command = Program.on(runtime, windows.folder, join(home, bin[name]), '--version')
+    assert.equal(await command.output(), `${version}\n`)
+  }
+}
+
 async function makeProject(): Promise<void> {
   await rm(project, { recursive: true, force: true })
   for (const part of ['package.json', 'dist', 'broker/dist', 'web']) {
@@ -161,6 +176,8 @@ await Promise.all([install(), makeProject()])
 await using _wine = runtimes.includes('windows') ? await startWine() : undefined
 const scenes = [features, locksAndKills, restore, examples]
 const runs = runtimes.flatMap(runtime => scenes.map(scene => ({ runtime, scene })))
+// The longest scene begins first.
+if (runtimes.includes('windows')) runs.unshift({ runtime: 'windows', scene: installFromGit })
 await inParallel(runs, 2, async ({ runtime, scene }) => {
   const cwd = join(project, `${runtime}-${scene.name}`)
   await mkdir(cwd)
