@@ -2,8 +2,8 @@
  * Builds the packages at `npm ci`, at `npm pack`, and when npm installs them from a git URL.
  *
  * npm also runs this for each `npx waymark` in a checkout. A build would then delete the files of
- * the nodes that run already, so an existing one is kept. So is one in npm's own fresh clone of a git
- * URL, where npm runs this twice: to install, and to pack.
+ * the nodes that run already, so an existing one is kept. So is one in npm's own fresh clone of a
+ * git URL, where npm runs this twice: to install, and to pack.
  */
 import { execSync } from 'node:child_process'
 import { existsSync } from 'node:fs'

@@ -1,8 +1,8 @@
 /**
- * Passes answers to a socket a slice at a time. With TLS, Node encrypts a whole write at once, into a
- * buffer that the connection keeps for its life. An answer of 50 MB would stop the thread, and hold
- * memory that no budget counts. And where a socket does not tell a write's progress, only slices
- * distinguish a slow reader from a stalled one.
+ * Passes answers to a socket a slice at a time. With TLS, Node encrypts a whole write at once, into
+ * a buffer that the connection keeps for its life. An answer of 50 MB would stop the thread, and
+ * hold memory that no budget counts. And where a socket does not tell a write's progress, only
+ * slices distinguish a slow reader from a stalled one.
  */
 import type { Socket } from 'node:net'
 import { Writable } from 'node:stream'

@@ -1,8 +1,8 @@
 import { IS_NODE, IS_WINDOWS } from './host.ts'
 
 /**
- * Whether a socket tells how far a large write has got. Elsewhere a reader seems to stand still until
- * the write's end, and Bun also copies the whole write at once.
+ * Whether a socket tells how far a large write has got. Elsewhere a reader seems to stand still
+ * until the write's end, and Bun also copies the whole write at once.
  */
 export function tellsWriteProgress(): boolean {
   return IS_NODE && !IS_WINDOWS

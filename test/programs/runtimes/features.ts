@@ -1,7 +1,7 @@
 /**
  * Runs on each runtime (run.ts), in a project that has the package: a broker in memory with TLS,
- * logins, a transaction and a compaction; a slow reader; a cluster with a killed leader; a store that
- * a thread shares.
+ * logins, a transaction and a compaction; a slow reader; a cluster with a killed leader; a store
+ * that a thread shares.
  */
 import assert from 'node:assert/strict'
 import { once } from 'node:events'
