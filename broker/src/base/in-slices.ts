@@ -5,6 +5,8 @@ import { TURNS } from './turns.ts'
 export const SLICE_ITEMS = 128
 /** So many items begin in one step of the main thread. */
 export const STEP_ITEMS = 256
+/** A yield costs more than a cheap item, so the walks of each Fetch yield after so many. */
+export const STRIDE_ITEMS = 16
 /** The most items of inWindow() that are under way. */
 export const WINDOW_ITEMS: number = 8 * STEP_ITEMS
 /** So many items of a caller count as a further caller of a Turnstile. */
@@ -45,10 +47,12 @@ export function filtering<T, S extends T>(items: Iterable<T>, is: (item: T) => i
 export function filtering<T>(items: Iterable<T>, is: (item: T) => boolean): Walk<T[]>
 export function* filtering<T>(items: Iterable<T>, is: (item: T) => boolean): Walk<T[]> {
   const kept: T[] = []
+  let count = 0
   for (const item of items) {
     if (is(item)) kept.push(item)
-    yield
+    if (++count % STRIDE_ITEMS === 0) yield STRIDE_ITEMS
   }
+  yield count % STRIDE_ITEMS
   return kept
 }
 
@@ -139,7 +143,11 @@ export async function inWindow<T, R>(
   items: readonly T[],
   work: (item: T) => R | Promise<R>,
 ): Promise<R[]> {
-  if (items.length <= STEP_ITEMS) return await Promise.all(items.map(item => work(item)))
+  if (items.length <= STEP_ITEMS) {
+    const begun = items.map(item => work(item))
+    // Promise.all() would make a promise for each result.
+    return begun.some(one => one instanceof Promise) ? await Promise.all(begun) : (begun as R[])
+  }
   const results: R[] = []
   const steps: Promise<R[]>[] = []
   for (let at = 0; at < items.length; at += STEP_ITEMS) {

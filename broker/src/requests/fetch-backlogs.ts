@@ -1,6 +1,6 @@
 /** The step of a Fetch that finds the extents behind the tails, and loads them from the bucket. */
 import { ExtentColumns } from 'waymark'
-import { inTurns, mapInTurns, type Walk, WINDOW_ITEMS } from '../base/in-slices.ts'
+import { inTurns, mapInTurns, STRIDE_ITEMS, type Walk, WINDOW_ITEMS } from '../base/in-slices.ts'
 import { TURNS } from '../base/turns.ts'
 import { OWN_REPLICA } from '../follower/follower-log.ts'
 import { inTime, STALL_MS } from '../follower/in-time.ts'
@@ -75,14 +75,15 @@ interface Survey {
 
 function* surveyOf(readings: readonly Reading[]): Walk<Survey> {
   const survey: Survey = { behind: [], isFollowed: false, hasFollowed: false }
-  for (const reading of readings) {
+  for (let i = 0; i < readings.length; ) {
+    const reading = readings[i++]
     const isFollowed = reading.followed !== undefined
     survey.hasFollowed ||= isFollowed
     if (survey.behind.length < LOOKUPS_MAX && isBehindTail(reading)) {
       survey.behind.push(reading)
       survey.isFollowed ||= isFollowed
     }
-    yield
+    if (i % STRIDE_ITEMS === 0) yield STRIDE_ITEMS
   }
   return survey
 }

@@ -7,7 +7,14 @@
  *  2. During a pause, the fetch counts in its budget with all the records that it may yet take.
  */
 import { clock } from 'waymark/internal'
-import { filtering, inTurns, inWindow, type Walk } from '../base/in-slices.ts'
+import {
+  filtering,
+  inTurns,
+  inWindow,
+  STEP_ITEMS,
+  STRIDE_ITEMS,
+  type Walk,
+} from '../base/in-slices.ts'
 import type { AbortedRange } from '../log/producers/aborted-range.ts'
 import { committedBatches } from '../log/producers/committed-batches.ts'
 import { offsetAfter } from '../log/producers/stored-batches.ts'
@@ -94,12 +101,13 @@ export async function readUntilEnough(
 }
 
 function* follow(watch: LogWatch<Reading>, readings: readonly Reading[]): Walk {
-  for (const reading of readings) {
+  for (let i = 0; i < readings.length; ) {
+    const reading = readings[i++]
     const { log } = reading
     if (log !== undefined && log !== reading.watched) watch.follow(reading, log)
     reading.watched = log
     if (hasChanged(reading)) watch.mark(reading)
-    yield
+    if (i % STRIDE_ITEMS === 0) yield STRIDE_ITEMS
   }
 }
 
@@ -116,7 +124,6 @@ async function read(
   const look = (reading: Reading): void => {
     mayHaveRecords ||= hasRecords(reading)
   }
-  // biome-ignore lint/nursery/noFloatingPromises: inWindow() awaits each result
   await inWindow(changed, reading => {
     keep(reading, NO_RECORDS)
     const opening = openLog(broker, reading)
@@ -159,7 +166,8 @@ function* takeRecords(
 ): Walk {
   let left = sizeBytesMax
   progress.mustReadAgain = false
-  for (const reading of readings) {
+  for (let i = 0; i < readings.length; ) {
+    const reading = readings[i++]
     if (hasRecords(reading)) {
       const { log, wanted, end, aborted } = reading
       const { fetchOffset, partitionMaxBytes } = wanted
@@ -169,7 +177,8 @@ function* takeRecords(
       try {
         const records = backlog
           ? yield* backlog.read(bytesMax, isFirst, counterOf(room, aborted))
-          : yield* log.tail.reading(fetchOffset, bytesMax, isFirst)
+          : log.tail.read(fetchOffset, bytesMax, isFirst, STEP_ITEMS)
+        if (!backlog && records?.length === STEP_ITEMS) yield* log.tail.readOn(records, bytesMax)
         const found = records ?? NO_RECORDS
         keep(reading, aborted ? yield* committedBatches(found, fetchOffset, aborted) : found)
         reading.from = backlog ? (backlog.hasWaited ? 'bucket' : 'extent_cache') : 'tail'
@@ -184,7 +193,8 @@ function* takeRecords(
     }
     progress.isFinal ||= needsAnswerNow(reading)
     progress.mustReadAgain ||= reading.mustReadAgain
-    yield 1 + reading.records.length
+    if (reading.records.length > 1) yield reading.records.length
+    if (i % STRIDE_ITEMS === 0) yield STRIDE_ITEMS
   }
 }
 

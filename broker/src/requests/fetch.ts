@@ -3,7 +3,7 @@
  * would have less than MinBytes waits for new ones, but only if it has all that the logs have.
  */
 
-import { filtering, inTurns, inWindow, type Walk } from '../base/in-slices.ts'
+import { filtering, inTurns, inWindow, STRIDE_ITEMS, type Walk } from '../base/in-slices.ts'
 import { itemsOfRun } from '../log/producers/stored-batches.ts'
 import type { ReadableLog } from '../log/read/readable-log.ts'
 import type { Counts } from '../metrics/counts.ts'
@@ -100,11 +100,10 @@ function* readingsOf({ topics }: BrokerContext, request: Request, client: Client
   const readings: Reading[] = []
   for (const { topic, topicId, partitions } of request.topics) {
     const known = hasIds ? topics.byId(topicId) : topics.get(topic)
-    for (const wanted of partitions) {
-      const reading = readingOf(known, wanted, readings.length, isCommitted)
+    for (let i = 0; i < partitions.length; i++) {
+      const reading = readingOf(known, partitions[i], readings.length, isCommitted)
       if (known === undefined) reading.errorCode = unknown
-      readings.push(reading)
-      yield
+      if (readings.push(reading) % STRIDE_ITEMS === 0) yield STRIDE_ITEMS
     }
     yield
   }
@@ -121,15 +120,25 @@ function* responsesOf(
   const responses: Answer['responses'] = []
   let rank = 0
   for (const { topic, topicId, partitions: wanted } of request.topics) {
-    const partitions = []
-    for (const { partition } of wanted) {
+    const partitions: Answer['responses'][number]['partitions'] = []
+    while (partitions.length < wanted.length) {
       const reading = readings[rank++]
-      if (reading.sizeBytes > 0) yield* count(counts, reading)
+      if (reading.sizeBytes > 0) {
+        const { records, sizeBytes, from } = reading
+        const traffic = counts.topic((reading.topic as Topic).topicId)
+        traffic.bytesOut += sizeBytes
+        counts.fetchedBytes[from] += sizeBytes
+        for (let i = 0; i < records.length; i++) {
+          traffic.recordsOut += recordsIn(records[i] as Buffer)
+          const items = itemsOfRun(records[i])
+          if (i > 0 || items > 1) yield items
+        }
+      }
       if (reading.errorMessage !== null) {
-        refusals.add('Fetch', client, reading, `${reading.topic?.name}-${partition}`)
+        refusals.add('Fetch', client, reading, `${reading.topic?.name}-${reading.wanted.partition}`)
       }
       partitions.push(answerOf(reading))
-      yield
+      if (rank % STRIDE_ITEMS === 0) yield STRIDE_ITEMS
     }
     responses.push({ topic, topicId, partitions })
     yield
@@ -140,16 +149,6 @@ function* responsesOf(
 function zoneOf(consumerRack: string, ownRack: string): keyof Counts['zoneBytes'] {
   if (consumerRack === ownRack) return 'same'
   return consumerRack ? 'other' : 'unknown'
-}
-
-function* count(counts: Counts, { topic, records, sizeBytes, from }: Reading): Walk {
-  const traffic = counts.topic((topic as Topic).topicId)
-  traffic.bytesOut += sizeBytes
-  counts.fetchedBytes[from] += sizeBytes
-  for (const batches of records) {
-    traffic.recordsOut += recordsIn(batches as Buffer)
-    yield itemsOfRun(batches)
-  }
 }
 
 function isOutOfRange(reading: Reading): reading is Reading & { log: ReadableLog } {

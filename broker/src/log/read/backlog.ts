@@ -1,6 +1,6 @@
 /** The extents of one partition that a fetch reads from the bucket, in their order. */
 import type { ExtentLocation } from 'waymark'
-import type { Pace, Walk } from '../../base/in-slices.ts'
+import { type Pace, STEP_ITEMS, type Walk } from '../../base/in-slices.ts'
 import type { BufferCounter, BufferPool } from '../../memory/buffer-pool.ts'
 import { ERROR, KafkaError } from '../../protocol/errors.ts'
 import { cutBatches, itemsOfRun, offsetAfter, type Run } from '../producers/stored-batches.ts'
@@ -151,8 +151,11 @@ export class Backlog {
       yield itemsOfRun(run.bytes)
       if (!isEnd) break
       const isFirst = atLeastOne && found.length === 0
-      const tail = yield* this.log.tail.reading(this.nextOffset, left - batches.length, isFirst)
-      if (tail !== undefined) return found.concat(tail)
+      const tailBytes = left - batches.length
+      const tail = this.log.tail.read(this.nextOffset, tailBytes, isFirst, STEP_ITEMS)
+      if (tail === undefined) continue
+      yield* this.log.tail.readOn(tail, tailBytes)
+      return found.concat(tail)
     }
     // A hole has led to the tail, which has lost that batch since.
     const isLost = run === undefined && found.length === 0 && this.nextOffset < this.log.committed

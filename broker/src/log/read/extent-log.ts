@@ -20,7 +20,7 @@ export class ExtentLog implements ReadableLog {
   /** The broker that writes the partition may be ahead, and a consumer may come from there. */
   readonly end: number = Number.POSITIVE_INFINITY
   dropped: KafkaError | undefined
-  readonly watchers: Set<() => void> = new Set()
+  readonly watchers: Set<(log: object) => void> = new Set()
   readonly #rows: ReadableRows
 
   /** @param rows the partition's rows of transactions */
@@ -66,6 +66,6 @@ export class ExtentLog implements ReadableLog {
   }
 
   #tell(): void {
-    for (const watcher of this.watchers) watcher()
+    for (const watcher of this.watchers) watcher(this)
   }
 }

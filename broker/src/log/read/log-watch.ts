@@ -12,31 +12,28 @@ const LISTED_MAX = 4 * STEP_ITEMS
 type Watchable = Pick<ReadableLog, 'watchers' | 'dropped'>
 
 export class LogWatch<T> {
-  readonly #watched = new Map<Watchable, { readonly items: T[]; readonly watcher: () => void }>()
-  /** undefined: too many have changed. */
-  #changed: Set<T> | undefined = new Set()
+  readonly #watched = new Map<Watchable, T[]>()
+  /** The logs that have changed, some of them several times; undefined: too many. */
+  #changed: Watchable[] | undefined = []
+  #marked: T[] = []
   #wake: (() => void) | undefined
+
+  /** One commit may call the watchers of many fetches for many logs each, so this does little. */
+  readonly #watcher = (log: object): void => {
+    if ((this.#changed?.push(log as Watchable) ?? 0) > LISTED_MAX) this.#changed = undefined
+    this.#wake?.()
+  }
 
   /** Marks `item` at each change of `log`, until that is dropped. Call it once for each pair. */
   follow(item: T, log: Watchable): void {
-    if (this.#watched.get(log)?.items.push(item) !== undefined) return
-    const items = [item]
-    const watcher = (): void => {
-      if (items.length > LISTED_MAX) this.#changed = undefined
-      for (const one of this.#changed === undefined ? [item] : items) this.mark(one)
-      if (log.dropped === undefined) return
-      log.watchers.delete(watcher)
-      this.#watched.delete(log)
-    }
-    log.watchers.add(watcher)
-    this.#watched.set(log, { items, watcher })
+    if (this.#watched.get(log)?.push(item) !== undefined) return
+    log.watchers.add(this.#watcher)
+    this.#watched.set(log, [item])
   }
 
+  /** Call it between two calls of changes(). */
   mark(item: T): void {
-    if (this.#changed !== undefined && this.#changed.add(item).size > LISTED_MAX) {
-      this.#changed = undefined
-    }
-    this.#wake?.()
+    this.#marked.push(item)
   }
 
   /**
@@ -44,7 +41,7 @@ export class LogWatch<T> {
    * @returns undefined: any item may have changed
    */
   async changes(waitMs: number): Promise<T[] | undefined> {
-    if (this.#changed?.size === 0) {
+    if (this.#changed?.length === 0 && this.#marked.length === 0) {
       await new Promise<void>(resolve => {
         const wake = (): void => {
           this.#wake = undefined
@@ -57,14 +54,25 @@ export class LogWatch<T> {
       // One commit may wake thousands of fetches.
       await WOKEN.pass(this.#watched.size)
     }
-    const changed = this.#changed && [...this.#changed]
-    this.#changed = new Set()
-    return changed
+    const [logs, marked] = [this.#changed, this.#marked]
+    this.#changed = []
+    this.#marked = []
+    if (logs === undefined || marked.length > LISTED_MAX) return undefined
+    const changed = new Set(marked)
+    for (const log of logs) {
+      const items = this.#watched.get(log) ?? []
+      if (changed.size + items.length > LISTED_MAX) return undefined
+      for (const item of items) changed.add(item)
+      if (log.dropped === undefined) continue
+      log.watchers.delete(this.#watcher)
+      this.#watched.delete(log)
+    }
+    return [...changed]
   }
 
   *closing(): Walk {
-    for (const [log, { watcher }] of this.#watched) {
-      log.watchers.delete(watcher)
+    for (const log of this.#watched.keys()) {
+      log.watchers.delete(this.#watcher)
       yield
     }
   }

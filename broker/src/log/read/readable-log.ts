@@ -44,8 +44,8 @@ export interface ReadableLog {
   readonly term: number
   /** Why this state is not used any more. */
   readonly dropped: KafkaError | undefined
-  /** Called when `start` or `committed` has moved, and at the end of this state. */
-  readonly watchers: Set<() => void>
+  /** Called with this log when `start` or `committed` has moved, and at the end of this state. */
+  readonly watchers: Set<(log: object) => void>
   /** Records below `offset` were deleted. */
   onTruncated(offset: number): void
 }

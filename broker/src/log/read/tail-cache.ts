@@ -80,22 +80,18 @@ export class Tail {
     return found
   }
 
-  /** As read(), for any number of batches. The result ends where a pause has evicted the next. */
-  *reading(
-    offset: number,
-    sizeBytesMax: number,
-    atLeastOne: boolean,
-  ): Walk<Uint8Array[] | undefined> {
-    const found = this.read(offset, sizeBytesMax, atLeastOne, STEP_ITEMS)
+  /**
+   * Goes on with a read() that STEP_ITEMS has ended, up to a batch that a pause has evicted.
+   * @param found its result, which grows @param sizeBytesMax its limit
+   */
+  *readOn(found: Uint8Array[], sizeBytesMax: number): Walk {
     let left = sizeBytesMax
-    for (let step = found; found !== undefined && step?.length === STEP_ITEMS; ) {
+    for (let step = found; step.length === STEP_ITEMS; found.push(...step)) {
       for (const { length } of step) left -= length
       yield STEP_ITEMS
       const next = lastOffsetAt(step[STEP_ITEMS - 1] as Buffer, 0) + 1
-      step = this.read(next, left, false, STEP_ITEMS)
-      found.push(...(step ?? []))
+      step = this.read(next, left, false, STEP_ITEMS) ?? []
     }
-    return found
   }
 }
 

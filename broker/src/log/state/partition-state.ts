@@ -52,7 +52,7 @@ export class PartitionState implements ExtentOwner {
   readonly producers: PartitionProducers
   readonly transactions: PartitionTransactions
   /** Called when offsets were committed, when the start has moved, and at the end of this state. */
-  readonly watchers: Set<() => void> = new Set()
+  readonly watchers: Set<(log: object) => void> = new Set()
   start: number
   settled: number
   committed: number
@@ -156,6 +156,6 @@ export class PartitionState implements ExtentOwner {
   }
 
   #tell(): void {
-    for (const watcher of this.watchers) watcher()
+    for (const watcher of this.watchers) watcher(this)
   }
 }
