@@ -7,6 +7,7 @@ import type { LeaderChange, Logger, Metastore, Partition } from 'waymark'
 import { clock, Loop, type Timer } from 'waymark/internal'
 import { Deletions } from '../base/deletions.ts'
 import { andThen, inTurns, Pace, STEP_ITEMS } from '../base/in-slices.ts'
+import { TURNS } from '../base/turns.ts'
 import { ERROR, type ErrorCode, KafkaError } from '../protocol/errors.ts'
 import type { ConsumerHeartbeat } from '../protocol/messages/consumer-groups.ts'
 import type {
@@ -52,6 +53,7 @@ const SESSIONS_INTERVAL_MS = 1000
 const FIRST_EXPIRY_SHARE = 1 / 10
 /** Groups that nobody is in leave the memory. */
 const FORGET_INTERVAL_MS = 60_000
+const FORGOTTEN_A_TURN = 4096
 const TO_CHANGE = 'stop all its members to change that'
 
 export interface CoordinatorOptions extends GroupSettings {
@@ -87,7 +89,7 @@ export class GroupCoordinator {
     this.#store = store
     this.#options = options
     const { groupBytes = Number.POSITIVE_INFINITY } = options
-    this.memory = new GroupMemory(groupBytes, () => this.#forgetIdle())
+    this.memory = new GroupMemory(groupBytes, () => void this.#forgetIdle())
     this.#places = Array.from({ length: GROUPS_PARTITIONS }, (_, i) =>
       store.partition(GROUPS_TOPIC_ID, i),
     )
@@ -384,7 +386,13 @@ export class GroupCoordinator {
     }
   }
 
-  #forgetIdle(): void {
-    for (const partition of this.#partitions.values()) partition.forgetIdle()
+  async #forgetIdle(): Promise<void> {
+    let count = 0
+    for (const partition of this.#partitions.values()) {
+      count += partition.forgetIdle()
+      if (count < FORGOTTEN_A_TURN) continue
+      count = 0
+      await TURNS.later()
+    }
   }
 }

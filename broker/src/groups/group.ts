@@ -91,7 +91,7 @@ export class Group {
 
   /** Nobody is in the group or about to join it: its row has all that there is. */
   get isIdle(): boolean {
-    return this.state === 'Empty' && this.#members.promisedIds.length === 0
+    return this.state === 'Empty' && !this.#members.hasPromises
   }
 
   /** false: the group was only asked for. It has never had members or offsets. */
@@ -297,7 +297,7 @@ export class Group {
   #beginWhenComplete(): void {
     if (this.state !== 'PreparingRebalance' || this.#isDelayed) return
     const isComplete = this.#members.all().every(({ joining }) => joining !== undefined)
-    if (isComplete && this.#members.promisedIds.length === 0) this.#beginGeneration()
+    if (isComplete && !this.#members.hasPromises) this.#beginGeneration()
   }
 
   /**

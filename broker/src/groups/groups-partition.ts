@@ -249,8 +249,8 @@ export class GroupsPartition {
     return await Promise.race([this.#groups.get(groupId), undefined]).catch(() => undefined)
   }
 
-  /** Forgets groups whose rows have all that there is. */
-  forgetIdle(): void {
+  /** Forgets groups whose rows have all that there is. @returns how many it looks at */
+  forgetIdle(): number {
     for (const [groupId, opening] of this.#groups) {
       opening.then(
         group => {
@@ -261,6 +261,7 @@ export class GroupsPartition {
         () => {},
       )
     }
+    return this.#groups.size
   }
 
   /** Deletes an empty group, its offsets and holds. Calls that come meanwhile find a new group. */

@@ -273,6 +273,10 @@ export class Members {
     return [...this.#promisedIds.keys()]
   }
 
+  get hasPromises(): boolean {
+    return this.#promisedIds.size > 0
+  }
+
   isPromised(memberId: string): boolean {
     return this.#promisedIds.has(memberId)
   }
