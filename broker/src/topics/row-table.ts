@@ -31,7 +31,7 @@ export class RowTable<T> {
   revision = 0
   /** Called after rows have changed, whichever broker has written them. */
   onChanged: () => void = () => {}
-  /** Gets all rows of the next revision before they count, so that an index can be made in turns. */
+  /** Gets all rows of the next revision before they count, to make an index in turns. */
   onComing: ((rows: Iterable<T>) => Walk) | undefined
   readonly #kind: TableKind<T>
   readonly #write: Write
