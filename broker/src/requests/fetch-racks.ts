@@ -34,6 +34,7 @@ export async function chooseBrokers(
   const near = brokersOf(broker, client.listener).filter(other => other.rack === rack)
   if (near.length === 0) return
   const replicas = new Replicas(broker)
+  // biome-ignore lint/nursery/noFloatingPromises: inWindow() awaits each result
   await inWindow(readings, reading => {
     const { topic } = reading
     const { partition } = reading.wanted

@@ -124,6 +124,7 @@ async function read(
   const look = (reading: Reading): void => {
     mayHaveRecords ||= hasRecords(reading)
   }
+  // biome-ignore lint/nursery/noFloatingPromises: inWindow() awaits each result
   await inWindow(changed, reading => {
     keep(reading, NO_RECORDS)
     const opening = openLog(broker, reading)

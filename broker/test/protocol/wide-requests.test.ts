@@ -160,6 +160,7 @@ test('a wide reassignment is judged again if its topic has changed during a paus
   new Pauses(t).during = index => index === 0 && call(address, 'CreatePartitions', 3, growth)
   const codes = await reassign(address, 'tea', new Array(count).fill([2, 1]))
   assert.deepEqual(codes, new Array(count).fill(ERROR.NONE))
+  assert.deepEqual((await partitionsAt(address, 'tea'))[count - 1].replicaNodes, [2, 1])
 
   const entryOf = (length: number, replicas: number[]) => ({
     name: 'tea',
