@@ -55,9 +55,11 @@ export function completeAnswer<N extends ApiName>(
 
 /** @returns undefined: the answer has no field for an error, as for Metadata of no topic */
 export function* refusing<Q, A>(request: Request<Q, A>, failure: Failure): Walk<A | undefined> {
-  const sketch = request.api.refuse(request.content, failure, request.client, request.broker)
-  if (!(yield* hasCode(sketch))) return undefined
-  return yield* completing<A>(APIS[request.name].response.fields, sketch)
+  const { api, content, client, broker } = request
+  // A list may come from a generator, which can be walked only once: each walk gets its own sketch.
+  const sketch = (): LazySketch<A> => api.refuse(content, failure, client, broker)
+  if (!(yield* hasCode(sketch()))) return undefined
+  return yield* completing<A>(APIS[request.name].response.fields, sketch())
 }
 
 /** As refusing(), without a pause. */
