@@ -24,6 +24,7 @@ const WRONG: readonly [options: unknown, message: RegExp][] = [
   [{ partitions: 0 }, /^partitions must be an integer from 1 to .*, not 0$/],
   [{ partitions: null }, /^partitions must be an integer .*, not null$/],
   [{ uploadIntervalMs: 2 ** 31 }, /^uploadIntervalMs must be .* to 2147483647, not 2147483648$/],
+  [{ objectBatchesMax: 0 }, /^objectBatchesMax must be an integer from 1 to .*, not 0$/],
   [{ memoryBytesMax: 512 }, /^memoryBytesMax must be an integer from 67108864 to .*, not 512$/],
   [{ cacheBytesMax: -1 }, /^cacheBytesMax must be an integer from 0 to .*, not -1$/],
   [{ readCacheBytesMax: -1 }, /^readCacheBytesMax must be an integer from 0 to .*, not -1$/],

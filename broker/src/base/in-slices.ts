@@ -9,7 +9,7 @@ export const STEP_ITEMS = 256
 export const STRIDE_ITEMS = 16
 /** The most items of inWindow() that are under way. */
 export const WINDOW_ITEMS: number = 8 * STEP_ITEMS
-/** So many items of a caller count as a further caller of a Turnstile. */
+/** A Turnstile counts this number of a caller's items as a further caller. */
 const CALLER_ITEMS = 32
 
 /** Synchronous work that yields after each item. A number says that it has done so many items. */
@@ -77,7 +77,7 @@ export class Pace {
   }
 }
 
-/** So many items does a text count in a walk that compares it with others. */
+/** The cost of a text, in items, for a walk that compares it with others. */
 export function itemsIn({ length }: string): number {
   return 1 + (length >> 7)
 }

@@ -249,7 +249,7 @@ export class GroupsPartition {
     return await Promise.race([this.#groups.get(groupId), undefined]).catch(() => undefined)
   }
 
-  /** Forgets groups whose rows have all that there is. @returns how many it looks at */
+  /** Forgets groups whose whole state is in their rows. @returns how many groups it looks at */
   forgetIdle(): number {
     for (const [groupId, opening] of this.#groups) {
       opening.then(

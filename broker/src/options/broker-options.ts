@@ -1,4 +1,5 @@
 /** The options of a broker, their checks and defaults. */
+
 import { availableParallelism } from 'node:os'
 import type { AdminOptions, BucketKind, Logger, MetastoreOptions, StatusPageOptions } from 'waymark'
 import { Metastore } from 'waymark'
@@ -18,6 +19,7 @@ import {
   withDefault,
 } from '../base/checks.ts'
 import { RETENTION_MS } from '../groups/expiry.ts'
+import { STEP_WORK_MAX } from '../log/upload/open-objects.ts'
 import {
   CHECK_THREAD_BYTES,
   defaultCheckThreads,
@@ -112,6 +114,13 @@ export interface BrokerOptions {
   uploadIntervalMs?: number
   /** An object of this size is uploaded at once. Default 8 MiB, or less with little memory. */
   objectBytesMax?: number
+  /**
+   * An object of so many batches is uploaded at once, since its commit holds up the event loop. A
+   * partition's first batch counts five times, and one of an idempotent producer twice. Upkeep
+   * moves a sixth as many extents at a time. Default: 12 000 in memory or with a directory, and no
+   * limit with other buckets, where each put is paid for.
+   */
+  objectBatchesMax?: number
   /**
    * The memory that the broker divides among its caches, requests, answers and upkeep. The process
    * takes up to 1.5 times as much and 200 MB. At least 64 MiB; default 1 GiB.
@@ -221,6 +230,11 @@ const UPLOAD_INTERVALS_MS = {
   azure: 250,
   custom: 250,
 } as const
+/** Puts to these buckets cost no money. */
+const OBJECT_BATCHES: Partial<Record<BucketKind, number>> = {
+  memory: STEP_WORK_MAX,
+  directory: STEP_WORK_MAX,
+}
 /** Less than a cloud's interval, so the delay does not widen the window of loss there. */
 const SETTLE_DELAY_MS = 100
 const KIND_OF_SCHEME: ReadonlyMap<string, BucketKind> = new Map([
@@ -291,6 +305,10 @@ export function checkOptions(options: BrokerOptions, onFlaw: OnFlaw = refuseFlaw
     ),
     uploadIntervalMs: withDefault(UPLOAD_INTERVALS_MS[bucketKind], MS),
     objectBytesMax: withDefault(defaultObjectBytes(memory), integer(1)),
+    objectBatchesMax: withDefault(
+      OBJECT_BATCHES[bucketKind] ?? Number.MAX_SAFE_INTEGER,
+      integer(1),
+    ),
     memoryBytesMax: () => memoryBytesMax,
     cacheBytesMax: () => memory.tailCacheBytes,
     readCacheBytesMax: () => memory.readCacheBytes,

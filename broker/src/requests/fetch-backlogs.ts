@@ -68,8 +68,9 @@ export async function loadBacklogs(
 
 interface Survey {
   readonly behind: Behind[]
-  /** This broker is the follower of one that is behind; of any partition. */
+  /** This broker follows one of the partitions in `behind`. */
   isFollowed: boolean
+  /** This broker follows some partition of the request. */
   hasFollowed: boolean
 }
 

@@ -24,8 +24,8 @@ import type { Pass } from './pass.ts'
 import { AS_UPKEEP } from './read-options.ts'
 import { byPartition, type WrittenExtent } from './rewritten-objects.ts'
 
-/** The main thread lays out so many extents in one step, and replaces them in another. */
-export const REPLACED_EXTENTS_MAX = 2000
+/** The layout and replacement of an extent count as so many batches of objectBatchesMax. */
+export const EXTENT_WORK = 6
 /** The checksums of so many bytes are computed in one go. They count as the items of a walk. */
 const CHECKED_BYTES = 64 * 1024
 const BYTES_AN_ITEM = 256
@@ -88,7 +88,7 @@ export class Rewrite {
     const extents = await inTurns(this.#join(movesAll))
     // Neighbouring partitions stay in the same objects, where one GET reads them.
     const sorted = await inTurns(sorting(extents, byPartition))
-    for (const some of inParts(sorted, REPLACED_EXTENTS_MAX, () => 1)) {
+    for (const some of inParts(sorted, this.#broker.options.objectBatchesMax, () => EXTENT_WORK)) {
       await this.#replace(some)
     }
   }

@@ -7,6 +7,7 @@ import { type Logger, Metastore } from 'waymark'
 import { TestBucket } from '../../../test/support/test-bucket.ts'
 import { Leadership } from '../../src/cluster/leadership.ts'
 import { Logs, type LogsOptions } from '../../src/log/logs.ts'
+import { STEP_WORK_MAX } from '../../src/log/upload/open-objects.ts'
 import { Counts } from '../../src/metrics/counts.ts'
 import { NO_LOGIN } from '../../src/network/identity.ts'
 import type { BrokerContext, Client } from '../../src/requests/context.ts'
@@ -68,6 +69,7 @@ export function withCalls<T extends object>(target: T, calls: Partial<T>): T {
 
 export const LOGS_OPTIONS: LogsOptions = {
   ...{ nodeId: 1, uploadIntervalMs: 0, objectBytesMax: 8 * 2 ** 20, cacheBytesMax: 2 ** 28 },
+  objectBatchesMax: STEP_WORK_MAX,
   readCacheBytesMax: 2 ** 27,
   buffers: newBuffers(),
   isBucketOnDisk: false,

@@ -10,7 +10,7 @@ import { STEP_ITEMS } from '../../src/base/in-slices.ts'
 import { TURN_MS } from '../../src/base/turns.ts'
 import { BatchChecks } from '../../src/log/batch-checks.ts'
 import { PartitionProducers } from '../../src/log/state/partition-producers.ts'
-import { OBJECT_WORK_MAX } from '../../src/log/upload/open-objects.ts'
+import { STEP_WORK_MAX } from '../../src/log/upload/open-objects.ts'
 import { notWritten } from '../../src/log/upload/shard-log.ts'
 import { UploadRounds } from '../../src/log/upload/upload-rounds.ts'
 import { WAKING_MAX } from '../../src/log/upload/waking.ts'
@@ -18,7 +18,7 @@ import { ERROR } from '../../src/protocol/errors.ts'
 import type { BrokerContext } from '../../src/requests/context.ts'
 import { produce } from '../../src/requests/produce.ts'
 import { PART_BATCHES } from '../../src/requests/produce-parts.ts'
-import { REPLACED_EXTENTS_MAX } from '../../src/upkeep/rewrite.ts'
+import { EXTENT_WORK } from '../../src/upkeep/rewrite.ts'
 import { batchBytes, newBatch } from '../batches.ts'
 import { COMPRESSED } from '../compressors.ts'
 import { Scene } from '../upkeep/scene.ts'
@@ -62,7 +62,7 @@ async function send(broker: BrokerContext, connection: object, name: string, bat
 test('a wide request is checked in parts and committed in objects, all in its order', async t => {
   await using scene = await Scene.open()
   const topic = await scene.topic()
-  const count = OBJECT_WORK_MAX / 2 + PART_BATCHES
+  const count = STEP_WORK_MAX / 2 + PART_BATCHES
   const batches = range(count + 1).map(i => batchBytes(ofProducer(i)))
   const meter = newMeter(t)
   const { logs } = scene.broker
@@ -158,7 +158,7 @@ test('a round with much work uploads its shards in several turns, without a paus
   const rounds = new UploadRounds(60_000, true)
   let uploads = 0
   const upload = async (): Promise<void> => void uploads++
-  for (const _ of range(5)) rounds.join(() => ({ extents: [], work: OBJECT_WORK_MAX / 2, upload }))
+  for (const _ of range(5)) rounds.join(() => ({ extents: [], work: STEP_WORK_MAX / 2, upload }))
   for (const expected of [2, 4, 5]) {
     await nextTurn()
     assert.equal(uploads, expected)
@@ -168,7 +168,7 @@ test('a round with much work uploads its shards in several turns, without a paus
 test('a commit and a replacement take a bounded number of extents, and lose none', async () => {
   await using scene = await Scene.open()
   const { store } = scene
-  const count = OBJECT_WORK_MAX / 5 + 1
+  const count = STEP_WORK_MAX / 5 + 1
   const topic = await scene.topic(count)
   await scene.upload(
     ...range(count).map(i => [topic, i, newBatch()] as Parameters<Scene['upload']>[0]),
@@ -178,6 +178,7 @@ test('a commit and a replacement take a bounded number of extents, and lose none
     objects.map(({ extentCount }) => extentCount),
     [count - 1, 1],
   )
+  const most = STEP_WORK_MAX / EXTENT_WORK
   const replaced: number[] = []
   const counting = withCalls(store, {
     replaceObjects(request, options) {
@@ -186,8 +187,8 @@ test('a commit and a replacement take a bounded number of extents, and lose none
     },
   })
   await scene.apply('gather', { ...scene.broker, store: counting })
-  assert.deepEqual(replaced, [REPLACED_EXTENTS_MAX, count - REPLACED_EXTENTS_MAX])
-  for (const partition of [0, REPLACED_EXTENTS_MAX, count - 1]) {
+  assert.deepEqual(replaced, [most, count - most])
+  for (const partition of [0, most, count - 1]) {
     const [{ objectId }] = await scene.extents(topic, partition)
     assert.ok(objects.every(old => old.objectId !== objectId))
   }

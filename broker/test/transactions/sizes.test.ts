@@ -7,7 +7,6 @@ import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { RECORD_PUTS } from '../../../test/support/test-bucket.ts'
 import type { Broker } from '../../src/index.ts'
-import { OpenObject } from '../../src/log/upload/open-objects.ts'
 import { ERROR } from '../../src/protocol/errors.ts'
 import { addOffsets } from '../../src/transactions/changes.ts'
 import { Ledger } from '../../src/transactions/ledger.ts'
@@ -149,8 +148,6 @@ test('a restore finishes such a commit', TIMEOUT, async t => {
 
 test('a restore adopts an object whose rows are too many for one write', TIMEOUT, async t => {
   const scene = await Scene.of(t)
-  // Earlier releases have written such objects: they knew no limit on the work of a commit.
-  const unlimited = t.mock.method(OpenObject.prototype, 'workFor', () => 0)
   // The batches come in steps. No round parts them: only the last one fills their object.
   const broker = await scene.start({
     metastore: scene.metastore({ ...SMALL, memtableBytesMax: 2 ** 26 }),
@@ -162,7 +159,6 @@ test('a restore adopts an object whose rows are too many for one write', TIMEOUT
   batches[41_999][1] = { ...batches[41_999][1], values: ['x'.repeat(3.5 * MIB)] }
   assert.deepEqual(await sendAll(broker, batches), [ERROR.NONE])
   assert.equal(scene.bucket.count(RECORD_PUTS), 2)
-  unlimited.mock.restore()
   const [restored, { adopted }] = await scene.restore(broker, SMALL)
   assert.ok(adopted.records >= batches.length)
   // The producers are known: their batches are not appended again.

@@ -62,18 +62,23 @@ test('partitions that are only read get no timer and no row, and are loaded once
   assert.deepEqual(await storage.store.listPartitions(TOPIC_ID), [])
 })
 
-test('a commit has its own extents only, and as many as one step can take', async () => {
-  await using storage = await openStorage()
-  const commits: number[] = []
-  const addObjects: Metastore['addObjects'] = (request, options) => {
-    commits.push(request.terms.length)
-    return storage.store.addObjects(request, options)
-  }
-  const all = await openAll(storage.newLogs({}, { addObjects }))
-  await Promise.all(all.map(log => log.append(newBatch())))
-  await all[7].append(newBatch())
-  assert.deepEqual(commits, [2400, 2400, 2400, 2400, 400, 1])
-})
+for (const [objectBatchesMax, counts] of [
+  [Number.MAX_SAFE_INTEGER, [10_000]],
+  [12_000, [2400, 2400, 2400, 2400, 400]],
+] as const) {
+  test(`a commit has its own extents only, with objectBatchesMax ${objectBatchesMax}`, async () => {
+    await using storage = await openStorage()
+    const commits: number[] = []
+    const addObjects: Metastore['addObjects'] = (request, options) => {
+      commits.push(request.terms.length)
+      return storage.store.addObjects(request, options)
+    }
+    const all = await openAll(storage.newLogs({ objectBatchesMax }, { addObjects }))
+    await Promise.all(all.map(log => log.append(newBatch())))
+    await all[7].append(newBatch())
+    assert.deepEqual(commits, [...counts, 1])
+  })
+}
 
 test('a waiting fetch registers once, and reads only the partition that has changed', async () => {
   await using storage = await openStorage()

@@ -88,6 +88,7 @@ test('docs/broker/options.md has the options of Broker.start()', () => {
     ...without,
     ...[
       'checkThreads',
+      'objectBatchesMax',
       'settleDelayMs',
       'consumerHeartbeatMs',
       'topicDefaults',
@@ -108,6 +109,9 @@ test('docs/broker/options.md has the options of Broker.start()', () => {
   const interval = `memory ${defaults.uploadIntervalMs}, directory ${directory.uploadIntervalMs}, `
   const far = `a cloud or an object store of your own ${s3.uploadIntervalMs}`
   assert.equal(rows.get('uploadIntervalMs'), interval + far)
+  const batches = [defaults, directory, s3].map(({ objectBatchesMax }) => objectBatchesMax)
+  assert.deepEqual(batches, [12_000, 12_000, Number.MAX_SAFE_INTEGER])
+  assert.equal(rows.get('objectBatchesMax'), 'memory, directory 12 000; else none')
   const delay = `memory ${defaults.groupInitialDelayMs}, else ${directory.groupInitialDelayMs}`
   assert.equal(rows.get('groupInitialDelayMs'), delay)
   const heartbeat = `memory ${defaults.consumerHeartbeatMs}, else ${directory.consumerHeartbeatMs}`

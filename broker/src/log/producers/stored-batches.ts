@@ -18,7 +18,7 @@ export interface Run {
   readonly bytes: Buffer
 }
 
-/** So many items does a look at the headers of a run count in a walk (base/in-slices.ts). */
+/** The cost of a look at the headers of a run, in items of a walk (base/in-slices.ts). */
 export function itemsOfRun({ length }: Uint8Array): number {
   return 1 + (length >> 13)
 }

@@ -5,7 +5,7 @@
  *  1. A partition's batches are in the order of their offsets.
  *  2. Awaited batches pass a backlog of unsettled ones, in objects at the front.
  *  3. Only the last object takes batches, and the last of those at the front.
- *  4. The main thread can seal an object in one step, and make its commit in another.
+ *  4. The work of an object exceeds the option objectBatchesMax by at most that of one batch.
  */
 import { clock } from 'waymark/internal'
 import type { RecordBatch } from '../../protocol/record-batch.ts'
@@ -14,10 +14,10 @@ import type { ExtentOwner } from './extent-owner.ts'
 import { Extent } from './object-body.ts'
 
 /**
- * The most work that one object or one commit makes for the main thread, in plain batches. The
- * metastore takes an object in one call, which cannot pause.
+ * The work that fits one step of the main thread, in plain batches. Objects share a round or a
+ * commit only within it. The metastore takes an object in one call, which cannot pause.
  */
-export const OBJECT_WORK_MAX = 12_000
+export const STEP_WORK_MAX = 12_000
 /** A batch that begins an extent counts so many times, and so does one with a producer's row. */
 const EXTENT_FACTOR = 5
 const PRODUCER_FACTOR = 2
@@ -61,12 +61,14 @@ export class OpenObject {
 
 export class OpenObjects {
   readonly #writeRoom: number
+  readonly #workMax: number
   readonly #objects: OpenObject[] = []
   /** So many of them have passed the others. */
   #frontCount = 0
 
-  constructor(writeRoom: number) {
+  constructor(writeRoom: number, workMax: number) {
     this.#writeRoom = writeRoom
+    this.#workMax = workMax
   }
 
   get length(): number {
@@ -117,7 +119,7 @@ export class OpenObjects {
     }
     const extent = object.add(log, batch, room)
     object.isAwaited ||= isAwaited
-    object.isFull = object.sizeBytes >= objectBytes || object.work >= OBJECT_WORK_MAX
+    object.isFull = object.sizeBytes >= objectBytes || object.work >= this.#workMax
     return extent
   }
 }

@@ -3,7 +3,7 @@ import type { Metastore, NewObject } from 'waymark'
 import type { KafkaError } from '../../protocol/errors.ts'
 import { type ExtentOwner, termsOf } from './extent-owner.ts'
 import type { Extent, ObjectBody } from './object-body.ts'
-import { OBJECT_WORK_MAX } from './open-objects.ts'
+import { STEP_WORK_MAX } from './open-objects.ts'
 import type { Ticket } from './run-ids.ts'
 
 /** One call commits at most so many objects. */
@@ -14,7 +14,7 @@ export interface SealedObject {
   readonly extents: readonly Extent[]
   readonly body: ObjectBody
   readonly room: number
-  /** As in open-objects.ts. */
+  /** The main thread's work for the object, in plain batches (open-objects.ts). */
   readonly work: number
   /** Resolves with the id, or with why the upload has failed. */
   readonly uploaded: Promise<string | KafkaError>
@@ -27,7 +27,7 @@ export type AddRequest = Parameters<Metastore['addObjects']>[0]
 /** The first objects that are uploaded and fit one commit, at least one. */
 export function nextToCommit(sealed: readonly SealedObject[], writeRoom: number): SealedObject[] {
   const objects = sealed.slice(0, COMMIT_OBJECTS_MAX)
-  let [roomLeft, workLeft] = [writeRoom, OBJECT_WORK_MAX]
+  let [roomLeft, workLeft] = [writeRoom, STEP_WORK_MAX]
   const waiting = objects.findIndex(({ objectId, room, work }, i) => {
     roomLeft -= room
     workLeft -= work

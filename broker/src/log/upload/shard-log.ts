@@ -41,6 +41,7 @@ const WORK_AN_ANSWER = 4
 
 export interface RunOptions {
   readonly objectBytesMax: number
+  readonly objectBatchesMax: number
   /** How long an object gathers batches while nobody waits for it. Default 0. */
   readonly settleDelayMs?: number
   /** Whether the bucket outlives the broker, so that runs ship their ids. Default false. */
@@ -85,7 +86,7 @@ export class ShardLog implements Run {
     this.isRestorable = options.isRestorable ?? false
     this.#store = store
     this.writeRoom = store.writeRoomMax
-    this.#open = new OpenObjects(this.writeRoom)
+    this.#open = new OpenObjects(this.writeRoom, options.objectBatchesMax)
     this.#ids = new RunIds(store, this)
     this.#uploads = uploads
     this.#rounds = rounds

@@ -4,14 +4,14 @@
  */
 import { clock, type Timer } from 'waymark/internal'
 import { bodiesOf, type Extent, type ObjectBody } from './object-body.ts'
-import { OBJECT_WORK_MAX } from './open-objects.ts'
+import { STEP_WORK_MAX } from './open-objects.ts'
 
 /** Takes a shard's open object. undefined: it has nothing to upload. */
 export type Seal = () => Sealed | undefined
 
 interface Sealed {
   readonly extents: readonly Extent[]
-  /** As in open-objects.ts. */
+  /** The main thread's work for the object, in plain batches (open-objects.ts). */
   readonly work: number
   /** Resolves when the upload has ended, and never rejects. */
   upload(body: ObjectBody): Promise<void>
@@ -90,7 +90,7 @@ export class UploadRounds {
     const objects: Sealed[] = []
     let work = 0
     for (const seal of [...this.#waiting]) {
-      if (work >= OBJECT_WORK_MAX) break
+      if (work >= STEP_WORK_MAX) break
       const sealed = seal()
       this.#waiting.delete(seal)
       if (sealed !== undefined) objects.push(sealed)

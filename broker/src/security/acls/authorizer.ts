@@ -29,7 +29,7 @@ interface StoredAcls {
   readonly rows: ReadonlyMap<string, Acl>
   /** Grows whenever the rows change. */
   readonly revision: number
-  /** As in RowTable. */
+  /** Set by the authorizer: it gets the rows of the next revision before they count. */
   onComing?: ((rows: Iterable<Acl>) => Walk) | undefined
 }
 
