@@ -54,7 +54,10 @@ class Scene {
     this.#link = link
     this.#uploads = new Uploads(store, OBJECT_BYTES)
     this.#runs = Array.from({ length: shards }, (_, shard) => {
-      const [rounds, options] = [new UploadRounds(250, false), { objectBytesMax: OBJECT_BYTES }]
+      const [rounds, options] = [
+        new UploadRounds(250, false),
+        { objectBatchesMax: Number.MAX_SAFE_INTEGER, objectBytesMax: OBJECT_BYTES },
+      ]
       return new ShardLog(store, { shard, term: 1 }, this.#uploads, rounds, options)
     })
     this.#move()
