@@ -221,7 +221,7 @@ mutantScenario(
   'a broker starts on data of a release without runs',
   async scene => {
     const earlier = mutantOf(
-      [/isRestorable: checked\.metastore !== void 0/, 'isRestorable: false'],
+      [/isRestorable: checked\d*\.metastore !== void 0/, 'isRestorable: false'],
       [/async function writeOwner\(store\) \{/, '$& return;'],
     )
     await filledTopic(scene, earlier)
