@@ -87,6 +87,28 @@ test('records go in with the extents of their partition, or are left out with th
   await assert.rejects(store.addObjects(others), { code: 'CONFLICT', message: /other content/ })
 })
 
+test('records of several kinds and partitions may come in any order, but each only once', async () => {
+  const [a, b, c] = [newPartition(), newPartition(), newPartition()]
+  const request = await requestOf([a, b, c].map(tp => [tp, 0]))
+  const kinds = ['zz', 'a-long-one', 'producers', 'ab']
+  const records = kinds.flatMap(kind =>
+    [b, a].map(tp => ({ ...putOf(tp, 'key', `${kind} of ${tp.topicId}`), kind })),
+  )
+  records.push({ topicPartition: c, kind: 'zz', operations: [] })
+  await assert.rejects(store.addObjects({ ...request, records: [...records, records[4]] }), {
+    code: 'INVALID_REQUEST',
+    message: /records\[9\] has records of kind producers of \S+ a second time/,
+  })
+  await store.addObjects({ ...request, records })
+  // A repeated call with other content would be a conflict.
+  await store.addObjects({ ...request, records: records.toReversed() })
+  for (const { topicPartition, kind, operations } of records) {
+    const value = await store.records(kind).get(topicPartition, 'key')
+    const expected = operations.length === 0 ? undefined : `${kind} of ${topicPartition.topicId}`
+    assert.equal(value && Buffer.from(value).toString(), expected)
+  }
+})
+
 test('a repeated call that rejects dropped extents names no offsets: its objects are used up', async () => {
   const request = await requestOf([[newPartition(), 7]])
   await store.addObjects(request)

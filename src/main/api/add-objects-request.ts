@@ -111,7 +111,9 @@ export function checkAddObjects(
   checked.shards = shards
   const { records } = request
   checked.records =
-    records === undefined ? undefined : new AddedRecords(router, records, isOfRequest)
+    records === undefined
+      ? undefined
+      : new AddedRecords(router, records, partitionCount, isOfRequest)
   return checked
 }
 

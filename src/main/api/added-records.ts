@@ -4,10 +4,10 @@
  * batch as they are, or leaves them out.
  */
 import type { TopicPartition } from '../../api.ts'
-import { ByteWriter, compareBytes, equalBytes } from '../../codec/bytes.ts'
+import { ByteWriter } from '../../codec/bytes.ts'
 import { invalidRequest } from '../../codec/errors.ts'
 import { KeyBuilder } from '../../codec/keys.ts'
-import { checkEach, checkObject } from '../base/checks.ts'
+import { checkArray, checkObject } from '../base/checks.ts'
 import { putRecordRows, type RecordBatchOperation, recordKind } from './record-batch.ts'
 import { nameOf, type RoutedPartition, type Router } from './router.ts'
 
@@ -19,62 +19,106 @@ export interface NewRecords {
   operations: RecordBatchOperation[]
 }
 
-/** The rows of one kind. */
+/** The rows of one kind and partition, in `rows`. */
 interface KindRows {
-  /** The first bytes of their keys. */
-  readonly prefix: Uint8Array
+  readonly kind: string
   readonly count: number
-  readonly rows: Uint8Array
+  readonly start: number
+  readonly end: number
+  /** The partition's next kind, in the order of their keys. */
+  next: KindRows | undefined
 }
 
+/** After a large request, more memory than this is dropped. */
+const KEPT_BYTES_MAX = 4 * 1024 * 1024
 const keys = new KeyBuilder()
-const scratch = new ByteWriter(4096)
+let rows = new ByteWriter(4096)
 
+/** The next instance replaces the rows of this one. */
 export class AddedRecords {
-  readonly #partitions = new Map<RoutedPartition, KindRows[]>()
+  /** The first kind of each partition, by its rank. */
+  readonly #kinds: (KindRows | undefined)[]
+  /** The first bytes of each kind's keys. Each partition writes itself into them. */
+  readonly #prefixes = new Map<string, Uint8Array>()
 
   /**
+   * @param partitions the number of those with extents; each has its rank
    * @param hasExtents whether the request has extents of a partition
    * @throws INVALID_REQUEST
    */
   constructor(
     router: Router,
     records: readonly NewRecords[],
+    partitions: number,
     hasExtents: (partition: RoutedPartition) => boolean,
   ) {
-    checkEach(records, 'records', (given, field) => {
+    const { length } = checkArray(records, 'records')
+    this.#kinds = new Array(partitions)
+    rows = rows.bytes.length > KEPT_BYTES_MAX ? new ByteWriter(4096) : rows.reset()
+    for (let i = 0; i < length; i++) {
+      const [given, field] = [records[i], `records[${i}]`]
       checkObject(given, field)
-      const partition = router.route(given.topicPartition, `${field}.topicPartition`)
+      const { topicPartition } = given
+      const partition =
+        router.known(topicPartition) ?? router.route(topicPartition, `${field}.topicPartition`)
       if (!hasExtents(partition)) {
         throw invalidRequest(`${field}: partition ${nameOf(partition)} has no extents`)
       }
-      const prefix = keys.record(partition.tp, recordKind(given.kind, `${field}.kind`))
-      const kinds = this.#partitions.get(partition) ?? []
-      if (kinds.some(kind => equalBytes(kind.prefix, prefix))) {
-        const name = `${given.kind} of ${nameOf(partition)}`
-        throw invalidRequest(`${field} has records of kind ${name} a second time`)
-      }
-      const count = putRecordRows(scratch.reset(), prefix, given.operations, `${field}.operations`)
-      kinds.push({ prefix, count, rows: scratch.view().slice() })
-      this.#partitions.set(partition, kinds)
-    })
-    for (const kinds of this.#partitions.values()) {
-      kinds.sort((a, b) => compareBytes(a.prefix, b.prefix))
+      this.#add(partition, given, field)
     }
+  }
+
+  #add(partition: RoutedPartition, { kind, operations }: NewRecords, field: string): void {
+    const prefix = this.#prefixOf(partition, kind, field)
+    let before: KindRows | undefined
+    let next = this.#kinds[partition.rank]
+    for (; next !== undefined && comesBefore(next.kind, kind); next = next.next) before = next
+    if (next?.kind === kind) {
+      const name = `${kind} of ${nameOf(partition)}`
+      throw invalidRequest(`${field} has records of kind ${name} a second time`)
+    }
+    const start = rows.length
+    const count = putRecordRows(rows, prefix, operations, `${field}.operations`)
+    const added = { kind, count, start, end: rows.length, next }
+    if (before === undefined) this.#kinds[partition.rank] = added
+    else before.next = added
+  }
+
+  #prefixOf({ tp }: RoutedPartition, kind: string, field: string): Uint8Array {
+    const known = this.#prefixes.get(kind)
+    if (known !== undefined) return keys.moved(known, tp)
+    const prefix = keys.record(tp, recordKind(kind, `${field}.kind`))
+    this.#prefixes.set(kind, prefix)
+    return prefix
   }
 
   /** Appends the rows of those partitions that have some; see add-objects-request.ts. */
   put(out: ByteWriter, partitions: readonly RoutedPartition[]): void {
-    const changed = partitions.flatMap(partition => {
-      const kinds = this.#partitions.get(partition) ?? []
-      const count = kinds.reduce((sum, kind) => sum + kind.count, 0)
-      return count === 0 ? [] : [{ tp: partition.tp, kinds, count }]
-    })
+    const changed = partitions.filter(({ rank }) => hasRows(this.#kinds[rank]))
     out.varint(changed.length)
-    for (const { tp, kinds, count } of changed) {
-      out.raw(tp).varint(count)
-      out.varint(kinds.reduce((sum, { rows }) => sum + rows.length, 0))
-      for (const { rows } of kinds) out.raw(rows)
+    for (const { tp, rank } of changed) {
+      const first = this.#kinds[rank]
+      let count = 0
+      let sizeBytes = 0
+      for (let kind = first; kind !== undefined; kind = kind.next) {
+        count += kind.count
+        sizeBytes += kind.end - kind.start
+      }
+      out.raw(tp).varint(count).varint(sizeBytes)
+      for (let kind = first; kind !== undefined; kind = kind.next) {
+        out.rawPart(rows.dataView, kind.start, kind.end - kind.start)
+      }
     }
   }
+}
+
+/** The order of keys: they have a kind's length, then its ASCII bytes. */
+function comesBefore(kind: string, other: string): boolean {
+  return kind.length === other.length ? kind < other : kind.length < other.length
+}
+
+function hasRows(first: KindRows | undefined): boolean {
+  let kind = first
+  while (kind?.count === 0) kind = kind.next
+  return kind !== undefined
 }
