@@ -7,6 +7,8 @@
 const STATE_BYTES = 1024
 /** When the limit is reached, this share of it is freed at once, so that it is seldom needed. */
 const FREED_SHARE = 1 / 4
+/** One call looks at no further partition after so many states: it cannot pause. */
+export const VISITED_MAX = 2048
 
 /** A partition. It calls KnownProducers.note() whenever its number of states has changed. */
 export interface ProducerKeeper {
@@ -41,10 +43,15 @@ export class KnownProducers {
   /** Call it before a state is added. */
   makeRoom(): void {
     if (this.#states < this.#forgetAt) return
-    for (const keeper of [...this.#counts.keys()]) {
-      if (this.#states <= this.#statesMax * (1 - FREED_SHARE)) break
+    const goal = this.#statesMax * (1 - FREED_SHARE)
+    // A visited partition goes to the end, where the loop would meet it again.
+    const visitedMax = Math.min(this.#states, VISITED_MAX)
+    let visited = 0
+    for (const [keeper, states] of this.#counts) {
+      if (this.#states <= goal || visited >= visitedMax) break
+      visited += states
       keeper.forgetIdleProducers()
     }
-    this.#forgetAt = Math.max(this.#statesMax, this.#states * (1 + FREED_SHARE))
+    this.#forgetAt = Math.max(this.#statesMax, this.#states + visited * FREED_SHARE)
   }
 }
