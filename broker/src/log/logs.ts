@@ -8,7 +8,7 @@
 
 import type { LeaderChange, Logger, Metastore, Partition } from 'waymark'
 import { clock, type Timer } from 'waymark/internal'
-import { inTurns, Turnstile, type Walk } from '../base/in-slices.ts'
+import { atOnce, inTurns, Turnstile, type Walk } from '../base/in-slices.ts'
 import type { BufferPool } from '../memory/buffer-pool.ts'
 import { ERROR, KafkaError } from '../protocol/errors.ts'
 import { shardsOf } from '../topics/home.ts'
@@ -231,9 +231,10 @@ export class Logs {
     this.#shards.delete(shard)
     const error = notLeading()
     led.drop(error)
-    for (const places of this.#topics.values()) {
-      for (const { log } of places.values()) if (log?.handle.shard === shard) log.drop(error)
-    }
+    // No state of that term is usable any more, so they may hear of it in several turns.
+    const isLost = ({ handle, term }: PartitionLog): boolean =>
+      handle.shard === shard && term <= led.term
+    void inTurns(dropping(this.#topics.values(), error, isLost))
   }
 
   /** Forgets the partitions that nobody has used since the last call. A timer calls it. */
@@ -262,14 +263,10 @@ export class Logs {
 
   /** Forgets the partitions of a topic that was deleted. */
   remove(topicId: string): void {
-    this.#drop(topicId, topicDeleted())
-    this.#pieces.forget(topicId)
-  }
-
-  #drop(topicId: string, error: KafkaError): void {
     const places = this.#topics.get(topicId)
     this.#topics.delete(topicId)
-    for (const { log } of places?.values() ?? []) log?.drop(error)
+    if (places !== undefined) void inTurns(dropping([places], topicDeleted()))
+    this.#pieces.forget(topicId)
   }
 
   /** Commits what was appended, and takes no more. */
@@ -282,11 +279,24 @@ export class Logs {
     // A log-acknowledged batch reaches its run only when its rows are written.
     while (fast !== undefined && fast.unsettled.writingBytes > 0) await fast.unsettled.nextChange()
     await Promise.all([...this.#shards.values()].map(shard => shard.close()))
-    const error = notLeading()
-    for (const topicId of [...this.#topics.keys()]) this.#drop(topicId, error)
+    atOnce(dropping(this.#topics.values(), notLeading()))
+    this.#topics.clear()
     this.#shared.cache.clear()
     this.#pieces.close()
     await fast?.close()
+  }
+}
+
+function* dropping(
+  topics: Iterable<ReadonlyMap<number, Place>>,
+  error: KafkaError,
+  isMeant: (log: PartitionLog) => boolean = () => true,
+): Walk {
+  for (const places of topics) {
+    for (const { log } of places.values()) {
+      if (log !== undefined && isMeant(log)) log.drop(error)
+      yield
+    }
   }
 }
 
