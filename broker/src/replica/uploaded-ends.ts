@@ -4,7 +4,8 @@
  * (log/upload/run-ids.ts). So the footers of a few objects tell what no refresh does.
  */
 import { MetastoreError, type ReadReplica, type TopicPartition } from 'waymark'
-import { decodeFooter } from '../log/upload/object-format.ts'
+import { inTurns, type Walk } from '../base/in-slices.ts'
+import { extentsIn } from '../log/upload/object-format.ts'
 import { RUN_KEY, RUN_ROWS, runRow } from '../log/upload/run-ids.ts'
 import { countCommitted } from '../restore/run-objects.ts'
 import { homePlaceOf } from '../topics/home.ts'
@@ -70,14 +71,22 @@ class ShardUploads {
   async #endsIn(objectId: string): Promise<Ends | undefined> {
     try {
       const { buffer, byteOffset, length } = await this.#replica.objects.get(objectId)
-      const extents = decodeFooter(Buffer.from(buffer, byteOffset, length))
-      return new Map(extents.map(one => [keyOf(one.topicPartition), one.lastOffset + 1]))
+      return await inTurns(endsOf(Buffer.from(buffer, byteOffset, length)))
     } catch (error) {
       // OUT_OF_RANGE means a missing object: a run's ids are known before they are uploaded.
       if (error instanceof MetastoreError && error.code === 'OUT_OF_RANGE') return undefined
       throw error
     }
   }
+}
+
+function* endsOf(object: Buffer): Walk<Ends> {
+  const ends = new Map<string, number>()
+  for (const { topicPartition, lastOffset } of extentsIn(object)) {
+    ends.set(keyOf(topicPartition), lastOffset + 1)
+    yield
+  }
+  return ends
 }
 
 export class UploadedEnds {

@@ -36,9 +36,10 @@ async function appendExtent(
 ): Promise<void> {
   const extent = new Extent({ handle }, batches[0].baseOffset)
   for (const batch of batches) extent.add(batch)
-  const { pieces, footerPosition, sizeBytes } = new ObjectBody([extent])
+  const body = new ObjectBody([extent])
+  const { footerPosition, sizeBytes } = body
   const [objectId] = await handle.preregisterObjects(1, { overload: 'wait' })
-  await store.objects.put(objectId, pieces, { overload: 'wait' })
+  await body.lend(pieces => store.objects.put(objectId, pieces, { overload: 'wait' }))
   await store.addObjects(
     {
       objects: [{ objectId, footerPosition, sizeBytes, extents: [extent] }],

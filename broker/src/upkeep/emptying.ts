@@ -7,11 +7,7 @@ import type { ListedObject } from 'waymark'
 import { nextTurn } from 'waymark/internal'
 import { inTurns, type Walk } from '../base/in-slices.ts'
 import type { ObjectRange } from '../log/read/piece-cache.ts'
-import {
-  decodeFooter,
-  FOOTER_EXTENT_BYTES,
-  type ObjectExtent,
-} from '../log/upload/object-format.ts'
+import { extentsIn, FOOTER_EXTENT_BYTES, type ObjectExtent } from '../log/upload/object-format.ts'
 import { release } from '../memory/buffer-pool.ts'
 import { type Job, jobsOf, TURN_EXTENTS_MAX } from './job.ts'
 import { joinable } from './joining.ts'
@@ -113,9 +109,9 @@ async function namedExtents(
 }
 
 /** An object with a damaged footer stays, and does not hold up the others. */
-function extentsOf(pass: Pass, objectId: string, bytes: Buffer): ObjectExtent[] {
+function extentsOf(pass: Pass, objectId: string, bytes: Buffer): Iterable<ObjectExtent> {
   try {
-    return decodeFooter(bytes)
+    return extentsIn(bytes)
   } catch (cause) {
     pass.failures.push(new Error(`object/${objectId}: ${(cause as Error).message}`, { cause }))
     return []

@@ -94,7 +94,7 @@ class Scene {
       rowsWith: () => [],
       roomFor: () => 0,
       onDropped: (error: Error) => assert.fail(error),
-      onExtent(batches: readonly RecordBatch[]): void {
+      onExtent(batches: readonly RecordBatch[]): undefined {
         for (const { baseOffset } of batches) assert.equal(baseOffset, committed++)
       },
     }

@@ -5,9 +5,8 @@
  */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
-import { clock, nextTurn } from 'waymark/internal'
+import { nextTurn } from 'waymark/internal'
 import { STEP_ITEMS } from '../../src/base/in-slices.ts'
-import { TURN_MS } from '../../src/base/turns.ts'
 import { BatchChecks } from '../../src/log/batch-checks.ts'
 import { PartitionProducers } from '../../src/log/state/partition-producers.ts'
 import { STEP_WORK_MAX } from '../../src/log/upload/open-objects.ts'
@@ -22,27 +21,9 @@ import { EXTENT_WORK } from '../../src/upkeep/rewrite.ts'
 import { batchBytes, newBatch } from '../batches.ts'
 import { COMPRESSED } from '../compressors.ts'
 import { Scene } from '../upkeep/scene.ts'
+import { newMeter, range } from './meter.ts'
 import { newClient, openStorage, TOPIC_ID, withCalls } from './storage.ts'
 
-/** Counts work by the turn. A turn is over after `aTurn` items. */
-function newMeter(t: TestContext, aTurn = WAKING_MAX) {
-  let now = clock.monotonicMs()
-  const { monotonicMs } = clock
-  clock.monotonicMs = () => now
-  t.after(() => Object.assign(clock, { monotonicMs }))
-  let inTurn = 0
-  const meter = {
-    most: 0,
-    count(): void {
-      if (inTurn++ === 0) clock.setImmediate(() => (inTurn = 0))
-      meter.most = Math.max(meter.most, inTurn)
-      now += TURN_MS / aTurn
-    },
-  }
-  return meter
-}
-
-const range = (length: number): number[] => Array.from({ length }, (_, i) => i)
 const ofProducer = (baseSequence: number) => ({ producerId: 7, producerEpoch: 0, baseSequence })
 
 /** One request with these batches for partition 0. They lie in one frame. */

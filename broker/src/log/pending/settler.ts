@@ -68,7 +68,7 @@ export class Settler {
         ...state.rowsWith(batches),
         { topicPartition: handle, kind: PENDING_ROWS, operations: batchRows('delete', batches) },
       ],
-      onExtent: batches => {
+      onExtent: (batches): undefined => {
         this.#settle(batches)
         if (attempt === this.#attempt) transient.add(state)
       },

@@ -1,5 +1,5 @@
 /**
- * A partition in the memory of the broker that leads it. It waits for nothing and writes nothing:
+ * A partition in the memory of the broker that leads it. It reads nothing and writes nothing:
  * partition-log.ts gives batches their offsets here, and their acknowledger reports the outcome.
  *
  *   start        settled         committed               end
@@ -23,6 +23,7 @@ import type { KnownProducers } from '../producers/known-producers.ts'
 import { Tail, type TailCache } from '../read/tail-cache.ts'
 import { OPEN_ROOM, producerRoomOf } from '../upload/commit-room.ts'
 import type { ExtentOwner } from '../upload/extent-owner.ts'
+import { WAKING, WAKING_MAX } from '../upload/waking.ts'
 import { PartitionProducers } from './partition-producers.ts'
 import { PartitionTransactions } from './partition-transactions.ts'
 
@@ -103,10 +104,27 @@ export class PartitionState implements ExtentOwner {
   }
 
   /** The bucket acknowledges: an extent commits and settles its batches at once. */
-  onExtent(batches: readonly RecordBatch[]): void {
+  onExtent(batches: readonly RecordBatch[]): Promise<void> | undefined {
+    if (batches.length > WAKING_MAX) return this.#onLongExtent(batches)
+    this.onSettled(this.#commitKept(batches))
+    return undefined
+  }
+
+  /** Commits in steps, and settles in one: readers expect `settled` at the end of an extent. */
+  async #onLongExtent(batches: readonly RecordBatch[]): Promise<void> {
+    const kept: RecordBatch[] = []
+    while (kept.length < batches.length) {
+      kept.push(...this.#commitKept(batches.slice(kept.length, kept.length + WAKING_MAX)))
+      await WAKING.pass(WAKING_MAX / 2)
+      if (this.dropped !== undefined) return
+    }
+    this.onSettled(kept)
+  }
+
+  #commitKept(batches: readonly RecordBatch[]): RecordBatch[] {
     const kept = batches.map(batch => this.shared.cache.kept(batch))
     this.onCommitted(kept)
-    this.onSettled(kept)
+    return kept
   }
 
   /** Consumers may see these batches. The tail takes over the caller's hold on their memory. */

@@ -12,8 +12,11 @@ export interface ExtentOwner {
   rowsWith(batches: readonly RecordBatch[]): NewRecords[]
   /** At least the room (write-room.ts) by which one more batch makes these rows grow. */
   roomFor(batch: RecordBatch, beginsExtent: boolean): number
-  /** The metastore has accepted the extent of these batches, which are the next ones. */
-  onExtent(batches: readonly RecordBatch[]): void
+  /**
+   * The metastore has accepted the extent of these batches, which are the next ones.
+   * @returns a promise if it takes them in several turns
+   */
+  onExtent(batches: readonly RecordBatch[]): Promise<void> | undefined
   /** The run commits no further batch of the partition. */
   onDropped(error: KafkaError): void
 }

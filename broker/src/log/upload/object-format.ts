@@ -13,6 +13,7 @@
 
 import { MetastoreError, type TopicPartition } from 'waymark'
 import { unknownVersion, xxh64 } from 'waymark/internal'
+import { atOnce, type Walk } from '../../base/in-slices.ts'
 import { int64At, putInt64 } from '../../protocol/record-batch.ts'
 
 const VERSION = 1
@@ -32,19 +33,32 @@ export interface ObjectExtent {
   sizeBytes: number
 }
 
+export function footerBytesOf(extents: number): number {
+  return extents * FOOTER_EXTENT_BYTES + END_BYTES
+}
+
 export function encodeFooter(extents: readonly ObjectExtent[]): Buffer {
+  return atOnce(encodingFooter(extents))
+}
+
+export function* encodingFooter(extents: readonly ObjectExtent[]): Walk<Buffer> {
   const extentBytes = extents.length * FOOTER_EXTENT_BYTES
-  const bytes = Buffer.alloc(extentBytes + END_BYTES)
-  for (const [i, extent] of extents.entries()) {
-    const at = i * FOOTER_EXTENT_BYTES
+  const bytes = Buffer.alloc(footerBytesOf(extents.length))
+  let lastTopicId: string | undefined
+  for (let at = 0; at < extentBytes; at += FOOTER_EXTENT_BYTES) {
+    const extent = extents[at / FOOTER_EXTENT_BYTES]
     const { topicId, partition } = extent.topicPartition
-    bytes.write(topicId.replaceAll('-', ''), at, 'hex')
+    const before = at - FOOTER_EXTENT_BYTES
+    if (topicId === lastTopicId) bytes.copyWithin(at, before, before + 16)
+    else bytes.write(topicId.replaceAll('-', ''), at, 'hex')
+    lastTopicId = topicId
     bytes.writeUInt32BE(partition, at + 16)
     putInt64(bytes, at + 20, extent.baseOffset)
     putInt64(bytes, at + 28, extent.lastOffset)
     putInt64(bytes, at + 36, extent.maxTimestamp)
     putInt64(bytes, at + 44, extent.position)
     putInt64(bytes, at + 52, extent.sizeBytes)
+    yield
   }
   bytes.writeBigUInt64BE(xxh64(bytes.subarray(0, extentBytes)), extentBytes)
   bytes.writeUInt32BE(extents.length, extentBytes + 8)
@@ -58,6 +72,11 @@ export function encodeFooter(extents: readonly ObjectExtent[]): Buffer {
  * @throws NEWER_FORMAT; CORRUPTION when it has no footer, or a damaged one
  */
 export function decodeFooter(bytes: Buffer): ObjectExtent[] {
+  return [...extentsIn(bytes)]
+}
+
+/** As decodeFooter(), and it throws at once. But each extent is decoded when it is taken. */
+export function extentsIn(bytes: Buffer): Iterable<ObjectExtent> {
   const end = bytes.length - END_BYTES
   const magic = end < 0 ? 0 : bytes.readUInt32BE(end + 12)
   if (magic >>> 8 !== MAGIC >>> 8) throw damaged('the object has no footer')
@@ -67,22 +86,24 @@ export function decodeFooter(bytes: Buffer): ObjectExtent[] {
   const start = end - count * FOOTER_EXTENT_BYTES
   const isWhole = start >= 0 && xxh64(bytes.subarray(start, end)) === bytes.readBigUInt64BE(end)
   if (!isWhole) throw damaged('the footer of the object is damaged')
+  return decoding(bytes.subarray(start, end))
+}
+
+function* decoding(bytes: Buffer): Generator<ObjectExtent> {
   let [lastHex, topicId] = ['', '']
-  return Array.from({ length: count }, (_, i) => {
-    const at = start + i * FOOTER_EXTENT_BYTES
+  for (let at = 0; at < bytes.length; at += FOOTER_EXTENT_BYTES) {
     const hex = bytes.toString('hex', at, at + 16)
     if (hex !== lastHex) topicId = hex.replace(/(.{8})(.{4})(.{4})(.{4})(.{12})/, '$1-$2-$3-$4-$5')
     lastHex = hex
-    const number = (place: number): number => int64At(bytes, at + 20 + 8 * place)
-    return {
+    yield {
       topicPartition: { topicId, partition: bytes.readUInt32BE(at + 16) },
-      baseOffset: number(0),
-      lastOffset: number(1),
-      maxTimestamp: number(2),
-      position: number(3),
-      sizeBytes: number(4),
+      baseOffset: int64At(bytes, at + 20),
+      lastOffset: int64At(bytes, at + 28),
+      maxTimestamp: int64At(bytes, at + 36),
+      position: int64At(bytes, at + 44),
+      sizeBytes: int64At(bytes, at + 52),
     }
-  })
+  }
 }
 
 function hasOddParity(byte: number): boolean {

@@ -14,8 +14,8 @@ import type { ExtentOwner } from './extent-owner.ts'
 import { Extent } from './object-body.ts'
 
 /**
- * The work that fits one step of the main thread, in plain batches. Objects share a round or a
- * commit only within it. The metastore takes an object in one call, which cannot pause.
+ * The work that fits one step of the main thread, in plain batches. Objects share a round only
+ * within it. The metastore takes an object in one call, which cannot pause.
  */
 export const STEP_WORK_MAX = 12_000
 /** A batch that begins an extent counts so many times, and so does one with a producer's row. */

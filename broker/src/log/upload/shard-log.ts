@@ -22,22 +22,29 @@
 import { randomUUID } from 'node:crypto'
 import type { AddObjectsResult, Metastore, TopicPartition } from 'waymark'
 import { clock, type Timer } from 'waymark/internal'
+import { inTurns } from '../../base/in-slices.ts'
 import { Counts } from '../../metrics/counts.ts'
 import { ERROR, KafkaError } from '../../protocol/errors.ts'
 import type { RecordBatch } from '../../protocol/record-batch.ts'
 import type { ExtentOwner } from './extent-owner.ts'
-import { type Extent, ObjectBody } from './object-body.ts'
+import { BATCHES_AN_ITEM, type Extent, ObjectBody } from './object-body.ts'
 import { type OpenObject, OpenObjects } from './open-objects.ts'
 import { persistently, type Run, RunIds } from './run-ids.ts'
-import { type AddRequest, nextToCommit, requestOf, type SealedObject } from './sealed-object.ts'
+import {
+  type AddRequest,
+  type Commit,
+  commitOf,
+  nextToCommit,
+  type SealedObject,
+} from './sealed-object.ts'
 import type { Seal, UploadRounds } from './upload-rounds.ts'
 import type { Uploads } from './uploads.ts'
-import { WAKING } from './waking.ts'
+import { WAKING, WAKING_MAX } from './waking.ts'
 
 /** At most so many uploads of one shard run side by side. */
 const UPLOADS_MAX = 8
 /** The work (open-objects.ts) of a commit that takes as long as one answer (waking.ts). */
-const WORK_AN_ANSWER = 4
+const WORK_AN_ANSWER = 16
 
 export interface RunOptions {
   readonly objectBytesMax: number
@@ -217,7 +224,7 @@ export class ShardLog implements Run {
     const begunAt = clock.monotonicMs()
     this.#counts.bucketRequests.produce++
     const ticket = this.#ids.take()
-    const uploaded = body.holding(() => this.#uploads.put(ticket.id, body.pieces))
+    const uploaded = this.#uploads.put(ticket.id, body, this)
     const object: SealedObject = {
       ticket,
       extents,
@@ -251,7 +258,7 @@ export class ShardLog implements Run {
     this.#committing = undefined
   }
 
-  /** Commits the first sealed objects. Until the bucket knows them, drop() can refuse them. */
+  /** Commits the first sealed objects. Until the metastore is called, drop() can refuse them. */
   async #commitUploaded(): Promise<void> {
     const objects = nextToCommit(this.#sealed, this.writeRoom)
     const { ticket } = objects[objects.length - 1]
@@ -261,10 +268,13 @@ export class ShardLog implements Run {
       await ticket.block.shipped
       // Clients can see a topic before the bucket has it.
       if (objects.some(beginsPartition)) await this.#options.topicsShipped?.()
+      if (this.dropped !== undefined) return
+      const commit = await inTurns(commitOf(objects))
       await WAKING.pass(objects.reduce((sum, { work }) => sum + work, 0) / WORK_AN_ANSWER)
       if (this.dropped !== undefined) return
       const shippedAt = steps.ship.addSince(begunAt)
-      await this.#commit(this.#sealed.splice(0, objects.length))
+      this.#sealed.splice(0, objects.length)
+      await this.#commit(commit)
       steps.commit.addSince(shippedAt)
       this.#ids.onCommitted(ticket)
     } catch (error) {
@@ -273,33 +283,24 @@ export class ShardLog implements Run {
     }
   }
 
-  async #commit(objects: readonly SealedObject[]): Promise<void> {
-    // The extents of a partition follow each other.
-    const committed = new Map<ExtentOwner, Extent[]>()
-    for (const extent of objects.flatMap(({ extents }) => extents)) {
-      const { log } = extent
-      const group = committed.get(log)
-      if (log.dropped !== undefined) refuseSealed([extent], log.dropped)
-      else if (group === undefined) committed.set(log, [extent])
-      else group.push(extent)
-    }
+  async #commit({ request, extents: committed, leftOut }: Commit): Promise<void> {
+    for (const extent of leftOut) refuseSealed([extent], extent.log.dropped as KafkaError)
     if (committed.size === 0) return
-    const { correctedNextOffsets, refused = [] } = await this.#addObjects(
-      requestOf(objects, committed),
-    )
+    const { correctedNextOffsets, refused = [] } = await this.#addObjects(request)
     const dropped = [...correctedNextOffsets, ...refused]
     const names = new Set(dropped.map(({ topicPartition }) => nameOf(topicPartition)))
-    const unwritten: Extent[][] = []
+    const unwritten: (readonly Extent[])[] = []
     for (const [log, extents] of committed) {
       if (names.size > 0 && names.has(nameOf(log.handle))) {
         unwritten.push(extents)
         continue
       }
       for (const { batches, outcomes } of extents) {
-        let pause = WAKING.pass(1 + batches.length / WORK_AN_ANSWER)
+        let pause = WAKING.pass(1 + Math.min(batches.length, WAKING_MAX) / BATCHES_AN_ITEM)
         if (pause !== undefined) await pause
         // The leadership may have ended meanwhile. The batches are committed all the same.
-        if (log.dropped === undefined) log.onExtent(batches)
+        pause = log.dropped === undefined ? log.onExtent(batches) : undefined
+        if (pause !== undefined) await pause
         for (const outcome of outcomes) {
           pause = outcome.commit()
           if (pause !== undefined) await pause

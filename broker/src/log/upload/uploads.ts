@@ -6,6 +6,7 @@
 import type { Metastore } from 'waymark'
 import { ERROR, KafkaError } from '../../protocol/errors.ts'
 import { FairQueue } from './fair-queue.ts'
+import type { Droppable, ObjectBody } from './object-body.ts'
 import { IDS_KEPT_MS } from './run-ids.ts'
 import { UploadWindow } from './upload-window.ts'
 
@@ -54,15 +55,20 @@ export class Uploads {
   /** @returns the object's id, or why the upload has failed; never rejects */
   async put(
     objectId: Promise<string>,
-    pieces: readonly Uint8Array[],
+    body: ObjectBody,
+    run: Droppable,
   ): Promise<string | KafkaError> {
-    const counted = this.window.begin(pieces.reduce((sum, { length }) => sum + length, 0))
+    const counted = this.window.begin(body.sizeBytes)
+    // The failure is thrown below, perhaps some turns later.
+    objectId.catch(() => {})
     try {
-      const id = await objectId
-      counted.onSent()
-      // The store repeats a slow request by itself.
-      await this.#store.objects.put(id, pieces, { lend: true, overload: 'wait' })
-      return id
+      return await body.lend(async pieces => {
+        const id = await objectId
+        counted.onSent()
+        // The store repeats a slow request by itself.
+        await this.#store.objects.put(id, pieces, { lend: true, overload: 'wait' })
+        return id
+      }, run)
     } catch (error) {
       return new KafkaError(ERROR.KAFKA_STORAGE_ERROR, (error as Error).message)
     } finally {
