@@ -6,15 +6,17 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import type { LeaderChange, Metastore } from 'waymark'
-import { nextTurn } from 'waymark/internal'
+import { clock, nextTurn } from 'waymark/internal'
 import { RECORD_PUTS } from '../../../test/support/test-bucket.ts'
 import { until } from '../../../test/support/until.ts'
 import { STEP_ITEMS } from '../../src/base/in-slices.ts'
 import type { Logs } from '../../src/log/logs.ts'
 import { KnownProducers, VISITED_MAX } from '../../src/log/producers/known-producers.ts'
 import { PartitionState } from '../../src/log/state/partition-state.ts'
+import type { ExtentOwner } from '../../src/log/upload/extent-owner.ts'
 import { Extent, ObjectBody } from '../../src/log/upload/object-body.ts'
 import { decodeFooter } from '../../src/log/upload/object-format.ts'
+import { COMMIT_WORK_MAX, OpenObjects } from '../../src/log/upload/open-objects.ts'
 import { notWritten } from '../../src/log/upload/shard-log.ts'
 import { WAKING_MAX } from '../../src/log/upload/waking.ts'
 import { LEASED_BYTES_MIN, release } from '../../src/memory/buffer-pool.ts'
@@ -100,6 +102,25 @@ test('objects that are full by their batches share a commit', async () => {
   first.end()
   await Promise.all(appends)
   assert.deepEqual(commits, [4])
+})
+
+test('an object grows within its interval, but not without end behind a slow bucket', t => {
+  let now = 0
+  t.mock.method(clock, 'monotonicMs', () => now)
+  const open = new OpenObjects(2 ** 40, CLOUD.objectBatchesMax, 250)
+  const [log, batch] = [{ roomFor: () => 0 } as unknown as ExtentOwner, newBatch()]
+  const add = (count: number): void => {
+    for (const _ of range(count)) open.add(log, batch, 2 ** 40, true)
+  }
+  add(2 * COMMIT_WORK_MAX)
+  assert.equal(open.hasFull, false)
+  now += 251
+  add(2)
+  assert.equal(open.length, 2)
+  open.shift()
+  now += 10_000
+  add(COMMIT_WORK_MAX)
+  assert.equal(open.first?.work, COMMIT_WORK_MAX)
 })
 
 test('a long extent is shown to consumers in several turns, and settled at its end', async t => {

@@ -84,7 +84,7 @@ test('an upload keeps the batches of a request that was refused meanwhile', asyn
   const topicPartition = { topicId: '11111111-1111-4111-8111-111111111111', partition: 0 }
   const numbers = { baseOffset: 0, lastOffset: 0, maxTimestamp: 0, sizeBytes: MIB }
   const body = new ObjectBody([{ ...numbers, topicPartition, batches: [{ bytes }] } as never])
-  await body.holding(async () => {
+  await body.lend(async () => {
     release(bytes)
     assert.notEqual(buffers.lease(MIB).buffer, bytes.buffer)
   })

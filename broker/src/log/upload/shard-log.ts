@@ -93,7 +93,8 @@ export class ShardLog implements Run {
     this.isRestorable = options.isRestorable ?? false
     this.#store = store
     this.writeRoom = store.writeRoomMax
-    this.#open = new OpenObjects(this.writeRoom, options.objectBatchesMax)
+    const dueMs = Math.max(rounds.intervalMs, options.settleDelayMs ?? 0)
+    this.#open = new OpenObjects(this.writeRoom, options.objectBatchesMax, dueMs)
     this.#ids = new RunIds(store, this)
     this.#uploads = uploads
     this.#rounds = rounds
