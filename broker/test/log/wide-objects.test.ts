@@ -2,6 +2,7 @@
  * Goal: an object of any number of batches is gathered, committed and rewritten over several turns
  * of the event loop, also with a cloud's defaults. A run that ends in a pause writes nothing wrong.
  * Method: counts in each turn, on a clock that only the counted work moves.
+ * @slow
  */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
@@ -13,11 +14,11 @@ import { STEP_ITEMS } from '../../src/base/in-slices.ts'
 import type { Logs } from '../../src/log/logs.ts'
 import { KnownProducers, VISITED_MAX } from '../../src/log/producers/known-producers.ts'
 import { PartitionState } from '../../src/log/state/partition-state.ts'
-import type { ExtentOwner } from '../../src/log/upload/extent-owner.ts'
 import { Extent, ObjectBody } from '../../src/log/upload/object-body.ts'
 import { decodeFooter } from '../../src/log/upload/object-format.ts'
-import { COMMIT_WORK_MAX, OpenObjects } from '../../src/log/upload/open-objects.ts'
-import { notWritten } from '../../src/log/upload/shard-log.ts'
+import { COMMIT_WORK_MAX } from '../../src/log/upload/open-objects.ts'
+import { notWritten, UPLOADS_MAX } from '../../src/log/upload/shard-log.ts'
+import { Uploads } from '../../src/log/upload/uploads.ts'
 import { WAKING_MAX } from '../../src/log/upload/waking.ts'
 import { LEASED_BYTES_MIN, release } from '../../src/memory/buffer-pool.ts'
 import { ERROR, type KafkaError } from '../../src/protocol/errors.ts'
@@ -104,23 +105,31 @@ test('objects that are full by their batches share a commit', async () => {
   assert.deepEqual(commits, [4])
 })
 
-test('an object grows within its interval, but not without end behind a slow bucket', t => {
-  let now = 0
+test('an object grows within its interval, but not without end behind slow uploads', async t => {
+  await using storage = await openStorage()
+  let now = clock.monotonicMs()
   t.mock.method(clock, 'monotonicMs', () => now)
-  const open = new OpenObjects(2 ** 40, CLOUD.objectBatchesMax, 250)
-  const [log, batch] = [{ roomFor: () => 0 } as unknown as ExtentOwner, newBatch()]
-  const add = (count: number): void => {
-    for (const _ of range(count)) open.add(log, batch, 2 ** 40, true)
+  const log = await storage.newLogs(CLOUD).open(TOPIC_ID, 0)
+  const held = storage.bucket.hold(RECORD_PUTS)
+  const put = t.mock.method(Uploads.prototype, 'put')
+  const appends: Promise<number>[] = []
+  const append = (count: number): void => {
+    for (const _ of range(count)) appends.push(log.append(newBatch()))
   }
-  add(2 * COMMIT_WORK_MAX)
-  assert.equal(open.hasFull, false)
-  now += 251
-  add(2)
-  assert.equal(open.length, 2)
-  open.shift()
-  now += 10_000
-  add(COMMIT_WORK_MAX)
-  assert.equal(open.first?.work, COMMIT_WORK_MAX)
+  for (const i of range(UPLOADS_MAX)) {
+    append(1)
+    await until('the next upload begins', () => put.mock.callCount() > i)
+  }
+  append(COMMIT_WORK_MAX + 100)
+  now++
+  append(3)
+  held.end()
+  await Promise.all(appends)
+  const { extents } = await log.handle.listExtents({ minOffset: UPLOADS_MAX })
+  assert.deepEqual(
+    extents.map(({ baseOffset, lastOffset }) => lastOffset + 1 - baseOffset),
+    [COMMIT_WORK_MAX + 101, 2],
+  )
 })
 
 test('a long extent is shown to consumers in several turns, and settled at its end', async t => {

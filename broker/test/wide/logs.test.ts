@@ -68,15 +68,16 @@ for (const [objectBatchesMax, counts] of [
 ] as const) {
   test(`a commit has its own extents only, with objectBatchesMax ${objectBatchesMax}`, async () => {
     await using storage = await openStorage()
-    const commits: number[] = []
+    const objects: number[] = []
     const addObjects: Metastore['addObjects'] = (request, options) => {
-      commits.push(request.terms.length)
+      objects.push(...request.objects.map(({ extents }) => extents.length))
+      assert.equal(request.terms.length, request.objects.flatMap(({ extents }) => extents).length)
       return storage.store.addObjects(request, options)
     }
     const all = await openAll(storage.newLogs({ objectBatchesMax }, { addObjects }))
     await Promise.all(all.map(log => log.append(newBatch())))
     await all[7].append(newBatch())
-    assert.deepEqual(commits, [...counts, 1])
+    assert.deepEqual(objects, [...counts, 1])
   })
 }
 

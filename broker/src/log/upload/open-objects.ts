@@ -65,16 +65,16 @@ export class OpenObject {
 export class OpenObjects {
   readonly #writeRoom: number
   readonly #workMax: number
-  readonly #dueMs: number
+  readonly #isOverdue: (object: OpenObject) => boolean
   readonly #objects: OpenObject[] = []
   /** So many of them have passed the others. */
   #frontCount = 0
 
-  /** @param dueMs the age by which an object is sealed, unless the uploads before it are slow */
-  constructor(writeRoom: number, workMax: number, dueMs: number) {
+  /** @param isOverdue whether only slow uploads keep an object from its seal */
+  constructor(writeRoom: number, workMax: number, isOverdue: (object: OpenObject) => boolean) {
     this.#writeRoom = writeRoom
     this.#workMax = workMax
-    this.#dueMs = dueMs
+    this.#isOverdue = isOverdue
   }
 
   get length(): number {
@@ -129,8 +129,8 @@ export class OpenObjects {
     return extent
   }
 
-  #hasAllWork({ work, begunAt }: OpenObject): boolean {
-    if (work >= this.#workMax) return true
-    return work >= COMMIT_WORK_MAX && clock.monotonicMs() - begunAt > this.#dueMs
+  #hasAllWork(object: OpenObject): boolean {
+    const { work } = object
+    return work >= this.#workMax || (work >= COMMIT_WORK_MAX && this.#isOverdue(object))
   }
 }

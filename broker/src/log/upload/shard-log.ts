@@ -42,7 +42,7 @@ import type { Uploads } from './uploads.ts'
 import { WAKING, WAKING_MAX } from './waking.ts'
 
 /** At most so many uploads of one shard run side by side. */
-const UPLOADS_MAX = 8
+export const UPLOADS_MAX = 8
 /** The work (open-objects.ts) of a commit that takes as long as one answer (waking.ts). */
 const WORK_AN_ANSWER = 16
 
@@ -94,7 +94,9 @@ export class ShardLog implements Run {
     this.#store = store
     this.writeRoom = store.writeRoomMax
     const dueMs = Math.max(rounds.intervalMs, options.settleDelayMs ?? 0)
-    this.#open = new OpenObjects(this.writeRoom, options.objectBatchesMax, dueMs)
+    const isOverdue = ({ begunAt }: OpenObject): boolean =>
+      this.#uploadsUnderWay >= UPLOADS_MAX && clock.monotonicMs() - begunAt > dueMs
+    this.#open = new OpenObjects(this.writeRoom, options.objectBatchesMax, isOverdue)
     this.#ids = new RunIds(store, this)
     this.#uploads = uploads
     this.#rounds = rounds
