@@ -117,9 +117,8 @@ export interface BrokerOptions {
   /**
    * An object of so many batches is uploaded at once, since its commit holds up the event loop. A
    * partition's first batch counts five times, and one of an idempotent producer twice. Upkeep
-   * moves a sixth as many extents at a time, and at most 4000. Default: 12 000 in memory or with a
-   * directory, and no limit with other buckets, where each put is paid for. An object that has
-   * waited for slow uploads ends at 48 000.
+   * moves a sixth as many extents at a time. Default: 12 000 in memory or with a directory, and no
+   * limit with other buckets, where each put is paid for.
    */
   objectBatchesMax?: number
   /**

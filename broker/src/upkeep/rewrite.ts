@@ -26,8 +26,6 @@ import { byPartition, type WrittenExtent } from './rewritten-objects.ts'
 
 /** The layout and replacement of an extent count as so many batches of objectBatchesMax. */
 export const EXTENT_WORK = 6
-/** The metastore takes a replacement in one step, so it has no more extents than this. */
-export const REPLACED_MAX = 4000
 /** The checksums of so many bytes are computed in one go. They count as the items of a walk. */
 const CHECKED_BYTES = 64 * 1024
 const BYTES_AN_ITEM = 256
@@ -90,8 +88,9 @@ export class Rewrite {
     const extents = await inTurns(this.#join(movesAll))
     // Neighbouring partitions stay in the same objects, where one GET reads them.
     const sorted = await inTurns(sorting(extents, byPartition))
-    const extentsMax = Math.min(REPLACED_MAX, this.#broker.options.objectBatchesMax / EXTENT_WORK)
-    for (const some of inParts(sorted, extentsMax, () => 1)) await this.#replace(some)
+    for (const some of inParts(sorted, this.#broker.options.objectBatchesMax, () => EXTENT_WORK)) {
+      await this.#replace(some)
+    }
   }
 
   /** Gives each source its pieces. One that is damaged or gone stays without, and in its place. */

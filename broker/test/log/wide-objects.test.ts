@@ -1,5 +1,5 @@
 /**
- * Goal: an object of any number of batches is gathered, committed and rewritten over several turns
+ * Goal: an object of any number of batches is gathered and committed over several turns
  * of the event loop, also with a cloud's defaults. A run that ends in a pause writes nothing wrong.
  * Method: counts in each turn, on a clock that only the counted work moves.
  * @slow
@@ -7,7 +7,7 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import type { LeaderChange, Metastore } from 'waymark'
-import { clock, nextTurn } from 'waymark/internal'
+import { nextTurn } from 'waymark/internal'
 import { RECORD_PUTS } from '../../../test/support/test-bucket.ts'
 import { until } from '../../../test/support/until.ts'
 import { STEP_ITEMS } from '../../src/base/in-slices.ts'
@@ -16,19 +16,15 @@ import { KnownProducers, VISITED_MAX } from '../../src/log/producers/known-produ
 import { PartitionState } from '../../src/log/state/partition-state.ts'
 import { Extent, ObjectBody } from '../../src/log/upload/object-body.ts'
 import { decodeFooter } from '../../src/log/upload/object-format.ts'
-import { COMMIT_WORK_MAX } from '../../src/log/upload/open-objects.ts'
-import { notWritten, UPLOADS_MAX } from '../../src/log/upload/shard-log.ts'
-import { Uploads } from '../../src/log/upload/uploads.ts'
+import { notWritten } from '../../src/log/upload/shard-log.ts'
 import { WAKING_MAX } from '../../src/log/upload/waking.ts'
 import { LEASED_BYTES_MIN, release } from '../../src/memory/buffer-pool.ts'
 import { ERROR, type KafkaError } from '../../src/protocol/errors.ts'
 import { RecordBatch } from '../../src/protocol/record-batch.ts'
-import { REPLACED_MAX } from '../../src/upkeep/rewrite.ts'
 import { batchBytes, newBatch } from '../batches.ts'
 import { newBuffers } from '../support/buffers.ts'
-import { Scene } from '../upkeep/scene.ts'
 import { newMeter, range } from './meter.ts'
-import { openStorage, type Storage, TOPIC_ID, withCalls } from './storage.ts'
+import { openStorage, type Storage, TOPIC_ID } from './storage.ts'
 
 const CLOUD = { objectBatchesMax: Number.POSITIVE_INFINITY }
 const WIDE = 8 * STEP_ITEMS
@@ -103,33 +99,6 @@ test('objects that are full by their batches share a commit', async () => {
   first.end()
   await Promise.all(appends)
   assert.deepEqual(commits, [4])
-})
-
-test('an object grows within its interval, but not without end behind slow uploads', async t => {
-  await using storage = await openStorage()
-  let now = clock.monotonicMs()
-  t.mock.method(clock, 'monotonicMs', () => now)
-  const log = await storage.newLogs(CLOUD).open(TOPIC_ID, 0)
-  const held = storage.bucket.hold(RECORD_PUTS)
-  const put = t.mock.method(Uploads.prototype, 'put')
-  const appends: Promise<number>[] = []
-  const append = (count: number): void => {
-    for (const _ of range(count)) appends.push(log.append(newBatch()))
-  }
-  for (const i of range(UPLOADS_MAX)) {
-    append(1)
-    await until('the next upload begins', () => put.mock.callCount() > i)
-  }
-  append(COMMIT_WORK_MAX + 100)
-  now++
-  append(3)
-  held.end()
-  await Promise.all(appends)
-  const { extents } = await log.handle.listExtents({ minOffset: UPLOADS_MAX })
-  assert.deepEqual(
-    extents.map(({ baseOffset, lastOffset }) => lastOffset + 1 - baseOffset),
-    [COMMIT_WORK_MAX + 101, 2],
-  )
 })
 
 test('a long extent is shown to consumers in several turns, and settled at its end', async t => {
@@ -245,24 +214,4 @@ test('producers are forgotten some at a time, and stay within their limit', () =
     assert.ok(known.usedBytes() <= known.bytesMax)
   }
   assert.equal(most, VISITED_MAX)
-})
-
-test('a replacement has a bounded number of extents also without objectBatchesMax', async () => {
-  await using scene = await Scene.open()
-  const { store, broker } = scene
-  const count = REPLACED_MAX + 1
-  const topic = await scene.topic(count)
-  await scene.upload(
-    ...range(count).map(i => [topic, i, newBatch()] as Parameters<Scene['upload']>[0]),
-  )
-  const replaced: number[] = []
-  const counting = withCalls(store, {
-    replaceObjects(request, options) {
-      replaced.push(request.expectedEpochs.length)
-      return store.replaceObjects(request, options)
-    },
-  })
-  const options = { ...broker.options, ...CLOUD }
-  await scene.apply('gather', { ...broker, options, store: counting })
-  assert.deepEqual(replaced, [REPLACED_MAX, 1])
 })

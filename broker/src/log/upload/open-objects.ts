@@ -6,7 +6,6 @@
  *  2. Awaited batches pass a backlog of unsettled ones, in objects at the front.
  *  3. Only the last object takes batches, and the last of those at the front.
  *  4. The work of an object exceeds the option objectBatchesMax by at most that of one batch.
- *  5. An overdue object grows only to COMMIT_WORK_MAX. A quick bucket would have got as many puts.
  */
 import { clock } from 'waymark/internal'
 import type { RecordBatch } from '../../protocol/record-batch.ts'
@@ -16,11 +15,9 @@ import { Extent } from './object-body.ts'
 
 /**
  * The work that fits one step of the main thread, in plain batches. Objects share a round only
- * within it.
+ * within it. The metastore takes an object in one call, which cannot pause.
  */
 export const STEP_WORK_MAX = 12_000
-/** The work of a commit, of which only the call of the metastore is one step. */
-export const COMMIT_WORK_MAX: number = 4 * STEP_WORK_MAX
 /** A batch that begins an extent counts so many times, and so does one with a producer's row. */
 const EXTENT_FACTOR = 5
 const PRODUCER_FACTOR = 2
@@ -65,16 +62,13 @@ export class OpenObject {
 export class OpenObjects {
   readonly #writeRoom: number
   readonly #workMax: number
-  readonly #isOverdue: (object: OpenObject) => boolean
   readonly #objects: OpenObject[] = []
   /** So many of them have passed the others. */
   #frontCount = 0
 
-  /** @param isOverdue whether only slow uploads keep an object from its seal */
-  constructor(writeRoom: number, workMax: number, isOverdue: (object: OpenObject) => boolean) {
+  constructor(writeRoom: number, workMax: number) {
     this.#writeRoom = writeRoom
     this.#workMax = workMax
-    this.#isOverdue = isOverdue
   }
 
   get length(): number {
@@ -125,12 +119,7 @@ export class OpenObjects {
     }
     const extent = object.add(log, batch, room)
     object.isAwaited ||= isAwaited
-    object.isFull = object.sizeBytes >= objectBytes || this.#hasAllWork(object)
+    object.isFull = object.sizeBytes >= objectBytes || object.work >= this.#workMax
     return extent
-  }
-
-  #hasAllWork(object: OpenObject): boolean {
-    const { work } = object
-    return work >= this.#workMax || (work >= COMMIT_WORK_MAX && this.#isOverdue(object))
   }
 }

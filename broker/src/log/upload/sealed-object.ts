@@ -4,11 +4,13 @@ import type { Walk } from '../../base/in-slices.ts'
 import type { KafkaError } from '../../protocol/errors.ts'
 import { type ExtentOwner, termsOf } from './extent-owner.ts'
 import { BATCHES_AN_ITEM, type Extent, type ObjectBody } from './object-body.ts'
-import { COMMIT_WORK_MAX } from './open-objects.ts'
+import { STEP_WORK_MAX } from './open-objects.ts'
 import type { Ticket } from './run-ids.ts'
 
 /** One call commits at most so many objects. */
 const COMMIT_OBJECTS_MAX = 16
+/** Objects share a commit within this work. The metastore takes it in one step. */
+const COMMIT_WORK_MAX = 4 * STEP_WORK_MAX
 
 export interface SealedObject {
   readonly ticket: Ticket

@@ -42,7 +42,7 @@ import type { Uploads } from './uploads.ts'
 import { WAKING, WAKING_MAX } from './waking.ts'
 
 /** At most so many uploads of one shard run side by side. */
-export const UPLOADS_MAX = 8
+const UPLOADS_MAX = 8
 /** The work (open-objects.ts) of a commit that takes as long as one answer (waking.ts). */
 const WORK_AN_ANSWER = 16
 
@@ -93,10 +93,7 @@ export class ShardLog implements Run {
     this.isRestorable = options.isRestorable ?? false
     this.#store = store
     this.writeRoom = store.writeRoomMax
-    const dueMs = Math.max(rounds.intervalMs, options.settleDelayMs ?? 0)
-    const isOverdue = ({ begunAt }: OpenObject): boolean =>
-      this.#uploadsUnderWay >= UPLOADS_MAX && clock.monotonicMs() - begunAt > dueMs
-    this.#open = new OpenObjects(this.writeRoom, options.objectBatchesMax, isOverdue)
+    this.#open = new OpenObjects(this.writeRoom, options.objectBatchesMax)
     this.#ids = new RunIds(store, this)
     this.#uploads = uploads
     this.#rounds = rounds

@@ -29,7 +29,7 @@ const STRETCH_RATIO_MAX = 12
 const STRETCHED_MS_MAX = 12
 
 export class UploadRounds {
-  readonly intervalMs: number
+  readonly #intervalMs: number
   readonly #isDisk: boolean
   /** The interval after the last round that has ended. */
   #stretchedMs = 0
@@ -45,7 +45,7 @@ export class UploadRounds {
    * @param isDisk a disk syncs one file after the other, so it gets one round at a time
    */
   constructor(intervalMs: number, isDisk: boolean) {
-    this.intervalMs = intervalMs
+    this.#intervalMs = intervalMs
     this.#isDisk = isDisk
   }
 
@@ -74,7 +74,7 @@ export class UploadRounds {
   #schedule(): void {
     if (this.#isDue || this.#waiting.size === 0) return
     const diskMs = this.#underWay > 0 ? BUSY_MS : this.#stretchedMs
-    const intervalMs = Math.max(this.intervalMs, this.#isDisk ? diskMs : 0)
+    const intervalMs = Math.max(this.#intervalMs, this.#isDisk ? diskMs : 0)
     const waitMs = this.#begunAt + intervalMs - clock.monotonicMs()
     if (waitMs > 0) {
       this.#timer = clock.setTimeout(this.#begin, waitMs)
@@ -113,7 +113,7 @@ export class UploadRounds {
     this.#underWay++
     void Promise.all(objects.map(({ upload }, i) => upload(bodies[i]))).then(() => {
       this.#underWay--
-      const longestMs = Math.min(STRETCHED_MS_MAX, STRETCH_RATIO_MAX * this.intervalMs)
+      const longestMs = Math.min(STRETCHED_MS_MAX, STRETCH_RATIO_MAX * this.#intervalMs)
       const stretchedMs = Math.min(longestMs, STRETCH * (clock.monotonicMs() - begunAt))
       this.#stretchedMs = this.#waiting.size > 0 ? stretchedMs : 0
       this.#stopTimer()
