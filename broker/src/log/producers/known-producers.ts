@@ -7,7 +7,7 @@
 const STATE_BYTES = 1024
 /** When the limit is reached, this share of it is freed at once, so that it is seldom needed. */
 const FREED_SHARE = 1 / 4
-/** One call looks at no further partition after so many states: it cannot pause. */
+/** makeRoom() cannot pause, so it visits no further partition after so many states. */
 export const VISITED_MAX = 2048
 
 /** A partition. It calls KnownProducers.note() whenever its number of states has changed. */

@@ -11,7 +11,7 @@ import { Outcome, WAKING, WAKING_MAX } from './waking.ts'
 
 /** Objects of several shards have one body up to this size of all their batches. */
 const SHARED_BYTES_MAX = 32 * 1024
-/** A body of more batches is gathered in several turns. A shared one has fewer. */
+/** A body of more batches is gathered in several turns. A body that shards share is smaller. */
 const AT_ONCE_BATCHES_MAX = 1024
 /** So many batches of an extent count as one item of a walk. */
 export const BATCHES_AN_ITEM = 4

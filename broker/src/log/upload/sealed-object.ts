@@ -48,7 +48,7 @@ export interface Commit {
   readonly leftOut: readonly Extent[]
 }
 
-/** A partition is judged and gives its rows without a pause between. */
+/** No pause lies between the check that a partition is not dropped and the making of its rows. */
 export function* commitOf(objects: readonly SealedObject[]): Walk<Commit> {
   const byLog = yield* byLogOf(objects)
   const leftOut: Extent[] = []
