@@ -2,7 +2,6 @@
  * Goal: docs/reference/api shows the present types and doc comments, and nobody has edited it.
  * Method: TypeDoc is slow, and not installed with the project. So the run that writes the pages
  * records fingerprints of them and of the declarations that it has read, and these are made again.
- * @slow
  */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'

@@ -3,7 +3,6 @@
  * docs/broker/options.md those of the broker.
  * Method: the tables are compared with the types of the options, and with what the checks of the
  * options fill in.
- * @slow
  */
 import assert from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
