@@ -7,7 +7,7 @@
  */
 
 import assert from 'node:assert/strict'
-import { readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
+import { existsSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { test } from 'node:test'
@@ -314,6 +314,29 @@ test('the local cache stays within its bytes, and what it lost is read all the s
   assert.ok(onDisk <= 600_000 + 64 * 1024, `${onDisk} bytes on disk`)
   await fixture.reopen(options)
   for (let row = 0; row < 1800; row += 7) await fixture.check(row)
+})
+
+test('a cache of no bytes gets no file, so every read of a block is a get', async () => {
+  const options = { cacheBytesMax: 0, blockCacheBytesMax: 0 }
+  await using fixture = await Fixture.open(options)
+  await fixture.fill()
+  await fixture.reopen(options)
+  await fixture.check(7)
+  const before = fixture.gets.length
+  for (let i = 0; i < 20; i++) await fixture.check(7)
+  assert.equal(fixture.gets.length - before, 20)
+  // A file that was written and removed leaves its folder.
+  assert.equal(existsSync(join(fixture.cacheDirectory, 'shard')), false)
+})
+
+test('a table that is larger than the local cache evicts no other', async () => {
+  await using fixture = await Fixture.open({ cacheBytesMax: 600_000 })
+  await fixture.fill(0, 300)
+  await fixture.fill(300, ROWS)
+  assert.equal((await fixture.store.status()).storage.cacheEvictions, 0)
+  await fixture.check(7)
+  assert.equal(fixture.gets.length, 0)
+  await fixture.check(ROWS - 1)
 })
 
 test('tables are read when the budget of their memory holds none of them', async () => {

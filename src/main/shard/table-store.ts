@@ -17,7 +17,13 @@ import { tableKey } from '../../codec/bucket/bucket-layout.ts'
 import { getTable, type Manifest, type TableDescription } from '../../codec/bucket/manifest.ts'
 import type { ByteReader, ByteWriter } from '../../codec/bytes.ts'
 import { MetastoreError } from '../../codec/errors.ts'
-import type { BuiltTable, FileRange, IoResults, IoTask } from '../../shared/bucket/io-tasks.ts'
+import type {
+  BuiltTable,
+  Caching,
+  FileRange,
+  IoResults,
+  IoTask,
+} from '../../shared/bucket/io-tasks.ts'
 import { freeBuffer } from '../../shared/memory/bulk-bytes.ts'
 import { PRIORITIES } from '../../shared/priority.ts'
 import { needsKeyFilter, servesCommits, wholeBytesOf } from '../../shared/tables/table-forms.ts'
@@ -58,7 +64,7 @@ interface Entry {
 export class TableStore {
   readonly cache: LocalCache
   readonly #io: IoRunner
-  readonly #cacheDirectory: string
+  readonly #caching: Caching
   readonly #memoryBytesMax: number
   readonly #cacheBytesMax: number
   readonly #logger: Logger
@@ -93,7 +99,7 @@ export class TableStore {
     onEvicted: (name: string) => void,
   ) {
     this.#io = io
-    this.#cacheDirectory = cacheDirectory
+    this.#caching = { cacheDirectory, cacheBytesMax: options.cacheBytesMax }
     this.#memoryBytesMax = options.tableMemoryBytesMax
     this.#cacheBytesMax = options.cacheBytesMax
     this.#logger = options.logger
@@ -283,8 +289,7 @@ export class TableStore {
     const known = this.#entries.get(name)?.handle.memory
     // All threads must share one memory: it says where the block cache has the table's blocks.
     if (known !== undefined) return known.memory
-    const [cacheDirectory, isPaged] = [this.#cacheDirectory, this.#opensPaged(table)]
-    const task = { reader, table, cacheDirectory, isPaged }
+    const task = { reader, table, ...this.#caching, isPaged: this.#opensPaged(table) }
     const opened = await this.#run({ type: 'openTable', ...task }, fetching)
     const { memory, fetchedBytes, cachedBytes } = opened
     this.fetchedBytes += fetchedBytes
@@ -303,9 +308,8 @@ export class TableStore {
     range: FileRange,
     fetching: Fetching,
   ): Promise<Uint8Array> {
-    const cacheDirectory = this.#cacheDirectory
     const around = this.#around(table, range)
-    const task = { reader, table, ...range, around, cacheDirectory }
+    const task = { reader, table, ...range, around, ...this.#caching }
     const bytes = await this.#run({ type: 'fetchBlocks', ...task }, fetching)
     this.fetchedBytes += around.length
     this.#cached(table, around.offset, around.length)
@@ -324,6 +328,8 @@ export class TableStore {
   }
 
   #cached(table: TableDescription, offset: number, length: number): void {
+    // The I/O thread has not written such a range.
+    if (length > this.#cacheBytesMax) return
     const name = tableKey(table)
     this.cache.addedRange(name, table.sizeBytes, offset, length)
     // A read that began before a compaction may still fetch from the tables that it replaced.

@@ -149,15 +149,16 @@ export class Flusher {
 
   /** @returns bytes of the tables */
   async #flush({ memory, lastSequence, index }: FrozenMemtable): Promise<number> {
-    const { io, cacheDirectory, counts, transient } = this.#context
+    const { io, cacheDirectory, counts, transient, options } = this.#context
     counts.flushesUnderWay++
     try {
       return await this.#committer.buildAndCommit(TABLE_IDS, async naming => {
         // All rows are committed by now: a later snapshot sees the newest version of each key.
         const snapshots = this.#shard.snapshots.sequences()
         const omitted = this.#callers === 0 ? transient.deletedIn(this.#shard.number) : undefined
-        const task = { memory, lastSequence, snapshots, omitted, cacheDirectory }
-        const tables = await io.run({ type: 'flushTables', ...task, ...naming })
+        const task = { memory, lastSequence, snapshots, omitted }
+        const caching = { cacheDirectory, cacheBytesMax: options.cacheBytesMax }
+        const tables = await io.run({ type: 'flushTables', ...task, ...caching, ...naming })
         return { tables, lastSequence, lastIndex: index }
       })
     } finally {

@@ -68,7 +68,7 @@ interface IoTasks extends ObjectTasks {
   smallTransfers(task: { transfers: SmallTransfer[] }): SmallOutcome[]
   /** Writes the rows of a memtable to tables, in the bucket and in the local cache. */
   flushTables(
-    task: TableJob & Omitting & { memory: SharedArrayBuffer; lastSequence: number },
+    task: TableJob & Caching & Omitting & { memory: SharedArrayBuffer; lastSequence: number },
   ): BuiltTable[]
   /** Merges tables into tables of one level. Deletes of keys that deeper levels have stay. */
   compactTables(
@@ -89,24 +89,26 @@ interface IoTasks extends ObjectTasks {
   /** Fills the beginning of a memtable's memory with zeros. */
   clearMemory(task: { memory: SharedArrayBuffer; usedBytes: number }): null
   /** Reads all of a table but its blocks, from the local cache or the bucket. */
-  openTable(task: {
-    /** UUID of the shard that reads it. Without it, every missing table is CORRUPTION. */
-    reader?: string
-    table: TableDescription
-    cacheDirectory: string
-    isPaged: boolean
-  }): OpenedTable
+  openTable(
+    task: Caching & {
+      /** UUID of the shard that reads it. Without it, every missing table is CORRUPTION. */
+      reader?: string
+      table: TableDescription
+      isPaged: boolean
+    },
+  ): OpenedTable
   /** Reads a range of a table's blocks from the bucket, and adds it to the local cache. */
-  fetchBlocks(task: {
-    /** As for openTable. */
-    reader?: string
-    table: TableDescription
-    offset: number
-    length: number
-    /** A wider range of whole blocks, which is fetched into the local cache instead. */
-    around?: FileRange | undefined
-    cacheDirectory: string
-  }): Uint8Array
+  fetchBlocks(
+    task: Caching & {
+      /** As for openTable. */
+      reader?: string
+      table: TableDescription
+      offset: number
+      length: number
+      /** A wider range of whole blocks, which is fetched into the local cache instead. */
+      around?: FileRange | undefined
+    },
+  ): Uint8Array
   /**
    * Puts committed row batches as a tail object, if it is not there already, and gives its size.
    * null: the object before it is gone from the bucket, and nothing was put.
@@ -152,6 +154,12 @@ export interface TableNaming {
   compression: 'lz4' | 'none'
   /** Default: the newest. */
   tableVersion?: TableVersion
+}
+
+export interface Caching {
+  cacheDirectory: string
+  /** The local cache's size: a larger table or range is not written to it. Default: no limit. */
+  cacheBytesMax?: number
 }
 
 interface TableJob extends TableNaming {

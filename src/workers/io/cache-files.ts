@@ -70,6 +70,15 @@ export class CacheFiles {
   }
 }
 
+/** Refuses what is larger than the cache: it would evict all other files, and then go itself. */
+export function within(cache: TableCache, bytesMax: number): TableCache {
+  return {
+    write: async (key, bytes) => bytes.length <= bytesMax && cache.write(key, bytes),
+    writeRange: async (key, sizeBytes, offset, bytes) =>
+      bytes.length <= bytesMax && cache.writeRange(key, sizeBytes, offset, bytes),
+  }
+}
+
 function openForWriting(path: string): number {
   const flags = constants.O_RDWR | constants.O_CREAT
   try {

@@ -6,7 +6,7 @@ import { conflict } from '../../codec/errors.ts'
 import { readObject } from '../../shared/bucket/bucket-reads.ts'
 import { transferSmall } from '../../shared/bucket/caller-objects.ts'
 import { putOnce } from '../../shared/bucket/conditional-put.ts'
-import type { BuiltTable, IoTask } from '../../shared/bucket/io-tasks.ts'
+import type { BuiltTable, Caching, IoTask } from '../../shared/bucket/io-tasks.ts'
 import type { ObjectStore } from '../../shared/bucket/object-store.ts'
 import { runObjectTask } from '../../shared/bucket/object-tasks.ts'
 import { expectDeleted } from '../../shared/bucket/stuck-garbage.ts'
@@ -15,7 +15,7 @@ import { Memtable } from '../../shared/memtable/memtable.ts'
 import { readMemory } from '../../shared/tables/table-forms.ts'
 import type { FinishedTable } from '../../shared/tables/table-output.ts'
 import { BucketAccess } from './bucket-access.ts'
-import type { TableCache } from './cache-files.ts'
+import { type TableCache, within } from './cache-files.ts'
 import { withCollected } from './collected-tables.ts'
 import { compactTables } from './compact-tables.ts'
 import { flushTables } from './flush-tables.ts'
@@ -145,10 +145,11 @@ function breather(pauseMs: number): () => Promise<void> | undefined {
 }
 
 function fetchContext(
-  { cacheDirectory }: { cacheDirectory: string },
+  { cacheDirectory, cacheBytesMax = Number.POSITIVE_INFINITY }: Caching,
   { bucket, deadlineMs, cacheOf }: IoTaskContext,
 ): FetchContext {
-  return { bucket, cache: cacheOf(cacheDirectory), cacheDirectory, deadlineMs }
+  const cache = within(cacheOf(cacheDirectory), cacheBytesMax)
+  return { bucket, cache, cacheDirectory, deadlineMs }
 }
 
 /** Puts a table into the bucket and the local cache. @throws CONFLICT when its name is taken */
