@@ -1,7 +1,7 @@
 /**
  * The table files on the local disk, and how many bytes they take. The newest tables are written
- * through; others come by ranges as reads miss them. When the files exceed bytesMax, the least
- * recently used ones go: the bucket has the same bytes.
+ * through if they fit; others come by ranges as reads miss them. When the files exceed bytesMax,
+ * the least recently used ones go: the bucket has the same bytes.
  */
 import { open, readdir, rm, stat } from 'node:fs/promises'
 import { join, relative, sep } from 'node:path'

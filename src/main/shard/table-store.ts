@@ -141,7 +141,7 @@ export class TableStore {
     return entry.handle
   }
 
-  /** A table was written into the bucket and the local cache. */
+  /** A table was written into the bucket, and into the local cache if it fits. */
   add(owner: TableOwner, { description, memory, cachedBytes }: BuiltTable): void {
     const name = tableKey(description)
     post(owner, name, memory, description.level === 0)
@@ -328,7 +328,7 @@ export class TableStore {
   }
 
   #cached(table: TableDescription, offset: number, length: number): void {
-    // The I/O thread has not written such a range.
+    // The I/O thread writes no range that is larger than the cache (io/cache-files.ts).
     if (length > this.#cacheBytesMax) return
     const name = tableKey(table)
     this.cache.addedRange(name, table.sizeBytes, offset, length)

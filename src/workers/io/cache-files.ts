@@ -70,7 +70,7 @@ export class CacheFiles {
   }
 }
 
-/** Refuses what is larger than the cache: it would evict all other files, and then go itself. */
+/** `cache`, but it writes no table or range above `bytesMax`, which would evict all others. */
 export function within(cache: TableCache, bytesMax: number): TableCache {
   return {
     write: async (key, bytes) => bytes.length <= bytesMax && cache.write(key, bytes),
