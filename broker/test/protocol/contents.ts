@@ -1,5 +1,6 @@
 /** Random contents of all messages, made from their schemas. */
 import fc, { type Arbitrary } from 'fast-check'
+import { anyCodePoint } from '../../../test/support/code-points.ts'
 import { APIS, type ApiName } from '../../src/protocol/apis.ts'
 import type { Fields, Message, Type } from '../../src/protocol/schema.ts'
 import { WireReader, WireWriter } from '../../src/protocol/wire.ts'
@@ -101,7 +102,7 @@ export function contentOf(
     if (name === 'int64') return fc.maxSafeInteger()
     if (name === 'float64') return fc.double({ noNaN: true })
     if (name === 'uuid') return fc.uuid()
-    if (name === 'string') return fc.string({ ...sizes, unit: 'binary' })
+    if (name === 'string') return fc.string({ ...sizes, unit: anyCodePoint })
     if (name === 'bytes') return bytes(sizes.minLength)
     if (name === 'records') return fc.array(bytes(1), { maxLength: 1 })
     throw new Error(`there is no type ${name}`)

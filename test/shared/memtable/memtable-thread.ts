@@ -86,26 +86,39 @@ function countBelow(offsets: readonly number[], offset: number): number {
 const expected = new Expected()
 const counts = { snapshots: 0, lookups: 0, steps: 0 }
 
+/** Formats only a failure: a message for every row would take most of the time. */
+function fail(what: string, list: number, offset: number): never {
+  assert.fail(`${what}: list ${list}, offset ${offset} at ${expected.sequence}`)
+}
+
+function verifyVersion(
+  row: GeneratedRow,
+  sequence: number,
+  isDelete: boolean,
+  value: Uint8Array,
+): void {
+  const { list, offset } = row
+  if (sequence !== row.sequence) fail(`sequence ${sequence}, not ${row.sequence}`, list, offset)
+  if (isDelete !== row.isDelete) fail(`isDelete is ${isDelete}`, list, offset)
+  if (Buffer.compare(value, valueBytesOf(row)) !== 0) fail('wrong value', list, offset)
+}
+
 function verifyLookup(list: number, offset: number): void {
   counts.lookups++
   const row = expected.find(list, offset)
   const node = memtable.find(keyOf(list, offset), expected.sequence, search)
-  const what = `list ${list}, offset ${offset} at ${expected.sequence}`
-  assert.equal(node !== 0, row !== undefined, what)
+  if ((node !== 0) !== (row !== undefined)) fail(`a lookup found node ${node}`, list, offset)
   if (row === undefined) return
-  assert.equal(memtable.nodes.sequenceOf(node), row.sequence, what)
-  assert.equal(memtable.nodes.isDelete(node), row.isDelete, what)
-  assert.ok(Buffer.compare(memtable.value(node), valueBytesOf(row)) === 0, `value of ${what}`)
+  const { nodes } = memtable
+  verifyVersion(row, nodes.sequenceOf(node), nodes.isDelete(node), memtable.value(node))
 }
 
 function verifyRow(cursor: MemtableCursor, row: GeneratedRow): void {
   counts.steps++
-  const what = `list ${row.list}, offset ${row.offset} in a scan at ${expected.sequence}`
-  assert.ok(cursor.valid, `nothing instead of ${what}`)
-  assert.ok(Buffer.compare(cursor.key(), keyOf(row.list, row.offset)) === 0, `key of ${what}`)
-  assert.equal(cursor.sequence, row.sequence, what)
-  assert.equal(cursor.isDelete(), row.isDelete, what)
-  assert.ok(Buffer.compare(cursor.value(), valueBytesOf(row)) === 0, `value of ${what}`)
+  const { list, offset } = row
+  if (!cursor.valid) fail('a scan has ended', list, offset)
+  if (Buffer.compare(cursor.key(), keyOf(list, offset)) !== 0) fail('wrong key', list, offset)
+  verifyVersion(row, cursor.sequence, cursor.isDelete(), cursor.value())
 }
 
 /** From any offset, some steps this way and some the other. */

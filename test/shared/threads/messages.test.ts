@@ -13,6 +13,7 @@ import {
   putAnswer,
   putErrorAnswer,
 } from '../../../src/shared/threads/messages.ts'
+import { anyCodePoint } from '../../support/code-points.ts'
 
 function answerOf(out: ByteWriter): unknown {
   const reader = new ByteReader(out.view(), 'an answer')
@@ -35,7 +36,7 @@ function assertSameError(actual: unknown, expected: MetastoreError): void {
 describe('an answer', () => {
   test('survives the trip', () => {
     fc.assert(
-      fc.property(fc.string({ unit: 'binary' }), text => {
+      fc.property(fc.string({ unit: anyCodePoint }), text => {
         const out = new ByteWriter(1)
         putAnswer(out, bytes => bytes.text(text))
         assert.equal(answerOf(out), text)
@@ -45,9 +46,9 @@ describe('an answer', () => {
 
   for (const code of ERROR_CODES) {
     test(`${code} survives the trip, with its details`, () => {
-      const details = fc.option(fc.jsonValue({ noUnicodeString: false }), { nil: undefined })
+      const details = fc.option(fc.jsonValue({ stringUnit: anyCodePoint }), { nil: undefined })
       fc.assert(
-        fc.property(fc.string({ unit: 'binary' }), details, (message, anyDetails) => {
+        fc.property(fc.string({ unit: anyCodePoint }), details, (message, anyDetails) => {
           // -0 is 0 in JSON, and nothing of ours tells them apart.
           const plain = anyDetails === undefined ? {} : { details: withoutNegativeZero(anyDetails) }
           // NEWER_FORMAT is known by its details.

@@ -14,7 +14,9 @@ const FRAGMENT = CAPACITY / 4
 const TWO_32 = 2 ** 32
 
 function bytesOf(length: number, seed: number): Uint8Array {
-  return Uint8Array.from({ length }, (_, i) => (seed * 31 + i * 7 + (i >>> 8)) & 0xff)
+  const bytes = new Uint8Array(length)
+  for (let i = 0; i < length; i++) bytes[i] = seed * 31 + i * 7 + (i >>> 8)
+  return bytes
 }
 
 function bothSides(counter = 0): { producer: RingProducer; consumer: RingConsumer } {

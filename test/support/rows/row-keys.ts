@@ -21,7 +21,7 @@ const NUMBERS: readonly number[] = [0, 1, 255, 256, 2 ** 32 - 1, 2 ** 32, 2 ** 5
 export function topicPartition(topic: Uint8Array, partition: number): Uint8Array {
   const bytes = new Uint8Array(20)
   bytes.set(topic)
-  new DataView(bytes.buffer).setUint32(16, partition)
+  for (let i = 0; i < 4; i++) bytes[16 + i] = partition >>> (24 - 8 * i)
   return bytes
 }
 
@@ -130,7 +130,9 @@ export function versionsOf(rows: readonly Row[], firstSequence: number): Version
 
 export function insert(memtable: Memtable, { key, sequence, isDelete, value }: Version): boolean {
   // Key and value from the middle of larger arrays, as they come out of a batch.
-  const bytes = Uint8Array.from([1, 2, 3, ...key, 4, ...value, 5])
   const valueStart = key.length + 4
+  const bytes = new Uint8Array(valueStart + value.length + 1).fill(5)
+  bytes.set(key, 3)
+  bytes.set(value, valueStart)
   return memtable.insert(bytes, 3, key.length, sequence, isDelete, bytes, valueStart, value.length)
 }

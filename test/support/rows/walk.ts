@@ -49,7 +49,7 @@ export function walk(cursor: Walkable, rows: readonly Version[], steps: readonly
     } else {
       at = seekInto(cursor, rows, step)
     }
-    verifyAt(cursor, rows[at], describeStep(step))
+    verifyAt(cursor, rows[at], step)
   }
 }
 
@@ -89,13 +89,22 @@ function countBelow(rows: readonly Version[], key: Uint8Array): number {
   return low
 }
 
-function verifyAt(cursor: Walkable, row: Version | undefined, step: string): void {
-  assert.equal(cursor.valid, row !== undefined, `valid after ${step}`)
+function verifyAt(cursor: Walkable, row: Version | undefined, step: Step): void {
+  if (cursor.valid !== (row !== undefined)) {
+    assert.fail(`valid is ${cursor.valid} after ${describeStep(step)}`)
+  }
   if (row === undefined) return
-  assert.equal(toHex(cursor.key()), toHex(row.key), `key after ${step}`)
-  assert.equal(toHex(cursor.value()), toHex(row.value), `value after ${step}`)
+  verifyBytes('key', cursor.key(), row.key, step)
+  verifyBytes('value', cursor.value(), row.value, step)
   if (cursor.isDelete !== undefined) assert.equal(cursor.isDelete(), row.isDelete)
   if (cursor.sequence !== undefined) assert.equal(cursor.sequence, row.sequence)
+}
+
+/** Formats only a difference: hex for every row would take most of a walk's time. */
+function verifyBytes(what: string, actual: Uint8Array, expected: Uint8Array, step: Step): void {
+  let isSame = actual.length === expected.length
+  for (let i = 0; isSame && i < actual.length; i++) isSame = actual[i] === expected[i]
+  if (!isSame) assert.equal(toHex(actual), toHex(expected), `${what} after ${describeStep(step)}`)
 }
 
 function describeStep(step: Step): string {
