@@ -37,7 +37,7 @@ export const describeAcls: Api<'DescribeAcls'> = {
   steps: NO_STEPS,
   async handle(broker, filter, client) {
     const resources = new Map<string, Resource>()
-    const outcome = await broker.refusals.attempt('DescribeAcls', client, '', async () => {
+    const [outcome] = await broker.refusals.attempt('DescribeAcls', client, '', async () => {
       const table = tableOf(broker)
       checkFilter(filter)
       await broker.topics.refresh()
@@ -62,7 +62,7 @@ export const createAcls: Api<'CreateAcls'> = {
   steps: NO_STEPS,
   async handle(broker, { creations }, client) {
     let checks: Refusal[] = []
-    const outcome = await broker.refusals.attempt('CreateAcls', client, '', async () => {
+    const [outcome] = await broker.refusals.attempt('CreateAcls', client, '', async () => {
       const table = tableOf(broker)
       checkCount(creations.length, CHANGED_MAX, 'a request creates')
       const acls = await mapInTurns(
@@ -93,7 +93,7 @@ export const deleteAcls: Api<'DeleteAcls'> = {
     let checks: Refusal[] = []
     /** The rows that each filter has found. */
     let found: [string, Acl][][] = []
-    const outcome = await broker.refusals.attempt('DeleteAcls', client, '', async () => {
+    const [outcome] = await broker.refusals.attempt('DeleteAcls', client, '', async () => {
       const table = tableOf(broker)
       if (filters.length > FILTERS_MAX) {
         throw new KafkaError(ERROR.INVALID_REQUEST, `a request has at most ${FILTERS_MAX} filters`)
@@ -152,7 +152,7 @@ function checkCount(count: number, most: number, subject: string): void {
 }
 
 function checkEach<T>(items: readonly T[], check: (item: T) => void): Promise<Refusal[]> {
-  return mapConcurrent(items, IN_SLICES, item => attempt(async () => check(item)))
+  return mapConcurrent(items, IN_SLICES, async item => (await attempt(async () => check(item)))[0])
 }
 
 /** @param check an item's outcome; undefined: the request was refused before the item's check */

@@ -107,8 +107,7 @@ export const describeConfigs: Api<'DescribeConfigs'> = {
     let refreshing: Promise<void> | undefined
     const pace = new Pace()
     for (const { configurationKeys, ...resource } of request.resources) {
-      let entries: ConfigEntry[] = []
-      const outcome = await attempt(async () => {
+      const [outcome, entries = []] = await attempt(async () => {
         checkResource(broker, resource)
         const key = keyOf(resource)
         if (described.has(key) && ++repetitions > REPETITIONS_MAX) {
@@ -117,8 +116,9 @@ export const describeConfigs: Api<'DescribeConfigs'> = {
         }
         refreshing ??= broker.topics.refresh()
         await refreshing
-        entries = describe(broker, resource)
+        const found = describe(broker, resource)
         described.add(key)
+        return found
       })
       // An empty list asks for all, as null does.
       const keys = new Set<string>()
@@ -254,7 +254,7 @@ async function alter<R extends Resource & { readonly configs: { readonly name: s
   for (const resource of resources) {
     const { resourceType, resourceName, configs } = resource
     const change: ConfigsChange = texts => inTurns(edit(resource, texts))
-    const outcome = await attempt(async () => {
+    const [outcome] = await attempt(async () => {
       repeated.check(resource)
       const names = await inTurns(Repeated.among(configs, ({ name }) => name))
       await inTurns(mapping(configs, config => names.check(config)))

@@ -42,8 +42,7 @@ export const consumerGroupHeartbeat: Api<'ConsumerGroupHeartbeat'> = {
   steps: NO_STEPS,
   async handle(broker, request, client) {
     const { groupId, memberId, memberEpoch, subscribedTopicRegex: pattern } = request
-    let answer: HeartbeatAnswer | undefined
-    const beat = async (): Promise<void> => {
+    const beat = async (): Promise<HeartbeatAnswer> => {
       await inTurns(checkHeartbeat(request, client.version))
       if (pattern && memberEpoch >= EPOCH.JOIN) {
         await loadPatterns()
@@ -52,10 +51,11 @@ export const consumerGroupHeartbeat: Api<'ConsumerGroupHeartbeat'> = {
       // A topic that another broker has just created is assigned with the first answer.
       if (memberEpoch === EPOCH.JOIN) await Promise.all([raiseLevel(broker), refreshed(broker)])
       const named = memberId === '' ? { ...request, memberId: randomUUID() } : request
-      answer = await broker.groups.consumerHeartbeat(named, client)
+      return await broker.groups.consumerHeartbeat(named, client)
     }
-    const outcome = await broker.refusals.attempt('ConsumerGroupHeartbeat', client, groupId, beat)
-    return { throttleTimeMs: 0, ...outcome, ...(answer ?? NO_MEMBER) }
+    const api = 'ConsumerGroupHeartbeat'
+    const [outcome, answer = NO_MEMBER] = await broker.refusals.attempt(api, client, groupId, beat)
+    return { throttleTimeMs: 0, ...outcome, ...answer }
   },
 }
 
@@ -121,18 +121,17 @@ async function describe(
   groupId: string,
   wantsOperations: boolean,
 ): Promise<DescribedGroup> {
-  let group: GroupDescription | undefined
-  const find = async (): Promise<void> => {
+  const find = async (): Promise<GroupDescription> => {
     const found = await broker.groups.describe(notEmpty(groupId))
     if (found === undefined) throw noSuchGroup()
     if (found.consumers === undefined) throw noSuchGroup('the group uses the classic protocol')
-    group = found
+    return found
   }
-  const outcome = await broker.refusals.attempt('ConsumerGroupDescribe', client, groupId, find)
+  const api = 'ConsumerGroupDescribe'
+  const [outcome, group] = await broker.refusals.attempt(api, client, groupId, find)
   const isAsked = wantsOperations && group !== undefined
   return {
-    errorCode: outcome.errorCode,
-    errorMessage: outcome.errorMessage,
+    ...outcome,
     groupId,
     groupState: group?.state ?? '',
     groupEpoch: group?.row.generation ?? 0,

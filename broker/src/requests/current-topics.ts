@@ -23,12 +23,9 @@ export async function refreshed(
   timeoutMs: number = REFRESH_MS,
   items = 0,
 ): Promise<boolean> {
-  let isCurrent = false
-  const refreshing = attempt(() => topics.refresh(timeoutMs)).then(({ errorCode }) => {
-    isCurrent = errorCode === ERROR.NONE
-  })
+  const deadline = clock.monotonicMs() + timeoutMs
   // refresh() limits only its first read. It may then wait behind a change that has no leader.
-  await waitUntil(clock.monotonicMs() + timeoutMs, refreshing)
+  const [, isCurrent = false] = await attempt(() => waitUntil(deadline, topics.refresh(timeoutMs)))
   await WAKING.passRequest(items)
   return isCurrent
 }
@@ -44,7 +41,7 @@ export async function whenShipped<T extends { readonly errorCode: number }>(
 ): Promise<T[]> {
   const isMade = ({ errorCode }: T): boolean => errorCode === ERROR.NONE
   if (validateOnly || !outcomes.some(isMade)) return outcomes
-  const shipment = await attempt(() => topics.shipped())
+  const [shipment] = await attempt(() => topics.shipped())
   return await mapInTurns(outcomes, outcome =>
     isMade(outcome) ? { ...outcome, ...shipment } : outcome,
   )

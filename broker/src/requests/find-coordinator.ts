@@ -50,11 +50,9 @@ export const findCoordinator: Api<'FindCoordinator'> = {
     const pace = new Pace()
     for (const key of keys) {
       await pace.after()
-      let node = NO_BROKER
-      const outcome = await broker.refusals.attempt('FindCoordinator', client, key, async () => {
-        node = await coordinatorOf(broker, client, { key, keyType: request.keyType }, deadline)
-      })
-      coordinators.push({ key, ...node, ...outcome })
+      const find = () => coordinatorOf(broker, client, { key, keyType: request.keyType }, deadline)
+      const [outcome, node] = await broker.refusals.attempt('FindCoordinator', client, key, find)
+      coordinators.push({ key, ...(node ?? NO_BROKER), ...outcome })
     }
     return { throttleTimeMs: 0, ...coordinators[0], coordinators }
   },

@@ -34,11 +34,9 @@ export const describeGroups: Api<'DescribeGroups'> = {
   async handle({ groups, refusals }, request, client) {
     const authorizedOperations = groupOperations(request.includeAuthorizedOperations)
     const describe = async (groupId: string): Promise<DescribedGroup> => {
-      let group: GroupDescription | undefined
-      const { errorCode } = await refusals.attempt('DescribeGroups', client, groupId, async () => {
-        const found = await groups.describe(groupId)
-        if (found?.consumers === undefined) group = found
-      })
+      const find = () => groups.describe(groupId)
+      const [{ errorCode }, found] = await refusals.attempt('DescribeGroups', client, groupId, find)
+      const group = found?.consumers === undefined ? found : undefined
       const isStable = group?.state === 'Stable'
       const members = await mapInTurns(group?.row.members ?? [], member => ({
         memberId: member.memberId,
@@ -84,10 +82,8 @@ export const listGroups: Api<'ListGroups'> = {
   subjects: {},
   steps: NO_STEPS,
   async handle({ groups, refusals }, request, client) {
-    let all = new Map<string, GroupDescription>()
-    const { errorCode } = await refusals.attempt('ListGroups', client, '', async () => {
-      all = await groups.list()
-    })
+    const list = () => groups.list()
+    const [{ errorCode }, all = new Map()] = await refusals.attempt('ListGroups', client, '', list)
     return { throttleTimeMs: 0, errorCode, groups: await inTurns(listed(all, request)) }
   },
 }
@@ -118,16 +114,12 @@ export const deleteGroups: Api<'DeleteGroups'> = {
   subjects: { group: request => request.groupsNames },
   steps: NO_STEPS,
   async handle({ groups, refusals }, request, client) {
-    const results = await mapConcurrent(
-      await inTurns(setOf(request.groupsNames)),
-      IN_SLICES,
-      async groupId => {
-        const { errorCode } = await refusals.attempt('DeleteGroups', client, groupId, () =>
-          groups.delete(groupId),
-        )
-        return { groupId, errorCode }
-      },
-    )
+    const ids = await inTurns(setOf(request.groupsNames))
+    const results = await mapConcurrent(ids, IN_SLICES, async groupId => {
+      const remove = () => groups.delete(groupId)
+      const [{ errorCode }] = await refusals.attempt('DeleteGroups', client, groupId, remove)
+      return { groupId, errorCode }
+    })
     return { throttleTimeMs: 0, results }
   },
 }

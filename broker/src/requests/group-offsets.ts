@@ -44,21 +44,16 @@ export const offsetCommit: Api<'OffsetCommit'> = {
     const { groupId } = request
     /** undefined: the topics could not be read. */
     let checked: CheckedOffsets | undefined
-    const { errorCode: code } = await refusals.attempt(
-      'OffsetCommit',
-      client,
-      groupId,
-      async () => {
-        // Only new topics are waited for: a LeaveGroup that was sent right behind must stay behind.
-        if (request.topics.some(({ name }) => topics.get(name) === undefined))
-          await topics.refresh()
-        await andThen(inTurns(checkOffsets(topics, request.topics)), found => {
-          checked = found
-          // Unknown partitions alone do not make a group.
-          return found.hasKnown ? groups.commit(request, found.offsets, client.version) : undefined
-        })
-      },
-    )
+    const commit = async (): Promise<void> => {
+      // Only new topics are waited for: a LeaveGroup that was sent right behind must stay behind.
+      if (request.topics.some(({ name }) => topics.get(name) === undefined)) await topics.refresh()
+      await andThen(inTurns(checkOffsets(topics, request.topics)), found => {
+        checked = found
+        // Unknown partitions alone do not make a group.
+        return found.hasKnown ? groups.commit(request, found.offsets, client.version) : undefined
+      })
+    }
+    const [{ errorCode: code }] = await refusals.attempt('OffsetCommit', client, groupId, commit)
     const isTooNew = code === ERROR.GROUP_ID_NOT_FOUND && client.version < NOT_FOUND_FROM
     const refusal = isTooNew ? ERROR.ILLEGAL_GENERATION : code
     const outcomes = outcomesOf(request.topics, (offset, i) => {
@@ -116,7 +111,7 @@ export const offsetDelete: Api<'OffsetDelete'> = {
     const { groups, topics, refusals } = broker
     const { groupId } = request
     let isSubscribed = (_: string): boolean => false
-    const { errorCode } = await refusals.attempt('OffsetDelete', client, groupId, async () => {
+    const [{ errorCode }] = await refusals.attempt('OffsetDelete', client, groupId, async () => {
       // Before the look at the group: no member may subscribe between that and the first write.
       const named = await inTurns(placesByName(topics, request.topics))
       const group = await groups.describe(notEmpty(groupId))

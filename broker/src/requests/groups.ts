@@ -2,7 +2,6 @@
 import { mapInTurns } from '../base/in-slices.ts'
 import { inconsistent, refusedJoin } from '../groups/refusals.ts'
 import type { ResponseOf } from '../protocol/apis.ts'
-import type { ErrorCode } from '../protocol/errors.ts'
 import type { Access } from './access.ts'
 import { type Api, NO_STEPS } from './api.ts'
 import type { Failure } from './request.ts'
@@ -23,25 +22,23 @@ export const joinGroup: Api<'JoinGroup'> = {
   ...MEMBER_REQUEST,
   refuse: ({ memberId }, failure) => ({ memberId, generationId: -1, ...failure }),
   async handle({ groups, refusals }, request, client) {
-    let answer: ResponseOf<'JoinGroup'> | undefined
-    const { errorCode } = await refusals.attempt('JoinGroup', client, request.groupId, async () => {
-      answer = await groups.join(request, client)
-    })
-    return answer ?? refusedJoin(errorCode, request.memberId)
+    const join = () => groups.join(request, client)
+    const [outcome, answer] = await refusals.attempt('JoinGroup', client, request.groupId, join)
+    return answer ?? refusedJoin(outcome.errorCode, request.memberId)
   },
 }
 
 export const syncGroup: Api<'SyncGroup'> = {
   ...MEMBER_REQUEST,
   async handle({ groups, refusals }, request, client) {
-    let answer: ResponseOf<'SyncGroup'> | undefined
-    const { errorCode } = await refusals.attempt('SyncGroup', client, request.groupId, async () => {
+    const sync = async (): Promise<ResponseOf<'SyncGroup'>> => {
       const isUnnamed = request.protocolType === null || request.protocolName === null
       if (isUnnamed && client.version >= PROTOCOL_FROM) throw inconsistent('none is named')
-      answer = await groups.sync(request)
-    })
+      return await groups.sync(request)
+    }
+    const [outcome, answer] = await refusals.attempt('SyncGroup', client, request.groupId, sync)
     const none = { protocolType: null, protocolName: null, assignment: NO_BYTES }
-    return answer ?? { throttleTimeMs: 0, errorCode, ...none }
+    return answer ?? { throttleTimeMs: 0, errorCode: outcome.errorCode, ...none }
   },
 }
 
@@ -49,7 +46,7 @@ export const heartbeat: Api<'Heartbeat'> = {
   ...MEMBER_REQUEST,
   async handle({ groups, refusals }, request, client) {
     const beat = (): Promise<void> => groups.heartbeat(request)
-    const { errorCode } = await refusals.attempt('Heartbeat', client, request.groupId, beat)
+    const [{ errorCode }] = await refusals.attempt('Heartbeat', client, request.groupId, beat)
     return { throttleTimeMs: 0, errorCode }
   },
 }
@@ -61,10 +58,8 @@ export const leaveGroup: Api<'LeaveGroup'> = {
     const { version } = client
     const { groupId, memberId } = request
     const members = version < 3 ? [{ memberId, groupInstanceId: null }] : request.members
-    let codes: ErrorCode[] = []
-    const { errorCode } = await refusals.attempt('LeaveGroup', client, groupId, async () => {
-      codes = await groups.leave(groupId, members)
-    })
+    const leave = () => groups.leave(groupId, members)
+    const [{ errorCode }, codes = []] = await refusals.attempt('LeaveGroup', client, groupId, leave)
     return {
       throttleTimeMs: 0,
       errorCode: version < 3 ? errorCode || codes[0] : errorCode,

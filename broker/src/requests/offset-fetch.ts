@@ -108,17 +108,12 @@ async function fetchOffsets(
 ): Promise<GroupOffsets> {
   const { groups, topics, refusals, nodeId } = broker
   const { groupId, topics: wanted } = asked
-  let stored: StoredOffsets | undefined
-  const outcome = await refusals.attempt('OffsetFetch', client, groupId, async () => {
-    const reading = storedOffsets(broker, asked, requireStable).then(found => {
-      stored = found
-    })
+  const [outcome, read] = await refusals.attempt('OffsetFetch', client, groupId, async () => {
+    const reading = storedOffsets(broker, asked, requireStable)
     if (groups.coordinatorOf(groupId) === nodeId) return await reading
-    await waitUntil(clock.monotonicMs() + STRAY_READ_MS, reading)
-    if (stored !== undefined) return
+    if (await waitUntil(clock.monotonicMs() + STRAY_READ_MS, reading)) return await reading
     throw new KafkaError(ERROR.COORDINATOR_NOT_AVAILABLE, 'the offsets cannot be read now')
   })
-  const read = outcome.errorCode === ERROR.NONE ? stored : undefined
   const isPassing = PASSING_FAILURES.has(outcome.errorCode)
   const errorCode = isPassing ? ERROR.COORDINATOR_LOAD_IN_PROGRESS : outcome.errorCode
   return { groupId, errorCode, topics: await inTurns(answersOf(topics, wanted, read, errorCode)) }

@@ -16,21 +16,15 @@ export const initProducerId: Api<'InitProducerId'> = {
   // for ever; an id costs nothing, and the producer's first batch gets the refusal.
   steps: NO_STEPS,
   async handle(broker, request, client) {
-    const { transactionalId: id, transactionTimeoutMs } = request
-    let given = { producerId: -1, producerEpoch: -1 }
-    const errorCode = await outcomeOf(broker, 'InitProducerId', client, id, async () => {
+    const { transactionalId: id, transactionTimeoutMs: timeoutMs } = request
+    const [errorCode, given] = await outcomeOf(broker, 'InitProducerId', client, id, async () => {
       if ((request.producerId === -1) !== (request.producerEpoch === -1)) {
         throw new KafkaError(ERROR.INVALID_REQUEST, 'a producer id and its epoch go together')
       }
-      given =
-        id === null
-          ? { producerId: await broker.producerIds.take(), producerEpoch: 0 }
-          : await broker.transactions.init(
-              { ...request, transactionalId: id },
-              transactionTimeoutMs,
-            )
+      if (id === null) return { producerId: await broker.producerIds.take(), producerEpoch: 0 }
+      return await broker.transactions.init({ ...request, transactionalId: id }, timeoutMs)
     })
-    const { producerId, producerEpoch } = given
+    const { producerId = -1, producerEpoch = -1 } = given ?? {}
     return { throttleTimeMs: 0, errorCode, producerId, producerEpoch }
   },
 }

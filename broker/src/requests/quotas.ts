@@ -33,15 +33,14 @@ export const describeClientQuotas: Api<'DescribeClientQuotas'> = {
   subjects: {},
   steps: NO_STEPS,
   async handle({ refusals, topics, quotas }, { components, strict }, client) {
-    let entries: Quota[] | null = null
-    const outcome = await refusals.attempt('DescribeClientQuotas', client, '', async () => {
+    const find = async (): Promise<Quota[]> => {
       checkFilter(components)
       await topics.refresh()
-      entries = await inTurns(
-        filtering(quotas.all(), ({ entity }) => matches(components, strict, entity)),
-      )
-    })
-    return { throttleTimeMs: 0, ...outcome, entries }
+      const isWanted = ({ entity }: Quota): boolean => matches(components, strict, entity)
+      return await inTurns(filtering(quotas.all(), isWanted))
+    }
+    const [outcome, entries] = await refusals.attempt('DescribeClientQuotas', client, '', find)
+    return { throttleTimeMs: 0, ...outcome, entries: entries ?? null }
   },
 }
 
@@ -55,7 +54,7 @@ export const alterClientQuotas: Api<'AlterClientQuotas'> = {
   async handle(broker, { entries, validateOnly }, client) {
     const { quotas, refusals } = broker
     let results: (Refusal & { entity: Entity })[] = []
-    const outcome = await refusals.attempt('AlterClientQuotas', client, '', async () => {
+    const [outcome] = await refusals.attempt('AlterClientQuotas', client, '', async () => {
       if (entries.length > CHANGED_MAX) refuse(`a request changes at most ${CHANGED_MAX} entities`)
       await quotas.stored.change(async () => {
         const plan = await inTurns(planOf(quotas, entries))

@@ -85,7 +85,7 @@ async function reassign(
   for (;;) {
     let plan = isWide && topic !== undefined ? await inTurns(planOf(topic)) : undefined
     let isOutdated = false
-    const outcome = await attempt(() =>
+    const [outcome] = await attempt(() =>
       broker.topics.reassign(name, current => {
         topic = current
         if (!isWide) plan = atOnce(planOf(current))

@@ -43,14 +43,16 @@ export interface Refusal {
 
 export const DONE: Refusal = { errorCode: ERROR.NONE, errorMessage: null }
 
+/** A refused attempt has no result. */
+type Attempted<T> = [outcome: Refusal, result?: T]
+
 /** Does one of the things that a request asks for, and tells how it went. */
-export async function attempt(action: () => Promise<unknown>): Promise<Refusal> {
+export async function attempt<T>(action: () => Promise<T>): Promise<Attempted<T>> {
   try {
-    await action()
-    return { errorCode: ERROR.NONE, errorMessage: null }
+    return [DONE, await action()]
   } catch (error) {
     if (!(error instanceof KafkaError)) throw error
-    return { errorCode: error.code, errorMessage: error.message }
+    return [{ errorCode: error.code, errorMessage: error.message }]
   }
 }
 
@@ -97,15 +99,15 @@ export class RefusalLog {
   }
 
   /** As the function attempt(), and logs a refusal. */
-  async attempt(
+  async attempt<T>(
     api: ApiName,
     client: Client,
     subject: string,
-    action: () => Promise<unknown>,
-  ): Promise<Refusal> {
-    const outcome = await attempt(action)
-    this.add(api, client, outcome, subject)
-    return outcome
+    action: () => Promise<T>,
+  ): Promise<Attempted<T>> {
+    const attempted = await attempt(action)
+    this.add(api, client, attempted[0], subject)
+    return attempted
   }
 
   /** A connection was closed in place of an answer. @param client its host, if it is known */

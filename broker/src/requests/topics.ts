@@ -49,27 +49,24 @@ export const createTopics: Api<'CreateTopics'> = {
   async handle(broker, request, client) {
     const { topics, validateOnly } = request
     const repeated = await inTurns(Repeated.among(topics, ({ name }) => name))
-    const answers = await mapConcurrent(
-      repeated.distinct,
-      IN_SLICES,
-      async (wanted, i): Promise<CreatedTopic> => {
-        const { name } = wanted
-        let topic: Topic | undefined
-        const result = await broker.refusals.attempt('CreateTopics', client, name, async () => {
-          repeated.check(wanted)
-          const settings = await inTurns(settingsOf(broker, wanted))
-          topic = await broker.topics.create(name, settings, validateOnly)
-        })
-        return {
-          ...{ name, ...result },
-          topicId: topic?.topicId ?? NO_UUID,
-          numPartitions: topic?.partitions ?? -1,
-          replicationFactor: topic === undefined ? -1 : new Replicas(broker).factorOf(topic),
-          configs:
-            topic === undefined || i >= DESCRIBED_MAX ? [] : describeTopicConfigs(broker, topic),
-        }
-      },
-    )
+    const answer = async (wanted: NewTopic, i: number): Promise<CreatedTopic> => {
+      const { name } = wanted
+      const create = async (): Promise<Topic> => {
+        repeated.check(wanted)
+        const settings = await inTurns(settingsOf(broker, wanted))
+        return await broker.topics.create(name, settings, validateOnly)
+      }
+      const [result, topic] = await broker.refusals.attempt('CreateTopics', client, name, create)
+      return {
+        ...{ name, ...result },
+        topicId: topic?.topicId ?? NO_UUID,
+        numPartitions: topic?.partitions ?? -1,
+        replicationFactor: topic === undefined ? -1 : new Replicas(broker).factorOf(topic),
+        configs:
+          topic === undefined || i >= DESCRIBED_MAX ? [] : describeTopicConfigs(broker, topic),
+      }
+    }
+    const answers = await mapConcurrent(repeated.distinct, IN_SLICES, answer)
     return { throttleTimeMs: 0, topics: await whenShipped(broker, answers, validateOnly) }
   },
 }
@@ -141,7 +138,7 @@ export const createPartitions: Api<'CreatePartitions'> = {
     const repeated = await inTurns(Repeated.among(topics, ({ name }) => name))
     const results = await mapConcurrent(repeated.distinct, IN_SLICES, async wanted => {
       const { name, count, assignments } = wanted
-      const result = await attempt(async () => {
+      const [result] = await attempt(async () => {
         repeated.check(wanted)
         const topic = broker.topics.get(name)
         if (topic !== undefined && assignments !== null) {
@@ -193,14 +190,14 @@ export const deleteTopics: Api<'DeleteTopics'> = {
   subjects: { topic: request => [...namedIn(request)] },
   steps: { onReplica: refuseWrite, inCluster: null },
   async handle(broker, request, client) {
-    const { topics, logger } = broker
+    const { topics, refusals, logger } = broker
     const repeated = await inTurns(
       Repeated.among(namedIn(request), ({ name, topicId }) => name ?? `the id ${topicId}`),
     )
     const responses = await mapConcurrent(repeated.distinct, IN_SLICES, async item => {
       const { name, topicId } = item
       let topic: Topic | undefined
-      const result = await attempt(async () => {
+      const [result] = await refusals.attempt('DeleteTopics', client, name ?? topicId, async () => {
         if ((name === null) === (topicId === NO_UUID)) {
           throw new KafkaError(ERROR.INVALID_REQUEST, 'a topic needs either its name or its id')
         }
@@ -213,7 +210,6 @@ export const deleteTopics: Api<'DeleteTopics'> = {
         }
         await topics.delete(topic.topicId)
       })
-      broker.refusals.add('DeleteTopics', client, result, name ?? topicId)
       const found = { name: topic?.name ?? name, topicId: topic?.topicId ?? topicId }
       return { ...found, ...result }
     })

@@ -10,7 +10,7 @@ import { ERROR, type ErrorCode, KafkaError } from '../protocol/errors.ts'
 import { lazyMap } from '../protocol/sketch.ts'
 import type { Topic, TopicRegistry } from '../topics/registry.ts'
 import { LateRequest } from '../transactions/late-requests.ts'
-import { STATE, type TransactionRow } from '../transactions/rows.ts'
+import { STATE } from '../transactions/rows.ts'
 import { type Api, NO_STEPS } from './api.ts'
 import type { BrokerContext, Client } from './context.ts'
 import { NOT_CURRENT, refreshed } from './current-topics.ts'
@@ -34,23 +34,22 @@ const STATE_NAMES = Object.keys(STATE)
 const FILTERS: ReadonlySet<string> = new Set([...STATE_NAMES, 'Dead', 'PrepareEpochFence'])
 
 /** Does the work of a request, and logs its refusal. @returns a code that its version knows */
-export async function outcomeOf(
+export async function outcomeOf<T>(
   { refusals }: BrokerContext,
   api: ApiName,
   client: Client,
   transactionalId: string | null,
-  work: () => Promise<unknown>,
-): Promise<ErrorCode> {
+  work: () => Promise<T>,
+): Promise<[errorCode: ErrorCode, result?: T]> {
   try {
-    await work()
-    return ERROR.NONE
+    return [ERROR.NONE, await work()]
   } catch (error) {
     if (!(error instanceof KafkaError) || error instanceof LateRequest) throw error
     const knowsFenced = client.version >= (FENCED_FROM[api] ?? Number.POSITIVE_INFINITY)
     const isRenamed = error.code === ERROR.PRODUCER_FENCED && !knowsFenced
     const errorCode = isRenamed ? ERROR.INVALID_PRODUCER_EPOCH : error.code
     refusals.add(api, client, { errorCode, errorMessage: error.message }, transactionalId ?? '')
-    return errorCode
+    return [errorCode]
   }
 }
 
@@ -128,7 +127,7 @@ export const addPartitionsToTxn: Api<'AddPartitionsToTxn'> = {
       checked = await withNewest(broker, () => checkPlaces(broker.topics, wanted))
       if (!checked.hasUnknown) await broker.transactions.addPartitions(sender, checked.places)
     }
-    const code = await outcomeOf(broker, 'AddPartitionsToTxn', client, transactionalId, work)
+    const [code] = await outcomeOf(broker, 'AddPartitionsToTxn', client, transactionalId, work)
     const results = resultsOf(wanted, (partition, i) => {
       if (!checked?.hasUnknown) return code
       const exists = hasPartition(checked.known[i], partition)
@@ -167,7 +166,7 @@ export const addOffsetsToTxn: Api<'AddOffsetsToTxn'> = {
     const sender = { ...request, connectedAt: client.connectedAt }
     const wake = client.version === LIBRDKAFKA_ADDS_BY ? () => client.disconnect?.() : undefined
     const work = () => broker.transactions.addGroup(sender, groupId, wake)
-    const errorCode = await outcomeOf(broker, 'AddOffsetsToTxn', client, id, work)
+    const [errorCode] = await outcomeOf(broker, 'AddOffsetsToTxn', client, id, work)
     return { throttleTimeMs: 0, errorCode }
   },
 }
@@ -181,12 +180,9 @@ export const endTxn: Api<'EndTxn'> = {
     const { connectedAt, version } = client
     const raisesEpoch = version >= KIP_890_FROM
     const ending = { ...request, isCommit: request.committed, raisesEpoch, connectedAt }
-    let next = { producerId: -1, producerEpoch: -1 }
-    const work = async (): Promise<void> => {
-      next = await broker.transactions.end(ending)
-    }
-    const errorCode = await outcomeOf(broker, 'EndTxn', client, request.transactionalId, work)
-    const { producerId, producerEpoch } = next
+    const end = () => broker.transactions.end(ending)
+    const [errorCode, next] = await outcomeOf(broker, 'EndTxn', client, ending.transactionalId, end)
+    const { producerId = -1, producerEpoch = -1 } = next ?? {}
     return { throttleTimeMs: 0, errorCode, producerId, producerEpoch }
   },
 }
@@ -211,7 +207,7 @@ export const txnOffsetCommit: Api<'TxnOffsetCommit'> = {
       if (offsets.length === 0) return
       await broker.transactions.addOffsets({ ...request, offsets, addsGroup, connectedAt })
     }
-    let code = await outcomeOf(broker, 'TxnOffsetCommit', client, request.transactionalId, add)
+    let [code] = await outcomeOf(broker, 'TxnOffsetCommit', client, request.transactionalId, add)
     if (code === ERROR.CONCURRENT_TRANSACTIONS && !addsGroup) code = ERROR.COORDINATOR_NOT_AVAILABLE
     if (code === ERROR.INVALID_TXN_STATE && version >= ABORTABLE_FROM) {
       code = ERROR.TRANSACTION_ABORTABLE
@@ -258,10 +254,9 @@ export const describeTransactions: Api<'DescribeTransactions'> = {
 }
 
 async function describe(broker: BrokerContext, client: Client, id: string): Promise<Description> {
-  let row: TransactionRow | undefined
-  const errorCode = await outcomeOf(broker, 'DescribeTransactions', client, id, async () => {
-    row = await broker.transactions.describe(id)
-    if (row !== undefined) return
+  const [errorCode, row] = await outcomeOf(broker, 'DescribeTransactions', client, id, async () => {
+    const found = await broker.transactions.describe(id)
+    if (found !== undefined) return found
     throw new KafkaError(ERROR.TRANSACTIONAL_ID_NOT_FOUND, 'there is no such transactional id')
   })
   return {
@@ -295,7 +290,7 @@ export const listTransactions: Api<'ListTransactions'> = {
     const states = await inTurns(setOf(stateFilters))
     const producerIds = await inTurns(setOf(producerIdFilters))
     const found: ResponseOf<'ListTransactions'>['transactionStates'] = []
-    const errorCode = await outcomeOf(broker, 'ListTransactions', client, null, async () => {
+    const [errorCode] = await outcomeOf(broker, 'ListTransactions', client, null, async () => {
       for await (const [transactionalId, row, ageMs] of broker.transactions.list()) {
         const { producerId, state } = row
         const transactionState = STATE_NAMES[state]

@@ -95,7 +95,7 @@ export const alterUserScramCredentials: Api<'AlterUserScramCredentials'> = {
     const asked = await inTurns(byUser(alterationsIn(request)))
     const results = await mapConcurrent(asked, IN_SLICES, async ([user, own]) => {
       const api = 'AlterUserScramCredentials'
-      const outcome = await broker.refusals.attempt(api, client, user, () => alter(broker, own))
+      const [outcome] = await broker.refusals.attempt(api, client, user, () => alter(broker, own))
       return { user, ...outcome }
     })
     return { throttleTimeMs: 0, results: await whenShipped(broker, results, false) }

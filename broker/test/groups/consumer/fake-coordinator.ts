@@ -33,7 +33,7 @@ export class FakeCoordinator {
     const sender = { clientId: 'client', host: '127.0.0.1', principal: memberId }
     const send: ConsumerMember['send'] = async request => {
       let answer = {}
-      const outcome = await attempt(async () => {
+      const [outcome] = await attempt(async () => {
         answer = await this.group.heartbeat(request, sender)
       })
       return { throttleTimeMs: 0, ...outcome, ...NO_ANSWER, ...answer }
