@@ -23,21 +23,17 @@ export const deleteRecords: Api<'DeleteRecords'> = {
   steps: { onReplica: refuseWrite, inCluster: afterRefresh(ERROR.NOT_LEADER_OR_FOLLOWER) },
   async handle(broker, request, client) {
     const patience = { settleMs: SETTLE_MS }
-    const topics = await forPartitions(
-      request.topics,
-      ({ partitions }) => partitions,
-      async ({ name }, { partitionIndex, offset }) => {
-        try {
-          const lowWatermark = await deleteFrom(broker, name, partitionIndex, offset, patience)
-          return { partitionIndex, lowWatermark, errorCode: ERROR.NONE }
-        } catch (error) {
-          const refusal = refusalOf(error)
-          broker.refusals.add('DeleteRecords', client, refusal, `${name}-${partitionIndex}`)
-          return { partitionIndex, lowWatermark: -1, errorCode: refusal.errorCode }
-        }
-      },
-      ({ name }, partitions) => ({ name, partitions }),
-    )
+    const topics = await forPartitions(request.topics, async ({ name }, asked) => {
+      const { partitionIndex, offset } = asked
+      try {
+        const lowWatermark = await deleteFrom(broker, name, partitionIndex, offset, patience)
+        return { partitionIndex, lowWatermark, errorCode: ERROR.NONE }
+      } catch (error) {
+        const refusal = refusalOf(error)
+        broker.refusals.add('DeleteRecords', client, refusal, `${name}-${partitionIndex}`)
+        return { partitionIndex, lowWatermark: -1, errorCode: refusal.errorCode }
+      }
+    })
     return { throttleTimeMs: 0, topics }
   },
 }

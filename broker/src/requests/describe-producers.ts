@@ -1,5 +1,6 @@
 /** DescribeProducers: the producers of partitions, from their rows. Tools ask any replica. */
-import { Pace } from '../base/in-slices.ts'
+import { Slots } from 'waymark/internal'
+import { mapInTurns, Pace } from '../base/in-slices.ts'
 import { WAKING } from '../base/waking.ts'
 import { rowsIn } from '../log/producers/local-rows.ts'
 import { NO_NUMBER } from '../log/producers/markers.ts'
@@ -44,19 +45,12 @@ export const describeProducers: Api<'DescribeProducers'> = {
         return { partitionIndex, ...refusal, activeProducers: [] }
       }
     }
-    // Each partition waits for the one that has come PARTITIONS_AT_ONCE before it.
-    const lanes: Promise<Answer>[] = []
-    let count = 0
-    const topics = await forPartitions(
-      request.topics,
-      ({ partitionIndexes }) => partitionIndexes,
-      ({ name }, index) => {
-        const lane = count++ % PARTITIONS_AT_ONCE
-        lanes[lane] = Promise.resolve(lanes[lane]).then(() => describe(name, index))
-        return lanes[lane]
-      },
-      ({ name }, partitions) => ({ name, partitions }),
-    )
+    const wanted = await mapInTurns(request.topics, ({ name, partitionIndexes }) => ({
+      name,
+      partitions: partitionIndexes,
+    }))
+    const slots = new Slots(PARTITIONS_AT_ONCE)
+    const topics = await forPartitions(wanted, ({ name }, i) => slots.run(() => describe(name, i)))
     return { throttleTimeMs: 0, topics }
   },
 }

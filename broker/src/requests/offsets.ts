@@ -58,13 +58,7 @@ export const listOffsets: Api<'ListOffsets'> = {
         return { partitionIndex, errorCode, ...NOTHING, leaderEpoch: -1, oldStyleOffsets: [] }
       }
     }
-    const topics = await forPartitions(
-      wanted,
-      ({ partitions }) => partitions,
-      answer,
-      ({ name }, partitions) => ({ name, partitions }),
-    )
-    return { throttleTimeMs: 0, topics }
+    return { throttleTimeMs: 0, topics: await forPartitions(wanted, answer) }
   },
 }
 
@@ -163,28 +157,23 @@ export const offsetForLeaderEpoch: Api<'OffsetForLeaderEpoch'> = {
   subjects: { topic: request => request.topics },
   steps: { onReplica: null, inCluster: afterRefresh(ERROR.NOT_LEADER_OR_FOLLOWER) },
   async handle(broker, request, client) {
-    const topics = await forPartitions(
-      request.topics,
-      ({ partitions }) => partitions,
-      async ({ topic: name }, { partition, currentLeaderEpoch, leaderEpoch }) => {
-        try {
-          const topic = broker.topics.get(name)
-          const log = await openConfirmed(broker, topic, partition, currentLeaderEpoch)
-          // A read replica may be behind its consumer, and the source never truncates what it
-          // served.
-          const end =
-            broker.source === undefined
-              ? await endOfEpoch(log, leaderEpoch)
-              : { leaderEpoch, endOffset: Number.MAX_SAFE_INTEGER }
-          return { errorCode: ERROR.NONE, partition, ...end }
-        } catch (error) {
-          const refusal = refusalOf(error, broker.source)
-          broker.refusals.add('OffsetForLeaderEpoch', client, refusal, `${name}-${partition}`)
-          return { errorCode: refusal.errorCode, partition, leaderEpoch: -1, endOffset: -1 }
-        }
-      },
-      ({ topic }, partitions) => ({ topic, partitions }),
-    )
+    const topics = await forPartitions(request.topics, async ({ topic: name }, asked) => {
+      const { partition, currentLeaderEpoch, leaderEpoch } = asked
+      try {
+        const topic = broker.topics.get(name)
+        const log = await openConfirmed(broker, topic, partition, currentLeaderEpoch)
+        // A read replica may be behind its consumer, and the source never truncates what it served.
+        const end =
+          broker.source === undefined
+            ? await endOfEpoch(log, leaderEpoch)
+            : { leaderEpoch, endOffset: Number.MAX_SAFE_INTEGER }
+        return { errorCode: ERROR.NONE, partition, ...end }
+      } catch (error) {
+        const refusal = refusalOf(error, broker.source)
+        broker.refusals.add('OffsetForLeaderEpoch', client, refusal, `${name}-${partition}`)
+        return { errorCode: refusal.errorCode, partition, leaderEpoch: -1, endOffset: -1 }
+      }
+    })
     return { throttleTimeMs: 0, topics }
   },
 }

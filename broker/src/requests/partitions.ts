@@ -23,32 +23,30 @@ export function hasPartition(topic: Topic | undefined, partition: number): topic
   return topic !== undefined && partition >= 0 && partition < topic.partitions
 }
 
-/** Answers the partitions of all topics, some at a time. @returns each topic's answer */
-export async function forPartitions<T, P, A, R>(
+interface Partitioned {
+  readonly partitions: readonly unknown[]
+}
+type Pair<T extends Partitioned> = [topic: T, partition: T['partitions'][number]]
+
+/** Answers the partitions of all topics, some at a time. @returns the topics, with the answers */
+export async function forPartitions<T extends Partitioned, A>(
   topics: readonly T[],
-  partitionsOf: (topic: T) => readonly P[],
-  answer: (topic: T, partition: P) => Promise<A>,
-  answerOfTopic: (topic: T, answers: A[]) => R,
-): Promise<R[]> {
-  const wanted = await inTurns(pairsOf(topics, partitionsOf))
-  const answers = await mapConcurrent(wanted, IN_WINDOW, ([topic, partition]) =>
-    answer(topic, partition),
-  )
+  answer: (...pair: Pair<T>) => Promise<A>,
+): Promise<(Omit<T, 'partitions'> & { partitions: A[] })[]> {
+  const wanted = await inTurns(pairsOf(topics))
+  const answers = await mapConcurrent(wanted, IN_WINDOW, pair => answer(...pair))
   let end = 0
   return await mapInTurns(topics, topic => {
     const from = end
-    end += partitionsOf(topic).length
-    return answerOfTopic(topic, answers.slice(from, end))
+    end += topic.partitions.length
+    return { ...topic, partitions: answers.slice(from, end) }
   })
 }
 
-function* pairsOf<T, P>(
-  topics: readonly T[],
-  partitionsOf: (topic: T) => readonly P[],
-): Walk<[T, P][]> {
-  const pairs: [T, P][] = []
+function* pairsOf<T extends Partitioned>(topics: readonly T[]): Walk<Pair<T>[]> {
+  const pairs: Pair<T>[] = []
   for (const topic of topics) {
-    for (const partition of partitionsOf(topic)) {
+    for (const partition of topic.partitions) {
       pairs.push([topic, partition])
       yield
     }
