@@ -22,7 +22,7 @@ import type { BrokerContext } from './context.ts'
 import { whenShipped } from './current-topics.ts'
 import { refuseWrite } from './on-replica.ts'
 import { attempt } from './refusal-log.ts'
-import { Repeated } from './repeated.ts'
+import { repeatedAmong } from './repeated.ts'
 import type { Failure } from './request.ts'
 
 const RESOURCE = { TOPIC: 2, BROKER: 4, GROUP: 32 } as const
@@ -248,7 +248,7 @@ async function alter<R extends Resource & { readonly configs: { readonly name: s
   edit: (resource: R, texts: Map<string, string>) => Walk,
 ): Promise<ResponseOf<'AlterConfigs'>> {
   const { topics } = broker
-  const repeated = await inTurns(Repeated.among(resources, keyOf))
+  const repeated = await inTurns(repeatedAmong(resources, keyOf))
   const pace = new Pace()
   const responses: ResponseOf<'AlterConfigs'>['responses'] = []
   for (const resource of resources) {
@@ -256,7 +256,7 @@ async function alter<R extends Resource & { readonly configs: { readonly name: s
     const change: ConfigsChange = texts => inTurns(edit(resource, texts))
     const [outcome] = await attempt(async () => {
       repeated.check(resource)
-      const names = await inTurns(Repeated.among(configs, ({ name }) => name))
+      const names = await inTurns(repeatedAmong(configs, ({ name }) => name))
       await inTurns(mapping(configs, config => names.check(config)))
       checkResource(broker, resource)
       if (resourceType === RESOURCE.TOPIC)

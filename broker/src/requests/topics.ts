@@ -16,7 +16,7 @@ import { NOT_CURRENT, refreshed, whenShipped } from './current-topics.ts'
 import { withCurrentTopics } from './in-cluster.ts'
 import { refuseWrite } from './on-replica.ts'
 import { attempt } from './refusal-log.ts'
-import { Repeated } from './repeated.ts'
+import { repeatedAmong } from './repeated.ts'
 
 // ---------------------------------------------------------------- CreateTopics
 
@@ -48,7 +48,7 @@ export const createTopics: Api<'CreateTopics'> = {
   steps: { onReplica: refuseWrite, inCluster: withCurrentTopics },
   async handle(broker, request, client) {
     const { topics, validateOnly } = request
-    const repeated = await inTurns(Repeated.among(topics, ({ name }) => name))
+    const repeated = await inTurns(repeatedAmong(topics, ({ name }) => name))
     const answer = async (wanted: NewTopic, i: number): Promise<CreatedTopic> => {
       const { name } = wanted
       const create = async (): Promise<Topic> => {
@@ -135,7 +135,7 @@ export const createPartitions: Api<'CreatePartitions'> = {
   steps: { onReplica: refuseWrite, inCluster: withCurrentTopics },
   async handle(broker, request) {
     const { topics, validateOnly } = request
-    const repeated = await inTurns(Repeated.among(topics, ({ name }) => name))
+    const repeated = await inTurns(repeatedAmong(topics, ({ name }) => name))
     const results = await mapConcurrent(repeated.distinct, IN_SLICES, async wanted => {
       const { name, count, assignments } = wanted
       const [result] = await attempt(async () => {
@@ -192,7 +192,7 @@ export const deleteTopics: Api<'DeleteTopics'> = {
   async handle(broker, request, client) {
     const { topics, refusals, logger } = broker
     const repeated = await inTurns(
-      Repeated.among(namedIn(request), ({ name, topicId }) => name ?? `the id ${topicId}`),
+      repeatedAmong(namedIn(request), ({ name, topicId }) => name ?? `the id ${topicId}`),
     )
     const responses = await mapConcurrent(repeated.distinct, IN_SLICES, async item => {
       const { name, topicId } = item
