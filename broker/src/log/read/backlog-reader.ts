@@ -10,15 +10,7 @@
  */
 import type { ExtentLocation } from 'waymark'
 import { clock, mapConcurrent, nextTurn, waitUntil } from 'waymark/internal'
-import {
-  andThen,
-  IN_STEPS,
-  inTurns,
-  mapInTurns,
-  mapping,
-  Pace,
-  type Walk,
-} from '../../base/in-slices.ts'
+import { IN_STEPS, inTurns, mapInTurns, mapping, Pace, type Walk } from '../../base/in-slices.ts'
 import { Backlog, type PlannedExtent } from './backlog.ts'
 import type { ExtentReader } from './extent-reader.ts'
 import { type JoinedRange, joining } from './joined-ranges.ts'
@@ -266,38 +258,21 @@ async function firstExtentsOf(backlogs: readonly Backlog[]): Promise<void> {
 }
 
 /** Each arrival starts the time anew, so a wide fetch may take long. */
-function untilStalled(backlogs: readonly Backlog[]): Promise<void> | undefined {
-  if (backlogs.length === 0) return undefined
-  return new Promise(resolve => {
-    const stallMs = backlogs[0].log.stallMs as number
-    let [left, arrivedAt] = [backlogs.length, clock.monotonicMs()]
-    let hasStalled = false
-    const look = (): void => {
-      const waitMs = arrivedAt + stallMs - clock.monotonicMs()
-      if (waitMs > 0) {
-        timer = clock.setTimeout(look, waitMs)
-        return
-      }
-      hasStalled = true
-      resolve(
-        andThen(
-          mapInTurns(backlogs, backlog => backlog.giveUp()),
-          () => {},
-        ),
-      )
-    }
-    let timer = clock.setTimeout(look, stallMs)
-    void mapInTurns(backlogs, backlog => {
-      // The fetch has ended its use of the pieces.
-      if (hasStalled) return
-      void backlog.loadFirst().then(() => {
-        arrivedAt = clock.monotonicMs()
-        if (--left > 0) return
-        clock.clear(timer)
-        resolve()
-      })
-    })
+async function untilStalled(backlogs: readonly Backlog[]): Promise<void> {
+  if (backlogs.length === 0) return
+  const stallMs = backlogs[0].log.stallMs as number
+  let arrivedAt = clock.monotonicMs()
+  let hasStalled = false
+  // After a stall the fetch ends its use of the pieces, so no further load may begin.
+  const loading = mapConcurrent(backlogs, { ...IN_STEPS, isOver: () => hasStalled }, async one => {
+    await one.loadFirst()
+    arrivedAt = clock.monotonicMs()
   })
+  while (!hasStalled) {
+    if (await waitUntil(arrivedAt + stallMs, loading)) return
+    hasStalled = clock.monotonicMs() >= arrivedAt + stallMs
+  }
+  await mapInTurns(backlogs, backlog => backlog.giveUp())
 }
 
 /** Resolves when all pieces have come or failed, or after `waitMs`. */
