@@ -1,6 +1,13 @@
 /** The step of a Fetch that finds the extents behind the tails, and loads them from the bucket. */
 import { ExtentColumns } from 'waymark'
-import { inTurns, mapInTurns, STRIDE_ITEMS, type Walk, WINDOW_ITEMS } from '../base/in-slices.ts'
+import {
+  inTurns,
+  mapInTurns,
+  mapping,
+  STRIDE_ITEMS,
+  type Walk,
+  WINDOW_ITEMS,
+} from '../base/in-slices.ts'
 import { TURNS } from '../base/turns.ts'
 import { OWN_REPLICA } from '../follower/follower-log.ts'
 import { inTime, STALL_MS } from '../follower/in-time.ts'
@@ -63,7 +70,10 @@ export async function loadBacklogs(
   if (lacksTail && isNew) reader.expectNewRecords()
   const bytesMax = room === undefined ? sizeBytesMax : await reserve(room, all, sizeBytesMax, isNew)
   const waitMs = isFollowed ? Math.min(patienceMs, STALL_MS) : patienceMs
-  return await inTurns(paired(wishes.keys(), await reader.load(all, bytesMax, waitMs)))
+  const loaded = await reader.load(all, bytesMax, waitMs)
+  const backlogs = new Map<Reading, Backlog>()
+  await inTurns(mapping(wishes.keys(), (reading, i) => backlogs.set(reading, loaded[i])))
+  return backlogs
 }
 
 interface Survey {
@@ -112,18 +122,6 @@ async function lookUp(
     }
   })
   if (found.capacity === SPARE_ROWS) spareColumns = found
-}
-
-function* paired(
-  readings: Iterable<Reading>,
-  backlogs: readonly Backlog[],
-): Walk<Map<Reading, Backlog>> {
-  const pairs = new Map<Reading, Backlog>()
-  for (const reading of readings) {
-    pairs.set(reading, backlogs[pairs.size])
-    yield
-  }
-  return pairs
 }
 
 /** Waits for the memory of a load. @returns the bytes that the load may plan for its answer */

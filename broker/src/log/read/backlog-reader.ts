@@ -10,7 +10,7 @@
  */
 import type { ExtentLocation } from 'waymark'
 import { clock, mapConcurrent, nextTurn, waitUntil } from 'waymark/internal'
-import { IN_STEPS, inTurns, mapInTurns, mapping, Pace, type Walk } from '../../base/in-slices.ts'
+import { IN_STEPS, inTurns, mapInTurns, Pace, type Walk } from '../../base/in-slices.ts'
 import { Backlog, type PlannedExtent } from './backlog.ts'
 import type { ExtentReader } from './extent-reader.ts'
 import { type JoinedRange, joining } from './joined-ranges.ts'
@@ -79,10 +79,7 @@ export class BacklogReader {
     sizeBytesMax: number,
     patienceMs: number,
   ): Promise<Backlog[]> {
-    const backlogs = await mapInTurns(
-      wishes,
-      ({ log, offset }) => new Backlog(log, offset, this.#reader, this.#pieces.buffers),
-    )
+    const backlogs = await mapInTurns(wishes, ({ log, offset }) => this.#backlogOf(log, offset))
     const extents = Math.ceil(EXTENTS_MAX / wishes.length)
     const dueMs = clock.monotonicMs() + patienceMs
     const pace = new Pace()
@@ -137,7 +134,10 @@ export class BacklogReader {
 
   /** Call it once, after read() of the backlogs: it ends their use of pieces. Never rejects. */
   async readAhead(served: readonly Backlog[]): Promise<void> {
-    const streaks = await inTurns(this.#moveOn(served))
+    const streaks = await mapInTurns(served, backlog => {
+      this.#done(backlog)
+      return this.#continued(backlog)
+    })
     const shareBytes = Math.min(READ_BYTES_MAX, this.#pieces.sizeBytesMax / 2) / served.length
     const extents = Math.ceil(EXTENTS_MAX / served.length)
     const ahead = new Map<Backlog, Streak>()
@@ -153,23 +153,15 @@ export class BacklogReader {
       const sizeBytes = Math.min(2 * streak.servedBytes, shareBytes)
       const isDue = streak.aheadBytes < sizeBytes * (1 - REFILL_SHARE)
       if (!isDue || !this.#pieces.hasRoomAhead(0)) continue
-      const backlog = new Backlog(
-        served[i].log,
-        served[i].nextOffset,
-        this.#reader,
-        this.#pieces.buffers,
-      )
+      const backlog = this.#backlogOf(served[i].log, served[i].nextOffset)
       await backlog.plan(this.#pieces, { sizeBytes, extents, missing: GETS_MAX / 2, pace })
       ahead.set(backlog, streak)
     }
     await inTurns(this.#beginAhead(ahead))
   }
 
-  *#moveOn(served: readonly Backlog[]): Walk<Streak[]> {
-    return yield* mapping(served, backlog => {
-      this.#done(backlog)
-      return this.#continued(backlog)
-    })
+  #backlogOf(log: ReadableLog, offset: number): Backlog {
+    return new Backlog(log, offset, this.#reader, this.#pieces.buffers)
   }
 
   *#beginAhead(ahead: ReadonlyMap<Backlog, Streak>): Walk {
