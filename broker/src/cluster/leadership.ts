@@ -15,8 +15,6 @@ const CONFIRM_MS = 3000
 export class Leadership {
   /** This node is the whole cluster, and no other can join it: nobody else ever leads or writes. */
   readonly isAlone: boolean
-  /** The member that leads a shard while all are well. */
-  readonly usualLeaderOf: (shard: number) => number
   readonly #store: Metastore
   readonly #nodeId: number
   /** Confirmations that have not begun yet, by shard and term. */
@@ -24,7 +22,6 @@ export class Leadership {
 
   constructor(store: Metastore, nodeId: number) {
     this.isAlone = isAlone(store)
-    this.usualLeaderOf = shard => store.preferredLeaderOf(shard)
     this.#store = store
     this.#nodeId = nodeId
   }

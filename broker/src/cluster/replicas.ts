@@ -12,7 +12,6 @@
  */
 import type { Metastore } from 'waymark'
 import type { Topic } from '../topics/registry-copy.ts'
-import type { Leadership } from './leadership.ts'
 
 /** Ids of no broker fill a list up to this length. A factor of 32 767 would blow up each answer. */
 const STAND_INS_UP_TO = 16
@@ -20,7 +19,6 @@ const STAND_INS_UP_TO = 16
 /** The replicas by the members of one moment: make one for each request. */
 export class Replicas {
   readonly #store: Metastore
-  readonly #leadership: Leadership
   readonly #hasRacks: boolean
   /** Ascending. */
   readonly #members: readonly number[]
@@ -29,10 +27,9 @@ export class Replicas {
   readonly #candidates: number[][] = []
   #voterCount: number | undefined
 
-  constructor({ store, leadership }: { store: Metastore; leadership: Leadership }) {
+  constructor({ store }: { store: Metastore }) {
     const members = store.members()
     this.#store = store
-    this.#leadership = leadership
     this.#hasRacks = members.every(({ rack }) => rack !== undefined)
     this.#members = members.map(({ nodeId }) => nodeId)
     for (let id = 1; this.#members.length + this.#standIns.length < STAND_INS_UP_TO; id++) {
@@ -69,7 +66,7 @@ export class Replicas {
   #candidatesOf(shard: number): number[] {
     if (this.#candidates[shard] === undefined) {
       const members = this.#members
-      const first = members.indexOf(this.#leadership.usualLeaderOf(shard))
+      const first = members.indexOf(this.#store.preferredLeaderOf(shard))
       const inTurn = [...members.slice(first), ...members.slice(0, first)]
       const voters = this.#hasRacks ? this.#store.preferredVotersOf(shard) : []
       this.#candidates[shard] = [...new Set([...voters, ...inTurn]), ...this.#standIns]
