@@ -1,6 +1,6 @@
 /** Makes the parts of a broker over an open metastore, and the listener that serves them. */
 import type { Metastore, ReadReplica } from 'waymark'
-import { clock } from 'waymark/internal'
+import { clock, Loop } from 'waymark/internal'
 import type { Ends } from '../base/ending.ts'
 import { LongWork } from '../base/long-work.ts'
 import { TURNS } from '../base/turns.ts'
@@ -164,8 +164,10 @@ export async function openParts(
   store.setTrafficSource(trafficSource(broker))
   ends.add(() => store.setTrafficSource(undefined))
   if (!leadership.isAlone) {
-    const timer = clock.setInterval(() => topics.poll(), POLL_MS).unref()
-    ends.add(() => clock.clear(timer))
+    // After a failure the next poll tries again, and requests that need the newest state are told.
+    const polling = new Loop({ intervalMs: POLL_MS, work: () => topics.poll(), onFailure() {} })
+    polling.start()
+    ends.add(() => void polling.close())
   }
   // Retention is the matter of a replica's source.
   return {

@@ -77,7 +77,6 @@ export class TopicRegistry {
   readonly #isRestorable: boolean
   /** The bucket has at least what the copy had at this revision. */
   #shippedRevision = 0
-  #isPolling = false
 
   private constructor(store: Metastore, owner: Owner, isRestorable: boolean) {
     const partition = registryOf(store)
@@ -178,14 +177,8 @@ export class TopicRegistry {
   }
 
   /** Takes over the changes that have reached this node's replica. For a timer. */
-  poll(): void {
-    if (this.#isPolling) return
-    this.#isPolling = true
-    const end = (): void => {
-      this.#isPolling = false
-    }
-    // After a failure the next poll tries again, and requests that need the newest state are told.
-    this.#rows.poll().then(end, end)
+  poll(): Promise<void> {
+    return this.#rows.poll()
   }
 
   // ---------------------------------------------------------------- the bucket

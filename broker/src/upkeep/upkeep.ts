@@ -2,7 +2,7 @@
  * Runs the rules of upkeep, each by its own period (docs/broker/features.md). Their passes run side
  * by side, and only their jobs take turns: a long compaction does not hold up retention.
  */
-import { clock, type Timer } from 'waymark/internal'
+import { clock, Loop, Slots } from 'waymark/internal'
 import { JobQueue } from './job-queue.ts'
 import type { UpkeepParts } from './parts.ts'
 import { Pass } from './pass.ts'
@@ -11,9 +11,8 @@ import type { Rule } from './rule.ts'
 
 interface Scheduled {
   readonly rule: Rule
-  timer: Timer | undefined
-  /** Resolves when the rule's last pass has ended. Never rejects. */
-  lastPass: Promise<unknown>
+  /** Passes by the timer and those of a test follow each other. */
+  readonly passes: Slots
 }
 
 export class Upkeep {
@@ -22,6 +21,7 @@ export class Upkeep {
   readonly #brokerTime: () => number
   readonly #jobs: JobQueue
   readonly #scheduled: readonly Scheduled[]
+  readonly #loops: readonly Loop[]
 
   /**
    * Both times are in milliseconds since 1970.
@@ -38,21 +38,15 @@ export class Upkeep {
     this.#realTime = realTime
     this.#brokerTime = brokerTime
     this.#jobs = new JobQueue(broker)
-    this.#scheduled = rules.map(rule => ({ rule, timer: undefined, lastPass: Promise.resolve() }))
-    // A broker that is restarted within a rule's period must still get to that rule.
-    for (const one of this.#scheduled) {
-      this.#schedule(one, Math.min(one.rule.periodMs, broker.options.upkeep.intervalMs))
-    }
-  }
-
-  #schedule(one: Scheduled, waitMs: number): void {
-    if (this.#jobs.isClosed) return
-    const run = async (): Promise<void> => {
-      const nextAt = clock.monotonicMs() + one.rule.periodMs
-      await this.#runLogged(one)
-      this.#schedule(one, nextAt - clock.monotonicMs())
-    }
-    one.timer = clock.setTimeout(run, Math.max(1, waitMs)).unref()
+    this.#scheduled = rules.map(rule => ({ rule, passes: new Slots(1) }))
+    this.#loops = this.#scheduled.map(one => {
+      const intervalMs = one.rule.periodMs
+      // A pass collects its failures, so the loop sees none.
+      const loop = new Loop({ intervalMs, work: () => this.#runLogged(one), onFailure() {} })
+      // A broker that is restarted within a rule's period must still get to that rule.
+      loop.start(Math.min(intervalMs, broker.options.upkeep.intervalMs))
+      return loop
+    })
   }
 
   /** One pass of each rule. Failures are logged. */
@@ -64,25 +58,19 @@ export class Upkeep {
    * One pass of each rule by the broker's time, for a test that waits. @throws the first failure
    */
   async catchUp(): Promise<void> {
-    for (const one of this.#scheduled) {
-      const failures = await this.#afterLastPass(one, true)
+    for (const { rule, passes } of this.#scheduled) {
+      const failures = await passes.run(() => this.#pass(rule, true))
       if (failures.length > 0) throw failures[0]
     }
   }
 
-  async #runLogged(one: Scheduled): Promise<void> {
-    const failures = await this.#afterLastPass(one, false)
+  async #runLogged({ rule, passes }: Scheduled): Promise<void> {
+    const failures = await passes.run(() => this.#pass(rule, false))
     if (failures.length === 0) return
     this.#broker.logger.warn(
-      { err: failures[0], rule: one.rule.name },
+      { err: failures[0], rule: rule.name },
       `background maintenance has failed ${failures.length} times; this is the first`,
     )
-  }
-
-  #afterLastPass(one: Scheduled, isHurried: boolean): Promise<readonly unknown[]> {
-    const failures = one.lastPass.then(() => this.#pass(one.rule, isHurried))
-    one.lastPass = failures
-    return failures
   }
 
   /** @returns the errors of what has failed */
@@ -105,7 +93,10 @@ export class Upkeep {
   /** Breaks off the job under way, and waits until all passes have ended. */
   async close(): Promise<void> {
     this.#jobs.close()
-    for (const { timer } of this.#scheduled) clock.clear(timer)
-    await Promise.all(this.#scheduled.flatMap(({ rule, lastPass }) => [rule.close?.(), lastPass]))
+    for (const loop of this.#loops) void loop.close()
+    // An empty task gets its slot after all passes that have begun or wait.
+    await Promise.all(
+      this.#scheduled.flatMap(({ rule, passes }) => [rule.close?.(), passes.run(async () => {})]),
+    )
   }
 }
