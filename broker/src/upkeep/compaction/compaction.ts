@@ -15,7 +15,6 @@
  * first seen it, so an interrupted one brings no deleted key back.
  */
 import type { CleanedRange, CompactionUpdate, Extent, OffsetRange, Partition } from 'waymark'
-import type { Abort } from '../../log/producers/aborted-range.ts'
 import { readAborts } from '../../log/producers/aborts.ts'
 import { TRANSACTION_ROWS } from '../../log/producers/transaction-rows.ts'
 import { adopt, release } from '../../memory/buffer-pool.ts'
@@ -28,7 +27,7 @@ import type { Pass } from '../pass.ts'
 import { AS_UPKEEP } from '../read-options.ts'
 import type { Cleaner, OpenMap } from './cleaner.ts'
 import { type Plan, timeOf } from './plan.ts'
-import type { CleanedExtent, LoadedExtent, Obstacle } from './tasks.ts'
+import type { CleanedExtent, LoadedExtent, Obstacle, Work } from './tasks.ts'
 
 /** A step reads at most so many extents. */
 const STEP_EXTENTS_MAX = 2000
@@ -116,19 +115,9 @@ export class Compaction {
   /** Maps the keys of the next extents. @returns the offset after them */
   #map(from: number): Promise<number> {
     return this.#room.step(async job => {
-      const bound = this.#bound
-      const listed = await this.#list(job, from, bound)
-      const extents = await this.#load(job, listed)
-      const aborts = await this.#abortsIn(listed, bound)
-      const task = {
-        kind: 'map',
-        extents,
-        from,
-        bound,
-        aborts,
-        batchBytesMax: this.#batchBytesMax,
-      } as const
-      const { result, memory } = await this.#keys.run(task)
+      const listed = await this.#list(job, from, this.#bound)
+      const work = await this.#workOn(job, listed, this.#bound)
+      const { result, memory } = await this.#keys.run({ kind: 'map', ...work, from })
       free(memory)
       this.#bound = result.bound
       this.#obstacle = result.obstacle
@@ -152,15 +141,8 @@ export class Compaction {
     const { lastOffset, removable, dirtyFrom } = this.#plan
     return this.#room.step(async job => {
       const listed = await this.#list(job, from, bound)
-      const extents = await this.#load(job, listed)
-      const aborts = await this.#abortsIn(listed, bound)
-      const limits = { bound, lastOffset, removable, dirtyFrom, aborts }
-      const task = {
-        kind: 'clean',
-        extents,
-        batchBytesMax: this.#batchBytesMax,
-        ...limits,
-      } as const
+      const work = await this.#workOn(job, listed, bound)
+      const task = { kind: 'clean', ...work, lastOffset, removable, dirtyFrom } as const
       const { result, memory } = await this.#keys.run(task)
       if (result.obstacle === undefined) await this.#replace(job, listed, result.extents)
       // After a failure the garbage collector frees the memory: an upload may still need it.
@@ -200,11 +182,15 @@ export class Compaction {
     })
   }
 
-  async #abortsIn(extents: readonly Extent[], bound: number): Promise<readonly Abort[]> {
-    const [{ baseOffset }] = extents
-    if (this.#plan.lastAbort < baseOffset) return []
-    const end = Math.min(bound, extents[extents.length - 1].lastOffset + 1)
-    return (await readAborts(this.#partition.records(TRANSACTION_ROWS), baseOffset, end)).aborts
+  /** Reads what the thread needs to map or clean these extents. */
+  async #workOn(job: Job, listed: readonly Extent[], bound: number): Promise<Work> {
+    const extents = await this.#load(job, listed)
+    const work = { extents, bound, batchBytesMax: this.#batchBytesMax, aborts: [] }
+    const [{ baseOffset }] = listed
+    if (this.#plan.lastAbort < baseOffset) return work
+    const end = Math.min(bound, listed[listed.length - 1].lastOffset + 1)
+    const { aborts } = await readAborts(this.#partition.records(TRANSACTION_ROWS), baseOffset, end)
+    return { ...work, aborts }
   }
 
   async #load(job: Job, extents: readonly Extent[]): Promise<LoadedExtent[]> {
