@@ -119,14 +119,8 @@ export class RecordReads {
   async firstExtentSince({ partition, from, before }: Cursor, time: number): Promise<number> {
     const place = { topicId: this.#search.topicId, partition }
     const options = { ...LOCAL, minOffset: from }
-    try {
-      const { baseOffset } = await this.store.findByTimestamp(place, time, options)
-      return Math.max(from, baseOffset)
-    } catch (error) {
-      const code = error instanceof MetastoreError ? error.code : undefined
-      if (code === 'OUT_OF_RANGE' || code === 'MISSING_PARTITION') return before
-      throw error
-    }
+    const extent = await orNothing(this.store.findByTimestamp(place, time, options))
+    return extent === undefined ? before : Math.max(from, extent.baseOffset)
   }
 
   /** Gives the cursor its next extent. Without one, no offsets are left to it. */

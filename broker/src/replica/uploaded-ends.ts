@@ -3,9 +3,10 @@
  * uploaded before it is acknowledged, under an id that the bucket knows by then
  * (log/upload/run-ids.ts). So the footers of a few objects tell what no refresh does.
  */
-import { MetastoreError, type ReadReplica, type TopicPartition } from 'waymark'
+import type { ReadReplica, TopicPartition } from 'waymark'
 import { sharedRuns } from 'waymark/internal'
 import { inTurns, type Walk } from '../base/in-slices.ts'
+import { orNothing } from '../log/read/time-search.ts'
 import { extentsIn } from '../log/upload/object-format.ts'
 import { RUN_KEY, RUN_ROWS, runRow } from '../log/upload/run-ids.ts'
 import { countCommitted } from '../restore/run-objects.ts'
@@ -56,14 +57,10 @@ class ShardUploads {
 
   /** undefined: there is no such object. */
   async #endsIn(objectId: string): Promise<Ends | undefined> {
-    try {
-      const { buffer, byteOffset, length } = await this.#replica.objects.get(objectId)
-      return await inTurns(endsOf(Buffer.from(buffer, byteOffset, length)))
-    } catch (error) {
-      // OUT_OF_RANGE means a missing object: a run's ids are known before they are uploaded.
-      if (error instanceof MetastoreError && error.code === 'OUT_OF_RANGE') return undefined
-      throw error
-    }
+    // OUT_OF_RANGE means a missing object: a run's ids are known before they are uploaded.
+    const bytes = await orNothing(this.#replica.objects.get(objectId))
+    if (bytes === undefined) return undefined
+    return await inTurns(endsOf(Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)))
   }
 }
 

@@ -1,9 +1,10 @@
 /** One bounded piece of upkeep that moves bytes: its reads, its uploads and its memory. */
 import { setMaxListeners } from 'node:events'
-import { MetastoreError, type NewObject } from 'waymark'
+import type { NewObject } from 'waymark'
 import { mapConcurrent } from 'waymark/internal'
 import { type JoinedRange, joinRanges, type Wanted } from '../log/read/joined-ranges.ts'
 import type { ObjectRange } from '../log/read/piece-cache.ts'
+import { orNothing } from '../log/read/time-search.ts'
 import { adopt, release } from '../memory/buffer-pool.ts'
 import type { RuleCounts } from '../metrics/counts.ts'
 import type { RuleName, UpkeepParts } from './parts.ts'
@@ -66,13 +67,8 @@ export class Job {
   /** @param found gets the bytes of each part, at its rank */
   async #get(range: JoinedRange<Wanted>, found: (Buffer | undefined)[]): Promise<void> {
     this.#broker.counts.bucketRequests.upkeep++
-    let bytes: Buffer
-    try {
-      bytes = await this.#broker.logs.extents.readLast(range, this.signal)
-    } catch (error) {
-      if (error instanceof MetastoreError && error.code === 'OUT_OF_RANGE') return
-      throw error
-    }
+    const bytes = await orNothing(this.#broker.logs.extents.readLast(range, this.signal))
+    if (bytes === undefined) return
     this.#counts.readBytes += bytes.length
     adopt(bytes)
     let parts = range.parts.map(({ extent: { position, sizeBytes } }) =>

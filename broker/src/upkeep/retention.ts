@@ -4,7 +4,7 @@
  * no bytes, and so needs no job.
  */
 
-import { MetastoreError, type Partition } from 'waymark'
+import type { Partition } from 'waymark'
 import { mapConcurrent } from 'waymark/internal'
 import {
   decodeProducer,
@@ -125,12 +125,9 @@ async function removeProducers(
   let silent: { key: Uint8Array; value: Uint8Array }[] = []
   const remove = async (): Promise<void> => {
     const operations = silent.map(({ key }) => ({ type: 'delete' as const, key }))
-    try {
-      await fence.write(rows, operations, { expect: silent })
+    // After a refusal, one of them has just sent a batch again. The next run goes on.
+    if (await fence.compareAndWrite(rows, silent, operations)) {
       pass.deleted.producers.add(pass.nameOf(partition.topicId), silent.length)
-    } catch (error) {
-      // One of them has just sent a batch again, or another broker leads. The next run goes on.
-      if (!(error instanceof MetastoreError) || error.code !== 'CONFLICT') throw error
     }
     silent = []
   }

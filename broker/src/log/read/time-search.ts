@@ -217,7 +217,7 @@ function locationOf({ object, ...extent }: Extent): ExtentLocation {
   return { ...extent, footerPosition, objectSizeBytes }
 }
 
-/** The answer of the metastore; undefined when it has no such partition or extent. */
+/** The answer of the metastore; undefined when it has no such partition, extent or object. */
 export async function orNothing<T>(answer: Promise<T>): Promise<T | undefined> {
   try {
     return await answer
