@@ -15,7 +15,13 @@ import { IN_SLICES } from '../base/in-slices.ts'
 import type { RecordFilter } from '../log/read/record-filter.ts'
 import { Refusal } from './query.ts'
 import { sum } from './reads.ts'
-import type { Cursor, FoundRecord, RecordReads, RecordSearch } from './record-reads.ts'
+import {
+  type Cursor,
+  type FoundRecord,
+  type RecordReads,
+  type RecordSearch,
+  withNewestExtent,
+} from './record-reads.ts'
 
 export const GROUP_PARTITIONS = 256
 const RADIX = 36
@@ -96,8 +102,7 @@ export class MatchingRecords {
     const cursor = await this.#reads.cursorOf(this.#search.partitions[index], false, resumed)
     if (cursor === undefined) return
     cursor.filter = { key, text, since }
-    cursor.from = Math.max(cursor.from, offset)
-    if (since !== undefined) cursor.from = await this.#reads.firstExtentSince(cursor, since)
+    await this.#reads.skipTo(cursor, offset, since)
     this.#cursors[index] = cursor
   }
 
@@ -145,15 +150,6 @@ export class MatchingRecords {
     }
     cursor.before = extent.baseOffset
   }
-}
-
-function withNewestExtent(cursors: readonly Cursor[]): Cursor | undefined {
-  let newest: Cursor | undefined
-  for (const cursor of cursors) {
-    if (cursor.extent === undefined) continue
-    if (cursor.extent.maxTimestamp > (newest?.extent?.maxTimestamp ?? -1)) newest = cursor
-  }
-  return newest
 }
 
 function textOf({ group, befores }: Position): string {

@@ -44,17 +44,28 @@ export interface Cursor extends WantedRecords {
   extent: Extent | undefined
 }
 
+/** The cursor with the newest extent; undefined: none has one that is newer than `time`. */
+export function withNewestExtent(cursors: Iterable<Cursor>, time = -1): Cursor | undefined {
+  let newest: Cursor | undefined
+  for (const cursor of cursors) {
+    if (cursor.extent === undefined) continue
+    if (cursor.extent.maxTimestamp > (newest?.extent?.maxTimestamp ?? time)) newest = cursor
+  }
+  return newest
+}
+
 export class RecordReads {
   readonly store: ReturnType<typeof extentStore>
   /** Why the bucket did not give an extent. */
   failure: MetastoreError | undefined
+  /** Sentences about records that are left out. */
+  readonly leftOut: string[] = []
   readonly #logs: BrokerContext['logs']
   readonly #longWork: BrokerContext['longWork']
   readonly #search: RecordSearch
   readonly #isOver: () => boolean
   /** The wait for other searches counts, so that the answer comes before its connection ends. */
   readonly #deadline = clock.monotonicMs() + SEARCH_MS_MAX
-  readonly #problems: string[] = []
   #bytes = 0
   #isCutShort = false
 
@@ -67,17 +78,12 @@ export class RecordReads {
     this.#isOver = () => isOver() || search.signal?.aborted === true
   }
 
-  /** Sentences about records that are left out. */
-  get leftOut(): string[] {
-    return this.#problems
-  }
-
   /** As `leftOut`, for a search that cannot be resumed after its limits. */
   get problems(): string[] {
-    if (!this.#isCutShort) return this.#problems
+    if (!this.#isCutShort) return this.leftOut
     const limits = `${SEARCH_BYTES_MAX / MIB} MiB or ${SEARCH_MS_MAX / 1000} seconds`
     const cut = `Records may be missing: the search has ended at its limit of ${limits}.`
-    return [...this.#problems, cut]
+    return [...this.leftOut, cut]
   }
 
   readonly mustStop = (): boolean => {
@@ -113,14 +119,14 @@ export class RecordReads {
     }
   }
 
-  /**
-   * The cursor's first offset in an extent that has a record of this time or later; else its end.
-   */
-  async firstExtentSince({ partition, from, before }: Cursor, time: number): Promise<number> {
-    const place = { topicId: this.#search.topicId, partition }
-    const options = { ...LOCAL, minOffset: from }
+  /** Raises the cursor's `from` to `offset`, and to an extent with a record from `time` on. */
+  async skipTo(cursor: Cursor, offset: number, time: number | undefined): Promise<void> {
+    cursor.from = Math.max(cursor.from, offset)
+    if (time === undefined) return
+    const place = { topicId: this.#search.topicId, partition: cursor.partition }
+    const options = { ...LOCAL, minOffset: cursor.from }
     const extent = await orNothing(this.store.findByTimestamp(place, time, options))
-    return extent === undefined ? before : Math.max(from, extent.baseOffset)
+    cursor.from = extent === undefined ? cursor.before : Math.max(cursor.from, extent.baseOffset)
   }
 
   /** Gives the cursor its next extent. Without one, no offsets are left to it. */
@@ -199,8 +205,8 @@ export class RecordReads {
     range: { baseOffset: number; lastOffset: number },
     why: string,
   ): void {
-    if (this.#problems.length === PROBLEMS_MAX) return
+    if (this.leftOut.length === PROBLEMS_MAX) return
     const offsets = `${range.baseOffset} to ${range.lastOffset}`
-    this.#problems.push(`The offsets ${offsets} of partition ${partition} ${why}.`)
+    this.leftOut.push(`The offsets ${offsets} of partition ${partition} ${why}.`)
   }
 }

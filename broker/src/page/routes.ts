@@ -12,12 +12,11 @@ import { Slots } from 'waymark/internal'
 import { SharedResult } from '../base/shared-result.ts'
 import type { BrokerContext } from '../requests/context.ts'
 import { groupAnswer, groupsAnswer } from './group-answers.ts'
+import { ListedRecords } from './listed-records.ts'
 import { MatchingRecords } from './matching-records.ts'
-import { NewestRecords } from './newest-records.ts'
 import { Query, Refusal } from './query.ts'
 import { numbersBelow } from './reads.ts'
 import { RecordReads, type RecordSearch } from './record-reads.ts'
-import { RecordsFrom } from './records-from.ts'
 import { type Survey, sharedSurveys } from './survey.ts'
 import { clusterAnswer, topicAnswer, topicNamed, topicsAnswer } from './topic-answers.ts'
 import { Trends } from './trends.ts'
@@ -128,6 +127,6 @@ function searchOf(
     return new MatchingRecords(reads, wanted, matching)
   }
   if (resume !== undefined) throw new Refusal(400, 'resume needs a key or a text')
-  if (offset === undefined && time === undefined) return new NewestRecords(reads, wanted)
-  return new RecordsFrom(reads, wanted, { offset: offset ?? 0, time })
+  if (offset === undefined && time === undefined) return new ListedRecords(reads, wanted)
+  return new ListedRecords(reads, wanted, { offset: offset ?? 0, time })
 }

@@ -1,11 +1,17 @@
 /**
- * Finds the records of a topic from an offset or a time on. Each cursor moves to its partition's
- * end.
+ * Finds the newest records of a topic, or those from an offset or a time on. Each cursor moves from
+ * its partition's end to its start, or from the given start to the end.
  */
 import type { Extent } from 'waymark'
 import { mapConcurrent } from 'waymark/internal'
 import { IN_SLICES } from '../base/in-slices.ts'
-import type { Cursor, FoundRecord, RecordReads, RecordSearch } from './record-reads.ts'
+import {
+  type Cursor,
+  type FoundRecord,
+  type RecordReads,
+  type RecordSearch,
+  withNewestExtent,
+} from './record-reads.ts'
 
 /** Each partition begins at its first record that fits both fields. */
 export interface RecordStart {
@@ -14,31 +20,34 @@ export interface RecordStart {
   readonly time: number | undefined
 }
 
-export interface RecordsFromStart {
-  /** The oldest first: of one partition by offset, of several by time. */
+export interface RecordList {
+  /** In the direction of the cursors: of one partition by offset, of several by time. */
   readonly records: FoundRecord[]
-  /** The `offset` of one partition's next newer records; null: there are none. */
-  readonly newer: number | null
+  /** Without a start: the `before` of one partition's next older records; null: there are none. */
+  readonly older?: number | null
+  /** With a start: the `offset` of one partition's next newer records; null: there are none. */
+  readonly newer?: number | null
   /** Sentences about records that are left out. */
   readonly problems: string[]
 }
 
-export class RecordsFrom {
+export class ListedRecords {
   readonly #reads: RecordReads
   readonly #search: RecordSearch
-  readonly #start: RecordStart
+  readonly #start: RecordStart | undefined
   /** With the time of the last record that each has found. */
   readonly #cursors = new Map<Cursor, number>()
   #records: FoundRecord[] = []
 
-  constructor(reads: RecordReads, search: RecordSearch, start: RecordStart) {
+  /** @param start absent: the newest records */
+  constructor(reads: RecordReads, search: RecordSearch, start?: RecordStart) {
     this.#reads = reads
     this.#search = search
     this.#start = start
   }
 
   /** @throws MetastoreError when the extents cannot be looked up */
-  async find(): Promise<RecordsFromStart> {
+  async find(): Promise<RecordList> {
     const { partitions } = this.#search
     const reads = this.#reads
     await mapConcurrent(partitions, { ...IN_SLICES, isOver: reads.mustStop }, partition =>
@@ -49,27 +58,33 @@ export class RecordsFrom {
       await reads.lookUp(next)
     }
     const [only] = partitions.length === 1 ? this.#cursors.keys() : []
-    const newer = only !== undefined && only.from < only.before ? only.from : null
-    return { records: this.#records, newer, problems: reads.problems }
+    const left = only !== undefined && only.from < only.before ? only : undefined
+    const next = this.#start ? { newer: left?.from ?? null } : { older: left?.before ?? null }
+    return { records: this.#records, ...next, problems: reads.problems }
   }
 
   async #begin(partition: number): Promise<void> {
-    const cursor = await this.#reads.cursorOf(partition, true)
+    const cursor = await this.#reads.cursorOf(partition, this.#start !== undefined)
     if (cursor === undefined) return
-    const { offset, time } = this.#start
-    cursor.from = Math.max(cursor.from, offset)
+    const { offset = 0, time } = this.#start ?? {}
     cursor.since = time
-    if (time !== undefined) cursor.from = await this.#reads.firstExtentSince(cursor, time)
+    await this.#reads.skipTo(cursor, offset, time)
     this.#cursors.set(cursor, Number.NEGATIVE_INFINITY)
     await this.#reads.lookUp(cursor)
   }
 
-  /**
-   * The cursor with the oldest extent; undefined: all have passed the result's last time. An extent
-   * tells only its greatest time, so at least one of each partition is read.
-   */
+  /** undefined: no extent can have a record for the result. */
   #next(): Cursor | undefined {
-    const last = this.#records[this.#search.limit - 1]?.timestamp ?? Number.POSITIVE_INFINITY
+    const last = this.#records[this.#search.limit - 1]?.timestamp
+    if (this.#start === undefined) return withNewestExtent(this.#cursors.keys(), last)
+    return this.#withOldestExtent(last)
+  }
+
+  /**
+   * undefined: all have passed the result's last time. An extent tells only its greatest time, so
+   * at least one of each partition is read.
+   */
+  #withOldestExtent(last = Number.POSITIVE_INFINITY): Cursor | undefined {
     let next: Cursor | undefined
     let oldest = Number.POSITIVE_INFINITY
     for (const [cursor, reached] of this.#cursors) {
@@ -82,22 +97,26 @@ export class RecordsFrom {
   }
 
   async #read(cursor: Cursor, extent: Extent): Promise<void> {
+    const sign = cursor.isForward ? 1 : -1
     for (const [batch, transaction] of await this.#reads.batches(cursor, extent)) {
       const opened = await this.#reads.open(cursor, batch)
       const records = opened.map(record => ({ ...record, transaction }))
       const last = records.at(-1)
       cursor.count -= records.length
-      cursor.from = (cursor.count === 0 && last ? last.offset : batch.lastOffset) + 1
+      const stop = cursor.count === 0 ? last?.offset : undefined
+      if (cursor.isForward) cursor.from = (stop ?? batch.lastOffset) + 1
+      else cursor.before = stop ?? batch.baseOffset
       if (last !== undefined) {
         cursor.since = undefined
         this.#cursors.set(cursor, last.timestamp)
       }
       const all = [...this.#records, ...records]
       // The sort is stable, so records of one time keep the order of their partition.
-      if (this.#search.partitions.length > 1) all.sort((a, b) => a.timestamp - b.timestamp)
+      if (this.#search.partitions.length > 1) all.sort((a, b) => sign * (a.timestamp - b.timestamp))
       this.#records = all.slice(0, this.#search.limit)
       if (cursor.count === 0 || this.#reads.mustStop()) return
     }
-    cursor.from = extent.lastOffset + 1
+    if (cursor.isForward) cursor.from = extent.lastOffset + 1
+    else cursor.before = extent.baseOffset
   }
 }
