@@ -7,6 +7,7 @@
  *   offset/ | u16 length | group id | topic id | u32 partition    FORMAT | a committed offset
  *   hold/ | u16 length | group id | u64 producer id           FORMAT | an open transaction's hold
  */
+import type { Metastore } from 'waymark'
 import { murmur2 } from 'waymark/internal'
 import {
   array,
@@ -22,6 +23,7 @@ import {
   uuid,
 } from '../protocol/schema.ts'
 import { type RowFormat, rowFormat } from '../topics/rows.ts'
+import type { Rows } from '../topics/writes.ts'
 
 /** The partitions of this topic have the rows. No topic that a client creates gets this id. */
 export const GROUPS_TOPIC_ID = '5c0e9f7b-41d6-4c8a-8e2f-d3b60a7f91c4'
@@ -115,6 +117,10 @@ export const holdRow: RowFormat<HoldRow> = rowFormat(struct(holdFields))
 /** The partition of GROUPS_TOPIC_ID that has the group's rows. */
 export function partitionOfGroup(groupId: string): number {
   return (murmur2(Buffer.from(groupId)) & 0x7fffffff) % GROUPS_PARTITIONS
+}
+
+export function groupRowsOf(store: Metastore, groupId: string): Rows {
+  return store.partition(GROUPS_TOPIC_ID, partitionOfGroup(groupId)).records(GROUP_ROWS)
 }
 
 export function groupKey(groupId: string): string {

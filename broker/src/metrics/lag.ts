@@ -12,13 +12,12 @@ import {
   type GroupRow,
   groupOfKey,
   groupRow,
+  groupRowsOf,
   offsetKeys,
   offsetRow,
-  partitionOfGroup,
   partitionOfOffsetKey,
 } from '../groups/rows.ts'
 import type { TopicRegistry } from '../topics/registry.ts'
-import type { Rows } from '../topics/writes.ts'
 
 /** These reads need no leader, so they also answer while a cluster has no majority. */
 const LOCAL = { consistency: 'stale' } as const
@@ -76,9 +75,7 @@ export class Lags {
   /** The partitions of living topics for which the group has committed an offset. */
   async ofGroup(groupId: string): Promise<PartitionLag[]> {
     const { store, topics } = this.#parts
-    const rows: Rows = store
-      .partition(GROUPS_TOPIC_ID, partitionOfGroup(groupId))
-      .records(GROUP_ROWS)
+    const rows = groupRowsOf(store, groupId)
     const lags: PartitionLag[] = []
     for await (const { key, value } of rows.scan(offsetKeys(groupId), LOCAL)) {
       if (++this.#rows % ROWS_A_TURN === 0) await nextTurn()

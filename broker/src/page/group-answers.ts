@@ -1,19 +1,11 @@
 /** The page's data about groups. A figure that is not known is null. */
 import { readMembers } from '../groups/consumer/member-rows.ts'
-import {
-  GROUP_ID_BYTES_MAX,
-  GROUP_ROWS,
-  GROUPS_TOPIC_ID,
-  groupKey,
-  groupRow,
-  partitionOfGroup,
-} from '../groups/rows.ts'
+import { GROUP_ID_BYTES_MAX, groupKey, groupRow, groupRowsOf } from '../groups/rows.ts'
 import { Lags } from '../metrics/lag.ts'
 import type { BrokerContext } from '../requests/context.ts'
-import type { Rows } from '../topics/writes.ts'
-import { type GroupView, liveGroup, type MemberView } from './group-view.ts'
+import { type GroupView, liveGroup, type MemberView, storedGroup } from './group-view.ts'
 import { type Query, Refusal } from './query.ts'
-import { LOCAL, sum, viewOfRow } from './reads.ts'
+import { LOCAL, sum } from './reads.ts'
 import type { GroupSummary, Survey } from './survey.ts'
 
 /** A row of a list names at most so many topics. */
@@ -88,11 +80,9 @@ async function findGroup(broker: BrokerContext, id: string): Promise<GroupView |
   if (Buffer.byteLength(id) > GROUP_ID_BYTES_MAX) return undefined
   const live = (await broker.groups.inMemory(id)).get(id)
   if (live !== undefined) return liveGroup(live)
-  const rows: Rows = broker.store
-    .partition(GROUPS_TOPIC_ID, partitionOfGroup(id))
-    .records(GROUP_ROWS)
+  const rows = groupRowsOf(broker.store, id)
   const row = await rows.get(groupKey(id), LOCAL)
-  return row && viewOfRow(broker, id, groupRow.decode(row), await readMembers(rows, id, LOCAL))
+  return row && storedGroup(broker, id, groupRow.decode(row), await readMembers(rows, id, LOCAL))
 }
 
 /** The greatest lag comes first. */

@@ -45,16 +45,19 @@ export function liveGroup({ state, row, consumers }: GroupDescription): GroupVie
 }
 
 /**
- * The row of a classic group is written when that becomes stable or empty.
- * @param isWatched another broker is the coordinator. Else no member has been heard since the row
- *   was written, and all may be gone.
+ * A group that this broker does not have in memory. The row of a classic group is written when that
+ * becomes stable or empty.
  * @param consumers the members, if they have rows of their own and are to be shown
  */
 export function storedGroup(
+  { groups, nodeId }: BrokerContext,
+  id: string,
   row: GroupRow,
-  isWatched: boolean,
   consumers: readonly Consumer[] = [],
 ): GroupView {
+  // If this broker is the coordinator, no member has been heard since the row was written, and all
+  // may be gone.
+  const isWatched = (groups.coordinatorOf(id) ?? nodeId) !== nodeId
   const withMembers = isWatched ? (row.consumer?.state ?? 'Stable') : 'Unknown'
   const state = memberCountOf(row) === 0 ? 'Empty' : withMembers
   const view = liveGroup({ state: 'Empty', row, ...(row.consumer && { consumers }) })

@@ -3,12 +3,9 @@
  * load no partition and no group into the broker's memory.
  */
 import type { Metastore, ReadReplica } from 'waymark'
-import type { Consumer } from '../groups/consumer/member-rows.ts'
-import type { GroupRow } from '../groups/rows.ts'
 import { orNothing } from '../log/read/time-search.ts'
 import type { Lags, Offsets } from '../metrics/lag.ts'
 import type { BrokerContext } from '../requests/context.ts'
-import { type GroupView, storedGroup } from './group-view.ts'
 
 export const LOCAL = { consistency: 'stale' } as const
 
@@ -42,16 +39,6 @@ export function leaderOf(
   partition: number,
 ): number | null {
   return store.leaderOf(store.shardOf({ topicId, partition }))?.nodeId ?? null
-}
-
-/** The view of a group that this broker does not have in memory. */
-export function viewOfRow(
-  { groups, nodeId }: BrokerContext,
-  id: string,
-  row: GroupRow,
-  consumers?: readonly Consumer[],
-): GroupView {
-  return storedGroup(row, (groups.coordinatorOf(id) ?? nodeId) !== nodeId, consumers)
 }
 
 /** The numbers from 0 to before `count`. */

@@ -9,9 +9,9 @@ import { SharedResult } from '../base/shared-result.ts'
 import { Lags } from '../metrics/lag.ts'
 import type { BrokerContext } from '../requests/context.ts'
 import type { Topic } from '../topics/registry.ts'
-import { type GroupView, liveGroup } from './group-view.ts'
+import { type GroupView, liveGroup, storedGroup } from './group-view.ts'
 import { Rates, type Traffic } from './rates.ts'
-import { leaderOf, readPartition, viewOfRow } from './reads.ts'
+import { leaderOf, readPartition } from './reads.ts'
 
 const GROUPS_MAX = 10_000
 /** A survey is used for so many times its duration, within the limits below. */
@@ -145,6 +145,6 @@ async function* groupsOf(broker: BrokerContext, lags: Lags): AsyncGenerator<[str
   const live = await broker.groups.inMemory()
   for (const [id, group] of live) yield [id, liveGroup(group)]
   for await (const { groupId, row } of lags.groups()) {
-    if (!live.has(groupId)) yield [groupId, viewOfRow(broker, groupId, row)]
+    if (!live.has(groupId)) yield [groupId, storedGroup(broker, groupId, row)]
   }
 }

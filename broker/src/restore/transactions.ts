@@ -12,6 +12,7 @@ import {
   GROUPS_TOPIC_ID,
   groupKey,
   groupRow,
+  groupRowsOf,
 } from '../groups/rows.ts'
 import { shardsOf } from '../topics/home.ts'
 import { ProducerIds } from '../topics/producer-ids.ts'
@@ -20,7 +21,6 @@ import { newRow, placesOf } from '../transactions/changes.ts'
 import { laterOffsets } from '../transactions/holds.ts'
 import { writesOf } from '../transactions/ledger.ts'
 import {
-  groupRowsOf,
   ID_KEY,
   noticesOf,
   STATE,

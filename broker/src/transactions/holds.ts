@@ -21,6 +21,7 @@ import { type CommittedOffset, notCoordinator } from '../groups/groups-partition
 import { forOffsetRows } from '../groups/offset-reads.ts'
 import { checkGroupId } from '../groups/refusals.ts'
 import {
+  groupRowsOf,
   type HoldRow,
   holdKey,
   holdKeys,
@@ -42,13 +43,12 @@ import {
 import type { LateRequests } from './late-requests.ts'
 import type { Ledger } from './ledger.ts'
 import { CALL, refuse, type TransactionParts } from './parts.ts'
-import {
-  groupRowsOf,
-  type Notice,
-  type PendingOffset,
-  type ProducerEpoch,
-  type TopicPartitions,
-  type TransactionRow,
+import type {
+  Notice,
+  PendingOffset,
+  ProducerEpoch,
+  TopicPartitions,
+  TransactionRow,
 } from './rows.ts'
 
 /** The length of metadata takes up to so many bytes more than that of none. */

@@ -12,13 +12,7 @@
 import type { Metastore } from 'waymark'
 import { murmur2 } from 'waymark/internal'
 import { inTurns, Pace } from '../base/in-slices.ts'
-import {
-  GROUP_ROWS,
-  GROUPS_TOPIC_ID,
-  partitionOfGroup,
-  ROW_ITEMS,
-  topicFields,
-} from '../groups/rows.ts'
+import { GROUPS_TOPIC_ID, partitionOfGroup, ROW_ITEMS, topicFields } from '../groups/rows.ts'
 import {
   bool,
   int8,
@@ -129,10 +123,6 @@ export function transactionRowsOf(store: Metastore, shard: number): Rows {
 
 export function noticesOf(store: Metastore, shard: number): Rows {
   return homeOf(store, shard).records('notices')
-}
-
-export function groupRowsOf(store: Metastore, groupId: string): Rows {
-  return store.partition(GROUPS_TOPIC_ID, partitionOfGroup(groupId)).records(GROUP_ROWS)
 }
 
 /** The rows of a shard whose keys begin with ID_KEY or DUE_KEY, with their transactional ids. */

@@ -5,13 +5,12 @@
 import assert from 'node:assert/strict'
 import { after, describe, test } from 'node:test'
 import { MetastoreError, PartitionRecords } from 'waymark'
-import { offsetKeys } from '../../src/groups/rows.ts'
+import { groupRowsOf, offsetKeys } from '../../src/groups/rows.ts'
 import { Broker } from '../../src/index.ts'
 import { ERROR } from '../../src/protocol/errors.ts'
 import { unfenced } from '../../src/topics/writes.ts'
 import { EPOCH_MAX } from '../../src/transactions/changes.ts'
 import {
-  groupRowsOf,
   ID_KEY,
   shardOfTransaction,
   transactionRow,
