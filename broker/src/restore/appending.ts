@@ -8,7 +8,8 @@ import { readProducers } from '../log/state/partition-producers.ts'
 import { PartitionTransactions } from '../log/state/partition-transactions.ts'
 import { EXTENT_ROOM, OBJECT_ROOM, producerRoomOf, TERM_ROOM } from '../log/upload/commit-room.ts'
 import { termsOf } from '../log/upload/extent-owner.ts'
-import { Extent, ObjectBody } from '../log/upload/object-body.ts'
+import { Extent, ObjectBody, type Placed } from '../log/upload/object-body.ts'
+import type { AddRequest } from '../log/upload/sealed-object.ts'
 import type { RecordBatch } from '../protocol/record-batch.ts'
 import { unfenced } from '../topics/writes.ts'
 
@@ -25,27 +26,26 @@ export async function appendBatches(
     const room = store.writeRoomMax - OBJECT_ROOM - EXTENT_ROOM - roomOfBytes(openRow?.length ?? 0)
     const [fitting] = inParts(left, room, batch => TERM_ROOM + producerRoomOf(batch))
     const [part] = inParts(fitting, OBJECT_BYTES, ({ bytes }) => bytes.length)
-    await appendExtent(store, handle, part)
+    const extent = new Extent({ handle }, part[0].baseOffset)
+    for (const batch of part) extent.add(batch)
+    const terms = [{ topicPartition: handle, terms: termsOf(part) }]
+    await addObject(store, [extent], { terms, records: await producerRowsOf(handle, part) })
     left = left.slice(part.length)
   }
 }
 
-async function appendExtent(
+/** Uploads extents of one shard as an object, and commits it with these rows. */
+export async function addObject(
   store: Metastore,
-  handle: Partition,
-  batches: readonly RecordBatch[],
+  extents: Extent<Placed>[],
+  rows: Omit<AddRequest, 'objects'>,
 ): Promise<void> {
-  const extent = new Extent({ handle }, batches[0].baseOffset)
-  for (const batch of batches) extent.add(batch)
-  const body = new ObjectBody([extent])
+  const body = new ObjectBody(extents)
   const { footerPosition, sizeBytes } = body
-  const [objectId] = await handle.preregisterObjects(1, { overload: 'wait' })
+  const [objectId] = await extents[0].log.handle.preregisterObjects(1, { overload: 'wait' })
   await body.lend(pieces => store.objects.put(objectId, pieces, { overload: 'wait' }))
-  await unfenced.addRestoredObjects(store, {
-    objects: [{ objectId, footerPosition, sizeBytes, extents: [extent] }],
-    terms: [{ topicPartition: handle, terms: termsOf(batches) }],
-    records: await producerRowsOf(handle, batches),
-  })
+  const objects = [{ objectId, footerPosition, sizeBytes, extents }]
+  await unfenced.addRestoredObjects(store, { objects, ...rows })
 }
 
 /** The rows of these batches' producers and transactions, as a commit in the source writes them. */
