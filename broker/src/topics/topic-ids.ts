@@ -24,55 +24,34 @@ export function newTopicId(shardCount: number, partitions: number, topicCount: n
   const sizes = [...new Set([partitions, 2 * partitions, ...rounds])]
     .filter(size => size >= partitions)
     .sort((a, b) => a - b)
-  const search = new Search(shardCount, sizes, topicCount % shardCount)
-  for (const candidate of topicCandidates(randomUUID(), shardCount)) {
-    search.judge(candidate)
-    if (search.isOver) break
-  }
-  return search.topicId
-}
-
-class Search {
-  /** The best candidate so far. */
-  topicId = ''
-  #cost = Number.POSITIVE_INFINITY
-  #hashes = 0
   /** By shard: the partitions of the candidate that is being judged. */
-  readonly #counts: Uint32Array
-  readonly #sizes: readonly number[]
-  readonly #firstShard: number
-
-  /** @param sizes ascending counts of partitions; the first is the present one */
-  constructor(shardCount: number, sizes: readonly number[], firstShard: number) {
-    this.#counts = new Uint32Array(shardCount)
-    this.#sizes = sizes
-    this.#firstShard = firstShard
-  }
-
-  get isOver(): boolean {
-    return this.#cost === 0 || this.#hashes >= HASHES_MAX
-  }
-
+  const counts = new Uint32Array(shardCount)
+  let best = { topicId: '', cost: Number.POSITIVE_INFINITY }
+  let hashes = 0
   /** Stops hashing as soon as the candidate cannot be the best one. */
-  judge(candidate: TopicCandidate): void {
+  const judge = (candidate: TopicCandidate): void => {
     const first = candidate.shardOf(0)
-    this.#hashes++
-    let cost = first === this.#firstShard ? 0 : TURN
-    if (cost >= this.#cost) return
-    const counts = this.#counts.fill(0)
+    hashes++
+    let cost = first === topicCount % shardCount ? 0 : TURN
+    if (cost >= best.cost) return
+    counts.fill(0)
     counts[first] = 1
     let squares = 1
     let partition = 1
-    for (const size of this.#sizes) {
-      this.#hashes += size - partition
+    for (const size of sizes) {
+      hashes += size - partition
       for (; partition < size; partition++)
         squares += 2 * counts[candidate.shardOf(partition)]++ + 1
-      cost += (squares - leastSquares(size, counts.length)) * (size === this.#sizes[0] ? NOW : 1)
-      if (cost >= this.#cost) return
+      cost += (squares - leastSquares(size, shardCount)) * (size === partitions ? NOW : 1)
+      if (cost >= best.cost) return
     }
-    this.#cost = cost
-    this.topicId = candidate.topicId()
+    best = { topicId: candidate.topicId(), cost }
   }
+  for (const candidate of topicCandidates(randomUUID(), shardCount)) {
+    judge(candidate)
+    if (best.cost === 0 || hashes >= HASHES_MAX) break
+  }
+  return best.topicId
 }
 
 /** The sum of the squared counts of the shards, when the partitions are spread evenly. */
