@@ -1,5 +1,5 @@
 /** One request on its way through the steps of serve.ts, and the answer that refuses it. */
-import { atOnce, type Walk } from '../base/in-slices.ts'
+import type { Walk } from '../base/in-slices.ts'
 import { APIS, type ApiName, type RequestOf, type ResponseOf } from '../protocol/apis.ts'
 import { ERROR_FIELDS } from '../protocol/schema.ts'
 import { complete, completing, type LazySketch, lazyMap, type Sketch } from '../protocol/sketch.ts'
@@ -60,11 +60,6 @@ export function* refusing<Q, A>(request: Request<Q, A>, failure: Failure): Walk<
   const sketch = (): LazySketch<A> => api.refuse(content, failure, client, broker)
   if (!(yield* hasCode(sketch()))) return undefined
   return yield* completing<A>(APIS[request.name].response.fields, sketch())
-}
-
-/** As refusing(), without a pause. */
-export function errorAnswer<Q, A>(request: Request<Q, A>, failure: Failure): A | undefined {
-  return atOnce(refusing(request, failure))
 }
 
 function* hasCode(value: unknown): Walk<boolean> {

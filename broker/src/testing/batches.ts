@@ -4,11 +4,12 @@
  */
 
 import { decompress } from '../compression/decompress.ts'
+import { fieldsAt } from '../log/read/record-filter.ts'
 import type { CheckedRecord } from '../options/topic-options.ts'
 import { crc32c } from '../protocol/crc32c.ts'
 import { BATCH_HEADER_BYTES, putInt64, type RecordBatch } from '../protocol/record-batch.ts'
 import { RecordReader } from '../protocol/record-reader.ts'
-import { WireReader, WireWriter } from '../protocol/wire.ts'
+import { WireWriter } from '../protocol/wire.ts'
 import type { StoredRecord } from './types.ts'
 
 const NULL = -1
@@ -128,18 +129,15 @@ export function* decodeBatch<T extends Buffer | string>(
   copyOf: (bytes: Buffer) => T,
 ): Generator<StoredRecord<T>> {
   const bytes = decompress(batch.compression, batch.payload, sizeBytesMax)
-  const reader = new WireReader(bytes)
-  const readField = (): T | null => {
-    const length = reader.signedVarint()
-    return length === NULL ? null : copyOf(reader.raw(length))
-  }
   // RecordReader has checked each record before its fields are read here.
-  for (const checked = new RecordReader(batch, bytes); checked.next(); ) {
-    reader.signedVarint()
-    reader.skip(1)
-    // Skips the timestamp, which may be longer than the varints of WireReader.
-    while (reader.int8() < 0);
-    const offset = batch.baseOffset + reader.signedVarint()
+  const checked = new RecordReader(batch, bytes)
+  for (let at = 0; checked.next(); at = checked.end) {
+    const reader = fieldsAt(bytes, at)
+    const readField = (): T | null => {
+      const length = reader.signedVarint()
+      return length === NULL ? null : copyOf(reader.raw(length))
+    }
+    const offset = batch.baseOffset + checked.offsetDelta
     const timestamp = batch.isLogAppendTime ? batch.maxTimestamp : checked.timestamp
     const [key, value] = [readField(), readField()]
     const byName = new Map<string, (T | null)[]>()

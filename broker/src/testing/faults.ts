@@ -8,8 +8,9 @@
  *  3. A request meets one fault at most: the oldest that fits.
  */
 import { invalid } from '../base/checks.ts'
+import { atOnce } from '../base/in-slices.ts'
 import type { ApiName, RequestOf, ResponseOf } from '../protocol/apis.ts'
-import { type Answering, errorAnswer, type Request, type Step } from '../requests/request.ts'
+import { type Answering, type Request, refusing, type Step } from '../requests/request.ts'
 import { ActiveFault, traitsOf } from './active-fault.ts'
 import type { CallRunner } from './call-runner.ts'
 import type { CheckedFault } from './fault-arguments.ts'
@@ -81,7 +82,7 @@ export class Faults {
     if (drop === 'answer') return () => dropAnswer(request, next)
     if (errorCode === undefined) return () => this.#stop(request, next, fault.hold(), false)
     const failure = { errorCode, errorMessage: ERROR_MESSAGE }
-    const answer = errorAnswer(request, failure)
+    const answer = atOnce(refusing(request, failure))
     if (answer === undefined) return undefined
     return () => this.#refuse(request, next, answer, after)
   }
