@@ -148,11 +148,14 @@ export class Counts {
     this.recent.add(topicId, partition, { recordsIn, bytesIn, bytesOut: 0 }, clock.monotonicMs())
   }
 
-  /** A fetch got bytes of a partition. @returns its topic's counts, to which to add the records */
-  addFetched(topicId: string, partition: number, bytesOut: number): TopicCounts {
+  /**
+   * A fetch got bytes of a partition.
+   * @param now by clock.monotonicMs() @returns its topic's counts, to which to add the records
+   */
+  addFetched(topicId: string, partition: number, bytesOut: number, now: number): TopicCounts {
     const counts = this.topic(topicId)
     counts.bytesOut += bytesOut
-    this.recent.add(topicId, partition, { recordsIn: 0, bytesIn: 0, bytesOut }, clock.monotonicMs())
+    this.recent.add(topicId, partition, { recordsIn: 0, bytesIn: 0, bytesOut }, now)
     return counts
   }
 

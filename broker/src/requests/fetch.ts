@@ -3,7 +3,7 @@
  * would have less than MinBytes waits for new ones, but only if it has all that the logs have.
  */
 
-import { mapConcurrent } from 'waymark/internal'
+import { clock, mapConcurrent } from 'waymark/internal'
 import { filtering, IN_WINDOW, inTurns, STRIDE_ITEMS, type Walk } from '../base/in-slices.ts'
 import { itemsOfRun } from '../log/producers/stored-batches.ts'
 import type { ReadableLog } from '../log/read/readable-log.ts'
@@ -119,6 +119,7 @@ function* responsesOf(
   readings: readonly Reading[],
 ): Walk<Answer['responses']> {
   const responses: Answer['responses'] = []
+  const now = clock.monotonicMs()
   let rank = 0
   for (const { topic, topicId, partitions: wanted } of request.topics) {
     const partitions: Answer['responses'][number]['partitions'] = []
@@ -127,7 +128,7 @@ function* responsesOf(
       if (reading.sizeBytes > 0) {
         const { records, sizeBytes, from } = reading
         const { topicId: id } = reading.topic as Topic
-        const traffic = counts.addFetched(id, reading.wanted.partition, sizeBytes)
+        const traffic = counts.addFetched(id, reading.wanted.partition, sizeBytes, now)
         counts.fetchedBytes[from] += sizeBytes
         for (let i = 0; i < records.length; i++) {
           traffic.recordsOut += recordsIn(records[i] as Buffer)
