@@ -22,7 +22,12 @@ import {
 import { join, resolve } from 'node:path'
 import { assemble } from './assemble.js'
 import { bundle } from './bundle.js'
-import { compileFiles, readStamps, sourceStamps, tsc, writeStamps } from './compile.js'
+import { compileFiles, readStamps, runNode, sourceStamps, tsc, writeStamps } from './compile.js'
+
+/** Lets a test's processes and threads load the bundles through test/runner/code-cache.cts. */
+const USE_CODE_CACHE =
+  'if (process.env.TEST_CODE_CACHE) process.getBuiltinModule("node:module")' +
+  '.createRequire(process.execPath)(process.env.TEST_CODE_CACHE);'
 
 const remove = path => rmSync(path, { recursive: true, force: true })
 
@@ -50,7 +55,12 @@ async function buildTests(bundled, old = {}) {
   const stale = bundled.filter(folder => existsSync(folder) && isStale(folder))
   // Bundling replaces compiled modules, so a package is compiled as a whole.
   compileFiles(all.filter(file => changed.has(file) || stale.some(folder => isIn(file, folder))))
-  for (const folder of stale) await bundle(folder, join('.build', folder), assemble(folder))
+  for (const folder of stale) {
+    await bundle(folder, join('.build', folder), assemble(folder), USE_CODE_CACHE)
+  }
+  if (stale.length > 0 && process.version.startsWith('v20.')) {
+    runNode('.build/test/runner/code-cache.cjs', ...bundled.map(folder => join('.build', folder)))
+  }
   for (const folder of ['src', 'broker/src']) if (!bundled.includes(folder)) writeAssembled(folder)
   writeStamps(stamps)
 }

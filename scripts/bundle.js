@@ -5,7 +5,9 @@
  *  - All modules that the entries import go into `bundle.cjs`. The compiled file of each is replaced
  *    by a stub that exports its part, so every path can be imported, and each class exists once.
  *  - A late module is one that only `waymark/level` or an import() needs. It becomes a `.cjs` file
- *    with such a stub, and the import() a require(). Only the commands stay as tsc has written them.
+ *    with such a stub, and the import() a require().
+ *  - Each of the PROGRAMS becomes `<name>-program.cjs`, with the modules that no entry needs. Its
+ *    stub runs that file.
  *  - Each entry has a `.cjs` file and a `.d.cts` file for require().
  *  - A thread's entry is `<name>-thread.cts`, which imports `<name>-worker.ts`. Each of the two
  *    becomes one file.
@@ -23,6 +25,7 @@ const BUNDLE = 'bundle.cjs'
 /** The entries, by the names under which the broker imports those of the store. */
 const ENTRIES = { waymark: 'index.ts', 'waymark/internal': 'internal.ts' }
 const LATE_ENTRY = 'level.ts'
+const PROGRAMS = ['main/cli/waymark.ts', 'main/cli/tuning/trial-process.ts']
 /** Packages that are only ES modules. Their code is copied into the module that imports them. */
 const INCLUDED = /^jose(\/|$)/
 const STORE = join(import.meta.dirname, '../src')
@@ -43,6 +46,8 @@ const specifierOf = (folder, file) => `./${relative(folder, file).split(sep).joi
 const withEnding = (file, ending) => file.slice(0, file.lastIndexOf('.')) + ending
 /** Code that gives a module's part of a bundle, and code that exports the names of such a part. */
 const partOf = (bundle, module) => `${bundle}[${quoted(module)}]()`
+const required = specifier => `createRequire(import.meta.url)(${quoted(specifier)})`
+const stubOf = (code, prelude) => `import { createRequire } from 'node:module'\n${prelude}${code}`
 const exportFrom = (part, names) => `export const { ${names.join(', ')} } = ${part}\n`
 const plugin = (setup, ...more) => ({ name: setup.name, setup: build => setup(build, ...more) })
 
@@ -50,14 +55,15 @@ const plugin = (setup, ...more) => ({ name: setup.name, setup: build => setup(bu
  * @param source the folder of a package's sources
  * @param target where tsc has compiled them to
  * @param generated the code that replaces some of its modules, by their paths in `source`
+ * @param prelude a statement that each stub and each thread runs before it loads a bundle
  */
-export async function bundle(source, target, generated) {
+export async function bundle(source, target, generated, prelude = '') {
   const replacing = plugin(useGenerated, resolve(source), generated)
-  await bundleModules(resolve(source), resolve(target), replacing)
-  await bundleThreads(resolve(source), resolve(target), replacing)
+  await bundleModules(resolve(source), resolve(target), replacing, prelude)
+  await bundleThreads(resolve(source), resolve(target), replacing, prelude)
 }
 
-async function bundleModules(source, target, replacing) {
+async function bundleModules(source, target, replacing, prelude) {
   const optionsWith = (...more) => ({
     ...COMMON,
     absWorkingDir: source,
@@ -87,14 +93,34 @@ async function bundleModules(source, target, replacing) {
   })
   for (const [module, names] of all) {
     const file = join(target, withEnding(module, '.js'))
-    const load = 'createRequire(import.meta.url)'
     const part = early.has(module)
-      ? partOf(`${load}(${quoted(specifierOf(dirname(file), join(target, BUNDLE)))})`, module)
-      : `${load}(${quoted(`./${withEnding(basename(module), '.cjs')}`)})`
-    writeFileSync(file, `import { createRequire } from 'node:module'\n${exportFrom(part, names)}`)
-    rmSync(`${file}.map`, { force: true })
+      ? partOf(required(specifierOf(dirname(file), join(target, BUNDLE))), module)
+      : required(`./${withEnding(basename(module), '.cjs')}`)
+    writeStub(file, stubOf(exportFrom(part, names), prelude))
+  }
+  for (const program of existing(PROGRAMS)) {
+    const home = dirname(join(source, program))
+    const outfile = join(target, withEnding(program, '-program.cjs'))
+    await build({
+      ...optionsWith(
+        plugin(linkProgram, source, home, early, all),
+        plugin(keepUrls, () => home),
+      ),
+      // The optional packages of clouds are missing with the same error as in a thread.
+      supported: { 'dynamic-import': true },
+      entryPoints: [program],
+      outfile,
+    })
+    const [shebang = ''] = readFileSync(join(source, program), 'utf8').match(/^#!.*\n/) ?? []
+    const stub = stubOf(`${required(`./${basename(outfile)}`)}\n`, prelude)
+    writeStub(join(target, withEnding(program, '.js')), shebang + stub)
   }
   for (const entry of allEntries) writeRequired(target, entry, early.get(entry))
+}
+
+function writeStub(file, text) {
+  writeFileSync(file, text)
+  rmSync(`${file}.map`, { force: true })
 }
 
 /**
@@ -113,7 +139,7 @@ function writeRequired(target, entry, names) {
   write('.d.cts', `// @ts-ignore ${reason}\nexport * from './${withEnding(entry, '.js')}'\n`)
 }
 
-async function bundleThreads(source, target, replacing) {
+async function bundleThreads(source, target, replacing, prelude) {
   const entries = sourcesIn(source).filter(file => file.endsWith('-thread.cts'))
   const workers = entries.map(file => `${file.slice(0, -'thread.cts'.length)}worker.ts`)
   const options = {
@@ -128,6 +154,7 @@ async function bundleThreads(source, target, replacing) {
   await build({
     ...options,
     entryPoints: entries,
+    banner: { js: COMMON.banner.js + prelude },
     plugins: [plugin(keepWorkerApart)],
     supported: { 'dynamic-import': false },
   })
@@ -218,6 +245,21 @@ function linkLate({ onLoad, onResolve }, source, early) {
   onLoad({ filter: /./, namespace: 'bundle' }, ({ pluginData: { bundle, module } }) => ({
     contents: exportFrom(partOf(`require(${quoted(bundle)})`, module), early.get(module)),
   }))
+}
+
+/** A program in the folder `home` takes `all` modules of the entries from their own files. */
+function linkProgram({ onLoad, onResolve }, source, home, early, all) {
+  onResolve({ filter: /./, namespace: 'bundle' }, ({ path }) => ({ path, external: true }))
+  onResolve({ filter: /^\..*\.ts$/ }, ({ path, resolveDir }) => {
+    const module = specifierOf(source, join(resolveDir, path)).slice('./'.length)
+    return all.has(module) ? { path: module, namespace: 'bundle' } : undefined
+  })
+  onLoad({ filter: /./, namespace: 'bundle' }, ({ path: module }) => {
+    const file = join(source, early.has(module) ? BUNDLE : withEnding(module, '.cjs'))
+    const loaded = `require(${quoted(specifierOf(home, file))})`
+    const part = early.has(module) ? partOf(loaded, module) : loaded
+    return { contents: exportFrom(part, all.get(module)) }
+  })
 }
 
 /** Takes the INCLUDED packages in, and puts their licences beside the bundle. */

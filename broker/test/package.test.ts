@@ -173,7 +173,7 @@ test('all CommonJS of the main thread loads without an ES module', {
 }, async () => {
   const home = join(directory, 'node_modules/waymark')
   const files = (await readdir(home, { recursive: true }))
-    .filter(name => /(?<!-thread|-worker)\.cjs$/.test(name))
+    .filter(name => /(?<!-thread|-worker|-program)\.cjs$/.test(name))
     .map(name => join(home, name))
   assert.ok(files.some(file => file.endsWith('routes.cjs')))
   const names = new Set(files)

@@ -234,7 +234,9 @@ test('each file of code has a map with its sources, or is a stub of a bundle', a
   for (const name of files) {
     const file = join(dist, name)
     if (
-      /^(import .*\n)?.*\.cjs['"]\).*\n(module\.exports .*\n)?$/.test(await readFile(file, 'utf8'))
+      /^(#!.*\n)?(import .*\n)?.*\.cjs['"]\).*\n(module\.exports .*\n)?$/.test(
+        await readFile(file, 'utf8'),
+      )
     )
       continue
     const { sources, sourcesContent } = JSON.parse(await readFile(`${file}.map`, 'utf8'))

@@ -7,13 +7,18 @@
  *    `node .build/<file>.js` names the test that caused it.
  *  - V8 optimizes functions later, and without inlining. Its optimizing compiler otherwise takes up
  *    to a third of a file's time, for code that ends seconds later.
+ *
+ * This process, its threads and its children also load the bundles as bytecode (code-cache.cts).
  */
 import type { AsyncHook } from 'node:async_hooks'
 import { createRequire } from 'node:module'
 import { pathToFileURL } from 'node:url'
 import { setFlagsFromString } from 'node:v8'
 
-const V8_FLAGS = ['--no-turbo-inlining', '--interrupt-budget=400000']
+/** A test may also give them to a program that it starts. Other versions of V8 lack them. */
+export const V8_FLAGS: readonly string[] = process.version.startsWith('v20.')
+  ? ['--no-turbo-inlining', '--interrupt-budget=400000']
+  : []
 /** After an uncaught error, the tests have this time to finish and to end their processes. */
 const CLEAN_UP_MS = 180_000
 
@@ -25,6 +30,7 @@ const require = createRequire(import.meta.url)
 export async function runLean(compiled: string): Promise<void> {
   const hooks = loadNodeTest()
   for (const flag of V8_FLAGS) setFlagsFromString(flag)
+  process.env.TEST_CODE_CACHE = require.resolve('./code-cache.cjs')
   process.argv[1] = compiled
   await import(pathToFileURL(compiled).href)
   if (hooks.length === 0) return
