@@ -73,6 +73,8 @@ const SETTINGS =
 
 setFlagsFromString('--expose-gc')
 const collectGarbage: () => void = runInNewContext('gc')
+// With other flags than its own, Node rejects its cached code, and each thread starts more slowly.
+setFlagsFromString('--no-expose-gc')
 
 export const suite = defineSuite({
   workloads: Object.assign({}, ...BENCHES.map(([, titles]) => titles)),

@@ -17,7 +17,6 @@ export interface LookupFigures {
 const IN_FLIGHT = 64
 const BATCH_SIZE = 64
 const ROUND_MS = 100
-const ROUNDS_MAX = 20
 /** A measurement ends after this many rounds in a row without a clear gain. */
 const STEADY_ROUNDS = 4
 const CLEAR_GAIN = 1.1
@@ -26,17 +25,18 @@ const CLEAR_GAIN = 1.1
 export async function measureLookups(
   metastore: Metastore,
   queries: readonly TraceQuery[],
+  roundsMax: number,
 ): Promise<LookupFigures | undefined> {
   const lookups = await answerable(metastore, queries)
   if (lookups.length === 0) return undefined
   const find = (index: number): Promise<unknown> =>
     metastore.findByOffset(lookups[index].topicPartition, lookups[index].offset)
-  const onePerSecond = await callsPerSecond(lookups.length, 1, find)
-  const inFlightPerSecond = await callsPerSecond(lookups.length, IN_FLIGHT, find)
+  const onePerSecond = await callsPerSecond(lookups.length, 1, roundsMax, find)
+  const inFlightPerSecond = await callsPerSecond(lookups.length, IN_FLIGHT, roundsMax, find)
 
   const batches = batchesOf(lookups)
   const columns = new ExtentColumns(BATCH_SIZE)
-  const batchesPerSecond = await callsPerSecond(batches.length, 1, index =>
+  const batchesPerSecond = await callsPerSecond(batches.length, 1, roundsMax, index =>
     metastore.findByOffsetsInto(batches[index].partitions, batches[index].offsets, columns),
   )
   const batchedPerSecond = batchesPerSecond * BATCH_SIZE
@@ -92,10 +92,11 @@ function batchesOf(lookups: readonly TopicPartitionOffset[]): Batch[] {
 async function callsPerSecond(
   count: number,
   inFlight: number,
+  roundsMax: number,
   call: (index: number) => Promise<unknown>,
 ): Promise<number> {
   let best = 0
-  for (let round = 0, steady = 0; round < ROUNDS_MAX && steady < STEADY_ROUNDS; round++) {
+  for (let round = 0, steady = 0; round < roundsMax && steady < STEADY_ROUNDS; round++) {
     const startedAt = performance.now()
     let calls = 0
     do {

@@ -50,7 +50,7 @@ export async function runMain(context: RunContext): Promise<MainFigures> {
   // the extents that it replaced. A long-running store compacts them away, and the replay is short.
   await restored.result.compact()
   say('compacted, to measure lookups without the deletes of replaced extents')
-  const lookups = await measureLookups(restored.result, answers.queries)
+  const lookups = await measureLookups(restored.result, answers.queries, options.lookupRoundsMax)
   await restored.result.close()
   const [reopenMs, restoreMs] = [reopened.elapsedMs, restored.elapsedMs]
   return { usage, commits, lookups, flushedBytes, reopenMs, restoreMs }

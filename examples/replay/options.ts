@@ -16,6 +16,8 @@ export interface ReplayOptions {
   isQuiet: boolean
   /** Decides when the child process is killed. */
   seed: number
+  /** Each rate of lookups is the best of at most so many rounds. */
+  lookupRoundsMax: number
   workers?: number
   operationsMax?: number
 }
@@ -36,6 +38,7 @@ export const USAGE = `replay [options]
   --keep            keep the folder
   --workers N       shard worker threads; default: the metastore's
   --operations N    replay only the first N operations, and leave out the queries
+  --lookup-rounds N the most rounds of 100 ms for each rate of lookups; default 20
   --seed N          decides the moment of the crash; default: random
   --quiet           no progress
   --help
@@ -58,6 +61,7 @@ export function parseOptions(args: string[]): ReplayOptions | undefined {
       keep: { type: 'boolean', default: false },
       workers: { type: 'string' },
       operations: { type: 'string' },
+      'lookup-rounds': { type: 'string', default: '20' },
       seed: { type: 'string', default: String(randomInt(SEED_MAX)) },
       quiet: { type: 'boolean', default: false },
       help: { type: 'boolean', default: false },
@@ -74,6 +78,7 @@ export function parseOptions(args: string[]): ReplayOptions | undefined {
     isQuiet: values.quiet,
     ...(store !== undefined && { store: { url: store, s3: s3Options(endpoint) } }),
     seed: integer('seed', values.seed, 0, SEED_MAX),
+    lookupRoundsMax: integer('lookup-rounds', values['lookup-rounds'], 1),
     ...(workers !== undefined && { workers: integer('workers', workers, 1) }),
     ...(operations !== undefined && { operationsMax: integer('operations', operations, 1) }),
   }

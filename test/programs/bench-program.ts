@@ -8,6 +8,7 @@ import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import type { Figure } from '../../bench/harness/measure.ts'
 import type { SetUp } from '../../bench/harness/report.ts'
+import { V8_FLAGS } from '../runner/lean.ts'
 import { temporaryDirectory } from '../support/temporary-directory.ts'
 
 const PROGRAM = fileURLToPath(new URL('../../bench/main.js', import.meta.url))
@@ -25,7 +26,7 @@ export function bench(
   env: NodeJS.ProcessEnv = {},
 ): Promise<{ stdout: string; stderr: string }> {
   const options = { timeout: 900_000, env: { ...process.env, ...env } }
-  return promisify(execFile)(process.execPath, [PROGRAM, ...args], options)
+  return promisify(execFile)(process.execPath, [...V8_FLAGS, PROGRAM, ...args], options)
 }
 
 /** Runs the small mode, which must write nothing to stderr and leave nothing behind. */

@@ -57,7 +57,7 @@ const [{ code }, { code: printed }] = snippets.slice(storeAt)
 const quickStart = ['--input-type=module', '--eval', code]
 const trace = join(root, 'examples/replay/data')
 const program = join(root, '.build/examples/replay/replay.js')
-const replay = [program, '--trace', trace, '--directory', '.', '--quiet']
+const replay = [program, '--trace', trace, '--directory', '.', '--quiet', '--lookup-rounds=1']
 
 async function testVersion(version: string): Promise<void> {
   await mkdir(join(folderOf(version), 'own'), { recursive: true })

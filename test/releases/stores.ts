@@ -10,7 +10,7 @@ import { brotliCompressSync, brotliDecompressSync } from 'node:zlib'
 import type { MetastoreOptions } from '../../src/index.ts'
 import { clock } from '../../src/shared/clock.ts'
 import { REAL_CLOCK } from '../support/mock-clock.ts'
-import { temporaryDirectory } from '../support/temporary-directory.ts'
+import { directoryInMemory } from '../support/temporary-directory.ts'
 import type { Repeatable } from './workload.ts'
 
 export const ROOT: string = join(import.meta.dirname, '../../..')
@@ -123,7 +123,7 @@ export async function unpack<Name extends keyof Facts>(
   name: Name,
 ): Promise<Facts[Name] & { directory: string }> {
   const { facts, files } = readPacked(version, name)
-  const directory = await temporaryDirectory()
+  const directory = await directoryInMemory()
   t.after(() => rm(directory, { recursive: true, force: true }))
   await putFiles(directory, files)
   return { ...(facts as Facts[Name]), directory }

@@ -6,6 +6,8 @@ import { runInNewContext } from 'node:vm'
 
 setFlagsFromString('--expose-gc')
 const collect = runInNewContext('gc') as () => void
+// With other flags than its own, Node rejects its cached code, and each thread starts more slowly.
+setFlagsFromString('--no-expose-gc')
 
 /** Buffers and heap after a full garbage collection, which frees buffers a moment later. */
 export async function heldMib(): Promise<number> {

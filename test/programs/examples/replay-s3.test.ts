@@ -10,6 +10,7 @@ import { before, test } from 'node:test'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import { S3ObjectStore } from '../../../src/shared/bucket/stores/s3/s3-object-store.ts'
+import { V8_FLAGS } from '../../runner/lean.ts'
 import { freshLocation, makeBucket, serverEndpoint, withoutServer } from '../../s3/s3-server.ts'
 import { keysOf } from '../../shared/bucket/stores/contract.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
@@ -23,13 +24,13 @@ test('a whole trace is answered right on S3', { skip: withoutServer }, async () 
   const { bucket, prefix, options } = location
   const directory = await temporaryDirectory()
   const store = ['--store', `s3://${bucket}/${prefix}`, '--endpoint', serverEndpoint()]
-  const args = [PROGRAM, '--quiet', '--directory', directory, ...store]
+  const args = [...V8_FLAGS, PROGRAM, '--quiet', '--lookup-rounds=1', '--directory', directory]
   const env = {
     ...process.env,
     AWS_ACCESS_KEY_ID: options.credentials?.accessKeyId,
     AWS_SECRET_ACCESS_KEY: options.credentials?.secretAccessKey,
   }
-  const { stdout } = await promisify(execFile)(process.execPath, args, { env })
+  const { stdout } = await promisify(execFile)(process.execPath, [...args, ...store], { env })
   assert.equal(stdout.trimEnd().split('\n').at(-1), 'all answers right')
   for (const when of ['after the reopening', 'after the restore', 'after the crash']) {
     assert.ok(stdout.includes(`answers ${when}: right`), when)

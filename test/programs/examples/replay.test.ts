@@ -26,6 +26,7 @@ import {
 } from '../../../examples/replay/trace.ts'
 import { limitOf } from '../../../examples/replay/usage.ts'
 import { Metastore } from '../../../src/index.ts'
+import { V8_FLAGS } from '../../runner/lean.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
 
 const PROGRAM = fileURLToPath(new URL('../../../examples/replay/replay.js', import.meta.url))
@@ -52,7 +53,7 @@ afterEach(async () => {
 /** @param interruptAt text on stdout upon which the program gets SIGINT */
 async function run(args: string[], interruptAt?: string): Promise<Ended> {
   const runs = join(directory, 'runs')
-  const child = spawn(process.execPath, [PROGRAM, '--directory', runs, ...args])
+  const child = spawn(process.execPath, [...V8_FLAGS, PROGRAM, '--directory', runs, ...args])
   let [stdout, stderr] = ['', '']
   child.stdout.on('data', (chunk: Buffer) => {
     stdout += chunk.toString()
@@ -104,7 +105,7 @@ suite('the replay example', () => {
     answers.queries[6].answer = 'wrong'
     answers.partitions[0].extentCount++
     writeTrace(directory, operations, answers)
-    const { code, stdout } = await run(['--trace', directory])
+    const { code, stdout } = await run(['--trace', directory, '--lookup-rounds', '1'])
     assert.equal(code, 1)
     assert.match(
       stdout,
@@ -117,7 +118,7 @@ suite('the replay example', () => {
   })
 
   test('an interrupt ends the child process and removes the folder', async () => {
-    const args = ['--trace', TRACE, '--operations', '400', '--quiet']
+    const args = ['--trace', TRACE, '--operations', '400', '--quiet', '--lookup-rounds', '1']
     const { code } = await run(args, 'a child process replays')
     assert.equal(code, 130)
     assert.deepEqual(readdirSync(join(directory, 'runs')), [])
