@@ -11,7 +11,7 @@ export { clock, microtask, nextTurn, sleep, type Timer } from './shared/clock.ts
 export { Loop } from './main/base/loop.ts'
 export { Queue } from './main/base/queue.ts'
 export { Slots, sharedRuns } from './main/base/slots.ts'
-export { type MapOptions, mapConcurrent } from './main/base/map-concurrent.ts'
+export { type MapOptions, mapConcurrent } from './shared/map-concurrent.ts'
 export { pollUntil, waitUntil } from './main/base/waits.ts'
 export { backoffMs } from './shared/backoff.ts'
 export { SpareBuffers } from './shared/memory/spare-buffers.ts'
@@ -102,7 +102,7 @@ export function configReader(): Promise<typeof import('./main/config/broker-conf
 }
 
 // Deprecated: an earlier name
-export { mapConcurrent as inParallel } from './main/base/map-concurrent.ts'
+export { mapConcurrent as inParallel } from './shared/map-concurrent.ts'
 
 // Deprecated: the public API has each of these
 export {

@@ -1,8 +1,8 @@
 /** `waymark flush`, `compact`, `gc` and `checkpoint`. */
 import type { Command } from 'commander'
 import { conflict, outOfRange } from '../../codec/errors.ts'
+import { mapConcurrent } from '../../shared/map-concurrent.ts'
 import type { AdminClient } from '../admin/admin-client.ts'
-import { mapConcurrent } from '../base/map-concurrent.ts'
 import { bytesText, plural, timeText } from '../base/units.ts'
 import { checkCheckpointName } from '../bootstrap/restore-request.ts'
 import { parseDuration, wholeNumber } from './arguments.ts'

@@ -6,6 +6,7 @@
 
 import { invalidRequest, MetastoreError } from '../../codec/errors.ts'
 import { clock, sleep } from '../../shared/clock.ts'
+import { mapConcurrent } from '../../shared/map-concurrent.ts'
 import { Loop } from '../base/loop.ts'
 import { pollUntil } from '../base/waits.ts'
 import { HANDICAP } from '../health/health.ts'
@@ -100,29 +101,21 @@ export class Leadership {
       if (!due.has(target)) due.set(target, [])
       due.get(target)?.push(shard)
     }
-    const lanes = [...due].flatMap(([target, queue]) =>
-      Array.from({ length: HAND_OVERS_AT_ONCE }, () => this.#giveBack(queue, target)),
-    )
-    await Promise.all(lanes)
+    await Promise.all(Array.from(due, ([target, own]) => this.#giveBack(own, target)))
   }
 
   #mayGoBack({ tenure }: LocalShard): boolean {
     return !this.#isClosed && tenure?.takesWrites === true && !isBefore(this.#keptUntil, tenure)
   }
 
-  /** Takes shards from a queue that other calls share, and hands them over one by one. */
-  async #giveBack(queue: LocalShard[], target: number): Promise<void> {
-    for (let shard = queue.shift(); shard !== undefined; shard = queue.shift()) {
+  /** A failed hand-over delays a shard's writes, so the shards after it wait for the next run. */
+  async #giveBack(shards: readonly LocalShard[], target: number): Promise<void> {
+    await mapConcurrent(shards, HAND_OVERS_AT_ONCE, async shard => {
       const readiness = await this.readinessInStep(shard.number, target)
       const isWell = readiness?.isUsual === true && readiness.handicap === HANDICAP.none
-      if (!isWell || !this.#mayGoBack(shard)) continue
-      try {
-        await this.handOver(shard.number, target, TRANSFER_REASON.balancing)
-      } catch {
-        // Each failure holds up the writes of a shard. So the rest waits for the next run too.
-        queue.length = 0
-      }
-    }
+      if (!isWell || !this.#mayGoBack(shard)) return
+      await this.handOver(shard.number, target, TRANSFER_REASON.balancing)
+    }).catch(() => {})
   }
 
   /**

@@ -1,5 +1,6 @@
 /** Puts and gets callers' objects. They may be large, and never change once they are there. */
 import { conflict, outOfRange } from '../../codec/errors.ts'
+import { mapConcurrent } from '../map-concurrent.ts'
 import { copyBytes } from '../memory/bulk-bytes.ts'
 import { joinLent, type LentPiece, TargetLoan } from '../memory/lent-memory.ts'
 import { SpareBuffers } from '../memory/spare-buffers.ts'
@@ -116,26 +117,13 @@ export async function getCallerObject(
     return into
   }
   const bytes = into ?? new Uint8Array(length)
-  let next = 0
-  const getParts = async (): Promise<void> => {
-    while (next < length) {
-      const at = next
-      next += PART_BYTES
-      const part = bytes.subarray(at, next)
-      try {
-        if (into !== undefined) await getInto(bucket, key, offset + at, part, options)
-        else part.set(await getExactly(bucket, key, offset + at, part.length, options))
-      } catch (error) {
-        // The other parts are of no use any more.
-        next = length
-        throw error
-      }
-    }
-  }
-  const getting = Array.from({ length: PARTS_AT_ONCE }, getParts)
-  // After a failure, the other parts still write the lent memory.
-  if (into !== undefined) await Promise.allSettled(getting)
-  await Promise.all(getting)
+  const starts = Array.from({ length: Math.ceil(length / PART_BYTES) }, (_, i) => i * PART_BYTES)
+  // Also after a failure, the map settles only when no part writes the lent memory any more.
+  await mapConcurrent(starts, PARTS_AT_ONCE, async at => {
+    const part = bytes.subarray(at, at + PART_BYTES)
+    if (into !== undefined) await getInto(bucket, key, offset + at, part, options)
+    else part.set(await getExactly(bucket, key, offset + at, part.length, options))
+  })
   return bytes
 }
 

@@ -4,6 +4,7 @@
  */
 import { clusterKey } from '../../codec/bucket/bucket-layout.ts'
 import { JSON_FILE_BYTES_MAX } from '../../codec/files/json-file.ts'
+import { mapConcurrent } from '../map-concurrent.ts'
 import { readWithin } from './bucket-reads.ts'
 import { getCallerObject, putCallerObject, putLentObject } from './caller-objects.ts'
 import { putOnce, replaceObject } from './conditional-put.ts'
@@ -65,7 +66,10 @@ export async function runObjectTask(
     case 'keys':
       return keysBelow(bucket, task.prefix, task.after, options)
     case 'sizes':
-      return sizesOf(bucket, task.keys, options)
+      return mapConcurrent(task.keys, SIZES_AT_ONCE, async key => {
+        const info = await withRetry(options, signal => bucket.head(key, { signal }))
+        return info?.sizeBytes ?? null
+      })
     case 'putCallerObject':
       if (task.lent === undefined) return putCallerObject(bucket, task.key, task.body, options)
       return putLentObject(bucket, task.key, task.body, task.lent, options)
@@ -90,22 +94,4 @@ export async function keysBelow(
     if (page.next === null) return keys
     after = page.next
   }
-}
-
-async function sizesOf(
-  bucket: ObjectStore,
-  keys: readonly string[],
-  options: RetryOptions,
-): Promise<(number | null)[]> {
-  const sizes: (number | null)[] = keys.map(() => null)
-  let next = 0
-  const ask = async (): Promise<void> => {
-    while (next < keys.length) {
-      const at = next++
-      const info = await withRetry(options, signal => bucket.head(keys[at], { signal }))
-      sizes[at] = info?.sizeBytes ?? null
-    }
-  }
-  await Promise.all(Array.from({ length: SIZES_AT_ONCE }, ask))
-  return sizes
 }

@@ -6,26 +6,18 @@ import type { ObjectStore } from '../../shared/bucket/object-store.ts'
 import { keysBelow } from '../../shared/bucket/object-tasks.ts'
 import { withRetry } from '../../shared/bucket/retry.ts'
 import { coveringTails } from '../../shared/bucket/tail-cover.ts'
+import { mapConcurrent } from '../../shared/map-concurrent.ts'
 import type { BucketAccess } from './bucket-access.ts'
 
 const SHARDS_AT_ONCE = 32
 
 /** The committed manifest and the newest tail object of each shard. */
-export async function newestNames(
+export function newestNames(
   bucket: ObjectStore,
   shards: readonly ShardReach[],
   deadlineMs: number,
 ): Promise<NewestNames[]> {
-  const found: NewestNames[] = []
-  let next = 0
-  const ask = async (): Promise<void> => {
-    while (next < shards.length) {
-      const at = next++
-      found[at] = await namesOf(bucket, shards[at], deadlineMs)
-    }
-  }
-  await Promise.all(Array.from({ length: SHARDS_AT_ONCE }, ask))
-  return found
+  return mapConcurrent(shards, SHARDS_AT_ONCE, shard => namesOf(bucket, shard, deadlineMs))
 }
 
 async function namesOf(

@@ -6,9 +6,9 @@ import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import fc from 'fast-check'
-import { mapConcurrent } from '../../../src/main/base/map-concurrent.ts'
 import { pollUntil, waitUntil } from '../../../src/main/base/waits.ts'
 import { clock } from '../../../src/shared/clock.ts'
+import { mapConcurrent } from '../../../src/shared/map-concurrent.ts'
 
 test('items begin in order within the limit, and none is in flight at the end', async () => {
   const runs = fc.record({

@@ -7,11 +7,11 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { checkpointKey } from '../../../src/codec/bucket/bucket-layout.ts'
-import { mapConcurrent } from '../../../src/main/base/map-concurrent.ts'
 import { ObjectTransfers } from '../../../src/main/storage/object-transfers.ts'
 import { IoPool } from '../../../src/main/threads/io-pool.ts'
 import type { CallOptions, ObjectStore } from '../../../src/shared/bucket/object-store.ts'
 import { clock, sleep } from '../../../src/shared/clock.ts'
+import { mapConcurrent } from '../../../src/shared/map-concurrent.ts'
 import { Dice } from '../../support/dice.ts'
 import { simulateClock } from '../../support/simulated-clock.ts'
 

@@ -32,7 +32,7 @@ import { decodeSegmentHeader, parseSegmentName } from '../../../codec/log/segmen
 import { readBatchHeader } from '../../../codec/row-batch.ts'
 import { readCommitted, readObject } from '../../../shared/bucket/bucket-reads.ts'
 import { coveringTails } from '../../../shared/bucket/tail-cover.ts'
-import { mapConcurrent } from '../../base/map-concurrent.ts'
+import { mapConcurrent } from '../../../shared/map-concurrent.ts'
 import { DataDir } from '../../bootstrap/data-dir.ts'
 import { clusterIdsIn, readCluster } from '../../bootstrap/read-cluster.ts'
 import { namesBelow } from '../../bootstrap/restore-source.ts'

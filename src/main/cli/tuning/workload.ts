@@ -1,10 +1,10 @@
 /** The calls that `waymark bench` and `waymark tune` make, and the partitions that they name. */
 import { randomBytes } from 'node:crypto'
 import type { TopicPartition } from '../../../api.ts'
+import { mapConcurrent } from '../../../shared/map-concurrent.ts'
 import { Metastore } from '../../api/metastore.ts'
 import type { AttachedMetastore } from '../../api/metastore-calls.ts'
 import type { RecordStore } from '../../api/record-store.ts'
-import { mapConcurrent } from '../../base/map-concurrent.ts'
 import type { CallKind, Mix } from './mix.ts'
 import { EXTENTS_PER_COMMIT, partitionsOf, TOPIC_ID } from './partitions.ts'
 

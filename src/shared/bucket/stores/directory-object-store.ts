@@ -21,6 +21,7 @@ import { invalidRequest, MetastoreError } from '../../../codec/errors.ts'
 import { nextTurn } from '../../clock.ts'
 import { makeDirectories } from '../../files/durable-file.ts'
 import type { FileCalls, OpenFile } from '../../files/file-calls.ts'
+import { mapConcurrent } from '../../map-concurrent.ts'
 import { fileNameFault, renameOver, syncDirectory } from '../../system/disk.ts'
 import {
   checkKey,
@@ -287,17 +288,12 @@ export class DirectoryObjectStore implements ObjectStore {
 
   /** Sizes and times of the keys that still exist. */
   async #sizes(keys: readonly string[]): Promise<ObjectPage['objects']> {
-    const objects: ObjectPage['objects'] = []
-    for (let at = 0; at < keys.length; at += STATS_AT_ONCE) {
-      const some = keys.slice(at, at + STATS_AT_ONCE)
-      const stats = await Promise.all(some.map(key => unlessMissing(lstat(this.#path(key)))))
-      for (const [i, found] of stats.entries()) {
-        if (!found?.isFile()) continue
-        const { size: sizeBytes, mtimeMs } = found
-        objects.push({ key: some[i], sizeBytes, modifiedAt: Math.floor(mtimeMs) })
-      }
-    }
-    return objects
+    const objects = await mapConcurrent(keys, STATS_AT_ONCE, async key => {
+      const found = await unlessMissing(lstat(this.#path(key)))
+      if (!found?.isFile()) return undefined
+      return { key, sizeBytes: found.size, modifiedAt: Math.floor(found.mtimeMs) }
+    })
+    return objects.filter(object => object !== undefined)
   }
 
   /** Call it before an answer that an object is absent: the bucket itself may be. */
