@@ -8,6 +8,7 @@
 import { AbstractSnapshot } from 'abstract-level'
 import type { TopicPartition } from '../../api.ts'
 import type { RecordPage } from '../../shared/reads/record-reads.ts'
+import { unlessAborted } from '../../shared/unless-aborted.ts'
 import { nextRow, type RecordScan } from '../api/record-scan.ts'
 import type { RecordSnapshot } from '../api/record-snapshot.ts'
 import type { RecordStore } from '../api/record-store.ts'
@@ -139,26 +140,15 @@ export class LevelRows<T> {
   async #fetch(limit: number): Promise<void> {
     const options = { snapshot: this.#snapshot }
     const fetching = this.#records.page(this.#place, this.#rest, limit, options)
-    this.#page = await (this.#signal === undefined
-      ? fetching
-      : unlessAborted(fetching, this.#signal))
+    this.#page = await (this.#signal === undefined ? fetching : abortable(fetching, this.#signal))
   }
 }
 
 /** The result of `work`, or LEVEL_ABORTED as soon as the signal aborts; `work` goes on alone. */
-async function unlessAborted<T>(work: Promise<T>, signal: AbortSignal): Promise<T> {
-  let onAbort = (): void => {}
-  const aborted = new Promise<never>((_, reject) => {
-    onAbort = () => reject(abortError(signal))
-    signal.addEventListener('abort', onAbort, { once: true })
-  })
-  try {
-    const result = await Promise.race([work, aborted])
+function abortable<T>(work: Promise<T>, signal: AbortSignal): Promise<T> {
+  return unlessAborted(work, signal).finally(() => {
     if (signal.aborted) throw abortError(signal)
-    return result
-  } finally {
-    signal.removeEventListener('abort', onAbort)
-  }
+  })
 }
 
 /** The same error as abstract-level's own. */

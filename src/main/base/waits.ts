@@ -31,12 +31,14 @@ export async function pollUntil<T>(
 
 /**
  * Waits for `work` until the deadline, a time of clock.monotonicMs(). The work may go on.
+ * @param ref false: the wait does not keep the process running
  * @returns whether it has ended in time @throws its error, if that comes in time
  */
-export function waitUntil(deadline: number, work: Promise<unknown>): Promise<boolean> {
+export function waitUntil(deadline: number, work: Promise<unknown>, ref = true): Promise<boolean> {
   let timer: Timer | undefined
   return new Promise<boolean>((resolve, reject) => {
     timer = clock.setTimeout(() => resolve(false), Math.max(0, deadline - clock.monotonicMs()))
+    if (!ref) timer.unref()
     work.then(() => resolve(true), reject)
   }).finally(() => clock.clear(timer))
 }

@@ -1,5 +1,6 @@
 /** Tries a part: for this node's own checkup, or as a witness for that of another member. */
 import { clock, sleep } from '../../shared/clock.ts'
+import { waitUntil } from '../base/waits.ts'
 import type { FailedWork } from '../threads/watched-io.ts'
 import type { Part } from './part.ts'
 
@@ -48,13 +49,8 @@ export class Attempts {
     if (this.#underWay + attempts > WITNESS_UNDER_WAY_MAX) return undefined
     const begunMs = clock.monotonicMs()
     const all = Promise.all(Array.from({ length: attempts }, () => this.make(failed)))
-    const isGood = await new Promise<boolean>(resolve => {
-      const timer = clock.setTimeout(() => resolve(false), timeoutMs).unref()
-      void all.then(outcomes => {
-        clock.clear(timer)
-        resolve(!outcomes.includes(false))
-      })
-    })
+    const isInTime = await waitUntil(begunMs + timeoutMs, all, false)
+    const isGood = isInTime && !(await all).includes(false)
     return isGood ? clock.monotonicMs() - begunMs : undefined
   }
 }

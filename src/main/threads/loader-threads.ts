@@ -6,6 +6,7 @@ import { Worker } from 'node:worker_threads'
 import { clock } from '../../shared/clock.ts'
 import { type LoaderData, LoadRing } from '../../shared/tables/load-ring.ts'
 import { Doorbell } from '../../shared/threads/doorbell.ts'
+import { waitUntil } from '../base/waits.ts'
 import { threadOptions } from './thread-options.ts'
 
 const THREADS_MAX = 4
@@ -54,12 +55,9 @@ export class LoaderThreads {
   async stop(): Promise<void> {
     this.ring.stop()
     for (const thread of this.#threads) thread.ref()
-    const terminateAll = (): void => {
-      for (const thread of this.#threads) void thread.terminate()
-    }
-    const timer = clock.setTimeout(terminateAll, STOP_GRACE_MS)
+    if (await waitUntil(clock.monotonicMs() + STOP_GRACE_MS, Promise.all(this.#exits))) return
+    for (const thread of this.#threads) void thread.terminate()
     await Promise.all(this.#exits)
-    clock.clear(timer)
   }
 
   #start(): void {

@@ -14,6 +14,7 @@ import {
   type S3Options,
 } from '../../shared/bucket/s3-options.ts'
 import { clock } from '../../shared/clock.ts'
+import { waitUntil } from '../base/waits.ts'
 import { checkProvided } from '../options/s3-credentials.ts'
 import { ProviderSettings } from './provider-settings.ts'
 
@@ -70,7 +71,7 @@ export class RenewedCredentials {
         ...(callerClientConfig && { callerClientConfig }),
       })
     }
-    const provided = await inTime(provide).catch(error => {
+    const provided = await inTime(provide()).catch(error => {
       const reason = (error as Error | undefined)?.message ?? String(error)
       throw named('NoCredentials', `the provider in s3.credentials has failed: ${reason}`)
     })
@@ -87,14 +88,9 @@ export class RenewedCredentials {
   }
 }
 
-function inTime<T>(call: () => Promise<T>): Promise<T> {
-  return new Promise((resolve, reject) => {
-    const late = (): void => reject(new Error(`it has not responded in ${TIMEOUT_MS} ms`))
-    const timer = clock.setTimeout(late, TIMEOUT_MS).unref()
-    call()
-      .then(resolve, reject)
-      .finally(() => clock.clear(timer))
-  })
+async function inTime<T>(answer: Promise<T>): Promise<T> {
+  if (await waitUntil(clock.monotonicMs() + TIMEOUT_MS, answer, false)) return await answer
+  throw new Error(`it has not responded in ${TIMEOUT_MS} ms`)
 }
 
 function named(name: string, message: string): Error {

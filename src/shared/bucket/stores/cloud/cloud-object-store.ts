@@ -11,6 +11,7 @@
  * cannot be aborted. An object's version is Google's generation, or Azure's ETag.
  */
 import { MetastoreError } from '../../../../codec/errors.ts'
+import { unlessAborted } from '../../../unless-aborted.ts'
 import {
   checkKey,
   checkMetadata,
@@ -33,7 +34,7 @@ import { DeleteCall } from '../../partial-delete.ts'
 import { isRetryable, withFewRetries } from '../../retry.ts'
 import { expectRange } from '../content-range.ts'
 import { readBody } from '../read-body.ts'
-import { RequestWatch, unlessAborted } from '../request-watch.ts'
+import { RequestWatch } from '../request-watch.ts'
 import { type CloudClient, type ListedPage, type ListQuery, ServiceError } from './cloud-client.ts'
 import { PageMarks } from './page-marks.ts'
 

@@ -13,6 +13,7 @@
  */
 import type { PutObjectCommandInput } from '@aws-sdk/client-s3'
 import type { MetastoreError } from '../../../../codec/errors.ts'
+import { unlessAborted } from '../../../unless-aborted.ts'
 import {
   checkKey,
   checkMetadata,
@@ -36,7 +37,7 @@ import type {
 import { DeleteCall } from '../../partial-delete.ts'
 import { isRetryable, withFewRetries } from '../../retry.ts'
 import type { S3Location } from '../../s3-options.ts'
-import { STALL_MS, unlessAborted } from '../request-watch.ts'
+import { STALL_MS } from '../request-watch.ts'
 import { checkingAnswers } from './s3-answers.ts'
 import { connectS3, type S3Connection, type S3Timeouts } from './s3-connection.ts'
 import {
