@@ -5,7 +5,7 @@
 
 import { type ErrorCode, MetastoreError } from '../../codec/errors.ts'
 import { backoffMs } from '../backoff.ts'
-import { clock, sleep as realSleep } from '../clock.ts'
+import { clock, sleep, type Timer } from '../clock.ts'
 
 export interface RetryOptions {
   /** For all attempts and pauses together, in milliseconds. */
@@ -22,18 +22,10 @@ export interface RetryOptions {
   readonly signal?: AbortSignal
   /** Default: `isRetryable`. */
   readonly isRetryable?: (error: unknown) => boolean
-  /** Default Math.random; this and the next three are for tests. */
+  /** Default Math.random; for tests. */
   readonly random?: () => number
-  /** A monotonic clock in milliseconds; default clock.monotonicMs. */
-  readonly now?: () => number
-  /** Resolves after `ms`, rejects as soon as the signal aborts; default a timer. */
-  readonly sleep?: (ms: number, signal: AbortSignal) => Promise<void>
-  /** Times an attempt; default a timer. */
-  readonly alarm?: Alarm
 }
 
-/** Calls `ring` after `ms`. @returns a function that cancels the alarm */
-type Alarm = (ms: number, ring: () => void) => () => void
 type Call<T> = (signal: AbortSignal, onProgress: () => void) => Promise<T>
 
 /** The longest time that a timer of Node can wait. */
@@ -74,12 +66,11 @@ export function isRetryable(error: unknown): boolean {
  */
 export async function withRetry<T>(options: RetryOptions, call: Call<T>): Promise<T> {
   const { deadlineMs, attemptTimeoutMs = Infinity, attemptsMax = Infinity } = options
-  const { baseDelayMs = 50, maxDelayMs = 5_000, random = Math.random } = options
-  const { now = () => clock.monotonicMs(), sleep = pause, alarm = realAlarm, signal } = options
-  let endsAt = now() + deadlineMs
+  const { baseDelayMs = 50, maxDelayMs = 5_000, random = Math.random, signal } = options
+  let endsAt = clock.monotonicMs() + deadlineMs
   for (let count = 1; ; count++) {
     signal?.throwIfAborted()
-    const attempt = new Attempt(now, alarm)
+    const attempt = new Attempt()
     try {
       return await attempt.run(call, Math.min(attemptTimeoutMs, endsAt - attempt.startedAt), signal)
     } catch (error) {
@@ -87,8 +78,9 @@ export async function withRetry<T>(options: RetryOptions, call: Call<T>): Promis
       if (!(options.isRetryable ?? isRetryable)(error)) throw error
       if (count <= UNCOUNTED_ATTEMPTS) endsAt += attempt.movedAt - attempt.startedAt
       const pauseMs = random() * backoffMs(count, baseDelayMs, maxDelayMs)
-      if (count >= attemptsMax || now() + pauseMs >= endsAt) throw givenUp(count, deadlineMs, error)
-      await sleep(pauseMs, signal ?? new AbortController().signal)
+      const isLate = clock.monotonicMs() + pauseMs >= endsAt
+      if (count >= attemptsMax || isLate) throw givenUp(count, deadlineMs, error)
+      await sleep(Math.min(pauseMs, TIMER_MS_MAX), { signal })
     }
   }
 }
@@ -102,39 +94,21 @@ export function withFewRetries<T>(
   return withRetry(signal === undefined ? options : { ...options, signal }, step)
 }
 
-function pause(ms: number, signal: AbortSignal): Promise<void> {
-  return realSleep(Math.min(ms, TIMER_MS_MAX), { signal })
-}
-
-function realAlarm(ms: number, ring: () => void): () => void {
-  const timer = clock.setTimeout(ring, Math.min(ms, TIMER_MS_MAX))
-  return () => clock.clear(timer)
-}
-
 /** One call. It makes a single AbortSignal: they are slow to make and to abort. */
 class Attempt {
-  readonly startedAt: number
+  readonly startedAt = clock.monotonicMs()
   /** When the call last moved bytes. */
-  movedAt: number
-  readonly #now: () => number
-  readonly #alarm: Alarm
+  movedAt = this.startedAt
   readonly #stopping = new AbortController()
   #reject: ((reason: unknown) => void) | undefined
-  #cancelAlarm: (() => void) | undefined
-
-  constructor(now: () => number, alarm: Alarm) {
-    this.#now = now
-    this.#alarm = alarm
-    this.startedAt = now()
-    this.movedAt = this.startedAt
-  }
+  #timer: Timer | undefined
 
   /** Rejects at the signal, or after `timeoutMs` without progress, even if the call goes on. */
   async run<T>(call: Call<T>, timeoutMs: number, signal: AbortSignal | undefined): Promise<T> {
     // AbortSignal.any would leave an entry in the long-lived signal for every attempt.
     const onAbort = (): void => this.#stop(signal?.reason)
     const onProgress = (): void => {
-      this.movedAt = this.#now()
+      this.movedAt = clock.monotonicMs()
     }
     const stopped = new Promise<never>((_resolve, reject) => {
       this.#reject = reject
@@ -145,17 +119,18 @@ class Attempt {
       return await Promise.race([call(this.#stopping.signal, onProgress), stopped])
     } finally {
       signal?.removeEventListener('abort', onAbort)
-      this.#cancelAlarm?.()
+      clock.clear(this.#timer)
     }
   }
 
   #watch(timeoutMs: number, waitMs: number): void {
     const seen = this.movedAt
-    this.#cancelAlarm = this.#alarm(waitMs, () => {
-      const leftMs = this.movedAt === seen ? 0 : this.movedAt + timeoutMs - this.#now()
+    const look = (): void => {
+      const leftMs = this.movedAt === seen ? 0 : this.movedAt + timeoutMs - clock.monotonicMs()
       if (leftMs > 0) this.#watch(timeoutMs, leftMs)
       else this.#stop(stalled(timeoutMs))
-    })
+    }
+    this.#timer = clock.setTimeout(look, Math.min(waitMs, TIMER_MS_MAX))
   }
 
   #stop(reason: unknown): void {

@@ -11,6 +11,7 @@ import {
   putOnce,
 } from '../../../src/shared/bucket/conditional-put.ts'
 import { MemoryObjectStore } from '../../../src/shared/bucket/stores/memory-object-store.ts'
+import { clock } from '../../../src/shared/clock.ts'
 import {
   type Fault,
   FaultyObjectStore,
@@ -101,11 +102,11 @@ describe('putOnce', () => {
     assert.deepEqual(await inner.get('k'), bytes(5))
   })
 
-  test('a store that stays down is UNAVAILABLE at the deadline, with the cause', async () => {
+  test('a store that stays down is UNAVAILABLE at the deadline, with the cause', async t => {
     const store = new FaultyObjectStore(new MemoryObjectStore(), () => 'throttle')
     // Time passes only with the requests.
-    const now = () => 1000 * store.calls.length
-    const call = putOnce(store, 'k', bytes(5), { ...FAST, now })
+    t.mock.method(clock, 'monotonicMs', () => 1000 * store.calls.length)
+    const call = putOnce(store, 'k', bytes(5), FAST)
     await assert.rejects(call, { code: 'UNAVAILABLE', message: /throttled/ })
     assert.ok(store.calls.length > 2)
   })

@@ -1,53 +1,41 @@
 /**
  * Goal: retries stop where they must (success, final errors, attempts, deadline, abort) and pause
  * as long as backoff and jitter say.
- * Method: a virtual clock; `sleep` moves it, so no test waits. Some tests use the real defaults.
+ * Method: a virtual clock, so no test waits. Some tests use the real defaults.
  */
 import assert from 'node:assert/strict'
 import { getEventListeners } from 'node:events'
-import { describe, test } from 'node:test'
+import { describe, type TestContext, test } from 'node:test'
 import fc from 'fast-check'
 import { type ErrorCode, MetastoreError } from '../../../src/codec/errors.ts'
 import { type RetryOptions, withRetry } from '../../../src/shared/bucket/retry.ts'
+import { clock, sleep } from '../../../src/shared/clock.ts'
 
-/** A clock that jumps to the earliest sleeper once nothing else is left to do. */
-function virtualTime() {
-  let nowMs = 0
-  const sleepers = new Set<{ at: number; wake(): void }>()
-  const pauses: number[] = []
-
-  async function sleep(ms: number, signal: AbortSignal): Promise<void> {
-    pauses.push(ms)
-    await new Promise<void>((resolve, reject) => {
-      const stop = () => {
-        sleepers.delete(sleeper)
-        reject(new Error('woken by abort'))
-      }
-      const wake = () => {
-        signal.removeEventListener('abort', stop)
-        resolve()
-      }
-      const sleeper = { at: nowMs + ms, wake }
-      sleepers.add(sleeper)
-      signal.addEventListener('abort', stop)
-      setImmediate(advance)
-    })
-  }
+/**
+ * Lets `clock` jump to its earliest timer once nothing else is left to do.
+ * @returns the time, and the delays of the timers that have fired
+ */
+function virtualTime(t: TestContext): { nowMs: number; fired: number[] } {
+  const time = { nowMs: 0, fired: [] as number[] }
+  const timers = new Set<{ at: number; delayMs: number; run(): void }>()
   function advance(): void {
-    const next = [...sleepers].toSorted((a, b) => a.at - b.at)[0]
+    const next = [...timers].toSorted((a, b) => a.at - b.at)[0]
     if (next === undefined) return
-    sleepers.delete(next)
-    nowMs = next.at
-    next.wake()
+    timers.delete(next)
+    time.nowMs = next.at
+    time.fired.push(next.delayMs)
+    next.run()
     setImmediate(advance)
   }
-  function alarm(ms: number, wake: () => void) {
-    const sleeper = { at: nowMs + ms, wake }
-    sleepers.add(sleeper)
+  t.mock.method(clock, 'monotonicMs', () => time.nowMs)
+  t.mock.method(clock, 'clear', (timer: never) => timers.delete(timer))
+  t.mock.method(clock, 'setTimeout', (run: () => void, delayMs: number) => {
+    const timer = { at: time.nowMs + delayMs, delayMs, run }
+    timers.add(timer)
     setImmediate(advance)
-    return () => sleepers.delete(sleeper)
-  }
-  return { now: () => nowMs, sleep, alarm, pauses }
+    return timer
+  })
+  return time
 }
 
 function failing(code: ErrorCode): () => Promise<never> {
@@ -59,9 +47,10 @@ function never(): Promise<never> {
 }
 
 describe('withRetry', () => {
-  test('the first success is the answer', async () => {
+  test('the first success is the answer', async t => {
+    virtualTime(t)
     let calls = 0
-    const answer = await withRetry({ deadlineMs: 1000, ...virtualTime() }, async () => {
+    const answer = await withRetry({ deadlineMs: 1000 }, async () => {
       if (++calls < 4) throw new Error('not yet')
       return calls
     })
@@ -77,11 +66,10 @@ describe('withRetry', () => {
     assert.deepEqual([timers(), getEventListeners(signal, 'abort')], [before, []])
   })
 
-  test('pauses are full jitter under a doubling ceiling with a top', async () => {
-    const time = virtualTime()
+  test('pauses are full jitter under a doubling ceiling with a top', async t => {
+    const { fired: pauses } = virtualTime(t)
     const rolls = [0.5, 0, 0.999, 1 / 4, 0.5]
     const options: RetryOptions = {
-      ...time,
       deadlineMs: 100_000,
       attemptsMax: 6,
       baseDelayMs: 100,
@@ -89,13 +77,14 @@ describe('withRetry', () => {
       random: () => rolls.shift() ?? 0,
     }
     await assert.rejects(withRetry(options, failing('UNAVAILABLE')), { code: 'UNAVAILABLE' })
-    assert.deepEqual(time.pauses, [50, 0, 0.999 * 400, 200, 500])
+    assert.deepEqual(pauses, [50, 0, 0.999 * 400, 200, 500])
   })
 
-  test('final errors are not retried', async () => {
+  test('final errors are not retried', async t => {
+    virtualTime(t)
     for (const code of ['INVALID_REQUEST', 'CONFLICT', 'CLOSED', 'CORRUPTION'] as const) {
       let calls = 0
-      const call = withRetry({ deadlineMs: 1000, ...virtualTime() }, () => {
+      const call = withRetry({ deadlineMs: 1000 }, () => {
         calls++
         return failing(code)()
       })
@@ -104,10 +93,11 @@ describe('withRetry', () => {
     }
   })
 
-  test('a refusal of the store is not retried, although it is UNAVAILABLE', async () => {
+  test('a refusal of the store is not retried, although it is UNAVAILABLE', async t => {
+    virtualTime(t)
     const refused = new MetastoreError('UNAVAILABLE', 'no', { details: { isRefusal: true } })
     let calls = 0
-    const call = withRetry({ deadlineMs: 1000, ...virtualTime() }, () => {
+    const call = withRetry({ deadlineMs: 1000 }, () => {
       calls++
       return Promise.reject(refused)
     })
@@ -115,9 +105,10 @@ describe('withRetry', () => {
     assert.equal(calls, 1)
   })
 
-  test('used-up attempts are UNAVAILABLE with the last failure as cause', async () => {
+  test('used-up attempts are UNAVAILABLE with the last failure as cause', async t => {
+    virtualTime(t)
     let calls = 0
-    const options = { deadlineMs: 60_000, attemptsMax: 3, ...virtualTime() }
+    const options = { deadlineMs: 60_000, attemptsMax: 3 }
     const call = withRetry(options, async () => {
       throw new Error(`failure ${++calls}`)
     })
@@ -129,7 +120,8 @@ describe('withRetry', () => {
     })
   })
 
-  test('the deadline is never passed, whatever the call and the dice do', async () => {
+  test('the deadline is never passed, whatever the call and the dice do', async t => {
+    const time = virtualTime(t)
     const attempt = fc.record({
       // Not 0: with a roll of 0 too, virtual time would stand still, and the retries never end.
       takesMs: fc.integer({ min: 1, max: 3000 }),
@@ -139,23 +131,24 @@ describe('withRetry', () => {
       fc.array(attempt, { minLength: 1, maxLength: 10 }),
       fc.integer({ min: 1, max: 5000 }),
       async (attempts, deadlineMs) => {
-        const time = virtualTime()
+        time.nowMs = 0
         let at = 0
-        const options = { ...time, deadlineMs, random: () => attempts[at % attempts.length].roll }
+        const options = { deadlineMs, random: () => attempts[at % attempts.length].roll }
         const call = withRetry(options, async signal => {
-          await time.sleep(attempts[at++ % attempts.length].takesMs, signal)
+          await sleep(attempts[at++ % attempts.length].takesMs, { signal })
           throw new Error('again')
         })
         await assert.rejects(call, { code: 'UNAVAILABLE' })
-        assert.ok(time.now() <= deadlineMs, `${time.now()} of ${deadlineMs}`)
+        assert.ok(time.nowMs <= deadlineMs, `${time.nowMs} of ${deadlineMs}`)
       },
     )
     await fc.assert(property, { numRuns: 50 })
   })
 
-  test('an attempt that does not answer is ended, told so, and followed by another', async () => {
+  test('an attempt that does not answer is ended, told so, and followed by another', async t => {
+    virtualTime(t)
     const signals: AbortSignal[] = []
-    const options = { deadlineMs: 10_000, attemptTimeoutMs: 300, ...virtualTime() }
+    const options = { deadlineMs: 10_000, attemptTimeoutMs: 300 }
     const answer = await withRetry(options, signal => {
       signals.push(signal)
       return signals.length < 3 ? never() : Promise.resolve('third')
@@ -167,11 +160,11 @@ describe('withRetry', () => {
     )
   })
 
-  test('a call that never answers and heeds no signal ends at the deadline', async () => {
-    const time = virtualTime()
-    const call = withRetry({ ...time, deadlineMs: 700 }, never)
+  test('a call that never answers and heeds no signal ends at the deadline', async t => {
+    virtualTime(t)
+    const call = withRetry({ deadlineMs: 700 }, never)
     await assert.rejects(call, { code: 'UNAVAILABLE' })
-    assert.equal(time.now(), 700)
+    assert.equal(clock.monotonicMs(), 700)
   })
 
   test('an abort ends an attempt at once, with its reason and no further call', async () => {
@@ -212,8 +205,9 @@ describe('withRetry', () => {
     assert.equal(calls, 0)
   })
 
-  test('the caller\u2019s own isRetryable decides', async () => {
-    const options = { deadlineMs: 1000, isRetryable: () => false, ...virtualTime() }
+  test('the caller\u2019s own isRetryable decides', async t => {
+    virtualTime(t)
+    const options = { deadlineMs: 1000, isRetryable: () => false }
     const failure = new Error('once')
     const call = withRetry(options, () => Promise.reject(failure))
     await assert.rejects(call, error => error === failure)

@@ -10,6 +10,7 @@ import { putOnce } from '../../../../src/shared/bucket/conditional-put.ts'
 import { type RetryOptions, withRetry } from '../../../../src/shared/bucket/retry.ts'
 import type { S3Location } from '../../../../src/shared/bucket/s3-options.ts'
 import { S3ObjectStore } from '../../../../src/shared/bucket/stores/s3/s3-object-store.ts'
+import { clock } from '../../../../src/shared/clock.ts'
 import { FaultProxy, type ProxiedRequest } from '../../../s3/fault-proxy.ts'
 import {
   freshLocation,
@@ -110,19 +111,16 @@ describe('faults between the store and S3', { skip: withoutServer }, () => {
     assert.equal(await unfinishedUploads(location.prefix), 0)
   })
 
-  test('a service that is slowed down is asked again, each time after a longer pause', async () => {
+  test('a service that is slowed down is asked again, each time after a longer pause', async t => {
     const slowDown = { type: 'answer', status: 503, code: 'SlowDown' } as const
     proxy.script(isPut, slowDown, slowDown, slowDown)
-    const pauses: number[] = []
-    const sleeping = async (ms: number, signal: AbortSignal): Promise<void> => {
-      if (!signal.aborted && ms < 1000) pauses.push(ms)
-      await sleep(Math.min(ms, 2 ** 31 - 1), undefined, { signal })
-    }
-    const options = { deadlineMs: 10_000, baseDelayMs: 8, random: () => 0.5, sleep: sleeping }
+    const timers = t.mock.method(clock, 'setTimeout')
+    const options = { deadlineMs: 10_000, baseDelayMs: 8, random: () => 0.5 }
     assert.equal(
       await withRetry(options, signal => store.put('k', bytes(5), { signal })),
       'created',
     )
+    const pauses = timers.mock.calls.map(call => call.arguments[1]).filter(ms => ms < 1000)
     assert.deepEqual(pauses, [4, 8, 16])
   })
 
