@@ -17,21 +17,13 @@ import type {
   PutOptions,
 } from '../object-store.ts'
 import { OVERTAKEN } from '../repeating-store.ts'
-import {
-  decodeError,
-  type ObjectStoreCall,
-  type ObjectStoreRequest,
-  type ObjectStoreResponse,
-} from './store-messages.ts'
+import { decodeError, type ObjectStoreRequest, type ObjectStoreResponse } from './store-messages.ts'
 
 interface PendingCall {
   resolve(value: unknown): void
   reject(error: unknown): void
   onProgress: CallOptions['onProgress']
 }
-
-/** Distributes over the union, which Omit alone does not. */
-type WithoutId<Call> = Call extends ObjectStoreCall ? Omit<Call, 'id'> : never
 
 /**
  * Calls reject with the store's own errors (name, message and code are kept), with the signal's
@@ -53,33 +45,28 @@ export class PortObjectStore implements ObjectStore {
   }
 
   put(key: string, body: Uint8Array, options: PutOptions = {}): Promise<PutAnswer> {
-    const { signal, onProgress, ...conditions } = options
     const copy = new Uint8Array(body)
-    const call = { type: 'put', key, body: copy, conditions } as const
-    return this.#call(call, options, copy.buffer)
+    return this.#call('put', [key, copy], options, copy.buffer)
   }
 
   get(key: string, options: GetOptions = {}): Promise<Uint8Array | null> {
-    const { signal, onProgress, ...range } = options
-    return this.#call({ type: 'get', key, range }, options)
+    return this.#call('get', [key], options)
   }
 
   head(key: string, options: CallOptions = {}): Promise<ObjectInfo | null> {
-    return this.#call({ type: 'head', key }, options)
+    return this.#call('head', [key], options)
   }
 
   list(prefix: string, options: ListOptions = {}): Promise<ObjectPage> {
-    const { signal, onProgress, ...page } = options
-    return this.#call({ type: 'list', prefix, page }, options)
+    return this.#call('list', [prefix], options)
   }
 
   delete(keys: readonly string[], options: CallOptions = {}): Promise<void> {
-    return this.#call({ type: 'delete', keys }, options)
+    return this.#call('delete', [keys], options)
   }
 
   abortUploads(prefix: string, options: AbortUploadsOptions): Promise<AbortedUploads> {
-    const { before, dryRun = false } = options
-    return this.#call({ type: 'abortUploads', prefix, before, dryRun }, options)
+    return this.#call('abortUploads', [prefix], options)
   }
 
   /** Rejects the pending calls with CLOSED. May be repeated. */
@@ -91,8 +78,9 @@ export class PortObjectStore implements ObjectStore {
   }
 
   async #call<T>(
-    call: WithoutId<ObjectStoreCall>,
-    { signal, onProgress }: CallOptions,
+    method: keyof ObjectStore,
+    args: readonly unknown[],
+    { signal, onProgress, ...options }: CallOptions,
     body?: ArrayBuffer,
   ): Promise<T> {
     signal?.throwIfAborted()
@@ -101,7 +89,7 @@ export class PortObjectStore implements ObjectStore {
     const stop = () => this.#abort(id, signal?.reason)
     try {
       return await new Promise<T>((resolve, reject) => {
-        this.#send({ ...call, id }, body)
+        this.#send({ type: 'call', id, method, args, options }, body)
         this.#add(id, { resolve: resolve as (value: unknown) => void, reject, onProgress })
         signal?.addEventListener('abort', stop)
       })

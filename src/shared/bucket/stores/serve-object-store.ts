@@ -10,7 +10,6 @@ import {
   type ObjectStoreCall,
   type ObjectStoreRequest,
   type ObjectStoreResponse,
-  type ObjectStoreValue,
 } from './store-messages.ts'
 
 /**
@@ -57,24 +56,12 @@ export function serveObjectStore(store: ObjectStore, port: MessagePort): { close
 
 async function perform(
   store: ObjectStore,
-  call: ObjectStoreCall,
-  options: CallOptions,
-): Promise<ObjectStoreValue> {
-  switch (call.type) {
-    case 'put':
-      return await store.put(call.key, call.body, { ...call.conditions, ...options })
-    case 'get':
-      return await store.get(call.key, { ...call.range, ...options })
-    case 'head':
-      return await store.head(call.key, options)
-    case 'list':
-      return await store.list(call.prefix, { ...call.page, ...options })
-    case 'delete':
-      await store.delete(call.keys, options)
-      return undefined
-    case 'abortUploads': {
-      const { prefix, before, dryRun } = call
-      return (await store.abortUploads?.(prefix, { before, dryRun, ...options })) ?? { uploads: 0 }
-    }
-  }
+  { method, args, options }: ObjectStoreCall,
+  own: CallOptions,
+): Promise<unknown> {
+  const call = store[method] as ((...all: unknown[]) => Promise<unknown>) | undefined
+  const value = await call?.call(store, ...args, { ...options, ...own })
+  if (method === 'abortUploads') return value ?? { uploads: 0 }
+  // A caller's store may pass on what its SDK returns for a delete, which cannot be cloned.
+  return method === 'delete' ? undefined : value
 }

@@ -3,52 +3,31 @@
  * PortObjectStore and serveObjectStore(), through a MessagePort.
  */
 import { ERROR_CODES, MetastoreError } from '../../../codec/errors.ts'
-import type {
-  AbortedUploads,
-  CallOptions,
-  ObjectInfo,
-  ObjectPage,
-  PutAnswer,
-  PutOptions,
-} from '../object-store.ts'
+import type { ObjectStore } from '../object-store.ts'
 
 /** From PortObjectStore. `id` counts its calls. */
 export type ObjectStoreRequest =
   | ObjectStoreCall
   | { type: 'abort'; id: number; isOvertaken?: boolean }
 
-export type ObjectStoreCall =
-  | {
-      type: 'put'
-      id: number
-      key: string
-      /** Transferred. */
-      body: Uint8Array
-      conditions: Omit<PutOptions, keyof CallOptions>
-    }
-  | { type: 'get'; id: number; key: string; range: { offset?: number; length?: number } }
-  | { type: 'head'; id: number; key: string }
-  | { type: 'list'; id: number; prefix: string; page: { after?: string; limit?: number } }
-  | { type: 'delete'; id: number; keys: readonly string[] }
-  /** When the store lacks this method, the answer is 0 uploads. */
-  | { type: 'abortUploads'; id: number; prefix: string; before: number; dryRun: boolean }
+export interface ObjectStoreCall {
+  type: 'call'
+  id: number
+  /** When the store lacks abortUploads(), the answer is 0 uploads. */
+  method: keyof ObjectStore
+  /** The arguments before the options. A body is transferred. */
+  args: readonly unknown[]
+  /** Without `signal` and `onProgress`, which have messages of their own. */
+  options: object
+}
 
 /** Answers come in any order. An aborted call may still be answered. */
 export type ObjectStoreResponse =
-  | { type: 'done'; id: number; value: ObjectStoreValue }
+  /** The result of a call; a body is transferred. */
+  | { type: 'done'; id: number; value: unknown }
   | { type: 'failed'; id: number; error: ErrorMessage }
   /** The call goes on, and has moved bytes. */
   | { type: 'progress'; id: number }
-
-/** The result of a call; bodies are transferred. */
-export type ObjectStoreValue =
-  | PutAnswer
-  | Uint8Array
-  | ObjectInfo
-  | ObjectPage
-  | AbortedUploads
-  | null
-  | undefined
 
 /** The fields of an error: structured clone keeps neither its class nor its code. */
 interface ErrorMessage {
