@@ -8,7 +8,7 @@ import { transferSmall } from '../../shared/bucket/caller-objects.ts'
 import { putOnce } from '../../shared/bucket/conditional-put.ts'
 import type { BuiltTable, Caching, IoTask } from '../../shared/bucket/io-tasks.ts'
 import type { ObjectStore } from '../../shared/bucket/object-store.ts'
-import { runObjectTask } from '../../shared/bucket/object-tasks.ts'
+import { isObjectTask, runObjectTask } from '../../shared/bucket/object-tasks.ts'
 import { expectDeleted } from '../../shared/bucket/stuck-garbage.ts'
 import { clock, nextTurn, sleep } from '../../shared/clock.ts'
 import { Memtable } from '../../shared/memtable/memtable.ts'
@@ -41,6 +41,7 @@ export interface IoTaskContext {
 
 export async function runIoTask(task: IoTask, context: IoTaskContext): Promise<unknown> {
   const { bucket, deadlineMs } = context
+  if (isObjectTask(task)) return runObjectTask(task, bucket, { deadlineMs })
   const access = new BucketAccess(bucket, deadlineMs)
   const readFor = <T>(shard: string | undefined, read: () => Promise<T>): Promise<T> =>
     shard === undefined ? read() : withCollected(access, [shard], read)
@@ -62,20 +63,6 @@ export async function runIoTask(task: IoTask, context: IoTaskContext): Promise<u
     case 'clearMemory':
       clear(task.memory, task.usedBytes)
       return null
-    case 'reach':
-    case 'probe':
-    case 'recheck':
-    case 'create':
-    case 'overwrite':
-    case 'replace':
-    case 'moveCommitted':
-    case 'read':
-    case 'remove':
-    case 'keys':
-    case 'sizes':
-    case 'putCallerObject':
-    case 'getCallerObject':
-      return runObjectTask(task, bucket, { deadlineMs })
     case 'smallTransfers':
       return Promise.all(task.transfers.map(transfer => transferSmall(bucket, transfer)))
     case 'collectGarbage':
