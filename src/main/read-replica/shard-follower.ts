@@ -25,6 +25,7 @@ import { coveringTails } from '../../shared/bucket/tail-cover.ts'
 import { clock, nextTurn } from '../../shared/clock.ts'
 import type { Logger } from '../base/logger.ts'
 import { ReadAhead } from '../base/read-ahead.ts'
+import { namesBelow } from '../bootstrap/restore-source.ts'
 import type { LocalShard } from '../shard/local-shard.ts'
 import { bucketOf, type IoRunner } from '../threads/io-pool.ts'
 import type { ShardLease } from './shard-lease.ts'
@@ -143,10 +144,8 @@ export class ShardFollower {
     return names.some(({ last }) => last > reached) ? await this.#list(undefined) : names
   }
 
-  async #list(after: string | undefined): Promise<TailName[]> {
-    const prefix = tailPrefix(this.#shard.uuid)
-    const keys = await this.#options.io.run({ type: 'keys', prefix, after })
-    return keys.map(tailOfKey).filter(name => name !== undefined)
+  #list(after: string | undefined): Promise<TailName[]> {
+    return namesBelow(this.#options.io, tailPrefix(this.#shard.uuid), tailOfKey, after)
   }
 
   /** @returns false when the rest has to wait for a manifest */

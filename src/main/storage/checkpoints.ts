@@ -19,7 +19,7 @@ import type { ClusterFile } from '../../codec/bucket/cluster-file.ts'
 import { conflict, isCorruption, MetastoreError } from '../../codec/errors.ts'
 import { readObject } from '../../shared/bucket/bucket-reads.ts'
 import { clock } from '../../shared/clock.ts'
-import { expectTables, readManifest } from '../bootstrap/restore-source.ts'
+import { expectTables, namesBelow, readManifest } from '../bootstrap/restore-source.ts'
 import { bucketOf, type IoRunner } from '../threads/io-pool.ts'
 
 /** One attempt is enough unless the named manifests are collected within seconds. */
@@ -69,11 +69,13 @@ export class Checkpoints {
   /** All checkpoints, sorted by name, with the expired ones. @throws CORRUPTION */
   async list(): Promise<Checkpoint[]> {
     const { io, cluster } = this.#options
-    const keys = await io.run({ type: 'keys', prefix: checkpointPrefix(cluster.clusterId) })
     const found: Checkpoint[] = []
-    for (const key of keys) {
-      if (checkpointNameOf(key) === undefined) continue
-      const checkpoint = await readObject(bucketOf(io), CHECKPOINT_OBJECT, key)
+    for (const name of await namesBelow(
+      io,
+      checkpointPrefix(cluster.clusterId),
+      checkpointNameOf,
+    )) {
+      const checkpoint = await readObject(bucketOf(io), CHECKPOINT_OBJECT, this.#key(name))
       if (checkpoint !== null) found.push(described(checkpoint))
     }
     return found

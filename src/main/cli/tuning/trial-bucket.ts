@@ -14,6 +14,7 @@ import { join } from 'node:path'
 import { invalidRequest, MetastoreError } from '../../../codec/errors.ts'
 import { deleteAll } from '../../../shared/bucket/delete-keys.ts'
 import type { ObjectStore } from '../../../shared/bucket/object-store.ts'
+import { keysBelow } from '../../../shared/bucket/object-tasks.ts'
 import { type RetryOptions, withRetry } from '../../../shared/bucket/retry.ts'
 import { DirectoryObjectStore } from '../../../shared/bucket/stores/directory-object-store.ts'
 import { remoteStore } from '../../../shared/bucket/stores/remote-store.ts'
@@ -100,15 +101,8 @@ export class TrialBucket {
     throw new MetastoreError('UNAVAILABLE', 'the bucket still lists objects that were deleted')
   }
 
-  async #keys(retries: RetryOptions): Promise<string[]> {
-    const keys: string[] = []
-    for (let after: string | null = ''; after !== null; ) {
-      const from: { after?: string } = after === '' ? {} : { after }
-      const page = await withRetry(retries, signal => this.#store.list('', { ...from, signal }))
-      keys.push(...page.objects.map(({ key }) => key))
-      after = page.next
-    }
-    return keys
+  #keys(retries: RetryOptions): Promise<string[]> {
+    return keysBelow(this.#store, '', undefined, retries)
   }
 }
 
