@@ -14,8 +14,7 @@ import { DataDir } from '../bootstrap/data-dir.ts'
 import { clusterIdsIn, readCluster } from '../bootstrap/read-cluster.ts'
 import { retire } from '../bootstrap/retirement.ts'
 import type { CheckedOptions } from '../options/options.ts'
-import { bucketOf, IoPool, type IoRunner } from '../threads/io-pool.ts'
-import { keepingAwake } from '../threads/worker-thread.ts'
+import { bucketOf, type IoRunner, withIoPool } from '../threads/io-pool.ts'
 
 /** The clusters in the bucket for whose sake `own` deletes no object (docs/inside/storage.md). */
 export async function relativesIn(io: IoRunner, own: ClusterFile): Promise<string[]> {
@@ -38,7 +37,7 @@ export async function relativesIn(io: IoRunner, own: ClusterFile): Promise<strin
 
 /** See Metastore.clusters(). */
 export function listClusters(options: CheckedOptions): Promise<ListedCluster[]> {
-  return withBucket(options, async io => {
+  return withIoPool(options.objectStore, async io => {
     const clusters: ListedCluster[] = []
     for (const clusterId of await clusterIdsIn(io)) {
       const file = await readObject(bucketOf(io), CLUSTER_OBJECT, clusterKey(clusterId)).catch(
@@ -67,7 +66,7 @@ export async function retireRelative(options: CheckedOptions, id: string): Promi
   if (id === own.clusterId) {
     throw invalidRequest(`${id} is the cluster of dataDir ${dataDir}; name the one that is gone`)
   }
-  return await withBucket(options, async io => {
+  return await withIoPool(options.objectStore, async io => {
     await readCluster(io, own.clusterId, "the dataDir's cluster")
     const relatives = await relativesIn(io, own)
     if (!relatives.includes(id)) {
@@ -80,16 +79,4 @@ export async function retireRelative(options: CheckedOptions, id: string): Promi
     await retire(io, id, cluster?.shards, lineageOf(await readOrigin(bucketOf(io), own.shards[0])))
     return relatives.filter(other => other !== id)
   })
-}
-
-async function withBucket<T>(
-  { objectStore }: CheckedOptions,
-  use: (io: IoRunner) => Promise<T>,
-): Promise<T> {
-  const io = new IoPool(objectStore, { min: 1, max: 1 })
-  try {
-    return await keepingAwake(use(io))
-  } finally {
-    await keepingAwake(io.close())
-  }
 }

@@ -10,8 +10,7 @@ import { readBytes, secretOf } from '../config/text-files.ts'
 import type { PeerAddress } from '../net/options.ts'
 import { readFields } from '../options/fields.ts'
 import { CLOUD_OPTIONS, storeLocation } from '../options/store-options.ts'
-import { IoPool, type IoRunner } from '../threads/io-pool.ts'
-import { keepingAwake } from '../threads/worker-thread.ts'
+import { type IoRunner, withIoPool } from '../threads/io-pool.ts'
 import { type ConfigFlags, configCommand, parseAddress } from './arguments.ts'
 import { openConfig } from './config.ts'
 import { warn } from './output.ts'
@@ -137,10 +136,5 @@ export async function withBucket<T>(
   options: BucketOptions & { dataDir?: string },
   use: (io: IoRunner) => Promise<T>,
 ): Promise<T> {
-  const io = new IoPool(locationOf(options, options.dataDir), { min: 1, max: 1 })
-  try {
-    return await keepingAwake(use(io))
-  } finally {
-    await keepingAwake(io.close())
-  }
+  return await withIoPool(locationOf(options, options.dataDir), use)
 }

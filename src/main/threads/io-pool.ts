@@ -28,6 +28,7 @@ import { loopUseOf } from '../../shared/system/threads.ts'
 import { IoThreads, type WarmUp } from './io-threads.ts'
 import { repeatableOf } from './io-work.ts'
 import { RenewedCredentials } from './renewed-credentials.ts'
+import { keepingAwake } from './worker-thread.ts'
 
 const TASK_DEADLINE_MS = 30_000
 /**
@@ -207,6 +208,15 @@ function storeHere(location: StoreLocation): ObjectStore | undefined {
 /** How many writes are carried out at the same time, at most; and how many large reads. */
 export function tasksAtOnce({ type }: StoreLocation, threadsMax: number): number {
   return threadsMax * (type === 'directory' ? TASKS_A_THREAD_OF_DIRECTORIES : TASKS_A_THREAD)
+}
+
+/** Runs `use` with a pool of one thread, for work on a bucket without an open store. */
+export async function withIoPool<T>(
+  location: StoreLocation,
+  use: (io: IoRunner) => Promise<T>,
+): Promise<T> {
+  const io = new IoPool(location, { min: 1, max: 1 })
+  return await keepingAwake(use(io).finally(() => io.close()))
 }
 
 function closed(): MetastoreError {
