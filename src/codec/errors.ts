@@ -185,6 +185,16 @@ export function isCorruption(error: unknown): error is MetastoreError & { code: 
   return error instanceof MetastoreError && error.code === 'CORRUPTION'
 }
 
+/** The result of a read, or null if the data is corrupt. */
+export async function unlessCorrupt<T>(reading: Promise<T>): Promise<T | null> {
+  try {
+    return await reading
+  } catch (error) {
+    if (isCorruption(error)) return null
+    throw error
+  }
+}
+
 /** The details of NEWER_FORMAT. */
 export interface NewerFormat {
   /** What has the version, for example `manifest` or `kind of log entry`. */

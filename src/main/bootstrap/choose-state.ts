@@ -24,7 +24,12 @@ import {
 import type { CheckpointFile } from '../../codec/bucket/checkpoint-file.ts'
 import { isNewerManifest, type Manifest, type ManifestName } from '../../codec/bucket/manifest.ts'
 import type { TailName } from '../../codec/bucket/tail.ts'
-import { corruption, invalidRequest, MetastoreError } from '../../codec/errors.ts'
+import {
+  corruption,
+  invalidRequest,
+  type MetastoreError,
+  unlessCorrupt,
+} from '../../codec/errors.ts'
 import { readCommitted } from '../../shared/bucket/bucket-reads.ts'
 import { bucketOf } from '../threads/io-pool.ts'
 import {
@@ -130,7 +135,7 @@ async function chooseNamed(
   const named = shards.find(of => of.shard === shard)
   if (named === undefined) throw corruption(`checkpoint ${name} does not name shard ${shard}`)
   // Only the report needs it.
-  const newest = await readCommitted(bucketOf(source.io), shard, undefined).catch(ignoreCorruption)
+  const newest = await unlessCorrupt(readCommitted(bucketOf(source.io), shard, undefined))
   if (named.manifest === null) return { manifest: null, newest, tailUntil: null }
   const manifest = await readManifest(source.io, named.manifest)
   if (manifest !== null) return { manifest, newest, tailUntil: null }
@@ -140,11 +145,6 @@ async function chooseNamed(
   throw corruption(`checkpoint ${name} kept ${file} until ${until}; it is not in the bucket`, {
     file,
   })
-}
-
-function ignoreCorruption(error: unknown): null {
-  if (error instanceof MetastoreError && error.code === 'CORRUPTION') return null
-  throw error
 }
 
 async function chooseByTime(

@@ -14,7 +14,7 @@ import { fstatSync } from 'node:fs'
 import { readdir, readFile, rm, stat } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
 import { type ClusterFile, decodeCluster, encodeCluster } from '../../codec/bucket/cluster-file.ts'
-import { conflict, corruption, MetastoreError } from '../../codec/errors.ts'
+import { conflict, corruption, MetastoreError, unlessCorrupt } from '../../codec/errors.ts'
 import {
   decodeNode,
   decodeReplica,
@@ -136,12 +136,7 @@ export class DataDir {
 
   /** The cluster of an interrupted creation; undefined when there is none, or it is damaged. */
   async readIntent(): Promise<ClusterFile | undefined> {
-    try {
-      return await this.#read(INTENT_FILE, decodeCluster)
-    } catch (error) {
-      if ((error as MetastoreError).code === 'CORRUPTION') return undefined
-      throw error
-    }
+    return (await unlessCorrupt(this.#read(INTENT_FILE, decodeCluster))) ?? undefined
   }
 
   /** Removes what an interrupted creation has left: nothing of it was acknowledged. */

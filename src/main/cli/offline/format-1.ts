@@ -6,7 +6,7 @@ import { checkpointPrefix } from '../../../codec/bucket/bucket-layout.ts'
 import type { ClusterFile } from '../../../codec/bucket/cluster-file.ts'
 import { encodeTail, TAIL_OBJECT_BYTES_MAX } from '../../../codec/bucket/tail.ts'
 import { getU32 } from '../../../codec/bytes.ts'
-import { isCorruption } from '../../../codec/errors.ts'
+import { unlessCorrupt } from '../../../codec/errors.ts'
 import { format1Key, parseFormat1 } from '../../../codec/files/format-1.ts'
 import { presentJson } from '../../../codec/files/json-file.ts'
 import { LOG_RECORD_HEADER_BYTES } from '../../../codec/log/log-format.ts'
@@ -92,8 +92,8 @@ export async function openFile(file: StoredFile): Promise<OldFile | undefined> {
     },
   })
   if (name.endsWith('.sst')) {
-    const table = await OldTable.open(file).catch(ignoreCorruption)
-    if (table === undefined) return undefined
+    const table = await unlessCorrupt(OldTable.open(file))
+    if (table === null) return undefined
     const describe = async (): Promise<inspect.Description> => {
       return { summary: { type: 'table' }, parts: await inspect.countByType(tableRows(table)) }
     }
@@ -113,8 +113,8 @@ export async function openFile(file: StoredFile): Promise<OldFile | undefined> {
       () => batchRows(batches),
     )
   }
-  const bytes = await presentSmallFile(file).catch(ignoreCorruption)
-  if (bytes === undefined) return undefined
+  const bytes = await unlessCorrupt(presentSmallFile(file))
+  if (!bytes) return undefined
   const read = async (offset: number, length: number): Promise<Uint8Array> =>
     bytes.subarray(offset, offset + length)
   const present = { name, sizeBytes: bytes.length, read }
@@ -152,11 +152,6 @@ function withOldKeys({ summary, parts }: inspect.Description): inspect.Descripti
     summary: { ...summary, dataFormat: 1 },
     parts: parts.map(part => ({ ...part, key: format1Key((part as { key: string }).key) })),
   }
-}
-
-function ignoreCorruption(error: unknown): undefined {
-  if (isCorruption(error)) return undefined
-  throw error
 }
 
 // ---------------------------------------------------------------- dump

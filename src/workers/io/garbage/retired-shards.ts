@@ -11,7 +11,7 @@ import { MANIFEST_OBJECT, TAIL_OBJECT } from '../../../codec/bucket/bucket-objec
 import type { Manifest, TableDescription } from '../../../codec/bucket/manifest.ts'
 import type { OriginFile } from '../../../codec/bucket/origin-file.ts'
 import type { TailName } from '../../../codec/bucket/tail.ts'
-import { isCorruption } from '../../../codec/errors.ts'
+import { unlessCorrupt } from '../../../codec/errors.ts'
 import { readObject, readOrigin } from '../../../shared/bucket/bucket-reads.ts'
 import { BucketAccess, type BucketObject } from '../bucket-access.ts'
 import { withCollected } from '../collected-tables.ts'
@@ -37,7 +37,7 @@ export async function readRetiredShard(bucket: BucketAccess, shard: string): Pro
   const manifests: Found<Manifest>[] = []
   for (const object of objects) {
     if (manifestOfKey(object.key) === undefined) continue
-    const content = await unlessDamaged(readObject(bucket, MANIFEST_OBJECT, object.key))
+    const content = await unlessCorrupt(readObject(bucket, MANIFEST_OBJECT, object.key))
     if (content !== null) manifests.push({ object, content })
   }
   const flushed = manifests.at(-1)?.content.lastSequence ?? 0
@@ -71,11 +71,11 @@ export async function findObjects(
   )
   let unknown = unused
   for (const table of tables.values()) {
-    unknown = (await unlessDamaged(unknownTo(context, [table], unknown))) ?? unknown
+    unknown = (await unlessCorrupt(unknownTo(context, [table], unknown))) ?? unknown
   }
   for (const name of tails) {
     if (unknown.length === 0) break
-    const tail = await unlessDamaged(readObject(bucket, TAIL_OBJECT, tailKey(name)))
+    const tail = await unlessCorrupt(readObject(bucket, TAIL_OBJECT, tailKey(name)))
     const ids = new Set<string>()
     if (tail !== null) addObjectIds(ids, tail)
     unknown = unknown.filter(id => !ids.has(id))
@@ -83,13 +83,4 @@ export async function findObjects(
   const garbage = new Set(unused)
   for (const id of unknown) garbage.delete(id)
   return { objects: objects.filter(object => garbage.has(idOf(object))), next }
-}
-
-export async function unlessDamaged<T>(reading: Promise<T>): Promise<T | null> {
-  try {
-    return await reading
-  } catch (error) {
-    if (isCorruption(error)) return null
-    throw error
-  }
 }

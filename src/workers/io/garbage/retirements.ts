@@ -21,11 +21,12 @@ import { RETIRED_OBJECT, TAIL_OBJECT } from '../../../codec/bucket/bucket-object
 import type { ClusterFile } from '../../../codec/bucket/cluster-file.ts'
 import { lineageOf } from '../../../codec/bucket/origin-file.ts'
 import { encodeRetired, type RetiredFile } from '../../../codec/bucket/retired-file.ts'
+import { unlessCorrupt } from '../../../codec/errors.ts'
 import { readObject, readOrigin } from '../../../shared/bucket/bucket-reads.ts'
 import { type CollectedRetired, idsWithoutCluster } from '../../../shared/bucket/garbage-tasks.ts'
 import type { BucketAccess, BucketObject } from '../bucket-access.ts'
 import type { Found } from './decide.ts'
-import { type RetiredShard, readRetiredShard, unlessDamaged } from './retired-shards.ts'
+import { type RetiredShard, readRetiredShard } from './retired-shards.ts'
 import { readClusters } from './surroundings.ts'
 
 /** The notes in a listing of `cluster/` that are for the family of this shard 0. */
@@ -64,7 +65,7 @@ export async function noteOrphans(
   ])
   const found: RetiredShard[] = []
   for (const shard of await shardsIn(bucket)) {
-    const origin = taken.has(shard) ? null : await unlessDamaged(readOrigin(bucket, shard))
+    const origin = taken.has(shard) ? null : await unlessCorrupt(readOrigin(bucket, shard))
     if (origin === null || !lineageOf(origin).some(one => family.has(one))) continue
     const left = await readRetiredShard(bucket, shard)
     const hasRun = left.objects.some(({ key }) => manifestOfKey(key) ?? tailOfKey(key))
@@ -112,5 +113,5 @@ async function clusterIdOf(
 ): Promise<string | undefined> {
   if (manifests.length > 0) return manifests[0].content.clusterId
   if (tails.length === 0) return undefined
-  return (await unlessDamaged(readObject(bucket, TAIL_OBJECT, tailKey(tails[0]))))?.clusterId
+  return (await unlessCorrupt(readObject(bucket, TAIL_OBJECT, tailKey(tails[0]))))?.clusterId
 }
