@@ -25,6 +25,7 @@ import {
 } from '../../codec/files/node-file.ts'
 import { parseSegmentName } from '../../codec/log/segment-header.ts'
 import { makeDirectories, writeDurably } from '../../shared/files/durable-file.ts'
+import { whenMissing } from '../../shared/files/when-missing.ts'
 import { isSameFileTime, renameOver, syncDirectory } from '../../shared/system/disk.ts'
 import { type FileLock, SOCKETS_SUFFIX, tryLockFile } from '../../shared/system/file-lock.ts'
 import { expectKnownSystem } from '../../shared/system/host.ts'
@@ -224,12 +225,4 @@ export function asOpenError(error: unknown, dataDir: string): unknown {
     `${place} cannot be used: ${message}`,
     { cause: error },
   )
-}
-
-/** For catch(): `value` when a file or directory does not exist; other errors are thrown. */
-function whenMissing<T>(value: T): (error: NodeJS.ErrnoException) => T {
-  return error => {
-    if (error.code === 'ENOENT') return value
-    throw error
-  }
 }

@@ -11,6 +11,7 @@ import { corruption } from '../../codec/errors.ts'
 import { decodeJsonFile, encodeJsonFile, isCount } from '../../codec/files/json-file.ts'
 import { sleep } from '../../shared/clock.ts'
 import { writeDurably } from '../../shared/files/durable-file.ts'
+import { whenMissing } from '../../shared/files/when-missing.ts'
 import { isShortage, SHORTAGE_PAUSE_MS } from '../../shared/shortage.ts'
 import { Slots } from '../base/slots.ts'
 import type { Member } from '../net/options.ts'
@@ -45,12 +46,9 @@ export class MemberBook {
   /** @throws CORRUPTION for a file that cannot be understood */
   static async open(dataDir: string, initial: readonly Member[]): Promise<MemberBook> {
     const path = join(dataDir, FILE)
-    try {
-      return new MemberBook(dataDir, decodeMembers(await readFile(path), path))
-    } catch (error) {
-      if ((error as NodeJS.ErrnoException).code !== 'ENOENT') throw error
-      return new MemberBook(dataDir, { change: 0, members: initial })
-    }
+    const bytes = await readFile(path).catch(whenMissing(undefined))
+    const list = bytes === undefined ? { change: 0, members: initial } : decodeMembers(bytes, path)
+    return new MemberBook(dataDir, list)
   }
 
   get list(): MemberList {

@@ -5,6 +5,7 @@
  */
 import { open, readdir, rm, stat } from 'node:fs/promises'
 import { join, relative, sep } from 'node:path'
+import { whenMissing } from '../../shared/files/when-missing.ts'
 import type { Logger } from '../base/logger.ts'
 
 /** Unit of `stat().blocks`. A file with holes takes less than its size. */
@@ -171,13 +172,9 @@ async function removeFile(path: string): Promise<void> {
 }
 
 async function filesBelow(directory: string): Promise<string[]> {
-  try {
-    const entries = await readdir(directory, { recursive: true, withFileTypes: true })
-    return entries.filter(entry => entry.isFile()).map(entry => join(entry.parentPath, entry.name))
-  } catch (error) {
-    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return []
-    throw error
-  }
+  const listing = readdir(directory, { recursive: true, withFileTypes: true })
+  const entries = await listing.catch(whenMissing([]))
+  return entries.filter(entry => entry.isFile()).map(entry => join(entry.parentPath, entry.name))
 }
 
 /** Chooses what leaves a full cache, by CLOCK (Corbató, 1968): recently used items stay. */

@@ -3,6 +3,7 @@ import { mkdir, open, stat } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { renameOver, syncDirectory } from '../system/disk.ts'
 import { isThrowaway } from '../system/throwaway.ts'
+import { whenMissing } from './when-missing.ts'
 
 /** Replaces a file: after a power cut it has its old or its new contents. One call at a time. */
 export async function writeDurably(
@@ -40,10 +41,5 @@ export async function makeDirectories(path: string, mode?: number): Promise<void
 }
 
 async function isDirectory(path: string): Promise<boolean> {
-  try {
-    return (await stat(path)).isDirectory()
-  } catch (error) {
-    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return false
-    throw error
-  }
+  return (await stat(path).catch(whenMissing(undefined)))?.isDirectory() ?? false
 }

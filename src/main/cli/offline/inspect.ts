@@ -32,6 +32,7 @@ import { decodeSegmentHeader, parseSegmentName } from '../../../codec/log/segmen
 import { readBatchHeader } from '../../../codec/row-batch.ts'
 import { readCommitted, readObject } from '../../../shared/bucket/bucket-reads.ts'
 import { coveringTails } from '../../../shared/bucket/tail-cover.ts'
+import { whenMissing } from '../../../shared/files/when-missing.ts'
 import { mapConcurrent } from '../../../shared/map-concurrent.ts'
 import { DataDir } from '../../bootstrap/data-dir.ts'
 import { clusterIdsIn, readCluster } from '../../bootstrap/read-cluster.ts'
@@ -156,9 +157,7 @@ export async function filesIn(path: string): Promise<object[]> {
   for (const name of (await readdir(path, { recursive: true })).sort()) {
     const file = join(path, name)
     // A running node may have removed the file meanwhile.
-    const stats = await stat(file).catch((error: NodeJS.ErrnoException) => {
-      if (error.code !== 'ENOENT') throw error
-    })
+    const stats = await stat(file).catch(whenMissing(undefined))
     if (stats?.isFile()) files.push({ sizeBytes: stats.size, file })
   }
   return files

@@ -21,6 +21,7 @@ import { invalidRequest, MetastoreError } from '../../../codec/errors.ts'
 import { nextTurn } from '../../clock.ts'
 import { makeDirectories } from '../../files/durable-file.ts'
 import type { FileCalls, OpenFile } from '../../files/file-calls.ts'
+import { whenMissing } from '../../files/when-missing.ts'
 import { mapConcurrent } from '../../map-concurrent.ts'
 import { fileNameFault, renameOver, syncDirectory } from '../../system/disk.ts'
 import {
@@ -298,10 +299,7 @@ export class DirectoryObjectStore implements ObjectStore {
 
   /** Call it before an answer that an object is absent: the bucket itself may be. */
   async #expectRoot(): Promise<void> {
-    const found = await stat(this.#root).catch((error: unknown) => {
-      if (hasCode(error, 'ENOENT')) return null
-      throw error
-    })
+    const found = await stat(this.#root).catch(whenMissing(null))
     if (found?.isDirectory()) return
     const code = found === null ? 'ENOENT' : 'ENOTDIR'
     const is = found === null ? 'is missing: is its file system mounted?' : 'is not a directory'
