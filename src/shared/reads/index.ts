@@ -23,7 +23,10 @@ import { getRecord, getRecords, scanRecords } from './record-reads.ts'
 import { validatePage } from './validation-reads.ts'
 import { getCompactionInfo, getLevelingInfo, getOffsetForBytes } from './whole-walks.ts'
 
-/** Every read that a request can name. */
+/**
+ * Every read that a request can name. Members send each other the position of a read in this list,
+ * so the order never changes. A new read goes to the end.
+ */
 class Reads {
   readonly getOffsets: typeof getOffsets = getOffsets
   readonly getSize: typeof getSize = getSize
@@ -56,36 +59,12 @@ export type ResultOf<N extends ReadName> = ReturnType<Reads[N]['run']>
 
 const READS = new Reads() as unknown as Readonly<Record<ReadName, Read<unknown, unknown>>>
 
-/** Members send each other these numbers, so they never change. A new read gets the next one. */
-export const READ_NUMBER: Readonly<Record<ReadName, number>> = {
-  getOffsets: 0,
-  getSize: 1,
-  listPartitions: 2,
-  getTermForOffset: 3,
-  getEndOffsetForTerm: 4,
-  findByOffset: 5,
-  findByOffsets: 6,
-  findByTimestamp: 7,
-  getOffsetForBytes: 8,
-  listExtents: 9,
-  getCompactionInfo: 10,
-  getLevelingInfo: 11,
-  getRecord: 12,
-  getRecords: 13,
-  scanRecords: 14,
-  scanCollectable: 15,
-  getObjectStates: 16,
-  validatePage: 17,
-  scanPartitions: 18,
-  scanObjects: 19,
-  walkDirt: 20,
-  walkSmallRuns: 21,
-  walkBytes: 22,
-}
+const NAMES = Object.keys(READS) as ReadName[]
+const BY_NUMBER = Object.values(READS)
 
-const BY_NUMBER: Read<unknown, unknown>[] = []
-for (const [name, number] of Object.entries(READ_NUMBER))
-  BY_NUMBER[number] = READS[name as ReadName]
+export const READ_NUMBER = Object.fromEntries(
+  NAMES.map((name, number) => [name, number]),
+) as Readonly<Record<ReadName, number>>
 
 /** Answers a read over a view. @throws MetastoreError for the caller */
 export function runRead<N extends ReadName>(
@@ -119,7 +98,7 @@ export function answerRead(view: ShardView, reader: ByteReader, out: ByteWriter)
 /** Reads what putRead() wrote on this node. */
 export function getRead(reader: ByteReader): { name: ReadName; args: ArgumentsOf<ReadName> } {
   const number = reader.u8()
-  const name = (Object.keys(READ_NUMBER) as ReadName[]).find(one => READ_NUMBER[one] === number)
+  const name = NAMES.at(number)
   if (name === undefined) throw new Error(`unknown read ${number}`)
   return { name, args: READS[name].args.get(reader) as ArgumentsOf<ReadName> }
 }
