@@ -8,6 +8,7 @@ import path from 'node:path'
 import { callbackify, promisify } from 'node:util'
 import { microtask } from '../../shared/clock.ts'
 import { makeDirectories } from '../../shared/files/durable-file.ts'
+import { readFully } from '../../shared/files/read-fully.ts'
 import {
   HAS_DIRECTORY_SYNCS,
   HAS_SYNCED_WRITES,
@@ -187,7 +188,7 @@ async function openLogFile(
       ? done => microtask(() => done(null))
       : done => bypass.repeatable(opened.sync, thread => thread.call('fdatasync', fd), done),
     read: (into, position) => readAll(opened, into, position),
-    readSync: (into, position) => readAllSync(fd, into, position),
+    readSync: (into, position) => readFully(fd, into, position),
     close: async () => {
       await bypass.settled()
       await opened.close()
@@ -244,16 +245,6 @@ async function readAll(file: Opened, into: Uint8Array, position: number): Promis
   let count = 0
   while (count < into.length) {
     const { bytesRead } = await file.read(into, count, into.length - count, position + count)
-    if (bytesRead === 0) break
-    count += bytesRead
-  }
-  return count
-}
-
-function readAllSync(fd: number, into: Uint8Array, position: number): number {
-  let count = 0
-  while (count < into.length) {
-    const bytesRead = fs.readSync(fd, into, count, into.length - count, position + count)
     if (bytesRead === 0) break
     count += bytesRead
   }

@@ -4,7 +4,7 @@
  * not come from the block cache. A file may be missing or have holes: then it throws ColdRead, and
  * main has the block fetched.
  */
-import { closeSync, existsSync, openSync, readSync } from 'node:fs'
+import { closeSync, existsSync, openSync } from 'node:fs'
 import { join } from 'node:path'
 import { isCorruption } from '../../codec/errors.ts'
 import { WORK_INPUT } from '../../codec/hash.ts'
@@ -12,6 +12,7 @@ import { type BlockBytes, wholeBlock } from '../../codec/table/block-cursor.ts'
 import type { BlockPlace } from '../../codec/table/index-page.ts'
 import { BLOCK_TRAILER_BYTES } from '../../codec/table/table-format.ts'
 import { borrowStoredBlock } from '../../codec/table/table-reader.ts'
+import { readFully } from '../files/read-fully.ts'
 import type { BlockCache } from './block-cache.ts'
 import { blockId, type Carried } from './carried.ts'
 import { ColdRead } from './cold-read.ts'
@@ -220,18 +221,13 @@ export class TableFiles implements BlockSource {
   #read(name: string, offset: number, length: number, memory: Uint8Array): Uint8Array | undefined {
     const file = this.#fileOf(name)
     if (file === undefined) return undefined
+    const bytes = memory.subarray(0, length)
     try {
-      let done = 0
-      while (done < length) {
-        const count = readSync(file.fd, memory, done, length - done, offset + done)
-        if (count === 0) return undefined
-        done += count
-      }
+      return readFully(file.fd, bytes, offset) === length ? bytes : undefined
     } catch {
       // The disk has failed; the bucket has the same bytes.
       return undefined
     }
-    return memory.subarray(0, length)
   }
 
   #fileOf(name: string): OpenFile | undefined {

@@ -11,7 +11,6 @@ import {
   ftruncateSync,
   mkdirSync,
   openSync,
-  readSync,
   writeSync,
 } from 'node:fs'
 import { mkdir, rm, writeFile } from 'node:fs/promises'
@@ -97,15 +96,4 @@ export function openCached(path: string): number | undefined {
   } catch {
     return undefined
   }
-}
-
-/** Fills `bytes` from the file. @returns how many bytes it had from `offset` on */
-export function readFully(file: number, bytes: Uint8Array, offset: number): number {
-  let done = 0
-  while (done < bytes.length) {
-    const count = readSync(file, bytes, done, bytes.length - done, offset + done)
-    if (count === 0) break
-    done += count
-  }
-  return done
 }

@@ -12,9 +12,10 @@ import { corruption, isCorruption } from '../../codec/errors.ts'
 import type { FileRange, OpenedTable } from '../../shared/bucket/io-tasks.ts'
 import type { ObjectStore } from '../../shared/bucket/object-store.ts'
 import { withRetry } from '../../shared/bucket/retry.ts'
+import { readFully } from '../../shared/files/read-fully.ts'
 import { readMemory, wholeBytesOf } from '../../shared/tables/table-forms.ts'
 import type { TableMemory } from '../../shared/tables/table-memory.ts'
-import { openCached, readFully, type TableCache } from './cache-files.ts'
+import { openCached, type TableCache } from './cache-files.ts'
 
 /** The first guess at the size of a table's top: enough for 300 partitions. */
 const TOP_BYTES = 16 * 1024

@@ -13,8 +13,9 @@ import { BlockCursor, wholeBlock } from '../../codec/table/block-cursor.ts'
 import type { CopiedBlock } from '../../codec/table/table-builder.ts'
 import { BLOCK_COMPRESSION, BLOCK_TRAILER_BYTES } from '../../codec/table/table-format.ts'
 import { decodeStoredBlock } from '../../codec/table/table-reader.ts'
+import { readFully } from '../../shared/files/read-fully.ts'
 import type { TableMemory } from '../../shared/tables/table-memory.ts'
-import { openCached, readFully } from './cache-files.ts'
+import { openCached } from './cache-files.ts'
 import { type FetchContext, getRange, readMemoryOf } from './table-fetch.ts'
 
 const PIECE_BYTES = 1024 * 1024
