@@ -151,3 +151,14 @@ export function manifestName({ shard, epoch, version }: ManifestName): ManifestN
 export function isNewerManifest(a: ManifestName, b: ManifestName): boolean {
   return a.epoch > b.epoch || (a.epoch === b.epoch && a.version > b.version)
 }
+
+/** Sorted runs, newest first: each table of level 0, then all tables of a deeper level together. */
+export function runsOf(tables: readonly TableDescription[]): TableDescription[][] {
+  const runs: TableDescription[][] = []
+  for (const table of tables) {
+    const last = runs.at(-1)
+    if (last === undefined || table.level === 0 || last[0].level !== table.level) runs.push([table])
+    else last.push(table)
+  }
+  return runs
+}

@@ -6,7 +6,7 @@
  * blocks of extents are such blocks: each table has later extents of a partition than the one
  * before.
  */
-import type { TableDescription } from '../../codec/bucket/manifest.ts'
+import { runsOf, type TableDescription } from '../../codec/bucket/manifest.ts'
 import { compareBytes, copyBytes, sharedLength } from '../../codec/bytes.ts'
 import type { BlockCursor } from '../../codec/table/block-cursor.ts'
 import type { KeyRange, TableNaming } from '../../shared/bucket/io-tasks.ts'
@@ -48,17 +48,6 @@ export async function compactTables(
   } finally {
     for (const stream of streams) await stream.close()
   }
-}
-
-/** Sorted runs, newest first: each table of level 0, then all tables of a deeper level together. */
-function runsOf(inputs: readonly TableDescription[]): TableDescription[][] {
-  const runs: TableDescription[][] = []
-  for (const table of inputs) {
-    const last = runs.at(-1)
-    if (last === undefined || table.level === 0 || last[0].level !== table.level) runs.push([table])
-    else last.push(table)
-  }
-  return runs
 }
 
 class Merge {

@@ -8,6 +8,7 @@ import type { ClusterFile } from '../../../codec/bucket/cluster-file.ts'
 import {
   decodeManifest,
   type Manifest,
+  runsOf,
   type TableDescription,
 } from '../../../codec/bucket/manifest.ts'
 import { corruption, invalidRequest, MetastoreError } from '../../../codec/errors.ts'
@@ -160,24 +161,13 @@ export async function* dumpLines(
   })
   yield { ...DUMP_FORMAT, clusterId: cluster.clusterId, shards: reached }
   for (const [shard, { manifest, batches }] of shards.entries()) {
-    const runs = disjointGroups(manifest?.tables ?? []).map(tables => rowsOf(io, tables))
+    const runs = runsOf(manifest?.tables ?? []).map(tables => rowsOf(io, tables))
     for await (const row of liveRows([sortedRows(batchRows(batches)), ...runs])) {
       yield Object.assign(rowToJson(row), { shard })
     }
     onShardDone()
   }
   yield DUMP_END
-}
-
-/** Each table of level 0 alone, and the tables of each deeper level together. */
-function disjointGroups(tables: readonly TableDescription[]): TableDescription[][] {
-  const runs: TableDescription[][] = []
-  for (const table of tables) {
-    const run = runs.at(-1)
-    if (table.level > 0 && run?.[0].level === table.level) run.push(table)
-    else runs.push([table])
-  }
-  return runs
 }
 
 async function* rowsOf(io: IoRunner, tables: readonly TableDescription[]): AsyncGenerator<Row> {
