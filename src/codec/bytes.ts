@@ -460,3 +460,7 @@ export function toHex(bytes: Uint8Array): string {
   for (let i = 0; i < bytes.length; i++) text += HEX[bytes[i]]
   return text
 }
+
+export function viewOf({ buffer, byteOffset, length }: Uint8Array): DataView {
+  return new DataView(buffer, byteOffset, length)
+}

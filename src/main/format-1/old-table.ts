@@ -11,7 +11,7 @@
  *   entry      varints: bytes shared with the key before, bytes of the rest, length of the
  *              value + 1 (0: a delete), sequence | rest of the key | value
  */
-import { ByteReader, getU32, getU64 } from '../../codec/bytes.ts'
+import { ByteReader, getU32, getU64, viewOf } from '../../codec/bytes.ts'
 import { corruption } from '../../codec/errors.ts'
 import { xxh64 } from '../../codec/hash.ts'
 import { TABLE_KEY_BYTES_MAX } from '../../codec/table/table-format.ts'
@@ -116,8 +116,4 @@ function* rowsOf(raw: Uint8Array, keyMemory: Uint8Array, file: string): Generato
     const value = valueLength < 0 ? null : entries.raw(valueLength)
     yield { key: keyMemory.subarray(0, keyLength), sequence, value }
   }
-}
-
-function viewOf({ buffer, byteOffset, length }: Uint8Array): DataView {
-  return new DataView(buffer, byteOffset, length)
 }

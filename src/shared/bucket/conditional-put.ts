@@ -85,6 +85,6 @@ export async function replaceObject(
   })
 }
 
-function isEqual(a: Uint8Array | null, b: Uint8Array | null): boolean {
+export function isEqual(a: Uint8Array | null, b: Uint8Array | null): boolean {
   return a === null || b === null ? a === b : Buffer.compare(a, b) === 0
 }

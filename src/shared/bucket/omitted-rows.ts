@@ -2,7 +2,7 @@
  * Ranges of keys whose puts a flush or a tail writes as deletes (main/storage/transient-rows.ts).
  * They travel to an I/O thread as one buffer, since a shard may have thousands.
  */
-import { compareBytes, compareKeys } from '../../codec/bytes.ts'
+import { compareBytes, compareKeys, viewOf } from '../../codec/bytes.ts'
 import { ROW_TYPE } from '../../codec/keys.ts'
 import { deletePuts } from '../../codec/row-batch.ts'
 import { packBatches, unpackBatches } from '../threads/packed-batches.ts'
@@ -56,8 +56,4 @@ export class OmittedRows {
     const view = viewOf(batch)
     return deletePuts(batch, row => this.has(view, row.keyStart, row.keyLength))
   }
-}
-
-function viewOf({ buffer, byteOffset, length }: Uint8Array): DataView {
-  return new DataView(buffer, byteOffset, length)
 }

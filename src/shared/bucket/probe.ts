@@ -5,6 +5,7 @@
 import { randomUUID } from 'node:crypto'
 import { claimKey, clusterKey, PROBE_PREFIX } from '../../codec/bucket/bucket-layout.ts'
 import { invalidRequest, MetastoreError } from '../../codec/errors.ts'
+import { isEqual } from './conditional-put.ts'
 import type { ObjectPage, ObjectStore, PutAnswer, PutOptions } from './object-store.ts'
 import { type RetryOptions, withRetry } from './retry.ts'
 
@@ -267,8 +268,4 @@ class Trial {
     const text = `Waymark cannot use the bucket: it ${lacks}. See docs/run/buckets.md`
     return invalidRequest(text, { missing })
   }
-}
-
-function isEqual(found: Uint8Array | null, wanted: Uint8Array): boolean {
-  return found !== null && Buffer.compare(found, wanted) === 0
 }

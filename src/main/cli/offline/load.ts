@@ -13,6 +13,7 @@ import { join } from 'node:path'
 import { tableKey } from '../../../codec/bucket/bucket-layout.ts'
 import type { ClusterFile } from '../../../codec/bucket/cluster-file.ts'
 import type { Manifest, TableDescription } from '../../../codec/bucket/manifest.ts'
+import { viewOf } from '../../../codec/bytes.ts'
 import { conflict, invalidRequest, isNewerFormat, MetastoreError } from '../../../codec/errors.ts'
 import type { TableNaming } from '../../../shared/bucket/io-tasks.ts'
 import {
@@ -214,8 +215,6 @@ async function writeTables(
 ): Promise<void> {
   const ids = { firstTableId: 1, lastTableId: Number.MAX_SAFE_INTEGER }
   const output = new TableOutput({ ...naming, ...ids }, 1, EXPECTED_TABLE_BYTES)
-  const viewOf = (bytes: Uint8Array): DataView =>
-    new DataView(bytes.buffer, bytes.byteOffset, bytes.length)
   for await (const row of rows) {
     // A dump has no deletes.
     const [key, value] = [row.key, row.value as Uint8Array]
