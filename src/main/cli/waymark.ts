@@ -2,6 +2,7 @@
 /** The command `waymark` (docs/run/commands.md). Each add...() declares and runs some commands. */
 import { Command, CommanderError } from 'commander'
 import { invalidRequest } from '../../codec/errors.ts'
+import { VERSION } from '../../codec/versions.ts'
 import { addOldVersionFlag } from '../compat/command-line.ts'
 import { addClusterCommands } from './cluster-commands.ts'
 import { addCompletionCommand } from './completion.ts'
@@ -12,7 +13,6 @@ import { addRowCommands } from './row-commands.ts'
 import { addServeCommand } from './serve.ts'
 import { addStorageCommands } from './storage-commands.ts'
 import { addTuningCommands } from './tuning-commands.ts'
-import { VERSION } from './version.ts'
 
 const EPILOGUE = `
 Examples:
