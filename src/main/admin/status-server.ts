@@ -17,7 +17,7 @@ import { invalidRequest, MetastoreError } from '../../codec/errors.ts'
 import { storeName } from '../../shared/bucket/stores/store-location.ts'
 import { clock } from '../../shared/clock.ts'
 import { engineOf, type Metastore } from '../api/metastore.ts'
-import { checkBoolean, checkEach, checkObject } from '../base/checks.ts'
+import { checkBoolean, checkEach, checkFunction, checkObject } from '../base/checks.ts'
 import { show } from '../base/show.ts'
 import { statusWithOldNames } from '../compat/old-names.ts'
 import { addressText, isLoopback } from '../net/options.ts'
@@ -170,11 +170,6 @@ function checkFront(front: StatusFront): void {
     if (typeof path === 'string' && /^\/[^?]+$/.test(path) && !isTaken) return
     throw invalidRequest(`${name} must be a path that the store does not serve, not ${show(path)}`)
   })
-}
-
-function checkFunction<T>(value: unknown, name: string): T {
-  if (typeof value === 'function') return value as T
-  throw invalidRequest(`${name} must be a function, not ${show(value)}`)
 }
 
 function checkPrice(price: unknown, name: string): number {

@@ -1,11 +1,9 @@
 /** The argument of Metastore.addTransientRecords(), and its translation into keys of rows. */
 import type { TopicPartition } from '../../api.ts'
-import { invalidRequest } from '../../codec/errors.ts'
 import { KeyBuilder } from '../../codec/keys.ts'
-import { checkEach, checkObject } from '../base/checks.ts'
+import { checkEach, checkFunction, checkObject } from '../base/checks.ts'
 import type { Logger } from '../base/logger.ts'
 import { type RecordKey, recordKey, recordKind } from '../base/record-checks.ts'
-import { show } from '../base/show.ts'
 import type { TransientSource } from '../storage/transient-rows.ts'
 import type { Router } from './router.ts'
 
@@ -41,10 +39,8 @@ export function transientSource(
 ): TransientSource {
   checkObject(records, 'records')
   const kind = recordKind(records.kind, 'records.kind')
-  for (const name of ['deletedIn', 'whenDeleted'] as const) {
-    if (typeof records[name] === 'function') continue
-    throw invalidRequest(`records.${name} must be a function, not ${show(records[name])}`)
-  }
+  checkFunction(records.deletedIn, 'records.deletedIn')
+  checkFunction(records.whenDeleted, 'records.whenDeleted')
   const rangeOf = (range: DeletedRecords, field: string) => {
     checkObject(range, field)
     const { tp } = router.route(range.topicPartition, `${field}.topicPartition`)

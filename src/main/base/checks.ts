@@ -147,3 +147,8 @@ export function checkId(value: unknown, field: string): Uint8Array {
   if (bytes !== undefined) return bytes
   throw invalidRequest(`${field} must be a UUID as text or 16 bytes, not ${show(value)}`)
 }
+
+export function checkFunction<T>(value: unknown, name: string): T {
+  if (typeof value === 'function') return value as T
+  throw invalidRequest(`${name} must be a function, not ${show(value)}`)
+}

@@ -16,6 +16,7 @@ import type { LeaderChange } from '../../api.ts'
 import { invalidRequest } from '../../codec/errors.ts'
 import { clock, microtask } from '../../shared/clock.ts'
 import { publishLeader } from '../base/channels.ts'
+import { checkFunction } from '../base/checks.ts'
 import type { Logger } from '../base/logger.ts'
 import { show } from '../base/show.ts'
 import type { Leader } from '../shard/not-leading.ts'
@@ -75,9 +76,7 @@ export class Leaders {
   /** @throws INVALID_REQUEST */
   listen(how: 'on' | 'once' | 'off', event: 'leader', listener: LeaderListener): void {
     if (event !== 'leader') throw invalidRequest(`event must be 'leader', not ${show(event)}`)
-    if (typeof listener !== 'function') {
-      throw invalidRequest(`listener must be a function, not ${show(listener)}`)
-    }
+    checkFunction(listener, 'listener')
     this.#events[how](event, listener)
   }
 
