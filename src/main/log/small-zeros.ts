@@ -4,6 +4,8 @@
  * walks all blocks of it. So a small round is cheapest over zeros that came in small writes.
  */
 import fs from 'node:fs'
+import { promisify } from 'node:util'
+import { mapConcurrent } from '../../shared/map-concurrent.ts'
 import type { PoolBypass } from './pool-bypass.ts'
 import type { SpareThread } from './spare-thread.ts'
 
@@ -46,30 +48,15 @@ export async function createZeros(
 async function createInPool(file: string, sizeBytes: number, pieceBytes: number): Promise<void> {
   const handle = await fs.promises.open(file, 'w', 0o600)
   try {
-    const step = WRITES_AT_ONCE * pieceBytes
-    for (let from = 0; from < sizeBytes; from += step) {
-      await writePieces(handle.fd, from, Math.min(sizeBytes, from + step), pieceBytes)
-    }
+    const write = promisify(fs.write)
+    const pieces = Array(Math.ceil(sizeBytes / pieceBytes)).keys()
+    await mapConcurrent(pieces, { limit: WRITES_AT_ONCE, step: WRITES_AT_ONCE }, async piece => {
+      let at = piece * pieceBytes
+      const end = Math.min(sizeBytes, at + pieceBytes)
+      while (at < end) at += (await write(handle.fd, PIECE, 0, end - at, at)).bytesWritten
+    })
     await handle.datasync()
   } finally {
     await handle.close()
   }
-}
-
-/** Settles only when all writes have ended, since the caller may close the file then. */
-function writePieces(fd: number, from: number, to: number, pieceBytes: number): Promise<void> {
-  return new Promise((resolve, reject) => {
-    let left = Math.ceil((to - from) / pieceBytes)
-    let failure: Error | null = null
-    const write = (at: number, end: number): void => {
-      fs.write(fd, PIECE, 0, end - at, at, (error, written) => {
-        failure ??= error
-        if (error === null && at + written < end) write(at + written, end)
-        else if (--left > 0) return
-        else if (failure === null) resolve()
-        else reject(failure)
-      })
-    }
-    for (let at = from; at < to; at += pieceBytes) write(at, Math.min(to, at + pieceBytes))
-  })
 }
