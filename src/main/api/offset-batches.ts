@@ -10,6 +10,7 @@
 import type { ExtentLocation, ReadOptions, TopicPartition } from '../../api.ts'
 import { invalidRequest, MetastoreError } from '../../codec/errors.ts'
 import { parseUuid, UUID_BYTES } from '../../codec/uuid.ts'
+import type { ArgumentsOf } from '../../shared/reads/index.ts'
 import { FOUND } from '../../shared/tables/offset-lookup.ts'
 import { LookupBatch, WINDOW } from '../../shared/view/lookup-batch.ts'
 import { checkArray, checkNumber, checkObject, isNumber } from '../base/checks.ts'
@@ -17,7 +18,7 @@ import { show } from '../base/show.ts'
 import { type BatchHere, findExtents } from '../shard/batch-lookups.ts'
 import { ExtentColumns } from './extent-columns.ts'
 import { type ApiShard, loadAhead, type RoutedPartition, type Router } from './router.ts'
-import type { ShardQueries, ShardQuery } from './shard-queries.ts'
+import type { ShardQueries } from './shard-queries.ts'
 
 export interface OffsetQuery {
   topicPartition: TopicPartition
@@ -26,7 +27,7 @@ export interface OffsetQuery {
 
 type Answer = ExtentLocation | MetastoreError
 /** A query that memory has not answered. */
-type OpenQuery = ShardQuery<'findByOffsets'> & { row: number }
+type OpenQuery = { shard: number; args: ArgumentsOf<'findByOffsets'>[number]; row: number }
 
 /** Columns whose call waits for answers: another call would mix its own with them. */
 const waiting = new WeakSet<ExtentColumns>()
@@ -64,7 +65,7 @@ export class OffsetBatches {
     batch.answerAs(found)
     const open = this.#findHere(batch, length, o)
     if (open.length === 0 && o === undefined) return found
-    const answers = await this.#queries.readEach('findByOffsets', open, o)
+    const answers = await this.#ask(open, o)
     for (const [i, { row }] of open.entries()) found[row] = answers[i]
     return found
   }
@@ -100,7 +101,7 @@ export class OffsetBatches {
     if (open.length > 0 || o !== undefined) {
       waiting.add(columns)
       try {
-        const answers = await this.#queries.readEach('findByOffsets', open, o)
+        const answers = await this.#ask(open, o)
         for (const [i, { row }] of open.entries()) putAnswer(columns, row, answers[i])
       } finally {
         waiting.delete(columns)
@@ -115,6 +116,12 @@ export class OffsetBatches {
     return idle !== undefined && idle.capacity >= length
       ? idle
       : new LookupBatch(Math.max(length, WINDOW))
+  }
+
+  #ask(open: readonly OpenQuery[], o: ReadOptions | undefined): Promise<Answer[]> {
+    return this.#queries.askEach(open, o, (shard, args, limits) =>
+      shard.read('findByOffsets', args, undefined, o?.consistency, limits),
+    )
   }
 
   /** A call with options is left to the read, which checks them and knows their consistency. */

@@ -1,16 +1,8 @@
 /** Reads with a query for each of many partitions, which may be in any shards. */
 import type { ReadOptions } from '../../api.ts'
-import type { ArgumentsOf, ResultOf } from '../../shared/reads/index.ts'
 import { type CallLimits, within } from '../threads/call-limits.ts'
 import { type Consistency, checkReadOptions, READ_FIELDS } from './read-options.ts'
 import type { ApiShard } from './router.ts'
-
-type ListRead = 'findByOffsets'
-
-export interface ShardQuery<N extends ListRead> {
-  shard: number
-  args: ArgumentsOf<N>[number]
-}
 
 export class ShardQueries {
   readonly #shards: readonly ApiShard[]
@@ -33,18 +25,10 @@ export class ShardQueries {
     return this.#shards
   }
 
-  /** One read per shard for all its queries. Results are in the order of the queries. */
-  readEach<N extends ListRead>(
-    name: N,
-    queries: readonly ShardQuery<N>[],
-    options: ReadOptions | undefined,
-  ): Promise<ResultOf<N>[number][]> {
-    return this.askEach(queries, options, (shard, args, limits) =>
-      shard.read(name, args as ArgumentsOf<N>, undefined, options?.consistency, limits),
-    )
-  }
-
-  /** As readEach(). @param ask answers all queries of one shard */
+  /**
+   * One read per shard for all its queries. Results are in the order of the queries.
+   * @param ask answers all queries of one shard
+   */
   async askEach<Query, Result>(
     queries: readonly { shard: number; args: Query }[],
     options: ReadOptions | undefined,
