@@ -57,7 +57,6 @@ export class NodeClaim {
   readonly #key: string
   readonly #nodeId: number
   readonly #opening: Opening
-  readonly #checks = sharedRuns(() => this.#check())
 
   private constructor(
     options: NodeClaimOptions,
@@ -153,9 +152,7 @@ export class NodeClaim {
    * @throws UNAVAILABLE when the claim is missing (the bucket was emptied, or is not mounted), or
    *   is that of another copy of dataDir, which ends this store
    */
-  check(): Promise<void> {
-    return this.#checks()
-  }
+  readonly check: () => Promise<void> = sharedRuns(() => this.#check())
 
   async #check(): Promise<void> {
     const { io, options, dataDir, onLost } = this.#options
