@@ -22,7 +22,7 @@ import { recordKey, recordKind, VALUE_BYTES_MAX } from '../../base/record-checks
 import { show } from '../../base/show.ts'
 import { MORE_SHARDS } from '../../bootstrap/shard-count.ts'
 import type { Row } from '../../bootstrap/stored-rows.ts'
-import { type Check, each, integer, readFields } from '../../options/fields.ts'
+import { type Check, each, integer, oneOf, readFields } from '../../options/fields.ts'
 
 export const DUMP_FORMAT = { type: 'waymark-dump', version: 1 } as const
 export const DUMP_END = { type: 'end' } as const
@@ -164,7 +164,7 @@ export function rowFromJson(
 ): { shard: number; key: Uint8Array; value: Uint8Array } {
   checkObject(line, 'the line')
   const { type, shard: given, ...fields } = line as Json
-  const [key, value] = encodeRow(TYPES[positionIn(TYPES)(type, 'type')], fields)
+  const [key, value] = encodeRow(oneOf(TYPES)(type, 'type'), fields)
   const shard =
     'partition' in fields
       ? shardOfPartition(key, given, shards)
@@ -237,11 +237,8 @@ function counts<Name extends string>(...names: Name[]): Record<Name, Check<numbe
 }
 
 function positionIn(allowed: readonly string[]): Check<number> {
-  return (value, name) => {
-    const position = allowed.indexOf(value as string)
-    if (position >= 0) return position
-    throw invalidRequest(`${name} must be one of ${allowed.join(', ')}, not ${show(value)}`)
-  }
+  const check = oneOf(allowed)
+  return (value, name) => allowed.indexOf(check(value, name))
 }
 
 function checkContentHash(value: unknown, name: string): [number, number] {
