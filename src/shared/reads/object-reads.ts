@@ -140,12 +140,7 @@ export const scanObjects: Read<Uint8Array | undefined, ObjectsInUse> = {
     const objects: ListedObject[] = []
     const scan = view.cursor(Uint8Array.of(ROW_TYPE.object))
     scan.showsDeletes = true
-    if (after === undefined) scan.seekFirst()
-    else {
-      const key = readKeys.object(after)
-      scan.seek(key)
-      if (scan.valid && Buffer.compare(scan.key(), key) === 0) scan.next()
-    }
+    scan.seekAfter(after && readKeys.object(after))
     for (let rows = 1; scan.valid; rows++, scan.next()) {
       const key = scan.key()
       const row = scan.isDelete() ? undefined : decodeObject(key, scan.value())

@@ -54,12 +54,7 @@ export const scanPartitions: Read<Uint8Array | undefined, TopicPartition[]> = {
   run(view, after) {
     const found: TopicPartition[] = []
     const scan = view.cursor(Uint8Array.of(ROW_TYPE.partition))
-    if (after === undefined) scan.seekFirst()
-    else {
-      const key = readKeys.partition(after)
-      scan.seek(key)
-      if (scan.valid && Buffer.compare(scan.key(), key) === 0) scan.next()
-    }
+    scan.seekAfter(after && readKeys.partition(after))
     for (; scan.valid && found.length < PAGE_PARTITIONS; scan.next()) {
       found.push(parseTp(keyTopicPartition(scan.key())))
     }

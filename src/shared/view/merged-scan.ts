@@ -46,6 +46,13 @@ export class MergedScan {
     else this.#seekAll(key, true)
   }
 
+  /** To the first row with a key after `key`; undefined: to the first of all. */
+  seekAfter(key: Uint8Array | undefined): void {
+    if (key === undefined) this.seekFirst()
+    else this.seek(key)
+    if (key && this.valid && Buffer.compare(this.key(), key) === 0) this.next()
+  }
+
   /** To the last row with a key before `key`. */
   seekBefore(key: Uint8Array): void {
     this.#seekAll(this.bounds.isAbove(key) ? (this.#end() ?? key) : key, false)
