@@ -27,7 +27,7 @@ import { type CollectedRetired, idsWithoutCluster } from '../../../shared/bucket
 import type { BucketAccess, BucketObject } from '../bucket-access.ts'
 import type { Found } from './decide.ts'
 import { type RetiredShard, readRetiredShard } from './retired-shards.ts'
-import { readClusters } from './surroundings.ts'
+import { readClusters, readListed } from './surroundings.ts'
 
 /** The notes in a listing of `cluster/` that are for the family of this shard 0. */
 export async function readNotes(
@@ -36,12 +36,9 @@ export async function readNotes(
   shard: string,
 ): Promise<Found<RetiredFile>[]> {
   const lineage = lineageOf(await readOrigin(bucket, shard))
-  const notes: Found<RetiredFile>[] = []
-  for (const object of listed.filter(({ key }) => isRetiredKey(key))) {
-    const content = await readObject(bucket, RETIRED_OBJECT, object.key)
-    if (content?.family.some(one => lineage.includes(one))) notes.push({ object, content })
-  }
-  return notes
+  const objects = listed.filter(({ key }) => isRetiredKey(key))
+  const notes = await readListed(bucket, objects, RETIRED_OBJECT)
+  return notes.filter(({ content }) => content.family.some(one => lineage.includes(one)))
 }
 
 /** @param searched the ids that an earlier call has searched for: strangers cost only once */

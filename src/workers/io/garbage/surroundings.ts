@@ -176,7 +176,7 @@ async function readAll<T>(
   )
 }
 
-async function readListed<T>(
+export async function readListed<T>(
   bucket: Bucket,
   objects: readonly BucketObject[],
   kind: ObjectKind<T>,
