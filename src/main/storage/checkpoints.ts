@@ -69,12 +69,9 @@ export class Checkpoints {
   /** All checkpoints, sorted by name, with the expired ones. @throws CORRUPTION */
   async list(): Promise<Checkpoint[]> {
     const { io, cluster } = this.#options
+    const names = await namesBelow(io, checkpointPrefix(cluster.clusterId), checkpointNameOf)
     const found: Checkpoint[] = []
-    for (const name of await namesBelow(
-      io,
-      checkpointPrefix(cluster.clusterId),
-      checkpointNameOf,
-    )) {
+    for (const name of names) {
       const checkpoint = await readObject(bucketOf(io), CHECKPOINT_OBJECT, this.#key(name))
       if (checkpoint !== null) found.push(described(checkpoint))
     }
