@@ -88,6 +88,7 @@ async function runFile(file: TestFile, timeout: number): Promise<void> {
 }
 const jobOf = (file: TestFile, timeout: number): Job => ({
   isHeavy: file.cost.cpuSeconds >= HEAVY_CPU_SECONDS,
+  cores: file.cores,
   run: () => runFile(file, timeout),
 })
 const background = files.filter(({ source }) => words.length === 0 && fitsBackground(source))

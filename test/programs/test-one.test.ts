@@ -264,6 +264,26 @@ test('the pauses of heavy files are filled with one light file, from the end', a
   assert.deepEqual(seen.slice(0, 4), ['ABz', 'ABzy', 'ABzyC', 'ABzyCx'])
 })
 
+test('a file that is tagged for two cores begins first, and has both of them', async t => {
+  const { folder, write } = project(t)
+  for (const name of ['a', 'b']) write(`test/${name}.test.ts`, '/**\n * @slow\n */')
+  write('test/wide.test.ts', '/**\n * @twoCores\n */')
+  const begun: string[] = []
+  const ends: (() => void)[] = []
+  const jobs = testFilesIn(folder, ['test']).map(({ source, cores }) => ({
+    isHeavy: true,
+    cores,
+    run: () => new Promise<void>(end => ends.push(end) && begun.push(source.slice(5, -8))),
+  }))
+  const all = runPaced(jobs, 2, () => setImmediate(0))
+  for (const expected of [['wide'], ['wide', 'a', 'b']]) {
+    for (let turns = 0; turns < 10; turns++) await setImmediate()
+    assert.deepEqual(begun, expected)
+    for (const end of ends) end()
+  }
+  await all
+})
+
 test('the models for fresh seeds exist, and share the time equally', async () => {
   const sources = files.map(({ source }) => source)
   assert.deepEqual(

@@ -8,6 +8,8 @@ export interface TestFile {
   readonly source: string
   /** The comment at its head has the tag `@slow`, so `npm test` leaves it out. */
   readonly isSlow: boolean
+  /** The tag `@twoCores`: the file's work grows when it is starved, so it gets two cores. */
+  readonly cores: 1 | 2
   /** As recorded, or a guess for a file that has never run. */
   readonly cost: Cost
 }
@@ -27,12 +29,13 @@ export function testFilesIn(root: string, folders: readonly string[]): TestFile[
       return names.filter(name => name.endsWith('.test.ts')).map(name => join(folder, name))
     })
     .sort()
-    .map(source => {
+    .map((source): TestFile => {
       const [head] = readFileSync(join(root, source), 'utf8').split('*/', 1)
       const isSlow = /^ \* @slow$/m.test(head)
-      return { source, isSlow, cost: costs.get(source) ?? (isSlow ? GUESS_IF_SLOW : GUESS) }
+      const cost = costs.get(source) ?? (isSlow ? GUESS_IF_SLOW : GUESS)
+      return { source, isSlow, cores: /^ \* @twoCores$/m.test(head) ? 2 : 1, cost }
     })
-    .sort((a, b) => seconds(b) - seconds(a))
+    .sort((a, b) => b.cores - a.cores || seconds(b) - seconds(a))
 }
 
 /**

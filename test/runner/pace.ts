@@ -24,6 +24,8 @@ export async function lookAtCores(): Promise<number> {
 
 export interface Job {
   readonly isHeavy: boolean
+  /** It counts as this many running files. Default: 1. */
+  readonly cores?: number
   run(): Promise<void>
 }
 
@@ -44,9 +46,13 @@ export async function runPaced(
     begun++
     const run = job.run().then(() => {
       running.delete(run)
-      if (running.size < cores) beginNext()
+      fillCores()
     })
     running.set(run, job)
+  }
+  const taken = (): number => [...running.values()].reduce((sum, job) => sum + (job.cores ?? 1), 0)
+  const fillCores = (): void => {
+    while (waiting.length > 0 && taken() < cores) beginNext()
   }
   const fillPause = (): void => {
     if (filling !== undefined || waiting.at(-1)?.isHeavy !== false) return
@@ -55,14 +61,14 @@ export async function runPaced(
       filling = undefined
     })
   }
-  for (let i = 0; i < cores; i++) beginNext()
+  fillCores()
   while (waiting.length > 0) {
     const begunBefore = begun
     const idleCores = cores - (await look())
     // A job that has begun meanwhile may need the idle core.
     if (idleCores < IDLE_CORES_MIN || begun !== begunBefore) continue
     if ([...running.values()].some(({ isHeavy }) => isHeavy)) fillPause()
-    else if (running.size < 2 * cores) beginNext()
+    else if (taken() < 2 * cores) beginNext()
   }
   await Promise.all([...running.keys(), filling])
 }

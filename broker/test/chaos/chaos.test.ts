@@ -2,7 +2,9 @@
  * Goal: three brokers keep their promises to real clients under faults, with either kind of bucket.
  * Method: half a minute of the chaos run on each, in turn. npm run dev -- chaos:broker has
  * longer runs.
+ * Its load follows the clock, so a starved run lasts longer and has more to check.
  * @slow
+ * @twoCores
  */
 import assert from 'node:assert/strict'
 import { describe, test } from 'node:test'
