@@ -7,6 +7,6 @@ export const STALL_MS = 5000
 
 /** Settles as `work` does, which goes on. @throws KafkaError KAFKA_STORAGE_ERROR after STALL_MS */
 export async function inTime<T>(work: Promise<T>): Promise<T> {
-  if (await waitUntil(clock.monotonicMs() + STALL_MS, work)) return await work
+  if (await waitUntil(clock.monotonicMs() + STALL_MS, work, false)) return await work
   throw new KafkaError(ERROR.KAFKA_STORAGE_ERROR, `a read has taken ${STALL_MS} ms`)
 }
