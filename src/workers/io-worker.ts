@@ -1,4 +1,5 @@
 /** A thread of the I/O pool: opens the bucket and runs tasks (io/run-io-task.ts). */
+import { createRequire } from 'node:module'
 import { MetastoreError } from '../codec/errors.ts'
 import type { IoAnswer, IoRequest, StoreAccess } from '../shared/bucket/io-tasks.ts'
 import type { ObjectStore } from '../shared/bucket/object-store.ts'
@@ -25,9 +26,8 @@ const returnedMemory = new ReturnedMemory(5000)
 /** A loser may end after its task. So each answer reports the requests that have ended so far. */
 const endedRequests: BucketRequest[] = []
 let paces: RequestPaces | undefined
-/** Kept, because each import() resolves the name again. */
-let piscina: ReturnType<typeof importPiscina> | undefined
-const importPiscina = () => import('piscina')
+/** Required at its first use: an import() would also start Node's loader of ES modules. */
+let piscina: typeof import('piscina') | undefined
 
 export default async function runTask(request: IoRequest): Promise<IoAnswer> {
   const { task, deadlineMs } = request
@@ -46,13 +46,13 @@ export default async function runTask(request: IoRequest): Promise<IoAnswer> {
     const value = await runIoTask(task, { bucket, deadlineMs, cacheOf })
     const requests = endedRequests.splice(0)
     if (task.type === 'putCallerObject' && store instanceof DirectoryObjectStore) {
-      return await transferring({ value: task.body, requests }, task.body)
+      return transferring({ value: task.body, requests }, task.body)
     }
     // Main has the lent memory already.
     if ('into' in task) return { value: new Uint8Array(0), requests }
     const answer = { value, requests }
     const hasBytes = WITH_BYTES.has(task.type) && value !== null
-    return hasBytes ? await transferring(answer, value as Uint8Array) : answer
+    return hasBytes ? transferring(answer, value as Uint8Array) : answer
   } catch (error) {
     // An error that is cloned to another thread loses its own fields.
     if (!(error instanceof MetastoreError)) throw error
@@ -74,9 +74,9 @@ function repeating(store: ObjectStore, { repeats }: IoRequest): ObjectStore {
  * An answer whose bytes are transferred. A clone would copy them twice, once on the main thread.
  * @param bytes have memory of their own
  */
-async function transferring(answer: IoAnswer, { buffer }: Uint8Array): Promise<IoAnswer> {
-  piscina ??= importPiscina()
-  const { move, transferableSymbol, valueSymbol } = await piscina
+function transferring(answer: IoAnswer, { buffer }: Uint8Array): IoAnswer {
+  piscina ??= createRequire(import.meta.url)('piscina') as typeof import('piscina')
+  const { move, transferableSymbol, valueSymbol } = piscina
   // The package does not export the type of this argument.
   const moved = { [transferableSymbol]: buffer, [valueSymbol]: answer } as never
   return move(moved) as unknown as IoAnswer
