@@ -6,8 +6,11 @@ import { join } from 'node:path'
 import type { ClusterOptions, Metastore, MetastoreOptions, ReadReplica } from '../../src/index.ts'
 import type { Overview } from '../../src/main/node/overview.ts'
 import { freePorts } from '../support/free-ports.ts'
+import { rememberKeys } from '../support/remembered-keys.ts'
 import { temporaryDirectory } from '../support/temporary-directory.ts'
 import type { Release } from './release-builds.ts'
+
+rememberKeys()
 
 export const NODE_IDS: readonly number[] = [1, 2, 3]
 const HOST = '127.0.0.1'

@@ -3,6 +3,7 @@
  * process would derive the same key from the cluster's secret, again at each restart.
  */
 import crypto from 'node:crypto'
+import { syncBuiltinESMExports } from 'node:module'
 import { promisify } from 'node:util'
 
 type Done = (error: Error | null, key?: Buffer) => void
@@ -19,4 +20,6 @@ function scrypt(secret: string, salt: string, length: number, done: Done): void 
 
 export function rememberKeys(): void {
   Object.assign(crypto, { scrypt })
+  // Earlier releases run as ES modules.
+  syncBuiltinESMExports()
 }

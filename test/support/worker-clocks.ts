@@ -1,8 +1,9 @@
 /**
  * Moves the wall clock of shard workers, which decides when removed topics and request ids expire.
- * They are the real workers, in their own threads (shifted-worker.ts).
+ * They are the real workers, in their own threads (shifted-worker.cts).
  */
 import { syncBuiltinESMExports } from 'node:module'
+import { fileURLToPath } from 'node:url'
 import threads, { type WorkerOptions } from 'node:worker_threads'
 
 export const HOUR_MS = 3_600_000
@@ -19,8 +20,8 @@ export function shiftWorkerClocks(): WorkerClock {
   threads.Worker = class extends threads.Worker {
     constructor(script: string | URL, options: WorkerOptions = {}) {
       if (String(script).endsWith('/shard-thread.cjs')) {
-        const workerData = { script: String(script), hoursAhead }
-        super(new URL('shifted-worker.js', import.meta.url), { ...options, workerData })
+        const workerData = { script: fileURLToPath(script), hoursAhead, hourMs: HOUR_MS }
+        super(new URL('shifted-worker.cjs', import.meta.url), { ...options, workerData })
       } else super(script, options)
     }
   }
