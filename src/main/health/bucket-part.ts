@@ -17,6 +17,7 @@ export class BucketPart implements Part {
   /** An object that exists. A bucket may refuse those, and still say that another is missing. */
   readonly #existingKey: string
   readonly #claimKey: string
+  readonly #undeleted = new Set<string>()
   #count = 0
 
   constructor(io: WatchedIo, pace: Pace, clusterId: string, nodeId: number) {
@@ -46,10 +47,13 @@ export class BucketPart implements Part {
     }
     const scratch = `${this.#prefix}${this.#count++ % SCRATCH_KEYS}`
     const put = unwatched.run({ type: 'overwrite', key: scratch, bytes: Uint8Array.of(0) })
-    const priority = tidies ? 'write' : 'upkeep'
-    const removal = put.then(() => unwatched.run({ type: 'remove', keys: [scratch], priority }))
-    // An object that stays is replaced by a later attempt, or deleted by the next probe.
-    removal.catch(() => {})
+    const removal = put.then(async () => {
+      const keys = [...this.#undeleted.add(scratch)]
+      await unwatched.run({ type: 'remove', keys, priority: tidies ? 'write' : 'upkeep' })
+      for (const deleted of keys) this.#undeleted.delete(deleted)
+    })
+    // A failed put may have stored its object too. The next attempt or probe deletes what stays.
+    removal.catch(() => this.#undeleted.add(scratch))
     const get = unwatched.run({ type: 'reach', makesDirectory: false, key })
     const tidying = tidies ? [removal, unwatched.run({ type: 'keys', prefix: this.#prefix })] : []
     await Promise.all([put, get, ...tidying])
