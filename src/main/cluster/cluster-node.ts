@@ -65,6 +65,7 @@ export interface ClusterNodeOptions {
 export class ClusterNode {
   readonly nodeId: number
   readonly node: RaftNode
+  readonly disk: DiskLog
   readonly leadership: Leadership
   readonly leaders: Leaders
   readonly health: NodeHealth
@@ -101,6 +102,7 @@ export class ClusterNode {
     const { cluster, logger } = nodeOptions
     const { nodeId, electionTimeoutMs, heartbeatIntervalMs } = cluster ?? SOLO
     this.nodeId = nodeId
+    this.disk = disk
     const logs = groups.map((start, group) => new GroupLog(disk, group, start, groups.length))
     const health = new NodeHealth({
       clusterId,

@@ -24,7 +24,7 @@ export function shardStatus(shard: LocalShard, node: ClusterNode, worker: number
     memtableBytes: shard.memtables.usedBytes,
     frozenMemtables: shard.memtables.frozen.length,
     isSlowed: shard.acknowledgements.throttle.isSlowing,
-    logBytes: raft.groupBytes(number),
+    logBytes: node.disk.groupBytes(number),
     levels: levelsOf(shard.manifest),
   }
 }

@@ -64,6 +64,11 @@ export function isOnlyVoter({ voters, votersOutgoing }: ConfState, member: numbe
   return voters.length === 1 && voters[0] === member && votersOutgoing.length === 0
 }
 
+/** 0 if this node does not know the members. In a joint configuration some count twice. */
+export function memberCount({ voters, votersOutgoing, learners }: ConfState): number {
+  return voters.length + votersOutgoing.length + learners.length
+}
+
 /** Voters of both halves, ascending. */
 export function allVoters(configuration: Configuration): number[] {
   return ascending(new Set([...configuration.incoming, ...configuration.outgoing]))

@@ -14,7 +14,7 @@
 import { encodeConfState } from '../../codec/raft/conf-state.ts'
 import { decodeGroupBase, encodeGroupBase, type GroupBase } from '../../codec/raft/group-base.ts'
 import type { DiskLog } from '../log/disk-log.ts'
-import type { ConfState } from '../raft/configuration.ts'
+import { type ConfState, memberCount } from '../raft/configuration.ts'
 import { type Entry, entryBytes, limited, type Snapshot } from '../raft/entry.ts'
 import type { InitialState, LogStorage } from '../raft/log-storage.ts'
 import type { AppendWork } from '../raft/ready.ts'
@@ -191,9 +191,7 @@ export class GroupLog implements LogStorage {
 
   /** Whether the group has no other member: then no committed entry stays in memory. */
   get isAlone(): boolean {
-    const { configuration } = this.#configurations[this.#configurations.length - 1]
-    const { voters, votersOutgoing, learners } = configuration
-    return voters.length + votersOutgoing.length + learners.length === 1
+    return memberCount(this.#configurations[this.#configurations.length - 1].configuration) === 1
   }
 
   /** Drops the entries up to `index` from memory. */

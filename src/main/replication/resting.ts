@@ -16,9 +16,10 @@
  *     depends on it.
  */
 import { equalBytes } from '../../codec/bytes.ts'
-import { NOBODY } from '../raft/entry.ts'
+import { NOBODY, type Proposal } from '../raft/entry.ts'
 import { type Message, message } from '../raft/message.ts'
 import type { RaftGroup } from '../raft/raft-group.ts'
+import { AWAKE, BEAT, BEAT_GROUP } from './beats.ts'
 
 /** Two ticks may pass between two beats that are on time. */
 const SILENT_TICKS = 3
@@ -28,6 +29,7 @@ export interface RestingOptions {
   /** By group. */
   readonly cores: readonly RaftGroup[]
   readonly electionTicks: number
+  readonly send: (group: number, message: Message) => void
   /** Hands a message to a group's core, and then does what the core wants. */
   readonly step: (group: number, message: Message) => void
 }
@@ -59,14 +61,14 @@ export class Resting {
   readonly #followed = new Map<number, Uint8Array>()
   /** By member: the tick of its last answer to a beat. */
   readonly #answeredAt = new Map<number, number>()
+  /** Nodes whose beats have come since the last tick. */
+  readonly #heard = new Set<number>()
   /** By member; undefined when the resting groups have changed. */
   #beats: ReadonlyMap<number, Uint8Array> | undefined
 
   constructor(options: RestingOptions) {
     this.#options = options
-    this.#groups = options.cores.map(core => {
-      return { core, quietTicks: 0, members: [], leader: NOBODY }
-    })
+    this.#groups = options.cores.map(core => ({ core, quietTicks: 0, members: [], leader: NOBODY }))
     this.#awake = new Set(this.#groups.keys())
   }
 
@@ -80,6 +82,10 @@ export class Resting {
     group.leader = NOBODY
     group.members = []
     this.#beats = undefined
+  }
+
+  onMessage(number: number, { type }: Message): void {
+    if (type !== 'heartbeatResponse') this.wake(number)
   }
 
   /** The node counts a tick. @returns by group, the number of ticks that its core is to count */
@@ -133,6 +139,37 @@ export class Resting {
     group.members = others.map(([member]) => member)
     for (const member of group.members) this.#answeredAt.set(member, this.#ticks)
     return true
+  }
+
+  /** Ends a tick: tells each node the groups that rest, and that its own beat was heard. */
+  sendBeats(): void {
+    const beats = this.beats()
+    if (beats.size + this.#heard.size === 0) return
+    for (const node of new Set([...beats.keys(), ...this.#heard])) {
+      const beat = beats.get(node)
+      const answer = this.#heard.has(node) ? [{ kind: AWAKE, payload: NO_GROUPS }] : []
+      this.#send(node, beat ? [{ kind: BEAT, payload: beat }, ...answer] : answer)
+    }
+    this.#heard.clear()
+  }
+
+  #send(node: number, parts: readonly Proposal[]): void {
+    const entries = parts.map(({ kind, payload }) => ({ term: 0, index: 0, kind, payload }))
+    const { nodeId: from, send } = this.#options
+    send(BEAT_GROUP, message('propose', node, { from, entries }))
+  }
+
+  /** Handles a message of BEAT_GROUP. */
+  onBeat({ from, entries }: Message): void {
+    for (const { kind, payload } of entries) {
+      if (kind === AWAKE) this.answered(from, payload)
+      else {
+        const awake = this.hear(from, payload)
+        this.#heard.add(from)
+        // At once: these groups need heartbeats soon.
+        if (awake.length > 0) this.#send(from, [{ kind: AWAKE, payload: awake }])
+      }
+    }
   }
 
   /** The beats to send in each tick, by member. */

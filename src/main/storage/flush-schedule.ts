@@ -6,7 +6,7 @@
  */
 import { clock } from '../../shared/clock.ts'
 import { Loop } from '../base/loop.ts'
-import type { RaftNode } from '../replication/raft-node.ts'
+import type { DiskLog } from '../log/disk-log.ts'
 
 export interface FlushCandidate {
   /** When the oldest row was written that no manifest covers; undefined when there is none. */
@@ -22,7 +22,7 @@ export interface FlushScheduleOptions {
   /** Asks the node that leads the shard to flush it. */
   flushElsewhere: (shard: number) => Promise<unknown>
   shards: number
-  log: Pick<RaftNode, 'sizeBytes' | 'shorten'>
+  log: Pick<DiskLog, 'sizeBytes' | 'shorten'>
   flushIntervalMs: number
   logBytesMax: number
   onFailure: (error: unknown) => void

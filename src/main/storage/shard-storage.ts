@@ -4,7 +4,7 @@
  */
 
 import { manifestName } from '../../codec/bucket/manifest.ts'
-import { nextTurn, sleep } from '../../shared/clock.ts'
+import { sleep } from '../../shared/clock.ts'
 import { Loop } from '../base/loop.ts'
 import { Slots } from '../base/slots.ts'
 import type { LocalShard } from '../shard/local-shard.ts'
@@ -80,7 +80,7 @@ export class ShardStorage {
     if (tailIntervalMs !== null) this.tail = new TailShipper(context, shard, this.committer)
     this.#shipping = new Loop({
       work: () => {
-        this.#shipment = this.#shipTail().finally(() => {
+        this.#shipment = this.tail?.shipCommitted().finally(() => {
           this.#shipment = undefined
         })
         return this.#shipment
@@ -201,24 +201,5 @@ export class ShardStorage {
     if (!this.collector.isDue) return false
     const round = await this.#context.slots.collections.run(() => this.collector.collect(false))
     return !round.isDone
-  }
-
-  /** Ships all rows that are committed by now, object by object, in turns with other shards. */
-  async #shipTail(): Promise<void> {
-    const { tail } = this
-    if (tail === undefined) return
-    const hasRows = tail.look()
-    // Else the tail could follow a gap, which a restore cannot tell from a lost object.
-    if (!tail.isBaseAnnounced) await this.committer.announce()
-    if (!hasRows) return
-    const { counts, slots } = this.#context
-    for (let hasMore = true; hasMore; ) {
-      const shipment = await slots.shipments.run(() => tail.ship())
-      if (shipment.sizeBytes > 0) counts.tails.puts++
-      counts.tails.bytes += shipment.sizeBytes
-      hasMore = shipment.hasMore
-      // The rows are about to take effect. ship() tries again at once, and must let that happen.
-      if (shipment.sizeBytes === 0) await nextTurn()
-    }
   }
 }

@@ -53,7 +53,7 @@ export class Storage {
   #isClosed = false
 
   constructor(storage: StorageOptions) {
-    const { shards, log, options, flushElsewhere } = storage
+    const { shards, disk, options, flushElsewhere } = storage
     const { ioThreads, objectStore, logger, flushIntervalMs, logBytesMax } = options
     // Half of the I/O pool's tasks stay for flushes and reads.
     const shipments = Math.min(SHIPMENTS_MAX, tasksAtOnce(objectStore, ioThreads.max) >> 1)
@@ -73,7 +73,7 @@ export class Storage {
     this.#schedule = new FlushSchedule({
       candidateOf: shard => this.#shards[shard]?.flusher,
       shards: shards.length,
-      ...{ flushElsewhere, log, flushIntervalMs, logBytesMax },
+      ...{ flushElsewhere, log: disk, flushIntervalMs, logBytesMax },
       onFailure: err => logger.debug({ err }, 'a scheduled flush did not succeed at once'),
     })
     this.#schedule.start()

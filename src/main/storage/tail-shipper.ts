@@ -132,6 +132,22 @@ export class TailShipper {
     return Math.round(now - (this.#waitingSince ?? now))
   }
 
+  /** Ships all rows that are committed by now, object by object, in turns with other shards. */
+  async shipCommitted(): Promise<void> {
+    const hasRows = this.look()
+    // Else the tail could follow a gap, which a restore cannot tell from a lost object.
+    if (!this.isBaseAnnounced) await this.#committer.announce()
+    const { counts, slots } = this.#context
+    for (let hasMore = hasRows; hasMore; ) {
+      const shipment = await slots.shipments.run(() => this.ship())
+      if (shipment.sizeBytes > 0) counts.tails.puts++
+      counts.tails.bytes += shipment.sizeBytes
+      hasMore = shipment.hasMore
+      // The rows are about to take effect. The caller may retry at once, and must let that happen.
+      if (shipment.sizeBytes === 0) await nextTurn()
+    }
+  }
+
   /** Sets the goal: all that is committed by now. @returns whether there is anything to ship */
   look(): boolean {
     if (this.#isClosed) return false
@@ -304,9 +320,7 @@ export class TailShipper {
     return this.#shard.memtables.unflushedSince ?? clock.monotonicMs()
   }
 
-  /**
-   * Rows that were committed before this tenure may take effect a moment after it has begun.
-   */
+  /** Rows that were committed before this tenure may take effect a moment after it has begun. */
   get #committedSequence(): number {
     return Math.max(this.#shard.visibleSequence, this.#committer.tenure.sequenceBefore)
   }

@@ -24,7 +24,8 @@ class RestingCluster extends SmallCluster {
     super(3)
     this.resting = (rests ? this.groups : []).map((core, i) => {
       const step = (_: number, message: Message): unknown => core.step(message)
-      return new Resting({ nodeId: i + 1, electionTicks: ELECTION_TICKS, cores: [core], step })
+      const options = { nodeId: i + 1, electionTicks: ELECTION_TICKS, cores: [core], step }
+      return new Resting({ ...options, send: () => assert.fail('the test carries the beats') })
     })
     this.elect(1)
   }
@@ -32,7 +33,7 @@ class RestingCluster extends SmallCluster {
   override deliver(messages: readonly Message[]): void {
     for (const message of messages) {
       const isHeard = !this.cut.has(message.from) && !this.cut.has(message.to)
-      if (isHeard && message.type !== 'heartbeatResponse') this.wake(message.to)
+      if (isHeard) this.resting[message.to - 1]?.onMessage(GROUP, message)
       super.deliver([message])
     }
   }

@@ -11,14 +11,14 @@ export const DURABILITY_MUTANTS: readonly Mutant[] = [
   },
   {
     rule: 'a response waits for earlier writes of the log',
-    file: 'src/main/replication/raft-node.ts',
-    find: 'ticket === undefined && this.#appending.length === 0',
+    file: 'src/main/replication/pending-appends.ts',
+    find: 'ticket === undefined && this.#queue.length === 0',
     replacement: 'ticket === undefined',
     test: ['test/main/replication/raft-node.test.ts', 'no append is acknowledged before'],
   },
   {
     rule: 'a response waits for its own round of the log',
-    file: 'src/main/replication/raft-node.ts',
+    file: 'src/main/replication/pending-appends.ts',
     find: 'if (next.ticket > ticket) break',
     replacement: '',
     test: ['test/main/replication/raft-node.test.ts', 'no append is acknowledged before'],
