@@ -8,6 +8,7 @@
 import type { Dice } from '../../support/dice.ts'
 import { History, type Operation } from '../../support/linearizability/history.ts'
 import type { KeyValueInput, KeyValueOutput } from '../../support/linearizability/key-value.ts'
+import { Callers } from './callers.ts'
 import type { EventQueue } from './event-queue.ts'
 import type { Command } from './machine.ts'
 import type { SimNode } from './node.ts'
@@ -16,6 +17,7 @@ import type { Trace } from './trace.ts'
 
 const PATIENCE_MS = 800
 const LATENCY_MS = 4
+const THINK_MS = 120
 
 export interface ClientsOptions {
   readonly settings: ClusterSettings
@@ -25,27 +27,19 @@ export interface ClientsOptions {
   readonly trace: Trace
 }
 
-export class Clients {
+export class Clients extends Callers {
   readonly history: History<KeyValueInput, KeyValueOutput> = new History()
   readonly #options: ClientsOptions
   /** Writes that no machine has carried out, by value; no two are the same. */
   readonly #unapplied = new Map<string, Operation<KeyValueInput, KeyValueOutput>>()
-  #isActive = false
   #asked = 0
   answered = 0
   readsAnswered = 0
 
   constructor(options: ClientsOptions) {
+    super(options, THINK_MS)
     this.#options = options
     for (let client = 1; client <= options.settings.clients; client++) this.#think(client)
-  }
-
-  goOn(): void {
-    this.#isActive = true
-  }
-
-  pause(): void {
-    this.#isActive = false
   }
 
   /** Operations that count: not a read that was never answered, nor a write that never happened. */
@@ -63,11 +57,7 @@ export class Clients {
   }
 
   #think(client: number): void {
-    const { queue, dice } = this.#options
-    queue.after(dice.between(0, 120), () => {
-      if (this.#isActive) this.#ask(client)
-      else this.#think(client)
-    })
+    this.afterThinking(() => this.#ask(client))
   }
 
   #ask(client: number): void {

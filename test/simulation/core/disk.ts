@@ -15,9 +15,8 @@ export type DiskRecord = (log: MemoryStorage) => void
 export interface DiskOrder {
   readonly group: number
   readonly records: readonly DiskRecord[]
-  /** Whether `done` may only be called when the records would survive a crash. */
+  /** Whether the order is done only when the records would survive a crash. */
   readonly mustSync: boolean
-  readonly done: () => void
 }
 
 interface Written {
@@ -38,10 +37,15 @@ export class Disk {
   #written: Written[] = []
   #isBusy = false
   #powerCycles = 0
+  /** Orders are numbered from 1 after each crash. These count the taken and the finished ones. */
+  #lastTicket = 0
+  #doneTicket = 0
   /** A write and a sync take up to this long each. */
   latencyMs = 2
   /** The next sync fails: nobody knows what of it is on the disk. */
   failsNextSync = false
+  /** The order with this ticket is done, and so are all before it. */
+  onDone: (ticket: number) => void = () => {}
   /** A sync has failed; the node must stop. */
   onFailed: () => void = () => {}
 
@@ -67,10 +71,12 @@ export class Disk {
     return this.#durable[group]
   }
 
-  order(order: DiskOrder): void {
+  /** @returns its ticket */
+  order(order: DiskOrder): number {
     if (this.#showsHandedOver) for (const record of order.records) record(this.#live[order.group])
     this.#waiting.push(order)
     if (!this.#isBusy) this.#begin()
+    return ++this.#lastTicket
   }
 
   /** Power is lost. */
@@ -80,6 +86,8 @@ export class Disk {
     for (const { group, record } of this.#written.slice(0, survivors)) record(this.#durable[group])
     this.#written = []
     this.#waiting = []
+    this.#lastTicket = 0
+    this.#doneTicket = 0
     this.#isBusy = false
     this.failsNextSync = false
     this.#live = this.#durable.map(log => log.copy())
@@ -113,7 +121,7 @@ export class Disk {
       if (!this.#showsHandedOver) {
         for (const record of order.records) record(this.#live[order.group])
       }
-      order.done()
+      this.onDone(++this.#doneTicket)
       if (powerCycle !== this.#powerCycles) return
     }
     this.#isBusy = false

@@ -1,9 +1,10 @@
 /** Virtual time: what is to happen, in order of its time, and of its making where that is equal. */
 
-interface Event {
+export interface Event {
   readonly atMs: number
   readonly number: number
-  readonly run: () => void
+  /** Set it to undefined to cancel the event. */
+  run: (() => void) | undefined
 }
 
 export class EventQueue {
@@ -12,7 +13,7 @@ export class EventQueue {
   readonly #heap: Event[] = []
   #made = 0
 
-  after(delayMs: number, run: () => void): void {
+  after(delayMs: number, run: () => void): Event {
     const event = { atMs: this.nowMs + delayMs, number: this.#made++, run }
     const heap = this.#heap
     let at = heap.length
@@ -23,6 +24,7 @@ export class EventQueue {
       at = parent
     }
     heap[at] = event
+    return event
   }
 
   /** Everything that happens until then. */
@@ -32,13 +34,14 @@ export class EventQueue {
 
   /** Goes to the next event until then, which is to be run; undefined when there is none. */
   takeNext(endMs: number): (() => void) | undefined {
-    if (this.#heap.length === 0 || this.#heap[0].atMs > endMs) {
-      this.nowMs = endMs
-      return undefined
+    while (this.#heap.length > 0 && this.#heap[0].atMs <= endMs) {
+      const { atMs, run } = this.#takeFirst()
+      if (run === undefined) continue
+      this.nowMs = atMs
+      return run
     }
-    const next = this.#takeFirst()
-    this.nowMs = next.atMs
-    return next.run
+    this.nowMs = endMs
+    return undefined
   }
 
   #takeFirst(): Event {

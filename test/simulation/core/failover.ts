@@ -96,14 +96,14 @@ export async function failover(seed: number, settings: FailoverSettings): Promis
     host.run(() => peers?.receive(packet))
   })
   network.weather.latencyMs = settings.latencyMs
-  let requests = 0
+  let connections = 0
   let messages = 0
   const wire: Wire = {
     send: packet => network.send(packet),
     isUp: id => nodes[id - 1].host.isUp,
     lifeOf: id => nodes[id - 1].host.life,
     connects: () => true,
-    nextRequest: () => ++requests,
+    nextConnection: () => ++connections,
     beats: 0,
   }
   for (let id = 1; id <= settings.nodes; id++) {

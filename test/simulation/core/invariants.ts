@@ -30,7 +30,8 @@ interface Member {
 
 interface Link {
   readonly termBefore: number
-  readonly content: string
+  readonly kind: number
+  readonly payload: Uint8Array
 }
 
 export class Invariants {
@@ -88,13 +89,16 @@ export class Invariants {
     const member = this.#memberOf(node)
     const { term, commit } = group
     const isLeader = group.role === 'leader'
-    assert.ok(term >= member.term, `the term of ${node} falls from ${member.term} to ${term}`)
-    assert.ok(commit >= member.commit, `commit of ${node} falls from ${member.commit} to ${commit}`)
+    // This runs after every step, so messages are made only for a breach.
+    if (!(term >= member.term)) assert.fail(`term of ${node} falls from ${member.term} to ${term}`)
+    if (!(commit >= member.commit)) {
+      assert.fail(`commit of ${node} falls from ${member.commit} to ${commit}`)
+    }
     const isNewLeader = isLeader && !(member.isLeader && member.term === term)
     if (isNewLeader) this.#elected(node, term, member)
     if (isLeader && commit > member.commit) this.#counted(commit, group)
     const known = this.committedIndex
-    assert.ok(commit <= known, `${node} takes ${commit} for committed, beyond ${known}`)
+    if (!(commit <= known)) assert.fail(`${node} takes ${commit} for committed, beyond ${known}`)
     member.term = term
     member.commit = commit
     member.isLeader = isLeader
@@ -230,13 +234,13 @@ export class Invariants {
 
   #match(node: number, { index, term, kind, payload }: Entry, termBefore = 0): void {
     const name = `${index} ${term}`
-    const content = `${kind} ${payload.join()}`
     const known = this.#links.get(name)
     if (known === undefined) {
-      this.#links.set(name, { termBefore, content })
+      this.#links.set(name, { termBefore, kind, payload: payload.slice() })
       return
     }
-    assert.equal(content, known.content, `${node} has another entry ${index} of term ${term}`)
+    const isSame = kind === known.kind && Buffer.compare(payload, known.payload) === 0
+    assert.ok(isSame, `${node} has another entry ${index} of term ${term}`)
     assert.equal(termBefore, known.termBefore, `${node} has another entry before ${name}`)
   }
 }

@@ -37,15 +37,16 @@ export interface Packet extends Link {
 
 /** Between packets that keep their places. */
 const GAP_MS = 0.001
+const NODES_MAX = 1024
 
 export class Network<Packet extends Link> {
   readonly #queue: EventQueue
   readonly #dice: Dice
   readonly #deliver: (packet: Packet) => void
-  readonly #cut = new Map<string, 'lose' | 'hold'>()
+  readonly #cut = new Map<number, 'lose' | 'hold'>()
   #held: Packet[] = []
   /** By link, when the last packet arrives that keeps its place. */
-  readonly #lastMs = new Map<string, number>()
+  readonly #lastMs = new Map<number, number>()
   weather: Weather = { ...FAIR_WEATHER }
   sent = 0
 
@@ -58,7 +59,7 @@ export class Network<Packet extends Link> {
   send(packet: Packet): void {
     this.sent++
     const dice = this.#dice
-    const cut = this.#cut.get(nameOf(packet))
+    const cut = this.#cut.get(keyOf(packet))
     if (cut === 'hold') this.#held.push(packet)
     if (cut !== undefined || dice.chance(this.weather.lossPercent)) return
     this.#carry(packet)
@@ -70,20 +71,20 @@ export class Network<Packet extends Link> {
     const isLate = this.#dice.chance(latePercent)
     let delayMs = this.#dice.between(0.1, isLate ? lateMs : latencyMs)
     if (packet.keepsPlace === true) {
-      const lastMs = this.#lastMs.get(nameOf(packet)) ?? 0
+      const lastMs = this.#lastMs.get(keyOf(packet)) ?? 0
       const atMs = Math.max(this.#queue.nowMs + delayMs, lastMs + GAP_MS)
-      this.#lastMs.set(nameOf(packet), atMs)
+      this.#lastMs.set(keyOf(packet), atMs)
       delayMs = atMs - this.#queue.nowMs
     }
     this.#queue.after(delayMs, () => this.#deliver(packet))
   }
 
   cut(links: readonly Link[], how: 'lose' | 'hold'): void {
-    for (const link of links) this.#cut.set(nameOf(link), how)
+    for (const link of links) this.#cut.set(keyOf(link), how)
   }
 
   mend(links: readonly Link[]): void {
-    for (const link of links) this.#cut.delete(nameOf(link))
+    for (const link of links) this.#cut.delete(keyOf(link))
     this.#release()
   }
 
@@ -96,12 +97,12 @@ export class Network<Packet extends Link> {
     const held = this.#held
     this.#held = []
     for (const packet of held) {
-      if (this.#cut.has(nameOf(packet))) this.#held.push(packet)
+      if (this.#cut.has(keyOf(packet))) this.#held.push(packet)
       else this.#carry(packet)
     }
   }
 }
 
-function nameOf({ from, to }: Link): string {
-  return `${from}>${to}`
+function keyOf({ from, to }: Link): number {
+  return from * NODES_MAX + to
 }

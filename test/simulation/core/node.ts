@@ -1,8 +1,13 @@
 /**
  * A node: its groups, the disk that they share, a clock of its own speed. It works in small steps,
- * may be stopped before any of them, and then goes on from what its disk has.
+ * may be stopped before any of them, and then goes on from what its disk has. RaftNode cannot drive
+ * it, because that fixes the core's settings and applies entries at once. The product's
+ * PendingAppends decides when responses leave, and its Resting which groups rest.
  */
 import type { Message } from '../../../src/main/raft/message.ts'
+import type { AppendWork } from '../../../src/main/raft/ready.ts'
+import { BEAT_GROUP } from '../../../src/main/replication/beats.ts'
+import { PendingAppends } from '../../../src/main/replication/pending-appends.ts'
 import { Resting } from '../../../src/main/replication/resting.ts'
 import type { Dice } from '../../support/dice.ts'
 import { type Disk, recordsOf } from './disk.ts'
@@ -31,8 +36,6 @@ export interface NodeOptions {
   /** By group. */
   readonly invariants: readonly Invariants[]
   readonly send: (group: number, message: Message) => void
-  /** A beat (resting.ts), or the answer to one. */
-  readonly sendBeat: (from: number, to: number, groups: Uint8Array, isAnswer: boolean) => void
   readonly onApplied: (command: Command) => void
   readonly trace: Trace
 }
@@ -44,6 +47,7 @@ export class SimNode {
   readonly #clockRate: number
   #replicas: Replica[] = []
   #resting: Resting
+  #appending = this.#newAppending()
   /** Ticks of its groups that were left out. */
   restedTicks = 0
   /** Counts starts: what was planned before the last one is void. */
@@ -62,6 +66,7 @@ export class SimNode {
     this.id = options.id
     this.disk = options.disk
     this.disk.onFailed = () => this.#run(() => this.stop('its disk failed'))
+    this.disk.onDone = ticket => this.#run(() => this.#appending.onDurable(ticket))
     const { dice, settings } = options
     const { driftMax, isInLockstep } = settings
     const rate = dice.pick([1, 1 + driftMax, dice.between(1, 1 + driftMax)])
@@ -74,8 +79,13 @@ export class SimNode {
       nodeId: this.id,
       electionTicks: this.#options.settings.raft.electionTicks,
       cores: this.#replicas.map(({ core }) => core),
+      send: this.#options.send,
       step: (group, message) => this.replica(group).core.step(message),
     })
+  }
+
+  #newAppending(): PendingAppends<Replica> {
+    return new PendingAppends((replica, work) => this.#respond(replica, work))
   }
 
   get isUp(): boolean {
@@ -106,6 +116,7 @@ export class SimNode {
       return new Replica({ ...shared, node: this.id, number, log })
     })
     this.#resting = this.#newResting()
+    this.#appending = this.#newAppending()
     trace(() => `node ${this.id} starts: ${this.#replicas.map(stateOf).join(', ')}`)
     const { tickMs, isInLockstep } = settings
     this.#nextTickMs = this.#clockMs + (isInLockstep ? tickMs : dice.between(0, tickMs))
@@ -187,17 +198,11 @@ export class SimNode {
   receive(group: number, message: Message): void {
     this.#run(() => {
       this.#step()
-      if (message.type !== 'heartbeatResponse') this.#resting.wake(group)
-      this.replica(group).core.step(message)
-      this.#wake()
-    })
-  }
-
-  receiveBeat(from: number, groups: Uint8Array, isAnswer: boolean): void {
-    this.#run(() => {
-      this.#step()
-      if (isAnswer) this.#resting.answered(from, groups)
-      else this.#options.sendBeat(this.id, from, this.#resting.hear(from, groups), true)
+      if (group === BEAT_GROUP) this.#resting.onBeat(message)
+      else {
+        this.#resting.onMessage(group, message)
+        this.replica(group).core.step(message)
+      }
       this.#wake()
     })
   }
@@ -244,9 +249,7 @@ export class SimNode {
         this.#step()
         for (let tick = 0; tick < ticks; tick++) this.replica(group).core.tick(this.#clockMs)
       }
-      for (const [member, groups] of this.#resting.beats()) {
-        this.#options.sendBeat(this.id, member, groups, false)
-      }
+      this.#resting.sendBeats()
       this.#wake()
       this.#planTick()
     })
@@ -287,31 +290,30 @@ export class SimNode {
     this.#options.send(group, message)
   }
 
-  #append(
-    replica: Replica,
-    work: NonNullable<ReturnType<Replica['core']['ready']>['append']>,
-  ): void {
+  #append(replica: Replica, work: AppendWork): void {
     this.#step()
     const { settings, invariants } = this.#options
-    const { number } = replica
-    invariants[number].handedOver(this.id, work)
-    const respond = (): void => {
-      if (work.snapshot !== undefined) replica.install(this.disk.live(number))
-      for (const response of work.responses) {
-        if (response.to === this.id) {
-          invariants[number].sent(this.id, response)
-          this.#step()
-          replica.core.step(response)
-        } else this.#send(number, response)
-      }
-      this.#wake()
-    }
+    const { number: group } = replica
+    invariants[group].handedOver(this.id, work)
     const records = recordsOf(work, settings.keepsCommit)
-    const life = this.#life
-    const done = (): void => {
-      if (life === this.#life) this.#run(respond)
+    const { mustSync } = work
+    const ticket = records.length > 0 ? this.disk.order({ group, records, mustSync }) : undefined
+    this.#appending.add(replica, work, ticket)
+  }
+
+  #respond(replica: Replica, { snapshot, responses }: AppendWork): void {
+    const { number, core } = replica
+    const invariants = this.#options.invariants[number]
+    if (snapshot !== undefined) replica.install(this.disk.live(number))
+    for (const response of responses) {
+      if (response.to === this.id) {
+        invariants.sent(this.id, response)
+        this.#step()
+        core.step(response)
+      } else this.#send(number, response)
     }
-    this.disk.order({ group: number, records, mustSync: work.mustSync, done })
+    invariants.observe(this.id, core)
+    this.#wake()
   }
 
   #planApply(): void {
@@ -357,7 +359,6 @@ export class SimNode {
           if (isThere) log.compact(cutIndex)
         },
       ],
-      done: () => {},
     })
   }
 }

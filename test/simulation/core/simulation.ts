@@ -7,6 +7,7 @@ import assert from 'node:assert/strict'
 import { EMPTY_CONF_STATE } from '../../../src/main/raft/configuration.ts'
 import type { Snapshot } from '../../../src/main/raft/entry.ts'
 import type { Message } from '../../../src/main/raft/message.ts'
+import { BEAT, BEAT_GROUP } from '../../../src/main/replication/beats.ts'
 import { MemoryStorage } from '../../main/raft/memory-storage.ts'
 import { Dice } from '../../support/dice.ts'
 import { assertLinearizable } from '../../support/linearizability/checker.ts'
@@ -105,20 +106,13 @@ class Simulation {
       const send = (group: number, message: Message): void => {
         const { from, to } = message
         const arrive = (): void => {
-          trace(() => `${from} > ${to}: group ${group} ${describe(message)}`)
+          trace(() => `${from} > ${to}: ${describe(group, message)}`)
           this.#nodes.at(to - 1)?.receive(group, settings.carry?.(message) ?? message)
         }
         this.#network.send({ from, to, arrive })
       }
-      const sendBeat = (from: number, to: number, groups: Uint8Array, isAnswer: boolean): void => {
-        const arrive = (): void => {
-          trace(() => `${from} > ${to}: ${isAnswer ? 'awake' : 'rest'} ${groups}`)
-          this.#nodes[to - 1].receiveBeat(from, groups, isAnswer)
-        }
-        this.#network.send({ from, to, arrive })
-      }
       const onApplied = (command: Command): void => this.#clients.applied(command)
-      const shared = { settings, queue, trace, disk, send, sendBeat, onApplied }
+      const shared = { settings, queue, trace, disk, send, onApplied }
       const invariants = this.#invariants
       return new SimNode({ ...shared, invariants, id: i + 1, dice: dice.fork() })
     })
@@ -222,10 +216,15 @@ function startOf({ voters }: ClusterSettings): Snapshot {
   return { index: 1, term: 1, configuration, data: NO_DATA }
 }
 
-function describe(message: Message): string {
+function describe(group: number, message: Message): string {
   const { type, term, logTerm, index, entries, commit, reject, round } = message
+  if (group === BEAT_GROUP) {
+    return entries
+      .map(({ kind, payload }) => `${kind === BEAT ? 'rest' : 'awake'} ${payload}`)
+      .join()
+  }
   const what = entries.length > 0 ? ` entries ${entries[0].index}..${entries.at(-1)?.index}` : ''
   const refusal = reject ? ` rejected, hint ${message.rejectHint}` : ''
   const rest = `at ${index}/${logTerm} commit ${commit} round ${round}`
-  return `${type} term ${term} ${rest}${what}${refusal}`
+  return `group ${group} ${type} term ${term} ${rest}${what}${refusal}`
 }

@@ -1,29 +1,29 @@
 /**
  * A leader of a shard as far as the bucket sees it: flushes, compactions, tail objects and
  * collection side by side, attempts that fail half way, and a deposed one whose requests go on.
- * The product's ManifestCommitter commits and moves the pointer, and its GarbageCollector collects.
+ * The product's ManifestCommitter commits and moves the pointer, its TailShipper ships, and its
+ * GarbageCollector collects.
  */
-import { tableKey, tailKey } from '../../../src/codec/bucket/bucket-layout.ts'
+import { tableKey, tailOfKey } from '../../../src/codec/bucket/bucket-layout.ts'
 import { decodeManifest, type Manifest } from '../../../src/codec/bucket/manifest.ts'
-import { encodeTail } from '../../../src/codec/bucket/tail.ts'
 import { MetastoreError } from '../../../src/codec/errors.ts'
-import { RowBatchBuilder } from '../../../src/codec/row-batch.ts'
-import { uuidBytes } from '../../../src/codec/uuid.ts'
 import { SILENT } from '../../../src/main/base/logger.ts'
+import { Slots } from '../../../src/main/base/slots.ts'
 import type { LocalShard } from '../../../src/main/shard/local-shard.ts'
 import { notLeading } from '../../../src/main/shard/not-leading.ts'
 import type { CompactionJob } from '../../../src/main/storage/compaction-picker.ts'
 import { GarbageCollector } from '../../../src/main/storage/garbage-collector.ts'
 import { ManifestCommitter } from '../../../src/main/storage/manifest-committer.ts'
 import type { StorageContext } from '../../../src/main/storage/storage-context.ts'
+import { TailShipper } from '../../../src/main/storage/tail-shipper.ts'
 import type { BuiltTable, IoTask } from '../../../src/shared/bucket/io-tasks.ts'
+import { coveringTails } from '../../../src/shared/bucket/tail-cover.ts'
 import { tenureOf } from '../../main/shard/tenures.ts'
 import { objectReadsOf } from './object-reads.ts'
 import { describeTable, type SimShard } from './sim-shard.ts'
 import type { World } from './world.ts'
 
 const BYTES = new Uint8Array(3)
-const BATCH = new RowBatchBuilder()
 const NO_MEMORY = new SharedArrayBuffer(0)
 /** Ends a job half way. What the job has put stays in the bucket. */
 const FAULT = new MetastoreError('UNAVAILABLE', 'a simulated fault')
@@ -44,6 +44,7 @@ export class SimLeader {
   readonly #local: { manifest: Manifest | null }
   readonly #committer: ManifestCommitter
   readonly #collector: GarbageCollector
+  readonly #shipper: TailShipper
   #lastIndex = 0
 
   constructor(world: World, shard: SimShard, delayMs: number) {
@@ -56,6 +57,10 @@ export class SimLeader {
       get visibleSequence(): number {
         return shard.changes.length
       },
+      get progress(): { index: number } {
+        return { index: shard.changes.length }
+      },
+      memtables: {},
       // It never refuses, so only the end of the tenure stops a deposed leader.
       owner: { confirmLeading: () => world.turns(world.dice.whole(1, 5)) },
       reads: objectReadsOf(shard, world.store.keys),
@@ -67,7 +72,11 @@ export class SimLeader {
       options: { ...times, compression: 'none', logger: SILENT },
       ...{ claim: { check: () => world.turn() }, tables: { add() {}, discard() {} } },
       io: { run: (task: IoTask) => this.#run(task) },
+      ...{ disk: { places: () => [] }, transient: { deletedIn() {} } },
+      slots: { shipments: new Slots(1), logReads: new Slots(1) },
+      counts: { tails: { puts: 0, bytes: 0 } },
       log: {
+        entries: (_group: number, from: number, to: number) => shard.entries(from, to),
         propose: (_group: number, _kind: number, bytes: Uint8Array) => this.#propose(bytes),
         runTurn() {},
         cut() {},
@@ -75,9 +84,10 @@ export class SimLeader {
       },
     } as unknown as StorageContext
     this.#local = local
-    const tenure = tenureOf({ term: this.#epoch })
+    const tenure = tenureOf({ term: this.#epoch, sequence: shard.changes.length })
     this.#committer = new ManifestCommitter(context, local, tenure, undefined)
     this.#collector = new GarbageCollector(context, local, this.#committer)
+    this.#shipper = new TailShipper(context, local, this.#committer)
   }
 
   get #isDeposed(): boolean {
@@ -103,7 +113,7 @@ export class SimLeader {
   async flush(): Promise<void> {
     const lastSequence = this.#shard.changes.length
     if (lastSequence === (this.#shard.committed?.lastSequence ?? 0)) return
-    await this.#job(1, { lastSequence, lastIndex: 0 })
+    await this.#job(1, { lastSequence, lastIndex: lastSequence })
   }
 
   async compact(): Promise<void> {
@@ -114,20 +124,18 @@ export class SimLeader {
     await this.#job(this.#world.dice.whole(1, 2), { job })
   }
 
+  /** Afterwards the bucket must have every row from the announced manifest on. */
   async ship(): Promise<void> {
-    const { uuid, clusterId, shipped, committed, changes } = this.#shard
-    const first = Math.max(shipped, committed?.lastSequence ?? 0) + 1
-    const last = changes.length
-    if (first > last) return
-    this.#shard.shipped = last
-    const name = { shard: uuid, epoch: this.#epoch, first, last }
-    // The collector reads the tails of relatives, so they must be valid. No row is an object's.
-    const batches = Array.from({ length: last - first + 1 }, (_, i) => {
-      BATCH.begin(uuidBytes(uuid), first + i).delete(BYTES)
-      return BATCH.finish().slice()
-    })
-    const tail = { ...name, clusterId, createdAt: this.#world.now, batches }
-    await this.#world.bucket.put(tailKey(name), encodeTail(tail, 'none'))
+    const { uuid, changes } = this.#shard
+    const committed = changes.length
+    await this.#shipper.shipCommitted()
+    // The next leader may have flushed these rows, and collected their tail objects.
+    if (this.#isDeposed) return
+    const names = [...this.#world.store.keys].flatMap(key => tailOfKey(key) ?? [])
+    const own = names.filter(({ shard }) => shard === uuid)
+    const flushed = this.#committer.announcedSequence
+    const reach = coveringTails(own, flushed).at(-1)?.last ?? flushed
+    if (reach < committed) throw new Error(`rows were shipped up to ${reach}, not ${committed}`)
   }
 
   async collect(): Promise<void> {

@@ -7,8 +7,17 @@ import {
 } from '../../../src/codec/bucket/bucket-layout.ts'
 import type { ClusterFile } from '../../../src/codec/bucket/cluster-file.ts'
 import type { Manifest, TableDescription } from '../../../src/codec/bucket/manifest.ts'
+import { RowBatchBuilder } from '../../../src/codec/row-batch.ts'
+import { uuidBytes } from '../../../src/codec/uuid.ts'
+import { ENTRY_KIND } from '../../../src/main/log/replicated-log.ts'
+import type { Entry } from '../../../src/main/raft/entry.ts'
 import type { SimLeader } from './sim-leader.ts'
 import type { World } from './world.ts'
+
+const BATCH = new RowBatchBuilder()
+const ROW_KEY = new Uint8Array(3)
+/** needs() runs after every step, so the keys of a manifest are made once. */
+const MANIFEST_KEYS = new WeakMap<Manifest, readonly string[]>()
 
 /** A batch of rows: an object gets its extents, or loses the last of them. */
 interface Change {
@@ -28,15 +37,13 @@ export class SimShard {
   readonly clusterId: string
   /** The change of sequence n is at n - 1. */
   readonly changes: Change[]
-  /** Objects that have extents. */
-  readonly live: Set<string> = new Set()
+  /** The keys of the objects that have extents, by id. */
+  readonly live: Map<string, string> = new Map()
   committed: Manifest | null = null
   /** Replaced ones, with the time until when whoever has begun to read by them may go on. */
   holders: Holder[] = []
   epoch = 1
   leader: SimLeader | undefined
-  /** Up to where tail objects were shipped. */
-  shipped = 0
   readonly #world: World
 
   constructor(world: World, clusterId: string, changes: Change[] = []) {
@@ -45,7 +52,7 @@ export class SimShard {
     this.clusterId = clusterId
     this.changes = changes
     for (const { kind, id } of changes) {
-      if (kind === 'add') this.live.add(id)
+      if (kind === 'add') this.live.set(id, objectKey(id))
       else this.live.delete(id)
     }
   }
@@ -54,14 +61,24 @@ export class SimShard {
     const id = this.#world.uuid()
     await this.#world.store.put(objectKey(id), new Uint8Array(3))
     this.changes.push({ kind: 'add', id })
-    this.live.add(id)
+    this.live.set(id, objectKey(id))
   }
 
   drop(): void {
     if (this.live.size === 0) return
-    const id = this.#world.dice.pick([...this.live])
+    const id = this.#world.dice.pick([...this.live.keys()])
     this.changes.push({ kind: 'drop', id })
     this.live.delete(id)
+  }
+
+  /** The log's entries in [from, to). Each has one sequence, which is its index. */
+  entries(from: number, to: number): Entry[] {
+    return Array.from({ length: to - from }, (_, i) => {
+      const index = from + i
+      // The collector reads the tails of relatives, so they must be valid. No row is an object's.
+      BATCH.begin(uuidBytes(this.uuid), index).delete(ROW_KEY)
+      return { term: 1, index, kind: ENTRY_KIND.rows, payload: BATCH.finish().slice() }
+    })
   }
 
   /** Keys of the objects that have extents at a sequence. */
@@ -97,7 +114,7 @@ export class SimShard {
     this.holders = this.holders.filter(({ until }) => until > now)
     const needs = [...this.holders]
     const always = { until: Number.POSITIVE_INFINITY }
-    const live = [...this.live].map(objectKey)
+    const live = [...this.live.values()]
     needs.push({ who: 'a reader of the newest state', keys: live, ...always })
     if (this.committed !== null) {
       needs.push({ who: 'the committed manifest', keys: keysOf(this.committed), ...always })
@@ -113,8 +130,13 @@ export function clusterOf({ clusterId, uuid }: SimShard): ClusterFile {
   return { clusterId, hashing: 'murmur2', shards: [uuid], createdAt: 1 }
 }
 
-export function keysOf(manifest: Manifest): string[] {
-  return [manifestKey(manifest), ...manifest.tables.map(tableKey)]
+export function keysOf(manifest: Manifest): readonly string[] {
+  const keys = MANIFEST_KEYS.get(manifest) ?? [
+    manifestKey(manifest),
+    ...manifest.tables.map(tableKey),
+  ]
+  MANIFEST_KEYS.set(manifest, keys)
+  return keys
 }
 
 /** A table of level 0 by the name that a key has. */

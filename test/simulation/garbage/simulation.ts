@@ -80,14 +80,18 @@ class GarbageSimulation {
   async run(): Promise<GarbageOutcome> {
     const { dice, store } = this.#world
     const now = (): number => this.#world.now
-    Object.assign(clock, { wallMs: now, monotonicMs: now })
+    // The product's wait for the next turn of the event loop is a step too.
+    const setImmediate = (run: () => void): void => void this.#world.turn().then(run)
+    Object.assign(clock, { wallMs: now, monotonicMs: now, setImmediate })
     const first = new SimShard(this.#world, this.#world.uuid())
     await store.put(clusterKey(first.clusterId), encodeCluster(clusterOf(first)))
     this.#root = first.uuid
     this.#lead(first)
     for (let i = 0; i < ACTIONS; i++) {
       await this.#draw()()
-      for (let steps = dice.whole(0, 12); steps > 0; steps--) await this.#step()
+      const steps = dice.whole(0, 12)
+      if (steps > 0) await this.#world.settle()
+      for (let step = 0; step < steps; step++) await this.#step()
     }
     await this.#drain()
     await this.#finish()
@@ -191,7 +195,10 @@ class GarbageSimulation {
   }
 
   async #drain(): Promise<void> {
-    while (this.#world.hasActors) await this.#step()
+    await this.#world.settle()
+    // At least one step, which reports an actor that has failed meanwhile.
+    do await this.#step()
+    while (this.#world.hasActors)
   }
 
   /** When nobody uses anything any more, and some of the clusters are gone. */

@@ -97,16 +97,15 @@ export class World {
     for (let left = count; left > 0; left--) await this.turn()
   }
 
-  /** One step of one actor. @throws what an actor has failed with */
+  /** One step of one actor, in a settled world. @throws what an actor has failed with */
   async step(): Promise<void> {
-    await this.#settle()
     if (this.#parked.length === 0 && this.#running > 0) throw new Error('all wait for another')
     if (this.#parked.length > 0) {
       this.steps++
       this.now += this.dice.whole(0, STEP_MS_MAX)
       const [drawn] = this.#parked.splice(this.dice.below(this.#parked.length), 1)
       drawn()
-      await this.#settle()
+      await this.settle()
     }
     if (this.#failure !== undefined) throw this.#failure
   }
@@ -118,8 +117,8 @@ export class World {
   }
 
   /** Until every actor waits: for its turn, or for another actor. */
-  async #settle(): Promise<void> {
-    await nextTurn()
+  settle(): Promise<void> {
+    return nextTurn()
   }
 }
 

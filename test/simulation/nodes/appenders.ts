@@ -5,6 +5,7 @@
  * calls are made once more after their answer, and must get it again. None may succeed for a term
  * of the shard's leader that was over when it was made.
  */
+
 import assert from 'node:assert/strict'
 import { isDeepStrictEqual } from 'node:util'
 import type { AddObjectsOptions, AddObjectsResult, TopicPartition } from '../../../src/api.ts'
@@ -16,6 +17,7 @@ import { formatUuid } from '../../../src/codec/uuid.ts'
 import type { Metastore } from '../../../src/main/api/metastore.ts'
 import { Router } from '../../../src/main/api/router.ts'
 import { numberedUuid } from '../../support/model/universe.ts'
+import { Callers } from '../core/callers.ts'
 import type { ClientsOptions } from './clients.ts'
 import { PersistentCalls } from './persistent-calls.ts'
 import type { Registrants } from './registrants.ts'
@@ -47,11 +49,10 @@ interface Append {
   readonly parts: readonly Part[]
 }
 
-export class Appenders {
+export class Appenders extends Callers {
   readonly #options: ClientsOptions & { readonly registrants: Registrants }
   readonly #calls: PersistentCalls
   readonly #router: Router
-  #isActive = false
   #asked = 0
   #topics = 0
   #term = 1
@@ -68,18 +69,11 @@ export class Appenders {
   conflicts = 0
 
   constructor(options: ClientsOptions & { readonly registrants: Registrants }) {
+    super(options, THINK_MS)
     this.#options = options
     this.#calls = new PersistentCalls(options)
     this.#router = new Router(options.settings.shards)
     for (let i = 0; i < APPENDERS; i++) this.#think()
-  }
-
-  goOn(): void {
-    this.#isActive = true
-  }
-
-  pause(): void {
-    this.#isActive = false
   }
 
   get underWay(): string[] {
@@ -112,11 +106,7 @@ export class Appenders {
   }
 
   #think(): void {
-    const { queue, dice } = this.#options
-    queue.after(dice.between(0, THINK_MS), () => {
-      if (this.#isActive) this.#append()
-      else this.#think()
-    })
+    this.afterThinking(() => this.#append())
   }
 
   #topicId(back = 0): string {

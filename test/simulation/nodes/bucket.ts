@@ -132,10 +132,11 @@ export class BucketAccess implements ObjectStore {
       signal?.addEventListener('abort', () => reject(signal.reason), { once: true })
       if (!host.takesEffect()) return
       const { life } = host
-      const answer = (settle: () => void): void =>
+      const answer = (settle: () => void): void => {
         this.#queue.after(this.#delayMs(), () => {
           if (life === host.life) host.run(settle)
         })
+      }
       this.#queue.after(this.#delayMs(), () => {
         perform().then(
           value => answer(() => resolve(value)),

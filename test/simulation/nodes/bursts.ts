@@ -6,11 +6,13 @@
  * finds no older number than the last that was called before it and acknowledged, be it later.
  * Some writes wait while their shard is full, and some have little time.
  */
+
 import assert from 'node:assert/strict'
 import type { PlainWriteOptions } from '../../../src/api.ts'
 import { MetastoreError } from '../../../src/codec/errors.ts'
 import { TP_BYTES } from '../../../src/codec/keys.ts'
 import { RecordStore } from '../../../src/main/api/record-store.ts'
+import { Callers } from '../core/callers.ts'
 import { type ClientsOptions, REFUSALS } from './clients.ts'
 import type { SimNode } from './sim-node.ts'
 
@@ -35,31 +37,23 @@ interface EarlyRead {
   readonly found: number
 }
 
-export class Bursts {
+export class Bursts extends Callers {
   readonly #options: ClientsOptions
-  #isActive = false
   #count = 0
   /** Bursts whose key was read. */
   checked = 0
 
   constructor(options: ClientsOptions) {
+    super(options, THINK_MS)
     this.#options = options
     this.#think()
   }
 
-  goOn(): void {
-    this.#isActive = true
-  }
-
-  pause(): void {
-    this.#isActive = false
-  }
-
   #think(): void {
-    const { queue, dice, nodes } = this.#options
-    queue.after(dice.between(0, THINK_MS), () => {
+    const { dice, nodes } = this.#options
+    this.afterThinking(() => {
       const node = dice.pick(nodes)
-      if (this.#isActive && node.open !== undefined) this.#burst(node)
+      if (node.open !== undefined) this.#burst(node)
       this.#think()
     })
   }
@@ -151,7 +145,9 @@ export class Bursts {
   /** Reads the key at any node, again and again until it is answered. */
   #check(shard: number, key: string, outcomes: readonly string[]): void {
     const { dice, nodes, queue, onDefect, trace } = this.#options
-    const again = (): void => queue.after(RETRY_MS, () => this.#check(shard, key, outcomes))
+    const again = (): void => {
+      queue.after(RETRY_MS, () => this.#check(shard, key, outcomes))
+    }
     const node = dice.pick(nodes)
     const records = recordsOf(node, shard)
     if (records === undefined) {

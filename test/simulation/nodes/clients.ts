@@ -2,12 +2,14 @@
  * Callers of the nodes: each asks one thing after the other, of any node that is open, and waits for
  * what comes of it, unless the node stops. What they asked and were told is the history.
  */
+
 import { MetastoreError } from '../../../src/codec/errors.ts'
 import { TP_BYTES } from '../../../src/codec/keys.ts'
 import { RecordStore } from '../../../src/main/api/record-store.ts'
 import type { Dice } from '../../support/dice.ts'
 import { History, type Operation } from '../../support/linearizability/history.ts'
 import type { KeyValueInput, KeyValueOutput } from '../../support/linearizability/key-value.ts'
+import { Callers } from '../core/callers.ts'
 import type { EventQueue } from '../core/event-queue.ts'
 import type { Trace } from '../core/trace.ts'
 import type { Bucket } from './bucket.ts'
@@ -43,11 +45,10 @@ const topicPartition = { topicId: '', partition: 0 }
 const encoder = new TextEncoder()
 const decoder = new TextDecoder()
 
-export class Clients {
+export class Clients extends Callers {
   readonly history: History<KeyValueInput, KeyValueOutput> = new History()
   readonly #options: ClientsOptions
   readonly #underWay = new Map<number, UnderWay>()
-  #isActive = false
   #asked = 0
   writes = 0
   reads = 0
@@ -57,16 +58,9 @@ export class Clients {
   unknown = 0
 
   constructor(options: ClientsOptions) {
+    super(options, THINK_MS)
     this.#options = options
     for (let client = 1; client <= options.settings.clients; client++) this.#think(client)
-  }
-
-  goOn(): void {
-    this.#isActive = true
-  }
-
-  pause(): void {
-    this.#isActive = false
   }
 
   /** Calls that wait, of nodes that are still in the same life. */
@@ -84,11 +78,7 @@ export class Clients {
   }
 
   #think(client: number): void {
-    const { queue, dice } = this.#options
-    queue.after(dice.between(0, THINK_MS), () => {
-      if (this.#isActive) this.#ask(client)
-      else this.#think(client)
-    })
+    this.afterThinking(() => this.#ask(client))
   }
 
   #ask(client: number): void {

@@ -3,12 +3,14 @@
  * the number that it has read. So in the end the record is the number of writes that were
  * acknowledged: none was lost, and none was applied twice.
  */
+
 import assert from 'node:assert/strict'
 import { toHex } from '../../../src/codec/bytes.ts'
 import { MetastoreError } from '../../../src/codec/errors.ts'
 import { KeyBuilder } from '../../../src/codec/keys.ts'
 import { Router } from '../../../src/main/api/router.ts'
 import { numberedUuid } from '../../support/model/universe.ts'
+import { Callers } from '../core/callers.ts'
 import type { ClientsOptions } from './clients.ts'
 import { PersistentCalls } from './persistent-calls.ts'
 
@@ -18,31 +20,23 @@ const TP = { topicId: numberedUuid(7, 0, 0), partition: 0 }
 const KIND = 'count'
 const KEY = 'n'
 
-export class Counters {
+export class Counters extends Callers {
   readonly #options: ClientsOptions
   readonly #calls: PersistentCalls
   readonly #shard: number
   /** The key of the record's row, in hexadecimal. */
   readonly #rowKey: string
-  #isActive = false
   #asked = 0
   counted = 0
 
   constructor(options: ClientsOptions) {
+    super(options, THINK_MS)
     this.#options = options
     this.#calls = new PersistentCalls(options)
     const { shard, tp } = new Router(options.settings.shards).route(TP, '')
     this.#shard = shard
     this.#rowKey = toHex(new KeyBuilder().record(tp, Buffer.from(KIND), Buffer.from(KEY)))
     for (let i = 0; i < COUNTERS; i++) this.#think()
-  }
-
-  goOn(): void {
-    this.#isActive = true
-  }
-
-  pause(): void {
-    this.#isActive = false
   }
 
   get underWay(): string[] {
@@ -59,11 +53,7 @@ export class Counters {
   }
 
   #think(): void {
-    const { queue, dice } = this.#options
-    queue.after(dice.between(0, THINK_MS), () => {
-      if (this.#isActive) this.#count()
-      else this.#think()
-    })
+    this.afterThinking(() => this.#count())
   }
 
   #count(): void {

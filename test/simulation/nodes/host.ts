@@ -2,7 +2,7 @@
  * A simulated computer: what runs on it waits while it is paused, and is gone when it stops. It may
  * stop at any effect that others would see: a message, a write, a sync.
  */
-import type { EventQueue } from '../core/event-queue.ts'
+import type { Event, EventQueue } from '../core/event-queue.ts'
 import type { Trace } from '../core/trace.ts'
 import type { TimerOwner, VirtualTime } from './virtual-time.ts'
 
@@ -86,9 +86,9 @@ export class Host implements TimerOwner {
     for (const work of missed) this.later(0, work)
   }
 
-  later(delayMs: number, work: () => void): void {
+  later(delayMs: number, work: () => void): Event {
     const { life } = this
-    this.#options.queue.after(delayMs, () => {
+    return this.#options.queue.after(delayMs, () => {
       if (life === this.life) this.run(work)
     })
   }

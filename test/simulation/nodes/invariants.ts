@@ -55,7 +55,8 @@ export class Invariants {
     const { clusterNode } = running
     const seen = this.#seenOf(running)
     this.#watchOf(id, running).check()
-    for (const [number, shard] of running.shards.entries()) {
+    for (const shard of running.shards) {
+      const { number } = shard
       const of = seen[number]
       // This runs after every event, so messages are made only for a breach.
       const fail = (what: string) => assert.fail(`shard ${number} of node ${id}: ${what}`)
@@ -78,7 +79,7 @@ export class Invariants {
       of.cut = cut
       const term = clusterNode.node.term(number) ?? 0
       const inTerms = this.#seenInTerms[number]
-      inTerms.set(term, Math.max(inTerms.get(term) ?? 0, visibleSequence))
+      if (visibleSequence > (inTerms.get(term) ?? 0)) inTerms.set(term, visibleSequence)
       if (shard.isLeading) this.#leads(id, number, term)
     }
   }

@@ -2,7 +2,7 @@
  * A node's transport, as the others' frames and its own go through the simulated network: what is
  * sent in one event is one frame, encoded and decoded as on the wire. Frames may be lost or come
  * twice or late. But requests overtake no others, and of one that came twice the second is dropped:
- * a connection does neither.
+ * a connection does neither. The product's Requests decides how each request ends.
  */
 
 import { MetastoreError } from '../../../src/codec/errors.ts'
@@ -13,18 +13,16 @@ import {
   FRAME_RESPONSE,
   WIRE_VERSIONS,
 } from '../../../src/codec/net/frame-format.ts'
-import {
-  decodeRequest,
-  decodeResponse,
-  encodeRequest,
-  encodeResponse,
-} from '../../../src/codec/net/request-format.ts'
+import { decodeRequest, decodeResponse } from '../../../src/codec/net/request-format.ts'
 import { decodeRaftBatch } from '../../../src/codec/raft/raft-batch-reader.ts'
 import { RaftBatchWriter } from '../../../src/codec/raft/raft-batch-writer.ts'
 import type { Message } from '../../../src/codec/raft/raft-messages.ts'
-import type { TransportHandlers } from '../../../src/main/net/context.ts'
+import { SYSTEM_CLOCK } from '../../../src/main/net/clock.ts'
+import type { NetContext, TransportHandlers } from '../../../src/main/net/context.ts'
 import { FrameReader } from '../../../src/main/net/frame-reader.ts'
-import type { OnPart } from '../../../src/main/net/requests.ts'
+import { TRANSPORT_LIMITS } from '../../../src/main/net/options.ts'
+import type { Outbox, Sendable } from '../../../src/main/net/outbox.ts'
+import { notSent, type OnPart, Requests } from '../../../src/main/net/requests.ts'
 import type { PeerTransport } from '../../../src/main/net/transport.ts'
 import { BEAT_GROUP } from '../../../src/main/replication/beats.ts'
 import type { Host } from './host.ts'
@@ -34,6 +32,8 @@ export interface Packet {
   readonly to: number
   /** Which life of the receiver the connection was with. */
   readonly toLife: number
+  /** The connection of a request or response; 0 for Raft's messages. */
+  readonly connection: number
   readonly frame: Uint8Array
   readonly keepsPlace: boolean
 }
@@ -45,18 +45,18 @@ export interface Wire {
   lifeOf(node: number): number
   /** Whether a node connects to another one, of itself. */
   connects(node: number, to: number): boolean
-  /** Ids of requests: no two nodes or lives of one use the same. */
-  nextRequest(): number
+  /** Ids of connections, from 1 on: no two nodes or lives of one use the same. */
+  nextConnection(): number
   /** So many were sent (resting.ts). */
   beats: number
 }
 
-interface Asked {
-  readonly peer: number
-  readonly resolve: (answer: Uint8Array) => void
-  readonly reject: (error: Error) => void
-  readonly timer: NodeJS.Timeout
-  readonly onPart: OnPart | undefined
+/** This node's end of a connection. */
+interface Connection {
+  readonly id: number
+  readonly requests: Requests
+  /** Ids of the requests that have come in. */
+  readonly seen: Set<number>
 }
 
 /** Messages of an event leave together. */
@@ -68,8 +68,10 @@ export class Peers implements PeerTransport {
   readonly #wire: Wire
   readonly #handlers: TransportHandlers
   readonly #batches = new Map<number, RaftBatchWriter>()
-  readonly #asked = new Map<number, Asked>()
-  readonly #seen = new Set<number>()
+  /** For this node's requests, by peer. */
+  readonly #outgoing = new Map<number, Connection>()
+  /** For the requests of others, by id. */
+  readonly #incoming = new Map<number, Connection>()
   readonly #linked = new Set<number>()
   #peers = new Set<number>()
   #isClosed = false
@@ -145,7 +147,7 @@ export class Peers implements PeerTransport {
   #sendBatch(to: number, batch: RaftBatchWriter): void {
     this.#batches.delete(to)
     const frame = batch.finish()
-    if (this.isReachable(to)) this.#send(to, frame, false)
+    if (this.isReachable(to)) this.#send(to, frame, 0)
   }
 
   request(
@@ -155,38 +157,38 @@ export class Peers implements PeerTransport {
     timeoutMs: number,
     onPart?: OnPart,
   ): Promise<Uint8Array> {
-    if (this.#isClosed || !this.isReachable(peer)) {
-      return Promise.reject(new MetastoreError('UNAVAILABLE', `node ${peer} is not connected`))
+    if (this.#isClosed) return Promise.reject(new MetastoreError('CLOSED', 'closed'))
+    if (!this.isReachable(peer)) return Promise.reject(notSent(`node ${peer} is not connected`))
+    const connection = this.#outgoing.get(peer) ?? this.#connect(peer, this.#wire.nextConnection())
+    this.#outgoing.set(peer, connection)
+    return connection.requests.send(kind, payload, timeoutMs, onPart)
+  }
+
+  #connect(peer: number, id: number): Connection {
+    const addFrame = (frame: Uint8Array, request?: Sendable): void => {
+      if (request !== undefined) request.isSent = true
+      this.#send(peer, frame, id)
     }
-    return new Promise((resolve, reject) => {
-      const id = this.#wire.nextRequest()
-      const timer = setTimeout(() => {
-        this.#asked.delete(id)
-        reject(unknownFate(`node ${peer} has not answered within ${timeoutMs} ms`))
-      }, timeoutMs)
-      this.#asked.set(id, { peer, resolve, reject, timer, onPart })
-      this.#send(peer, encodeRequest({ id, kind, timeoutMs, payload }))
-    })
+    const outbox = { addFrame, backlogBytes: 0 } as Outbox
+    const context = { clock: SYSTEM_CLOCK, limits: TRANSPORT_LIMITS, handlers: this.#handlers }
+    return { id, requests: new Requests(peer, context as NetContext, outbox), seen: new Set() }
   }
 
   /** The connection to a peer has ended. */
   #lose(peer: number): void {
-    for (const [id, asked] of this.#asked) {
-      if (asked.peer !== peer) continue
-      this.#asked.delete(id)
-      clearTimeout(asked.timer)
-      asked.reject(unknownFate(`the connection to node ${peer} was lost`))
-    }
+    this.#outgoing.get(peer)?.requests.end()
+    this.#outgoing.delete(peer)
   }
 
-  #send(to: number, frame: Uint8Array, keepsPlace = true): void {
+  #send(to: number, frame: Uint8Array, connection: number): void {
     const from = this.#host.id
     if (this.#isClosed || !this.#host.takesEffect()) return
-    this.#wire.send({ from, to, toLife: this.#wire.lifeOf(to), frame, keepsPlace })
+    const toLife = this.#wire.lifeOf(to)
+    this.#wire.send({ from, to, toLife, connection, frame, keepsPlace: connection !== 0 })
   }
 
   /** Raft messages are let through to members that this node has not heard of, as in production. */
-  receive({ from, toLife, frame }: Packet): void {
+  receive({ from, toLife, connection, frame }: Packet): void {
     if (this.#isClosed) return
     const reader = new FrameReader(FRAME_BYTES_MAX)
     reader.push(frame)
@@ -197,48 +199,24 @@ export class Peers implements PeerTransport {
       this.#handlers.onMessages(from, decodeRaftBatch(content, from, this.#host.id))
     } else if (type === FRAME_REQUEST) {
       // A connection ends with the process: only Raft may hear of before.
-      if (toLife === this.#host.life) this.#receiveRequest(from, content)
-    } else if (type === FRAME_RESPONSE) this.#receiveResponse(content)
-    else throw new Error(`a frame of type ${type}`)
+      if (toLife === this.#host.life) this.#receiveRequest(from, connection, content)
+    } else if (type === FRAME_RESPONSE) {
+      const outgoing = this.#outgoing.get(from)
+      if (outgoing?.id === connection) outgoing.requests.answer(decodeResponse(content))
+    } else throw new Error(`a frame of type ${type}`)
   }
 
-  #receiveRequest(peer: number, content: Uint8Array): void {
-    const { id, ...request } = decodeRequest(content)
-    if (this.#seen.has(id)) return
-    this.#seen.add(id)
-    let isAnswered = false
-    const respond = (answer: Uint8Array | MetastoreError): void => {
-      if (isAnswered) return
-      isAnswered = true
-      this.#send(peer, encodeResponse({ id, answer }))
-    }
-    const respondInPart = (answer: Uint8Array): void => {
-      if (!isAnswered) this.#send(peer, encodeResponse({ id, answer, isPart: true }))
-    }
-    this.#handlers.onRequest({ ...request, peer, respond, respondInPart })
-  }
-
-  #receiveResponse(content: Uint8Array): void {
-    const { id, answer, isPart } = decodeResponse(content)
-    const asked = this.#asked.get(id)
-    if (isPart) asked?.onPart?.(answer as Uint8Array)
-    if (asked === undefined || isPart) return
-    this.#asked.delete(id)
-    clearTimeout(asked.timer)
-    if (answer instanceof MetastoreError) asked.reject(answer)
-    else asked.resolve(answer)
+  #receiveRequest(peer: number, id: number, content: Uint8Array): void {
+    const connection = this.#incoming.get(id) ?? this.#connect(peer, id)
+    this.#incoming.set(id, connection)
+    const request = decodeRequest(content)
+    if (connection.seen.has(request.id)) return
+    connection.seen.add(request.id)
+    connection.requests.receive(request)
   }
 
   async close(): Promise<void> {
     this.#isClosed = true
-    for (const { peer, reject, timer } of this.#asked.values()) {
-      clearTimeout(timer)
-      reject(new MetastoreError('CLOSED', `request to node ${peer}: the transport was closed`))
-    }
-    this.#asked.clear()
+    for (const { requests } of this.#outgoing.values()) requests.close()
   }
-}
-
-function unknownFate(why: string): MetastoreError {
-  return new MetastoreError('INDETERMINATE', why)
 }

@@ -46,8 +46,9 @@ export class PersistentCalls {
   ): void {
     const { queue, dice, nodes, trace, onDefect } = this.#options
     const { host, id, open } = dice.pick(nodes)
-    const again = (isInDoubt: boolean): void =>
+    const again = (isInDoubt: boolean): void => {
       queue.after(RETRY_MS, () => this.#attempt(name, send, isInDoubt, settled))
+    }
     if (open === undefined) {
       again(wasInDoubt)
       return

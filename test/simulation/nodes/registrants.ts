@@ -4,11 +4,13 @@
  * for a while; and some once more when they have their answer. Every request must have been carried
  * out once, and every answer to it must be the first one.
  */
+
 import assert from 'node:assert/strict'
 import { MetastoreError } from '../../../src/codec/errors.ts'
 import { formatUuid, stampVersion4, UUID_BYTES } from '../../../src/codec/uuid.ts'
 import { encodeWrite } from '../../../src/shared/writes/parts.ts'
 import { WRITE_KIND } from '../../../src/shared/writes/write-kinds.ts'
+import { Callers } from '../core/callers.ts'
 import { type ClientsOptions, REFUSALS } from './clients.ts'
 import type { SimNode } from './sim-node.ts'
 
@@ -29,31 +31,22 @@ interface Request {
   answer: string | undefined
 }
 
-export class Registrants {
+export class Registrants extends Callers {
   readonly #options: ClientsOptions
   readonly #open = new Set<Request>()
   /** By shard: what answers have named. */
   readonly #registered: readonly Set<string>[]
   /** Objects that take() has given away, which may be garbage since. */
   readonly #taken = new Set<string>()
-  #isActive = false
   requests = 0
   /** Attempts but the first ones. */
   repeats = 0
 
   constructor(options: ClientsOptions) {
+    super(options, THINK_MS)
     this.#options = options
     this.#registered = Array.from({ length: options.settings.shards }, () => new Set())
     for (let i = 0; i < REGISTRANTS; i++) this.#think()
-  }
-
-  goOn(): void {
-    this.#isActive = true
-  }
-
-  /** No new requests; those that wait for an answer are gone on with. */
-  pause(): void {
-    this.#isActive = false
   }
 
   /** Requests that were not answered yet. */
@@ -78,9 +71,8 @@ export class Registrants {
   }
 
   #think(): void {
-    const { queue, dice, settings } = this.#options
-    queue.after(dice.between(0, THINK_MS), () => {
-      if (!this.#isActive) return this.#think()
+    const { dice, settings } = this.#options
+    this.afterThinking(() => {
       const id = new Uint8Array(UUID_BYTES)
       for (let i = 0; i < id.length; i++) id[i] = dice.below(256)
       stampVersion4(id)

@@ -5,12 +5,14 @@
  * if all had taken effect in their order, without those that were refused; a read must see at least
  * the writes before it. After a write with an unknown fate the caller goes on with a new topic.
  */
+
 import assert from 'node:assert/strict'
 import type { TopicPartition } from '../../../src/api.ts'
 import { MetastoreError } from '../../../src/codec/errors.ts'
 import type { Metastore } from '../../../src/main/api/metastore.ts'
 import { Router } from '../../../src/main/api/router.ts'
 import { numberedUuid } from '../../support/model/universe.ts'
+import { Callers } from '../core/callers.ts'
 import { appendOf } from './appenders.ts'
 import { type ClientsOptions, REFUSALS } from './clients.ts'
 import { metastoreOf } from './persistent-calls.ts'
@@ -36,10 +38,9 @@ interface Step {
   readonly objectId?: string
 }
 
-export class Scripts {
+export class Scripts extends Callers {
   readonly #options: ClientsOptions & { readonly registrants: Registrants }
   readonly #router: Router
-  #isActive = false
   #topics = 0
   /** By partition of the present topic. */
   #logs = new Map<number, Log>()
@@ -47,24 +48,17 @@ export class Scripts {
   checked = 0
 
   constructor(options: ClientsOptions & { readonly registrants: Registrants }) {
+    super(options, THINK_MS)
     this.#options = options
     this.#router = new Router(options.settings.shards)
     this.#think()
   }
 
-  goOn(): void {
-    this.#isActive = true
-  }
-
-  pause(): void {
-    this.#isActive = false
-  }
-
   #think(): void {
     const { queue, dice, nodes, trace, onDefect } = this.#options
-    queue.after(dice.between(0, THINK_MS), () => {
+    this.afterThinking(() => {
       const { open, host, id } = dice.pick(nodes)
-      if (!this.#isActive || open === undefined) return this.#think()
+      if (open === undefined) return this.#think()
       const steps = this.#draw()
       const { life } = host
       let isOver = false

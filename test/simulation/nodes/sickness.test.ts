@@ -53,6 +53,12 @@ function bucketWeather(weather: object): Sickness['turn'] {
   }
 }
 
+function diskDelay(delayMs: number): Sickness['turn'] {
+  return (node, isOn) => {
+    node.diskDelayMs = isOn ? delayMs : 1
+  }
+}
+
 const SICKNESSES: readonly Sickness[] = [
   {
     name: 'disk hangs',
@@ -61,12 +67,17 @@ const SICKNESSES: readonly Sickness[] = [
     turn: (node, isOn) => node.hangDisk(isOn),
   },
   {
-    name: 'disk crawls',
+    name: 'disk is slow',
     part: 'disk',
     problem: /a write to its disk takes \d+ ms/,
-    turn: (node, isOn) => {
-      node.diskDelayMs = isOn ? 200 : 1
-    },
+    turn: diskDelay(90),
+  },
+  {
+    name: 'disk crawls',
+    part: 'disk',
+    // A write and its sync may take three ticks here, which counts as a stall.
+    problem: /a write to its disk takes \d+ ms|writes to its disk do not return/,
+    turn: diskDelay(200),
   },
   {
     name: 'disk is full',
@@ -215,7 +226,8 @@ for (const { name, part, problem, turn } of SICKNESSES) {
       for (const node of nodes) turn(node, true)
       await scene.write(4)
       await scene.stage.pass(12 * TIMEOUT_MS)
-      if (name !== 'disk crawls') assert.match(await scene.problemsAt(2), problem)
+      const isOnlySlow = name === 'disk is slow' || name === 'disk crawls'
+      if (!isOnlySlow) assert.match(await scene.problemsAt(2), problem)
       assert.ok(nodes.every(({ open }) => !open?.clusterNode.health.shouldBeAvoided))
       for (const node of nodes) turn(node, false)
       await begun(scene.stage)

@@ -54,7 +54,7 @@ export class SimWorld implements NodeWorld {
   peers: Peers | undefined
   readonly #options: SimWorldOptions
   readonly #loops: ShardLoop[] = []
-  readonly #plannedLoops = new Set<number>()
+  readonly #plannedLoops = new Set<ShardLoop>()
   #threads: ShardThreads | undefined
   #isMainPlanned = false
   #waits = 0
@@ -105,11 +105,11 @@ export class SimWorld implements NodeWorld {
   wake(): void {
     const { host, dice, workerDelayMs, areWorkersHung } = this.#options
     if (areWorkersHung()) return
-    for (const [worker, loop] of this.#loops.entries()) {
-      if (loop.isIdle || this.#plannedLoops.has(worker)) continue
-      this.#plannedLoops.add(worker)
+    for (const loop of this.#loops) {
+      if (loop.isIdle || this.#plannedLoops.has(loop)) continue
+      this.#plannedLoops.add(loop)
       host.later(dice.between(0.01, workerDelayMs()), () => {
-        this.#plannedLoops.delete(worker)
+        this.#plannedLoops.delete(loop)
         this.#waits = 0
         if (loop.work()) this.#planMain()
       })
@@ -143,16 +143,20 @@ export class SimWorld implements NodeWorld {
 function ioOf(bucket: ObjectStore): NodeWorld['io'] {
   const cache = { write: async () => false, writeRange: async () => false }
   const context = { bucket, deadlineMs: IO_DEADLINE_MS, cacheOf: () => cache }
-  let close: () => void = () => {}
-  const closed = new Promise<never>((_, reject) => {
-    close = () => reject(new MetastoreError('CLOSED', 'the metastore is closed'))
-  })
-  closed.catch(() => {})
+  // A race with one promise of the end would keep every task's result until then.
+  const inFlight = new Set<(error: Error) => void>()
+  let closed: Error | undefined
   return new WatchedIo({
-    run: async <T extends IoTask>(task: T) => {
-      const result = runIoTask(task, context) as Promise<IoResults[T['type']]>
-      return await Promise.race([result, closed])
+    run: <T extends IoTask>(task: T) =>
+      new Promise<IoResults[T['type']]>((resolve, reject) => {
+        if (closed !== undefined) throw closed
+        inFlight.add(reject)
+        const result = runIoTask(task, context) as Promise<IoResults[T['type']]>
+        void result.then(resolve, reject).then(() => inFlight.delete(reject))
+      }),
+    close: async () => {
+      closed = new MetastoreError('CLOSED', 'the metastore is closed')
+      for (const reject of inFlight) reject(closed)
     },
-    close: async () => close(),
   })
 }

@@ -153,7 +153,7 @@ class NodeSimulation {
   readonly #nemesis: Nemesis
   readonly #trace: Trace
   readonly #wire: Wire
-  #requests = 0
+  #connections = 0
   #defect: unknown
 
   constructor(seed: number, changed: Partial<NodeSettings>, keepsTranscript: boolean) {
@@ -182,7 +182,7 @@ class NodeSimulation {
       isUp: (id: number) => this.#nodes[id - 1]?.host.isUp ?? false,
       lifeOf: (id: number) => this.#nodes[id - 1]?.host.life ?? 0,
       connects: (id: number, to: number) => this.#nodes[id - 1]?.peers?.connects(to) ?? false,
-      nextRequest: () => ++this.#requests,
+      nextConnection: () => ++this.#connections,
       beats: 0,
     }
     this.#wire = wire
@@ -314,27 +314,24 @@ class NodeSimulation {
     const { owner } = this.#time
     const node = this.#nodes.find(({ host }) => host === owner)
     if (node !== undefined) {
-      const wasUp = node.host.isUp
       this.#invariants.observe(node)
       node.settle()
-      if (wasUp !== node.host.isUp) this.#noticed(node)
-    } else this.#noticeStops()
+    }
+    this.#noticeLives()
     if (this.#defect !== undefined) throw this.#defect
   }
 
-  readonly #up = new Map<number, number>()
+  /** By id: the life of each node that the others know of; -1 while it is down. */
+  readonly #lives: number[] = []
 
-  /** Nodes that were stopped or started by an event of the world. */
-  #noticeStops(): void {
-    for (const node of this.#nodes) {
-      const life = node.host.isUp ? node.host.life : -1
-      if (this.#up.get(node.id) !== life) this.#noticed(node)
+  /** Tells the others of each node that has stopped or started. */
+  #noticeLives(): void {
+    for (const { id, host } of this.#nodes) {
+      const life = host.isUp ? host.life : -1
+      if (this.#lives[id] === life) continue
+      this.#lives[id] = life
+      for (const other of this.#nodes) if (other.id !== id) other.peers?.noticed(id)
     }
-  }
-
-  #noticed({ id, host }: SimNode): void {
-    this.#up.set(id, host.isUp ? host.life : -1)
-    for (const other of this.#nodes) if (other.id !== id) other.peers?.noticed(id)
   }
 
   // -------------------------------------------------------------- calm

@@ -12,14 +12,14 @@ import timersPromises from 'node:timers/promises'
 import { clock } from '../../../src/shared/clock.ts'
 import type { Dice } from '../../support/dice.ts'
 import { GLOBAL_CLOCK, REAL_CLOCK } from '../../support/mock-clock.ts'
-import type { EventQueue } from '../core/event-queue.ts'
+import type { Event, EventQueue } from '../core/event-queue.ts'
 
 /** The simulated computers, as far as timers are concerned. */
 export interface TimerOwner {
   /** Milliseconds that its clock is ahead. */
   readonly skewMs: number
   /** Runs it then, unless the owner has stopped until then. */
-  later(delayMs: number, work: () => void): void
+  later(delayMs: number, work: () => void): Event
 }
 
 interface SignalOption {
@@ -60,7 +60,9 @@ const realDateNow = Date.now
 const realRandom = Math.random
 
 class VirtualTimer {
+  /** A paused host may hold the timer's work after its event. */
   isCancelled = false
+  event: Event | undefined
   ref(): this {
     return this
   }
@@ -151,15 +153,14 @@ export class VirtualTime {
     })
   }
 
-  #later(delayMs: number, work: () => void): void {
+  #later(delayMs: number, work: () => void): Event {
     const delay = Math.max(TURN_MS, delayMs)
-    if (this.owner === undefined) this.#queue.after(delay, work)
-    else this.owner.later(delay, work)
+    return this.owner?.later(delay, work) ?? this.#queue.after(delay, work)
   }
 
   #timer(delayMs: number, work: () => void): VirtualTimer {
     const timer = new VirtualTimer()
-    this.#later(delayMs, () => {
+    timer.event = this.#later(delayMs, () => {
       if (!timer.isCancelled) work()
     })
     return timer
@@ -167,12 +168,13 @@ export class VirtualTime {
 
   #interval(delayMs: number, work: () => void): VirtualTimer {
     const timer = new VirtualTimer()
-    const again = (): void =>
-      this.#later(delayMs, () => {
+    const again = (): void => {
+      timer.event = this.#later(delayMs, () => {
         if (timer.isCancelled) return
         again()
         work()
       })
+    }
     again()
     return timer
   }
@@ -194,5 +196,7 @@ export class VirtualTime {
 }
 
 function cancel(timer: unknown): void {
-  if (timer instanceof VirtualTimer) timer.isCancelled = true
+  if (!(timer instanceof VirtualTimer)) return
+  timer.isCancelled = true
+  if (timer.event !== undefined) timer.event.run = undefined
 }
