@@ -6,6 +6,9 @@ import { join } from 'node:path'
 const PLAIN_FOLDERS = /^test\/(shared\/(memtable|threads)|store\/(host|threads))\//
 /** A file that looks at V8, at the heap or at async hooks runs as it is. */
 const PLAIN_TEXT = /node:(v8|async_hooks|inspector)|held-memory|memoryUsage|PerformanceObserver/
+/** These spend half a minute in the same code, so inlining saves more than it costs. */
+const LONG_FILES = /^test\/simulation\/nodes\/(nodes|watches|bucket-faults)\.test/
+const INLINING = "process.getBuiltinModule('node:v8').setFlagsFromString('--turbo-inlining')\n"
 /** V8's flags and the inside of node:test differ between versions. */
 const LEAN_VERSION = 'v20.'
 
@@ -19,7 +22,7 @@ export function programOf(root: string, source: string): string {
   if (isPlain) return compiled
   const launcher = compiled.replace(/js$/, 'lean.mjs')
   const text = `import { runLean } from ${JSON.stringify(import.meta.resolve('./lean.js'))}
-await runLean(${JSON.stringify(compiled)})\n`
+await runLean(${JSON.stringify(compiled)})\n${LONG_FILES.test(source) ? INLINING : ''}`
   if (existsSync(launcher) && readFileSync(launcher, 'utf8') === text) return launcher
   // Another run may start the launcher meanwhile.
   writeFileSync(`${launcher}.${process.pid}`, text)
