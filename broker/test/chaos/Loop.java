@@ -31,7 +31,6 @@ public class Loop implements ConsumerRebalanceListener {
   private KafkaConsumer<String, String> consumer;
 
   public static void main(String[] args) throws Exception {
-    System.setProperty("org.slf4j.simpleLogger.defaultLogLevel", "warn");
     System.setProperty("org.slf4j.simpleLogger.showDateTime", "true");
     settings = JSON.readValue(args[0], Settings.class);
     new Thread(Loop::awaitEnd).start();
@@ -70,7 +69,9 @@ public class Loop implements ConsumerRebalanceListener {
   /** Works until the first error. New clients then go on from the committed offsets. */
   private void work() throws InterruptedException {
     Map<String, Object> common = Map.of(
-        "bootstrap.servers", settings.brokers(), "request.timeout.ms", 10_000);
+        "bootstrap.servers", settings.brokers(),
+        "metric.reporters", SpinBrake.class.getName(),
+        "request.timeout.ms", 10_000);
     var writing = new HashMap<>(common);
     writing.putAll(Map.of(
         "transactional.id", settings.transactionalId(),
@@ -109,7 +110,7 @@ public class Loop implements ConsumerRebalanceListener {
 
   private ConsumerRecords<String, String> poll() {
     double start = now();
-    var inputs = consumer.poll(Duration.ofMillis(500));
+    var inputs = SpinBrake.poll(consumer);
     for (var place : inputs.partitions()) {
       var poll = event("poll", start).put("group", settings.group()).put("mayJump", true)
           .put("topic", place.topic()).put("partition", place.partition());

@@ -32,7 +32,6 @@ public class Program {
   private static volatile boolean isEnding;
 
   public static void main(String[] args) throws Exception {
-    System.setProperty("org.slf4j.simpleLogger.defaultLogLevel", "warn");
     System.setProperty("org.slf4j.simpleLogger.showDateTime", "true");
     settings = JSON.readValue(args[0], Settings.class);
     // A client that throws has got an answer that it cannot cope with.
@@ -64,6 +63,7 @@ public class Program {
     String client = settings.name() + " " + mode;
     Map<String, Object> config = Map.of(
         "bootstrap.servers", settings.brokers(),
+        "metric.reporters", SpinBrake.class.getName(),
         "enable.idempotence", mode.equals("idempotent"),
         "request.timeout.ms", 10_000,
         // It never gives a record up, after which it would begin a new epoch.
@@ -98,6 +98,7 @@ public class Program {
   private static void consume(String client) {
     Map<String, Object> config = new HashMap<>(Map.of(
         "bootstrap.servers", settings.brokers(),
+        "metric.reporters", SpinBrake.class.getName(),
         "group.id", settings.group(),
         "group.protocol", settings.groupProtocol(),
         "auto.offset.reset", "earliest",
@@ -117,7 +118,7 @@ public class Program {
         double start = now();
         ConsumerRecords<String, String> records;
         try {
-          records = consumer.poll(Duration.ofMillis(500));
+          records = SpinBrake.poll(consumer);
         } catch (UnknownMemberIdException error) {
           // The member lost its session while it asked for its offsets. It joins again.
           System.err.println(error);

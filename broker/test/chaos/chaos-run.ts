@@ -150,13 +150,11 @@ class Run {
       ...{ programs: { switched: this.#programs }, dice: this.#dice.fork() },
       groupProtocol: (this.#seed + number) % 2 === 0 ? 'consumer' : 'classic',
     })
-    await workloads.drain()
     journal.note(`${prefix}: all clients work`)
     await this.#makeFaults(durationMs, workloads.transactions)
     await cluster.heal()
     journal.note(`${prefix}: the cluster is healthy`)
-    await Promise.all([workloads.drain(), expectUpkeep(cluster)])
-    await workloads.stop()
+    await workloads.finish(expectUpkeep(cluster))
     counts.addAll(workloads.counts)
     journal.note(`${prefix}: all clients have caught up and ended`)
     await Promise.all([

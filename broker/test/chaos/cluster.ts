@@ -55,6 +55,8 @@ export class ChaosCluster implements AsyncDisposable {
   readonly #proxies = new Map<string, TcpProxy>()
   #metastore: Partial<MetastoreOptions>
   #upkeepIntervalMs = 1000
+  /** insist() keeps its connection, because each new one derives a key with scrypt. */
+  #keptAdmin: Promise<AdminClient> | undefined
 
   private constructor(settings: ClusterSettings, ports: readonly Ports[]) {
     const { directory, bucket, journal, metastore = {}, execArgv: further = [] } = settings
@@ -156,13 +158,23 @@ export class ChaosCluster implements AsyncDisposable {
     name: N,
     args: Parameters<AdminCalls[N]>[0],
   ): Promise<Awaited<ReturnType<AdminCalls[N]>>> {
-    const port = this.#ports[nodeId - 1].admin
-    const client = await AdminClient.connect({ host: HOST, port, token: TOKEN })
+    const client = await this.#connectAdmin(nodeId)
     try {
       return await client.call(name, args)
     } finally {
       await client.close()
     }
+  }
+
+  #connectAdmin(nodeId: number): Promise<AdminClient> {
+    return AdminClient.connect({ host: HOST, port: this.#ports[nodeId - 1].admin, token: TOKEN })
+  }
+
+  async #closeKeptAdmin(): Promise<void> {
+    const kept = this.#keptAdmin
+    this.#keptAdmin = undefined
+    // insist() has handled a failure to connect.
+    await (await kept?.catch(() => undefined))?.close()
   }
 
   /** Repeats a call until it succeeds: on a slow machine leaders change without a fault, too. */
@@ -175,9 +187,11 @@ export class ChaosCluster implements AsyncDisposable {
       () => `${name} to succeed: ${failure}`,
       async () => {
         try {
-          return { result: await this.admin(NODE_IDS[0], name, args) }
+          this.#keptAdmin ??= this.#connectAdmin(NODE_IDS[0])
+          return { result: await (await this.#keptAdmin).call(name, args) }
         } catch (error) {
           failure = error
+          await this.#closeKeptAdmin()
           return undefined
         }
       },
@@ -209,6 +223,7 @@ export class ChaosCluster implements AsyncDisposable {
   /** Kills all brokers. */
   async close(): Promise<void> {
     await Promise.all(this.nodes.map(node => node.close()))
+    await this.#closeKeptAdmin()
     await Promise.all([...this.#proxies.values()].map(proxy => proxy.close()))
   }
 

@@ -5,6 +5,7 @@ import random
 import sys
 import threading
 import traceback
+from collections import Counter
 from functools import partial
 
 from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
@@ -13,6 +14,9 @@ from telling import CLASSIC_SESSION, SETTINGS, log, now, tell
 NAME, TOPIC, GROUP = SETTINGS["name"], SETTINGS["topic"], SETTINGS["group"]
 # A producer waits while it has so many records under way.
 UNDER_WAY_MAX = 200
+# With so many records of a partition in flight, an idempotent librdkafka sends no further ones.
+# It busy-waits if it has any, so this program holds them back until librdkafka can send them.
+IDEMPOTENT_IN_FLIGHT_MAX = 5
 
 ending = threading.Event()
 
@@ -31,7 +35,7 @@ COMMON = {
 }
 
 
-def on_delivery(start, send, error, message):
+def tell_delivery(start, send, error, message):
     if error is not None:
         log(error)
         tell("send", start, **send, outcome="unknown")
@@ -42,22 +46,37 @@ def on_delivery(start, send, error, message):
 
 
 def produce(mode):
-    client = f"{NAME} {mode}"
+    client, is_idempotent = f"{NAME} {mode}", mode == "idempotent"
     # Without a timeout it never gives a record up, after which it would begin a new epoch.
-    config = {"enable.idempotence": mode == "idempotent", "message.timeout.ms": 0}
-    producer = Producer({**COMMON, **config})
+    producer = Producer({**COMMON, "enable.idempotence": is_idempotent, "message.timeout.ms": 0})
     sequences = itertools.count()
-    while not ending.is_set():
-        partition = random.randrange(SETTINGS["partitions"])
-        for _ in range(random.randint(1, 4) if len(producer) < UNDER_WAY_MAX else 0):
+    # The numbers of records by partition: not yet given to librdkafka, and not yet delivered by it.
+    held, in_flight = Counter(), Counter()
+
+    def on_delivery(start, send, error, message):
+        in_flight[send["partition"]] -= 1
+        tell_delivery(start, send, error, message)
+
+    def hand_over(partition):
+        for _ in range(held.pop(partition)):
             sequence = next(sequences)
             value = f"{client} {sequence}"
             send = dict(client=client, mode=mode, partition=partition, sequence=sequence, value=value)
             callback = partial(on_delivery, now(), send)
             producer.produce(TOPIC, value.encode(), partition=partition, on_delivery=callback)
+            in_flight[partition] += 1
+
+    while not ending.is_set():
+        if len(producer) + sum(held.values()) < UNDER_WAY_MAX:
+            held[random.randrange(SETTINGS["partitions"])] += random.randint(1, 4)
         send_at = now() + SETTINGS["sendIntervalMs"]
         while (left_ms := send_at - now()) > 1:
+            for partition in list(held):
+                if not is_idempotent or in_flight[partition] < IDEMPOTENT_IN_FLIGHT_MAX:
+                    hand_over(partition)
             producer.poll(left_ms / 1000)
+    for partition in list(held):
+        hand_over(partition)
     producer.flush()
 
 

@@ -11,7 +11,12 @@ const TIMES = '/proc/thread-self/schedstat'
 const file = process.env.WAYMARK_LONG_TURNS
 
 if (threads.isMainThread && file !== undefined && fs.existsSync(TIMES)) {
-  const cpuMs = (): number => Number.parseInt(fs.readFileSync(TIMES, 'latin1'), 10) / 1e6
+  const times = fs.openSync(TIMES, 'r')
+  const text = Buffer.alloc(64)
+  const cpuMs = (): number => {
+    const length = fs.readSync(times, text, 0, text.length, 0)
+    return Number.parseInt(text.toString('latin1', 0, length), 10) / 1e6
+  }
   let last = cpuMs()
   setInterval(() => {
     const now = cpuMs()

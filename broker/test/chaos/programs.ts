@@ -9,8 +9,7 @@
  * output topic. It aborts some transactions, and prints history/transaction-events.ts.
  */
 import { join } from 'node:path'
-import { CONFLUENT, PEER_PYTHON } from '../clients/peers/peer-clients.ts'
-import { KAFKA_CLASS_PATH, QUICK_JVM, whyNoKafka } from '../kafka/apache-kafka.ts'
+import { CONFLUENT, JAVA, javaProgram, PEER_PYTHON } from '../clients/peers/peer-clients.ts'
 
 /** consumer: the protocol of KIP-848. */
 export type GroupProtocol = 'classic' | 'consumer'
@@ -51,16 +50,16 @@ export interface Program {
   readonly whyMissing: string | undefined
 }
 
-/** Java and Python run the sources. Tests run in the root. */
+/** Python runs the sources. Tests run in the root. */
 const SOURCES = 'broker/test/chaos'
-const JAVA = ['java', ...QUICK_JVM, '-Xmx128m', '-cp', KAFKA_CLASS_PATH]
+const JVM = ['-Xmx128m']
 
 export const PROGRAMS: readonly Program[] = [
   {
     name: 'Java',
-    command: [...JAVA, `${SOURCES}/Program.java`],
-    loopCommand: [...JAVA, `${SOURCES}/Loop.java`],
-    whyMissing: whyNoKafka(),
+    command: javaProgram('Program', JVM),
+    loopCommand: javaProgram('Loop', JVM),
+    whyMissing: JAVA.whyMissing,
   },
   {
     name: 'librdkafka',

@@ -34,10 +34,12 @@ export function producerRole(
 ): Role {
   const { input, outputs } = clients
   const reader = consumerOf(input, onEvent, name)
+  let turns = 0
   return {
     mishaps: ['fenced', 'dead'],
     async fill(transactor, dice) {
-      const partition = dice.below(TRANSACTION_PARTITIONS)
+      // In turn, because a member of a loop cannot commit until its partitions have new inputs.
+      const partition = turns++ % TRANSACTION_PARTITIONS
       await Promise.all([
         transactor.write(input, partition, [undefined]),
         ...outputs.map(to =>

@@ -35,20 +35,30 @@ export class Workloads implements AsyncDisposable {
     return [...this.all, this.transactions]
   }
 
-  /** Creates the topics. */
+  /**
+   * Creates the topics, and waits until every client has got work done. The slowest clients start
+   * first: under the load of all others, a busy machine makes them time out again and again.
+   */
   static async start(settings: WorkloadsSettings): Promise<Workloads> {
     const programsOf = new Map(Object.entries(settings.programs))
     const programs = [...programsOf.values()].flat()
     const workloads = new Workloads(
       await TransactionWorkload.start({ ...settings, programs, dice: settings.dice.fork() }),
     )
-    try {
-      for (const [kind, plan] of Object.entries(PLANS)) {
-        const topic = `${settings.prefix}-${kind}`
+    const startAll = async (kinds: readonly string[]): Promise<void> => {
+      const first = workloads.all.length
+      for (const kind of kinds) {
+        const [topic, plan] = [`${settings.prefix}-${kind}`, PLANS[kind]]
         const own = { topic, plan, programs: programsOf.get(kind) ?? [] }
         const [dice, onEvent] = [settings.dice.fork(), settings.listenerOf(topic, plan)]
         workloads.all.push(await Workload.start({ ...settings, ...own, dice, onEvent }))
       }
+      await Promise.all(workloads.all.slice(first).map(workload => workload.drain()))
+    }
+    try {
+      await workloads.transactions.drain()
+      await startAll(Object.keys(PLANS).filter(kind => programsOf.has(kind)))
+      await startAll(Object.keys(PLANS).filter(kind => !programsOf.has(kind)))
       return workloads
     } catch (error) {
       await workloads[Symbol.asyncDispose]()
@@ -62,12 +72,18 @@ export class Workloads implements AsyncDisposable {
     return counts
   }
 
-  async drain(): Promise<void> {
-    await Promise.all(this.#parts.map(workload => workload.drain()))
-  }
-
-  async stop(): Promise<void> {
-    await Promise.all(this.#parts.map(workload => workload.stop()))
+  /**
+   * Stops each workload as soon as its clients have caught up, so that it does not slow the others.
+   * @param needsLoad no workload stops before this has resolved
+   * @throws Error if a client is stuck
+   */
+  async finish(needsLoad: Promise<void>): Promise<void> {
+    await Promise.all(
+      this.#parts.map(async workload => {
+        await Promise.all([workload.drain(), needsLoad])
+        await workload.stop()
+      }),
+    )
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

@@ -8,6 +8,7 @@ cd "$(dirname "$0")/../../.."
 
 here=broker/test/clients
 programs=broker/test/programs
+java_sources=($here/{java,peers}/*.java broker/test/chaos/*.java)
 home=$(realpath -m "${WAYMARK_PEERS:-$HOME/.cache/waymark-peers}")
 # Without optimisation, which would take longer than the tests do.
 go_build=(env CGO_ENABLED=0 go build -gcflags='all=-N -l -dwarf=false' -ldflags='-s -w')
@@ -15,7 +16,7 @@ go_build=(env CGO_ENABLED=0 go build -gcflags='all=-N -l -dwarf=false' -ldflags=
 # Each of these functions fills the empty folder $1.
 
 install_java() {
-  javac -J-XX:TieredStopAtLevel=1 -proc:none -cp "$home/kafka/libs/*" -d "$1" $here/java/*.java
+  javac -J-XX:TieredStopAtLevel=1 -proc:none -cp "$home/kafka/libs/*" -d "$1" "${java_sources[@]}"
 }
 
 install_programs() {
@@ -62,7 +63,7 @@ part() {
 declare -A jobs
 {
   broker/test/kafka/install.sh
-  part java $here/java/*.java broker/test/kafka/pom.xml
+  part java "${java_sources[@]}" broker/test/kafka/pom.xml
   broker/test/kafka/install.sh $programs
   broker/test/kafka/install.sh $programs/debezium
   part programs $programs/*.java $programs/pom.xml

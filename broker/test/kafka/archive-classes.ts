@@ -33,10 +33,6 @@ async function listClasses(folder: string): Promise<void> {
   await run(`${TOOLS}.ConsoleProducer`, topic)
   const one = ['--from-beginning', '--max-messages', '1']
   await run(`${TOOLS}.consumer.ConsoleConsumer`, [...topic, ...one])
-  // The programs of the chaos run are compiled at each start.
-  const source = join(folder, 'Empty.java')
-  await writeFile(source, 'class Empty { Runnable nothing = () -> {}; }')
-  await run('com.sun.tools.javac.Main', ['-proc:none', source])
 }
 
 async function writeArchive(folder: string): Promise<void> {

@@ -105,11 +105,9 @@ class RestoresRun {
         return event => events.push(event)
       },
     })
-    await workloads.drain()
     const since = now()
     await this.#makeFaults(cluster, workloads)
-    await Promise.all([expectUpkeep(cluster), workloads.transactions.drain()])
-    await workloads.stop()
+    await workloads.finish(expectUpkeep(cluster))
     const lives = this.#lives.map(({ name, mayHaveGaps, changes, events, sent }) => {
       return { name, mayHaveGaps, changes, events, sent }
     })

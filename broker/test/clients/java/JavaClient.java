@@ -40,7 +40,6 @@ public class JavaClient {
   public record GroupState(String state, int members) {}
 
   public static void main(String[] args) throws Exception {
-    System.setProperty("org.slf4j.simpleLogger.defaultLogLevel", "warn");
     var calls = new BufferedReader(
         args.length > 0 ? new StringReader(args[0]) : new InputStreamReader(System.in, UTF_8));
     for (String call; (call = calls.readLine()) != null; ) {

@@ -17,7 +17,6 @@ import org.apache.kafka.common.serialization.StringSerializer;
  */
 public class Racks {
   public static void main(String[] args) throws Exception {
-    System.setProperty("org.slf4j.simpleLogger.defaultLogLevel", "warn");
     int count = Integer.parseInt(args[3]);
     int read = consume(args[0], args[1], args[2], count);
     System.out.println("[" + read + ", " + produce(args[0], args[4], args[2], count) + "]");

@@ -1,6 +1,6 @@
 /** The clients that install.sh installs. */
 import { delimiter, join } from 'node:path'
-import { KAFKA_CLASS_PATH, QUICK_JVM } from '../../kafka/apache-kafka.ts'
+import { javaCommand, KAFKA_CLASS_PATH, QUICK_JVM } from '../../kafka/apache-kafka.ts'
 import { PEERS } from '../../peers.ts'
 import { ALL_CODECS, type Client } from '../client.ts'
 import { type Features, programClient } from '../program-client.ts'
@@ -37,13 +37,13 @@ function peerClient(
   return whyMissing === undefined ? client : { ...client, whyMissing }
 }
 
-export const JAVA: Client = peerClient('Java', 'java', [
-  'java',
-  ...QUICK_JVM,
-  '-cp',
-  [KAFKA_CLASS_PATH, join(HOME, 'java')].join(delimiter),
-  'JavaClient',
-])
+/** The command line of a Java program that install.sh has compiled. It needs JAVA installed. */
+export function javaProgram(mainClass: string, jvm: readonly string[] = []): string[] {
+  const classPath = [KAFKA_CLASS_PATH, join(HOME, 'java')].join(delimiter)
+  return javaCommand(mainClass, [...QUICK_JVM, ...jvm], classPath)
+}
+
+export const JAVA: Client = peerClient('Java', 'java', javaProgram('JavaClient'))
 export const FRANZ: Client = peerClient('franz-go', 'go', [join(HOME, 'go/franz')])
 export const SARAMA: Client = peerClient('Sarama', 'go', [join(HOME, 'go/sarama')], {
   ...ALL_FEATURES,

@@ -14,12 +14,11 @@ import { temporaryDirectory } from '../../../../test/support/temporary-directory
 import { Broker, type BrokerCluster } from '../../../src/index.ts'
 import { partitionsAt, TIMEOUT } from '../../cluster/calls.ts'
 import { zoneBytesOf } from '../../follower/zone-bytes.ts'
-import { KAFKA_CLASS_PATH, QUICK_JVM } from '../../kafka/apache-kafka.ts'
 import { call, until } from '../../support/kit.ts'
 import type { Client } from '../client.ts'
 import { KCAT, skipOf } from '../clients.ts'
 import { BOUNDED, runProgram } from '../programs.ts'
-import { CONFLUENT, FRANZ, JAVA, PEER_PYTHON } from './peer-clients.ts'
+import { CONFLUENT, FRANZ, JAVA, javaProgram, PEER_PYTHON } from './peer-clients.ts'
 
 const [TOPIC, PARTITIONS, COUNT] = ['orders', 6, 600]
 /** The rack of all clients, and its broker. */
@@ -63,8 +62,8 @@ async function expectInZone(t: TestContext, consume: () => Promise<number>): Pro
 }
 
 test("Java's consumer and its rack-aware producer", optionsFor(JAVA), async t => {
-  const program = ['java', ...QUICK_JVM, '-cp', KAFKA_CLASS_PATH]
-  const args = ['broker/test/clients/peers/Racks.java', address, TOPIC, RACK, `${COUNT}`, 'written']
+  const program = javaProgram('Racks')
+  const args = [address, TOPIC, RACK, `${COUNT}`, 'written']
   let written: number[] = []
   await expectInZone(t, async () => {
     const [read, partitions] = JSON.parse(await runProgram([...program, ...args]))
