@@ -1,7 +1,7 @@
 /**
  * Goal: Apache Kafka's console tools work with the broker.
- * Method: each runs as its script in Kafka's bin would run it. Some tools end with 0 after an
- * error, so each test checks the output, or asks kafkajs for the effect.
+ * Method: each runs as its script in Kafka's bin would run it, but all share one JVM. Some tools
+ * end with 0 after an error, so each test checks the output, or asks kafkajs for the effect.
  * @slow
  */
 import assert from 'node:assert/strict'
@@ -11,16 +11,16 @@ import { join } from 'node:path'
 import { test } from 'node:test'
 import { Broker } from '../../../src/index.ts'
 import { aclsOf } from '../../acls/support.ts'
-import { javaCommand, whyNoKafka } from '../../kafka/apache-kafka.ts'
 import { skipFor } from '../../peers.ts'
 import { withClient } from '../../support/wire-client.ts'
 import { valuesOf } from '../../testing/support.ts'
+import { CallPool } from '../call-pool.ts'
 import { stepsOf } from '../checks/transactions.ts'
 import { kafkajsClient, produceEvenly, waitForCommits, withAdmin } from '../kafkajs-client.ts'
 import { KAFKAJS } from '../node-transactions.ts'
-import { runProgram } from '../programs.ts'
+import { JAVA, javaProgram } from './peer-clients.ts'
 
-const OPTIONS = { skip: skipFor(whyNoKafka()), timeout: 180_000 }
+const OPTIONS = { skip: skipFor(JAVA.whyMissing), timeout: 180_000 }
 /** By the names of their scripts: kafka-topics.sh and so on. */
 const CLASSES = {
   topics: 'org.apache.kafka.tools.TopicCommand',
@@ -42,15 +42,15 @@ const CLASSES = {
   'consumer-perf-test': 'org.apache.kafka.tools.ConsumerPerformance',
 } as const
 const { admin } = kafkajsClient
+const tools = new CallPool(javaProgram('ConsoleTools'))
 
 /** @param line the tool's name and its arguments, which have no spaces @returns its stdout */
 function tool({ address }: Pick<Broker, 'address'>, line: string, input = ''): Promise<string> {
   const [name, ...args] = line.split(' ')
-  const command = javaCommand(CLASSES[name as keyof typeof CLASSES])
   const server = ['--bootstrap-server', address]
   // This tool takes its own options before its subcommand.
   const words = name === 'transactions' ? [...server, ...args] : [...args, ...server]
-  return runProgram([...command, ...words], { input })
+  return tools.call([CLASSES[name as keyof typeof CLASSES], input, ...words])
 }
 
 test('topics creates, enlarges, describes and deletes a topic', OPTIONS, async () => {
