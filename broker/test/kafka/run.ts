@@ -1,6 +1,5 @@
 /** One sequence of requests: sends each to both brokers, and hands their answers to a judge. */
 import { randomBytes } from 'node:crypto'
-import { setTimeout as sleep } from 'node:timers/promises'
 import { Dice } from '../../../test/support/dice.ts'
 import type { ApiName, ResponseOf } from '../../src/protocol/apis.ts'
 import { type Addresses, BARRIER, type Brokers, type Side } from './brokers.ts'
@@ -245,10 +244,13 @@ export class Run {
 
 /** Resolves when `work` does, or after `ms`. */
 async function within(ms: number, work: Promise<unknown>): Promise<void> {
-  const timer = new AbortController()
+  let timer: NodeJS.Timeout | undefined
+  const timeout = new Promise(resolve => {
+    timer = setTimeout(resolve, ms)
+  })
   try {
-    await Promise.race([work, sleep(ms, undefined, { signal: timer.signal })])
+    await Promise.race([work, timeout])
   } finally {
-    timer.abort()
+    clearTimeout(timer)
   }
 }

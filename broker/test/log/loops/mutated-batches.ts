@@ -32,6 +32,8 @@ const KINDS = ['flip', 'flip', 'replace', 'replace', 'insert', 'remove', 'cut'] 
 const EDGES = [0, 1, 2, 0x0f, 0x7f, 0x80, 0xf0, 0xfc, 0xff]
 /** Varints of one to six bytes, and no time at all. */
 const TIME_DELTAS = [20, 5000, 2 ** 19, 2 ** 26, 2 ** 27, 2 ** 35, NOW + 1]
+/** Each record is written here first: a buffer for each field would take most of a test's time. */
+const BODY = new Uint8Array(16_384)
 
 export interface Sample {
   readonly bytes: Buffer
@@ -117,30 +119,49 @@ function recordsOf(random: Random, count: number): Buffer {
   const reach = random.below(2) === 0 ? TIME_DELTAS[0] : pick(random, TIME_DELTAS)
   const nullKeysIn = pick(random, [1, 20, 10_000])
   const texts = Array.from({ length: 12 }, () => textOf(random))
-  const field = (nullsIn: number): Buffer[] => {
-    if (random.below(nullsIn) === 0) return [varint(-1)]
+  let size = 0
+  const writeVarint = (value: number): void => {
+    let left = value < 0 ? -2 * value - 1 : 2 * value
+    for (; left >= 0x80; left = Math.floor(left / 0x80)) BODY[size++] = (left % 0x80) | 0x80
+    BODY[size++] = left
+  }
+  const writeField = (nullsIn: number): void => {
+    if (random.below(nullsIn) === 0) {
+      writeVarint(-1)
+      return
+    }
     const text = random.below(3) === 0 ? textOf(random) : pick(random, texts)
-    return [varint(text.length), text]
+    writeVarint(text.length)
+    BODY.set(text, size)
+    size += text.length
   }
   const records = Array.from({ length: count }, (_, i) => {
     const delta = random.below(8) === 0 ? -reach : random.below(2 * reach) - reach + 1
     const headers = random.below(4) === 0 ? random.below(4) : 0
-    const body = Buffer.concat([
-      ...[Buffer.of(0), varint(delta), varint(i), ...field(nullKeysIn), ...field(10)],
-      varint(headers),
-      ...Array.from({ length: headers }, () => [...field(200), ...field(4)]).flat(),
-    ])
-    return [varint(body.length), body]
+    size = 0
+    // The attributes come first.
+    for (const value of [0, delta, i]) writeVarint(value)
+    writeField(nullKeysIn)
+    writeField(10)
+    writeVarint(headers)
+    for (let header = 0; header < headers; header++) {
+      writeField(200)
+      writeField(4)
+    }
+    return Buffer.concat([varint(size), BODY.subarray(0, size)])
   })
-  return Buffer.concat(records.flat())
+  return Buffer.concat(records)
 }
 
 /** Noise, or a pattern that is repeated: literals and copies of all lengths and distances. */
-function textOf(random: Random): Buffer {
+function textOf(random: Random): Uint8Array {
   const length = random.below(random.below(8) === 0 ? 1200 : 70)
-  const pattern = Buffer.alloc(1 + (random.below(2) === 0 ? length : random.below(40)))
-  for (let i = 0; i < pattern.length; i++) pattern[i] = random.next()
-  return Buffer.alloc(length, pattern)
+  const period = 1 + (random.below(2) === 0 ? length : random.below(40))
+  const text = Buffer.allocUnsafe(length)
+  // A write past the end has no effect.
+  for (let i = 0; i < period; i++) text[i] = random.next()
+  for (let i = period; i < length; i++) text[i] = text[i - period]
+  return text
 }
 
 /** Snappy with the forms that encoders seldom write: wide lengths of literals, wide distances. */
