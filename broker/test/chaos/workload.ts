@@ -35,6 +35,8 @@ export interface TopicPlan {
   readonly acknowledge: 'bucket' | 'log' | 'switched'
   /** Its other configs. */
   readonly configs: Readonly<Record<string, string>>
+  /** The wire producers make each record larger by this size. */
+  readonly paddingBytes?: number
 }
 
 export function isCompacted({ configs }: TopicPlan): boolean {
@@ -132,6 +134,7 @@ export class Workload implements AsyncDisposable {
     const nextKey = isCompacted(this.plan) ? passingKeys(this.#settings.dice.fork()) : undefined
     for (const mode of ['idempotent', 'once'] as const) {
       const producer = new WireProducer(newClient(), this.#onEvent, `wire ${mode}`, mode, nextKey)
+      producer.paddingBytes = this.plan.paddingBytes ?? 0
       this.#repeater.repeat(PACE.sendIntervalMs, dice =>
         producer.step(dice.below(PARTITIONS), dice.whole(1, 3), this.#repeater.signal),
       )

@@ -5,7 +5,8 @@ import { TransactionWorkload } from './transaction-workload.ts'
 import { EAGER_COMPACTION, type TopicPlan, Workload, type WorkloadSettings } from './workload.ts'
 
 const PLANS: Readonly<Record<string, TopicPlan>> = {
-  bucket: { acknowledge: 'bucket', configs: {} },
+  // A merge needs 4 KiB in a partition. With unpadded records, a run waits minutes for the first.
+  bucket: { acknowledge: 'bucket', configs: {}, paddingBytes: 250 },
   // Its extents are never joined, so they stay in objects that their neighbours have left, and
   // upkeep has to repack these.
   log: { acknowledge: 'log', configs: { 'segment.ms': '1' } },

@@ -41,6 +41,8 @@ interface Batch {
 }
 
 export class WireProducer {
+  /** Each record with a value gets a header of this size. */
+  paddingBytes = 0
   readonly #client: TopicClient
   readonly #onEvent: OnEvent
   readonly #name: string
@@ -101,7 +103,7 @@ export class WireProducer {
       name: `${this.#name} ${this.#sent++}`,
       keyed: this.#nextKey?.(),
     }))
-    const { bytes, records } = batchOf(drafts)
+    const { bytes, records } = batchOf(drafts, this.paddingBytes)
     if (this.#producerId !== undefined) {
       setProducer(bytes, this.#producerId, this.#sequences[partition])
       this.#sequences[partition] += RECORDS_A_BATCH
@@ -122,12 +124,17 @@ export class WireProducer {
 /** A batch without a producer, and its records as the history names them. */
 export function batchOf(
   drafts: readonly { name: string; keyed: Keyed | undefined }[],
+  paddingBytes = 0,
 ): Omit<Batch, 'sequence'> {
+  const padding =
+    paddingBytes > 0 ? [[Buffer.from('padding'), Buffer.alloc(paddingBytes)] as const] : []
   const bytes = encodeBatch(
     drafts.map(({ name, keyed }) => ({
       key: keyed === undefined ? null : Buffer.from(keyed.key),
       value: keyed?.isTombstone ? null : Buffer.from(name),
-      headers: keyed?.isTombstone ? [[Buffer.from(NAME_HEADER), Buffer.from(name)] as const] : [],
+      headers: keyed?.isTombstone
+        ? [[Buffer.from(NAME_HEADER), Buffer.from(name)] as const]
+        : padding,
       ...{ partition: undefined, timestamp: undefined },
     })),
     Date.now(),
