@@ -111,9 +111,9 @@ async function bundleModules(source, target, replacing, prelude) {
       entryPoints: [program],
       outfile,
     })
-    const [shebang = ''] = readFileSync(join(source, program), 'utf8').match(/^#!.*\n/) ?? []
+    const [shebang] = readFileSync(join(source, program), 'utf8').match(/^#!.*/) ?? []
     const stub = stubOf(`${required(`./${basename(outfile)}`)}\n`, prelude)
-    writeStub(join(target, withEnding(program, '.js')), shebang + stub)
+    writeStub(join(target, withEnding(program, '.js')), shebang ? `${shebang}\n${stub}` : stub)
   }
   for (const entry of allEntries) writeRequired(target, entry, early.get(entry))
 }
