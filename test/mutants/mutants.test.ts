@@ -1,12 +1,13 @@
 /**
- * Goal: each mutant of `npm run dev -- test:safety` still applies and names a test that exists; and
- * a mutant counts as caught only if a test fails with it and passes without it.
+ * Goal: each mutant of `npm run dev -- test:safety` applies, compiles and names a test that exists;
+ * and a mutant counts as caught only if a test fails with it and passes without it.
  * Method: reads the sources as text; judges made-up mutants of a made-up project.
  */
 import assert from 'node:assert/strict'
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { test } from 'node:test'
+import { transformSync } from 'esbuild'
 import fc from 'fast-check'
 import { projectRoot } from '../support/project-root.ts'
 import { temporaryDirectory } from '../support/temporary-directory.ts'
@@ -17,11 +18,13 @@ import { Workshop } from './workshop.ts'
 
 const textOf = (file: string): string => readFileSync(join(projectRoot, file), 'utf8')
 
-test('each mutant has one place in its source, a rule of its own, and a test that exists', () => {
+test('each mutant compiles, and has one place, a rule of its own and a test that exists', () => {
   const faults = CATALOGUE.flatMap(mutant => {
     const [file, name] = mutant.test
     try {
-      assert.notEqual(mutated(textOf(mutant.file), mutant), textOf(mutant.file), 'no change')
+      const changed = mutated(textOf(mutant.file), mutant)
+      assert.notEqual(changed, textOf(mutant.file), 'no change')
+      transformSync(changed, { loader: 'ts' })
       const exists = textOf(file).includes(name) || mutant.isNameComputed
       assert.ok(exists, `${file} has no test '${name}'`)
       return []

@@ -5,7 +5,7 @@ export const SYNC_MUTANTS: readonly Mutant[] = [
   {
     rule: 'a small file is synced before it gets its name',
     file: 'src/shared/files/durable-file.ts',
-    find: 'await file.sync()',
+    find: 'if (!isThrowaway(directory)) await file.sync()',
     replacement: '',
     test: ['test/store/recovery/syncs.test.ts', 'a small file is synced'],
   },
