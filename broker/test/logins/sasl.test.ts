@@ -54,6 +54,8 @@ for (const mechanism of MECHANISMS) {
   })
 
   test(`${mechanism} refuses a wrong password and an unknown user alike`, async () => {
+    // PLAIN remembers a password that has passed, which must not admit any other.
+    await expectServed(address, { sasl: sasl(mechanism) })
     const failures = await watchFailures(broker)
     for (const wrong of [sasl(mechanism, 'alice', `${PASSWORD}x`), sasl(mechanism, PASSWORD)]) {
       await assert.rejects(WireClient.connect(address, { sasl: wrong }), REFUSED)
