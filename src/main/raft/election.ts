@@ -135,6 +135,8 @@ export function handleVote(raft: Raft, { from, reject }: Message): void {
   if (isSplit) standSoon(raft)
   if (result !== 'won') return
   if (raft.role === 'preCandidate') askForVotes(raft, 'election')
+  // A candidate may learn that its removal is committed (step.ts), and apply it before it wins.
+  else if (raft.progressOf(raft.id) === undefined) raft.becomeFollower(raft.term, NOBODY)
   else lead(raft)
 }
 

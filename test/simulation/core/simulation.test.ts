@@ -42,3 +42,7 @@ test(`${SEEDS} clusters are safe at every step, linearizable, and go on in calm`
     elections > 5 * SEEDS && committed > 50 * SEEDS && changes > SEEDS && snapshots > SEEDS / 10
   assert.ok(isEnough && reads > 30 * SEEDS && rested > 20 * SEEDS, JSON.stringify(total))
 })
+
+test('a candidate that has applied its own removal does not lead when it wins', () => {
+  assert.ok(run(668_451_655).changes > 0)
+})
