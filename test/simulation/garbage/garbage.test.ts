@@ -24,3 +24,9 @@ test('histories in which everything happens at once', async () => {
   assert.ok(sum.restores > SEEDS / 4 && sum.failovers > SEEDS && sum.deleted > SEEDS * 5)
   assert.ok(sum.retirements > SEEDS / 4 && sum.readers > SEEDS && sum.checkpoints > SEEDS)
 })
+
+test("a source keeps the objects of a restored cluster's first manifest", async () => {
+  for (const seed of [217_216_670, 428_089_459]) {
+    assert.ok((await simulateGarbage(seed)).restores > 0)
+  }
+})

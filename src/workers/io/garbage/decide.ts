@@ -241,6 +241,8 @@ function relativeSequence(relative: Relative, clock: Clock): number {
   const checkpoints = relative.checkpoints.filter(one => !hasExpired(one, clock))
   return Math.min(
     sharedUpTo,
+    // A restore's first manifest lacks the tail, so its state may be older than the shared history.
+    ...manifests.map(({ content }) => content.lastSequence),
     leasedSequence(leases, manifests),
     checkpointedSequence(checkpoints, shard),
   )

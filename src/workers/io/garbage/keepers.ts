@@ -47,6 +47,7 @@ export function keepersOf(
     add(naming)
     if (relative === undefined) continue
     const least = Math.min(relative.sharedUpTo, flushed)
+    add(manifests.filter(({ content }) => content.lastSequence < least))
     add(valid(relative.leases).filter(one => leasedSequence([one], manifests) < least))
     add(
       valid(relative.checkpoints).filter(

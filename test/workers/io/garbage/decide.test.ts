@@ -164,7 +164,7 @@ test('those who read by a relative hold objects of the common history', () => {
   const committed = manifestOf(3, 3)
   const theirs = manifestOf(1, 1, { shard: RELATIVE })
   const upTo = (rest: object, sharedUpTo = 25): number => {
-    const manifests = [found(theirs)]
+    const manifests = [found(manifestOf(4, 4, { shard: RELATIVE }))]
     const none = { leases: [], checkpoints: [] }
     const relative = {
       clusterId: CLUSTER,
@@ -178,7 +178,8 @@ test('those who read by a relative hold objects of the common history', () => {
   }
   assert.equal(upTo({}), 25)
   assert.equal(upTo({}, 99), 30)
-  assert.equal(upTo({ leases: [lease(theirs, NOW)] }), 10)
+  assert.equal(upTo({ manifests: [found(theirs)] }), 10)
+  assert.equal(upTo({ manifests: [found(theirs)], leases: [lease(theirs, NOW)] }), 10)
   assert.equal(upTo({ leases: [lease(null, NOW)] }), 0)
   assert.equal(upTo({ leases: [lease(theirs, 1)] }), 25)
   assert.equal(upTo({ checkpoints: [checkpoint(theirs, null, RELATIVE)] }), 10)
