@@ -29,7 +29,12 @@ const STEP_MS = 300_000
 const TSC = join(ROOT, 'node_modules/.bin/tsc')
 
 /** The commits of the releases whose nodes can share a cluster with this one. */
-export const COMMITS = { '0.5.0': '2c9294f2', '0.4.0': '7ac6730b', '0.3.0': 'f50167c0' } as const
+export const COMMITS = {
+  '0.6.0': 'f2b5c297',
+  '0.5.0': '2c9294f2',
+  '0.4.0': '7ac6730b',
+  '0.3.0': 'f50167c0',
+} as const
 /** What tests need of a release: its programs, and the examples and configs of its manual. */
 const PARTS = ['package.json', 'tsconfig*.json', 'src', 'web', 'deploy', 'docs', 'README.md']
 const BROKER_PARTS = ['package.json', 'tsconfig*.json', 'src'].map(part => `broker/${part}`)

@@ -208,12 +208,12 @@ test('nodes of all earlier releases join a cluster that this release has created
   const client = new Client(cluster, 0)
   for (let i = 0; i < WRITES_A_STEP; i++) await client.append()
   for (const node of cluster.nodes.values()) await repeated(() => client.check(node))
-  // Earlier releases report neither load nor traffic.
-  await until('only this release has a load', async () => {
+  // Releases before 0.6.0, which node 2 runs, report neither load nor traffic.
+  await until('only the two newest releases have a load', async () => {
     const { members } = await cluster.overview(1, present)
-    return members.every(({ nodeId, isUp, load }) => isUp && (load !== null) === (nodeId === 1))
+    return members.every(({ nodeId, isUp, load }) => isUp && (load !== null) === nodeId <= 2)
   })
-  assert.equal((await cluster.node(1).trafficOfMembers()).size, 0)
+  for (const nodeId of (await cluster.node(1).trafficOfMembers()).keys()) assert.equal(nodeId, 2)
 })
 
 test('five nodes of 0.3.0 get racks, and hand no shard back and forth', async t => {
