@@ -1,6 +1,6 @@
 /** How the command fails: with one sentence that says what to do, and an exit code. */
 import { conflict, type ErrorCode, MetastoreError } from '../../codec/errors.ts'
-import { STOP_SIGNALS } from '../../shared/system/signals.ts'
+import { INTERRUPT_SIGNALS } from '../../shared/system/signals.ts'
 import { printable, printableJson } from '../base/printable.ts'
 
 export const EXIT_CODE = {
@@ -81,10 +81,10 @@ export function reportFailure(error: unknown, isJson: boolean): number {
   return exitCode
 }
 
-/** Aborts at Ctrl-C or SIGTERM, for commands that must remove temporary files before they end. */
+/** Aborts at INTERRUPT_SIGNALS, for commands that must remove temporary files before they end. */
 export function interruption(): AbortSignal {
   const controller = new AbortController()
   const abort = (): void => controller.abort(conflict('interrupted; run the command again'))
-  for (const signal of STOP_SIGNALS) process.once(signal, abort)
+  for (const signal of INTERRUPT_SIGNALS) process.once(signal, abort)
   return controller.signal
 }

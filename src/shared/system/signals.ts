@@ -6,6 +6,11 @@ export const STOP_SIGNALS: readonly NodeJS.Signals[] = IS_WINDOWS
   ? ['SIGINT', 'SIGBREAK', 'SIGHUP']
   : ['SIGTERM', 'SIGINT']
 
+/** What interrupts a command that is no server. SIGHUP means that its terminal is gone. */
+export const INTERRUPT_SIGNALS: readonly NodeJS.Signals[] = IS_WINDOWS
+  ? STOP_SIGNALS
+  : [...STOP_SIGNALS, 'SIGHUP']
+
 /** Resolves with the first of STOP_SIGNALS. A second signal ends the process at once. */
 export function firstSignal(): Promise<string> {
   return new Promise(resolve => {

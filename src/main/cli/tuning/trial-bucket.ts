@@ -15,7 +15,7 @@ import { invalidRequest, MetastoreError } from '../../../codec/errors.ts'
 import { deleteAll } from '../../../shared/bucket/delete-keys.ts'
 import type { ObjectStore } from '../../../shared/bucket/object-store.ts'
 import { keysBelow } from '../../../shared/bucket/object-tasks.ts'
-import { type RetryOptions, withRetry } from '../../../shared/bucket/retry.ts'
+import { isRetryable, type RetryOptions, withRetry } from '../../../shared/bucket/retry.ts'
 import { DirectoryObjectStore } from '../../../shared/bucket/stores/directory-object-store.ts'
 import { remoteStore } from '../../../shared/bucket/stores/remote-store.ts'
 import type { RemoteLocation } from '../../../shared/bucket/stores/store-location.ts'
@@ -93,12 +93,19 @@ export class TrialBucket {
     await this.deleteAllBut(new Set())
     for (let looks = 0; looks < LOOKS_MAX; looks++) {
       await sleep(LATE_PUT_MS)
-      if ((await this.deleteAllBut(new Set())) > 0) continue
-      const before = Number.MAX_SAFE_INTEGER
-      await withRetry(RETRIES, async signal => this.#store.abortUploads?.('', { before, signal }))
-      return
+      if ((await this.deleteAllBut(new Set())) === 0) return await this.#abortUploads()
     }
     throw new MetastoreError('UNAVAILABLE', 'the bucket still lists objects that were deleted')
+  }
+
+  /** The permissions for this are optional: without them, a lifecycle rule does the work. */
+  async #abortUploads(): Promise<void> {
+    const before = Number.MAX_SAFE_INTEGER
+    try {
+      await withRetry(RETRIES, async signal => this.#store.abortUploads?.('', { before, signal }))
+    } catch (error) {
+      if (isRetryable(error)) throw error
+    }
   }
 
   #keys(retries: RetryOptions): Promise<string[]> {

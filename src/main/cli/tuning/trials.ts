@@ -13,7 +13,7 @@ import { once } from 'node:events'
 import { access, constants, mkdtemp, rm } from 'node:fs/promises'
 import { type AddressInfo, createServer } from 'node:net'
 import { join, resolve } from 'node:path'
-import { STOP_SIGNALS } from '../../../shared/system/signals.ts'
+import { INTERRUPT_SIGNALS } from '../../../shared/system/signals.ts'
 import {
   allSettings,
   type BucketOptions,
@@ -55,7 +55,7 @@ export async function withTrials<T>(
 ): Promise<T> {
   // npm passes Ctrl-C on as a second signal, which would end the process before it has cleaned up.
   const ignore = (): void => {}
-  for (const name of STOP_SIGNALS) process.on(name, ignore)
+  for (const name of INTERRUPT_SIGNALS) process.on(name, ignore)
   let folder: string | undefined
   let bucket: TrialBucket | undefined
   try {
@@ -69,7 +69,7 @@ export async function withTrials<T>(
       warn(`delete what is left below ${bucket?.url} yourself: ${error.message}`)
     })
     if (folder !== undefined) await rm(folder, { recursive: true })
-    for (const name of STOP_SIGNALS) process.off(name, ignore)
+    for (const name of INTERRUPT_SIGNALS) process.off(name, ignore)
   }
 }
 

@@ -4,15 +4,19 @@
  * @slow
  */
 import assert from 'node:assert/strict'
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
 import { existsSync, mkdirSync, readdirSync, writeFileSync } from 'node:fs'
 import { rm } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
 import { type TestContext, test } from 'node:test'
+import { fileURLToPath } from 'node:url'
 import { TrialBucket } from '../../../../src/main/cli/tuning/trial-bucket.ts'
 import { type SetUp, type Trials, withTrials } from '../../../../src/main/cli/tuning/trials.ts'
 import { allSettings, type BucketOptions } from '../../../../src/main/config/settings.ts'
 import { failure, MockS3 } from '../../../s3/mock-s3.ts'
 import { temporaryDirectory } from '../../../support/temporary-directory.ts'
+import { until } from '../../../support/until.ts'
 
 const FOREIGN = ['place-b/x', 'place/cluster/x', 'place/waymark-trial-older/x', 'x']
 const NEVER = new AbortController().signal
@@ -135,4 +139,27 @@ test('a bucket that rejects requests gets no put, and one that rejects deletes a
     written,
     /delete what is left below s3:\/\/bucket\/place\/waymark-trial-.*AccessDenied/,
   )
+})
+
+test('the cleanup needs no permission to list multipart uploads', async t => {
+  const { s3, put, options, keys } = await foreignS3(t)
+  s3.quirks.answer = ({ operation }) =>
+    operation === 'listUploads' ? failure(403, 'AccessDenied') : undefined
+  const bucket = await TrialBucket.open(options, NEVER)
+  put(`${bucket.url.slice('s3://bucket/'.length)}x`)
+  await bucket.remove()
+  assert.deepEqual([keys(), s3.calls.at(-1)?.operation], [FOREIGN, 'listUploads'])
+})
+
+test('a closed terminal leaves nothing of the trials', async t => {
+  const [cwd, root] = [await scratch(t), await scratch(t)]
+  const program = fileURLToPath(new URL('../../../../src/main/cli/waymark.js', import.meta.url))
+  const args = [program, 'bench', '--bucket', `file:${root}`, '--dir', cwd]
+  const child = spawn(process.execPath, args, { cwd, stdio: 'ignore' })
+  t.after(() => child.kill('SIGKILL'))
+  const exited = once(child, 'exit')
+  await until('the trials have a folder', () => readdirSync(cwd).length > 0)
+  child.kill('SIGHUP')
+  await exited
+  assert.deepEqual([readdirSync(cwd), readdirSync(root)], [[], []])
 })
