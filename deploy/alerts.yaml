@@ -120,4 +120,4 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "A certificate in cluster.tls.{{ $labels.part }} of {{ $labels.instance }} expires within 14 days"
-          description: Once it has expired, members cannot connect and the node does not start. Replace it, and do a rolling restart.
+          description: Once it has expired, members cannot connect and the node does not start. Follow "Certificate rotation" in docs/run/cluster.md. A node's certificate takes one rolling restart, and a CA takes three.

@@ -83,7 +83,15 @@ function lapseOf(
 
 function causeOf(code: string, { chain, authorities }: Certificates, name: string): string {
   if (UNKNOWN_SIGNER.test(code)) {
-    const signer = oneLine(chain[chain.length - 1].issuer)
+    const last = chain[chain.length - 1]
+    const signer = oneLine(last.issuer)
+    const namesakes = authorities.filter(({ subject }) => subject === last.issuer)
+    if (namesakes.some(one => !hasSigned(one, last))) {
+      const what = namesakes.some(one => hasSigned(one, last))
+        ? `${name}.ca has two CAs with the subject ${signer}, and TLS tries only one of them`
+        : `${name}.cert is not signed by a CA of ${name}.ca, but by another CA named ${signer}`
+      return `${what}; use the CA that signed the cert, and give a new CA a subject of its own`
+    }
     const advice = `add its signer ${signer} there, or the intermediate CAs to the cert`
     return `${name}.cert is not signed by a CA of ${name}.ca; ${advice}`
   }

@@ -68,7 +68,14 @@ const WRONG: Record<string, readonly [Partial<TlsOptions>, RegExp]> = {
   'an indented block': [{ ca: root.cert + middle.cert.replace(/^/gm, '  ') }, /corrupt .* 2 of 2/],
   'an authority in a comment': [{ ca: root.cert.replace(/^/gm, '# ') }, /\.ca has no certificate/],
   'another authority': [{ ca: authority('other').cert }, /\.cert is not signed by .*CN=root/],
-  'another authority of that name': [{ ca: authority('root').cert }, /\.cert is not signed by/],
+  'another authority of that name': [
+    { ca: authority('root').cert },
+    /is not signed by .* another CA named/,
+  ],
+  'two authorities of one name': [
+    { ca: authority('root').cert + root.cert },
+    /\.ca has two CAs with the subject "CN=root"/,
+  ],
   'a missing intermediate': [{ ...below, ca: root.cert }, /\.cert is not signed by .*CN=middle/],
   'an ended certificate': [
     tlsBy(root, { days: [-9, -1] }),
@@ -117,6 +124,14 @@ test('taken: one self-signed certificate for all members, and an ended authority
   await assert.doesNotReject(checkMemberCertificates({ key, cert, ca: cert }))
   const ca = authority('old', { days: [-9, -1] }).cert + root.cert
   await assert.doesNotReject(checkMemberCertificates({ ...good, ca }))
+})
+
+test('each step of a rotation of the CA passes the check', async () => {
+  const next = authority('root-2')
+  const ca = root.cert + next.cert
+  for (const tls of [{ ...good, ca }, { ...tlsBy(next), ca }, tlsBy(next)]) {
+    await assert.doesNotReject(checkMemberCertificates(tls))
+  }
 })
 
 test('a start only warns of a foreign signer, since the other members may trust it', async () => {
