@@ -6,11 +6,13 @@ import { DURABILITY_MUTANTS } from './rules/durability.ts'
 import { FENCING_MUTANTS } from './rules/fencing.ts'
 import { READ_SHORTCUT_MUTANTS } from './rules/read-shortcuts.ts'
 import { SYNC_MUTANTS } from './rules/syncs.ts'
+import { THREAD_MUTANTS } from './rules/threads.ts'
 
 export const CATALOGUE: readonly Mutant[] = [
   ...SYNC_MUTANTS,
   ...DURABILITY_MUTANTS,
   ...FENCING_MUTANTS,
+  ...THREAD_MUTANTS,
   ...DELETION_MUTANTS,
   ...ACCESS_MUTANTS,
   ...READ_SHORTCUT_MUTANTS,

@@ -146,13 +146,12 @@ export class Commit {
 
   /** Stage 3. @param reader the worker's response: sequence, the caller's answer, the batch */
   join(call: Call, reader: ByteReader): void {
-    const { tenure, acknowledgements, number, generation } = this.#shard
+    const { acknowledgements, number } = this.#shard
+    const { tenure } = call
     const sequence = reader.varint()
     this.#askedBytes -= call.requestBytes
-    if (tenure === undefined || call.tenure !== tenure) {
-      acknowledgements.release(call, notLeading(number))
-      // A rebuild since the write was sent has dropped its rows already.
-      if (call.generation === generation) this.#shard.owner.onLostRows()
+    if (!this.#isCurrent(tenure)) {
+      this.#dropBatch([call], call.generation)
       return
     }
     if (sequence !== ++tenure.sequence) {
@@ -174,7 +173,7 @@ export class Commit {
    * @param reader the worker's response: sequence, the calls with their answers, the batch
    */
   joinShared(reader: ByteReader): void {
-    const { tenure, acknowledgements, link, number, generation } = this.#shard
+    const { acknowledgements, link, number } = this.#shard
     const sequence = reader.varint()
     const answers = Array.from({ length: reader.varint() }, () => {
       const call = link.take(reader.varint())
@@ -182,9 +181,11 @@ export class Commit {
       call.write = undefined
       return { call, outcome: takeOutcome(call, reader) }
     })
-    if (tenure === undefined || answers.some(({ call }) => call.tenure !== tenure)) {
-      for (const { call } of answers) acknowledgements.release(call, notLeading(number))
-      if (answers[0].call.generation === generation) this.#shard.owner.onLostRows()
+    // The calls are in the order of their sending: if the first is of this tenure, all are.
+    const { tenure, generation } = answers[0].call
+    if (!this.#isCurrent(tenure)) {
+      const calls = answers.map(({ call }) => call)
+      this.#dropBatch(calls, generation)
       return
     }
     const batch = reader.raw(reader.remaining)
@@ -198,12 +199,13 @@ export class Commit {
 
   /** Stage 3 for attached threads. @param reader gate, generation, and the batch of their writes */
   joinAttached(reader: ByteReader): void {
-    const { tenure, acknowledgements, sharing, number, generation } = this.#shard
+    const { acknowledgements, sharing, number, generation } = this.#shard
     const gate = reader.varint()
     // A rebuild has dropped these rows already.
     if (reader.varint() !== generation) return
-    if (tenure === undefined || sharing?.tenureOf(gate) !== tenure) {
-      this.#shard.owner.onLostRows()
+    const tenure = sharing?.tenureOf(gate)
+    if (!this.#isCurrent(tenure)) {
+      this.#dropBatch([], generation)
       return
     }
     reader.need(-reader.position & (JOINED_ALIGNMENT - 1))
@@ -215,7 +217,20 @@ export class Commit {
     tenure.sequence = last
     this.#add(batch, first, last, true, batch.length >= OWN_ENTRY_BYTES_MIN)
     acknowledgements.proposed(last, ATTACHED, undefined, batch.length)
-    sharing.updateGate()
+    sharing?.updateGate()
+  }
+
+  /** A batch is proposed only in the tenure that has admitted its writes. */
+  #isCurrent(tenure: object | undefined): tenure is Tenure {
+    return tenure !== undefined && tenure === this.#shard.tenure
+  }
+
+  /** Rejects the calls of a batch whose tenure has ended, and removes its rows from the worker. */
+  #dropBatch(calls: readonly Call[], sentInGeneration: number): void {
+    const { acknowledgements, owner, number, generation } = this.#shard
+    for (const call of calls) acknowledgements.release(call, notLeading(number))
+    // A rebuild since the writes were sent has dropped their rows already.
+    if (sentInGeneration === generation) owner.onLostRows()
   }
 
   /** Puts the writes [first, last] into the next entry, or into one of their own. */

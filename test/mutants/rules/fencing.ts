@@ -40,15 +40,15 @@ export const FENCING_MUTANTS: readonly Mutant[] = [
   {
     rule: 'a write of an ended tenure is not proposed',
     file: 'src/main/shard/commit.ts',
-    find: 'tenure === undefined || call.tenure !== tenure',
-    replacement: 'tenure === undefined',
+    find: ' && tenure === this.#shard.tenure',
+    replacement: '',
     test: ['test/main/replication/replica.test.ts', 'rows that were made in one tenure'],
   },
   {
     rule: 'a shared batch of one tenure is not proposed in the next',
     file: 'src/main/shard/commit.ts',
-    find: ' || answers.some(({ call }) => call.tenure !== tenure)',
-    replacement: '',
+    find: '{ tenure, generation } = answers[0].call',
+    replacement: '{ tenure, generation } = this.#shard',
     test: ['test/main/replication/replica.test.ts', 'are all rejected in the next tenure'],
   },
   {

@@ -103,3 +103,17 @@ test('a long request does not decode the same blocks again and again', async t =
   files.close()
   await rm(directory, { recursive: true })
 })
+
+test('close() leaves a file open until its last loan ends', async () => {
+  const { directory } = await writeTable()
+  const files = new TableFiles(directory)
+  const [first, second] = [files.lend('table'), files.lend('table')]
+  assert.ok(first !== undefined && second !== undefined)
+  files.close()
+  for (const file of [first, second]) {
+    assert.ok(fstatSync(file.fd).isFile())
+    files.giveBack(file)
+  }
+  assert.throws(() => fstatSync(first.fd), { code: 'EBADF' })
+  await rm(directory, { recursive: true })
+})
