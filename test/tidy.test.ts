@@ -9,6 +9,7 @@ import { join, posix } from 'node:path'
 import test from 'node:test'
 import { ERROR_CODES } from '../src/codec/errors.ts'
 import { brokenLinksIn, linksOf, pagesIn } from './programs/docs/links.ts'
+import { committedCosts } from './runner/costs.ts'
 import { projectRoot as root } from './support/project-root.ts'
 
 /** What each part of src may import; index.ts and level.ts may import all of it. */
@@ -70,6 +71,8 @@ const THREAD_ENTRIES: readonly string[] = [
   'broker/src/log/check-thread.cts',
 ]
 const COLUMNS_MAX = 100
+/** The budget of all test files together. */
+const TEST_CPU_SECONDS_MAX = 4500
 /** Functions of their arguments: clock, random and disk come in from outside. */
 const PURE =
   /^src\/(codec|shared\/(reads|writes)|workers\/(lsm|writes)|main\/(raft|storage\/\w+-(picker|manifest)))\b/
@@ -476,6 +479,17 @@ test(`no line of a source file has more than ${COLUMNS_MAX} columns`, () => {
   const tooLong = new RegExp(`^.{${COLUMNS_MAX + 1},}$`, 'u')
   const advice = `break the line; at most ${COLUMNS_MAX} columns`
   none(breachesIn(isShipped, (file, text) => linesWith(file, text, tooLong, advice)))
+})
+
+test('the recorded CPU time of the tests is within its budget', () => {
+  const costs = [...committedCosts(root).values()]
+  assert.ok(costs.length > 0, 'test/runner/costs.txt has no costs')
+  const seconds = Math.round(costs.reduce((sum, { cpuSeconds }) => sum + cpuSeconds, 0))
+  assert.ok(
+    seconds <= TEST_CPU_SECONDS_MAX,
+    `test/runner/costs.txt has ${seconds} CPU seconds, and the budget is ${TEST_CPU_SECONDS_MAX}; ` +
+      'make tests cheaper, or leave more of their seeds to a release',
+  )
 })
 
 test('nothing is left for later', () => {

@@ -7,21 +7,37 @@
  *                  the catalogue. Their tests are tried in the order given, those of a folder
  *                  from the cheapest on
  *   --slow         also tries the slow files of a folder
+ *   --changed      only the mutants of files that commits have changed since the last release, for
+ *                  about four minutes of CPU time (changed.ts)
+ *   --store, --broker  only the mutants whose test belongs to that package
+ *   --list         prints the chosen rules, and runs nothing
  */
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { parseArgs } from 'node:util'
+import { COMMITS } from '../releases/release-builds.ts'
 import { FOLDERS, fitting, testFilesIn } from '../runner/choose.ts'
+import { committedCosts } from '../runner/costs.ts'
 import { prepareEnvironment } from '../runner/environment.ts'
 import { projectRoot as root } from '../support/project-root.ts'
 import { CATALOGUE } from './catalogue.ts'
+import { filesChangedSince, mutantsOf, withinBudget } from './changed.ts'
 import { Judge, type Tests } from './judge.ts'
 import { type Mutant, mutated, type TrialMutant } from './mutant.ts'
 import { Workshop } from './workshop.ts'
 
+const CHANGED_CPU_SECONDS = 240
+
 const { values, positionals: words } = parseArgs({
-  options: { from: { type: 'string' }, slow: { type: 'boolean', default: false } },
+  options: {
+    from: { type: 'string' },
+    slow: { type: 'boolean' },
+    changed: { type: 'boolean' },
+    store: { type: 'boolean' },
+    broker: { type: 'boolean' },
+    list: { type: 'boolean' },
+  },
   allowPositionals: true,
 })
 const testFiles = testFilesIn(root, Object.values(FOLDERS))
@@ -35,19 +51,48 @@ function candidatesOf(mutant: Mutant | TrialMutant): Tests[] {
   return [...new Set(files)].map(({ source }) => ({ file: source }))
 }
 
+function fromCatalogue(): Mutant[] {
+  const packages = (['store', 'broker'] as const).filter(name => values[name])
+  const mutants = CATALOGUE.filter(
+    ({ test }) => packages.length === 0 || packages.some(name => test[0].startsWith(FOLDERS[name])),
+  )
+  if (!values.changed) return mutants
+  const [[release, commit]] = Object.entries(COMMITS).sort(([a], [b]) =>
+    b.localeCompare(a, 'en', { numeric: true }),
+  )
+  const changed = filesChangedSince(root, commit)
+  if (changed === undefined)
+    console.log(`Without the commit ${commit}, all files count as changed.`)
+  const affected = mutantsOf(changed ?? mutants.map(({ file }) => file), mutants)
+  const taken = withinBudget(affected, committedCosts(root), CHANGED_CPU_SECONDS)
+  console.log(
+    `Changes since ${release} affect ${affected.length} mutants; ${taken.length} fit the budget.`,
+  )
+  return taken
+}
+
 const all: readonly (Mutant | TrialMutant)[] =
-  values.from === undefined ? CATALOGUE : (await import(pathToFileURL(values.from).href)).default
+  values.from === undefined
+    ? fromCatalogue()
+    : (await import(pathToFileURL(values.from).href)).default
 const chosen = all
   .map(mutant => ({ mutant, candidates: candidatesOf(mutant) }))
   .filter(({ mutant, candidates }) => {
     const text = [mutant.rule, mutant.file, ...candidates.map(({ file }) => file)].join('\n')
     return words.length === 0 || words.some(word => text.includes(word))
   })
-if (chosen.length === 0) throw new Error('no mutant is chosen')
+if (chosen.length === 0 && !values.changed) throw new Error('no mutant is chosen')
 // A mutant that does not apply ends the run before any test has taken time.
 for (const { mutant } of chosen) mutated(readFileSync(join(root, mutant.file), 'utf8'), mutant)
 
+if (values.list) {
+  for (const { mutant } of chosen) console.log(`${mutant.file}: ${mutant.rule}`)
+  process.exit()
+}
+
 prepareEnvironment(root)
+// Any of a test's fixed seeds may be the one that catches its mutant.
+process.env.WAYMARK_ALL_SEEDS = '1'
 const judge = new Judge(await Workshop.open(root))
 let caught = 0
 for (const { mutant, candidates } of chosen) {

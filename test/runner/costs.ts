@@ -19,8 +19,12 @@ const COMMITTED = 'test/runner/costs.txt'
 const LOCAL = '.test-costs.txt'
 const LINE = /^ *(\d+\.\d) +(\d+\.\d) (\S+)$/gm
 
+export function committedCosts(root: string): Costs {
+  return read(join(root, COMMITTED))
+}
+
 export function recordedCosts(root: string): Costs {
-  return new Map([...read(join(root, COMMITTED)), ...read(join(root, LOCAL))])
+  return new Map([...committedCosts(root), ...read(join(root, LOCAL))])
 }
 
 export function recordCosts(root: string, measured: Costs): void {

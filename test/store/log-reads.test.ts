@@ -32,13 +32,13 @@ import {
   replaced,
   truncated,
 } from '../support/model/log-history.ts'
-import { seeds } from '../support/seeds.ts'
+import { seedCount, seeds } from '../support/seeds.ts'
 import { until } from '../support/until.ts'
 import { openStore } from './threads/actor.ts'
 
 type Store = Metastore | AttachedMetastore
 
-const SEEDS = Number(process.env.WAYMARK_PROPERTY_RUNS ?? 6)
+const SEEDS = seedCount('WAYMARK_PROPERTY_RUNS', 6)
 const ROUNDS = 10
 const CALLS = 50
 const KEPT_TOPIC = '11111111-1111-4111-8111-111111111111'

@@ -32,13 +32,13 @@ import {
   SLOTS,
   TOPIC_SLOTS,
 } from '../support/model/universe.ts'
-import { seeds } from '../support/seeds.ts'
+import { seedCount, seeds } from '../support/seeds.ts'
 import { directoryInMemory } from '../support/temporary-directory.ts'
 import { shiftWorkerClocks } from '../support/worker-clocks.ts'
 
 const SHARDS = 3
 /** `npm run dev -- test:long` sets the variable to a higher number. */
-const RUNS = Number(process.env.WAYMARK_PROPERTY_RUNS ?? 5)
+const RUNS = seedCount('WAYMARK_PROPERTY_RUNS', 5)
 const STEPS_MAX = 60
 /** Calls sent before their answers are awaited. */
 const BURST = 12

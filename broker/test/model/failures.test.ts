@@ -13,7 +13,7 @@ import { test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { MetastoreError, type PutAnswer, type PutOptions } from 'waymark'
 import { Random } from '../../../test/support/random.ts'
-import { GIVEN_SEED } from '../../../test/support/seeds.ts'
+import { GIVEN_SEED, seedCount } from '../../../test/support/seeds.ts'
 import { TestBucket } from '../../../test/support/test-bucket.ts'
 import { Broker } from '../../src/node/broker.ts'
 import { BrokerProcess } from '../clients/broker-process.ts'
@@ -24,7 +24,7 @@ import { Reader, Writer } from './writer.ts'
 
 pauseAtRandom()
 
-const RUNS = Number(process.env.WAYMARK_BROKER_RUNS ?? 5)
+const RUNS = seedCount('WAYMARK_BROKER_RUNS', 5)
 const LIMITS = { timeout: 60_000 + 10_000 * RUNS }
 const PARTITIONS = 4
 /** Of each partition. */

@@ -14,7 +14,7 @@ import { join } from 'node:path'
 import { test } from 'node:test'
 import { gzipSync } from 'node:zlib'
 import { Random } from '../../../test/support/random.ts'
-import { seeds } from '../../../test/support/seeds.ts'
+import { seedCount, seeds } from '../../../test/support/seeds.ts'
 import { Broker } from '../../src/node/broker.ts'
 import { ERROR } from '../../src/protocol/errors.ts'
 import { batchBytes, type NewBatch } from '../batches.ts'
@@ -36,7 +36,7 @@ import { PartitionModel, type SentBatch } from './partition-model.ts'
 
 pauseAtRandom()
 
-const RUNS = Number(process.env.WAYMARK_BROKER_RUNS ?? 5)
+const RUNS = seedCount('WAYMARK_BROKER_RUNS', 5)
 const ROUNDS = 12
 const STEPS_MAX = 40
 const CONNECTIONS = 3

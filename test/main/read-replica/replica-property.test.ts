@@ -22,10 +22,11 @@ import {
 import { MetastoreModel } from '../../support/model/metastore-model.ts'
 import { type Call, callModel, callStore } from '../../support/model/outcome.ts'
 import { ObjectIdPool, partitionNear } from '../../support/model/universe.ts'
+import { seedCount } from '../../support/seeds.ts'
 import { ReplicaFixture } from './replica-fixture.ts'
 
 const SHARDS = 2
-const RUNS = Number(process.env.WAYMARK_PROPERTY_RUNS ?? 4)
+const RUNS = seedCount('WAYMARK_PROPERTY_RUNS', 4)
 const STEPS_MAX = 40
 const READS_AT_ONCE = 32
 

@@ -20,6 +20,7 @@ export const MODELS: readonly string[] = [
   'test/simulation/nodes/watches.test.ts',
   'test/store/cold/order.test.ts',
   'test/store/level/level-model.test.ts',
+  'test/store/log-reads.test.ts',
   'test/store/metastore-property.test.ts',
   'test/store/recovery/restore-property.test.ts',
   'test/store/transient-model.test.ts',

@@ -33,12 +33,12 @@ import {
 } from '../../support/model/log-history.ts'
 import { levelOf, type TableOptions, tableOf, tablesOf } from '../../support/rows/tables.ts'
 import { compareVersions, type Version } from '../../support/rows/versions.ts'
-import { seeds } from '../../support/seeds.ts'
+import { seedCount, seeds } from '../../support/seeds.ts'
 import { memtableOf, rowsOf, tpOf } from './log-rows.ts'
 
 const PARTITIONS = 4
 const WRITES = 120
-const SEEDS = Number(process.env.WAYMARK_PROPERTY_RUNS ?? 12)
+const SEEDS = seedCount('WAYMARK_PROPERTY_RUNS', 12)
 
 function idsOf(dice: Dice, count: number): string[] {
   const id = () => formatUuid(Uint8Array.from({ length: 16 }, () => dice.below(256)))

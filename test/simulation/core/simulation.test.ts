@@ -8,11 +8,11 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { seeds } from '../../support/seeds.ts'
+import { runSeeds, seedCount } from '../../support/seeds.ts'
 import { SimulationFailure } from './failure.ts'
 import { type Outcome, simulate } from './simulation.ts'
 
-const SEEDS = Number(process.env.WAYMARK_SIM_SEEDS ?? 200)
+const SEEDS = seedCount('WAYMARK_SIM_SEEDS', 200)
 const SHOWN_LINES = 60
 
 function run(seed: number): Outcome {
@@ -25,23 +25,13 @@ function run(seed: number): Outcome {
   }
 }
 
-test(`${SEEDS} clusters are safe at every step, linearizable, and go on in calm`, () => {
-  const total = { elections: 0, committed: 0, changes: 0, snapshots: 0, reads: 0, rested: 0 }
-  for (const seed of seeds(SEEDS)) {
-    const outcome = run(seed)
-    total.elections += outcome.elections
-    total.committed += outcome.committed
-    total.changes += outcome.changes
-    total.snapshots += outcome.snapshots
-    total.reads += outcome.reads
-    total.rested += outcome.restedTicks
-  }
-  // What never happens is not tested.
-  const { elections, committed, changes, snapshots, reads, rested } = total
-  const isEnough =
-    elections > 5 * SEEDS && committed > 50 * SEEDS && changes > SEEDS && snapshots > SEEDS / 10
-  assert.ok(isEnough && reads > 30 * SEEDS && rested > 20 * SEEDS, JSON.stringify(total))
-})
+test(`${SEEDS} clusters are safe at every step, linearizable, and go on in calm`, () =>
+  runSeeds({
+    count: SEEDS,
+    failedBefore: [566, 2081, 4250, 5000, 5127],
+    least: { elections: 5, committed: 50, changes: 1, snapshots: 0.1, reads: 30, restedTicks: 20 },
+    run,
+  }))
 
 test('a candidate that has applied its own removal does not lead when it wins', () => {
   assert.ok(run(668_451_655).changes > 0)

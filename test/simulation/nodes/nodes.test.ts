@@ -7,15 +7,19 @@
  */
 import assert from 'node:assert/strict'
 import test from 'node:test'
-import { seeds } from '../../support/seeds.ts'
+import { runSeeds, seedCount } from '../../support/seeds.ts'
 import { SimulationFailure } from '../core/failure.ts'
 import { begun } from './fault-play.ts'
 import { type NodeOutcome, simulateNodes, transcriptOf } from './simulation.ts'
 
-const SEEDS = Number(process.env.WAYMARK_NODE_SIM_SEEDS ?? 20)
+const SEEDS = seedCount('WAYMARK_NODE_SIM_SEEDS', 20)
+const FAILED_BEFORE = [
+  1, 3, 7, 11, 16, 19, 23, 26, 27, 33, 36, 51, 53, 62, 95, 279, 374, 383, 693, 765, 870,
+  559_473_789,
+]
 const SHOWN_LINES = 60
 /** What a seed comes to, at least, on average. */
-const LEAST: Readonly<Partial<NodeOutcome>> = {
+const LEAST = {
   ...{ leaderships: 3, manifests: 10, cuts: 10, writes: 50, reads: 50 },
   ...{ appended: 10, dropped: 2, conflicts: 1, counted: 5, scripted: 10 },
   ...{ bursts: 5, repeats: 5, collected: 5, changes: 0.3, tails: 1, beats: 50, shipments: 1 },
@@ -31,18 +35,8 @@ async function run(seed: number): Promise<NodeOutcome> {
   }
 }
 
-test(`${SEEDS} clusters of nodes keep what they acknowledge, and go on in calm`, async () => {
-  const total: Record<string, number> = {}
-  for (const seed of seeds(SEEDS)) {
-    for (const [name, count] of Object.entries(await run(seed))) {
-      total[name] = (total[name] ?? 0) + count
-    }
-  }
-  // What never happens is not tested.
-  for (const [name, least] of Object.entries(LEAST)) {
-    assert.ok(total[name] > least * SEEDS, `${name}: ${JSON.stringify(total)}`)
-  }
-})
+test(`${SEEDS} clusters of nodes keep what they acknowledge, and go on in calm`, () =>
+  runSeeds({ count: SEEDS, failedBefore: FAILED_BEFORE, least: LEAST, run }))
 
 test('a leader that lives is kept with heartbeats as rare as they may be', async () => {
   const settings = {

@@ -6,22 +6,15 @@
  * compared with the replica's.
  * @slow
  */
-import assert from 'node:assert/strict'
 import test from 'node:test'
-import { seeds } from '../../support/seeds.ts'
+import { runSeeds, seedCount } from '../../support/seeds.ts'
 import { simulateNodes } from './simulation.ts'
 
-const SEEDS = Number(process.env.WAYMARK_NODE_SIM_SEEDS ?? 15)
+const SEEDS = seedCount('WAYMARK_NODE_SIM_SEEDS', 15)
 
-test(`readers of ${SEEDS} clusters have what their nodes have`, async () => {
-  const total = { watched: 0, unwatched: 0, rebuilds: 0 }
-  for (const seed of seeds(SEEDS)) {
-    const { watched, unwatched, rebuilds } = await simulateNodes(seed, { isWatched: true })
-    total.watched += watched
-    total.unwatched += unwatched
-    total.rebuilds += rebuilds
-  }
-  // What never happens is not tested.
-  assert.ok(total.watched > 100 * SEEDS && total.unwatched > SEEDS, JSON.stringify(total))
-  assert.ok(total.rebuilds > 0, JSON.stringify(total))
-})
+test(`readers of ${SEEDS} clusters have what their nodes have`, () =>
+  runSeeds({
+    count: SEEDS,
+    least: { watched: 100, unwatched: 1, rebuilds: 0 },
+    run: seed => simulateNodes(seed, { isWatched: true }),
+  }))

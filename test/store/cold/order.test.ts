@@ -14,12 +14,12 @@ import { levelled } from '../../../bench/cold/shapes.ts'
 import { type AttachedMetastore, Metastore } from '../../../src/index.ts'
 import { Dice } from '../../support/dice.ts'
 import { workersOf } from '../../support/drawn-workers.ts'
-import { seeds } from '../../support/seeds.ts'
+import { seedCount, seeds } from '../../support/seeds.ts'
 import { Source, TABLE_ANSWERS } from './scene.ts'
 
 const PARTITIONS = 5
 const ROUNDS = 3000
-const SEEDS = Number(process.env.WAYMARK_PROPERTY_RUNS ?? 6)
+const SEEDS = seedCount('WAYMARK_PROPERTY_RUNS', 6)
 const CALLS = 150
 
 let source: Source

@@ -11,12 +11,13 @@ import { rm } from 'node:fs/promises'
 import { after, before, mock, test } from 'node:test'
 import fc from 'fast-check'
 import { restartWallClock, stopWallClock } from '../../support/mock-clock.ts'
+import { seedCount } from '../../support/seeds.ts'
 import { directoryInMemory } from '../../support/temporary-directory.ts'
 import { bytes, contentsOf, PLACES } from './restoring.ts'
 import { SourceStore } from './source-store.ts'
 
 const CREATED_AT = 1_700_000_000_000
-const RUNS = Number(process.env.WAYMARK_PROPERTY_RUNS ?? 12)
+const RUNS = seedCount('WAYMARK_PROPERTY_RUNS', 12)
 
 type Step =
   | { type: 'put'; place: number; key: number; isDelete: boolean }

@@ -9,18 +9,18 @@
  * @slow
  */
 
-import assert from 'node:assert/strict'
 import { rm } from 'node:fs/promises'
 import test from 'node:test'
 import fc from 'fast-check'
 import { type Fault, seededPlan } from '../../support/faulty-object-store.ts'
 import { noise } from '../../support/random.ts'
-import { seeds } from '../../support/seeds.ts'
+import { runSeeds, seedCount } from '../../support/seeds.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
 import { isUnavailable, LsmHarness } from './lsm-harness.ts'
 
-const RUNS = Number(process.env.WAYMARK_LSM_RUNS ?? 300)
-const [SEED, FAULTS_SEED] = seeds(2)
+const RUNS = seedCount('WAYMARK_LSM_RUNS', 300)
+/** So many runs must reach each rare case. */
+const LEAST = RUNS / 100
 const STEPS_MAX = 45
 const UNIVERSE: readonly string[] = Array.from({ length: 24 }, (_, i) => `k${i}`)
 
@@ -152,24 +152,21 @@ async function run(
 
 const sequences = fc.array(step, { minLength: 5, maxLength: STEPS_MAX, size: 'max' })
 
-test('random steps read as the model', async t => {
-  const reached = { 'three levels': 0, 'a larger memtable': 0, 'an omitted row': 0 }
+async function runPlain(seed: number) {
+  const reached = { threeLevels: 0, largerMemtable: 0, omittedRow: 0 }
   await fc.assert(
     fc.asyncProperty(sequences, cacheBytes, async (steps, bytes) => {
       const { levelsMax, enlargements, omissions } = await run(steps, bytes, take)
-      if (levelsMax >= 3) reached['three levels']++
-      if (enlargements > 0) reached['a larger memtable']++
-      if (omissions > 0) reached['an omitted row']++
+      if (levelsMax >= 3) reached.threeLevels++
+      if (enlargements > 0) reached.largerMemtable++
+      if (omissions > 0) reached.omittedRow++
     }),
-    { numRuns: RUNS, seed: SEED },
+    { numRuns: RUNS, seed },
   )
-  t.diagnostic(JSON.stringify(reached))
-  for (const [what, runs] of Object.entries(reached)) {
-    assert.ok(runs > RUNS / 100, `only ${runs} runs have reached ${what}`)
-  }
-})
+  return reached
+}
 
-test('the same with a bucket that fails, delays, truncates and loses answers', async () => {
+async function runWithFaults(stepsSeed: number) {
   let refused = 0
   await fc.assert(
     fc.asyncProperty(sequences, cacheBytes, fc.nat(), async (steps, bytes, seed) => {
@@ -188,7 +185,15 @@ test('the same with a bucket that fails, delays, truncates and loses answers', a
         }
       })
     }),
-    { numRuns: Math.ceil(RUNS / 2), seed: FAULTS_SEED },
+    { numRuns: Math.ceil(RUNS / 2), seed: stepsSeed },
   )
-  assert.ok(refused > RUNS / 100, `only ${refused} steps were refused`)
+  return { refused }
+}
+
+test('random steps read as the model', () => {
+  const least = { threeLevels: LEAST, largerMemtable: LEAST, omittedRow: LEAST }
+  return runSeeds({ count: 1, least, run: runPlain })
 })
+
+test('the same with a bucket that fails, delays, truncates and loses answers', () =>
+  runSeeds({ count: 1, least: { refused: LEAST }, run: seed => runWithFaults(seed + 1) }))
