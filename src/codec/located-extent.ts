@@ -34,8 +34,8 @@ export interface LocatedExtents {
 
 /** A byte without this bit ends a varint. `ends ^ (ends - 1)` has all bits up to the first end. */
 const ENDS = 0x80808080 | 0
-/** The numbers of the row that decode() has read last, in their order. */
-const numbers = new Float64Array(6)
+/** The numbers of the row that decodeNumbers() has read last, in their order. */
+export const numbers: Float64Array = new Float64Array(6)
 /** The object's id comes before this number. */
 const FOOTER_POSITION = 4
 
@@ -46,7 +46,7 @@ export function lastOffsetAt(view: DataView, valueStart: number): number {
 }
 
 export function locateExtent(view: DataView, valueStart: number, base: number): LocatedExtent {
-  const objectId = formatUuidAt(view, decode(view, valueStart))
+  const objectId = formatUuidAt(view, decodeNumbers(view, valueStart))
   return locatedExtent(
     objectId,
     base,
@@ -103,7 +103,7 @@ export function locateExtentInto(
   idWords: Int32Array,
   row: number,
 ): void {
-  const id = decode(view, valueStart)
+  const id = decodeNumbers(view, valueStart)
   columns.lastOffsets[row] = numbers[0]
   columns.maxTimestamps[row] = numbers[1]
   columns.positions[row] = numbers[2]
@@ -146,7 +146,7 @@ export class WalkedExtent {
       throw corruption(`the row of the extent at offset ${baseOffset} has ${valueLength} bytes`)
     }
     this.view = view
-    this.idAt = decode(view, valueStart)
+    this.idAt = decodeNumbers(view, valueStart)
     this.baseOffset = baseOffset
     this.lastOffset = numbers[0]
     this.maxTimestamp = numbers[1]
@@ -162,7 +162,7 @@ export class WalkedExtent {
  * Fills `numbers`, four bytes at a time. A safe integer has at most eight.
  * @returns where the object's id is
  */
-function decode(view: DataView, valueStart: number): number {
+export function decodeNumbers(view: DataView, valueStart: number): number {
   let at = valueStart + 1
   let id = 0
   for (let field = 0; field < 5; field++) {

@@ -6,7 +6,18 @@
  * The functions take a block as its memory, where it starts there, and its shape. A shape is one
  * integer with what the block's head tells, so a reader that keeps it need not load the head.
  */
+
+import {
+  BASE_OFFSET,
+  decodeFound,
+  found,
+  HOLDS,
+  LAST_OFFSET,
+  NEEDS_CURSOR,
+  PASSED,
+} from '../found-extent.ts'
 import { ROW_TYPE, TP_BYTES } from '../keys.ts'
+import type { WalkedExtent } from '../located-extent.ts'
 import type { BlockBytes } from './block-cursor.ts'
 import { BLOCK_HEAD_BYTES, BLOCK_LINE_BYTES, KEY_HEAD_BYTES } from './table-format.ts'
 
@@ -16,10 +27,13 @@ const TWO_32 = 4294967296
 const ROWS_SHIFT = 5
 const REST_MASK: number = (1 << ROWS_SHIFT) - 1
 
-/** In place of a value: the row is a delete. */
-export const IS_DELETE = -1
-/** In place of a value: the row is above the sequence, or is damaged. */
-export const NEEDS_CURSOR = -2
+/** About the bytes of an extent's row that a lookup needs. */
+const ROW_BYTES = 44
+
+/** Notes addresses that will soon be read, so that they can be loaded together. */
+export interface Prefetcher {
+  expect(address: number): void
+}
 
 type BlockMemory = Pick<BlockBytes, 'bytes' | 'view'>
 
@@ -57,13 +71,13 @@ export function isOfPartition(
 }
 
 /** Where a row's line is in the block. */
-export function lineOf(shape: number, row: number): number {
+function lineOf(shape: number, row: number): number {
   const lines = (BLOCK_HEAD_BYTES + PREFIX_BYTES + 3 - (shape & REST_MASK)) & ~3
   return lines + row * BLOCK_LINE_BYTES
 }
 
 /** Where a row begins in the memory. */
-export function rowStartOf(view: DataView, start: number, shape: number, row: number): number {
+function rowStartOf(view: DataView, start: number, shape: number, row: number): number {
   return start + view.getUint32(start + lineOf(shape, row) + KEY_HEAD_BYTES, true)
 }
 
@@ -128,10 +142,10 @@ export function rowAtOrBefore(
 }
 
 /**
- * Where the value of a row begins; IS_DELETE; or NEEDS_CURSOR.
+ * Where the value of a row begins; PASSED for a delete; or NEEDS_CURSOR.
  * @param end of the block
  */
-export function valueStartOf(
+function valueStartOf(
   bytes: Uint8Array,
   rowStart: number,
   end: number,
@@ -149,10 +163,83 @@ export function valueStartOf(
     written += (byte & 127) * scale
   }
   if (written > sequence || valueLength >= 127 || at + valueLength > end) return NEEDS_CURSOR
-  return valueLength < 0 ? IS_DELETE : at
+  return valueLength < 0 ? PASSED : at
 }
 
-/** The length of a value whose start valueStartOf() has found. */
-export function valueLengthOf(bytes: Uint8Array, rowStart: number, shape: number): number {
-  return bytes[rowStart + 1 + (shape & REST_MASK)] - 1
+/**
+ * Asks the row that rowAtOrBefore() has returned for the extent with the offset.
+ * @returns HOLDS, PASSED or NEEDS_CURSOR (found-extent.ts)
+ */
+export function findInRow(
+  memory: BlockMemory,
+  start: number,
+  end: number,
+  shape: number,
+  row: number,
+  offset: number,
+  sequence: number,
+): number {
+  const { bytes, view } = memory
+  const value = valueStartOf(bytes, rowStartOf(view, start, shape, row), end, shape, sequence)
+  found[BASE_OFFSET] = baseOffsetOf(memory, start, shape, row)
+  if (value < 0) return value
+  decodeFound(view, value)
+  return found[LAST_OFFSET] < offset ? PASSED : HOLDS
+}
+
+export function isDeleteRow(
+  { bytes, view, start, end }: BlockBytes,
+  shape: number,
+  row: number,
+): boolean {
+  return valueStartOf(bytes, rowStartOf(view, start, shape, row), end, shape, Infinity) === PASSED
+}
+
+/**
+ * Decodes a row for a walk.
+ * @returns false if it needs a cursor, or is a delete: then `extent` is unchanged
+ */
+export function walkRow(
+  { bytes, view, start, end }: BlockBytes,
+  shape: number,
+  row: number,
+  baseOffset: number,
+  sequence: number,
+  extent: WalkedExtent,
+): boolean {
+  const rowStart = rowStartOf(view, start, shape, row)
+  const value = valueStartOf(bytes, rowStart, end, shape, sequence)
+  if (value < 0) return false
+  extent.read(view, value, bytes[rowStart + 1 + (shape & REST_MASK)] - 1, baseOffset)
+  return true
+}
+
+/** Prefetches for a search that begins at a row. It reads nothing of the block. */
+export function expectSearch(
+  prefetcher: Prefetcher,
+  start: number,
+  length: number,
+  shape: number,
+  row: number,
+): void {
+  const count = rowCountOf(shape)
+  const linesEnd = lineOf(shape, count)
+  // As if all rows were equally long.
+  const rowStart = start + linesEnd + ((((length - linesEnd) * row) / count) | 0)
+  prefetcher.expect(start + lineOf(shape, row - 1))
+  prefetcher.expect(start + lineOf(shape, row + 2) - 1)
+  prefetcher.expect(rowStart)
+  prefetcher.expect(rowStart + ROW_BYTES)
+}
+
+/** Prefetches for findInRow(). */
+export function expectFind(
+  memory: BlockMemory & Prefetcher,
+  start: number,
+  shape: number,
+  row: number,
+): void {
+  const rowStart = rowStartOf(memory.view, start, shape, row)
+  memory.expect(rowStart)
+  memory.expect(rowStart + ROW_BYTES)
 }

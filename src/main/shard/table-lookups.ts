@@ -7,8 +7,9 @@
  * once, and so waits for memory once. A batch goes in passes over the rows of all shards. A pass
  * that only loads is so short that the processor waits for all its cache misses together.
  */
+
 import type { ExtentLocation } from '../../api.ts'
-import { locateExtent } from '../../codec/located-extent.ts'
+import { foundExtent } from '../../codec/found-extent.ts'
 import type { ExtentsPlace } from '../../shared/memtable/extents-place.ts'
 import type { BlockCacheReader } from '../../shared/tables/block-cache.ts'
 import { ColdRead } from '../../shared/tables/cold-read.ts'
@@ -17,7 +18,6 @@ import { FOUND } from '../../shared/tables/offset-lookup.ts'
 import {
   AIMED,
   aim,
-  baseOffsets,
   begin,
   expectRow,
   GOES_ON,
@@ -26,7 +26,8 @@ import {
   NOT_CACHED,
   renumber,
   seek,
-  valueAt,
+  TAKEN,
+  take,
 } from '../../shared/view/direct-lookups.ts'
 import { type BatchShard, type LookupBatch, WINDOW } from '../../shared/view/lookup-batch.ts'
 import { OpenTables } from '../../shared/view/open-tables.ts'
@@ -63,9 +64,9 @@ export function extentInCachedTables(
     step = aim(0, tables, place, frames)
     if (step !== AIMED) break
     frames.loadExpected()
-    step = seek(0, tables, cache, 0) ? valueAt(0, place, frames, sequence) : NEEDS_SEARCH
+    step = seek(0, tables, cache, 0) ? take(0, place, frames, sequence) : NEEDS_SEARCH
   }
-  const found = step < 0 ? undefined : locateExtent(frames.view, step, baseOffsets[0])
+  const found = step === TAKEN ? foundExtent() : undefined
   cache.end()
   if (needsSearch(step, blocks))
     return searchOne(tables, blocks, place, offset, sequence, deletedAt)
@@ -146,7 +147,6 @@ function seekAll({ open, shards, shardOf }: Batch, from: number, to: number): vo
   for (let at = from; at < to; at++) {
     const { tables, blocks } = shards[shardOf[open[at]]]
     if (seek(at, tables, blocks.cache, at - from)) expectRow(at, blocks.cache.frames)
-    else baseOffsets[at] = -1
   }
 }
 
@@ -156,8 +156,8 @@ function answerAll(batch: Batch, from: number, to: number): void {
     const row = open[at]
     const { blocks, sequence } = shards[shardOf[row]]
     const { frames } = blocks.cache
-    const step = baseOffsets[at] < 0 ? NEEDS_SEARCH : valueAt(at, places[row], frames, sequence)
-    if (step >= 0) batch.meetHolder(row, baseOffsets[at], frames.view, step)
+    const step = take(at, places[row], frames, sequence)
+    if (step === TAKEN) batch.takeFound(row)
     else if (step === NEEDS_SEARCH) left[leftCount++] = row
     else {
       renumber(at, batch.openCount)
@@ -177,10 +177,8 @@ function searchRow(batch: Batch, row: number): void {
       batch.deletedAt[row],
     )
     if (search.run() !== FOUND) return undefined
-    return (
-      batch.meetHolder(row, search.baseOffset, search.view, search.valueStart) === FOUND ||
-      undefined
-    )
+    batch.takeFound(row)
+    return true
   })
 }
 

@@ -1,13 +1,7 @@
 /** A cursor over a table at a snapshot. */
 import type { ByteWriter } from '../../codec/bytes.ts'
 import { hasPrefix, KeyBuilder, keyNumber, keyTopicPartition } from '../../codec/keys.ts'
-import {
-  baseOffsetOf,
-  rowStartOf,
-  shapeOf,
-  valueLengthOf,
-  valueStartOf,
-} from '../../codec/table/extent-block.ts'
+import { baseOffsetOf, shapeOf, walkRow } from '../../codec/table/extent-block.ts'
 import type { TableCursor } from '../../codec/table/table-cursor.ts'
 import type { ExtentWalk, RowCursor } from '../memtable/row-cursor.ts'
 import { rowVisits } from '../memtable/row-visits.ts'
@@ -83,8 +77,8 @@ export class TableRowCursor implements RowCursor {
   walkExtents({ isForward, extent, visit }: ExtentWalk, limit: number): boolean {
     const cursor = this.#cursor.inBlock
     const key = this.key()
-    const { block, valueStart, valueLength } = cursor
-    const { bytes, view, start, end } = block
+    const { block, view, valueStart, valueLength } = cursor
+    const { start } = block
     let goesOn = visit(extent.read(view, valueStart, valueLength, keyNumber(key)))
     const shape = shapeOf(block)
     if (!goesOn || shape === 0) return goesOn
@@ -97,11 +91,10 @@ export class TableRowCursor implements RowCursor {
       const next = row + step
       const baseOffset = baseOffsetOf(block, start, shape, next)
       const before = isForward ? extent.baseOffset : baseOffsetOf(block, start, shape, next - 1)
-      const rowStart = rowStartOf(view, start, shape, next)
-      const value = valueStartOf(bytes, rowStart, end, shape, this.#sequence)
-      if (value < 0 || baseOffset === before) break
+      if (baseOffset === before) break
+      if (!walkRow(block, shape, next, baseOffset, this.#sequence, extent)) break
       rowVisits.add()
-      goesOn = visit(extent.read(view, value, valueLengthOf(bytes, rowStart, shape), baseOffset))
+      goesOn = visit(extent)
     }
     cursor.seekRow(row)
     this.#hasKey = false

@@ -11,20 +11,19 @@
  *     ends of the block tell about where it is. A consumer that reads on gets the row behind its
  *     last one. The block's head is not needed, since the cache keeps its shape.
  *  2. seek() holds the block, and searches its lines from the guess on.
- *  3. valueAt() checks the row, by the rules of offset-lookup.ts. The lookup may have to go on.
+ *  3. take() decodes the row, by the rules of offset-lookup.ts. The lookup may have to go on.
  *
  * Invariant: before seek(), a frame's bytes and shape only tell what to load, since another thread
  * may be filling it with another block. All that decides is read under the hold (block-cache.ts).
  */
-import { lastOffsetAt } from '../../codec/located-extent.ts'
+import { BASE_OFFSET, found, LAST_OFFSET, NEEDS_CURSOR, PASSED } from '../../codec/found-extent.ts'
 import {
   baseOffsetOf,
-  IS_DELETE,
-  lineOf,
+  expectFind,
+  expectSearch,
+  findInRow,
   rowAtOrBefore,
   rowCountOf,
-  rowStartOf,
-  valueStartOf,
 } from '../../codec/table/extent-block.ts'
 import type { ExtentsPlace } from '../memtable/extents-place.ts'
 import type { BlockCacheReader } from '../tables/block-cache.ts'
@@ -54,6 +53,8 @@ import type { OpenTables } from './open-tables.ts'
 
 /** The results of the steps. */
 export const AIMED = 0
+/** The extent is in `found` (found-extent.ts). */
+export const TAKEN = 1
 export const NEEDS_SEARCH = -1
 export const NOT_CACHED = -2
 /** The next aim() asks an older table. */
@@ -63,20 +64,16 @@ export const GOES_ON = -3
 const offsets = new Float64Array(WINDOW)
 const deletedAts = new Float64Array(WINDOW)
 const stops = new Int32Array(WINDOW)
-export const baseOffsets: Float64Array = new Float64Array(WINDOW)
 /** A row with a lesser base offset has a newer version in the block before. */
 const leastBases = new Float64Array(WINDOW)
 const tableNumbers = new Int32Array(WINDOW)
 const blockNumbers = new Int32Array(WINDOW)
+/** -1 after a seek() that has failed. */
 const frameNumbers = new Int32Array(WINDOW)
 /** The partition's rows in the block. An end of 0 stands for the block's end. */
 const firstRows = new Int32Array(WINDOW)
 const endRows = new Int32Array(WINDOW)
 const rows = new Int32Array(WINDOW)
-/** Where the row begins in its block. */
-const rowStarts = new Int32Array(WINDOW)
-/** About the bytes of an extent's row that an answer needs. */
-const ROW_BYTES = 44
 
 /** Begins a lookup with the number `at`. @param deletedAt what the memtables have told */
 export function begin(at: number, offset: number, deletedAt: number): void {
@@ -132,15 +129,7 @@ export function aim(at: number, tables: OpenTables, place: ExtentsPlace, frames:
   firstRows[at] = first
   endRows[at] = knownEnd
   rows[at] = row
-  const start = frames.startOf(frame)
-  const count = rowCountOf(shape)
-  const linesEnd = lineOf(shape, count)
-  // As if all rows were equally long.
-  const rowStart = start + linesEnd + ((((frames.lengthOf(frame) - linesEnd) * row) / count) | 0)
-  frames.expect(start + lineOf(shape, row - 1))
-  frames.expect(start + lineOf(shape, row + 2) - 1)
-  frames.expect(rowStart)
-  frames.expect(rowStart + ROW_BYTES)
+  expectSearch(frames, frames.startOf(frame), frames.lengthOf(frame), shape, row)
   return AIMED
 }
 
@@ -163,6 +152,7 @@ export function seek(
   cache: BlockCacheReader,
   hold: number,
 ): boolean {
+  frameNumbers[at] = -1
   const frame = cache.hold(
     hold,
     tables.all[tableNumbers[at]].memory as TableMemory,
@@ -179,47 +169,45 @@ export function seek(
   const base = baseOffsetOf(frames, start, shape, row)
   if (base < leastBases[at]) return false
   if (row > first && baseOffsetOf(frames, start, shape, row - 1) === base) return false
-  const rowStart = rowStartOf(frames.view, start, shape, row)
-  baseOffsets[at] = base
   frameNumbers[at] = frame
   rows[at] = row
-  rowStarts[at] = rowStart - start
   return true
 }
 
 /** Tells `frames` to expect the row that seek() has found. */
 export function expectRow(at: number, frames: Frames): void {
-  const rowStart = frames.startOf(frameNumbers[at]) + rowStarts[at]
-  frames.expect(rowStart)
-  frames.expect(rowStart + ROW_BYTES)
+  const frame = frameNumbers[at]
+  expectFind(frames, frames.startOf(frame), frames.shapeOf(frame), rows[at])
 }
 
-/** Where the row's value begins in the cache, after seek(). Else GOES_ON or NEEDS_SEARCH. */
-export function valueAt(
+/** Decodes the extent, after seek(). @returns TAKEN, GOES_ON or NEEDS_SEARCH */
+export function take(
   at: number,
   { trail }: ExtentsPlace,
   frames: Frames,
   sequence: number,
 ): number {
   const frame = frameNumbers[at]
+  if (frame < 0) return NEEDS_SEARCH
   const start = frames.startOf(frame)
   const end = start + frames.lengthOf(frame)
-  const value = valueStartOf(
-    frames.bytes,
-    start + rowStarts[at],
+  const state = findInRow(
+    frames,
+    start,
     end,
     frames.shapeOf(frame),
+    rows[at],
+    offsets[at],
     sequence,
   )
-  if (value < 0 && value !== IS_DELETE) return NEEDS_SEARCH
-  const lastOffset = value === IS_DELETE ? -1 : lastOffsetAt(frames.view, value)
-  if (lastOffset < offsets[at]) {
-    deletedAts[at] = Math.max(deletedAts[at], baseOffsets[at])
+  if (state === NEEDS_CURSOR) return NEEDS_SEARCH
+  if (state === PASSED) {
+    deletedAts[at] = Math.max(deletedAts[at], found[BASE_OFFSET])
     return GOES_ON
   }
-  if (baseOffsets[at] <= deletedAts[at]) return NEEDS_SEARCH
-  trail[LAST_FROM] = baseOffsets[at]
-  trail[LAST_TO] = lastOffset + 1
+  if (found[BASE_OFFSET] <= deletedAts[at]) return NEEDS_SEARCH
+  trail[LAST_FROM] = found[BASE_OFFSET]
+  trail[LAST_TO] = found[LAST_OFFSET] + 1
   trail[LAST_ROW] = rows[at]
-  return value
+  return TAKEN
 }

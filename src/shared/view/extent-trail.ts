@@ -12,13 +12,7 @@
  */
 import { hasPrefix, isExtentKey, KeyBuilder, keyNumber } from '../../codec/keys.ts'
 import type { BlockBytes } from '../../codec/table/block-cursor.ts'
-import {
-  baseOffsetOf,
-  IS_DELETE,
-  rowStartOf,
-  shapeOf,
-  valueStartOf,
-} from '../../codec/table/extent-block.ts'
+import { baseOffsetOf, isDeleteRow, shapeOf } from '../../codec/table/extent-block.ts'
 import type { ExtentsPlace } from '../memtable/extents-place.ts'
 import type { TableHandle } from '../tables/table-handle.ts'
 import type { TableMemory } from '../tables/table-memory.ts'
@@ -176,17 +170,9 @@ export function learnRows(
   first: number,
   end: number,
 ): void {
-  const { bytes, view, start } = block
+  const { start } = block
   const shape = shapeOf(block)
   const baseOf = (row: number): number => baseOffsetOf(block, start, shape, row)
-  const isDelete = (row: number): boolean =>
-    valueStartOf(
-      bytes,
-      rowStartOf(view, start, shape, row),
-      block.end,
-      shape,
-      Number.POSITIVE_INFINITY,
-    ) === IS_DELETE
   const isHigh = number === trail[stop + HIGH_BLOCK]
   if (isHigh) trail[stop + END_ROW] = end
   if (isHigh && first < end) {
@@ -200,7 +186,7 @@ export function learnRows(
   if (trail[stop + FIRST_PUT] !== UNKNOWN) return
   // The table has no start for a partition with few rows, so later lookups get one from here.
   let put = first
-  while (put < end && isDelete(put)) put++
+  while (put < end && isDeleteRow(block, shape, put)) put++
   if (put === end && !isHigh) return
   trail[stop + FIRST_PUT] = put < end ? baseOf(put) : Number.POSITIVE_INFINITY
   trail[stop + DELETED_BEFORE] = put > first ? baseOf(put - 1) + 1 : 0

@@ -3,6 +3,7 @@
  * (memtable-lookup.ts) and then tables in short passes, a window of rows at a time. A pass loads
  * what the next one needs, so the processor waits for the cache misses of all rows at once.
  */
+import { foundExtent, foundInto } from '../../codec/found-extent.ts'
 import {
   type LocatedExtent,
   type LocatedExtents,
@@ -80,7 +81,7 @@ export class LookupBatch<Shard extends BatchShard = BatchShard> {
     this.#idWords = NO_WORDS
   }
 
-  /** A source has this extent, which holds the row's offset. Answers if it is FOUND. */
+  /** A memtable has this extent, which holds the row's offset. Answers if it is FOUND. */
   meetHolder(row: number, baseOffset: number, view: DataView, valueStart: number): Outcome {
     if (baseOffset <= this.deletedAt[row]) return UNCLEAR
     const objects = this.#objects
@@ -92,6 +93,13 @@ export class LookupBatch<Shard extends BatchShard = BatchShard> {
     }
     this.outcomes[row] = FOUND
     return FOUND
+  }
+
+  /** The row's result is the extent that was just found in a table (found-extent.ts). */
+  takeFound(row: number): void {
+    if (this.#objects !== undefined) this.#objects[row] = foundExtent()
+    else foundInto(this.#columns as LocatedExtents, this.#idWords, row)
+    this.outcomes[row] = FOUND
   }
 
   /** A source's last row at or before the row's offset does not hold it. */

@@ -7,20 +7,19 @@
  * After a miss in a table that may well not have the extent, a worker asks the older ones too, so
  * that their blocks are fetched side by side.
  */
+
 import { compareBytes } from '../../codec/bytes.ts'
+import { BASE_OFFSET, found, foundExtent, NEEDS_CURSOR, PASSED } from '../../codec/found-extent.ts'
 import { KeyBuilder } from '../../codec/keys.ts'
-import { type LocatedExtent, lastOffsetAt, locateExtent } from '../../codec/located-extent.ts'
+import type { LocatedExtent } from '../../codec/located-extent.ts'
 import { type BlockBytes, BlockCursor, rowNear } from '../../codec/table/block-cursor.ts'
 import {
   baseOffsetOf,
-  IS_DELETE,
+  findInRow,
   isOfPartition,
-  NEEDS_CURSOR,
   rowAtOrBefore,
   rowCountOf,
-  rowStartOf,
   shapeOf,
-  valueStartOf,
 } from '../../codec/table/extent-block.ts'
 import type { ExtentsPlace } from '../memtable/extents-place.ts'
 import { type ColdRead, misses } from '../tables/cold-read.ts'
@@ -52,7 +51,7 @@ import type { OpenTables } from './open-tables.ts'
 const keys = new KeyBuilder()
 const cursor = new BlockCursor()
 
-/** One lookup. It names the memory of a block, so nobody keeps it. */
+/** One lookup. */
 export class TableSearch {
   readonly #tables: OpenTables
   readonly #tp: Uint8Array
@@ -66,11 +65,6 @@ export class TableSearch {
   /** The result of #findRows(). */
   #first = 0
   #end = 0
-
-  /** The extent, when it is FOUND. */
-  view!: DataView
-  valueStart = 0
-  baseOffset = 0
 
   /** @param deletedAt what the memtables have told */
   constructor(
@@ -88,7 +82,7 @@ export class TableSearch {
     this.#deletedAt = deletedAt
   }
 
-  /** @throws ColdRead; CORRUPTION */
+  /** An extent that is FOUND is in `found` (found-extent.ts). @throws ColdRead; CORRUPTION */
   run(): Outcome {
     const trail = this.#trail
     let cold: ColdRead | undefined
@@ -132,11 +126,11 @@ export class TableSearch {
         const guess =
           first + rowNear(least, baseOffsetOf(block, start, shape, last), last - first, offset)
         const row = rowAtOrBefore(block, start, shape, first, last + 1, guess, offset)
-        this.baseOffset = baseOffsetOf(block, start, shape, row)
+        const base = baseOffsetOf(block, start, shape, row)
         const isNewest =
           row > first
-            ? baseOffsetOf(block, start, shape, row - 1) !== this.baseOffset
-            : first > 0 || !this.#isContinued(table, memory, number)
+            ? baseOffsetOf(block, start, shape, row - 1) !== base
+            : first > 0 || !this.#isContinued(table, memory, number, base)
         return isNewest ? this.#meetRow(block, shape, row) : UNCLEAR
       }
       if (first > 0 || !this.#hasBlockBefore(table, memory, number)) return NOT_HERE
@@ -150,8 +144,8 @@ export class TableSearch {
     const stop = this.#stop
     this.#isLikely = trail[stop + FIRST_PUT] !== UNKNOWN
     if (memory.isPaged) {
-      const found = table.indexOf(memory).findBlock(keys.extent(this.#tp, this.#offset))
-      return Math.min(found, trail[stop + HIGH_BLOCK])
+      const block = table.indexOf(memory).findBlock(keys.extent(this.#tp, this.#offset))
+      return Math.min(block, trail[stop + HIGH_BLOCK])
     }
     const low = trail[stop + LOW_BLOCK]
     const number = blockFor(memory.offsetBounds, low, trail[stop + HIGH_BLOCK], this.#offset)
@@ -180,10 +174,10 @@ export class TableSearch {
   }
 
   /** Whether the first key of a block has a newer version in the block before. */
-  #isContinued(table: TableHandle, memory: TableMemory, number: number): boolean {
+  #isContinued(table: TableHandle, memory: TableMemory, number: number, base: number): boolean {
     if (number === 0 || number === this.#trail[this.#stop + LOW_BLOCK]) return false
-    if (!memory.isPaged) return this.baseOffset < memory.offsetBounds[number - 1]
-    return table.indexOf(memory).isSeparator(number - 1, keys.extent(this.#tp, this.baseOffset))
+    if (!memory.isPaged) return base < memory.offsetBounds[number - 1]
+    return table.indexOf(memory).isSeparator(number - 1, keys.extent(this.#tp, base))
   }
 
   #hasBlockBefore(table: TableHandle, memory: TableMemory, number: number): boolean {
@@ -193,30 +187,19 @@ export class TableSearch {
     return compareBytes(separator, keys.extentPrefix(this.#tp)) > 0
   }
 
-  #meetRow({ bytes, view, start, end }: BlockBytes, shape: number, row: number): Outcome {
-    const value = valueStartOf(
-      bytes,
-      rowStartOf(view, start, shape, row),
-      end,
-      shape,
-      this.#sequence,
-    )
-    if (value === NEEDS_CURSOR) return UNCLEAR
-    if (value === IS_DELETE || lastOffsetAt(view, value) < this.#offset) {
-      this.#deletedAt = Math.max(this.#deletedAt, this.baseOffset)
+  #meetRow(block: BlockBytes, shape: number, row: number): Outcome {
+    const state = findInRow(block, block.start, block.end, shape, row, this.#offset, this.#sequence)
+    if (state === NEEDS_CURSOR) return UNCLEAR
+    if (state === PASSED) {
+      this.#deletedAt = Math.max(this.#deletedAt, found[BASE_OFFSET])
       return NOT_HERE
     }
     const passed = lastDeletePassed(this.#trail, this.#stop, this.#offset)
-    if (this.baseOffset <= Math.max(this.#deletedAt, passed)) return UNCLEAR
-    this.view = view
-    this.valueStart = value
-    return FOUND
+    return found[BASE_OFFSET] <= Math.max(this.#deletedAt, passed) ? UNCLEAR : FOUND
   }
 
   /** As run(). Undefined: no table has the extent, or it is UNCLEAR. */
   find(): LocatedExtent | undefined {
-    return this.run() === FOUND
-      ? locateExtent(this.view, this.valueStart, this.baseOffset)
-      : undefined
+    return this.run() === FOUND ? foundExtent() : undefined
   }
 }

@@ -69,14 +69,14 @@ export const READ_SHORTCUT_MUTANTS: readonly Mutant[] = [
   {
     rule: 'a walk in a table stops at a row above its snapshot',
     file: 'src/shared/tables/table-row-cursor.ts',
-    find: 'end, shape, this.#sequence)',
-    replacement: 'end, shape, Infinity)',
+    find: 'baseOffset, this.#sequence, extent)',
+    replacement: 'baseOffset, Infinity, extent)',
     test: HISTORIES,
   },
   {
     rule: 'a walk in a table stops at a second version',
     file: 'src/shared/tables/table-row-cursor.ts',
-    find: ' || baseOffset === before',
+    find: 'if (baseOffset === before) break',
     replacement: '',
     test: HISTORIES,
   },
