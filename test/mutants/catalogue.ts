@@ -7,6 +7,7 @@ import { FENCING_MUTANTS } from './rules/fencing.ts'
 import { READ_SHORTCUT_MUTANTS } from './rules/read-shortcuts.ts'
 import { SYNC_MUTANTS } from './rules/syncs.ts'
 import { THREAD_MUTANTS } from './rules/threads.ts'
+import { UPGRADE_MUTANTS } from './rules/upgrades.ts'
 
 export const CATALOGUE: readonly Mutant[] = [
   ...SYNC_MUTANTS,
@@ -15,5 +16,6 @@ export const CATALOGUE: readonly Mutant[] = [
   ...THREAD_MUTANTS,
   ...DELETION_MUTANTS,
   ...ACCESS_MUTANTS,
+  ...UPGRADE_MUTANTS,
   ...READ_SHORTCUT_MUTANTS,
 ]

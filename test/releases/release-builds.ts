@@ -20,13 +20,14 @@ import { build } from 'esbuild'
 import type * as BrokerApi from 'waymark-broker'
 import type * as Api from '../../src/index.ts'
 import type { AdminClient } from '../../src/main/admin/admin-client.ts'
+import type { LocalShard } from '../../src/main/shard/local-shard.ts'
 
 const BUILD = join(import.meta.dirname, '../..')
 const ROOT = join(BUILD, '..')
 /** Below the root, so that a build finds the dependencies in node_modules. */
 const CACHE = join(ROOT, 'node_modules/.cache/waymark-releases')
 const STEP_MS = 300_000
-const TSC = join(ROOT, 'node_modules/.bin/tsc')
+export const TSC: string = join(ROOT, 'node_modules/.bin/tsc')
 
 /** The commits of the releases whose nodes can share a cluster with this one. */
 export const COMMITS = {
@@ -39,7 +40,10 @@ export const COMMITS = {
 const PARTS = ['package.json', 'tsconfig*.json', 'src', 'web', 'deploy', 'docs', 'README.md']
 const BROKER_PARTS = ['package.json', 'tsconfig*.json', 'src'].map(part => `broker/${part}`)
 
-export type Release = typeof Api & { AdminClient: typeof AdminClient }
+export type Release = typeof Api & {
+  AdminClient: typeof AdminClient
+  LocalShard: typeof LocalShard
+}
 
 async function run(cwd: string, command: string, ...args: string[]): Promise<void> {
   await promisify(execFile)(command, args, { cwd, timeout: STEP_MS })
@@ -50,6 +54,7 @@ async function load(directory: string): Promise<Release> {
   return {
     ...(await import(url('index.js'))),
     ...(await import(url('main/admin/admin-client.js'))),
+    ...(await import(url('main/shard/local-shard.js'))),
   }
 }
 

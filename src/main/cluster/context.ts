@@ -1,5 +1,7 @@
 /** The state and options that all parts of a member share. */
+
 import type { PeerTransport } from '../net/transport.ts'
+import type { ReadOrder } from '../options/read-order.ts'
 import type { RaftNode } from '../replication/raft-node.ts'
 import type { Replica } from '../replication/replica.ts'
 import type { LocalShard } from '../shard/local-shard.ts'
@@ -31,5 +33,5 @@ export interface ClusterContext {
   /** Whether this node has `writeOrder: 'partition'`. */
   readonly allowsPassing?: boolean
   /** Default: 'shard'. */
-  readonly readOrder?: 'shard' | 'partition'
+  readonly readOrder?: ReadOrder
 }

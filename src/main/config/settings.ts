@@ -17,8 +17,11 @@ export const OF_ONE_NODE: readonly ['dataDir', ...typeof OF_THE_BUCKET, 'cluster
 
 export type BucketOptions = Pick<MetastoreOptions, (typeof OF_THE_BUCKET)[number]>
 
-export type Settings = Omit<CheckedOptions, (typeof OF_ONE_NODE)[number] | 'logger' | 'shards'> & {
+type Omitted = (typeof OF_ONE_NODE)[number] | 'logger' | 'shards' | 'readOrder'
+
+export type Settings = Omit<CheckedOptions, Omitted> & {
   shards: number
+  readOrder: 'shard' | 'partition'
 }
 
 /** The options of `cluster` that change what a call costs. */
@@ -29,5 +32,6 @@ export function allSettings(given: Partial<MetastoreOptions>): Settings {
   const checked = checkOptions({ ...given, dataDir: 'unused', objectStore: 'memory:unused' })
   const { dataDir, objectStore, clusterId, cluster, logger, shards, shardsIfNew, ...settings } =
     checked
-  return { shards: shards ?? shardsIfNew ?? SHARDS_DEFAULT, ...settings }
+  const readOrder = given.readOrder ?? checked.writeOrder
+  return { shards: shards ?? shardsIfNew ?? SHARDS_DEFAULT, ...settings, readOrder }
 }

@@ -39,6 +39,7 @@ import {
   withDefault,
   written,
 } from './fields.ts'
+import { type ReadOrder, readOrderOf } from './read-order.ts'
 import { warnOfExpiry } from './s3-credentials.ts'
 import { CLOUD_OPTIONS, type CloudOptions, storeLocation } from './store-options.ts'
 
@@ -94,8 +95,9 @@ export interface MetastoreOptions extends OldOptions {
   /**
    * Which earlier writes a read waits for. 'shard': all writes to its shard, so its response also
    * means that they have ended. 'partition': only those that could change its result. Reads see the
-   * same writes either way, and lookups by offset or key may always pass unrelated writes. Default:
-   * the value of `writeOrder`. Give all members of a cluster the same.
+   * same writes either way. With 'shard', lookups by offset or key still pass unrelated writes,
+   * unless `readPath` is 'worker'. Default: the value of `writeOrder`, but a read of a log then
+   * also waits for writes to its partition's records. Give all members of a cluster the same.
    */
   readOrder?: 'shard' | 'partition'
   // ---------------------------------------------------------------- performance
@@ -152,6 +154,7 @@ type Replaced =
   | 'clusterId'
   | 'cluster'
   | 'ioThreads'
+  | 'readOrder'
 
 export interface CheckedOptions extends Omit<Required<PresentOptions>, Replaced> {
   objectStore: StoreLocation
@@ -163,6 +166,7 @@ export interface CheckedOptions extends Omit<Required<PresentOptions>, Replaced>
   /** Undefined: a cluster of one. */
   cluster: CheckedCluster | undefined
   ioThreads: { min: number; max: number }
+  readOrder: ReadOrder
 }
 
 export const SHARDS_DEFAULT = 8
@@ -225,7 +229,7 @@ export function checkOptions(options: MetastoreOptions): CheckedOptions {
   return {
     ...checked,
     ...(shardsIfNew !== undefined && { shardsIfNew }),
-    readOrder: checked.readOrder ?? checked.writeOrder,
+    readOrder: readOrderOf(checked),
     dataDir,
     objectStore: storeLocation(objectStore, read, warn, dataDir),
   }

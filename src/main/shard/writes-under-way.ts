@@ -5,13 +5,14 @@
  *
  * Invariants
  *  1. A write counts from its call until its outcome, whatever happens to later writes.
- *  2. A read that is not in SUBJECTS waits for every write. With `readOrder: 'shard'` so does every
- *     read but a lookup, since callers may rely on it to wait for their earlier writes.
+ *  2. A read that is not in the SUBJECTS of the store's ReadOrder waits for every write. Most
+ *     orders wait longer than the result requires: callers may rely on a read to await a write.
  *  3. The partitions of appends are decoded only when a read asks about a log, since that costs a
  *     commit a twentieth more CPU time. So a write's bytes must not change before its outcome.
  */
 import type { ArgumentsOf, ReadName } from '../../shared/reads/index.ts'
 import { Queue } from '../base/queue.ts'
+import type { ReadOrder } from '../options/read-order.ts'
 import type { Call, UnnamedAppend } from '../threads/calls.ts'
 import { KeyCounts } from './key-counts.ts'
 import {
@@ -28,32 +29,41 @@ import {
 /** The fields by which the arguments of a read, or each of its queries, name a partition. */
 type Query = Uint8Array | { tp: Uint8Array } | { place: { tp: Uint8Array } }
 
-export type ReadOrder = 'shard' | 'partition'
-/** The rows that each read depends on: the logs or the records of its partitions. */
-type Subjects = ReadonlyMap<ReadName, 'log' | 'records'>
+export type { ReadOrder }
 
-const LOOKUPS: Subjects = new Map([
-  ['findByOffset', 'log'],
-  ['findByOffsets', 'log'],
-  ['getRecord', 'records'],
-])
-const SUBJECTS: Subjects = new Map([
-  ...LOOKUPS,
-  ['getOffsets', 'log'],
-  ['getSize', 'log'],
-  ['getTermForOffset', 'log'],
-  ['getEndOffsetForTerm', 'log'],
-  ['findByTimestamp', 'log'],
-  ['getOffsetForBytes', 'log'],
-  ['listExtents', 'log'],
-  ['getCompactionInfo', 'log'],
-  ['getLevelingInfo', 'log'],
-  ['walkDirt', 'log'],
-  ['walkSmallRuns', 'log'],
-  ['walkBytes', 'log'],
-  ['getRecords', 'records'],
-  ['scanRecords', 'records'],
-])
+/** The rows of its partitions whose writes a read waits for. */
+type Subject = 'log' | 'records' | 'both'
+type Subjects = ReadonlyMap<ReadName, Subject>
+
+const LOG_LOOKUPS: ReadName[] = ['findByOffset', 'findByOffsets']
+const LOG_READS: ReadName[] = [
+  'getOffsets',
+  'getSize',
+  'getTermForOffset',
+  'getEndOffsetForTerm',
+  'findByTimestamp',
+  'getOffsetForBytes',
+  'listExtents',
+  'getCompactionInfo',
+  'getLevelingInfo',
+  'walkDirt',
+  'walkSmallRuns',
+  'walkBytes',
+]
+const RECORD_READS: ReadName[] = ['getRecord', 'getRecords', 'scanRecords']
+
+function subjects(reads: Partial<Record<Subject, ReadName[]>>): Subjects {
+  const entries = Object.entries(reads) as [Subject, ReadName[]][]
+  return new Map(entries.flatMap(([subject, names]) => names.map(name => [name, subject])))
+}
+
+const SUBJECTS: Record<ReadOrder, Subjects> = {
+  partition: subjects({ log: [...LOG_LOOKUPS, ...LOG_READS], records: RECORD_READS }),
+  'same-partition': subjects({ log: LOG_LOOKUPS, records: RECORD_READS, both: LOG_READS }),
+  'same-partition-strict': subjects({ both: [...LOG_LOOKUPS, ...LOG_READS, ...RECORD_READS] }),
+  shard: subjects({ log: LOG_LOOKUPS, records: ['getRecord'] }),
+  'shard-strict': subjects({}),
+}
 
 /** Bounds the ended appends that are queued behind one that waits. */
 const ENDED_APPENDS_MAX = 4096
@@ -75,7 +85,7 @@ export class WritesUnderWay {
   readonly #unnamed = new Queue<UnnamedAppend>()
 
   constructor(readOrder: ReadOrder) {
-    this.#subjects = readOrder === 'partition' ? SUBJECTS : LOOKUPS
+    this.#subjects = SUBJECTS[readOrder]
   }
 
   add(call: Call, write: Uint8Array): void {
@@ -129,14 +139,18 @@ export class WritesUnderWay {
     }
   }
 
-  /** Whether a write under way may change the result of a read. */
+  /** Whether a write under way may change the result of a read, or must end before it. */
   mayChange<N extends ReadName>(name: N, args: ArgumentsOf<N>): boolean {
     if (this.count === 0) return false
     const subject = this.#subjects.get(name)
     if (subject === undefined) return true
-    if (subject === 'records') return this.mayChangeRecords(tpOf(args as Query))
-    if (!Array.isArray(args)) return this.#mayChangeLog(tpOf(args as Query))
-    return (args as Query[]).some(query => this.#mayChangeLog(tpOf(query)))
+    if (!Array.isArray(args)) return this.#mayChangeRows(subject, tpOf(args as Query))
+    return (args as Query[]).some(query => this.#mayChangeRows(subject, tpOf(query)))
+  }
+
+  #mayChangeRows(subject: Subject, tp: Uint8Array): boolean {
+    if (subject !== 'log' && this.mayChangeRecords(tp)) return true
+    return subject !== 'records' && this.#mayChangeLog(tp)
   }
 
   /**

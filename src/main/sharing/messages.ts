@@ -2,11 +2,13 @@
  * The messages that the owner of a shared store and an attached thread post to each other, in
  * arrays. Both run the same release, so these have no version.
  */
+
 import type { Priority, ReadOptions } from '../../api.ts'
 import type { TableDescription } from '../../codec/bucket/manifest.ts'
 import { ByteReader, ByteWriter } from '../../codec/bytes.ts'
 import type { MetastoreError } from '../../codec/errors.ts'
 import { getError, putErrorAnswer } from '../../shared/threads/messages.ts'
+import type { ReadOrder } from '../options/read-order.ts'
 import type { Leader } from '../shard/not-leading.ts'
 import type { Rings } from '../threads/ring-link.ts'
 
@@ -40,7 +42,7 @@ export interface Welcome {
   /** False in a cluster, where a read may have to be confirmed. */
   readonly isAlone: boolean
   readonly readPath: 'auto' | 'worker' | 'caller'
-  readonly readOrder: 'shard' | 'partition'
+  readonly readOrder: ReadOrder
   /** Whether writes wait by default while their shard has no room. */
   readonly waits: boolean
   readonly cacheDirectory: string

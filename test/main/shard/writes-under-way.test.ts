@@ -8,6 +8,7 @@ import type { ByteWriter } from '../../../src/codec/bytes.ts'
 import { uuidBytes } from '../../../src/codec/uuid.ts'
 import { checkAddObjects } from '../../../src/main/api/add-objects-request.ts'
 import { Router } from '../../../src/main/api/router.ts'
+import { checkOptions, type MetastoreOptions } from '../../../src/main/options/options.ts'
 import { KeyCounts } from '../../../src/main/shard/key-counts.ts'
 import { WritesUnderWay } from '../../../src/main/shard/writes-under-way.ts'
 import { Call } from '../../../src/main/threads/calls.ts'
@@ -186,4 +187,26 @@ test('appends count for their partitions, whenever a read first asks and however
     assert.equal(writes.mayChange('getSize', routed(partition).tp), expected)
   }
   assert.ok(writes.mayChange('getSize', routed(9).tp))
+})
+
+test('only readOrder partition lets a read of a log pass a write to its own partition', () => {
+  /** Whether getOffsets and a lookup wait for a put to partition 1: there, and in partition 2. */
+  function waits(options: Partial<MetastoreOptions>): boolean[] {
+    const { readOrder } = checkOptions({ dataDir: 'unused', objectStore: 'memory:a', ...options })
+    const writes = new WritesUnderWay(readOrder)
+    send(
+      writes,
+      writeOf(WRITE_KIND.records, out => out.raw(routed(1).tp)),
+    )
+    return [routed(1), routed(2)].flatMap(({ tp, place }) => [
+      !writes.mayPass('getOffsets', tp),
+      !writes.mayPass('findByOffset', { place, offset: 4 }),
+    ])
+  }
+  assert.deepEqual(waits({}), [true, false, true, false])
+  assert.deepEqual(waits({ readPath: 'worker' }), [true, true, true, true])
+  assert.deepEqual(waits({ writeOrder: 'partition' }), [true, false, false, false])
+  const onWorker = { writeOrder: 'partition', readPath: 'worker' } as const
+  assert.deepEqual(waits(onWorker), [true, true, false, false])
+  assert.deepEqual(waits({ ...onWorker, readOrder: 'partition' }), [false, false, false, false])
 })
