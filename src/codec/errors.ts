@@ -43,7 +43,8 @@ export interface ErrorWithCode<Code extends ErrorCode, Details> extends Error {
  * The error of every call. `instanceof` turns a caught value into a {@link TypedMetastoreError}, in
  * which a test of `code` narrows `details`.
  */
-export interface MetastoreError extends ErrorWithCode<ErrorCode, unknown> {}
+// biome-ignore lint/suspicious/noExplicitAny: `unknown` is not assignable to narrowed details
+export interface MetastoreError extends ErrorWithCode<ErrorCode, any> {}
 
 /** A {@link MetastoreError} whose `details` have the type that belongs to its `code`. */
 export type TypedMetastoreError = {
@@ -164,8 +165,9 @@ export function outOfRange(message: string): MetastoreError {
   return new MetastoreError('OUT_OF_RANGE', message)
 }
 
+// The types of details are aliases, since an interface cannot be cast to Record<string, unknown>.
 /** Where stored bytes failed their check. */
-export interface CorruptionPlace {
+export type CorruptionPlace = {
   readonly file?: string
   readonly block?: number
   readonly offset?: number
@@ -196,7 +198,7 @@ export async function unlessCorrupt<T>(reading: Promise<T>): Promise<T | null> {
 }
 
 /** The details of NEWER_FORMAT. */
-export interface NewerFormat {
+export type NewerFormat = {
   /** What has the version, for example `manifest` or `kind of log entry`. */
   readonly format: string
   readonly found: number
