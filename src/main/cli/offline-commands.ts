@@ -11,6 +11,7 @@ import { isFormat1Error } from '../../codec/files/format-1.ts'
 import { syncDirectory } from '../../shared/system/disk.ts'
 import { Metastore } from '../api/metastore.ts'
 import { checkUuid } from '../base/checks.ts'
+import { SILENT } from '../base/logger.ts'
 import { printableJson } from '../base/printable.ts'
 import { plural } from '../base/units.ts'
 import { DataDir } from '../bootstrap/data-dir.ts'
@@ -45,6 +46,7 @@ import {
   printRows,
   properties,
   table,
+  warn,
   withProgress,
 } from './output.ts'
 
@@ -360,11 +362,14 @@ async function load(file: string, flags: ConfigFlags): Promise<void> {
   const config = openConfig(flags.config, true)
   const options = await newClusterOptions(config)
   const sizeBytes = file === '-' ? undefined : statSync(file).size
+  const warnings: string[] = []
+  const logger = { ...SILENT, warn: (_: object, message: string) => warnings.push(message) }
   const report = await withProgress('Loading', sizeBytes, advance =>
     withBucket(options, io =>
-      loadDump(io, checkOptions(options), linesOfDump(readChunks(file, advance))),
+      loadDump(io, { ...checkOptions(options), logger }, linesOfDump(readChunks(file, advance))),
     ),
   )
+  for (const message of warnings) warn(message)
   const done = `Loaded ${plural(report.rows, 'row')} into the new cluster ${report.clusterId}.`
   print(flags, report, `${done}\n${howToStart(config, report.clusterId)}`)
 }

@@ -156,27 +156,28 @@ export function headerFromJson(line: unknown): DumpHeader {
 
 /**
  * The row of a line. The row of a partition may leave out `shard`, which follows from its hash.
+ * `isMoved` says that it named another shard.
  * @throws INVALID_REQUEST naming the field
  */
 export function rowFromJson(
   line: unknown,
   shards: number,
-): { shard: number; key: Uint8Array; value: Uint8Array } {
+): { shard: number; key: Uint8Array; value: Uint8Array; isMoved: boolean } {
   checkObject(line, 'the line')
   const { type, shard: given, ...fields } = line as Json
   const [key, value] = encodeRow(oneOf(TYPES)(type, 'type'), fields)
   const shard =
     'partition' in fields
-      ? shardOfPartition(key, given, shards)
+      ? murmur2(keyTopicPartition(key)) % shards
       : checkNumber(given, 'shard', shards - 1)
-  return { shard, key: key.slice(), value: value.slice() }
+  const isMoved = given !== undefined && given !== shard
+  if (isMoved && type === 'extent') throw movedExtent(given, shard, shards)
+  return { shard, key: key.slice(), value: value.slice(), isMoved }
 }
 
-/** Objects stay in their shard, so a partition that moved would lose the rows of its objects. */
-function shardOfPartition(key: Uint8Array, given: unknown, shards: number): number {
-  const shard = murmur2(keyTopicPartition(key)) % shards
-  if (given === undefined || given === shard) return shard
-  throw invalidRequest(
+/** Objects stay in their shard, so an extent that moved would lose the row of its object. */
+function movedExtent(given: unknown, shard: number, shards: number): Error {
+  return invalidRequest(
     `shard is ${show(given)}, but this partition belongs to shard ${shard} of the ${shards} in ` +
       'the header. A load can neither change the number of shards nor move a partition. ' +
       `Load the dump with its own header, or ${MORE_SHARDS}`,

@@ -57,6 +57,8 @@ export interface LoadReport {
 interface SortedDump extends DumpHeader {
   /** Temporary tables by shard. A row's sequence is its line number, so the later line wins. */
   readonly runs: StoredFile[][]
+  /** The rows that named another shard than that of their partition. */
+  moved?: { count: number; firstLine: number }
 }
 
 /**
@@ -88,6 +90,13 @@ export async function loadDump(
     })
     const { length } = dump.shards
     expectShardCount(options.shards, length, 'the dump has')
+    if (dump.moved !== undefined) {
+      const { count, firstLine } = dump.moved
+      const text =
+        `line ${firstLine}: shard is not that of the row's partition. ` +
+        `Such rows go into the shard of their partition (${count} in all)`
+      options.logger.warn(dump.moved, text)
+    }
     const cluster = await beginCluster(dataDir, io, descendantCluster(options, length))
     const groups: RestoredGroup[] = []
     for (const shard of dump.shards.keys()) {
@@ -136,7 +145,11 @@ async function sortDump(
         waiting = header.shards.map(() => [])
       } else if (line?.type === DUMP_END.type) hasEnd = true
       else {
-        const { shard, key, value } = rowFromJson(line, dump.shards.length)
+        const { shard, key, value, isMoved } = rowFromJson(line, dump.shards.length)
+        if (isMoved) {
+          dump.moved ??= { count: 0, firstLine: number }
+          dump.moved.count++
+        }
         waiting[shard].push({ key, value, sequence: number })
         waitingBytes += key.length + value.length + ROW_OVERHEAD_BYTES
       }

@@ -10,6 +10,7 @@ import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { afterEach, beforeEach, test } from 'node:test'
 import { Metastore, MetastoreError, type MetastoreOptions } from '../../../../src/index.ts'
+import { SILENT } from '../../../../src/main/base/logger.ts'
 import { MemoryObjectStore } from '../../../../src/shared/bucket/stores/memory-object-store.ts'
 import { snippetsOf } from '../../../programs/docs/snippets.ts'
 import { temporaryDirectory } from '../../../support/temporary-directory.ts'
@@ -60,6 +61,17 @@ test('rows come in any order, and the later of two counts, also across sorted ru
   }
 })
 
+test('rows that name no object go into the shard of their partition, with one warning', async () => {
+  const warnings: string[] = []
+  const logger = { ...SILENT, warn: (_: object, message: string) => warnings.push(message) }
+  const lines = GOLDEN.map(line =>
+    line.replace(/(?<="type":"(partition|term|cleaning|record)".*"shard":)0/, '1'),
+  )
+  const clusterId = await load({ ...options, logger }, lines)
+  assert.deepEqual((await dump(options, clusterId)).slice(1), GOLDEN.slice(1))
+  assert.match(warnings.join('\n'), /^line 2: shard is not that of .* \(4 in all\)$/)
+})
+
 test('a wrong dump is refused with its line and field, and leaves nothing', async () => {
   const wrong: [string | RegExp, string, RegExp][] = [
     ['"version":1', '"version":0', /line 1: unknown dump version 0/],
@@ -67,16 +79,12 @@ test('a wrong dump is refused with its line and field, and leaves nothing', asyn
     ['"lastOffset":99', '"lastOffset":-1', /line 3: extent.lastOffset must be .*, not -1/],
     ['"term":3', '"trem":3', /line 4: unknown field trem in term; did you mean term/],
     ['"answer":"","shard":0', '"answer":"","shard":1', /line 8: shard must be .*, not 1/],
-    [
-      '"extentCount":1,"shard":0',
-      '"extentCount":1,"shard":1',
-      /line 2: shard is 1, but .* shard 0/,
-    ],
+    [/(?<="type":"extent".*"shard":)0/, '1', /line 3: shard is 1, but .* shard 0/],
     // Shards are added to the header.
     [
       /(?<="shards":\[)(.*)(?=\])/,
       Array(7).fill('$1').join(),
-      /line 2: shard is 0, but .* of the 7/,
+      /line 3: shard is 0, but .* of the 7/,
     ],
     ['AP8=', 'A?8=', /line 9: record.value must be/],
     ['"end"}', '"en', /line 10: this is not JSON/],
