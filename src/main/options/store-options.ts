@@ -7,6 +7,7 @@ import { checkKey } from '../../shared/bucket/object-rules.ts'
 import type { ObjectStore } from '../../shared/bucket/object-store.ts'
 import type { S3Options } from '../../shared/bucket/s3-options.ts'
 import { ACCOUNT_NAME } from '../../shared/bucket/stores/cloud/azure-account.ts'
+import { warnOfUnsupportedSdk } from '../../shared/bucket/stores/s3/aws-sdk.ts'
 import {
   type RemoteLocation,
   remoteTypeOf,
@@ -164,6 +165,7 @@ export function storeLocation(
   if (type !== undefined && objectStore !== SCHEMES[type]) {
     const path = objectStore.slice(SCHEMES[type].length)
     expectPlainPrefix(path, type, warn, dataDir)
+    if (type === 's3') warnOfUnsupportedSdk()
     const location = { ...bucketAndPrefix(path, type), options: clouds[type] }
     return { type, location } as RemoteLocation
   }
