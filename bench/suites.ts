@@ -9,6 +9,7 @@ export const SUITES: Readonly<Record<string, Entry>> = {
   quick: ['a first look at the store and the broker, in about a minute', () => import('./quick/suite.ts')],
   store: ['reads, writes and failovers, beside lmdb, RocksDB, LevelDB, SQLite and etcd', () => import('./store/suite.ts')],
   lookups: ['lookups by offset beside lmdb, with small rows and without huge pages', () => import('./lookups/suite.ts')],
+  cluster: ['the CPU time of lookups on three nodes, beside one node and lmdb', () => import('./cluster/suite.ts')],
   scale: ['stores of millions of extents, beside lmdb and RocksDB', () => import('./scale/suite.ts')],
   cold: ['what a store far larger than its caches asks of the bucket', () => import('./cold/suite.ts')],
   endurance: ['three members on one shard of a billion extents, whose leader is killed', () => import('./endurance/suite.ts')],

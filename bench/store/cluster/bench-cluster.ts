@@ -2,7 +2,7 @@
 
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { MetastoreOptions } from '../../../src/index.ts'
+import type { ClusterOptions, MetastoreOptions } from '../../../src/index.ts'
 import { freePorts } from '../../../test/support/free-ports.ts'
 import { ChildPool } from '../../harness/child-pool.ts'
 import { SHARDS } from '../support/stores.ts'
@@ -22,18 +22,20 @@ const LOOKS_A_TIMEOUT = 50
 const TRANSFER_ATTEMPTS = 10
 const SETTLE_TIMEOUT_MS = 60_000
 
+type Settings = Partial<Omit<MetastoreOptions, 'cluster'>> & { cluster?: Partial<ClusterOptions> }
+
 export class BenchCluster implements AsyncDisposable {
   readonly electionTimeoutMs: number
   readonly #directory: string
   readonly #ports: readonly number[]
-  readonly #settings: Partial<MetastoreOptions>
+  readonly #settings: Settings
   /** By node id. */
   readonly #nodes = new Map<number, NodeProcess>()
 
   private constructor(
     directory: string,
     ports: readonly number[],
-    settings: Partial<MetastoreOptions>,
+    settings: Settings,
     isSmall: boolean,
   ) {
     this.electionTimeoutMs = isSmall ? PATIENT_MS : ELECTION_TIMEOUT_MS
@@ -50,7 +52,7 @@ export class BenchCluster implements AsyncDisposable {
   static async start(
     { isSmall }: { readonly isSmall: boolean },
     directory: string,
-    settings: Partial<MetastoreOptions> = {},
+    settings: Settings = {},
     nodes = 3,
   ): Promise<BenchCluster> {
     const ports = await freePorts(nodes)
@@ -82,19 +84,21 @@ export class BenchCluster implements AsyncDisposable {
   }
 
   #options(nodeId: number): MetastoreOptions {
+    const { cluster, ...settings } = this.#settings
     const members = this.#ports.map((port, i) => ({ nodeId: i + 1, host: HOST, port }))
     return {
       dataDir: join(this.#directory, `node-${nodeId}`),
       ...this.source,
       shards: SHARDS,
       memtableBytesMax: MEMTABLE_BYTES_MAX,
-      ...this.#settings,
+      ...settings,
       ...(members.length > 1 && {
         cluster: {
           nodeId,
           listen: { host: HOST, port: this.#ports[nodeId - 1] },
           members,
           electionTimeoutMs: this.electionTimeoutMs,
+          ...cluster,
         },
       }),
     }

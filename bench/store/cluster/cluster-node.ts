@@ -3,6 +3,7 @@
  * itself. It is driven by the process that forked it, and ends with it.
  */
 import type { MetastoreOptions } from '../../../src/index.ts'
+import { NodeLookups } from '../../cluster/node-lookups.ts'
 import { ownCountsWithCpu } from '../../harness/counts.ts'
 import { Metastore } from '../../harness/measured-store.ts'
 import { SHARDS } from '../support/stores.ts'
@@ -26,6 +27,7 @@ interface OpenNode {
   store: Metastore
   share: Share
   loads: NodeLoads
+  lookups?: NodeLookups
   writers: NodeWriters
   flow?: NodeFlow
 }
@@ -35,6 +37,12 @@ let node: OpenNode | undefined
 function opened(): OpenNode {
   if (node === undefined) throw new Error('the node is not open')
   return node
+}
+
+function lookups(): NodeLookups {
+  const own = opened()
+  own.lookups ??= new NodeLookups(own.store)
+  return own.lookups
 }
 
 async function open(options: MetastoreOptions): Promise<void> {
@@ -67,6 +75,8 @@ const HANDLERS: Handlers = {
   fill: ask => opened().loads.fill(ask.kind, ask.rows),
   preregister: ask => opened().loads.preregister(ask.commits, ask.isLone),
   load: ask => opened().loads.run(ask.kind, ask),
+  prepareLookups: order => lookups().prepare(order),
+  lookUp: order => lookups().run(order),
   beginWriting: async ask => opened().writers.begin(ask.shards),
   endWriting: ask => opened().writers.end(ask.since),
   beginFlow: async ask => {
@@ -89,6 +99,7 @@ const HANDLERS: Handlers = {
   },
   close: async () => {
     await node?.flow?.end()
+    await node?.lookups?.close()
     await node?.store.close()
     node = undefined
   },

@@ -1,5 +1,6 @@
 /** What the bench asks of a node's process (cluster-node.ts), and what it is answered. */
 import type { MetastoreOptions } from '../../../src/index.ts'
+import type { LookupOrder, LookupReport } from '../../cluster/lookup-loop.ts'
 import type { Counts } from '../../harness/counts.ts'
 import type { Load, LoadReport } from './timed-load.ts'
 
@@ -26,6 +27,9 @@ export interface NodeRequests {
   /** Before a load of commits, outside of its clock. */
   preregister: { ask: { commits: number; isLone?: boolean }; answer: unknown }
   load: { ask: { kind: LoadKind } & Load; answer: LoadReport }
+  /** Before each round of the suite `cluster`, outside of its clock. */
+  prepareLookups: { ask: LookupOrder; answer: unknown }
+  lookUp: { ask: LookupOrder; answer: LookupReport }
   /** Puts one row after the other to each of these shards, until told to end. */
   beginWriting: { ask: { shards: number[] }; answer: unknown }
   /**
