@@ -16,6 +16,7 @@ import {
 import { decodeRaftBatch } from '../../src/codec/raft/raft-batch-reader.ts'
 import { RaftBatchWriter } from '../../src/codec/raft/raft-batch-writer.ts'
 import {
+  ACCEPTS_LEASE,
   BATCH_ENTRIES_MAX,
   BATCH_MESSAGES_MAX,
   type GroupMessage,
@@ -85,6 +86,13 @@ test('the acknowledgement of a patient follower has its golden bytes', () => {
   const bytes = encoded([[3, patient]])
   assert.equal(toHex(bytes), '06 03 00 06 00 65 00 00 00 01  00'.replaceAll(' ', ''))
   assert.deepEqual(decodeRaftBatch(bytes, FROM, TO), grouped([[3, patient]]))
+})
+
+test('a readIndex of version 4 has its golden bytes', () => {
+  const request = wireMessage('readIndex', { term: 6, round: ACCEPTS_LEASE, context: 9 })
+  const bytes = encoded([[3, request]])
+  assert.equal(toHex(bytes), '0c 03 00 06 00 00 00 00 01 09  00'.replaceAll(' ', ''))
+  assert.deepEqual(decodeRaftBatch(bytes, FROM, TO), grouped([[3, request]]))
 })
 
 test('one of each type comes back as it was', () => {

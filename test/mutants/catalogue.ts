@@ -4,6 +4,7 @@ import { ACCESS_MUTANTS } from './rules/access.ts'
 import { DELETION_MUTANTS } from './rules/deletion.ts'
 import { DURABILITY_MUTANTS } from './rules/durability.ts'
 import { FENCING_MUTANTS } from './rules/fencing.ts'
+import { FOLLOWER_READ_MUTANTS } from './rules/follower-reads.ts'
 import { READ_SHORTCUT_MUTANTS } from './rules/read-shortcuts.ts'
 import { SYNC_MUTANTS } from './rules/syncs.ts'
 import { THREAD_MUTANTS } from './rules/threads.ts'
@@ -14,6 +15,7 @@ export const CATALOGUE: readonly Mutant[] = [
   ...DURABILITY_MUTANTS,
   ...FENCING_MUTANTS,
   ...THREAD_MUTANTS,
+  ...FOLLOWER_READ_MUTANTS,
   ...DELETION_MUTANTS,
   ...ACCESS_MUTANTS,
   ...UPGRADE_MUTANTS,

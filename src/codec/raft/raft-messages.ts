@@ -13,7 +13,8 @@
  * | snapshot | follower | snapshot |
  * | timeoutNow | target of a transfer | |
  * | transferLeader | leader | from: the member that shall lead |
- * | readIndex, readIndexResponse | leader, follower | context; index |
+ * | readIndex | leader | context; term, or 0; round: 0 or ACCEPTS_LEASE |
+ * | readIndexResponse | follower | context; index |
  * | propose | leader | entries without term and index; only when forwarding is on |
  * | membership | any node | a question, committed: index, logTerm; reject: not a member there |
  * | appended | own core | index, logTerm: what is durable; snapshot that was installed |
@@ -93,6 +94,11 @@ export const TRANSFER = 0x80
 
 /** The follower needs no message for a new commit index alone (main/raft/lazy-commit.ts). */
 export const PATIENT = 1
+
+/** The leader may confirm the read by its lease (main/raft/follower-reads.ts). */
+export const ACCEPTS_LEASE = 1
+/** From this wire version on, a readIndex carries its sender's term. */
+export const READ_TERM_VERSION = 4
 
 /** Limits of one batch, so that a few bytes cannot become millions of objects. */
 export const BATCH_MESSAGES_MAX = 65_536

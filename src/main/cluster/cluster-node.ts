@@ -156,6 +156,7 @@ export class ClusterNode {
         return usual !== nodeId && isReachable(usual)
       },
       now: () => clock.monotonicMs(),
+      versionOf: peer => transport?.versionOf(peer),
       send: (group, message) => {
         health.sent(group, message)
         elections?.onSent(group, message)

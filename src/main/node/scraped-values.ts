@@ -105,6 +105,14 @@ export const COUNTERS: Table<Value> = {
     'Requests to the bucket that were hedged: sent again because they were slow',
     (_, { io }) => io.repeats,
   ],
+  waymark_read_confirmations_total: [
+    'Confirmations of linearizable reads that this node has requested from other members',
+    (_, { clusterNode }) => clusterNode.node.readCounts().confirmations,
+  ],
+  waymark_read_rounds_total: [
+    'Rounds of heartbeats that this node has sent as a leader to confirm reads',
+    (_, { clusterNode }) => clusterNode.node.readCounts().rounds,
+  ],
   waymark_network_sent_bytes_total: [
     'Bytes sent to other members',
     ({ network }) => network?.bytesSent ?? 0,

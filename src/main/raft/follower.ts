@@ -23,7 +23,7 @@ export function stepFollower(raft: Raft, received: Message): void {
   else if (type === 'readIndexResponse') {
     commitForRead(raft, received)
     raft.reads.release(context, index)
-  } else if (raft.lead !== NOBODY && (type === 'transferLeader' || type === 'readIndex')) {
+  } else if (raft.lead !== NOBODY && type === 'transferLeader') {
     raft.send(type, raft.lead, received)
   }
 }

@@ -6,7 +6,7 @@ import { isToldAtOnce, notePatience } from './lazy-commit.ts'
 import type { Message } from './message.ts'
 import type { Progress } from './progress.ts'
 import type { Raft } from './raft.ts'
-import { answerRead, confirmReads } from './read-index.ts'
+import { confirmReads } from './read-index.ts'
 import {
   abortTransfer,
   advanceCommit,
@@ -87,10 +87,6 @@ function checkedChange(raft: Raft, proposal: Proposal, position: number): Propos
 
 export function stepLeader(raft: Raft, received: Message): void {
   const { type, from } = received
-  if (type === 'readIndex') {
-    answerRead(raft, received.context, from)
-    return
-  }
   const progress = raft.progressOf(from)
   if (progress === undefined) return
   if (type === 'appendResponse') handleAppendResponse(raft, progress, received)

@@ -20,6 +20,7 @@ import { type RaftSettings, raftOptions } from './options.ts'
 import type { Progress } from './progress.ts'
 import { Raft, type Role } from './raft.ts'
 import { leasedCommit, requestRead } from './read-index.ts'
+import type { ReadCounts } from './reads.ts'
 import { type Ready, ReadyMaker } from './ready.ts'
 import { applyChange } from './reconfiguration.ts'
 import { type StepResult, step, stepProposal, tick } from './step.ts'
@@ -76,6 +77,10 @@ export class RaftGroup {
     return this.#raft.log.lastIndex
   }
 
+  get readCounts(): Readonly<ReadCounts> {
+    return this.#raft.reads.counts
+  }
+
   /** Everything up to this index is committed. */
   get commit(): number {
     return this.#raft.log.committed
@@ -89,9 +94,13 @@ export class RaftGroup {
     tick(this.#raft, nowMs)
   }
 
-  /** Takes in a message from a member, or a response in a ready to this member itself. */
-  step(received: Message): StepResult {
-    return step(this.#raft, received)
+  /**
+   * Takes in a message from a member, or a response in a ready to this member itself.
+   * @param nowMs the clock of tick(), read after the message has arrived. Only a readIndex needs
+   * it, and is not served by a lease without it
+   */
+  step(received: Message, nowMs: number = Number.POSITIVE_INFINITY): StepResult {
+    return step(this.#raft, received, nowMs)
   }
 
   /**

@@ -129,11 +129,12 @@ export class Raft {
     return leaseMs > 0 && term > 1 && this.leaderHeardTicks < electionTicks
   }
 
-  /** Sends a message of the current term. Votes name their term themselves. */
+  /** Sends a message of the current term. Votes and requests for reads name their term themselves. */
   send(type: MessageType, to: number, fields: Partial<Message> = {}): void {
     const from = fields.from ?? this.id
-    const hasNoTerm = type === 'propose' || type === 'readIndex' || type === 'membership'
-    const term = isVoteMessage(type) ? fields.term : hasNoTerm ? 0 : this.term
+    const hasNoTerm = type === 'propose' || type === 'membership'
+    const namesTerm = isVoteMessage(type) || type === 'readIndex'
+    const term = namesTerm ? fields.term : hasNoTerm ? 0 : this.term
     const sent = message(type, to, fields, from, term ?? 0)
     const isPromise =
       type === 'appendResponse' || type === 'voteResponse' || type === 'preVoteResponse'

@@ -1,5 +1,7 @@
 /** ReadIndex: finds the index that a read must see (dissertation 6.4). reads.ts keeps the reads. */
 import { NOBODY } from './entry.ts'
+import { askLeader, isLeadershipProven } from './follower-reads.ts'
+import type { Message } from './message.ts'
 import type { Raft } from './raft.ts'
 
 /**
@@ -11,13 +13,15 @@ export function requestRead(raft: Raft, context: number, nowMs: number): boolean
   raft.reads.nowMs = nowMs
   if (raft.role !== 'leader') {
     if (raft.lead === NOBODY) return false
-    raft.send('readIndex', raft.lead, { context })
+    raft.reads.counts.confirmations++
+    askLeader(raft, context)
     return true
   }
   // The lease must hold at the time that the caller has just read from its clock.
   if (knowsCommit(raft) && raft.reads.hasLease(nowMs)) {
     raft.reads.release(context, raft.log.committed)
   } else {
+    raft.reads.counts.confirmations++
     answerRead(raft, context, NOBODY)
   }
   return true
@@ -27,6 +31,16 @@ export function requestRead(raft: Raft, context: number, nowMs: number): boolean
 export function leasedCommit(raft: Raft, nowMs: number): number | undefined {
   const isSure = raft.role === 'leader' && knowsCommit(raft) && raft.reads.hasLease(nowMs)
   return isSure ? raft.log.committed : undefined
+}
+
+/** At the leader: responds to another member at once if it can (follower-reads.ts). */
+export function handleReadRequest(raft: Raft, request: Message, nowMs: number): void {
+  const { context, from } = request
+  if (knowsCommit(raft) && isLeadershipProven(raft, request, nowMs)) {
+    raft.send('readIndexResponse', from, { context, index: raft.log.committed })
+  } else {
+    answerRead(raft, context, from)
+  }
 }
 
 /** At the leader: lets a read of member `from` (NOBODY: of this one) wait for a round. */

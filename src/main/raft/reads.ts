@@ -20,6 +20,13 @@ export interface Read {
   readonly index: number
 }
 
+export interface ReadCounts {
+  /** This member's reads that needed messages: all but those that its own lease released. */
+  confirmations: number
+  /** Rounds of heartbeats that it sent for reads, its own and those of followers. */
+  rounds: number
+}
+
 interface WaitingRead extends Read {
   /** The member that asked; NOBODY is this one. */
   readonly from: number
@@ -48,6 +55,7 @@ export class Reads {
   /** Output for the next ready. */
   released: Read[] = []
   dropped: number[] = []
+  readonly counts: ReadCounts = { confirmations: 0, rounds: 0 }
 
   constructor(leaseMs: number) {
     this.#leaseMs = leaseMs
@@ -87,6 +95,7 @@ export class Reads {
 
   /** @returns the number of the new round, for the heartbeats */
   startRound(self: number): number {
+    if (this.needsRound) this.counts.rounds++
     this.#round++
     this.#answered.set(self, this.#round)
     if (this.#leaseMs > 0) this.#sent.push({ round: this.#round, sentMs: this.nowMs })

@@ -2,9 +2,11 @@
 import { campaignNow, handleVoteRequest } from './election.ts'
 import { NOBODY, payloadBytes } from './entry.ts'
 import { forwardProposal, isFromLeader, stepCandidate, stepFollower } from './follower.ts'
+import { forwardRead } from './follower-reads.ts'
 import { propose, stepLeader, tickLeader } from './leader.ts'
 import { isResponse, type Message } from './message.ts'
 import type { Raft } from './raft.ts'
+import { handleReadRequest } from './read-index.ts'
 import { applied } from './reconfiguration.ts'
 
 /**
@@ -29,7 +31,7 @@ export function tick(raft: Raft, nowMs: number): void {
   }
 }
 
-export function step(raft: Raft, received: Message): StepResult {
+export function step(raft: Raft, received: Message, nowMs: number): StepResult {
   const { type, from, term, transfer } = received
   if (isResponse(type) && raft.progressOf(from) === undefined) return 'unknownMember'
   if (type === 'propose') return stepProposal(raft, received) ? 'done' : 'dropped'
@@ -41,10 +43,16 @@ export function step(raft: Raft, received: Message): StepResult {
     handleMembership(raft, received)
     return 'done'
   }
+  if (type === 'readIndex') {
+    // Its term is only evidence for the read (follower-reads.ts), and changes no role.
+    if (raft.role === 'leader') handleReadRequest(raft, received, nowMs)
+    else if (raft.lead !== NOBODY) forwardRead(raft, received)
+    return 'done'
+  }
   const isElection = type === 'vote' || type === 'preVote'
   if (isElection && !transfer && raft.refusesElection(term)) return 'done'
-  if (term > raft.term && type !== 'readIndex') enterTerm(raft, received)
-  if (term < raft.term && type !== 'readIndex') handleOld(raft, received)
+  if (term > raft.term) enterTerm(raft, received)
+  if (term < raft.term) handleOld(raft, received)
   else handleCurrent(raft, received)
   return 'done'
 }

@@ -47,6 +47,11 @@ test('every frame has its golden bytes', () => {
     [emptyFrame(FRAME_PING), '01000000b84a613b06'],
     [
       encodeHello(HELLO),
+      '3100000081c1267b01574d4e54010000112233445546778899aabbccddeeff' +
+        `${'07'.repeat(16)}01000000020100000400`,
+    ],
+    [
+      encodeHello(HELLO, { oldest: 1, newest: 3 }),
       '310000004657673401574d4e54010000112233445546778899aabbccddeeff' +
         `${'07'.repeat(16)}01000000020100000300`,
     ],
@@ -88,7 +93,7 @@ test('every frame has its golden bytes', () => {
 
 test('a hello comes back from its bytes', () => {
   const frame = opened(encodeHello(HELLO))
-  assert.deepEqual(helloVersions(frame), { oldest: 1, newest: 3 })
+  assert.deepEqual(helloVersions(frame), { oldest: 1, newest: 4 })
   assert.deepEqual(decodeHello(frame), HELLO)
   assert.deepEqual(helloVersions(opened(helloOfVersion(HELLO, 2))), { oldest: 2, newest: 2 })
 })

@@ -6,6 +6,7 @@
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { ACCEPTS_LEASE } from '../../../src/codec/raft/raft-messages.ts'
 import { setBatchShard } from '../../../src/codec/row-batch.ts'
 import { uuidBytes } from '../../../src/codec/uuid.ts'
 import { DiskLog } from '../../../src/main/log/disk-log.ts'
@@ -15,7 +16,11 @@ import { CONFIG_KIND, type Entry } from '../../../src/main/raft/entry.ts'
 import { type Message, message } from '../../../src/main/raft/message.ts'
 import { GroupLog } from '../../../src/main/replication/group-log.ts'
 import { GroupReads } from '../../../src/main/replication/group-reads.ts'
-import { type GroupOwner, RaftNode } from '../../../src/main/replication/raft-node.ts'
+import {
+  type GroupOwner,
+  RaftNode,
+  type RaftNodeOptions,
+} from '../../../src/main/replication/raft-node.ts'
 import { clock, nextTurn } from '../../../src/shared/clock.ts'
 import { FakeDisk } from '../../support/fake-disk.ts'
 import { batch, SHARD_UUID } from './fake-shard.ts'
@@ -43,7 +48,7 @@ class Node implements AsyncDisposable {
   readonly node: RaftNode
   readonly owner: GroupOwner
 
-  private constructor(disk: DiskLog, voters: readonly number[]) {
+  private constructor(disk: DiskLog, voters: readonly number[], options: Partial<RaftNodeOptions>) {
     const configuration = { ...EMPTY_CONF_STATE, voters }
     this.log = new GroupLog(disk, GROUP, { configuration, commit: 0 }, 1)
     const isBehind = (): boolean => {
@@ -75,6 +80,7 @@ class Node implements AsyncDisposable {
       now: () => performance.now(),
       send: (_, sent) => this.sent.push(sent),
       onFailure: error => this.failures.push(error),
+      ...options,
     })
   }
 
@@ -83,9 +89,13 @@ class Node implements AsyncDisposable {
     return this.until(() => this.#ticks >= end)
   }
 
-  static async start(voters: readonly number[], files = new FakeDisk(4096)): Promise<Node> {
+  static async start(
+    voters: readonly number[],
+    files = new FakeDisk(4096),
+    options: Partial<RaftNodeOptions> = {},
+  ): Promise<Node> {
     const disk = await DiskLog.open({ ...ON_DISK, files })
-    const node = new Node(disk, voters)
+    const node = new Node(disk, voters, options)
     node.node.start([node.owner], voters.length === 1 ? [GROUP] : [])
     return node
   }
@@ -376,4 +386,49 @@ test("a snapshot of another shard's state is not installed", async () => {
   one.node.unreachable(2)
   receive(snapshotOf(SHARD_UUID))
   assert.equal(one.log.lastIndex(), 9)
+})
+
+test('a read names its term only to a leader that speaks version 4', async () => {
+  let version: number | undefined
+  await using one = await Node.start([1, 2, 3], undefined, { versionOf: () => version })
+  one.node.receive(GROUP, message('heartbeat', 1, { from: 2, term: 5 }))
+  for (version of [undefined, 3, 4]) {
+    one.node.readIndex(GROUP).catch(nothing)
+    one.node.runTurn()
+  }
+  const terms = one.sent.filter(({ type }) => type === 'readIndex').map(({ term }) => term)
+  assert.deepEqual(terms, [0, 0, 5])
+})
+
+test("a leader that was paused beyond its lease confirms no follower's read", async () => {
+  let nowMs = 0
+  // No tick comes during the test.
+  const options = { hasLeases: true, tickMs: 600_000, now: () => nowMs }
+  await using one = await Node.start([1, 2, 3, 4, 5], undefined, options)
+  const hear = (
+    type: Message['type'],
+    fields: Partial<Message> = {},
+    senders = [2, 3, 4],
+  ): void => {
+    for (const from of senders)
+      one.node.receive(GROUP, message(type, 1, { from, term: 2, ...fields }))
+    one.node.runTurn()
+  }
+  hear('timeoutNow', { term: 1 }, [2])
+  await one.until(() => one.sent.some(({ type }) => type === 'vote'))
+  hear('voteResponse')
+  await one.until(() => one.node.isLeader(GROUP))
+  hear('appendResponse', { index: 1 })
+  const read = one.node.readIndex(GROUP)
+  one.node.runTurn()
+  hear('heartbeatResponse', { round: 1 })
+  await read
+  hear('readIndex', { context: 1, round: ACCEPTS_LEASE }, [2])
+  nowMs = 10 * options.tickMs
+  hear('readIndex', { context: 2, round: ACCEPTS_LEASE }, [2])
+  const confirmed = one.sent.filter(({ type }) => type === 'readIndexResponse')
+  assert.deepEqual(
+    confirmed.map(({ context }) => context),
+    [1],
+  )
 })

@@ -105,6 +105,7 @@ export async function failover(seed: number, settings: FailoverSettings): Promis
     connects: () => true,
     nextConnection: () => ++connections,
     beats: 0,
+    directReads: 0,
   }
   for (let id = 1; id <= settings.nodes; id++) {
     const host = new Host({ id, queue, time, trace: NO_TRACE, skewMs: 0 })

@@ -4,12 +4,15 @@
  * it, because that fixes the core's settings and applies entries at once. The product's
  * PendingAppends decides when responses leave, and its Resting which groups rest.
  */
+
+import type { ConfState } from '../../../src/main/raft/configuration.ts'
 import type { Message } from '../../../src/main/raft/message.ts'
 import type { AppendWork } from '../../../src/main/raft/ready.ts'
 import { BEAT_GROUP } from '../../../src/main/replication/beats.ts'
 import { PendingAppends } from '../../../src/main/replication/pending-appends.ts'
 import { Resting } from '../../../src/main/replication/resting.ts'
 import type { Dice } from '../../support/dice.ts'
+import { DirectReads } from './direct-reads.ts'
 import { type Disk, recordsOf } from './disk.ts'
 import type { EventQueue } from './event-queue.ts'
 import type { Invariants } from './invariants.ts'
@@ -50,6 +53,9 @@ export class SimNode {
   #appending = this.#newAppending()
   /** Ticks of its groups that were left out. */
   restedTicks = 0
+  readonly #directReads = new DirectReads()
+  /** The configuration at each read of a follower that it confirmed without a round. */
+  readonly directlyConfirmed: ConfState[] = []
   /** Counts starts: what was planned before the last one is void. */
   #life = 0
   #isUp = false
@@ -201,7 +207,8 @@ export class SimNode {
       if (group === BEAT_GROUP) this.#resting.onBeat(message)
       else {
         this.#resting.onMessage(group, message)
-        this.replica(group).core.step(message)
+        this.#directReads.received(group, message)
+        this.replica(group).core.step(message, this.#clockMs)
       }
       this.#wake()
     })
@@ -287,6 +294,9 @@ export class SimNode {
   #send(group: number, message: Message): void {
     this.#step()
     this.#options.invariants[group].sent(this.id, message)
+    if (this.#directReads.sent(group, message)) {
+      this.directlyConfirmed.push(this.replica(group).core.status().configuration)
+    }
     this.#options.send(group, message)
   }
 

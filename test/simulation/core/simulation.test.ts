@@ -10,14 +10,15 @@ import assert from 'node:assert/strict'
 import test from 'node:test'
 import { runSeeds, seedCount } from '../../support/seeds.ts'
 import { SimulationFailure } from './failure.ts'
+import type { ClusterSettings } from './settings.ts'
 import { type Outcome, simulate } from './simulation.ts'
 
 const SEEDS = seedCount('WAYMARK_SIM_SEEDS', 200)
 const SHOWN_LINES = 60
 
-function run(seed: number): Outcome {
+function run(seed: number, changed: Partial<ClusterSettings> = {}): Outcome {
   try {
-    return simulate(seed)
+    return simulate(seed, changed)
   } catch (error) {
     if (!(error instanceof SimulationFailure)) throw error
     const end = error.transcript.slice(-SHOWN_LINES).join('\n')
@@ -29,10 +30,21 @@ test(`${SEEDS} clusters are safe at every step, linearizable, and go on in calm`
   runSeeds({
     count: SEEDS,
     failedBefore: [566, 2081, 4250, 5000, 5127],
-    least: { elections: 5, committed: 50, changes: 1, snapshots: 0.1, reads: 30, restedTicks: 20 },
+    least: {
+      elections: 5,
+      committed: 50,
+      changes: 1,
+      snapshots: 0.1,
+      reads: 30,
+      restedTicks: 20,
+      directReads: 4,
+      directReadsOfFive: 0.5,
+      jointDirectReads: 0.2,
+    },
     run,
   }))
 
 test('a candidate that has applied its own removal does not lead when it wins', () => {
-  assert.ok(run(668_451_655).changes > 0)
+  // The seed was found with a round for every read.
+  assert.ok(run(668_451_655, { oldNodes: 9 }).changes > 0)
 })

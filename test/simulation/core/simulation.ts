@@ -43,6 +43,10 @@ export interface Outcome {
   readonly snapshots: number
   readonly answered: number
   readonly reads: number
+  /** Followers' reads that needed no round: all, among five or more voters, and during a change. */
+  readonly directReads: number
+  readonly directReadsOfFive: number
+  readonly jointDirectReads: number
   readonly messages: number
   /** Ticks of groups that were left out, because they rested. */
   readonly restedTicks: number
@@ -87,7 +91,7 @@ class Simulation {
   constructor(seed: number, changed: Partial<ClusterSettings>, keepsTranscript: boolean) {
     const dice = new Dice(seed)
     const queue = this.#queue
-    const settings = { ...drawSettings(dice), ...changed }
+    const settings = { ...drawSettings(dice, seed), ...changed }
     this.transcript = new Transcript(() => queue.nowMs)
     const trace = keepsTranscript ? this.transcript.trace : NO_TRACE
     trace(() => JSON.stringify(settings))
@@ -138,6 +142,7 @@ class Simulation {
     assertLinearizable(keyValue, operations)
     const sum = (of: (group: Invariants) => number): number =>
       this.#invariants.reduce((total, group) => total + of(group), 0)
+    const direct = this.#nodes.flatMap(node => node.directlyConfirmed)
     return {
       elections: sum(({ elections }) => elections),
       committed: sum(({ committedIndex }) => committedIndex),
@@ -145,6 +150,9 @@ class Simulation {
       snapshots: sum(({ installs }) => installs),
       answered,
       reads: readsAnswered,
+      directReads: direct.length,
+      directReadsOfFive: direct.filter(({ voters }) => voters.length >= 5).length,
+      jointDirectReads: direct.filter(({ votersOutgoing }) => votersOutgoing.length > 0).length,
       messages: this.#network.sent,
       restedTicks: this.#nodes.reduce((total, { restedTicks }) => total + restedTicks, 0),
       timeMs: this.#queue.nowMs,

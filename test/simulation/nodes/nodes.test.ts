@@ -10,6 +10,7 @@ import test from 'node:test'
 import { runSeeds, seedCount } from '../../support/seeds.ts'
 import { SimulationFailure } from '../core/failure.ts'
 import { begun } from './fault-play.ts'
+import type { NodeSettings } from './settings.ts'
 import { type NodeOutcome, simulateNodes, transcriptOf } from './simulation.ts'
 
 const SEEDS = seedCount('WAYMARK_NODE_SIM_SEEDS', 20)
@@ -23,11 +24,12 @@ const LEAST = {
   ...{ leaderships: 3, manifests: 10, cuts: 10, writes: 50, reads: 50 },
   ...{ appended: 10, dropped: 2, conflicts: 1, counted: 5, scripted: 10 },
   ...{ bursts: 5, repeats: 5, collected: 5, changes: 0.3, tails: 1, beats: 50, shipments: 1 },
+  directReads: 10,
 }
 
-async function run(seed: number): Promise<NodeOutcome> {
+async function run(seed: number, changed: Partial<NodeSettings> = {}): Promise<NodeOutcome> {
   try {
-    return await simulateNodes(seed)
+    return await simulateNodes(seed, changed)
   } catch (error) {
     if (!(error instanceof SimulationFailure)) throw error
     const end = error.transcript.slice(-SHOWN_LINES).join('\n')
@@ -37,6 +39,13 @@ async function run(seed: number): Promise<NodeOutcome> {
 
 test(`${SEEDS} clusters of nodes keep what they acknowledge, and go on in calm`, () =>
   runSeeds({ count: SEEDS, failedBefore: FAILED_BEFORE, least: LEAST, run }))
+
+test('reads are linearizable among five voters, where a follower and the leader are no quorum', () =>
+  runSeeds({
+    count: Math.ceil(SEEDS / 5),
+    least: { leaderships: 1, reads: 50 },
+    run: seed => run(seed, { nodes: 5, replicationFactor: 5, shards: 1, readsPercent: 70 }),
+  }))
 
 test('a leader that lives is kept with heartbeats as rare as they may be', async () => {
   const settings = {

@@ -25,6 +25,7 @@ import type { Outbox, Sendable } from '../../../src/main/net/outbox.ts'
 import { notSent, type OnPart, Requests } from '../../../src/main/net/requests.ts'
 import type { PeerTransport } from '../../../src/main/net/transport.ts'
 import { BEAT_GROUP } from '../../../src/main/replication/beats.ts'
+import { DirectReads } from '../core/direct-reads.ts'
 import type { Host } from './host.ts'
 
 export interface Packet {
@@ -49,6 +50,8 @@ export interface Wire {
   nextConnection(): number
   /** So many were sent (resting.ts). */
   beats: number
+  /** Followers' reads that were confirmed without a round. */
+  directReads: number
 }
 
 /** This node's end of a connection. */
@@ -74,6 +77,7 @@ export class Peers implements PeerTransport {
   readonly #incoming = new Map<number, Connection>()
   readonly #linked = new Set<number>()
   #peers = new Set<number>()
+  readonly #directReads = new DirectReads()
   #isClosed = false
 
   constructor(host: Host, wire: Wire, handlers: TransportHandlers) {
@@ -127,6 +131,7 @@ export class Peers implements PeerTransport {
   send(group: number, message: Message): boolean {
     const { to } = message
     if (group === BEAT_GROUP) this.#wire.beats++
+    if (this.#directReads.sent(group, message)) this.#wire.directReads++
     let batch = this.#batches.get(to)
     if (batch?.isFull) {
       this.#sendBatch(to, batch)
@@ -196,7 +201,9 @@ export class Peers implements PeerTransport {
     if (received === undefined) throw new Error('a frame that is not whole')
     const { type, content } = received
     if (type === FRAME_RAFT) {
-      this.#handlers.onMessages(from, decodeRaftBatch(content, from, this.#host.id))
+      const messages = decodeRaftBatch(content, from, this.#host.id)
+      for (const { group, message } of messages) this.#directReads.received(group, message)
+      this.#handlers.onMessages(from, messages)
     } else if (type === FRAME_REQUEST) {
       // A connection ends with the process: only Raft may hear of before.
       if (toLife === this.#host.life) this.#receiveRequest(from, connection, content)

@@ -69,6 +69,7 @@ export interface NodeOutcome {
   readonly shipments: number
   readonly frames: number
   readonly beats: number
+  readonly directReads: number
   readonly tails: number
   /** Changes that watches have told, and watches that could not go on. */
   readonly watched: number
@@ -184,6 +185,7 @@ class NodeSimulation {
       connects: (id: number, to: number) => this.#nodes[id - 1]?.peers?.connects(to) ?? false,
       nextConnection: () => ++this.#connections,
       beats: 0,
+      directReads: 0,
     }
     this.#wire = wire
     const cluster = clusterOf(settings)
@@ -253,6 +255,7 @@ class NodeSimulation {
         shipments: this.#operators.shipments,
         frames: this.#network.sent,
         beats: this.#wire.beats,
+        directReads: this.#wire.directReads,
         watched: this.#watchers?.changes ?? 0,
         unwatched: this.#watchers?.ends ?? 0,
         timeMs,

@@ -65,6 +65,29 @@ export const CLUSTER_LOADS: readonly KnownLoad[] = [
     },
   },
   {
+    title: "concurrent reads share a confirmation, and only the leader's need a round",
+    metrics: ['read_confirmations_total', 'read_rounds_total'],
+    async run(scrape) {
+      // A request is repeated after three heartbeats, which a busy machine must not cause.
+      const settings = { cluster: { electionTimeoutMs: 6000, heartbeatIntervalMs: 1000 } }
+      await using cluster = await TestCluster.start(3, OPTIONS, settings)
+      const nodes = [cluster.node(1), cluster.node(2)]
+      await leadBy(nodes[0], 1)
+      await nodes[1].records('k').put(TP, 'key', Uint8Array.of(1), PATIENT)
+      await nodes[1].records('k').get(TP, 'key', PATIENT)
+      const before = await Promise.all(nodes.map(scrape.now))
+      for (const node of [nodes[0], nodes[0], nodes[1], nodes[1], nodes[1]]) {
+        const records = node.records('k')
+        await Promise.all(Array.from({ length: 10 }, () => records.get(TP, 'key')))
+        await records.get(TP, 'key', { consistency: 'stale' })
+      }
+      const after = await Promise.all(nodes.map(scrape.now))
+      const added = (name: string): number[] => after.map((now, i) => now.added(before[i], name))
+      assert.deepEqual(added('read_confirmations_total'), [2, 3])
+      assert.deepEqual(added('read_rounds_total'), [2, 0])
+    },
+  },
+  {
     title: 'a cut link and a hung worker show on the nodes that have them',
     metrics: ['link_cut', 'trouble'],
     async run(scrape) {

@@ -109,8 +109,8 @@ export const DURABILITY_MUTANTS: readonly Mutant[] = [
     name: 'takes reports of the append side of older terms',
     rule: 'src/main/raft/README.md, invariant 4',
     file: 'step.ts',
-    find: "if (term < raft.term && type !== 'readIndex') handleOld",
-    replacement: "if (term < raft.term && type !== 'readIndex' && type !== 'appended') handleOld",
+    find: 'if (term < raft.term) handleOld',
+    replacement: "if (term < raft.term && type !== 'appended') handleOld",
   },
   {
     name: 'takes reports of entries that were replaced meanwhile',

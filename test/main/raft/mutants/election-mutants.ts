@@ -90,33 +90,33 @@ export const ELECTION_MUTANTS: readonly Mutant[] = [
     name: 'ignores a newer term unless asked for a vote',
     rule: '5.1',
     file: 'step.ts',
-    find: "if (term > raft.term && type !== 'readIndex') enterTerm(raft, received)",
+    find: 'if (term > raft.term) enterTerm(raft, received)',
     replacement:
-      "if (term > raft.term && type !== 'readIndex' && !isElection) return 'done'\n" +
+      "if (term > raft.term && !isElection) return 'done'\n" +
       '  if (term > raft.term && isElection) enterTerm(raft, received)',
   },
   {
     name: 'a leader does not step down on an answer of a newer term',
     rule: '5.1',
     file: 'step.ts',
-    find: "if (term > raft.term && type !== 'readIndex') enterTerm(raft, received)",
+    find: 'if (term > raft.term) enterTerm(raft, received)',
     replacement:
       "if (term > raft.term && isResponse(type) && raft.role === 'leader') return 'done'\n" +
-      "  if (term > raft.term && type !== 'readIndex') enterTerm(raft, received)",
+      '  if (term > raft.term) enterTerm(raft, received)',
   },
   {
     name: 'takes answers of older terms',
     rule: '5.1',
     file: 'step.ts',
-    find: "if (term < raft.term && type !== 'readIndex') handleOld",
-    replacement: "if (term < raft.term && type !== 'readIndex' && !isResponse(type)) handleOld",
+    find: 'if (term < raft.term) handleOld',
+    replacement: 'if (term < raft.term && !isResponse(type)) handleOld',
   },
   {
     name: 'takes appends of older terms',
     rule: '5.1',
     file: 'step.ts',
-    find: "if (term < raft.term && type !== 'readIndex') handleOld",
-    replacement: "if (term < raft.term && type !== 'readIndex' && type !== 'append') handleOld",
+    find: 'if (term < raft.term) handleOld',
+    replacement: "if (term < raft.term && type !== 'append') handleOld",
   },
   {
     name: 'does not tell an old leader of the newer term',
