@@ -31,6 +31,7 @@ let score = 0
 
 function run(ring: LoadRing, caller: Doorbell, isHelper: boolean): void {
   let untold = 0
+  ring.noteStart()
   for (let seen = ring.bellOf(isHelper); !ring.isStopping; seen = ring.bellOf(isHelper)) {
     const load = ring.take()
     const isDiskSlow = score >= SCORE_MAX / 2

@@ -1,10 +1,12 @@
 /** The safety rules of both packages, each as a mutant that breaks it. Raft's core has its own. */
+
 import type { Mutant } from './mutant.ts'
 import { ACCESS_MUTANTS } from './rules/access.ts'
 import { DELETION_MUTANTS } from './rules/deletion.ts'
 import { DURABILITY_MUTANTS } from './rules/durability.ts'
 import { FENCING_MUTANTS } from './rules/fencing.ts'
 import { FOLLOWER_READ_MUTANTS } from './rules/follower-reads.ts'
+import { MISS_MUTANTS } from './rules/misses.ts'
 import { READ_SHORTCUT_MUTANTS } from './rules/read-shortcuts.ts'
 import { SYNC_MUTANTS } from './rules/syncs.ts'
 import { THREAD_MUTANTS } from './rules/threads.ts'
@@ -19,5 +21,6 @@ export const CATALOGUE: readonly Mutant[] = [
   ...DELETION_MUTANTS,
   ...ACCESS_MUTANTS,
   ...UPGRADE_MUTANTS,
+  ...MISS_MUTANTS,
   ...READ_SHORTCUT_MUTANTS,
 ]

@@ -60,9 +60,14 @@ export function limitsOf(
   const { signal, timeoutMs } = options
   const hasLimit = signal !== undefined || timeoutMs !== undefined
   if (!hasLimit && waits === undefined && priority === undefined) return undefined
+  expectLimits(options)
+  return new CallLimits(options, waits, priority)
+}
+
+/** The checks of limitsOf(). */
+export function expectLimits({ signal, timeoutMs }: CallOptions): void {
   if (timeoutMs !== undefined) checkNumber(timeoutMs, 'timeoutMs', TIMEOUT_MS_MAX)
   if (signal !== undefined) checkSignal(signal, 'signal').throwIfAborted()
-  return new CallLimits(options, waits, priority)
 }
 
 /** @throws INVALID_REQUEST naming `name` */

@@ -32,14 +32,21 @@ import {
 } from '../base/checks.ts'
 import { type ObservedCalls, observeCalls } from '../base/observed-calls.ts'
 import type { SteppedCalls } from '../base/stepped-calls.ts'
+import { Miss } from '../shard/miss.ts'
 import { type CallLimits, within } from '../threads/call-limits.ts'
+import { awaitLookup } from './await-lookup.ts'
 import { limitsOf } from './call-options.ts'
 import type { ExtentColumns } from './extent-columns.ts'
 import { iterated } from './iterated.ts'
 import { LogWalks } from './log-walks.ts'
 import { listObjects } from './object-list.ts'
 import { OffsetBatches, type OffsetQuery } from './offset-batches.ts'
-import { type Consistency, checkReadOptions, READ_FIELDS } from './read-options.ts'
+import {
+  type Consistency,
+  checkReadOptions,
+  expectReadOptions,
+  READ_FIELDS,
+} from './read-options.ts'
 import { RecordStore } from './record-store.ts'
 import {
   type ApiShard,
@@ -98,7 +105,7 @@ export abstract class MetastoreReads implements AsyncDisposable {
     this.#consistencies = consistencies
     this.router = new Router(shards.length)
     this.#queries = new ShardQueries(shards, engine, consistencies)
-    this.#batches = new OffsetBatches(this.router, this.#queries)
+    this.#batches = new OffsetBatches(this.router, shards, engine, consistencies)
   }
 
   /** The UUID of the cluster. */
@@ -168,20 +175,25 @@ export abstract class MetastoreReads implements AsyncDisposable {
    */
   async findByOffset(tp: TopicPartition, offset: number, o?: ReadOptions): Promise<ExtentLocation> {
     checkNumber(offset, 'offset')
+    const routed = this.router.quick(tp) ?? this.router.route(tp, 'topicPartition')
+    if (o !== undefined) expectReadOptions(o, READ_FIELDS, this.#consistencies)
+    this.#engine.expectOpen()
     const { thread } = this.#engine.calls
-    if (o === undefined) {
-      // Fast path: the same answer as below, from memory. Most lookups end here, without a request.
-      const { shard, place } = this.router.quick(tp) ?? this.router.route(tp, 'topicPartition')
-      this.#engine.expectOpen()
-      const found = this.#shards[shard].findExtent(place, offset)
-      if (found !== undefined) return thread.isOverdue() ? thread.later(found) : found
+    const shard = this.#shards[routed.shard]
+    const { place } = routed
+    try {
+      const isCurrent = shard.isCurrent(o?.consistency)
+      const found = isCurrent ? shard.local.here.searchOffset(place, offset) : undefined
+      if (found === undefined || found instanceof Miss) {
+        return thread.share(
+          awaitLookup(shard, found, 'findByOffset', { place, offset }, undefined, o),
+        )
+      }
+      return thread.isOverdue() ? thread.later(found) : found
+    } catch (error) {
+      // A caller that polls for an offset must let the event loop turn too.
+      return thread.share(Promise.reject(error))
     }
-    return thread.share(this.#readOffset(tp, offset, o))
-  }
-
-  /** Apart from findByOffset(), whose fast path would allocate the context of the closure. */
-  #readOffset(tp: TopicPartition, offset: number, o?: ReadOptions): Promise<ExtentLocation> {
-    return this.#readAt(tp, o, 'findByOffset', ({ place }) => ({ place, offset }))
   }
 
   /**
@@ -211,8 +223,8 @@ export abstract class MetastoreReads implements AsyncDisposable {
   /**
    * findByOffsets() without an object for each query and answer: looks up `offsets[i]` in
    * `partitions[i]`, and puts the extent, or the error, into row `i` of the columns. Fastest with
-   * results of route() or partition(), and without options. Both arrays may be changed as soon as
-   * the call has returned; `offsets` may be the longer one.
+   * results of route() or partition(). Both arrays may be changed as soon as the call has
+   * returned; `offsets` may be the longer one.
    * @throws INVALID_REQUEST, also while another call waits with the same columns
    */
   findByOffsetsInto(

@@ -1,24 +1,14 @@
-/**
- * Lookups of many offsets in a call. This thread answers what it finds in memory, in one go
- * (batch-lookups.ts). The rest is left to the read 'findByOffsets', which also makes the errors.
- *
- * Invariant: all answers of a shard are from one state. The read comes later than the look at
- * memory, and another thread's or node's write may lie in between. So unless this thread is the
- * only writer, memory answers all lookups of a shard, or the read does. It is made at once: a
- * second try could see a write that was called after it.
- */
+/** Lookups of many offsets in a call: checks and routes their rows for batch-lookups.ts. */
 import type { ExtentLocation, ReadOptions, TopicPartition } from '../../api.ts'
-import { invalidRequest, MetastoreError } from '../../codec/errors.ts'
-import { parseUuid, UUID_BYTES } from '../../codec/uuid.ts'
-import type { ArgumentsOf } from '../../shared/reads/index.ts'
-import { FOUND } from '../../shared/tables/offset-lookup.ts'
-import { LookupBatch, WINDOW } from '../../shared/view/lookup-batch.ts'
+import { invalidRequest, type MetastoreError } from '../../codec/errors.ts'
+import { WINDOW } from '../../shared/view/lookup-batch.ts'
 import { checkArray, checkNumber, checkObject, isNumber } from '../base/checks.ts'
 import { show } from '../base/show.ts'
-import { type BatchHere, findExtents } from '../shard/batch-lookups.ts'
+import { type BatchHere, BatchLookups } from '../shard/batch-lookups.ts'
+import { within } from '../threads/call-limits.ts'
 import { ExtentColumns } from './extent-columns.ts'
+import { type Consistency, checkReadOptions, READ_FIELDS } from './read-options.ts'
 import { type ApiShard, loadAhead, type RoutedPartition, type Router } from './router.ts'
-import type { ShardQueries } from './shard-queries.ts'
 
 export interface OffsetQuery {
   topicPartition: TopicPartition
@@ -26,35 +16,33 @@ export interface OffsetQuery {
 }
 
 type Answer = ExtentLocation | MetastoreError
-/** A query that memory has not answered. */
-type OpenQuery = { shard: number; args: ArgumentsOf<'findByOffsets'>[number]; row: number }
 
 /** Columns whose call waits for answers: another call would mix its own with them. */
 const waiting = new WeakSet<ExtentColumns>()
 /** The ids of columns as words. */
 const idWords = new WeakMap<ExtentColumns, Int32Array>()
-/** The state of a longer batch is not kept for the next call. */
-const KEPT_ROWS_MAX = 4096
-const NO_EXTENT: ExtentLocation = {
-  ...{ objectId: '00000000-0000-0000-0000-000000000000', baseOffset: NaN, lastOffset: NaN },
-  ...{ maxTimestamp: NaN, position: NaN, sizeBytes: NaN, footerPosition: NaN },
-  objectSizeBytes: NaN,
-}
 
 export class OffsetBatches {
   readonly #router: Router
-  readonly #queries: ShardQueries
-  /** Undefined while a call fills it: a getter of the caller's may make another call. */
-  #idle: BatchHere | undefined
+  readonly #lookups: BatchLookups
+  readonly #engine: { expectOpen(): void }
+  readonly #consistencies: readonly Consistency[]
 
-  constructor(router: Router, queries: ShardQueries) {
+  constructor(
+    router: Router,
+    shards: readonly ApiShard[],
+    engine: { expectOpen(): void },
+    consistencies: readonly Consistency[],
+  ) {
     this.#router = router
-    this.#queries = queries
+    this.#lookups = new BatchLookups(shards)
+    this.#engine = engine
+    this.#consistencies = consistencies
   }
 
   async find(queries: readonly OffsetQuery[], o: ReadOptions | undefined): Promise<Answer[]> {
     const { length } = checkArray(queries, 'queries')
-    const batch = this.#batchFor(length)
+    const batch = this.#lookups.take(length)
     for (let row = 0; row < length; row++) {
       const query = queries[row]
       const known = isNumber(query?.offset) ? this.#router.quick(query.topicPartition) : undefined
@@ -63,10 +51,9 @@ export class OffsetBatches {
     }
     const found: Answer[] = new Array(length)
     batch.answerAs(found)
-    const open = this.#findHere(batch, length, o)
-    if (open.length === 0 && o === undefined) return found
-    const answers = await this.#ask(open, o)
-    for (const [i, { row }] of open.entries()) found[row] = answers[i]
+    const rest = this.#run(batch, length, o)
+    if (rest !== undefined) await rest
+    this.#lookups.giveBack(batch)
     return found
   }
 
@@ -87,7 +74,7 @@ export class OffsetBatches {
     const { length } = checkArray(partitions, 'partitions')
     checkSizes(length, offsets, columns)
     const router = this.#router
-    const batch = this.#batchFor(length)
+    const batch = this.#lookups.take(length)
     for (let row = 0; row < length; row++) {
       if (row % WINDOW === 0) loadAhead(partitions, row, Math.min(length, row + WINDOW))
       const partition = partitions[row]
@@ -97,57 +84,29 @@ export class OffsetBatches {
       batch.set(row, routed.shard, routed.place, offset)
     }
     batch.answerInto(columns, idWordsOf(columns))
-    const open = this.#findHere(batch, length, o)
-    if (open.length > 0 || o !== undefined) {
+    const rest = this.#run(batch, length, o)
+    if (rest !== undefined) {
       waiting.add(columns)
       try {
-        const answers = await this.#ask(open, o)
-        for (const [i, { row }] of open.entries()) putAnswer(columns, row, answers[i])
+        await rest
       } finally {
+        // After a timeout or a failure, late answers must not reach the columns.
+        batch.end()
         waiting.delete(columns)
       }
     }
+    this.#lookups.giveBack(batch)
     columns.length = length
   }
 
-  #batchFor(length: number): BatchHere {
-    const idle = this.#idle
-    this.#idle = undefined
-    return idle !== undefined && idle.capacity >= length
-      ? idle
-      : new LookupBatch(Math.max(length, WINDOW))
+  /** @returns undefined if all rows have their answers */
+  #run(batch: BatchHere, length: number, o: ReadOptions | undefined): Promise<unknown> | undefined {
+    this.#engine.expectOpen()
+    const limits = checkReadOptions(o, READ_FIELDS, this.#consistencies)
+    const terms = { sequence: undefined, consistency: o?.consistency, limits }
+    const rest = this.#lookups.run(batch, length, terms)
+    return rest && within(limits, rest)
   }
-
-  #ask(open: readonly OpenQuery[], o: ReadOptions | undefined): Promise<Answer[]> {
-    return this.#queries.askEach(open, o, (shard, args, limits) =>
-      shard.read('findByOffsets', args, undefined, o?.consistency, limits),
-    )
-  }
-
-  /** A call with options is left to the read, which checks them and knows their consistency. */
-  #findHere(batch: BatchHere, length: number, o: ReadOptions | undefined): OpenQuery[] {
-    const shards = this.#queries.openShards()
-    const isAll = o === undefined && findExtents(batch, length, shards)
-    batch.end()
-    if (batch.capacity <= KEPT_ROWS_MAX) this.#idle = batch
-    return isAll ? [] : openQueries(batch, length, shards)
-  }
-}
-
-function openQueries(batch: BatchHere, length: number, shards: readonly ApiShard[]): OpenQuery[] {
-  const { shardOf, outcomes, places, offsets } = batch
-  const askedWhole = new Set<number>()
-  for (let row = 0; row < length; row++) {
-    const shard = shardOf[row]
-    if (outcomes[row] !== FOUND && !shards[shard].isOnlyWriter) askedWhole.add(shard)
-  }
-  const open: OpenQuery[] = []
-  for (let row = 0; row < length; row++) {
-    const shard = shardOf[row]
-    if (outcomes[row] === FOUND && !askedWhole.has(shard)) continue
-    open.push({ shard, args: { place: places[row], offset: offsets[row] }, row })
-  }
-  return open
 }
 
 function idWordsOf(columns: ExtentColumns): Int32Array {
@@ -181,18 +140,4 @@ function checkSizes(length: number, offsets: ArrayLike<number>, { capacity }: Ex
   if (capacity < length) {
     throw invalidRequest(`there are ${length} partitions, but the columns have ${capacity} rows`)
   }
-}
-
-function putAnswer(columns: ExtentColumns, row: number, answer: Answer): void {
-  const isError = answer instanceof MetastoreError
-  if (isError) columns.errors.set(row, answer)
-  const extent = isError ? NO_EXTENT : answer
-  parseUuid(extent.objectId, columns.objectIds, row * UUID_BYTES)
-  columns.baseOffsets[row] = extent.baseOffset
-  columns.lastOffsets[row] = extent.lastOffset
-  columns.maxTimestamps[row] = extent.maxTimestamp
-  columns.positions[row] = extent.position
-  columns.sizesBytes[row] = extent.sizeBytes
-  columns.footerPositions[row] = extent.footerPosition
-  columns.objectSizesBytes[row] = extent.objectSizeBytes
 }

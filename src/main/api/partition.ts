@@ -73,7 +73,7 @@ export class Partition extends PartitionCalls {
     this.#engine.expectOpen()
     const place = this.#place
     const { here } = this.#shard.local
-    return here.findExtent(place, offset) ?? this.#shard.readSync('findByOffset', { place, offset })
+    return here.findSync(place, offset) ?? this.#shard.readSync('findByOffset', { place, offset })
   }
 
   /** As Metastore.records(), for this partition. */

@@ -3,7 +3,13 @@ import type { ReadOptions } from '../../api.ts'
 import { invalidRequest } from '../../codec/errors.ts'
 import { show } from '../base/show.ts'
 import type { CallLimits } from '../threads/call-limits.ts'
-import { CALL_FIELDS, checkOptionFields, limitsOf, READ_PRIORITY } from './call-options.ts'
+import {
+  CALL_FIELDS,
+  checkOptionFields,
+  expectLimits,
+  limitsOf,
+  READ_PRIORITY,
+} from './call-options.ts'
 
 export type Consistency = NonNullable<ReadOptions['consistency']>
 
@@ -25,14 +31,30 @@ export function checkReadOptions(
   known: ReadonlySet<string>,
   consistencies: readonly Consistency[],
 ): CallLimits | undefined {
-  if (options === undefined) return undefined
+  expectReadOptions(options, known, consistencies)
+  return readLimitsOf(options)
+}
+
+/** The checks of checkReadOptions(). A read that memory answers needs no more. */
+export function expectReadOptions(
+  options: ReadOptions | undefined,
+  known: ReadonlySet<string>,
+  consistencies: readonly Consistency[],
+): void {
+  if (options === undefined) return
   checkOptionFields(options, known)
-  const { consistency } = options
-  if (consistency === undefined || consistencies.includes(consistency)) {
-    const priority = READ_PRIORITY(options.priority, 'priority')
-    return limitsOf(options, undefined, priority === 'read' ? undefined : priority)
+  const { consistency, priority } = options
+  if (consistency !== undefined && !consistencies.includes(consistency)) {
+    throw invalidRequest(
+      `consistency must be ${consistencies.join(' or ')}, not ${show(consistency)}`,
+    )
   }
-  throw invalidRequest(
-    `consistency must be ${consistencies.join(' or ')}, not ${show(consistency)}`,
-  )
+  if (priority !== undefined) READ_PRIORITY(priority, 'priority')
+  expectLimits(options)
+}
+
+/** The limits of options that expectReadOptions() has accepted. */
+export function readLimitsOf(options: ReadOptions | undefined): CallLimits | undefined {
+  if (options === undefined) return undefined
+  return limitsOf(options, undefined, options.priority === 'read' ? undefined : options.priority)
 }

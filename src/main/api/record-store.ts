@@ -11,11 +11,17 @@ import { checkEach, checkNumber } from '../base/checks.ts'
 import { type ObservedCalls, observeCalls } from '../base/observed-calls.ts'
 import { show } from '../base/show.ts'
 import { SteppedCalls } from '../base/stepped-calls.ts'
-import { ASK_WORKER } from '../shard/reads-here.ts'
+import { Miss } from '../shard/miss.ts'
 import { type CallLimits, within } from '../threads/call-limits.ts'
+import { awaitLookup } from './await-lookup.ts'
 import { checkOptionFields } from './call-options.ts'
 import { iterated } from './iterated.ts'
-import { type Consistency, checkReadOptions, READ_FIELDS } from './read-options.ts'
+import {
+  type Consistency,
+  checkReadOptions,
+  expectReadOptions,
+  READ_FIELDS,
+} from './read-options.ts'
 import {
   ownKey,
   putRecordBatch,
@@ -125,18 +131,19 @@ export class RecordStore {
     o?: RecordReadOptions,
   ): Promise<Uint8Array | undefined> {
     const { shard, place } = this.#placeOf(tp)
-    const limits = this.#limitsOf(o)
+    expectReadOptions(o, RECORD_READ_FIELDS, this.#consistencies)
     const sequence = sequenceOf(o, shard)
     const args = { place, key: recordKey(key, 'key') }
     const thread = this.#calls?.thread
-    // Fast path: the same answer as below, without the promises of a read.
-    if (limits === undefined && (o === undefined ? shard.isCurrent() : sequence !== undefined)) {
-      const found = shard.local.here.readMemory('getRecord', args, sequence)
-      if (found !== ASK_WORKER) return thread?.isOverdue() ? thread.later(found) : found
+    let miss: Miss | undefined
+    if (sequence !== undefined || shard.isCurrent(o?.consistency)) {
+      const found = shard.local.here.search('getRecord', args, sequence)
+      if (!(found instanceof Miss)) return thread?.isOverdue() ? thread.later(found) : found
+      miss = found
     }
     // The key is read after this call has returned.
     args.key = new Uint8Array(args.key)
-    const value = within(limits, shard.read('getRecord', args, sequence, o?.consistency, limits))
+    const value = awaitLookup(shard, miss, 'getRecord', args, sequence, o)
     return await (thread?.isOverdue() ? thread.afterTurn(value) : value)
   }
 
@@ -268,8 +275,8 @@ export class RecordStore {
     const { shard, place } = this.#placeOf(tp)
     if (CALLS.hasSubscribers || this.#calls?.thread.isOverdue(limit)) return undefined
     const args = pageArguments(place, scan, limit)
-    const page = shard.local.here.readMemory('scanRecords', args, snapshot.sequenceIn(shard.local))
-    return page === ASK_WORKER ? undefined : untransferable(page)
+    const page = shard.local.here.search('scanRecords', args, snapshot.sequenceIn(shard.local))
+    return page instanceof Miss ? undefined : untransferable(page)
   }
 
   /**

@@ -9,6 +9,7 @@
  * Invariant: all forms of a partition's name lead to the same object. So a request that names a
  * partition in two forms names it twice.
  */
+
 import type { AnyId, TopicId, TopicPartition } from '../../api.ts'
 import { invalidRequest } from '../../codec/errors.ts'
 import { putU32be, TP_BYTES } from '../../codec/keys.ts'
@@ -19,14 +20,14 @@ import { checkId, checkNumber } from '../base/checks.ts'
 import { show } from '../base/show.ts'
 import type { ClusterShard } from '../cluster/cluster-shard.ts'
 import type { LocalShard } from '../shard/local-shard.ts'
+import type { Consistency } from './read-options.ts'
 
-type ShardCalls = Pick<
-  ClusterShard,
-  'read' | 'readSync' | 'findExtent' | 'isCurrent' | 'write' | 'expectReplica' | 'watch'
->
+type ShardCalls = Pick<ClusterShard, 'read' | 'readSync' | 'write' | 'expectReplica' | 'watch'>
 
 /** A shard for the API: of a node or a read replica, on the main thread or on an attached one. */
 export interface ApiShard extends ShardCalls {
+  /** Whether `local.here` may answer a read of this consistency now, in place of read(). */
+  isCurrent(consistency?: Consistency): boolean
   /** See ClusterShard. Never so for a read replica or an attached thread. */
   readonly isOnlyWriter?: boolean
   /** This node's own replica. */

@@ -2,11 +2,10 @@
  * A shard as the API of an attached thread uses it, in place of a ClusterShard. Reads are answered
  * here when they can be (shard/reads-here.ts); all else goes into the lane.
  */
-import type { ExtentLocation, ReadOptions } from '../../api.ts'
+import type { ReadOptions } from '../../api.ts'
 import { type ByteReader, ByteWriter } from '../../codec/bytes.ts'
 import { copyOf } from '../../codec/slabs.ts'
 import { clock } from '../../shared/clock.ts'
-import type { ExtentsPlace } from '../../shared/memtable/extents-place.ts'
 import {
   type ArgumentsOf,
   decodeRead,
@@ -17,9 +16,8 @@ import {
 import { PRIORITY_BITS, REQUEST } from '../../shared/threads/messages.ts'
 import { STEP } from '../base/thread-counts.ts'
 import type { CachedBlocks } from '../shard/cached-blocks.ts'
-import { readsIn } from '../shard/missed-lookups.ts'
 import { type Leader, noReplica } from '../shard/not-leading.ts'
-import { ASK_WORKER, ReadsHere } from '../shard/reads-here.ts'
+import { ReadsHere, readsIn } from '../shard/reads-here.ts'
 import type { RecordWatcher } from '../shard/record-watches.ts'
 import type { LiveSnapshot } from '../shard/snapshot-registry.ts'
 import type { CallLimits } from '../threads/call-limits.ts'
@@ -62,6 +60,8 @@ export class AttachedShard {
     this.here = new ReadsHere({
       ...{ source: rows, writes: this.lane.writes, blocks, readsHere, counts },
       keep: sequence => this.#keep(sequence),
+      askWorker: (name, args, sequence, consistency, limits) =>
+        this.#readInLane(name, args, sequence, consistency, limits, true),
       warm: async (name, args) => this.#warm(name, args),
     })
   }
@@ -104,11 +104,7 @@ export class AttachedShard {
     const isHere: boolean = isNewEnough && (!mayLack || consistency === 'stale')
     if (!isHere)
       return await this.#readInLane(name, args, sequence, consistency, limits, isNewEnough)
-    const result = here.readMemory(name, args, sequence)
-    if (result !== ASK_WORKER) return result
-    const askWorker = (at: number | undefined): Promise<ResultOf<N>> =>
-      this.#readInLane(name, args, at, consistency, limits, true)
-    return await (here.finishLookup(name, args, sequence, askWorker) ?? askWorker(sequence))
+    return here.read(name, args, sequence, consistency, limits)
   }
 
   async #readInLane<N extends ReadName>(
@@ -175,10 +171,6 @@ export class AttachedShard {
   /** In a cluster only the owner knows that, so each linearizable read is confirmed there. */
   isCurrent(): boolean {
     return this.#options.isAlone
-  }
-
-  findExtent(place: ExtentsPlace, offset: number): ExtentLocation | undefined {
-    return this.isCurrent() ? this.here.findExtent(place, offset) : undefined
   }
 
   readSync<N extends ReadName>(name: N, args: ArgumentsOf<N>, sequence?: number): ResultOf<N> {

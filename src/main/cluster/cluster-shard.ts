@@ -4,10 +4,9 @@
  * this node if its replica is known to be new enough, else by the leader. A call is sent again only
  * if it did nothing, or if that is safe: for a read or a write with a request id.
  */
-import type { ExtentLocation, ReadOptions } from '../../api.ts'
+import type { ReadOptions } from '../../api.ts'
 import { ByteReader, ByteWriter } from '../../codec/bytes.ts'
 import { MetastoreError } from '../../codec/errors.ts'
-import type { ExtentsPlace } from '../../shared/memtable/extents-place.ts'
 import {
   type ArgumentsOf,
   decodeRead,
@@ -125,15 +124,6 @@ export class ClusterShard {
       },
       limits,
     )
-  }
-
-  /**
-   * The extent that holds an offset, if this node can tell without waiting. Undefined if it is not
-   * in memory, if a write under way could change it (ReadsHere.findExtent()), or if other members
-   * would have to confirm that this node still leads. Then read() has to be called.
-   */
-  findExtent(place: ExtentsPlace, offset: number): ExtentLocation | undefined {
-    return this.isCurrent() ? this.local.here.findExtent(place, offset) : undefined
   }
 
   /** Whether this node's replica answers a linearizable read now, without asking other members. */

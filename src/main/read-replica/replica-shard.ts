@@ -1,8 +1,7 @@
 /** A shard of a read replica, as the API uses it. */
-import type { ExtentLocation, ReadOptions } from '../../api.ts'
+import type { ReadOptions } from '../../api.ts'
 import { tableOfKey } from '../../codec/bucket/bucket-layout.ts'
 import { type CorruptionPlace, invalidRequest, MetastoreError } from '../../codec/errors.ts'
-import type { ExtentsPlace } from '../../shared/memtable/extents-place.ts'
 import type { ArgumentsOf, ReadName, ResultOf } from '../../shared/reads/index.ts'
 import type { ApiShard } from '../api/router.ts'
 import type { LocalShard } from '../shard/local-shard.ts'
@@ -10,17 +9,23 @@ import type { CallLimits } from '../threads/call-limits.ts'
 
 export class ReplicaShard implements ApiShard {
   readonly local: LocalShard
-  readonly #refresh: () => Promise<void>
 
   constructor(local: LocalShard, refresh: () => Promise<void>) {
     this.local = local
-    this.#refresh = refresh
+    // A table is missing when its lease has expired. A newer manifest no longer names it.
+    const askWorker = local.reads.workerRoute
+    local.reads.workerRoute = async (...read) => {
+      try {
+        return await askWorker(...read)
+      } catch (error) {
+        if (!isAboutTable(error)) throw error
+      }
+      // When it fails, the second read says what is missing.
+      await refresh().catch(() => {})
+      return await askWorker(...read)
+    }
   }
 
-  /**
-   * Reads once more after a refresh when a table is missing, because its lease has expired: a newer
-   * manifest no longer names it.
-   */
   async read<N extends ReadName>(
     name: N,
     args: ArgumentsOf<N>,
@@ -29,19 +34,7 @@ export class ReplicaShard implements ApiShard {
     limits?: CallLimits,
   ): Promise<ResultOf<N>> {
     limits?.expectGoing()
-    try {
-      return await this.local.reads.read(name, args, sequence, limits)
-    } catch (error) {
-      if (!isAboutTable(error)) throw error
-    }
-    // When it fails, the second read says what is missing.
-    await this.#refresh().catch(() => {})
-    limits?.expectGoing()
-    return await this.local.reads.read(name, args, sequence, limits)
-  }
-
-  findExtent(place: ExtentsPlace, offset: number): ExtentLocation | undefined {
-    return this.local.here.findExtent(place, offset)
+    return this.local.here.read(name, args, sequence, undefined, limits)
   }
 
   /** All reads of a read replica are stale. */

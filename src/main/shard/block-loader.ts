@@ -1,11 +1,12 @@
 /**
  * Has blocks of local files read on another thread, for the awaited lookups of one calling thread.
- * The loads of a turn go there as one batch. The thread starts with the first load.
+ * The loads of a turn go there as one batch.
  *
  * Invariants
  *  1. Each load that was accepted ends exactly once, also when a thread fails, and at close().
  *  2. No load ends while a thread may still read its descriptor.
  *  3. Loads end in the order of their calls, and never within load() or another read.
+ *  4. No load waits for a thread to start. Until one runs, the shards' workers read the blocks.
  */
 import type { BlockPlace } from '../../codec/table/index-page.ts'
 import { clock } from '../../shared/clock.ts'
@@ -15,6 +16,8 @@ import { Queue } from '../base/queue.ts'
 import { LoaderThreads } from '../threads/loader-threads.ts'
 import { ResponsePump } from './response-pump.ts'
 
+/** A thread's start costs as much as hundreds of misses, so a short task does without one. */
+export const MISSES_BEFORE_START = 64
 /** Further misses go to the shards' workers. */
 const LOADS_MAX = 8192
 /** After a thread has failed, the workers read all blocks for this long. */
@@ -40,6 +43,7 @@ export class BlockLoader {
   readonly #waiting = new Queue<BlockLoad>()
   readonly #inRing = new Queue<BlockLoad>()
   #oldest = 0
+  #missesWithoutThread = 0
   #nextRoom = 0
   #isPublishDue = false
 
@@ -50,11 +54,17 @@ export class BlockLoader {
   /** @returns false if the shard's worker has to read the block; then the load does not end */
   load(load: BlockLoad): boolean {
     if (load.place.rawBytes > FRAME_BYTES || this.#waiting.length === LOADS_MAX) return false
-    if (this.#running === undefined) this.#start()
-    if (this.#running === undefined) return false
+    if (!this.noteMiss()) return false
     this.#waiting.push(load)
     this.#publishSoon()
     return true
+  }
+
+  /** Starts a thread when there have been enough misses. @returns whether one takes loads */
+  noteMiss(): boolean {
+    if (this.#running !== undefined) return this.#running.threads.ring.isServed()
+    if (++this.#missesWithoutThread >= MISSES_BEFORE_START) this.#start()
+    return false
   }
 
   /** Ends the threads, and the loads under way without their blocks. */

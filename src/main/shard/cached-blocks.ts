@@ -6,6 +6,7 @@
  *  - An awaited lookup has the block loader read it (load()), and runs again: missed-lookups.ts.
  *  - Any other read goes to the worker.
  */
+
 import { type BlockBytes, wholeBlock } from '../../codec/table/block-cursor.ts'
 import { BlockCacheReader } from '../../shared/tables/block-cache.ts'
 import { blockId } from '../../shared/tables/carried.ts'
@@ -19,7 +20,8 @@ import {
 } from '../../shared/tables/table-handle.ts'
 import type { TableMemory } from '../../shared/tables/table-memory.ts'
 import type { BlockLoader } from './block-loader.ts'
-import { type LoadedBlock, type MissedBlock, type OnLoaded, PendingLoads } from './pending-loads.ts'
+import { type Miss, MissedBlock, NEEDS_WORKER } from './miss.ts'
+import { type LoadedBlock, type OnLoaded, PendingLoads } from './pending-loads.ts'
 import type { TableStore } from './table-store.ts'
 
 /** After so many misses in a row most reads go to the worker at once... */
@@ -27,26 +29,36 @@ const MISSES_MAX = 8
 /** ...but one in so many is tried here, to find out when the cache has its blocks again. */
 const TRIED_ONE_IN = 32
 
-const NONE: readonly LoadedBlock[] = []
+/** Where a search may get the blocks that the cache lacks. */
+export interface Reach {
+  readonly readsFiles: boolean
+  /** The blocks that the loader has read for it. */
+  readonly loaded: readonly LoadedBlock[]
+}
+
+const CACHE_ONLY: Reach = { readsFiles: false, loaded: [] }
+export const IN_PLACE: Reach = { readsFiles: true, loaded: [] }
+
+/** The miss of a search that has thrown. The worker meets any other error too, and handles it. */
+export function missOf(thrown: unknown, { readsFiles }: Reach): Miss {
+  if (readsFiles || !(thrown instanceof ColdRead)) return NEEDS_WORKER
+  const { table, block, place } = thrown
+  return table.memory && place ? new MissedBlock(table.memory, block, place) : NEEDS_WORKER
+}
 
 export class CachedBlocks implements BlockSource {
   /** Direct lookups use it between reads. */
   cache: BlockCacheReader
-  /** Whether all reads may read files: `readPath: 'caller'`. */
-  readonly readsInPlace: boolean
-  /** Lookups by table-lookups.ts that have read a file, until ReadsHere has counted them. */
-  lookupsInFiles = 0
+  /** That of awaited reads: IN_PLACE with `readPath: 'caller'`. */
+  readonly reach: Reach
+  /** How often this thread has tried to read a file. A search has done so if it has changed. */
+  fileReads = 0
   readonly #files: TableFiles
   readonly #tables: Pick<TableStore, 'opened'>
   readonly #loads: PendingLoads
-  /** Whether the read under way may read files. */
-  #mayReadFiles = false
-  /** Whether the read under way, or the last one, has taken a block from a file. */
-  hasReadFiles = false
-  /** The block that the last read has missed. */
-  #missed: MissedBlock | undefined
-  /** The blocks that were loaded for the current read. */
-  #loaded: readonly LoadedBlock[] = NONE
+  /** That of the read under way. */
+  #reach: Reach = CACHE_ONLY
+  #hasReadFiles = false
   /** Whether the read under way has used the cache: most end in memtables. */
   #hasBegun = false
   #misses = 0
@@ -62,7 +74,7 @@ export class CachedBlocks implements BlockSource {
     loader: BlockLoader,
     readsInPlace = false,
   ) {
-    this.readsInPlace = readsInPlace
+    this.reach = readsInPlace ? IN_PLACE : CACHE_ONLY
     this.cache = cache
     this.#files = files
     this.#tables = tables
@@ -70,8 +82,8 @@ export class CachedBlocks implements BlockSource {
   }
 
   /** Whether a read here is likely to find all its blocks. Ask once for each read. */
-  get isWorthTrying(): boolean {
-    if (this.#misses < MISSES_MAX || this.readsInPlace) return true
+  isWorthTrying(reach: Reach): boolean {
+    if (this.#misses < MISSES_MAX || reach !== CACHE_ONLY) return true
     if (++this.#skipped < TRIED_ONE_IN) return false
     this.#skipped = 0
     return true
@@ -80,31 +92,12 @@ export class CachedBlocks implements BlockSource {
   /** A direct lookup has found its block. */
   noteHit(): void {
     this.#misses = 0
-    this.#missed = undefined
-  }
-
-  /** A direct lookup has missed this block of a whole table. */
-  noteMiss(missed: MissedBlock): void {
-    this.#missed = missed
-  }
-
-  get hasMissed(): boolean {
-    return this.#missed !== undefined
-  }
-
-  /** The block that the last read has missed, if the local file may have it. */
-  takeMissed(): MissedBlock | undefined {
-    const missed = this.#missed
-    this.#missed = undefined
-    return missed
   }
 
   /** Blocks are good until end(). Never nested. */
-  begin(mayReadFiles: boolean, loaded: readonly LoadedBlock[] = NONE): void {
-    this.#mayReadFiles = mayReadFiles || this.readsInPlace
-    this.#loaded = loaded
-    this.hasReadFiles = false
-    this.#missed = undefined
+  begin(reach: Reach): void {
+    this.#reach = reach
+    this.#hasReadFiles = false
   }
 
   /**
@@ -114,27 +107,28 @@ export class CachedBlocks implements BlockSource {
    */
   load(missed: MissedBlock, onLoaded: OnLoaded): boolean {
     const isLoading = this.#loads.add(missed, onLoaded)
-    // A read that goes on here was worth trying.
-    this.#misses = isLoading ? 0 : this.#misses + 1
+    // A read that goes on here was worth trying, and so was one that helps to start the loader.
+    this.#misses = isLoading || this.#files.isOpen(missed.memory.name) ? 0 : this.#misses + 1
     return isLoading
   }
 
-  /** @param isAnswered whether the read had all it needs; undefined if another read will tell */
+  /** @param isAnswered whether the read had all it needs; undefined if load() will tell */
   end(isAnswered: boolean | undefined): void {
     const hasUsedCache = this.#hasBegun
+    const { readsFiles } = this.#reach
     if (hasUsedCache) this.cache.end()
     this.#hasBegun = false
-    this.#loaded = NONE
+    this.#reach = CACHE_ONLY
     // Frees the memory of the blocks that came from files, for the next read.
-    if (this.hasReadFiles) this.#files.beginRequest(undefined)
-    if (this.#mayReadFiles || isAnswered === undefined) return
+    if (this.#hasReadFiles) this.#files.beginRequest(undefined)
+    if (readsFiles || isAnswered === undefined) return
     if (!isAnswered) this.#misses++
     // A read that needed memtables only does not tell whether the cache is warm.
     else if (hasUsedCache) this.#misses = 0
   }
 
   memoryOf(table: TableHandle): TableMemory {
-    if (!this.#mayReadFiles) throw new ColdRead(table, -1, false)
+    if (!this.#reach.readsFiles) throw new ColdRead(table, -1, false)
     const memory = this.#files.openLocal(table)
     this.#tables.opened(table, memory)
     return memory
@@ -148,18 +142,18 @@ export class CachedBlocks implements BlockSource {
     this.#hasBegun = true
     const cached = this.cache.get(memory, number, isScan)
     if (cached !== undefined) return cached
-    if (this.#mayReadFiles) {
-      this.hasReadFiles = true
+    if (this.#reach.readsFiles) {
+      this.#hasReadFiles = true
+      this.fileReads++
       const bytes = this.#files.borrow(table, memory, number)
       return this.cache.putAndGet(memory, number, bytes) ?? this.#files.keep(bytes)
     }
     const id = blockId(memory, number)
-    for (const loaded of this.#loaded) {
+    for (const loaded of this.#reach.loaded) {
       if (loaded.id === id && loaded.bytes !== undefined) return wholeBlock(loaded.bytes)
     }
     // In a paged table this may miss the block's page first.
-    this.#missed = { memory, number, place: table.indexOf(memory).placeOf(number) }
-    throw new ColdRead(table, number, false)
+    throw new ColdRead(table, number, false, table.indexOf(memory).placeOf(number))
   }
 
   /** A file was removed from the local cache. */
@@ -175,6 +169,5 @@ export class CachedBlocks implements BlockSource {
   release(): void {
     this.cache = new BlockCacheReader(Frames.create(0))
     forgetLastLookup()
-    this.#missed = undefined
   }
 }

@@ -3,19 +3,13 @@
  * block share its load. A block that has come goes into the cache, and its lookups run at once,
  * before another block can evict it.
  */
-import type { BlockPlace } from '../../codec/table/index-page.ts'
+
 import type { BlockCacheReader } from '../../shared/tables/block-cache.ts'
 import { blockId } from '../../shared/tables/carried.ts'
 import type { OpenFile, TableFiles } from '../../shared/tables/table-files.ts'
 import type { TableMemory } from '../../shared/tables/table-memory.ts'
 import type { BlockLoad, BlockLoader } from './block-loader.ts'
-
-export interface MissedBlock {
-  readonly memory: TableMemory
-  readonly number: number
-  /** Only of a paged table, whose memory does not tell it. */
-  readonly place?: BlockPlace
-}
+import type { MissedBlock } from './miss.ts'
 
 /** The cache has the block, unless it brings its own bytes. */
 export interface LoadedBlock {
@@ -70,7 +64,7 @@ export class PendingLoads {
       number,
       file,
       descriptor: file.fd,
-      place: place ?? memory.placeOf(number),
+      place,
       waiters: [onLoaded],
       next: undefined,
       end: bytes => this.#end(load, bytes),
@@ -98,10 +92,8 @@ export class PendingLoads {
     const { cache } = this.#owner
     const isCached = cache.put(memory, number, bytes)
     const block = { id: blockId(memory, number), bytes: isCached ? undefined : bytes.slice() }
-    for (let at = 0; at < waiters.length; at++) {
-      waiters[at](block)
-      if (at === 0 && isCached) cache.discountHit(memory, number)
-    }
+    if (isCached) cache.skipNextHit(memory, number)
+    for (const onLoaded of waiters) onLoaded(block)
   }
 }
 

@@ -1,18 +1,20 @@
 /**
- * Reads of a shard on the calling thread, from shared memory and local files. The main thread and
- * attached threads have one each.
+ * The route of every read of this node's replica: memory, then the block loader, then the shard's
+ * worker. The main thread and each attached thread have one for each shard. Whether the replica is
+ * new enough is the caller's decision.
  *
  * Invariant: a read of the newest state sees every write that this thread has called before it. So
  * none of them may be under way that could change the result (writes-under-way.ts). For
- * findExtent() those are replacements, and truncations past the offset: appends leave an extent
+ * an offset those are replacements, and truncations past the offset: appends leave an extent
  * that holds an offset where it is. A snapshot needs no such check: all that it has is visible.
  */
 
-import type { ExtentLocation } from '../../api.ts'
+import type { ExtentLocation, ReadOptions } from '../../api.ts'
 import type { MetastoreError } from '../../codec/errors.ts'
 import type { ExtentsPlace } from '../../shared/memtable/extents-place.ts'
 import type { Memtable } from '../../shared/memtable/memtable.ts'
 import { LongRead, rowVisits } from '../../shared/memtable/row-visits.ts'
+import { findByMerge } from '../../shared/reads/extent-reads.ts'
 import {
   type ArgumentsOf,
   type ReadName,
@@ -24,21 +26,20 @@ import { ALL_HIDDEN, extentInMemtables, hasExtentAfter } from '../../shared/view
 import type { OpenTables } from '../../shared/view/open-tables.ts'
 import { ShardView } from '../../shared/view/shard-view.ts'
 import type { ThreadCounts } from '../base/thread-counts.ts'
-import type { CachedBlocks } from './cached-blocks.ts'
-import {
-  type Answer,
-  ASK_WORKER,
-  type AskWorker,
-  finishLookups,
-  isShortBatch,
-  type LookupName,
-  type LookupSource,
-  type ReadTally,
-  readsIn,
-} from './missed-lookups.ts'
+import type { CallLimits } from '../threads/call-limits.ts'
+import { BatchLookups } from './batch-lookups.ts'
+import { type CachedBlocks, IN_PLACE, missOf, type Reach } from './cached-blocks.ts'
+import type {
+  AwaitedRead,
+  EnteredShard,
+  LookupName,
+  LookupSource,
+  ReadTerms,
+} from './lookup-source.ts'
+import { Miss, NEEDS_WORKER } from './miss.ts'
+import { WaitingLookup } from './missed-lookups.ts'
 import type { LoadedBlock } from './pending-loads.ts'
-import type { LiveSnapshot } from './snapshot-registry.ts'
-import { type CachedShard, extentInCachedTables } from './table-lookups.ts'
+import { extentInCachedTables } from './table-lookups.ts'
 import type { WritesUnderWay } from './writes-under-way.ts'
 
 /** Reads of many rows by callers that are in no hurry: never on this thread. */
@@ -52,15 +53,8 @@ const ROWS_HERE_MAX = 5000
 /** Reads under way that only fetch the blocks that synchronous reads have missed. */
 const WARMING_MAX = 4096
 
-export { ASK_WORKER }
-
+type Consistency = ReadOptions['consistency']
 type OffsetQuery = ArgumentsOf<'findByOffset'>
-
-/** A shard whose memory a batch of lookups keeps (batch-lookups.ts). */
-export interface EnteredShard extends CachedShard {
-  /** Undefined when this thread has no write under way. */
-  readonly writes: WritesUnderWay | undefined
-}
 
 /** A shard's rows, as one thread sees them. */
 export interface ShardRows {
@@ -88,137 +82,192 @@ export interface ReadsHereOptions {
   readonly readsHere: boolean
   readonly counts: ThreadCounts
   readonly keep: LookupSource['keep']
+  readonly askWorker: AwaitedRead
   /** Sends the worker a read at once: the caller may go on without a turn of the event loop. */
   readonly warm: <N extends ReadName>(name: N, args: ArgumentsOf<N>) => Promise<unknown>
 }
 
-const NONE: readonly LoadedBlock[] = []
-const isCached = ({ bytes }: LoadedBlock): boolean => bytes === undefined
 const hasRows = ({ rowCount }: Memtable): boolean => rowCount > 0
+
+/** How many reads the metrics count for it: each lookup of a batch is one. */
+export function readsIn(name: ReadName, args: unknown): number {
+  return name === 'findByOffsets' ? (args as unknown[]).length : 1
+}
 
 export class ReadsHere implements LookupSource {
   readonly counts: ThreadCounts
+  readonly blocks: CachedBlocks
+  readonly keep: ReadsHereOptions['keep']
+  readonly askWorker: AwaitedRead
   readonly #source: ShardRows
   readonly #writes: WritesUnderWay
-  readonly #blocks: CachedBlocks
   readonly #readsHere: boolean
-  readonly #askWorker: ReadsHereOptions['warm']
-  readonly #keep: LookupSource['keep']
+  readonly #warmOnWorker: ReadsHereOptions['warm']
+  readonly #batches: BatchLookups
   #warming = 0
 
-  constructor({ source, writes, blocks, readsHere, counts, keep, warm }: ReadsHereOptions) {
-    this.counts = counts
-    this.#source = source
-    this.#writes = writes
-    this.#blocks = blocks
-    this.#readsHere = readsHere
-    this.#keep = keep
-    this.#askWorker = warm
+  constructor(options: ReadsHereOptions) {
+    this.counts = options.counts
+    this.blocks = options.blocks
+    this.keep = options.keep
+    this.askWorker = options.askWorker
+    this.#source = options.source
+    this.#writes = options.writes
+    this.#readsHere = options.readsHere
+    this.#warmOnWorker = options.warm
+    this.#batches = new BatchLookups([
+      { isCurrent: () => true, read: options.askWorker, local: { here: this } },
+    ])
   }
 
   /**
-   * The extent that holds an offset, if memory has it. Undefined does not say that there is none:
-   * then make the read 'findByOffset'.
+   * The read takes its place among this thread's writes at the call. If memory has all that it
+   * needs, it returns or throws at once.
+   * @param sequence of a live snapshot; undefined: the newest state
+   * @param consistency is only passed on to askWorker(), as are the limits
    */
-  findExtent(place: ExtentsPlace, offset: number): ExtentLocation | undefined {
-    const source = this.#source
-    if (!this.#readsHere || this.#mayReplace(place, offset) || !source.enter()) return undefined
-    const found = this.#findEntered(place, offset, source.visibleSequence)
-    if (found !== undefined) this.#count(1)
-    return found
-  }
-
-  /** Makes a direct lookup after enter(), and leaves. */
-  #findEntered(place: ExtentsPlace, offset: number, sequence: number): ExtentLocation | undefined {
-    const source = this.#source
-    let found: ExtentLocation | number | undefined = extentInMemtables(
-      source.memtables.newestFirst,
-      place,
-      offset,
-      sequence,
-    )
-    if (typeof found === 'number') {
-      found =
-        found === ALL_HIDDEN
-          ? undefined
-          : extentInCachedTables(source.openTables, this.#blocks, place, offset, sequence, found)
+  read<N extends ReadName>(
+    name: N,
+    args: ArgumentsOf<N>,
+    sequence?: number,
+    consistency?: Consistency,
+    limits?: CallLimits,
+  ): ResultOf<N> | Promise<ResultOf<N>> {
+    if (name === 'findByOffsets') {
+      const terms = { sequence, consistency, limits }
+      return this.#readBatch(args as OffsetQuery[], terms) as ResultOf<N> | Promise<ResultOf<N>>
     }
-    source.leave()
-    return found
+    const found = this.search(name, args, sequence)
+    if (!(found instanceof Miss)) return found
+    return this.resume(found, name, args, sequence, consistency, limits)
   }
 
-  /** The shard's newest state, until leave(). Undefined: this thread cannot answer now. */
-  enter(): EnteredShard | undefined {
+  /** The first half of read(), for callers that prepare nothing for a wait until they need to. */
+  search<N extends ReadName>(name: N, args: ArgumentsOf<N>, sequence?: number): ResultOf<N> | Miss {
+    if (name === 'findByOffset') {
+      const { place, offset } = args as OffsetQuery
+      return this.searchOffset(place, offset, sequence) as ResultOf<N> | Miss
+    }
+    const { blocks } = this
+    const { fileReads, reach } = blocks
+    const isHere =
+      this.#readsHere &&
+      !IN_BACKGROUND.has(name) &&
+      (sequence !== undefined || !this.#writes.mayChange(name, args)) &&
+      blocks.isWorthTrying(reach) &&
+      this.#source.enter()
+    if (!isHere) return NEEDS_WORKER
+    return this.#counted(this.#run(name, args, sequence, reach, ROWS_HERE_MAX), fileReads)
+  }
+
+  /** search() for 'findByOffset'. A hit allocates only its result. */
+  searchOffset(place: ExtentsPlace, offset: number, sequence?: number): ExtentLocation | Miss {
+    if (!this.#readsHere) return NEEDS_WORKER
+    const { fileReads } = this.blocks
+    return this.#counted(this.lookUp(place, offset, sequence, sequence === undefined), fileReads)
+  }
+
+  /** The second half of read(). Call it in the turn of the search. */
+  resume<N extends ReadName>(
+    miss: Miss,
+    name: N,
+    args: ArgumentsOf<N>,
+    sequence?: number,
+    consistency?: Consistency,
+    limits?: CallLimits,
+  ): Promise<ResultOf<N>> {
+    const mayLoad = miss !== NEEDS_WORKER && (name === 'findByOffset' || name === 'getRecord')
+    const snapshot = mayLoad ? this.keep(sequence) : undefined
+    if (snapshot === undefined) return this.askWorker(name, args, sequence, consistency, limits)
+    const terms = { sequence, consistency, limits }
+    const lookup = new WaitingLookup(this, name as LookupName, terms, snapshot)
+    return lookup.begin(args as ArgumentsOf<LookupName>, miss) as Promise<ResultOf<N>>
+  }
+
+  #readBatch(queries: readonly OffsetQuery[], terms: ReadTerms): unknown[] | Promise<unknown[]> {
+    const { length } = queries
+    const batch = this.#batches.take(length)
+    for (let row = 0; row < length; row++)
+      batch.set(row, 0, queries[row].place, queries[row].offset)
+    const found: unknown[] = new Array(length)
+    batch.answerAs(found)
+    const end = (): unknown[] => {
+      this.#batches.giveBack(batch)
+      return found
+    }
+    return this.#batches.run(batch, length, terms)?.then(end) ?? end()
+  }
+
+  // ---------------------------------------------------------------- synchronous reads
+
+  /** The plain case of readSync() for 'findByOffset'. Undefined: only readSync() can tell. */
+  findSync(place: ExtentsPlace, offset: number): ExtentLocation | undefined {
+    if (!this.#source.enter()) return undefined
+    const { fileReads } = this.blocks
+    const found = this.#findHolder(place, offset, this.#source.visibleSequence, IN_PLACE)
+    return found === undefined || found instanceof Miss
+      ? undefined
+      : this.#counted(found, fileReads)
+  }
+
+  /**
+   * Answers from memory or the local cache. On the leader it sees every write that was acknowledged
+   * before; a follower's replica may lack the newest. It sees no write under way.
+   * @throws UNAVAILABLE when that needs the bucket; what the read itself throws
+   */
+  readSync<N extends ReadName>(name: N, args: ArgumentsOf<N>, sequence?: number): ResultOf<N> {
+    const source = this.#source
+    while (!source.enter()) source.expectReadable()
+    const { fileReads } = this.blocks
+    const found = this.#run(name, args, sequence, IN_PLACE, Number.POSITIVE_INFINITY)
+    if (!(found instanceof Miss)) return this.#counted(found, fileReads)
+    const hasTriedFile = this.blocks.fileReads !== fileReads
+    if (hasTriedFile && this.#warming < WARMING_MAX) void this.#warm(name, args)
+    throw source.unavailable('a synchronous read cannot wait for the bucket')
+  }
+
+  /** Has the worker read the same, which fetches the blocks that the local files lack. */
+  async #warm<N extends ReadName>(name: N, args: ArgumentsOf<N>): Promise<void> {
+    this.#warming++
+    try {
+      await this.#warmOnWorker(name, args)
+    } catch {
+      // The caller has its answer.
+    }
+    this.#warming--
+  }
+
+  // ---------------------------------------------------------------- for batches and waiting calls
+
+  enter(sequence: number | undefined): EnteredShard | undefined {
     const source = this.#source
     if (!this.#readsHere || !source.enter()) return undefined
+    if (sequence !== undefined && this.isLost(sequence)) return void source.leave()
     return {
       memtables: source.memtables.newestFirst.filter(hasRows),
       tables: source.openTables,
-      sequence: source.visibleSequence,
-      blocks: this.#blocks,
-      writes: this.#writes.count > 0 ? this.#writes : undefined,
+      sequence: sequence ?? source.visibleSequence,
+      blocks: this.blocks,
+      inFiles: 0,
+      writes: sequence === undefined && this.#writes.count > 0 ? this.#writes : undefined,
     }
   }
 
-  /** @param answered how many lookups memory has answered since enter() */
-  leave(answered: number): void {
+  leave(): void {
     this.#source.leave()
-    this.#count(answered)
   }
 
-  #count(lookups: number, tally: ReadTally = this.counts): void {
-    const blocks = this.#blocks
-    if (blocks.lookupsInFiles === 0) {
-      tally.memory += lookups
-      return
-    }
-    const inFiles = Math.min(lookups, blocks.lookupsInFiles)
-    tally.memory += lookups - inFiles
-    tally.files += inFiles
-    blocks.lookupsInFiles = 0
+  count(reads: number, inFiles: number): void {
+    this.counts.memory += reads - inFiles
+    this.counts.files += inFiles
   }
 
-  /** The count spares most lookups the load of their partition's bytes. */
-  #mayReplace(place: ExtentsPlace, offset: number): boolean {
-    return this.#writes.count > 0 && this.#writes.mayReplaceExtent(place.tp, offset)
-  }
-
-  /** Answers from memory. @param sequence of a live snapshot; undefined: the newest state */
-  readMemory<N extends ReadName>(
-    name: N,
-    args: ArgumentsOf<N>,
-    sequence: number | undefined,
-  ): Answer<N> {
-    if (!this.#readsHere) return ASK_WORKER
-    // finishLookup() must not find the miss of an earlier read.
-    this.#blocks.takeMissed()
-    if (isShortBatch(name, args)) return ASK_WORKER
-    if (name === 'findByOffset') {
-      if (!this.#blocks.isWorthTrying) return ASK_WORKER
-      const query = args as OffsetQuery
-      return this.lookUp(name, query, sequence, NONE, sequence === undefined) as Answer<N>
-    }
-    const isHere =
-      !IN_BACKGROUND.has(name) &&
-      (sequence !== undefined || !this.#writes.mayChange(name, args)) &&
-      this.#blocks.isWorthTrying &&
-      this.#source.enter()
-    return isHere ? this.#run(name, args, sequence, false, ROWS_HERE_MAX) : ASK_WORKER
-  }
-
-  /** After ASK_WORKER from readMemory(): see finishLookups(). */
-  finishLookup<N extends ReadName>(
-    name: N,
-    args: ArgumentsOf<N>,
-    sequence: number | undefined,
-    askWorker: AskWorker<ResultOf<N>>,
-  ): Promise<ResultOf<N>> | undefined {
-    if (!this.#readsHere) return undefined
-    return finishLookups(this, this.#blocks, name, args, sequence, askWorker)
-  }
-
-  keep(sequence: number | undefined): LiveSnapshot | undefined {
-    return this.#keep(sequence)
+  /** @param fileReads those of the blocks before the search */
+  #counted<T>(found: T, fileReads: number): T {
+    if (found instanceof Miss) return found
+    if (this.blocks.fileReads === fileReads) this.counts.memory++
+    else this.counts.files++
+    return found
   }
 
   isLost(sequence: number): boolean {
@@ -242,89 +291,109 @@ export class ReadsHere implements LookupSource {
     return isInside
   }
 
-  lookUp(
-    name: LookupName,
-    query: ArgumentsOf<LookupName>,
-    sequence: number | undefined,
+  /** The count spares most lookups the load of their partition's bytes. */
+  #mayReplace(place: ExtentsPlace, offset: number): boolean {
+    return this.#writes.count > 0 && this.#writes.mayReplaceExtent(place.tp, offset)
+  }
+
+  // ---------------------------------------------------------------- searches, which count no read
+
+  searchAgain<N extends LookupName>(
+    name: N,
+    query: ArgumentsOf<N>,
+    sequence: number,
     loaded: readonly LoadedBlock[],
-    isBehindWrites: boolean,
-    tally: ReadTally = this.counts,
-  ): Answer<LookupName> {
-    const [source, blocks] = [this.#source, this.#blocks]
-    blocks.takeMissed()
-    // A direct lookup finds only blocks in the cache. Unlike a read, it misses without a throw.
-    if (name === 'findByOffset' && loaded.every(isCached)) {
+  ): ResultOf<N> | Miss {
+    const reach = { readsFiles: false, loaded }
+    if (name === 'findByOffset') {
       const { place, offset } = query as OffsetQuery
-      if ((isBehindWrites && this.#mayReplace(place, offset)) || !source.enter()) return ASK_WORKER
-      const found = this.#findEntered(place, offset, sequence ?? source.visibleSequence)
-      if (found !== undefined) {
-        if (loaded.length > 0) tally.files++
-        else this.#count(1, tally)
-        source.expectSnapshot(sequence)
-        return found
-      }
-      if (blocks.hasMissed) return ASK_WORKER
+      return this.lookUp(place, offset, sequence, false, reach) as ResultOf<N> | Miss
     }
-    if ((isBehindWrites && this.#writes.mayChange(name, query)) || !source.enter())
-      return ASK_WORKER
-    return this.#run(name, query, sequence, false, ROWS_HERE_MAX, loaded, tally)
+    if (!this.#source.enter()) return NEEDS_WORKER
+    return this.#run(name, query, sequence, reach, ROWS_HERE_MAX)
   }
 
-  /**
-   * Answers from memory or the local cache. On the leader it sees every write that was acknowledged
-   * before; a follower's replica may lack the newest. It sees no write under way.
-   * @throws UNAVAILABLE when that needs the bucket; what the read itself throws
-   */
-  readSync<N extends ReadName>(name: N, args: ArgumentsOf<N>, sequence?: number): ResultOf<N> {
+  lookUp(
+    place: ExtentsPlace,
+    offset: number,
+    sequence: number | undefined,
+    isBehindWrites: boolean,
+    reach: Reach = this.blocks.reach,
+  ): ExtentLocation | Miss {
     const source = this.#source
-    while (!source.enter()) source.expectReadable()
-    const result = this.#run(name, args, sequence, true, Number.POSITIVE_INFINITY)
-    if (result !== ASK_WORKER) return result
-    if (this.#blocks.hasReadFiles && this.#warming < WARMING_MAX) void this.#warm(name, args)
-    throw source.unavailable('a synchronous read cannot wait for the bucket')
+    if ((isBehindWrites && this.#mayReplace(place, offset)) || !source.enter()) return NEEDS_WORKER
+    const found = this.#findHolder(place, offset, sequence ?? source.visibleSequence, reach)
+    if (sequence !== undefined) source.expectSnapshot(sequence)
+    return found ?? this.merge(place, offset, sequence, isBehindWrites, reach)
   }
 
-  /** Has the worker read the same, which fetches the blocks that the local files lack. */
-  async #warm<N extends ReadName>(name: N, args: ArgumentsOf<N>): Promise<void> {
-    this.#warming++
-    try {
-      await this.#askWorker(name, args)
-    } catch {
-      // The caller has its answer.
+  /** Asks each source once (offset-lookup.ts) after enter(), and leaves. Undefined: see merge(). */
+  #findHolder(
+    place: ExtentsPlace,
+    offset: number,
+    sequence: number,
+    reach: Reach,
+  ): ExtentLocation | Miss | undefined {
+    const source = this.#source
+    let found: ExtentLocation | Miss | number | undefined = extentInMemtables(
+      source.memtables.newestFirst,
+      place,
+      offset,
+      sequence,
+    )
+    if (typeof found === 'number') {
+      found =
+        found === ALL_HIDDEN
+          ? undefined
+          : extentInCachedTables(
+              source.openTables,
+              this.blocks,
+              reach,
+              place,
+              offset,
+              sequence,
+              found,
+            )
     }
-    this.#warming--
+    source.leave()
+    return found
   }
 
-  /**
-   * Runs a read after enter(), and leaves.
-   * @returns ASK_WORKER when a block is not in memory, nor in a file that the read may open; and
-   *   when the read visits more than `rowsMax` rows
-   */
+  merge(
+    place: ExtentsPlace,
+    offset: number,
+    sequence: number | undefined,
+    isBehindWrites: boolean,
+    reach: Reach = this.blocks.reach,
+  ): ExtentLocation | Miss {
+    const query = { place, offset }
+    if (isBehindWrites && this.#writes.mayChange('findByOffset', query)) return NEEDS_WORKER
+    if (!this.blocks.isWorthTrying(reach) || !this.#source.enter()) return NEEDS_WORKER
+    return this.#run('findByOffset', query, sequence, reach, ROWS_HERE_MAX, runMerge)
+  }
+
+  /** Runs a read after enter(), and leaves. With more than `rowsMax` rows it needs the worker. */
   #run<N extends ReadName>(
     name: N,
     args: ArgumentsOf<N>,
     sequence: number | undefined,
-    mayReadFiles: boolean,
+    reach: Reach,
     rowsMax: number,
-    loaded: readonly LoadedBlock[] = NONE,
-    tally: ReadTally = this.counts,
-  ): Answer<N> {
+    run: typeof runRead<N> = runRead,
+  ): ResultOf<N> | Miss {
     const source = this.#source
     const { memtables, openTables, visibleSequence } = source
     const view = new ShardView(memtables.newestFirst, openTables, sequence ?? visibleSequence)
-    const blocks = this.#blocks
+    const { blocks } = this
     let isCold = false
-    blocks.begin(mayReadFiles, loaded)
+    blocks.begin(reach)
     rowVisits.limit(rowsMax)
     try {
       source.expectSnapshot(sequence)
-      const result = runRead(view, name, args)
-      if (blocks.hasReadFiles || loaded.length > 0) tally.files += readsIn(name, args)
-      else tally.memory += readsIn(name, args)
-      return result
+      return run(view, name, args)
     } catch (error) {
       isCold = error instanceof ColdRead
-      if (isCold || error instanceof LongRead) return ASK_WORKER
+      if (isCold || error instanceof LongRead) return missOf(error, reach)
       throw error
     } finally {
       rowVisits.limit(Number.POSITIVE_INFINITY)
@@ -334,3 +403,5 @@ export class ReadsHere implements LookupSource {
     }
   }
 }
+
+const runMerge: typeof runRead<'findByOffset'> = (view, _, query) => findByMerge(view, query)

@@ -20,13 +20,15 @@ import { STEP, type ThreadCounts } from '../base/thread-counts.ts'
 import { AS_UPKEEP, type CallLimits } from '../threads/call-limits.ts'
 import type { Call } from '../threads/calls.ts'
 import type { CachedBlocks } from './cached-blocks.ts'
-import { readsIn } from './missed-lookups.ts'
 import { notLeading } from './not-leading.ts'
-import { ASK_WORKER, ReadsHere, type ShardRows } from './reads-here.ts'
+import { ReadsHere, readsIn, type ShardRows } from './reads-here.ts'
 import type { ShardState } from './shard-state.ts'
 
 export class ShardReads {
   readonly here: ReadsHere
+  /** Where `here` sends the reads that it cannot answer. It may be wrapped in retries. */
+  workerRoute: ReadsHere['askWorker'] = (name, args, sequence, _, limits) =>
+    this.#askWorker(name, args, sequence, limits)
   readonly #shard: ShardState
 
   /** @param readsHere see ReadsHereOptions */
@@ -40,6 +42,7 @@ export class ShardReads {
     this.here = new ReadsHere({
       ...{ source: shard, writes: shard.acknowledgements.underWay, blocks, readsHere, counts },
       keep: sequence => shard.snapshots.take(sequence ?? shard.visibleSequence),
+      askWorker: (...read) => this.workerRoute(...read),
       warm: (name, args) => {
         // No caller gets this answer, so it counts as no read.
         const answer = this.#readOnWorker(name, args, undefined, AS_UPKEEP, 0)
@@ -50,8 +53,7 @@ export class ShardReads {
   }
 
   /**
-   * @param sequence of a live snapshot; absent: the newest state
-   * @param mayLoad whether a lookup may wait here for blocks of local files
+   * ReadsHere.read(), always with a promise.
    * @throws UNAVAILABLE when another node has flushed without regard to the snapshot
    */
   async read<N extends ReadName>(
@@ -59,17 +61,21 @@ export class ShardReads {
     args: ArgumentsOf<N>,
     sequence?: number,
     limits?: CallLimits,
-    mayLoad = true,
+  ): Promise<ResultOf<N>> {
+    return this.here.read(name, args, sequence, undefined, limits)
+  }
+
+  async #askWorker<N extends ReadName>(
+    name: N,
+    args: ArgumentsOf<N>,
+    sequence: number | undefined,
+    limits: CallLimits | undefined,
   ): Promise<ResultOf<N>> {
     const shard = this.#shard
     let hasWaited = false
     for (;;) {
       // Without a rebuild it is sent in this turn: calls take effect in the order they were made.
       while (shard.rebuilding !== undefined) await shard.rebuilding
-      const result = this.here.readMemory(name, args, sequence)
-      if (result !== ASK_WORKER) return result
-      const lookup = mayLoad ? this.#finishLookup(name, args, sequence, limits) : undefined
-      if (lookup !== undefined) return await lookup
       const at = sequence ?? this.#passingSequence(name, args)
       const given = hasWaited || at !== undefined ? undefined : shard.tenure?.waiting.given()
       if (given !== undefined) {
@@ -110,17 +116,6 @@ export class ShardReads {
       // The worker rejects a read that this release cannot decode, and says why.
       return undefined
     }
-  }
-
-  #finishLookup<N extends ReadName>(
-    name: N,
-    args: ArgumentsOf<N>,
-    sequence: number | undefined,
-    limits: CallLimits | undefined,
-  ): Promise<ResultOf<N>> | undefined {
-    const askWorker = (at: number | undefined): Promise<ResultOf<N>> =>
-      this.read(name, args, at, limits, false)
-    return this.here.finishLookup(name, args, sequence, askWorker)
   }
 
   /** Upkeep's read at a sequence that no snapshot keeps: a row that has changed may be missing. */

@@ -1,7 +1,7 @@
 /**
  * Lookups of offsets in tables on the calling thread, in the blocks that the cache has, or with
- * `readPath: 'caller'` in local files too. A lookup that fails here is left to a read, which meets
- * the same error and deals with it.
+ * a reach that allows it in local files too. A lookup ends with its extent, with a miss (miss.ts),
+ * or with neither if only a scan that merges the sources can tell.
  *
  * They take the steps of view/direct-lookups.ts. A single one loads its guessed line and row at
  * once, and so waits for memory once. A batch goes in passes over the rows of all shards. A pass
@@ -12,7 +12,6 @@ import type { ExtentLocation } from '../../api.ts'
 import { foundExtent } from '../../codec/found-extent.ts'
 import type { ExtentsPlace } from '../../shared/memtable/extents-place.ts'
 import type { BlockCacheReader } from '../../shared/tables/block-cache.ts'
-import { ColdRead } from '../../shared/tables/cold-read.ts'
 import { HOLDS_KEPT } from '../../shared/tables/frames.ts'
 import { FOUND } from '../../shared/tables/offset-lookup.ts'
 import {
@@ -32,13 +31,19 @@ import {
 import { type BatchShard, type LookupBatch, WINDOW } from '../../shared/view/lookup-batch.ts'
 import { OpenTables } from '../../shared/view/open-tables.ts'
 import { TableSearch } from '../../shared/view/table-search.ts'
-import type { CachedBlocks } from './cached-blocks.ts'
+import { type CachedBlocks, missOf, type Reach } from './cached-blocks.ts'
+import { Miss, MissedBlock, NEEDS_WORKER } from './miss.ts'
+import type { LoadedBlock } from './pending-loads.ts'
 
 export interface CachedShard extends BatchShard {
   readonly blocks: CachedBlocks
+  /** How many rows were answered from files. */
+  inFiles: number
 }
 
 type Batch = LookupBatch<CachedShard>
+/** By row. */
+type Misses = (Miss | undefined)[]
 
 /** Scratch; lookups never nest. The rows of the batch that need a search. */
 const left = new Int32Array(WINDOW)
@@ -50,11 +55,12 @@ const touched = new Float64Array(1)
 export function extentInCachedTables(
   tables: OpenTables,
   blocks: CachedBlocks,
+  reach: Reach,
   place: ExtentsPlace,
   offset: number,
   sequence: number,
   deletedAt: number,
-): ExtentLocation | undefined {
+): ExtentLocation | Miss | undefined {
   if (tables === OpenTables.EMPTY) return undefined
   const { cache } = blocks
   const { frames } = cache
@@ -68,27 +74,37 @@ export function extentInCachedTables(
   }
   const found = step === TAKEN ? foundExtent() : undefined
   cache.end()
-  if (needsSearch(step, blocks))
-    return searchOne(tables, blocks, place, offset, sequence, deletedAt)
-  if (step !== NOT_CACHED) blocks.noteHit()
-  else blocks.noteMiss(missedBlock(0, tables))
+  if (needsSearch(step, reach)) {
+    return searchOne(tables, blocks, reach, place, offset, sequence, deletedAt)
+  }
+  if (step === NOT_CACHED) return missAt(0, tables)
+  blocks.noteHit()
   return found
 }
 
-function needsSearch(step: number, blocks: CachedBlocks): boolean {
-  return step === NEEDS_SEARCH || (step === NOT_CACHED && blocks.readsInPlace)
+const isOutsideCache = ({ bytes }: LoadedBlock): boolean => bytes !== undefined
+
+function needsSearch(step: number, reach: Reach): boolean {
+  if (step !== NOT_CACHED) return step === NEEDS_SEARCH
+  return reach.readsFiles || reach.loaded.some(isOutsideCache)
+}
+
+/** After aim() has said NOT_CACHED. */
+function missAt(at: number, tables: OpenTables): Miss {
+  const { memory, number } = missedBlock(at, tables)
+  return new MissedBlock(memory, number, memory.placeOf(number))
 }
 
 /** Apart from its caller, whose variables would else be kept in a context for the closure. */
-const searchOne: typeof extentInCachedTables = (tables, blocks, ...query) =>
-  searchCached(blocks, () => new TableSearch(tables, ...query).find())
+const searchOne: typeof extentInCachedTables = (tables, blocks, reach, ...query) =>
+  searchCached(blocks, reach, () => new TableSearch(tables, ...query).find())
 
-/** Answers the open rows of a batch that cached blocks have. */
-export function extentsInCachedTables(batch: Batch): void {
+/** Answers the open rows of a batch that cached blocks have, and notes the misses of others. */
+export function extentsInCachedTables(batch: Batch, misses: Misses): void {
   leftCount = 0
   beginAll(batch)
-  while (batch.openCount > 0) askNextTables(batch)
-  for (let at = 0; at < leftCount; at++) searchRow(batch, left[at])
+  while (batch.openCount > 0) askNextTables(batch, misses)
+  for (let at = 0; at < leftCount; at++) searchRow(batch, left[at], misses)
 }
 
 /** Also loads the trails. */
@@ -104,8 +120,8 @@ function beginAll({ open, openCount, places, offsets, deletedAt }: Batch): void 
 }
 
 /** Asks one table for each open row, and keeps those open that go on. */
-function askNextTables(batch: Batch): void {
-  const caches = aimAll(batch)
+function askNextTables(batch: Batch, misses: Misses): void {
+  const caches = aimAll(batch, misses)
   const count = batch.openCount
   batch.openCount = 0
   loadExpected(caches)
@@ -119,7 +135,7 @@ function askNextTables(batch: Batch): void {
 }
 
 /** Keeps the rows open that have their block in the cache. @returns the caches that they use */
-function aimAll(batch: Batch): BlockCacheReader[] {
+function aimAll(batch: Batch, misses: Misses): BlockCacheReader[] {
   const caches: BlockCacheReader[] = []
   const { open, openCount, shards, shardOf, places } = batch
   let count = 0
@@ -130,8 +146,11 @@ function aimAll(batch: Batch): BlockCacheReader[] {
     if (count !== at) renumber(at, count)
     const { cache } = blocks
     const outcome = aim(count, tables, places[row], cache.frames)
-    if (outcome !== AIMED && needsSearch(outcome, blocks)) left[leftCount++] = row
-    if (outcome !== AIMED) continue
+    if (outcome !== AIMED) {
+      if (needsSearch(outcome, blocks.reach)) left[leftCount++] = row
+      else misses[row] = missAt(count, tables)
+      continue
+    }
     open[count++] = row
     if (!caches.includes(cache)) caches.push(cache)
   }
@@ -166,9 +185,11 @@ function answerAll(batch: Batch, from: number, to: number): void {
   }
 }
 
-function searchRow(batch: Batch, row: number): void {
-  const { tables, blocks, sequence } = batch.shards[batch.shardOf[row]]
-  searchCached(blocks, () => {
+function searchRow(batch: Batch, row: number, misses: Misses): void {
+  const shard = batch.shards[batch.shardOf[row]]
+  const { tables, blocks, sequence } = shard
+  const { fileReads } = blocks
+  const found = searchCached(blocks, blocks.reach, () => {
     const search = new TableSearch(
       tables,
       batch.places[row],
@@ -180,21 +201,22 @@ function searchRow(batch: Batch, row: number): void {
     batch.takeFound(row)
     return true
   })
+  if (found instanceof Miss) misses[row] = found
+  else if (found && blocks.fileReads !== fileReads) shard.inFiles++
 }
 
 /** @param search its blocks are good until it returns */
-function searchCached<T>(blocks: CachedBlocks, search: () => T | undefined): T | undefined {
-  if (!blocks.isWorthTrying) return undefined
-  let isCold = false
-  blocks.begin(false)
+function searchCached<T>(blocks: CachedBlocks, reach: Reach, search: () => T): T | Miss {
+  if (!blocks.isWorthTrying(reach)) return NEEDS_WORKER
+  let isAnswered: boolean | undefined = true
+  blocks.begin(reach)
   try {
-    const found = search()
-    if (found !== undefined && blocks.hasReadFiles) blocks.lookupsInFiles++
-    return found
+    return search()
   } catch (error) {
-    isCold = error instanceof ColdRead
-    return undefined
+    const miss = missOf(error, reach)
+    isAnswered = miss === NEEDS_WORKER ? false : undefined
+    return miss
   } finally {
-    blocks.end(isCold ? undefined : true)
+    blocks.end(isAnswered)
   }
 }

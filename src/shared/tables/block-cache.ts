@@ -159,6 +159,8 @@ export class BlockCacheReader {
   readonly #first: number
   #next: number
   readonly #hitsAt: number
+  /** The slot of skipNextHit(), or 0. */
+  #missedSlot = 0
 
   /** A reader for each of the memories, of which several may be the same. */
   static ofEach(memories: readonly SharedArrayBuffer[], seat = 0): BlockCacheReader[] {
@@ -211,8 +213,11 @@ export class BlockCacheReader {
     if (hold >= this.#next) this.#next = hold + 1
     Atomics.store(frames.holds, hold, slot)
     if (!frames.has(slot - 1, table, block)) return -1
-    frames.hits[this.#hitsAt]++
-    noteUse(frames, slot - 1, isScan)
+    if (slot === this.#missedSlot) this.#missedSlot = 0
+    else {
+      frames.hits[this.#hitsAt]++
+      noteUse(frames, slot - 1, isScan)
+    }
     return slot - 1
   }
 
@@ -236,15 +241,10 @@ export class BlockCacheReader {
   }
 
   /**
-   * The read that has missed a block has now taken it from the cache. That is no hit, and must not
+   * The read that has missed a block will now take it from the cache. That is no hit, and must not
    * end the block's probation.
    */
-  discountHit(table: TableMemory, block: number): void {
-    const { frames } = this
-    const frame = frames.find(table, block)
-    const uses = frame < 0 ? 0 : frames.uses[frame]
-    if (uses === 0) return
-    frames.uses[frame] = uses - 1
-    frames.hits[this.#hitsAt]--
+  skipNextHit(table: TableMemory, block: number): void {
+    this.#missedSlot = table.slots[block]
   }
 }

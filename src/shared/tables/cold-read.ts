@@ -25,7 +25,7 @@ export class ColdRead {
   readonly block: number
   /** The part is in the local file or was fetched, and its checksum is wrong. */
   readonly isDamaged: boolean
-  /** Where the block is in the file. A worker knows it. */
+  /** Where the block is in the file. */
   readonly place: BlockPlace | undefined
 
   constructor(table: TableHandle, block: number, isDamaged: boolean, place?: BlockPlace) {

@@ -32,6 +32,7 @@ const HEADER = {
   published: 1,
   isStopping: 2,
   helperBell: 3,
+  isServed: 4,
   taken: 32,
   isDiskSlow: 64,
 } as const
@@ -62,6 +63,11 @@ export class LoadRing {
   }
 
   // -------------------------------------------------------------- the caller
+
+  /** Whether a loader has started. It orders no other memory, and so needs no atomic load. */
+  isServed(): boolean {
+    return this.#words[HEADER.isServed] === 1
+  }
 
   /**
    * @param place of a block that fits a frame of the block cache
@@ -106,6 +112,10 @@ export class LoadRing {
   }
 
   // -------------------------------------------------------------- the loaders
+
+  noteStart(): void {
+    Atomics.store(this.#words, HEADER.isServed, 1)
+  }
 
   bellOf(isHelper: boolean): number {
     return Atomics.load(this.#words, isHelper ? HEADER.helperBell : HEADER.bell)

@@ -172,6 +172,10 @@ export class TableFiles implements BlockSource {
     }
   }
 
+  isOpen(name: string): boolean {
+    return this.#open.has(name)
+  }
+
   /** A file for another thread to read, open until giveBack(). Undefined when there is none. */
   lend(name: string): OpenFile | undefined {
     const file = this.#fileOf(name)

@@ -3,6 +3,8 @@
  * (memtable-lookup.ts) and then tables in short passes, a window of rows at a time. A pass loads
  * what the next one needs, so the processor waits for the cache misses of all rows at once.
  */
+
+import { MetastoreError } from '../../codec/errors.ts'
 import { foundExtent, foundInto } from '../../codec/found-extent.ts'
 import {
   type LocatedExtent,
@@ -10,6 +12,7 @@ import {
   locateExtent,
   locateExtentInto,
 } from '../../codec/located-extent.ts'
+import { parseUuid, UUID_BYTES } from '../../codec/uuid.ts'
 import type { ExtentsPlace } from '../memtable/extents-place.ts'
 import type { Memtable } from '../memtable/memtable.ts'
 import { FOUND, NOT_HERE, type Outcome, UNCLEAR } from '../tables/offset-lookup.ts'
@@ -19,6 +22,20 @@ import type { OpenTables } from './open-tables.ts'
 export const WINDOW = 64
 
 const NO_WORDS = new Int32Array(0)
+
+/** The columns of a row with an error. */
+const NO_EXTENT: LocatedExtent = {
+  objectId: '00000000-0000-0000-0000-000000000000',
+  baseOffset: NaN,
+  lastOffset: NaN,
+  maxTimestamp: NaN,
+  position: NaN,
+  sizeBytes: NaN,
+  footerPosition: NaN,
+  objectSizeBytes: NaN,
+}
+
+type Columns = LocatedExtents & { readonly errors: Map<number, MetastoreError> }
 
 /** One state of a shard. */
 export interface BatchShard {
@@ -44,7 +61,7 @@ export class LookupBatch<Shard extends BatchShard = BatchShard> {
   openCount = 0
   /** The answers go into one of these two. */
   #objects: unknown[] | undefined = undefined
-  #columns: LocatedExtents | undefined = undefined
+  #columns: Columns | undefined = undefined
   #idWords: Int32Array = NO_WORDS
 
   constructor(capacity: number) {
@@ -69,9 +86,27 @@ export class LookupBatch<Shard extends BatchShard = BatchShard> {
   }
 
   /** @param idWords the memory of the columns' ids */
-  answerInto(columns: LocatedExtents, idWords: Int32Array): void {
+  answerInto(columns: Columns, idWords: Int32Array): void {
     this.#columns = columns
     this.#idWords = idWords
+  }
+
+  /** Answers a row after the passes. After end() it does nothing. */
+  answer(row: number, answer: LocatedExtent | MetastoreError): void {
+    if (this.#objects !== undefined) this.#objects[row] = answer
+    const columns = this.#columns
+    if (columns === undefined) return
+    const isError = answer instanceof MetastoreError
+    if (isError) columns.errors.set(row, answer)
+    const extent = isError ? NO_EXTENT : answer
+    parseUuid(extent.objectId, columns.objectIds, row * UUID_BYTES)
+    columns.baseOffsets[row] = extent.baseOffset
+    columns.lastOffsets[row] = extent.lastOffset
+    columns.maxTimestamps[row] = extent.maxTimestamp
+    columns.positions[row] = extent.position
+    columns.sizesBytes[row] = extent.sizeBytes
+    columns.footerPositions[row] = extent.footerPosition
+    columns.objectSizesBytes[row] = extent.objectSizeBytes
   }
 
   /** Lets go of the caller's answers. */

@@ -45,20 +45,18 @@ test('a batch enters each shard once, and leaves none before it has all answers'
   const store = await filled(t)
   const columns = new ExtentColumns(partitions.length)
   const enter = t.mock.method(ReadsHere.prototype, 'enter')
+  const count = t.mock.method(ReadsHere.prototype, 'count')
   const { leave } = ReadsHere.prototype
-  const left: [answered: number, isComplete: boolean][] = []
-  t.mock.method(ReadsHere.prototype, 'leave', function (this: ReadsHere, answered: number) {
-    left.push([answered, lastOffsets.every((last, row) => columns.lastOffsets[row] === last)])
-    leave.call(this, answered)
+  const left: boolean[] = []
+  t.mock.method(ReadsHere.prototype, 'leave', function (this: ReadsHere) {
+    left.push(lastOffsets.every((last, row) => columns.lastOffsets[row] === last))
+    leave.call(this)
   })
   await store.findByOffsetsInto(partitions, offsets, columns)
   assert.equal(enter.mock.callCount(), SHARDS)
-  assert.deepEqual(
-    left.map(([, isComplete]) => isComplete),
-    new Array(SHARDS).fill(true),
-  )
+  assert.deepEqual(left, new Array(SHARDS).fill(true))
   assert.equal(
-    left.reduce((sum, [answered]) => sum + answered, 0),
+    count.mock.calls.reduce((sum, { arguments: [answered] }) => sum + answered, 0),
     partitions.length,
   )
 })

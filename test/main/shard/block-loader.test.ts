@@ -3,6 +3,7 @@
  * are one batch. A thread that fails, and close(), end the loads that are left.
  * Method: a file of stored blocks, and real threads.
  */
+
 import assert from 'node:assert/strict'
 import { closeSync, openSync } from 'node:fs'
 import { rm, writeFile } from 'node:fs/promises'
@@ -15,8 +16,10 @@ import { lz4Compress } from '../../../src/codec/lz4.ts'
 import type { BlockPlace } from '../../../src/codec/table/index-page.ts'
 import { BLOCK_COMPRESSION } from '../../../src/codec/table/table-format.ts'
 import { BlockLoader } from '../../../src/main/shard/block-loader.ts'
-import { LOAD_SLOTS, LoadRing } from '../../../src/shared/tables/load-ring.ts'
+import { LOAD_OUTCOME, LOAD_SLOTS, LoadRing } from '../../../src/shared/tables/load-ring.ts'
+import { eagerLoaders } from '../../support/eager-loaders.ts'
 import { temporaryDirectory } from '../../support/temporary-directory.ts'
+import { until } from '../../support/until.ts'
 
 const BLOCKS = Array.from({ length: 50 }, (_, number) =>
   Uint8Array.from({ length: 8192 - 160 * number }, (_, at) => (at * number) >> 3),
@@ -36,6 +39,8 @@ after(async () => {
   closeSync(descriptor)
   await rm(directory, { recursive: true })
 })
+
+eagerLoaders()
 
 function start(t: TestContext): { loader: BlockLoader; threads: Worker[] } {
   const loader = new BlockLoader()
@@ -88,7 +93,7 @@ test('a block that is larger than a slot is left to the worker', t => {
   assert.equal(start(t).loader.load({ descriptor, place, end: () => assert.fail() }), false)
 })
 
-for (const ending of ['a failure of the thread', 'close()']) {
+for (const ending of ['close()', 'a failure of the thread']) {
   test(`${ending} ends all loads, and later ones are left to the worker`, async t => {
     const { loader, threads } = start(t)
     await loadAll(loader, PLACES)
@@ -97,8 +102,36 @@ for (const ending of ['a failure of the thread', 'close()']) {
     const loading = loadAll(loader, places)
     await new Promise(setImmediate)
     await (ending === 'close()' ? loader.close() : threads[0].terminate())
+    if (ending === 'close()') assert.equal(loader.isBusy, false)
     assert.deepEqual(await loading, new Array(places.length).fill(undefined))
     assert.equal(loader.load({ descriptor, place: PLACES[0], end: () => assert.fail() }), false)
     assert.ok(threads.every(({ threadId }) => threadId === -1))
   })
 }
+
+test('close() ends no load before the thread has exited', async t => {
+  const { loader, threads } = start(t)
+  await loadAll(loader, PLACES)
+  const idsAtEnd: number[] = []
+  loader.load({ descriptor, place: PLACES[0], end: () => idsAtEnd.push(threads[0].threadId) })
+  await loader.close()
+  assert.deepEqual(idsAtEnd, [-1])
+})
+
+test('a load ends only with its own outcome, and after those before it', async t => {
+  const { loader } = start(t)
+  const { outcomeOf } = LoadRing.prototype
+  let isHeld = true
+  const looks = t.mock.method(
+    LoadRing.prototype,
+    'outcomeOf',
+    function (this: LoadRing, load: number) {
+      return isHeld && load === 0 ? LOAD_OUTCOME.pending : outcomeOf.call(this, load)
+    },
+  )
+  const first = loadAll(loader, PLACES.slice(0, 2))
+  await until('the loader has rung', () => looks.mock.callCount() > 0)
+  isHeld = false
+  await loadAll(loader, [PLACES[2]])
+  assert.deepEqual(await first, BLOCKS.slice(0, 2))
+})

@@ -1,4 +1,5 @@
 /** Tables in a real block cache, as the calling thread and as the worker read them. */
+
 import { ByteWriter } from '../../../src/codec/bytes.ts'
 import { KeyBuilder, putU32be, TP_BYTES } from '../../../src/codec/keys.ts'
 import type { LocatedExtent } from '../../../src/codec/located-extent.ts'
@@ -11,6 +12,7 @@ import {
 import { formatUuid } from '../../../src/codec/uuid.ts'
 import { BlockLoader } from '../../../src/main/shard/block-loader.ts'
 import { CachedBlocks } from '../../../src/main/shard/cached-blocks.ts'
+import { Miss } from '../../../src/main/shard/miss.ts'
 import {
   type CachedShard,
   extentInCachedTables,
@@ -87,6 +89,7 @@ export interface Query {
 
 export class CachedTables implements CachedShard {
   readonly memtables = []
+  inFiles = 0
   readonly cache: BlockCache
   readonly blocks: CachedBlocks
   tables: OpenTables = OpenTables.EMPTY
@@ -161,7 +164,17 @@ export function findOne({
   offset,
   deletedAt = -1,
 }: Query): LocatedExtent | undefined {
-  return extentInCachedTables(shard.tables, shard.blocks, place, offset, shard.sequence, deletedAt)
+  const { tables, blocks, sequence } = shard
+  const found = extentInCachedTables(
+    tables,
+    blocks,
+    blocks.reach,
+    place,
+    offset,
+    sequence,
+    deletedAt,
+  )
+  return found instanceof Miss ? undefined : found
 }
 
 /** @param queries at most a window */
@@ -175,7 +188,7 @@ export function findBatch(queries: readonly Query[]): (LocatedExtent | undefined
     batch.deletedAt[row] = deletedAt
     batch.open[batch.openCount++] = row
   }
-  extentsInCachedTables(batch)
+  extentsInCachedTables(batch, [])
   return found
 }
 

@@ -5,6 +5,7 @@
  * `readPath: 'worker'`. The other has a tiny cache, and its local files are damaged and removed.
  * @slow
  */
+
 import assert from 'node:assert/strict'
 import { open, readdir, rm } from 'node:fs/promises'
 import { join } from 'node:path'
@@ -19,6 +20,7 @@ import {
 } from '../../../src/index.ts'
 import { LoadRing } from '../../../src/shared/tables/load-ring.ts'
 import { Dice } from '../../support/dice.ts'
+import { eagerLoaders } from '../../support/eager-loaders.ts'
 import { directoryInMemory } from '../../support/temporary-directory.ts'
 
 const TOPICS = ['0b8a1c9e-52a1-4d0c-9a3e-2f6f0a4f7c11', '5d7f3b52-8c1e-4c3a-9b0d-6a1f2e4c7d90']
@@ -151,6 +153,8 @@ async function damageFile(dataDir: string, dice: Dice): Promise<void> {
   await file.close()
   if (kind === 2) await rm(path, { force: true })
 }
+
+eagerLoaders()
 
 const CASES: [string, Partial<MetastoreOptions>, boolean][] = [
   ['no block cache', { blockCacheBytesMax: 0 }, false],

@@ -4,6 +4,7 @@
  * Method: a store whose tables are all in local files is opened anew for each way to read. The test
  * counts the file reads of this thread and of its loader, and compares them with the cache's misses.
  */
+
 import assert from 'node:assert/strict'
 import fs from 'node:fs'
 import { rm } from 'node:fs/promises'
@@ -13,6 +14,7 @@ import { after, mock, test } from 'node:test'
 import { Metastore, type MetastoreOptions, ReadReplica } from '../../../src/index.ts'
 import { LoadRing } from '../../../src/shared/tables/load-ring.ts'
 import { Dice } from '../../support/dice.ts'
+import { eagerLoaders } from '../../support/eager-loaders.ts'
 import { directoryInMemory } from '../../support/temporary-directory.ts'
 import { until } from '../../support/until.ts'
 import { leadBy } from '../cluster/calls.ts'
@@ -54,6 +56,7 @@ const clusterId = await (async () => {
 })()
 const [read, readSync] = [mock.method(LoadRing.prototype, 'request'), mock.method(fs, 'readSync')]
 syncBuiltinESMExports()
+eagerLoaders()
 
 type Reader = Pick<Metastore, 'partition' | 'findByOffset' | 'findByOffsets'>
 const WAYS = {

@@ -1,10 +1,12 @@
 /** Known loads for the metrics of reads in tables, and of the caches. */
+
 import assert from 'node:assert/strict'
 import { randomBytes } from 'node:crypto'
 import { readdir, readFile, rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { ExtentColumns, Metastore, type MetastoreOptions } from '../../../../src/index.ts'
 import { openStore, TP } from '../../../store/threads/actor.ts'
+import { eagerLoaders } from '../../../support/eager-loaders.ts'
 import { expectBetween, type KnownLoad } from '../../../support/known-loads.ts'
 import { TABLE_GETS, TestBucket } from '../../../support/test-bucket.ts'
 import { QUIET } from './storage.ts'
@@ -44,6 +46,7 @@ export const READ_LOADS: readonly KnownLoad[] = [
     title: 'a block is missed once and then hit, and each read counts once, on every thread',
     metrics: ['block_cache_hits_total', 'block_cache_misses_total', 'table_memory_bytes'],
     async run(scrape) {
+      using _ = eagerLoaders()
       await using flushed = await flushedStore()
       await using store = await flushed.open()
       await using attached = await Metastore.attach(store.share())
