@@ -5,7 +5,7 @@
 
 import { randomFillSync } from 'node:crypto'
 import { parentPort } from 'node:worker_threads'
-import { orderedIds, UUID_BYTES } from '../codec/uuid.ts'
+import { orderedIds } from '../codec/uuid.ts'
 import { clock } from '../shared/clock.ts'
 import { Doorbell } from '../shared/threads/doorbell.ts'
 import type { ShardWorkerData } from '../shared/threads/worker-data.ts'
@@ -29,7 +29,7 @@ function run(data: ShardWorkerData): void {
   }
   const loop = new ShardLoop({
     data,
-    newId: orderedIds(() => clock.wallMs(), randomBytes()),
+    newId: orderedIds(() => clock.wallMs(), randomFillSync),
     waitForMain,
   })
   let lastIdleMs = 0
@@ -51,20 +51,6 @@ function run(data: ShardWorkerData): void {
 function isSoonBusy(loop: ShardLoop): boolean {
   for (let spins = 0; spins < SPINS; spins++) if (!loop.isIdle) return true
   return false
-}
-
-/** Takes random bytes from a pool: one system call gives many ids. */
-function randomBytes(): (into: Uint8Array) => void {
-  const pool = new Uint8Array(UUID_BYTES * 256)
-  let at = pool.length
-  return into => {
-    if (at === pool.length) {
-      randomFillSync(pool)
-      at = 0
-    }
-    for (let i = 0; i < UUID_BYTES; i++) into[i] = pool[at + i]
-    at += UUID_BYTES
-  }
 }
 
 // The thread may start before its shards are known. null: it is not needed after all.

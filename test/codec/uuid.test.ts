@@ -3,6 +3,7 @@
  * of callers may have some other forms.
  * Method: one literal, a property over all bytes, and one bad character at every place.
  */
+
 import assert from 'node:assert/strict'
 import test from 'node:test'
 import fc from 'fast-check'
@@ -17,6 +18,7 @@ import {
   UUID_BYTES,
   uuidBytes,
 } from '../../src/codec/uuid.ts'
+import { noise } from '../support/random.ts'
 
 const TEXT = '00112233-4455-6677-8899-aabbccddeeff'
 const BYTES = '00112233445566778899aabbccddeeff'
@@ -90,7 +92,7 @@ test('ordered ids are of version 7 and grow, also when the clock stands still or
   )
   const id = new Uint8Array(UUID_BYTES)
   next(id)
-  assert.equal(formatUuid(id), '018bcfe5-6800-7000-bfff-ffffffffffff')
+  assert.equal(formatUuid(id), '018bcfe5-6800-7000-a228-0741a03198dc')
   let before = formatUuid(id)
   for (let i = 0; i < 10_000; i++) {
     if (i === 5000) time -= 1000
@@ -99,5 +101,42 @@ test('ordered ids are of version 7 and grow, also when the clock stands still or
     const after = formatUuid(id)
     assert.ok(after > before, `${after} after ${before}`)
     before = after
+  }
+})
+
+/** The first ids of a worker whose clock stands still. */
+function idsOf(random: Uint8Array, count: number): string[] {
+  const next = orderedIds(
+    () => 1_700_000_000_000,
+    bytes => bytes.set(random),
+  )
+  const id = new Uint8Array(UUID_BYTES)
+  return Array.from({ length: count }, () => {
+    next(id)
+    return formatUuid(id)
+  })
+}
+
+test('workers with the same clock share no id if any of their 62 random bits differs', () => {
+  const drawn = noise(UUID_BYTES, 1)
+  const others = Array.from({ length: 62 }, (_, bit) => {
+    const at = 15 - (bit >> 3)
+    return drawn.with(at, drawn[at] ^ (1 << (bit & 7)))
+  })
+  const ids = [drawn, ...others].flatMap(random => idsOf(random, 100))
+  assert.equal(new Set(ids).size, 6300)
+  for (const id of ids) assert.match(id, /^.{14}7.{4}[89ab]/)
+})
+
+test("each of the last 15 digits of a worker's ids spreads evenly", () => {
+  const ends = idsOf(noise(UUID_BYTES, 2), 8000).map(id => id.replaceAll('-', '').slice(-15))
+  assert.equal(new Set(ends).size, ends.length)
+  for (let digit = 0; digit < 15; digit++) {
+    const counts = new Array<number>(16).fill(0)
+    for (const end of ends) counts[Number.parseInt(end[digit], 16)]++
+    assert.ok(
+      counts.every(count => count > 400 && count < 600),
+      `digit ${digit}: ${counts}`,
+    )
   }
 })

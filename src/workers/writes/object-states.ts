@@ -10,7 +10,7 @@ import { findObject, newObject } from './object-changes.ts'
 import { keys, scratch, type WriteContext } from './write-context.ts'
 
 /**
- * Gives new objects a random id and a row, so that objects of uploaders that die can be found.
+ * Gives new objects an id and a row, so that objects of uploaders that die can be found.
  * Answers the 16 bytes of each id.
  */
 export function preregisterObjects(context: WriteContext, count: number, out: ByteWriter): void {

@@ -29,7 +29,7 @@ export interface WriteContext {
   leaderTerm: number | undefined
   /** Milliseconds since the epoch. */
   readonly now: number
-  /** Writes the 16 bytes of a fresh random id. */
+  /** Writes the 16 bytes of a new object's id. */
   readonly newId: (into: Uint8Array) => void
 }
 
