@@ -16,16 +16,16 @@ import { formatUuidAt } from './uuid.ts'
 export const found: Float64Array = new Float64Array(9)
 export const BASE_OFFSET = 0
 export const LAST_OFFSET = 1
-const MAX_TIMESTAMP = 2
-const POSITION = 3
-const SIZE_BYTES = 4
-const FOOTER_POSITION = 5
-const OBJECT_SIZE_BYTES = 6
-const ID_AT = 56
+export const MAX_TIMESTAMP = 2
+export const POSITION_IN_OBJECT = 3
+export const SIZE_BYTES = 4
+export const FOOTER_POSITION = 5
+export const OBJECT_SIZE_BYTES = 6
+export const ID_AT = 56
 const ID_WORD: number = ID_AT / 4
 /** The same memory. Copy it as words: the bytes of an id may be a NaN, which a copy can change. */
-const foundWords: Int32Array = new Int32Array(found.buffer)
-const foundView: DataView = new DataView(found.buffer)
+export const foundWords: Int32Array = new Int32Array(found.buffer)
+export const foundView: DataView = new DataView(found.buffer)
 
 /** The results of asking a row for an offset. The extent holds it, and is in `found`. */
 export const HOLDS = 0
@@ -47,7 +47,7 @@ export function foundExtent(): LocatedExtent {
     found[BASE_OFFSET],
     found[LAST_OFFSET],
     found[MAX_TIMESTAMP],
-    found[POSITION],
+    found[POSITION_IN_OBJECT],
     found[SIZE_BYTES],
     found[FOOTER_POSITION],
     found[OBJECT_SIZE_BYTES],
@@ -59,7 +59,7 @@ export function foundInto(columns: LocatedExtents, idWords: Int32Array, row: num
   columns.baseOffsets[row] = found[BASE_OFFSET]
   columns.lastOffsets[row] = found[LAST_OFFSET]
   columns.maxTimestamps[row] = found[MAX_TIMESTAMP]
-  columns.positions[row] = found[POSITION]
+  columns.positions[row] = found[POSITION_IN_OBJECT]
   columns.sizesBytes[row] = found[SIZE_BYTES]
   columns.footerPositions[row] = found[FOOTER_POSITION]
   columns.objectSizesBytes[row] = found[OBJECT_SIZE_BYTES]

@@ -58,6 +58,11 @@ export function xxh64(bytes: Uint8Array): bigint {
   return BigInt.asUintN(64, bytes.length <= PIECE_BYTES ? hashWhole(bytes) : hashPieces(bytes))
 }
 
+/** XXH64 of the first bytes of WORK_INPUT, as a signed number. It needs no view and no copy. */
+export function hashOfWorkInput(length: number): bigint {
+  return wasm.xxh64(STATE_BYTES, length, 0n)
+}
+
 function hashWhole(bytes: Uint8Array): bigint {
   memory.set(bytes, STATE_BYTES)
   return wasm.xxh64(STATE_BYTES, bytes.length, 0n)

@@ -120,6 +120,12 @@ export function locateExtentInto(
 export const EXTENT_BYTES_MIN: number = 1 + UUID_BYTES + 8
 const NO_VIEW: DataView = new DataView(new ArrayBuffer(0))
 
+/** An extent without its place in an object. */
+export type ExtentSpan = Pick<
+  LocatedExtent,
+  'baseOffset' | 'lastOffset' | 'maxTimestamp' | 'sizeBytes'
+>
+
 /** The extent at which a walk stands. One object serves all rows, so a visitor must not keep it. */
 export class WalkedExtent {
   // With NaN, V8 stores these fields as doubles, and changes them in place.
@@ -133,6 +139,12 @@ export class WalkedExtent {
   /** The memory of the row, and where the object's id begins in it. */
   view: DataView = NO_VIEW
   idAt = 0
+  /** False: the visitor reads only an ExtentSpan, and a source may leave the other fields out. */
+  readonly needsObject: boolean
+
+  constructor(needsObject = true) {
+    this.needsObject = needsObject
+  }
 
   /** A view of the row's memory. */
   get objectId(): Uint8Array {

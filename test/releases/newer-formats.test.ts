@@ -117,7 +117,7 @@ function nextObject(bytes: Buffer): Uint8Array {
 
 function nextTable(bytes: Buffer): Uint8Array {
   const start = sectionsOffset(bytes, bytes.length, 'table')
-  bytes[bytes.length - FOOTER_BYTES + 16]++
+  bytes[bytes.length - FOOTER_BYTES + 16] = 8
   const out = new ByteWriter().raw(bytes.subarray(0, -8 - TABLE_MAGIC.length))
   return putChecksum(out, start).raw(TABLE_MAGIC).take()
 }
@@ -198,7 +198,7 @@ test('a partial restore and a read replica leave nothing out', async () => {
     [/committed$/, nextJson, newer(2, 1)],
     [/manifest.\d+-\d+$/, nextObject, newer(3, 2)],
     [/tail.\d+-\d+-\d+$/, nextObject, newer(2, 1)],
-    [/^bucket.*\.sst$/, nextTable, newer(7, 6)],
+    [/^bucket.*\.sst$/, nextTable, newer(8, 7)],
   ]
   for (const [pattern, change, refusal] of changes) {
     const undo = await stored.change(pattern, change)

@@ -8,6 +8,7 @@
  * settings of `readPath`, and with caches of size 0; on the store itself and through attach().
  * @slow
  */
+
 import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'
 import { rm } from 'node:fs/promises'
@@ -32,6 +33,7 @@ import {
   SLOTS,
   TOPIC_SLOTS,
 } from '../support/model/universe.ts'
+import { useTinyPacks } from '../support/rows/tiny-packs.ts'
 import { seedCount, seeds } from '../support/seeds.ts'
 import { directoryInMemory } from '../support/temporary-directory.ts'
 import { shiftWorkerClocks } from '../support/worker-clocks.ts'
@@ -250,7 +252,9 @@ const CASES = Object.entries(VARIANTS).flatMap(([name, variant]) => [
 const SEEDS = seeds(CASES.length)
 
 for (const [i, { name, variant, attaches }] of CASES.entries()) {
-  test(`random operations answer as the model does, ${name}`, async () => {
+  test(`random operations answer as the model does, ${name}`, async t => {
+    // Each variant has tiny packs once: on the store itself, or attached.
+    if (i % 4 === 0 || i % 4 === 3) useTinyPacks(t)
     await fc.assert(
       fc.asyncProperty(steps, async sequence => {
         const harness = await Harness.open(variant, attaches)

@@ -1,7 +1,8 @@
 /**
  * Reads the extents of one partition in a block (block-builder.ts) by their row numbers, without
  * making or comparing keys. The caller knows which rows these are. Damage is no error here: the
- * lookup is left to a BlockCursor, which reports it.
+ * lookup is left to a BlockCursor, which reports it. A pack (pack-format.ts) counts as one row,
+ * with the base offset of its first extent.
  *
  * The functions take a block as its memory, where it starts there, and its shape. A shape is one
  * integer with what the block's head tells, so a reader that keeps it need not load the head.
@@ -19,7 +20,13 @@ import {
 import { ROW_TYPE, TP_BYTES } from '../keys.ts'
 import type { WalkedExtent } from '../located-extent.ts'
 import type { BlockBytes } from './block-cursor.ts'
-import { BLOCK_HEAD_BYTES, BLOCK_LINE_BYTES, KEY_HEAD_BYTES } from './table-format.ts'
+import { findInPack, type Prefetcher } from './pack-lookups.ts'
+import {
+  BLOCK_HEAD_BYTES,
+  BLOCK_LINE_BYTES,
+  KEY_HEAD_BYTES,
+  ROW_START_MASK,
+} from './table-format.ts'
 
 /** The prefix of a block that has only one partition's extents. Its heads are base offsets. */
 const PREFIX_BYTES: number = 1 + TP_BYTES
@@ -29,11 +36,6 @@ const REST_MASK: number = (1 << ROWS_SHIFT) - 1
 
 /** About the bytes of an extent's row that a lookup needs. */
 const ROW_BYTES = 44
-
-/** Notes addresses that will soon be read, so that they can be loaded together. */
-export interface Prefetcher {
-  expect(address: number): void
-}
 
 type BlockMemory = Pick<BlockBytes, 'bytes' | 'view'>
 
@@ -78,7 +80,11 @@ function lineOf(shape: number, row: number): number {
 
 /** Where a row begins in the memory. */
 function rowStartOf(view: DataView, start: number, shape: number, row: number): number {
-  return start + view.getUint32(start + lineOf(shape, row) + KEY_HEAD_BYTES, true)
+  return start + (view.getInt32(start + lineOf(shape, row) + KEY_HEAD_BYTES, true) & ROW_START_MASK)
+}
+
+function isPackRow(view: DataView, start: number, shape: number, row: number): boolean {
+  return view.getInt32(start + lineOf(shape, row) + KEY_HEAD_BYTES, true) < 0
 }
 
 /** The last 8 bytes of a row's key. */
@@ -180,13 +186,35 @@ export function findInRow(
   sequence: number,
 ): number {
   const { bytes, view } = memory
-  const value = valueStartOf(bytes, rowStartOf(view, start, shape, row), end, shape, sequence)
+  const rowStart = rowStartOf(view, start, shape, row)
+  if (isPackRow(view, start, shape, row)) {
+    return findInPackRow(memory, rowStart + 1 + (shape & REST_MASK), end, offset, sequence)
+  }
+  const value = valueStartOf(bytes, rowStart, end, shape, sequence)
   found[BASE_OFFSET] = baseOffsetOf(memory, start, shape, row)
   if (value < 0) return value
   decodeFound(view, value)
   return found[LAST_OFFSET] < offset ? PASSED : HOLDS
 }
 
+/** @param keyEnd behind it are the varints of the value's length + 1, and of a sequence */
+function findInPackRow(
+  { bytes, view }: BlockMemory,
+  keyEnd: number,
+  end: number,
+  offset: number,
+  sequence: number,
+): number {
+  if (keyEnd + 2 > end) return NEEDS_CURSOR
+  let at = keyEnd
+  const low = bytes[at++]
+  const length = (low > 127 ? (low & 127) | (bytes[at++] << 7) : low) - 1
+  while (at < end && bytes[at] > 127) at++
+  at++
+  return at + length > end ? NEEDS_CURSOR : findInPack(view, at, length, offset, sequence)
+}
+
+/** False for every pack. */
 export function isDeleteRow(
   { bytes, view, start, end }: BlockBytes,
   shape: number,
@@ -197,7 +225,7 @@ export function isDeleteRow(
 
 /**
  * Decodes a row for a walk.
- * @returns false if it needs a cursor, or is a delete: then `extent` is unchanged
+ * @returns false if it needs a cursor, or is a delete or a pack: then `extent` is unchanged
  */
 export function walkRow(
   { bytes, view, start, end }: BlockBytes,
@@ -209,7 +237,7 @@ export function walkRow(
 ): boolean {
   const rowStart = rowStartOf(view, start, shape, row)
   const value = valueStartOf(bytes, rowStart, end, shape, sequence)
-  if (value < 0) return false
+  if (value < 0 || isPackRow(view, start, shape, row)) return false
   extent.read(view, value, bytes[rowStart + 1 + (shape & REST_MASK)] - 1, baseOffset)
   return true
 }

@@ -8,13 +8,15 @@
  */
 import { ByteWriter, compareKeys, scratchCopyOf } from '../bytes.ts'
 import { corruption } from '../errors.ts'
-import { getU64be, putU64be, TP_BYTES } from '../keys.ts'
+import { extentKeyOffset, getU64be, putU64be, TP_BYTES } from '../keys.ts'
 
 const LINE_BYTES: number = TP_BYTES + 16
-/** Partitions with fewer rows share their blocks, and get no line. */
+/** Partitions with fewer rows share their blocks, and get no line unless they have a pack. */
 const ROWS_MIN = 16
 
 export interface ExtentStart {
+  /** The number of the line, by which the directory of packs knows the partition. */
+  readonly line: number
   /** The least base offset with a version that is no delete; 2^53 - 1 when there is none. */
   readonly firstPut: number
   /** All rows before `firstPut` are deletes below this offset. */
@@ -36,7 +38,7 @@ export class ExtentStartsBuilder {
     if (isNewPartition) this.#beginLine(key)
     this.#rows++
     if (this.#hasPut) return
-    const offset = key.getUint32(1 + TP_BYTES) * 2 ** 32 + key.getUint32(5 + TP_BYTES)
+    const offset = extentKeyOffset(key)
     const [at, value] = isDelete ? [TP_BYTES, offset + 1] : [TP_BYTES + 8, offset]
     putU64be(this.#line, at, Math.min(value, Number.MAX_SAFE_INTEGER))
     this.#hasPut = !isDelete
@@ -49,6 +51,17 @@ export class ExtentStartsBuilder {
 
   addLater(): void {
     this.#rows++
+  }
+
+  /** Gives the partition of the last add() a line, however few rows it has. @returns its number */
+  keepLine(): number {
+    this.#rows += ROWS_MIN
+    return this.lineCount
+  }
+
+  /** Until finish(), without the line of the last add(). */
+  get lineCount(): number {
+    return this.#out.length / LINE_BYTES
   }
 
   /** Returns the section, a view of the builder's memory. */
@@ -84,18 +97,22 @@ export class ExtentStarts {
     this.#view = new DataView(section.buffer, section.byteOffset, section.length)
   }
 
+  get lineCount(): number {
+    return this.section.length / LINE_BYTES
+  }
+
   /** Undefined: only the blocks tell. */
   of(tp: Uint8Array): ExtentStart | undefined {
     const { section } = this
     const key = scratchCopyOf(tp)
-    let [low, high] = [0, section.length / LINE_BYTES]
+    let [low, high] = [0, this.lineCount]
     while (low < high) {
       const middle = (low + high) >>> 1
       const at = middle * LINE_BYTES
       const order = compareKeys(this.#view, at, TP_BYTES, key, TP_BYTES)
       if (order === 0) {
         const deletedBefore = getU64be(section, at + TP_BYTES)
-        return { deletedBefore, firstPut: getU64be(section, at + TP_BYTES + 8) }
+        return { line: middle, deletedBefore, firstPut: getU64be(section, at + TP_BYTES + 8) }
       }
       if (order < 0) low = middle + 1
       else high = middle

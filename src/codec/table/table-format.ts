@@ -2,13 +2,18 @@
  * Constants of the table format that its writer and its reader share (docs/inside/formats.md). They
  * describe bytes on disk: whoever changes one raises the version.
  */
-export const TABLE_VERSION = 6
+export const TABLE_VERSION = 7
+/** The first version with packs of extents, in data format 4. */
+export const TABLE_VERSION_PACKED = 7
+/** The first version whose index has pages, in data format 3. */
+export const TABLE_VERSION_PAGED = 6
 /** Has its index in one piece. It is written while a member may be of data format 2. */
 export const TABLE_VERSION_OLDEST = 5
-export type TableVersion = typeof TABLE_VERSION | typeof TABLE_VERSION_OLDEST
+export type TableVersion = 5 | 6 | 7
 
 export function tableVersionOf(dataFormat: number): TableVersion {
-  return dataFormat >= 3 ? TABLE_VERSION : TABLE_VERSION_OLDEST
+  if (dataFormat >= 4) return TABLE_VERSION_PACKED
+  return dataFormat >= 3 ? TABLE_VERSION_PAGED : TABLE_VERSION_OLDEST
 }
 
 /** The last bytes of every table: 'WMSORTED'. */
@@ -31,6 +36,8 @@ export const BLOCK_HEAD_BYTES = 16
 /** A line of a block's array: 8 bytes of the key, u32 where the row begins. */
 export const BLOCK_LINE_BYTES = 12
 export const KEY_HEAD_BYTES = 8
+/** The bits of where a row begins. The highest one is set if the row's value is a pack. */
+export const ROW_START_MASK = 0x7fffffff
 
 /** After the stored bytes of a block: u8 compression, u64 XXH64 of both. */
 export const BLOCK_TRAILER_BYTES = 9

@@ -3,6 +3,7 @@
  * once or only their top, and blocks one by one. Does no I/O itself: the bytes come from a
  * TableSource.
  */
+
 import { ByteReader, equalBytes, getU32 } from '../bytes.ts'
 import { verified } from '../checksum.ts'
 import {
@@ -17,6 +18,7 @@ import { wholeBlock } from './block-cursor.ts'
 import { BloomFilter } from './bloom-filter.ts'
 import { ExtentStarts } from './extent-starts.ts'
 import { IndexPage } from './index-page.ts'
+import { PackDirectory } from './pack-directory.ts'
 import {
   BLOCK_COMPRESSION,
   BLOCK_TRAILER_BYTES,
@@ -25,6 +27,7 @@ import {
   TABLE_MAGIC,
   TABLE_VERSION,
   TABLE_VERSION_OLDEST,
+  TABLE_VERSION_PAGED,
 } from './table-format.ts'
 import { TableIndex, TableIndexBuilder } from './table-index.ts'
 import { decodePageLayout, type PageLayout } from './table-top.ts'
@@ -39,6 +42,7 @@ export interface TableSource {
 
 /** All of a table but its blocks; or, with `pages`, only its top. */
 export interface TableParts {
+  readonly version: number
   /** The index of the blocks; with `pages`, the index of the pages. */
   readonly index: TableIndex
   /** Two numbers for each entry of the index: its least and its greatest timestamp. */
@@ -47,6 +51,8 @@ export interface TableParts {
   readonly keyFilter: BloomFilter | undefined
   readonly prefixFilter: BloomFilter
   readonly extentStarts: ExtentStarts
+  /** Undefined with `pages`, and in a table without packs of puts. */
+  readonly packs?: PackDirectory
   readonly pages?: PageLayout
 }
 
@@ -65,7 +71,7 @@ export function readTable(source: TableSource, file: string): TableParts {
   return located({ file, offset: pages.dataBytes }, () => joinPages(top, pages, bytes, file))
 }
 
-/** As readTable(), but leaves out the pages and the key filter, if the table's version can. */
+/** As readTable(), but leaves out pages, key filter and directory, if the table's version can. */
 export function readTop(source: TableSource, file: string): TableParts {
   const { sizeBytes } = source
   if (!(sizeBytes >= FOOTER_BYTES && sizeBytes <= TABLE_BYTES_MAX)) {
@@ -102,7 +108,7 @@ export function sectionsOffset(end: Uint8Array, fileBytes: number, file: string)
 /** @param end sections and footer, which begin at `offset` in the file */
 function decodeEnd(end: Uint8Array, offset: number): TableParts {
   const version = getU32(end, end.length - FOOTER_BYTES + VERSION_AT)
-  const isKnown = version === TABLE_VERSION || version === TABLE_VERSION_OLDEST
+  const isKnown = version >= TABLE_VERSION_OLDEST && version <= TABLE_VERSION
   const unknown = isKnown ? '' : `, whose version ${version} is not known,`
   const bytes = verified(end.subarray(0, -TABLE_MAGIC.length), `the end of the table${unknown}`)
   if (!isKnown) throw unknownVersion('table', version, TABLE_VERSION)
@@ -110,15 +116,16 @@ function decodeEnd(end: Uint8Array, offset: number): TableParts {
   const sizes = new ByteReader(bytes, 'the footer', end.length - FOOTER_BYTES)
   const section = (): Uint8Array => sections.raw(sizes.u32())
   const index = TableIndex.decode(section())
-  if (version === TABLE_VERSION) {
-    const pages = decodePageLayout(section(), index, offset)
+  if (version >= TABLE_VERSION_PAGED) {
+    const pages = decodePageLayout(section(), index, offset, version)
     const prefixFilter = new BloomFilter(section().slice())
     const extentStarts = new ExtentStarts(section().slice())
     const { timestamps } = pages
-    return { index, timestamps, keyFilter: undefined, prefixFilter, extentStarts, pages }
+    return { version, index, timestamps, keyFilter: undefined, prefixFilter, extentStarts, pages }
   }
   expectEnd(index, offset)
   return {
+    version,
     index,
     keyFilter: new BloomFilter(section().slice()),
     prefixFilter: new BloomFilter(section().slice()),
@@ -134,8 +141,8 @@ function expectEnd({ dataBytes }: TableIndex, blocksEnd: number): void {
 
 /** The parts of a whole table. @param bytes the file behind its blocks */
 function joinPages(
-  { index: pages, prefixFilter, extentStarts }: TableParts,
-  { dataBytes, keyFilterBytes, firstBlocks }: PageLayout,
+  { version, index: pages, prefixFilter, extentStarts }: TableParts,
+  { dataBytes, keyFilterBytes, directoryBytes, firstBlocks }: PageLayout,
   bytes: Uint8Array,
   file: string,
 ): TableParts {
@@ -159,7 +166,10 @@ function joinPages(
   const index = TableIndex.decode(entries.finish())
   expectEnd(index, dataBytes)
   const keyFilter = new BloomFilter(decode(pages.dataBytes, keyFilterBytes))
-  return { index, timestamps, keyFilter, prefixFilter, extentStarts }
+  const parts = { version, index, timestamps, keyFilter, prefixFilter, extentStarts }
+  if (directoryBytes === 0) return parts
+  const directory = decode(pages.dataBytes + keyFilterBytes, directoryBytes)
+  return { ...parts, packs: PackDirectory.decode(directory, extentStarts.lineCount, index) }
 }
 
 /** The bytes of a file from `offset` to its end. */

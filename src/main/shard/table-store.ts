@@ -232,6 +232,15 @@ export class TableStore {
     this.sharing?.(entry.owner.number).viewChanged()
   }
 
+  /** The version of a table's format, for which it may have to be opened. Undefined: it is gone. */
+  async versionOf(table: TableDescription): Promise<number | undefined> {
+    const name = tableKey(table)
+    const owner = this.#entries.get(name)?.owner
+    if (owner === undefined) return undefined
+    const memory = await this.#open(owner, table, { priority: 'upkeep', rerank: undefined })
+    return new TableMemory(memory, name).version
+  }
+
   /** A worker misses a part of a table: see messages.ts. */
   onFetch(owner: TableOwner, reader: ByteReader): void {
     const fetch = reader.varint()

@@ -121,17 +121,19 @@ export function jobInPlace(state: LevelState, inputs: TableDescription[]): Compa
  * Merges all tables into the deepest level that has any. Undefined when they are all there already
  * and have no deletes.
  * @param shard its UUID. A table of an ancestor is written anew, so that the ancestor's can go
+ * @param isForced merged tables are written anew too
  */
 export function pickFullCompaction(
   { tables }: LevelState,
   shard?: string,
+  isForced = false,
 ): CompactionJob | undefined {
   if (tables.length === 0) return undefined
   const deepest = Math.max(1, ...tables.map(({ level }) => level))
   const isMerged = tables.every(
     one => one.level === deepest && one.deletes === 0 && one.shard === (shard ?? one.shard),
   )
-  if (isMerged) return undefined
+  if (isMerged && !isForced) return undefined
   return {
     level: tables[0].level,
     outputLevel: deepest,

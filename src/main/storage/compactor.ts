@@ -2,13 +2,17 @@
  * Compacts one shard, a job at a time. A job that fails has changed nothing; the next one is picked
  * from the manifest of that moment.
  */
+
+import { ROW_TYPE } from '../../codec/keys.ts'
+import { TABLE_VERSION_PACKED, tableVersionOf } from '../../codec/table/table-format.ts'
 import type { BuiltTable, TableNaming } from '../../shared/bucket/io-tasks.ts'
 import { clock, type Timer } from '../../shared/clock.ts'
+import { mayHave } from '../../shared/tables/table-forms.ts'
 import { COMPACTIONS } from '../base/channels.ts'
 import { Loop } from '../base/loop.ts'
 import { Slots } from '../base/slots.ts'
 import type { LocalShard } from '../shard/local-shard.ts'
-import { type CompactionJob, pickCompaction } from './compaction-picker.ts'
+import { type CompactionJob, pickCompaction, pickFullCompaction } from './compaction-picker.ts'
 import { FullCompaction } from './full-compaction.ts'
 import type { ManifestCommitter } from './manifest-committer.ts'
 import type { StorageContext } from './storage-context.ts'
@@ -56,8 +60,9 @@ export class Compactor {
   /** Merges all tables into the deepest level. @throws the error of the attempt */
   compact(): Promise<void> {
     return this.#calls.run(async () => {
+      const isForced = await this.#needsPacking()
       const { manifest } = this.#shard
-      this.#full = manifest === null ? undefined : new FullCompaction(manifest)
+      this.#full = manifest === null ? undefined : new FullCompaction(manifest, isForced)
       this.#isFullsTurn = true
       try {
         do await this.#loop.next()
@@ -66,6 +71,19 @@ export class Compactor {
         this.#full = undefined
       }
     })
+  }
+
+  /** Whether the shard is merged, but has extents in a table from before packs. */
+  async #needsPacking(): Promise<boolean> {
+    const { dataFormat, tables } = this.#context
+    const { manifest } = this.#shard
+    if (manifest === null || tableVersionOf(dataFormat()) < TABLE_VERSION_PACKED) return false
+    if (pickFullCompaction(manifest, manifest.shard) !== undefined) return false
+    for (const table of manifest.tables) {
+      const version = mayHave(table, ROW_TYPE.extent) ? await tables.versionOf(table) : undefined
+      if (version !== undefined && version < TABLE_VERSION_PACKED) return true
+    }
+    return false
   }
 
   /** @param reason for callers of compact() that still wait */

@@ -29,23 +29,26 @@ export class FullCompaction {
   /** The keys of the tables at the beginning. */
   readonly #old: ReadonlySet<string>
   readonly #isSmall: boolean
+  readonly #isForced: boolean
   #isDone: boolean
   /** The deepest level was written anew up to this key. */
   #rewrittenUpTo: Uint8Array = new Uint8Array(0)
 
-  constructor(manifest: LevelState & Pick<Manifest, 'shard' | 'lastSequence'>) {
+  /** @param isForced the tables are written anew even if they are merged already */
+  constructor(manifest: LevelState & Pick<Manifest, 'shard' | 'lastSequence'>, isForced = false) {
     const { tables } = manifest
     this.#shard = manifest.shard
     this.#lastSequence = manifest.lastSequence
     this.#old = new Set(tables.map(tableKey))
     this.#isSmall = tables.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0) <= WHOLE_BYTES_MAX
-    this.#isDone = pickFullCompaction(manifest, manifest.shard) === undefined
+    this.#isForced = isForced
+    this.#isDone = pickFullCompaction(manifest, manifest.shard, isForced) === undefined
   }
 
   /** The next job; undefined at the end. Call done() when it is committed. */
   pick(state: LevelState): CompactionJob | undefined {
     if (this.#isDone) return undefined
-    if (this.#isSmall) return pickFullCompaction(state, this.#shard)
+    if (this.#isSmall) return pickFullCompaction(state, this.#shard, this.#isForced)
     const deepest = Math.max(1, state.tables.at(-1)?.level ?? 0)
     const above = state.tables.find(
       ({ level, smallestSequence }) => level < deepest && smallestSequence <= this.#lastSequence,

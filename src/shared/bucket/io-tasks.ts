@@ -8,6 +8,7 @@ import type { Priority } from '../../api.ts'
 import type { ManifestName, TableDescription } from '../../codec/bucket/manifest.ts'
 import type { Tail, TailName } from '../../codec/bucket/tail.ts'
 import type { ErrorCode } from '../../codec/errors.ts'
+import type { PackRows } from '../../codec/table/packer.ts'
 import type { TableVersion } from '../../codec/table/table-format.ts'
 import type { LentPiece } from '../memory/lent-memory.ts'
 import type {
@@ -154,6 +155,8 @@ export interface TableNaming {
   compression: 'lz4' | 'none'
   /** Default: the newest. */
   tableVersion?: TableVersion
+  /** For tests, whose logs are too short for packs of the default size. */
+  packRows?: PackRows
 }
 
 export interface Caching {

@@ -30,7 +30,7 @@ export interface RowCursor {
   /**
    * Visits the row, which is an extent, and then its neighbours in this source. It stops before
    * `limit`, a base offset, and before anything that needs the merge: a delete, a second version, a
-   * row above the snapshot, or another block. The cursor stays at the last row that it has visited.
+   * row above the snapshot, or another block or pack. The cursor stays at the last visited row.
    * @returns what the last visit has returned
    */
   walkExtents(walk: ExtentWalk, limit: number): boolean

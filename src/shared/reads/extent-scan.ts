@@ -6,7 +6,7 @@
  * so its key is not known: seeks are moved up to the start offset, and prev() ends at that extent.
  */
 import { KeyBuilder, keyNumber } from '../../codec/keys.ts'
-import { WalkedExtent } from '../../codec/located-extent.ts'
+import { type ExtentSpan, WalkedExtent } from '../../codec/located-extent.ts'
 import { decodeExtent, type ExtentRow, type PartitionRow } from '../../codec/rows.ts'
 import type { ExtentWalk } from '../memtable/row-cursor.ts'
 import type { MergedScan } from '../view/merged-scan.ts'
@@ -54,9 +54,17 @@ export class ExtentScan {
    * for which `visit` has returned false.
    */
   walk(isForward: boolean, visit: ExtentWalk['visit']): void {
-    const walk = { isForward, extent: new WalkedExtent(), visit }
+    this.#walk({ isForward, extent: new WalkedExtent(), visit })
+  }
+
+  /** As walk(), but decodes only a third of a pack's columns. */
+  walkSpans(isForward: boolean, visit: (extent: ExtentSpan) => boolean): void {
+    this.#walk({ isForward, extent: new WalkedExtent(false), visit })
+  }
+
+  #walk(walk: ExtentWalk): void {
     while (this.valid && this.#scan.walkExtents(walk)) {
-      if (isForward) this.nextAfter(walk.extent)
+      if (walk.isForward) this.nextAfter(walk.extent)
       else this.prev()
     }
   }

@@ -132,7 +132,7 @@ function measureDirt(view: ShardView, query: DirtQuery, isOver: () => boolean): 
     if (from > lastOffset) continue
     scan.seekOffset(Math.max(from, baseOffset))
     let isPaused = false
-    scan.walk(true, extent => {
+    scan.walkSpans(true, extent => {
       const { maxTimestamp } = extent
       part.dirtyBytes += extent.sizeBytes
       if (maxTimestamp < (part.earliestDirtyTimestamp ?? Infinity)) {
@@ -228,7 +228,7 @@ function findSmallRuns(view: ShardView, query: RunsQuery, isOver: () => boolean)
     if (open !== undefined && open.extentCount >= 2) part.ranges.push(open)
     open = undefined
   }
-  scan.walk(true, ({ baseOffset, lastOffset, sizeBytes }) => {
+  scan.walkSpans(true, ({ baseOffset, lastOffset, sizeBytes }) => {
     if (baseOffset >= endOffset) return false
     if (sizeBytes >= minExtentBytes || baseOffset < (resume?.offset ?? 0)) close()
     else {
@@ -298,7 +298,7 @@ function countBytes(view: ShardView, query: BytesQuery, isOver: () => boolean): 
   if (place.isForward) scan.seekOffset(place.offset)
   else scan.seekAtOrBefore(place.offset - 1)
   let part: BytesPart | undefined
-  scan.walk(place.isForward, extent => {
+  scan.walkSpans(place.isForward, extent => {
     place.bytesLeft -= extent.sizeBytes
     place.offset = place.isForward ? extent.lastOffset + 1 : extent.baseOffset
     if (place.bytesLeft <= 0) {

@@ -7,6 +7,10 @@ import { TableMemory } from './table-memory.ts'
 /** The index has 69 bytes for a block of 8 KiB, which may be compressed; a filter 10 bits a key. */
 const INDEX_SHARE: number = 1 / 100
 const FILTER_BYTES_A_KEY = 1.25
+/** A description has no version. Extents that take fewer bytes than this are mostly packed. */
+const PACKED_ROW_BYTES_MAX = 45
+/** The directory has 24 bytes for a pack, and a large pack has at least 48 rows. */
+const DIRECTORY_BYTES_A_ROW = 0.5
 /** The header, and the filter and starts of some hundred partitions. */
 const FIXED_BYTES = 16 * 1024
 
@@ -14,16 +18,21 @@ function hasOnlyExtents({ smallestKey, greatestKey }: TableDescription): boolean
   return smallestKey[0] === ROW_TYPE.extent && greatestKey[0] === ROW_TYPE.extent
 }
 
-function mayHave({ smallestKey, greatestKey }: TableDescription, type: number): boolean {
+export function mayHave({ smallestKey, greatestKey }: TableDescription, type: number): boolean {
   return smallestKey[0] <= type && type <= greatestKey[0]
+}
+
+export function seemsPacked(table: TableDescription): boolean {
+  return mayHave(table, ROW_TYPE.extent) && table.sizeBytes < table.rows * PACKED_ROW_BYTES_MAX
 }
 
 /** About the size of the table's whole memory, and of the file behind its blocks. */
 export function wholeBytesOf(table: TableDescription): number {
-  const filterBytes = hasOnlyExtents(table) ? 0 : table.rows * FILTER_BYTES_A_KEY
-  return Math.ceil(
-    Math.min(table.sizeBytes, FIXED_BYTES + table.sizeBytes * INDEX_SHARE + filterBytes),
-  )
+  const { rows, sizeBytes } = table
+  const directoryBytes = seemsPacked(table) ? rows * DIRECTORY_BYTES_A_ROW : 0
+  // The filter has no extents, so their share of its estimate covers the directory.
+  const ofRows = hasOnlyExtents(table) ? directoryBytes : rows * FILTER_BYTES_A_KEY
+  return Math.ceil(Math.min(sizeBytes, FIXED_BYTES + sizeBytes * INDEX_SHARE + ofRows))
 }
 
 /**

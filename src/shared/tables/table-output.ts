@@ -1,8 +1,10 @@
 /** Builds the new tables of a flush, a compaction or `waymark load`, of at most 64 MiB each. */
+
 import type { TableDescription } from '../../codec/bucket/manifest.ts'
 import { xxh64 } from '../../codec/hash.ts'
 import { filterPrefixBytes } from '../../codec/keys.ts'
 import { timestampAt } from '../../codec/rows.ts'
+import type { BlockCursor } from '../../codec/table/block-cursor.ts'
 import { type CopiedBlock, TableBuilder } from '../../codec/table/table-builder.ts'
 import type { TableNaming } from '../bucket/io-tasks.ts'
 import { keepMemory, takeMemory } from '../memory/kept-memory.ts'
@@ -82,6 +84,18 @@ export class TableOutput {
     this.#builder.addBlock(block)
   }
 
+  /** As TableBuilder.takesPacks. Ask only if a row will be added. */
+  takesPacks(): boolean {
+    this.#builder ??= this.#newBuilder()
+    return this.#builder.takesPacks
+  }
+
+  /** As TableBuilder.addPack(). */
+  addPack(row: BlockCursor): void {
+    this.#builder ??= this.#newBuilder()
+    this.#builder.addPack(row)
+  }
+
   /** Ends the table, and hands it to `store` if it has any rows. */
   async finish(store: (table: FinishedTable) => Promise<void>): Promise<void> {
     if (this.#builder === undefined) return
@@ -113,6 +127,7 @@ export class TableOutput {
     return new TableBuilder({
       compression: this.#naming.compression,
       version: this.#naming.tableVersion,
+      packRows: this.#naming.packRows,
       prefixLength: filterPrefixBytes,
       timestampOf: timestampAt,
       room: takeMemory(this.#expectedBytes),

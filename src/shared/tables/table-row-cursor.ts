@@ -74,7 +74,30 @@ export class TableRowCursor implements RowCursor {
     this.#settleBackward()
   }
 
-  walkExtents({ isForward, extent, visit }: ExtentWalk, limit: number): boolean {
+  walkExtents(walk: ExtentWalk, limit: number): boolean {
+    return this.#cursor.inBlock.isPacked ? this.#walkPack(walk, limit) : this.#walkRows(walk, limit)
+  }
+
+  #walkPack({ isForward, extent, visit }: ExtentWalk, limit: number): boolean {
+    const cursor = this.#cursor.inBlock
+    const { pack } = cursor
+    const step = isForward ? 1 : -1
+    // The keys of a pack have one version each, so its first row needs no merge.
+    const last = isForward ? pack.rowsBefore(limit) - 1 : pack.rowsBefore(limit + 1)
+    let { row } = pack
+    pack.walkRow(row, this.#sequence, extent)
+    let goesOn = visit(extent)
+    for (; goesOn && (last - row) * step > 0; row += step) {
+      if (!pack.walkRow(row + step, this.#sequence, extent)) break
+      rowVisits.add()
+      goesOn = visit(extent)
+    }
+    cursor.seekInPack(row)
+    this.#hasKey = false
+    return goesOn
+  }
+
+  #walkRows({ isForward, extent, visit }: ExtentWalk, limit: number): boolean {
     const cursor = this.#cursor.inBlock
     const key = this.key()
     const { block, view, valueStart, valueLength } = cursor

@@ -13,9 +13,13 @@
  *  2. seek() holds the block, and searches its lines from the guess on.
  *  3. take() decodes the row, by the rules of offset-lookup.ts. The lookup may have to go on.
  *
+ * If the table's directory has a pack with the offset, aim() takes its place from there, and the
+ * block's lines are not needed.
+ *
  * Invariant: before seek(), a frame's bytes and shape only tell what to load, since another thread
  * may be filling it with another block. All that decides is read under the hold (block-cache.ts).
  */
+
 import { BASE_OFFSET, found, LAST_OFFSET, NEEDS_CURSOR, PASSED } from '../../codec/found-extent.ts'
 import {
   baseOffsetOf,
@@ -25,6 +29,7 @@ import {
   rowAtOrBefore,
   rowCountOf,
 } from '../../codec/table/extent-block.ts'
+import { expectPack, findInPack, nextPart, PACK_PARTS } from '../../codec/table/pack-lookups.ts'
 import type { ExtentsPlace } from '../memtable/extents-place.ts'
 import type { BlockCacheReader } from '../tables/block-cache.ts'
 import type { Frames } from '../tables/frames.ts'
@@ -36,15 +41,19 @@ import {
   FIRST_ROW,
   FIRST_STOP,
   HIGH_BLOCK,
+  knowsBlocks,
   LAST_FROM,
   LAST_ROW,
   LAST_TO,
   LEAST,
   LOW_BLOCK,
   lastDeletePassed,
+  learnBlocks,
   NEXT_RUN,
+  packFor,
   stopFor,
   TABLE,
+  type Trail,
   trailOf,
   UNKNOWN,
 } from './extent-trail.ts'
@@ -73,7 +82,12 @@ const frameNumbers = new Int32Array(WINDOW)
 /** The partition's rows in the block. An end of 0 stands for the block's end. */
 const firstRows = new Int32Array(WINDOW)
 const endRows = new Int32Array(WINDOW)
+/** The row in the block; or, in a pack of the directory, the guessed part of it. */
 const rows = new Int32Array(WINDOW)
+/** The pack of the directory that holds the offset, or -1; and its bytes in the block. */
+const packNumbers = new Int32Array(WINDOW)
+const packStarts = new Int32Array(WINDOW)
+const packLengths = new Int32Array(WINDOW)
 
 /** Begins a lookup with the number `at`. @param deletedAt what the memtables have told */
 export function begin(at: number, offset: number, deletedAt: number): void {
@@ -89,7 +103,7 @@ export function renumber(from: number, to: number): void {
   stops[to] = stops[from]
 }
 
-/** Tells `frames` to expect the guessed line and row. */
+/** Tells `frames` to expect what the next steps read. After NOT_CACHED it may be called again. */
 export function aim(at: number, tables: OpenTables, place: ExtentsPlace, frames: Frames): number {
   const trail = trailOf(place, tables)
   const offset = offsets[at]
@@ -97,13 +111,55 @@ export function aim(at: number, tables: OpenTables, place: ExtentsPlace, frames:
   if (stop === trail.length) return NEEDS_SEARCH
   const table = trail[stop + TABLE] | 0
   const { memory } = tables.all[table]
+  if (memory === undefined || memory.isPaged) return NEEDS_SEARCH
+  memory.markUsed()
+  if (!knowsBlocks(trail, stop, memory)) {
+    learnBlocks(trail, stop, place.tp, memory)
+    return aim(at, tables, place, frames)
+  }
+  if (stop !== stops[at]) {
+    deletedAts[at] = Math.max(deletedAts[at], lastDeletePassed(trail, stop, offset))
+  }
+  tableNumbers[at] = table
+  packNumbers[at] = packFor(trail, stop, memory, offset)
+  const step =
+    packNumbers[at] < 0
+      ? aimAtRow(at, trail, stop, memory, frames)
+      : aimAtPack(at, trail, memory, frames)
+  if (step === AIMED) stops[at] = trail[stop + NEXT_RUN]
+  return step
+}
+
+function aimAtPack(at: number, trail: Trail, memory: TableMemory, frames: Frames): number {
+  const { packs } = memory
+  const pack = packNumbers[at]
+  blockNumbers[at] = packs.blockOf(pack)
+  const frame = frames.find(memory, blockNumbers[at])
+  if (frame < 0) return NOT_CACHED
+  packStarts[at] = packs.startOf(pack)
+  packLengths[at] = packs.lengthOf(pack)
+  const base = packs.baseOffsetOf(pack)
+  const offset = offsets[at]
+  const readsOn = offset > base && offset >= trail[LAST_FROM] && offset <= trail[LAST_TO]
+  rows[at] = readsOn
+    ? Math.min(trail[LAST_ROW], PACK_PARTS)
+    : (PACK_PARTS * (offset - base)) / (packs.endOffsetOf(pack) - base)
+  expectPack(frames, frames.startOf(frame) + packStarts[at], packLengths[at], rows[at])
+  return AIMED
+}
+
+function aimAtRow(
+  at: number,
+  trail: Trail,
+  stop: number,
+  memory: TableMemory,
+  frames: Frames,
+): number {
+  const offset = offsets[at]
   const low = trail[stop + LOW_BLOCK] | 0
   const high = trail[stop + HIGH_BLOCK] | 0
-  if (memory === undefined || memory.isPaged || low === UNKNOWN) return NEEDS_SEARCH
-  memory.markUsed()
   const bounds = memory.offsetBounds
   const block = blockFor(bounds, low, high, offset)
-  tableNumbers[at] = table
   blockNumbers[at] = block
   const frame = frames.find(memory, block)
   if (frame < 0) return NOT_CACHED
@@ -121,10 +177,6 @@ export function aim(at: number, tables: OpenTables, place: ExtentsPlace, frames:
     row = first + ((((offset - from) / (to - from)) * (end - first)) | 0)
   }
   row = Math.max(first, Math.min(row, end - 1))
-  if (stop !== stops[at]) {
-    deletedAts[at] = Math.max(deletedAts[at], lastDeletePassed(trail, stop, offset))
-  }
-  stops[at] = trail[stop + NEXT_RUN]
   leastBases[at] = from
   firstRows[at] = first
   endRows[at] = knownEnd
@@ -152,14 +204,17 @@ export function seek(
   cache: BlockCacheReader,
   hold: number,
 ): boolean {
-  frameNumbers[at] = -1
   const frame = cache.hold(
     hold,
     tables.all[tableNumbers[at]].memory as TableMemory,
     blockNumbers[at],
   )
-  if (frame < 0) return false
-  const { frames } = cache
+  const isFound = frame >= 0 && (packNumbers[at] >= 0 || seekRow(at, cache.frames, frame))
+  frameNumbers[at] = isFound ? frame : -1
+  return isFound
+}
+
+function seekRow(at: number, frames: Frames, frame: number): boolean {
   const start = frames.startOf(frame)
   const shape = frames.shapeOf(frame)
   const first = firstRows[at]
@@ -169,13 +224,13 @@ export function seek(
   const base = baseOffsetOf(frames, start, shape, row)
   if (base < leastBases[at]) return false
   if (row > first && baseOffsetOf(frames, start, shape, row - 1) === base) return false
-  frameNumbers[at] = frame
   rows[at] = row
   return true
 }
 
 /** Tells `frames` to expect the row that seek() has found. */
 export function expectRow(at: number, frames: Frames): void {
+  if (packNumbers[at] >= 0) return
   const frame = frameNumbers[at]
   expectFind(frames, frames.startOf(frame), frames.shapeOf(frame), rows[at])
 }
@@ -191,15 +246,17 @@ export function take(
   if (frame < 0) return NEEDS_SEARCH
   const start = frames.startOf(frame)
   const end = start + frames.lengthOf(frame)
-  const state = findInRow(
-    frames,
-    start,
-    end,
-    frames.shapeOf(frame),
-    rows[at],
-    offsets[at],
-    sequence,
-  )
+  const state =
+    packNumbers[at] < 0
+      ? findInRow(frames, start, end, frames.shapeOf(frame), rows[at], offsets[at], sequence)
+      : findInPack(
+          frames.view,
+          start + packStarts[at],
+          packLengths[at],
+          offsets[at],
+          sequence,
+          rows[at],
+        )
   if (state === NEEDS_CURSOR) return NEEDS_SEARCH
   if (state === PASSED) {
     deletedAts[at] = Math.max(deletedAts[at], found[BASE_OFFSET])
@@ -208,6 +265,6 @@ export function take(
   if (found[BASE_OFFSET] <= deletedAts[at]) return NEEDS_SEARCH
   trail[LAST_FROM] = found[BASE_OFFSET]
   trail[LAST_TO] = found[LAST_OFFSET] + 1
-  trail[LAST_ROW] = rows[at]
+  trail[LAST_ROW] = packNumbers[at] < 0 ? rows[at] : nextPart[0]
   return TAKEN
 }

@@ -22,7 +22,10 @@ export type Trail = number[]
 
 /** The head of a trail: the number of its OpenTables. */
 const TABLES = 0
-/** The extent that was found last: its base offset, the offset behind it, and its row. A guess. */
+/**
+ * The extent that was found last: its base offset, the offset behind it, and its row, or in a pack
+ * the part with the next one. A guess.
+ */
 export const LAST_FROM = 1
 export const LAST_TO = 2
 export const LAST_ROW = 3
@@ -41,12 +44,15 @@ export const FIRST_ROW = 5
 export const END_ROW = 6
 /** About where the last extent ends. Only for guessing. */
 export const END_OFFSET = 7
+/** Its packs in the directory of a whole table. */
+const FIRST_PACK = 8
+const END_PACK = 9
 /** The table's position in OpenTables.all, and its handle's number. */
-export const TABLE = 8
-const NUMBER = 9
+export const TABLE = 10
+const NUMBER = 11
 /** The first stop of the next run. */
-export const NEXT_RUN = 10
-const STOP_NUMBERS = 11
+export const NEXT_RUN = 12
+const STOP_NUMBERS = 13
 
 export const UNKNOWN = -1
 
@@ -85,7 +91,7 @@ function pushFacts(trail: Trail, before: Trail, table: TableHandle, prefix: Uint
   }
   const key = table.description.smallestKey
   const least = isExtentKey(key[0], key.length) && hasPrefix(key, prefix) ? keyNumber(key) : 0
-  trail.push(least, UNKNOWN, 0, UNKNOWN, UNKNOWN, UNKNOWN, UNKNOWN, 0)
+  trail.push(least, UNKNOWN, 0, UNKNOWN, UNKNOWN, UNKNOWN, UNKNOWN, 0, 0, 0)
 }
 
 /** The first stop from `from` on whose table has to be asked; the trail's length when none has. */
@@ -132,12 +138,27 @@ export function blockFor(bounds: Float64Array, low: number, high: number, offset
   return after
 }
 
+/** The pack of a whole table that holds the offset; else -1. */
+export function packFor(
+  trail: Trail,
+  stop: number,
+  { packs }: TableMemory,
+  offset: number,
+): number {
+  const first = trail[stop + FIRST_PACK] | 0
+  const end = trail[stop + END_PACK] | 0
+  if (first === end) return -1
+  const from = trail[stop + FIRST_PUT]
+  const share = (offset - from) / (trail[stop + END_OFFSET] - from)
+  return packs.find(first, end, first + ((share * (end - first)) | 0), offset)
+}
+
 /** Whether learnBlocks() would tell nothing new. */
 export function knowsBlocks(trail: Trail, stop: number, memory: TableMemory): boolean {
   return trail[stop + (memory.isPaged ? HIGH_BLOCK : LOW_BLOCK)] !== UNKNOWN
 }
 
-/** Asks the table's filter, its starts of extents and its index. */
+/** Asks the table's filter, its starts of extents, its directory and its index. */
 export function learnBlocks(trail: Trail, stop: number, tp: Uint8Array, memory: TableMemory): void {
   const prefix = keys.extentPrefix(tp)
   const lastOfAll = memory.blockCount - 1
@@ -153,12 +174,20 @@ export function learnBlocks(trail: Trail, stop: number, tp: Uint8Array, memory: 
   }
   // To learn more of a paged table would cost two pages.
   if (memory.isPaged) return
+  if (start !== undefined) learnPacks(trail, stop, memory, start.line)
   const high = Math.min(memory.findBlock(keys.extent(tp, Number.MAX_SAFE_INTEGER)), lastOfAll)
   const low = Math.min(memory.findBlock(prefix), high)
   // The prefix itself is the separator when the rows begin with the next block.
   const isBefore = low < high && memory.isSeparator(low, prefix)
   trail[stop + LOW_BLOCK] = isBefore ? low + 1 : low
   trail[stop + HIGH_BLOCK] = high
+}
+
+function learnPacks(trail: Trail, stop: number, { packs }: TableMemory, line: number): void {
+  const [first, end] = [packs.firstOf(line), packs.firstOf(line + 1)]
+  trail[stop + FIRST_PACK] = first
+  trail[stop + END_PACK] = end
+  if (first < end) trail[stop + END_OFFSET] = packs.endOffsetOf(end - 1)
 }
 
 /** Notes that the partition has the rows [first, end) of a block, if it is the low or high one. */
@@ -178,7 +207,7 @@ export function learnRows(
   if (isHigh && first < end) {
     const last = baseOf(end - 1)
     const step = (last - baseOf(first)) / Math.max(1, end - 1 - first)
-    trail[stop + END_OFFSET] = last + step
+    trail[stop + END_OFFSET] = Math.max(trail[stop + END_OFFSET], last + step)
   }
   if (number !== trail[stop + LOW_BLOCK]) return
   trail[stop + FIRST_ROW] = first

@@ -106,12 +106,29 @@ function searchTable(table: TableHandle, tp: Uint8Array, search: TimestampSearch
 function seekReaching(fromKey: Uint8Array, toKey: Uint8Array, timestamp: number): number {
   let greatest = -1
   const end = cursor.rowsBefore(toKey)
-  for (let row = cursor.rowsBefore(fromKey); row < end && greatest < timestamp; row++) {
+  for (cursor.seekGE(fromKey); cursor.valid && cursor.row < end; cursor.seekRow(cursor.row + 1)) {
     rowVisits.add()
-    cursor.seekRow(row)
-    const { view, valueStart, valueLength } = cursor
-    greatest = Math.max(greatest, timestampAt(ROW_TYPE.extent, view, valueStart, valueLength) ?? -1)
+    if (cursor.isDelete) continue
+    const met = cursor.isPacked
+      ? seekReachingInPack(keyNumber(toKey), timestamp)
+      : timestampAt(ROW_TYPE.extent, cursor.view, cursor.valueStart, cursor.valueLength)
+    greatest = Math.max(greatest, met ?? -1)
+    if (greatest >= timestamp) break
   }
+  return greatest
+}
+
+/** As seekReaching(), from the cursor's row on, within its pack. */
+function seekReachingInPack(to: number, timestamp: number): number {
+  const { pack } = cursor
+  const end = pack.rowsBefore(to)
+  const timestamps = pack.timestamps()
+  let greatest = -1
+  let { row } = pack
+  for (; row < end && greatest < timestamp; row++) {
+    if (timestamps[row] > greatest) greatest = timestamps[row]
+  }
+  if (greatest >= timestamp) cursor.seekInPack(row - 1)
   return greatest
 }
 

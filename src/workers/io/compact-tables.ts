@@ -2,12 +2,14 @@
  * Compacts tables: merges them into new tables of one level, without versions and deletes that no
  * reader can see (version-filter.ts).
  *
- * A block that no other input overlaps, and that has nothing to drop, is copied as it is. Most
- * blocks of extents are such blocks: each table has later extents of a partition than the one
- * before.
+ * A block or a pack that no other input overlaps, and that has nothing to drop, is copied as it is.
+ * That holds for most extents: each table has later extents of a partition than the one before.
+ * Where the output has packs, no block with extents is copied, so that all of them get packed.
  */
+
 import { runsOf, type TableDescription } from '../../codec/bucket/manifest.ts'
 import { compareBytes, copyBytes, sharedLength } from '../../codec/bytes.ts'
+import { ROW_TYPE } from '../../codec/keys.ts'
 import type { BlockCursor } from '../../codec/table/block-cursor.ts'
 import type { KeyRange, TableNaming } from '../../shared/bucket/io-tasks.ts'
 import { type FinishedTable, TableOutput } from '../../shared/tables/table-output.ts'
@@ -114,7 +116,8 @@ class Merge {
         this.#beginKey(row)
         if (this.#passesCut() || this.#output.isFull) return true
       }
-      if (isNewKey && row.isFirstRow && this.#mayCopy(stream, order.at(1))) this.#copy(stream)
+      if (isNewKey && row.isPacked && this.#mayCopyPack(row, order.at(1))) this.#copyPack(row)
+      else if (isNewKey && row.isFirstRow && this.#mayCopy(stream, order.at(1))) this.#copy(stream)
       else this.#pass(row)
       if (!row.next()) return false
       settle(order)
@@ -134,15 +137,40 @@ class Merge {
    */
   #mayCopy({ row, raw }: TableStream, next: Source | undefined): boolean {
     if (row.isDelete || !this.#output.takesBlock(raw.length)) return false
+    const firstType = row.keyBytes[0]
     row.seekLast()
-    const cut = this.#cuts.at(-1)
-    let isPlain =
-      (next === undefined || compareRows(row, next.stream.row) < 0) &&
-      (cut === undefined || row.compareKey(cut) <= 0)
+    const mayHaveExtents = firstType <= ROW_TYPE.extent && ROW_TYPE.extent <= row.keyBytes[0]
+    let isPlain = !(mayHaveExtents && this.#output.takesPacks()) && this.#comesFirst(row, next)
     row.seekFirst()
-    while (isPlain && row.next()) isPlain = !row.isDelete && row.isFirstVersion
+    // A new leader may find packs before it has heard that the cluster's format allows them.
+    while (isPlain && !row.isPacked && row.next()) isPlain = !row.isDelete && row.isFirstVersion
+    isPlain &&= !row.isPacked
     row.seekFirst()
     return isPlain
+  }
+
+  /** As #mayCopy(), for the pack that the row is in. */
+  #mayCopyPack(row: BlockCursor, next: Source | undefined): boolean {
+    if (row.isDelete || row.pack.row > 0 || !this.#output.takesPacks()) return false
+    row.seekInPack(row.pack.rowCount - 1)
+    const isUntouched = this.#comesFirst(row, next)
+    row.seekInPack(0)
+    return isUntouched
+  }
+
+  /** Whether the row is before the rows of all other sources, and before the next cut. */
+  #comesFirst(row: BlockCursor, next: Source | undefined): boolean {
+    const cut = this.#cuts.at(-1)
+    return (
+      (next === undefined || compareRows(row, next.stream.row) < 0) &&
+      (cut === undefined || row.compareKey(cut) <= 0)
+    )
+  }
+
+  /** Leaves the cursor at the pack's last row, of which no source has another version. */
+  #copyPack(row: BlockCursor): void {
+    this.#output.addPack(row)
+    row.seekInPack(row.pack.rowCount - 1)
   }
 
   /** Leaves the stream at the block's last row, whose older versions may be in the next block. */

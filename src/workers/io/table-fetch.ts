@@ -13,12 +13,14 @@ import type { FileRange, OpenedTable } from '../../shared/bucket/io-tasks.ts'
 import type { ObjectStore } from '../../shared/bucket/object-store.ts'
 import { withRetry } from '../../shared/bucket/retry.ts'
 import { readFully } from '../../shared/files/read-fully.ts'
-import { readMemory, wholeBytesOf } from '../../shared/tables/table-forms.ts'
+import { readMemory, seemsPacked, wholeBytesOf } from '../../shared/tables/table-forms.ts'
 import type { TableMemory } from '../../shared/tables/table-memory.ts'
 import { openCached, type TableCache } from './cache-files.ts'
 
 /** The first guess at the size of a table's top: enough for 300 partitions. */
 const TOP_BYTES = 16 * 1024
+/** A table with packs has four times the extents, and so the partitions. */
+const PACKED_TOP_BYTES: number = 4 * TOP_BYTES
 /** A smaller table comes as a whole with its memory. */
 const SMALL_TABLE_BYTES = 128 * 1024
 
@@ -133,7 +135,8 @@ async function readRemote(
 ): Promise<ReadMemory> {
   const [name, { sizeBytes }] = [tableKey(table), table]
   const isSmall = sizeBytes <= SMALL_TABLE_BYTES
-  let from = isSmall ? 0 : sizeBytes - (isPaged ? TOP_BYTES : wholeBytesOf(table))
+  const topBytes = seemsPacked(table) ? PACKED_TOP_BYTES : TOP_BYTES
+  let from = isSmall ? 0 : sizeBytes - (isPaged ? topBytes : wholeBytesOf(table))
   let usedFrom = isSmall ? 0 : sizeBytes
   let end = await getRange(context, name, from, sizeBytes - from)
   const read = (offset: number, length: number): Uint8Array => {

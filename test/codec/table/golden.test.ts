@@ -27,7 +27,11 @@ test('a table of version 5 is written as it always was', () => {
 })
 
 test('a table of version 6 is written and read as it always was', () => {
-  const { bytes } = build(GOLDEN_EXTENTS, { compression: 'none', blockBytes: BLOCK_BYTES })
+  const { bytes } = build(GOLDEN_EXTENTS, {
+    compression: 'none',
+    blockBytes: BLOCK_BYTES,
+    version: 6,
+  })
   assert.equal(toHex(bytes), GOLDEN_PAGED)
   const reader = open(Uint8Array.from(Buffer.from(GOLDEN_PAGED, 'hex')))
   const cursor = new TableCursor(reader, i => wholeBlock(reader.readBlock(i)))
@@ -35,7 +39,7 @@ test('a table of version 6 is written and read as it always was', () => {
   for (cursor.seekFirst(); cursor.valid; cursor.next()) rows.push(textAt(cursor))
   assert.deepEqual(rows, GOLDEN_EXTENTS.map(textOf))
   const start = reader.parts.extentStarts.of(new Uint8Array(20).fill(7))
-  assert.deepEqual(start, { deletedBefore: 11, firstPut: 20 })
+  assert.deepEqual(start, { line: 0, deletedBefore: 11, firstPut: 20 })
 })
 
 for (const [name, hex] of [

@@ -149,7 +149,7 @@ function sealed(bytes: Uint8Array, sectionsStart: number): Uint8Array {
 }
 
 test('no damage to sections and footer under a right checksum escapes CORRUPTION', () => {
-  for (const version of [5, 6] as const)
+  for (const version of [5, 6, 7] as const)
     damageSections(build(ROWS, { blockBytes: 300, version }).bytes)
 })
 
@@ -188,8 +188,8 @@ test('a byte between the blocks and the sections is CORRUPTION', () => {
 
 test('a greater version under a wrong checksum is damage, and is named', () => {
   const bytes = build(ROWS).bytes.slice()
-  putU32(bytes, bytes.length - FOOTER_BYTES + 16, 7)
-  assert.throws(() => open(bytes), { code: 'CORRUPTION', message: /version 7 is not known/ })
+  putU32(bytes, bytes.length - FOOTER_BYTES + 16, 8)
+  assert.throws(() => open(bytes), { code: 'CORRUPTION', message: /version 8 is not known/ })
 })
 
 test('an index that claims four billion blocks is refused without allocating for them', () => {

@@ -26,7 +26,7 @@ import { type BlockSource, TableHandle } from '../../../src/shared/tables/table-
 import { TableMemory } from '../../../src/shared/tables/table-memory.ts'
 import { LookupBatch } from '../../../src/shared/view/lookup-batch.ts'
 import { OpenTables } from '../../../src/shared/view/open-tables.ts'
-import { tableFileOf, tablesOf } from '../../support/rows/tables.ts'
+import { type Layout, tableFileOf, tablesOf } from '../../support/rows/tables.ts'
 import type { Version } from '../../support/rows/versions.ts'
 
 const keys = new KeyBuilder()
@@ -109,8 +109,13 @@ export class CachedTables implements CachedShard {
     )
   }
 
-  newTable(versions: readonly Version[], level: number, blockBytes: number): CachedTable {
-    const { description, source } = tableFileOf(versions, { level, blockBytes })
+  newTable(
+    versions: readonly Version[],
+    level: number,
+    blockBytes: number,
+    layout: Layout = {},
+  ): CachedTable {
+    const { description, source } = tableFileOf(versions, { ...layout, level, blockBytes })
     const fromFile: BlockSource = {
       memoryOf: () => this.setForm(table, 'whole') as TableMemory,
       isCached: (memory, number) => this.cache.has(memory, number),

@@ -3,6 +3,7 @@
  * are newer, and waits for memory once. Its hints cost no further block, and little memory.
  * Method: counts calls, and watches which cache lines of the block cache are loaded when.
  */
+
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
 import type { LocatedExtent } from '../../../src/codec/located-extent.ts'
@@ -12,6 +13,7 @@ import { TableIndex } from '../../../src/codec/table/table-index.ts'
 import { ExtentsPlace } from '../../../src/shared/memtable/extents-place.ts'
 import { TableSearch } from '../../../src/shared/view/table-search.ts'
 import { Random } from '../../support/random.ts'
+import { PACKED, PLAIN } from '../../support/rows/tables.ts'
 import { compareVersions, type Version } from '../../support/rows/versions.ts'
 import {
   type CachedTable,
@@ -37,7 +39,7 @@ interface Scene {
 }
 
 /** Two levels of two tables each, and two tables of level 0. The third run has a truncation. */
-function sceneOf(sizeOf: () => number): Scene {
+function sceneOf(sizeOf: () => number, layout = PACKED): Scene {
   const shard = new CachedTables(100)
   const logs: Scene['logs'] = Array.from({ length: PARTITIONS }, (_, i) => ({
     place: new ExtentsPlace(tpOf(1, i)),
@@ -59,7 +61,7 @@ function sceneOf(sizeOf: () => number): Scene {
     }
     rows.sort(compareVersions)
     const parts = run < 2 ? [rows.splice(0, Math.floor(count * 1.5)), rows] : [rows]
-    tables.unshift(...parts.map(part => shard.newTable(part, Math.max(0, 2 - run), 8192)))
+    tables.unshift(...parts.map(part => shard.newTable(part, Math.max(0, 2 - run), 8192, layout)))
   }
   shard.install(tables)
   return { shard, tables, logs }
@@ -85,8 +87,8 @@ function uniform(scene: Scene, count: number): Asked[] {
   })
 }
 
-function warmScene(sizeOf: () => number): Scene {
-  const scene = sceneOf(sizeOf)
+function warmScene(sizeOf: () => number, layout = PACKED): Scene {
+  const scene = sceneOf(sizeOf, layout)
   scene.shard.warm()
   for (const query of inOrder(scene))
     assert.deepEqual(findOne({ ...query, offset: query.extent.lastOffset }), query.extent)
@@ -140,9 +142,13 @@ function waitsOf({ shard }: Scene, queries: readonly Asked[]): number {
   return waits / queries.length
 }
 
-for (const [name, sizeOf] of Object.entries({ even, uneven })) {
+for (const [name, sizeOf, layout] of [
+  ['even', even, PLAIN],
+  ['uneven', uneven, PLAIN],
+  ['packed', uneven, PACKED],
+] as const) {
   test(`a lookup among ${name} extents holds one block, and asks no filter, index or cursor`, t => {
-    const scene = warmScene(sizeOf)
+    const scene = warmScene(sizeOf, layout)
     const queries = uniform(scene, 256)
     const expected = queries.map(({ extent }) => extent)
     const single = workOf(t, scene, 256, () => assert.deepEqual(queries.map(findOne), expected))
@@ -156,9 +162,11 @@ for (const [name, sizeOf] of Object.entries({ even, uneven })) {
 }
 
 test('a lookup mostly waits once: at any offset of even extents, and when it reads on', () => {
-  const [regular, irregular] = [warmScene(even), warmScene(uneven)]
-  const waits = [waitsOf(regular, uniform(regular, 500)), waitsOf(irregular, inOrder(irregular))]
-  for (const one of waits) assert.ok(one < 1.5, `${one} waits`)
+  for (const layout of [PLAIN, PACKED]) {
+    const [regular, irregular] = [warmScene(even, layout), warmScene(uneven, layout)]
+    const waits = [waitsOf(regular, uniform(regular, 500)), waitsOf(irregular, inOrder(irregular))]
+    for (const one of waits) assert.ok(one < 1.5, `${one} waits`)
+  }
 })
 
 test('a lookup goes on behind a table whose rows are about other offsets, without a search', t => {
@@ -190,7 +198,7 @@ test('what a trail has learned outlives a flush, and its size goes by the tables
   shard.install(tables.slice(0, 1))
   for (const { place } of logs) {
     findOne({ shard, place, offset: 0 })
-    assert.ok(place.trail.length < 16, `${place.trail.length} numbers for one table`)
+    assert.ok(place.trail.length < 18, `${place.trail.length} numbers for one table`)
   }
 })
 

@@ -5,6 +5,7 @@
  * flushes and compactions, beside a sorted array of the live extents. The places live through all
  * of it, while the cache evicts and the tables change the form of their memory.
  */
+
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { compareBytes } from '../../../src/codec/bytes.ts'
@@ -14,6 +15,7 @@ import { ExtentsPlace } from '../../../src/shared/memtable/extents-place.ts'
 import { FRAME_BYTES } from '../../../src/shared/tables/frames.ts'
 import { TableSearch } from '../../../src/shared/view/table-search.ts'
 import { Random } from '../../support/random.ts'
+import { LAYOUTS } from '../../support/rows/tables.ts'
 import { compareVersions, type Version } from '../../support/rows/versions.ts'
 import { seeds } from '../../support/seeds.ts'
 import {
@@ -96,9 +98,15 @@ class History {
     this.snapshot = random.below(3) === 0 ? before : undefined
     const rows = this.#merged([this.#rows])
     this.#rows = []
-    this.#level0.unshift(this.shard.newTable(rows, 0, this.#blockBytes))
+    this.#level0.unshift(this.#newTable(rows, 0))
     if (random.below(3) === 0) this.#compact(random.below(3) === 0)
     this.shard.install(this.tables)
+  }
+
+  /** A shard has a mix of all layouts. */
+  #newTable(rows: readonly Version[], level: number): CachedTable {
+    const layout = LAYOUTS[this.#random.below(LAYOUTS.length)]
+    return this.shard.newTable(rows, level, this.#blockBytes, layout)
   }
 
   #put(log: Log, baseOffset: number, lastOffset: number): LocatedExtent {
@@ -170,7 +178,7 @@ class History {
     while (rows.length > 0) {
       let count = 1 + this.#random.below(150)
       while (count < rows.length && isSameKey(rows[count - 1], rows[count])) count++
-      made.push(this.shard.newTable(rows.splice(0, count), level, this.#blockBytes))
+      made.push(this.#newTable(rows.splice(0, count), level))
     }
     this.#levels[level - 1] = made
   }

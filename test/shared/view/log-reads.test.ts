@@ -31,7 +31,13 @@ import {
   replaced,
   truncated,
 } from '../../support/model/log-history.ts'
-import { levelOf, type TableOptions, tableOf, tablesOf } from '../../support/rows/tables.ts'
+import {
+  LAYOUTS,
+  levelOf,
+  type TableOptions,
+  tableOf,
+  tablesOf,
+} from '../../support/rows/tables.ts'
 import { compareVersions, type Version } from '../../support/rows/versions.ts'
 import { seedCount, seeds } from '../../support/seeds.ts'
 import { memtableOf, rowsOf, tpOf } from './log-rows.ts'
@@ -115,7 +121,8 @@ test('reads of logs answer as plain loops do, in any history and at any snapshot
       const age = cuts.filter(cut => sequence < cut).length
       parts[age].push(...rowsOf(partition, before, after, sequence))
     }
-    const viewAt = viewsOf(parts, { blockBytes: dice.pick([300, 1000, 4000]) })
+    const blockBytes = dice.pick([300, 1000, 4000])
+    const views = LAYOUTS.map(layout => viewsOf(parts, { ...layout, blockBytes }))
     for (let i = 0; i < 50; i++) {
       const sequence = dice.chance(50) ? WRITES : dice.whole(1, WRITES)
       const partition = dice.chance(60) ? 1 : dice.below(PARTITIONS)
@@ -123,8 +130,9 @@ test('reads of logs answer as plain loops do, in any history and at any snapshot
       for (const name of [...LOG_READS, ...new Array<LogRead>(4).fill('findByTimestamp')]) {
         const question = drawQuestion(log ?? EMPTY_LOG, dice)
         const what = `seed ${seed}: ${name} of ${partition} at ${sequence}`
-        const found = read(viewAt(sequence), name, partition, question)
-        assert.deepEqual(found, answerOf(name, log, question), what)
+        const expected = answerOf(name, log, question)
+        for (const viewAt of views)
+          assert.deepEqual(read(viewAt(sequence), name, partition, question), expected, what)
       }
     }
   }

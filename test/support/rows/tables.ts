@@ -3,7 +3,7 @@
 import type { TableDescription } from '../../../src/codec/bucket/manifest.ts'
 import { filterPrefixBytes } from '../../../src/codec/keys.ts'
 import { wholeBlock } from '../../../src/codec/table/block-cursor.ts'
-import { TableBuilder } from '../../../src/codec/table/table-builder.ts'
+import { TableBuilder, type TableBuilderOptions } from '../../../src/codec/table/table-builder.ts'
 import type { TableSource } from '../../../src/codec/table/table-reader.ts'
 import { TableHandle } from '../../../src/shared/tables/table-handle.ts'
 import { TableMemory } from '../../../src/shared/tables/table-memory.ts'
@@ -15,7 +15,18 @@ import type { Version } from './versions.ts'
 const SHARD = '00000000-0000-4000-8000-000000000000'
 let lastId = 0
 
-export interface TableOptions {
+export type Layout = Pick<TableBuilderOptions, 'version' | 'packRows'>
+
+export const PLAIN: Layout = { version: 6 }
+export const PACKED: Layout = { version: 7 }
+/** Short logs reach the tiny packs. */
+export const LAYOUTS: readonly Layout[] = [
+  PLAIN,
+  { version: 7, packRows: { min: 2, max: 6 } },
+  PACKED,
+]
+
+export interface TableOptions extends Layout {
   blockBytes?: number
   level?: number
   timestampOf?: (key: Uint8Array, value: Uint8Array) => number | undefined
@@ -32,6 +43,8 @@ export function tableFileOf(
   const builder = new TableBuilder({
     compression: 'lz4',
     blockBytes,
+    version: options.version,
+    packRows: options.packRows,
     prefixLength: filterPrefixBytes,
     timestampOf: (type, value, start, length) =>
       timestampOf(Uint8Array.of(type), new Uint8Array(value.buffer, start, length)),

@@ -1,10 +1,11 @@
 /**
- * Goal: a compaction copies the blocks that nothing overlaps, and its tables tell of their rows what
+ * Goal: a compaction copies the blocks and packs that nothing overlaps, and its tables tell what
  * tables tell that were built row by row. Method: tables with whole blocks of extents and objects,
  * among which some rows are replaced, deleted or kept for a snapshot; the output is compared with a
  * table of the rows that are seen.
  * @slow
  */
+
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { tableKey } from '../../../src/codec/bucket/bucket-layout.ts'
@@ -17,10 +18,12 @@ import { MemoryObjectStore } from '../../../src/shared/bucket/stores/memory-obje
 import { type FinishedTable, TableOutput } from '../../../src/shared/tables/table-output.ts'
 import { CacheFiles } from '../../../src/workers/io/cache-files.ts'
 import { type CompactionInput, compactTables } from '../../../src/workers/io/compact-tables.ts'
+import { appendedLog, cursorOf, deleteOf } from '../../codec/table/extent-rows.ts'
 import { TableReader } from '../../codec/table/table-reader.ts'
 import { Random } from '../../support/random.ts'
+import { LAYOUTS, PACKED, PLAIN } from '../../support/rows/tables.ts'
 import type { Version } from '../../support/rows/versions.ts'
-import { fileOf, NAMING, rowsIn, type TableFile, textOf } from './table-files.ts'
+import { fileOf, NAMING, rowsIn, seenVersions, type TableFile, textOf } from './table-files.ts'
 
 const BLOCK_BYTES = 8192
 const PARTITIONS = 2
@@ -63,6 +66,11 @@ function appended(flush: number, count: number): Version[] {
 function sorted(versions: readonly Version[]): Version[] {
   return versions.toSorted((a, b) => compareBytes(a.key, b.key) || b.sequence - a.sequence)
 }
+
+const plainFile = (versions: readonly Version[]): TableFile =>
+  fileOf(versions, 0, BLOCK_BYTES, 'lz4', PLAIN)
+const packedFile = (versions: readonly Version[]): TableFile =>
+  fileOf(versions, 0, BLOCK_BYTES, 'lz4', PACKED)
 
 /** @param files newest first */
 async function compact(
@@ -133,8 +141,8 @@ test('most blocks of appended rows are copied, and stored as the job says', asyn
     ['none', 'lz4'],
     ['lz4', 'none'],
   ] as const) {
-    const files = flushes.map(versions => fileOf(versions, 0, BLOCK_BYTES, from))
-    const [table] = await compact(files, { compression: to })
+    const files = flushes.map(versions => fileOf(versions, 0, BLOCK_BYTES, from, PLAIN))
+    const [table] = await compact(files, { compression: to, tableVersion: 6 })
     assert.deepEqual(rowsIn(table.bytes).map(textOf), sorted(flushes.flat()).map(textOf))
     expectAsBuilt(table)
     const [copied, all] = [copiedCount(files, [table]), blocksOf(table).length]
@@ -147,8 +155,8 @@ test('most blocks of appended rows are copied, and stored as the job says', asyn
 
 test('copies leave the blocks four fifths full when the runs are little more than a block', async () => {
   const flushes = Array.from({ length: 20 }, (_, flush) => sorted(appended(19 - flush, 190)))
-  const [table] = await compact(flushes.map(versions => fileOf(versions, 0, BLOCK_BYTES)))
-  const least = blocksOf(fileOf(sorted(flushes.flat()), 1, BLOCK_BYTES)).length
+  const [table] = await compact(flushes.map(plainFile), { tableVersion: 6 })
+  const least = blocksOf(plainFile(sorted(flushes.flat()))).length
   assert.ok(blocksOf(table).length <= least * 1.25, `${blocksOf(table).length} for ${least} blocks`)
 })
 
@@ -157,7 +165,7 @@ test('no copy keeps a row that has to go, or reaches over a cut', async () => {
   for (let seed = 1; seed <= 12; seed++) {
     const random = new Random(seed)
     const older = sorted(appended(0, 700))
-    const first = fileOf(older, 0, BLOCK_BYTES)
+    const first = plainFile(older)
     const reader = readerOf(first.bytes)
     const cursor = new TableCursor(reader, block => wholeBlock(reader.readBlock(block)))
     /** Mostly the first key of a block, or the last one of the block before. */
@@ -174,9 +182,13 @@ test('no copy keeps a row that has to go, or reaches over a cut', async () => {
     // The first two are in the table of the versions that they hide.
     const lower = sorted([...older, change(5001), change(5002)])
     const upper = sorted([...appended(1, 700), change(15_001), change(15_002)])
-    const files = [upper, lower].map(versions => fileOf(versions, 0, BLOCK_BYTES))
+    const files = [upper, lower].map(plainFile)
     const cuts = [someKey()]
-    const outputs = await compact(files, { cuts }, seed % 2 === 0 ? 2 ** 26 : 40_000)
+    const outputs = await compact(
+      files,
+      { cuts, tableVersion: 6 },
+      seed % 2 === 0 ? 2 ** 26 : 40_000,
+    )
     const seen = sorted([...upper, ...lower]).filter(
       ({ key, isDelete }, i, all) =>
         !isDelete && (i === 0 || compareBytes(all[i - 1].key, key) < 0),
@@ -207,5 +219,62 @@ test('older versions of the last key of a copied block are dropped, or kept for 
     const kept = sorted(snapshots[0] === 60 ? [...plain, hidden] : plain)
     assert.deepEqual(rowsIn(table.bytes).map(textOf), kept.map(textOf))
     expectAsBuilt(table)
+  }
+})
+
+/** The number of rows in each pack. */
+function packsOf({ bytes }: FinishedTable): number[] {
+  const [cursor, counts] = [cursorOf(bytes), [] as number[]]
+  for (cursor.seekFirst(); cursor.valid; cursor.next()) {
+    const { isPacked, pack } = cursor.inBlock
+    if (isPacked && pack.row === 0) counts.push(pack.rowCount)
+  }
+  return counts
+}
+
+test('large packs are copied, and small ones and plain rows are joined', async () => {
+  const rows = appendedLog(0, 343)
+  const left = [...rows]
+  const flushes = [50, 61, 20, 20, 17, 90, 5, 80].map(count => packedFile(left.splice(0, count)))
+  const [table] = await compact(flushes.toReversed(), { tableVersion: 7 })
+  assert.deepEqual(packsOf(table), [50, 61, 57, 90, 85])
+  assert.deepEqual(rowsIn(table.bytes).map(textOf), rows.map(textOf))
+  expectAsBuilt(table)
+})
+
+test('a compaction packs all extents of an old table, and copies its other blocks', async () => {
+  const file = plainFile(sorted(appended(0, 960)))
+  const [table] = await compact([file], { tableVersion: 7 })
+  assert.deepEqual(packsOf(table), new Array(20).fill(96))
+  assert.ok(copiedCount([file], [table]) >= 5)
+  assert.deepEqual(rowsIn(table.bytes).map(textOf), rowsIn(file.bytes).map(textOf))
+})
+
+test('no pack gets into a table of version 6', async () => {
+  const rows = appendedLog(0, 2000)
+  const [table] = await compact([packedFile(rows)], { tableVersion: 6 })
+  assert.deepEqual(packsOf(table), [])
+  assert.deepEqual(rowsIn(table.bytes).map(textOf), rows.map(textOf))
+})
+
+test('no copied pack keeps a row that has to go, or reaches over a cut', async () => {
+  const log = appendedLog(0, 120)
+  for (let seed = 1; seed <= 40; seed++) {
+    const random = new Random(seed)
+    const changes = (sequence: number): Version[] => {
+      const from = random.below(log.length)
+      const rows = log.slice(from, from + 1 + random.below(20))
+      return rows.map(row => (seed % 3 === 0 ? { ...row, sequence } : deleteOf(row, sequence)))
+    }
+    const parts = [changes(30_000), changes(20_000), sorted([...log, ...changes(10_000)])]
+    const files = parts.map(rows => fileOf(rows, 0, 1000, 'lz4', LAYOUTS[random.below(3)]))
+    const [cut, snapshots] = [log[random.below(log.length)].key, [random.below(60_000)]]
+    const job = { cuts: [cut], snapshots, tableVersion: 7, packRows: { min: 2, max: 8 } } as const
+    const outputs = await compact(files, job)
+    const seen = seenVersions(sorted(parts.flat()), snapshots, () => true)
+    assert.deepEqual(outputs.flatMap(({ bytes }) => rowsIn(bytes)).map(textOf), seen.map(textOf))
+    for (const { smallestKey, greatestKey } of outputs.map(table => table.description)) {
+      assert.ok(compareBytes(greatestKey, cut) <= 0 || compareBytes(smallestKey, cut) > 0)
+    }
   }
 })

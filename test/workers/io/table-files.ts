@@ -11,6 +11,7 @@ import type { TableNaming } from '../../../src/shared/bucket/io-tasks.ts'
 import { addRow } from '../../codec/table/add-row.ts'
 import { TableReader } from '../../codec/table/table-reader.ts'
 import { type Row, versionsOf } from '../../support/rows/row-keys.ts'
+import type { Layout } from '../../support/rows/tables.ts'
 import type { Version } from '../../support/rows/versions.ts'
 
 export const SHARD = '11111111-2222-4333-8444-555555555555'
@@ -36,8 +37,10 @@ export function fileOf(
   level: number,
   blockBytes: number,
   compression: 'lz4' | 'none' = 'lz4',
+  layout: Layout = {},
 ): TableFile {
   const builder = new TableBuilder({
+    ...layout,
     compression,
     blockBytes,
     prefixLength: filterPrefixBytes,

@@ -1,0 +1,127 @@
+/** Converts between the value of an extent's row (rows.ts) and the fields of a pack's row. */
+import { ROW_VERSION } from '../rows.ts'
+import { idMaskHigh, idMaskLow, UUID_BYTES } from '../uuid.ts'
+import {
+  END,
+  FOOTER_SIZE,
+  ID_COUNTER,
+  ID_HIGH,
+  ID_LOW,
+  ID_TIME,
+  LOG_BYTES,
+  LOG_EXTENTS,
+  POSITION,
+  SIZE,
+  TIMESTAMP,
+  TO_FOOTER,
+} from './pack-format.ts'
+
+/** With numbers below these limits, all sums and differences in a pack are exact in a double. */
+export const PACKED_NUMBER_LIMIT: number = 2 ** 51
+const PACKED_SIZE_LIMIT: number = 2 ** 43
+
+/** The varints of a value, in their order. The id lies before the fifth. */
+const numbers = new Float64Array(8)
+const NUMBERS_BEFORE_ID = 4
+export const EXTENT_BYTES_MAX: number = 1 + UUID_BYTES + 8 * numbers.length
+
+/**
+ * Fills all fields but the base offset and the sequence.
+ * @returns false if a pack could not give the same bytes back
+ */
+export function parseValue(
+  view: DataView,
+  start: number,
+  length: number,
+  fields: Float64Array,
+): boolean {
+  const id = parseNumbers(view, start, start + length)
+  if (id < 0 || numbers[2] + numbers[3] + numbers[4] + numbers[5] >= PACKED_SIZE_LIMIT) return false
+  fields[END] = numbers[0] + 1
+  fields[TIMESTAMP] = numbers[1]
+  fields[POSITION] = numbers[2]
+  fields[SIZE] = numbers[3]
+  fields[TO_FOOTER] = numbers[4] - numbers[3] - numbers[2]
+  fields[FOOTER_SIZE] = numbers[5] - numbers[4]
+  fields[LOG_BYTES] = numbers[6]
+  fields[LOG_EXTENTS] = numbers[7]
+  const first = view.getInt32(id)
+  const second = view.getInt32(id + 4)
+  fields[ID_TIME] = (first >>> 0) * 65536 + (second >>> 16)
+  fields[ID_COUNTER] = second & 0xffff
+  fields[ID_HIGH] = (view.getInt32(id + 8) ^ idMaskHigh(first, second)) >>> 0
+  fields[ID_LOW] = (view.getInt32(id + 12) ^ idMaskLow(first, second)) >>> 0
+  return true
+}
+
+/** Fills `numbers`. @returns where the id is; -1 for a large number, or any unusual encoding */
+function parseNumbers(view: DataView, start: number, end: number): number {
+  if (start === end || view.getUint8(start) !== ROW_VERSION) return -1
+  let at = start + 1
+  let id = 0
+  for (let i = 0; i < numbers.length; i++) {
+    if (i === NUMBERS_BEFORE_ID) {
+      id = at
+      at += UUID_BYTES
+    }
+    // Two halves of 28 bits need no floating point.
+    let low = 0
+    let high = 0
+    for (let shift = 0, byte = 128; byte > 127; shift += 7) {
+      if (at >= end || shift === 56) return -1
+      byte = view.getUint8(at++)
+      if (byte === 0 && shift > 0) return -1
+      if (shift < 28) low |= (byte & 127) << shift
+      else high |= (byte & 127) << (shift - 28)
+    }
+    numbers[i] = high * 2 ** 28 + low
+    if (numbers[i] >= PACKED_NUMBER_LIMIT) return -1
+  }
+  return at === end ? id : -1
+}
+
+/**
+ * The inverse of parseValue(), for the fields from `from` on.
+ * @returns the length of the value at the start of `out`; -1 if no value has such fields
+ */
+export function putValue(fields: Float64Array, from: number, out: DataView): number {
+  numbers[0] = fields[from + END] - 1
+  numbers[1] = fields[from + TIMESTAMP]
+  numbers[2] = fields[from + POSITION]
+  numbers[3] = fields[from + SIZE]
+  numbers[4] = numbers[2] + numbers[3] + fields[from + TO_FOOTER]
+  numbers[5] = numbers[4] + fields[from + FOOTER_SIZE]
+  numbers[6] = fields[from + LOG_BYTES]
+  numbers[7] = fields[from + LOG_EXTENTS]
+  out.setUint8(0, ROW_VERSION)
+  let at = 1
+  for (let i = 0; i < numbers.length; i++) {
+    if (i === NUMBERS_BEFORE_ID) {
+      putId(fields, from, out, at)
+      at += UUID_BYTES
+    }
+    if (!isPackedNumber(numbers[i])) return -1
+    let low = numbers[i] & 0xfffffff
+    for (let high = (numbers[i] / 2 ** 28) | 0; low > 127 || high > 0; high >>= 7) {
+      out.setUint8(at++, low | 128)
+      low = (low >> 7) | ((high & 127) << 21)
+    }
+    out.setUint8(at++, low)
+  }
+  return at
+}
+
+export function isPackedNumber(value: number): boolean {
+  return value >= 0 && value < PACKED_NUMBER_LIMIT && Math.floor(value) === value
+}
+
+/** Writes the 16 bytes of the object's id. */
+export function putId(fields: Float64Array, from: number, out: DataView, at: number): void {
+  const time = fields[from + ID_TIME]
+  const first = (time / 65536) | 0
+  const second = (time << 16) | fields[from + ID_COUNTER]
+  out.setInt32(at, first)
+  out.setInt32(at + 4, second)
+  out.setInt32(at + 8, fields[from + ID_HIGH] ^ idMaskHigh(first, second))
+  out.setInt32(at + 12, fields[from + ID_LOW] ^ idMaskLow(first, second))
+}
