@@ -457,6 +457,21 @@ export interface GarbageReport {
   unknownObjects: string[]
   /** The number of all such objects. */
   unknownObjectCount: number
+  /** What holds garbage back. A shard whose leader runs a release before 0.7.0 adds nothing. */
+  heldBy?: GarbageHolder[]
+}
+
+/** Something that keeps an older state, and so all that has become garbage since that state. */
+export interface GarbageHolder {
+  /**
+   * `delay`: the last flush or compaction is younger than garbageDelayMs. `lease`: a read replica.
+   * `retirement`: a retired relative whose retirement can still be cancelled.
+   */
+  kind: 'delay' | 'checkpoint' | 'lease' | 'relative' | 'retirement'
+  /** The checkpoint's name, the reader's id or the cluster's id; for the delay, this cluster's. */
+  id: string
+  /** When the hold ends by itself, in milliseconds since the epoch; null: never. */
+  until: number | null
 }
 
 /** Sums over all shards on this node. Counts begin when it is opened. */

@@ -54,7 +54,10 @@ program
     '<clusterId>',
     'the source or copy of a restore, whose brokers have stopped permanently',
   )
-  .action((clusterId: string) => execute(options => retireCommand(options, clusterId)))
+  .option('--cancel', 'undo the retirement, within garbageDelayMs')
+  .action((clusterId: string, flags: { cancel?: true }) =>
+    execute(options => retireCommand(options, clusterId, flags)),
+  )
 // Only a result that cannot be written is a failure: print() sees to that.
 for (const output of [process.stdout, process.stderr]) output.on('error', () => {})
 void program.parseAsync()

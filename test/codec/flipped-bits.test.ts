@@ -109,4 +109,10 @@ test('the note of a retirement has its golden text', () => {
     `"family":["${c}","${a}"],"checksum":"d94d81911e91568b"}\n`
   assert.equal(Buffer.from(encodeRetired(note)).toString(), golden)
   assert.deepEqual(decodeRetired(Buffer.from(golden), 'the/file'), note)
+
+  const marked = { ...note, retiredAt: 1, cancelledAt: 2, isByOperator: true, isFinal: true }
+  const marks = '"retiredAt":1,"cancelledAt":2,"isByOperator":true,"isFinal":true'
+  const text = golden.replace(/"checksum".*/, `${marks},"checksum":"59ac56102cd02179"}`)
+  assert.equal(Buffer.from(encodeRetired(marked)).toString(), text)
+  assert.deepEqual(decodeRetired(Buffer.from(text), 'the/file'), marked)
 })

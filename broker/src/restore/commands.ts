@@ -40,8 +40,17 @@ function lossesOf(
   return lines
 }
 
-export async function retireCommand(options: BrokerOptions, clusterId: string): Promise<string> {
-  const left = await Metastore.retire(options.metastore as MetastoreOptions, clusterId)
+export async function retireCommand(
+  options: BrokerOptions,
+  clusterId: string,
+  flags: { cancel?: true },
+): Promise<string> {
+  const metastore = options.metastore as MetastoreOptions
+  if (flags.cancel) {
+    await Metastore.cancelRetirement(metastore, clusterId)
+    return `Cancelled the retirement of cluster ${clusterId}.`
+  }
+  const left = await Metastore.retire(metastore, clusterId)
   return [`Retired cluster ${clusterId}.`, ...noteOf(adviceOn(left))].join('\n')
 }
 

@@ -71,6 +71,10 @@ test('restore, start, and retire the old cluster', { timeout: 180_000 }, async t
 
   await refused(/is the cluster of dataDir/, 'retire', broker.store.clusterId)
   await refused(new RegExp(`is no relative .* has ${oldId}`), 'retire', randomUUID())
+  await command('retire', oldId, '-c', config)
+  const cancelled = await command('retire', oldId, '--cancel', '-c', config)
+  assert.equal(cancelled.stdout, `Cancelled the retirement of cluster ${oldId}.\n`)
+  assert.equal(await collect(), 0)
   const retired = await command('retire', oldId, '-c', config)
   assert.deepEqual(retired, { code: 0, stdout: `Retired cluster ${oldId}.\n`, stderr: '' })
   assert.equal(await collect(), 1)

@@ -66,6 +66,10 @@ export function withdrawnPrefix(shard: string): string {
   return `shard/${shard}/withdrawn/`
 }
 
+export function withdrawnCheckpointKey(shard: string, name: string): string {
+  return `${withdrawnPrefix(shard)}checkpoint/${name}.json`
+}
+
 export function manifestKey({ shard, epoch, version }: ManifestName): string {
   return `${manifestPrefix(shard)}${wide(epoch)}-${wide(version)}`
 }

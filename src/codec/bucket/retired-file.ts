@@ -1,6 +1,7 @@
 /**
  * The note that shards were retired (docs/inside/formats.md). It stays until collection has deleted
  * all that is left of them, and counts only while no cluster.json names one of them.
+ * main/bootstrap/retirement.ts has its states. No decision depends on the value of a time in it.
  */
 import { isCount, type JsonFile, jsonFile, listOf } from '../files/json-file.ts'
 import { isUuid } from '../uuid.ts'
@@ -14,8 +15,12 @@ export interface RetiredFile {
   family: string[]
   /** When retire() wrote the note, by its wall clock. Releases before 0.6.0 leave it out. */
   retiredAt?: number
-  /** When a node of the cluster cancelled the retirement. */
+  /** When the last attempt to cancel the retirement began. */
   cancelledAt?: number
+  /** An operator has cancelled it, and not a node that was still running. */
+  isByOperator?: boolean
+  /** The retirement can no longer be cancelled. Releases before 0.7.0 do not record that. */
+  isFinal?: boolean
 }
 
 const FILE = jsonFile<RetiredFile>('waymark-retired', {
@@ -24,6 +29,8 @@ const FILE = jsonFile<RetiredFile>('waymark-retired', {
   family: listOf(isUuid),
   retiredAt: value => value === undefined || isCount(value),
   cancelledAt: value => value === undefined || isCount(value),
+  isByOperator: value => value === undefined || typeof value === 'boolean',
+  isFinal: value => value === undefined || typeof value === 'boolean',
 })
 export const encodeRetired: JsonFile<RetiredFile>['encode'] = FILE.encode
 export const decodeRetired: JsonFile<RetiredFile>['decode'] = FILE.decode

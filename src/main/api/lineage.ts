@@ -2,17 +2,18 @@
 import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { ListedCluster } from '../../api.ts'
-import { clusterKey } from '../../codec/bucket/bucket-layout.ts'
-import { CLUSTER_OBJECT } from '../../codec/bucket/bucket-objects.ts'
+import { CLUSTER_PREFIX, clusterKey, isRetiredKey } from '../../codec/bucket/bucket-layout.ts'
+import { CLUSTER_OBJECT, RETIRED_OBJECT } from '../../codec/bucket/bucket-objects.ts'
 import { type ClusterFile, decodeCluster } from '../../codec/bucket/cluster-file.ts'
 import { lineageOf, sharedHistory } from '../../codec/bucket/origin-file.ts'
-import { invalidRequest } from '../../codec/errors.ts'
+import type { RetiredFile } from '../../codec/bucket/retired-file.ts'
+import { conflict, invalidRequest } from '../../codec/errors.ts'
 import { isFormat1Error } from '../../codec/files/format-1.ts'
 import { readObject, readOrigin } from '../../shared/bucket/bucket-reads.ts'
 import { checkUuid } from '../base/checks.ts'
 import { DataDir } from '../bootstrap/data-dir.ts'
 import { clusterIdsIn, readCluster } from '../bootstrap/read-cluster.ts'
-import { retire } from '../bootstrap/retirement.ts'
+import { cancelRetirement, type Obstacle, obstacleTo, retire } from '../bootstrap/retirement.ts'
 import type { CheckedOptions } from '../options/options.ts'
 import { bucketOf, type IoRunner, withIoPool } from '../threads/io-pool.ts'
 
@@ -58,11 +59,10 @@ export function listClusters(options: CheckedOptions): Promise<ListedCluster[]> 
 export async function retireRelative(options: CheckedOptions, id: string): Promise<string[]> {
   const { dataDir } = options
   checkUuid(id, 'clusterId')
-  if (!(await DataDir.isCreated(dataDir))) {
+  const own = await clusterIn(dataDir)
+  if (own === undefined) {
     throw invalidRequest(`dataDir ${dataDir} has no cluster; use the config of a node that stays`)
   }
-  const file = join(dataDir, 'cluster.json')
-  const own = decodeCluster(await readFile(file), file)
   if (id === own.clusterId) {
     throw invalidRequest(`${id} is the cluster of dataDir ${dataDir}; name the one that is gone`)
   }
@@ -79,4 +79,57 @@ export async function retireRelative(options: CheckedOptions, id: string): Promi
     await retire(io, id, cluster?.shards, lineageOf(await readOrigin(bucketOf(io), own.shards[0])))
     return relatives.filter(other => other !== id)
   })
+}
+
+/** See Metastore.cancelRetirement(). */
+export async function cancelRetirementOf(
+  options: CheckedOptions,
+  clusterId: string,
+): Promise<void> {
+  checkUuid(clusterId, 'clusterId')
+  const own = await clusterIn(options.dataDir)
+  await withIoPool(options.objectStore, async io => {
+    const { shards, cancelledAt } = await noteToCancel(io, clusterId, own)
+    // A repeated call must not bring back checkpoints that were deleted since the first.
+    if (cancelledAt !== undefined && (await clusterIdsIn(io)).includes(clusterId)) return
+    const outcome = await cancelRetirement(io, { clusterId, shards }, 'operator')
+    if (typeof outcome === 'string') throw cannotCancel(clusterId, outcome)
+  })
+}
+
+/** Several retired clusters may have had the id. Then only `own`, of a dataDir, can select one. */
+async function noteToCancel(
+  io: IoRunner,
+  clusterId: string,
+  own: ClusterFile | undefined,
+): Promise<RetiredFile> {
+  const notes: RetiredFile[] = []
+  let reason: Obstacle = 'not retired'
+  for (const key of (await io.run({ type: 'keys', prefix: CLUSTER_PREFIX })).filter(isRetiredKey)) {
+    const note = await readObject(bucketOf(io), RETIRED_OBJECT, key)
+    if (!note?.clusterIds.includes(clusterId)) continue
+    if (own?.clusterId === clusterId && !note.shards.includes(own.shards[0])) continue
+    const obstacle = await obstacleTo(io, { clusterId, shards: note.shards }, note)
+    if (obstacle === undefined) notes.push(note)
+    else reason = obstacle
+  }
+  if (notes.length === 0) throw cannotCancel(clusterId, reason)
+  if (notes.length === 1) return notes[0]
+  throw invalidRequest(
+    `${notes.length} retired clusters had the id ${clusterId}; use the config of a node of the ` +
+      'one that you want back',
+  )
+}
+
+function cannotCancel(clusterId: string, obstacle: Obstacle): Error {
+  if (obstacle === 'not retired')
+    return invalidRequest(`the bucket has no retired cluster ${clusterId}`)
+  const reason = obstacle === 'final' ? 'it is final' : 'a new cluster has taken the id'
+  return conflict(`the retirement of cluster ${clusterId} cannot be cancelled: ${reason}`)
+}
+
+async function clusterIn(dataDir: string): Promise<ClusterFile | undefined> {
+  if (!(await DataDir.isCreated(dataDir))) return undefined
+  const file = join(dataDir, 'cluster.json')
+  return decodeCluster(await readFile(file), file)
 }

@@ -47,7 +47,7 @@ import { type CallLimits, within } from '../threads/call-limits.ts'
 import { bucketOf } from '../threads/io-pool.ts'
 import { keepingAwake } from '../threads/worker-thread.ts'
 import { CALL_CHECKS, checkCallOptions, limitsOf, readOptions } from './call-options.ts'
-import { listClusters, relativesIn, retireRelative } from './lineage.ts'
+import { cancelRetirementOf, listClusters, relativesIn, retireRelative } from './lineage.ts'
 import { AttachedMetastore, MetastoreCalls } from './metastore-calls.ts'
 import { partlyUsedChanges, partlyUsedPage } from './partly-used.ts'
 import { caughtUp, noteOf, sequenceReached, setNote } from './replica-progress.ts'
@@ -208,16 +208,28 @@ export class Metastore extends MetastoreCalls {
   }
 
   /**
-   * Gives up a relative for good: it can no longer be opened or restored, and after
+   * Decommissions a relative: it can no longer be opened or restored, and after
    * `garbageDelayMs` collection deletes what only it needed. Stop its nodes and replicas first.
    * If one of its nodes still runs, that node cancels the retirement and nothing is lost; both
-   * clusters then log an error, and report it in `troubles`.
+   * clusters then log an error, and report it in `troubles`. See also cancelRetirement().
    * @param options of a node of the cluster that stays, which may be running
    * @returns the relatives that are left
    * @throws INVALID_REQUEST for a cluster that is no relative, above all the dataDir's own
    */
   static async retire(options: MetastoreOptions, clusterId: string): Promise<string[]> {
     return await retireRelative(checkOptions(options), clusterId)
+  }
+
+  /**
+   * Undoes retire(): the cluster can be opened and restored again, with all its data. This works
+   * until a relative's garbage collection makes the retirement final, which it does after its
+   * `garbageDelayMs`. An interrupted call can be repeated.
+   * @param options of any node that uses the bucket, which may be running
+   * @throws CONFLICT when the retirement is final, or a new cluster has taken the id;
+   *   INVALID_REQUEST when the bucket has no such retired cluster
+   */
+  static async cancelRetirement(options: MetastoreOptions, clusterId: string): Promise<void> {
+    await cancelRetirementOf(checkOptions(options), clusterId)
   }
 
   // ---------------------------------------------------------------- partly used objects
@@ -481,7 +493,8 @@ export class Metastore extends MetastoreCalls {
    * tail objects, unfinished uploads, expired leases and checkpoints; and your own objects that
    * have no extents left, or that were preregistered and never committed. The report also names
    * objects that no cluster of the bucket knows; they stay. With `dryRun` nothing is deleted. All
-   * of it but the search for unknown objects also runs every garbageIntervalMs.
+   * of it but the search for unknown objects also runs every garbageIntervalMs. The report's
+   * `heldBy` says what holds further garbage back.
    * @throws the error of the bucket; the next call goes on with the rest
    */
   async collectGarbage(options: { dryRun?: boolean } & CallOptions = {}): Promise<GarbageReport> {

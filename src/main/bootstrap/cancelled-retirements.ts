@@ -26,7 +26,8 @@ export class CancelledRetirements {
   }
 
   /** Each retirement is reported once. */
-  report({ clusterIds: [clusterId], retiredAt, cancelledAt }: RetiredFile): void {
+  report({ clusterIds: [clusterId], retiredAt, cancelledAt, isByOperator }: RetiredFile): void {
+    if (isByOperator) return
     const last = this.#reported.get(clusterId)
     if (last !== undefined && last.retiredAt === retiredAt) return
     const isOwn = clusterId === this.#ownId

@@ -36,6 +36,7 @@ import { type DataDir, REPLACE_NODE } from './data-dir.ts'
 import { expectSamePast } from './expect-same-past.ts'
 import { growCluster, withFounders } from './grow-cluster.ts'
 import { needsProbe } from './probe-bucket.ts'
+import { cancelRetirement, obstacleTo, readRetirement, readWithdrawn } from './retirement.ts'
 import { RetirementGuard } from './retirement-guard.ts'
 
 export interface NodeClaimOptions {
@@ -92,7 +93,7 @@ export class NodeClaim {
     if (clusterFile === null) throw noCluster(options, store)
     const found = sameCluster(options, store, clusterFile)
     const claim = bytes === null ? null : decodeClaim(bytes, key)
-    const isKnown = [node.claim, node.next].some(one => one?.instance === claim?.instance)
+    const isKnown = knows(node, claim)
     if (claim !== null && !isKnown)
       throw notNewest({ ...options, cluster: found }, store, node, claim)
     if (claim === null && !isKnown && !takeOver) {
@@ -199,29 +200,48 @@ export class NodeClaim {
   }
 }
 
+function knows(node: NodeFile, claim: Opening | null): boolean {
+  return [node.claim, node.next].some(one => one?.instance === claim?.instance)
+}
+
 /**
- * The bytes of cluster.json and of the claim at `key`.
- * @throws CONFLICT for a cluster that was retired after this node had stopped
+ * The bytes of cluster.json and of the claim at `key`. Completes an interrupted cancellation of a
+ * retirement, if dataDir is the newest copy.
+ * @throws CONFLICT for a retired cluster
  */
 async function readOwnFiles(
-  { io, cluster: { clusterId }, dataDir }: NodeClaimOptions,
+  { io, cluster, dataDir }: NodeClaimOptions,
   key: string,
   node: NodeFile,
   guard: RetirementGuard,
 ): Promise<(Uint8Array | null)[]> {
+  const { clusterId } = cluster
   const read = (): Promise<(Uint8Array | null)[]> =>
     Promise.all([clusterKey(clusterId), key].map(one => readJsonBytes(bucketOf(io), one)))
   const files = await read()
   // A node that was never opened has no claim yet.
   if (!files.includes(null) || (node.claim ?? node.next) === null) return files
-  const outcome = await guard.cancelIfWrittenSince(dataDir.logDirectory)
-  if (outcome === 'retired' && files[0] === null) {
-    throw conflict(
-      `the bucket has no cluster ${clusterId}, which dataDir ${dataDir.path} belongs to: it was ` +
-        'retired. Open a dataDir of the cluster that stayed',
-    )
+  const note = await readRetirement(io, cluster)
+  if (note === null) return files
+  const obstacle = await obstacleTo(io, cluster, note)
+  if (obstacle === undefined && note.cancelledAt !== undefined) {
+    const claim = files[1] ?? (await readWithdrawn(io, cluster, key))
+    if (knows(node, claim && decodeClaim(claim, key))) {
+      const cancelled = await cancelRetirement(io, cluster, 'node')
+      if (typeof cancelled !== 'string') guard.cancelled.report(cancelled)
+      return await read()
+    }
   }
-  return outcome === 'cancelled' ? await read() : files
+  if (files[0] !== null) return files
+  const remedy =
+    obstacle === undefined
+      ? 'If the retirement was a mistake, cancel it within garbageDelayMs: run ' +
+        `"waymark retire ${clusterId} --cancel", or call Metastore.cancelRetirement()`
+      : 'The retirement can no longer be cancelled'
+  throw conflict(
+    `the bucket has no cluster ${clusterId}, which dataDir ${dataDir.path} belongs to: it was ` +
+      `retired. Open a dataDir of the cluster that stayed. ${remedy}`,
+  )
 }
 
 /**

@@ -1,28 +1,31 @@
 /**
  * Cancels the retirement of this node's cluster, because the node is evidently in use
  * (retirement.ts). A node that writes notices the retirement by its missing claim, with its next
- * tail or flush. An idle one looks at cluster.json several times in each garbageDelayMs. One that
- * ended before it could notice finds out at open(), by writes in its log that are newer.
+ * tail or flush. An idle one looks at cluster.json several times in each garbageDelayMs.
+ * Every node looks once more when it closes.
  */
-import { readdir, stat } from 'node:fs/promises'
-import { join } from 'node:path'
 import { clusterKey } from '../../codec/bucket/bucket-layout.ts'
 import type { ClusterFile } from '../../codec/bucket/cluster-file.ts'
-import type { RetiredFile } from '../../codec/bucket/retired-file.ts'
+import { clock, type Timer } from '../../shared/clock.ts'
+import type { Logger } from '../base/logger.ts'
 import { Loop } from '../base/loop.ts'
 import type { CheckedOptions } from '../options/options.ts'
 import type { IoRunner } from '../threads/io-pool.ts'
 import { CancelledRetirements } from './cancelled-retirements.ts'
-import { cancelRetirement, readRetirement } from './retirement.ts'
+import { cancelRetirement } from './retirement.ts'
 
 const LOOKS_A_DELAY = 4
 /** The bounds of the time between two looks. A relative may have a shorter delay than this node. */
 const LOOK_MS = { min: 60_000, max: 15 * 60_000 }
+/** How long a closing node waits for cluster.json, and then for a cancellation. */
+const CLOSING_MS = { look: 2000, cancel: 10_000 }
+const LOOK_FAILED = 'could not check whether this cluster was retired'
 
 export class RetirementGuard {
   readonly cancelled: CancelledRetirements
   readonly #io: IoRunner
   readonly #cluster: ClusterFile
+  readonly #logger: Logger
   readonly #loop: Loop
 
   constructor(
@@ -32,12 +35,15 @@ export class RetirementGuard {
   ) {
     this.#io = io
     this.#cluster = cluster
+    this.#logger = logger
     this.cancelled = new CancelledRetirements(cluster.clusterId, logger)
     this.#loop = new Loop({
-      work: () => this.#look(),
+      work: async () => {
+        if (await this.#isMissing()) await this.#cancel()
+      },
       intervalMs: Math.min(LOOK_MS.max, Math.max(LOOK_MS.min, garbageDelayMs / LOOKS_A_DELAY)),
       retryMsFirst: LOOK_MS.min,
-      onFailure: err => logger.warn({ err }, 'could not check whether this cluster was retired'),
+      onFailure: err => logger.warn({ err }, LOOK_FAILED),
     })
   }
 
@@ -49,41 +55,44 @@ export class RetirementGuard {
     return this.#loop.close()
   }
 
-  /** For a node that is open. @returns whether a retirement was cancelled */
+  /** For a node that closes in order, after its last write. Never rejects. */
+  async lookLast(): Promise<void> {
+    try {
+      const isMissing = await inTime(this.#isMissing(), CLOSING_MS.look)
+      if (isMissing) await inTime(this.#cancel(), CLOSING_MS.cancel)
+    } catch (err) {
+      this.#logger.info({ err }, LOOK_FAILED)
+    }
+  }
+
+  /** For a running node whose claim is missing. @returns whether a retirement was cancelled */
   async cancel(): Promise<boolean> {
-    const note = await readRetirement(this.#io, this.#cluster)
-    return note !== null && (await this.#cancel(note))
+    try {
+      return await this.#cancel()
+    } catch (error) {
+      // If the claim is back and cluster.json is not, no write would retry this.
+      this.#loop.start(LOOK_MS.min)
+      throw error
+    }
   }
 
-  /**
-   * For a node that is opening: a cluster that had stopped when it was retired stays retired.
-   * @returns 'none' when the bucket knows of no retirement
-   */
-  async cancelIfWrittenSince(logDirectory: string): Promise<'cancelled' | 'retired' | 'none'> {
-    const note = await readRetirement(this.#io, this.#cluster)
-    if (note === null) return 'none'
-    const { retiredAt = Number.POSITIVE_INFINITY, cancelledAt } = note
-    const isAlive = cancelledAt !== undefined || (await lastWriteIn(logDirectory)) > retiredAt
-    return isAlive && (await this.#cancel(note)) ? 'cancelled' : 'retired'
+  async #isMissing(): Promise<boolean> {
+    return (await this.#io.run({ type: 'read', key: clusterKey(this.#cluster.clusterId) })) === null
   }
 
-  async #look(): Promise<void> {
-    const key = clusterKey(this.#cluster.clusterId)
-    if ((await this.#io.run({ type: 'read', key })) === null) await this.cancel()
-  }
-
-  async #cancel(note: RetiredFile): Promise<boolean> {
-    const cancelled = await cancelRetirement(this.#io, this.#cluster, note)
-    if (cancelled !== null) this.cancelled.report(cancelled)
-    return cancelled !== null
+  async #cancel(): Promise<boolean> {
+    const note = await cancelRetirement(this.#io, this.#cluster, 'node')
+    if (typeof note === 'string') return false
+    this.cancelled.report(note)
+    return true
   }
 }
 
-/** By the wall clock, in whole milliseconds; 0 for a directory without files. */
-async function lastWriteIn(directory: string): Promise<number> {
-  let last = 0
-  for (const name of await readdir(directory)) {
-    last = Math.max(last, (await stat(join(directory, name))).mtimeMs)
-  }
-  return Math.floor(last)
+/** Work that takes longer goes on until the I/O pool closes. */
+function inTime<T>(work: Promise<T>, limitMs: number): Promise<T> {
+  let timer: Timer | undefined
+  const timeout = new Promise<never>((_, reject) => {
+    timer = clock.setTimeout(() => reject(new Error(`no response within ${limitMs} ms`)), limitMs)
+  })
+  return Promise.race([work, timeout]).finally(() => clock.clear(timer))
 }

@@ -1,18 +1,23 @@
 /**
- * Retires a cluster in the bucket, and cancels that if the cluster turns out to be alive. Whoever
- * retires cannot tell a running cluster from one that has just stopped or crashed, so the cluster
- * itself objects (retirement-guard.ts).
+ * Retires a cluster in the bucket, and cancels that. The bucket alone has the state:
+ *
+ *   state     cluster.json   note           next
+ *   active    present        ignored        retired, by retire()
+ *   retired   missing        not `isFinal`  active, by an operator or a running node;
+ *                                           final, by a relative's collector after the delay
+ *   final     missing        `isFinal`      gone, when that collector has deleted the rest
  *
  * Invariants
- *  1. retire() destroys nothing. It copies cluster.json, the checkpoints and the claims below the
- *     cluster's shard 0, then puts the note, and only then deletes the originals.
- *  2. Until the note is garbageDelayMs old, no relative deletes anything that the retired cluster
- *     may need (workers/io/garbage/collect-garbage.ts and collect-retired.ts).
- *  3. A note does not count while a cluster.json names its shards. So a cancellation takes effect
- *     when cluster.json is back, and by then the checkpoints are.
- *  4. The claims go last and come back last. A node without its claim writes no state and deletes
- *     nothing, and cancels again: so a cancellation that broke off, or that overtook retire(), is
- *     completed. It only creates what is missing, so any number of nodes may cancel at once.
+ *  1. retire() destroys nothing. It puts the note, copies cluster.json, the checkpoints and the
+ *     claims below the cluster's shard 0, and only then deletes the originals.
+ *  2. A retired cluster keeps what it kept while it was active, and no more
+ *     (workers/io/garbage/retired-relatives.ts).
+ *  3. Both ways out of `retired` begin with a conditional put of the note, so only one succeeds.
+ *     A cancellation then has a day to finish (workers/io/garbage/final-retirement.ts).
+ *  4. cluster.json goes first and comes back last. A cancellation only creates what is missing,
+ *     so it can be repeated, and any number of nodes may cancel at once.
+ *  5. Opening a dataDir begins no cancellation: its files cannot show that the node still ran
+ *     when it was retired (retirement-guard.ts).
  */
 import {
   CLUSTER_PREFIX,
@@ -22,7 +27,7 @@ import {
   retiredKey,
   withdrawnPrefix,
 } from '../../codec/bucket/bucket-layout.ts'
-import { CLUSTER_OBJECT, RETIRED_OBJECT } from '../../codec/bucket/bucket-objects.ts'
+import { CLUSTER_OBJECT, decodeObject, RETIRED_OBJECT } from '../../codec/bucket/bucket-objects.ts'
 import type { ClusterFile } from '../../codec/bucket/cluster-file.ts'
 import { encodeRetired, type RetiredFile } from '../../codec/bucket/retired-file.ts'
 import { readJsonBytes, readObject } from '../../shared/bucket/bucket-reads.ts'
@@ -30,6 +35,9 @@ import { clock } from '../../shared/clock.ts'
 import { bucketOf, type IoRunner } from '../threads/io-pool.ts'
 
 type Named = Pick<ClusterFile, 'clusterId' | 'shards'>
+
+/** Why a retirement cannot be cancelled. */
+export type Obstacle = 'not retired' | 'final' | 'id taken'
 
 /**
  * @param shards undefined for a cluster of data format 1, which gets no note and is never collected
@@ -45,11 +53,15 @@ export async function retire(
   const { checkpoints, claims } = membersAmong(keys, clusterId)
   const steps = [[clusterKey(clusterId)], checkpoints, claims]
   if (shards !== undefined) {
-    await keepCopies(io, { clusterId, shards }, steps.flat())
     const note = { shards, clusterIds: [clusterId], family, retiredAt: clock.wallMs() }
-    await putNote(io, note)
+    await io.run({ type: 'overwrite', key: retiredKey(shards[0]), bytes: encodeRetired(note) })
+    await keepCopies(io, { clusterId, shards }, steps.flat())
   }
   for (const step of steps) if (step.length > 0) await io.run({ type: 'remove', keys: step })
+  if (shards === undefined) return
+  // The deletes may have undone a part of a concurrent cancellation.
+  const note = await readRetirement(io, { clusterId, shards })
+  if (note?.cancelledAt !== undefined) await cancelRetirement(io, { clusterId, shards }, 'node')
 }
 
 /** The note of the cluster's retirement, also of a cancelled one; null if there is none. */
@@ -57,49 +69,88 @@ export function readRetirement(io: IoRunner, { shards }: Named): Promise<Retired
   return readObject(bucketOf(io), RETIRED_OBJECT, retiredKey(shards[0]))
 }
 
+/** The copy that retire() has made of the file at `key`. */
+export function readWithdrawn(
+  io: IoRunner,
+  cluster: Named,
+  key: string,
+): Promise<Uint8Array | null> {
+  return readJsonBytes(bucketOf(io), copyKey(cluster, key))
+}
+
+export async function obstacleTo(
+  io: IoRunner,
+  cluster: Named,
+  note: RetiredFile,
+): Promise<Obstacle | undefined> {
+  const key = clusterKey(cluster.clusterId)
+  const present = await readObject(bucketOf(io), CLUSTER_OBJECT, key)
+  if (present !== null && present.shards[0] !== cluster.shards[0]) return 'id taken'
+  if (note.isFinal) return 'final'
+  if ((await readWithdrawn(io, cluster, key)) !== null) return undefined
+  // Release 0.5.0 makes no copies, and 0.6.0 deletes them without marking the note.
+  return present === null ? 'final' : 'not retired'
+}
+
 /**
- * Puts back what retire() has deleted.
- * @returns the note as it is now; null when the copies are gone, or another cluster has the id
+ * Marks the note, and puts back what retire() has deleted.
+ * @param by is recorded, unless this only completes an earlier cancellation
+ * @returns the marked note, or the reason why nothing was changed
  */
 export async function cancelRetirement(
   io: IoRunner,
   cluster: Named,
-  note: RetiredFile,
-): Promise<RetiredFile | null> {
-  const { clusterId, shards } = cluster
-  const prefix = withdrawnPrefix(shards[0])
-  const copies = await io.run({ type: 'keys', prefix })
-  const keys = copies.map(copy => folderOf(clusterId) + copy.slice(prefix.length))
-  if (!keys.includes(clusterKey(clusterId))) return null
-  const present = await readObject(bucketOf(io), CLUSTER_OBJECT, clusterKey(clusterId))
-  if (present !== null && present.shards[0] !== shards[0]) return null
-
-  const putBack = async (all: readonly string[]): Promise<void> => {
-    for (const key of all) {
-      const bytes = await readJsonBytes(bucketOf(io), copyKey(cluster, key))
-      if (bytes !== null) await io.run({ type: 'create', key, bytes })
-    }
+  by: 'node' | 'operator',
+): Promise<RetiredFile | Obstacle> {
+  const note = await markCancelled(io, cluster, by === 'operator')
+  if (typeof note === 'string') return note
+  const { clusterId } = cluster
+  const { checkpoints, claims } = membersAmong(await withdrawnKeys(io, cluster), clusterId)
+  for (const key of [...checkpoints, ...claims, clusterKey(clusterId)]) {
+    const bytes = await readWithdrawn(io, cluster, key)
+    if (bytes !== null) await io.run({ type: 'create', key, bytes })
   }
-  const { checkpoints, claims } = membersAmong(keys, clusterId)
-  await putBack([...checkpoints, clusterKey(clusterId)])
-  const cancelled = { ...note, cancelledAt: note.cancelledAt ?? clock.wallMs() }
-  await putNote(io, cancelled)
-  await putBack(claims)
-  return cancelled
+  return note
+}
+
+async function markCancelled(
+  io: IoRunner,
+  cluster: Named,
+  isByOperator: boolean,
+): Promise<RetiredFile | Obstacle> {
+  const key = retiredKey(cluster.shards[0])
+  for (let isRetry = false; ; isRetry = true) {
+    const from = await readJsonBytes(bucketOf(io), key)
+    if (from === null) return 'not retired'
+    const note = decodeObject(RETIRED_OBJECT, from, key)
+    const obstacle = await obstacleTo(io, cluster, note)
+    if (obstacle !== undefined) return obstacle
+    // Another node has just marked it.
+    if (isRetry && note.cancelledAt !== undefined) return note
+    // The bytes must change, or a collector's conditional put could still succeed.
+    const cancelledAt = Math.max(clock.wallMs(), (note.cancelledAt ?? 0) + 1)
+    const marked = { isByOperator, ...note, cancelledAt }
+    const outcome = await io.run({ type: 'replace', key, from, bytes: encodeRetired(marked) })
+    if (outcome === 'replaced') return marked
+  }
 }
 
 async function keepCopies(io: IoRunner, cluster: Named, keys: readonly string[]): Promise<void> {
   // A retirement that was cancelled has left its copies.
-  const stale = await io.run({ type: 'keys', prefix: withdrawnPrefix(cluster.shards[0]) })
-  if (stale.length > 0) await io.run({ type: 'remove', keys: stale })
+  const stale = (await withdrawnKeys(io, cluster)).filter(key => !keys.includes(key))
+  if (stale.length > 0)
+    await io.run({ type: 'remove', keys: stale.map(key => copyKey(cluster, key)) })
   for (const key of keys) {
     const bytes = await readJsonBytes(bucketOf(io), key)
     if (bytes !== null) await io.run({ type: 'overwrite', key: copyKey(cluster, key), bytes })
   }
 }
 
-async function putNote(io: IoRunner, note: RetiredFile): Promise<void> {
-  await io.run({ type: 'overwrite', key: retiredKey(note.shards[0]), bytes: encodeRetired(note) })
+/** The original keys of the copies. */
+async function withdrawnKeys(io: IoRunner, { clusterId, shards }: Named): Promise<string[]> {
+  const prefix = withdrawnPrefix(shards[0])
+  const copies = await io.run({ type: 'keys', prefix })
+  return copies.map(copy => folderOf(clusterId) + copy.slice(prefix.length))
 }
 
 function membersAmong(

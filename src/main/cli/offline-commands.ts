@@ -108,12 +108,14 @@ export function addOfflineCommands(program: Command): void {
     [
       'waymark clusters                        # first: has it stopped writing?',
       'waymark retire OLD_ID -c node-1.yaml    # with a config of the cluster that stays',
+      'waymark retire OLD_ID -c node-1.yaml --cancel',
     ],
   )
     .argument(
       '<clusterId>',
       'the source or copy of a restore, whose nodes have stopped permanently',
     )
+    .option('--cancel', 'undo the retirement, within garbageDelayMs')
     .action(retire)
   bucketCommand(program, 'dump', 'export all rows as ndjson', [
     'waymark flush && waymark dump rows.ndjson',
@@ -352,8 +354,18 @@ async function restore(flags: StateFlags & { from?: string; partial?: true }): P
   print({ json }, report, table(rows), `${done}\n${howToStart(config, report.clusterId)}`)
 }
 
-async function retire(clusterId: string, flags: ConfigFlags): Promise<void> {
-  const relatives = await Metastore.retire(openConfig(flags.config).options(), clusterId)
+async function retire(clusterId: string, flags: ConfigFlags & { cancel?: true }): Promise<void> {
+  const options = openConfig(flags.config).options()
+  if (flags.cancel) {
+    await Metastore.cancelRetirement(options, clusterId)
+    print(
+      flags,
+      { clusterId, cancelled: true },
+      `Cancelled the retirement of cluster ${clusterId}.`,
+    )
+    return
+  }
+  const relatives = await Metastore.retire(options, clusterId)
   const left = relatives.map(id => `The related cluster ${id} is left.`)
   print(flags, { clusterId, relatives }, [`Retired cluster ${clusterId}.`, ...left].join('\n'))
 }

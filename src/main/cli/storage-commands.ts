@@ -1,5 +1,6 @@
 /** `waymark flush`, `compact`, `gc` and `checkpoint`. */
 import type { Command } from 'commander'
+import type { GarbageHolder } from '../../api.ts'
 import { conflict, outOfRange } from '../../codec/errors.ts'
 import { mapConcurrent } from '../../shared/map-concurrent.ts'
 import type { AdminClient } from '../admin/admin-client.ts'
@@ -83,7 +84,15 @@ async function collectGarbage(
   const report = await withProgress('Looking for garbage', undefined, () =>
     node.call('collectGarbage', { dryRun }),
   )
-  const { bytes, objects, relatives, unknownObjects: _, unknownObjectCount, ...counts } = report
+  const {
+    bytes,
+    objects,
+    relatives,
+    heldBy = [],
+    unknownObjects: _,
+    unknownObjectCount,
+    ...counts
+  } = report
   const paragraphs = [
     `${dryRun ? 'Would delete' : 'Deleted'} ${bytesText(bytes)}, unused for garbageDelayMs:`,
     properties({ objectsOfTheBroker: objects, ...counts }),
@@ -93,6 +102,8 @@ async function collectGarbage(
       `Kept ${plural(unknownObjectCount, 'object')} that no cluster knows; --json lists ids.`,
     )
   }
+  const holds = heldBy.map(holdText)
+  if (holds.length > 0) paragraphs.push(['Garbage is held back by:', ...holds].join('\n  '))
   for (const id of relatives) {
     paragraphs.push(
       `Kept the objects that the related cluster ${id} may need.\n` +
@@ -100,6 +111,18 @@ async function collectGarbage(
     )
   }
   print(flags, { dryRun, ...report }, ...paragraphs)
+}
+
+function holdText({ kind, id, until }: GarbageHolder): string {
+  const holder = {
+    delay: 'garbageDelayMs',
+    checkpoint: `the checkpoint ${id}`,
+    lease: `the lease of the read replica ${id}`,
+    relative: `the related cluster ${id}`,
+    retirement: `the retired cluster ${id}`,
+  }[kind]
+  const action = kind === 'relative' ? 'you retire it' : 'you delete it'
+  return `${holder}, until ${until === null ? action : timeText(until)}`
 }
 
 async function createCheckpoint(

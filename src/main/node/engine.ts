@@ -180,6 +180,7 @@ export class Engine extends Instance<NodeWorld> {
         this.#parts.claim.guard?.close(),
       ]),
     )
+    if (this.#endsInOrder && this.failure === undefined) await this.#parts.claim.guard?.lookLast()
     // Ends the tasks that storage waits for, even when the bucket hangs.
     await step(() => world.io.close())
     await storage

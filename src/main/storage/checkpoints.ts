@@ -8,6 +8,7 @@ import {
   checkpointKey,
   checkpointNameOf,
   checkpointPrefix,
+  withdrawnCheckpointKey,
 } from '../../codec/bucket/bucket-layout.ts'
 import { CHECKPOINT_OBJECT } from '../../codec/bucket/bucket-objects.ts'
 import {
@@ -80,7 +81,10 @@ export class Checkpoints {
 
   /** Deletes a checkpoint, if it exists. */
   async delete(name: string): Promise<void> {
-    await this.#options.io.run({ type: 'remove', keys: [this.#key(name)] })
+    const { io, cluster } = this.#options
+    // A cancelled retirement leaves a copy for a day, which garbage collection respects too.
+    const copy = withdrawnCheckpointKey(cluster.shards[0], name)
+    await io.run({ type: 'remove', keys: [copy, this.#key(name)] })
   }
 
   #key(name: string): string {

@@ -4,7 +4,7 @@
  * still use them.
  */
 
-import type { GarbageReport } from '../../api.ts'
+import type { GarbageHolder, GarbageReport } from '../../api.ts'
 import { uuidBytes } from '../../codec/uuid.ts'
 import { isStuckError } from '../../shared/bucket/stuck-garbage.ts'
 import type { ArgumentsOf, ResultOf } from '../../shared/reads/index.ts'
@@ -46,6 +46,7 @@ export async function collectEverywhere(options: CollectionOptions): Promise<Gar
     ...(await findUnknownObjects(options)),
   }
   const relatives = new Set<string>()
+  const holders: GarbageHolder[] = []
   let stuck: unknown
   // Shard 0 last: it deletes the tables of retired clusters that the others have just let go.
   for (const { number } of options.shards.toReversed()) {
@@ -60,10 +61,18 @@ export async function collectEverywhere(options: CollectionOptions): Promise<Gar
       }
       for (const clusterId of found.relatives) relatives.add(clusterId)
       isDone = found.isDone
+      if (isDone) holders.push(...(found.heldBy ?? []))
     }
   }
   if (stuck !== undefined) throw stuck
-  return { ...report, relatives: [...relatives].sort() }
+  return { ...report, relatives: [...relatives].sort(), heldBy: merged(holders) }
+}
+
+/** Each holder once, with the latest end that a shard has reported. */
+function merged(holders: readonly GarbageHolder[]): GarbageHolder[] {
+  const byEnd = holders.toSorted((a, b) => (a.until ?? 0) - (b.until ?? 0))
+  const byName = new Map(byEnd.map(one => [`${one.kind} ${one.id}`, one]))
+  return [...byName].sort(([a], [b]) => (a < b ? -1 : 1)).map(([, one]) => one)
 }
 
 type UnknownObjects = Pick<GarbageReport, 'unknownObjects' | 'unknownObjectCount'>

@@ -6,11 +6,11 @@
  * once a turn. All shards of a node share the listing of `cluster/`.
  */
 import { CLUSTER_PREFIX } from '../../codec/bucket/bucket-layout.ts'
-import { hasRemains, type Keeper } from '../../shared/bucket/garbage-tasks.ts'
+import { hasRemains, isProbe, type Keeper } from '../../shared/bucket/garbage-tasks.ts'
 import { clock } from '../../shared/clock.ts'
 import type { IoRunner } from '../threads/io-pool.ts'
 
-/** Shard 0 looks for retired clusters in every so many turns, within these bounds. */
+/** Shard 0 looks for retired clusters and probes in every so many turns, within these bounds. */
 const REMAINS_LOOK = { turns: 50, msMin: 5_000, msMax: 3_600_000 }
 
 /** The listing of `cluster/` that a node's shards share. */
@@ -77,7 +77,8 @@ export class KeeperWatch {
   async look(): Promise<boolean> {
     const { io, clusterListing } = this.#context
     if (this.#looksForRemains) {
-      if (hasRemains(await clusterListing.get(this.#setAt))) return true
+      const listed = await clusterListing.get(this.#setAt)
+      if (hasRemains(listed) || listed.some(isProbe)) return true
       this.#lookedAt = clock.monotonicMs()
     }
     const keepers = this.#keepers

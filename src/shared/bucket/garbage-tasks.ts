@@ -1,5 +1,11 @@
 /** Parameters and results of the I/O tasks of garbage collection (docs/inside/storage.md). */
-import { clusterIdOf, isRetiredKey, memberOfCluster } from '../../codec/bucket/bucket-layout.ts'
+import type { GarbageHolder } from '../../api.ts'
+import {
+  clusterIdOf,
+  isRetiredKey,
+  memberOfCluster,
+  PROBE_PREFIX,
+} from '../../codec/bucket/bucket-layout.ts'
 import type { ManifestName } from '../../codec/bucket/manifest.ts'
 import type { RetiredFile } from '../../codec/bucket/retired-file.ts'
 import type { StuckGarbage } from './stuck-garbage.ts'
@@ -40,6 +46,8 @@ export interface CollectedGarbage {
   sizeBytes: number
   /** Ids of the clusters in the bucket that share a part of the shard's history. */
   relatives: string[]
+  /** A member of a release before 0.7.0 sends none. */
+  heldBy?: GarbageHolder[]
   /**
    * Objects that were garbage at this sequence may be deleted: that state was flushed long enough
    * ago, and no lease, checkpoint or related cluster reads an older one.
@@ -64,6 +72,10 @@ export function hasRemains(listed: readonly Keeper[]): boolean {
   return listed.some(({ key }) => isRetiredKey(key)) || idsWithoutCluster(listed).length > 0
 }
 
+export function isProbe({ key }: Keeper): boolean {
+  return key.startsWith(PROBE_PREFIX)
+}
+
 /** The ids in a listing of `cluster/` that have claims or checkpoints, and no cluster.json. */
 export function idsWithoutCluster(listed: readonly Keeper[]): string[] {
   const ids = new Set(listed.flatMap(({ key }) => memberOfCluster(key) ?? []))
@@ -83,7 +95,7 @@ export type RetiredCounts = Record<
 >
 
 export interface CollectedRetired extends RetiredCounts {
-  /** When the next retirement is old enough; null: never. */
+  /** When the next note of an active cluster is old enough to be deleted; null: never. */
   nextDueAt: number | null
   /** For the next part: the keys of the notes at work, and of the last object that was seen. */
   progress: { notes: string[]; after: string; stuck: StuckGarbage | undefined } | null

@@ -28,6 +28,16 @@ export class BucketAccess implements BucketReader {
     await this.#retry(call => this.#bucket.put(key, bytes, call))
   }
 
+  /** For replace(); undefined when there is no such object. */
+  async versionOf(key: string): Promise<string | undefined> {
+    return (await this.#retry(call => this.#bucket.head(key, call)))?.version
+  }
+
+  /** Puts a small object if it still has this version. Only a read shows whether it had. */
+  async replace(key: string, ifMatch: string, bytes: Uint8Array): Promise<void> {
+    await this.#retry(call => this.#bucket.put(key, bytes, { ...call, ifMatch }))
+  }
+
   async keys(prefix: string): Promise<string[]> {
     return (await this.list(prefix)).map(({ key }) => key)
   }

@@ -116,6 +116,11 @@ test('checkpoints are created, listed and deleted', async () => {
   const made = await shell.json<Checkpoint>('waymark checkpoint create one --ttl 2h')
   assert.equal(made.expiresAt, made.createdAt + 7_200_000)
   assert.match(await shell.out('waymark checkpoint list'), /^NAME +CREATED +EXPIRES\none +20/)
+  await store
+    .records('later')
+    .put({ topicId: store.clusterId, partition: 0 }, 'key', Uint8Array.of(1))
+  await store.flush()
+  assert.match(await shell.out('waymark gc'), /held back by:\n {2}the checkpoint one, until 20/)
   await shell.out('waymark checkpoint delete one')
   assert.deepEqual(await store.checkpoints(), [])
 })

@@ -70,7 +70,7 @@ test('restores the newest state, a checkpoint, or that of a time', async () => {
   assert.equal(await valueIn('now'), 'second')
 })
 
-test('retire gives up the copy of a drill', async () => {
+test('retire gives up the copy of a drill, and --cancel brings it back', async () => {
   const { clusterId } = JSON.parse(restore('drill', '--from', sourceId).out) as RestoreReport
   const file = join(directory, 'source.json')
   writeFileSync(file, JSON.stringify(config('source')))
@@ -81,6 +81,12 @@ test('retire gives up the copy of a drill', async () => {
   })
   assert.equal(JSON.parse(stdout || '{}').clusterId, clusterId, stderr)
   await assert.rejects(Metastore.open(config('drill')), /it was retired/)
+  const undone = spawnSync(process.execPath, [...args, '--cancel'], {
+    encoding: 'utf8',
+    timeout: 60_000,
+  })
+  assert.deepEqual(JSON.parse(undone.stdout || '{}'), { clusterId, cancelled: true }, undone.stderr)
+  assert.equal(await valueIn('drill'), 'second')
 })
 
 test('what is wrong is told, and nothing is printed', () => {

@@ -193,9 +193,9 @@ export const DURABILITY_MUTANTS: readonly Mutant[] = [
   },
   {
     rule: 'an opening node completes an interrupted cancellation',
-    file: 'src/main/bootstrap/retirement-guard.ts',
-    find: 'cancelledAt !== undefined || (await lastWriteIn',
-    replacement: '(await lastWriteIn',
+    file: 'src/main/bootstrap/node-claim.ts',
+    find: 'note.cancelledAt !== undefined',
+    replacement: 'false',
     test: ['test/store/live-retirement.test.ts', 'open() completes a cancellation'],
   },
   {

@@ -208,7 +208,7 @@ export const FENCING_MUTANTS: readonly Mutant[] = [
   {
     rule: 'a cancellation puts nothing into another cluster of the same id',
     file: 'src/main/bootstrap/retirement.ts',
-    find: 'if (present !== null && present.shards[0] !== shards[0]) return null',
+    find: "if (present !== null && present.shards[0] !== cluster.shards[0]) return 'id taken'",
     replacement: '',
     test: ['test/store/live-retirement.test.ts', 'that has taken the id'],
   },

@@ -6,7 +6,7 @@
  */
 import { tableKey, tailOfKey } from '../../../src/codec/bucket/bucket-layout.ts'
 import { decodeManifest, type Manifest } from '../../../src/codec/bucket/manifest.ts'
-import { MetastoreError } from '../../../src/codec/errors.ts'
+import type { MetastoreError } from '../../../src/codec/errors.ts'
 import { SILENT } from '../../../src/main/base/logger.ts'
 import { Slots } from '../../../src/main/base/slots.ts'
 import type { LocalShard } from '../../../src/main/shard/local-shard.ts'
@@ -21,14 +21,19 @@ import { coveringTails } from '../../../src/shared/bucket/tail-cover.ts'
 import { tenureOf } from '../../main/shard/tenures.ts'
 import { objectReadsOf } from './object-reads.ts'
 import { describeTable, type SimShard } from './sim-shard.ts'
-import type { World } from './world.ts'
+import { FAULT, type World } from './world.ts'
 
 const BYTES = new Uint8Array(3)
 const NO_MEMORY = new SharedArrayBuffer(0)
-/** Ends a job half way. What the job has put stays in the bucket. */
-const FAULT = new MetastoreError('UNAVAILABLE', 'a simulated fault')
 
 type Edit = { job: CompactionJob } | Pick<Manifest, 'lastSequence' | 'lastIndex'>
+
+export interface Delays {
+  /** garbageDelayMs. */
+  readonly delayMs: number
+  /** A collector's clock is ahead or behind by at most this, which readers lose of the delay. */
+  readonly skewMsMax: number
+}
 
 export class SimLeader {
   /** Tables of jobs that may still be committed. */
@@ -37,7 +42,8 @@ export class SimLeader {
   proposed: Manifest | undefined
   readonly #world: World
   readonly #shard: SimShard
-  readonly #delayMs: number
+  readonly #promisedMs: number
+  readonly #skewMs: number
   readonly #epoch: number
   readonly #busy = new Set<string>()
   /** The shard as this node has it. A deposed leader learns of no later manifest. */
@@ -47,10 +53,16 @@ export class SimLeader {
   readonly #shipper: TailShipper
   #lastIndex = 0
 
-  constructor(world: World, shard: SimShard, delayMs: number) {
+  constructor(
+    world: World,
+    shard: SimShard,
+    { delayMs, skewMsMax }: Delays,
+    claim: StorageContext['claim'],
+  ) {
     this.#world = world
     this.#shard = shard
-    this.#delayMs = delayMs
+    this.#promisedMs = delayMs - skewMsMax
+    this.#skewMs = world.dice.pick([-skewMsMax, 0, skewMsMax])
     this.#epoch = ++shard.epoch
     const local = {
       ...{ number: 0, uuid: shard.uuid, manifest: shard.committed, expectAlive() {} },
@@ -70,7 +82,9 @@ export class SimLeader {
     const context = {
       ...{ clusterId: shard.clusterId, cacheDirectory: '', dataFormat: () => 3 },
       options: { ...times, compression: 'none', logger: SILENT },
-      ...{ claim: { check: () => world.turn() }, tables: { add() {}, discard() {} } },
+      claim,
+      cancelled: { report() {} },
+      tables: { add() {}, discard() {} },
       io: { run: (task: IoTask) => this.#run(task) },
       ...{ disk: { places: () => [] }, transient: { deletedIn() {} } },
       slots: { shipments: new Slots(1), logReads: new Slots(1) },
@@ -96,6 +110,11 @@ export class SimLeader {
 
   depose(): void {
     this.#committer.tenure.end(notLeading(0))
+  }
+
+  /** What is in the log of a majority is committed by whoever comes next. */
+  commitProposed(): void {
+    if (this.proposed !== undefined) this.#shard.install(this.proposed, this.#promisedMs)
   }
 
   /** One of a kind at a time. */
@@ -174,7 +193,7 @@ export class SimLeader {
 
   async #run(task: IoTask): Promise<unknown> {
     const { io, dice } = this.#world
-    const result = await io.run(task)
+    const result = await io.run('now' in task ? { ...task, now: task.now + this.#skewMs } : task)
     if (task.type === 'create' && dice.chance(15)) throw FAULT
     return result
   }
@@ -187,7 +206,7 @@ export class SimLeader {
       await this.#world.turn()
       this.proposed = undefined
       if (this.#isDeposed) return
-      this.#shard.install(manifest, this.#delayMs)
+      this.#shard.install(manifest, this.#promisedMs)
       this.#local.manifest = manifest
       this.#committer.tenure.progress.advance(index)
     })

@@ -43,7 +43,10 @@ export class SimShard {
   /** Replaced ones, with the time until when whoever has begun to read by them may go on. */
   holders: Holder[] = []
   epoch = 1
+  /** Undefined while its node is stopped. */
   leader: SimLeader | undefined
+  /** Its retirement is final, so it needs nothing any more. */
+  isFinal = false
   readonly #world: World
 
   constructor(world: World, clusterId: string, changes: Change[] = []) {

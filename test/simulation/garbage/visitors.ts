@@ -66,8 +66,8 @@ export async function readByLease(world: World, shard: SimShard): Promise<boolea
     // A refresh may count on a third of the lease's time, whether or not it puts the lease.
     until = Math.max(until, world.now + Math.floor(leaseMs / 3))
     await follower.refresh().catch((error: unknown) => {
-      // No lease keeps a retired cluster.
-      if (shard.leader !== undefined || !isCorruption(error)) throw error
+      // No lease keeps a cluster whose retirement is final.
+      if (!shard.isFinal || !isCorruption(error)) throw error
     })
     const wakesAt = world.now + dice.whole(0, leaseMs)
     while (world.now < wakesAt) await world.turn()

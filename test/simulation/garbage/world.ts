@@ -3,6 +3,9 @@
  * drawn. Time goes on with the steps.
  */
 import { setImmediate as nextTurn } from 'node:timers/promises'
+import { CLUSTER_PREFIX, isRetiredKey } from '../../../src/codec/bucket/bucket-layout.ts'
+import { decodeRetired, type RetiredFile } from '../../../src/codec/bucket/retired-file.ts'
+import { MetastoreError } from '../../../src/codec/errors.ts'
 import type { IoRunner } from '../../../src/main/threads/io-pool.ts'
 import type { IoTask } from '../../../src/shared/bucket/io-tasks.ts'
 import type { ObjectStore } from '../../../src/shared/bucket/object-store.ts'
@@ -14,15 +17,23 @@ const STEP_MS_MAX = 5
 const DEADLINE_MS = 60_000
 const NO_CACHE = { write: async () => false, writeRange: async () => false }
 
+/** Ends a job half way. What the job has put stays in the bucket. */
+export const FAULT: MetastoreError = new MetastoreError('UNAVAILABLE', 'a simulated fault')
+
 type PutAnswer = ReturnType<ObjectStore['put']>
 
 /** A bucket that knows its keys at once. */
 class KnownStore extends MemoryObjectStore {
   readonly keys: Set<string> = new Set()
+  /** The notes of retirements that were put, until the simulation takes them. */
+  readonly notes: RetiredFile[] = []
 
-  override put(...[key, body, options]: Parameters<ObjectStore['put']>): PutAnswer {
+  override async put(...[key, body, options]: Parameters<ObjectStore['put']>): PutAnswer {
+    const answer = await super.put(key, body, options)
+    if (answer !== 'created') return answer
     this.keys.add(key)
-    return super.put(key, body, options)
+    if (isRetiredKey(key)) this.notes.push(decodeRetired(body, key))
+    return answer
   }
 
   override delete(...[keys, options]: Parameters<ObjectStore['delete']>): Promise<void> {
@@ -32,7 +43,10 @@ class KnownStore extends MemoryObjectStore {
 }
 
 export class World {
-  now = 1_000_000
+  /** The true time, which is also the bucket's. */
+  now = 1_000_000_000
+  /** How far the wall clock of the actor that is running is ahead. */
+  skewMs = 0
   readonly dice: Dice
   /** The bucket, at once. */
   readonly store: KnownStore = new KnownStore(() => this.now)
@@ -65,7 +79,7 @@ export class World {
     const io = ioOf(this.bucket)
     this.io = {
       run: async (task: IoTask) => {
-        if (task.type !== 'moveCommitted' && task.type !== 'overwrite') return await io.run(task)
+        if (!mayRace(task)) return await io.run(task)
         // These take one step, because the loser of a race would pause in real time.
         await this.turn()
         return await this.ioAtOnce.run(task)
@@ -86,6 +100,27 @@ export class World {
       .finally(() => {
         this.#running--
       })
+  }
+
+  /** Runs a command on a machine with a wrong clock, which crashes after so many I/O tasks. */
+  async command<T>(
+    skewMs: number,
+    tasksMax: number,
+    act: (io: IoRunner) => Promise<T>,
+  ): Promise<T> {
+    let left = tasksMax
+    const run = async (task: IoTask): Promise<unknown> => {
+      this.skewMs = 0
+      if (left-- === 0) throw FAULT
+      const result = await this.io.run(task)
+      this.skewMs = skewMs
+      return result
+    }
+    try {
+      return await act({ run } as IoRunner)
+    } finally {
+      this.skewMs = 0
+    }
   }
 
   /** Resolves when the actor is drawn. */
@@ -120,6 +155,11 @@ export class World {
   settle(): Promise<void> {
     return nextTurn()
   }
+}
+
+function mayRace(task: IoTask): boolean {
+  if (task.type === 'create') return task.key.startsWith(CLUSTER_PREFIX)
+  return ['moveCommitted', 'overwrite', 'replace'].includes(task.type)
 }
 
 function ioOf(bucket: ObjectStore): IoRunner {

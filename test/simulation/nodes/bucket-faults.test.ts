@@ -78,6 +78,11 @@ for (const kind of KINDS) {
   })
 }
 
+test('the scratch objects of failed health checks are collected', async () => {
+  const [kind] = KINDS.filter(({ name }) => name === 'is a bit of everything')
+  for (const seed of [482_427_137, 845_650_898]) await run(seed, kind)
+})
+
 for (const minutes of [-4, 4]) {
   test(`leases and checkpoints of clocks that are behind; the bucket's is off by ${minutes} minutes`, async () => {
     for (const seed of seeds(SEEDS)) await runClocks(seed, minutes * 60_000)

@@ -2,27 +2,29 @@
  * Deletes a shard's objects that nothing refers to any more: tables, manifests, tail objects,
  * leases, checkpoints and unfinished uploads. decide.ts relies on the order in which they are
  * listed. One that cannot be deleted stops no other: the next round lists it again.
- *
- * While a relative can still cancel its retirement, no table and no caller's object is deleted.
  */
 import {
   manifestKey,
   OBJECT_PREFIX,
+  PROBE_PREFIX,
   shardPrefix,
   tablePrefix,
   tailPrefix,
 } from '../../../codec/bucket/bucket-layout.ts'
-import { RETIRED_OBJECT } from '../../../codec/bucket/bucket-objects.ts'
-import { lineageOf } from '../../../codec/bucket/origin-file.ts'
 import { corruption } from '../../../codec/errors.ts'
-import { readObject, readOrigin } from '../../../shared/bucket/bucket-reads.ts'
-import type { CollectedGarbage, GarbageCollection } from '../../../shared/bucket/garbage-tasks.ts'
+import {
+  type CollectedGarbage,
+  type GarbageCollection,
+  isProbe,
+} from '../../../shared/bucket/garbage-tasks.ts'
 import type { ObjectStore } from '../../../shared/bucket/object-store.ts'
 import { isRetryable } from '../../../shared/bucket/retry.ts'
 import { BucketAccess } from '../bucket-access.ts'
+import { listWithTime, olderThan } from './bucket-ages.ts'
 import { decideGarbage, type ShardListing } from './decide.ts'
-import { keepersOf } from './keepers.ts'
+import { holdersOf, keepersOf } from './keepers.ts'
 import { Remover } from './remover.ts'
+import { addRetired } from './retired-relatives.ts'
 import {
   addTables,
   readCheckpoints,
@@ -31,6 +33,9 @@ import {
   readSurroundings,
   type Surroundings,
 } from './surroundings.ts'
+
+/** A probe in progress needs its objects, however short the delay is. */
+const PROBE_MS = 5 * 60_000
 
 /** @throws the error of the bucket; the next round finds the rest */
 export async function collectGarbage(
@@ -42,6 +47,8 @@ export async function collectGarbage(
   const { isDryRun } = collection
   const listing = await readListing(bucket, collection)
   expectCommitted(listing, collection)
+  const remover = new Remover(bucket, isDryRun)
+  await addRetired(bucket, listing, collection, remover)
   // Read the siblings only before deleting a table, or 512 idle shards make 512 x 511 listings.
   if (decideGarbage(listing, collection).tables.length > 0) {
     for (const sibling of listing.siblings) {
@@ -49,14 +56,11 @@ export async function collectGarbage(
     }
   }
   const garbage = decideGarbage(listing, collection)
-  const heldUntil = await endOfRetirements(bucket, listing, collection)
-  if (heldUntil !== undefined) {
-    garbage.tables = []
-    garbage.objectsUpTo = 0
-    garbage.nextDueAt = Math.min(garbage.nextDueAt ?? heldUntil, heldUntil)
-  }
   const { tables, tails, manifests, leases, checkpoints, objectsUpTo, nextDueAt } = garbage
-  const remover = new Remover(bucket, isDryRun)
+  const dueTimes = [nextDueAt, ...listing.relatives.map(one => one.retiredUntil)].flatMap(
+    time => time ?? [],
+  )
+  await removeProbes(bucket, listing, collection, remover)
   return {
     tables: (await remover.remove(tables)).length,
     tails: (await remover.remove(tails)).length,
@@ -66,33 +70,32 @@ export async function collectGarbage(
     ...(await abortUploads(bucket, collection, remover)),
     sizeBytes: remover.sizeBytes,
     ...(remover.stuck !== undefined && { stuck: remover.stuck }),
-    relatives: listing.relatives.map(({ clusterId }) => clusterId),
+    relatives: listing.relatives
+      .filter(one => one.retiredUntil === undefined)
+      .map(one => one.clusterId),
+    heldBy: holdersOf(listing, collection),
     objectsUpTo,
-    nextDueAt,
+    nextDueAt: dueTimes.length === 0 ? null : Math.min(...dueTimes),
     keepers: keepersOf(listing, collection),
     hasRemains: listing.hasRemains,
   }
 }
 
-/** When the retirements of relatives become final; undefined if none is younger than the delay. */
-async function endOfRetirements(
+/** Deletes the scratch objects that a crash or a failed request has left in `cluster/`. */
+async function removeProbes(
   bucket: BucketAccess,
-  { notes, firstShard, siblings, foreignShards }: Surroundings,
-  { shard, now, delayMs }: GarbageCollection,
-): Promise<number | undefined> {
-  let end: number | undefined
-  for (const { key, modifiedAt } of notes) {
-    if (modifiedAt + delayMs <= now) continue
-    const note = await readObject(bucket, RETIRED_OBJECT, key)
-    if (note === null) continue
-    const [first] = note.shards
-    const isLiving = foreignShards.some(({ cluster }) => cluster.content.shards.includes(first))
-    if (isLiving || first === shard || siblings.includes(first)) continue
-    const lineage = lineageOf(await readOrigin(bucket, firstShard ?? shard))
-    if (note.family.some(one => lineage.includes(one)))
-      end = Math.max(end ?? 0, modifiedAt + delayMs)
+  { probes }: Surroundings,
+  { shard, now, delayMs, isDryRun, isFirst }: GarbageCollection,
+  remover: Remover,
+): Promise<void> {
+  const ageMs = Math.max(delayMs, PROBE_MS)
+  if (!isFirst || isDryRun || probes.every(({ modifiedAt }) => modifiedAt + ageMs > now)) return
+  try {
+    const old = olderThan(await listWithTime(bucket, shard), ageMs).filter(isProbe)
+    await bucket.delete(old.map(({ key }) => key))
+  } catch (error) {
+    remover.failed(PROBE_PREFIX, error)
   }
-  return end
 }
 
 /** This needs permissions of its own, and not every service has it: a refusal ends no round. */

@@ -4,23 +4,22 @@
  * Invariants
  *  1. Only shards that a note names are touched (retired-file.ts), and only by a living relative.
  *     The living clusters are read after the notes; a note of a living shard does not count.
- *  2. Nothing goes before the note, and all that its shards wrote, is older than the delay.
+ *  2. Nothing goes before the retirement is final (final-retirement.ts). Until then its shards
+ *     count as living.
  *  3. Nothing goes before the bucket has all the history that each living shard has in common with
  *     them. Until then its tables and objects are not known: it may be in the middle of a restore.
- *  4. A table stays while a manifest of a living shard names it, or one of a retired shard whose
- *     turn has not come. A caller's object goes only if a retired shard has a row for it, and no
- *     living one has.
+ *  4. A table stays while a manifest of a living shard names it. A caller's object goes only if a
+ *     retired shard has a row for it, and no living one has.
  *  5. What tells about an object goes after it: callers' objects, then manifests and tails, then
  *     tables, then origins, and the note last. So any leader can go on after a crash.
  *  6. A damaged table, manifest or tail of a retired shard stops nothing; the objects that only it
  *     knew stay.
  *  7. An object that cannot be deleted keeps only what tells about it: a caller's object the
  *     shards' states and tables, and any object the origins and the note.
- *  8. The note of a cancelled retirement stays for a day, so that every relative can report it.
+ *  8. The note of an active cluster stays for a day, so that relatives can report a cancellation.
  */
 import {
   CLUSTER_PREFIX,
-  leasePrefix,
   manifestOfKey,
   memberOfCluster,
   originKey,
@@ -34,14 +33,14 @@ import type { CollectedRetired, RetiredCollection } from '../../../shared/bucket
 import { isRetryable } from '../../../shared/bucket/retry.ts'
 import { BucketAccess, type BucketObject } from '../bucket-access.ts'
 import type { FetchContext } from '../table-fetch.ts'
+import { listWithTime, olderThan } from './bucket-ages.ts'
 import type { Found } from './decide.ts'
+import { CANCELLATION_MS, endOfDelay } from './final-retirement.ts'
 import { type Living, readLiving } from './living-shards.ts'
 import { Remover } from './remover.ts'
 import { findObjects, type RetiredShard, readRetiredShard } from './retired-shards.ts'
 import { noteOrphans, readNotes } from './retirements.ts'
-import { addTables, readClusters } from './surroundings.ts'
-
-const CANCELLED_NOTE_MS = 24 * 3_600_000
+import { readClusters } from './surroundings.ts'
 
 interface Retirement {
   readonly note: BucketObject
@@ -55,7 +54,7 @@ export async function collectRetired(
   collection: RetiredCollection,
 ): Promise<CollectedRetired> {
   const bucket = new BucketAccess(context.bucket, context.deadlineMs)
-  const { clusterId, now, delayMs, isDryRun, progress } = collection
+  const { clusterId, now, isDryRun } = collection
   const result: CollectedRetired = {
     ...{ objects: 0, tables: 0, manifests: 0, tails: 0, leases: 0, checkpoints: 0, bytes: 0 },
     ...{ nextDueAt: null, progress: null, searched: collection.searched, noted: [], gone: [] },
@@ -66,32 +65,33 @@ export async function collectRetired(
   const own = clusters.find(cluster => cluster.clusterId === clusterId)
   // The tables of data format 1 cannot be read here, so that cluster may know any object.
   if (own === undefined || clusters.some(({ isOld }) => isOld)) return result
-  if (!isDryRun && progress === null) {
+  if (!isDryRun && collection.progress === null) {
     Object.assign(result, await noteOrphans(bucket, own, listed, notes, collection.searched))
     if (result.noted.length > 0) return result
   }
 
-  const livingShards = new Set(clusters.flatMap(({ shards }) => shards))
+  const activeShards = new Set(clusters.flatMap(({ shards }) => shards))
+  const livingShards = new Set(activeShards)
   const due: Retirement[] = []
-  const kept = new Set<string>()
   for (const found of notes) {
     const { object: note, content } = found
-    if (content.shards.some(shard => livingShards.has(shard))) {
-      if (content.cancelledAt !== undefined) await noteCancelled(bucket, found, collection, result)
-      continue
-    }
-    const shards: RetiredShard[] = []
-    for (const shard of content.shards) shards.push(await readRetiredShard(bucket, shard))
-    const dueAt = lastWriteOf(note, shards) + delayMs
-    // A note that has come since the search for objects began must wait for the next one.
-    const isDue = dueAt <= now && (progress?.notes.includes(note.key) ?? true)
-    if (isDue) due.push({ note, clusterIds: content.clusterIds, shards })
-    else {
-      result.nextDueAt = Math.min(result.nextDueAt ?? dueAt, dueAt)
-      for (const { manifests } of shards) addTables(kept, manifests)
+    if (content.shards.some(shard => activeShards.has(shard))) {
+      await noteCancelled(bucket, found, collection, result)
+    } else if (
+      content.isFinal ||
+      (isDryRun && (await endOfDelay(bucket, found, collection)) <= now)
+    ) {
+      const shards: RetiredShard[] = []
+      for (const shard of content.shards) shards.push(await readRetiredShard(bucket, shard))
+      due.push({ note, clusterIds: content.clusterIds, shards })
+    } else {
+      for (const shard of content.shards) livingShards.add(shard)
     }
   }
   if (due.length === 0) return result
+  // The search for objects begins again when another retirement has become final.
+  const isSameSearch = due.every(({ note }) => collection.progress?.notes.includes(note.key))
+  const progress = isSameSearch ? collection.progress : null
 
   const retired = due.flatMap(({ shards }) => shards)
   const living = await readLiving(bucket, livingShards, retired)
@@ -110,7 +110,7 @@ export async function collectRetired(
   }
 
   const livingIds = new Set(clusters.map(cluster => cluster.clusterId))
-  const rest = restOf(due, listed, livingIds, living, kept)
+  const rest = restOf(due, listed, livingIds, living)
   const members = await remover.remove(rest.members)
   const states = await remover.remove(stuck === undefined ? rest.states : [])
   const tables = await remover.remove(stuck === undefined ? rest.tables : [])
@@ -136,33 +136,25 @@ export async function collectRetired(
   return { ...result, ...(remover.stuck !== undefined && { stuck: remover.stuck }) }
 }
 
-/** Adds a cancelled retirement to `result`, or deletes what is left of it when that is old. */
+/** Adds the note of an active cluster to `result`, or deletes it and its copies when it is old. */
 async function noteCancelled(
   bucket: BucketAccess,
   { object, content }: Found<RetiredFile>,
-  { clusterId, now, isDryRun }: RetiredCollection,
+  { clusterId, shard, now, isDryRun }: RetiredCollection,
   result: CollectedRetired,
 ): Promise<void> {
-  const dueAt = object.modifiedAt + CANCELLED_NOTE_MS
+  const dueAt = object.modifiedAt + CANCELLATION_MS
   if (dueAt > now) {
     result.nextDueAt = Math.min(result.nextDueAt ?? dueAt, dueAt)
     // The cluster's own node has reported it.
-    if (content.clusterIds.includes(clusterId)) return
+    if (content.clusterIds.includes(clusterId) || content.cancelledAt === undefined) return
     result.cancelled = [...(result.cancelled ?? []), content]
   } else if (!isDryRun) {
-    await bucket.delete([object.key, ...(await bucket.keys(withdrawnPrefix(content.shards[0])))])
+    const copies = await bucket.keys(withdrawnPrefix(content.shards[0]))
+    // Right before the delete, because a new retire() replaces the note.
+    const old = olderThan(await listWithTime(bucket, shard), CANCELLATION_MS)
+    if (old.some(({ key }) => key === object.key)) await bucket.delete([...copies, object.key])
   }
-}
-
-/** A read replica may go on renewing its lease: that is no sign of life of the cluster. */
-function lastWriteOf(note: BucketObject, shards: readonly RetiredShard[]): number {
-  let last = note.modifiedAt
-  for (const { shard, objects } of shards) {
-    for (const { key, modifiedAt } of objects) {
-      if (!key.startsWith(leasePrefix(shard))) last = Math.max(last, modifiedAt)
-    }
-  }
-  return last
 }
 
 interface Rest {
@@ -180,7 +172,6 @@ function restOf(
   listed: readonly BucketObject[],
   livingIds: ReadonlySet<string>,
   living: Living,
-  kept: ReadonlySet<string>,
 ): Rest {
   const rest: Rest = { members: [], states: [], tables: [], emptied: [] }
   for (const retirement of due) {
@@ -197,7 +188,7 @@ function restOf(
         const { key } = object
         if (key === originKey(shard)) continue
         if (tableOfKey(key) === undefined) rest.states.push(object)
-        else if (kept.has(key) || living.namedTables.has(key)) isEmptied = false
+        else if (living.namedTables.has(key)) isEmptied = false
         else rest.tables.push(object)
       }
     }

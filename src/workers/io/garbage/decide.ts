@@ -49,6 +49,8 @@ export interface Relative {
   shard: string
   /** The histories are the same up to this sequence. */
   sharedUpTo: number
+  /** Only if its cluster is retired: when that may become final. */
+  retiredUntil?: number
   manifests: readonly Found<Manifest>[]
   leases: readonly Found<LeaseFile>[]
   checkpoints: readonly Found<CheckpointFile>[]

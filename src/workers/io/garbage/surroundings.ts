@@ -29,7 +29,7 @@ import { MetastoreError } from '../../../codec/errors.ts'
 import { format1Key, parseFormat1 } from '../../../codec/files/format-1.ts'
 import { presentJson } from '../../../codec/files/json-file.ts'
 import { readObject, readOrigin } from '../../../shared/bucket/bucket-reads.ts'
-import { hasRemains } from '../../../shared/bucket/garbage-tasks.ts'
+import { hasRemains, isProbe } from '../../../shared/bucket/garbage-tasks.ts'
 import type { BucketAccess, BucketObject } from '../bucket-access.ts'
 import type { Found, Relative } from './decide.ts'
 
@@ -52,12 +52,15 @@ export interface Surroundings {
   hasRemains: boolean
   /** The notes in `cluster/`, not older than the list of the clusters above. */
   notes: BucketObject[]
+  probes: BucketObject[]
 }
 
 /** A shard of another cluster. */
 interface ForeignShard {
-  cluster: Found<FoundCluster>
-  manifests: Found<Manifest>[]
+  shard: string
+  /** Its cluster.json, or the note of its retirement. */
+  cluster: Found<Pick<FoundCluster, 'isOld'>>
+  manifests: readonly Found<Manifest>[]
   relative?: Relative
 }
 
@@ -73,6 +76,7 @@ export async function readSurroundings(bucket: BucketAccess, shard: string): Pro
     ...{ foreignTables: new Set(), relatives: [], siblings: [], foreignShards: [] },
     hasRemains: hasRemains(listed),
     notes: listed.filter(({ key }) => isRetiredKey(key)),
+    probes: listed.filter(isProbe),
   }
   for (const cluster of clusters) {
     const { clusterId, shards, isOld } = cluster.content
@@ -85,7 +89,7 @@ export async function readSurroundings(bucket: BucketAccess, shard: string): Pro
     for (const other of shards) {
       const manifests = await readManifests(theirs, other)
       addTables(surroundings.foreignTables, manifests)
-      const foreign: ForeignShard = { cluster, manifests }
+      const foreign: ForeignShard = { shard: other, cluster, manifests }
       surroundings.foreignShards.push(foreign)
       const sharedUpTo = sharedHistory(own, await readOrigin(theirs, other))
       if (sharedUpTo === undefined) continue
