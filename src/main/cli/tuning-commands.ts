@@ -14,6 +14,7 @@ const RATE_MAX = 1_000_000_000
 const SKEW_MAX = 10
 /** No timer can wait for 25 days. */
 const TIME_DAYS_MAX = 24
+const LEVELS = ['linearizable', 'leader', 'stale']
 const KINDS = Object.keys(CALL_KINDS)
 
 export function addTuningCommands(program: Command): void {
@@ -22,9 +23,14 @@ export function addTuningCommands(program: Command): void {
     'waymark bench --threads 0,2,4 --workers 1,2 --shards 8',
     'waymark bench --mix commit=1 --callers 1024 -c node-1.yaml --dir /mnt/nvme',
     'waymark bench --nodes 3 --skew 1 --rate 10000,20000,40000',
+    'waymark bench --nodes 3 --read-leases',
     'waymark bench -c broker.yaml --bucket s3://my-bucket/trials --extents 50000000',
   ])
   withTrialOptions(benchCommand, '10s')
+    .addOption(
+      new Option('--consistency <level>', 'of the reads; default: linearizable').choices(LEVELS),
+    )
+    .option('--read-leases', 'turn on cluster.readLeases, which trusts the rates of clocks')
     .option('--rate <counts>', 'fixed calls per second, as in 1000,5000', listOf(1, RATE_MAX))
     .option('--html <file>', `where to write a page; with several rates: ${BENCH_PAGE}`)
     .action(bench)

@@ -9,6 +9,7 @@ const CORES_FULL = 0.9
 /** A trial keeps up if it reaches this share of its fixed rate. */
 const KEPT_UP = 0.95
 const SLOWED_MIN = 0.25
+const CONFIRMING_MIN = 0.25
 const IN_FLIGHT_MIN = 0.5
 const SLOW_REQUEST_MS = 100
 /** A miss costs as much as ten lookups or more, so a few in a hundred calls matter. */
@@ -41,6 +42,8 @@ export interface NodeFigures {
   blockMissesPerSecond: number
   /** False while the block cache is still warming up: then a larger one would miss as often. */
   isBlockCacheFull: boolean
+  /** Those of linearizable reads, and an estimate of the share in which a caller waited for one. */
+  confirmations: { perSecond: number; meanMs: number; waitShare: number }
   /** The shards that this node leads. */
   shards: { shard: number; worker: number; callsPerSecond: number }[]
 }
@@ -54,7 +57,7 @@ export interface Figures {
 export interface Finding {
   part:
     | ('main thread' | 'calling threads' | 'worker' | 'I/O pool')
-    | ('disk' | 'bucket' | 'block cache' | 'cores' | 'none')
+    | ('disk' | 'bucket' | 'block cache' | 'confirmations' | 'cores' | 'none')
   /** Null if the part belongs to no node. */
   nodeId: number | null
   /** The measured figure, and the setting that helps. Both are whole sentences. */
@@ -93,9 +96,10 @@ export function verdictOf(trial: Measured): Verdict {
     )
   const threads = find(mainThread, callingThreads, worker).sort((a, b) => b.weight - a.weight)
   const waits = find(ioPool, bucket)
-  // Misses keep threads busy, so the cache comes before them. A log is written round after round
-  // whenever writes are in flight, so the disk is named only if nothing else explains the rate.
-  const cpu = [...find(blockCache), ...threads]
+  // Misses and confirmations keep threads busy, so they come before them. A log is written round
+  // after round whenever writes are in flight, so the disk is named only if nothing else explains
+  // the rate.
+  const cpu = [...find(blockCache, confirmations), ...threads]
   const before = threads.length === 0 ? [...waits, ...cpu] : [...cpu, ...waits]
   const limits: Finding[] = before.length > 0 ? before : [...fullCores(trial), ...find(disk)]
   const isNew = (hint: Finding): boolean =>
@@ -167,6 +171,20 @@ function blockCache(node: NodeFigures): Found | false {
     `The block cache lacked ${percent(misses / (hits + misses))} of the blocks that were read: ` +
     `${countText(misses)} a second.`
   return { part: 'block cache', weight, figure, advice: 'Raise blockCacheBytesMax.' }
+}
+
+function confirmations(node: NodeFigures): Found | false {
+  const { perSecond, meanMs, waitShare: weight } = node.confirmations
+  if (weight < CONFIRMING_MIN) return false
+  const figure =
+    `Callers waited about ${percent(weight)} of their time for other members to confirm ` +
+    `linearizable reads: ${countText(perSecond)} round trips a second, ${durationText(meanMs)} each.`
+  const advice =
+    'Concurrent reads and batches share a confirmation, and keep the guarantee (--callers). ' +
+    'readLeases keeps it only if no clock runs over 1 % faster than another (--read-leases). ' +
+    "Reads with consistency 'leader' may miss acknowledged writes after a failover, and 'stale' " +
+    'ones whenever a replica lags (--consistency).'
+  return { part: 'confirmations', weight, figure, advice }
 }
 
 function ioPool(node: NodeFigures, trial: Measured): Found | false {

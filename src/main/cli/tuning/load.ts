@@ -32,6 +32,8 @@ export interface LoadResult {
   /** In the order of the mix. */
   readonly calls: { kind: CallKind; perSecond: number; latencies: Latencies }[]
   readonly perSecondByShard: number[]
+  /** The most calls that the thread has in flight. */
+  readonly callers: number
   /** The share of the time in which the thread's event loop was at work. */
   readonly busy: number
 }
@@ -102,6 +104,7 @@ export class Load {
         latencies: this.#withUnfinished(tally, now),
       })),
       perSecondByShard: this.#workload.callsByShard.map(calls => calls / seconds),
+      callers: this.#callers,
       busy: performance.eventLoopUtilization(this.#loopUse).utilization,
     }
   }

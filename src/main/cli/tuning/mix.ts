@@ -21,6 +21,7 @@ export const CALL_KINDS = {
   walk: ['getLevelingInfo', 'getCompactionInfo', 'getOffsetForBytes'],
 } as const
 export type CallKind = keyof typeof CALL_KINDS
+export const READ_KINDS: readonly CallKind[] = ['lookup', 'get', 'scan', 'walk']
 
 /** Weights: `{ commit: 1, lookup: 20 }` is one commit for 20 lookups. */
 export type Mix = Partial<Record<CallKind, number>>

@@ -9,6 +9,7 @@ import type { IoPool } from '../../threads/io-pool.ts'
 import type { NodeFigures } from './bottleneck.ts'
 import { type Latencies, newLatencies, record, sum } from './latencies.ts'
 import type { LoadResult } from './load.ts'
+import { READ_KINDS } from './mix.ts'
 
 const DELAY_INTERVAL_MS = 5
 const SAMPLE_INTERVAL_MS = 50
@@ -73,6 +74,7 @@ export function measureNode(
       record(tally.latencies, 1000 * seconds)
     },
   }
+  const confirmationsSince = measureConfirmations(engine)
   const sampling = clock.setInterval(() => {
     counts.samples++
     const isSlowed = led.some(shard => engine.shards[shard].acknowledgements.throttle.isSlowing)
@@ -103,6 +105,7 @@ export function measureNode(
       blockHitsPerSecond: (storage.blockHits - before.blockHits) / seconds,
       blockMissesPerSecond: (storage.blockMisses - before.blockMisses) / seconds,
       isBlockCacheFull: storage.blockMisses * BLOCK_BYTES_DEFAULT > blockCacheBytesMax,
+      confirmations: confirmationsSince(loads, seconds),
       shards: led.map(shard => ({
         shard,
         worker: shards[shard].worker,
@@ -116,5 +119,30 @@ export function measureNode(
       rowBytes: storage.rowBytes - before.rowBytes,
       flushedBytes: storage.flushedBytes - before.flushedBytes,
     }
+  }
+}
+
+/** @returns a function that ends the measurement */
+function measureConfirmations({
+  clusterNode: { node, members },
+}: Engine): (loads: readonly LoadResult[], seconds: number) => NodeFigures['confirmations'] {
+  const before = node.readCounts().confirmations
+  const timed = { count: 0, seconds: 0 }
+  if (members !== undefined) {
+    members.reads.onConfirmed = seconds => {
+      timed.count++
+      timed.seconds += seconds
+    }
+  }
+  return (loads, seconds) => {
+    const perSecond = (node.readCounts().confirmations - before) / seconds
+    const meanSeconds = timed.seconds / Math.max(1, timed.count)
+    const reads = loads.flatMap(({ calls }) => calls.filter(one => READ_KINDS.includes(one.kind)))
+    const callers = Math.max(1, sum(loads.map(load => load.callers)))
+    // Little's law gives the reads that wait, if each needs a confirmation. With a lease few do, and
+    // the time for which any confirmation is in flight is the tighter bound.
+    const readsPerCaller = sum(reads.map(one => one.perSecond)) / callers
+    const waitShare = Math.min(1, meanSeconds * Math.min(readsPerCaller, perSecond))
+    return { perSecond, meanMs: 1000 * meanSeconds, waitShare }
   }
 }

@@ -18,6 +18,7 @@ import { warn, withProgress } from '../output.ts'
 import { type Mix, mixOfMetrics, mixText } from './mix.ts'
 import { expectPartitionsForAll } from './partitions.ts'
 import type { SetUp, Trials } from './trials.ts'
+import type { Consistency } from './workload.ts'
 
 const METRICS_BYTES_MAX = 64 * 1024 * 1024
 
@@ -36,6 +37,9 @@ export interface TrialFlags extends ConfigFlags {
   threads?: number[]
   workers?: number[]
   shards?: number[]
+  /** Only `bench` has these two: `tune` never weakens a guarantee. */
+  consistency?: Consistency
+  readLeases?: boolean
 }
 
 export interface Request extends SetUp {
@@ -49,16 +53,20 @@ export interface Request extends SetUp {
 
 /** @throws INVALID_REQUEST naming the flag, or the line of the config */
 export function requestOf(flags: TrialFlags): Request {
-  const { partitions, extents, callers, skew, nodes } = flags
+  const { partitions, extents, callers, skew, nodes, consistency = 'linearizable' } = flags
   const config = flags.config === undefined ? undefined : openConfig(flags.config)
   const settingsWith = (changes: Partial<Settings>): Settings =>
     config?.settings(changes) ?? allSettings(changes)
   settingsWith({})
   const bucket = bucketOf(flags, config)
   const { mix, ...measured } = mixOf(flags)
+  const replication = (nodes > 1 && config?.replication()) || {}
+  if (nodes === 1 && (flags.readLeases || consistency !== 'linearizable')) {
+    warn('--consistency and --read-leases change nothing on one node; add --nodes 3')
+  }
   return {
-    workload: { mix, partitions, extents, callers, skew },
-    replication: (nodes > 1 && config?.replication()) || {},
+    workload: { mix, partitions, extents, callers, skew, consistency },
+    replication: flags.readLeases && nodes > 1 ? { ...replication, readLeases: true } : replication,
     ...{ durationMs: flags.time, nodes, directory: flags.dir, bucket, config, settingsWith },
     ...measured,
   }
@@ -142,8 +150,9 @@ export function fillStores(
 }
 
 /** The fields with which the JSON of both commands begins. */
-export function jsonHeadOf({ workload, leftOut }: Request): object {
-  return { version: VERSION, machine: machineText(), workload, leftOut }
+export function jsonHeadOf({ workload, leftOut, replication }: Request): object {
+  const { readLeases = false } = replication
+  return { version: VERSION, machine: machineText(), workload, leftOut, readLeases }
 }
 
 /** @param rates the fixed rates; undefined: full load */
@@ -155,12 +164,14 @@ export function setUpText(request: Request, rates: readonly number[] | undefined
   const replication = nodes === 1 ? ' without replication,' : ''
   const place = bucket ? `in ${bucket.objectStore}` : 'with a directory as the bucket'
   const data = `${plural(extents, 'extent')} in ${plural(partitions, 'partition')}`
+  const leases = request.replication.readLeases ? 'with' : 'without'
   const members = config?.nodeCount() ?? 1
   const lines = [
     `Waymark ${VERSION} on ${machineText()}.`,
     `${cluster} at ${load},${replication} ${place}.`,
     `${mixText(mix)} by ${plural(callers, 'caller')} for ${durationText(durationMs)}, on ${data}` +
       `${skew > 0 ? `, with a skew of ${skew}` : ''}.`,
+    nodes > 1 && `Reads have the consistency '${workload.consistency}', ${leases} read leases.`,
     rates
       ? 'Latencies count from when each call was due, and include up to 1 ms of a timer.'
       : callers > 1 && 'Latencies include the wait behind the other callers.',

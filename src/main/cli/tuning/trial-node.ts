@@ -207,8 +207,9 @@ async function loadOf(
   { workload: options, nodeId, nodes, threads, rate }: NodeTrial,
   thread: number,
 ): Promise<Load> {
-  const { partitions, skew } = options
-  const workload = new Workload(store, partitions, thread, threads || 1, { skew, nodeId, nodes })
+  const { partitions, skew, consistency } = options
+  const seat = { skew, consistency, nodeId, nodes }
+  const workload = new Workload(store, partitions, thread, threads || 1, seat)
   await workload.resume()
   return new Load(workload, { ...options, rate })
 }

@@ -1,12 +1,14 @@
 /** The calls that `waymark bench` and `waymark tune` make, and the partitions that they name. */
 import { randomBytes } from 'node:crypto'
-import type { TopicPartition } from '../../../api.ts'
+import type { ReadOptions, TopicPartition } from '../../../api.ts'
 import { mapConcurrent } from '../../../shared/map-concurrent.ts'
 import { Metastore } from '../../api/metastore.ts'
 import type { AttachedMetastore } from '../../api/metastore-calls.ts'
 import type { RecordStore } from '../../api/record-store.ts'
 import type { CallKind, Mix } from './mix.ts'
 import { EXTENTS_PER_COMMIT, partitionsOf, TOPIC_ID } from './partitions.ts'
+
+export type Consistency = NonNullable<ReadOptions['consistency']>
 
 export interface WorkloadOptions {
   readonly mix: Mix
@@ -17,6 +19,12 @@ export interface WorkloadOptions {
   readonly callers: number
   /** The exponent of Zipf's law: partition n gets calls in proportion to 1 / (n + 1) ** skew. */
   readonly skew: number
+  readonly consistency: Consistency
+}
+
+interface SeatOptions extends Partial<Pick<WorkloadOptions, 'skew' | 'consistency'>> {
+  readonly nodeId?: number
+  readonly nodes?: number
 }
 
 const EXTENT_OFFSETS = 100
@@ -62,6 +70,7 @@ export class Workload implements Record<CallKind, () => Promise<void>> {
   readonly callsByShard: number[]
   readonly #store: AttachedMetastore
   readonly #records: RecordStore
+  readonly #readOptions: ReadOptions | undefined
   readonly #logs: Log[]
   readonly #shards: ShardLogs[]
   /** For each log, the sum of the weights up to it. Undefined without skew. */
@@ -75,10 +84,11 @@ export class Workload implements Record<CallKind, () => Promise<void>> {
     partitions: number,
     thread = 0,
     threads = 1,
-    { skew = 0, nodeId = 1, nodes = 1 }: { skew?: number; nodeId?: number; nodes?: number } = {},
+    { skew = 0, nodeId = 1, nodes = 1, consistency = 'linearizable' }: SeatOptions = {},
   ) {
     const seat = { nodeId, nodes, thread, threads }
     this.#store = store
+    this.#readOptions = consistency === 'linearizable' ? undefined : { consistency }
     this.#records = store.records('bench')
     this.#shards = partitionsOf(seat, partitions, store.shardCount).map(newShardLogs)
     this.#logs = this.#shards.flatMap(({ logs }) => logs)
@@ -168,7 +178,11 @@ export class Workload implements Record<CallKind, () => Promise<void>> {
     const stored = log.committed - log.first
     const among = Math.random() < NEW_SHARE ? Math.min(NEW_EXTENTS, stored) : stored
     const baseOffset = (log.committed - 1 - below(among)) * EXTENT_OFFSETS
-    const found = await this.#store.findByOffset(log.topicPartition, baseOffset + 7)
+    const found = await this.#store.findByOffset(
+      log.topicPartition,
+      baseOffset + 7,
+      this.#readOptions,
+    )
     // If retention has dropped the extent meanwhile, the answer is the first one that was left.
     const isDropped =
       found.baseOffset > baseOffset && found.baseOffset <= log.first * EXTENT_OFFSETS
@@ -180,14 +194,19 @@ export class Workload implements Record<CallKind, () => Promise<void>> {
   }
 
   async get(): Promise<void> {
-    const value = await this.#records.get(this.#draw().topicPartition, anyOf(RECORD_KEYS))
+    const value = await this.#records.get(
+      this.#draw().topicPartition,
+      anyOf(RECORD_KEYS),
+      this.#readOptions,
+    )
     expect('get', value?.length, VALUE_BYTES)
   }
 
   async scan(): Promise<void> {
     const { topicPartition } = this.#draw()
     let rows = 0
-    for await (const _ of this.#records.scan(topicPartition, { limit: SCANNED_RECORDS })) rows++
+    const range = { limit: SCANNED_RECORDS }
+    for await (const _ of this.#records.scan(topicPartition, range, this.#readOptions)) rows++
     expect('scan', rows, SCANNED_RECORDS)
   }
 
@@ -203,7 +222,7 @@ export class Workload implements Record<CallKind, () => Promise<void>> {
     const { topicPartition, committed } = this.#draw()
     const minOffset = Math.max(0, committed - WALKED_EXTENTS_MAX) * EXTENT_OFFSETS
     const spec = { topicPartition, minOffset, minExtentBytes: 2 * EXTENT_BYTES }
-    const [info] = await this.#store.getLevelingInfo([spec])
+    const [info] = await this.#store.getLevelingInfo([spec], this.#readOptions)
     if (info instanceof Error) throw info
   }
 

@@ -100,6 +100,18 @@ test('three nodes each lead their shards, and a hot shard is named', async () =>
   assert.equal(await shell.out('ls'), '')
 })
 
+test('a lone reader needs a confirmation for each read, unless a flag spares it', async () => {
+  await using shell = await Shell.open()
+  const flags = '--nodes 2 --shards 1 --workers 1 --callers 1 --mix lookup=1,get=1,scan=1,walk=1'
+  for (const remedy of ['', '--read-leases', '--consistency leader']) {
+    const result = await shell.json<Bench>(`waymark bench ${TINY} ${flags} --time 0.5s ${remedy}`)
+    const { perSecond, waitShare } = result.figures.nodes[0].confirmations
+    const perRead = perSecond / result.callsPerSecond
+    assert.ok(remedy ? perRead < 0.1 : perRead > 0.5 && waitShare > 0, `${remedy}: ${perRead}`)
+    assert.equal(/^confirmations: /m.test(findingsOf(result)), waitShare >= 0.25)
+  }
+})
+
 test('a tiny block cache is named, and so is a busy machine', {
   skip: without('taskset'),
 }, async () => {
@@ -164,6 +176,7 @@ test('a bad flag gets its error before anything is written', async () => {
     ['bench --workers 1,none', /whole number from 1 to 1024/],
     ['bench --rate 10,000', /--rate.*whole number from 1/],
     ['bench --skew 0,99', /--skew.*from 0 to 10/],
+    ['bench --consistency strong', /--consistency.*linearizable, leader, stale/],
     ['bench --bucket my-bucket', /--bucket must be file:path, s3:/],
     ['bench --bucket file:absent', /--bucket: .*absent is no directory/],
     ['bench --shards 8,1 --threads 3 --partitions 20', /raise --partitions/],

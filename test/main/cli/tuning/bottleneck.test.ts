@@ -17,9 +17,12 @@ const IDLE: NodeFigures = {
   ...{ nodeId: 1, mainBusy: 0.2, callersBusy: 0, workersBusy: [0.1, 0.1], ioBusy: 0.1 },
   ...{ diskBusy: 0.3, logWriteMs: 1, slowedShare: 0, fetchesInFlight: 0, requestsInFlight: 0.1 },
   ...{ blockHitsPerSecond: 500, blockMissesPerSecond: 0, isBlockCacheFull: true },
+  confirmations: { perSecond: 900, meanMs: 2, waitShare: 0.1 },
   requestMs: { get: 20, put: 300 },
   shards: shardsOf(250, 250, 250, 250),
 }
+
+const CONFIRMING = { confirmations: { perSecond: 900, meanMs: 2, waitShare: 0.8 } }
 
 /** Each finding as one line, the bottleneck first. */
 function findings(
@@ -50,6 +53,10 @@ const ALONE: [Partial<NodeFigures>, RegExp][] = [
   [{ fetchesInFlight: 30, requestsInFlight: 30 }, /^bucket@1: .* 30 at .* 20 ms .* cacheBytesMax/],
   [{ blockMissesPerSecond: 500 }, /^block cache@1: .* 50 % .* blockCacheBytesMax/],
   [{ blockMissesPerSecond: 500, isBlockCacheFull: false }, /^none/],
+  [
+    CONFIRMING,
+    /^confirmations@1: .* 80 % .* 900 .* 2 ms .* readLeases .* clock .* 'leader' may miss/,
+  ],
   [{ blockHitsPerSecond: 0, blockMissesPerSecond: 2 }, /^none/],
 ]
 
@@ -68,6 +75,7 @@ test('a cause is named before its effect', () => {
       .join()
   const misses = { blockMissesPerSecond: 500 }
   assert.equal(parts({ ...misses, mainBusy: 1 }), 'block cache,main thread')
+  assert.equal(parts({ ...CONFIRMING, mainBusy: 1 }), 'confirmations,main thread')
   assert.equal(parts({ ...misses, fetchesInFlight: 9, requestsInFlight: 9 }), 'bucket,block cache')
   assert.equal(parts({ mainBusy: 0.8, workersBusy: [1, 0], diskBusy: 1 }), 'worker,main thread')
 })

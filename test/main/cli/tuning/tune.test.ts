@@ -12,7 +12,8 @@ import { ConfigFile } from '../../../../src/main/cli/config.ts'
 import type { Sweep } from '../../../../src/main/cli/tuning/sweep.ts'
 import { configLines } from '../../../../src/main/cli/tuning/sweep-report.ts'
 import { rulesOf, trialSettings } from '../../../../src/main/cli/tuning/tune.ts'
-import type { Tuned } from '../../../../src/main/cli/tuning/tuned.ts'
+import { TUNED, type Tuned } from '../../../../src/main/cli/tuning/tuned.ts'
+import type { WorkloadOptions } from '../../../../src/main/cli/tuning/workload.ts'
 import { readDeployed } from '../../../programs/machines.ts'
 import {
   expectCharts,
@@ -82,6 +83,22 @@ for (const [name, check] of [
     assert.deepEqual(new ConfigFile(path).settings(), trialSettings(present, result.settings))
   })
 }
+
+test('tune changes no guarantee, also where confirmations cost most', async () => {
+  // A new setting belongs here only if all its values give the same results and durability.
+  const sizes = 'memtableBytesMax blockCacheBytesMax cacheBytesMax'
+  assert.equal(TUNED.join(' '), `threads shards workers ioThreads ${sizes} readPath`)
+  await using shell = await Shell.open()
+  await shell.fails('waymark tune --read-leases', 2, /unknown option/)
+  await shell.fails('waymark tune --consistency stale', 2, /unknown option/)
+  const flags = '--nodes 2 --mix lookup=1 --only shards --shards 2 --time 0.3s'
+  type Result = Sweep & { workload: WorkloadOptions; readLeases: boolean; configLines: string }
+  const result = await shell.json<Result>(`waymark tune ${TINY} ${flags}`)
+  assert.deepEqual([result.workload.consistency, result.readLeases], ['linearizable', false])
+  assert.ok(result.after.figures.nodes.some(({ confirmations }) => confirmations.perSecond > 0))
+  assert.equal(result.after.settings.durability, 'fsync')
+  assert.doesNotMatch(result.configLines, /readLeases|consistency|durability|Order/)
+})
 
 test('tune at a fixed rate tries the values of a list', async () => {
   await using shell = await Shell.open()
