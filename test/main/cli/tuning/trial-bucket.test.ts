@@ -40,7 +40,14 @@ async function foreignS3(t: TestContext) {
 }
 
 function setUpOf(directory: string, bucket: BucketOptions): SetUp {
-  const workload = { mix: { commit: 1 }, partitions: 10, extents: 100, callers: 1, skew: 0 }
+  const workload = {
+    mix: { commit: 1 },
+    partitions: 10,
+    extents: 100,
+    callers: 1,
+    skew: 0,
+    consistency: 'linearizable' as const,
+  }
   return { workload, durationMs: 600_000, nodes: 1, replication: {}, directory, bucket }
 }
 
