@@ -51,7 +51,8 @@ export class ReplicaEngine extends Instance<ReplicaWorld> {
     const leases = cluster.shards.map(shard => new ShardLease({ io, shard, readerId, leaseMs }))
     this.#leases = leases
     this.#followers = shards.map(
-      (shard, i) => new ShardFollower({ shard, io, lease: leases[i], logger }),
+      (shard, i) =>
+        new ShardFollower({ shard, io, lease: leases[i], logger, createdAt: cluster.createdAt }),
     )
     this.shards = shards.map(shard => new ReplicaShard(shard, () => this.refresh()))
     const refresh = (): Promise<unknown> =>

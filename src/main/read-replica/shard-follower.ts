@@ -12,6 +12,8 @@
  *  3. A manifest is used under a lease, which was put before the pointer to the manifest was read
  *     (shard-lease.ts; docs/inside/storage.md, "Readers").
  *  4. Memory is bounded: with FROZEN_MAX frozen memtables, the tail waits for the next manifest.
+ *  5. All that the bucket had at `asOf` is visible. It is the start of a refresh, and never the
+ *     time in a manifest or tail object, which may lack older writes and is from another clock.
  */
 
 import { manifestKey, tailKey, tailOfKey, tailPrefix } from '../../codec/bucket/bucket-layout.ts'
@@ -34,12 +36,16 @@ import type { ShardLease } from './shard-lease.ts'
 const FROZEN_MAX = 8
 /** Tail objects of a shard that are read ahead. */
 const TAILS_AHEAD = 2
+/** So many incomplete refreshes are remembered. To forget one only overstates the lag. */
+const PENDING_MAX = 256
 
 export interface ShardFollowerOptions {
   readonly shard: LocalShard
   readonly io: IoRunner
   readonly lease: ShardLease
   readonly logger: Logger
+  /** When the cluster was created, in milliseconds since the epoch. No write is older. */
+  readonly createdAt?: number
 }
 
 export class ShardFollower {
@@ -50,16 +56,15 @@ export class ShardFollower {
   /** All batches in tail objects up to this key were applied. */
   #listedTo: string | undefined
   #hasLooked = false
-  /**
-   * Everything that the bucket had at this time is applied, by the monotonic clock. It is the
-   * beginning of the newest complete refresh, or the time when the newest applied manifest or tail
-   * object was made, whichever is later.
-   */
-  asOf: number = monotonicOf(0)
+  /** Refreshes whose writes are not all applied yet, oldest first. */
+  #pending: { readonly startedAt: number; readonly sequence: number }[] = []
+  /** Invariant 5, by the monotonic clock. */
+  asOf: number
 
   constructor(options: ShardFollowerOptions) {
     this.#options = options
     this.#shard = options.shard
+    this.asOf = clock.monotonicMs() - Math.max(0, clock.wallMs() - (options.createdAt ?? 0))
   }
 
   /**
@@ -68,12 +73,28 @@ export class ShardFollower {
    */
   async refresh(): Promise<void> {
     const startedAt = clock.monotonicMs()
+    // The listing comes first: a tail object that is collected before it is in the manifest read
+    // after it. A listing that fails does not keep the replica from following manifests.
+    const listing = this.#list(this.#listedTo)
+    await Promise.allSettled([listing])
     await this.#followManifest()
-    if (await this.#followTail()) this.#hasStateOf(startedAt)
+    const listed = await listing
+    const sequence = listed.reduce((most, { last }) => Math.max(most, last), this.#sequence)
+    this.#pending = [...this.#pending.slice(0, PENDING_MAX - 1), { startedAt, sequence }]
+    this.#advanceAsOf()
+    await this.#followTail(await this.#withLateTails(listed))
   }
 
-  #hasStateOf(time: number): void {
-    this.asOf = Math.max(this.asOf, time)
+  #tookEffect(): void {
+    this.#shard.tookEffect(this.#sequence, this.#sequence)
+    this.#advanceAsOf()
+  }
+
+  #advanceAsOf(): void {
+    const last = this.#pending.findLastIndex(({ sequence }) => sequence <= this.#sequence)
+    if (last < 0) return
+    this.asOf = this.#pending[last].startedAt
+    this.#pending = this.#pending.slice(last + 1)
   }
 
   // -------------------------------------------------------------- manifests
@@ -104,40 +125,34 @@ export class ShardFollower {
       await shard.synced()
     }
     await shard.install(manifest, encodeManifest(manifest))
-    const isNews = manifest.lastSequence > this.#sequence
-    if (isNews) this.#sequence = manifest.lastSequence
-    shard.tookEffect(this.#sequence, this.#sequence)
-    if (isNews) this.#hasStateOf(monotonicOf(manifest.createdAt))
+    this.#sequence = Math.max(this.#sequence, manifest.lastSequence)
+    this.#tookEffect()
   }
 
   // -------------------------------------------------------------- the tail
 
-  /** @returns whether all tail objects in the bucket are applied */
-  async #followTail(): Promise<boolean> {
+  async #followTail(names: readonly TailName[]): Promise<void> {
     const { io } = this.#options
-    const names = await this.#newTails()
     const covering = coveringTails(names, this.#sequence)
     const tails = new ReadAhead(covering, TAILS_AHEAD, name =>
       io.run({ type: 'readTail', key: tailKey(name) }),
     )
     for (const name of covering) {
-      if (!this.#hasRoom()) return false
+      if (!this.#hasRoom()) return
       const tail = await tails.read(name)
       // It was collected since it was listed: a newer manifest covers it.
-      if (tail === null) return false
-      if (!(await this.#apply(tail))) return false
+      if (tail === null) return
+      if (!(await this.#apply(tail))) return
     }
     for (const name of names) {
-      if (name.last > this.#sequence) return false
+      if (name.last > this.#sequence) return
       const key = tailKey(name)
       if (this.#listedTo === undefined || key > this.#listedTo) this.#listedTo = key
     }
-    return true
   }
 
   /** In the order of their keys. */
-  async #newTails(): Promise<TailName[]> {
-    const names = await this.#list(this.#listedTo)
+  async #withLateTails(names: TailName[]): Promise<TailName[]> {
     if (this.#listedTo === undefined) return names
     const reached = coveringTails(names, this.#sequence).at(-1)?.last ?? this.#sequence
     // There is a gap. The object that fills it may have arrived late, with an earlier key.
@@ -149,7 +164,7 @@ export class ShardFollower {
   }
 
   /** @returns false when the rest has to wait for a manifest */
-  async #apply({ batches, createdAt }: Tail): Promise<boolean> {
+  async #apply({ batches }: Tail): Promise<boolean> {
     const shard = this.#shard
     let isWhole = true
     for (const batch of batches) {
@@ -166,8 +181,7 @@ export class ShardFollower {
       }
     }
     await shard.synced()
-    shard.tookEffect(this.#sequence, this.#sequence)
-    if (isWhole) this.#hasStateOf(monotonicOf(createdAt))
+    this.#tookEffect()
     return isWhole
   }
 
@@ -181,9 +195,4 @@ export class ShardFollower {
     )
     return false
   }
-}
-
-/** A stored time on the monotonic clock. The clock of the leader that stored it may be ahead. */
-function monotonicOf(wallMs: number): number {
-  return clock.monotonicMs() - Math.max(0, clock.wallMs() - wallMs)
 }

@@ -97,8 +97,8 @@ describe('open', () => {
     }
     const lease = ['head lease', 'put lease']
     assert.deepEqual(asked[0], [
-      ...['get cluster.json', 'get cluster.json', ...lease],
-      ...['get committed', 'get manifest', ...lease, 'list tail'],
+      ...['get cluster.json', 'get cluster.json', 'list tail', ...lease],
+      ...['get committed', 'get manifest', ...lease],
     ])
     assert.deepEqual(asked[1], asked[0])
   })

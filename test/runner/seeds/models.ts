@@ -10,6 +10,7 @@ export const MODELS: readonly string[] = [
   'broker/test/model/model.test.ts',
   'broker/test/protocol/request-property.test.ts',
   'test/main/log/crash.test.ts',
+  'test/main/read-replica/lag.test.ts',
   'test/main/read-replica/replica-property.test.ts',
   'test/main/shard/table-lookups.test.ts',
   'test/shared/view/log-reads.test.ts',
