@@ -148,7 +148,7 @@ spec:
             httpGet: { path: /livez, port: http }
             timeoutSeconds: 5
             failureThreshold: 6
-          # With caughtUp, a rollout stops the next pod only when this one has the log again.
+          # With caughtUp, a rollout stops the next pod only when this one votes and has the log.
           readinessProbe:
             httpGet: { path: "/healthz?caughtUp", port: http }
             timeoutSeconds: 3

@@ -514,6 +514,7 @@ export interface ShardStatus {
   /**
    * The greatest age of a write that a restore from the bucket would lose; 0 if it would lose none.
    * Writes from the log of an earlier run count from the opening. null: only the leader knows.
+   * Without tail shipping, a follower gives an estimate.
    */
   recoveryPointMs: number | null
   memtableBytes: number

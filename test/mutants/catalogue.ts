@@ -8,6 +8,7 @@ import { FENCING_MUTANTS } from './rules/fencing.ts'
 import { FOLLOWER_READ_MUTANTS } from './rules/follower-reads.ts'
 import { MISS_MUTANTS } from './rules/misses.ts'
 import { READ_SHORTCUT_MUTANTS } from './rules/read-shortcuts.ts'
+import { REPORT_MUTANTS } from './rules/reports.ts'
 import { SYNC_MUTANTS } from './rules/syncs.ts'
 import { THREAD_MUTANTS } from './rules/threads.ts'
 import { UPGRADE_MUTANTS } from './rules/upgrades.ts'
@@ -19,6 +20,7 @@ export const CATALOGUE: readonly Mutant[] = [
   ...THREAD_MUTANTS,
   ...FOLLOWER_READ_MUTANTS,
   ...DELETION_MUTANTS,
+  ...REPORT_MUTANTS,
   ...ACCESS_MUTANTS,
   ...UPGRADE_MUTANTS,
   ...MISS_MUTANTS,

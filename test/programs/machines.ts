@@ -1,4 +1,4 @@
-/** Plays the three machines or pods of the files in deploy/, as processes of this machine. */
+/** Plays up to four machines or pods of the files in deploy/, as processes of this machine. */
 import assert from 'node:assert/strict'
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
@@ -35,7 +35,7 @@ export class Machines {
   }
 
   static async open(shell: Shell): Promise<Machines> {
-    return new Machines(shell, await freePorts(3 * PORTS.length))
+    return new Machines(shell, await freePorts(4 * PORTS.length))
   }
 
   /** @param machine from 0 */
@@ -128,14 +128,19 @@ export class Pods {
     return this.#machines.shell.out(this.#machines.local(pod, line))
   }
 
-  /** Runs the init container, and starts the other. @returns what the first has printed */
-  async start(pod: number): Promise<string> {
+  /**
+   * Runs the init container, and starts the other.
+   * @param commands a folder with the commands of another image
+   * @returns what the init container has printed
+   */
+  async start(pod: number, commands?: string): Promise<string> {
     const secrets = this.#secrets.map(name => [name, name.repeat(3)])
     for (const [volume, files] of Object.entries({ config: Object.entries(this.data), secrets })) {
       const { mountPath } = named(this.container.volumeMounts, volume)
       for (const [name, text] of files) this.#machines.write(pod, `${mountPath}/${name}`, text)
     }
-    const commandOf = ({ command }: Container): string => `'${command.join("' '")}'`
+    const path = commands === undefined ? '' : `PATH="${commands}:$PATH" `
+    const commandOf = ({ command }: Container): string => `${path}'${command.join("' '")}'`
     const printed = await this.exec(pod, commandOf(this.initContainer), this.initContainer)
     await this.exec(pod, `${commandOf(this.container)} > ${pod}.log 2>&1 & echo $! > ${pod}.pid`)
     return printed

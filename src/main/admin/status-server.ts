@@ -23,7 +23,8 @@ import { statusWithOldNames } from '../compat/old-names.ts'
 import { addressText, isLoopback } from '../net/options.ts'
 import type { Engine } from '../node/engine.ts'
 import { withoutPrivateNames } from '../node/load-overview.ts'
-import { hasCaughtUp, type Overview } from '../node/overview.ts'
+import type { Overview } from '../node/overview.ts'
+import { Readiness } from '../node/readiness.ts'
 import {
   type Check,
   type Fields,
@@ -185,8 +186,7 @@ export class StatusServer implements StatusPage {
   readonly #front: StatusFront | undefined
   /** Undefined while the store is being opened. */
   #engine: Engine | undefined
-  /** Stays true, so a probe does not fail under load, and costs the other members nothing. */
-  #hasCaughtUp = false
+  #readiness: Readiness | undefined
   #page: string | undefined
   #frontPage: string | undefined
   #overview: { askedAt: number; answer: Promise<Overview> } | undefined
@@ -234,6 +234,12 @@ export class StatusServer implements StatusPage {
     else engine.options.logger.warn({ url: this.url }, PAGE_IS_OFF)
     engine.loadMeter.start()
     this.#engine = engine
+    this.#readiness = new Readiness({
+      node: engine.clusterNode,
+      shards: engine.shards,
+      replicationFactor: engine.options.cluster?.replicationFactor ?? 1,
+      overview: () => this.#sharedOverview(engine),
+    })
     void store.closed.then(() => this.close())
   }
 
@@ -275,8 +281,8 @@ export class StatusServer implements StatusPage {
     if (path === '/healthz') {
       const health = healthOf(engine, (await isReady()) === true, front !== undefined)
       if (health.code !== 200 || !query.has('caughtUp')) return health
-      this.#hasCaughtUp ||= hasCaughtUp(await this.#sharedOverview(engine))
-      return this.#hasCaughtUp ? health : json(503, { state: 'catching up', withoutLeader: [] })
+      const state = await this.#readiness?.state()
+      return state === 'ok' ? health : json(503, { state, withoutLeader: [] })
     }
     if (path === '/status') return json(200, statusWithOldNames(engine.status()))
     if (path === '/metrics') {

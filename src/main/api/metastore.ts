@@ -364,7 +364,7 @@ export class Metastore extends MetastoreCalls {
 
   /**
    * Whether this node leads the shard, and the member is a voter that can serve its reads: it
-   * answers, has nearly the whole log, and its disk, workers and way to the bucket are well.
+   * answers, keeps up with the log, and its disk, workers and way to the bucket are well.
    */
   async isInSync(shard: number, nodeId: number, options?: CallOptions): Promise<boolean> {
     return (await this.replicaNoteOf(shard, nodeId, options)) !== undefined

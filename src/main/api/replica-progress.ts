@@ -2,10 +2,11 @@
 import { checkBytes } from '../base/checks.ts'
 import { HANDICAP } from '../health/health.ts'
 import type { Engine } from '../node/engine.ts'
-import { LAG_ENTRIES_MAX } from '../replication/placement.ts'
 import type { CallLimits } from '../threads/call-limits.ts'
 
 const NOTE_BYTES_MAX = 1024
+/** How long a voter may take for the committed entries. A broker's fetch may wait this long. */
+const IN_SYNC_WAIT_MS = 250
 
 /** Metastore.waitForSequence(). */
 export async function sequenceReached(
@@ -46,16 +47,11 @@ export async function noteOf(
   shard: number,
   member: number,
 ): Promise<Uint8Array | undefined> {
-  const { nodeId, node, members, leadership } = engine.clusterNode
+  const { nodeId, node, leadership } = engine.clusterNode
   if (!engine.clusterShards[shard].local.isLeading) return undefined
   if (member === nodeId) return new Uint8Array(0)
-  const { progress, commit, configuration } = node.status(shard)
-  const match = progress.get(member)?.match ?? 0
-  if (!configuration.voters.includes(member)) return undefined
-  const readiness =
-    match + LAG_ENTRIES_MAX < commit
-      ? await leadership.readinessInStep(shard, member)
-      : await members?.readinessOf(member, shard)
+  if (!node.status(shard).configuration.voters.includes(member)) return undefined
+  const readiness = await leadership.readinessInStep(shard, member, IN_SYNC_WAIT_MS)
   if (readiness === undefined || readiness.handicap >= HANDICAP.bucket) return undefined
   return readiness.note ?? new Uint8Array(0)
 }

@@ -73,6 +73,8 @@ export class ClusterNode {
   readonly racks: Racks
   /** Undefined in a cluster of one. */
   readonly members: Members | undefined
+  /** How often this node has connected to a member. It may have missed entries before each time. */
+  connects = 0
   readonly #server: MemberServer | undefined
   readonly #options: ClusterNodeOptions
   readonly #groups: readonly RecoveredGroup[]
@@ -231,6 +233,7 @@ export class ClusterNode {
         else request.respond(new MetastoreError('UNAVAILABLE', 'this node is not open yet'))
       },
       onLink: (peer, isUp) => {
+        if (isUp && opened) opened.connects++
         if (isUp && opened) racks.learn(peer, opened.#transport?.rackOf?.(peer))
         if (isUp) void opened?.members?.lists.compare(peer)
         else opened?.node.unreachable(peer)

@@ -10,7 +10,6 @@ import { mapConcurrent } from '../../shared/map-concurrent.ts'
 import { Loop } from '../base/loop.ts'
 import { pollUntil } from '../base/waits.ts'
 import { HANDICAP } from '../health/health.ts'
-import { LAG_ENTRIES_MAX } from '../replication/placement.ts'
 import type { RaftNode } from '../replication/raft-node.ts'
 import type { LocalShard } from '../shard/local-shard.ts'
 import type { Tenure } from '../shard/tenure.ts'
@@ -123,12 +122,16 @@ export class Leadership {
    * lacks the newest entries, and any number of them. It keeps up if it has those of now soon after
    * its answer, which has taken a round trip as well. So a hand-over need not wait long for it.
    */
-  async readinessInStep(shard: number, voter: number): Promise<Readiness | undefined> {
-    const { node, isReachable, readinessOf, electionTimeoutMs } = this.#options
+  async readinessInStep(
+    shard: number,
+    voter: number,
+    waitMs: number = IN_STEP_WAIT * this.#options.electionTimeoutMs,
+  ): Promise<Readiness | undefined> {
+    const { node, isReachable, readinessOf } = this.#options
     const { commit } = node.status(shard)
     const readiness = isReachable(voter) ? await readinessOf(voter, shard) : undefined
     if (readiness === undefined) return undefined
-    const isInStep = await this.#reaches(shard, voter, commit, IN_STEP_WAIT * electionTimeoutMs)
+    const isInStep = await this.#reaches(shard, voter, commit, waitMs)
     return isInStep ? readiness : undefined
   }
 
@@ -165,11 +168,8 @@ export class Leadership {
     }
   }
 
-  /**
-   * The fittest voter that is ready, of those whose handicap is below the given one.
-   * @param lagMax the committed entries that it may lack
-   */
-  async #successor(shard: number, below: number, lagMax: number): Promise<number | undefined> {
+  /** The fittest voter that is ready, of those whose handicap is below the given one. */
+  async #successor(shard: number, below: number): Promise<number | undefined> {
     const { nodeId, node, isReachable, readinessOf, electionTimeoutMs } = this.#options
     const { commit, configuration } = node.status(shard)
     const { voters } = configuration
@@ -177,7 +177,7 @@ export class Leadership {
     // A voter that hangs is not asked: there is no time to wait for its answer.
     const ask = async (voter: number, waitMs: number): Promise<Readiness | undefined> => {
       if (!isReachable(voter)) return undefined
-      const hasLog = await this.#reaches(shard, voter, commit - lagMax, waitMs)
+      const hasLog = await this.#reaches(shard, voter, commit, waitMs)
       const isActive = node.status(shard).progress.get(voter)?.isActive === true
       return hasLog && isActive ? await readinessOf(voter, shard) : undefined
     }
@@ -267,7 +267,7 @@ export class Leadership {
     if (!node.isLeader(number)) return
     const isKept = isBefore(this.#keptUntil, tenure) || isBefore(this.#sparedUntil, tenure)
     if (isKept && handicap() < HANDICAP.disk) return
-    const target = await this.#successor(number, handicap(), LAG_ENTRIES_MAX)
+    const target = await this.#successor(number, handicap())
     if (target === undefined || !node.isLeader(number)) return
     const drainMs = handicap() < HANDICAP.disk ? electionTimeoutMs : STUCK_DRAIN_MS
     const timeoutMs = 2 * electionTimeoutMs + drainMs
@@ -295,7 +295,7 @@ export class Leadership {
     while (shard.isLeading && clock.monotonicMs() < endsMs) {
       const { voters } = node.status(number).configuration
       if (!voters.some(voter => voter !== nodeId && isReachable(voter))) return
-      const target = await this.#successor(number, HANDICAP.disk, 0)
+      const target = await this.#successor(number, HANDICAP.disk)
       if (target !== undefined) {
         const timeoutMs = Math.max(1, endsMs - clock.monotonicMs())
         // If this fails, the other voters elect a leader.

@@ -42,14 +42,21 @@ export class MemberLists {
     this.#context.transport.setPeers(new Map(peers.map(member => [member.nodeId, member])))
   }
 
-  /** Compares lists with a member. If it does not answer, they compare when they connect again. */
-  async compare(member: number): Promise<void> {
+  /**
+   * Compares lists with a member. If it does not answer, they compare when they connect again.
+   * @returns the member's list, if it has answered
+   */
+  async compare(member: number): Promise<MemberList | undefined> {
     const { book, transport } = this.#context
     const own = encodeMembers(book.list)
     try {
       const theirs = await transport.request(member, MEMBER_REQUEST.members, own, ANSWER_MS)
-      await this.#adopt(decodeMembers(theirs, `list of node ${member}`))
-    } catch {}
+      const list = decodeMembers(theirs, `list of node ${member}`)
+      await this.#adopt(list)
+      return list
+    } catch {
+      return undefined
+    }
   }
 
   /** @param theirs the list of another member. @returns the newer one of its and this node's */

@@ -172,12 +172,12 @@ export class Members {
     }
   }
 
-  /** The reports of the other members that answer in time. */
-  async reports(isTrafficOnly = false): Promise<unknown[]> {
+  /** The reports of the other members that answer in time. @param nodeIds default: all */
+  async reports(isTrafficOnly = false, nodeIds?: readonly number[]): Promise<unknown[]> {
     const { nodeId: self, transport } = this.context
     const payload = isTrafficOnly ? Uint8Array.of(1) : new Uint8Array(0)
     const asked = this.lists.members
-      .filter(({ nodeId }) => nodeId !== self)
+      .filter(({ nodeId }) => nodeId !== self && (nodeIds?.includes(nodeId) ?? true))
       .map(({ nodeId }) => transport.request(nodeId, MEMBER_REQUEST.report, payload, ANSWER_MS))
     return (await Promise.allSettled(asked))
       .filter(answer => answer.status === 'fulfilled')

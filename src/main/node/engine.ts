@@ -21,11 +21,12 @@ import { collectEverywhere } from '../storage/garbage-report.ts'
 import type { CallLimits } from '../threads/call-limits.ts'
 import { IoPool } from '../threads/io-pool.ts'
 import { keepingAwake, ShardThread } from '../threads/worker-thread.ts'
+import { ClusterView } from './cluster-view.ts'
 import { DataFormat } from './data-format.ts'
 import { Instance, type InstanceParts, type Step } from './instance.ts'
 import { LoadMeter } from './load-meter.ts'
 import { Metrics, promClient } from './metrics.ts'
-import { type NodeReport, type Overview, overviewOf, replicasOf } from './overview.ts'
+import { type NodeReport, type Overview, replicasOf } from './overview.ts'
 import { shardStatus, storageStatus } from './status.ts'
 import { copyOfTraffic, type Traffic } from './traffic.ts'
 import { type NodeWorld, openNodeWorld } from './world.ts'
@@ -59,6 +60,7 @@ export class Engine extends Instance<NodeWorld> {
   /** See Metastore.setTrafficSource(). */
   trafficSource: (() => Traffic) | undefined
   readonly #parts: EngineParts
+  readonly #view: ClusterView
   /** Whether close() notes in dataDir that the node has ended in order. */
   #endsInOrder = false
   #metrics: Metrics | undefined
@@ -120,6 +122,10 @@ export class Engine extends Instance<NodeWorld> {
     this.clusterShards = this.shards.map(one => new ClusterShard(one, clusterNode.members, waits))
     this.dataFormat = parts.dataFormat
     this.loadMeter = new LoadMeter(this.threads, () => this.threadCounts)
+    this.#view = new ClusterView(clusterNode, options, () => {
+      this.expectOpen()
+      return this.#report()
+    })
     this.checkpoints = new Checkpoints({
       io,
       cluster,
@@ -134,6 +140,7 @@ export class Engine extends Instance<NodeWorld> {
     await Promise.all([this.clusterNode.start(report), claim.settle()])
     this.#endsInOrder = true
     this.dataFormat.start()
+    this.#view.start()
     // Other members may ask for the load. A node that is alone measures once it has a port.
     if (this.options.cluster !== undefined) this.loadMeter.start()
     claim.guard?.start()
@@ -168,6 +175,7 @@ export class Engine extends Instance<NodeWorld> {
     }
     this.#metrics?.close()
     this.loadMeter.close()
+    this.#view.close()
     this.clusterNode.health.close()
     threads.endPacing()
     await leave()
@@ -270,7 +278,9 @@ export class Engine extends Instance<NodeWorld> {
 
   status(): MetastoreStatus {
     const { clusterNode, threads } = this
-    const shards = this.shards.map(one => shardStatus(one, clusterNode, threads.workerOf(one)))
+    const shards = this.shards.map(one =>
+      shardStatus(one, clusterNode, threads.workerOf(one), this.#view.coveredAt(one.number)),
+    )
     return {
       version: VERSION,
       dataFormat: this.dataFormat.current,
@@ -289,13 +299,8 @@ export class Engine extends Instance<NodeWorld> {
     }
   }
 
-  /** Asks all members for their reports. Waits a second at most for one that hangs. */
-  async overview(): Promise<Overview> {
-    const others = (await this.clusterNode.members?.reports()) ?? []
-    this.expectOpen()
-    const reports = [this.#report(), ...(others as NodeReport[])]
-    const members = this.clusterNode.memberStatus()
-    return overviewOf(members, reports, this.options.cluster?.replicationFactor ?? 1)
+  overview(): Promise<Overview> {
+    return this.#view.overview()
   }
 
   /** As overview(), but the members report only their traffic. */

@@ -23,8 +23,6 @@ import type { TrafficRates } from './traffic.ts'
 
 /** Writes that wait longer than this for the bucket are a problem. */
 const TAIL_LAG_MS_MAX = 60_000
-/** A follower that lacks more entries is catching up. Under load a few are normal. */
-const LAG_ENTRIES_MAX = 1000
 /** A problem names at most this many shards. */
 const NAMED_SHARDS_MAX = 8
 
@@ -127,14 +125,18 @@ export function replicasOf({ configuration, progress, commit }: RaftStatus): Rep
   })
 }
 
-/** @param reports this node's own, then those of the members that have answered */
+/**
+ * @param reports this node's own, then those of the members that have answered
+ * @param lagging see laggingMembers()
+ */
 export function overviewOf(
   known: readonly MemberStatus[],
   reports: readonly NodeReport[],
   replicationFactor: number,
+  lagging: readonly number[] = [],
 ): Overview {
-  const { clusterId, nodeId, dataFormat, shards: ownShards } = reports[0].status
-  const shards = ownShards.map(({ shard }) => shardOverview(shard, reports))
+  const { clusterId, nodeId, dataFormat } = reports[0].status
+  const shards = shardOverviews(reports)
   const members = known.map(({ nodeId, host, port, rack }): MemberOverview => {
     const report = reports.find(({ status }) => status.nodeId === nodeId)
     const shardsLed = shards.filter(({ leader }) => leader === nodeId).length
@@ -149,7 +151,10 @@ export function overviewOf(
     }
   })
   const voters = Math.min(replicationFactor, members.length)
-  const problems = [...shardProblems(shards, voters), ...memberProblems(members, shards, reports)]
+  const problems = [
+    ...shardProblems(shards, voters),
+    ...memberProblems(members, shards, reports, lagging),
+  ]
   const nodeIds = members.map(member => member.nodeId)
   const notes = standbyNotes(nodeIds, shards.length)
   const isLed = shards.every(({ leader }) => leader !== null)
@@ -162,16 +167,8 @@ export function overviewOf(
   }
 }
 
-function isBehind({ lagEntries }: ReplicaOverview): boolean {
-  return lagEntries === null || lagEntries > LAG_ENTRIES_MAX
-}
-
-/** Whether the leaders know that the node which has made the overview has their logs. */
-export function hasCaughtUp({ nodeId, shards }: Overview): boolean {
-  return shards.every(({ leader, replicas }) => {
-    const own = replicas.find(replica => replica.nodeId === nodeId)
-    return own === undefined || (leader !== null && !isBehind(own))
-  })
+export function shardOverviews(reports: readonly NodeReport[]): ShardOverview[] {
+  return reports[0].status.shards.map(({ shard }) => shardOverview(shard, reports))
 }
 
 function shardOverview(shard: number, reports: readonly NodeReport[]): ShardOverview {
@@ -225,10 +222,9 @@ function* memberProblems(
   members: readonly MemberOverview[],
   shards: readonly ShardOverview[],
   reports: readonly NodeReport[],
+  lagging: readonly number[],
 ): Generator<string> {
-  const behind = shards
-    .flatMap(({ leader, replicas }) => (leader === null ? [] : replicas))
-    .filter(isBehind)
+  const replicas = shards.flatMap(({ leader, replicas }) => (leader === null ? [] : replicas))
   const cuts = cutLinks(members)
   for (const [a, b] of cuts) {
     const what = `The link between nodes ${a} and ${b} is cut, so they give up their shards`
@@ -250,8 +246,12 @@ function* memberProblems(
       const is = state === 'sick' ? 'is unhealthy, and gives up its shards' : 'makes no progress'
       yield `Node ${nodeId} ${clusterId === undefined ? is : 'warns'}: ${symptom}. See its log.`
     }
-    if (own.length === 0 && !usage.isLogFull && behind.some(one => one.nodeId === nodeId)) {
+    if (own.length > 0 || usage.isLogFull) continue
+    const held = replicas.filter(one => one.nodeId === nodeId)
+    if (lagging.includes(nodeId) || held.some(({ lagEntries }) => lagEntries === null)) {
       yield `Node ${nodeId} is catching up: wait before you stop another node.`
+    } else if (held.some(({ isVoter }) => !isVoter)) {
+      yield `Node ${nodeId} does not vote yet: if this lasts, repeat the last change of members.`
     }
   }
   for (const { nodeId, tail } of reports.map(({ status }) => status)) {

@@ -2,13 +2,18 @@
 
 import type { LevelStatus, ShardStatus, StorageStatus } from '../../api.ts'
 import type { Manifest } from '../../codec/bucket/manifest.ts'
-import { clock } from '../../shared/clock.ts'
 import type { ClusterNode } from '../cluster/cluster-node.ts'
 import type { LocalShard } from '../shard/local-shard.ts'
 import type { ShardThreads } from '../shard/shard-threads.ts'
 import type { Storage } from '../storage/storage.ts'
 
-export function shardStatus(shard: LocalShard, node: ClusterNode, worker: number): ShardStatus {
+/** @param coveredAt see ClusterView.coveredAt() */
+export function shardStatus(
+  shard: LocalShard,
+  node: ClusterNode,
+  worker: number,
+  coveredAt: number,
+): ShardStatus {
   const { number } = shard
   const { node: raft, storage, leaders } = node
   return {
@@ -20,23 +25,13 @@ export function shardStatus(shard: LocalShard, node: ClusterNode, worker: number
     committedSequence: shard.visibleSequence,
     flushedSequence: shard.manifest?.lastSequence ?? 0,
     shippedSequence: storage.tailOf(number)?.shippedSequence ?? null,
-    recoveryPointMs: recoveryPointMs(shard, storage),
+    recoveryPointMs: storage.recoveryPointMs(shard, coveredAt),
     memtableBytes: shard.memtables.usedBytes,
     frozenMemtables: shard.memtables.frozen.length,
     isSlowed: shard.acknowledgements.throttle.isSlowing,
     logBytes: node.disk.groupBytes(number),
     levels: levelsOf(shard.manifest),
   }
-}
-
-/** Null when another node leads the shard and ships its tail: only that node knows. */
-function recoveryPointMs(shard: LocalShard, storage: Storage): number | null {
-  const tail = storage.tailOf(shard.number)
-  if (tail !== undefined) return tail.recoveryPointMs
-  if (storage.tailStatus !== null && !shard.isLeading) return null
-  const { unflushedSince } = shard.memtables
-  if (unflushedSince === undefined) return 0
-  return Math.max(1, Math.round(clock.monotonicMs() - unflushedSince))
 }
 
 /** The levels that have tables, from the top. */

@@ -1,7 +1,7 @@
 /** Takes a group that this node leads to other voters, step by step (placement.ts). */
 import type { ConfigChange } from '../../codec/raft/config-change.ts'
 import type { RaftGroup } from '../raft/raft-group.ts'
-import { nextVoters, placementStep } from './placement.ts'
+import { LAG_MS_MAX, nextVoters, placementStep } from './placement.ts'
 
 export interface GroupPlacementOptions {
   readonly nodeId: number
@@ -46,12 +46,15 @@ export class GroupPlacement {
 
   /**
    * The entry that a learner must reach. Under load a far one is never near the end of the log. So
-   * it gets rounds of an election timeout, for the entries of their beginning (dissertation 4.2.1).
+   * it gets rounds of a fixed length, for the entries of their beginning (dissertation 4.2.1).
    */
   #goal(): number {
     const { core, now, electionTimeoutMs } = this.#options
     if (now() >= this.#round.endsMs) {
-      this.#round = { index: core.lastIndex, endsMs: now() + electionTimeoutMs }
+      this.#round = {
+        index: core.lastIndex,
+        endsMs: now() + Math.max(electionTimeoutMs, LAG_MS_MAX),
+      }
     }
     return this.#round.index
   }

@@ -7,8 +7,8 @@
 import type { ConfigChange, MemberChange } from '../../codec/raft/config-change.ts'
 import { type ConfState, EMPTY_CONF_STATE } from '../raft/configuration.ts'
 
-/** A member that lacks fewer entries than this may vote or lead: it has the rest in a moment. */
-export const LAG_ENTRIES_MAX = 256
+/** A replica keeps up if it gets its leader's entries within this time, however many they are. */
+export const LAG_MS_MAX = 1000
 
 /** The first voters of a group. */
 export function initialConfiguration(
@@ -112,7 +112,7 @@ export function nextVoters(
 /**
  * The next step of a group to other voters: new members come as learners, catch up, and take the
  * place of others in one joint change (Raft paper, section 6). Wait while a learner catches up.
- * @param goal the entry that a learner must nearly have
+ * @param goal the entry that a learner must have
  * @param matchOf the last entry that a member has; 0 when the leader does not hear of it
  */
 export function placementStep(
@@ -126,11 +126,7 @@ export function placementStep(
   const missing = target.filter(member => !voters.includes(member))
   const unknown = missing.filter(member => !learners.includes(member))
   if (unknown.length > 0) return changeOf('learner', unknown, [])
-  const isLate = missing.some(member => {
-    const match = matchOf(member)
-    return match === 0 || match + LAG_ENTRIES_MAX < goal
-  })
-  if (isLate) return 'wait'
+  if (missing.some(member => matchOf(member) < goal)) return 'wait'
   const gone = [...voters, ...learners].filter(member => !target.includes(member))
   if (missing.length === 0 && gone.length === 0) return 'done'
   return changeOf('voter', missing, gone)

@@ -42,6 +42,8 @@ export class ShardMemtables {
   newestFirst: readonly Memtable[] = []
   /** Set when the store is shared. */
   sharing: ShardSharing | undefined
+  /** What unflushedSince was before the last flush, whose manifest the bucket may not name yet. */
+  flushedSince: number | undefined
   #nextId = 1
   /** See LocalShard. */
   #generation = 0
@@ -173,6 +175,7 @@ export class ShardMemtables {
   covered({ lastSequence }: Manifest, isUnused: boolean): void {
     const isCovered = ({ frozen }: Mapped): boolean =>
       frozen !== undefined && frozen.lastSequence <= lastSequence
+    if (this.#mapped.some(isCovered)) this.flushedSince = this.unflushedSince
     for (const { memtable, sizeBytes } of this.#mapped.filter(isCovered)) {
       const { memory, usedBytes } = memtable
       if (isUnused && sizeBytes === this.bytesMax) {

@@ -16,6 +16,7 @@ import { tasksAtOnce } from '../threads/io-pool.ts'
 import { FlushSchedule } from './flush-schedule.ts'
 import { ClusterListing } from './keeper-watch.ts'
 import type { NextNames } from './manifest-committer.ts'
+import { ageMs, recoveryPointMs } from './recovery-point.ts'
 import { ShardStorage } from './shard-storage.ts'
 import { startShardTurns, togetherWhileLight } from './shard-turns.ts'
 import type { StorageContext, StorageCounts } from './storage-context.ts'
@@ -121,6 +122,14 @@ export class Storage {
   /** Undefined when another node leads the shard, or tails are not shipped. */
   tailOf(shard: number): TailShipper | undefined {
     return this.#shards[shard]?.tail
+  }
+
+  /** null: another node leads the shard and ships its tail, so only that node knows. */
+  recoveryPointMs(shard: LocalShard, coveredAt: number): number | null {
+    if (shard.isLeading) return recoveryPointMs(shard, this.#shards[shard.number], coveredAt)
+    if (this.#context.options.tailIntervalMs !== null) return null
+    const { unflushedSince } = shard.memtables
+    return unflushedSince === undefined ? 0 : ageMs(unflushedSince)
   }
 
   /** null: tails are not shipped. */

@@ -29,6 +29,7 @@ import { ENTRY_KIND } from '../log/replicated-log.ts'
 import type { Entry } from '../raft/entry.ts'
 import type { LocalShard } from '../shard/local-shard.ts'
 import type { ManifestCommitter } from './manifest-committer.ts'
+import { ageMs, unflushedSince } from './recovery-point.ts'
 import type { StorageContext } from './storage-context.ts'
 
 /** Read from the log in one turn of the event loop: some milliseconds of the main thread. */
@@ -116,14 +117,12 @@ export class TailShipper {
     return sequence <= this.shippedSequence && this.isBaseAnnounced
   }
 
-  /** The greatest age of a write that is not in the bucket; 0 when all writes are. */
+  /** As recoveryPointMs() of recovery-point.ts, for the writes of this tenure. */
   get recoveryPointMs(): number {
     if (this.hasShipped(this.#committedSequence)) return 0
     const { isAnnounced } = this.#committer
-    const unflushedSince = isAnnounced ? this.#shard.memtables.unflushedSince : undefined
-    const since = Math.max(this.#coveredAt, unflushedSince ?? this.#coveredAt)
-    // At least 1: a write of this very millisecond is not in the bucket either.
-    return Math.max(1, Math.round(clock.monotonicMs() - since))
+    const since = isAnnounced ? this.#shard.memtables.unflushedSince : undefined
+    return ageMs(Math.max(this.#coveredAt, since ?? this.#coveredAt))
   }
 
   /** How long rows have waited that should be in the bucket; 0 when none wait. */
@@ -317,7 +316,7 @@ export class TailShipper {
   }
 
   get #oldestUnflushedAt(): number {
-    return this.#shard.memtables.unflushedSince ?? clock.monotonicMs()
+    return unflushedSince(this.#shard, this.#committer.announcedSequence)
   }
 
   /** Rows that were committed before this tenure may take effect a moment after it has begun. */

@@ -87,13 +87,13 @@ test('with caughtUp, /healthz waits until the node has caught up once', async t 
   t.mock.method(engine, 'overview', async () => overview)
   const stateAt = async (path: string): Promise<unknown> =>
     ((await (await fetch(page.url + path)).json()) as { state: string }).state
-  for (const [lagEntries, state] of [
-    [null, 'catching up'],
-    [5000, 'catching up'],
-    [3, 'ok'],
-    [5000, 'ok'],
+  for (const [lagEntries, isVoter, state] of [
+    [null, true, 'catching up'],
+    [0, false, 'joining'],
+    [0, true, 'ok'],
+    [null, true, 'ok'],
   ] as const) {
-    replica.lagEntries = lagEntries
+    Object.assign(replica, { lagEntries, isVoter })
     assert.deepEqual([await stateAt('healthz?caughtUp'), await stateAt('healthz')], [state, 'ok'])
   }
 })

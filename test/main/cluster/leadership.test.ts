@@ -109,6 +109,15 @@ test('a voter that lacks entries gets nothing', async () => {
   assert.deepEqual(leaders, [1, 1, 3, 1, 1, 3])
 })
 
+test('a sick node gives nothing to a voter that lacks a single entry', async () => {
+  const match = (voter: number): number => COMMIT - (voter === 2 ? 1 : 0)
+  const { leadership, leaders } = leadershipOf([2, 3], match, { 1: { handicap: HANDICAP.bucket } })
+  void leadership.giveUp()
+  await nextTurn()
+  leadership.close()
+  assert.deepEqual(leaders, Array(6).fill(3))
+})
+
 test('a voter that recovers, or that would hand the shard on, gets nothing', async () => {
   const answers = { 2: { handicap: HANDICAP.recovering }, 3: { isUsual: false } }
   const { leadership, leaders } = leadershipOf([2, 3], undefined, answers)

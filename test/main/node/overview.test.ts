@@ -1,8 +1,11 @@
 /** Goal: the overview judges a cluster rightly. Method: made-up reports about one shard. */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { laggingMembers } from '../../../src/main/node/lagging-members.ts'
 import { type NodeReport, overviewOf, replicasOf } from '../../../src/main/node/overview.ts'
 import { EMPTY_CONF_STATE } from '../../../src/main/raft/configuration.ts'
+import { clock } from '../../../src/shared/clock.ts'
+import { simulateClock } from '../../support/simulated-clock.ts'
 
 const MEMBERS = [1, 2, 3].map(nodeId => ({ nodeId, host: 'h', port: nodeId, isConnected: true }))
 
@@ -26,7 +29,7 @@ test('each problem is named', () => {
   const faults: [(leader: NodeReport) => unknown, RegExp][] = [
     [({ replicas }) => replicas[0].pop(), /^Fewer than 3 replicas of shard 0/],
     [
-      ({ replicas }) => Object.assign(replicas[0][1], { lagEntries: 5000 }),
+      ({ replicas }) => Object.assign(replicas[0][1], { lagEntries: null }),
       /^Node 2 is catching up/,
     ],
     [({ resources }) => Object.assign(resources, { isLogFull: true }), /^The disk of node 1/],
@@ -42,6 +45,28 @@ test('each problem is named', () => {
     const { health, problems } = overviewOf(MEMBERS, reports, 3)
     assert.deepEqual([health, problems.length], ['degraded', 1])
     assert.match(problems[0], problem)
+  }
+})
+
+test('a learner keeps the cluster from being healthy', () => {
+  const reports = [report(1), report(2), report(3)]
+  reports[0].replicas[0][2].isVoter = false
+  assert.match(String(overviewOf(MEMBERS, reports, 2).problems), /^Node 3 does not vote yet/)
+})
+
+test('under load a member lags by time, however many writes it lacks', async t => {
+  const run = simulateClock(t)
+  for (const writesPerMs of [0.002, 100]) {
+    const reportOf = (nodeId: number): NodeReport => {
+      const made = report(nodeId)
+      const lagMs = [0, 500, 3000][nodeId - 1]
+      made.status.shards[0].committedSequence = Math.floor(
+        writesPerMs * (clock.monotonicMs() + 5000 - lagMs),
+      )
+      return made
+    }
+    const lagging = laggingMembers([1, 2, 3].map(reportOf), async ids => ids.map(reportOf), 1000)
+    assert.deepEqual(await run(lagging), [3])
   }
 })
 

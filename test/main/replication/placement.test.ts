@@ -23,22 +23,19 @@ test('new members learn first, and vote when they have caught up', () => {
     changes: [{ operation: 'learner', member: 4 }],
   })
   const learning = { ...voters(1, 2, 3), learners: [4] }
-  for (const match of [0, 1, 743]) {
+  for (const match of [0, 1, 999]) {
     const late = placementStep(learning, [1, 2, 4], 1000, id => (id === 4 ? match : 1000))
     assert.deepEqual(late, 'wait')
   }
   const young = placementStep(learning, [1, 2, 4], 10, id => (id === 4 ? 0 : 10))
   assert.deepEqual(young, 'wait', 'nothing was heard of it')
-  assert.deepEqual(
-    placementStep(learning, [1, 2, 4], 1000, id => (id === 4 ? 744 : 1000)),
-    {
-      transition: 'auto',
-      changes: [
-        { operation: 'voter', member: 4 },
-        { operation: 'remove', member: 3 },
-      ],
-    },
-  )
+  assert.deepEqual(placementStep(learning, [1, 2, 4], 1000, all), {
+    transition: 'auto',
+    changes: [
+      { operation: 'voter', member: 4 },
+      { operation: 'remove', member: 3 },
+    ],
+  })
 })
 
 test('the next step waits for a joint configuration, and removes learners that are left over', () => {
