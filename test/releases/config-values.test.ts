@@ -1,5 +1,5 @@
 /**
- * Goal: each value that a config of 0.5.0 could have keeps its meaning.
+ * Goal: each value that a config of 0.5.0 or 0.6.0 could have keeps its meaning.
  * Method: both readers get each field of that release with values of all kinds.
  * @slow
  */
@@ -17,6 +17,7 @@ import { COMMITS, checkoutOf } from './release-builds.ts'
 import { brokerFields, configWith } from './surface/config-fields.ts'
 
 const READER = 'dist/main/config/config-file.js'
+const BROKER_OPTIONS = 'broker/dist/options/broker-options.js'
 const VALUES = [
   '007',
   '"8"',
@@ -36,32 +37,41 @@ const NAMED = [
   ...['oauth.audience.0', 'acls.superUsers.0', 'listeners.0.sasl.0'],
 ]
 
-test('the values of 0.5.0 keep their meaning', async t => {
-  const checkout = await checkoutOf(COMMITS['0.5.0'])
-  if (checkout === undefined) return t.skip('the git history is missing')
-  const old = await import(pathToFileURL(join(checkout, READER)).href)
-  const directory = await temporaryDirectory()
-  t.after(() => rm(directory, { recursive: true }))
-  process.env.held = '-variable'
-  for (const name of ['yes', 'a-variable']) writeFileSync(join(directory, name), 'x'.repeat(32))
-  const [path, broker] = [join(directory, 'broker.yaml'), brokerForm()]
-  const changed = []
-  let compared = 0
-  // Nothing reads the value of `expiration`.
-  for (const field of [...brokerFields('0.5.0'), ...NAMED].filter(one => !/expiration/.test(one))) {
-    for (const value of VALUES) {
-      writeFileSync(path, configWith(field, value))
-      const before = attempt(() => new old.ConfigFile(path, { isBroker: true }).broker())
-      if (before instanceof Error) continue
-      compared++
-      const present = attempt(() => new ConfigFile(path, { broker }).broker())
-      if (!isDeepStrictEqual(present, before)) changed.push(field)
+for (const version of ['0.5.0', '0.6.0'] as const) {
+  test(`the values of ${version} keep their meaning`, async t => {
+    const checkout = await checkoutOf(COMMITS[version])
+    if (checkout === undefined) return t.skip('the git history is missing')
+    const old = await import(pathToFileURL(join(checkout, READER)).href)
+    const options = await import(pathToFileURL(join(checkout, BROKER_OPTIONS)).href)
+    const ofBroker = version === '0.5.0' ? { isBroker: true } : { broker: options.brokerForm() }
+    const directory = await temporaryDirectory()
+    t.after(() => rm(directory, { recursive: true }))
+    process.env.held = '-variable'
+    for (const name of ['yes', 'a-variable']) writeFileSync(join(directory, name), 'x'.repeat(32))
+    const [path, broker] = [join(directory, 'broker.yaml'), brokerForm()]
+    const changed = []
+    let compared = 0
+    // Nothing reads the value of `expiration`.
+    for (const field of [...brokerFields(version), ...NAMED].filter(
+      one => !/expiration/.test(one),
+    )) {
+      for (const value of VALUES) {
+        writeFileSync(path, configWith(field, value))
+        const before = attempt(() => new old.ConfigFile(path, ofBroker).broker())
+        if (before instanceof Error) continue
+        compared++
+        const present = attempt(() => new ConfigFile(path, { broker }).broker())
+        if (!isDeepStrictEqual(present, before)) changed.push(field)
+      }
     }
-  }
-  assert.ok(compared > 1000, `${compared} values`)
-  // Its reader passed words on to this option, whose check then rejected them all.
-  assert.deepEqual(new Set(changed), new Set(['transactionTimeoutMsMax']))
-})
+    assert.ok(compared > 1000, `${compared} values`)
+    // The reader of 0.5.0 passed words on to this option, whose check then rejected them all.
+    assert.deepEqual(
+      new Set(changed),
+      new Set(version === '0.5.0' ? ['transactionTimeoutMsMax'] : []),
+    )
+  })
+}
 
 function attempt(read: () => unknown): unknown {
   try {

@@ -147,6 +147,7 @@ const DEFAULTS = {
   },
   '0.4.0': { repeatSlowRequests: true },
   '0.5.0': { writeOrder: 'shard' },
+  '0.6.0': { readOrder: 'shard' },
 }
 
 test('each guarantee has tests that exist', () => {

@@ -1,12 +1,12 @@
 /**
- * Goal: the programs and configs of 0.5.0 mean the same to this release.
- * Method: the programs of that release's manual run with this package, and must print what their
- * pages say. Both releases read its configs, and every value that 0.5.0 found must be found again.
+ * Goal: the programs and configs of 0.5.0 and 0.6.0 mean the same to this release.
+ * Method: the programs of a release's manual run with this package, and must print what their
+ * pages say. Both releases read its configs, and every value that it found must be found again.
  * @slow
  */
 import assert from 'node:assert/strict'
 import { execFile } from 'node:child_process'
-import { mkdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
+import { mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { after, test } from 'node:test'
 import { pathToFileURL } from 'node:url'
@@ -21,23 +21,24 @@ import { projectRoot as root } from '../support/project-root.ts'
 import { temporaryDirectory } from '../support/temporary-directory.ts'
 import { COMMITS, checkoutOf } from './release-builds.ts'
 
-const checkout = (await checkoutOf(COMMITS['0.5.0'])) ?? ''
-const skip = checkout === '' && 'the checkout lacks the git history of 0.5.0'
+const checkouts = {
+  '0.5.0': await checkoutOf(COMMITS['0.5.0']),
+  '0.6.0': await checkoutOf(COMMITS['0.6.0']),
+}
 const directory = await temporaryDirectory()
 after(() => rmSync(directory, { recursive: true }))
 symlinkSync(join(root, '.build/node_modules'), join(directory, 'node_modules'), 'junction')
 
-const read = (file: string): string => readFileSync(join(checkout, file), 'utf8')
+const read = (checkout: string, file: string): string => readFileSync(join(checkout, file), 'utf8')
 const blocksOf = (snippets: readonly Snippet[], language: string): string[] =>
   snippets.filter(one => one.language === language && one.isRun).map(({ code }) => code)
 
-test("the programs in the store's guide of 0.5.0 print the same", { skip }, async () => {
-  const snippets = snippetsOf(read('docs/store/guide.md'))
+async function runGuide(checkout: string): Promise<void> {
+  const snippets = snippetsOf(read(checkout, 'docs/store/guide.md'))
   const threads = snippets.find(({ file }) => file === 'threads.mjs')?.code
   const printed: string[] = []
   for (const [i, program] of [programOf(snippets), threads ?? ''].entries()) {
-    const cwd = join(directory, `program-${i}`)
-    mkdirSync(cwd)
+    const cwd = mkdtempSync(join(directory, `program-${i}-`))
     writeFileSync(join(cwd, 'program.mjs'), program)
     const options = { cwd, timeout: 60_000 }
     printed.push((await promisify(execFile)(process.execPath, ['program.mjs'], options)).stdout)
@@ -45,7 +46,7 @@ test("the programs in the store's guide of 0.5.0 print the same", { skip }, asyn
   const ofThreads = 'another thread\n'
   const ofPage = blocksOf(snippets, 'text').filter(text => text !== ofThreads)
   assert.deepEqual(printed, [ofPage.join(''), ofThreads])
-})
+}
 
 /** Forms that 0.5.0 took and its manual does not show. Some of them look like mistakes. */
 const UNUSUAL_NODE = `dataDir: 2024
@@ -71,11 +72,13 @@ quotas:
   - { user: 007, requestPercentage: 12.5 }
 memoryBytesMax: 0.5 GiB`
 
-function configsOfRelease(): { nodes: string[]; brokers: string[] } {
+function configsOf(checkout: string): { nodes: string[]; brokers: string[] } {
   const inPage = (page: string): string[] =>
-    snippetsOf(read(`docs/${page}.md`)).flatMap(one => (one.language === 'yaml' ? [one.code] : []))
+    snippetsOf(read(checkout, `docs/${page}.md`)).flatMap(one =>
+      one.language === 'yaml' ? [one.code] : [],
+    )
   const inManifest = (name: string): string[] =>
-    parseAllDocuments(read(`deploy/${name}.yaml`))
+    parseAllDocuments(read(checkout, `deploy/${name}.yaml`))
       .flatMap(document => Object.entries<string>(document.toJS().data ?? {}))
       .flatMap(([key, text]) => (key.endsWith('.yaml') ? [text] : []))
   return {
@@ -84,7 +87,11 @@ function configsOfRelease(): { nodes: string[]; brokers: string[] } {
       ...['features', 'security', 'testing'].flatMap(page => inPage(`broker/${page}`)),
       // The second block of that page is only a part of a config.
       inPage('run/cluster')[0],
-      ...[read('deploy/broker.yaml'), ...inManifest('kubernetes-brokers'), UNUSUAL_BROKER],
+      ...[
+        read(checkout, 'deploy/broker.yaml'),
+        ...inManifest('kubernetes-brokers'),
+        UNUSUAL_BROKER,
+      ],
     ],
   }
 }
@@ -117,14 +124,14 @@ function cutTo(model: unknown, value: unknown): unknown {
   return Object.fromEntries(Object.keys(model).map(key => [key, cutTo(model[key], value[key])]))
 }
 
-test('the configs of 0.5.0 are accepted, with the same values', { skip }, async () => {
+async function compareConfigs(checkout: string, brokerConfigs: number): Promise<void> {
   const load = (file: string) => import(pathToFileURL(join(checkout, file)).href)
   const oldNode: { ConfigFile: typeof ConfigFile } = await load('dist/main/config/config-file.js')
   const oldBroker: { commandOptions: typeof commandOptions } = await load(
     'broker/dist/options/command-options.js',
   )
-  const { nodes, brokers } = configsOfRelease()
-  assert.deepEqual([nodes.length, brokers.length], [3, 8])
+  const { nodes, brokers } = configsOf(checkout)
+  assert.deepEqual([nodes.length, brokers.length], [3, brokerConfigs])
   for (const text of nodes) {
     const file = save(text)
     const expected = new oldNode.ConfigFile(file).all()
@@ -135,4 +142,18 @@ test('the configs of 0.5.0 are accepted, with the same values', { skip }, async 
     const expected = await oldBroker.commandOptions(...args)
     assert.deepEqual(cutTo(expected, await commandOptions(...args)), expected)
   }
-})
+}
+
+for (const [version, brokerConfigs] of [
+  ['0.5.0', 8],
+  ['0.6.0', 9],
+] as const) {
+  const checkout = checkouts[version] ?? ''
+  const skip = checkout === '' && `the checkout lacks the git history of ${version}`
+  test(`the programs in the store's guide of ${version} print the same`, { skip }, () =>
+    runGuide(checkout),
+  )
+  test(`the configs of ${version} are accepted, with the same values`, { skip }, () =>
+    compareConfigs(checkout, brokerConfigs),
+  )
+}

@@ -97,6 +97,9 @@ async function releasesOf(...versions: Version[]): Promise<Release[] | undefined
   return releases.every(release => release !== undefined) ? releases : undefined
 }
 
+test('0.6.0 is upgraded node by node under load, and nodes can go back', t =>
+  upgradeUnderLoad(t, '0.6.0', '0.6.0'))
+
 test('0.5.0 is upgraded node by node under load, and nodes can go back to it and to 0.4.0', t =>
   upgradeUnderLoad(t, '0.5.0', '0.4.0'))
 

@@ -78,18 +78,20 @@ for (const version of ['0.2.0', '0.3.0', '0.4.0']) {
   })
 }
 
-test('0.5.0 had all rules, so its offsets get no grace, and its topics are cleaned at once', async t => {
-  const { metastore } = await upgrade(t, '0.5.0')
-  await using broker = await settled(Broker.start({ metastore }))
-  assert.deepEqual(await groupsOf(broker), { offsets: [30, -1], groups: ['reports'] })
-  const { sized, ...others } = await countsOf(broker)
-  assert.deepEqual(others, { latest: 1, timed: 0, short: 0 })
-  assert.ok(sized <= 1)
-  await broker.advanceTime(6.9 * DAY_MS)
-  assert.deepEqual((await groupsOf(broker)).offsets, [30, -1])
-  await broker.advanceTime(0.2 * DAY_MS)
-  assert.deepEqual(await groupsOf(broker), GONE)
-})
+for (const version of ['0.5.0', '0.6.0']) {
+  test(`${version} had all rules, so its offsets get no grace, and its topics are cleaned`, async t => {
+    const { metastore } = await upgrade(t, version)
+    await using broker = await settled(Broker.start({ metastore }))
+    assert.deepEqual(await groupsOf(broker), { offsets: [30, -1], groups: ['reports'] })
+    const { sized, ...others } = await countsOf(broker)
+    assert.deepEqual(others, { latest: 1, timed: 0, short: 0 })
+    assert.ok(sized <= 1)
+    await broker.advanceTime(6.9 * DAY_MS)
+    assert.deepEqual((await groupsOf(broker)).offsets, [30, -1])
+    await broker.advanceTime(0.2 * DAY_MS)
+    assert.deepEqual(await groupsOf(broker), GONE)
+  })
+}
 
 test('nothing expires while the way back is open, and the retention counts from its closing', async t => {
   const { metastore, setDay } = await upgrade(t, '0.3.0')
