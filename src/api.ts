@@ -371,11 +371,23 @@ export interface MemberStatus {
   rack?: string
 }
 
+/** A member or read replica that keeps the cluster from raising its data format. */
+export interface DataFormatHolder {
+  /** For example `node 2`, or `read replica` and its id. */
+  name: string
+  /** The release that it ran last; null for a member that has never started. */
+  version: string | null
+  /** The newest format that its release and its option `dataFormatMax` allow. */
+  dataFormatMax: number
+}
+
 export interface MetastoreStatus {
   /** The release of Waymark that this node runs, for example `0.4.0`. */
   version: string
   /** The data format that this node writes. Older releases may not read a newer one. */
   dataFormat: number
+  /** Who keeps the format below the newest one of this release. It may be a minute old. */
+  dataFormatHolders?: DataFormatHolder[]
   clusterId: string
   nodeId: number
   /** The greatest of the shards' recoveryPointMs. */

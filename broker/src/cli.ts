@@ -31,6 +31,7 @@ const program = new Command('waymark-broker')
   .option('-c, --config <file>', 'YAML or JSON: see docs/broker/options.md')
   .option('--port <port>', "instead of the config's; 0 is a free one; default: 9092", parsePort)
   .option('--data-dir <dir>', 'where the data goes; default: ./broker-data', parseDirectory)
+  .option('--data-format-max <n>', 'hold this data format, to allow a downgrade', parseFormat)
   .option('--check', 'only check the config')
   .addOption(level.choices(LOG_LEVELS))
   .exitOverride(({ exitCode }) => process.exit(exitCode === 0 ? 0 : EXIT_CODE.wrongUse))
@@ -65,6 +66,11 @@ void program.parseAsync()
 function parsePort(text: string): number {
   if (/^\d+$/.test(text) && Number(text) <= 65_535) return Number(text)
   throw new InvalidArgumentError('Use a whole number from 0 to 65535.')
+}
+
+function parseFormat(text: string): number {
+  if (/^\d{1,9}$/.test(text) && Number(text) >= 2) return Number(text)
+  throw new InvalidArgumentError('Use a whole number of at least 2.')
 }
 
 function parseDirectory(text: string): string {

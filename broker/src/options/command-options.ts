@@ -15,6 +15,7 @@ export interface Flags {
   readonly config?: string
   readonly port?: number
   readonly dataDir?: string
+  readonly dataFormatMax?: number
   readonly check?: true
 }
 
@@ -63,6 +64,7 @@ export async function commandOptions(
   if (flags.dataDir !== undefined) {
     metastore.dataDir = hasData(directory, 'dataDir') ? directory : join(directory, 'metadata')
   }
+  if (flags.dataFormatMax !== undefined) metastore.dataFormatMax = flags.dataFormatMax
   located(() => Metastore.checkOptions(metastore), 'metastore')
   if (flags.check) await file?.checkCluster(metastore.cluster, 'metastore.cluster')
 

@@ -16,10 +16,10 @@ import { clusterKey } from '../../codec/bucket/bucket-layout.ts'
 import { type ClusterFile, encodeCluster, HASHING } from '../../codec/bucket/cluster-file.ts'
 import { conflict } from '../../codec/errors.ts'
 import { SOLO_NODE_ID } from '../../codec/files/node-file.ts'
-import { DATA_FORMAT_MAX } from '../../codec/versions.ts'
 import { readJsonBytes } from '../../shared/bucket/bucket-reads.ts'
 import { storeName } from '../../shared/bucket/stores/store-location.ts'
 import { clock } from '../../shared/clock.ts'
+import { allowedFormat } from '../options/format-limit.ts'
 import { type CheckedOptions, SHARDS_DEFAULT } from '../options/options.ts'
 import { bucketOf, type IoRunner } from '../threads/io-pool.ts'
 import type { DataDir } from './data-dir.ts'
@@ -50,8 +50,8 @@ export async function createCluster(
   const { clusterId, shards = options.shardsIfNew, objectStore } = options
   if (clusterId === undefined) await expectOnlyCluster(dataDir, io, storeName(objectStore))
   await probeBucket(io, options)
-  // No member of an older release can join it, so it begins with the newest format.
-  const wanted = { ...newCluster(clusterId, shards), dataFormat: DATA_FORMAT_MAX }
+  // No member of an older release can join it, so it begins with the newest allowed format.
+  const wanted = { ...newCluster(clusterId, shards), dataFormat: allowedFormat(options) }
   const cluster = await beginCluster(dataDir, io, wanted)
   await putCluster(dataDir, io, cluster)
   await writeNewLog([], dataDir, options)

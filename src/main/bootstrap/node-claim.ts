@@ -25,11 +25,11 @@ import {
   type Opening,
   openedText,
 } from '../../codec/files/node-file.ts'
-import { THIS_WRITER } from '../../codec/versions.ts'
 import { readJsonBytes } from '../../shared/bucket/bucket-reads.ts'
 import { storeName } from '../../shared/bucket/stores/store-location.ts'
 import { clock } from '../../shared/clock.ts'
 import { sharedRuns } from '../base/slots.ts'
+import { writerOf } from '../options/format-limit.ts'
 import type { CheckedOptions } from '../options/options.ts'
 import { bucketOf, type IoRunner } from '../threads/io-pool.ts'
 import { type DataDir, REPLACE_NODE } from './data-dir.ts'
@@ -45,7 +45,10 @@ export interface NodeClaimOptions {
   readonly cluster: ClusterFile
   /** dataDir's file still lacks the founders of `cluster` (grow-cluster.ts). */
   readonly isGrowing?: boolean
-  readonly options: Pick<CheckedOptions, 'objectStore' | 'takeOver' | 'logger' | 'garbageDelayMs'>
+  readonly options: Pick<
+    CheckedOptions,
+    'objectStore' | 'dataFormatMax' | 'takeOver' | 'logger' | 'garbageDelayMs'
+  >
   /** Called when another copy of dataDir was opened: this store must end. */
   readonly onLost: (error: MetastoreError) => void
   /** Called when a check finds no claim in the bucket. */
@@ -119,7 +122,12 @@ export class NodeClaim {
     if (node.openLock !== null) await expectSamePast(dataDir, io, cluster, node.nodeId, store)
 
     const place = `${hostname()}:${dataDir.path}`
-    const opening = { instance: randomUUID(), openedAt: clock.wallMs(), place, ...THIS_WRITER }
+    const opening = {
+      instance: randomUUID(),
+      openedAt: clock.wallMs(),
+      place,
+      ...writerOf(options.options),
+    }
     await dataDir.writeNode({ ...node, claim, next: opening, openLock: dataDir.lockName })
     const replacement = encodeClaim(opening)
     // Beside the replacement, which takes longer. A node without a claim has just probed.

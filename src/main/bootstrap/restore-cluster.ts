@@ -25,10 +25,10 @@ import { encodeManifest, type Manifest } from '../../codec/bucket/manifest.ts'
 import { encodeOrigin, type ShardSource } from '../../codec/bucket/origin-file.ts'
 import { conflict, MetastoreError } from '../../codec/errors.ts'
 import { SOLO_NODE_ID } from '../../codec/files/node-file.ts'
-import { DATA_FORMAT_MAX } from '../../codec/versions.ts'
 import { readObject } from '../../shared/bucket/bucket-reads.ts'
 import { mapConcurrent } from '../../shared/map-concurrent.ts'
 import { withDomain } from '../compat/old-names.ts'
+import { allowedFormat } from '../options/format-limit.ts'
 import type { CheckedOptions } from '../options/options.ts'
 import { bucketOf, type IoRunner } from '../threads/io-pool.ts'
 import { type FoundState, findPoint, findState, noState } from './choose-state.ts'
@@ -109,12 +109,10 @@ async function restoreFrom(
 }
 
 /** A new cluster in which this node is the only voter until the other members are connected. */
-export function descendantCluster(
-  { clusterId, cluster }: CheckedOptions,
-  shards: number,
-): ClusterFile {
+export function descendantCluster(options: CheckedOptions, shards: number): ClusterFile {
+  const { clusterId, cluster } = options
   const founders = cluster && { founders: [cluster.nodeId] }
-  return { ...newCluster(clusterId, shards), dataFormat: DATA_FORMAT_MAX, ...founders }
+  return { ...newCluster(clusterId, shards), dataFormat: allowedFormat(options), ...founders }
 }
 
 /**

@@ -13,7 +13,7 @@ import { exitAfterLog, LOG_LEVELS, type LogLevel, streamLogger } from '../base/l
 import type { Logger } from '../base/logger.ts'
 import { HEALTH, HEALTH_LISTENS } from '../compat/command-line.ts'
 import { keepingAwake } from '../threads/worker-thread.ts'
-import { type ConfigFlags, configCommand } from './arguments.ts'
+import { type ConfigFlags, configCommand, wholeNumber } from './arguments.ts'
 import { ConfigFile, type ServeConfig } from './config.ts'
 import { EXIT_CODE, reportFailure } from './failures.ts'
 import { print, warn } from './output.ts'
@@ -25,11 +25,18 @@ export function addServeCommand(program: Command): void {
     'waymark serve -c /etc/waymark/waymark.yaml --check',
   ])
     .option('--check', 'only check the config')
+    .option('--data-format-max <n>', 'hold this data format, to allow a downgrade', wholeNumber(2))
     .addOption(level.choices(Object.keys(LOG_LEVELS)).default('info'))
     .action(serve)
 }
 
-async function serve(flags: ConfigFlags & { check?: true; logLevel: LogLevel }): Promise<void> {
+interface ServeFlags extends ConfigFlags {
+  readonly check?: true
+  readonly dataFormatMax?: number
+  readonly logLevel: LogLevel
+}
+
+async function serve(flags: ServeFlags): Promise<void> {
   const isJson = flags.json === true || !process.stdout.isTTY
   // A command ends when its result cannot be written, but a node must not end for its log.
   if (!flags.check) process.stdout.removeAllListeners('error')
@@ -38,6 +45,7 @@ async function serve(flags: ConfigFlags & { check?: true; logLevel: LogLevel }):
     warn: flags.check ? warn : message => logger.warn({}, message),
   })
   const config = file.all()
+  if (flags.dataFormatMax !== undefined) config.options.dataFormatMax = flags.dataFormatMax
   if (flags.check) {
     await file.checkCluster(config.options.cluster, 'cluster')
     return print(flags, { isValid: true }, `${file.path} is valid.`)

@@ -1,13 +1,15 @@
 /**
  * The data format that this node may write (docs/inside/contributing.md). It is the one that
  * cluster.json names. A node that knows a newer one raises it there, once the claims of all members
- * and the leases of all read replicas say that they can read it.
+ * and the leases of all read replicas allow it (format-holders.ts).
  *
- * Invariant: cluster.json, in the bucket and then in dataDir, names a format before this node
- * writes it. So a release that cannot read the format is refused at open(), before it writes.
+ * Invariants
+ *  1. cluster.json, in the bucket and then in dataDir, names a format before this node writes it.
+ *     So a release that cannot read the format is rejected at open(), before it writes.
+ *  2. A look raises the format only by claims and leases that it has read itself.
  */
-import { claimKey, clusterKey, leasePrefix } from '../../codec/bucket/bucket-layout.ts'
-import { LEASE_OBJECT } from '../../codec/bucket/bucket-objects.ts'
+import type { DataFormatHolder } from '../../api.ts'
+import { clusterKey } from '../../codec/bucket/bucket-layout.ts'
 import {
   type ClusterFile,
   dataFormatOf,
@@ -15,19 +17,20 @@ import {
   encodeCluster,
 } from '../../codec/bucket/cluster-file.ts'
 import { MetastoreError } from '../../codec/errors.ts'
-import { decodeClaim } from '../../codec/files/node-file.ts'
-import { DATA_FORMAT_MAX, UNNAMED, type Writer } from '../../codec/versions.ts'
-import { readObject } from '../../shared/bucket/bucket-reads.ts'
-import { clock } from '../../shared/clock.ts'
+import { DATA_FORMAT_MAX } from '../../codec/versions.ts'
 import type { Logger } from '../base/logger.ts'
 import { Loop } from '../base/loop.ts'
 import { writeClusterFile } from '../bootstrap/data-dir.ts'
-import { bucketOf, type IoRunner } from '../threads/io-pool.ts'
+import { allowedFormat, type FormatLimit, warnIfExceeded } from '../options/format-limit.ts'
+import type { IoRunner } from '../threads/io-pool.ts'
+import { holdingMembers, holdingReplicas } from './format-holders.ts'
 
 /** Between two looks at the bucket, while the cluster has an older format than this node knows. */
 const FORMAT_LOOK_MS = 5000
+/** A member may hold the format for weeks. Leases then matter only to the status. */
+const LOOKS_PER_LISTING = 12
 
-export interface DataFormatOptions {
+export interface DataFormatOptions extends FormatLimit {
   readonly io: IoRunner
   readonly cluster: ClusterFile
   readonly dataDir: string
@@ -40,7 +43,9 @@ export class DataFormat {
   readonly #options: DataFormatOptions
   readonly #loop: Loop
   #current: number
-  #waitsFor = ''
+  #holders: DataFormatHolder[] = []
+  #ofReplicas: DataFormatHolder[] = []
+  #heldLooks = 0
 
   constructor(options: DataFormatOptions) {
     this.#options = options
@@ -57,8 +62,14 @@ export class DataFormat {
     return this.#current
   }
 
+  /** Who kept the format below the newest one at the last look. */
+  get holders(): DataFormatHolder[] {
+    return this.#current < DATA_FORMAT_MAX ? structuredClone(this.#holders) : []
+  }
+
   /** Costs nothing when the cluster has the newest format. */
   start(): void {
+    warnIfExceeded(this.#options, this.#current)
     if (this.#current < DATA_FORMAT_MAX) this.#loop.start(0)
   }
 
@@ -73,54 +84,38 @@ export class DataFormat {
     const from = await io.run({ type: 'read', key })
     if (from === null) throw new MetastoreError('UNAVAILABLE', `${key} is not in the bucket`)
     let dataFormat = dataFormatOf(decodeCluster(from, key))
-    const readable = dataFormat < DATA_FORMAT_MAX ? await this.#readableByAll() : dataFormat
-    if (readable > dataFormat) {
-      const bytes = encodeCluster({ ...cluster, dataFormat: readable })
+    const allowed = dataFormat < DATA_FORMAT_MAX ? await this.#allowedByAll(dataFormat) : dataFormat
+    if (allowed > dataFormat) {
+      const bytes = encodeCluster({ ...cluster, dataFormat: allowed })
       // Another member was quicker: the next look finds what it wrote.
       if ((await io.run({ type: 'replace', key, from, bytes })) === 'changed') return
-      dataFormat = readable
+      dataFormat = allowed
     }
     if (dataFormat <= this.#current) return
     await writeClusterFile(dataDir, { ...cluster, dataFormat })
     this.#current = dataFormat
     logger.info({ dataFormat }, 'the cluster has a new data format: older releases cannot open it')
+    warnIfExceeded(this.#options, dataFormat)
   }
 
-  async #readableByAll(): Promise<number> {
-    const readers = await this.#readers()
-    const behind = [...readers].filter(([, max]) => max < DATA_FORMAT_MAX).map(([name]) => name)
-    if (behind.length > 0 && behind.join() !== this.#waitsFor) {
-      const details = { dataFormat: DATA_FORMAT_MAX, waitsFor: behind }
-      this.#options.logger.info(
-        details,
-        'the next data format waits until these nodes and read replicas are upgraded',
+  /** @param dataFormat the one in the bucket */
+  async #allowedByAll(dataFormat: number): Promise<number> {
+    const { io, cluster, members, logger } = this.#options
+    const ofMembers = await holdingMembers(io, cluster, members())
+    const isHeld = ofMembers.some(({ dataFormatMax }) => dataFormatMax <= dataFormat)
+    if (!isHeld || this.#heldLooks++ % LOOKS_PER_LISTING === 0) {
+      this.#ofReplicas = await holdingReplicas(io, cluster)
+    }
+    const holders = [...ofMembers, ...this.#ofReplicas]
+    const waitsFor = holders.map(({ name }) => name)
+    if (holders.length > 0 && waitsFor.join() !== this.#holders.map(({ name }) => name).join()) {
+      logger.info(
+        { dataFormat: DATA_FORMAT_MAX, waitsFor },
+        'the next data format waits until these nodes and read replicas are upgraded, and run ' +
+          'without dataFormatMax',
       )
     }
-    this.#waitsFor = behind.join()
-    return Math.min(DATA_FORMAT_MAX, ...readers.values())
-  }
-
-  /** The newest format that each member and read replica can read. A member that is down counts. */
-  async #readers(): Promise<Map<string, number>> {
-    const { io, cluster, members } = this.#options
-    const readers = new Map<string, number>()
-    const add = (name: string, writer: Writer): void => {
-      const max = writer.dataFormatMax ?? UNNAMED.dataFormat
-      readers.set(name, Math.min(max, readers.get(name) ?? max))
-    }
-    for (const nodeId of members()) {
-      const key = claimKey(cluster.clusterId, nodeId)
-      const claim = await io.run({ type: 'read', key })
-      add(`node ${nodeId}`, claim === null ? {} : decodeClaim(claim, key))
-    }
-    const bucket = bucketOf(io)
-    for (const shard of cluster.shards) {
-      for (const key of await bucket.keys(leasePrefix(shard))) {
-        const lease = key.endsWith('.json') ? await readObject(bucket, LEASE_OBJECT, key) : null
-        if (lease === null || lease.expiresAt < clock.wallMs()) continue
-        add(`read replica ${lease.readerId}`, lease)
-      }
-    }
-    return readers
+    this.#holders = holders
+    return Math.min(allowedFormat(this.#options), ...holders.map(one => one.dataFormatMax))
   }
 }

@@ -100,6 +100,7 @@ export class Engine extends Instance<NodeWorld> {
       io,
       cluster: clusterFile,
       dataDir: dataDir.path,
+      dataFormatMax: options.dataFormatMax,
       members: () => clusterNode.memberStatus().map(({ nodeId }) => nodeId),
       logger,
     })
@@ -284,6 +285,7 @@ export class Engine extends Instance<NodeWorld> {
     return {
       version: VERSION,
       dataFormat: this.dataFormat.current,
+      dataFormatHolders: this.dataFormat.holders,
       clusterId: this.cluster.clusterId,
       nodeId: clusterNode.nodeId,
       recoveryPointMs: Math.max(...shards.map(({ recoveryPointMs }) => recoveryPointMs ?? 0)),

@@ -4,10 +4,17 @@
  * The overview that a node of 0.5.0 makes lacks the optional fields about load and traffic.
  */
 
-import type { LevelStatus, MemberStatus, StorageStatus, Trouble } from '../../api.ts'
+import type {
+  DataFormatHolder,
+  LevelStatus,
+  MemberStatus,
+  StorageStatus,
+  Trouble,
+} from '../../api.ts'
 import { UNNAMED } from '../../codec/versions.ts'
 import { standbyNotes } from '../cluster/standby.ts'
 import type { RaftStatus } from '../raft/raft-group.ts'
+import { holderNotes } from './format-holders.ts'
 import type { PartitionLoad, Rates } from './load-meter.ts'
 import {
   busiestPartitions,
@@ -98,6 +105,8 @@ export interface Overview {
   nodeId: number
   /** The data format that this node writes. */
   dataFormat: number
+  /** Missing in the overview of a node before 0.7.0. */
+  dataFormatHolders?: DataFormatHolder[]
   /** degraded: all shards take writes, but there are problems. unavailable: a shard takes none. */
   health: 'healthy' | 'degraded' | 'unavailable'
   /** One sentence each, which says what to do. */
@@ -156,12 +165,13 @@ export function overviewOf(
     ...memberProblems(members, shards, reports, lagging),
   ]
   const nodeIds = members.map(member => member.nodeId)
-  const notes = standbyNotes(nodeIds, shards.length)
+  const notes = [...standbyNotes(nodeIds, shards.length), ...holderNotes(reports[0].status)]
   const isLed = shards.every(({ leader }) => leader !== null)
   const health = !isLed ? 'unavailable' : problems.length > 0 ? 'degraded' : 'healthy'
   const recoveryPointMs = isLed ? Math.max(...shards.map(one => one.recoveryPointMs ?? 0)) : null
   return {
     ...{ clusterId, nodeId, dataFormat, health, problems, notes, recoveryPointMs, members, shards },
+    dataFormatHolders: reports[0].status.dataFormatHolders ?? [],
     partitions: busiestPartitions(reports),
     traffic: clusterTraffic(reports),
   }

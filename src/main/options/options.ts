@@ -7,6 +7,7 @@ import { availableParallelism } from 'node:os'
 import { CLUSTER_SHARDS_MAX } from '../../codec/bucket/cluster-file.ts'
 import { invalidRequest } from '../../codec/errors.ts'
 import { isUuid } from '../../codec/uuid.ts'
+import { UNNAMED } from '../../codec/versions.ts'
 import type { AzureOptions, GcsOptions } from '../../shared/bucket/cloud-options.ts'
 import type { ObjectStore } from '../../shared/bucket/object-store.ts'
 import type { S3Options } from '../../shared/bucket/s3-options.ts'
@@ -100,6 +101,12 @@ export interface MetastoreOptions extends OldOptions {
    * also waits for writes to its partition's records. Give all members of a cluster the same.
    */
   readOrder?: 'shard' | 'partition'
+  /**
+   * Keeps the cluster from raising its data format above this one, so that a downgrade stays
+   * possible: 3 for releases 0.4.0 to 0.6.0, and 2 for 0.3.0. One member or read replica with the
+   * option is enough. It cannot lower the format. Default: no limit.
+   */
+  dataFormatMax?: number
   // ---------------------------------------------------------------- performance
   /** Worker threads for shards. Default: one per core but one, at most `shards`. */
   workers?: number
@@ -155,6 +162,7 @@ type Replaced =
   | 'cluster'
   | 'ioThreads'
   | 'readOrder'
+  | 'dataFormatMax'
 
 export interface CheckedOptions extends Omit<Required<PresentOptions>, Replaced> {
   objectStore: StoreLocation
@@ -167,6 +175,7 @@ export interface CheckedOptions extends Omit<Required<PresentOptions>, Replaced>
   cluster: CheckedCluster | undefined
   ioThreads: { min: number; max: number }
   readOrder: ReadOrder
+  dataFormatMax?: number
 }
 
 export const SHARDS_DEFAULT = 8
@@ -193,6 +202,7 @@ const OPTIONS = {
   overload: withDefault('fail' as const, oneOf(['fail', 'wait'])),
   writeOrder: withDefault('shard' as const, oneOf(['shard', 'partition'])),
   readOrder: optional(oneOf(['shard', 'partition'] as const)),
+  dataFormatMax: optional(integer(UNNAMED.dataFormat)),
   workers: withDefault(Math.max(1, availableParallelism() - 1), integer(1, CLUSTER_SHARDS_MAX)),
   ioThreads: withDefault({ min: 1, max: 2 }, written(IO_THREADS.form, checkIoThreads)),
   repeatSlowRequests: withDefault(true, checkBoolean),
@@ -221,7 +231,7 @@ export function isMetastoreOption(name: string): boolean {
 /** @throws INVALID_REQUEST naming the option and, unless it may be a secret, its value */
 export function checkOptions(options: MetastoreOptions): CheckedOptions {
   const read = readFields(presentOptions(options), 'options', OPTIONS)
-  const { objectStore, s3, gcs, azure, shardsIfNew: ifNew, ...checked } = read
+  const { objectStore, s3, gcs, azure, shardsIfNew: ifNew, dataFormatMax, ...checked } = read
   const warn = (message: string): void => checked.logger.warn({}, message)
   warnOfExpiry(options.s3?.credentials, warn)
   const dataDir = dataDirectory(checked.dataDir, warn)
@@ -229,6 +239,7 @@ export function checkOptions(options: MetastoreOptions): CheckedOptions {
   return {
     ...checked,
     ...(shardsIfNew !== undefined && { shardsIfNew }),
+    ...(dataFormatMax !== undefined && { dataFormatMax }),
     readOrder: readOrderOf(checked),
     dataDir,
     objectStore: storeLocation(objectStore, read, warn, dataDir),

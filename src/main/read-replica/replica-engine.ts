@@ -5,6 +5,7 @@
 
 import { randomUUID } from 'node:crypto'
 import { clusterKey } from '../../codec/bucket/bucket-layout.ts'
+import { dataFormatOf } from '../../codec/bucket/cluster-file.ts'
 import { invalidRequest, isCorruption, MetastoreError } from '../../codec/errors.ts'
 import { clock } from '../../shared/clock.ts'
 import { mapConcurrent } from '../../shared/map-concurrent.ts'
@@ -14,6 +15,7 @@ import type { DataDir } from '../bootstrap/data-dir.ts'
 import { reachBucket, readCluster } from '../bootstrap/read-cluster.ts'
 import { Instance, type InstanceParts, type Step } from '../node/instance.ts'
 import { openWorld, type World } from '../node/world.ts'
+import { warnIfExceeded } from '../options/format-limit.ts'
 import { CLOSE_GRACE_MS } from '../shard/shard-threads.ts'
 import type { Owner } from '../sharing/owner-calls.ts'
 import { keepingAwake } from '../threads/worker-thread.ts'
@@ -47,8 +49,11 @@ export class ReplicaEngine extends Instance<ReplicaWorld> {
     const { refreshIntervalMs, leaseMs, shared } = options
     const { io, readerId, cluster } = parts.world
     const { shards } = this.threads
-    const { logger } = shared
-    const leases = cluster.shards.map(shard => new ShardLease({ io, shard, readerId, leaseMs }))
+    const { logger, dataFormatMax } = shared
+    warnIfExceeded(shared, dataFormatOf(cluster))
+    const leases = cluster.shards.map(
+      shard => new ShardLease({ io, shard, readerId, leaseMs, dataFormatMax }),
+    )
     this.#leases = leases
     this.#followers = shards.map(
       (shard, i) =>

@@ -17,6 +17,7 @@ const SHARED_OPTIONS = [
   'azure',
   'logger',
   'openTimeoutMs',
+  'dataFormatMax',
   'workers',
   'ioThreads',
   'repeatSlowRequests',

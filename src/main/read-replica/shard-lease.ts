@@ -12,12 +12,12 @@
 import { leaseKey } from '../../codec/bucket/bucket-layout.ts'
 import { encodeLease } from '../../codec/bucket/lease-file.ts'
 import type { ManifestName } from '../../codec/bucket/manifest.ts'
-import { THIS_WRITER } from '../../codec/versions.ts'
 import { clock } from '../../shared/clock.ts'
 import { Slots } from '../base/slots.ts'
+import { type FormatLimit, writerOf } from '../options/format-limit.ts'
 import type { IoRunner } from '../threads/io-pool.ts'
 
-export interface ShardLeaseOptions {
+export interface ShardLeaseOptions extends FormatLimit {
   readonly io: IoRunner
   /** UUID. */
   readonly shard: string
@@ -84,7 +84,13 @@ export class ShardLease {
       const expiresAt = clock.wallMs() + leaseMs
       const writtenAt = clock.monotonicMs()
       this.#wasWritten = true
-      const bytes = encodeLease({ readerId, shard, expiresAt, manifest, ...THIS_WRITER })
+      const bytes = encodeLease({
+        readerId,
+        shard,
+        expiresAt,
+        manifest,
+        ...writerOf(this.#options),
+      })
       await io.run({ type: 'overwrite', key: leaseKey(shard, readerId), bytes })
       this.#manifest = manifest
       this.#expiresAt = expiresAt

@@ -11,10 +11,11 @@
 import { rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { tableKey } from '../../../codec/bucket/bucket-layout.ts'
-import type { ClusterFile } from '../../../codec/bucket/cluster-file.ts'
+import { type ClusterFile, dataFormatOf } from '../../../codec/bucket/cluster-file.ts'
 import type { Manifest, TableDescription } from '../../../codec/bucket/manifest.ts'
 import { viewOf } from '../../../codec/bytes.ts'
 import { conflict, invalidRequest, isNewerFormat, MetastoreError } from '../../../codec/errors.ts'
+import { tableVersionOf } from '../../../codec/table/table-format.ts'
 import type { TableNaming } from '../../../shared/bucket/io-tasks.ts'
 import {
   makeTemporaryDirectory,
@@ -189,21 +190,28 @@ async function spill(
 async function putShard(
   io: IoRunner,
   { compression }: CheckedOptions,
-  { clusterId, createdAt, shards }: ClusterFile,
+  cluster: ClusterFile,
   dump: SortedDump,
   number: number,
 ): Promise<RestoredGroup> {
+  const { clusterId, createdAt, shards } = cluster
+  const tableVersion = tableVersionOf(dataFormatOf(cluster))
   const dumped = dump.shards[number]
   const [shard, epoch] = [shards[number], dumped.epoch + 1]
   // Rows may have been added to the dump of a shard that had no write.
   const lastSequence = Math.max(1, dumped.sequence)
   const tables: TableDescription[] = []
   const rows = liveRows(dump.runs[number].map(tableRows))
-  await writeTables(rows, { shard, epoch, compression }, lastSequence, async table => {
-    // Not 'create': a load that broke off may have left a table of this name.
-    await io.run({ type: 'overwrite', key: tableKey(table.description), bytes: table.bytes })
-    tables.push(table.description)
-  })
+  await writeTables(
+    rows,
+    { shard, epoch, compression, tableVersion },
+    lastSequence,
+    async table => {
+      // Not 'create': a load that broke off may have left a table of this name.
+      await io.run({ type: 'overwrite', key: tableKey(table.description), bytes: table.bytes })
+      tables.push(table.description)
+    },
+  )
   const manifest: Manifest = {
     ...{ clusterId, shard, epoch, version: 1, parent: null, createdAt },
     ...{
@@ -222,7 +230,7 @@ async function putShard(
 /** Makes tables of level 1. @param sequence replaces the sequences of the rows */
 async function writeTables(
   rows: Rows,
-  naming: Pick<TableNaming, 'shard' | 'epoch' | 'compression'>,
+  naming: Pick<TableNaming, 'shard' | 'epoch' | 'compression' | 'tableVersion'>,
   sequence: number | undefined,
   store: (table: FinishedTable) => Promise<void>,
 ): Promise<void> {
