@@ -9,7 +9,12 @@
  *  1. The bucket has a run, and all commits before it, before an object of the run is uploaded.
  *  2. Each object of a run begins where the one before it ends. So a failure ends the run.
  */
-import { type Metastore, MetastoreError, type Partition } from '../../src/index.ts'
+import {
+  type Metastore,
+  MetastoreError,
+  type Partition,
+  type ReadOptions,
+} from '../../src/index.ts'
 import { type Batch, commitOf, decode, encode } from './objects.ts'
 
 /** A longer run saves shipments. Its ids must be used within `preregistrationTtlMs`. */
@@ -77,9 +82,9 @@ export async function runOf(log: Partition): Promise<string[]> {
 }
 
 /** The offset of the next record. */
-export async function endOf(log: Partition): Promise<number> {
+export async function endOf(log: Partition, options?: ReadOptions): Promise<number> {
   try {
-    return (await log.getOffsets()).nextOffset
+    return (await log.getOffsets(options)).nextOffset
   } catch (error) {
     // A partition exists from its first commit on.
     if (error instanceof MetastoreError && error.code === 'MISSING_PARTITION') return 0
@@ -90,9 +95,11 @@ export async function endOf(log: Partition): Promise<number> {
 /** The records from an offset to the end of the log. Any node can read them. */
 export async function read(store: Metastore, log: Partition, offset: number): Promise<string[]> {
   const records: string[] = []
-  const end = await endOf(log)
+  // One confirmation by the leader serves all lookups of this call.
+  const confirmed = await store.readBarrier([log])
+  const end = await endOf(log, confirmed)
   for (let next = offset; next < end; ) {
-    const extent = await log.findByOffset(next)
+    const extent = await log.findByOffset(next, confirmed)
     const batch = decode<Batch>(await store.objects.get(extent.objectId, extent))
     records.push(...batch.records.slice(next - batch.baseOffset))
     next = extent.lastOffset + 1

@@ -2,6 +2,7 @@
 
 import type { Mutant } from './mutant.ts'
 import { ACCESS_MUTANTS } from './rules/access.ts'
+import { CLUSTER_READ_MUTANTS } from './rules/cluster-reads.ts'
 import { DELETION_MUTANTS } from './rules/deletion.ts'
 import { DURABILITY_MUTANTS } from './rules/durability.ts'
 import { FENCING_MUTANTS } from './rules/fencing.ts'
@@ -24,5 +25,6 @@ export const CATALOGUE: readonly Mutant[] = [
   ...ACCESS_MUTANTS,
   ...UPGRADE_MUTANTS,
   ...MISS_MUTANTS,
+  ...CLUSTER_READ_MUTANTS,
   ...READ_SHORTCUT_MUTANTS,
 ]

@@ -3,11 +3,12 @@
  * later. It answers as a plain loop over the log does, whichever shortcuts it takes.
  * Method: random calls without a wait between them, against log-history.ts. The seed chooses the
  * caches, workers, read path, order and thread. Tables are flushed and compacted meanwhile, and
- * their local files are damaged or deleted.
+ * their local files are damaged or deleted. Further histories run on each caller of a cluster.
  * @slow
  */
 import assert from 'node:assert/strict'
-import { closeSync, openSync, readdirSync, rmSync, statSync, writeSync } from 'node:fs'
+import { randomUUID } from 'node:crypto'
+import { closeSync, existsSync, openSync, readdirSync, rmSync, statSync, writeSync } from 'node:fs'
 import { join } from 'node:path'
 import { test } from 'node:test'
 import { setImmediate } from 'node:timers/promises'
@@ -19,6 +20,7 @@ import {
   type NewObject,
   type TopicPartition,
 } from '../../src/index.ts'
+import { engineOf } from '../../src/main/api/metastore.ts'
 import { Dice } from '../support/dice.ts'
 import {
   answerOf,
@@ -34,6 +36,7 @@ import {
 } from '../support/model/log-history.ts'
 import { seedCount, seeds } from '../support/seeds.ts'
 import { until } from '../support/until.ts'
+import { type Caller, openCallers, SETUPS } from './callers.ts'
 import { openStore } from './threads/actor.ts'
 
 type Store = Metastore | AttachedMetastore
@@ -120,6 +123,7 @@ class Partition {
 /** Deletes some files of the local cache, and overwrites a few bytes of others. */
 function spoilCache(dataDir: string, dice: Dice): void {
   const directory = join(dataDir, 'cache')
+  if (!existsSync(directory)) return
   for (const name of readdirSync(directory, { recursive: true, encoding: 'utf8' })) {
     if (!name.endsWith('.sst') || dice.chance(40)) continue
     const path = join(directory, name)
@@ -148,14 +152,25 @@ async function runHistory(seed: number): Promise<void> {
   })
   const owner = opened.store
   await using attached = seed % 2 === 0 ? await Metastore.attach(owner.share()) : undefined
-  const store = attached ?? owner
-  const kept = [0, 1, 2, 3].map(partition => new Partition(KEPT_TOPIC, partition))
-  const doomed = new Partition(REMOVED_TOPIC, 0)
+  const caller = { store: attached ?? owner, owner, dataDir: opened.options.dataDir }
+  await makeCalls(caller, dice, writeOrder, [KEPT_TOPIC, REMOVED_TOPIC])
+}
+
+async function makeCalls(
+  { store, owner, dataDir }: Omit<Caller, 'name'>,
+  dice: Dice,
+  writeOrder: 'shard' | 'partition',
+  [keptTopic, removedTopic]: string[],
+): Promise<void> {
+  const kept = [0, 1, 2, 3].map(partition => new Partition(keptTopic, partition))
+  const doomed = new Partition(removedTopic, 0)
   const all = [...kept, doomed]
+  // A follower retries a lookup that a flush overtakes, so it flushes between the rounds.
+  const { isLeading } = engineOf(owner).shards[0]
   for (let round = 0; round < ROUNDS; round++) {
     const written = round < ROUNDS - 2 ? all : kept
     if (round === ROUNDS - 2) {
-      await store.removeTopics([REMOVED_TOPIC])
+      await store.removeTopics([removedTopic])
       doomed.log = undefined
     }
     for (const { tp, ids } of written) {
@@ -170,16 +185,31 @@ async function runHistory(seed: number): Promise<void> {
       calls.push(isWrite ? one.write(store, dice) : dice.pick(all).read(store, dice))
       // A failure is reported below.
       calls[calls.length - 1].catch(() => {})
-      if (i === CALLS / 2 && dice.chance(70)) calls.push(owner.flush())
+      if (i === CALLS / 2 && isLeading && dice.chance(70)) calls.push(owner.flush())
       if (dice.chance(15)) await setImmediate()
     }
     await Promise.allSettled(calls)
     await Promise.all(calls)
+    if (!isLeading) await owner.flush()
     if (round === 3) await owner.compact()
-    if (round > 3) spoilCache(opened.options.dataDir, dice)
+    if (round > 3) spoilCache(dataDir, dice)
   }
 }
 
 for (const seed of seeds(SEEDS)) {
   test(`reads see the writes that were called before them, seed ${seed}`, () => runHistory(seed))
+}
+
+for (const seed of seeds(1)) {
+  for (const setup of SETUPS.slice(1)) {
+    test(`each caller's reads keep their place among its writes on ${setup}, seed ${seed}`, async t => {
+      const dice = new Dice(seed)
+      const options = { overload: 'wait', readOrder: 'partition' } as const
+      await using callers = await openCallers(setup, { ...options, blockCacheBytesMax: 65_536 })
+      for (const caller of callers.all) {
+        const topics = [randomUUID(), randomUUID()]
+        await t.test(caller.name, () => makeCalls(caller, dice, 'shard', topics))
+      }
+    })
+  }
 }

@@ -1,10 +1,13 @@
 /** The calls that a Metastore has on its own thread and on attached ones. */
 
-import type { AnyId, TopicPartition } from '../../api.ts'
+import type { AnyId, CallOptions, TopicPartition } from '../../api.ts'
 import { formatUuid } from '../../codec/uuid.ts'
 import type { AttachedEngine } from '../attached/attached-engine.ts'
-import { checkId, checkNumber } from '../base/checks.ts'
+import { checkEach, checkId, checkNumber } from '../base/checks.ts'
+import { observeCalls } from '../base/observed-calls.ts'
 import type { Leader } from '../shard/not-leading.ts'
+import { within } from '../threads/call-limits.ts'
+import { checkCallOptions } from './call-options.ts'
 import { MetastoreWrites, type WriteEngine } from './metastore-writes.ts'
 import { type DataEngine, ObjectData } from './object-data.ts'
 import { Partition } from './partition.ts'
@@ -17,6 +20,10 @@ export abstract class MetastoreCalls extends MetastoreWrites {
   readonly objects: ObjectData
   readonly #engine: WriteEngine
   readonly #leaderOf: (shard: number) => Leader | undefined
+
+  static {
+    observeCalls(MetastoreCalls.prototype, store => store.#engine.calls, ['readBarrier'])
+  }
 
   protected constructor(
     engine: WriteEngine & DataEngine,
@@ -35,6 +42,29 @@ export abstract class MetastoreCalls extends MetastoreWrites {
   partition(topicId: AnyId, partition: number): Partition {
     const routed = this.router.route({ topicId, partition }, 'topicPartition')
     return new Partition(this, routed, this.#engine)
+  }
+
+  /**
+   * Makes one confirmation for all reads of a request, in each shard of these partitions. Pass the
+   * result as the options of those reads. They then see every write that was acknowledged before
+   * this call, and need no confirmation of their own. They may also see newer writes, and do not
+   * wait for your writes in flight. On a node without a replica, each read still goes to the leader.
+   *
+   * Use the result only for these partitions, and for one request: it does not hold after this node
+   * has lost its replica. If the confirmation fails, the result asks for linearizable reads.
+   * @param options apply to this call, and are not part of its result
+   */
+  async readBarrier(
+    partitions: readonly TopicPartition[],
+    options?: CallOptions,
+  ): Promise<{ consistency: 'linearizable' | 'leader' | 'stale' }> {
+    const shards = checkEach(partitions, 'partitions', (tp, at) => this.router.route(tp, at).shard)
+    const limits = checkCallOptions(options)
+    this.#engine.expectOpen()
+    const asked = [...new Set(shards)].map(one => this.#engine.clusterShards[one].barrier(limits))
+    const needed = await within(limits, Promise.all(asked))
+    if (needed.includes('linearizable')) return { consistency: 'linearizable' }
+    return { consistency: needed.includes('leader') ? 'leader' : 'stale' }
   }
 
   /** The shard of a topic partition. It never changes, and is the same on every node. */
@@ -75,7 +105,7 @@ export abstract class MetastoreCalls extends MetastoreWrites {
  *   waits for room. A terminated thread's unanswered writes may be applied or not.
  * - After its event loop has stood still over several flushes, a synchronous call blocks once until
  *   the owner has sent the newest state. After 5 s it is UNAVAILABLE.
- * - In a cluster the owner confirms linearizable reads, also with `readLeases`.
+ * - In a cluster the owner confirms linearizable reads, unless the node holds a read lease.
  * - It has no metrics(). Those of the owner include its calls and reads, until its close().
  * - A subscriber of `waymark:call` hears only the calls of its own thread.
  */

@@ -22,7 +22,10 @@ import type { ClusterShard } from '../cluster/cluster-shard.ts'
 import type { LocalShard } from '../shard/local-shard.ts'
 import type { Consistency } from './read-options.ts'
 
-type ShardCalls = Pick<ClusterShard, 'read' | 'readSync' | 'write' | 'expectReplica' | 'watch'>
+type ShardCalls = Pick<
+  ClusterShard,
+  'read' | 'readSync' | 'barrier' | 'write' | 'expectReplica' | 'watch'
+>
 
 /** A shard for the API: of a node or a read replica, on the main thread or on an attached one. */
 export interface ApiShard extends ShardCalls {

@@ -1,6 +1,7 @@
 /**
- * A shard as the API of an attached thread uses it, in place of a ClusterShard. Reads are answered
- * here when they can be (shard/reads-here.ts); all else goes into the lane.
+ * A shard as the API of an attached thread uses it, in place of a ClusterShard. Reads take the
+ * same route as on the main thread (shard/read-route.ts). Calls that this thread cannot answer go
+ * into the lane.
  */
 import type { ReadOptions } from '../../api.ts'
 import { type ByteReader, ByteWriter } from '../../codec/bytes.ts'
@@ -17,6 +18,7 @@ import { PRIORITY_BITS, REQUEST } from '../../shared/threads/messages.ts'
 import { STEP } from '../base/thread-counts.ts'
 import type { CachedBlocks } from '../shard/cached-blocks.ts'
 import { type Leader, noReplica } from '../shard/not-leading.ts'
+import { ReadRoute, UNCONFIRMED } from '../shard/read-route.ts'
 import { ReadsHere, readsIn } from '../shard/reads-here.ts'
 import type { RecordWatcher } from '../shard/record-watches.ts'
 import type { LiveSnapshot } from '../shard/snapshot-registry.ts'
@@ -26,6 +28,7 @@ import type { AttachedSnapshots } from './attached-snapshots.ts'
 import type { AttachedWatches } from './attached-watches.ts'
 import { Lane, type LaneOptions } from './lane.ts'
 import { LaneCall } from './lane-call.ts'
+import { OwnerConfirmations } from './owner-confirmations.ts'
 
 type Consistency = ReadOptions['consistency']
 
@@ -48,8 +51,8 @@ export class AttachedShard {
   readonly lane: Lane
   readonly watches: AttachedWatches
   readonly #options: AttachedShardOptions
-  /** The reads of this turn share a question to the owner. */
-  #confirmed: Promise<boolean> | undefined
+  readonly #confirmations: OwnerConfirmations
+  readonly #route: ReadRoute
 
   constructor(options: AttachedShardOptions) {
     const { rows, blocks, readsHere, counts } = options
@@ -63,6 +66,17 @@ export class AttachedShard {
       askWorker: (name, args, sequence, consistency, limits) =>
         this.#readInLane(name, args, sequence, consistency, limits, true),
       warm: async (name, args) => this.#warm(name, args),
+    })
+    this.#confirmations = new OwnerConfirmations(options.shard, options.words, options.line)
+    this.#route = new ReadRoute({
+      isCurrent: consistency => this.isCurrent(consistency),
+      leadingTerm: () => this.#options.words.leadingTerm,
+      mayChange: (name, args) => this.lane.writes.mayChange(name, args),
+      confirm: isOptional => this.#confirmations.confirm(isOptional),
+      search: ({ name, args, consistency, limits }) =>
+        this.here.read(name, args, undefined, consistency, limits),
+      forward: ({ name, args, consistency, limits }) =>
+        this.#readInLane(name, args, undefined, consistency, limits, false),
     })
   }
 
@@ -79,6 +93,7 @@ export class AttachedShard {
       call.isRepeatable = isRepeatable
       call.limits = limits
       limits?.add(call)
+      this.#route.forwardAheadOf(write)
       this.lane.add(call, limits?.waits ?? this.#options.waits)
     })
   }
@@ -88,23 +103,12 @@ export class AttachedShard {
     name: N,
     args: ArgumentsOf<N>,
     sequence?: number,
-    consistency?: Consistency,
+    consistency: Consistency = 'linearizable',
     limits?: CallLimits,
   ): Promise<ResultOf<N>> {
     limits?.expectGoing()
-    const { here, lane } = this
-    const { isForwarding, forwarded } = lane
-    const isCertain = sequence !== undefined || this.isCurrent()
-    // Only the writes that may change the result count, as they are at the call.
-    const isBehindWrites = !isCertain && lane.writes.mayChange(name, args)
-    const known = isCertain || this.#isNewEnough(consistency, isBehindWrites && isForwarding)
-    const isNewEnough: boolean = typeof known === 'boolean' ? known : await known
-    // The replica may lack a write that another node has acknowledged to this thread meanwhile.
-    const mayLack = isBehindWrites && (isForwarding || lane.forwarded !== forwarded)
-    const isHere: boolean = isNewEnough && (!mayLack || consistency === 'stale')
-    if (!isHere)
-      return await this.#readInLane(name, args, sequence, consistency, limits, isNewEnough)
-    return here.read(name, args, sequence, consistency, limits)
+    if (sequence === undefined) return await this.#route.read({ name, args, consistency, limits })
+    return this.here.read(name, args, sequence, consistency, limits)
   }
 
   async #readInLane<N extends ReadName>(
@@ -149,28 +153,20 @@ export class AttachedShard {
     }
   }
 
-  /** In a cluster: whether this node's replica may answer. */
-  #isNewEnough(consistency: Consistency, isBehindForwarded: boolean): boolean | Promise<boolean> {
-    const { rows } = this
+  /** See ClusterShard.isCurrent(). */
+  isCurrent(consistency?: Consistency): boolean {
+    const { isAlone, words, rows } = this.#options
+    if (isAlone) return true
     if (consistency === 'stale') return rows.update() && rows.facts.hasReplica
-    const isLeading = this.#options.words.gate !== 0
-    if (consistency === 'leader') return isLeading
-    // The leader has to answer behind those writes.
-    if (isBehindForwarded && !isLeading) return false
-    this.#confirmed ??= this.#confirm()
-    return this.#confirmed
+    return consistency === 'leader' ? words.leadingTerm !== 0 : this.#confirmations.hasLease
   }
 
-  async #confirm(): Promise<boolean> {
-    await Promise.resolve()
-    // A later read needs a question that is posted after it.
-    this.#confirmed = undefined
-    return await this.#options.line.call('confirmReplica', this.#options.shard)
-  }
-
-  /** In a cluster only the owner knows that, so each linearizable read is confirmed there. */
-  isCurrent(): boolean {
-    return this.#options.isAlone
+  /** See ClusterShard.barrier(). */
+  async barrier(limits: CallLimits | undefined): Promise<NonNullable<Consistency>> {
+    const { line, shard } = this.#options
+    if (this.isCurrent()) return 'stale'
+    if (!this.isCurrent('stale')) return await line.call('barrier', shard, limits?.timeoutMs)
+    return (await this.#confirmations.confirm(false)) === UNCONFIRMED ? 'linearizable' : 'stale'
   }
 
   readSync<N extends ReadName>(name: N, args: ArgumentsOf<N>, sequence?: number): ResultOf<N> {

@@ -60,9 +60,6 @@ export interface LaneOptions {
 
 export class Lane {
   readonly writes: WritesUnderWay
-  /** How many writes were given to the owner so far, and how many of them have no answer. */
-  forwarded = 0
-  #forwardedUnderWay = 0
   readonly #options: LaneOptions
   readonly #room: LaneRoom
   readonly #timer: WriteTimer
@@ -93,11 +90,6 @@ export class Lane {
 
   get isIdle(): boolean {
     return this.#room.isEmpty
-  }
-
-  /** Whether the owner has a write that it has not answered. */
-  get isForwarding(): boolean {
-    return this.#forwardedUnderWay > 0
   }
 
   get #isHeldUp(): boolean {
@@ -187,9 +179,7 @@ export class Lane {
     const { line, shard } = this.#options
     const { isWrite, isRepeatable, snapshot, consistency } = call
     const [bytes, limits] = [new Uint8Array(call.bytes), sentLimits(call)]
-    if (isWrite) this.forwarded++
-    if (isWrite) this.#forwardedUnderWay++
-    else call.limits?.whenEnded(() => line.tell('cancelRead', shard, call.number))
+    if (!isWrite) call.limits?.whenEnded(() => line.tell('cancelRead', shard, call.number))
     let outcome: unknown
     try {
       const answer = await (isWrite
@@ -199,7 +189,6 @@ export class Lane {
     } catch (error) {
       outcome = error
     }
-    if (isWrite) this.#forwardedUnderWay--
     this.#arrived(call)
     this.#settle(call, outcome)
     if (this.#isHeldUp) this.#goOn()

@@ -11,7 +11,7 @@ export const CALL_NAMES: readonly string[] = [
   'records.batch',
   ...['flush', 'compact', 'collectGarbage', 'checkpoint', 'checkpoints', 'deleteCheckpoint'],
   ...['transferLeadership', 'changeMembers', 'shipTail', 'sourceOf', 'relatives'],
-  ...['partlyUsedSince', 'listPartlyUsed', 'catchUp'],
+  ...['partlyUsedSince', 'listPartlyUsed', 'catchUp', 'readBarrier'],
 ]
 
 /** Counts the rows in a call's first two arguments, which the call may have rejected. */

@@ -1,24 +1,17 @@
 /**
  * A shard as callers see it, whichever node leads it. A write is committed by the node that
- * leads (shard/commit.ts); in a cluster, leader-client.ts takes it there. A read is answered by
- * this node if its replica is known to be new enough, else by the leader. A call is sent again only
+ * leads (shard/commit.ts); in a cluster, leader-client.ts takes it there. A read gets its
+ * consistency from shard/read-route.ts. A call is sent again only
  * if it did nothing, or if that is safe: for a read or a write with a request id.
  */
-import type { ReadOptions } from '../../api.ts'
-import { ByteReader, ByteWriter } from '../../codec/bytes.ts'
-import { MetastoreError } from '../../codec/errors.ts'
-import {
-  type ArgumentsOf,
-  decodeRead,
-  putRead,
-  type ReadName,
-  type ResultOf,
-} from '../../shared/reads/index.ts'
+import type { ByteReader } from '../../codec/bytes.ts'
+import type { ArgumentsOf, ReadName, ResultOf } from '../../shared/reads/index.ts'
 import type { LocalShard } from '../shard/local-shard.ts'
-import { isTransient, noReplica, notLeading } from '../shard/not-leading.ts'
+import { noReplica } from '../shard/not-leading.ts'
+import type { Consistency } from '../shard/read-route.ts'
 import type { RecordWatcher } from '../shard/record-watches.ts'
 import type { CallLimits } from '../threads/call-limits.ts'
-import { CONSISTENCIES } from './member-requests.ts'
+import { MemberReads } from './member-reads.ts'
 import type { Members } from './members.ts'
 
 /** How long a write with `overload: 'wait'` and without timeoutMs waits for its turn. */
@@ -29,6 +22,7 @@ export class ClusterShard {
   /** This node's own replica. */
   readonly local: LocalShard
   readonly #members: Members | undefined
+  readonly #reads: MemberReads | undefined
   /** How long writes without options wait while the shard has no room. */
   readonly #waitMs: number
 
@@ -40,6 +34,7 @@ export class ClusterShard {
     this.number = local.number
     this.local = local
     this.#members = members
+    this.#reads = members && new MemberReads(local, members)
     this.#waitMs = waits ? TURN_MS : 0
   }
 
@@ -71,64 +66,23 @@ export class ClusterShard {
     name: N,
     args: ArgumentsOf<N>,
     sequence?: number,
-    consistency: ReadOptions['consistency'] = 'linearizable',
+    consistency: Consistency = 'linearizable',
     limits?: CallLimits,
   ): Promise<ResultOf<N>> {
     limits?.expectGoing()
-    const members = this.#members
-    return members === undefined || sequence !== undefined
+    return this.#reads === undefined || sequence !== undefined
       ? this.local.reads.read(name, args, sequence, limits)
-      : this.#readInCluster(members, name, args, consistency, limits)
+      : this.#reads.route.read({ name, args, consistency, limits })
   }
 
-  async #readInCluster<N extends ReadName>(
-    members: Members,
-    name: N,
-    args: ArgumentsOf<N>,
-    consistency: NonNullable<ReadOptions['consistency']>,
-    limits: CallLimits | undefined,
-  ): Promise<ResultOf<N>> {
-    const isStale = consistency === 'stale'
-    const client = members.clients[this.number]
-    // The leader answers behind the writes that may change the result.
-    const mayBeHere = consistency === 'linearizable' && !client.mayChange(name, args)
-    const isHere = isStale
-      ? members.usesReplica(this.number)
-      : mayBeHere && (await members.reads.isConfirmedHere(this.number))
-    if (isHere) return this.local.reads.read(name, args, undefined, limits)
-    const encode = (): Uint8Array => {
-      const out = new ByteWriter(256).u8(CONSISTENCIES.indexOf(consistency))
-      putRead(out, name, args)
-      return out.view()
-    }
-    const decode = (answer: Uint8Array): ResultOf<N> =>
-      decodeRead(name, new ByteReader(answer, 'answer of a member'))
-    if (isStale) return decode(await members.readReplica(this.number, encode(), limits))
-    return await client.call(
-      isTransient,
-      async () => {
-        const { returned } = client
-        if (consistency === 'linearizable') await members.reads.confirmed(this.number)
-        const read = this.local.reads.read(name, args, undefined, limits)
-        await read.catch(() => {})
-        // If a write came back, this node has lost leadership, and the read may lack that write.
-        if (client.returned !== returned) throw notLeading(this.number)
-        return await read
-      },
-      async (leader, dueMs) => {
-        const { returned } = client
-        const answer = await client.read(leader, encode(), dueMs, limits).catch(unansweredRead)
-        if (client.returned === returned) return decode(answer)
-        // The leader had taken that write, but it still waited for the bucket.
-        throw new MetastoreError('UNAVAILABLE', 'a write before this read has to be sent again')
-      },
-      limits,
-    )
+  /** Whether this node's replica answers such a read now, without asking other members. */
+  isCurrent(consistency: Consistency = 'linearizable'): boolean {
+    return this.#reads === undefined || this.#reads.isCurrent(consistency)
   }
 
-  /** Whether this node's replica answers a linearizable read now, without asking other members. */
-  isCurrent(): boolean {
-    return this.#members === undefined || this.#members.isCurrent(this.number)
+  /** See MemberReads.barrier(). */
+  async barrier(limits: CallLimits | undefined): Promise<Consistency> {
+    return this.#reads === undefined ? 'stale' : await this.#reads.barrier(limits)
   }
 
   /** Whether only this thread can write to the shard: there is no other member or thread. */
@@ -161,26 +115,19 @@ export class ClusterShard {
     if (this.#members?.usesReplica(this.number) === false) throw noReplica(this.number)
   }
 
-  /**
-   * For an attached thread: resolves with whether this node's replica has every write that was
-   * acknowledged before the call. The main thread's writes under way do not concern that thread.
-   */
-  async confirmReplica(): Promise<boolean> {
-    const members = this.#members
-    if (members === undefined || members.isCurrent(this.number)) return true
-    if (!this.local.isLeading) return await members.reads.isConfirmedHere(this.number)
-    return await members.reads.confirmed(this.number).then(
-      () => true,
-      // The leader answers a read that is not confirmed.
-      () => false,
-    )
-  }
-}
+  // -------------------------------------------------------------- for attached threads
 
-/** A read changes nothing: that its answer was lost is no reason for INDETERMINATE. */
-function unansweredRead(error: unknown): never {
-  if (!(error instanceof MetastoreError) || error.code !== 'INDETERMINATE') throw error
-  throw new MetastoreError('UNAVAILABLE', 'the leader did not respond to the read', {
-    cause: error,
-  })
+  /** See ReadSite, also for the next one. The main thread's writes do not concern other threads. */
+  async confirm(isOptional: boolean): Promise<number> {
+    return (await this.#reads?.confirm(isOptional)) ?? 0
+  }
+
+  leadingTerm(): number {
+    return this.#members?.leadingTerm(this.number) ?? 0
+  }
+
+  /** See RaftNode. */
+  leaseEndMs(): number {
+    return this.#members?.context.node.leaseEndMs(this.number) ?? 0
+  }
 }

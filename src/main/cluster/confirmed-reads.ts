@@ -1,28 +1,52 @@
 /**
- * Linearizable reads from this node's own replica. Each waits until the replica has every write
- * that was acknowledged before the read was called. The leader tells up to which entry that is.
+ * Confirmations of this node's replicas. Each waits until a replica has every write that was
+ * acknowledged before it was asked for. The leader tells up to which entry that is (ReadIndex).
  */
 
 import { MetastoreError } from '../../codec/errors.ts'
-import { clock } from '../../shared/clock.ts'
+import { clock, type Timer } from '../../shared/clock.ts'
+import { Queue } from '../base/queue.ts'
 import { waitUntil } from '../base/waits.ts'
+import { UNCONFIRMED } from '../shard/read-route.ts'
 import type { ClusterContext } from './context.ts'
 import type { LeaderClient } from './leader-client.ts'
 
 /** How long a read waits here before the leader is asked to answer it. */
 const CONFIRM_MS = 3_000
-const CONFIRMED: Promise<void> = Promise.resolve()
+/** The same for a read that the leader serves without a quorum. */
+const OPTIONAL_MS = 20
+const FAILED: Promise<number> = Promise.resolve(UNCONFIRMED)
 
-interface Confirmation {
+class Confirmation {
+  readonly shard: number
+  /** The read index. Reads that share it share the confirmation. */
   readonly asked: Promise<number>
-  readonly done: Promise<void>
+  readonly askedAt: number = clock.monotonicMs()
+  resolve!: (outcome: number | Promise<number>) => void
+  readonly outcome: Promise<number> = new Promise(resolve => {
+    this.resolve = resolve
+  })
+  /** As `outcome`, but UNCONFIRMED after OPTIONAL_MS. */
+  optional: Promise<number> | undefined
+  hasEnded = false
+
+  constructor(shard: number, asked: Promise<number>) {
+    this.shard = shard
+    this.asked = asked
+  }
 }
 
 export class ConfirmedReads {
   readonly #context: ClusterContext
   readonly #clients: readonly LeaderClient[]
-  /** The newest of each shard: reads that share a question to the leader share its confirmation. */
-  readonly #confirmations = new Map<number, Confirmation>()
+  /** By shard. */
+  readonly #newest = new Map<number, Confirmation>()
+  /** Oldest first. They share a timer, because one for each would slow a lone reader down. */
+  readonly #open = new Queue<Confirmation>()
+  #timer: Timer | undefined
+  /** The shards whose last optional confirmation took too long. */
+  readonly #slow = new Set<number>()
+  #isStopped = false
   /** Told how many seconds a confirmation has taken; set by metrics(). */
   onConfirmed: ((seconds: number) => void) | undefined
 
@@ -31,50 +55,98 @@ export class ConfirmedReads {
     this.#clients = clients
   }
 
-  /**
-   * Whether this node can answer a linearizable read itself: it has the shard's rows, and the
-   * leader has confirmed that they are the newest. They may lack the caller's writes under way.
-   */
-  async isConfirmedHere(shard: number): Promise<boolean> {
-    const { node, health } = this.#context
-    const client = this.#clients[shard]
-    if (!node.isMember(shard) || node.leader(shard) === 0 || health.isStuck) return false
-    // A node that was removed may not know it, and still ask the leader of an old term in vain.
-    if (node.term(shard) < client.leader.term) return false
-    try {
-      await this.confirmed(shard)
-      return true
-    } catch (error) {
-      if (error instanceof MetastoreError && error.code === 'UNAVAILABLE') return false
-      throw error
-    }
+  /** Whether no confirmation is in flight that a leader could answer. */
+  get isIdle(): boolean {
+    const { node } = this.#context
+    return [...this.#newest.values()].every(one => one.hasEnded || node.leader(one.shard) === 0)
+  }
+
+  /** ReadSite.confirm(). It fails at once where the leader would serve the read sooner. */
+  confirm(shard: number, isOptional: boolean): Promise<number> {
+    if (!this.#isWorthAsking(shard)) return FAILED
+    const confirmation = this.#ask(shard)
+    if (!isOptional) return confirmation.outcome
+    // A slow shard is asked all the same, to learn when it is fast again.
+    confirmation.optional ??= this.#briefly(confirmation)
+    return this.#slow.has(shard) ? FAILED : confirmation.optional
   }
 
   /**
    * Resolves when this node's replica has every write that was acknowledged before the call.
    * Rejects with UNAVAILABLE if the leader does not confirm it in time.
    */
-  confirmed(shard: number): Promise<void> {
-    const { node } = this.#context
-    if (node.isAlone(shard)) return CONFIRMED
-    const asked = node.readIndex(shard)
-    let confirmation = this.#confirmations.get(shard)
-    if (confirmation?.asked !== asked) {
-      confirmation = { asked, done: this.#confirm(asked, shard) }
-      this.#confirmations.set(shard, confirmation)
-    }
-    return confirmation.done
+  async confirmed(shard: number): Promise<void> {
+    if (this.#context.node.isAlone(shard)) return
+    if ((await this.#ask(shard).outcome) !== UNCONFIRMED) return
+    const message = `the leader of shard ${shard} did not confirm a read in time`
+    throw new MetastoreError('UNAVAILABLE', message)
   }
 
-  /** @throws UNAVAILABLE when it takes longer than CONFIRM_MS */
-  async #confirm(asked: Promise<number>, shard: number): Promise<void> {
-    const askedAt = clock.monotonicMs()
-    const { progress } = this.#context.shards[shard]
-    const reached = asked.then(index => progress.reached(index))
-    if (!(await waitUntil(askedAt + CONFIRM_MS, reached))) {
-      const message = `the leader of shard ${shard} did not confirm a read in time`
-      throw new MetastoreError('UNAVAILABLE', message)
+  /** The node has ended. RaftNode and the shards reject the confirmations in flight. */
+  stop(): void {
+    this.#isStopped = true
+    clock.clear(this.#timer)
+  }
+
+  #isWorthAsking(shard: number): boolean {
+    const { node, health, shards } = this.#context
+    if (shards[shard].isLeading) return true
+    if (!node.isMember(shard) || node.leader(shard) === 0 || health.isStuck) return false
+    // A node that was removed may not know it, and still ask the leader of an old term in vain.
+    return node.term(shard) >= this.#clients[shard].leader.term
+  }
+
+  #ask(shard: number): Confirmation {
+    const asked = this.#context.node.readIndex(shard)
+    const newest = this.#newest.get(shard)
+    if (newest?.asked === asked) return newest
+    const confirmation = new Confirmation(shard, asked)
+    this.#newest.set(shard, confirmation)
+    this.#open.push(confirmation)
+    if (this.#timer === undefined) this.#endLate()
+    void this.#await(confirmation)
+    return confirmation
+  }
+
+  async #await(confirmation: Confirmation): Promise<void> {
+    const local = this.#context.shards[confirmation.shard]
+    try {
+      const index = await confirmation.asked
+      if (local.progress.index < index) await local.progress.reached(index)
+      if (confirmation.hasEnded) return
+      this.onConfirmed?.((clock.monotonicMs() - confirmation.askedAt) / 1000)
+      this.#end(confirmation, local.tenure?.term ?? 0)
+    } catch (error) {
+      if (confirmation.hasEnded) return
+      const isUnavailable = error instanceof MetastoreError && error.code === 'UNAVAILABLE'
+      this.#end(confirmation, isUnavailable ? UNCONFIRMED : Promise.reject(error))
     }
-    this.onConfirmed?.((clock.monotonicMs() - askedAt) / 1000)
+  }
+
+  async #briefly({ shard, askedAt, outcome }: Confirmation): Promise<number> {
+    // If this node has ended, the forwarded read tells the caller.
+    const isInTime = await waitUntil(askedAt + OPTIONAL_MS, outcome).catch(() => false)
+    if (isInTime) this.#slow.delete(shard)
+    else this.#slow.add(shard)
+    return isInTime ? await outcome : UNCONFIRMED
+  }
+
+  #end(confirmation: Confirmation, outcome: number | Promise<number>): void {
+    confirmation.hasEnded = true
+    confirmation.resolve(outcome)
+    while (this.#open.peek()?.hasEnded) this.#open.shift()
+  }
+
+  /** Fails the confirmations whose time is over, and sets the timer for the next one. */
+  #endLate(): void {
+    this.#timer = undefined
+    for (let next = this.#open.peek(); next && !this.#isStopped; next = this.#open.peek()) {
+      const leftMs = next.askedAt + CONFIRM_MS - clock.monotonicMs()
+      if (leftMs > 0) {
+        this.#timer = clock.setTimeout(() => this.#endLate(), Math.ceil(leftMs)).unref()
+        return
+      }
+      this.#end(next, UNCONFIRMED)
+    }
   }
 }

@@ -27,6 +27,7 @@
  *     given up.
  *  3. A read sees the writes that were called before it on this node, unless they fail.
  *  4. A write whose caller has given it up (call-limits.ts) is not sent any more.
+ *  5. A write is sent after the earlier reads that wait here, and those that it could change.
  *
  * With `overload: 'wait'` a write waits in #queue too while the connection to the leader is full.
  * While the leader's shard is full, it waits at the leader (waiting-writes.ts).
@@ -55,6 +56,7 @@ import { AskedMembers } from './asked-members.ts'
 import type { ClusterContext } from './context.ts'
 import { ForwardedReads } from './forwarded-reads.ts'
 import { FIRST_PASSING_STREAM, MEMBER_REQUEST, speaksVersion3 } from './member-requests.ts'
+import { WaitingCalls } from './waiting-calls.ts'
 import { IncomingAnswers } from './write-answers.ts'
 import { type PendingWrite, WriteQueue } from './write-queue.ts'
 
@@ -139,8 +141,9 @@ export class LeaderClient {
   #newestDone = 0
   /** How many writes were put back into the queue so far. */
   returned = 0
-  /** Reads and operations that wait for a leader: each function lets one look again. */
-  #waiting: (() => void)[] = []
+  /** ReadRoute.forwardAheadOf(). While it returns false, the write waits. */
+  forwardReadsAheadOf: (write: Uint8Array) => boolean = () => true
+  readonly #waiting = new WaitingCalls()
   /** How many reads and operations are not done. */
   #callsUnderWay = 0
   readonly #asked = new AskedMembers()
@@ -250,7 +253,7 @@ export class LeaderClient {
         dueMs: limits === undefined ? 0 : limits.dueMs,
         doubt: undefined,
       }
-      if (this.#queue.next !== undefined || !this.#canSendWrites()) this.#wait(write)
+      if (this.#queue.next !== undefined || !this.#prepareFor(write)) this.#wait(write)
       else if (waitMs === 0 || this.#stream.leader === this.#context.nodeId) this.#send(write)
       else this.#sendOrWait(write)
     })
@@ -264,6 +267,13 @@ export class LeaderClient {
       if (!isOverloaded(error)) throw error
       this.#wait(write)
     }
+  }
+
+  /** Sends the reads that go before a write (invariant 5). @returns whether it may follow now */
+  #prepareFor({ number, bytes }: PendingWrite): boolean {
+    if (!this.#canSendWrites()) return false
+    this.#waiting.beginReadsBefore(number)
+    return this.forwardReadsAheadOf(bytes)
   }
 
   /** Whether a write may be sent now, in #stream (invariant 2). Begins a new stream if need be. */
@@ -395,34 +405,40 @@ export class LeaderClient {
    * Has the leader do something, after all writes that were called before.
    * @param mayRepeat whether it may be done again after an error
    * @param here does it on this node, `there` at another one
+   * @param kind a read goes before later writes. A first read does not wait for earlier ones
    */
   async call<T>(
     mayRepeat: (error: MetastoreError) => boolean,
     here: () => Promise<T>,
     there: (leader: number, dueMs: number) => Promise<T>,
     limits?: CallLimits,
+    kind: 'operation' | 'read' | 'first read' = 'operation',
   ): Promise<T> {
-    const [after, dueMs] = [this.#called, limits?.dueMs || this.#dueMs]
+    const after = kind === 'first read' ? 0 : this.#called
+    const dueMs = limits?.dueMs || this.#dueMs
     let reason: Error | undefined
-    let last = 0
+    let leader = 0
+    /** Undefined while the call has to wait. @param last it is asked again only after a pause */
+    const begin = (last: number): { attempt: Promise<T> } | undefined => {
+      limits?.expectGoing()
+      leader = this.#leaderAfter(after)
+      if (leader !== 0 && leader !== last) {
+        return { attempt: leader === this.#context.nodeId ? here() : there(leader, dueMs) }
+      }
+      if (this.#isLate(dueMs)) throw reason ?? this.#noLeader(limits?.timeoutMs)
+      return undefined
+    }
     this.#callsUnderWay++
     try {
       for (;;) {
-        limits?.expectGoing()
-        let leader = this.#leaderAfter(after)
-        while (leader === 0 || leader === last) {
-          if (this.#isLate(dueMs)) throw reason ?? this.#noLeader(limits?.timeoutMs)
-          await new Promise<void>(resolve => {
-            this.#waiting.push(resolve)
-            this.#planLook()
-          })
-          limits?.expectGoing()
-          leader = this.#leaderAfter(after)
-          last = 0
+        let begun = begin(leader)
+        if (begun === undefined) {
+          const waiting = this.#waiting.until(after, kind !== 'operation', () => begin(0))
+          this.#planLook()
+          begun = await waiting
         }
-        last = leader
         try {
-          return await (leader === this.#context.nodeId ? here() : there(leader, dueMs))
+          return await begun.attempt
         } catch (error) {
           if (!(error instanceof MetastoreError) || !mayRepeat(error)) throw error
           if (reason === undefined || error.code === 'INDETERMINATE') reason = error
@@ -502,13 +518,13 @@ export class LeaderClient {
 
   /** Whether a call waits for a leader. */
   get #isAwaited(): boolean {
-    return this.#queue.next !== undefined || this.#waiting.length > 0
+    return this.#queue.next !== undefined || !this.#waiting.isEmpty
   }
 
   /** Sends all calls that may be sent now. */
   #sendWaiting(): void {
     this.#fullness = undefined
-    while (this.#queue.next !== undefined && this.#canSendWrites()) {
+    while (this.#queue.next !== undefined && this.#prepareFor(this.#queue.next)) {
       const write = this.#queue.next
       try {
         // A later write may have been applied: to send this one now would change their order.
@@ -525,7 +541,7 @@ export class LeaderClient {
       }
       this.#queue.shift()
     }
-    for (const lookAgain of this.#waiting.splice(0)) lookAgain()
+    this.#waiting.trySoon()
     this.#planLook()
   }
 
@@ -594,7 +610,7 @@ export class LeaderClient {
     this.#asked.close()
     this.#endsMs = 0
     this.#refuseLateWrites()
-    for (const lookAgain of this.#waiting.splice(0)) lookAgain()
+    this.#waiting.trySoon()
   }
 }
 

@@ -7,6 +7,7 @@
 
 import { ByteReader, ByteWriter } from '../../codec/bytes.ts'
 import { clock, microtask, type Timer } from '../../shared/clock.ts'
+import type { Leader } from '../shard/not-leading.ts'
 import type { ClusterContext } from './context.ts'
 import { LeaderClient, type Search } from './leader-client.ts'
 import { MEMBER_REQUEST } from './member-requests.ts'
@@ -74,15 +75,19 @@ export class LeaderSearch implements Search {
     return members.filter(member => member !== nodeId && transport.isReachable(member))
   }
 
-  /** Tells a member the leaders that this node knows, and learns those that the member knows. */
-  async exchange(member: number): Promise<void> {
+  /**
+   * Tells a member the leaders that this node knows, and learns those that the member knows.
+   * @returns the member's, by shard; undefined if it does not respond
+   */
+  async exchange(member: number): Promise<Leader[] | undefined> {
     const { transport } = this.#context
     try {
       const { leaders } = MEMBER_REQUEST
-      this.#learn(member, await transport.request(member, leaders, this.#known(), ANSWER_MS))
+      return this.#learn(member, await transport.request(member, leaders, this.#known(), ANSWER_MS))
     } catch {
       // If the connection is gone, they exchange them when they connect again.
       if (transport.isReachable(member)) this.searchSoon()
+      return undefined
     }
   }
 
@@ -100,11 +105,13 @@ export class LeaderSearch implements Search {
     return out.take()
   }
 
-  #learn(member: number, theirs: Uint8Array): void {
+  #learn(member: number, theirs: Uint8Array): Leader[] {
     const reader = new ByteReader(theirs, `leaders that node ${member} knows`)
-    for (const client of this.clients) {
-      client.heard({ nodeId: reader.varint(), term: reader.varint() }, member)
-    }
+    return this.clients.map(client => {
+      const leader = { nodeId: reader.varint(), term: reader.varint() }
+      client.heard(leader, member)
+      return leader
+    })
   }
 
   /** This node closes, and names no leaders any more: it would name itself. */

@@ -121,9 +121,8 @@ export class MemberServer {
     const consistency = CONSISTENCIES[reader.u8()]
     const isStale = consistency === 'stale'
     this.#refuseUnless(isStale ? this.#members.usesReplica(number) : shard.isLeading, number)
-    if (consistency === 'linearizable') await this.#members.reads.confirmed(number)
     const encoded = reader.raw(reader.remaining)
-    const read = shard.reads.readEncoded(encoded, this.#keepsOrder(stream), limits)
+    const read = this.#members.serve(shard, encoded, consistency, this.#keepsOrder(stream), limits)
     await read.catch(() => {})
     // If this node has refused an earlier write meanwhile, the read must wait for the next leader.
     if (length > 0) {

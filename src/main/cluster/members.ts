@@ -6,7 +6,9 @@
 import { ByteWriter } from '../../codec/bytes.ts'
 import { MetastoreError } from '../../codec/errors.ts'
 import { clock, sleep } from '../../shared/clock.ts'
-import { isTransient, leaderNamedIn } from '../shard/not-leading.ts'
+import type { LocalShard } from '../shard/local-shard.ts'
+import { isTransient, leaderNamedIn, notLeading } from '../shard/not-leading.ts'
+import type { Consistency } from '../shard/read-route.ts'
 import type { CallLimits } from '../threads/call-limits.ts'
 import { ConfirmedReads } from './confirmed-reads.ts'
 import type { ClusterContext } from './context.ts'
@@ -41,6 +43,8 @@ export class Members {
   readonly changes: MemberChanges
   /** By shard: Metastore.setReplicaNote(). */
   readonly notes: Map<number, Uint8Array> = new Map()
+  /** How many reads are in flight that were forwarded ahead of writes (member-reads.ts). */
+  readsAhead = 0
 
   constructor(context: ClusterContext) {
     this.context = context
@@ -68,23 +72,51 @@ export class Members {
   /** Refuses all calls that wait. */
   fail(reason: MetastoreError): void {
     this.close()
+    this.reads.stop()
     for (const client of this.clients) client.fail(reason)
   }
 
   /** Whether all calls of this node were answered. */
   get isIdle(): boolean {
-    return this.clients.every(client => client.isIdle)
+    return this.clients.every(client => client.isIdle) && this.reads.isIdle
+  }
+
+  /** Whether this node has every acknowledged write, and knows that without asking the others. */
+  isCurrent(shard: number): boolean {
+    return this.context.node.certainCommit(shard) !== undefined && this.leadingTerm(shard) !== 0
   }
 
   /**
-   * Whether this node has every write that was acknowledged anywhere or called here, and knows that
-   * without asking the other members.
+   * The term in which this node leads the shard; else 0. It is also 0 while rows are committed and
+   * not visible here yet, because a follower may show them already.
    */
-  isCurrent(shard: number): boolean {
+  leadingTerm(shard: number): number {
     const { shards, node } = this.context
-    const commit = node.certainCommit(shard)
-    if (commit === undefined || shards[shard].progress.index < commit) return false
-    return this.clients[shard].isHere
+    const { tenure, batches } = shards[shard]
+    return tenure === undefined || batches.hasOwnUpTo(node.commit(shard)) ? 0 : tenure.term
+  }
+
+  /**
+   * Serves a forwarded read from this node's replica, which must lead unless the read is stale. The
+   * read begins at once, so that it keeps its place among the writes. Both it and its result are
+   * encoded. @param keepsOrder see Call
+   */
+  async serve(
+    shard: LocalShard,
+    read: Uint8Array,
+    consistency: Consistency,
+    keepsOrder: boolean,
+    limits: CallLimits | undefined,
+  ): Promise<Uint8Array> {
+    const { number, tenure, reads } = shard
+    if (consistency !== 'linearizable') return await reads.readEncoded(read, keepsOrder, limits)
+    // Behind all writes, the worker also shows the committed rows that are not visible yet.
+    const outcome = reads.readEncoded(read, keepsOrder || this.leadingTerm(number) === 0, limits)
+    // The caller gets this error after the confirmation, or not at all.
+    outcome.catch(() => {})
+    await this.reads.confirmed(number)
+    if (shard.tenure !== tenure) throw notLeading(number, this.clients[number].leader)
+    return await outcome
   }
 
   /** Whether this node has the rows of a shard. It may lack the newest. */
@@ -142,7 +174,7 @@ export class Members {
       // Other operations may be done twice. Garbage that was collected is missing in a second
       // report.
       operation === 'collectGarbage' ? ({ code }) => code === 'UNAVAILABLE' : isTransient,
-      () => this.context.administer(operation, shard, args),
+      async () => await this.context.administer(operation, shard, args),
       async leader => {
         const timeoutMs = operation === 'place' ? STEP_TIMEOUT_MS : OPERATION_TIMEOUT_MS
         const dueMs = clock.monotonicMs() + timeoutMs
@@ -196,7 +228,7 @@ export class Members {
       try {
         return await this.clients[0].call(
           mayRepeat,
-          () => this.changes.make(change),
+          async () => await this.changes.make(change),
           async leader => {
             const dueMs = Math.min(endsMs, clock.monotonicMs() + CHANGE_ANSWER_MS)
             await this.clients[0].ask(leader, MEMBER_REQUEST.change, payload, dueMs)

@@ -182,6 +182,11 @@ export class RaftGroup {
     return leasedCommit(this.#raft, nowMs)
   }
 
+  /** Until this time no other member can lead; 0 without a lease. */
+  get leaseEndMs(): number {
+    return this.#raft.reads.leaseEndMs
+  }
+
   /** Lets a follower vote for another leader at once, unless it may have promised a lease. */
   forgetLeader(): void {
     const { role, options } = this.#raft

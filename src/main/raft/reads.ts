@@ -75,6 +75,11 @@ export class Reads {
     return !this.#isLeaseForfeited && nowMs < this.#leaseUntilMs
   }
 
+  /** 0 without a lease. */
+  get leaseEndMs(): number {
+    return this.#isLeaseForfeited ? 0 : Math.max(0, this.#leaseUntilMs)
+  }
+
   forfeitLease(): void {
     this.#isLeaseForfeited = true
   }

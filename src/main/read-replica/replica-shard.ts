@@ -58,8 +58,8 @@ export class ReplicaShard implements ApiShard {
     return true
   }
 
-  async confirmReplica(): Promise<boolean> {
-    return true
+  async barrier(): Promise<'stale'> {
+    return 'stale'
   }
 
   write(): Promise<never> {

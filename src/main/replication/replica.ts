@@ -158,6 +158,10 @@ export class Replica implements GroupOwner, ShardOwner {
     this.#shard.onRemoved()
   }
 
+  onLease(): void {
+    this.#shard.sharing?.publishLease()
+  }
+
   unseenBatches(): Uint8Array[] {
     const { progress, visibleSequence } = this.#shard
     const { log } = this.#options

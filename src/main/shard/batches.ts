@@ -22,6 +22,12 @@ export class ShardBatches {
     return this.#own.length > 0
   }
 
+  /** Whether a batch that this node has proposed, up to this entry, is not acknowledged yet. */
+  hasOwnUpTo(index: number): boolean {
+    const oldest = this.#own.peek()
+    return oldest !== undefined && oldest.index <= index
+  }
+
   /** Whether the worker was given batches that are in no frozen memtable. */
   get hasGiven(): boolean {
     return this.#given.length > 0

@@ -192,6 +192,7 @@ export class LocalShard implements ShardState, ShardRows {
   lead(term: number, onChange: (tenure: Tenure) => void): Tenure {
     const changed = (tenure: Tenure): void => {
       this.sharing?.updateGate()
+      this.sharing?.publishLease()
       onChange(tenure)
     }
     this.tenure = new Tenure(this, term, changed)

@@ -53,7 +53,7 @@ export class ShardReads {
   }
 
   /**
-   * ReadsHere.read(), always with a promise.
+   * ReadsHere.read() of this replica as it is, always with a promise.
    * @throws UNAVAILABLE when another node has flushed without regard to the snapshot
    */
   async read<N extends ReadName>(
@@ -62,7 +62,7 @@ export class ShardReads {
     sequence?: number,
     limits?: CallLimits,
   ): Promise<ResultOf<N>> {
-    return this.here.read(name, args, sequence, undefined, limits)
+    return this.here.read(name, args, sequence, 'stale', limits)
   }
 
   async #askWorker<N extends ReadName>(

@@ -4,6 +4,8 @@ export interface ShardSharing {
   viewChanged(): void
   /** The visible sequence may have changed. */
   publish(): void
+  /** The tenure, the lease or the commit index may have changed. */
+  publishLease(): void
   fileEvicted(): void
   /** Nobody will tell whether the proposed writes are committed. */
   abandon(): void

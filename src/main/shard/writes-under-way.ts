@@ -73,6 +73,20 @@ function tpOf(query: Query): Uint8Array {
   return 'place' in query ? query.place.tp : query.tp
 }
 
+/**
+ * The rows that a read depends on. For each of its partitions that is a change: of the kind
+ * `records`, or `append` for its log. A read of a whole shard has CHANGE.everything.
+ */
+export function subjectsOf<N extends ReadName>(name: N, args: ArgumentsOf<N>): number[] {
+  const subject = SUBJECTS.partition.get(name)
+  if (subject === undefined) return [CHANGE.everything]
+  const kind = subject === 'records' ? CHANGE.records : CHANGE.append
+  return ((Array.isArray(args) ? args : [args]) as Query[]).map(query => {
+    const tp = tpOf(query)
+    return changeOf(kind, partitionHash(topicHash(tp, 0), tp, 0))
+  })
+}
+
 export class WritesUnderWay {
   /** All of them, also those that wait for room. */
   count = 0

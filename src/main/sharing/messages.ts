@@ -140,8 +140,10 @@ export interface OwnerCalls {
   ): Promise<Uint8Array>
   /** The caller of a read waits no more. It is answered all the same. */
   cancelRead(shard: number, call: number): void
-  /** Whether this node's replica has every write that was acknowledged before the call. */
-  confirmReplica(shard: number): Promise<boolean>
+  /** The outcome of ReadSite.confirm(), and the owner's monotonic time when it got the call. */
+  confirm(shard: number, isOptional: boolean): Promise<[outcome: number, receivedAt: number]>
+  /** See ClusterShard.barrier(). */
+  barrier(shard: number, timeoutMs?: number): Promise<NonNullable<ReadOptions['consistency']>>
   /** Whether the tenure that has opened the gate certainly still leads. */
   confirmGate(shard: number, gate: number): Promise<boolean>
   putObject(key: string, body: Uint8Array, priority: Priority, o?: SentTransfer): Promise<void>

@@ -1,5 +1,6 @@
 /** The calls of attached threads that the owner makes for them, as if they were its own. */
 import { ByteReader, ByteWriter } from '../../codec/bytes.ts'
+import { clock } from '../../shared/clock.ts'
 import { getRead, putResult } from '../../shared/reads/index.ts'
 import type { ClusterShard } from '../cluster/cluster-shard.ts'
 import type { Leaders } from '../cluster/leaders.ts'
@@ -12,10 +13,12 @@ import { ServedReads } from '../threads/served-reads.ts'
 import type { OwnerCalls, SentLimits, SentTransfer, StoreKind } from './messages.ts'
 import type { SharedShard } from './shared-shard.ts'
 
+/** The shard of a read replica has no leader, and needs no confirmation. */
 export type OwnerShard = Pick<
   ClusterShard,
-  'local' | 'read' | 'write' | 'watch' | 'hasReplica' | 'confirmReplica'
->
+  'local' | 'read' | 'write' | 'watch' | 'hasReplica' | 'barrier'
+> &
+  Partial<Pick<ClusterShard, 'confirm' | 'leadingTerm' | 'leaseEndMs'>>
 
 /** The engine of a Metastore or a ReadReplica, as attached threads need it. */
 export interface Owner {
@@ -70,7 +73,12 @@ export function storeCalls(
       return out.take()
     },
     cancelRead: (shard, call) => reads.cancel(`${shard}/${call}`),
-    confirmReplica: shard => open().shards[shard].confirmReplica(),
+    async confirm(shard, isOptional) {
+      const receivedAt = clock.monotonicMs()
+      return [(await open().shards[shard].confirm?.(isOptional)) ?? 0, receivedAt]
+    },
+    barrier: (shard, timeoutMs) =>
+      open().shards[shard].barrier(new CallLimits(timeoutMs === undefined ? {} : { timeoutMs })),
     async confirmGate(shard, gate) {
       const { local } = shared[shard]
       try {

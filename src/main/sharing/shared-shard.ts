@@ -9,6 +9,8 @@
  *  3. After the gate has closed, the shard is not quiet until this thread has all rows that the
  *     worker took through it.
  *  4. A memtable's memory is used again only when no thread reads a view that has it.
+ *  5. Term and lease are published only while the published sequence has all committed rows. They
+ *     are withdrawn before a message tells of further commits, or lets another member lead.
  */
 import { microtask, sleep } from '../../shared/clock.ts'
 import type { ShardWords } from '../../shared/threads/shard-words.ts'
@@ -33,6 +35,9 @@ export interface Audience {
   wakeSoon(): void
   leaderOf(shard: number): Leader | undefined
   hasReplica(shard: number): boolean
+  /** See ClusterShard, also for the next one. */
+  leadingTerm(shard: number): number
+  leaseEndMs(shard: number): number
 }
 
 export class SharedShard implements ShardSharing {
@@ -53,6 +58,8 @@ export class SharedShard implements ShardSharing {
   #lastGate = 0
   #isOpen = false
   #closings = 0
+  #term = 0
+  #leaseEndMs = 0
 
   constructor(local: LocalShard, words: ShardWords, audience: Audience) {
     this.local = local
@@ -97,6 +104,17 @@ export class SharedShard implements ShardSharing {
     }
     this.#words.visible = visibleSequence
     this.#audience.wakeSoon()
+  }
+
+  /** Invariant 5. Only changes are stored, because each store takes the line from the readers. */
+  publishLease(): void {
+    const { number } = this.local
+    const term = this.#audience.leadingTerm(number)
+    const leaseEndMs = term === 0 ? 0 : this.#audience.leaseEndMs(number)
+    if (leaseEndMs !== this.#leaseEndMs) this.#words.leaseEndMs = leaseEndMs
+    if (term !== this.#term) this.#words.leadingTerm = term
+    this.#leaseEndMs = leaseEndMs
+    this.#term = term
   }
 
   fileEvicted(): void {

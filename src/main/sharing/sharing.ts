@@ -62,6 +62,7 @@ export class Sharing implements Audience {
     for (const shard of this.#shards) {
       shard.local.share(shard)
       shard.publish()
+      shard.publishLease()
       shard.updateGate()
     }
     tables.sharing = shard => this.#shards[shard]
@@ -94,6 +95,14 @@ export class Sharing implements Audience {
 
   hasReplica(shard: number): boolean {
     return this.#owner.shards[shard].hasReplica()
+  }
+
+  leadingTerm(shard: number): number {
+    return this.hasEnded ? 0 : (this.#owner.shards[shard].leadingTerm?.() ?? 0)
+  }
+
+  leaseEndMs(shard: number): number {
+    return this.#owner.shards[shard].leaseEndMs?.() ?? 0
   }
 
   // -------------------------------------------------------------- threads come and go

@@ -1,14 +1,17 @@
 /**
  * The words by which the main thread of a shared store tells attached threads and workers the state
- * of each shard (docs/inside/architecture.md). All are 32-bit, and are read and written by Atomics.
+ * of each shard (docs/inside/architecture.md). All are read and written by Atomics.
  *
  *   store      a line: whether the store has ended
- *   a shard    a line: version of its view | low word of its visible sequence | gate
+ *   a shard    a line: version of its view | low word of its visible sequence | gate |
+ *              the term in which this node leads | the end of its lease, in two words
  *              then a word for each seat: bytes of calls that its thread has under way
  *
  * Memory order: main stores a new version before a visible sequence that needs it, and Atomics keep
  * that order. So a thread that loads the sequence first, and then finds the version of its own
- * view, may read at that sequence.
+ * view, may read at that sequence. In the same way, main stores the visible sequence before a term
+ * or a lease that vouches for it, and a thread loads either of them before the sequence. The lease
+ * is one atomic value of 64 bits, so it never tears or wraps around.
  *
  * While the gate is not 0, attached threads send their calls straight to the worker, each with that
  * number. The worker returns a call whose number is not the gate's. Each opening has a new number:
@@ -26,6 +29,8 @@ const SEATS_USED = 1
 const VERSION = 0
 const VISIBLE = 1
 const GATE = 2
+const LEADING_TERM = 3
+const LEASE_END = 4
 
 export class StoreWords {
   readonly memory: SharedArrayBuffer
@@ -63,10 +68,12 @@ export class StoreWords {
 export class ShardWords {
   readonly #words: Int32Array
   readonly #at: number
+  readonly #leaseEnd: BigInt64Array
 
   constructor(words: Int32Array, at: number) {
     this.#words = words
     this.#at = at
+    this.#leaseEnd = new BigInt64Array(words.buffer, 4 * (at + LEASE_END), 1)
   }
 
   get version(): number {
@@ -92,6 +99,24 @@ export class ShardWords {
 
   set gate(gate: number) {
     Atomics.store(this.#words, this.#at + GATE, gate)
+  }
+
+  /** See ReadSite.leadingTerm(). */
+  get leadingTerm(): number {
+    return Atomics.load(this.#words, this.#at + LEADING_TERM) >>> 0
+  }
+
+  set leadingTerm(term: number) {
+    Atomics.store(this.#words, this.#at + LEADING_TERM, term)
+  }
+
+  /** By main's monotonic clock; 0 without a lease. */
+  get leaseEndMs(): number {
+    return Number(Atomics.load(this.#leaseEnd, 0))
+  }
+
+  set leaseEndMs(timeMs: number) {
+    Atomics.store(this.#leaseEnd, 0, BigInt(Math.floor(timeMs)))
   }
 
   /** For the worker: closes the gate, unless main has opened it anew. */

@@ -123,6 +123,8 @@ class World {
       isTransient,
       () => Promise.resolve(value),
       async (leader, dueMs) => (await this.client.read(leader, Uint8Array.of(value), dueMs))[0],
+      undefined,
+      'read',
     )
   }
 
@@ -159,6 +161,17 @@ function failure(code: ErrorCode): MetastoreError {
 
 /** All that follows from what has happened, but for timers. */
 const settled = (): Promise<void> => new Promise(resolve => setImmediate(resolve))
+
+test('reads that wait for a leader keep their place among the writes', async () => {
+  const world = new World()
+  const calls = [world.read(1), world.write(2), world.read(3), world.read(4), world.write(5)]
+  await settled()
+  world.client.heard(leads(A, 1), B)
+  await world.sends(5)
+  for (const { answer } of world.sent) answer()
+  await Promise.all(calls)
+  assert.deepEqual(world.take(), ['2: 1', '2: 2', '2: 3', '2: 4', '2: 5'])
+})
 
 test('writes that wait for a leader are sent in their order', async () => {
   const world = new World()

@@ -99,11 +99,16 @@ test('three threads and the main thread are linearizable under flushes and compa
   }
 })
 
-for (const readLeases of [false, true]) {
-  test(`threads on three nodes are linearizable while leaders change, leases ${readLeases}`, async () => {
-    const settings = { hasWires: true, cluster: { readLeases } }
-    await using cluster = await TestCluster.start(3, { shards: 1, ...SMALL }, settings)
-    const nodes = [...cluster.nodes.values()]
+for (const [voters, readLeases] of [
+  [3, false],
+  [3, true],
+  [5, false],
+  [5, true],
+] as const) {
+  test(`threads on ${voters} nodes are linearizable while leaders change, leases ${readLeases}`, async () => {
+    const settings = { hasWires: true, cluster: { readLeases, replicationFactor: voters } }
+    await using cluster = await TestCluster.start(voters, { shards: 1, ...SMALL }, settings)
+    const nodes = [1, 2, 3].map(nodeId => cluster.node(nodeId))
     const actors = await Promise.all(nodes.map(node => Actor.attach(node)))
     const words = sharedWords()
     const histories = actors.map((actor, i) => actor.run(record, words, i, false))
