@@ -1,14 +1,16 @@
 /**
  * Which shards this broker leads. A broker that was paused or cut off may believe that it leads
  * while another has long taken over, so it confirms its term before an answer that depends on it.
+ *
+ * Invariant: a round alone confirms no term, because a follower's round succeeds too. But a deposed
+ * leader learns of the newer term in that round, so the term is checked after it.
  */
 import { type Metastore, MetastoreError, type TopicPartition } from 'waymark'
-import { nextTurn } from 'waymark/internal'
-import type { ReadableLog } from '../log/read/readable-log.ts'
+import { SharedRounds } from '../base/shared-rounds.ts'
+import { OWN_REPLICA, type ReadableLog } from '../log/read/readable-log.ts'
 import { orNothing } from '../log/read/time-search.ts'
 import { ERROR, KafkaError } from '../protocol/errors.ts'
 import { shardsOf } from '../topics/home.ts'
-import { Fence } from '../topics/writes.ts'
 
 const CONFIRM_MS = 3000
 
@@ -17,13 +19,14 @@ export class Leadership {
   readonly isAlone: boolean
   readonly #store: Metastore
   readonly #nodeId: number
-  /** Confirmations that have not begun yet, by shard and term. */
-  readonly #due = new Map<string, Promise<void>>()
+  /** By shard. */
+  readonly #rounds: SharedRounds
 
   constructor(store: Metastore, nodeId: number) {
     this.isAlone = isAlone(store)
     this.#store = store
     this.#nodeId = nodeId
+    this.#rounds = new SharedRounds(shard => store.catchUp(shard, { timeoutMs: CONFIRM_MS }))
   }
 
   /** The shards that this broker leads, as far as it knows. */
@@ -34,39 +37,40 @@ export class Leadership {
 
   /** The term in which this broker leads a partition, as far as it knows; undefined: none. */
   termOf(partition: TopicPartition): number | undefined {
-    const leader = this.#store.leaderOf(this.#store.shardOf(partition))
+    return this.#termIn(this.#store.shardOf(partition))
+  }
+
+  #termIn(shard: number): number | undefined {
+    const leader = this.#store.leaderOf(shard)
     return leader?.nodeId === this.#nodeId ? leader.term : undefined
   }
 
-  /**
-   * Resolves if the shard was still led in this term at a moment after the call. The calls of one
-   * turn share a write.
-   * @throws KafkaError NOT_LEADER_OR_FOLLOWER
-   */
-  async confirm(shard: number, term: number): Promise<void> {
-    if (this.isAlone) return
-    const key = `${shard} ${term}`
-    const due =
-      this.#due.get(key) ??
-      nextTurn().then(() => {
-        this.#due.delete(key)
-        return new Fence(shard, term).confirm(this.#store, CONFIRM_MS).catch(notConfirmed)
-      })
-    this.#due.set(key, due)
-    await due
+  /** Begins the round that confirmLog() will need, so that it runs beside another wait. */
+  beginRound(partition: TopicPartition, arrival: number | undefined): void {
+    const shard = this.#store.shardOf(partition)
+    // After a failure, confirmLog() makes a round of its own.
+    if (this.#termIn(shard) !== undefined) this.#rounds.after(shard, arrival).catch(() => {})
   }
 
   /**
-   * As confirm(). Also reads the start of the log again, which a former leader may have moved.
+   * Resolves if the log and this broker's replica have every write that was acknowledged before a
+   * request arrived. Also reads the start of the log again, which a former leader may have moved.
    * @throws KafkaError NOT_LEADER_OR_FOLLOWER
    */
-  async confirmLog(log: ReadableLog): Promise<void> {
+  async confirmLog(log: ReadableLog, arrival?: number): Promise<void> {
     if (this.isAlone) return
-    await this.confirm(log.handle.shard, log.term)
-    const offsets = await orNothing(log.handle.getOffsets()).catch(notConfirmed)
+    await this.#rounds.after(log.handle.shard, arrival).catch(notConfirmed)
+    const offsets = await orNothing(log.handle.getOffsets(OWN_REPLICA)).catch(notConfirmed)
+    this.expectLeading(log)
     if (offsets !== undefined && offsets.startOffset > log.start) {
       log.onTruncated(offsets.startOffset)
     }
+  }
+
+  /** Asks no other broker. @throws KafkaError NOT_LEADER_OR_FOLLOWER when the log's term is over */
+  expectLeading({ handle, term }: ReadableLog): void {
+    if (this.isAlone || this.#termIn(handle.shard) === term) return
+    throw new KafkaError(ERROR.NOT_LEADER_OR_FOLLOWER, 'this broker does not lead any more')
   }
 
   /** Resolves when other brokers lead the shards that this one leads now, which may be never. */

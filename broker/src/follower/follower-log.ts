@@ -3,11 +3,10 @@ import type { Partition } from 'waymark'
 import { localRow, type ReadableRows } from '../log/producers/local-rows.ts'
 import { TRANSACTION_ROWS } from '../log/producers/transaction-rows.ts'
 import { ExtentLog } from '../log/read/extent-log.ts'
-import type { LogHandle } from '../log/read/readable-log.ts'
+import { type LogHandle, OWN_REPLICA } from '../log/read/readable-log.ts'
 import type { Rows } from '../topics/writes.ts'
 import { inTime, STALL_MS } from './in-time.ts'
 
-export const OWN_REPLICA = { consistency: 'stale' } as const
 const NO_TERM = -1
 
 export class FollowerLog extends ExtentLog {

@@ -6,7 +6,7 @@
  * Invariant: a state leaves only after it was dropped, and only if the rows tell all that it knew.
  */
 
-import type { LeaderChange, Logger, Metastore, Partition } from 'waymark'
+import type { LeaderChange, Logger, Metastore, Partition, ReadOptions } from 'waymark'
 import { clock, type Timer } from 'waymark/internal'
 import { atOnce, inTurns, type Walk } from '../base/in-slices.ts'
 import { Waking } from '../base/waking.ts'
@@ -175,10 +175,13 @@ export class Logs {
     const run = this.#runOf(handle.shard, this.#isClosed ? undefined : this.termOf(handle.shard))
     place.log?.drop(notLeading())
     try {
-      const offsets = await offsetsOf(handle)
+      // Without an earlier state no write is in flight. The read then needs no round: a log may
+      // outlive its term anyway, so its writes are fenced, and its readers confirm it.
+      const isQuiet = place.log === undefined
+      const offsets = await offsetsOf(handle, isQuiet ? { consistency: 'leader' } : undefined)
       await this.#loads.passRequest()
       const openRow = await localRow(handle.records(TRANSACTION_ROWS), OPEN_KEY)
-      const pending = await readPending(handle, offsets.nextOffset, place.log === undefined)
+      const pending = await readPending(handle, offsets.nextOffset, isQuiet)
       const producers = pending && (await readProducers(handle, pending))
       const stored = { ...offsets, handle, openRow }
       place.log = new PartitionLog(stored, run, this.#contextOf(run), this.#shared, place.log)
@@ -312,6 +315,7 @@ function topicDeleted(): KafkaError {
 /** A partition that has never had an extent is unknown to the metastore. */
 export async function offsetsOf(
   handle: Partition,
+  options?: ReadOptions,
 ): Promise<{ startOffset: number; nextOffset: number }> {
-  return (await orNothing(handle.getOffsets())) ?? { startOffset: 0, nextOffset: 0 }
+  return (await orNothing(handle.getOffsets(options))) ?? { startOffset: 0, nextOffset: 0 }
 }

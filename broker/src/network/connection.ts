@@ -15,6 +15,7 @@
 import type { Socket } from 'node:net'
 import type { Writable } from 'node:stream'
 import { clock, type Timer } from 'waymark/internal'
+import { arrivalMark } from '../base/shared-rounds.ts'
 import { release } from '../memory/buffer-pool.ts'
 import { APIS } from '../protocol/apis.ts'
 import { ClientShare } from './client-share.ts'
@@ -65,6 +66,8 @@ export class Connection implements Paced {
   readonly principal: string
   /** By clock.monotonicMs(). */
   readonly connectedAt: number = clock.monotonicMs()
+  /** The arrivalMark() of the last read: each request that begins was complete by then. */
+  arrival = 0
   readonly #socket: Socket
   /** Takes the answers: the socket itself, unless it needs them in slices. */
   readonly #out: Writable
@@ -239,6 +242,7 @@ export class Connection implements Paced {
   #onRead(sizeBytes: number, room: Buffer): void {
     if (this.#isStopped) return
     this.#quietMs = 0
+    this.arrival = arrivalMark()
     this.#reader.add(sizeBytes, room)
     this.#read()
   }

@@ -49,7 +49,8 @@ export const consumerGroupHeartbeat: Api<'ConsumerGroupHeartbeat'> = {
         matcherOf(pattern)
       }
       // A topic that another broker has just created is assigned with the first answer.
-      if (memberEpoch === EPOCH.JOIN) await Promise.all([raiseLevel(broker), refreshed(broker)])
+      if (memberEpoch === EPOCH.JOIN)
+        await Promise.all([raiseLevel(broker), refreshed(broker, client)])
       const named = memberId === '' ? { ...request, memberId: randomUUID() } : request
       return await broker.groups.consumerHeartbeat(named, client)
     }

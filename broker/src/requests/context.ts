@@ -111,6 +111,8 @@ export interface Client {
   readonly connection?: object | undefined
   /** When its connection began to be served, by clock.monotonicMs(); undefined: it has none. */
   readonly connectedAt?: number | undefined
+  /** The request's arrivalMark(); undefined: it shares no round that has already begun. */
+  readonly arrival?: number | undefined
   /** The connection is gone: the answer is not needed any more. */
   readonly isClosed: boolean
   /** The request's memory; undefined: it has not come over a connection, and has no limit. */

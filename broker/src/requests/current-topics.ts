@@ -4,7 +4,7 @@ import { mapInTurns } from '../base/in-slices.ts'
 import { WAKING } from '../base/waking.ts'
 import { ERROR } from '../protocol/errors.ts'
 import type { Denial } from './access.ts'
-import type { BrokerContext } from './context.ts'
+import type { BrokerContext, Client } from './context.ts'
 import { attempt } from './refusal-log.ts'
 
 /** Clients that look for a new leader need an answer soon, also while the registry has none. */
@@ -20,12 +20,14 @@ export const NOT_CURRENT: Denial = {
  */
 export async function refreshed(
   { topics }: BrokerContext,
+  { arrival }: Client,
   timeoutMs: number = REFRESH_MS,
   items = 0,
 ): Promise<boolean> {
   const deadline = clock.monotonicMs() + timeoutMs
   // refresh() limits only its first read. It may then wait behind a change that has no leader.
-  const [, isCurrent = false] = await attempt(() => waitUntil(deadline, topics.refresh(timeoutMs)))
+  const refreshing = topics.refreshAfter(arrival, timeoutMs)
+  const [, isCurrent = false] = await attempt(() => waitUntil(deadline, refreshing))
   await WAKING.passRequest(items)
   return isCurrent
 }

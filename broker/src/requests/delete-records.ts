@@ -3,8 +3,8 @@ import { clock, waitUntil } from 'waymark/internal'
 import { ERROR, KafkaError } from '../protocol/errors.ts'
 import { deleteBefore } from '../upkeep/cuts.ts'
 import type { Api } from './api.ts'
-import type { BrokerContext } from './context.ts'
-import { afterRefresh } from './in-cluster.ts'
+import type { BrokerContext, Client } from './context.ts'
+import { afterRounds } from './in-cluster.ts'
 import { refuseWrite } from './on-replica.ts'
 import { forPartitions, openPartition, refusalOf } from './partitions.ts'
 import { inEachPartition } from './request.ts'
@@ -20,13 +20,26 @@ export const deleteRecords: Api<'DeleteRecords'> = {
     topics: inEachPartition(topics, { lowWatermark: -1, ...failure }),
   }),
   subjects: { topic: request => request.topics },
-  steps: { onReplica: refuseWrite, inCluster: afterRefresh(ERROR.NOT_LEADER_OR_FOLLOWER) },
+  steps: {
+    onReplica: refuseWrite,
+    inCluster: afterRounds(({ topics: [first] }) => [
+      first?.name,
+      first?.partitions[0]?.partitionIndex,
+    ]),
+  },
   async handle(broker, request, client) {
     const patience = { settleMs: SETTLE_MS }
     const topics = await forPartitions(request.topics, async ({ name }, asked) => {
       const { partitionIndex, offset } = asked
       try {
-        const lowWatermark = await deleteFrom(broker, name, partitionIndex, offset, patience)
+        const lowWatermark = await deleteFrom(
+          broker,
+          client,
+          name,
+          partitionIndex,
+          offset,
+          patience,
+        )
         return { partitionIndex, lowWatermark, errorCode: ERROR.NONE }
       } catch (error) {
         const refusal = refusalOf(error)
@@ -44,6 +57,7 @@ export const deleteRecords: Api<'DeleteRecords'> = {
  */
 async function deleteFrom(
   broker: BrokerContext,
+  client: Client,
   name: string,
   partition: number,
   offset: number,
@@ -52,7 +66,7 @@ async function deleteFrom(
   const topic = broker.topics.get(name)
   const log = await openPartition(broker, topic, partition, -1)
   // A deposed leader would take its own end for that of the partition.
-  await broker.leadership.confirmLog(log)
+  await broker.leadership.confirmLog(log, client.arrival)
   if (topic?.configs.allowsDeletion === false) {
     const message = `the cleanup.policy of ${name} does not have delete`
     throw new KafkaError(ERROR.POLICY_VIOLATION, message)

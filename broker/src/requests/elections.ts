@@ -26,7 +26,7 @@ export const electLeaders: Api<'ElectLeaders'> = {
   }),
   subjects: { topic: request => request.topicPartitions },
   steps: NO_STEPS,
-  async handle(broker, request) {
+  async handle(broker, request, client) {
     const { store, topics } = broker
     const { electionType, topicPartitions } = request
     if (!(electionType in NO_LEADER)) {
@@ -34,7 +34,7 @@ export const electLeaders: Api<'ElectLeaders'> = {
       const refusal = { errorCode, errorMessage: `there is no election of type ${electionType}` }
       return await answerOf({ errorCode, replicaElectionResults: named(request, () => refusal) })
     }
-    const unknown = (await refreshed(broker)) ? NO_PARTITION : NOT_CURRENT
+    const unknown = (await refreshed(broker, client)) ? NO_PARTITION : NOT_CURRENT
     const noLeader = { errorCode: NO_LEADER[electionType], errorMessage: NO_LEADER_REASON }
     const outcomeOf = (name: string, partition: number): Refusal => {
       const topic = topics.get(name)

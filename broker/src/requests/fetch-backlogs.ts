@@ -9,12 +9,11 @@ import {
   WINDOW_ITEMS,
 } from '../base/in-slices.ts'
 import { TURNS } from '../base/turns.ts'
-import { OWN_REPLICA } from '../follower/follower-log.ts'
 import { inTime, STALL_MS } from '../follower/in-time.ts'
 import type { Backlog } from '../log/read/backlog.ts'
 import type { Wish } from '../log/read/backlog-reader.ts'
 import { isNearEnd, NEW_EXTENTS } from '../log/read/read-rank.ts'
-import type { ReadableLog } from '../log/read/readable-log.ts'
+import { OWN_REPLICA, type ReadableLog } from '../log/read/readable-log.ts'
 import type { RequestRoom } from '../network/request-room.ts'
 import { ERROR } from '../protocol/errors.ts'
 import type { BrokerContext } from './context.ts'
@@ -109,9 +108,14 @@ async function lookUp(
   const found = takeColumns(behind.length)
   const partitions = behind.map(({ log }) => log.handle)
   const offsets = behind.map(({ wanted }) => wanted.fetchOffset)
-  // A leader's own replica has all extents too.
-  if (isFollowed) await inTime(store.findByOffsetsInto(partitions, offsets, found, OWN_REPLICA))
-  else await (source?.store ?? store).findByOffsetsInto(partitions, offsets, found)
+  // A deposed leader may serve old records. Fetch confirms the log if an offset is out of range.
+  const finding = (source?.store ?? store).findByOffsetsInto(
+    partitions,
+    offsets,
+    found,
+    OWN_REPLICA,
+  )
+  await (isFollowed ? inTime(finding) : finding)
   await mapInTurns(behind, (reading, i) => {
     const { log, wanted } = reading
     if (found.errors.has(i)) Object.assign(reading, refusalOf(found.errors.get(i), source))

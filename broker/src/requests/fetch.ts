@@ -71,7 +71,9 @@ export const fetch: Api<'Fetch'> = {
     // This error makes a consumer jump, and a deposed leader does not know where the log ends.
     if (outOfRange.length > 0) {
       await mapConcurrent(outOfRange, IN_WINDOW, one =>
-        broker.leadership.confirmLog(one.log).catch(error => Object.assign(one, refusalOf(error))),
+        broker.leadership
+          .confirmLog(one.log, client.arrival)
+          .catch(error => Object.assign(one, refusalOf(error))),
       )
     }
     return { ...answer, responses: await inTurns(responsesOf(broker, request, client, readings)) }

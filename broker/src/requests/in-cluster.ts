@@ -49,7 +49,7 @@ export const produceInCluster: StepOf<'Produce'> = (request, next) => {
   const { broker, client, content, connection } = request
   const ready = andThen(
     inTurns(knowsProduced(request, content)),
-    isKnown => isKnown || refreshed(broker, PRODUCE_REFRESH_MS),
+    isKnown => isKnown || refreshed(broker, client, PRODUCE_REFRESH_MS),
   )
   return produced.pass(connection, ready, async isCurrent => {
     const answer = await next()
@@ -94,7 +94,8 @@ export const fetchInCluster: StepOf<'Fetch'> = async (request, next) => {
     client.version < TOPIC_IDS_FROM
       ? visibleTopic(broker, client, topic)
       : broker.topics.byId(topicId)
-  const isCurrent = (await inTurns(knowsFetched(content, topicOf))) || (await refreshed(broker))
+  const isCurrent =
+    (await inTurns(knowsFetched(content, topicOf))) || (await refreshed(broker, client))
   const answer = (await next()) as ResponseOf<'Fetch'>
   const failed = failedFetches(answer, topicOf)
   const namesLeaders = client.version >= LEADERS_FROM.Fetch
@@ -146,21 +147,40 @@ function* explained<Q, A>(
 
 /** For requests whose assignments are checked against the brokers and partitions of the copy. */
 export function withCurrentTopics<Q, A>(
-  { broker }: Request<Q, A>,
+  { broker, client }: Request<Q, A>,
   next: () => Answering<A>,
 ): Answering<A> {
-  return refreshed(broker).then(next)
+  return refreshed(broker, client).then(next)
 }
 
 /** Reads the registry first. @param instead the error for what is unknown if that has failed */
 export function afterRefresh<Q, A extends { topics: { partitions: Outcome[] }[] }>(
   instead: ErrorCode,
 ): Step<Q, A> {
-  return async ({ broker }, next) => {
-    const isCurrent = await refreshed(broker)
+  return async ({ broker, client }, next) => {
+    const isCurrent = await refreshed(broker, client)
     const answer = (await next()) as A
     if (!isCurrent) await inTurns(doubtAll(answer.topics, instead))
     return answer
+  }
+}
+
+/**
+ * As afterRefresh(), for a request that confirms its logs. The round for its first partition runs
+ * beside the registry's, so a request for one partition waits only once.
+ */
+export function afterRounds<Q, A extends { topics: { partitions: Outcome[] }[] }>(
+  firstOf: (content: Q) => [topic: string | undefined, partition: number | undefined],
+): Step<Q, A> {
+  const refreshFirst = afterRefresh<Q, A>(ERROR.NOT_LEADER_OR_FOLLOWER)
+  return (request, next) => {
+    const { broker, client, content } = request
+    const [name = '', partition = -1] = firstOf(content)
+    const topic = broker.topics.get(name)
+    if (hasPartition(topic, partition)) {
+      broker.leadership.beginRound({ topicId: topic.topicId, partition }, client.arrival)
+    }
+    return refreshFirst(request, next)
   }
 }
 
@@ -201,10 +221,10 @@ export const offsetFetchInCluster: StepOf<'OffsetFetch'> = async (request, next)
 
 /** A consumer that hears of no offset begins anew, so an old copy must not be the reason. */
 const withKnownTopics: StepOf<'OffsetFetch'> = async (request, next) => {
-  const isCurrent = await refreshed(request.broker)
+  const isCurrent = await refreshed(request.broker, request.client)
   const answer = (await next()) as ResponseOf<'OffsetFetch'>
   if (isCurrent || !(await inTurns(lacksOffset(answer)))) return answer
-  if (await refreshed(request.broker, OFFSETS_REFRESH_MS)) return await next()
+  if (await refreshed(request.broker, request.client, OFFSETS_REFRESH_MS)) return await next()
   const failure = { ...NOT_CURRENT, errorCode: ERROR.COORDINATOR_LOAD_IN_PROGRESS }
   return await inTurns(refusing(request, failure))
 }

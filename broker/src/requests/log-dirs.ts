@@ -38,9 +38,9 @@ export const describeLogDirs: Api<'DescribeLogDirs'> = {
   refuse: (_, failure, { version }) => ({ ...failure, results: version < 3 ? [failure] : [] }),
   subjects: { topic: request => request.topics },
   steps: NO_STEPS,
-  async handle(broker, request) {
+  async handle(broker, request, client) {
     // The client may have heard of a topic or of its replicas from another broker.
-    await refreshed(broker)
+    await refreshed(broker, client)
     const { topics, unread } = await inTurns(listingOf(broker, request))
     await mapConcurrent(unread, IN_SLICES, async ({ size, topicId, shard }) => {
       size.partitionSize = await sizeOf(broker, { topicId, partition: size.partitionIndex }, shard)

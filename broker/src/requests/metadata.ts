@@ -71,7 +71,7 @@ export const metadata: Api<'Metadata'> = {
     const { wanted, count } = listing instanceof Promise ? await listing : listing
     // All requests that share a refresh build their answers at once, so these count beforehand.
     client.room?.keepAnswer(Math.max(client.room.answerBytes, count * PARTITION_BYTES))
-    const isCurrent = await refreshed(broker, REFRESH_MS, count)
+    const isCurrent = await refreshed(broker, client, REFRESH_MS, count)
     const mayCreate = request.allowAutoTopicCreation && broker.options.autoCreateTopics
     const found =
       wanted === null ? topics.all() : await findAll(broker, wanted, mayCreate, isCurrent)

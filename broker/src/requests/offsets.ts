@@ -1,6 +1,6 @@
 /** ListOffsets and OffsetForLeaderEpoch: where a consumer begins, and whether its log is ours. */
 import { inTurns, itemsIn, type Walk } from '../base/in-slices.ts'
-import type { ReadableLog } from '../log/read/readable-log.ts'
+import { OWN_REPLICA, type ReadableLog } from '../log/read/readable-log.ts'
 import type { FoundRecord } from '../log/read/records.ts'
 import { NOTHING, orNothing, TimeSearch } from '../log/read/time-search.ts'
 import { unsettledOf } from '../log/read/unsettled-reads.ts'
@@ -9,8 +9,8 @@ import { ERROR, KafkaError } from '../protocol/errors.ts'
 import { lazyMap } from '../protocol/sketch.ts'
 import type { Topic } from '../topics/registry.ts'
 import type { Api } from './api.ts'
-import type { BrokerContext } from './context.ts'
-import { afterRefresh } from './in-cluster.ts'
+import type { BrokerContext, Client } from './context.ts'
+import { afterRounds } from './in-cluster.ts'
 import { forPartitions, openForReading, READ_COMMITTED, refusalOf } from './partitions.ts'
 import { namedTwice } from './repeated.ts'
 import { inEachPartition } from './request.ts'
@@ -36,7 +36,13 @@ export const listOffsets: Api<'ListOffsets'> = {
     access.inParts('topics', 'topics', ({ name }) => access.topic('DESCRIBE', name)),
   refuse: ({ topics }, failure) => ({ topics: inEachPartition(topics, failure) }),
   subjects: { topic: request => request.topics },
-  steps: { onReplica: null, inCluster: afterRefresh(ERROR.NOT_LEADER_OR_FOLLOWER) },
+  steps: {
+    onReplica: null,
+    inCluster: afterRounds(({ topics: [first] }) => [
+      first?.name,
+      first?.partitions[0]?.partitionIndex,
+    ]),
+  },
   async handle(broker, request, client) {
     const { wanted, repeated } = await inTurns(distinctOf(request))
     const answer = async ({ name }: WantedTopic, asked: WantedPartition) => {
@@ -46,9 +52,10 @@ export const listOffsets: Api<'ListOffsets'> = {
         if (repeated.has(asked)) throw namedTwice(place)
         checkTime(timestamp, client.version)
         const topic = broker.topics.get(name)
-        const log = await openConfirmed(broker, topic, partitionIndex, currentLeaderEpoch)
+        const log = await openConfirmed(broker, client, topic, partitionIndex, currentLeaderEpoch)
         const found = await find(broker, log, timestamp, request.isolationLevel === READ_COMMITTED)
         const leaderEpoch = broker.source === undefined ? await epochAt(log, found.offset) : -1
+        broker.leadership.expectLeading(log)
         const oldStyleOffsets = client.version === 0 ? offsetsUpTo(log, found, maxNumOffsets) : []
         return { partitionIndex, errorCode: ERROR.NONE, ...found, leaderEpoch, oldStyleOffsets }
       } catch (error) {
@@ -89,15 +96,19 @@ function* distinctOf({
   return { wanted, repeated }
 }
 
-/** These answers move a consumer, so they must not come from a deposed leader. */
+/**
+ * These answers move a consumer, so they must not come from a deposed leader. Further reads need no
+ * round. Call expectLeading() after them: a broker that loses its replica reads any other one.
+ */
 async function openConfirmed(
   broker: BrokerContext,
+  client: Client,
   topic: Topic | undefined,
   partition: number,
   epoch: number,
 ): Promise<ReadableLog> {
   const log = await openForReading(broker, topic, partition, epoch)
-  await broker.leadership.confirmLog(log)
+  await broker.leadership.confirmLog(log, client.arrival)
   return log
 }
 
@@ -136,7 +147,7 @@ async function epochAt(log: ReadableLog, offset: number): Promise<number> {
   if (offset < 0) return -1
   if (offset >= log.committed) return log.term
   if (offset >= log.settled) return unsettledOf(log, offset, 0).at(0)?.leaderEpoch ?? -1
-  return (await orNothing(log.handle.getTermForOffset(offset))) ?? -1
+  return (await orNothing(log.handle.getTermForOffset(offset, OWN_REPLICA))) ?? -1
 }
 
 export const offsetForLeaderEpoch: Api<'OffsetForLeaderEpoch'> = {
@@ -155,18 +166,25 @@ export const offsetForLeaderEpoch: Api<'OffsetForLeaderEpoch'> = {
     })),
   }),
   subjects: { topic: request => request.topics },
-  steps: { onReplica: null, inCluster: afterRefresh(ERROR.NOT_LEADER_OR_FOLLOWER) },
+  steps: {
+    onReplica: null,
+    inCluster: afterRounds(({ topics: [first] }) => [
+      first?.topic,
+      first?.partitions[0]?.partition,
+    ]),
+  },
   async handle(broker, request, client) {
     const topics = await forPartitions(request.topics, async ({ topic: name }, asked) => {
       const { partition, currentLeaderEpoch, leaderEpoch } = asked
       try {
         const topic = broker.topics.get(name)
-        const log = await openConfirmed(broker, topic, partition, currentLeaderEpoch)
+        const log = await openConfirmed(broker, client, topic, partition, currentLeaderEpoch)
         // A read replica may be behind its consumer, and the source never truncates what it served.
         const end =
           broker.source === undefined
             ? await endOfEpoch(log, leaderEpoch)
             : { leaderEpoch, endOffset: Number.MAX_SAFE_INTEGER }
+        broker.leadership.expectLeading(log)
         return { errorCode: ERROR.NONE, partition, ...end }
       } catch (error) {
         const refusal = refusalOf(error, broker.source)
@@ -186,7 +204,7 @@ async function endOfEpoch(
   if (epoch < 0 || epoch > log.term) return { leaderEpoch: -1, endOffset: -1 }
   const { settled, committed } = log
   const unsettled = unsettledOf(log).find(({ leaderEpoch }) => leaderEpoch > epoch)?.baseOffset
-  const stored = await orNothing(log.handle.getEndOffsetForTerm(epoch))
+  const stored = await orNothing(log.handle.getEndOffsetForTerm(epoch, OWN_REPLICA))
   const endOffset = stored !== undefined && stored < settled ? stored : unsettled
   // Nothing was written under a newer one.
   if (endOffset === undefined) return { leaderEpoch: epoch, endOffset: committed }

@@ -43,7 +43,8 @@ const NAMES = new Map(
 /** The memory of an element while its request is decoded. */
 const ELEMENT_BYTES = 256
 
-interface Origin extends Pick<Client, 'listener' | 'principal' | 'connectedAt' | 'isClosed'> {
+interface Origin
+  extends Pick<Client, 'listener' | 'principal' | 'connectedAt' | 'arrival' | 'isClosed'> {
   readonly remoteAddress: string
   close(): void
   /** Absent before a login: the user is not known yet, so no quota holds. */
@@ -57,6 +58,7 @@ class Sender implements Client {
   readonly version: number
   readonly clientId: string
   readonly host: string
+  readonly arrival: number | undefined
   readonly room: RequestRoom | undefined
   quota: FetchQuota | undefined
   readonly #connection: Origin
@@ -71,6 +73,7 @@ class Sender implements Client {
     this.version = version
     this.clientId = clientId
     this.host = connection.remoteAddress
+    this.arrival = connection.arrival
     this.#connection = connection
   }
 

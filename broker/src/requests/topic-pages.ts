@@ -68,7 +68,7 @@ async function describe(
   const limit = Math.max(1, Math.min(request.responsePartitionLimit, PAGE_PARTITIONS_MAX))
   // All requests that share a refresh build their answers at once, so these count beforehand.
   client.room?.keepAnswer(Math.max(client.room.answerBytes, limit * PARTITION_BYTES))
-  const isCurrent = await refreshed(broker, REFRESH_MS, limit)
+  const isCurrent = await refreshed(broker, client, REFRESH_MS, limit)
   const cursor = request.cursor ?? FIRST
   const { shown, hidden } = await inTurns(namesOf(broker, request, mayDescribe))
   const page = await inTurns(pageOf(broker, client.listener, shown, cursor, limit, isCurrent))

@@ -235,7 +235,7 @@ async function deleteAllowed(
 ): Promise<ResponseOf<'DeleteTopics'>> {
   if (access.mayOnCluster('DELETE')) return await access.handle()
   const { topics } = access.broker
-  const isCurrent = await refreshed(access.broker)
+  const isCurrent = await refreshed(access.broker, access.client)
   const checkName = (name: string): Denial | undefined => {
     const hidden = access.topic('DESCRIBE', name)
     if (hidden !== undefined) return hidden

@@ -59,11 +59,12 @@ export async function outcomeOf<T>(
  */
 async function withNewest<T extends { readonly hasUnknown: boolean }>(
   broker: BrokerContext,
+  client: Client,
   check: () => Walk<T>,
 ): Promise<T> {
   const found = await inTurns(check())
   if (!found.hasUnknown) return found
-  if (await refreshed(broker)) return await inTurns(check())
+  if (await refreshed(broker, client)) return await inTurns(check())
   throw new KafkaError(ERROR.COORDINATOR_LOAD_IN_PROGRESS, NOT_CURRENT.errorMessage)
 }
 
@@ -124,7 +125,7 @@ export const addPartitionsToTxn: Api<'AddPartitionsToTxn'> = {
     const sender = { transactionalId, producerId, producerEpoch, connectedAt: client.connectedAt }
     let checked: CheckedPlaces | undefined
     const work = async (): Promise<void> => {
-      checked = await withNewest(broker, () => checkPlaces(broker.topics, wanted))
+      checked = await withNewest(broker, client, () => checkPlaces(broker.topics, wanted))
       if (!checked.hasUnknown) await broker.transactions.addPartitions(sender, checked.places)
     }
     const [code] = await outcomeOf(broker, 'AddPartitionsToTxn', client, transactionalId, work)
@@ -202,7 +203,7 @@ export const txnOffsetCommit: Api<'TxnOffsetCommit'> = {
     /** undefined: the topics could not be read. */
     let checked: CheckedOffsets | undefined
     const add = async (): Promise<void> => {
-      checked = await withNewest(broker, () => checkOffsets(broker.topics, request.topics))
+      checked = await withNewest(broker, client, () => checkOffsets(broker.topics, request.topics))
       const { offsets } = checked
       if (offsets.length === 0) return
       await broker.transactions.addOffsets({ ...request, offsets, addsGroup, connectedAt })

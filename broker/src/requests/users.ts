@@ -52,8 +52,8 @@ export const describeUserScramCredentials: Api<'DescribeUserScramCredentials'> =
   refuse: ({ users }, failure) => ({ ...failure, results: lazyMap(users ?? [], () => failure) }),
   subjects: {},
   steps: NO_STEPS,
-  async handle(broker, { users }) {
-    if (!(await refreshed(broker))) {
+  async handle(broker, { users }, client) {
+    if (!(await refreshed(broker, client))) {
       const errorMessage = 'the users cannot be read now'
       return { throttleTimeMs: 0, errorCode: ERROR.REQUEST_TIMED_OUT, errorMessage, results: [] }
     }

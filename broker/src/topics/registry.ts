@@ -5,6 +5,7 @@
 import { type Metastore, MetastoreError } from 'waymark'
 import { clock } from 'waymark/internal'
 import { mapInTurns } from '../base/in-slices.ts'
+import { SharedRounds } from '../base/shared-rounds.ts'
 import { ERROR, KafkaError } from '../protocol/errors.ts'
 import { reassigned, withAssignments } from './assignments.ts'
 import { BROKER_CONFIGS, type BrokerConfigs } from './broker-configs.ts'
@@ -74,6 +75,8 @@ export class TopicRegistry {
   #shown: Copy
   #mirrors = 0
   readonly #rows: RegistryRows
+  /** By timeout, so that a patient request does not fail with a hasty one. */
+  readonly #refreshes = new SharedRounds(timeoutMs => this.refresh(timeoutMs))
   readonly #isRestorable: boolean
   /** The bucket has at least what the copy had at this revision. */
   #shippedRevision = 0
@@ -174,6 +177,14 @@ export class TopicRegistry {
    */
   refresh(timeoutMs?: number): Promise<void> {
     return this.#rows.refresh(timeoutMs).catch(refuse)
+  }
+
+  /**
+   * As refresh(), for the changes before a request arrived. Requests share the read itself, and not
+   * a catchUp(), so this also works on a broker without a replica of the registry's shard.
+   */
+  refreshAfter(arrival: number | undefined, timeoutMs: number): Promise<void> {
+    return this.#refreshes.after(timeoutMs, arrival)
   }
 
   /** Takes over the changes that have reached this node's replica. For a timer. */

@@ -17,7 +17,6 @@ import {
   type RecordWriteOptions,
   type ReplaceObjectsOptions,
 } from 'waymark'
-import { homeOf } from './home.ts'
 
 /** A partition's rows of one kind. Only this file can write them. */
 export type Rows = Omit<PartitionRecords, 'put' | 'delete' | 'batch'>
@@ -34,8 +33,6 @@ type Request<Call extends 'addObjects' | 'replaceObjects' | 'compactObjects' | '
   Parameters<Metastore[Call]>[0]
 
 const WAIT = { overload: 'wait' } as const
-/** A confirmation is a batch without operations, so there are no rows of this kind. */
-const NO_ROWS = 'leader'
 
 /**
  * Makes the writes of a shard's leader in one term. In any other term they are CONFLICT, and change
@@ -62,11 +59,6 @@ export class Fence {
     options?: Options,
   ): Promise<boolean> {
     return compareAndWrite(rows, read, operations, this.#fenced(options))
-  }
-
-  /** Resolves if the shard was still led in this term at a moment after the call. */
-  confirm(store: Metastore, timeoutMs: number): Promise<void> {
-    return this.write(homeOf(store, this.shard).records(NO_ROWS), [], { timeoutMs })
   }
 
   addObjects(

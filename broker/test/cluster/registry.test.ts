@@ -2,7 +2,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { Metastore, MetastoreError, type Partition, type PartitionRecords } from 'waymark'
-import { Leadership } from '../../src/cluster/leadership.ts'
 import { Broker } from '../../src/index.ts'
 import { ERROR, KafkaError } from '../../src/protocol/errors.ts'
 import { alterConfigs } from '../../src/requests/configs.ts'
@@ -23,7 +22,7 @@ import { Upkeep } from '../../src/upkeep/upkeep.ts'
 import { newBatch } from '../batches.ts'
 import { openStorage, withCalls } from '../log/storage.ts'
 import { ask, newContext } from '../topics/context.ts'
-import { create, send, TIMEOUT } from './calls.ts'
+import { create, endOf, send, TIMEOUT } from './calls.ts'
 
 const SETTINGS = { partitions: 1, replicationFactor: 1, configs: new Map<string, string>() }
 
@@ -172,40 +171,20 @@ test('changes are answered when shipped, and a deletion keeps its order', TIMEOU
 
 test('a broker that is alone does not poll, confirm, register or ship', TIMEOUT, async t => {
   const ship = t.mock.method(Metastore.prototype, 'shipTail')
+  const confirm = t.mock.method(Metastore.prototype, 'catchUp')
   const poll = t.mock.method(TopicRegistry.prototype, 'poll')
   await using broker = await Broker.start({ topics: { a: {} } })
   const topic = await create(broker.address, 'b')
   assert.equal((await send(broker.address, topic)).errorCode, ERROR.NONE)
-  // Not even a wrong term is found out.
-  await new Leadership(broker.store, 1).confirm(0, 1000)
+  assert.deepEqual(await endOf(broker.address, 'b'), { errorCode: ERROR.NONE, offset: 1 })
   // Lasts longer than a broker of a cluster goes without polling.
   await assert.rejects(broker.records('a', { count: 1, timeoutMs: 600 }), { code: 'UNAVAILABLE' })
   assert.equal(await rowsOf(broker.store).get('node/1'), undefined)
   await broker.close()
-  assert.deepEqual([ship.mock.callCount(), poll.mock.callCount()], [0, 0])
-})
-
-test('the confirmations of one turn share a write, and later ones do not', TIMEOUT, async () => {
-  await using storage = await openStorage()
-  let writes = 0
-  let onWrite = (): void => {}
-  const counting = withRecords(storage.store, rows => ({
-    batch: (...args) => {
-      writes++
-      onWrite()
-      return rows.batch(...args)
-    },
-  }))
-  const members = [{ nodeId: 1, host: 'localhost', port: 4100, isConnected: true }]
-  const leadership = new Leadership(withCalls(counting, { members: () => members }), 1)
-  const { term } = storage.store.leaderOf(0) ?? { term: 0 }
-  const isWriting = new Promise<void>(resolve => {
-    onWrite = resolve
-  })
-  const late = isWriting.then(() => leadership.confirm(0, term))
-  await Promise.all([leadership.confirm(0, term), leadership.confirm(0, term), late])
-  assert.equal(writes, 2)
-  await assert.rejects(leadership.confirm(0, term + 1), { code: ERROR.NOT_LEADER_OR_FOLLOWER })
+  assert.deepEqual(
+    [ship, poll, confirm].map(({ mock }) => mock.callCount()),
+    [0, 0, 0],
+  )
 })
 
 test('upkeep works only in its own term, and only by current configs', TIMEOUT, async () => {

@@ -68,3 +68,23 @@ test('a confirmed leader answers, with the start that a former leader has set', 
   assert.deepEqual(await list(leader, TIME.EARLIEST), [ERROR.NONE, 2])
   assert.equal(await codeOf(leader, 1), ERROR.OFFSET_OUT_OF_RANGE)
 })
+
+test('a leader that is deposed while it reads its replica gives no offset', async t => {
+  await using storage = await openStorage()
+  await append(storage.newLogs(), 0, 3)
+  const leader = memberOf(storage, false)
+  const log = await leader.logs.open(TOPIC_ID, 0)
+  const { term, handle } = log
+  for (const [read, request] of [
+    ['getTermForOffset', () => list(leader, TIME.EARLIEST)],
+    ['getEndOffsetForTerm', () => endOfEpoch(leader, term)],
+  ] as const) {
+    const depose = async (): Promise<number> => {
+      t.mock.method(storage.store, 'leaderOf', () => ({ nodeId: 2, term: term + 1 }))
+      return 0
+    }
+    Object.assign(log, { handle: withCalls(handle, { [read]: depose }) })
+    assert.deepEqual(await request(), [ERROR.NOT_LEADER_OR_FOLLOWER, -1])
+    t.mock.reset()
+  }
+})

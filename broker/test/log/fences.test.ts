@@ -6,7 +6,6 @@
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import type { LeaderOptions, Metastore } from 'waymark'
-import { nextTurn } from 'waymark/internal'
 import { Leadership } from '../../src/cluster/leadership.ts'
 import { type Logs, type LogsOptions, offsetsOf } from '../../src/log/logs.ts'
 import type { PendingParts } from '../../src/log/pending/context.ts'
@@ -87,7 +86,6 @@ test('a changed row makes a comparison false, and another term makes it throw', 
   const absent = [{ key: 'key', value: undefined }]
   const put = [{ type: 'put', key: 'key', value: Uint8Array.of(1) } as const]
   await assert.rejects(deposed.compareAndWrite(rows, absent, put), { code: 'CONFLICT' })
-  await assert.rejects(deposed.confirm(storage.store, 10_000), { code: 'CONFLICT' })
   assert.equal(await leader.compareAndWrite(rows, absent, put), true)
   assert.equal(await leader.compareAndWrite(rows, absent, put), false)
   assert.equal(await unfenced.compareAndWrite(rows, absent, put), false)
@@ -133,20 +131,4 @@ test('a deposed leader cannot confirm its log, although it can read the store', 
   await leadership.confirmLog(await storage.newLogs().open(TOPIC_ID, 0))
   const log = await deposedLogs(storage).open(TOPIC_ID, 0)
   await assert.rejects(leadership.confirmLog(log), { code: ERROR.NOT_LEADER_OR_FOLLOWER })
-})
-
-test('a confirmation that is in flight answers no later call', async t => {
-  await using storage = await openStorage()
-  const leadership = Object.assign(new Leadership(storage.store, 1), { isAlone: false })
-  const answers: (() => void)[] = []
-  t.mock.method(Fence.prototype, 'confirm', () => new Promise<void>(done => answers.push(done)))
-  const confirm = (): Promise<void> => leadership.confirm(0, termOf(storage))
-  const early = [confirm(), confirm()]
-  await nextTurn()
-  // The shard may have got another leader since the first write was applied.
-  const late = confirm()
-  await nextTurn()
-  for (const answer of answers) answer()
-  await Promise.all([...early, late])
-  assert.equal(answers.length, 2)
 })

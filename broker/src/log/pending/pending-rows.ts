@@ -96,7 +96,7 @@ export async function readBatches(handle: Partition, nextOffset: number): Promis
 
 /**
  * The batches that a leader has to settle; undefined: the partition is not log-acknowledged.
- * @param nextOffset as a linearizable read has just found it
+ * @param nextOffset as a read at the leader has just found it
  * @param isQuiet this broker has no write of these rows under way, so its replica is current
  * @throws MetastoreError; Error when the rows do not continue the log
  */

@@ -7,7 +7,7 @@ import { cutBatches, itemsOfRun, offsetAfter, type Run } from '../producers/stor
 import type { ExtentReader } from './extent-reader.ts'
 import type { Piece, PieceCache } from './piece-cache.ts'
 import { isNearEnd, NEW_EXTENTS, type Rank } from './read-rank.ts'
-import type { ReadableLog } from './readable-log.ts'
+import { OWN_REPLICA, type ReadableLog } from './readable-log.ts'
 
 export interface PlannedExtent {
   readonly extent: ExtentLocation
@@ -195,5 +195,5 @@ function extentInMemory(log: ReadableLog, offset: number): ExtentLocation | unde
 
 /** The fetch that begins at this offset reports a failure. */
 function extentFromBucket(log: ReadableLog, offset: number): Promise<ExtentLocation | undefined> {
-  return log.handle.findByOffset(offset).catch(() => undefined)
+  return log.handle.findByOffset(offset, OWN_REPLICA).catch(() => undefined)
 }

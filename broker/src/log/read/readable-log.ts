@@ -6,6 +6,9 @@ import type { KafkaError } from '../../protocol/errors.ts'
 import type { Aborts } from '../producers/aborts.ts'
 import type { Tail } from './tail-cache.ts'
 
+/** Reads without a Raft round. A broker's replica has all extents below its log's `settled`. */
+export const OWN_REPLICA = { consistency: 'stale' } as const
+
 /** Looks up the extents of a partition. `shard` is the one whose leader serves the partition. */
 export type LogHandle = Pick<
   Partition,

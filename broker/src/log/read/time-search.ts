@@ -4,6 +4,8 @@
  * The metastore knows the time of each extent: the greatest one of its records, where those without
  * a time count as of their append. Brokers of data format 2 gave an extent the time 0 when the
  * headers of its batches had none. The time of such an undated extent is read from its records.
+ *
+ * first() and newest() read this broker's replica, so their caller confirms the log beforehand.
  */
 import { type Extent, type ExtentLocation, MetastoreError } from 'waymark'
 import type { LongWork } from '../../base/long-work.ts'
@@ -11,7 +13,7 @@ import { hold, release } from '../../memory/buffer-pool.ts'
 import { NO_TIMESTAMP, type RecordBatch } from '../../protocol/record-batch.ts'
 import { writtenBy } from '../upload/uploads.ts'
 import type { ExtentReader } from './extent-reader.ts'
-import type { ReadableLog } from './readable-log.ts'
+import { OWN_REPLICA, type ReadableLog } from './readable-log.ts'
 import { type FoundRecord, findRecord, greatestTimestamp } from './records.ts'
 import { unsettledOf } from './unsettled-reads.ts'
 
@@ -122,7 +124,9 @@ export class TimeSearch {
     const { handle, start } = this.#log
     const timestamp = Math.min(time, Number.MAX_SAFE_INTEGER)
     for (let minOffset = start; ; ) {
-      const extent = await orNothing(handle.findByTimestamp(timestamp, { minOffset }))
+      const extent = await orNothing(
+        handle.findByTimestamp(timestamp, { ...OWN_REPLICA, minOffset }),
+      )
       if (extent === undefined) return NOTHING
       const found = await this.#firstIn(extent, time)
       if (found !== undefined) return found
@@ -137,7 +141,7 @@ export class TimeSearch {
     let found = NOTHING
     // The greatest timestamp is in this range, or is that of `found`.
     let [low, high] = [0, Number.MAX_SAFE_INTEGER]
-    let { maxTimestamp: time } = await handle.findByOffset(settled - 1)
+    let { maxTimestamp: time } = await handle.findByOffset(settled - 1, OWN_REPLICA)
     for (let isNext = true; low <= high; isNext = !isNext) {
       const newer = await this.#firstDated(time)
       if (newer === NOTHING) high = time - 1
@@ -157,7 +161,7 @@ export class TimeSearch {
     const undated: ExtentLocation[] = []
     for (let maxOffset = end - 1; maxOffset >= start; ) {
       const query = { minOffset: start, maxOffset, reverse: true, includeObject: true }
-      const { extents, endOfStream } = await handle.listExtents(query)
+      const { extents, endOfStream } = await handle.listExtents(query, OWN_REPLICA)
       for (const extent of extents) {
         if (extent.maxTimestamp === UNDATED) undated.push(locationOf(extent))
       }
