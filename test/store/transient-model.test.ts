@@ -111,7 +111,8 @@ for (const seed of seeds(1)) {
     t.after(() => fixture.close())
     const history = new History(fixture.store, new Dice(seed))
     const replica = await fixture.openReplica()
-    for (let step = 1; step <= STEPS; step++) {
+    // The history goes on until it has left a record out.
+    for (let step = 1; step <= (history.omissions > 0 ? STEPS : 4 * STEPS); step++) {
       const before = history.omissions
       await history.step()
       await replica.refresh()

@@ -60,6 +60,7 @@ for (const seed of seeds(SEEDS)) {
       await history.check()
       await deleteBefore(dice.whole(history.start, Math.ceil((history.start + history.stable) / 2)))
     }
+    for (let i = 0; i < 10 && (await countAbortRows(broker)) === 0; i++) await history.play(20)
     assert.ok((await countAbortRows(broker)) > 0)
     await deleteBefore(-1)
     assert.equal(await countAbortRows(broker), 0)
