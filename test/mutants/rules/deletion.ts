@@ -357,8 +357,8 @@ export const DELETION_MUTANTS: readonly Mutant[] = [
   {
     rule: 'a put that arrives after the end of a trial is deleted too',
     file: 'src/main/cli/tuning/trial-bucket.ts',
-    find: 'if ((await this.deleteAllBut(new Set())) > 0) continue',
-    replacement: '',
+    find: '(await this.deleteAllBut(new Set())) === 0',
+    replacement: 'true',
     test: ['test/main/cli/tuning/trial-bucket.test.ts', 'in S3'],
   },
   {
