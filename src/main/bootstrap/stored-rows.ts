@@ -5,12 +5,12 @@ import { corruption } from '../../codec/errors.ts'
 import { RowBatchReader } from '../../codec/row-batch.ts'
 import { BlockCursor, wholeBlock } from '../../codec/table/block-cursor.ts'
 import { FOOTER_BYTES } from '../../codec/table/table-format.ts'
-import type { TableIndex } from '../../codec/table/table-index.ts'
 import {
   decodeStoredBlock,
   readTable,
   readTop,
   sectionsOffset,
+  type TableParts,
   type TableSource,
 } from '../../codec/table/table-reader.ts'
 import type { IoRunner } from '../threads/io-pool.ts'
@@ -58,7 +58,7 @@ export function bucketFile(io: IoRunner, key: string, sizeBytes: number): Stored
 
 /** All rows of a table: keys ascend, and the newest version comes first. @throws CORRUPTION */
 export async function* tableRows(file: StoredFile): AsyncGenerator<Row> {
-  const index = await readIndex(file)
+  const { index } = await readTableParts(file)
   const cursor = new BlockCursor()
   let piece: Uint8Array = new Uint8Array(0)
   let pieceAt = 0
@@ -81,7 +81,8 @@ export async function* tableRows(file: StoredFile): AsyncGenerator<Row> {
   }
 }
 
-async function readIndex({ name, sizeBytes, read }: StoredFile): Promise<TableIndex> {
+/** All of a table but its blocks. @throws CORRUPTION */
+export async function readTableParts({ name, sizeBytes, read }: StoredFile): Promise<TableParts> {
   if (sizeBytes < FOOTER_BYTES) throw corruption(`${name} is too short for a table`, { file: name })
   const start = sectionsOffset(await read(sizeBytes - FOOTER_BYTES, FOOTER_BYTES), sizeBytes, name)
   // The readers ask only for ranges that reach to the end of the file.
@@ -89,8 +90,8 @@ async function readIndex({ name, sizeBytes, read }: StoredFile): Promise<TableIn
     const end = await read(from, sizeBytes - from)
     return { sizeBytes, read: offset => end.subarray(offset - from) }
   }
-  const { index, pages } = readTop(await endFrom(start), name)
-  return pages === undefined ? index : readTable(await endFrom(pages.dataBytes), name).index
+  const top = readTop(await endFrom(start), name)
+  return top.pages === undefined ? top : readTable(await endFrom(top.pages.dataBytes), name)
 }
 
 /** The rows of batches, in the order in which they were written. @throws CORRUPTION */

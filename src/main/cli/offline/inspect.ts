@@ -37,7 +37,13 @@ import { mapConcurrent } from '../../../shared/map-concurrent.ts'
 import { DataDir } from '../../bootstrap/data-dir.ts'
 import { clusterIdsIn, readCluster } from '../../bootstrap/read-cluster.ts'
 import { namesBelow } from '../../bootstrap/restore-source.ts'
-import { batchRows, type Rows, type StoredFile, tableRows } from '../../bootstrap/stored-rows.ts'
+import {
+  batchRows,
+  type Rows,
+  readTableParts,
+  type StoredFile,
+  tableRows,
+} from '../../bootstrap/stored-rows.ts'
 import { ENTRY_KIND, expectKnownKind } from '../../log/replicated-log.ts'
 import { scanSegment } from '../../log/segment-reader.ts'
 import { CONFIG_KIND } from '../../raft/entry.ts'
@@ -169,7 +175,10 @@ export async function filesIn(path: string): Promise<object[]> {
 export async function describeFile(file: StoredFile): Promise<Description> {
   const type = await typeOf(file)
   const summary = { type, sizeBytes: file.sizeBytes }
-  if (type === 'table') return { summary, parts: await countByType(tableRows(file)) }
+  if (type === 'table') {
+    const { version } = await readTableParts(file)
+    return { summary: { ...summary, version }, parts: await countByType(tableRows(file)) }
+  }
   const bytes = await file.read(0, file.sizeBytes)
   switch (type) {
     case 'manifest': {
