@@ -4,7 +4,7 @@
 export const VERSION = '0.7.0'
 
 /** The newest data format that this release reads and writes. It stands for all of the store. */
-export const DATA_FORMAT_MAX = 3
+export const DATA_FORMAT_MAX = 4
 
 /** What a file or member is that names no release or data format: 0.2.0 named neither. */
 export const UNNAMED = { version: '0.2.0', dataFormat: 2 } as const

@@ -43,7 +43,7 @@ test('0.4.0 has every write of a segment whose file was used before', async t =>
     await store.records('k').put(TP, `${values.length - 1}`, values[values.length - 1])
   }
 
-  await using first = await own.Metastore.open(options)
+  await using first = await own.Metastore.open({ ...options, dataFormatMax: 3 })
   do {
     assert.ok(values.length < 200, 'no file is used again')
     await first.flush()

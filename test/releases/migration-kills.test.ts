@@ -6,11 +6,9 @@
  * @slow
  */
 import assert from 'node:assert/strict'
-import { createHash } from 'node:crypto'
 import fs from 'node:fs'
-import { syncBuiltinESMExports } from 'node:module'
 import { join } from 'node:path'
-import { type TestContext, test } from 'node:test'
+import { test } from 'node:test'
 import { Metastore, type MetastoreOptions } from '../../src/index.ts'
 import { SILENT } from '../../src/main/base/logger.ts'
 import { removeOldObjects } from '../../src/main/format-1/bucket.ts'
@@ -18,57 +16,9 @@ import { openNodeWorld } from '../../src/main/node/world.ts'
 import { checkOptions } from '../../src/main/options/options.ts'
 import { IoPool } from '../../src/main/threads/io-pool.ts'
 import { DirectoryObjectStore } from '../../src/shared/bucket/stores/directory-object-store.ts'
-import { optionsIn, putFiles, readFiles, type StoredFiles, unpack, using } from './stores.ts'
+import { optionsHere, putBack, statesDuring } from './crash-states.ts'
+import { readFiles, type StoredFiles, unpack, using } from './stores.ts'
 import { readAnswers } from './workload.ts'
-
-const CHANGES = ['rename', 'link', 'rm', 'unlink', 'mkdir'] as const
-
-/** The different states of a directory on the way through `work`; the last is that after it. */
-async function statesDuring(
-  t: TestContext,
-  directory: string,
-  work: () => Promise<unknown>,
-): Promise<StoredFiles[]> {
-  const states = new Map<string, StoredFiles>()
-  const save = (): void => {
-    const files = readFiles(directory)
-    const lasting = Object.entries(files).filter(([name]) => !name.includes('/.'))
-    states.set(createHash('sha1').update(JSON.stringify(lasting)).digest('hex'), files)
-  }
-  // One call at a time, so that no name changes while the files are saved.
-  let last: Promise<unknown> = Promise.resolve()
-  const mocks = CHANGES.map(name => {
-    const original = fs.promises[name] as (...args: unknown[]) => Promise<unknown>
-    return t.mock.method(fs.promises, name, (...args: unknown[]) => {
-      const call = last.then(save).then(() => original(...args))
-      last = call.catch(() => {})
-      return call
-    })
-  })
-  syncBuiltinESMExports()
-  try {
-    await work()
-  } finally {
-    for (const { mock } of mocks) mock.restore()
-    syncBuiltinESMExports()
-  }
-  save()
-  return [...states.values()]
-}
-
-/** Keeps the file LOCK: with another one, a dataDir counts as a copy. */
-async function putBack(directory: string, dataDir: string, state: StoredFiles): Promise<void> {
-  fs.rmSync(join(directory, 'bucket'), { recursive: true })
-  for (const name of fs.readdirSync(join(directory, dataDir))) {
-    if (name !== 'LOCK') fs.rmSync(join(directory, dataDir, name), { recursive: true })
-  }
-  await putFiles(directory, state)
-}
-
-function optionsHere(directory: string, dataDir: string): MetastoreOptions {
-  const objectStore = new DirectoryObjectStore(join(directory, 'bucket'))
-  return { ...optionsIn(directory, dataDir), objectStore }
-}
 
 /** The part of an opening that migrates. */
 async function migrate(options: MetastoreOptions): Promise<void> {

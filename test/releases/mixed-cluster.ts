@@ -68,6 +68,7 @@ export class MixedCluster implements AsyncDisposable {
     nodeId: number,
     release: Release,
     settings: Partial<ClusterOptions> = {},
+    options: Partial<MetastoreOptions> = {},
   ): Promise<void> {
     await this.stop(nodeId)
     const members = this.#ports.map((port, i) => ({ nodeId: i + 1, host: HOST, port }))
@@ -78,6 +79,7 @@ export class MixedCluster implements AsyncDisposable {
       shards: 3,
       workers: 1,
       ...this.#options,
+      ...options,
       cluster: {
         nodeId,
         listen: { host: HOST, port: this.#ports[nodeId - 1] },

@@ -1,7 +1,7 @@
 /**
  * Goal: a cluster of an earlier release is upgraded node by node while clients write, and loses
  * nothing. Each release reads what the other one writes and sends. The data format rises when the
- * last reader of 0.3.0 has gone, and then keeps that release out. Later ones can always come back.
+ * last old reader has gone and no member holds it, and then keeps the earlier release out.
  * Method: a release is built from its commit. At every step each node leads a shard, and takes
  * writes and reads for all shards; the shards are flushed, compacted and collected.
  * Releases of one data format share a run, since the steps cost far more than a further restart.
@@ -115,6 +115,7 @@ async function upgradeUnderLoad(
   const [releases, present] = [await releasesOf(version, oldestVersion), await thisRelease()]
   if (releases === undefined) return t.skip(NO_HISTORY)
   const [old, oldest] = releases
+  const oldFormat = version === '0.3.0' ? 2 : 3
   const earlier = version === oldestVersion ? [old] : releases
   await using cluster = await MixedCluster.start([old, old, old], {
     tailIntervalMs: 1000,
@@ -161,7 +162,7 @@ async function upgradeUnderLoad(
     if (version !== oldestVersion) await cluster.run(1, old)
     await work()
     if (version !== oldestVersion) await cluster.run(1, present)
-    await cluster.run(3, present)
+    await cluster.run(3, present, {}, { dataFormatMax: oldFormat })
     await work()
     assert.deepEqual(await versions(), [VERSION, VERSION, VERSION])
   }
@@ -182,6 +183,22 @@ async function upgradeUnderLoad(
   }
 
   for (const one of oldReplicas) await one.close()
+  // Now only the option of node 3 keeps the way back open.
+  await cluster.run(1, present)
+  await until('node 3 alone holds the format', async () => {
+    const { notes = [] } = await cluster.overview(1, present)
+    return notes.some(note => note.includes(`held by node 3 (dataFormatMax ${oldFormat}).`))
+  })
+  for (const release of earlier) {
+    await cluster.run(1, release)
+    await Promise.all(clients.map(client => repeated(() => client.check(cluster.node(1)))))
+  }
+  await cluster.run(3, present)
+  await until('node 1 alone holds the format', async () => {
+    const { notes = [] } = await cluster.overview(3, present)
+    return notes.some(note => note.includes(`held by node 1 (release ${oldestVersion}).`))
+  })
+  await cluster.run(1, present)
   await until('the format is raised', async () => {
     return (await cluster.node(1).status()).dataFormat === DATA_FORMAT_MAX
   })
@@ -190,13 +207,10 @@ async function upgradeUnderLoad(
   await repeated(() => cluster.node(1).flush())
   await replica.refresh()
   await Promise.all(clients.map(client => repeated(() => client.check(replica))))
-  if (version === '0.3.0') {
-    const refusal = { code: 'NEWER_FORMAT', message: /data format 3 is newer than 2/ }
-    return await assert.rejects(cluster.readReplica(old), refusal)
-  }
+  const message = new RegExp(`data format ${DATA_FORMAT_MAX} is newer than ${oldFormat}`)
   for (const release of earlier) {
-    await cluster.run(1, release)
-    await Promise.all(clients.map(client => repeated(() => client.check(cluster.node(1)))))
+    await assert.rejects(cluster.readReplica(release), { code: 'NEWER_FORMAT', message })
+    await assert.rejects(cluster.run(1, release), { code: 'NEWER_FORMAT', message })
   }
 }
 

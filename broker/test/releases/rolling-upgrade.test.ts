@@ -34,7 +34,11 @@ class MixedBrokers implements AsyncDisposable {
   }
 
   /** Stops the broker if it runs, and starts it with the release. */
-  async run(nodeId: number, release: Pick<typeof Broker, 'start'>): Promise<void> {
+  async run(
+    nodeId: number,
+    release: Pick<typeof Broker, 'start'>,
+    limit: { dataFormatMax?: number } = {},
+  ): Promise<void> {
     await this.#running.get(nodeId)?.close()
     const members = this.#ports.map((port, i) => ({ nodeId: i + 1, host: HOST, port }))
     const metastore = {
@@ -43,7 +47,7 @@ class MixedBrokers implements AsyncDisposable {
       ...{ clusterId: this.#clusterId, shards: 1, workers: 1, durability: 'os' as const },
       cluster: { nodeId, listen: { host: HOST, port: this.#ports[nodeId - 1] }, members },
     }
-    this.#running.set(nodeId, await release.start({ metastore }))
+    this.#running.set(nodeId, await release.start({ metastore: { ...metastore, ...limit } }))
   }
 
   at(nodeId: number): Broker {
@@ -92,13 +96,18 @@ for (const [version, release] of Object.entries(COMMITS)) {
     await alter(brokers.at(1).address, change(entityOf('alice'), { producer_byte_rate: 1000 }))
     // Later releases have the same rule, so only the way back to 0.3.0 holds the grace up.
     assert.deepEqual(await brokers.offsetAt(1, version === '0.3.0' ? 30 : 6), { offset: 7 })
+    const hold = { dataFormatMax: version === '0.3.0' ? 2 : 3 }
+    for (const id of [2, 3]) await brokers.run(id, Broker, hold)
+    await until('the last broker has looked at the format', async () => {
+      return (await brokers.at(3).store.status()).dataFormatHolders?.length === 2
+    })
     await brokers.run(1, old)
     assert.deepEqual(await brokers.offsetAt(1), { offset: 7 })
 
     for (const id of IDS) await brokers.run(id, Broker)
     for (const id of IDS) {
       const { store } = brokers.at(id)
-      await until('the format is raised', async () => (await store.status()).dataFormat >= 3)
+      await until('the format is raised', async () => (await store.status()).dataFormat >= 4)
     }
     const quotas = await described(brokers.at(3).address)
     assert.deepEqual(quotas, ['user=alice: producer_byte_rate=1000'])
