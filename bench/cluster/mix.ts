@@ -1,4 +1,4 @@
-/** The default mix of `waymark bench`, by the measured build's own command. It checks its results. */
+/** The default mix of `waymark bench`, by the measured build's own command. */
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { join } from 'node:path'

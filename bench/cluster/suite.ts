@@ -1,7 +1,7 @@
 /**
  * The suite `cluster`: the same lookups in memtables on a single node, on the leader of three
- * replicas and on a follower. Each node is a process. Rates are per second of CPU time of all nodes,
- * because the nodes share this machine's cores.
+ * replicas and on a follower. Each node is a process. Rates are per second of CPU time of all
+ * nodes, because they share this machine's cores.
  */
 import { mkdir } from 'node:fs/promises'
 import { join } from 'node:path'

@@ -9,8 +9,8 @@
  * 2. Follower and leader are a quorum of voters; of both halves, if the configuration is joint.
  * 3. The leader has committed an entry of its term. A request never extends a lease, because the
  *    follower promises nothing by it.
- * 4. A lease replaces the quorum, if it holds after the request has arrived, and if the follower has
- *    leases on too: otherwise its reads must depend on no clock.
+ * 4. A lease replaces the quorum, if it holds after the request has arrived, and if the follower
+ *    has leases on too: otherwise its reads must depend on no clock.
  * 5. A leader of an older release gets no term, and a request without one waits for a round.
  */
 import { ACCEPTS_LEASE } from '../../codec/raft/raft-messages.ts'

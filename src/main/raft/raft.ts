@@ -129,7 +129,7 @@ export class Raft {
     return leaseMs > 0 && term > 1 && this.leaderHeardTicks < electionTicks
   }
 
-  /** Sends a message of the current term. Votes and requests for reads name their term themselves. */
+  /** Sends a message of the current term. Votes and requests for reads name their own. */
   send(type: MessageType, to: number, fields: Partial<Message> = {}): void {
     const from = fields.from ?? this.id
     const hasNoTerm = type === 'propose' || type === 'membership'

@@ -1,4 +1,4 @@
-/** Recognizes, from one node's messages alone, the followers' reads that it confirms without a round. */
+/** Tells from a node's messages the followers' reads that it confirms without a round. */
 import type { Message } from '../../../src/main/raft/message.ts'
 
 export class DirectReads {

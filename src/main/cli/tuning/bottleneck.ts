@@ -178,7 +178,8 @@ function confirmations(node: NodeFigures): Found | false {
   if (weight < CONFIRMING_MIN) return false
   const figure =
     `Callers waited about ${percent(weight)} of their time for other members to confirm ` +
-    `linearizable reads: ${countText(perSecond)} round trips a second, ${durationText(meanMs)} each.`
+    `linearizable reads: ${countText(perSecond)} round trips a second, ` +
+    `${durationText(meanMs)} each.`
   const advice =
     'Concurrent reads and batches share a confirmation, and keep the guarantee (--callers). ' +
     'readLeases keeps it only if no clock runs over 1 % faster than another (--read-leases). ' +

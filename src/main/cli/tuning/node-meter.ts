@@ -139,8 +139,8 @@ function measureConfirmations({
     const meanSeconds = timed.seconds / Math.max(1, timed.count)
     const reads = loads.flatMap(({ calls }) => calls.filter(one => READ_KINDS.includes(one.kind)))
     const callers = Math.max(1, sum(loads.map(load => load.callers)))
-    // Little's law gives the reads that wait, if each needs a confirmation. With a lease few do, and
-    // the time for which any confirmation is in flight is the tighter bound.
+    // Little's law gives the reads that wait, if each needs a confirmation. With a lease few do,
+    // and the time for which any confirmation is in flight is the tighter bound.
     const readsPerCaller = sum(reads.map(one => one.perSecond)) / callers
     const waitShare = Math.min(1, meanSeconds * Math.min(readsPerCaller, perSecond))
     return { perSecond, meanMs: 1000 * meanSeconds, waitShare }
