@@ -105,6 +105,11 @@ export class VirtualTime {
       configurable: true,
       value: () => this.#queue.nowMs,
     })
+    // The reports that members send each other have this figure.
+    Object.defineProperty(performance, 'eventLoopUtilization', {
+      configurable: true,
+      value: () => ({ idle: 0, active: 0, utilization: 0 }),
+    })
     Date.now = () => Math.floor(EPOCH_MS + this.#queue.nowMs + (this.owner?.skewMs ?? 0))
     Math.random = () => this.#dice.between(0, 1)
   }
@@ -116,6 +121,7 @@ export class VirtualTime {
     Object.assign(filePromises, REAL_FILES)
     syncBuiltinESMExports()
     Reflect.deleteProperty(performance, 'now')
+    Reflect.deleteProperty(performance, 'eventLoopUtilization')
     Date.now = realDateNow
     Math.random = realRandom
   }
