@@ -70,7 +70,7 @@ test('a change of a type is a loss only if it breaks programs', async t => {
   const directory = await temporaryDirectory()
   t.after(() => rmSync(directory, { recursive: true }))
   const source = `
-    interface Row { key: string; next?: Row }
+    interface Row { key: string; next?: Row; extra: unknown }
     export interface Status { role: 'leader' | 'follower'; leader?: number }
     export class Store {
       get(key: string | number, options?: { limit?: number }): Promise<Row[]> { throw key }
@@ -81,6 +81,8 @@ test('a change of a type is a loss only if it breaks programs', async t => {
     [/Row/g, 'Renamed', []],
     ['limit?: number', 'limit?: number; added?: string', []],
     ['leader?:', 'leader:', []],
+    ['unknown', 'any', []],
+    ['unknown', 'string', ['Store .get () Promise <0> [] .extra unknown']],
     ['key: string;', '', ['Store .get () Promise <0> [] .key']],
     ['string | number', 'string', ['Store .get (0) number']],
     ['limit?:', 'limit:', ['Store .get (1) .limit undefined']],

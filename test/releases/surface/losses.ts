@@ -53,6 +53,8 @@ export function lossesOf(released: readonly string[], present: readonly string[]
     for (const [step, next] of stepsAfter(old)) {
       // A result may appear or become certain, but an argument must not become required.
       if (!isInput && ['void', 'undefined', 'null'].includes(step)) continue
+      // Code that compiles with `unknown` compiles with `any`, but not the other way round.
+      if (step === 'unknown' && offered.has('any')) continue
       const found = offered.get(step) ?? []
       const key = `${next.map(idOf)} ${found.map(idOf)} ${isInput}`
       if (seen.has(key)) continue
