@@ -109,6 +109,13 @@ test('a read replica holds the format until it is closed', async () => {
   await held.close()
   await using store = await Metastore.open(options)
   await expectHeldBy(store, /^read replica [\w-]+$/)
+  // The status names the holders before the look that has found them ends.
+  const listings = (): number => options.objectStore.count({ method: 'list', key: /lease/ })
+  const goal = listings() + 3 * options.shards
+  await until('the node has looked again', async () => {
+    assert.equal(await formatOf(store), OLD)
+    return listings() >= goal
+  })
   await replica.close()
   await rises(store)
 })
