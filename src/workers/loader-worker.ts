@@ -1,17 +1,24 @@
 /**
- * A loader thread: reads, verifies and decompresses the blocks that a calling thread's lookups have
- * missed (shared/tables/load-ring.ts). It does nothing else, so no commit waits for it.
+ * A loader thread: reads, verifies and decodes the blocks and packs that a calling thread's lookups
+ * have missed (shared/tables/load-ring.ts). It does nothing else, so no commit waits for it.
  *
  * A wake-up costs more than a block from the page cache. So one loader works through a batch, and
  * rings the caller seldom. While reads wait for the disk, loaders share the batch instead.
  */
+
 import { readSync } from 'node:fs'
 import { workerData } from 'node:worker_threads'
 import { WORK_INPUT } from '../codec/hash.ts'
 import type { BlockPlace } from '../codec/table/index-page.ts'
+import { findInLonePack } from '../codec/table/pack-lookups.ts'
 import { borrowStoredBlock } from '../codec/table/table-reader.ts'
 import { clock } from '../shared/clock.ts'
-import { LOAD_SLOTS, type LoaderData, LoadRing } from '../shared/tables/load-ring.ts'
+import {
+  LOAD_SLOTS,
+  type LoaderData,
+  LoadRing,
+  type PackQuery,
+} from '../shared/tables/load-ring.ts'
 import { Doorbell } from '../shared/threads/doorbell.ts'
 
 /** In a long batch, the caller takes half of the slots while the loader fills the other half. */
@@ -44,23 +51,40 @@ function run(ring: LoadRing, caller: Doorbell, isHelper: boolean): void {
       continue
     }
     if (isDiskSlow && ring.hasLoads) ring.noteDiskSlow()
-    ring.finish(load, readBlock(ring.descriptorOf(load), ring.placeOf(load)))
+    const descriptor = ring.descriptorOf(load)
+    const place = ring.placeOf(load)
+    if ('rawBytes' in place) ring.finish(load, readBlock(descriptor, place))
+    else ring.finishPack(load, readPack(descriptor, place))
     untold++
   }
 }
 
+function readPack(descriptor: number, pack: PackQuery): boolean {
+  if (!read(descriptor, pack.offset, pack.storedBytes)) return false
+  return findInLonePack(pack.storedBytes, pack.baseOffset, pack.wanted, Number.POSITIVE_INFINITY)
+}
+
 function readBlock(descriptor: number, place: BlockPlace): Uint8Array | undefined {
+  if (!read(descriptor, place.offset, place.storedBytes)) return undefined
+  try {
+    return borrowStoredBlock(WORK_INPUT.subarray(0, place.storedBytes), place.rawBytes, UNNAMED)
+  } catch {
+    // A hole or damage: the shard's worker meets it too, and has the block fetched.
+    return undefined
+  }
+}
+
+/** Reads to the start of WORK_INPUT. @returns false if the file is too short, or the disk fails */
+function read(descriptor: number, offset: number, length: number): boolean {
   try {
     // Only the read is timed: decoding is slow too until V8 has optimized it.
     const beganMs = clock.monotonicMs()
-    const count = readSync(descriptor, WORK_INPUT, 0, place.storedBytes, place.offset)
+    const count = readSync(descriptor, WORK_INPUT, 0, length, offset)
     const isSlow = clock.monotonicMs() - beganMs > SLOW_READ_MS
     score = isSlow ? Math.min(score + SLOW_READ_SCORE, SCORE_MAX) : Math.max(score - 1, 0)
-    if (count < place.storedBytes) return undefined
-    return borrowStoredBlock(WORK_INPUT.subarray(0, count), place.rawBytes, UNNAMED)
+    return count === length
   } catch {
-    // A hole, damage or a failing disk: the shard's worker meets it too, and has the block fetched.
-    return undefined
+    return false
   }
 }
 

@@ -1,6 +1,6 @@
 /**
- * Has blocks of local files read on another thread, for the awaited lookups of one calling thread.
- * The loads of a turn go there as one batch.
+ * Has blocks and packs of local files read on another thread, for the awaited lookups of one
+ * calling thread. The loads of a turn go there as one batch.
  *
  * Invariants
  *  1. Each load that was accepted ends exactly once, also when a thread fails, and at close().
@@ -11,7 +11,12 @@
 import type { BlockPlace } from '../../codec/table/index-page.ts'
 import { clock } from '../../shared/clock.ts'
 import { FRAME_BYTES } from '../../shared/tables/frames.ts'
-import { LOAD_OUTCOME, LOAD_SLOTS } from '../../shared/tables/load-ring.ts'
+import {
+  LOAD_OUTCOME,
+  LOAD_SLOTS,
+  type LoadRing,
+  type PackQuery,
+} from '../../shared/tables/load-ring.ts'
 import { Queue } from '../base/queue.ts'
 import { LoaderThreads } from '../threads/loader-threads.ts'
 import { ResponsePump } from './response-pump.ts'
@@ -34,14 +39,23 @@ export interface BlockLoad {
   end(block: Uint8Array | undefined): void
 }
 
+export interface PackLoad {
+  readonly descriptor: number
+  readonly place: PackQuery
+  /** Must not throw. @param isFound whether the extent is in `found` (found-extent.ts) */
+  endPack(isFound: boolean): void
+}
+
+type Load = BlockLoad | PackLoad
+
 export class BlockLoader {
   #running: { readonly threads: LoaderThreads; readonly pump: ResponsePump } | undefined
   /** Set while threads end. */
   #stopping: Promise<void> | undefined
   #pausedUntilMs = Number.NEGATIVE_INFINITY
   /** The loads that have no slot yet, and those in the ring. The first of these has #oldest. */
-  readonly #waiting = new Queue<BlockLoad>()
-  readonly #inRing = new Queue<BlockLoad>()
+  readonly #waiting = new Queue<Load>()
+  readonly #inRing = new Queue<Load>()
   #oldest = 0
   #missesWithoutThread = 0
   #nextRoom = 0
@@ -52,8 +66,9 @@ export class BlockLoader {
   }
 
   /** @returns false if the shard's worker has to read the block; then the load does not end */
-  load(load: BlockLoad): boolean {
-    if (load.place.rawBytes > FRAME_BYTES || this.#waiting.length === LOADS_MAX) return false
+  load(load: Load): boolean {
+    if ('end' in load && load.place.rawBytes > FRAME_BYTES) return false
+    if (this.#waiting.length === LOADS_MAX) return false
     if (!this.noteMiss()) return false
     this.#waiting.push(load)
     this.#publishSoon()
@@ -106,7 +121,7 @@ export class BlockLoader {
       this.#nextRoom = 0
     }
     while (waiting.length > 0 && inRing.length < LOAD_SLOTS) {
-      const load = waiting.shift() as BlockLoad
+      const load = waiting.shift() as Load
       const number = (this.#oldest + inRing.length) | 0
       threads.ring.request(number, load.descriptor, load.place, this.#nextRoom)
       this.#nextRoom = (this.#nextRoom + 1) % LOAD_SLOTS
@@ -125,7 +140,9 @@ export class BlockLoader {
       const outcome = ring.outcomeOf(number)
       if (outcome === LOAD_OUTCOME.pending) break
       this.#oldest = (number + 1) | 0
-      inRing.shift()?.end(outcome === LOAD_OUTCOME.loaded ? ring.blockOf(number) : undefined)
+      const load = inRing.shift() as Load
+      if (outcome === LOAD_OUTCOME.loaded) succeed(load, ring, number)
+      else fail(load)
     }
     if (count === 0) return 0
     if (inRing.length === 0) threads.keepAwake(false)
@@ -145,11 +162,24 @@ export class BlockLoader {
     running?.pump.stop()
     this.#stopping ??= running?.threads.stop().then(() => {
       for (const loads of [this.#inRing, this.#waiting]) {
-        while (loads.length > 0) loads.shift()?.end(undefined)
+        while (loads.length > 0) fail(loads.shift() as Load)
       }
       this.#oldest = 0
       this.#stopping = undefined
     })
     await this.#stopping
   }
+}
+
+function succeed(load: Load, ring: LoadRing, number: number): void {
+  if ('end' in load) load.end(ring.blockOf(number))
+  else {
+    ring.takeExtent(number)
+    load.endPack(true)
+  }
+}
+
+function fail(load: Load): void {
+  if ('end' in load) load.end(undefined)
+  else load.endPack(false)
 }

@@ -5,6 +5,8 @@
  *  - A synchronous read, and any read with `readPath: 'caller'`, reads the local file in place.
  *  - An awaited lookup has the block loader read it (load()), and runs again: missed-lookups.ts.
  *  - Any other read goes to the worker.
+ *
+ * Most lookups of packed extents read only their pack instead: pack-reads.ts.
  */
 
 import { type BlockBytes, wholeBlock } from '../../codec/table/block-cursor.ts'
@@ -20,7 +22,8 @@ import {
 } from '../../shared/tables/table-handle.ts'
 import type { TableMemory } from '../../shared/tables/table-memory.ts'
 import type { BlockLoader } from './block-loader.ts'
-import { type Miss, MissedBlock, NEEDS_WORKER } from './miss.ts'
+import { type Miss, MissedBlock, type MissedPack, NEEDS_WORKER } from './miss.ts'
+import { PackReads } from './pack-reads.ts'
 import { type LoadedBlock, type OnLoaded, PendingLoads } from './pending-loads.ts'
 import type { TableStore } from './table-store.ts'
 
@@ -53,6 +56,7 @@ export class CachedBlocks implements BlockSource {
   readonly reach: Reach
   /** How often this thread has tried to read a file. A search has done so if it has changed. */
   fileReads = 0
+  readonly packs: PackReads
   readonly #files: TableFiles
   readonly #tables: Pick<TableStore, 'opened'>
   readonly #loads: PendingLoads
@@ -78,6 +82,7 @@ export class CachedBlocks implements BlockSource {
     this.cache = cache
     this.#files = files
     this.#tables = tables
+    this.packs = new PackReads(this, files, loader)
     this.#loads = new PendingLoads(this, files, loader)
   }
 
@@ -92,6 +97,12 @@ export class CachedBlocks implements BlockSource {
   /** A direct lookup has found its block. */
   noteHit(): void {
     this.#misses = 0
+  }
+
+  /** See PackReads.read(). */
+  readPack(pack: MissedPack): boolean {
+    this.fileReads++
+    return this.packs.read(pack)
   }
 
   /** Blocks are good until end(). Never nested. */

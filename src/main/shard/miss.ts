@@ -1,5 +1,7 @@
 /** What a search on the calling thread returns when it lacks something for its result. */
+
 import type { BlockPlace } from '../../codec/table/index-page.ts'
+import type { PackQuery } from '../../shared/tables/load-ring.ts'
 import type { TableMemory } from '../../shared/tables/table-memory.ts'
 
 export class Miss {
@@ -24,5 +26,23 @@ export class MissedBlock extends Miss {
     this.memory = memory
     this.number = number
     this.place = place
+  }
+}
+
+/** The lookup's extent is in a pack that can be read without its block (pack-reads.ts). */
+export class MissedPack extends Miss implements PackQuery {
+  readonly memory: TableMemory
+  readonly offset: number
+  readonly storedBytes: number
+  readonly baseOffset: number
+  readonly wanted: number
+
+  constructor(memory: TableMemory, pack: number, wanted: number) {
+    super()
+    this.memory = memory
+    this.offset = memory.packOffset(pack)
+    this.storedBytes = memory.packs.lengthOf(pack)
+    this.baseOffset = memory.packs.baseOffsetOf(pack)
+    this.wanted = wanted
   }
 }

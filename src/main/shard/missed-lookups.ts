@@ -1,7 +1,8 @@
 /**
  * Awaited lookups that have missed the block cache, on the calling thread. A lookup waits for the
- * block loader, and searches again as soon as its block has come. If it needs more than local files
- * have, the shard's worker answers it. Each open row of a batch does so by itself (open-rows.ts).
+ * block loader, which finds its extent in a pack, or else brings a block for a second search. If it
+ * needs more than local files have, the shard's worker answers it. Each open row of a batch does so
+ * by itself (open-rows.ts).
  *
  * Invariants
  *  1. A call takes effect when it is made, and so sees no write that is called later. All its tries
@@ -11,9 +12,11 @@
  *     flight cannot change its answer. Otherwise it goes to the worker at once, behind them.
  *  3. A call releases its snapshot, however it ends.
  */
+import { foundExtent } from '../../codec/found-extent.ts'
 import type { ArgumentsOf, ResultOf } from '../../shared/reads/index.ts'
 import type { LookupName, LookupSource, ReadTerms } from './lookup-source.ts'
-import { Miss, MissedBlock } from './miss.ts'
+import { Miss, MissedBlock, MissedPack } from './miss.ts'
+import type { PackWaiter } from './pack-reads.ts'
 import type { LoadedBlock } from './pending-loads.ts'
 import type { LiveSnapshot } from './snapshot-registry.ts'
 
@@ -22,7 +25,7 @@ const LOADS_MAX = 8
 const NONE: readonly LoadedBlock[] = []
 
 /** The lookups of one call in one shard. A row that waits ends in exactly one of the on...(). */
-export abstract class WaitingCall<N extends LookupName> {
+export abstract class WaitingCall<N extends LookupName> implements PackWaiter {
   protected readonly here: LookupSource
   protected readonly name: N
   protected readonly terms: ReadTerms
@@ -37,18 +40,32 @@ export abstract class WaitingCall<N extends LookupName> {
 
   protected abstract queryOf(row: number): ArgumentsOf<N>
   protected abstract onFound(row: number, result: ResultOf<N>): void
+  /** The row's extent is in `found` (found-extent.ts). */
+  protected abstract onExtent(row: number): void
   protected abstract onError(row: number, error: unknown): void
   protected abstract onNeedsWorker(row: number): void
 
   /** Invariant 2. Ask in the turn of the call. */
-  protected mayWait(row: number): boolean {
+  protected mayWait(row: number, miss: Miss): boolean {
+    // The search has ruled out replacements, and no append changes an extent that holds the offset.
+    if (miss instanceof MissedPack) return true
     if (this.terms.sequence !== undefined) return true
     return this.here.isSettled(this.name, this.queryOf(row), this.snapshot.sequence)
   }
 
   /** Loads what a row has missed. @returns false if the worker has to read it */
   protected load(row: number, miss: Miss, loaded: readonly LoadedBlock[] = NONE): boolean {
-    if (!(miss instanceof MissedBlock) || loaded.length === LOADS_MAX) return false
+    if (miss instanceof MissedPack) return this.here.blocks.packs.load(miss, this, row)
+    return miss instanceof MissedBlock && this.#loadBlock(row, miss, loaded)
+  }
+
+  onPack(row: number, isFound: boolean): void {
+    if (isFound) this.onExtent(row)
+    else this.onNeedsWorker(row)
+  }
+
+  #loadBlock(row: number, miss: MissedBlock, loaded: readonly LoadedBlock[]): boolean {
+    if (loaded.length === LOADS_MAX) return false
     return this.here.blocks.load(miss, block => {
       if (block === undefined) this.onNeedsWorker(row)
       else this.#searchAgain(row, loaded.length > 0 ? [...loaded, block] : [block])
@@ -91,7 +108,7 @@ export class WaitingLookup<N extends LookupName> extends WaitingCall<N> {
 
   begin(query: ArgumentsOf<N>, miss: Miss): Promise<ResultOf<N>> {
     this.#query = query
-    if (!this.mayWait(0) || !this.load(0, miss)) {
+    if (!this.mayWait(0, miss) || !this.load(0, miss)) {
       this.snapshot.release()
       return this.#askWorker(this.terms.sequence)
     }
@@ -109,6 +126,10 @@ export class WaitingLookup<N extends LookupName> extends WaitingCall<N> {
     this.snapshot.release()
     this.here.count(1, 1)
     this.#resolve(result)
+  }
+
+  protected onExtent(): void {
+    this.onFound(0, foundExtent() as ResultOf<N>)
   }
 
   protected onError(_: number, error: unknown): void {

@@ -84,7 +84,7 @@ class WaitingRows extends WaitingCall<'findByOffset'> {
   begin(rows: SearchedRows): Promise<void> | undefined {
     this.#rows = rows
     const missed = this.#search()
-    if (!missed.every(row => this.mayWait(row))) {
+    if (!missed.every(row => this.mayWait(row, rows.misses[row] as Miss))) {
       this.snapshot.release()
       return readBehindWrites(this.here, rows, this.terms)
     }
@@ -133,6 +133,12 @@ class WaitingRows extends WaitingCall<'findByOffset'> {
 
   protected onFound(row: number, result: ExtentLocation | MetastoreError): void {
     this.#rows.batch.answer(row, result)
+    this.#inFiles++
+    this.#endLoad()
+  }
+
+  protected onExtent(row: number): void {
+    this.#rows.batch.takeFound(row)
     this.#inFiles++
     this.#endLoad()
   }

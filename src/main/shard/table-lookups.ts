@@ -20,7 +20,9 @@ import {
   begin,
   expectRow,
   GOES_ON,
-  missedBlock,
+  lonePackOf,
+  missedBlockOf,
+  missedTableOf,
   NEEDS_SEARCH,
   NOT_CACHED,
   renumber,
@@ -32,7 +34,7 @@ import { type BatchShard, type LookupBatch, WINDOW } from '../../shared/view/loo
 import { OpenTables } from '../../shared/view/open-tables.ts'
 import { TableSearch } from '../../shared/view/table-search.ts'
 import { type CachedBlocks, missOf, type Reach } from './cached-blocks.ts'
-import { Miss, MissedBlock, NEEDS_WORKER } from './miss.ts'
+import { Miss, MissedBlock, MissedPack, NEEDS_WORKER } from './miss.ts'
 import type { LoadedBlock } from './pending-loads.ts'
 
 export interface CachedShard extends BatchShard {
@@ -72,27 +74,38 @@ export function extentInCachedTables(
     frames.loadExpected()
     step = seek(0, tables, cache, 0) ? take(0, place, frames, sequence) : NEEDS_SEARCH
   }
-  const found = step === TAKEN ? foundExtent() : undefined
   cache.end()
-  if (needsSearch(step, reach)) {
-    return searchOne(tables, blocks, reach, place, offset, sequence, deletedAt)
+  if (step === TAKEN) {
+    blocks.noteHit()
+    return foundExtent()
   }
-  if (step === NOT_CACHED) return missAt(0, tables)
-  blocks.noteHit()
-  return found
+  const next = step === NOT_CACHED ? meetMiss(0, tables, blocks, reach, offset, sequence) : step
+  if (next instanceof Miss) return next
+  if (next === TAKEN) return foundExtent()
+  return searchOne(tables, blocks, reach, place, offset, sequence, deletedAt)
 }
 
 const isOutsideCache = ({ bytes }: LoadedBlock): boolean => bytes !== undefined
 
-function needsSearch(step: number, reach: Reach): boolean {
-  if (step !== NOT_CACHED) return step === NEEDS_SEARCH
-  return reach.readsFiles || reach.loaded.some(isOutsideCache)
-}
-
-/** After aim() has said NOT_CACHED. */
-function missAt(at: number, tables: OpenTables): Miss {
-  const { memory, number } = missedBlock(at, tables)
-  return new MissedBlock(memory, number, memory.placeOf(number))
+/** Goes on after aim() has said NOT_CACHED. @returns a miss, TAKEN or NEEDS_SEARCH */
+function meetMiss(
+  at: number,
+  tables: OpenTables,
+  blocks: CachedBlocks,
+  reach: Reach,
+  offset: number,
+  sequence: number,
+): Miss | number {
+  if (reach.loaded.some(isOutsideCache)) return NEEDS_SEARCH
+  const memory = missedTableOf(at, tables)
+  const block = missedBlockOf(at)
+  const pack = lonePackOf(at, tables, sequence)
+  if (pack < 0 || blocks.packs.shouldCache(memory, block)) {
+    return reach.readsFiles ? NEEDS_SEARCH : new MissedBlock(memory, block, memory.placeOf(block))
+  }
+  const miss = new MissedPack(memory, pack, offset)
+  if (!reach.readsFiles) return miss
+  return blocks.readPack(miss) ? TAKEN : NEEDS_SEARCH
 }
 
 /** Apart from its caller, whose variables would else be kept in a context for the closure. */
@@ -147,8 +160,8 @@ function aimAll(batch: Batch, misses: Misses): BlockCacheReader[] {
     const { cache } = blocks
     const outcome = aim(count, tables, places[row], cache.frames)
     if (outcome !== AIMED) {
-      if (needsSearch(outcome, blocks.reach)) left[leftCount++] = row
-      else misses[row] = missAt(count, tables)
+      if (outcome === NOT_CACHED) missRow(batch, count, row, misses)
+      else left[leftCount++] = row
       continue
     }
     open[count++] = row
@@ -156,6 +169,18 @@ function aimAll(batch: Batch, misses: Misses): BlockCacheReader[] {
   }
   batch.openCount = count
   return caches
+}
+
+function missRow(batch: Batch, at: number, row: number, misses: Misses): void {
+  const shard = batch.shards[batch.shardOf[row]]
+  const { tables, blocks, sequence } = shard
+  const next = meetMiss(at, tables, blocks, blocks.reach, batch.offsets[row], sequence)
+  if (next instanceof Miss) misses[row] = next
+  else if (next === NEEDS_SEARCH) left[leftCount++] = row
+  else {
+    batch.takeFound(row)
+    shard.inFiles++
+  }
 }
 
 function loadExpected(caches: readonly BlockCacheReader[]): void {

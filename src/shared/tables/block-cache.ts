@@ -54,7 +54,7 @@ function frameForMiss(
   block: number,
   bytes: Uint8Array,
 ): number {
-  Atomics.add(frames.counts, COUNT.misses, 1n)
+  frames.countMiss()
   if (bytes.length > FRAME_BYTES || frames.find(table, block) >= 0) return -1
   return claimFor(frames, seat, table, block)
 }
@@ -75,9 +75,8 @@ export class BlockCache {
     return { ...stats, hits: stats.hits + this.#hits }
   }
 
-  /** False: no block can be put without evicting another. */
   get mayHaveRoom(): boolean {
-    return Atomics.load(this.#frames.words, HEADER.freed) !== 0
+    return this.#frames.mayHaveRoom
   }
 
   /** Releases the blocks of the last request, so that they can be evicted. */

@@ -73,7 +73,7 @@ export interface BlockCacheStats {
   frames: number
   /** Blocks that reads found in the cache, on all threads. */
   hits: number
-  /** Blocks that reads took from a file or the bucket. */
+  /** Blocks, or single packs of them, that reads took from a file or the bucket. */
   misses: number
   evictions: number
 }
@@ -140,6 +140,15 @@ export class Frames {
     let hits = ofWorkers
     for (let at = hitsOf(0); at < this.hits.length; at += LINE_WORDS / 2) hits += this.hits[at]
     return { frames: this.count, hits, misses, evictions }
+  }
+
+  /** A hint. False: no block can be put without evicting another. */
+  get mayHaveRoom(): boolean {
+    return this.words[HEADER.freed] !== 0
+  }
+
+  countMiss(): void {
+    Atomics.add(this.counts, COUNT.misses, 1n)
   }
 
   // -------------------------------------------------------------- readers

@@ -1,10 +1,11 @@
 /**
- * The shared memory in which a calling thread asks its loader threads for blocks of local files
- * (main/shard/block-loader.ts, workers/loader-worker.ts). Loads are numbered modulo 2^32, and load
- * `n` has slot `n % LOAD_SLOTS`.
+ * The shared memory in which a calling thread asks its loader threads for blocks and packs of local
+ * files (main/shard/block-loader.ts, workers/loader-worker.ts). Loads are numbered modulo 2^32, and
+ * load `n` has slot `n % LOAD_SLOTS`.
  *
  *   header   the words of HEADER, a pair of cache lines each
- *   slots    a cache line each: outcome | descriptor | offset | stored bytes | raw bytes | room
+ *   slots    two cache lines each: outcome | descriptor | offset | stored bytes | raw bytes | room
+ *            | for a pack, with 0 raw bytes: f64 base offset | f64 wanted offset | the extent
  *   rooms    8 KiB each, as many as slots: the verified and decompressed blocks
  *
  * Invariants
@@ -17,9 +18,10 @@
  *     helpers, which have a bell of their own.
  *
  * Memory order: a request comes before the Atomics.store of `published`, and a loader reads it
- * after its Atomics.load of that word. A block comes before the Atomics.store of its outcome, and
- * the caller reads it after its Atomics.load of the outcome.
+ * after its Atomics.load of that word. A block or an extent comes before the Atomics.store of its
+ * outcome, and the caller reads it after its Atomics.load of the outcome.
  */
+import { foundWords } from '../../codec/found-extent.ts'
 import type { BlockPlace } from '../../codec/table/index-page.ts'
 import { copyBytes } from '../memory/bulk-bytes.ts'
 import { FRAME_BYTES } from './frames.ts'
@@ -37,9 +39,18 @@ const HEADER = {
   isDiskSlow: 64,
 } as const
 const HEADER_WORDS = 96
-const SLOT_WORDS = 16
+const SLOT_WORDS = 32
 const [OUTCOME, DESCRIPTOR, OFFSET, STORED_BYTES, RAW_BYTES, ROOM] = [0, 1, 2, 3, 4, 5]
+const [BASE_OFFSET, WANTED, EXTENT] = [6, 8, 10]
 const WORDS: number = HEADER_WORDS + LOAD_SLOTS * SLOT_WORDS
+
+/** A pack's bytes in its file, its first offset by the directory, and the offset to find in it. */
+export interface PackQuery {
+  readonly offset: number
+  readonly storedBytes: number
+  readonly baseOffset: number
+  readonly wanted: number
+}
 
 /** The workerData of a loader thread. */
 export interface LoaderData {
@@ -52,6 +63,8 @@ export interface LoaderData {
 export class LoadRing {
   readonly memory: SharedArrayBuffer
   readonly #words: Int32Array
+  /** The same memory as #words. */
+  readonly #numbers: Float64Array
   readonly #blocks: Uint8Array
 
   constructor(
@@ -59,6 +72,7 @@ export class LoadRing {
   ) {
     this.memory = memory
     this.#words = new Int32Array(memory, 0, WORDS)
+    this.#numbers = new Float64Array(memory, 0, WORDS / 2)
     this.#blocks = new Uint8Array(memory, 4 * WORDS)
   }
 
@@ -70,18 +84,23 @@ export class LoadRing {
   }
 
   /**
-   * @param place of a block that fits a frame of the block cache
+   * @param place of a pack, or of a block that fits a frame of the block cache
    * @param room below LOAD_SLOTS, and of no other load in the ring
    */
-  request(load: number, descriptor: number, place: BlockPlace, room: number): void {
+  request(load: number, descriptor: number, place: BlockPlace | PackQuery, room: number): void {
     const words = this.#words
     const at = wordsOf(load)
     words[at + OUTCOME] = LOAD_OUTCOME.pending
     words[at + DESCRIPTOR] = descriptor
     words[at + OFFSET] = place.offset
     words[at + STORED_BYTES] = place.storedBytes
-    words[at + RAW_BYTES] = place.rawBytes
     words[at + ROOM] = room
+    if ('rawBytes' in place) words[at + RAW_BYTES] = place.rawBytes
+    else {
+      words[at + RAW_BYTES] = 0
+      this.#numbers[(at + BASE_OFFSET) >> 1] = place.baseOffset
+      this.#numbers[(at + WANTED) >> 1] = place.wanted
+    }
   }
 
   /** Hands over the loads before `end`, and wakes the first loader. */
@@ -98,6 +117,12 @@ export class LoadRing {
   blockOf(load: number): Uint8Array {
     const start = this.#roomOf(load)
     return this.#blocks.subarray(start, start + this.#words[wordsOf(load) + RAW_BYTES])
+  }
+
+  /** Copies the extent of a pack's load that has succeeded to `found` (found-extent.ts). */
+  takeExtent(load: number): void {
+    const at = wordsOf(load) + EXTENT
+    for (let i = 0; i < foundWords.length; i++) foundWords[i] = this.#words[at + i]
   }
 
   /** Whether a loader has asked for more threads since the last call. */
@@ -149,11 +174,21 @@ export class LoadRing {
     return this.#words[wordsOf(load) + DESCRIPTOR]
   }
 
-  placeOf(load: number): BlockPlace {
+  placeOf(load: number): BlockPlace | PackQuery {
     const words = this.#words
     const at = wordsOf(load)
     const storedBytes = words[at + STORED_BYTES]
-    return { offset: words[at + OFFSET], storedBytes, rawBytes: words[at + RAW_BYTES] }
+    const offset = words[at + OFFSET]
+    if (words[at + RAW_BYTES] > 0) return { offset, storedBytes, rawBytes: words[at + RAW_BYTES] }
+    const baseOffset = this.#numbers[(at + BASE_OFFSET) >> 1]
+    return { offset, storedBytes, baseOffset, wanted: this.#numbers[(at + WANTED) >> 1] }
+  }
+
+  /** @param isFound whether the pack's extent is in `found` */
+  finishPack(load: number, isFound: boolean): void {
+    const at = wordsOf(load)
+    for (let i = 0; i < foundWords.length; i++) this.#words[at + EXTENT + i] = foundWords[i]
+    Atomics.store(this.#words, at + OUTCOME, isFound ? LOAD_OUTCOME.loaded : LOAD_OUTCOME.failed)
   }
 
   /** @param block undefined: the file lacks it, or it is damaged */

@@ -223,14 +223,17 @@ export class TableFiles implements BlockSource {
 
   /** Reads to the start of `memory`. Undefined when the file does not have all of it. */
   #read(name: string, offset: number, length: number, memory: Uint8Array): Uint8Array | undefined {
+    return this.readInto(memory, name, offset, length) ? memory.subarray(0, length) : undefined
+  }
+
+  /** Reads to the start of `memory`, and verifies nothing. @returns whether the file had it all */
+  readInto(memory: Uint8Array, name: string, offset: number, length: number): boolean {
     const file = this.#fileOf(name)
-    if (file === undefined) return undefined
-    const bytes = memory.subarray(0, length)
     try {
-      return readFully(file.fd, bytes, offset) === length ? bytes : undefined
+      return file !== undefined && readFully(file.fd, memory, offset, length) === length
     } catch {
       // The disk has failed; the bucket has the same bytes.
-      return undefined
+      return false
     }
   }
 

@@ -185,12 +185,25 @@ function aimAtRow(
   return AIMED
 }
 
-/** The block for which aim() has said NOT_CACHED. */
-export function missedBlock(
-  at: number,
-  { all }: OpenTables,
-): { memory: TableMemory; number: number } {
-  return { memory: all[tableNumbers[at]].memory as TableMemory, number: blockNumbers[at] }
+/** The table for which aim() has said NOT_CACHED. */
+export function missedTableOf(at: number, { all }: OpenTables): TableMemory {
+  return all[tableNumbers[at]].memory as TableMemory
+}
+
+export function missedBlockOf(at: number): number {
+  return blockNumbers[at]
+}
+
+/**
+ * After NOT_CACHED: the pack whose extent is the answer, if it can be read without its block; else
+ * -1. No row of it is above the sequence, and no newer source may hide one.
+ */
+export function lonePackOf(at: number, tables: OpenTables, sequence: number): number {
+  const pack = packNumbers[at]
+  if (pack < 0 || tables.all[tableNumbers[at]].description.greatestSequence > sequence) return -1
+  const memory = missedTableOf(at, tables)
+  if (memory.packs.baseOffsetOf(pack) <= deletedAts[at]) return -1
+  return memory.packOffset(pack) < 0 ? -1 : pack
 }
 
 /**

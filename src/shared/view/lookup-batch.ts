@@ -133,7 +133,7 @@ export class LookupBatch<Shard extends BatchShard = BatchShard> {
   /** The row's result is the extent that was just found in a table (found-extent.ts). */
   takeFound(row: number): void {
     if (this.#objects !== undefined) this.#objects[row] = foundExtent()
-    else foundInto(this.#columns as LocatedExtents, this.#idWords, row)
+    else if (this.#columns !== undefined) foundInto(this.#columns, this.#idWords, row)
     this.outcomes[row] = FOUND
   }
 

@@ -2,6 +2,7 @@
 import type { Mutant } from '../mutant.ts'
 
 const ROUTE = 'test/store/cold/read-route.test.ts'
+const PACKS = 'test/store/cold/pack-misses.test.ts'
 const LOADER = 'test/main/shard/block-loader.test.ts'
 
 export const MISS_MUTANTS: readonly Mutant[] = [
@@ -10,14 +11,14 @@ export const MISS_MUTANTS: readonly Mutant[] = [
     file: 'src/main/shard/reads-here.ts',
     find: 'this.#run(name, query, sequence, reach, ROWS_HERE_MAX)',
     replacement: 'this.#run(name, query, undefined, reach, ROWS_HERE_MAX)',
-    test: [ROUTE, 'sees no later write'],
+    test: [ROUTE, 'main: a lookup that waits for'],
   },
   {
     rule: 'a missed lookup keeps its snapshot on the worker',
     file: 'src/main/shard/missed-lookups.ts',
     find: 'return await read(sequence)',
     replacement: 'return await read(undefined)',
-    test: [ROUTE, 'sees no later write'],
+    test: [ROUTE, 'main: a lookup that waits for'],
   },
   {
     rule: 'a missed lookup holds its snapshot while it waits',
@@ -31,14 +32,14 @@ export const MISS_MUTANTS: readonly Mutant[] = [
     file: 'src/main/shard/missed-lookups.ts',
     find: 'this.snapshot.release()\n    this.here.count(',
     replacement: 'this.here.count(',
-    test: [ROUTE, 'sees no later write'],
+    test: [ROUTE, 'main: a lookup that waits for'],
   },
   {
     rule: 'a missed lookup waits only if no write in flight can change it',
     file: 'src/main/shard/missed-lookups.ts',
     find: 'if (this.terms.sequence !== undefined) return true',
     replacement: 'if (row >= 0) return true',
-    test: [ROUTE, 'sees the writes that were called before it'],
+    test: [ROUTE, 'main: a lookup that misses sees'],
   },
   {
     rule: 'a missed batch reads all rows again if its snapshot is newer than its passes',
@@ -88,5 +89,40 @@ export const MISS_MUTANTS: readonly Mutant[] = [
     find: 'this.#running.threads.ring.isServed()',
     replacement: 'true',
     test: [ROUTE, 'no lookup waits for one to start'],
+  },
+  {
+    rule: 'a missed pack is verified by its checksum',
+    file: 'src/codec/table/pack-lookups.ts',
+    find: 'hashOfWorkInput(covered) !== workInput.getBigInt64(covered, true)',
+    replacement: 'hashOfWorkInput(covered) === 0n',
+    test: [PACKS, 'a flipped bit gives the right answer'],
+  },
+  {
+    rule: 'a missed pack answers only if its table has nothing above the sequence',
+    file: 'src/shared/view/direct-lookups.ts',
+    find: 'greatestSequence > sequence',
+    replacement: 'greatestSequence > sequence + 1e9',
+    test: [PACKS, 'at an older snapshot'],
+  },
+  {
+    rule: 'a missed pack answers only if no newer source may hide its extent',
+    file: 'src/shared/view/direct-lookups.ts',
+    find: 'if (memory.packs.baseOffsetOf(pack) <= deletedAts[at]) return -1',
+    replacement: '',
+    test: [PACKS, 'that a newer source has removed'],
+  },
+  {
+    rule: 'a missed pack of an awaited call is read by the loader',
+    file: 'src/main/shard/table-lookups.ts',
+    find: 'if (!reach.readsFiles) return miss',
+    replacement: '',
+    test: [PACKS, 'on the right thread'],
+  },
+  {
+    rule: 'a missed pack that the file lacks is left to the worker, which fetches its block',
+    file: 'src/main/shard/missed-lookups.ts',
+    find: 'if (isFound) this.onExtent(row)',
+    replacement: 'if (isFound || row >= 0) this.onExtent(row)',
+    test: [PACKS, 'costs one GET'],
   },
 ]

@@ -12,6 +12,7 @@ import { syncBuiltinESMExports } from 'node:module'
 import { join } from 'node:path'
 import { after, mock, test } from 'node:test'
 import { Metastore, type MetastoreOptions, ReadReplica } from '../../../src/index.ts'
+import { engineOf } from '../../../src/main/api/metastore.ts'
 import { LoadRing } from '../../../src/shared/tables/load-ring.ts'
 import { Dice } from '../../support/dice.ts'
 import { eagerLoaders } from '../../support/eager-loaders.ts'
@@ -31,6 +32,8 @@ after(() => rm(directory, { recursive: true }))
 const open = (options: Partial<MetastoreOptions> = {}) =>
   Metastore.open({
     ...{ dataDir: join(directory, 'data'), objectStore: `file:${join(directory, 'bucket')}` },
+    // Without packs, which pack-misses.test.ts has.
+    dataFormatMax: 3,
     ...{ shards: 4, workers: 1, durability: 'os', ...options },
   })
 
@@ -159,15 +162,34 @@ test('a read replica loads each missed block once', async () => {
   assert.deepEqual(await loadsOf(replica), [1, 2])
 })
 
-test('a follower loads each missed block once', async () => {
+test('a follower loads one pack for each miss', async () => {
   const options = { shards: 1, durability: 'os', blockCacheBytesMax: 0 } as const
   const settings = { cluster: { electionTimeoutMs: 3000, replicationFactor: 2 } }
   await using cluster = await TestCluster.start(2, options, settings)
   await leadBy(cluster.node(1), 1)
+  await until('the cluster writes packs', () => engineOf(cluster.node(1)).dataFormat.current >= 4)
   await fill(cluster.node(1))
   const follower = cluster.node(2)
   await until('the follower has the tables', async () =>
     (await follower.status()).shards[0].levels.some(({ tables }) => tables > 0),
   )
-  assert.deepEqual(await loadsOf(follower), [1, 2])
+  assert.deepEqual(await loadsOf(follower), [1, 3])
+})
+
+test('a read replica loads one pack for each miss', async () => {
+  const objectStore = `file:${join(directory, 'packed-bucket')}`
+  await using store = await open({
+    dataDir: join(directory, 'packed'),
+    objectStore,
+    dataFormatMax: 4,
+  })
+  await fill(store)
+  await using replica = await ReadReplica.open({
+    dataDir: join(directory, 'packed-replica'),
+    objectStore,
+    clusterId: store.clusterId,
+    workers: 1,
+    blockCacheBytesMax: 0,
+  })
+  assert.deepEqual(await loadsOf(replica), [1, 3])
 })

@@ -20,12 +20,14 @@ import { FLUSHED, failLoads, holdLoads, missedLog } from './missed-log.ts'
 
 const LIMITED = { timeoutMs: 60_000, signal: new AbortController().signal }
 
-for (const isAttached of [false, true]) {
-  const where = isAttached ? 'attached' : 'main'
-
+for (const [where, isAttached, options] of [
+  ['main', false, {}],
+  ['attached', true, {}],
+  ['without packs', false, { dataFormatMax: 3 }],
+] as const) {
   test(`${where}: a hit searches once and has no timer, and a miss searches at most twice`, async t => {
     using _ = eagerLoaders()
-    await using log = await missedLog(isAttached)
+    await using log = await missedLog(isAttached, options)
     const { caller } = log
     await caller.records('k').put(TP, 'key', Uint8Array.of(1))
     // Every search of an offset begins with this question to the one memtable.
@@ -47,7 +49,7 @@ for (const isAttached of [false, true]) {
       for (const [rows, call] of calls) {
         assert.deepEqual(await workOf(() => call(FLUSHED)), [rows, 0, 0])
         const [searched, ...rest] = await workOf(() => call(400))
-        assert.ok(searched <= rows + 1, `${searched} searches for ${rows} rows`)
+        assert.equal(searched, 'dataFormatMax' in options ? rows + 1 : rows)
         assert.deepEqual(rest, [o === LIMITED ? 1 : 0, 1])
       }
       assert.deepEqual(await workOf(() => caller.records('k').get(TP, 'key', o)), [0, 0, 0])
@@ -62,7 +64,7 @@ for (const isAttached of [false, true]) {
     const load = isFailing ? 'a load that fails' : 'a load'
     test(`${where}: a lookup that waits for ${load} sees no later write`, async t => {
       using _ = eagerLoaders()
-      await using log = await missedLog(isAttached)
+      await using log = await missedLog(isAttached, options)
       const rows = log.caller.records('k')
       await rows.put(TP, 'key', Uint8Array.of(0))
       await log.store.flush()
@@ -88,7 +90,7 @@ for (const isAttached of [false, true]) {
 
   test(`${where}: a lookup that misses sees the writes that were called before it`, async () => {
     using _ = eagerLoaders()
-    await using log = await missedLog(isAttached)
+    await using log = await missedLog(isAttached, options)
     await log.store.flush()
     await log.caller.getOffsets(TP)
     const [, one, appended, , replaced] = await Promise.all([

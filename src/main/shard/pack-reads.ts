@@ -1,0 +1,102 @@
+/**
+ * Reads the one pack that a lookup has missed, without its block. The pack is read into the hash's
+ * memory, verified and decoded there. So nothing is copied, evicted or searched again.
+ *
+ * Invariants
+ *  1. A pack is verified by its own checksum, and against its entry in the directory. After any
+ *     doubt the lookup reads the whole block, and only that read reports or repairs damage.
+ *  2. A pack is read alone only if that decides the lookup (lonePackOf() in direct-lookups.ts).
+ *  3. With `readPath: 'auto'`, only a loader reads for an awaited call. The call keeps its snapshot
+ *     for a second try (missed-lookups.ts).
+ *  4. Only local files are read so. The bucket is read in whole blocks.
+ */
+import { WORK_INPUT } from '../../codec/hash.ts'
+import { findInLonePack } from '../../codec/table/pack-lookups.ts'
+import type { BlockCacheReader } from '../../shared/tables/block-cache.ts'
+import { FRAME_BYTES } from '../../shared/tables/frames.ts'
+import type { OpenFile, TableFiles } from '../../shared/tables/table-files.ts'
+import type { TableMemory } from '../../shared/tables/table-memory.ts'
+import type { BlockLoader, PackLoad } from './block-loader.ts'
+import type { MissedPack } from './miss.ts'
+
+/** One miss in so many reads and caches its whole block, so that hot blocks get into the cache. */
+export const CACHED_ONE_IN = 64
+
+export interface PackWaiter {
+  /** Must not throw. @param isFound the extent is in `found`; else the worker has to read it */
+  onPack(row: number, isFound: boolean): void
+}
+
+export class PackReads {
+  readonly #owner: { readonly cache: BlockCacheReader }
+  readonly #files: TableFiles
+  readonly #loader: BlockLoader
+  #misses = 0
+
+  constructor(owner: { readonly cache: BlockCacheReader }, files: TableFiles, loader: BlockLoader) {
+    this.#owner = owner
+    this.#files = files
+    this.#loader = loader
+  }
+
+  /** Whether a miss should read its whole block for the cache. Ask once for each miss. */
+  shouldCache(memory: TableMemory, block: number): boolean {
+    const { frames } = this.#owner.cache
+    this.#misses = (this.#misses + 1) % CACHED_ONE_IN
+    const isDue = frames.mayHaveRoom || (this.#misses === 0 && frames.count > 0)
+    return isDue && memory.index.rawBytes(block) <= FRAME_BYTES
+  }
+
+  /** Reads on this thread. @returns whether the extent is in `found` (found-extent.ts) */
+  read({ memory, offset, storedBytes, baseOffset, wanted }: MissedPack): boolean {
+    const isFound =
+      this.#files.readInto(WORK_INPUT, memory.name, offset, storedBytes) &&
+      findInLonePack(storedBytes, baseOffset, wanted, Number.POSITIVE_INFINITY)
+    if (isFound) this.#count(memory)
+    return isFound
+  }
+
+  /** Has the loader read. @returns false if the worker has to; then the waiter is not called */
+  load(pack: MissedPack, waiter: PackWaiter, row: number): boolean {
+    const file = this.#files.lend(pack.memory.name)
+    if (file === undefined) return false
+    if (this.#loader.load(new Load(this, pack, file, waiter, row))) return true
+    this.#files.giveBack(file)
+    return false
+  }
+
+  endLoad({ memory }: MissedPack, file: OpenFile, isFound: boolean): void {
+    this.#files.giveBack(file)
+    if (isFound) this.#count(memory)
+    // The local cache may have removed the file since it was opened. A fetch fills a new one.
+    else this.#files.closeFile(memory.name)
+  }
+
+  #count(memory: TableMemory): void {
+    memory.markFileUsed()
+    this.#owner.cache.frames.countMiss()
+  }
+}
+
+class Load implements PackLoad {
+  readonly descriptor: number
+  readonly place: MissedPack
+  readonly #reads: PackReads
+  readonly #file: OpenFile
+  readonly #waiter: PackWaiter
+  readonly #row: number
+
+  constructor(reads: PackReads, pack: MissedPack, file: OpenFile, waiter: PackWaiter, row: number) {
+    this.descriptor = file.fd
+    this.place = pack
+    this.#reads = reads
+    this.#file = file
+    this.#waiter = waiter
+    this.#row = row
+  }
+
+  endPack(isFound: boolean): void {
+    this.#reads.endLoad(this.place, this.#file, isFound)
+    this.#waiter.onPack(this.#row, isFound)
+  }
+}
