@@ -48,7 +48,7 @@ export abstract class MetastoreCalls extends MetastoreWrites {
    * Makes one confirmation for all reads of a request, in each shard of these partitions. Pass the
    * result as the options of those reads. They then see every write that was acknowledged before
    * this call, and need no confirmation of their own. They may also see newer writes, and do not
-   * wait for your writes in flight. On a node without a replica, each read still goes to the leader.
+   * wait for your writes in flight. On a node without a replica, each read goes to the leader.
    *
    * Use the result only for these partitions, and for one request: it does not hold after this node
    * has lost its replica. If the confirmation fails, the result asks for linearizable reads.

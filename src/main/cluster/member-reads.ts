@@ -10,13 +10,8 @@ import {
 } from '../../shared/reads/index.ts'
 import type { LocalShard } from '../shard/local-shard.ts'
 import { isTransient } from '../shard/not-leading.ts'
-import {
-  type Consistency,
-  ReadRoute,
-  type ReadSite,
-  type RoutedRead,
-  UNCONFIRMED,
-} from '../shard/read-route.ts'
+import { ReadRoute, type ReadSite, UNCONFIRMED } from '../shard/read-route.ts'
+import type { Consistency, RoutedRead } from '../shard/routed-read.ts'
 import type { CallLimits } from '../threads/call-limits.ts'
 import type { LeaderClient } from './leader-client.ts'
 import { CONSISTENCIES } from './member-requests.ts'
@@ -73,7 +68,7 @@ export class MemberReads implements ReadSite {
 
   /**
    * Has the worker serve a read of the newest state. The read is forwarded instead if it would wait
-   * for a rebuild and lose its place, or if this node stops leading before an earlier write is done.
+   * for a rebuild and lose its place, or if this node stops leading before an earlier write ends.
    */
   async #onWorker<N extends ReadName>(
     read: RoutedRead<N>,

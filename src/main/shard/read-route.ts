@@ -14,22 +14,12 @@
  *     the writes at the call. In c it is forwarded just ahead of a write that could change it.
  *     Only a read that is retried after a leader change loses its place.
  */
-import type { ReadOptions } from '../../api.ts'
 import type { ArgumentsOf, ReadName, ResultOf } from '../../shared/reads/index.ts'
-import type { CallLimits } from '../threads/call-limits.ts'
+import type { Consistency, RoutedRead } from './routed-read.ts'
 import { type UnconfirmedRead, UnconfirmedReads } from './unconfirmed-reads.ts'
-
-export type Consistency = NonNullable<ReadOptions['consistency']>
 
 /** The outcome of a failed confirmation. Any other is the term in which this node leads, or 0. */
 export const UNCONFIRMED = -1
-
-export interface RoutedRead<N extends ReadName = ReadName> {
-  readonly name: N
-  readonly args: ArgumentsOf<N>
-  readonly consistency: Consistency
-  readonly limits: CallLimits | undefined
-}
 
 /** A shard of a cluster, as one thread reaches it. */
 export interface ReadSite {

@@ -2,7 +2,7 @@
  * The reads that wait for one confirmation (read-route.ts), indexed by the writes that could change
  * them. The index is built when the first write asks, so reads without writes do not pay for it.
  */
-import type { RoutedRead } from './read-route.ts'
+import type { RoutedRead } from './routed-read.ts'
 import { CHANGE, changesOf, kindOfChange } from './write-changes.ts'
 import { subjectsOf } from './writes-under-way.ts'
 
