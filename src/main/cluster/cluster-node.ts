@@ -31,7 +31,7 @@ import { OWN_GROUP } from './leader-client.ts'
 import { Leaders } from './leaders.ts'
 import { Leadership } from './leadership.ts'
 import type { KnownMembers } from './member-book.ts'
-import type { AdminOperation } from './member-requests.ts'
+import type { AdminOperation, ReportPart } from './member-requests.ts'
 import { MemberServer } from './member-server.ts'
 import { Members } from './members.ts'
 import { NodeHealth } from './node-health.ts'
@@ -86,7 +86,7 @@ export class ClusterNode {
   #rackPlacement: RackPlacement | undefined
   #failure: MetastoreError | undefined
   /** Set by start(), which follows open() in the same turn of the event loop. */
-  #report: ((isTrafficOnly: boolean) => unknown) | undefined
+  #report: ((part: ReportPart) => unknown) | undefined
 
   private constructor(
     options: ClusterNodeOptions,
@@ -207,7 +207,7 @@ export class ClusterNode {
       rackOf: member => racks.of(member),
       administer: (operation, shard, args) => this.administer(operation, shard, args),
       onLeader: shard => this.leaders.mayHaveChanged(shard),
-      report: isTrafficOnly => this.#report?.(isTrafficOnly),
+      report: part => this.#report?.(part),
       callTimeoutMs: CALL_TIMEOUT_MS,
       allowsPassing: nodeOptions.writeOrder === 'partition',
       readOrder: nodeOptions.readOrder,
@@ -254,7 +254,7 @@ export class ClusterNode {
    * be committed, and this node leads the shards of which it is the only voter.
    * @param report this node's answer to the request `report`
    */
-  async start(report: (isTrafficOnly: boolean) => unknown): Promise<void> {
+  async start(report: (part: ReportPart) => unknown): Promise<void> {
     this.#report = report
     const { shards, clusterFile, nodeOptions } = this.#options
     const { cluster, logger } = nodeOptions

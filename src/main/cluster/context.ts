@@ -6,7 +6,7 @@ import type { RaftNode } from '../replication/raft-node.ts'
 import type { Replica } from '../replication/replica.ts'
 import type { LocalShard } from '../shard/local-shard.ts'
 import type { KnownMembers } from './member-book.ts'
-import type { Administer } from './member-requests.ts'
+import type { Administer, ReportPart } from './member-requests.ts'
 import type { NodeHealth } from './node-health.ts'
 
 export interface ClusterContext {
@@ -23,7 +23,7 @@ export interface ClusterContext {
   /** The voter that should lead the shard while all are well. */
   readonly usualLeaderOf: (shard: number) => number | undefined
   /** This node's answer to the request `report`. */
-  readonly report: (isTrafficOnly: boolean) => unknown
+  readonly report: (part: ReportPart) => unknown
   /** LeaderClient.leader of the shard may have changed. */
   readonly onLeader: (shard: number) => void
   /** A call has got no answer from the member for a while. */

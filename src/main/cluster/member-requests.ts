@@ -22,7 +22,9 @@
  *   change    varint 0, then a change of members as JSON (member-changes.ts). Answer: empty
  *   members   a list of members (member-book.ts). Answer: the list of the node that is asked
  *   report    empty. Answer: the state of the node as JSON (NodeReport in node/overview.ts). With
- *             u8 1 it asks only for {nodeId, traffic}. Releases before 0.6.0 ignore that byte
+ *             u8 1 it asks only for {nodeId, traffic}. Releases before 0.6.0 ignore that byte.
+ *             With u8 2 it asks only for a RecoveryReport (node/cluster-view.ts), which releases
+ *             before 0.7.0 ignore
  *   trial     wire version 2. u8 part (0 disk, 1 worker, 2 bucket, 3 link), varint the node at the
  *             link's other end or 0. For the bucket, the failed work may follow: u8 bits (1 list
  *             and delete, 2 read the own claim), and the text of a key to get, which may be empty.
@@ -108,3 +110,7 @@ export type Administer = (
   shard: number,
   args: readonly number[],
 ) => Promise<unknown>
+
+/** The parts that the request `report` can ask for, by their numbers. */
+export const REPORT_PARTS = ['all', 'traffic', 'recovery'] as const
+export type ReportPart = (typeof REPORT_PARTS)[number]

@@ -17,6 +17,7 @@ import {
   CONSISTENCIES,
   FIRST_PASSING_STREAM,
   MEMBER_REQUEST,
+  REPORT_PARTS,
 } from './member-requests.ts'
 import type { Members } from './members.ts'
 import { OutgoingAnswers } from './write-answers.ts'
@@ -53,7 +54,7 @@ export class MemberServer {
     }
     if (kind === MEMBER_REQUEST.leaders) return search.answer(peer, payload)
     if (kind === MEMBER_REQUEST.report) {
-      return Buffer.from(JSON.stringify(context.report(payload[0] === 1)))
+      return Buffer.from(JSON.stringify(context.report(REPORT_PARTS[payload[0]] ?? 'all')))
     }
     if (kind === MEMBER_REQUEST.trial || kind === MEMBER_REQUEST.ping) {
       return await context.health.answer(request)

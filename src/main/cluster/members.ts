@@ -18,7 +18,13 @@ import { LeaderSearch } from './leader-search.ts'
 import type { Readiness } from './leadership.ts'
 import { type MemberChange, MemberChanges } from './member-changes.ts'
 import { MemberLists } from './member-lists.ts'
-import { ADMIN_OPERATIONS, type AdminOperation, MEMBER_REQUEST } from './member-requests.ts'
+import {
+  ADMIN_OPERATIONS,
+  type AdminOperation,
+  MEMBER_REQUEST,
+  REPORT_PARTS,
+  type ReportPart,
+} from './member-requests.ts'
 
 /** How long a leader may take for an operation, such as a flush. */
 const OPERATION_TIMEOUT_MS = 300_000
@@ -205,9 +211,9 @@ export class Members {
   }
 
   /** The reports of the other members that answer in time. @param nodeIds default: all */
-  async reports(isTrafficOnly = false, nodeIds?: readonly number[]): Promise<unknown[]> {
+  async reports(part: ReportPart, nodeIds?: readonly number[]): Promise<unknown[]> {
     const { nodeId: self, transport } = this.context
-    const payload = isTrafficOnly ? Uint8Array.of(1) : new Uint8Array(0)
+    const payload = part === 'all' ? new Uint8Array(0) : Uint8Array.of(REPORT_PARTS.indexOf(part))
     const asked = this.lists.members
       .filter(({ nodeId }) => nodeId !== self && (nodeIds?.includes(nodeId) ?? true))
       .map(({ nodeId }) => transport.request(nodeId, MEMBER_REQUEST.report, payload, ANSWER_MS))

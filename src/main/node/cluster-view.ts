@@ -11,6 +11,22 @@ import { type NodeReport, type Overview, overviewOf, shardOverviews } from './ov
 /** A new leader may overstate its recovery point by this much. */
 const RECOVERY_POINTS_MS = 15_000
 
+type Status = NodeReport['status']
+type RecoveryPoint = Pick<Status['shards'][number], 'shard' | 'leader' | 'term' | 'recoveryPointMs'>
+
+/** The part of a NodeReport that members exchange regularly. An older member sends the whole. */
+export interface RecoveryReport {
+  status: Pick<Status, 'nodeId'> & { shards: RecoveryPoint[] }
+}
+
+/** The recovery points of the shards that a node leads. */
+export function recoveryReport({ nodeId, shards }: RecoveryReport['status']): RecoveryReport {
+  const led = shards
+    .filter(({ leader }) => leader === nodeId)
+    .map(({ shard, leader, term, recoveryPointMs }) => ({ shard, leader, term, recoveryPointMs }))
+  return { status: { nodeId, shards: led } }
+}
+
 export class ClusterView {
   readonly #node: ClusterNode
   readonly #options: CheckedOptions
@@ -63,15 +79,20 @@ export class ClusterView {
 
   async #learnRecoveryPoints(): Promise<void> {
     const askedAt = clock.monotonicMs()
-    for (const { shard, recoveryPointMs } of shardOverviews(await this.#reports())) {
-      if (recoveryPointMs !== null) this.#coveredAt.set(shard, askedAt - recoveryPointMs)
+    const own = this.#ownReport()
+    const others = ((await this.#node.members?.reports('recovery')) ?? []) as RecoveryReport[]
+    const points = [own, ...others].flatMap(({ status }) => recoveryReport(status).status.shards)
+    // The newest term counts, because a deposed leader may not know yet that it was deposed.
+    for (const { shard, term, recoveryPointMs } of points.sort((a, b) => a.term - b.term)) {
+      if (recoveryPointMs === null || term < this.#node.node.term(shard)) continue
+      this.#coveredAt.set(shard, askedAt - recoveryPointMs)
     }
   }
 
   /** This node's report, then those of the members that respond. By default all are asked. */
   async #reports(nodeIds?: readonly number[]): Promise<NodeReport[]> {
     const own = this.#ownReport()
-    const others = (await this.#node.members?.reports(false, nodeIds)) ?? []
+    const others = (await this.#node.members?.reports('all', nodeIds)) ?? []
     return [own, ...(others as NodeReport[])]
   }
 

@@ -21,7 +21,7 @@ import { collectEverywhere } from '../storage/garbage-report.ts'
 import type { CallLimits } from '../threads/call-limits.ts'
 import { IoPool } from '../threads/io-pool.ts'
 import { keepingAwake, ShardThread } from '../threads/worker-thread.ts'
-import { ClusterView } from './cluster-view.ts'
+import { ClusterView, recoveryReport } from './cluster-view.ts'
 import { DataFormat } from './data-format.ts'
 import { Instance, type InstanceParts, type Step } from './instance.ts'
 import { LoadMeter } from './load-meter.ts'
@@ -136,9 +136,12 @@ export class Engine extends Instance<NodeWorld> {
 
   protected async start(): Promise<void> {
     const { claim, begunAt } = this.#parts
-    const report = (isTrafficOnly: boolean): unknown =>
-      isTrafficOnly ? this.#trafficReport() : this.#report()
-    await Promise.all([this.clusterNode.start(report), claim.settle()])
+    const reports = {
+      all: () => this.#report(),
+      traffic: () => this.#trafficReport(),
+      recovery: () => recoveryReport(this.status()),
+    }
+    await Promise.all([this.clusterNode.start(part => reports[part]()), claim.settle()])
     this.#endsInOrder = true
     this.dataFormat.start()
     this.#view.start()
@@ -308,7 +311,7 @@ export class Engine extends Instance<NodeWorld> {
   /** As overview(), but the members report only their traffic. */
   async trafficOfMembers(): Promise<Map<number, Traffic>> {
     this.expectOpen()
-    const others = (await this.clusterNode.members?.reports(true)) ?? []
+    const others = (await this.clusterNode.members?.reports('traffic')) ?? []
     const reports = [this.#trafficReport(), ...(others as TrafficReport[])]
     return new Map(reports.flatMap(({ nodeId, traffic }) => (traffic ? [[nodeId, traffic]] : [])))
   }
