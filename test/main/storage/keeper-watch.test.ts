@@ -5,7 +5,7 @@
  */
 import assert from 'node:assert/strict'
 import { type TestContext, test } from 'node:test'
-import { retiredKey } from '../../../src/codec/bucket/bucket-layout.ts'
+import { PROBE_PREFIX, retiredKey } from '../../../src/codec/bucket/bucket-layout.ts'
 import { ClusterListing, KeeperWatch } from '../../../src/main/storage/keeper-watch.ts'
 import type { IoRunner } from '../../../src/main/threads/io-pool.ts'
 import type { Keeper } from '../../../src/shared/bucket/garbage-tasks.ts'
@@ -43,11 +43,13 @@ class Node {
   }
 }
 
-test('without keepers, a node lists once an hour, and so finds a retired drill', async t => {
+test('without keepers, a node lists once an hour, and so finds a retired drill or a probe', async t => {
   const node = new Node(t, [])
   for (let turn = 0; turn < 11; turn++) assert.equal(await node.turn(), 0)
   assert.equal(node.requests, 1)
   node.listed = [CLUSTER, { key: retiredKey(ID), modifiedAt: 2 }]
+  assert.equal(await node.turn(), 1)
+  node.listed = [CLUSTER, { key: `${PROBE_PREFIX}left`, modifiedAt: 2 }]
   assert.equal(await node.turn(), 1)
 })
 

@@ -284,6 +284,10 @@ class GarbageSimulation {
     for (const shard of this.#shards) shard.leader?.begin('ship')
     await this.#drain()
     await this.#collectAll(3, DAY_MS)
+    if (this.#shards.length === 1) {
+      this.#expectNoGarbage(left.shard)
+      await this.#outlive(left)
+    }
     if (this.#shards.length === 1 && this.#delays.delayMs >= STEPPED_RESTORE_MS) {
       await this.#rehearse(left)
       await this.#collectAll(2, DAY_MS)
@@ -310,24 +314,53 @@ class GarbageSimulation {
     }
   }
 
+  async #flushAll(shard: SimShard): Promise<void> {
+    while (shard.committed?.lastSequence !== shard.changes.length) {
+      shard.leader?.begin('flush')
+      await this.#drain()
+    }
+  }
+
+  /** A copy is retired when only it keeps old garbage, which random actions rarely bring about. */
+  async #outlive(source: SimCluster): Promise<void> {
+    const { shard } = source
+    const { delayMs } = this.#delays
+    await shard.add()
+    await shard.add()
+    await this.#flushAll(shard)
+    // The copy's first manifest needs this object, even if its tail drops it.
+    shard.drop()
+    this.#restore(source)
+    await this.#drain()
+    shard.drop()
+    await this.#flushAll(shard)
+    await this.#collectAll(1, 2 * delayMs)
+    // A flush makes the check assume a reader of the replaced manifest.
+    for (const one of this.#shards) await this.#flushAll(one)
+    await this.#retireCopiesOf(source)
+    await this.#collectAll(3, Math.floor(delayMs / 4))
+    await this.#collectAll(2, DAY_MS)
+  }
+
+  #retireCopiesOf(source: SimCluster): Promise<void> {
+    return this.#forEach(async copy => {
+      if (copy === source || !copy.isActive) return
+      await copy.close()
+      await copy.retire(this.#root)
+    })
+  }
+
   /** Older garbage must go, although some retirement can be cancelled at every moment. */
   async #rehearse(source: SimCluster): Promise<void> {
     const { shard } = source
     await shard.add()
     shard.drop()
-    while (shard.committed?.lastSequence !== shard.changes.length) {
-      shard.leader?.begin('flush')
-      await this.#drain()
-    }
+    await this.#flushAll(shard)
     const first = this.#all.length
     for (let count = 0; count < 4; count++) {
       this.#restore(source)
       await this.#drain()
-      await this.#forEach(async copy => {
-        if (copy === source || !copy.isActive) return
-        await copy.close()
-        await copy.retire(this.#root)
-      })
+      await this.#retireCopiesOf(source)
       await this.#collectAll(1, this.#delays.delayMs / 2)
     }
     this.#expectNoGarbage(shard)

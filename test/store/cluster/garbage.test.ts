@@ -1,17 +1,17 @@
 /**
  * Goal: garbage is collected by the leader, whichever node is asked. A new leader also collects
- * objects that the former one has flushed.
+ * objects that the former one has flushed. All members come back after a retirement by mistake.
  * Method: a cluster of three over one bucket, without a delay.
  * @slow
  */
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { objectKey } from '../../../src/codec/bucket/bucket-layout.ts'
-import type {
-  GarbageReport,
+import {
+  type GarbageReport,
   Metastore,
-  MetastoreError,
-  TopicPartition,
+  type MetastoreError,
+  type TopicPartition,
 } from '../../../src/index.ts'
 import { MemoryObjectStore } from '../../../src/shared/bucket/stores/memory-object-store.ts'
 import { settledLeadersOf } from './calls.ts'
@@ -60,5 +60,28 @@ test('garbage of all shards goes on a call at any node, also after leaders have 
     const report = await collect(cluster.node(nodeId))
     assert.equal(report.unknownObjectCount, 0)
     assert.equal(await bucket.head(objectKey(id)), null)
+  }
+})
+
+test('three retired members cancel that as they close, and each reports the holders', {
+  timeout: 120_000,
+}, async () => {
+  const bucket = new MemoryObjectStore()
+  const options = { objectStore: bucket, garbageDelayMs: 0, garbageIntervalMs: null }
+  await using cluster = await TestCluster.start(3, options)
+  const { clusterId } = cluster.node(1)
+  await cluster.node(1).checkpoint('kept')
+  await dropped(cluster.node(1), bucket, 0)
+  await cluster.node(1).flush()
+  const ofCopy = { ...options, dataDir: cluster.directoryOf(9), workers: 1 }
+  const copy = await Metastore.restore({ ...ofCopy, from: { clusterId } })
+  await copy.close()
+  await Metastore.retire(ofCopy, clusterId)
+  await Promise.all([1, 2, 3].map(nodeId => cluster.close(nodeId)))
+  for (const node of await Promise.all([1, 2, 3].map(nodeId => cluster.open(nodeId)))) {
+    assert.deepEqual((await collect(node)).heldBy, [
+      { kind: 'checkpoint', id: 'kept', until: null },
+      { kind: 'relative', id: copy.clusterId, until: null },
+    ])
   }
 })
