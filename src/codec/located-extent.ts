@@ -33,7 +33,7 @@ export interface LocatedExtents {
 }
 
 /** A byte without this bit ends a varint. `ends ^ (ends - 1)` has all bits up to the first end. */
-const ENDS = 0x80808080 | 0
+export const ENDS: number = 0x80808080 | 0
 /** The numbers of the row that decodeNumbers() has read last, in their order. */
 export const numbers: Float64Array = new Float64Array(6)
 /** The object's id comes before this number. */
@@ -205,7 +205,7 @@ export function decodeNumbers(view: DataView, valueStart: number): number {
 }
 
 /** Joins the seven low bits of four bytes. */
-function bitsOf(word: number): number {
+export function bitsOf(word: number): number {
   const pairs = (word & 0x007f007f) | ((word & 0x7f007f00) >>> 1)
   return (pairs & 0x3fff) | ((pairs >>> 16) << 14)
 }

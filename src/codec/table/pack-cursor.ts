@@ -3,7 +3,8 @@ import type { WalkedExtent } from '../located-extent.ts'
 import { UUID_BYTES } from '../uuid.ts'
 import {
   cells,
-  decodeColumn,
+  decodeColumns,
+  decodedBaseOf,
   decodeRow,
   fields,
   firstBaseOf,
@@ -15,6 +16,7 @@ import {
 import {
   BASE,
   END,
+  FIELDS,
   FOOTER_SIZE,
   ID_LOW,
   POSITION,
@@ -27,6 +29,8 @@ import {
 import { EXTENT_BYTES_MAX, isPackedNumber, putId, putValue } from './packed-row.ts'
 
 const NO_VIEW: DataView = new DataView(new ArrayBuffer(0))
+/** A walk decodes so many rows at once, column by column, which is faster than row by row. */
+const WINDOW_ROWS = 16
 /** The id of the extent that a walk visits. */
 const walkedId: DataView = new DataView(new ArrayBuffer(UUID_BYTES))
 
@@ -43,6 +47,8 @@ export class PackCursor {
   sequence: number = Number.NaN
   /** Begins with the bytes of the last rebuildValue(). */
   readonly value: DataView = new DataView(new ArrayBuffer(EXTENT_BYTES_MAX))
+  /** The first of the rows that a walk has decoded into `cells`; -1 after a move. */
+  #window = -1
 
   /** moveTo() has to follow. @returns false if the bytes are no pack */
   open(view: DataView, start: number, length: number): boolean {
@@ -64,6 +70,7 @@ export class PackCursor {
   moveTo(row: number): boolean {
     decodeRow(this.view, this.start, row, SEQUENCE + 1)
     this.row = row
+    this.#window = -1
     this.baseOffset = fields[BASE]
     this.sequence = fields[SEQUENCE]
     return (
@@ -83,30 +90,43 @@ export class PackCursor {
     return putValue(fields, 0, this.value)
   }
 
-  /** By row, the timestamps of puts from the current row on. Valid until the next call. */
-  timestamps(): Float64Array {
-    decodeColumn(this.view, this.start, TIMESTAMP, this.row)
-    return cells
+  /** Prepares timestampOf() for the puts from the current row to before `end`. */
+  decodeTimestamps(end: number): void {
+    decodeColumns(this.view, this.start, TIMESTAMP, TIMESTAMP, this.row, end)
+  }
+
+  timestampOf(row: number): number {
+    return cells[row * FIELDS + TIMESTAMP]
   }
 
   /**
-   * Decodes a put for a walk. The cursor does not move.
+   * Decodes a put for a walk, which ends with the next moveTo(). Until then the thread must not
+   * begin another walk, or a search for a timestamp.
    * @returns false if the row is above the sequence: then `extent` is unchanged
    */
   walkRow(row: number, sequence: number, extent: WalkedExtent): boolean {
-    decodeRow(this.view, this.start, row, extent.needsObject ? ID_LOW + 1 : TIMESTAMP + 1)
-    if (fields[SEQUENCE] > sequence) return false
-    extent.baseOffset = fields[BASE]
-    extent.lastOffset = fields[END] - 1
-    extent.maxTimestamp = fields[TIMESTAMP]
-    extent.sizeBytes = fields[SIZE]
+    if ((row & -WINDOW_ROWS) !== this.#window) this.#decodeWindow(row & -WINDOW_ROWS, extent)
+    const at = row * FIELDS
+    if (cells[at + SEQUENCE] > sequence) return false
+    const sizeBytes = row === 0 ? cells[SIZE] : cells[at + SIZE] - cells[at - FIELDS + SIZE]
+    extent.baseOffset = decodedBaseOf(this.view, this.start, row)
+    extent.lastOffset = cells[at + END] - 1
+    extent.maxTimestamp = cells[at + TIMESTAMP]
+    extent.sizeBytes = sizeBytes
     if (!extent.needsObject) return true
-    extent.position = fields[POSITION]
-    extent.footerPosition = fields[POSITION] + fields[SIZE] + fields[TO_FOOTER]
-    extent.objectSizeBytes = extent.footerPosition + fields[FOOTER_SIZE]
-    putId(fields, 0, walkedId, 0)
+    extent.position = cells[at + POSITION]
+    extent.footerPosition = extent.position + sizeBytes + cells[at + TO_FOOTER]
+    extent.objectSizeBytes = extent.footerPosition + cells[at + FOOTER_SIZE]
+    putId(cells, at, walkedId, 0)
+    return true
+  }
+
+  #decodeWindow(first: number, extent: WalkedExtent): void {
+    const end = Math.min(first + WINDOW_ROWS, this.rowCount)
+    const lastColumn = extent.needsObject ? ID_LOW : TIMESTAMP
+    decodeColumns(this.view, this.start, END, lastColumn, Math.max(0, first - 1), end)
+    this.#window = first
     extent.view = walkedId
     extent.idAt = 0
-    return true
   }
 }

@@ -88,7 +88,7 @@ function sumSizes(rows: Float64Array, from: number, to: number): void {
  */
 function fitLine(rows: Float64Array, from: number, count: number, head: number): number {
   const rise = (rows[from + (count - 1) * FIELDS] - rows[from]) / Math.max(1, count - 1)
-  const slope = Math.max(-SLOPE_MAX, Math.min(Math.round(rise), SLOPE_MAX))
+  const slope = Math.max(-SLOPE_MAX, Math.min(Math.floor(rise + 0.5), SLOPE_MAX))
   let least = rows[from]
   let greatest = least
   let leastRest = least

@@ -19,7 +19,15 @@ import {
   SIZE_BYTES,
 } from '../found-extent.ts'
 import { hashOfWorkInput, WORK_INPUT } from '../hash.ts'
-import { decodeRow, fields, firstBaseOf, hasPuts, isPack, packRowFor, packRowsOf } from './pack.ts'
+import {
+  decodeRow,
+  fields,
+  firstBaseOf,
+  hasPuts,
+  isSearchable,
+  packRowFor,
+  packRowsOf,
+} from './pack.ts'
 import {
   BASE,
   DELETE_COLUMNS,
@@ -41,8 +49,9 @@ const HEAD_BYTES: number = headBytesOf(PUT_COLUMNS)
 const CACHE_LINE_BYTES = 64
 const workInput: DataView = viewOf(WORK_INPUT)
 
+const PART_BITS = 10
 /** Guesses count in so many parts of a pack, since only the pack knows its number of rows. */
-export const PACK_PARTS = 1024
+export const PACK_PARTS: number = 1 << PART_BITS
 /** After findInPack(): the part with the next row, which a consumer will ask for. */
 export const nextPart: Int32Array = new Int32Array(1)
 
@@ -64,12 +73,12 @@ export function findInPack(
   sequence: number,
   part = -1,
 ): number {
-  if (!isPack(view, at, length)) return NEEDS_CURSOR
+  if (!isSearchable(view, at, length)) return NEEDS_CURSOR
   const isPut = hasPuts(view, at)
   const rows = packRowsOf(view, at)
-  const row = packRowFor(view, at, offset, Math.floor((part * rows) / PACK_PARTS))
+  const row = packRowFor(view, at, offset, (part * rows) >> PART_BITS)
   nextPart[0] = ((row + 1.5) * PACK_PARTS) / rows
-  decodeRow(view, at, row, isPut ? ID_LOW + 1 : DELETE_COLUMNS)
+  if (!decodeRow(view, at, row, isPut ? ID_LOW + 1 : DELETE_COLUMNS)) return NEEDS_CURSOR
   if (!(fields[SEQUENCE] <= sequence && fields[BASE] <= offset)) return NEEDS_CURSOR
   found[BASE_OFFSET] = fields[BASE]
   if (!(isPut && offset <= fields[END] - 1)) return PASSED
@@ -105,8 +114,7 @@ export function findInLonePack(
 export function expectPack(prefetcher: Prefetcher, at: number, length: number, part: number): void {
   for (let i = 0; i < HEAD_BYTES; i += CACHE_LINE_BYTES) prefetcher.expect(at + i)
   prefetcher.expect(at + HEAD_BYTES - 1)
-  const row =
-    at + HEAD_BYTES + (((part * (length - HEAD_BYTES - PACK_CHECKSUM_BYTES)) / PACK_PARTS) | 0)
+  const row = at + HEAD_BYTES + ((part * (length - HEAD_BYTES - PACK_CHECKSUM_BYTES)) >> PART_BITS)
   // The row before is needed too.
   prefetcher.expect(row - 36)
   prefetcher.expect(row + 24)

@@ -33,19 +33,26 @@ const LOADED_BITS = 25
 
 /** The row that this thread has decoded last. */
 export const fields: Float64Array = new Float64Array(FIELDS)
-/** The column that this thread has decoded last. */
-export const cells: Float64Array = new Float64Array(256)
+/** The result of decodeColumns(), with FIELDS numbers for each row of the pack. */
+export const cells: Float64Array = new Float64Array(256 * FIELDS)
 
 /** Whether the head fits the length. */
 export function isPack(view: DataView, at: number, length: number): boolean {
+  return (
+    isSearchable(view, at, length) &&
+    view.getUint16(at + ROW_BITS_AT, true) === bitsBefore(view, at, columnsOf(view, at))
+  )
+}
+
+/** The part of isPack() that packRowFor() and decodeRow() need. */
+export function isSearchable(view: DataView, at: number, length: number): boolean {
   if (length < COLUMNS_AT || length > PACK_BYTES_MAX || view.getUint8(at) > DELETES) return false
-  const columns = columnsOf(view, at)
   const rows = packRowsOf(view, at)
   const rowBits = view.getUint16(at + ROW_BITS_AT, true)
   return (
     rows > 0 &&
-    length === packBytesOf(columns, rows, rowBits) &&
-    rowBits === bitsBefore(view, at, columns)
+    length === packBytesOf(columnsOf(view, at), rows, rowBits) &&
+    widthOf(view, at, END) <= rowBits
   )
 }
 
@@ -88,44 +95,70 @@ export function packRowFor(view: DataView, at: number, offset: number, guess = -
   return after
 }
 
-/** Decodes the base offset and the first columns of a row into `fields`. */
-export function decodeRow(view: DataView, at: number, row: number, columns: number): void {
+/**
+ * Decodes the base offset and the first columns of a row into `fields`.
+ * @returns false if they are wider than a row, which isPack() rules out
+ */
+export function decodeRow(view: DataView, at: number, row: number, columns: number): boolean {
   const rowBits = view.getUint16(at + ROW_BITS_AT, true)
   const rows = at + headBytesOf(columnsOf(view, at))
   let bit = row * rowBits
-  let base = firstBaseOf(view, at)
-  let sizesBefore = 0
+  const bitBefore = bit - rowBits
+  const endBit = bit + rowBits
   for (let column = 0, head = at + COLUMNS_AT; column < columns; column++, head += COLUMN_BYTES) {
+    const word = view.getInt32(head + SLOPE_AT, true)
+    let cell = view.getFloat64(head, true)
+    if (word !== 0) {
+      const width = word & WIDTH_MASK
+      const nextBit = (bit + width) | 0
+      if (nextBit > endBit) return false
+      cell += (word >> WIDTH_BITS) * row + residualAt(view, rows, bit, width)
+      bit = nextBit
+    }
+    fields[column] = cell
+  }
+  if (columns === PUT_COLUMNS && fields[LOG_EXTENTS] !== 0) fields[LOG_BYTES] += fields[SIZE]
+  fields[BASE] =
+    row === 0 ? firstBaseOf(view, at) : cellAt(view, at + COLUMNS_AT, rows, row - 1, bitBefore)
+  if (row > 0 && columns > SIZE) {
+    const sizeBit = bitBefore + widthOf(view, at, END) + widthOf(view, at, SEQUENCE)
+    fields[SIZE] -= cellAt(view, at + headBytesOf(SIZE), rows, row - 1, sizeBit)
+  }
+  return true
+}
+
+/** Decodes the columns `from` to `to` of the rows [first, end) into `cells`, as they are stored. */
+export function decodeColumns(
+  view: DataView,
+  at: number,
+  from: number,
+  to: number,
+  first: number,
+  end: number,
+): void {
+  const rowBits = view.getUint16(at + ROW_BITS_AT, true)
+  const rows = at + headBytesOf(columnsOf(view, at))
+  const endCell = end * FIELDS
+  let firstBit = first * rowBits + bitsBefore(view, at, from)
+  for (let column = from; column <= to; column++) {
+    const head = at + headBytesOf(column)
     const word = view.getInt32(head + SLOPE_AT, true)
     const width = word & WIDTH_MASK
     const slope = word >> WIDTH_BITS
-    const line = view.getFloat64(head, true) + slope * row
-    fields[column] = line + residualAt(view, rows, bit, width)
-    if ((column === END || column === SIZE) && row > 0) {
-      const before = line - slope + residualAt(view, rows, bit - rowBits, width)
-      if (column === END) base = before
-      else sizesBefore = before
+    let line = view.getFloat64(head, true) + slope * first
+    let cell = first * FIELDS + column
+    if (width === 0) for (; cell < endCell; cell += FIELDS, line += slope) cells[cell] = line
+    for (let bit = firstBit; cell < endCell; cell += FIELDS, line += slope) {
+      cells[cell] = line + residualAt(view, rows, bit, width)
+      bit = (bit + rowBits) | 0
     }
-    bit += width
+    firstBit += width
   }
-  if (columns === PUT_COLUMNS && fields[LOG_EXTENTS] !== 0) fields[LOG_BYTES] += fields[SIZE]
-  fields[SIZE] -= sizesBefore
-  fields[BASE] = base
 }
 
-/** Decodes one column of the rows from `first` on into `cells`, as it is stored. */
-export function decodeColumn(view: DataView, at: number, column: number, first = 0): void {
-  const rowBits = view.getUint16(at + ROW_BITS_AT, true)
-  const rows = at + headBytesOf(columnsOf(view, at))
-  const head = at + headBytesOf(column)
-  const word = view.getInt32(head + SLOPE_AT, true)
-  const count = packRowsOf(view, at)
-  let line = view.getFloat64(head, true) + (word >> WIDTH_BITS) * first
-  let bit = bitsBefore(view, at, column) + first * rowBits
-  for (let row = first; row < count; row++, bit += rowBits) {
-    cells[row] = line + residualAt(view, rows, bit, word & WIDTH_MASK)
-    line += word >> WIDTH_BITS
-  }
+/** After decodeColumns() of END in the row before. */
+export function decodedBaseOf(view: DataView, at: number, row: number): number {
+  return row === 0 ? firstBaseOf(view, at) : cells[(row - 1) * FIELDS + END]
 }
 
 interface Range {
@@ -148,20 +181,26 @@ export function summaryOf(view: DataView, at: number): PackSummary {
   const rowCount = packRowsOf(view, at)
   const sequences = rangeOf(view, at, SEQUENCE)
   const timestamps = hasPuts(view, at) ? rangeOf(view, at, TIMESTAMP) : undefined
-  decodeColumn(view, at, END, Math.max(0, rowCount - 2))
-  const lastBase = rowCount === 1 ? firstBaseOf(view, at) : cells[rowCount - 2]
-  return { rowCount, sequences, timestamps, lastBase, endOffset: cells[rowCount - 1] }
+  const last = rowCount - 1
+  decodeColumns(view, at, END, END, Math.max(0, last - 1), rowCount)
+  const lastBase = decodedBaseOf(view, at, last)
+  return { rowCount, sequences, timestamps, lastBase, endOffset: cells[last * FIELDS + END] }
 }
 
 function rangeOf(view: DataView, at: number, column: number): Range {
-  decodeColumn(view, at, column)
-  let least = cells[0]
+  const rowCount = packRowsOf(view, at)
+  decodeColumns(view, at, column, column, 0, rowCount)
+  let least = cells[column]
   let greatest = least
-  for (let row = packRowsOf(view, at) - 1; row > 0; row--) {
-    if (cells[row] < least) least = cells[row]
-    if (cells[row] > greatest) greatest = cells[row]
+  for (let cell = column; cell < rowCount * FIELDS; cell += FIELDS) {
+    if (cells[cell] < least) least = cells[cell]
+    if (cells[cell] > greatest) greatest = cells[cell]
   }
   return { least, greatest }
+}
+
+function widthOf(view: DataView, at: number, column: number): number {
+  return view.getUint8(at + (COLUMNS_AT + SLOPE_AT + column * COLUMN_BYTES)) & WIDTH_MASK
 }
 
 function columnsOf(view: DataView, at: number): number {
@@ -171,17 +210,28 @@ function columnsOf(view: DataView, at: number): number {
 /** Where a column's residual begins in a row. */
 function bitsBefore(view: DataView, at: number, column: number): number {
   let bits = 0
-  for (let i = 0; i < column; i++)
-    bits += view.getUint8(at + headBytesOf(i) + SLOPE_AT) & WIDTH_MASK
+  for (let i = 0; i < column; i++) bits += widthOf(view, at, i)
   return bits
+}
+
+function cellAt(view: DataView, head: number, rows: number, row: number, bit: number): number {
+  const word = view.getInt32(head + SLOPE_AT, true)
+  return (
+    view.getFloat64(head, true) +
+    (word >> WIDTH_BITS) * row +
+    residualAt(view, rows, bit, word & WIDTH_MASK)
+  )
 }
 
 /** A load may reach into the checksum behind the rows. */
 function residualAt(view: DataView, rows: number, bit: number, width: number): number {
-  const loaded = view.getInt32(rows + (bit >> 3), true) >> (bit & 7)
-  if (width <= LOADED_BITS) return loaded & ~(-1 << width)
-  let value = loaded & 0xffffff
-  for (let done = 24, scale = 2 ** 24; done < width; done += 24, scale *= 2 ** 24) {
+  if (width > LOADED_BITS) return wideResidualAt(view, rows, bit, width)
+  return (view.getInt32(rows + (bit >> 3), true) >> (bit & 7)) & ~(-1 << width)
+}
+
+function wideResidualAt(view: DataView, rows: number, bit: number, width: number): number {
+  let value = 0
+  for (let done = 0, scale = 1; done < width; done += 24, scale *= 2 ** 24) {
     const more = view.getInt32(rows + ((bit + done) >> 3), true) >> (bit & 7)
     value += (more & ~(-1 << Math.min(24, width - done))) * scale
   }

@@ -1,4 +1,5 @@
 /** Converts between the value of an extent's row (rows.ts) and the fields of a pack's row. */
+import { bitsOf, ENDS, EXTENT_BYTES_MIN } from '../located-extent.ts'
 import { ROW_VERSION } from '../rows.ts'
 import { idMaskHigh, idMaskLow, UUID_BYTES } from '../uuid.ts'
 import {
@@ -56,7 +57,7 @@ export function parseValue(
 
 /** Fills `numbers`. @returns where the id is; -1 for a large number, or any unusual encoding */
 function parseNumbers(view: DataView, start: number, end: number): number {
-  if (start === end || view.getUint8(start) !== ROW_VERSION) return -1
+  if (end - start < EXTENT_BYTES_MIN || view.getUint8(start) !== ROW_VERSION) return -1
   let at = start + 1
   let id = 0
   for (let i = 0; i < numbers.length; i++) {
@@ -64,20 +65,32 @@ function parseNumbers(view: DataView, start: number, end: number): number {
       id = at
       at += UUID_BYTES
     }
-    // Two halves of 28 bits need no floating point.
-    let low = 0
-    let high = 0
-    for (let shift = 0, byte = 128; byte > 127; shift += 7) {
-      if (at >= end || shift === 56) return -1
-      byte = view.getUint8(at++)
-      if (byte === 0 && shift > 0) return -1
-      if (shift < 28) low |= (byte & 127) << shift
-      else high |= (byte & 127) << (shift - 28)
+    // A safe integer has at most two words. The lowest set bit of `ends` is in its last byte.
+    let word = wordBefore(view, at, end)
+    let ends = ~word & ENDS
+    const isLong = ends === 0
+    if (isLong) {
+      numbers[i] = bitsOf(word)
+      at += 4
+      word = wordBefore(view, at, end)
+      ends = ~word & ENDS
     }
-    numbers[i] = high * 2 ** 28 + low
+    word &= ends ^ (ends - 1)
+    const lastByte = 3 - (Math.clz32(ends & -ends) >>> 3)
+    const isPadded = word >> (8 * lastByte) === 0 && (isLong || lastByte > 0)
+    if (ends === 0 || isPadded) return -1
+    numbers[i] = isLong ? numbers[i] + bitsOf(word) * 2 ** 28 : bitsOf(word)
     if (numbers[i] >= PACKED_NUMBER_LIMIT) return -1
+    at += lastByte + 1
   }
   return at === end ? id : -1
+}
+
+/** Four bytes from `at` on, without a read from `end` on. Those bytes have any value. */
+function wordBefore(view: DataView, at: number, end: number): number {
+  return at + 4 <= end
+    ? view.getInt32(at, true)
+    : view.getInt32(end - 4, true) >> (8 * (at + 4 - end))
 }
 
 /**

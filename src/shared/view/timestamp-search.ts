@@ -122,11 +122,11 @@ function seekReaching(fromKey: Uint8Array, toKey: Uint8Array, timestamp: number)
 function seekReachingInPack(to: number, timestamp: number): number {
   const { pack } = cursor
   const end = pack.rowsBefore(to)
-  const timestamps = pack.timestamps()
+  pack.decodeTimestamps(end)
   let greatest = -1
   let { row } = pack
   for (; row < end && greatest < timestamp; row++) {
-    if (timestamps[row] > greatest) greatest = timestamps[row]
+    if (pack.timestampOf(row) > greatest) greatest = pack.timestampOf(row)
   }
   if (greatest >= timestamp) cursor.seekInPack(row - 1)
   return greatest
