@@ -481,7 +481,7 @@ export class Metastore extends MetastoreCalls {
   /**
    * Compacts the metastore's own LSM tree, not a Kafka log. Flushes, then merges all tables into
    * their deepest level: overwritten and deleted rows take no room any more. Compactions go on by
-   * themselves; call this after large deletes.
+   * themselves; call this after large deletes, or to pack the extents of an older data format.
    */
   async compact(options: ShardOptions = {}): Promise<void> {
     const checked = this.#checkShard(options)

@@ -73,6 +73,11 @@ export class DataFormat {
     if (this.#current < DATA_FORMAT_MAX) this.#loop.start(0)
   }
 
+  /** Looks at once whether the format can rise. A failure is only logged. */
+  async refresh(): Promise<void> {
+    if (this.#current < allowedFormat(this.#options)) await this.#loop.run().catch(() => {})
+  }
+
   close(): Promise<void> {
     return this.#loop.close()
   }

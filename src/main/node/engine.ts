@@ -104,7 +104,7 @@ export class Engine extends Instance<NodeWorld> {
       members: () => clusterNode.memberStatus().map(({ nodeId }) => nodeId),
       logger,
     })
-    const storage = { io, tables, claim, dataFormat: () => dataFormat.current }
+    const storage = { io, tables, claim, dataFormat }
     const node = { nodeOptions: options, clusterFile, shards, disk, dataDir, storage, onFailure }
     const clusterNode: ClusterNode = await ClusterNode.open({ ...node, ...world.network })
     return new Engine({ ...parts, claim, disk, clusterNode, dataFormat, begunAt })

@@ -60,6 +60,8 @@ export class Compactor {
   /** Merges all tables into the deepest level. @throws the error of the attempt */
   compact(): Promise<void> {
     return this.#calls.run(async () => {
+      // Right after an upgrade, the caller expects tables of the new format.
+      await this.#context.dataFormat.refresh()
       const isForced = await this.#needsPacking()
       const { manifest } = this.#shard
       this.#full = manifest === null ? undefined : new FullCompaction(manifest, isForced)
@@ -77,7 +79,7 @@ export class Compactor {
   async #needsPacking(): Promise<boolean> {
     const { dataFormat, tables } = this.#context
     const { manifest } = this.#shard
-    if (manifest === null || tableVersionOf(dataFormat()) < TABLE_VERSION_PACKED) return false
+    if (manifest === null || tableVersionOf(dataFormat.current) < TABLE_VERSION_PACKED) return false
     if (pickFullCompaction(manifest, manifest.shard) !== undefined) return false
     for (const table of manifest.tables) {
       const version = mayHave(table, ROW_TYPE.extent) ? await tables.versionOf(table) : undefined

@@ -144,7 +144,7 @@ export class ManifestCommitter {
         firstTableId,
         lastTableId: this.#nextTableId - 1,
         compression: options.compression,
-        tableVersion: tableVersionOf(this.#context.dataFormat()),
+        tableVersion: tableVersionOf(this.#context.dataFormat.current),
       })
       await this.#turns.run(() => this.#commit(edit))
       return edit.tables.reduce((sum, { description }) => sum + description.sizeBytes, 0)

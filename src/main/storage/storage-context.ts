@@ -18,7 +18,7 @@ export interface StorageContext {
   /** Proves that the bucket is still this node's: check it before the log relies on the bucket. */
   readonly claim: Pick<NodeClaim, 'check'>
   /** The newest data format that all members and read replicas can read. */
-  readonly dataFormat: () => number
+  readonly dataFormat: { readonly current: number; refresh(): Promise<void> }
   readonly clusterId: string
   readonly options: CheckedOptions
   readonly cacheDirectory: string

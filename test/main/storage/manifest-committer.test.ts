@@ -65,7 +65,15 @@ class Fixture {
     const tables = { add: () => {}, discard: () => {} }
     const claim = { check: async () => {} }
     const options = { compression: 'none' }
-    const context = { log, io, tables, claim, options, clusterId: SHARD_UUID, dataFormat: () => 3 }
+    const context = {
+      log,
+      io,
+      tables,
+      claim,
+      options,
+      clusterId: SHARD_UUID,
+      dataFormat: { current: 3 },
+    }
     const parts = [
       context,
       shard,

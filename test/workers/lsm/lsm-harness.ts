@@ -430,7 +430,11 @@ export class LsmHarness {
         ? 'moved'
         : await runObjectTask(task, this.bucket, { deadlineMs: DEADLINE_MS })
     const context = {
-      ...{ clusterId: CLUSTER, options: { compression: 'lz4' }, dataFormat: () => DATA_FORMAT_MAX },
+      ...{
+        clusterId: CLUSTER,
+        options: { compression: 'lz4' },
+        dataFormat: { current: DATA_FORMAT_MAX },
+      },
       ...{ claim: { check() {} }, io: { run } },
       tables: {
         add: (_: LocalShard, { description, memory }: BuiltTable) =>

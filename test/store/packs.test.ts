@@ -1,0 +1,88 @@
+/**
+ * Goal: a store writes packs, compact() converts old tables once, and object ids never repeat.
+ * Method: the extents of the suite `scale` in a real store, whose bytes and ids are compared.
+ */
+
+import assert from 'node:assert/strict'
+import { rm } from 'node:fs/promises'
+import { join } from 'node:path'
+import { test } from 'node:test'
+import { append, groupsOf, partitionsOf } from '../../bench/scale/extents.ts'
+import { viewOf } from '../../src/codec/bytes.ts'
+import { idMaskHigh, idMaskLow, uuidBytes } from '../../src/codec/uuid.ts'
+import { Metastore } from '../../src/index.ts'
+import { Shell } from '../main/cli/shell.ts'
+import { useTinyPacks } from '../support/rows/tiny-packs.ts'
+
+const [PARTITIONS, LENGTH] = [50, 90]
+const EXTENTS = PARTITIONS * LENGTH
+
+function optionsIn(shell: Shell) {
+  const objectStore = `file:${shell.path('bucket')}`
+  return { dataDir: shell.path('data'), objectStore, shards: 1, durability: 'os' } as const
+}
+
+function logsOf(store: Metastore): Promise<unknown> {
+  return Promise.all(
+    partitionsOf(PARTITIONS).map(one =>
+      store.listExtents(one, { limit: LENGTH, includeObject: true }),
+    ),
+  )
+}
+
+test('a flush packs an extent into less than 20 bytes', async t => {
+  await using shell = await Shell.open()
+  await using store = await Metastore.open(optionsIn(shell))
+  const flush = async (from: number) => {
+    await append(store, groupsOf(store, PARTITIONS), [from, from + LENGTH])
+    await store.flush()
+    return (await store.status()).storage
+  }
+  const { flushedBytes, tableMemoryBytes } = await flush(0)
+  assert.ok(flushedBytes < 20 * EXTENTS, `${flushedBytes / EXTENTS} bytes`)
+  // The directory counts as table memory, with 24 bytes for a pack.
+  useTinyPacks(t, { min: 1, max: 2 })
+  assert.ok((await flush(LENGTH)).tableMemoryBytes - tableMemoryBytes > 12 * EXTENTS)
+})
+
+test('compact() packs the old tables of a merged shard, and only once', async () => {
+  await using shell = await Shell.open()
+  const options = optionsIn(shell)
+  const compacted = async (store: Metastore): Promise<number> => {
+    await store.compact()
+    return (await store.status()).storage.compactedBytes
+  }
+  await using held = await Metastore.open({ ...options, dataFormatMax: 3 })
+  await append(held, groupsOf(held, PARTITIONS), [0, LENGTH])
+  const [logs, plainBytes] = [await logsOf(held), await compacted(held)]
+  assert.equal(await compacted(held), plainBytes)
+  await held.close()
+  await rm(join(options.dataDir, 'cache'), { recursive: true })
+  await using store = await Metastore.open(options)
+  const packedBytes = await compacted(store)
+  assert.ok(packedBytes > 0 && packedBytes < 0.4 * plainBytes, `${packedBytes} of ${plainBytes}`)
+  assert.equal(await compacted(store), packedBytes)
+  assert.deepEqual(await logsOf(store), logs)
+})
+
+/** The random number of the worker that has made an id. */
+function drawnOf(id: string): string {
+  const view = viewOf(uuidBytes(id))
+  const [first, second, high, low] = [0, 4, 8, 12].map(at => view.getInt32(at))
+  return `${high ^ idMaskHigh(first, second)} ${low ^ idMaskLow(first, second)}`
+}
+
+test('each worker draws its own number at each start, so no clock can repeat an id', async () => {
+  await using shell = await Shell.open()
+  const drawn = new Set<string>()
+  for (let start = 0; start < 2; start++) {
+    await using store = await Metastore.open({ ...optionsIn(shell), shards: 2, workers: 2 })
+    for (const [near] of groupsOf(store, PARTITIONS)) {
+      const ids = await store.preregisterObjects(near, 100)
+      assert.deepEqual(ids, [...new Set(ids)].sort())
+      assert.equal(new Set(ids.map(drawnOf)).size, 1)
+      drawn.add(drawnOf(ids[0]))
+    }
+  }
+  assert.equal(drawn.size, 4)
+})
