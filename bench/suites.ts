@@ -11,6 +11,7 @@ export const SUITES: Readonly<Record<string, Entry>> = {
   lookups: ['lookups by offset beside lmdb, with small rows and without huge pages', () => import('./lookups/suite.ts')],
   cluster: ['the CPU time of lookups on three nodes, beside one node and lmdb', () => import('./cluster/suite.ts')],
   scale: ['stores of millions of extents, beside lmdb and RocksDB', () => import('./scale/suite.ts')],
+  tables: ['the bytes of SSTables for an extent, in seven data sets', () => import('../broker/bench/tables/suite.ts')],
   cold: ['what a store far larger than its caches asks of the bucket', () => import('./cold/suite.ts')],
   endurance: ['three members on one shard of a billion extents, whose leader is killed', () => import('./endurance/suite.ts')],
   soak: ["the store's rates and memory under a long load", () => import('./soak/suite.ts')],

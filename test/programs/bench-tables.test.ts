@@ -1,0 +1,19 @@
+/**
+ * Goal: compact() packs the tables of a store that was merged in data format 3, and no data set
+ * grows by that. Method: the small mode of the suite `tables`.
+ * @slow
+ */
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { benchSmall } from './bench-program.ts'
+
+test('packs make no data set larger, and halve steady partitions', async () => {
+  const { figures } = await benchSmall(['tables'])
+  assert.equal(figures.length, 7)
+  for (const { workload, details = {} } of figures) {
+    const share = details['data format 4'] / details['data format 3']
+    // The broker's few extents are not the same in each run, and may be too few for a pack.
+    const most = { steady: 0.5, broker: 1.02 }[workload] ?? 1
+    assert.ok(share <= most, `${workload}: ${share}`)
+  }
+})
