@@ -8,6 +8,7 @@ import { DURABILITY_MUTANTS } from './rules/durability.ts'
 import { FENCING_MUTANTS } from './rules/fencing.ts'
 import { FOLLOWER_READ_MUTANTS } from './rules/follower-reads.ts'
 import { MISS_MUTANTS } from './rules/misses.ts'
+import { PACK_MUTANTS } from './rules/packs.ts'
 import { READ_SHORTCUT_MUTANTS } from './rules/read-shortcuts.ts'
 import { REPORT_MUTANTS } from './rules/reports.ts'
 import { SYNC_MUTANTS } from './rules/syncs.ts'
@@ -27,4 +28,5 @@ export const CATALOGUE: readonly Mutant[] = [
   ...MISS_MUTANTS,
   ...CLUSTER_READ_MUTANTS,
   ...READ_SHORTCUT_MUTANTS,
+  ...PACK_MUTANTS,
 ]

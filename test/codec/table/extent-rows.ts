@@ -1,7 +1,7 @@
 /** Rows of extents for the tests of packs: logs as a broker writes them, and logs with any numbers. */
 import { ByteWriter } from '../../../src/codec/bytes.ts'
 import { filterPrefixBytes, KeyBuilder, putU32be, TP_BYTES } from '../../../src/codec/keys.ts'
-import { type ExtentRow, encodeExtent, timestampAt } from '../../../src/codec/rows.ts'
+import { decodeExtent, type ExtentRow, encodeExtent, timestampAt } from '../../../src/codec/rows.ts'
 import { wholeBlock } from '../../../src/codec/table/block-cursor.ts'
 import type { BuiltTable, TableBuilderOptions } from '../../../src/codec/table/table-builder.ts'
 import { TableCursor } from '../../../src/codec/table/table-cursor.ts'
@@ -25,6 +25,12 @@ function putOf(partition: number, base: number, sequence: number, extent: Extent
 
 export function deleteOf({ key }: Row, sequence: number): Row {
   return { key, sequence, isDelete: true, value: NOTHING }
+}
+
+/** As if the extent had replaced others. */
+export function replacedOf(row: Row): Row {
+  const extent = { ...decodeExtent(row.key, row.value), logBytes: 0, logExtents: 0 }
+  return { ...row, value: encodeExtent(new ByteWriter(96), extent) }
 }
 
 export function packedTable(

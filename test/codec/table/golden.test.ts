@@ -1,18 +1,22 @@
 /**
- * Goal: the bytes of versions 5 and 6 never change. Method: a small table as hex in golden-table.ts. A
+ * Goal: the bytes of versions 5 to 7 never change. Method: a small table as hex in golden-table.ts. A
  * compressed table is only read, because another version of LZ4 may compress differently.
  *
  * To change the format on purpose, raise the version (docs/inside/contributing.md), and take the
  * new bytes from the message of the failing test.
  */
+
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { toHex } from '../../../src/codec/bytes.ts'
 import { wholeBlock } from '../../../src/codec/table/block-cursor.ts'
 import { TableCursor } from '../../../src/codec/table/table-cursor.ts'
+import { cursorOf, packedTable } from './extent-rows.ts'
 import {
   GOLDEN_EXTENTS,
+  GOLDEN_LOG,
   GOLDEN_LZ4,
+  GOLDEN_PACKED,
   GOLDEN_PAGED,
   GOLDEN_PLAIN,
   GOLDEN_ROWS,
@@ -40,6 +44,16 @@ test('a table of version 6 is written and read as it always was', () => {
   assert.deepEqual(rows, GOLDEN_EXTENTS.map(textOf))
   const start = reader.parts.extentStarts.of(new Uint8Array(20).fill(7))
   assert.deepEqual(start, { line: 0, deletedBefore: 11, firstPut: 20 })
+})
+
+test('a table of version 7 is written and read as it always was', () => {
+  const { bytes } = packedTable(GOLDEN_LOG, { compression: 'none' })
+  assert.equal(toHex(bytes), GOLDEN_PACKED)
+  const cursor = cursorOf(bytes)
+  const rows: string[] = []
+  for (cursor.seekFirst(); cursor.valid; cursor.next()) rows.push(textAt(cursor))
+  assert.deepEqual(rows, GOLDEN_LOG.map(textOf))
+  assert.equal(open(bytes).parts.packs?.count, 2)
 })
 
 for (const [name, hex] of [

@@ -3,11 +3,13 @@
  * Method: seeded logs with any numbers up to 2^53, in packs and blocks of all sizes, compared with
  * the list of their rows and with a table of version 6.
  */
+
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
 import { compareBytes, equalBytes } from '../../../src/codec/bytes.ts'
 import { foundExtent, HOLDS, NEEDS_CURSOR } from '../../../src/codec/found-extent.ts'
 import { keyNumber, keyTopicPartition } from '../../../src/codec/keys.ts'
+import { WalkedExtent } from '../../../src/codec/located-extent.ts'
 import { decodeExtent, extentTimestamp } from '../../../src/codec/rows.ts'
 import { findInPack } from '../../../src/codec/table/pack-lookups.ts'
 import { readTop } from '../../../src/codec/table/table-reader.ts'
@@ -105,7 +107,7 @@ test('seeks and steps in packs end where they do in the list of rows', () =>
     },
   }))
 
-test('the directory leads to each packed extent, which a lookup sees from its sequence on', () =>
+test('the directory leads to each packed extent, which reads see from its sequence on', () =>
   runSeeds({
     count: SEEDS,
     least: { found: 40 },
@@ -144,6 +146,12 @@ test('the directory leads to each packed extent, which a lookup sees from its se
           baseOffset,
           objectId: formatUuid(extent.objectId),
         })
+        const [inPack, walked] = [cursor.inBlock.pack, new WalkedExtent()]
+        assert.equal(inPack.walkRow(inPack.row, sequence - 1, walked), false)
+        assert.equal(inPack.walkRow(inPack.row, sequence, walked), true)
+        for (const [name, field] of Object.entries({ ...extent, baseOffset })) {
+          assert.deepEqual(Reflect.get(walked, name), field, name)
+        }
         found++
       }
       return { found }
