@@ -111,7 +111,8 @@ export class LocalCache {
       if ((file.pages[page >>> 3] & bit) === 0) newPages++
       file.pages[page >>> 3] |= bit
     }
-    this.added(name, Math.max(0, Math.min(newPages * PAGE_BYTES, fileBytes - file.sizeBytes)))
+    const leftBytes = Math.ceil(fileBytes / PAGE_BYTES) * PAGE_BYTES - file.sizeBytes
+    this.added(name, Math.max(0, Math.min(newPages * PAGE_BYTES, leftBytes)))
   }
 
   #fileOf(name: string): CachedFile {

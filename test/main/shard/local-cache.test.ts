@@ -80,6 +80,8 @@ test('ranges that overlap count once, by the pages that they touch', async () =>
   const { cache, evicted } = new Fixture(await newDirectory(), 5 * 4096)
   for (let i = 0; i < 100; i++) cache.addedRange('1.sst', 1e6, 4000 + i, 9000)
   assert.deepEqual([cache.sizeBytes, evicted], [4 * 4096, []])
+  cache.addedRange('2.sst', 100, 0, 100)
+  assert.equal(cache.sizeBytes, 5 * 4096)
 })
 
 test('files that commits need stay while others come and go, up to their share', async () => {
