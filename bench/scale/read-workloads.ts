@@ -88,9 +88,12 @@ export async function runGrowth(context: ScaleContext): Promise<void> {
   }
 }
 
-/** The hot extents of the reference store take 25 MB, which is more than an eighth of the cache. */
+/** The hot extents of the reference store take 8 MB, which is more than an eighth of the cache. */
 export async function runHotShard(context: ScaleContext): Promise<void> {
-  await using readers = await context.readers.open(context.reference, [], { workers: 8 })
+  await using readers = await context.readers.open(context.reference, [], {
+    workers: 8,
+    blockCacheBytesMax: 20 * MIB,
+  })
   const [reader] = readers
   await reader.warmUp('shard')
   const [sync] = reader.cases('hot-shard', 'lookup', 'shard', '8 workers')

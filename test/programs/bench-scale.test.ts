@@ -38,7 +38,7 @@ test('the small mode runs every case, and a later run reuses the stores', async 
   }
   const footprints = figures.filter(({ workload }) => workload === 'footprint')
   assert.equal(footprints.length, 2 * setUp.stores.length)
-  for (const { details = {} } of footprints) assert.ok(details['bytes an extent'] > 20)
+  for (const { details = {} } of footprints) assert.ok(details['bytes an extent'] > 10)
   const dots = readFileSync(svg, 'utf8').match(/<circle/g) ?? []
   assert.equal(dots.length, 3 * 2 * (setUp.stores.length + 2))
 

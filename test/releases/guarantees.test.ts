@@ -26,7 +26,7 @@ const CHANCE_MS = 300
 let source: Source
 before(async () => {
   const runs = levelled(ROUNDS, 100)
-  source = await Source.write({ partitions: 3, runs, perObject: 3, tableBytesMax: 100_000 })
+  source = await Source.write({ partitions: 3, runs, perObject: 3, tableBytesMax: 30_000 })
 })
 
 /** A store of one shard with default options. If `isCold`, it has read no extent so far. */

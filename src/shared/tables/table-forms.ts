@@ -11,6 +11,8 @@ const FILTER_BYTES_A_KEY = 1.25
 const PACKED_ROW_BYTES_MAX = 45
 /** The directory has 24 bytes for a pack, and a large pack has at least 48 rows. */
 const DIRECTORY_BYTES_A_ROW = 0.5
+/** Most rows of a table with packs are in no filter, so its size gives the closer limit. */
+const PACKED_SHARE_MAX: number = 1 / 20
 /** The header, and the filter and starts of some hundred partitions. */
 const FIXED_BYTES = 16 * 1024
 
@@ -29,9 +31,10 @@ export function seemsPacked(table: TableDescription): boolean {
 /** About the size of the table's whole memory, and of the file behind its blocks. */
 export function wholeBytesOf(table: TableDescription): number {
   const { rows, sizeBytes } = table
-  const directoryBytes = seemsPacked(table) ? rows * DIRECTORY_BYTES_A_ROW : 0
-  // The filter has no extents, so their share of its estimate covers the directory.
-  const ofRows = hasOnlyExtents(table) ? directoryBytes : rows * FILTER_BYTES_A_KEY
+  const filterBytes = hasOnlyExtents(table) ? 0 : rows * FILTER_BYTES_A_KEY
+  const ofRows = seemsPacked(table)
+    ? Math.max(rows * DIRECTORY_BYTES_A_ROW, Math.min(filterBytes, sizeBytes * PACKED_SHARE_MAX))
+    : filterBytes
   return Math.ceil(Math.min(sizeBytes, FIXED_BYTES + sizeBytes * INDEX_SHARE + ofRows))
 }
 

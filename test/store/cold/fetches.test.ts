@@ -56,7 +56,8 @@ for (const rounds of [2500, 25_000]) {
     test('a store that fits into its caches fetches groups of blocks, each once', async () => {
       const costWith = async (options: { cacheBytesMax?: number }) => {
         await using scene = await source.restore({ blockCacheBytesMax: 0, ...options })
-        const queries = queriesOf(rounds / 10)
+        // Fewer than the store has blocks: else their neighbours would look like scans.
+        const queries = queriesOf(rounds / 25)
         const lookUpAll = async () => {
           for (const query of queries) await scene.lookUp(...query)
         }
@@ -68,7 +69,8 @@ for (const rounds of [2500, 25_000]) {
       const larger = await costWith({ cacheBytesMax: Math.floor(fitting.storedBytes * 0.9) })
       assert.ok(fitting.gets * 3 < larger.gets, `${fitting.gets} and ${larger.gets} gets`)
       assert.ok(fitting.bytes <= fitting.storedBytes * 1.1, `${fitting.bytes} bytes`)
-      assert.ok(larger.bytes <= larger.gets * 16 * KIB, `${larger.bytes} bytes`)
+      // A quarter of a group, whose blocks of packs are not compressed.
+      assert.ok(larger.bytes <= larger.gets * 32 * KIB, `${larger.bytes} bytes`)
     })
 
     test('findByOffsets fetches side by side, and no more than single calls', async () => {

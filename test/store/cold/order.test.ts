@@ -27,7 +27,7 @@ let source: Source
 let sharded: Source
 before(async () => {
   const runs = levelled(ROUNDS, 100)
-  const shape = { partitions: PARTITIONS, runs, perObject: 3, tableBytesMax: 100_000 }
+  const shape = { partitions: PARTITIONS, runs, perObject: 3, tableBytesMax: 30_000 }
   source = await Source.write(shape)
   sharded = await Source.write({ ...shape, shards: 2 })
 })

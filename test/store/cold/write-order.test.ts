@@ -31,7 +31,7 @@ before(async () => {
     partitions: PARTITIONS,
     runs,
     perObject: 3,
-    tableBytesMax: 100_000,
+    tableBytesMax: 30_000,
   })
 })
 
