@@ -5,6 +5,7 @@
  * replaced or removed; and lookups right after a write.
  * @slow
  */
+
 import assert from 'node:assert/strict'
 import { randomUUID } from 'node:crypto'
 import { rm } from 'node:fs/promises'
@@ -16,6 +17,7 @@ import {
   type MetastoreError,
   type MetastoreOptions,
 } from '../../src/index.ts'
+import { eagerLoaders } from '../support/eager-loaders.ts'
 import { temporaryDirectory } from '../support/temporary-directory.ts'
 
 const TOPIC = '11111111-1111-4111-8111-111111111111'
@@ -133,6 +135,7 @@ test('a lookup after a flush and a removal waits for no write', async t => {
 })
 
 test('a lookup of a block in a local file waits for no write', async t => {
+  using _ = eagerLoaders()
   const store = await open(t, { blockCacheBytesMax: 0 })
   const tp = { topicId: TOPIC, partition: 0 }
   for (let i = 0; i < 5; i++) await append(store, [0], i * EXTENT_OFFSETS)

@@ -108,13 +108,14 @@ export class WaitingLookup<N extends LookupName> extends WaitingCall<N> {
 
   begin(query: ArgumentsOf<N>, miss: Miss): Promise<ResultOf<N>> {
     this.#query = query
-    if (!this.mayWait(0, miss) || !this.load(0, miss)) {
+    if (!this.mayWait(0, miss)) {
       this.snapshot.release()
       return this.#askWorker(this.terms.sequence)
     }
     return new Promise((resolve, reject) => {
       this.#resolve = resolve
       this.#reject = reject
+      if (!this.load(0, miss)) this.onNeedsWorker()
     })
   }
 

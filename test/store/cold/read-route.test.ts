@@ -198,6 +198,24 @@ test('a few misses start no loader, and no lookup waits for one to start', async
   await until('the loader takes misses', () => log.positions(7).then(() => loads.callCount() > 0))
 })
 
+test('a miss waits for no append that cannot change it, also before the loader runs', async t => {
+  await using log = await missedLog()
+  const { mock } = t.mock.method(log.shard, 'makeVisible', () => {})
+  const appended = log.append(FLUSHED + 1)
+  let found: unknown[] | undefined
+  void Promise.all([log.caller.findByOffset(TP, 400), log.positions(400)]).then(all => {
+    found = [all[0].baseOffset, all[1]]
+  })
+  try {
+    await until('the lookups have passed the append', () => found)
+  } finally {
+    mock.restore()
+    for (const call of mock.calls) Reflect.apply(log.shard.makeVisible, log.shard, call.arguments)
+  }
+  await appended
+  assert.deepEqual(found, [400, [0]])
+})
+
 test('the count of hits does not rise for a missed block, not even for a moment', async t => {
   using _ = eagerLoaders()
   await using log = await missedLog(false, { blockCacheBytesMax: 1 << 20 })
