@@ -11,14 +11,14 @@ export const MISS_MUTANTS: readonly Mutant[] = [
     file: 'src/main/shard/reads-here.ts',
     find: 'this.#run(name, query, sequence, reach, ROWS_HERE_MAX)',
     replacement: 'this.#run(name, query, undefined, reach, ROWS_HERE_MAX)',
-    test: [ROUTE, 'main: a lookup that waits for'],
+    test: [ROUTE, 'sees no later write'],
   },
   {
     rule: 'a missed lookup keeps its snapshot on the worker',
     file: 'src/main/shard/missed-lookups.ts',
     find: 'return await read(sequence)',
     replacement: 'return await read(undefined)',
-    test: [ROUTE, 'main: a lookup that waits for'],
+    test: [ROUTE, 'sees no later write'],
   },
   {
     rule: 'a missed lookup holds its snapshot while it waits',
@@ -32,14 +32,14 @@ export const MISS_MUTANTS: readonly Mutant[] = [
     file: 'src/main/shard/missed-lookups.ts',
     find: 'this.snapshot.release()\n    this.here.count(',
     replacement: 'this.here.count(',
-    test: [ROUTE, 'main: a lookup that waits for'],
+    test: [ROUTE, 'sees no later write'],
   },
   {
     rule: 'a missed lookup waits only if no write in flight can change it',
     file: 'src/main/shard/missed-lookups.ts',
     find: 'if (this.terms.sequence !== undefined) return true',
     replacement: 'if (row >= 0) return true',
-    test: [ROUTE, 'main: a lookup that misses sees'],
+    test: [ROUTE, 'a lookup that misses sees'],
   },
   {
     rule: 'a missed batch reads all rows again if its snapshot is newer than its passes',
@@ -63,7 +63,7 @@ export const MISS_MUTANTS: readonly Mutant[] = [
     test: [ROUTE, 'get no late answers'],
   },
   {
-    rule: 'the loads of missed blocks end when their thread fails',
+    rule: 'the loads of missed blocks all end when their thread stops',
     file: 'src/main/shard/block-loader.ts',
     find: '[this.#inRing, this.#waiting]) {',
     replacement: '[this.#inRing]) {',

@@ -9,7 +9,7 @@ import { join } from 'node:path'
 import { test } from 'node:test'
 import { ExtentColumns, type ExtentLocation } from '../../../src/index.ts'
 import { Router } from '../../../src/main/api/router.ts'
-import { CACHED_ONE_IN } from '../../../src/main/shard/pack-reads.ts'
+import { CACHED_ONE_IN, PackReads } from '../../../src/main/shard/pack-reads.ts'
 import { HEADER } from '../../../src/shared/tables/frames.ts'
 import { LoadRing } from '../../../src/shared/tables/load-ring.ts'
 import type { TableMemory } from '../../../src/shared/tables/table-memory.ts'
@@ -127,13 +127,17 @@ test('a pack does not answer for an extent that a newer source has removed', asy
   }
 })
 
-test('a pack does not answer a read at an older snapshot', async () => {
+test('a pack does not answer a read at an older snapshot', async t => {
   await using log = await missedLog()
   const { sequence } = log.shard.takeSnapshot()
   await log.append(FLUSHED + 1, 95)
   await log.store.flush()
+  await log.store.compact()
+  await log.store.getOffsets(TP)
+  const loads = t.mock.method(PackReads.prototype, 'load').mock
   const query = { place, offset: FLUSHED + 50 }
   assert.equal((await log.shard.reads.read('findByOffset', query)).baseOffset, query.offset)
+  assert.equal(loads.callCount(), 1)
   await assert.rejects(log.shard.reads.read('findByOffset', query, sequence), {
     code: 'OUT_OF_RANGE',
   })
