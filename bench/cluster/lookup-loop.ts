@@ -6,7 +6,7 @@ import { Random } from '../harness/random.ts'
 import { EXTENT_OFFSETS } from '../store/support/committer.ts'
 
 const SEED = 2_463_534_242
-const BATCH_ROWS = 64
+export const BATCH_ROWS = 64
 /** Reading the CPU time costs more than a lookup. */
 const LOOKUPS_A_CHECK = 256
 const LOOKUPS_A_COMMIT = 100

@@ -8,11 +8,13 @@ import { sum } from '../harness/statistics.ts'
 import type { Run } from '../harness/suite.ts'
 import { BenchCluster } from '../store/cluster/bench-cluster.ts'
 import { FRAMES } from '../store/cluster/node-requests.ts'
-import type { Calls, LookupOrder } from './lookup-loop.ts'
+import { BATCH_ROWS, type Calls, type LookupOrder } from './lookup-loop.ts'
 
 const CALLER = 1
 /** V8 needs thousands of round trips to optimize their code, however short a round is. */
-const WARM_UP_MS = 1000
+const WARM_UP_CALLS = 8000
+const WARM_UP_STEP_MS = 1000
+const WARM_UP_STEPS_MAX = 4
 /** A leader that waits for a core must keep its shards. */
 const ELECTION_TIMEOUT_MS = 4000
 
@@ -83,9 +85,12 @@ export class Places implements AsyncDisposable {
 }
 
 async function warmUp(cluster: BenchCluster, order: LookupOrder): Promise<void> {
-  const longer = { ...order, cpuMs: WARM_UP_MS }
-  await cluster.ask(CALLER, 'prepareLookups', longer)
-  await cluster.ask(CALLER, 'lookUp', longer)
+  const longer = { ...order, cpuMs: WARM_UP_STEP_MS }
+  let left = WARM_UP_CALLS * order.callers * (order.isBatch ? BATCH_ROWS : 1)
+  for (let step = 0; step < WARM_UP_STEPS_MAX && left > 0; step++) {
+    await cluster.ask(CALLER, 'prepareLookups', longer)
+    left -= (await cluster.ask(CALLER, 'lookUp', longer)).checked
+  }
 }
 
 /** The round's time is the CPU time of all nodes. */
