@@ -11,6 +11,7 @@ import { append, groupsOf, partitionsOf } from '../../bench/scale/extents.ts'
 import { viewOf } from '../../src/codec/bytes.ts'
 import { idMaskHigh, idMaskLow, uuidBytes } from '../../src/codec/uuid.ts'
 import { Metastore } from '../../src/index.ts'
+import { MemoryObjectStore } from '../../src/shared/bucket/stores/memory-object-store.ts'
 import { Shell } from '../main/cli/shell.ts'
 import { useTinyPacks } from '../support/rows/tiny-packs.ts'
 
@@ -72,11 +73,18 @@ function drawnOf(id: string): string {
   return `${high ^ idMaskHigh(first, second)} ${low ^ idMaskLow(first, second)}`
 }
 
-test('each worker draws its own number at each start, so no clock can repeat an id', async () => {
+test('each worker draws its own number at each start and restore, so no clock can repeat an id', async () => {
   await using shell = await Shell.open()
   const drawn = new Set<string>()
-  for (let start = 0; start < 2; start++) {
-    await using store = await Metastore.open({ ...optionsIn(shell), shards: 2, workers: 2 })
+  const options = { ...optionsIn(shell), shards: 2, workers: 2 }
+  let clusterId = ''
+  const open = () => Metastore.open(options)
+  const restore = () =>
+    Metastore.restore({ ...options, dataDir: shell.path('copy'), from: { clusterId } })
+  // Each start also begins a new term.
+  for (const start of [open, open, restore]) {
+    await using store = await start()
+    clusterId = store.clusterId
     for (const [near] of groupsOf(store, PARTITIONS)) {
       const ids = await store.preregisterObjects(near, 100)
       assert.deepEqual(ids, [...new Set(ids)].sort())
@@ -84,5 +92,34 @@ test('each worker draws its own number at each start, so no clock can repeat an 
       drawn.add(drawnOf(ids[0]))
     }
   }
-  assert.equal(drawn.size, 4)
+  assert.equal(drawn.size, 6)
+})
+
+test('a cold lookup needs no more GETs in packs than in the tables of format 3', async t => {
+  const getsIn = async (dataFormatMax: number): Promise<number[]> => {
+    await using shell = await Shell.open()
+    const objectStore = new MemoryObjectStore()
+    const noCaches = { cacheBytesMax: 0, blockCacheBytesMax: 0, garbageIntervalMs: null }
+    await using store = await Metastore.open({
+      ...optionsIn(shell),
+      ...noCaches,
+      objectStore,
+      dataFormatMax,
+    })
+    await append(store, groupsOf(store, PARTITIONS), [0, LENGTH])
+    await store.compact()
+    const { mock } = t.mock.method(objectStore, 'get')
+    const counts: number[] = []
+    for (const one of partitionsOf(PARTITIONS)) {
+      mock.resetCalls()
+      await store.findByOffset(one, 40 * one.partition)
+      counts.push(mock.calls.filter(call => call.arguments[0].endsWith('.sst')).length)
+    }
+    return counts
+  }
+  const [plain, packed] = [await getsIn(3), await getsIn(4)]
+  const sum = (counts: number[]): number => counts.reduce((a, b) => a + b)
+  t.diagnostic(`${sum(packed)} GETs in packs, and ${sum(plain)} in plain rows`)
+  assert.ok(sum(packed) > 0 && sum(packed) <= sum(plain), `${packed} against ${plain}`)
+  assert.ok(Math.max(...packed) <= Math.max(...plain), `${packed} against ${plain}`)
 })
