@@ -6,6 +6,7 @@ import { pathToFileURL } from 'node:url'
 import { ByteWriter, toHex } from '../../src/codec/bytes.ts'
 import { newerFormat } from '../../src/codec/errors.ts'
 import type * as Api from '../../src/index.ts'
+import type * as Stores from '../../src/main/api/metastore.ts'
 import type { Commit } from '../../src/main/shard/commit.ts'
 import type * as Reads from '../../src/main/shard/reads.ts'
 import type { Call } from '../../src/main/threads/calls.ts'
@@ -47,17 +48,29 @@ export async function conversation(build: string, directory: string): Promise<st
     }
     send.call(this, Object.assign(call, { decode: noting }), write)
   }
-  async function readNoted(this: Reads.ShardReads, ...args: Parameters<typeof read>) {
+  async function note(reads: Reads.ShardReads, ...args: Parameters<typeof read>) {
     const out = new ByteWriter()
     putRead(out, args[0], args[1])
     // As a member of 0.3.0 does: then the call asks in the older way.
     const [found] = out.view()
     if (found > LAST_READ) throw newerFormat({ format: 'read', found, supported: LAST_READ })
-    lines.push(`read ${toHex(out.view())} ${toHex(await this.readEncoded(out.view()))}`)
+    lines.push(`read ${toHex(out.view())} ${toHex(await reads.readEncoded(out.view()))}`)
+  }
+  async function readNoted(this: Reads.ShardReads, ...args: Parameters<typeof read>) {
+    await note(this, ...args)
     return await read.apply(this, args)
   }
   mock.method(writes, admit, sendNoted)
-  mock.method(ShardReads.prototype, 'read', readNoted)
+  if (existsSync(join(build, 'main/shard/read-route.js'))) {
+    // From 0.7.0 on, lookups reach the worker without ShardReads.read().
+    const { engineOf } = await load<typeof Stores>('main/api/metastore.js')
+    const [{ reads }] = engineOf(store).shards
+    const { workerRoute } = reads
+    reads.workerRoute = async (...args) => {
+      await note(reads, args[0], args[1])
+      return await workerRoute(...args)
+    }
+  } else mock.method(ShardReads.prototype, 'read', readNoted)
   try {
     const ids = (await makeCalls(store)).map(id => id.replaceAll('-', ''))
     return lines.map(line =>
